@@ -290,6 +290,7 @@ int http2_setup(struct http_server *server)
     /* Windows open as we use what came, and not as it comes: see http2_stream.c. */
     nghttp2_option_set_no_auto_window_update(server->http2_option, 1);
     nghttp2_option_set_no_closed_streams(server->http2_option, 1);
+    nghttp2_option_set_no_http_messaging(server->http2_option, 1); /* see head.h */
     /* What a client costs is counted by http2_charge: this one would close without a word. */
     nghttp2_option_set_max_outbound_ack(server->http2_option, READ_BYTES);
     return MS_OK;

@@ -12,6 +12,7 @@
 #ifndef METASTORE_APID_HTTP_HTTP2_H
 #define METASTORE_APID_HTTP_HTTP2_H
 
+#include "apid/http/head.h"
 #include "apid/http/private.h"
 #include "common/types.h"
 
@@ -55,13 +56,15 @@ struct http2_stream {
     h2o_headers_t headers;
     struct request_text method;
     struct request_text target;
+    struct head head;
     size_t head_bytes;
     bool has_head;
 
     char *body; /* NULL, or what has come of it and was not used */
     size_t body_bytes;
     size_t body_room_bytes;
-    size_t owed_bytes; /* by which the client's window is yet to be opened */
+    uint64_t sent_bytes; /* all that has come of it */
+    size_t owed_bytes;   /* by which the client's window is yet to be opened */
     bool is_partial;
     bool is_handed_over;
     bool is_asked; /* counted in asked_count */

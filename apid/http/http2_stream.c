@@ -157,6 +157,7 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, nghtt
     if (stream->head_bytes > HEAD_BYTES_GROSS) {
         return NGHTTP2_ERR_CALLBACK_FAILURE;
     }
+    head_add(&stream->head, name_text.base, name_text.len, value_text.base, value_text.len);
     if (stream->head_bytes <= HEAD_BYTES_MAX && !stream->has_head) {
         add_header(stream, name_text, value_text);
     }
@@ -209,15 +210,6 @@ static size_t body_max_of(const struct http2_stream *stream)
     return stream->connection->server->options.body_max + BODY_SLACK_BYTES;
 }
 
-/* The length of the body, as far as the head tells it; nghttp2 holds the client to it. */
-static size_t content_length_of(const struct http2_stream *stream)
-{
-    ssize_t at = h2o_find_header(&stream->headers, H2O_TOKEN_CONTENT_LENGTH, -1);
-    const h2o_iovec_t *text = at >= 0 ? &stream->headers.entries[at].value : NULL;
-
-    return text != NULL ? h2o_strtosize(text->base, text->len) : 0;
-}
-
 static void tell_to_continue(const struct http2_stream *stream)
 {
     static uint8_t name[] = ":status";
@@ -237,7 +229,7 @@ static void await_body(struct http2_stream *stream)
     const struct http_options *options = &stream->connection->server->options;
     struct request_input input;
 
-    if (content_length_of(stream) > body_max_of(stream)) {
+    if (stream->head.length_bytes > body_max_of(stream)) {
         hand_over_too_large(stream);
         return;
     }
@@ -390,6 +382,9 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t id, const ui
     if (nghttp2_session_consume_connection(session, len_bytes) != 0) {
         return NGHTTP2_ERR_CALLBACK_FAILURE;
     }
+    if (stream != NULL) {
+        stream->sent_bytes += len_bytes;
+    }
     if (stream == NULL || (stream->is_handed_over && !stream->is_partial)) {
         return 0; /* it has its answer already */
     }
@@ -411,6 +406,20 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t id, const ui
     return open_window(stream, len_bytes);
 }
 
+/* The head, the trailers, or the last of the body has come: whether it fits what came before. */
+static bool is_sound(struct http2_stream *stream, bool is_headers, bool is_end)
+{
+    const struct head *head = &stream->head;
+
+    if (is_headers && stream->has_head && (head->is_malformed || !is_end)) {
+        return false;
+    }
+    if (is_headers && !stream->has_head && !head_end(&stream->head)) {
+        return false;
+    }
+    return !is_end || !head->has_length || head->length_bytes == stream->sent_bytes;
+}
+
 static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *ctx)
 {
     struct http2_connection *connection = ctx;
@@ -425,6 +434,10 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
         http2_charge(connection, FRAME_COST);
     }
     if (stream == NULL) {
+        return 0;
+    }
+    if (!is_sound(stream, frame->hd.type == NGHTTP2_HEADERS, is_end)) {
+        http2_reset(stream, NGHTTP2_PROTOCOL_ERROR);
         return 0;
     }
     if (frame->hd.type == NGHTTP2_HEADERS && frame->headers.cat == NGHTTP2_HCAT_REQUEST) {

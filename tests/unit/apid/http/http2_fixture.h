@@ -22,6 +22,7 @@ struct http2_client {
     const char *timeout;
     const char *header; /* another one, and its value */
     const char *header_value;
+    const char *length; /* NULL: it does not tell */
     void (*turn)(void); /* of the server */
     unsigned goaway_count;
     uint32_t goaway; /* the last one's code */
@@ -173,17 +174,20 @@ static inline int32_t http2_request(struct http2_client *client, const char *met
     {                                                                             \
         (uint8_t *)(name_), (uint8_t *)(value_), strlen(name_), strlen(value_), 0 \
     }
-    const nghttp2_nv fields[] = {FIELD(":method", method),
-                                 FIELD(":scheme", "http"),
-                                 FIELD(":authority", "x"),
-                                 FIELD(":path", path),
-                                 FIELD("grpc-timeout", client->timeout),
-                                 FIELD(client->header, client->header_value),
-                                 FIELD("content-type", client->content_type)};
+    const nghttp2_nv fields[] = {
+        FIELD(":method", method),
+        FIELD(":scheme", "http"),
+        FIELD(":authority", "x"),
+        FIELD(":path", path),
+        FIELD("grpc-timeout", client->timeout),
+        FIELD(client->header, client->header_value),
+        FIELD("content-type", client->content_type),
+        FIELD("content-length", client->length != NULL ? client->length : "")};
+    const size_t count = sizeof(fields) / sizeof(fields[0]) - (client->length == NULL ? 1 : 0);
 #undef FIELD
 
-    return nghttp2_submit_request(client->session, NULL, fields, sizeof(fields) / sizeof(fields[0]),
-                                  has_body ? &provider : NULL, NULL);
+    return nghttp2_submit_request(client->session, NULL, fields, count, has_body ? &provider : NULL,
+                                  NULL);
 }
 
 /* One turn of both sides. */

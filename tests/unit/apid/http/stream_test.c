@@ -161,6 +161,25 @@ Test(stream, trailers_follow_the_body_or_are_all_there_is)
     http2_client_end(&client);
 }
 
+Test(stream, a_body_is_as_long_as_its_head_says)
+{
+    static const char *const wrong[] = {"4", "6", "x"};
+    struct http2_client client;
+
+    start(&client);
+    for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
+        set_body(&client, "hello", true);
+        client.length = wrong[i];
+        (void)http2_request(&client, "POST", "/whole", true);
+        http2_expect(&client, "reset");
+    }
+    set_body(&client, "hello", true);
+    client.length = "5";
+    (void)http2_request(&client, "POST", "/whole", true);
+    http2_expect(&client, "(hello)");
+    http2_client_end(&client);
+}
+
 /*
  * The first answers are there before the request has ended, and half a message waits for the rest.
  */

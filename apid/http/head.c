@@ -1,0 +1,136 @@
+/*
+ * head: see head.h.
+ */
+#include "apid/http/head.h"
+
+#include <string.h>
+#include <strings.h>
+
+#include <nghttp2/nghttp2.h>
+
+/* What a request may have once. */
+#define METHOD    1u
+#define SCHEME    2u
+#define PATH      4u
+#define AUTHORITY 8u
+#define HOST      16u
+#define LENGTH    32u
+#define ONCE      (METHOD | SCHEME | PATH | AUTHORITY | HOST | LENGTH)
+/* What else there is to know. */
+#define REGULAR   64u  /* there was another header: no pseudo header may follow */
+#define CONNECT   128u /* is the method */
+#define OPTIONS   256u
+#define ASTERISK  512u  /* is the path: OPTIONS for the server as a whole */
+#define TE        1024u /* may say one thing only */
+#define FORBIDDEN 2048u /* belongs to HTTP/1 */
+
+static unsigned part_of(const uint8_t *name, size_t name_bytes)
+{
+#define ROW(name_, part_)                                                 \
+    {                                                                     \
+        .name = (name_), .name_bytes = sizeof(name_) - 1, .part = (part_) \
+    }
+    static const struct {
+        const char *name;
+        size_t name_bytes;
+        unsigned part;
+    } rows[] = {
+        ROW(":method", METHOD),
+        ROW(":scheme", SCHEME),
+        ROW(":path", PATH),
+        ROW(":authority", AUTHORITY),
+        ROW("host", HOST),
+        ROW("content-length", LENGTH),
+        ROW("te", TE),
+        ROW("connection", FORBIDDEN),
+        ROW("keep-alive", FORBIDDEN),
+        ROW("proxy-connection", FORBIDDEN),
+        ROW("transfer-encoding", FORBIDDEN),
+        ROW("upgrade", FORBIDDEN),
+    };
+#undef ROW
+
+    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+        if (rows[i].name_bytes == name_bytes && memcmp(rows[i].name, name, name_bytes) == 0) {
+            return rows[i].part;
+        }
+    }
+    return 0;
+}
+
+static bool is_text(const uint8_t *value, size_t value_bytes, const char *text)
+{
+    return value_bytes == strlen(text) && memcmp(value, text, value_bytes) == 0;
+}
+
+/* At most 18 digits, which any length has that could be meant. */
+static bool read_length(struct head *head, const uint8_t *value, size_t value_bytes)
+{
+    uint64_t length_bytes = 0;
+
+    for (size_t i = 0; i < value_bytes; i++) {
+        if (value[i] < '0' || value[i] > '9') {
+            return false;
+        }
+        length_bytes = 10 * length_bytes + (uint64_t)(value[i] - '0');
+    }
+    head->length_bytes = length_bytes;
+    head->has_length = value_bytes > 0 && value_bytes <= 18;
+    return head->has_length;
+}
+
+static bool read_value(struct head *head, unsigned part, const uint8_t *value, size_t value_bytes)
+{
+    switch (part) {
+    case METHOD:
+        head->parts |= is_text(value, value_bytes, "CONNECT") ? CONNECT : 0;
+        head->parts |= is_text(value, value_bytes, "OPTIONS") ? OPTIONS : 0;
+        return nghttp2_check_method(value, value_bytes) != 0;
+    case PATH:
+        head->parts |= is_text(value, value_bytes, "*") ? ASTERISK : 0;
+        return value_bytes > 0 && nghttp2_check_path(value, value_bytes) != 0 &&
+               (value[0] == '/' || (head->parts & ASTERISK) != 0);
+    case LENGTH:
+        return read_length(head, value, value_bytes);
+    case TE:
+        return value_bytes == 8 && strncasecmp((const char *)value, "trailers", 8) == 0;
+    case FORBIDDEN:
+        return false;
+    default:
+        return nghttp2_check_header_value(value, value_bytes) != 0;
+    }
+}
+
+static bool may_add(const struct head *head, unsigned part, bool is_pseudo)
+{
+    return (part & ONCE & head->parts) == 0 &&
+           (!is_pseudo || (part != 0 && (head->parts & REGULAR) == 0));
+}
+
+void head_add(struct head *head, const uint8_t *name, size_t name_bytes, const uint8_t *value,
+              size_t value_bytes)
+{
+    const unsigned part = part_of(name, name_bytes);
+    const bool is_pseudo = name_bytes > 0 && name[0] == ':';
+
+    if (nghttp2_check_header_name(name, name_bytes) == 0 || !may_add(head, part, is_pseudo) ||
+        !read_value(head, part, value, value_bytes)) {
+        head->is_malformed = true;
+    }
+    head->parts |= part | (is_pseudo ? 0 : REGULAR);
+}
+
+bool head_end(struct head *head)
+{
+    const unsigned parts = head->parts;
+
+    head->parts |= REGULAR;
+    if (head->is_malformed) {
+        return false;
+    }
+    if ((parts & CONNECT) != 0) {
+        return (parts & (AUTHORITY | SCHEME | PATH)) == AUTHORITY;
+    }
+    return (parts & METHOD) != 0 && (parts & SCHEME) != 0 && (parts & PATH) != 0 &&
+           (parts & (AUTHORITY | HOST)) != 0 && (parts & (ASTERISK | OPTIONS)) != ASTERISK;
+}
