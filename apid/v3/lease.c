@@ -2,6 +2,7 @@
  * lease: the service Lease. Granting and renewing go through the log; what a lease has left is as
  * this member's clock has it.
  */
+#include <stdlib.h>
 #include <string.h>
 
 #include "apid/v3/services.h"
@@ -155,30 +156,56 @@ void v3_lease_time_to_live(struct rpc *rpc)
     rpc_read_leases(rpc, on_time);
 }
 
+static int by_deadline(const void *left, const void *right)
+{
+    const uint64_t left_ns = ((const struct ms_lease_listed *)left)->deadline_ns;
+    const uint64_t right_ns = ((const struct ms_lease_listed *)right)->deadline_ns;
+
+    return (left_ns > right_ns) - (left_ns < right_ns);
+}
+
+/* As etcd has them: what runs out next comes first. */
+static void answer_leases(struct rpc *rpc, uint64_t revision, const struct v3_list *listed)
+{
+    struct ms_lease_listed *sorted = listed->items;
+    struct v3_lease_status *leases = v3_arena_take(&rpc->arena, listed->count * sizeof(*leases));
+    struct v3_lease_leases_response answer = {.header = rpc_header(rpc, revision),
+                                              .leases = {.items = leases, .count = listed->count}};
+
+    if (leases == NULL) {
+        rpc_refuse(rpc, V3_ERROR_ANSWER_TOO_LARGE);
+        return;
+    }
+    if (listed->count > 0) {
+        qsort(sorted, listed->count, sizeof(*sorted), by_deadline);
+    }
+    for (size_t i = 0; i < listed->count; i++) {
+        leases[i].id = (int64_t)sorted[i].id;
+    }
+    rpc_answer(rpc, &answer);
+}
+
 static void on_leases(struct rpc *rpc, const struct store_result *result)
 {
     struct ms_lease_tail tail = {.at = result->body, .left_bytes = result->body_bytes};
-    struct v3_lease_leases_response answer = {.header = rpc_header(rpc, result->leases->revision)};
     struct v3_list *leases = rpc->state;
-    uint64_t id;
+    struct ms_lease_listed lease;
 
-    while (ms_lease_tail_id(&tail, &id)) {
-        struct v3_lease_status *lease = v3_list_add(&rpc->arena, leases, sizeof(*lease));
+    while (ms_lease_tail_listed(&tail, &lease)) {
+        struct ms_lease_listed *kept = v3_list_add(&rpc->arena, leases, sizeof(*kept));
 
-        if (lease == NULL) {
+        if (kept == NULL) {
             rpc_refuse(rpc, V3_ERROR_ANSWER_TOO_LARGE);
             return;
         }
-        lease->id = (int64_t)id;
-        rpc->lease_read.lease = id;
+        *kept = lease;
+        rpc->lease_read.lease = lease.id;
     }
     if (result->leases->more != 0) {
         rpc_read_leases(rpc, on_leases);
-        return;
+    } else {
+        answer_leases(rpc, result->leases->revision, leases);
     }
-    answer.leases.items = leases->items;
-    answer.leases.count = leases->count;
-    rpc_answer(rpc, &answer);
 }
 
 void v3_lease_leases(struct rpc *rpc)

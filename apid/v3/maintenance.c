@@ -209,6 +209,7 @@ void v3_maintenance_hash(struct rpc *rpc)
         rpc_refuse(rpc, V3_ERROR_BUSY);
         return;
     }
+    hashing->sum = 1;        /* a store without keys has a hash as well: clients take 0 for none */
     hashing->next_bytes = 1; /* no key comes before the zero byte */
     rpc->state = hashing;
     rpc->op = (struct ms_op){.kind = MS_OP_RANGE, .get = {.limit = HASH_KEYS}};

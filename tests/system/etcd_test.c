@@ -111,6 +111,18 @@ Test(etcd, a_saved_snapshot_can_be_restored)
     node_finish(&node);
 }
 
+Test(etcd, leases_are_listed_as_they_run_out)
+{
+    node_start(&node, NULL);
+    ASSERT_STATUS(call("/v3/lease/grant", "{\"TTL\":90,\"ID\":1}"), 200);
+    ASSERT_STATUS(call("/v3/lease/grant", "{\"TTL\":30,\"ID\":3}"), 200);
+    ASSERT_STATUS(call("/v3/lease/grant", "{\"TTL\":60,\"ID\":2}"), 200);
+    ASSERT_STATUS(call("/v3/lease/leases", "{}"), 200);
+    cr_assert_not_null(strstr(answer.body, "[{\"ID\":\"3\"},{\"ID\":\"2\"},{\"ID\":\"1\"}]"), "%s",
+                       answer.body);
+    node_finish(&node);
+}
+
 /* What is refused is decided by the state, which is made anew from the log here. */
 Test(etcd, an_alarm_outlives_a_crash_of_storaged)
 {
