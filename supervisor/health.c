@@ -1,6 +1,8 @@
 /*
  * health: pings the workers, and replaces those that have been silent for too long.
  */
+#include <unistd.h>
+
 #include "common/clock.h"
 #include "common/log.h"
 #include "supervisor/supervisor_private.h"
@@ -49,6 +51,18 @@ static void check_start(struct supervisor *s, struct worker *worker)
     }
 }
 
+static void measure_memory(const struct supervisor *s)
+{
+    uint64_t bytes = process_resident_bytes(getpid());
+
+    for (size_t i = 0; i < s->workers.count; i++) {
+        if (s->workers.workers[i].pid > 0) {
+            bytes += process_resident_bytes(s->workers.workers[i].pid);
+        }
+    }
+    ms_metrics_set(s->metrics, MS_METRIC_RESIDENT_BYTES, bytes);
+}
+
 void health_check(struct supervisor *s)
 {
     struct ms_instant now = ms_clock_now();
@@ -56,6 +70,7 @@ void health_check(struct supervisor *s)
     bool slept = ms_clock_elapsed_ms(s->last_tick, now) >= deadline_ms / 2;
 
     s->last_tick = now;
+    measure_memory(s);
     for (size_t i = 0; i < s->workers.count; i++) {
         struct worker *worker = &s->workers.workers[i];
         struct ms_control_ping ping;

@@ -4,6 +4,7 @@
 #include <criterion/criterion.h>
 #include <fcntl.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/pidfd.h>
 #include <sys/prctl.h>
@@ -46,6 +47,7 @@ Test(process, frozen_means_stopped)
     cr_assert_eq(waitpid(pid, &status, 0), pid);
     cr_assert_not(process_is_frozen(pid), "it is gone");
     cr_assert_eq(process_cpu_ticks(pid), 0);
+    cr_assert_eq(process_resident_bytes(pid), 0);
     cr_assert_eq(process_signal(pidfd, SIGKILL, &err), MS_OK, "a late signal is no error");
     (void)close(pidfd);
 }
@@ -56,6 +58,18 @@ Test(process, work_shows_as_processor_time)
 
     while (process_cpu_ticks(getpid()) < before + 2) {
     }
+}
+
+Test(process, memory_in_use_shows)
+{
+    const size_t more_bytes = (size_t)32 << 20;
+    const uint64_t before = process_resident_bytes(getpid());
+    char *more = malloc(more_bytes);
+
+    cr_assert_not_null(more);
+    memset(more, 1, more_bytes);
+    cr_assert_geq(process_resident_bytes(getpid()), before + more_bytes / 2);
+    free(more);
 }
 
 Test(process, the_program_is_out_of_the_way_of_fixed_descriptors)
