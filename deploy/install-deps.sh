@@ -11,7 +11,7 @@ test="libcriterion-dev libcurl4-openssl-dev curl openssl iproute2 socat procps u
 [ "${ROCKSDB:-1}" = 0 ] || build="$build librocksdb-dev"
 want="$build $test"
 if [ "${MS_DEPS:-}" = all ]; then
-    want="$want clang libclang-rt-14-dev clang-format clang-tidy cppcheck wrk etcd-server systemd"
+    want="$want clang libclang-rt-14-dev clang-format clang-tidy cppcheck wrk nghttp2-client etcd-server systemd"
 fi
 
 missing=""

@@ -3,10 +3,11 @@
 
     bench.py --build DIR [--parts LIST] [--rounds N] [--seconds S]
 
-Parts: throughput, memory, million, start (one node); engines, tenmillion, snapshot (RocksDB beside
-memory, large states); cluster, failover, catchup (three nodes on this machine). Rounds of all servers are interleaved, so that a machine that gets slower hits all
-alike; the table shows medians and the spread. Writes DIR/bench.json and DIR/bench.svg. Python's
-standard library, wrk, and etcd if it is installed.
+Parts: throughput, grpc, memory, million, start (one node); engines, tenmillion, snapshot (RocksDB
+beside memory, large states); cluster, failover, catchup (three nodes on this machine). Rounds of all
+servers are interleaved, so that a machine that gets slower hits all alike; the table shows medians and
+the spread. Writes DIR/bench.json and DIR/bench.svg. Python's standard library, wrk, h2load, and etcd if
+it is installed.
 """
 import argparse
 import json
@@ -17,11 +18,13 @@ import tempfile
 
 import cluster
 import engines
+import grpc_calls
 import single
 from report import Results, machine, print_table, rows_of, write_picture
 from servers import BareH2o, Etcd, Metastore
 
-GOALS = {**single.GOALS, **engines.GOALS, **cluster.GOALS}
+ONE_NODE = {**grpc_calls.PARTS, **single.PARTS}
+GOALS = {**single.GOALS, **grpc_calls.GOALS, **engines.GOALS, **cluster.GOALS}
 
 
 def run_single(results, wanted, directory, args):
@@ -30,7 +33,7 @@ def run_single(results, wanted, directory, args):
                Etcd(directory) if shutil.which("etcd") else None,
                BareH2o(directory, bare_path) if os.path.exists(bare_path) else None]
     try:
-        for name, part in single.PARTS.items():
+        for name, part in ONE_NODE.items():
             if name in wanted:
                 for server in filter(None, servers):
                     server.data = "million" if name == "start" else name
@@ -41,7 +44,7 @@ def run_single(results, wanted, directory, args):
 
 
 def main():
-    names = list(single.PARTS) + list(engines.PARTS) + list(cluster.PARTS)
+    names = list(ONE_NODE) + list(engines.PARTS) + list(cluster.PARTS)
     parser = argparse.ArgumentParser(description=__doc__.split("\n", maxsplit=1)[0])
     parser.add_argument("--build", required=True)
     parser.add_argument("--parts", default=",".join(names), help="of " + ",".join(names))

@@ -7,23 +7,17 @@ set -u
 build=$1
 pairs=$2
 here=$(dirname "$0")
+ports=$here/free_ports.py
 memory="kv txn lease watch compaction maintenance cluster malformed probe"
 rocksdb="kv txn lease watch"
 work=$(mktemp -d) || exit 2
 trap 'kill $(jobs -p) 2>/dev/null; wait; rm -rf "$work"' EXIT
 
-free_ports() {
-    python3 -c 'import socket
-s = [socket.socket() for _ in range(2)]
-[x.bind(("127.0.0.1", 0)) for x in s]
-print(*(x.getsockname()[1] for x in s))'
-}
-
 # Runs one group on one engine; the names of the pairs that differ go to a file.
 replay() (
     storage=$1 group=$2 here=$work/$1-$2
     mkdir "$here"
-    read -r port peer < <(free_ports)
+    read -r port peer < <("$ports" 2)
     "$build/metastore" --data-dir "$here/data" --memory-dir "$here" --port "$port" --storage "$storage" \
         --watch-progress-notify-interval 1s --cluster "http://127.0.0.1:$peer" 2>"$here/log" &
     node=$!

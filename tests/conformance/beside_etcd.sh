@@ -1,0 +1,41 @@
+#!/usr/bin/env bash
+# Runs a client against etcd and against this server, and compares what it prints: beside_etcd.sh BUILD CLIENT
+# CLIENT gets the port. It prints nothing that has to differ, and ends with status 77 if it cannot run here.
+set -u
+build=$1
+client=$2
+here=$(dirname "$0")
+command -v etcd >/dev/null || { echo "skipped: etcd is not installed"; exit 0; }
+work=$(mktemp -d) || exit 2
+trap 'kill $(jobs -p) 2>/dev/null; wait; rm -rf "$work"' EXIT
+
+# Waits for the server at this port.
+ask() {
+    for _ in $(seq 600); do
+        curl -sf "http://127.0.0.1:$1/health" >/dev/null && break
+        sleep 0.1
+    done
+    "$client" "$1" 2>&1
+}
+
+read -r port peer etcd_port etcd_peer < <("$here/free_ports.py" 4)
+"$build/metastore" --data-dir "$work/data" --memory-dir "$work" --port "$port" \
+    --cluster "http://127.0.0.1:$peer" 2>"$work/log" &
+etcd --data-dir "$work/etcd" --listen-client-urls "http://127.0.0.1:$etcd_port" \
+    --advertise-client-urls "http://127.0.0.1:$etcd_port" --listen-peer-urls "http://127.0.0.1:$etcd_peer" \
+    --initial-advertise-peer-urls "http://127.0.0.1:$etcd_peer" \
+    --initial-cluster "default=http://127.0.0.1:$etcd_peer" >"$work/etcd.log" 2>&1 &
+ask "$etcd_port" >"$work/expected" &
+expected=$!
+ask "$port" >"$work/got"
+status=$?
+wait $expected
+if [ $status -eq 77 ]; then
+    cat "$work/got"
+elif ! diff -U3 "$work/expected" "$work/got"; then
+    tail -n 20 "$work/log"
+    echo "FAIL: - is what the client printed with etcd, + with this server"
+    exit 1
+else
+    echo "$(wc -l <"$work/got") lines of $(basename "$client") are the same with etcd and with this server"
+fi

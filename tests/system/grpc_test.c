@@ -1,0 +1,193 @@
+/*
+ * Clients of gRPC while the node's workers die. They keep one connection for everything, so what a
+ * death costs one call must not cost the others.
+ */
+#include <signal.h>
+#include <stdio.h>
+
+#include "common/clock.h"
+#include "tests/system/grpc_fixture.h"
+
+SYSTEM_SUITE(grpc);
+
+enum {
+    CALLERS = 8,
+    TTL_S = 3
+};
+
+static struct grpc_client grpc;
+
+/* Asks for one key: puts it, reads it, and puts it again if nobody did meanwhile. And so on. */
+struct caller {
+    struct grpc_call call;
+    unsigned done;
+    char key[16];
+};
+
+/* A lease that is renewed by one call, as often as that is answered. */
+struct keeper {
+    struct grpc_call call;
+    unsigned done;
+    uint64_t lease;
+    struct ms_instant sent;    /* the renewal that is under way */
+    struct ms_instant renewed; /* when the last one that was answered was sent */
+};
+
+/* So often the caller has written its key before this step. */
+static unsigned version_of(const struct caller *caller)
+{
+    return caller->done / 3 * 2 + (caller->done % 3 > 0);
+}
+
+static void add_put(struct grpc_message *put, const struct caller *caller)
+{
+    grpc_add_text(put, 1, caller->key);
+    grpc_add_text(put, 2, "value");
+}
+
+static void begin(struct caller *caller)
+{
+    struct grpc_message request = {0};
+    struct grpc_message part = {0};
+    struct grpc_message put = {0};
+
+    switch (caller->done % 3) {
+    case 0:
+        add_put(&request, caller);
+        grpc_begin(&grpc, &caller->call, "KV/Put", &request, true);
+        break;
+    case 1:
+        grpc_add_text(&request, 1, caller->key);
+        grpc_begin(&grpc, &caller->call, "KV/Range", &request, true);
+        break;
+    default:
+        grpc_add_text(&part, 3, caller->key); /* its version is ... */
+        grpc_add_number(&part, 4, version_of(caller));
+        grpc_add_bytes(&request, 1, part.bytes, part.len_bytes);
+        add_put(&put, caller);
+        part.len_bytes = 0;
+        grpc_add_bytes(&part, 2, put.bytes, put.len_bytes);
+        grpc_add_bytes(&request, 2, part.bytes, part.len_bytes);
+        grpc_begin(&grpc, &caller->call, "KV/Txn", &request, true);
+    }
+}
+
+/* What the step was answered: nothing was lost, and nothing done twice. */
+static void check(struct caller *caller)
+{
+    struct grpc_field message = {0};
+
+    cr_assert_str_eq(caller->call.status, "0", "%s, step %u: %s", caller->key, caller->done,
+                     caller->call.text);
+    cr_assert(grpc_take_answer(&caller->call, &message));
+    if (caller->done % 3 == 1) {
+        cr_assert_eq(grpc_field(grpc_field(message, 2), 4).number, version_of(caller));
+    } else if (caller->done % 3 == 2) {
+        cr_assert_eq(grpc_field(message, 2).number, 1, "%s is not what was written", caller->key);
+    }
+    caller->done++;
+}
+
+static void renew(struct keeper *keeper, bool is_first)
+{
+    struct grpc_message request = {0};
+
+    grpc_add_number(&request, 1, keeper->lease);
+    keeper->sent = ms_clock_now();
+    if (is_first) {
+        grpc_begin(&grpc, &keeper->call, "Lease/LeaseKeepAlive", &request, false);
+    } else {
+        grpc_send(&grpc, &keeper->call, &request, false);
+    }
+}
+
+/* A lease is there for its whole time, counted from when its last renewal was sent. */
+static void check_renewal(struct keeper *keeper, struct grpc_field message)
+{
+    const uint64_t passed_ms = ms_clock_elapsed_ms(keeper->renewed, ms_clock_now());
+
+    if (grpc_field(message, 3).number == TTL_S) {
+        keeper->renewed = keeper->sent;
+    } else {
+        cr_assert_geq(passed_ms, TTL_S * 1000, "the lease is gone too early");
+    }
+    keeper->done++;
+}
+
+static void take_answers(struct caller *callers, struct keeper *keeper)
+{
+    struct grpc_field message;
+
+    grpc_turn(&grpc);
+    for (size_t i = 0; i < CALLERS; i++) {
+        if (callers[i].call.is_over) {
+            check(&callers[i]);
+            begin(&callers[i]);
+        }
+    }
+    cr_assert_not(keeper->call.is_over, "renewals ended: %s", keeper->call.text);
+    if (grpc_take_answer(&keeper->call, &message)) {
+        check_renewal(keeper, message);
+        renew(keeper, false);
+    }
+}
+
+/* Until each has had two more answers: the second one's request was sent after now. */
+static void serve_all(struct caller *callers, struct keeper *keeper)
+{
+    const unsigned renewals = keeper->done + 2;
+    unsigned wanted[CALLERS];
+    size_t served = 0;
+
+    for (size_t i = 0; i < CALLERS; i++) {
+        wanted[i] = callers[i].done + 2;
+    }
+    while (served < CALLERS || keeper->done < renewals) {
+        take_answers(callers, keeper);
+        while (served < CALLERS && callers[served].done >= wanted[served]) {
+            served++;
+        }
+    }
+}
+
+static void grant(struct keeper *keeper)
+{
+    struct grpc_message request = {0};
+    struct grpc_field message = {0};
+
+    keeper->renewed = ms_clock_now();
+    grpc_add_number(&request, 1, TTL_S);
+    grpc_begin(&grpc, &keeper->call, "Lease/LeaseGrant", &request, true);
+    while (!keeper->call.is_over) {
+        grpc_turn(&grpc);
+    }
+    cr_assert(grpc_take_answer(&keeper->call, &message), "%s", keeper->call.text);
+    keeper->lease = grpc_field(message, 2).number;
+}
+
+Test(grpc, calls_outlive_the_workers_that_serve_them)
+{
+    static struct caller callers[CALLERS];
+    static struct keeper keeper;
+    struct ms_instant start;
+
+    node_start(&node, "--request-timeout", "60s", NULL);
+    grpc_connect(&grpc);
+    grant(&keeper);
+    start = keeper.renewed;
+    renew(&keeper, true);
+    for (size_t i = 0; i < CALLERS; i++) {
+        (void)snprintf(callers[i].key, sizeof(callers[i].key), "/grpc/%zu", i);
+        begin(&callers[i]);
+    }
+    /* Longer than the lease lasts by itself. */
+    while (ms_clock_elapsed_ms(start, ms_clock_now()) < 2 * TTL_S * 1000) {
+        serve_all(callers, &keeper);
+        (void)admin_kill_worker(&node, "storaged", SIGKILL);
+        serve_all(callers, &keeper);
+        (void)admin_kill_worker(&node, "raftd", SIGKILL);
+    }
+    serve_all(callers, &keeper);
+    grpc_disconnect(&grpc);
+    node_finish(&node);
+}
