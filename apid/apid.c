@@ -14,6 +14,11 @@ static void unwatch(void *doorbell)
     http_watch_destroy(doorbell);
 }
 
+static bool streams_have_room(void *server, size_t more_bytes)
+{
+    return http_streams_have_room(server, more_bytes);
+}
+
 /* Each dialect has its paths. */
 static void on_request(void *ctx, struct http_exchange exchange, const struct request_input *input)
 {
@@ -54,7 +59,9 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
     }
     rc = watch_create(&(struct watch_options){.store = apid->store,
                                               .metrics = store->metrics,
-                                              .progress_ms = progress_ms},
+                                              .progress_ms = progress_ms,
+                                              .has_room = streams_have_room,
+                                              .ctx = apid->http},
                       &apid->watches, err);
     if (rc != MS_OK) {
         return rc;

@@ -5,13 +5,15 @@
  */
 #include <assert.h>
 #include <fcntl.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <string.h>
 
 #include "apid/http/private.h"
 #include "common/clock.h"
 
-/* An answer of this size or less is not counted. */
-#define SMALL_ANSWER_BYTES 4096
+/* Of a stream, in the kernel and not yet on the wire: with more, a slow client looks stalled. */
+#define SOCKET_UNSENT_BYTES (128 << 10)
 
 /*
  * What a client may send while its answer comes in pieces; then we no longer look whether it left.
@@ -38,6 +40,7 @@ struct replaced_body {
 struct http1_stream {
     h2o_generator_t super;
     h2o_req_t *request;
+    struct http_connection *connection;
     struct http_attachment *attachment;
     struct http_pieces pieces;
     bool has_begun;
@@ -108,22 +111,27 @@ static void on_body_gone(void *memory)
     kept->connection->answer_bytes -= kept->len_bytes;
 }
 
-static char *keep_body(h2o_req_t *request, const struct answer *answer)
+/* Where the body lies until it is sent. Larger ones are counted meanwhile. */
+static const void *keep_body(h2o_req_t *request, const struct answer *answer)
 {
-    struct http_connection *connection = http1_connection_of(request);
-    struct kept_body *kept;
+    const size_t copy_bytes = answer->body_stays ? 0 : answer->body_bytes;
+    void *room;
 
-    if (answer->body_bytes <= SMALL_ANSWER_BYTES) {
-        return memcpy(h2o_mem_alloc_pool(&request->pool, answer->body_bytes), answer->body,
-                      answer->body_bytes);
+    if (answer->body_bytes <= HTTP_SMALL_ANSWER_BYTES) {
+        room = h2o_mem_alloc_pool(&request->pool, copy_bytes);
+    } else {
+        struct http_connection *connection = http1_connection_of(request);
+        struct kept_body *kept =
+            h2o_mem_alloc_shared(&request->pool, sizeof(*kept) + copy_bytes, on_body_gone);
+
+        kept->connection = connection;
+        kept->len_bytes = answer->body_bytes;
+        connection->server->answer_bytes += kept->len_bytes;
+        connection->answer_bytes += kept->len_bytes;
+        connection->taken_at = ms_clock_now();
+        room = kept->bytes;
     }
-    kept = h2o_mem_alloc_shared(&request->pool, sizeof(*kept) + answer->body_bytes, on_body_gone);
-    kept->connection = connection;
-    kept->len_bytes = answer->body_bytes;
-    connection->server->answer_bytes += kept->len_bytes;
-    connection->answer_bytes += kept->len_bytes;
-    connection->taken_at = ms_clock_now();
-    return memcpy(kept->bytes, answer->body, answer->body_bytes);
+    return answer->body_stays ? answer->body : memcpy(room, answer->body, copy_bytes);
 }
 
 static void set_head(h2o_req_t *request, const struct answer *answer)
@@ -135,17 +143,19 @@ static void set_head(h2o_req_t *request, const struct answer *answer)
 
 void http1_answer(struct http_exchange exchange, const struct answer *answer)
 {
+    const struct http_attachment *attachment = exchange.attachment;
     h2o_req_t *request = exchange.request;
     h2o_iovec_t body = h2o_iovec_init(answer->body, answer->body_bytes);
     size_t body_count = 0;
 
+    if (attachment != NULL && attachment->http1 != NULL && attachment->http1->has_left) {
+        return; /* the request is being ended */
+    }
     set_head(request, answer);
     if (answer->type != ANSWER_EMPTY) {
         request->res.content_length = answer->body_bytes;
         if (body.len > 0 && !http_is_head(exchange)) {
-            if (!answer->body_stays) {
-                body.base = keep_body(request, answer);
-            }
+            body = h2o_iovec_init(keep_body(request, answer), body.len);
             body_count = 1;
         }
     }
@@ -161,7 +171,7 @@ static void send_next(struct http1_stream *stream)
     const struct http_piece *piece = stream->pieces.first;
     h2o_iovec_t bytes;
 
-    if (stream->is_sending || (piece == NULL && !stream->has_ended)) {
+    if (stream->is_sending || stream->has_left || (piece == NULL && !stream->has_ended)) {
         return;
     }
     if (piece == NULL) {
@@ -169,6 +179,7 @@ static void send_next(struct http1_stream *stream)
         return;
     }
     stream->is_sending = true;
+    stream->connection->taken_at = ms_clock_now();
     bytes = h2o_iovec_init(piece->bytes, piece->len_bytes);
     h2o_send(stream->request, &bytes, 1,
              stream->has_ended && piece->next == NULL ? H2O_SEND_STATE_FINAL
@@ -179,7 +190,6 @@ static void on_proceed(h2o_generator_t *self, h2o_req_t *request)
 {
     struct http1_stream *stream = (struct http1_stream *)self;
 
-    http1_connection_of(request)->taken_at = ms_clock_now();
     stream->is_sending = false;
     http_pieces_drop(&stream->pieces);
     if (stream->has_left) {
@@ -199,6 +209,24 @@ static void on_stop(h2o_generator_t *self, h2o_req_t *request)
     (void)request;
 }
 
+/* On a Unix-domain socket it fails, and is not needed. */
+static void set_tcp_option(const struct http_connection *connection, int option, int value)
+{
+    (void)setsockopt(h2o_socket_get_fd(connection->socket), IPPROTO_TCP, option, &value,
+                     sizeof(value));
+}
+
+static void begin(struct http1_stream *stream, const struct answer *head)
+{
+    stream->has_begun = true;
+    if (stream->request->version < 0x101) {
+        stream->request->http1_is_persistent = 0; /* no chunks: the connection's end tells */
+    }
+    set_tcp_option(stream->connection, TCP_NOTSENT_LOWAT, SOCKET_UNSENT_BYTES);
+    set_head(stream->request, head);
+    h2o_start_response(stream->request, &stream->super);
+}
+
 /* Without us h2o would not read before the answer is out, nor see that the client has left. */
 static void on_client_read(h2o_socket_t *socket, const char *error)
 {
@@ -208,10 +236,13 @@ static void on_client_read(h2o_socket_t *socket, const char *error)
         return;
     }
     h2o_socket_read_stop(socket);
-    if (error == NULL || stream == NULL || stream->has_ended) {
+    if (error == NULL || stream == NULL || stream->attachment->answered) {
         return;
     }
     stream->has_left = true;
+    if (!stream->has_begun) { /* h2o ends no request without an answer */
+        begin(stream, &(struct answer){.status = 408});
+    }
     if (!stream->is_sending) { /* else the end of that tells: one write at a time */
         h2o_send(stream->request, NULL, 0, H2O_SEND_STATE_ERROR);
     }
@@ -224,6 +255,7 @@ void http1_stream_create(h2o_req_t *request, struct http_attachment *attachment)
     *stream = (struct http1_stream){
         .super = {.proceed = on_proceed, .stop = on_stop},
         .request = request,
+        .connection = http1_connection_of(request),
         .attachment = attachment,
         .pieces.total_bytes = &attachment->server->answer_bytes,
         .pieces.connection_bytes = &http1_connection_of(request)->answer_bytes,
@@ -234,23 +266,30 @@ void http1_stream_create(h2o_req_t *request, struct http_attachment *attachment)
 void http1_stream_destroy(struct http1_stream *stream)
 {
     http_pieces_clear(&stream->pieces);
-    if (stream->has_begun) {
-        http1_connection_of(stream->request)->http1 = NULL;
-    }
+    stream->connection->http1 = NULL;
 }
 
-static void begin(struct http1_stream *stream, const struct answer *head)
+void http1_mind_client(struct http1_stream *stream)
 {
-    struct http_connection *connection = http1_connection_of(stream->request);
+    h2o_req_t *request = stream->request;
 
-    stream->has_begun = true;
-    connection->http1 = stream;
-    if (stream->request->version < 0x101) {
-        stream->request->http1_is_persistent = 0; /* no chunks: the connection's end tells */
+    if (stream->connection->http1 != NULL) {
+        return;
     }
-    set_head(stream->request, head);
-    h2o_start_response(stream->request, &stream->super);
-    h2o_socket_read_start(connection->socket, on_client_read);
+    /* Reading may move the bytes of the request, and the answer depends on these. */
+    request->method = h2o_strdup(&request->pool, request->method.base, request->method.len);
+    request->input.method = request->method;
+    stream->connection->http1 = stream;
+    h2o_socket_read_start(stream->connection->socket, on_client_read);
+}
+
+void http1_stream_look(struct http1_stream *stream, struct ms_instant now)
+{
+    if (http_end_stalled(stream->attachment, &stream->pieces,
+                         ms_clock_elapsed_ms(stream->connection->taken_at, now))) {
+        /* The kernel counts from when the client stopped; it gets time to read why this ends. */
+        set_tcp_option(stream->connection, TCP_USER_TIMEOUT, 2 * HTTP_SEND_TIMEOUT_MS);
+    }
 }
 
 void http1_send(struct http1_stream *stream, const struct answer *head, struct http_piece *piece,
@@ -258,6 +297,7 @@ void http1_send(struct http1_stream *stream, const struct answer *head, struct h
 {
     if (!stream->has_begun) {
         begin(stream, head);
+        http1_mind_client(stream);
     }
     http_pieces_append(&stream->pieces, piece, len_bytes);
     send_next(stream);

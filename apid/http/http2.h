@@ -36,6 +36,7 @@ struct http2_connection {
     struct ms_instant write_at; /* since when */
     bool is_paused;             /* nothing is read until the client reads */
     size_t body_bytes;          /* of requests, whole or not, that have no answer yet */
+    size_t head_bytes;          /* what its streams hold beside bodies and answers */
     int32_t credit;             /* below 0 the client costs too much: see http2_charge */
 };
 
@@ -58,6 +59,7 @@ struct http2_stream {
     struct request_text target;
     struct head head;
     size_t head_bytes;
+    size_t held_bytes; /* its part of the connection's head_bytes */
     bool has_head;
 
     char *body; /* NULL, or what has come of it and was not used */
@@ -65,6 +67,7 @@ struct http2_stream {
     size_t body_room_bytes;
     uint64_t sent_bytes; /* all that has come of it */
     size_t owed_bytes;   /* by which the client's window is yet to be opened */
+    size_t kept_bytes;   /* by the dialect: http_keep */
     bool is_partial;
     bool is_handed_over;
     bool is_asked; /* counted in asked_count */
@@ -123,6 +126,7 @@ void http2_stream_look(struct http2_stream *stream, struct ms_instant now);
 /* Answers for want of room a request that is still coming. */
 void http2_stream_refuse(struct http2_stream *stream);
 
+void http2_keep(struct http2_stream *stream, size_t kept_bytes);
 void http2_reset(struct http2_stream *stream, uint32_t code);
 
 /* The request's answer has come, or will not. */

@@ -15,6 +15,13 @@
 #define HEAD_BYTES_GROSS (1 << 20)
 #define HEADER_BYTES     32 /* beside name and value: RFC 9113 6.5.2 */
 
+/* What a header takes in the pool, beside name and value. */
+#define HEADER_MEMORY_BYTES 160
+
+/* What a stream costs by being there, and what those of a connection may with their heads. */
+#define STREAM_BYTES         (4 << 10)
+#define CONNECTION_BYTES_MAX (8 << 20)
+
 /* A body may be longer by this than options.body_max: who is asked says best what is wrong. */
 #define BODY_SLACK_BYTES (512 << 10)
 #define BODY_ROOM_START  1024
@@ -85,7 +92,28 @@ void http2_stream_destroy(struct http2_stream *stream)
     http_pieces_clear(&stream->pieces);
     h2o_mem_clear_pool(&stream->pool); /* tells who waits for the answer, if somebody does */
     drop_body(stream);
+    stream->connection->body_bytes -= stream->kept_bytes;
+    stream->connection->head_bytes -= stream->held_bytes;
+    stream->connection->server->head_bytes -= stream->held_bytes;
     free(stream);
+}
+
+static void hold(struct http2_stream *stream, size_t more_bytes)
+{
+    stream->held_bytes += more_bytes;
+    stream->connection->head_bytes += more_bytes;
+    stream->connection->server->head_bytes += more_bytes;
+}
+
+/* When all streams together hold too much, a connection gets only a small share. */
+static bool may_open(const struct http2_connection *connection)
+{
+    const struct http_server *server = connection->server;
+    const size_t room_bytes = server->options.bodies_max;
+
+    return connection->head_bytes < CONNECTION_BYTES_MAX &&
+           (server->head_bytes < room_bytes ||
+            connection->head_bytes <= room_bytes / 4 / server->connection_count);
 }
 
 static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame, void *ctx)
@@ -96,6 +124,11 @@ static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame
     if (frame->headers.cat != NGHTTP2_HCAT_REQUEST) {
         return 0; /* trailers */
     }
+    if (!may_open(connection)) {
+        (void)nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, frame->hd.stream_id,
+                                        NGHTTP2_REFUSED_STREAM);
+        return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
+    }
     stream = h2o_mem_alloc(sizeof(*stream));
     memset(stream, 0, sizeof(*stream));
     stream->connection = connection;
@@ -104,6 +137,7 @@ static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame
     stream->pieces.total_bytes = &connection->server->answer_bytes;
     stream->pieces.connection_bytes = &connection->base->answer_bytes;
     h2o_mem_init_pool(&stream->pool);
+    hold(stream, STREAM_BYTES);
     ms_queue_append(&connection->streams, &stream->node);
     return nghttp2_session_set_stream_user_data(session, stream->id, stream);
 }
@@ -127,6 +161,7 @@ static void add_header(struct http2_stream *stream, nghttp2_vec name, nghttp2_ve
     const h2o_token_t *token = h2o_lookup_token((const char *)name.base, name.len);
     h2o_iovec_t text = h2o_strdup(&stream->pool, (const char *)value.base, value.len);
 
+    hold(stream, name.len + value.len + HEADER_MEMORY_BYTES);
     if (token == H2O_TOKEN_METHOD) {
         stream->method = (struct request_text){text.base, text.len};
     } else if (token == H2O_TOKEN_PATH) {
@@ -261,6 +296,18 @@ static void offer_body(struct http2_stream *stream)
     if (used_bytes > 0) {
         stream->came_at = ms_clock_now();
         use_body(stream, used_bytes);
+        /* The call may last for days, and one large message shall not cost its room for as long. */
+        stream->body_room_bytes = stream->body_bytes + 1;
+        stream->body = h2o_mem_realloc(stream->body, stream->body_room_bytes);
+    }
+}
+
+void http2_keep(struct http2_stream *stream, size_t kept_bytes)
+{
+    stream->connection->body_bytes += kept_bytes - stream->kept_bytes;
+    stream->kept_bytes = kept_bytes;
+    if (kept_bytes == 0 && stream->owed_bytes > 0) {
+        http2_wake(stream->connection);
     }
 }
 
@@ -345,7 +392,7 @@ static bool is_oldest_body(const struct http2_stream *stream)
 
 static bool may_send(const struct http2_stream *stream)
 {
-    return stream->pieces.len_bytes <= UNREAD_BYTES_MAX &&
+    return stream->kept_bytes == 0 && stream->pieces.len_bytes <= UNREAD_BYTES_MAX &&
            (stream->connection->body_bytes <= BODIES_BYTES_MAX || is_oldest_body(stream));
 }
 
@@ -488,6 +535,9 @@ void http2_stream_look(struct http2_stream *stream, struct ms_instant now)
     bool is_coming = !stream->is_whole && stream->owed_bytes == 0 &&
                      (!stream->is_handed_over || stream->body_bytes > 0);
 
+    if (http_end_stalled(stream->attachment, &stream->pieces, left_ms)) {
+        return;
+    }
     if ((is_coming && came_ms > stream->connection->server->options.arrival_ms) ||
         (stream->pieces.first != NULL && left_ms > HTTP_SEND_TIMEOUT_MS)) {
         http2_reset(stream, NGHTTP2_CANCEL);

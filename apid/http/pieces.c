@@ -35,6 +35,7 @@ void http_pieces_add(struct http_pieces *pieces, const void *bytes, size_t len_b
 
     if (stay) {
         piece->bytes = bytes;
+        piece->counted_bytes = len_bytes;
     } else {
         memcpy(piece->room, bytes, len_bytes);
     }
@@ -72,6 +73,17 @@ size_t http_pieces_take(struct http_pieces *pieces, void *room, size_t room_byte
         }
     }
     return taken_bytes;
+}
+
+void http_pieces_cut(struct http_pieces *pieces)
+{
+    struct http_piece *first = pieces->first;
+
+    pieces->first = first->next;
+    http_pieces_clear(pieces);
+    first->next = NULL;
+    pieces->first = first;
+    pieces->last = first;
 }
 
 void http_pieces_clear(struct http_pieces *pieces)

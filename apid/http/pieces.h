@@ -2,7 +2,7 @@
  * pieces: what is to be sent of an answer and has not left yet.
  *
  * A piece is freed as soon as it is sent. Its bytes count against what all answers together may
- * hold, unless they are constant.
+ * hold.
  */
 #ifndef METASTORE_APID_HTTP_PIECES_H
 #define METASTORE_APID_HTTP_PIECES_H
@@ -24,7 +24,7 @@ struct http_pieces {
     struct http_piece *last;
     size_t len_bytes;
     size_t *total_bytes;      /* of all answers */
-    size_t *connection_bytes; /* of the connection's, constant ones too */
+    size_t *connection_bytes; /* of the connection's */
 };
 
 /* A piece whose room the caller fills, and hands to http_pieces_append. */
@@ -41,6 +41,9 @@ size_t http_pieces_take(struct http_pieces *pieces, void *room, size_t room_byte
 
 /* Frees the first piece. */
 void http_pieces_drop(struct http_pieces *pieces);
+
+/* Frees all but the first, which may have begun to leave. */
+void http_pieces_cut(struct http_pieces *pieces);
 
 void http_pieces_clear(struct http_pieces *pieces);
 

@@ -55,7 +55,7 @@ void call_answer(const struct call *call, const struct answer *found)
     const enum ms_route route = route_of(call->request.kind);
     struct answer answer = *found;
 
-    if (!http_has_room(call->exchange, &answer)) {
+    if (!http_has_room(call->exchange, answer.body_bytes)) {
         answer =
             answer_error(API_ERROR_BUSY); /* only what was read is as large: nothing was done */
     }

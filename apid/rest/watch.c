@@ -20,9 +20,7 @@
 struct follower {
     struct call call;
     struct watch_stream stream;
-    struct watch_wait wait;
     bool has_begun; /* the head is sent */
-    bool is_over;   /* so is the stream */
 };
 
 static const struct answer events_head = {.status = 200, .type = ANSWER_EVENTS};
@@ -33,7 +31,6 @@ static void finish(struct follower *follower)
 {
     const struct call *call = &follower->call;
 
-    follower->is_over = true;
     watch_stream_fini(&follower->stream);
     ms_metrics_count_request(call->rest->metrics, MS_ROUTE_OTHER, events_head.status);
     http_end(call->exchange, &events_head);
@@ -126,14 +123,6 @@ static size_t unsent(const void *ctx)
     return http_unsent(((const struct follower *)ctx)->call.exchange);
 }
 
-static const struct watch_calls watch_calls = {
-    .on_events = on_events,
-    .on_compacted = on_compacted,
-    .on_progress = on_progress,
-    .on_end = on_end,
-    .unsent = unsent,
-};
-
 /* ---- beginning and end ----------------------------------------------------------------------- */
 
 static void refuse_compacted(struct follower *follower, uint64_t compact_revision)
@@ -183,21 +172,29 @@ static void begin(void *ctx)
     say(follower, text);
 }
 
+static const struct watch_calls watch_calls = {
+    .on_ready = begin,
+    .on_events = on_events,
+    .on_compacted = on_compacted,
+    .on_progress = on_progress,
+    .on_end = on_end,
+    .unsent = unsent,
+};
+
 static void on_sent(void *memory)
 {
     watch_stream_has_room(&((struct follower *)memory)->stream);
 }
 
+static void on_stalled(void *memory)
+{
+    say(memory, "event: error\ndata: {\"error\":\"the stream was not read for too long\"}\n\n");
+    finish(memory);
+}
+
 static void on_gone(void *memory)
 {
-    struct follower *follower = memory;
-
-    if (ms_queue_holds(&follower->wait.node)) {
-        ms_queue_remove(&follower->wait.node);
-    }
-    if (!follower->is_over) {
-        watch_stream_fini(&follower->stream);
-    }
+    watch_stream_fini(&((struct follower *)memory)->stream);
 }
 
 /* The last event that the client has got counts more than where it wanted to begin. */
@@ -218,7 +215,8 @@ static bool take_event_id(const struct call *call, uint64_t *from)
 
 void watch_start(const struct call *call)
 {
-    static const struct http_stream_events events = {.on_sent = on_sent, .on_gone = on_gone};
+    static const struct http_stream_events events = {
+        .on_sent = on_sent, .on_stalled = on_stalled, .on_gone = on_gone};
     struct http_exchange exchange = call->exchange;
     struct watch_hub *hub = call->rest->watches;
     struct call known = *call;
@@ -235,13 +233,12 @@ void watch_start(const struct call *call)
     follower = http_stream(&exchange, sizeof(*follower), &events);
     follower->call = known;
     follower->call.exchange = exchange;
-    follower->wait = (struct watch_wait){.go = begin, .ctx = follower};
     follower->stream =
         (struct watch_stream){.calls = &watch_calls, .ctx = follower, .pace = WATCH_OFTEN};
     watch_stream_init(hub, &follower->stream);
     if (watch_is_ready(hub)) {
         begin(follower);
     } else {
-        watch_wait(hub, &follower->wait);
+        watch_wait(&follower->stream);
     }
 }

@@ -72,6 +72,10 @@ enum v3_code {
     X(NO_DOWNGRADE, INVALID_ARGUMENT, "etcdserver: invalid downgrade target version")              \
     X(NO_AUTH, FAILED_PRECONDITION, "etcdserver: authentication is not enabled")                   \
     X(NOT_SERVED, UNIMPLEMENTED, "etcdserver: this call is not served yet")                        \
+    X(STALLED, UNAVAILABLE, "etcdserver: the stream was not read for too long")                    \
+    X(NOBODY_ELECTED, UNKNOWN, "election: no leader")                                              \
+    X(NOT_ELECTED, UNKNOWN, "election: not leader")                                                \
+    X(NO_LEADER_KEY, UNKNOWN, "\"leader\" field must be provided")                                 \
     X(NO_SERVICE, NOT_FOUND, "unknown service")                                                    \
     X(NO_CALL, UNIMPLEMENTED, "unknown service or method")                                         \
     X(COMPRESSED, UNIMPLEMENTED, "grpc: Decompressor is not installed for this grpc-encoding")     \

@@ -33,7 +33,7 @@ static void tell(struct rpc *rpc)
 
     if (answer.status != *told) {
         *told = answer.status;
-        (void)rpc_send(rpc, &answer);
+        rpc_send(rpc, &answer);
     }
 }
 

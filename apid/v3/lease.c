@@ -9,7 +9,7 @@
 #include "common/ipc/lease_info.h"
 #include "common/kv/result_code.h"
 
-/* ---- grant, revoke, keep alive ----------------------------------------------------------- */
+/* ---- grant and revoke -------------------------------------------------------------------- */
 
 static void on_granted(struct rpc *rpc, const struct store_result *result)
 {
@@ -53,31 +53,6 @@ void v3_lease_revoke(struct rpc *rpc)
                                        .lease = {.lease = (uint64_t)request->id}};
 
     rpc_propose(rpc, &command, on_revoked);
-}
-
-/* A lease that is gone is no error: it has no time left. */
-static void on_renewed(struct rpc *rpc, const struct store_result *result)
-{
-    const struct v3_lease_keep_alive_request *request = rpc->request;
-    struct v3_lease_keep_alive_response answer = {.header = rpc_header(rpc, result->revision),
-                                                  .id = request->id};
-    struct ms_lease_result lease;
-
-    if (result->code == MS_RESULT_OK &&
-        ms_lease_result_decode(result->body, result->body_bytes, &lease) == MS_OK) {
-        answer.ttl = (int64_t)lease.ttl_s;
-    }
-    rpc_answer(rpc, &answer);
-}
-
-void v3_lease_keep_alive(struct rpc *rpc)
-{
-    const struct v3_lease_keep_alive_request *request = rpc->request;
-    const struct ms_command command = {.kind = MS_COMMAND_LEASE_RENEW,
-                                       .lease = {.lease = (uint64_t)request->id}};
-
-    rpc->tolerated = MS_RESULT_LEASE_NOT_FOUND;
-    rpc_propose(rpc, &command, on_renewed);
 }
 
 /* ---- what there is ----------------------------------------------------------------------- */

@@ -192,7 +192,7 @@ enum v3_error v3_txn_operation(const struct v3_txn_request *request, struct v3_a
 
 /* ---- answers --------------------------------------------------------------------------------- */
 
-static void show_kv(const struct ms_kv *kv, struct v3_key_value *out)
+void v3_show_kv(const struct ms_kv *kv, struct v3_key_value *out)
 {
     *out = (struct v3_key_value){
         .key = {.data = kv->key, .len_bytes = kv->key_bytes},
@@ -212,7 +212,7 @@ static struct v3_key_value *show_kvs(const struct ms_kv_list *kvs, struct v3_are
     struct ms_kv kv;
 
     for (size_t i = 0; shown != NULL && ms_kv_list_next(&rest, &kv); i++) {
-        show_kv(&kv, &shown[i]);
+        v3_show_kv(&kv, &shown[i]);
     }
     return shown;
 }

@@ -20,6 +20,9 @@ void v3_delete_operation(const struct v3_delete_range_request *request, struct m
 enum v3_error v3_txn_operation(const struct v3_txn_request *request, struct v3_arena *arena,
                                struct ms_op *out);
 
+/* *out borrows key and value. */
+void v3_show_kv(const struct ms_kv *kv, struct v3_key_value *out);
+
 /*
  * The answers borrow from the result and the arena. Their headers have the revision only: within a
  * transaction there is nothing else. False: the arena has no room.

@@ -4,7 +4,6 @@
 #include "apid/v3/reply.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "apid/v3/proto.h"
@@ -28,6 +27,7 @@ struct around {
 
 static const struct around nothing = {"", ""};
 
+/* Memory for a message, or NULL. */
 typedef void *take_memory(struct http_exchange exchange, size_t size_bytes);
 
 /* Empty if there is no memory. */
@@ -91,17 +91,22 @@ static const char *escape(const struct reply *reply, const char *text)
 static void add_trailers(const struct reply *reply, enum v3_code code, const char *text,
                          struct answer *answer)
 {
-    struct answer_trailer *trailers = http_alloc(reply->exchange, TRAILERS_MAX * sizeof(*trailers));
-    char *number = http_alloc(reply->exchange, 4);
+    static const struct answer_trailer fine = {.name = "grpc-status", .value = "0"};
+    struct answer_trailer *trailers;
+    char *number;
 
+    if (code == V3_OK) {
+        answer->trailers = &fine;
+        answer->trailer_count = 1;
+        return;
+    }
+    trailers = http_alloc(reply->exchange, TRAILERS_MAX * sizeof(*trailers));
+    number = http_alloc(reply->exchange, 4);
     (void)snprintf(number, 4, "%d", (int)code);
     trailers[0] = (struct answer_trailer){.name = "grpc-status", .value = number};
+    trailers[1] = (struct answer_trailer){.name = "grpc-message", .value = escape(reply, text)};
     answer->trailers = trailers;
-    answer->trailer_count = 1;
-    if (code != V3_OK) {
-        trailers[1] = (struct answer_trailer){.name = "grpc-message", .value = escape(reply, text)};
-        answer->trailer_count = 2;
-    }
+    answer->trailer_count = 2;
     if (reply->names_encodings) {
         trailers[answer->trailer_count++] =
             (struct answer_trailer){.name = "grpc-accept-encoding", .value = "identity,gzip"};
@@ -110,36 +115,39 @@ static void add_trailers(const struct reply *reply, enum v3_code code, const cha
 
 /* ---- answers ----------------------------------------------------------------------------- */
 
-struct answer reply_message(const struct reply *reply, const void *message)
+static void *take_if_room(struct http_exchange exchange, size_t size_bytes)
+{
+    return http_has_room(exchange, size_bytes) ? http_alloc(exchange, size_bytes) : NULL;
+}
+
+bool reply_message(const struct reply *reply, const void *message, struct answer *out)
 {
     const struct v3_span body =
-        write_message(reply, &nothing, reply->call->answer, message, http_alloc);
-    struct answer answer = answer_of(200, reply_is_grpc(reply) ? ANSWER_GRPC : ANSWER_JSON, body);
+        write_message(reply, &nothing, reply->call->answer, message, take_if_room);
 
-    if (reply_is_grpc(reply)) {
-        add_trailers(reply, V3_OK, "", &answer);
+    if (body.data == NULL) {
+        return false;
     }
-    return answer;
+    *out = reply_end(reply, V3_OK, "");
+    out->body = body.data;
+    out->body_bytes = body.len_bytes;
+    return true;
 }
 
-static void *take_for_now(struct http_exchange exchange, size_t size_bytes)
+static void *take_piece(struct http_exchange exchange, size_t size_bytes)
 {
     (void)exchange;
-    return malloc(size_bytes);
+    return http_piece(size_bytes);
 }
 
-bool reply_send(const struct reply *reply, const void *message)
+void reply_send(const struct reply *reply, const void *message)
 {
     static const struct around result = {"{\"result\":", "}\n"};
     const struct answer head = reply_head(reply);
     const struct v3_span piece =
-        write_message(reply, &result, reply->call->answer, message, take_for_now);
+        write_message(reply, &result, reply->call->answer, message, take_piece);
 
-    if (piece.data != NULL) {
-        http_send(reply->exchange, &head, piece.data, piece.len_bytes);
-        free((void *)piece.data);
-    }
-    return piece.data != NULL;
+    http_send_piece(reply->exchange, &head, (void *)piece.data, piece.len_bytes);
 }
 
 struct answer reply_head(const struct reply *reply)

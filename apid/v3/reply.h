@@ -31,11 +31,11 @@ struct reply {
 
 bool reply_is_grpc(const struct reply *reply);
 
-/* The whole answer to a call. */
-struct answer reply_message(const struct reply *reply, const void *message);
+/* The whole answer to a call. False: too many answers wait for their clients. */
+bool reply_message(const struct reply *reply, const void *message, struct answer *out);
 
-/* Sends a piece of a stream. False: there is no memory for it. */
-bool reply_send(const struct reply *reply, const void *message);
+/* Sends a piece of a stream. */
+void reply_send(const struct reply *reply, const void *message);
 
 /* What goes out in front of the first piece. */
 struct answer reply_head(const struct reply *reply);

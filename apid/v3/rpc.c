@@ -3,65 +3,22 @@
  */
 #include "apid/v3/rpc.h"
 
-#include <stdlib.h>
 #include <string.h>
 
-#include "apid/v3/proto.h"
-#include "apid/v3/services.h"
+#include "apid/v3/requests.h"
+#include "apid/v3/streams.h"
 #include "apid/v3/unpack.h"
-#include "common/be.h"
 #include "common/clock.h"
 #include "common/kv/read_txn.h"
-
-/*
- * What a request may take in memory beside its body: a list of empty messages takes many times it.
- */
-#define REQUEST_ROOM(body_bytes) ((body_bytes) + ((size_t)1 << 20))
-/* And an answer, for the struct that stands for each key. */
-#define ANSWER_ROOM ((size_t)64 << 20)
-/* And a message beside its value. */
-#define MESSAGE_SLACK_BYTES ((size_t)512 << 10)
 
 /* For a snapshot to be made: as long as it takes, but not for ever. */
 #define BACKUP_PIECE_MS 3600000
 
-static rpc_handler *const handlers[V3_CALL_COUNT] = {
-    [V3_CALL_RANGE] = v3_kv_range,
-    [V3_CALL_PUT] = v3_kv_put,
-    [V3_CALL_DELETE_RANGE] = v3_kv_delete_range,
-    [V3_CALL_TXN] = v3_kv_txn,
-    [V3_CALL_COMPACT] = v3_kv_compact,
-    [V3_CALL_WATCH] = v3_watch,
-    [V3_CALL_LEASE_GRANT] = v3_lease_grant,
-    [V3_CALL_LEASE_REVOKE] = v3_lease_revoke,
-    [V3_CALL_LEASE_KEEP_ALIVE] = v3_lease_keep_alive,
-    [V3_CALL_LEASE_TIME_TO_LIVE] = v3_lease_time_to_live,
-    [V3_CALL_LEASE_LEASES] = v3_lease_leases,
-    [V3_CALL_MEMBER_ADD] = v3_cluster_add,
-    [V3_CALL_MEMBER_REMOVE] = v3_cluster_remove,
-    [V3_CALL_MEMBER_UPDATE] = v3_cluster_update,
-    [V3_CALL_MEMBER_LIST] = v3_cluster_list,
-    [V3_CALL_MEMBER_PROMOTE] = v3_cluster_promote,
-    [V3_CALL_ALARM] = v3_maintenance_alarm,
-    [V3_CALL_STATUS] = v3_maintenance_status,
-    [V3_CALL_DEFRAGMENT] = v3_maintenance_defragment,
-    [V3_CALL_HASH] = v3_maintenance_hash,
-    [V3_CALL_HASH_KV] = v3_maintenance_hash,
-    [V3_CALL_SNAPSHOT] = v3_maintenance_snapshot,
-    [V3_CALL_MOVE_LEADER] = v3_maintenance_move_leader,
-    [V3_CALL_DOWNGRADE] = v3_maintenance_downgrade,
-    [V3_CALL_AUTHENTICATE] = v3_auth_authenticate,
-    [V3_CALL_AUTH_DISABLE] = v3_auth_disable,
-    [V3_CALL_AUTH_STATUS] = v3_auth_status,
-    [V3_CALL_HEALTH_CHECK] = v3_health_check,
-    [V3_CALL_HEALTH_WATCH] = v3_health_watch,
-    [V3_CALL_REFLECT] = v3_reflection_info,
-    [V3_CALL_REFLECT_ALPHA] = v3_reflection_info,
-};
-
-static bool is_stream(const struct rpc *rpc)
+/* Whether it may take as long as its client likes. */
+static bool may_last(const struct v3_call *call)
 {
-    return rpc->reply.call->streams != V3_STREAMS_NOTHING;
+    return call->streams != V3_STREAMS_NOTHING || call->id == V3_CALL_LOCK ||
+           call->id == V3_CALL_CAMPAIGN;
 }
 
 /* ---- the end ----------------------------------------------------------------------------- */
@@ -78,22 +35,6 @@ static enum ms_route route_of(const struct rpc *rpc)
     default:
         return MS_ROUTE_OTHER;
     }
-}
-
-/* The call's requests are being taken, further up on the stack: see rpc_go_on. */
-struct rpc_turn {
-    struct rpc *rpc; /* NULL: it is over */
-    struct rpc_turn *outer;
-};
-
-static struct rpc_turn *turn_of(const struct rpc *rpc)
-{
-    struct rpc_turn *turn = rpc->v3->turn;
-
-    while (turn != NULL && turn->rpc != rpc) {
-        turn = turn->outer;
-    }
-    return turn;
 }
 
 /* What was held for the request at hand. */
@@ -114,11 +55,6 @@ static void release_request(struct rpc *rpc)
 /* What the call holds beside the exchange's memory, and who would call it back. */
 static void release(struct rpc *rpc)
 {
-    struct rpc_turn *turn = turn_of(rpc);
-
-    if (turn != NULL) {
-        turn->rpc = NULL;
-    }
     if (ms_queue_holds(&rpc->stream)) {
         ms_queue_remove(&rpc->stream);
     }
@@ -129,7 +65,7 @@ static void release(struct rpc *rpc)
         rpc->on_over(rpc);
     }
     release_request(rpc);
-    free(rpc->inbox);
+    requests_drop(rpc);
 }
 
 static void on_gone(void *memory)
@@ -141,10 +77,19 @@ static void on_gone(void *memory)
 static void on_sent(void *memory)
 {
     struct rpc *rpc = memory;
+    const bool was_busy = rpc->is_busy; /* only then can the service end the call here */
 
     if (rpc->on_sent != NULL && rpc->asked == NULL && http_unsent(rpc->reply.exchange) == 0) {
         rpc->on_sent(rpc);
     }
+    if (!was_busy) {
+        rpc_go_on(rpc);
+    }
+}
+
+static void on_stalled(void *memory)
+{
+    rpc_refuse(memory, V3_ERROR_STALLED);
 }
 
 /* The last word of the call, of which answer is the whole, or what follows the pieces. */
@@ -155,8 +100,10 @@ static void finish(struct rpc *rpc, enum v3_code code, const struct answer *answ
     const bool has_sent = rpc->has_sent;
 
     ms_metrics_count_request(rpc->v3->metrics, route, v3_http_status(code));
-    ms_metrics_observe_request(rpc->v3->metrics, route,
-                               ms_clock_elapsed_ns(rpc->started, ms_clock_now()));
+    if (!may_last(rpc->reply.call)) {
+        ms_metrics_observe_request(rpc->v3->metrics, route,
+                                   ms_clock_elapsed_ns(rpc->started, ms_clock_now()));
+    }
     release(rpc);
     if (has_sent) {
         http_end(exchange, answer);
@@ -165,12 +112,14 @@ static void finish(struct rpc *rpc, enum v3_code code, const struct answer *answ
     }
 }
 
-static void refuse_in_words(struct rpc *rpc, enum v3_code code, const char *text)
+void rpc_end(struct rpc *rpc, enum v3_code code, const char *text)
 {
     const struct reply *reply = &rpc->reply;
     struct answer answer;
 
-    if (rpc->has_sent) {
+    if (code == V3_OK) {
+        answer = reply_end(reply, code, text);
+    } else if (rpc->has_sent) {
         const struct answer head = reply_head(reply);
         const struct v3_span piece = reply_error_piece(reply, code, text);
 
@@ -189,7 +138,7 @@ void rpc_refuse(struct rpc *rpc, enum v3_error error)
     if (error == V3_ERROR_TIMED_OUT && rpc->hurries) {
         error = V3_ERROR_DEADLINE;
     }
-    refuse_in_words(rpc, v3_error_code(error), v3_error_text(error));
+    rpc_end(rpc, v3_error_code(error), v3_error_text(error));
 }
 
 /* ---- the store --------------------------------------------------------------------------- */
@@ -300,215 +249,43 @@ void rpc_read_backup(struct rpc *rpc, rpc_next *next)
     store_read_backup(rpc->v3->store, &rpc->backup);
 }
 
-/* ---- requests ---------------------------------------------------------------------------- */
+/* ---- the beginning --------------------------------------------------------------------------- */
 
-/* A learner answers only what needs no vote, as etcd's does: clients then go to another member. */
-static bool learner_serves(const struct rpc *rpc)
+static bool says_hasleader(struct http_exchange exchange)
 {
-    switch (rpc->reply.call->id) {
-    case V3_CALL_STATUS:
-    case V3_CALL_SNAPSHOT:
-    case V3_CALL_HEALTH_CHECK:
-    case V3_CALL_HEALTH_WATCH:
-    case V3_CALL_REFLECT:
-    case V3_CALL_REFLECT_ALPHA:
-        return true;
-    case V3_CALL_RANGE:
-        return ((const struct v3_range_request *)rpc->request)->serializable;
-    default:
-        return false;
-    }
-}
-
-bool rpc_wants_leader(const struct rpc *rpc)
-{
-    const struct request_text wish = http_header(rpc->reply.exchange, "hasleader");
+    const struct request_text wish = http_header(exchange, "hasleader");
 
     return wish.len_bytes == strlen("true") && memcmp(wish.data, "true", wish.len_bytes) == 0;
 }
 
-/* Has a request answered that is understood. */
-static void serve(struct rpc *rpc)
+bool rpc_wants_leader(const struct rpc *rpc)
 {
-    const struct ms_raft_status *raft = v3_look_at_raft(rpc->v3);
-    rpc_handler *handler = handlers[rpc->reply.call->id];
-
-    if (handler == NULL) {
-        rpc_refuse(rpc, V3_ERROR_NOT_SERVED);
-    } else if (raft->is_learner != 0 && !learner_serves(rpc)) {
-        rpc_refuse(rpc, V3_ERROR_LEARNER);
-    } else if (raft->leader == 0 && rpc_wants_leader(rpc)) {
-        rpc_refuse(rpc, V3_ERROR_NO_LEADER);
-    } else {
-        rpc->arena.limit_bytes = ANSWER_ROOM;
-        handler(rpc);
-    }
-}
-
-/* In JSON a request is longer than it will be in the log. */
-static bool is_too_large(const struct rpc *rpc, size_t len_bytes)
-{
-    return len_bytes > rpc->v3->request_max &&
-           v3_proto.room(rpc->reply.call->request, rpc->request) > rpc->v3->request_max;
-}
-
-/* Has the message at the front of *text handled, and moves that on. */
-static void handle_message(struct rpc *rpc, struct v3_span *text)
-{
-    const struct v3_type *type = rpc->reply.call->request;
-    const size_t len_bytes = text->len_bytes;
-    struct ms_err err = {.text = ""};
-    void *request;
-    int rc = MS_EFULL;
-
-    rpc->is_busy = true;
-    rpc->has_taken = true;
-    rpc->started = ms_clock_now();
-    v3_arena_init(&rpc->arena, REQUEST_ROOM(len_bytes));
-    request = v3_arena_take(&rpc->arena, type->struct_bytes);
-    rpc->request = request;
-    if (request != NULL) {
-        rc = rpc->reply.codec->decode(type, text, &rpc->arena, request, &err);
-    }
-    if (rc == MS_EFULL || (rc == MS_OK && is_too_large(rpc, len_bytes))) {
-        rpc_refuse(rpc, V3_ERROR_TOO_LARGE);
-    } else if (rc != MS_OK) {
-        refuse_in_words(rpc, V3_INVALID_ARGUMENT,
-                        rc == MS_EAGAIN ? "unexpected end of the request" : err.text);
-    } else {
-        serve(rpc);
-    }
-}
-
-/* Takes the next request. False: there is none now. */
-static bool take_framed(struct rpc *rpc)
-{
-    const size_t len_max = rpc->v3->request_max + MESSAGE_SLACK_BYTES;
-    struct v3_span *requests = &rpc->requests;
-    enum v3_error error = V3_ERROR_NONE;
-    struct v3_span message;
-    bool is_packed;
-
-    if (requests->len_bytes < REPLY_FRAME_BYTES) {
-        return false;
-    }
-    message = (struct v3_span){.data = requests->data + REPLY_FRAME_BYTES,
-                               .len_bytes = ms_be_get_u32(requests->data + 1)};
-    is_packed = requests->data[0] != 0;
-    if (message.len_bytes > len_max) {
-        rpc_refuse(rpc, V3_ERROR_MESSAGE_TOO_LARGE);
-        return true;
-    }
-    if (message.len_bytes > requests->len_bytes - REPLY_FRAME_BYTES ||
-        (is_packed && !unpack_may_begin(rpc))) {
-        return false;
-    }
-    requests->data += REPLY_FRAME_BYTES + message.len_bytes;
-    requests->len_bytes -= REPLY_FRAME_BYTES + message.len_bytes;
-    if (is_packed) {
-        error = unpack_message(rpc, len_max, &message);
-    }
-    if (error != V3_ERROR_NONE) {
-        rpc_refuse(rpc, error);
-    } else {
-        handle_message(rpc, &message);
-    }
-    return true;
-}
-
-static bool take_request(struct rpc *rpc)
-{
-    if (reply_is_grpc(&rpc->reply)) {
-        return take_framed(rpc);
-    }
-    if (rpc->requests.len_bytes == 0 && rpc->has_taken) {
-        return false; /* no text at all is an empty request */
-    }
-    handle_message(rpc, &rpc->requests);
-    return true;
-}
-
-void rpc_go_on(struct rpc *rpc)
-{
-    struct v3 *v3 = rpc->v3;
-    struct rpc_turn turn = {.rpc = rpc, .outer = v3->turn};
-
-    if (turn_of(rpc) != NULL) {
-        return; /* whoever took the one that was just answered goes on */
-    }
-    v3->turn = &turn;
-    while (turn.rpc != NULL && !rpc->is_busy) {
-        if (take_request(rpc)) {
-            continue;
-        }
-        if (!rpc->is_last || ms_queue_holds(&rpc->packed) ||
-            (rpc->lasts && rpc->requests.len_bytes == 0)) {
-            break;
-        }
-        if (rpc->requests.len_bytes > 0 || !rpc->has_taken) {
-            rpc_refuse(rpc, V3_ERROR_CUT_OFF);
-        } else {
-            const struct answer end = reply_end(&rpc->reply, V3_OK, "");
-
-            finish(rpc, V3_OK, &end);
-        }
-    }
-    v3->turn = turn.outer;
-}
-
-/* Requests of a stream are kept until their turn comes: there are few, and they are small. */
-static size_t on_body(void *memory, const uint8_t *body, size_t len_bytes, bool is_last)
-{
-    struct rpc *rpc = memory;
-    const size_t waiting_bytes = rpc->requests.len_bytes;
-    uint8_t *inbox;
-
-    if (waiting_bytes + len_bytes > rpc->v3->request_max + MESSAGE_SLACK_BYTES) {
-        rpc_refuse(rpc, V3_ERROR_BUSY);
-        return len_bytes;
-    }
-    inbox = malloc(waiting_bytes + len_bytes + 1);
-    if (inbox == NULL) {
-        rpc_refuse(rpc, V3_ERROR_BUSY);
-        return len_bytes;
-    }
-    if (waiting_bytes > 0) {
-        memcpy(inbox, rpc->requests.data, waiting_bytes);
-    }
-    memcpy(inbox + waiting_bytes, body, len_bytes);
-    if (rpc->is_busy && rpc->spent == NULL) {
-        rpc->spent = rpc->inbox; /* the request that is being answered may point into it */
-    } else {
-        free(rpc->inbox);
-    }
-    rpc->inbox = inbox;
-    rpc->requests = (struct v3_span){.data = inbox, .len_bytes = waiting_bytes + len_bytes};
-    rpc->is_last = is_last;
-    rpc_go_on(rpc);
-    return len_bytes;
+    return may_last(rpc->reply.call) ? rpc->wants_leader : says_hasleader(rpc->reply.exchange);
 }
 
 void rpc_begin(struct v3 *v3, const struct reply *reply, const struct request_input *input)
 {
     static const struct http_stream_events events = {
-        .on_body = on_body, .on_sent = on_sent, .on_gone = on_gone};
+        .on_body = requests_take, .on_sent = on_sent, .on_stalled = on_stalled, .on_gone = on_gone};
+    const struct v3_span body = {.data = (const uint8_t *)input->body.data,
+                                 .len_bytes = input->body.len_bytes};
     struct http_exchange exchange = reply->exchange;
-    struct rpc *rpc = reply->call->streams == V3_STREAMS_NOTHING
-                          ? http_attach(&exchange, sizeof(*rpc), on_gone)
-                          : http_stream(&exchange, sizeof(*rpc), &events);
+    struct rpc *rpc = may_last(reply->call) ? http_stream(&exchange, sizeof(*rpc), &events)
+                                            : http_attach(&exchange, sizeof(*rpc), on_gone);
 
     rpc->v3 = v3;
     rpc->reply = *reply;
     rpc->reply.exchange = exchange;
-    rpc->requests = (struct v3_span){.data = (const uint8_t *)input->body.data,
-                                     .len_bytes = input->body.len_bytes};
-    rpc->is_last = !input->is_partial;
     rpc->hurries = input->timeout_ms > 0 && input->timeout_ms < v3->timeout_ms;
     rpc->timeout_ms = rpc->hurries ? input->timeout_ms : v3->timeout_ms;
-    if (is_stream(rpc)) {
-        ms_queue_append(&v3->streams, &rpc->stream);
-    }
-    if (rpc->is_last) {
+    if (may_last(reply->call)) {
+        /* It outlives its input (http_mind_client), and so takes a copy of what it needs. */
+        rpc->wants_leader = says_hasleader(exchange);
+        streams_add(rpc, input->timeout_ms);
+        (void)requests_take(rpc, body.data, body.len_bytes, !input->is_partial);
+    } else {
+        rpc->requests = body;
+        rpc->is_last = true;
         rpc_go_on(rpc);
     }
 }
@@ -528,14 +305,10 @@ struct v3_response_header *rpc_header(struct rpc *rpc, uint64_t revision)
     return &rpc->header;
 }
 
-bool rpc_send(struct rpc *rpc, const void *message)
+void rpc_send(struct rpc *rpc, const void *message)
 {
-    if (!reply_send(&rpc->reply, message)) {
-        rpc_refuse(rpc, V3_ERROR_BUSY);
-        return false;
-    }
+    reply_send(&rpc->reply, message);
     rpc->has_sent = true;
-    return true;
 }
 
 void rpc_done(struct rpc *rpc)
@@ -547,17 +320,14 @@ void rpc_done(struct rpc *rpc)
 
 void rpc_answer(struct rpc *rpc, const void *message)
 {
-    if (is_stream(rpc)) {
-        if (rpc_send(rpc, message)) {
-            rpc_done(rpc);
-        }
-    } else {
-        const struct answer answer = reply_message(&rpc->reply, message);
+    struct answer answer;
 
-        if (http_has_room(rpc->reply.exchange, &answer)) {
-            finish(rpc, V3_OK, &answer);
-        } else {
-            rpc_refuse(rpc, V3_ERROR_BUSY);
-        }
+    if (rpc->reply.call->streams != V3_STREAMS_NOTHING) {
+        rpc_send(rpc, message);
+        rpc_done(rpc);
+    } else if (reply_message(&rpc->reply, message, &answer)) {
+        finish(rpc, V3_OK, &answer);
+    } else {
+        rpc_refuse(rpc, V3_ERROR_BUSY);
     }
 }

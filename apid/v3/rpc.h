@@ -39,22 +39,25 @@ struct rpc {
     void (*on_end)(struct rpc *rpc);    /* the request is answered, or the call over */
     void (*on_over)(struct rpc *rpc);   /* the call is over, whoever ended it */
     bool lasts;                         /* a stream does not end with its last request */
+    bool awaits_store;                  /* the service has asked it something by itself */
     struct v3_response_header header;
-    /* ---- rpc.c's ---- */
+    struct ms_instant started; /* from then on the store has timeout_ms for its answers */
+    uint64_t timeout_ms;
+    /* ---- of rpc.c, requests.c and streams.c ---- */
     struct v3_span requests; /* that are yet to be taken: of a call one, of a stream any number */
-    uint8_t *inbox;          /* owned; of a stream whose requests come piece by piece */
+    uint8_t *inbox;          /* owned; where those of a call that may last lie */
     uint8_t *spent;          /* owned; what the request that is being answered points into, if not
                               * the inbox: the one before, or what a message was unpacked to */
     size_t unpacked_bytes;   /* of spent, if it is the latter */
-    struct ms_queue_node stream; /* in v3->streams, if it is one */
+    struct ms_queue_node stream; /* in v3->streams, if it may last */
     struct ms_queue_node packed; /* in v3->packed */
     bool is_last;                /* no more come than are there */
     bool has_taken;              /* one at least */
     bool has_sent;               /* a piece of the answer */
     bool is_busy;                /* a request is being answered */
     bool hurries;                /* the client waits for less than the node would */
-    struct ms_instant started;
-    uint64_t timeout_ms;
+    bool wants_leader;           /* of a call that may last */
+    struct ms_instant deadline;  /* likewise: when its client gives up; 0: never */
     rpc_next *next;
     struct store_call *asked; /* under way; NULL: nothing */
     union {
@@ -98,11 +101,14 @@ void rpc_go_on(struct rpc *rpc);
 void rpc_answer(struct rpc *rpc, const void *answer);
 void rpc_refuse(struct rpc *rpc, enum v3_error error);
 
+/* Ends the call with any code and text; V3_OK is for streams that have said all. */
+void rpc_end(struct rpc *rpc, enum v3_code code, const char *text);
+
 /* A request of a stream needs no answer, or no other one: the next is taken. */
 void rpc_done(struct rpc *rpc);
 
-/* Sends one of several answers to the same request. False: the call is over, for want of memory. */
-bool rpc_send(struct rpc *rpc, const void *answer);
+/* Sends one of several answers to the same request. */
+void rpc_send(struct rpc *rpc, const void *answer);
 
 /*
  * Whether the client wants an error rather than to wait for a leader, or to listen to a member that

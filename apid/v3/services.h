@@ -15,8 +15,16 @@ rpc_handler v3_kv_range, v3_kv_put, v3_kv_delete_range, v3_kv_txn, v3_kv_compact
 rpc_handler v3_watch;
 
 /* lease.c */
-rpc_handler v3_lease_grant, v3_lease_revoke, v3_lease_keep_alive, v3_lease_time_to_live,
-    v3_lease_leases;
+rpc_handler v3_lease_grant, v3_lease_revoke, v3_lease_time_to_live, v3_lease_leases;
+
+/* keep_alive.c: of the service Lease, too */
+rpc_handler v3_lease_keep_alive;
+
+/* lock.c: the service Lock, and a campaign, which is a lock with a value */
+rpc_handler v3_lock, v3_unlock, v3_election_campaign;
+
+/* election.c */
+rpc_handler v3_election_proclaim, v3_election_leader, v3_election_observe, v3_election_resign;
 
 /* cluster.c */
 rpc_handler v3_cluster_add, v3_cluster_remove, v3_cluster_update, v3_cluster_list,

@@ -37,7 +37,7 @@ static void on_piece(struct rpc *rpc, const struct store_result *result)
         return;
     }
     download->is_whole = result->left_bytes == 0;
-    (void)rpc_send(rpc, &answer);
+    rpc_send(rpc, &answer);
 }
 
 static void send_sum(struct rpc *rpc)

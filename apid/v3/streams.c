@@ -35,8 +35,38 @@ static void tell_leader(struct rpc *rpc)
 /* What is asked of the store has its deadline; then there is another look. */
 static void end(struct rpc *rpc)
 {
-    if (rpc->asked == NULL) {
+    if (rpc->asked == NULL && !rpc->awaits_store) {
         rpc_refuse(rpc, V3_ERROR_STOPPED);
+    }
+}
+
+static void note_deadline(const struct rpc *rpc)
+{
+    struct ms_instant *first = &rpc->v3->deadline;
+
+    if (first->ns == 0 || rpc->deadline.ns < first->ns) {
+        *first = rpc->deadline;
+    }
+}
+
+static void end_if_late(struct rpc *rpc)
+{
+    if (rpc->deadline.ns == 0) {
+        return;
+    }
+    if (rpc->deadline.ns <= ms_clock_now().ns) {
+        rpc_refuse(rpc, V3_ERROR_DEADLINE);
+    } else {
+        note_deadline(rpc);
+    }
+}
+
+void streams_add(struct rpc *rpc, uint64_t timeout_ms)
+{
+    ms_queue_append(&rpc->v3->streams, &rpc->stream);
+    if (timeout_ms != 0) {
+        rpc->deadline = ms_clock_add_ms(ms_clock_now(), timeout_ms);
+        note_deadline(rpc);
     }
 }
 
@@ -66,6 +96,10 @@ void streams_look(struct v3 *v3, struct ms_instant now)
         return;
     }
     v3->look_at = ms_clock_add_ms(now, LOOK_EVERY_MS);
+    if (v3->deadline.ns != 0 && v3->deadline.ns <= now.ns) {
+        v3->deadline.ns = 0;
+        tell_all(v3, end_if_late);
+    }
     leader = look_for_leader(v3, now);
     if (leader != v3->leader) {
         v3->leader = leader;

@@ -1,13 +1,16 @@
 /*
  * streams: calls that last, while the node around them changes.
  *
- * A stream is in v3->streams from its beginning to its end. Here they hear of the leader, whichever
- * service they are of, and end when the process does.
+ * Streams, and calls that wait for a lock, are in v3->streams from beginning to end. Here they hear
+ * of the leader, whichever service they are of, and end with their deadline or with the process.
  */
 #ifndef METASTORE_APID_V3_STREAMS_H
 #define METASTORE_APID_V3_STREAMS_H
 
 #include "apid/v3/rpc.h"
+
+/* Takes the call in. timeout_ms: how long its client waits; 0: for ever. */
+void streams_add(struct rpc *rpc, uint64_t timeout_ms);
 
 /*
  * Calls on_leader when there is a leader again, or none any more. Ends those whose client wants one

@@ -1,8 +1,8 @@
 /*
  * v3: etcd's v3 API on top of the store, so that clients of etcd work unchanged.
  *
- * messages.def and calls.def say what can be asked; a handler for each call stands in kv.c,
- * lease.c, cluster.c and maintenance.c. The encodings (proto, json) know the descriptions only.
+ * messages.def and calls.def say what can be asked; a handler for each call is named in
+ * services.h. The encodings (proto, json) know the descriptions only.
  */
 #ifndef METASTORE_APID_V3_V3_H
 #define METASTORE_APID_V3_V3_H
@@ -39,10 +39,12 @@ struct v3 {
     char client_urls[MS_CLIENT_URLS_BYTES]; /* where clients find this member */
     /* ---- the state, zero at first ---- */
     struct ms_raft_status raft; /* as last seen, without members */
-    struct rpc_turn *turn;      /* calls whose requests are being taken now; rpc.c's */
+    struct rpc_turn *turn;      /* calls whose requests are being taken now; requests.c's */
     struct ms_queue streams;    /* calls that stream, from beginning to end; see streams.h */
     enum streams_leader leader; /* what they know */
     struct ms_instant look_at;  /* when there may be news for them */
+    struct ms_instant deadline; /* none of theirs is earlier; 0: they have none */
+    size_t renewals;            /* of leases, under way */
     bool is_draining;           /* the process is about to stop, and streams end: to be set then */
     struct ms_queue packed;     /* calls whose request is to be unpacked in the next turn */
     size_t unpacked_in_turn;
@@ -66,10 +68,6 @@ void v3_pump(struct v3 *v3, struct ms_instant now);
 
 /* Milliseconds until v3_pump has something to do; -1: nothing waits. */
 int v3_next_due_ms(const struct v3 *v3, struct ms_instant now);
-
-/* The process is about to stop: streams end as soon as no request of theirs waits for its answer.
- */
-void v3_drain(struct v3 *v3);
 
 /*
  * The state of Raft as of now, or as last seen while it cannot be read. Its term never goes back.

@@ -4,6 +4,7 @@
  */
 #include <string.h>
 
+#include "apid/v3/operation.h"
 #include "apid/v3/services.h"
 #include "apid/watch/watch.h"
 
@@ -14,7 +15,6 @@
 struct watcher {
     struct rpc *rpc;
     struct watch_stream stream;
-    struct watch_wait wait;
 };
 
 /* ---- what happens ------------------------------------------------------------------------ */
@@ -29,12 +29,7 @@ static struct v3_key_value *show_kv(struct v3_arena *arena, const struct ms_kv *
     struct v3_key_value *out = v3_arena_take(arena, sizeof(*out));
 
     if (out != NULL) {
-        *out = (struct v3_key_value){.key = span(kv->key, kv->key_bytes),
-                                     .create_revision = (int64_t)kv->create_revision,
-                                     .mod_revision = (int64_t)kv->mod_revision,
-                                     .version = (int64_t)kv->version,
-                                     .value = span(kv->value, kv->value_bytes),
-                                     .lease = (int64_t)kv->lease};
+        v3_show_kv(kv, out);
     }
     return out;
 }
@@ -73,7 +68,7 @@ static void on_events(void *ctx, const struct watch_message *message)
     }
     if (has_room) {
         answer.header = rpc_header(watcher->rpc, message->revision);
-        (void)rpc_send(watcher->rpc, &answer);
+        rpc_send(watcher->rpc, &answer);
     } else {
         rpc_refuse(watcher->rpc, V3_ERROR_BUSY);
     }
@@ -88,7 +83,7 @@ static void on_compacted(void *ctx, int64_t id, uint64_t compact_revision)
                                              .canceled = true,
                                              .compact_revision = (int64_t)compact_revision};
 
-    (void)rpc_send(watcher->rpc, &answer);
+    rpc_send(watcher->rpc, &answer);
 }
 
 static void on_progress(void *ctx, int64_t id, uint64_t revision)
@@ -97,7 +92,7 @@ static void on_progress(void *ctx, int64_t id, uint64_t revision)
     const struct v3_watch_response answer = {.header = rpc_header(watcher->rpc, revision),
                                              .watch_id = id};
 
-    (void)rpc_send(watcher->rpc, &answer);
+    rpc_send(watcher->rpc, &answer);
 }
 
 static void on_end(void *ctx, enum watch_end why)
@@ -132,6 +127,16 @@ static unsigned flags_of(const struct v3_watch_create_request *request)
     return flags;
 }
 
+/*
+ * etcd tells the past in one message, and programs on its Go client, which names its version, may
+ * count on that. Other clients refuse messages of some megabytes, and are better off with pages.
+ */
+static bool takes_any_size(const struct rpc *rpc)
+{
+    return rpc->reply.exchange.is_http2 &&
+           http_header(rpc->reply.exchange, "client-api-version").data != NULL;
+}
+
 /* Why a watch could not begin: etcd's words, where it has some. */
 static const char *reason_of(int rc)
 {
@@ -158,7 +163,7 @@ static void begin(struct watcher *watcher, const struct v3_watch_create_request 
                   .end_bytes = request->range_end.len_bytes},
         .from = request->start_revision < 0 ? 1 : (uint64_t)request->start_revision,
         .id = request->watch_id,
-        .flags = flags_of(request),
+        .flags = flags_of(request) | (takes_any_size(rpc) ? WATCH_BATCH : 0u),
     };
     struct v3_watch_response answer = {.header = rpc_header(rpc, watch_revision(rpc->v3->watches)),
                                        .created = true};
@@ -169,9 +174,7 @@ static void begin(struct watcher *watcher, const struct v3_watch_create_request 
         answer.canceled = true;
         answer.cancel_reason = v3_text(reason_of(rc));
     }
-    if (rpc_send(rpc, &answer)) {
-        rpc_done(rpc);
-    }
+    rpc_answer(rpc, &answer);
 }
 
 static void cancel(struct watcher *watcher, int64_t id)
@@ -182,9 +185,10 @@ static void cancel(struct watcher *watcher, int64_t id)
                                              .watch_id = id,
                                              .canceled = true};
 
-    if (!watch_cancel(&watcher->stream, id) || rpc_send(rpc, &answer)) {
-        rpc_done(rpc);
+    if (watch_cancel(&watcher->stream, id)) {
+        rpc_send(rpc, &answer);
     }
+    rpc_done(rpc);
 }
 
 static void serve(void *ctx)
@@ -214,9 +218,6 @@ static void on_over(struct rpc *rpc)
 {
     struct watcher *watcher = rpc->state;
 
-    if (ms_queue_holds(&watcher->wait.node)) {
-        ms_queue_remove(&watcher->wait.node);
-    }
     watch_stream_fini(&watcher->stream);
 }
 
@@ -224,6 +225,7 @@ static void on_over(struct rpc *rpc)
 static struct watcher *create(struct rpc *rpc)
 {
     static const struct watch_calls calls = {
+        .on_ready = serve,
         .on_events = on_events,
         .on_compacted = on_compacted,
         .on_progress = on_progress,
@@ -235,7 +237,6 @@ static struct watcher *create(struct rpc *rpc)
     *watcher = (struct watcher){
         .rpc = rpc,
         .stream = {.calls = &calls, .ctx = watcher, .pace = WATCH_AS_CONFIGURED},
-        .wait = {.go = serve, .ctx = watcher},
     };
     watch_stream_init(rpc->v3->watches, &watcher->stream);
     rpc->state = watcher;
@@ -252,6 +253,6 @@ void v3_watch(struct rpc *rpc)
     if (watch_is_ready(rpc->v3->watches)) {
         serve(watcher);
     } else {
-        watch_wait(rpc->v3->watches, &watcher->wait);
+        watch_wait(&watcher->stream);
     }
 }

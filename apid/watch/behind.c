@@ -19,6 +19,10 @@
 /* A longer message goes out in parts, also where the client did not say that it takes them. */
 #define REVISION_BYTES_MAX ((size_t)64 << 20)
 
+/* With WATCH_BATCH, pages are gathered until there is so much. */
+#define BATCH_EVENTS 1000
+#define BATCH_BYTES  ((size_t)16 << 20)
+
 static struct behind *behind_of(struct ms_queue_node *node)
 {
     return node == NULL ? NULL : MS_QUEUE_OWNER(node, struct behind, node);
@@ -70,6 +74,7 @@ static void leave_reader(struct reader *reader)
         message_destroy(reader->message);
         reader->message = NULL;
     }
+    reader->behind->watch->flags &= (uint8_t)~WATCH_BATCH;
     reader->behind->reader = NULL;
     reader->behind = NULL;
 }
@@ -186,6 +191,10 @@ static void on_more(struct reader *reader, const struct ms_events_page *page)
     const bool is_whole = page->next.revision > reader->last;
     const size_t count = is_whole ? reader->message->count : reader->whole;
 
+    if ((reader->behind->watch->flags & WATCH_BATCH) != 0 && count < BATCH_EVENTS &&
+        reader->message->bytes < BATCH_BYTES) {
+        return;
+    }
     if (count > 0) {
         say(reader, count, page->revision);
         stand_back(reader, is_whole ? page->next.revision : reader->last);
@@ -257,20 +266,27 @@ static bool begin(struct reader *reader, struct behind *behind)
     return true;
 }
 
+static bool may_begin(const struct watch_hub *hub)
+{
+    return !ms_queue_is_empty(&hub->behind) && hub_has_room(hub);
+}
+
 /* Whether there is anything to read for. */
 static bool has_turn(struct reader *reader)
 {
-    struct behind *behind;
-
     if (reader->behind != NULL) {
         return true;
     }
-    behind = behind_of(ms_queue_first(&reader->hub->behind));
-    if (behind == NULL) {
-        return false;
+    while (may_begin(reader->hub)) {
+        struct behind *behind = behind_of(ms_queue_first(&reader->hub->behind));
+
+        ms_queue_remove(&behind->node);
+        if (stream_has_room(behind->watch->stream)) {
+            return begin(reader, behind);
+        }
+        put(behind); /* other watches of its stream have taken the room meanwhile */
     }
-    ms_queue_remove(&behind->node);
-    return begin(reader, behind);
+    return false;
 }
 
 void behind_pump(struct watch_hub *hub, struct ms_instant now)
@@ -293,7 +309,7 @@ bool behind_has_work(const struct watch_hub *hub)
     for (int i = 0; i < READERS; i++) {
         const struct reader *reader = &hub->readers[i];
 
-        if (!reader->is_reading && (reader->behind != NULL || !ms_queue_is_empty(&hub->behind))) {
+        if (!reader->is_reading && (reader->behind != NULL || may_begin(hub))) {
             return true;
         }
     }

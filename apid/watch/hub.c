@@ -103,6 +103,17 @@ static bool give(struct round *round, struct watch *watch)
            message_add(watch->open, round->copy) == MS_OK;
 }
 
+static bool can_take(const struct watch *watch, const struct ms_event *event)
+{
+    const size_t held_bytes = stream_bytes(watch->stream);
+
+    if (watch->open == NULL ? held_bytes >= STREAM_BYTES_MAX
+                            : watch->open->bytes > MESSAGE_BYTES_MAX) {
+        return false;
+    }
+    return held_bytes + event_bytes(event) <= STREAM_BYTES_OWN || hub_has_room(watch->stream->hub);
+}
+
 static void offer(struct round *round, struct watch *watch)
 {
     const uint64_t revision = round->event->kv.mod_revision;
@@ -110,8 +121,7 @@ static void offer(struct round *round, struct watch *watch)
     if (watch->is_behind || revision < watch->from || watch_ignores(watch, round->event)) {
         return;
     }
-    if (watch->open == NULL ? !stream_has_room(watch->stream)
-                            : watch->open->bytes > MESSAGE_BYTES_MAX) {
+    if (!can_take(watch, round->event)) {
         fall_behind(watch, revision);
     } else if (!give(round, watch)) {
         stream_fail(watch->stream);
@@ -189,10 +199,10 @@ static void call_waiting(struct watch_hub *hub)
     struct ms_queue_node *node;
 
     while (hub->is_ready && (node = ms_queue_first(&hub->waiting)) != NULL) {
-        struct watch_wait *wait = MS_QUEUE_OWNER(node, struct watch_wait, node);
+        struct watch_stream *stream = MS_QUEUE_OWNER(node, struct watch_stream, waiting);
 
         ms_queue_remove(node);
-        wait->go(wait->ctx);
+        stream->calls->on_ready(stream->ctx);
     }
 }
 
@@ -257,9 +267,11 @@ bool watch_is_ready(const struct watch_hub *hub)
     return hub->is_ready;
 }
 
-void watch_wait(struct watch_hub *hub, struct watch_wait *wait)
+void watch_wait(struct watch_stream *stream)
 {
-    ms_queue_append(&hub->waiting, &wait->node);
+    if (!ms_queue_holds(&stream->waiting)) {
+        ms_queue_append(&stream->hub->waiting, &stream->waiting);
+    }
 }
 
 uint64_t watch_revision(const struct watch_hub *hub)
@@ -276,7 +288,7 @@ uint64_t watch_oldest_revision(const struct watch_hub *hub)
 
 static bool is_needed(const struct watch_hub *hub)
 {
-    return hub->stream_count > 0 || !ms_queue_is_empty(&hub->waiting);
+    return hub->stream_count > 0;
 }
 
 void hub_ask_anew(struct watch_hub *hub)
@@ -325,6 +337,8 @@ void watch_send(struct watch_hub *hub)
     ms_metrics_set(hub->options.metrics, MS_METRIC_WATCHES, hub->watch_count);
     ms_metrics_set(hub->options.metrics, MS_METRIC_WATCH_STREAMS, hub->stream_count);
     ms_metrics_set(hub->options.metrics, MS_METRIC_WATCHES_BEHIND, hub->behind_count);
+    ms_metrics_set(hub->options.metrics, MS_METRIC_ETCD_WATCHES, hub->watch_count);
+    ms_metrics_set(hub->options.metrics, MS_METRIC_ETCD_WATCHES_BEHIND, hub->behind_count);
 }
 
 int watch_next_due_ms(const struct watch_hub *hub, struct ms_instant now)

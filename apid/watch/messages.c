@@ -22,7 +22,7 @@ static uint8_t *keep(struct ms_kv *kv, uint8_t *dst)
     return dst + kv->key_bytes + kv->value_bytes;
 }
 
-static size_t event_bytes(const struct ms_event *event)
+size_t event_bytes(const struct ms_event *event)
 {
     return event->kv.key_bytes + (event->deleted ? 0 : event->kv.value_bytes) +
            (event->has_prev ? event->prev.key_bytes + event->prev.value_bytes : 0);
@@ -72,11 +72,23 @@ struct message *message_create(const struct watch *watch, enum message_kind kind
     return message;
 }
 
+static void count_queued(struct watch_stream *stream, size_t bytes)
+{
+    stream->queued_bytes += bytes;
+    stream->hub->queued_bytes += bytes;
+}
+
+static void unqueue(struct message *message)
+{
+    ms_queue_remove(&message->node);
+    message->stream->queued_bytes -= message->bytes;
+    message->stream->hub->queued_bytes -= message->bytes;
+}
+
 void message_destroy(struct message *message)
 {
     if (ms_queue_holds(&message->node)) {
-        ms_queue_remove(&message->node);
-        message->stream->queued_bytes -= message->bytes;
+        unqueue(message);
     }
     message_cut(message, 0);
     free(message->events);
@@ -101,7 +113,7 @@ int message_add(struct message *message, struct watch_event *event)
     message->events[message->count++] = event;
     message->bytes += bytes;
     if (ms_queue_holds(&message->node)) {
-        message->stream->queued_bytes += bytes;
+        count_queued(message->stream, bytes);
     }
     return MS_OK;
 }
@@ -123,7 +135,7 @@ void message_ready(struct message *message)
     if (ms_queue_holds(&message->node)) {
         ms_queue_remove(&message->node);
     } else {
-        stream->queued_bytes += message->bytes;
+        count_queued(stream, message->bytes);
     }
     message->watch = NULL;
     ms_queue_append(&stream->hub->ready, &message->node);
@@ -141,9 +153,11 @@ static size_t part_of(const struct message *message, size_t first)
     if ((message->flags & WATCH_FRAGMENTS) == 0) {
         return message->count - first;
     }
-    while (first + count < message->count && (count == 0 || bytes < MESSAGE_BYTES_MAX)) {
-        bytes += event_bytes(&message->events[first + count]->event);
-        count++;
+    for (; first + count < message->count; count++) {
+        bytes += sizeof(struct watch_event) + event_bytes(&message->events[first + count]->event);
+        if (count > 0 && bytes > MESSAGE_BYTES_MAX) {
+            break;
+        }
     }
     return count;
 }
@@ -193,8 +207,7 @@ void messages_send(struct watch_hub *hub)
     while ((node = ms_queue_first(&hub->ready)) != NULL) {
         struct message *message = MS_QUEUE_OWNER(node, struct message, node);
 
-        ms_queue_remove(node);
-        message->stream->queued_bytes -= message->bytes;
+        unqueue(message);
         hub->speaking = message->stream;
         say(hub, message);
         message_destroy(message);

@@ -1,9 +1,10 @@
 /*
  * watch, inside.
  *
- *   hub.c       what is new: read once, and given to all whose keys it concerns; one turn of the
- * loop streams.c   streams and their watches, from beginning to end; progress behind.c    watches
- * that get the past, page by page messages.c  what is yet to be said, in order
+ *   hub.c       what is new: read once, given to all whose keys it concerns; a turn of the loop
+ *   streams.c   streams and their watches, from beginning to end; progress
+ *   behind.c    watches that get the past, page by page
+ *   messages.c  what is yet to be said, in order
  *
  * A watch is live or behind. Live: everything from `from` on that is read anew is for it, and the
  * hub's place in history is at or before that. Behind: it is in the hands of behind.c, and what is
@@ -20,6 +21,9 @@
 
 /* A stream with so much unsent is behind. It can take more by itself, when a revision is long. */
 #define STREAM_BYTES_MAX ((size_t)512 << 10)
+
+/* So much it may have whatever the others hold: they do not hold up a client that reads. */
+#define STREAM_BYTES_OWN ((size_t)8 << 10)
 
 /* A live watch with a longer message falls behind: one watch at a time may have such a one. */
 #define MESSAGE_BYTES_MAX ((size_t)1 << 20)
@@ -130,7 +134,7 @@ struct watch_hub {
 
     struct ms_queue streams[WATCH_PACES]; /* by look_at */
     struct ms_queue asking;               /* streams that want to hear of progress */
-    struct ms_queue waiting;              /* struct watch_wait */
+    struct ms_queue waiting;              /* streams whose on_ready is due */
     bool is_draining;
 
     struct watch_stream *speaking; /* to which a message is being said; NULL if it is gone */
@@ -139,6 +143,7 @@ struct watch_hub {
     size_t prev_count; /* watches that want to know what was there before */
     size_t behind_count;
     size_t bytes;        /* of all watches */
+    size_t queued_bytes; /* of all streams */
     size_t failed_count; /* streams with has_failed */
 };
 
@@ -159,6 +164,12 @@ static inline bool hub_has_passed(const struct watch_hub *hub, uint64_t from)
     return from < hub->next.revision || (from == hub->next.revision && hub->next.sub > 0);
 }
 
+/* Whether more may be said, beside what all streams together have yet to send. */
+static inline bool hub_has_room(const struct watch_hub *hub)
+{
+    return hub->options.has_room(hub->options.ctx, hub->queued_bytes);
+}
+
 /* What was asked of the store is not what is wanted any more. */
 void hub_ask_anew(struct watch_hub *hub);
 
@@ -173,6 +184,8 @@ void watch_remove(struct watch *watch);
 /* There is no memory to keep the stream's promises: it ends with the next watch_send. */
 void stream_fail(struct watch_stream *stream);
 
+/* What the stream has yet to say, or to send. */
+size_t stream_bytes(const struct watch_stream *stream);
 bool stream_has_room(const struct watch_stream *stream);
 
 /* Whether a watch does not want such an event. */
@@ -204,6 +217,9 @@ bool behind_has_work(const struct watch_hub *hub);
 
 /* ---- messages.c -------------------------------------------------------------------------------
  */
+
+/* Its keys and values. */
+size_t event_bytes(const struct ms_event *event);
 
 /* A copy, held once by the caller; NULL: no memory. */
 struct watch_event *event_create(const struct ms_event *event);

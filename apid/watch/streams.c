@@ -156,7 +156,7 @@ int watch_add(struct watch_stream *stream, const struct watch_request *request, 
          ms_key_compare(range->key, range->key_bytes, range->end, range->end_bytes) >= 0)) {
         return MS_EINVAL;
     }
-    if (request->id != 0 && find(stream, request->id) != NULL) {
+    if (request->id == WATCH_ALL || (request->id != 0 && find(stream, request->id) != NULL)) {
         return MS_EEXIST;
     }
     watch = create(stream, request, request->id != 0 ? request->id : free_id(stream));
@@ -172,6 +172,8 @@ int watch_add(struct watch_stream *stream, const struct watch_request *request, 
     from = from != 0 ? from : watch_revision(hub) + 1;
     if (hub_has_passed(hub, from)) {
         behind_add(watch, from);
+    } else {
+        watch->flags &= (uint8_t)~WATCH_BATCH;
     }
     watch->from = from;
     *id = watch->id;
@@ -249,6 +251,9 @@ void watch_stream_fini(struct watch_stream *stream)
     if (ms_queue_holds(&stream->asking)) {
         ms_queue_remove(&stream->asking);
     }
+    if (ms_queue_holds(&stream->waiting)) {
+        ms_queue_remove(&stream->waiting);
+    }
     ms_queue_remove(&stream->node);
     hub->failed_count -= stream->has_failed;
     hub->stream_count--;
@@ -260,9 +265,14 @@ void stream_fail(struct watch_stream *stream)
     stream->has_failed = true;
 }
 
+size_t stream_bytes(const struct watch_stream *stream)
+{
+    return stream->queued_bytes + stream->calls->unsent(stream->ctx);
+}
+
 bool stream_has_room(const struct watch_stream *stream)
 {
-    return stream->queued_bytes + stream->calls->unsent(stream->ctx) < STREAM_BYTES_MAX;
+    return stream_bytes(stream) < STREAM_BYTES_MAX;
 }
 
 /* ---- progress ---------------------------------------------------------------------------------

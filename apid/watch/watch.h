@@ -9,7 +9,7 @@
  * Neighbours may die: the place in history is known here, and reading goes on from there.
  *
  * No dialect is known here. A dialect owns the struct of its stream and hears of its watches
- * through struct watch_calls, which are called out of watch_send and nothing else.
+ * through struct watch_calls, which but for on_ready are called out of watch_send only.
  */
 #ifndef METASTORE_APID_WATCH_WATCH_H
 #define METASTORE_APID_WATCH_WATCH_H
@@ -51,6 +51,8 @@ enum watch_end {
 };
 
 struct watch_calls {
+    /* See watch_wait; out of watch_pump. */
+    void (*on_ready)(void *ctx);
     void (*on_events)(void *ctx, const struct watch_message *message);
     /* The watch is over: what comes next for it was compacted, up to that revision. */
     void (*on_compacted)(void *ctx, int64_t id, uint64_t compact_revision);
@@ -81,13 +83,14 @@ struct watch_stream {
     enum watch_pace pace;
     /* ---- the hub's ---- */
     struct watch_hub *hub;
-    struct ms_queue_node node;   /* by when its watches are looked at for progress */
-    struct ms_instant look_at;   /* that */
-    struct ms_queue watches;     /* all of them */
-    struct ms_queue parked;      /* those behind, until the client has read what there is */
-    struct ms_queue_node asking; /* wants to hear of progress, once none is behind */
-    size_t behind;               /* watches that are */
-    size_t queued_bytes;         /* of messages that were not said yet */
+    struct ms_queue_node node;    /* by when its watches are looked at for progress */
+    struct ms_instant look_at;    /* that */
+    struct ms_queue watches;      /* all of them */
+    struct ms_queue parked;       /* those behind, until the client has read what there is */
+    struct ms_queue_node waiting; /* see watch_wait */
+    struct ms_queue_node asking;  /* wants to hear of progress, once none is behind */
+    size_t behind;                /* watches that are */
+    size_t queued_bytes;          /* of messages that were not said yet */
     int64_t next_id;
     bool has_failed;
 };
@@ -113,6 +116,7 @@ enum watch_flag {
     WATCH_NO_DELETES = 4,
     WATCH_PROGRESS = 8,
     WATCH_FRAGMENTS = 16, /* long revisions may come in parts */
+    WATCH_BATCH = 32,     /* its first message has much of the past, rather than one page */
 };
 
 struct watch_request {
@@ -122,19 +126,11 @@ struct watch_request {
     unsigned flags;
 };
 
-/*
- * Whether a watch can begin. Until then nobody knows what the next revision is: wait.go is called
- * as soon as that is known, and never before watch_wait has returned.
- */
+/* Whether a watch can begin. Until then nobody knows what the next revision is. */
 bool watch_is_ready(const struct watch_hub *hub);
 
-struct watch_wait {
-    void (*go)(void *ctx);
-    void *ctx;
-    struct ms_queue_node node; /* zeroed; take it out (ms_queue_remove) if nobody waits any more */
-};
-
-void watch_wait(struct watch_hub *hub, struct watch_wait *wait);
+/* on_ready follows once, as soon as the hub is, and never before this has returned. */
+void watch_wait(struct watch_stream *stream);
 
 /*
  * Begins a watch; *id is its name in the stream. The hub must be ready.
@@ -161,6 +157,9 @@ struct watch_options {
     struct store *store;
     struct ms_metrics *metrics;
     uint64_t progress_ms; /* for WATCH_AS_CONFIGURED */
+    /* Whether all streams together may have so much more unsent. If not, they fall behind. */
+    bool (*has_room)(void *ctx, size_t more_bytes);
+    void *ctx;
 };
 
 /* MS_ENOMEM. What options points to is borrowed. */

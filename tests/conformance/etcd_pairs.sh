@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
 # Replays what clients of etcd's v3 API asked and were answered: etcd_pairs.sh BUILD DIR
-# DIR has replay.py and pairs.jsonl. Each group has a fresh node; those about keys once more on RocksDB.
+# DIR has replay.py and pairs.jsonl. Each group has a fresh node of each engine.
 # Known differences stand in etcd_pairs.expected, a name a line: what this node has more of (/version,
-# /v3alpha), or does not serve yet (snapshot). Others, and those that no longer occur, are failures.
+# /v3alpha). Others, and those that no longer occur, are failures.
 set -u
 build=$1
 pairs=$2
 here=$(dirname "$0")
 ports=$here/free_ports.py
-memory="kv txn lease watch compaction maintenance cluster malformed probe"
-rocksdb="kv txn lease watch"
+memory="kv txn lease watch compaction maintenance cluster malformed probe lock-election"
+rocksdb=$memory
 work=$(mktemp -d) || exit 2
 trap 'kill $(jobs -p) 2>/dev/null; wait; rm -rf "$work"' EXIT
 

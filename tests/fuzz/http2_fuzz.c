@@ -202,5 +202,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     require(http_open_exchanges(server) == 0);
     require(ms_queue_is_empty(&calls));
     require(server->answer_bytes == 0);
+    require(server->head_bytes == 0);
     return 0;
 }

@@ -1,0 +1,177 @@
+/*
+ * election: the service Election: what the first in a line (line.h) may do, and how others hear of
+ * it. Getting there is lock.c's.
+ */
+#include "apid/v3/line.h"
+#include "apid/v3/operation.h"
+#include "apid/v3/services.h"
+
+/* ---- the leader ------------------------------------------------------------------------------ */
+
+/* Does op to the leader's key, if that is still the one with which it was elected. */
+static void as_leader(struct rpc *rpc, const struct v3_leader_key *leader, const struct ms_op *op,
+                      rpc_next *next)
+{
+    struct ms_compare *is_elected = http_alloc(rpc->reply.exchange, sizeof(*is_elected));
+    struct ms_op *deed = http_alloc(rpc->reply.exchange, sizeof(*deed));
+
+    if (leader == NULL) {
+        rpc_refuse(rpc, V3_ERROR_NO_LEADER_KEY);
+        return;
+    }
+    *deed = *op;
+    deed->range =
+        (struct ms_key_range){.key = leader->key.data, .key_bytes = leader->key.len_bytes};
+    *is_elected = (struct ms_compare){
+        .target = MS_COMPARE_CREATE, .range = deed->range, .number = (uint64_t)leader->rev};
+    rpc->op =
+        (struct ms_op){.kind = MS_OP_TXN,
+                       .txn = {.compares = is_elected, .compare_count = 1, .success = {deed, 1}}};
+    rpc_operate(rpc, false, next);
+}
+
+static void on_proclaimed(struct rpc *rpc, const struct store_result *result)
+{
+    const struct v3_proclaim_response answer = {.header = rpc_header(rpc, result->op->revision)};
+
+    if ((result->op->flags & MS_OP_RESULT_SUCCEEDED) != 0) {
+        rpc_answer(rpc, &answer);
+    } else {
+        rpc_refuse(rpc, V3_ERROR_NOT_ELECTED);
+    }
+}
+
+void v3_election_proclaim(struct rpc *rpc)
+{
+    const struct v3_proclaim_request *request = rpc->request;
+    const struct ms_op put = {
+        .kind = MS_OP_PUT,
+        .flags = MS_OP_IGNORE_LEASE,
+        .put = {.value = request->value.data, .value_bytes = request->value.len_bytes}};
+
+    as_leader(rpc, request->leader, &put, on_proclaimed);
+}
+
+static void on_resigned(struct rpc *rpc, const struct store_result *result)
+{
+    rpc_answer(rpc, &(struct v3_resign_response){.header = rpc_header(rpc, result->op->revision)});
+}
+
+void v3_election_resign(struct rpc *rpc)
+{
+    const struct v3_resign_request *request = rpc->request;
+
+    as_leader(rpc, request->leader, &(struct ms_op){.kind = MS_OP_DELETE_RANGE}, on_resigned);
+}
+
+/* ---- who it is ------------------------------------------------------------------------------- */
+
+static void on_leader(struct rpc *rpc, const struct store_result *result)
+{
+    struct ms_kv_list found = result->op->kvs;
+    struct v3_key_value shown;
+    struct ms_kv first;
+
+    if (!ms_kv_list_next(&found, &first)) {
+        rpc_refuse(rpc, V3_ERROR_NOBODY_ELECTED);
+        return;
+    }
+    v3_show_kv(&first, &shown);
+    rpc_answer(rpc, &(struct v3_leader_response){.header = rpc_header(rpc, result->op->revision),
+                                                 .kv = &shown});
+}
+
+void v3_election_leader(struct rpc *rpc)
+{
+    const struct v3_leader_request *request = rpc->request;
+    struct ms_key_range keys;
+
+    if (line_keys(rpc, request->name, &keys)) {
+        rpc->op = line_first(&keys);
+        rpc_operate(rpc, false, on_leader);
+    }
+}
+
+/* ---- who it is, from now on ------------------------------------------------------------------ */
+
+struct observer {
+    struct line line;
+    uint64_t elected; /* the create revision of the leader's key; 0: the line is empty */
+    uint64_t told;    /* the mod revision of what was said last */
+};
+
+static void tell(struct rpc *rpc, const struct ms_kv *leader, uint64_t revision)
+{
+    struct observer *observer = rpc->state;
+    struct v3_key_value shown;
+
+    if (leader->mod_revision != observer->told) {
+        observer->told = leader->mod_revision;
+        v3_show_kv(leader, &shown);
+        rpc_send(rpc,
+                 &(struct v3_leader_response){.header = rpc_header(rpc, revision), .kv = &shown});
+    }
+}
+
+static bool on_event(struct rpc *rpc, const struct ms_event *event)
+{
+    struct observer *observer = rpc->state;
+
+    if (event->deleted) {
+        return false;
+    }
+    if (observer->elected == 0) {
+        observer->elected = event->kv.create_revision;
+    }
+    if (event->kv.create_revision == observer->elected) {
+        tell(rpc, &event->kv, event->kv.mod_revision);
+    }
+    return true;
+}
+
+static void on_looked(struct rpc *rpc, const struct store_result *result)
+{
+    struct observer *observer = rpc->state;
+    struct watch_request wanted = {.range = observer->line.keys, .from = result->op->revision + 1};
+    struct ms_kv_list found = result->op->kvs;
+    struct ms_kv first;
+
+    observer->elected = 0;
+    if (ms_kv_list_next(&found, &first)) {
+        observer->elected = first.create_revision;
+        wanted.range = (struct ms_key_range){.key = first.key, .key_bytes = first.key_bytes};
+        tell(rpc, &first, result->op->revision);
+    }
+    (void)line_watch(&observer->line, &wanted);
+}
+
+static void look(struct rpc *rpc)
+{
+    rpc->op = line_first(&((struct observer *)rpc->state)->line.keys);
+    rpc_operate(rpc, false, on_looked);
+}
+
+static void on_sent(struct rpc *rpc)
+{
+    watch_stream_has_room(&((struct observer *)rpc->state)->line.stream);
+}
+
+static void on_over(struct rpc *rpc)
+{
+    line_fini(&((struct observer *)rpc->state)->line);
+}
+
+void v3_election_observe(struct rpc *rpc)
+{
+    const struct v3_leader_request *request = rpc->request;
+    struct observer *observer = http_alloc(rpc->reply.exchange, sizeof(*observer));
+
+    *observer = (struct observer){.line = {.rpc = rpc, .look = look, .on_event = on_event}};
+    if (line_keys(rpc, request->name, &observer->line.keys)) {
+        rpc->state = observer;
+        rpc->on_sent = on_sent;
+        rpc->on_over = on_over;
+        line_init(&observer->line);
+        line_look(&observer->line);
+    }
+}

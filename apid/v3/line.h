@@ -1,0 +1,44 @@
+/*
+ * line: the keys that stand in line for a lock or an election, and a call that follows them.
+ *
+ * The recipe is that of etcd's clients, so they and the services here can share a lock: each
+ * candidate has a key NAME/LEASE that goes with its lease, and the one that was created first has
+ * won. No member knows more of it than these keys.
+ *
+ * A call looks at the line, and watches it from the revision that it saw. It looks anew when it
+ * wants to, or when the watch has lost its place in history.
+ */
+#ifndef METASTORE_APID_V3_LINE_H
+#define METASTORE_APID_V3_LINE_H
+
+#include "apid/v3/rpc.h"
+#include "apid/watch/watch.h"
+
+struct line {
+    struct rpc *rpc;
+    struct ms_key_range keys;
+    void (*look)(struct rpc *rpc); /* asks the store; then watches or answers */
+    /* False: look anew. It must not end the call. NULL: every event is a reason to. */
+    bool (*on_event)(struct rpc *rpc, const struct ms_event *event);
+    /* ---- line.c's ---- */
+    struct watch_stream stream;
+    int64_t watches; /* their ids count from 1 */
+};
+
+/* The keys below NAME/, in the call's arena. False: the call was refused, and is over. */
+bool line_keys(struct rpc *rpc, struct v3_span name, struct ms_key_range *out);
+
+/* Reads the oldest of the keys. */
+struct ms_op line_first(const struct ms_key_range *keys);
+
+/* The fields above the line are the caller's to set; line_fini belongs into the call's on_over. */
+void line_init(struct line *line);
+void line_fini(struct line *line);
+
+/* Ends the watches; look follows, in this turn of the loop or the next. */
+void line_look(struct line *line);
+
+/* Behind a look. False: the call was refused, and is over. */
+bool line_watch(struct line *line, const struct watch_request *request);
+
+#endif

@@ -1,0 +1,274 @@
+/*
+ * lock: the service Lock, and campaigns: a candidate gets in line (line.h), and is answered when
+ * nobody is in front of it. It watches the one just before it, so a release wakes one of them.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "apid/v3/line.h"
+#include "apid/v3/services.h"
+
+/* Of the lease that a client gets which names none, as in etcd. */
+#define DEFAULT_TTL_S 60
+
+/* A lease as the end of a key: a sign, hex digits, and a zero behind them. */
+#define LEASE_TEXT_BYTES 18
+
+struct candidate {
+    struct line line;
+    struct v3_campaign_request request; /* of a lock too, without a value */
+    struct ms_key_range key;
+    uint64_t place; /* the key's create revision while it waits; else 0 */
+    /* The parts of the transaction that is under way. */
+    struct ms_compare is_in_line;
+    struct ms_op ops[2];
+    uint8_t key_room[];
+};
+
+static void get_in_line(struct rpc *rpc);
+
+/* ---- giving up ------------------------------------------------------------------------------- */
+
+/* Outlives the call for which it is proposed. */
+struct withdrawal {
+    struct store_proposal proposal;
+    struct ms_compare is_first;
+    struct ms_op txn;
+    struct ms_op delete;
+    uint8_t keys[];
+};
+
+/* If it has failed, the key goes with its lease. */
+static void on_withdrawn(void *ctx, const struct store_result *result)
+{
+    (void)result;
+    free(ctx);
+}
+
+/*
+ * Takes the key of a client that left out of the line, unless it has come to the front: the client
+ * may have asked again elsewhere, and have been told there that it holds the lock.
+ */
+static void withdraw(const struct v3 *v3, const struct candidate *candidate)
+{
+    const size_t key_bytes = candidate->key.key_bytes;
+    struct ms_key_range line = candidate->line.keys;
+    struct withdrawal *w = calloc(1, sizeof(*w) + key_bytes + line.end_bytes);
+
+    if (w == NULL) {
+        return;
+    }
+    line.key = memcpy(w->keys, candidate->key.key, key_bytes); /* the key begins as the line does */
+    line.end = memcpy(w->keys + key_bytes, line.end, line.end_bytes);
+    w->is_first = (struct ms_compare){.target = MS_COMPARE_CREATE,
+                                      .relation = MS_RELATION_GREATER,
+                                      .range = line,
+                                      .number = candidate->place - 1};
+    w->delete = (struct ms_op){.kind = MS_OP_DELETE_RANGE,
+                               .range = {.key = w->keys, .key_bytes = key_bytes}};
+    w->txn = (struct ms_op){
+        .kind = MS_OP_TXN,
+        .txn = {.compares = &w->is_first, .compare_count = 1, .failure = {&w->delete, 1}}};
+    w->proposal = (struct store_proposal){
+        .call = {.done = on_withdrawn,
+                 .ctx = w,
+                 .deadline = ms_clock_add_ms(ms_clock_now(), v3->timeout_ms)},
+        .command.kind = MS_COMMAND_OP,
+        .op = &w->txn};
+    store_propose(v3->store, &w->proposal);
+}
+
+static void on_over(struct rpc *rpc)
+{
+    struct candidate *candidate = rpc->state;
+
+    line_fini(&candidate->line);
+    if (candidate->place != 0) {
+        withdraw(rpc->v3, candidate);
+    }
+}
+
+/* ---- waiting --------------------------------------------------------------------------------- */
+
+static void win(struct rpc *rpc, uint64_t revision)
+{
+    struct candidate *candidate = rpc->state;
+    struct v3_response_header *header = rpc_header(rpc, revision);
+    struct v3_leader_key leader = {
+        .name = candidate->request.name,
+        .key = {.data = candidate->key.key, .len_bytes = candidate->key.key_bytes},
+        .rev = (int64_t)candidate->place,
+        .lease = candidate->request.lease};
+
+    candidate->place = 0;
+    if (rpc->reply.call->id == V3_CALL_LOCK) {
+        rpc_answer(rpc, &(struct v3_lock_response){.header = header, .key = leader.key});
+    } else {
+        rpc_answer(rpc, &(struct v3_campaign_response){.header = header, .leader = &leader});
+    }
+}
+
+/* The key that the last operation of a transaction has read. False: none. */
+static bool key_read(const struct ms_op_result *txn, struct ms_kv *out)
+{
+    struct ms_result_list results = txn->list;
+    struct ms_op_result result;
+    bool has_key = false;
+
+    while (ms_result_list_next(&results, &result)) {
+        has_key = ms_kv_list_next(&result.kvs, out);
+    }
+    return has_key;
+}
+
+static void on_looked(struct rpc *rpc, const struct store_result *result)
+{
+    struct candidate *candidate = rpc->state;
+    struct watch_request wanted = {
+        .range = candidate->key, .from = result->op->revision + 1, .flags = WATCH_NO_PUTS};
+    struct ms_kv before;
+
+    if ((result->op->flags & MS_OP_RESULT_SUCCEEDED) == 0) {
+        get_in_line(rpc); /* its key is gone; if the lease is too, that is the answer */
+    } else if (!key_read(result->op, &before)) {
+        win(rpc, result->op->revision);
+    } else if (line_watch(&candidate->line, &wanted)) {
+        wanted.range = (struct ms_key_range){.key = before.key, .key_bytes = before.key_bytes};
+        (void)line_watch(&candidate->line, &wanted);
+    }
+}
+
+/* If the candidate still has its place: who is just before it. */
+static void look(struct rpc *rpc)
+{
+    struct candidate *candidate = rpc->state;
+    struct ms_op *before = &candidate->ops[0];
+
+    candidate->is_in_line = (struct ms_compare){
+        .target = MS_COMPARE_CREATE, .range = candidate->key, .number = candidate->place};
+    *before = line_first(&candidate->line.keys);
+    before->flags = MS_OP_KEYS_ONLY;
+    before->get.order = MS_ORDER_DESCEND;
+    before->get.filter.max_create_revision = candidate->place - 1;
+    rpc->op = (struct ms_op){
+        .kind = MS_OP_TXN,
+        .txn = {.compares = &candidate->is_in_line, .compare_count = 1, .success = {before, 1}}};
+    rpc_operate(rpc, false, on_looked);
+}
+
+/* ---- getting in line ------------------------------------------------------------------------- */
+
+static void on_in_line(struct rpc *rpc, const struct store_result *result)
+{
+    struct candidate *candidate = rpc->state;
+    struct ms_kv own;
+
+    if (!key_read(result->op, &own)) {
+        rpc_refuse(rpc, V3_ERROR_FAILED);
+        return;
+    }
+    candidate->place = own.create_revision;
+    line_look(&candidate->line);
+}
+
+/* Writes the key unless it is there as it should be, and reads it. One that is keeps its place. */
+static void get_in_line(struct rpc *rpc)
+{
+    struct candidate *candidate = rpc->state;
+    const struct v3_span value = candidate->request.value;
+    const uint64_t lease = (uint64_t)candidate->request.lease;
+    const bool is_negative = candidate->request.lease < 0;
+    const size_t name_bytes = candidate->line.keys.key_bytes;
+    const int lease_bytes =
+        snprintf((char *)candidate->key_room + name_bytes, LEASE_TEXT_BYTES, "%s%" PRIx64,
+                 is_negative ? "-" : "", is_negative ? -lease : lease);
+
+    memcpy(candidate->key_room, candidate->line.keys.key, name_bytes);
+    candidate->key = (struct ms_key_range){.key = candidate->key_room,
+                                           .key_bytes = name_bytes + (size_t)lease_bytes};
+    candidate->place = 0;
+    candidate->is_in_line = (struct ms_compare){.target = MS_COMPARE_VALUE,
+                                                .range = candidate->key,
+                                                .value = value.data,
+                                                .value_bytes = value.len_bytes};
+    candidate->ops[0] = (struct ms_op){
+        .kind = MS_OP_PUT,
+        .range = candidate->key,
+        .put = {.value = value.data, .value_bytes = value.len_bytes, .lease = lease}};
+    candidate->ops[1] =
+        (struct ms_op){.kind = MS_OP_RANGE, .flags = MS_OP_KEYS_ONLY, .range = candidate->key};
+    rpc->op = (struct ms_op){.kind = MS_OP_TXN,
+                             .txn = {.compares = &candidate->is_in_line,
+                                     .compare_count = 1,
+                                     .success = {&candidate->ops[1], 1},
+                                     .failure = {candidate->ops, 2}}};
+    rpc_operate(rpc, false, on_in_line);
+}
+
+static void on_granted(struct rpc *rpc, const struct store_result *result)
+{
+    struct candidate *candidate = rpc->state;
+    struct ms_lease_result lease;
+
+    if (ms_lease_result_decode(result->body, result->body_bytes, &lease) != MS_OK) {
+        rpc_refuse(rpc, V3_ERROR_FAILED);
+        return;
+    }
+    candidate->request.lease = (int64_t)lease.lease;
+    get_in_line(rpc);
+}
+
+static void begin(struct rpc *rpc, const struct v3_campaign_request *request)
+{
+    const struct ms_command grant = {.kind = MS_COMMAND_LEASE_GRANT,
+                                     .lease.ttl_s =
+                                         ms_lease_ttl(DEFAULT_TTL_S, rpc->v3->election_timeout_ms)};
+    struct candidate *candidate;
+    struct ms_key_range keys;
+
+    if (!line_keys(rpc, request->name, &keys)) {
+        return;
+    }
+    candidate =
+        http_alloc(rpc->reply.exchange, sizeof(*candidate) + keys.key_bytes + LEASE_TEXT_BYTES);
+    *candidate =
+        (struct candidate){.line = {.rpc = rpc, .keys = keys, .look = look}, .request = *request};
+    line_init(&candidate->line);
+    rpc->state = candidate;
+    rpc->on_over = on_over;
+    if (request->lease == 0) {
+        rpc_propose(rpc, &grant, on_granted);
+    } else {
+        get_in_line(rpc);
+    }
+}
+
+void v3_election_campaign(struct rpc *rpc)
+{
+    begin(rpc, rpc->request);
+}
+
+void v3_lock(struct rpc *rpc)
+{
+    const struct v3_lock_request *request = rpc->request;
+
+    begin(rpc, &(struct v3_campaign_request){.name = request->name, .lease = request->lease});
+}
+
+/* ---- letting go ------------------------------------------------------------------------------ */
+
+static void on_unlocked(struct rpc *rpc, const struct store_result *result)
+{
+    rpc_answer(rpc, &(struct v3_unlock_response){.header = rpc_header(rpc, result->op->revision)});
+}
+
+void v3_unlock(struct rpc *rpc)
+{
+    const struct v3_span key = ((const struct v3_unlock_request *)rpc->request)->key;
+
+    rpc->op = (struct ms_op){.kind = MS_OP_DELETE_RANGE,
+                             .range = {.key = key.data, .key_bytes = key.len_bytes}};
+    rpc_operate(rpc, false, on_unlocked);
+}

@@ -1,0 +1,323 @@
+/*
+ * requests: see requests.h.
+ */
+#include "apid/v3/requests.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "apid/v3/proto.h"
+#include "apid/v3/services.h"
+#include "apid/v3/unpack.h"
+#include "common/be.h"
+
+/*
+ * What a request may take in memory beside its body: a list of empty messages takes many times it.
+ */
+#define REQUEST_ROOM(body_bytes) ((body_bytes) + ((size_t)1 << 20))
+/* And an answer, for the struct that stands for each key. */
+#define ANSWER_ROOM ((size_t)64 << 20)
+/* And a message beside its value. */
+#define MESSAGE_SLACK_BYTES ((size_t)512 << 10)
+
+/* While so much of a stream's answers is unread, its requests wait. */
+#define UNREAD_BYTES_MAX ((size_t)4 << 20)
+
+static rpc_handler *const handlers[V3_CALL_COUNT] = {
+    [V3_CALL_RANGE] = v3_kv_range,
+    [V3_CALL_PUT] = v3_kv_put,
+    [V3_CALL_DELETE_RANGE] = v3_kv_delete_range,
+    [V3_CALL_TXN] = v3_kv_txn,
+    [V3_CALL_COMPACT] = v3_kv_compact,
+    [V3_CALL_WATCH] = v3_watch,
+    [V3_CALL_LEASE_GRANT] = v3_lease_grant,
+    [V3_CALL_LEASE_REVOKE] = v3_lease_revoke,
+    [V3_CALL_LEASE_KEEP_ALIVE] = v3_lease_keep_alive,
+    [V3_CALL_LEASE_TIME_TO_LIVE] = v3_lease_time_to_live,
+    [V3_CALL_LEASE_LEASES] = v3_lease_leases,
+    [V3_CALL_MEMBER_ADD] = v3_cluster_add,
+    [V3_CALL_MEMBER_REMOVE] = v3_cluster_remove,
+    [V3_CALL_MEMBER_UPDATE] = v3_cluster_update,
+    [V3_CALL_MEMBER_LIST] = v3_cluster_list,
+    [V3_CALL_MEMBER_PROMOTE] = v3_cluster_promote,
+    [V3_CALL_ALARM] = v3_maintenance_alarm,
+    [V3_CALL_STATUS] = v3_maintenance_status,
+    [V3_CALL_DEFRAGMENT] = v3_maintenance_defragment,
+    [V3_CALL_HASH] = v3_maintenance_hash,
+    [V3_CALL_HASH_KV] = v3_maintenance_hash,
+    [V3_CALL_SNAPSHOT] = v3_maintenance_snapshot,
+    [V3_CALL_MOVE_LEADER] = v3_maintenance_move_leader,
+    [V3_CALL_DOWNGRADE] = v3_maintenance_downgrade,
+    [V3_CALL_LOCK] = v3_lock,
+    [V3_CALL_UNLOCK] = v3_unlock,
+    [V3_CALL_CAMPAIGN] = v3_election_campaign,
+    [V3_CALL_PROCLAIM] = v3_election_proclaim,
+    [V3_CALL_LEADER] = v3_election_leader,
+    [V3_CALL_OBSERVE] = v3_election_observe,
+    [V3_CALL_RESIGN] = v3_election_resign,
+    [V3_CALL_AUTHENTICATE] = v3_auth_authenticate,
+    [V3_CALL_AUTH_DISABLE] = v3_auth_disable,
+    [V3_CALL_AUTH_STATUS] = v3_auth_status,
+    [V3_CALL_HEALTH_CHECK] = v3_health_check,
+    [V3_CALL_HEALTH_WATCH] = v3_health_watch,
+    [V3_CALL_REFLECT] = v3_reflection_info,
+    [V3_CALL_REFLECT_ALPHA] = v3_reflection_info,
+};
+
+/* ---- one request ----------------------------------------------------------------------------- */
+
+/* A learner answers only what needs no vote, as etcd's does: clients then go to another member. */
+static bool learner_serves(const struct rpc *rpc)
+{
+    switch (rpc->reply.call->id) {
+    case V3_CALL_STATUS:
+    case V3_CALL_SNAPSHOT:
+    case V3_CALL_HEALTH_CHECK:
+    case V3_CALL_HEALTH_WATCH:
+    case V3_CALL_REFLECT:
+    case V3_CALL_REFLECT_ALPHA:
+        return true;
+    case V3_CALL_RANGE:
+        return ((const struct v3_range_request *)rpc->request)->serializable;
+    default:
+        return false;
+    }
+}
+
+/* Has a request answered that is understood. */
+static void serve(struct rpc *rpc)
+{
+    const struct ms_raft_status *raft = v3_look_at_raft(rpc->v3);
+    rpc_handler *handler = handlers[rpc->reply.call->id];
+
+    if (handler == NULL) {
+        rpc_refuse(rpc, V3_ERROR_NOT_SERVED);
+    } else if (raft->is_learner != 0 && !learner_serves(rpc)) {
+        rpc_refuse(rpc, V3_ERROR_LEARNER);
+    } else if (raft->leader == 0 && rpc_wants_leader(rpc)) {
+        rpc_refuse(rpc, V3_ERROR_NO_LEADER);
+    } else {
+        rpc->arena.limit_bytes = ANSWER_ROOM;
+        handler(rpc);
+    }
+}
+
+/* In JSON a request is longer than it will be in the log. */
+static bool is_too_large(const struct rpc *rpc, size_t len_bytes)
+{
+    return len_bytes > rpc->v3->request_max &&
+           v3_proto.room(rpc->reply.call->request, rpc->request) > rpc->v3->request_max;
+}
+
+/* Has the message at the front of *text handled, and moves that on. */
+static void handle_message(struct rpc *rpc, struct v3_span *text)
+{
+    const struct v3_type *type = rpc->reply.call->request;
+    const size_t len_bytes = text->len_bytes;
+    struct ms_err err = {.text = ""};
+    void *request;
+    int rc = MS_EFULL;
+
+    rpc->is_busy = true;
+    rpc->has_taken = true;
+    rpc->started = ms_clock_now();
+    v3_arena_init(&rpc->arena, REQUEST_ROOM(len_bytes));
+    request = v3_arena_take(&rpc->arena, type->struct_bytes);
+    rpc->request = request;
+    if (request != NULL) {
+        rc = rpc->reply.codec->decode(type, text, &rpc->arena, request, &err);
+    }
+    if (rc == MS_EFULL || (rc == MS_OK && is_too_large(rpc, len_bytes))) {
+        rpc_refuse(rpc, V3_ERROR_TOO_LARGE);
+    } else if (rc != MS_OK) {
+        rpc_end(rpc, V3_INVALID_ARGUMENT,
+                rc == MS_EAGAIN ? "unexpected end of the request" : err.text);
+    } else {
+        serve(rpc);
+    }
+}
+
+/* ---- one after the other --------------------------------------------------------------------- */
+
+/* The call's requests are being taken, further up on the stack: see rpc_go_on. */
+struct rpc_turn {
+    struct rpc *rpc; /* NULL: it is over */
+    struct rpc_turn *outer;
+};
+
+static struct rpc_turn *turn_of(const struct rpc *rpc)
+{
+    struct rpc_turn *turn = rpc->v3->turn;
+
+    while (turn != NULL && turn->rpc != rpc) {
+        turn = turn->outer;
+    }
+    return turn;
+}
+
+static size_t message_bytes_max(const struct rpc *rpc)
+{
+    return rpc->v3->request_max + MESSAGE_SLACK_BYTES;
+}
+
+/* Takes the next request. False: there is none now. */
+static bool take_framed(struct rpc *rpc)
+{
+    const size_t len_max = message_bytes_max(rpc);
+    struct v3_span *requests = &rpc->requests;
+    enum v3_error error = V3_ERROR_NONE;
+    struct v3_span message;
+    bool is_packed;
+
+    if (requests->len_bytes < REPLY_FRAME_BYTES) {
+        return false;
+    }
+    message = (struct v3_span){.data = requests->data + REPLY_FRAME_BYTES,
+                               .len_bytes = ms_be_get_u32(requests->data + 1)};
+    is_packed = requests->data[0] != 0;
+    if (message.len_bytes > len_max) {
+        rpc_refuse(rpc, V3_ERROR_MESSAGE_TOO_LARGE);
+        return true;
+    }
+    if (message.len_bytes > requests->len_bytes - REPLY_FRAME_BYTES ||
+        (is_packed && !unpack_may_begin(rpc))) {
+        return false;
+    }
+    requests->data += REPLY_FRAME_BYTES + message.len_bytes;
+    requests->len_bytes -= REPLY_FRAME_BYTES + message.len_bytes;
+    if (is_packed) {
+        error = unpack_message(rpc, len_max, &message);
+    }
+    if (error != V3_ERROR_NONE) {
+        rpc_refuse(rpc, error);
+    } else {
+        handle_message(rpc, &message);
+    }
+    return true;
+}
+
+static bool take_request(struct rpc *rpc)
+{
+    if (reply_is_grpc(&rpc->reply)) {
+        return take_framed(rpc);
+    }
+    if (rpc->requests.len_bytes == 0 && rpc->has_taken) {
+        return false; /* no text at all is an empty request */
+    }
+    handle_message(rpc, &rpc->requests);
+    return true;
+}
+
+/* No request is there to be taken: the call waits for more, or is over. */
+static void rest(struct rpc *rpc)
+{
+    const bool is_empty = rpc->requests.len_bytes == 0;
+
+    if (is_empty && rpc->inbox != NULL) {
+        free(rpc->inbox);
+        rpc->inbox = NULL;
+        http_keep(rpc->reply.exchange, 0);
+    }
+    if (!rpc->is_last || ms_queue_holds(&rpc->packed) || (rpc->lasts && is_empty)) {
+        return;
+    }
+    if (is_empty && (rpc->has_taken || rpc->reply.call->streams == V3_STREAMS_BOTH)) {
+        rpc_end(rpc, V3_OK, "");
+    } else {
+        rpc_refuse(rpc, V3_ERROR_CUT_OFF);
+    }
+}
+
+static bool may_take(const struct rpc *rpc)
+{
+    return !rpc->is_busy &&
+           (!rpc->has_sent || http_unsent(rpc->reply.exchange) <= UNREAD_BYTES_MAX);
+}
+
+void rpc_go_on(struct rpc *rpc)
+{
+    struct v3 *v3 = rpc->v3;
+    struct rpc_turn turn = {.rpc = rpc, .outer = v3->turn};
+
+    if (turn_of(rpc) != NULL) {
+        return; /* the loop that took the last request goes on, further up on the stack */
+    }
+    v3->turn = &turn;
+    while (turn.rpc != NULL && may_take(rpc)) {
+        if (!take_request(rpc)) {
+            rest(rpc);
+            break;
+        }
+    }
+    v3->turn = turn.outer;
+}
+
+/* ---- their bytes ----------------------------------------------------------------------------- */
+
+/* Of gRPC's messages at the front, those that are there as a whole or will never be. */
+static size_t whole_bytes(const struct rpc *rpc, const uint8_t *body, size_t len_bytes)
+{
+    size_t at = 0;
+
+    while (len_bytes - at >= REPLY_FRAME_BYTES) {
+        const size_t message_bytes = ms_be_get_u32(body + at + 1);
+
+        if (message_bytes > message_bytes_max(rpc)) {
+            return len_bytes;
+        }
+        if (message_bytes > len_bytes - at - REPLY_FRAME_BYTES) {
+            break;
+        }
+        at += REPLY_FRAME_BYTES + message_bytes;
+    }
+    return at;
+}
+
+/* Puts them behind those that wait. False: no memory. */
+static bool add_to_inbox(struct rpc *rpc, const uint8_t *data, size_t len_bytes)
+{
+    const size_t waiting_bytes = rpc->requests.len_bytes;
+    uint8_t *inbox = malloc(waiting_bytes + len_bytes);
+
+    if (inbox == NULL) {
+        return false;
+    }
+    if (waiting_bytes > 0) {
+        memcpy(inbox, rpc->requests.data, waiting_bytes);
+    }
+    memcpy(inbox + waiting_bytes, data, len_bytes);
+    if (rpc->is_busy && rpc->spent == NULL) {
+        rpc->spent = rpc->inbox; /* the request that is being answered may point into it */
+    } else {
+        free(rpc->inbox);
+    }
+    rpc->inbox = inbox;
+    rpc->requests = (struct v3_span){.data = inbox, .len_bytes = waiting_bytes + len_bytes};
+    http_keep(rpc->reply.exchange, rpc->requests.len_bytes);
+    return true;
+}
+
+/* Half a message stays with http/, which bounds how long it may take and what all of them hold. */
+size_t requests_take(void *memory, const uint8_t *body, size_t len_bytes, bool is_last)
+{
+    struct rpc *rpc = memory;
+    const size_t used_bytes = is_last ? len_bytes : whole_bytes(rpc, body, len_bytes);
+
+    rpc->is_last = is_last;
+    if (used_bytes > 0 && !add_to_inbox(rpc, body, used_bytes)) {
+        rpc_refuse(rpc, V3_ERROR_BUSY);
+    } else {
+        rpc_go_on(rpc);
+    }
+    return used_bytes;
+}
+
+void requests_drop(struct rpc *rpc)
+{
+    struct rpc_turn *turn = turn_of(rpc);
+
+    if (turn != NULL) {
+        turn->rpc = NULL;
+    }
+    free(rpc->inbox);
+}
