@@ -1,18 +1,32 @@
 #!/bin/sh
-# Installs the Debian packages that building, testing and benchmarking need. Asks nothing, and does
-# nothing when they are all there. `install-deps.sh --print` only lists what is missing. ROCKSDB=0 in
-# the environment does without RocksDB.
+# Installs Debian packages: install-deps.sh [--print] [SET | PACKAGE]...
+# A SET is what one kind of work needs: build (the default), test, bench, fuzz or lint. Asks nothing,
+# and does nothing when all are there. --print only lists what is missing. ROCKSDB=0 in the
+# environment does without RocksDB.
 set -eu
 
 build="gcc make pkg-config libc6-dev libuv1-dev libh2o-evloop-dev libh2o-dev-common libnghttp2-dev
 liblmdb-dev libsodium-dev libjansson-dev libxxhash-dev libzstd-dev zlib1g-dev libinih-dev
-libsystemd-dev libssl-dev"
-test="libcriterion-dev libcurl4-openssl-dev curl openssl iproute2 socat procps util-linux python3"
+libsystemd-dev libssl-dev libcurl4-openssl-dev"
 [ "${ROCKSDB:-1}" = 0 ] || build="$build librocksdb-dev"
-want="$build $test"
-if [ "${MS_DEPS:-}" = all ]; then
-    want="$want clang libclang-rt-14-dev clang-format clang-tidy cppcheck wrk nghttp2-client etcd-server systemd"
+
+print=false
+if [ "${1:-}" = --print ]; then
+    print=true
+    shift
 fi
+want=""
+for word in "${@:-build}"; do
+    case $word in
+    build) more=$build ;;
+    test) more="$build libcriterion-dev curl openssl iproute2 socat procps util-linux python3 python3-etcd3gw" ;;
+    bench) more="$build python3 wrk nghttp2-client etcd-server" ;;
+    fuzz) more="$build clang libclang-rt-14-dev" ;;
+    lint) more="$build clang-format clang-tidy cppcheck" ;;
+    *) more=$word ;;
+    esac
+    want="$want $more"
+done
 
 missing=""
 for package in $want; do
@@ -21,13 +35,13 @@ for package in $want; do
     [ "$status" = "install ok installed" ] || missing="$missing $package"
 done
 
-if [ "${1:-}" = --print ]; then
+if $print; then
     echo "${missing# }"
     exit 0
 fi
 [ -n "$missing" ] || exit 0
 
-echo "installing:$missing" >&2
+echo "installing, in a minute or so:$missing" >&2
 run=""
 if [ "$(id -u)" -ne 0 ]; then
     command -v sudo >/dev/null || {

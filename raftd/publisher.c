@@ -19,6 +19,19 @@ void publisher_set_members(struct publisher *publisher, const struct membership 
     publisher->members_changed = true;
 }
 
+void publisher_suggest_client_urls(struct publisher *publisher, node_id id,
+                                   const char urls[static MS_CLIENT_URLS_BYTES])
+{
+    for (uint32_t i = 0; i < publisher->status.member_count; i++) {
+        struct ms_status_member *member = &publisher->status.members[i];
+
+        if (member->id == id && member->client_urls[0] == '\0') {
+            memcpy(member->client_urls, urls, sizeof(member->client_urls));
+            publisher->members_changed = true;
+        }
+    }
+}
+
 static enum ms_raft_role role_of(enum raft_state state)
 {
     switch (state) {

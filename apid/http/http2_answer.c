@@ -11,7 +11,7 @@
 #include "common/clock.h"
 
 /* :status, server, date, content-length, and what http_add_headers adds; then trailers. */
-#define FIELDS_MAX (12 + ANSWER_TRAILERS_MAX)
+#define FIELDS_MAX (12 + HTTP_CORS_HEADERS_MAX + ANSWER_TRAILERS_MAX)
 #define DIGITS_MAX 20
 
 /* Names stay where they are; values are copied by nghttp2. */
@@ -103,11 +103,12 @@ static size_t add_head(struct http2_stream *stream, const struct answer *answer,
     h2o_timestamp_t now;
     size_t count = 0;
 
-    if (answer->type != ANSWER_GRPC) { /* whose clients look at neither */
+    if (answer->type != ANSWER_GRPC) { /* whose clients look at none of these */
         h2o_get_timestamp(context, &stream->pool, &now);
         fields[count++] = field_of(H2O_STRLIT("server"), context->globalconf->server_name.base,
                                    context->globalconf->server_name.len);
         fields[count++] = field_of(H2O_STRLIT("date"), now.str->rfc1123, H2O_TIMESTR_RFC1123_LEN);
+        http_add_cors(stream->connection->server, &stream->pool, &stream->headers, &headers);
     }
     http_add_headers(&stream->pool, &headers, answer);
     for (size_t i = 0; i < headers.size; i++) {

@@ -99,18 +99,27 @@ static void on_confirmed(struct rpc *rpc, const struct store_result *result)
 }
 
 /* A read of the store tells that this member knows all that was decided until now. */
+static void confirm(struct rpc *rpc, rpc_next *next)
+{
+    static const uint8_t any_key;
+
+    rpc->op = (struct ms_op){
+        .kind = MS_OP_RANGE, .flags = MS_OP_COUNT_ONLY, .range = {.key = &any_key, .key_bytes = 1}};
+    rpc_operate(rpc, false, next);
+}
+
+/* A node that is starting knows no member yet, which would be no answer to give. */
 void v3_cluster_list(struct rpc *rpc)
 {
     const struct v3_member_list_request *request = rpc->request;
-    static const uint8_t any_key;
+    struct v3_member *members;
+    size_t count;
 
-    if (!request->linearizable) {
+    if (request->linearizable || !show_members(rpc, &members, &count) || count == 0) {
+        confirm(rpc, on_confirmed);
+    } else {
         answer_members(rpc);
-        return;
     }
-    rpc->op = (struct ms_op){
-        .kind = MS_OP_RANGE, .flags = MS_OP_COUNT_ONLY, .range = {.key = &any_key, .key_bytes = 1}};
-    rpc_operate(rpc, false, on_confirmed);
 }
 
 /* ---- changes ----------------------------------------------------------------------------- */
@@ -190,7 +199,7 @@ static bool sole_url(const struct v3_span *urls, size_t count, struct v3_span *o
  * The id is chosen here: above all there are, and so the place of the new member in --cluster. If
  * two are added at a time, the leader refuses the second one.
  */
-void v3_cluster_add(struct rpc *rpc)
+static void add(struct rpc *rpc, const struct store_result *result)
 {
     const struct v3_member_add_request *request = rpc->request;
     struct v3_member *members;
@@ -199,6 +208,7 @@ void v3_cluster_add(struct rpc *rpc)
     node_id id = 0;
     bool has_learner = false;
 
+    (void)result;
     if (!sole_url(request->peer_urls.items, request->peer_urls.count, &url)) {
         rpc_refuse(rpc, V3_ERROR_BAD_MEMBER_URLS);
         return;
@@ -217,6 +227,11 @@ void v3_cluster_add(struct rpc *rpc)
     }
     rpc_change_member(rpc, request->is_learner ? MS_MEMBER_ADD_LEARNER : MS_MEMBER_ADD_VOTER,
                       id + 1, url, on_added);
+}
+
+void v3_cluster_add(struct rpc *rpc)
+{
+    confirm(rpc, add);
 }
 
 void v3_cluster_remove(struct rpc *rpc)

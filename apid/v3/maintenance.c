@@ -140,7 +140,7 @@ void v3_maintenance_status(struct rpc *rpc)
 struct hashing {
     uint64_t sum; /* each part is hashed with the sum of all before as its seed */
     size_t next_bytes;
-    uint8_t next[MS_KEY_BYTES_MAX + 1]; /* the first key that is not in it yet */
+    uint8_t next[MS_KEY_BYTES_MAX]; /* where the next page begins */
 };
 
 static void add_to_hash(struct hashing *hashing, const struct ms_kv *kv)
@@ -167,21 +167,23 @@ static void read_hash_page(struct rpc *rpc)
 
 static void on_hash_page(struct rpc *rpc, const struct store_result *result)
 {
+    const bool has_more = (result->op->flags & MS_OP_RESULT_MORE) != 0;
     struct ms_kv_list kvs = result->op->kvs;
     struct hashing *hashing = rpc->state;
     struct ms_kv kv;
 
     while (ms_kv_list_next(&kvs, &kv)) {
-        add_to_hash(hashing, &kv);
-        /* The next key in order is this one and a zero byte. */
-        memcpy(hashing->next, kv.key, kv.key_bytes);
-        hashing->next[kv.key_bytes] = 0;
-        hashing->next_bytes = kv.key_bytes + 1;
+        if (has_more && kvs.count == 0) { /* the last key of a page begins the next */
+            memcpy(hashing->next, kv.key, kv.key_bytes);
+            hashing->next_bytes = kv.key_bytes;
+        } else {
+            add_to_hash(hashing, &kv);
+        }
     }
     if (rpc->op.get.revision == 0) {
         rpc->op.get.revision = result->op->revision; /* all of it as of one moment */
     }
-    if ((result->op->flags & MS_OP_RESULT_MORE) != 0 && hashing->next_bytes <= MS_KEY_BYTES_MAX) {
+    if (has_more) {
         read_hash_page(rpc);
         return;
     }

@@ -282,7 +282,11 @@ void rpc_begin(struct v3 *v3, const struct reply *reply, const struct request_in
         /* It outlives its input (http_mind_client), and so takes a copy of what it needs. */
         rpc->wants_leader = says_hasleader(exchange);
         streams_add(rpc, input->timeout_ms);
-        (void)requests_take(rpc, body.data, body.len_bytes, !input->is_partial);
+        if (rpc->wants_leader && v3_look_at_raft(v3)->leader == 0) {
+            rpc_refuse(rpc, V3_ERROR_NO_LEADER); /* its first request may never come */
+        } else {
+            (void)requests_take(rpc, body.data, body.len_bytes, !input->is_partial);
+        }
     } else {
         rpc->requests = body;
         rpc->is_last = true;

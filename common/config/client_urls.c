@@ -9,28 +9,13 @@
 
 #include "common/config/peer_url.h"
 
-/* A client's URL is a peer's, or the same with https. */
-static bool is_valid(const char *url, size_t url_bytes)
-{
-    static const char secure[] = "https";
-    char plain[MS_CLIENT_URLS_BYTES];
-    const size_t skip = url_bytes > strlen(secure) && memcmp(url, secure, strlen(secure)) == 0;
-    struct ms_peer_url parsed;
-
-    if (url_bytes >= sizeof(plain)) {
-        return false;
-    }
-    memcpy(plain, url, url_bytes);
-    memcpy(plain + skip, "http", skip * strlen("http"));
-    return ms_peer_url_parse(plain + skip, url_bytes - skip, &parsed) == MS_OK;
-}
-
 bool ms_client_urls_are_valid(const char *urls)
 {
     for (;;) {
         const size_t url_bytes = strcspn(urls, ",");
+        struct ms_peer_url parsed;
 
-        if (!is_valid(urls, url_bytes)) {
+        if (ms_peer_url_parse(urls, url_bytes, &parsed) != MS_OK) {
             return false;
         }
         if (urls[url_bytes] == '\0') {

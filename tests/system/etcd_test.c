@@ -5,9 +5,12 @@
  */
 #include "tests/system/fixture.h"
 
+#include <poll.h>
 #include <signal.h>
+#include <unistd.h>
 
 #include "common/base64.h"
+#include "common/clock.h"
 #include "tests/support/admin.h"
 
 SYSTEM_SUITE(etcd);
@@ -173,7 +176,7 @@ Test(etcd, requests_that_make_no_sense_change_nothing)
         {"/v3/kv/range", "{\"key\":\"YQ==\",\"sort_order\":7}", 400},
         {"/v3/kv/txn", "{\"compare\":[{\"key\":\"YQ==\",\"target\":9}]}", 400},
         {"/v3/kv/nothing", "{}", 404},
-        {"/v3/watch", "{}", 501},
+        {"/v3/auth/user/list", "{}", 501},
         {"/v3/maintenance/downgrade", "{\"action\":\"ENABLE\",\"version\":\"3.5\"}", 400},
         {"/v3/auth/authenticate", "{}", 400},
     };
@@ -184,5 +187,151 @@ Test(etcd, requests_that_make_no_sense_change_nothing)
     }
     ASSERT_STATUS(call("/v3/kv/range", "{\"key\":\"AA==\",\"range_end\":\"AA==\"}"), 200);
     cr_assert_str_eq(field("header", "revision"), "1");
+    node_finish(&node);
+}
+
+/* ---- locks and elections --------------------------------------------------------------------- */
+
+/* Begins a call whose answer takes its time, on a connection of its own. */
+static int begin_call(const char *path, const char *body)
+{
+    const int fd = http_raw_connect(node.port);
+
+    cr_assert_gt(dprintf(fd, "POST %s HTTP/1.1\r\nHost: x\r\nContent-Length: %zu\r\n\r\n%s", path,
+                         strlen(body), body),
+                 0);
+    return fd;
+}
+
+/* Reads until the text has come. */
+static void expect_text(int fd, const char *text)
+{
+    struct pollfd wait = {.fd = fd, .events = POLLIN};
+    char got[4096] = "";
+
+    for (size_t at = 0; strstr(got, text) == NULL; at++) {
+        cr_assert(at + 1 < sizeof(got) && poll(&wait, 1, NODE_DEADLINE_MS) == 1 &&
+                      read(fd, got + at, 1) == 1,
+                  "no %s in: %s", text, got);
+    }
+}
+
+/* Leases 1 to 3, and a watch of the line "/l". */
+static int start_line(void)
+{
+    int events;
+
+    node_start(&node, "--request-timeout", "60s", NULL);
+    ASSERT_STATUS(call("/v3/lease/grant", "{\"TTL\":600,\"ID\":1}"), 200);
+    ASSERT_STATUS(call("/v3/lease/grant", "{\"TTL\":600,\"ID\":2}"), 200);
+    ASSERT_STATUS(call("/v3/lease/grant", "{\"TTL\":600,\"ID\":3}"), 200);
+    events = http_raw_connect(node.port);
+    cr_assert_gt(
+        dprintf(events, "GET /l/?watch=true&prefix=true&from=1 HTTP/1.1\r\nHost: x\r\n\r\n"), 0);
+    return events;
+}
+
+/* Until so many watches are there: each waiting candidate has two. */
+static void await_watches(const char *count)
+{
+    const struct ms_instant start = ms_clock_now();
+    char line[64];
+
+    (void)snprintf(line, sizeof(line), "\nmetastore_watches %s\n", count);
+    do {
+        cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), NODE_DEADLINE_MS);
+        ASSERT_STATUS(http_get(client, "/metrics", &answer), 200);
+    } while (strstr(answer.body, line) == NULL);
+}
+
+Test(etcd, a_lock_goes_to_the_next_who_still_waits)
+{
+    const int events = start_line();
+    int second;
+    int third;
+
+    ASSERT_STATUS(call("/v3/lock/lock", "{\"name\":\"L2w=\",\"lease\":1}"), 200);
+    second = begin_call("/v3/lock/lock", "{\"name\":\"L2w=\",\"lease\":2}");
+    await_watches("3");
+    third = begin_call("/v3/lock/lock", "{\"name\":\"L2w=\",\"lease\":3}");
+    await_watches("5");
+    (void)close(second);
+    expect_text(events, "event: delete\ndata: {\"key\":\"/l/2\"");
+    (void)admin_kill_worker(&node, "storaged", SIGKILL);
+    (void)admin_kill_worker(&node, "raftd", SIGKILL);
+    ASSERT_STATUS(call("/v3/lease/revoke", "{\"ID\":1}"), 200);
+    cr_assert_str_eq(field("header", "revision"), "6");
+    expect_text(third, "\"revision\":\"6\""); /* and not before */
+    expect_text(third, "\"key\":\"L2wvMw==\"");
+    (void)close(third);
+    (void)close(events);
+    node_finish(&node);
+}
+
+Test(etcd, a_candidate_whose_lease_ends_stops_waiting)
+{
+    const int events = start_line();
+    int second;
+
+    ASSERT_STATUS(call("/v3/lock/lock", "{\"name\":\"L2w=\"}"), 200);
+    second = begin_call("/v3/lock/lock", "{\"name\":\"L2w=\",\"lease\":2}");
+    expect_text(events, "/l/2\"");
+    ASSERT_STATUS(call("/v3/lease/revoke", "{\"ID\":2}"), 200);
+    expect_text(second, "requested lease not found");
+    (void)close(second);
+    (void)close(events);
+    node_finish(&node);
+}
+
+Test(etcd, observers_hear_what_leaders_say)
+{
+    static const char first[] = "{\"leader\":{\"key\":\"L2wvMQ==\",\"rev\":2},\"value\":\"bbbb\"}";
+    const int events = start_line();
+    const int observer = begin_call("/v3/election/observe", "{\"name\":\"L2w=\"}");
+    int second;
+
+    ASSERT_STATUS(
+        call("/v3/election/campaign", "{\"name\":\"L2w=\",\"lease\":1,\"value\":\"aaaa\"}"), 200);
+    expect_text(observer, "aaaa");
+    second =
+        begin_call("/v3/election/campaign", "{\"name\":\"L2w=\",\"lease\":2,\"value\":\"cccc\"}");
+    expect_text(events, "/l/2\"");
+    ASSERT_STATUS(call("/v3/election/proclaim", first), 200);
+    expect_text(observer, "bbbb");
+    ASSERT_STATUS(call("/v3/election/resign", first), 200);
+    expect_text(observer, "cccc");
+    expect_text(second, "\"rev\":\"3\"");
+    ASSERT_STATUS(call("/v3/election/proclaim", first), 500);
+    cr_assert_str_eq(field("message", NULL), "election: not leader");
+    (void)close(second);
+    (void)close(observer);
+    (void)close(events);
+    node_finish(&node);
+}
+
+/* ---- browsers -------------------------------------------------------------------------------- */
+
+static bool may_be_read_by(const char *origin)
+{
+    const int fd = http_raw_connect(node.port);
+    char reply[2048] = "";
+    bool closed;
+
+    cr_assert_gt(dprintf(fd,
+                         "OPTIONS /a HTTP/1.1\r\nHost: x\r\nConnection: close\r\nOrigin: %s\r\n"
+                         "Access-Control-Request-Method: PUT\r\n\r\n",
+                         origin),
+                 0);
+    (void)http_raw_read(fd, reply, sizeof(reply) - 1, NODE_DEADLINE_MS, &closed);
+    (void)close(fd);
+    cr_assert_not_null(strstr(reply, " 200 "), "%s", reply);
+    return strstr(reply, "access-control-allow-origin: ") != NULL;
+}
+
+Test(etcd, only_the_origins_that_are_named_may_read)
+{
+    node_start(&node, "--cors", "https://a.example,https://b.example", NULL);
+    cr_assert(may_be_read_by("https://b.example"));
+    cr_assert_not(may_be_read_by("https://b.example.org"));
     node_finish(&node);
 }

@@ -392,8 +392,7 @@ Test(request, a_member_is_added_with_the_url_in_the_body)
         {"http://h:1\n\n", "http://h:1"},
     };
     static const char *const bad[] = {
-        NULL,          "",           "\n",           "h:1",
-        "https://h:1", "http://h:0", "http://h:1/x", "http://h:1 http://i:1"};
+        NULL, "", "\n", "h:1", "ftp://h:1", "http://h:0", "http://h:1/x", "http://h:1 http://i:1"};
     struct request_input input = {.method = text("POST"), .target = text("/4")};
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {

@@ -9,6 +9,8 @@ static const char *const names[] = {
     "kv.proto",
     "auth.proto",
     "rpc.proto",
+    "v3lock.proto",
+    "v3election.proto",
     "grpc/health/v1/health.proto",
     "grpc/reflection/v1/reflection.proto",
     "grpc/reflection/v1alpha/reflection.proto",

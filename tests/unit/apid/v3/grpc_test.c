@@ -8,10 +8,10 @@ static struct http2_client client;
 
 static void start(const char *body, size_t body_bytes)
 {
-    fixture_start(2000);
+    fixture_start(FIXTURE_PATIENCE_MS);
     http2_client_start(&client, NULL, 0);
     client.content_type = "application/grpc";
-    client.timeout = "5S";
+    client.timeout = "5M";
     client.turn = fixture_turn;
     client.body = body;
     client.body_bytes = body_bytes;
@@ -263,6 +263,92 @@ Test(grpc, requests_of_a_stream_are_answered_in_order)
     fixture_apply(id, MS_RESULT_LEASE_NOT_FOUND, 7);
     EXPECT("\x10\6)");
     EXPECT("[grpc-status=0 ]end");
+}
+
+Test(grpc, renewals_do_not_wait_for_each_other_but_their_answers_do)
+{
+    struct ms_command command;
+    struct ms_op_id first;
+
+    START("\0\0\0\0\2\x08\5\0\0\0\0\2\x08\6");
+    call("/etcdserverpb.Lease/LeaseKeepAlive");
+    first = expect_command(&command);
+    fixture_apply(expect_command(&command), MS_RESULT_LEASE_NOT_FOUND, 7);
+    fixture_wait_for(1);
+    fixture_apply(first, MS_RESULT_LEASE_NOT_FOUND, 7);
+    EXPECT("\x10\6)[grpc-status=0 ]end");
+    EXPECT("\x10\5\0");
+    cr_assert_eq(fixture.apid.v3.renewals, 0);
+}
+
+/* Far more than a stream may hold: the client waits for its window, and nothing is refused. */
+Test(grpc, a_client_that_sends_faster_than_it_is_served_is_held_back)
+{
+    enum {
+        COUNT = 20000,
+        BYTES = 64
+    };
+    static char body[COUNT * BYTES];
+    struct ms_command command;
+
+    for (size_t i = 0; i < COUNT; i++) { /* lease 5, and a field that nobody knows */
+        memcpy(body + i * BYTES, "\0\0\0\0\x3b\x08\5\x7a\x37", 9);
+    }
+    start(body, sizeof(body));
+    call("/etcdserverpb.Lease/LeaseKeepAlive");
+    for (int i = 0; i < 200; i++) {
+        http2_turn(&client);
+    }
+    cr_assert_gt(client.body_bytes, sizeof(body) - 100000);
+    for (size_t i = 0; i < COUNT; i++) {
+        client.log_bytes = 0;
+        fixture_apply(expect_command(&command), MS_RESULT_LEASE_NOT_FOUND, 7);
+    }
+    EXPECT("[grpc-status=0 ]end");
+}
+
+Test(grpc, half_a_message_of_a_stream_has_its_time_to_arrive)
+{
+    fixture.arrival_ms = 50;
+    START("\0\0\0\0\2\x08");
+    client.body_ends = false;
+    call("/etcdserverpb.Lease/LeaseKeepAlive");
+    EXPECT("reset");
+}
+
+Test(grpc, a_stream_ends_at_its_deadline)
+{
+    START("\0\0\0\0\0");
+    client.timeout = "50m";
+    call("/grpc.health.v1.Health/Watch");
+    EXPECT("grpc-status=4 ");
+}
+
+Test(grpc, a_stream_that_wants_a_leader_hears_of_none_before_it_asks)
+{
+    START("");
+    client.body_ends = false;
+    client.header = "hasleader";
+    client.header_value = "true";
+    call("/etcdserverpb.Watch/Watch");
+    EXPECT("grpc-message=etcdserver: no leader");
+}
+
+Test(grpc, a_stream_that_is_not_read_hears_why_it_ends)
+{
+    nghttp2_settings_entry window = {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, 0};
+
+    fixture.stall_ms = 50;
+    START("\0\0\0\0\0");
+    cr_assert_eq(nghttp2_submit_settings(client.session, 0, &window, 1), 0);
+    call("/grpc.health.v1.Health/Watch");
+    EXPECT("[:status=200 ]");
+    while (http_open_exchanges(fixture.apid.http) > 0) {
+        http2_turn(&client);
+    }
+    window.value = 1000;
+    cr_assert_eq(nghttp2_submit_settings(client.session, 0, &window, 1), 0);
+    EXPECT("grpc-status=14 grpc-message=etcdserver: the stream was not read for too long");
 }
 
 Test(grpc, a_client_that_leaves_ends_its_stream)

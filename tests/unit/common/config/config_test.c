@@ -257,7 +257,8 @@ Test(config, wrong_values_are_refused_by_name)
         {"--cluster", "http://a:1, http://b:1"},
         {"--cluster", "http://[::1]:1,http://[::1]:2,http://[::1]:1/"},
         {"--cluster", "http://127.0.0.1:1,http://a:1"},
-        {"--cluster", "https://a:1"},
+        {"--cluster", "ftp://a:1"},
+        {"--cluster", "http://127.0.0.1:1,https://127.0.0.1:1"},
     };
 
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {

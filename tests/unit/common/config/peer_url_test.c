@@ -49,7 +49,7 @@ Test(peer_url, anything_else_is_refused_and_changes_nothing)
         "/",
         "http://",
         "a:1",
-        "https://a:1",
+        "httpss://a:1",
         "HTTP://a:1",
         "http://a",
         "http://a:",
@@ -104,4 +104,14 @@ Test(peer_url, loopback_is_what_can_be_nothing_else)
         cr_assert_eq(parse(rows[i].url, &url), MS_OK, "%s", rows[i].url);
         cr_assert_eq(ms_peer_url_is_loopback(&url), rows[i].loopback, "%s", rows[i].url);
     }
+}
+
+Test(peer_url, https_is_another_spelling)
+{
+    struct ms_peer_url url;
+
+    cr_assert_eq(ms_peer_url_parse("https://a:1", strlen("https://a:1"), &url), MS_OK);
+    cr_assert_str_eq(url.host, "a");
+    cr_assert(ms_peer_url_is_same(url.text, "http://a:1"));
+    cr_assert_not(ms_peer_url_is_same(url.text, "https://a:2"));
 }

@@ -39,7 +39,7 @@ Test(peer_dial, everything_else_is_refused)
 {
     static const char *const urls[] = {
         "",
-        "https://127.0.0.1:9021",
+        "ftp://127.0.0.1:9021",
         "http://127.0.0.1",
         "http://127.0.0.1:0",
         "http://[::1:9021",

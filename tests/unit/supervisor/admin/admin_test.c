@@ -280,7 +280,7 @@ Test(admin_member, other_words_are_refused)
     expect_error("member add 0 http://h:1", "\"0\" is no member id");
     expect_error("member add 9223372036854775808 http://h:1", "is no member id");
     expect_error("member add -1 http://h:1", "is no member id");
-    expect_error("member add 4 https://h:1", "\"https://h:1\" is no peer URL");
+    expect_error("member add 4 ftp://h:1", "\"ftp://h:1\" is no peer URL");
     expect_error("member add 4 http://h:1 voter", "\"voter\" is one word too many");
     expect_error("member promote --learner", "\"--learner\" is no member id");
     expect_error("member remove", "usage: ");
