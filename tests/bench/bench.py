@@ -3,8 +3,9 @@
 
     bench.py --build DIR [--parts LIST] [--rounds N] [--seconds S]
 
-Parts: throughput, grpc, memory, million, start (one node); engines, tenmillion, snapshot (RocksDB
-beside memory, large states); cluster, failover, catchup (three nodes on this machine). Rounds of all
+Parts: throughput, grpc, watch, leases, memory, million, start (one node);
+engines, tenmillion, snapshot (RocksDB beside memory, large states);
+cluster, failover, catchup (three nodes on this machine). Rounds of all
 servers are interleaved, so that a machine that gets slower hits all alike; the table shows medians and
 the spread. Writes DIR/bench.json and DIR/bench.svg. Python's standard library, wrk, h2load, and etcd if
 it is installed.
@@ -20,11 +21,12 @@ import cluster
 import engines
 import grpc_calls
 import single
+import streams
 from report import Results, machine, print_table, rows_of, write_picture
 from servers import BareH2o, Etcd, Metastore
 
-ONE_NODE = {**grpc_calls.PARTS, **single.PARTS}
-GOALS = {**single.GOALS, **grpc_calls.GOALS, **engines.GOALS, **cluster.GOALS}
+ONE_NODE = {**grpc_calls.PARTS, **streams.PARTS, **single.PARTS}
+GOALS = {**single.GOALS, **grpc_calls.GOALS, **streams.GOALS, **engines.GOALS, **cluster.GOALS}
 
 
 def run_single(results, wanted, directory, args):
@@ -37,6 +39,7 @@ def run_single(results, wanted, directory, args):
             if name in wanted:
                 for server in filter(None, servers):
                     server.data = "million" if name == "start" else name
+                print(f"  measuring {name}", flush=True)
                 part(results, servers, args)
     finally:
         for server in filter(None, servers):
@@ -54,11 +57,12 @@ def main():
                         help="of the parts million, snapshot and catchup")
     parser.add_argument("--many", type=int, default=10 * single.MILLION,
                         help="keys of the part tenmillion")
+    parser.add_argument("--watches", type=int, default=single.MILLION, help="idle ones, of the part watch")
     args = parser.parse_args()
     args.build = os.path.abspath(args.build)
     wanted = args.parts.split(",")
     if not set(wanted) <= set(names) or args.rounds < 1 or args.seconds < 1 or args.keys < 1 \
-            or args.many < 1:
+            or args.many < 1 or args.watches < 1:
         parser.error("unknown part or impossible number")
 
     subtitle = f"{machine()}; medians of {args.rounds} rounds, {args.seconds} s each"
@@ -72,6 +76,7 @@ def main():
         run_single(results, wanted, directory, args)
         for name, part in {**engines.PARTS, **cluster.PARTS}.items():
             if name in wanted:
+                print(f"  measuring {name}", flush=True)
                 part(results, directory, args)
     finally:
         shutil.rmtree(directory, ignore_errors=True)

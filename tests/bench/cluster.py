@@ -11,6 +11,7 @@ import threading
 import time
 import urllib.error
 
+from grpc_calls import h2load, times_etcd
 from servers import Etcd, Metastore, free_port
 from single import KEYS, wrk
 
@@ -144,6 +145,7 @@ def measure(results, cluster, seconds):
     results.add("3 nodes: GET/s at the leader", cluster.name, rate)
     rate, _, _ = wrk(follower, follower.put, 64, seconds)
     results.add("3 nodes: PUT/s through a follower", cluster.name, rate)
+    results.add("3 nodes: gRPC Put/s, 8 x 8 calls", cluster.name, h2load(leader, "Put", 8, 8, seconds)[0])
 
 
 # ---- failover -------------------------------------------------------------------------------
@@ -292,6 +294,7 @@ GOALS = {
                                      lambda m, e, y: e is None or m >= 6 * e),
     "3 nodes: PUT/s through a follower": ("/s", None, ">= 3 x etcd",
                                           lambda m, e, y: e is None or m >= 3 * e),
+    "3 nodes: gRPC Put/s, 8 x 8 calls": times_etcd(4),
     "kill -9 the leader's node to PUT": ("ms", None, "<= etcd",
                                          lambda m, e, y: e is None or m <= e),
     "kill -9 the leader's raftd to PUT": ("ms", None, "< 300 ms", at_most(300)),

@@ -1,4 +1,4 @@
-"""One node over gRPC: calls to etcd's KV service, the same bytes for every server."""
+"""One node and etcd's KV service, over gRPC and in JSON: the same bytes for every server."""
 import base64
 import json
 import os
@@ -6,6 +6,9 @@ import re
 import statistics
 import subprocess
 import sys
+
+from servers import running
+from single import wrk
 
 KEY = b"/bench/000000001"
 VALUE = b"v" * 128
@@ -22,7 +25,7 @@ def version(server):
 
 
 def h2load(server, call, connections, streams, seconds):
-    """Calls a second, and the times that the calls took in us, sorted."""
+    """Calls a second, and of one connection the times that they took in us, sorted."""
     path = os.path.join(server.dir, "grpc-" + call)
     with open(path, "wb") as body:
         body.write(b"\0" + len(BODIES[call]).to_bytes(4, "big") + BODIES[call])
@@ -31,7 +34,8 @@ def h2load(server, call, connections, streams, seconds):
     before = version(server)
     out = subprocess.run(
         ["h2load", "-t1", f"-c{connections}", f"-m{streams}", f"-D{seconds}", "-d", path,
-         f"--log-file={log}", "-H", "content-type: application/grpc", "-H", "te: trailers",
+         *([f"--log-file={log}"] if connections == 1 else []),  # a write for each call
+         "-H", "content-type: application/grpc", "-H", "te: trailers",
          f"http://127.0.0.1:{server.port}/etcdserverpb.KV/{call}"],
         capture_output=True, text=True, check=True).stdout
     rate = re.search(r"^finished in .*, ([0-9.]+) req/s", out, re.M)
@@ -48,30 +52,43 @@ def h2load(server, call, connections, streams, seconds):
         return float(rate.group(1)), sorted(int(line.split()[2]) for line in lines)
 
 
-def grpc(results, servers, args):
-    running = [server for server in servers[:2] if server is not None]
-    for server in running:
-        server.start()
-    try:
-        for server in running:
-            h2load(server, "Put", 64, 1, 1)  # the key exists, all is warm
-        for _ in range(args.rounds):
-            for server in running:
-                for call in BODIES:
-                    rate, times_us = h2load(server, call, 64, 1, args.seconds)
-                    results.add(f"gRPC {call}/s, 64 connections", server.name, rate)
-                    results.add(f"gRPC {call} p99, 64 connections", server.name,
-                                statistics.quantiles(times_us, n=100)[98])
-                    rate, _ = h2load(server, call, 4, 100, args.seconds)
-                    results.add(f"gRPC {call}/s, 4 with 100 calls", server.name, rate)
-    finally:
-        for server in running:
-            server.stop()
+def measure(results, server, seconds):
+    name = server.name
+    results.add("gRPC Put/s, 8 x 8 calls", name, h2load(server, "Put", 8, 8, seconds)[0])
+    if name == "metastore":
+        results.add("gRPC Put/s, 8 x 8 calls", "REST", wrk(server, "put", 64, seconds)[0])
+    results.add("gRPC Range/s, 64 x 10 calls", name, h2load(server, "Range", 64, 10, seconds)[0])
+    for call in BODIES:
+        _, times_us = h2load(server, call, 1, 1, max(1, seconds // 2))
+        results.add(f"gRPC {call} p50, 1 client", name, statistics.median(times_us))
+    results.add("JSON put/s, 64 connections", name, wrk(server, "etcd-put", 64, seconds)[0])
+    results.add("JSON range/s, 64 connections", name, wrk(server, "etcd-get", 64, seconds)[0])
 
+
+def grpc(results, servers, args):
+    with running(servers[:2]) as both:
+        for server in both:
+            h2load(server, "Put", 8, 8, 1)  # the key exists, all is warm
+        for _ in range(args.rounds):
+            for server in both:
+                measure(results, server, args.seconds)
+
+
+def times_etcd(factor):
+    return ("/s", None, f">= {factor} x etcd", lambda m, e, y: e is None or m >= factor * e)
+
+
+HALF_OF_ETCD = ("us", None, "<= 0.5 x etcd", lambda m, e, y: e is None or m <= e / 2)
 
 # As report.rows_of reads them.
-GOALS = {f"gRPC {call}{what}": (unit, None, "", None) for call in ("Put", "Range")
-         for what, unit in (("/s, 64 connections", "/s"), (" p99, 64 connections", "us"),
-                            ("/s, 4 with 100 calls", "/s"))}
+GOALS = {
+    "gRPC Put/s, 8 x 8 calls": ("/s", "REST", ">= 4 x etcd, >= REST", lambda m, e, y: m >= max(y, 4 * (e or 0))),
+    "gRPC Range/s, 64 x 10 calls": ("/s", None, ">= 8 x etcd, >= 150000",
+                                    lambda m, e, y: m >= max(150000, 8 * (e or 0))),
+    "gRPC Put p50, 1 client": HALF_OF_ETCD,
+    "gRPC Range p50, 1 client": HALF_OF_ETCD,
+    "JSON put/s, 64 connections": times_etcd(4),
+    "JSON range/s, 64 connections": times_etcd(8),
+}
 
 PARTS = {"grpc": grpc}

@@ -1,5 +1,6 @@
 """The processes under test: metastore, etcd, a bare libh2o handler."""
 import base64
+import contextlib
 import json
 import os
 import re
@@ -21,6 +22,24 @@ def free_port():
     with socket.socket() as s:
         s.bind(("127.0.0.1", 0))
         return s.getsockname()[1]
+
+
+def pss_mb_of(pid):
+    with open(f"/proc/{pid}/smaps_rollup", encoding="ascii") as f:
+        return int(re.search(r"^Pss:\s+(\d+) kB", f.read(), re.M).group(1)) / 1024
+
+
+@contextlib.contextmanager
+def running(servers):
+    """Those that are not None, from their start to their stop."""
+    there = [server for server in servers if server is not None]
+    try:
+        for server in there:
+            server.start()
+        yield there
+    finally:
+        for server in there:
+            server.stop()
 
 
 class Server:
@@ -115,11 +134,7 @@ class Server:
         return found
 
     def pss_mb(self):
-        total = 0
-        for pid in self.pids():
-            with open(f"/proc/{pid}/smaps_rollup", encoding="ascii") as f:
-                total += int(re.search(r"^Pss:\s+(\d+) kB", f.read(), re.M).group(1))
-        return total / 1024
+        return sum(map(pss_mb_of, self.pids()))
 
     def request(self, method, path, body=None, headers=None):
         url = f"http://127.0.0.1:{self.port}{path}"

@@ -8,6 +8,8 @@ import subprocess
 import sys
 import time
 
+from servers import running
+
 HERE = os.path.dirname(os.path.abspath(__file__))
 KEYS = 10000
 MILLION = 1000000
@@ -29,24 +31,18 @@ def wrk(server, kind, connections, seconds):
 
 
 def throughput(results, servers, args):
-    metastore, etcd, bare = servers
-    running = [s for s in servers if s is not None]
-    for server in running:
-        server.start()
-    try:
+    metastore, etcd, _ = servers
+    with running(servers) as there:
         for server in (metastore, etcd):
             if server is not None:
                 wrk(server, server.put, 64, max(1, args.seconds // 2))  # all keys exist, all is warm
         for _ in range(args.rounds):
-            for server in running:
+            for server in there:
                 measure_server(results, server, args.seconds)
             probe = subprocess.run([os.path.join(args.build, "tests/bench/disk_probe"),
                                     metastore.dir, "500"],
                                    capture_output=True, text=True, check=True).stdout
             results.add("PUT p50, 1 connection", "disk", json.loads(probe)["p50_us"])
-    finally:
-        for server in running:
-            server.stop()
 
 
 def measure_server(results, server, seconds):
@@ -132,7 +128,7 @@ GOALS = {
     "memory engine / raw bytes": ("x", None, "<= 2.2", lambda m, e, y: m <= 2.2),
     "PSS with the keys": ("MB", None, "", None),
     "kill -9 storaged to PUT": ("ms", None, "< 100 ms", lambda m, e, y: m < 100),
-    "start after a stop": ("ms", None, "< 3000 ms", lambda m, e, y: m < 3000),
+    "start after a stop": ("ms", None, "< 1000 ms", lambda m, e, y: m < 1000),
     "start after a power cut": ("ms", None, "< 3000 ms", lambda m, e, y: m < 3000),
 }
 

@@ -1,0 +1,223 @@
+/*
+ * grpc_client: many calls of gRPC on a few connections, for benchmarks of streams. Whatever goes
+ * wrong ends the program with status 1.
+ */
+#ifndef METASTORE_TESTS_BENCH_GRPC_CLIENT_H
+#define METASTORE_TESTS_BENCH_GRPC_CLIENT_H
+
+#include <err.h>
+#include <nghttp2/nghttp2.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "apid/v3/proto.h"
+#include "common/be.h"
+#include "tests/bench/client.h"
+
+enum {
+    GRPC_CONNECTIONS = 11,
+    GRPC_FRAME_BYTES = 5,
+    GRPC_WINDOW_BYTES = 4 << 20
+};
+
+struct grpc_bytes {
+    uint8_t *data;
+    size_t len_bytes;
+};
+
+/* Frees itself when it is over. */
+struct grpc_call {
+    const struct v3_call *kind;
+    void (*on_answer)(struct grpc_call *call, const void *answer);
+    nghttp2_session *session;
+    int32_t id;
+    struct grpc_bytes out;
+    struct grpc_bytes in;
+};
+
+static struct pollfd grpc_sockets[GRPC_CONNECTIONS];
+static nghttp2_session *grpc_sessions[GRPC_CONNECTIONS];
+
+static inline void grpc_require(bool holds, const char *what)
+{
+    if (!holds) {
+        errx(1, "%s failed", what);
+    }
+}
+
+/* Returns where the new bytes belong. */
+static inline uint8_t *grpc_grow(struct grpc_bytes *bytes, size_t more_bytes)
+{
+    bytes->data = realloc(bytes->data, bytes->len_bytes + more_bytes + 1);
+    grpc_require(bytes->data != NULL, "an allocation");
+    bytes->len_bytes += more_bytes;
+    return bytes->data + bytes->len_bytes - more_bytes;
+}
+
+static inline void grpc_consume(struct grpc_bytes *bytes, size_t used_bytes)
+{
+    bytes->len_bytes -= used_bytes;
+    memmove(bytes->data, bytes->data + used_bytes, bytes->len_bytes);
+}
+
+static inline ssize_t grpc_on_wanted(nghttp2_session *session, int32_t id, uint8_t *room,
+                                     size_t room_bytes, uint32_t *flags,
+                                     nghttp2_data_source *source, void *ctx)
+{
+    struct grpc_call *call = source->ptr;
+    const size_t len_bytes = call->out.len_bytes < room_bytes ? call->out.len_bytes : room_bytes;
+
+    (void)session, (void)id, (void)ctx;
+    if (len_bytes == 0) {
+        return NGHTTP2_ERR_DEFERRED;
+    }
+    memcpy(room, call->out.data, len_bytes);
+    grpc_consume(&call->out, len_bytes);
+    if (call->out.len_bytes == 0 && call->kind->streams != V3_STREAMS_BOTH) {
+        *flags |= NGHTTP2_DATA_FLAG_EOF;
+    }
+    return (ssize_t)len_bytes;
+}
+
+static inline void grpc_take_answer(struct grpc_call *call, struct v3_span text)
+{
+    const struct v3_type *type = call->kind->answer;
+    struct v3_arena arena;
+    void *answer;
+
+    v3_arena_init(&arena, SIZE_MAX / 2);
+    answer = v3_arena_take(&arena, type->struct_bytes);
+    grpc_require(answer != NULL && v3_proto.decode(type, &text, &arena, answer, NULL) == MS_OK,
+                 "decoding an answer");
+    call->on_answer(call, answer);
+    v3_arena_fini(&arena);
+}
+
+static inline int grpc_on_data(nghttp2_session *session, uint8_t flags, int32_t id,
+                               const uint8_t *data, size_t len_bytes, void *ctx)
+{
+    struct grpc_call *call = nghttp2_session_get_stream_user_data(session, id);
+    size_t at = 0;
+
+    (void)flags, (void)ctx;
+    memcpy(grpc_grow(&call->in, len_bytes), data, len_bytes);
+    while (call->in.len_bytes - at >= GRPC_FRAME_BYTES) {
+        const struct v3_span text = {.data = call->in.data + at + GRPC_FRAME_BYTES,
+                                     .len_bytes = ms_be_get_u32(call->in.data + at + 1)};
+
+        if (call->in.len_bytes - at - GRPC_FRAME_BYTES < text.len_bytes) {
+            break;
+        }
+        grpc_take_answer(call, text);
+        at += GRPC_FRAME_BYTES + text.len_bytes;
+    }
+    grpc_consume(&call->in, at);
+    return 0;
+}
+
+/* Only a call that is no stream may end, and only behind its answer. */
+static inline int grpc_on_close(nghttp2_session *session, int32_t id, uint32_t code, void *ctx)
+{
+    struct grpc_call *call = nghttp2_session_get_stream_user_data(session, id);
+
+    (void)code, (void)ctx;
+    grpc_require(call->kind->streams == V3_STREAMS_NOTHING && call->in.data != NULL,
+                 call->kind->grpc_path);
+    free(call->in.data);
+    free(call->out.data);
+    free(call);
+    return 0;
+}
+
+static inline void grpc_connect(uint16_t port)
+{
+    const nghttp2_settings_entry window = {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, GRPC_WINDOW_BYTES};
+    nghttp2_session_callbacks *callbacks;
+
+    grpc_require(nghttp2_session_callbacks_new(&callbacks) == 0, "an allocation");
+    nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks, grpc_on_data);
+    nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, grpc_on_close);
+    for (size_t i = 0; i < GRPC_CONNECTIONS; i++) {
+        nghttp2_session **session = &grpc_sessions[i];
+
+        grpc_sockets[i] = (struct pollfd){.fd = client_connect(port), .events = POLLIN};
+        grpc_require(
+            grpc_sockets[i].fd >= 0 && nghttp2_session_client_new(session, callbacks, NULL) == 0 &&
+                nghttp2_submit_settings(*session, 0, &window, 1) == 0 &&
+                nghttp2_session_set_local_window_size(*session, 0, 0, GRPC_WINDOW_BYTES) == 0,
+            "connecting");
+    }
+    nghttp2_session_callbacks_del(callbacks);
+}
+
+static inline nghttp2_nv grpc_field(const char *name, const char *value)
+{
+    return (nghttp2_nv){(uint8_t *)name, (uint8_t *)value, strlen(name), strlen(value), 0};
+}
+
+static inline struct grpc_call *grpc_begin(size_t connection, enum v3_call_id id,
+                                           void (*on_answer)(struct grpc_call *, const void *))
+{
+    struct grpc_call *call = malloc(sizeof(*call));
+    const nghttp2_data_provider provider = {.source.ptr = call, .read_callback = grpc_on_wanted};
+    const nghttp2_nv fields[] = {grpc_field(":method", "POST"),
+                                 grpc_field(":scheme", "http"),
+                                 grpc_field(":path", v3_calls[id].grpc_path),
+                                 grpc_field(":authority", "bench"),
+                                 grpc_field("te", "trailers"),
+                                 grpc_field("content-type", "application/grpc")};
+
+    grpc_require(call != NULL, "an allocation");
+    *call = (struct grpc_call){
+        .kind = &v3_calls[id], .on_answer = on_answer, .session = grpc_sessions[connection]};
+    call->id = nghttp2_submit_request(call->session, NULL, fields,
+                                      sizeof(fields) / sizeof(fields[0]), &provider, call);
+    grpc_require(call->id > 0, "beginning a call");
+    return call;
+}
+
+static inline void grpc_send(struct grpc_call *call, const void *request)
+{
+    const size_t room_bytes = v3_proto.room(call->kind->request, request);
+    uint8_t *frame = grpc_grow(&call->out, GRPC_FRAME_BYTES + room_bytes);
+    const size_t len_bytes =
+        v3_proto.encode(call->kind->request, request, frame + GRPC_FRAME_BYTES, room_bytes);
+
+    frame[0] = 0;
+    ms_be_put_u32(frame + 1, (uint32_t)len_bytes);
+    call->out.len_bytes -= room_bytes - len_bytes;
+    (void)nghttp2_session_resume_data(call->session, call->id); /* it may not have begun */
+}
+
+/* Sends what there is, and takes what comes within that time. */
+static inline void grpc_turn(int wait_ms)
+{
+    static uint8_t in[1 << 18];
+    static struct grpc_bytes out;
+
+    for (size_t i = 0; i < GRPC_CONNECTIONS; i++) {
+        const uint8_t *frame;
+        ssize_t len_bytes;
+
+        out.len_bytes = 0;
+        while ((len_bytes = nghttp2_session_mem_send(grpc_sessions[i], &frame)) > 0) {
+            memcpy(grpc_grow(&out, (size_t)len_bytes), frame, (size_t)len_bytes);
+        }
+        grpc_require(out.len_bytes == 0 || send(grpc_sockets[i].fd, out.data, out.len_bytes, 0) ==
+                                               (ssize_t)out.len_bytes,
+                     "sending");
+    }
+    grpc_require(poll(grpc_sockets, GRPC_CONNECTIONS, wait_ms) >= 0, "waiting");
+    for (size_t i = 0; i < GRPC_CONNECTIONS; i++) {
+        if (grpc_sockets[i].revents != 0) {
+            const ssize_t got = recv(grpc_sockets[i].fd, in, sizeof(in), 0);
+
+            grpc_require(got > 0 &&
+                             nghttp2_session_mem_recv(grpc_sessions[i], in, (size_t)got) == got,
+                         "receiving");
+        }
+    }
+}
+
+#endif

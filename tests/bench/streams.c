@@ -1,0 +1,204 @@
+/*
+ * streams: watches and leases over gRPC, the same for any server.
+ *
+ *   streams idle   PORT WATCHES STREAMS 0       on distinct keys; stays until its input ends
+ *   streams fanout PORT WATCHES RATE SECONDS    on one key, which is written RATE times a second
+ *   streams grant  PORT LEASES FIRST TTL        with ids from FIRST on
+ *   streams renew  PORT LEASES RATE SECONDS     those from 1 on, in turn
+ *
+ * A RATE of 0 is as fast as answers come. Prints one line of JSON.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "apid/v3/messages.h"
+#include "common/clock.h"
+#include "tests/bench/grpc_client.h"
+
+enum {
+    WATCHES_PER_STREAM = 10, /* of the fanout */
+    RENEWAL_STREAMS = 8,
+    UNDER_WAY_MAX = 1024,
+    WRITES_AHEAD = 16, /* of the last one that all watches have heard of */
+    WRITES_MAX = 1 << 20,
+    VALUE_BYTES = 128
+};
+
+/* A write of the fanout; its value says which one it is. */
+static struct {
+    struct ms_instant acknowledged;
+    struct ms_instant delivered;
+    uint64_t deliveries;
+} writes[WRITES_MAX];
+
+static uint64_t count; /* of watches or leases */
+static uint64_t answered;
+static uint64_t created;
+static uint64_t delivered; /* writes */
+
+static double seconds_since(struct ms_instant began)
+{
+    return (double)ms_clock_elapsed_ns(began, ms_clock_now()) / 1e9;
+}
+
+static bool is_due(struct ms_instant began, uint64_t rate, uint64_t sent)
+{
+    return rate == 0 || (double)sent < seconds_since(began) * (double)rate;
+}
+
+/* ---- watches --------------------------------------------------------------------------------- */
+
+static void on_watch(struct grpc_call *call, const void *message)
+{
+    const struct v3_watch_response *answer = message;
+
+    (void)call;
+    grpc_require(!answer->canceled, "a watch");
+    created += answer->created;
+    for (size_t i = 0; i < answer->events.count; i++) {
+        const uint32_t at = ms_be_get_u32(answer->events.items[i].kv->value.data);
+
+        if (++writes[at].deliveries == count) {
+            writes[at].delivered = ms_clock_now();
+            delivered++;
+        }
+    }
+}
+
+/* On all connections but the first, which is the writer's. one_key: NULL for distinct ones. */
+static void create_watches(uint64_t per_stream, const char *one_key)
+{
+    struct grpc_call *call = NULL;
+
+    for (uint64_t i = 0; i < count; i++) {
+        struct v3_watch_create_request create = {0};
+        char key[32];
+
+        if (i % per_stream == 0) {
+            call = grpc_begin(1 + i / per_stream % (GRPC_CONNECTIONS - 1), V3_CALL_WATCH, on_watch);
+        }
+        (void)snprintf(key, sizeof(key), "/watch/%09" PRIu64, i);
+        create.key = v3_text(one_key != NULL ? one_key : key);
+        grpc_send(call,
+                  &(struct v3_watch_request){.which = V3_WATCH_CREATE, .create_request = &create});
+        while (i + 1 - created >= (i + 1 < count ? UNDER_WAY_MAX : 1)) {
+            grpc_turn(-1);
+        }
+    }
+}
+
+static void idle(uint64_t streams, uint64_t unused)
+{
+    const struct ms_instant began = ms_clock_now();
+
+    (void)unused;
+    create_watches((count + streams - 1) / streams, NULL);
+    printf("{\"per_second\":%.0f}\n", (double)count / seconds_since(began));
+    (void)fflush(stdout);
+    (void)getchar();
+}
+
+static void on_written(struct grpc_call *call, const void *message)
+{
+    (void)call, (void)message;
+    writes[answered++].acknowledged = ms_clock_now();
+}
+
+static int by_size(const void *left, const void *right)
+{
+    return (*(const uint64_t *)left > *(const uint64_t *)right) -
+           (*(const uint64_t *)left < *(const uint64_t *)right);
+}
+
+static void fanout(uint64_t rate, uint64_t seconds)
+{
+    static uint64_t delays_ns[WRITES_MAX];
+    uint8_t value[VALUE_BYTES] = {0};
+    const struct v3_put_request put = {.key = V3_TEXT("/watch/one"),
+                                       .value = {value, sizeof(value)}};
+    struct ms_instant began;
+    uint32_t sent = 0;
+
+    create_watches(WATCHES_PER_STREAM, "/watch/one");
+    began = ms_clock_now();
+    while (seconds_since(began) < (double)seconds && sent < WRITES_MAX) {
+        if (sent == answered && sent - delivered < WRITES_AHEAD && is_due(began, rate, sent)) {
+            ms_be_put_u32(value, sent++);
+            grpc_send(grpc_begin(0, V3_CALL_PUT, on_written), &put);
+        }
+        grpc_turn(1);
+    }
+    while (delivered < sent || answered < sent) {
+        grpc_turn(-1);
+    }
+    for (uint32_t i = 0; i < sent; i++) {
+        delays_ns[i] = ms_clock_elapsed_ns(writes[i].acknowledged, writes[i].delivered);
+    }
+    qsort(delays_ns, sent, sizeof(delays_ns[0]), by_size);
+    printf("{\"per_second\":%.0f,\"p99_ms\":%.2f}\n", (double)(sent * count) / seconds_since(began),
+           (double)delays_ns[(size_t)sent * 99 / 100] / 1e6);
+}
+
+/* ---- leases ---------------------------------------------------------------------------------- */
+
+static void on_granted(struct grpc_call *call, const void *message)
+{
+    (void)call, (void)message;
+    answered++;
+}
+
+static void grant(uint64_t first, uint64_t ttl_s)
+{
+    const struct ms_instant began = ms_clock_now();
+
+    for (uint64_t sent = 0; answered < count; grpc_turn(-1)) {
+        for (; sent < count && sent - answered < UNDER_WAY_MAX; sent++) {
+            grpc_send(grpc_begin(sent % GRPC_CONNECTIONS, V3_CALL_LEASE_GRANT, on_granted),
+                      &(struct v3_lease_grant_request){.id = (int64_t)(first + sent),
+                                                       .ttl = (int64_t)ttl_s});
+        }
+    }
+    printf("{\"per_second\":%.0f}\n", (double)count / seconds_since(began));
+}
+
+static void on_renewed(struct grpc_call *call, const void *message)
+{
+    (void)call;
+    grpc_require(((const struct v3_lease_keep_alive_response *)message)->ttl > 0, "a renewal");
+    answered++;
+}
+
+static void renew(uint64_t rate, uint64_t seconds)
+{
+    const struct ms_instant began = ms_clock_now();
+    struct grpc_call *calls[RENEWAL_STREAMS];
+
+    for (size_t i = 0; i < RENEWAL_STREAMS; i++) {
+        calls[i] = grpc_begin(0, V3_CALL_LEASE_KEEP_ALIVE, on_renewed);
+    }
+    for (uint64_t sent = 0; seconds_since(began) < (double)seconds; grpc_turn(1)) {
+        for (; sent - answered < UNDER_WAY_MAX && is_due(began, rate, sent); sent++) {
+            grpc_send(calls[sent % RENEWAL_STREAMS],
+                      &(struct v3_lease_keep_alive_request){.id = (int64_t)(1 + sent % count)});
+        }
+    }
+    printf("{\"per_second\":%.0f}\n", (double)answered / seconds_since(began));
+}
+
+int main(int argc, char **argv)
+{
+    static const struct {
+        const char *name;
+        void (*run)(uint64_t first, uint64_t second);
+    } modes[] = {{"idle", idle}, {"fanout", fanout}, {"grant", grant}, {"renew", renew}};
+
+    for (size_t i = 0; argc == 6 && i < sizeof(modes) / sizeof(modes[0]); i++) {
+        if (strcmp(argv[1], modes[i].name) == 0) {
+            count = strtoull(argv[3], NULL, 10);
+            grpc_connect((uint16_t)strtoul(argv[2], NULL, 10));
+            modes[i].run(strtoull(argv[4], NULL, 10), strtoull(argv[5], NULL, 10));
+            return 0;
+        }
+    }
+    errx(2, "usage: streams idle|fanout|grant|renew PORT COUNT NUMBER NUMBER");
+}
