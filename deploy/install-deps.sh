@@ -21,7 +21,7 @@ for word in "${@:-build}"; do
     build) more=$build ;;
     test) more="$build libcriterion-dev curl openssl iproute2 socat procps util-linux python3 python3-etcd3gw" ;;
     bench) more="$build python3 wrk nghttp2-client etcd-server" ;;
-    fuzz) more="$build clang libclang-rt-14-dev" ;;
+    fuzz) more="$build clang libclang-rt-14-dev libcriterion-dev" ;;
     lint) more="$build clang-format clang-tidy cppcheck" ;;
     *) more=$word ;;
     esac

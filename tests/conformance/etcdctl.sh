@@ -1,10 +1,19 @@
 #!/usr/bin/env bash
 # What etcdctl prints for one command after the other, and how it exits: etcdctl.sh PORT
-# For beside_etcd.sh. Left out are watch, make-mirror, lock, elect, snapshot, users and roles, which have
-# tests of their own, and `check perf` and `check datascale`, which measure.
+# For beside_etcd.sh. Left out are make-mirror, which needs two servers, snapshot, whose files are each
+# server's own, users and roles, and `check perf` and `check datascale`, which measure.
 set -u -o pipefail
 command -v etcdctl >/dev/null || { echo "skipped: etcdctl is not installed"; exit 77; }
 export ETCDCTL_API=3 ETCDCTL_ENDPOINTS=127.0.0.1:$1
+
+# The first lines that a command prints which would go on for ever: first COUNT COMMAND...
+first() {
+    local from
+    exec {from}< <(exec "${@:2}")
+    timeout 30 head -n "$1" <&"$from"
+    kill $! && cat <&"$from" >/dev/null
+    exec {from}<&-
+}
 
 commands() {
     cat <<'END'
@@ -37,8 +46,17 @@ etcdctl del new --prev-kv
 etcdctl del b c
 etcdctl del sub/ --prefix
 etcdctl del ""
+first 9 etcdctl watch a --rev=1
+first 8 etcdctl watch a --rev=2 --prev-kv
+first 12 etcdctl watch sub/ --prefix --rev=1
+first 9 etcdctl watch a c --rev=1 --hex
+first 1 etcdctl watch b --rev=1 -w json
+first 3 env ETCDCTL_WATCH_KEY=b ETCDCTL_WATCH_RANGE_END=c etcdctl watch --rev=1
+first 8 etcdctl watch b --rev=1 -- sh -c 'echo $ETCD_WATCH_EVENT_TYPE $ETCD_WATCH_KEY'
+etcdctl watch c a
 etcdctl compaction 5
 etcdctl compaction 5
+etcdctl watch a --rev=2
 etcdctl compaction 7 --physical
 etcdctl compaction 999
 etcdctl get a --rev=3
@@ -57,6 +75,10 @@ etcdctl lease keep-alive --once $lease
 etcdctl lease list | grep -c $lease
 etcdctl lease revoke $lease
 etcdctl get leased
+
+etcdctl lock door -- sh -c 'echo $ETCD_LOCK_KEY $ETCD_LOCK_REV'
+first 2 etcdctl elect chair me
+etcdctl get chair --prefix
 
 etcdctl alarm list
 etcdctl alarm disarm

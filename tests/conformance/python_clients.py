@@ -2,6 +2,7 @@
 """What Debian's clients in Python are answered, over gRPC and over JSON: python_clients.py PORT
 
 For beside_etcd.sh. Debian's own interpreter is the one that finds them."""
+import itertools
 import sys
 
 try:
@@ -57,8 +58,12 @@ def over_grpc(port):
     show("gone", lambda: client.get_lease_info(77).TTL)
     lock = client.lock("x")
     show("lock", lambda: (lock.acquire(), lock.is_acquired(), lock.release()))
+    events, cancel = client.watch_prefix("/", start_revision=2, prev_kv=True)
+    show("watch", lambda: [(type(e).__name__, e.key, e.value, e.prev_value) for e in itertools.islice(events, 8)])
+    cancel()
     show("compact", lambda: client.compact(4))
     show("compact", lambda: client.compact(4))
+    show("watch", lambda: next(client.watch("/a", start_revision=2)[0]))
     show("members", lambda: len(list(client.members)))
     show("status", lambda: client.status().leader.id == next(client.members).id)
     show("delete", lambda: (client.delete("/a"), client.delete("/a"), client.delete_prefix("/").deleted))
@@ -67,7 +72,10 @@ def over_grpc(port):
 def over_json(port):
     client = etcd3gw.client(port=port)
     client.api_path = "/v3/"
+    events, cancel = client.watch_prefix("/")
     show("put", lambda: client.put("/a", "1"))
+    show("watch", lambda: next(events))
+    cancel()
     show("get", lambda: (client.get("/a"), client.get("/none")))
     show("prefix", lambda: client.get_prefix("/"))
     show("create", lambda: [client.create("/c", "1") for _ in range(2)])

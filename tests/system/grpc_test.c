@@ -169,6 +169,8 @@ Test(grpc, calls_outlive_the_workers_that_serve_them)
 {
     static struct caller callers[CALLERS];
     static struct keeper keeper;
+    /* Longer than the lease lasts by itself. */
+    const uint64_t killing_ms = getenv("MS_LONG") != NULL ? 60000 : 2 * TTL_S * 1000;
     struct ms_instant start;
 
     node_start(&node, "--request-timeout", "60s", NULL);
@@ -180,8 +182,7 @@ Test(grpc, calls_outlive_the_workers_that_serve_them)
         (void)snprintf(callers[i].key, sizeof(callers[i].key), "/grpc/%zu", i);
         begin(&callers[i]);
     }
-    /* Longer than the lease lasts by itself. */
-    while (ms_clock_elapsed_ms(start, ms_clock_now()) < 2 * TTL_S * 1000) {
+    while (ms_clock_elapsed_ms(start, ms_clock_now()) < killing_ms) {
         serve_all(callers, &keeper);
         (void)admin_kill_worker(&node, "storaged", SIGKILL);
         serve_all(callers, &keeper);

@@ -59,7 +59,8 @@ static void answer_get(uint64_t request, int status, const char *value, uint64_t
     cr_assert_eq(ms_link_begin(&fixture.storaged, MS_IPC_STORE_VALUE, strlen(value), &body, &tail),
                  MS_OK);
     head = body;
-    *head = (struct ms_store_value){.request = request, .status = status, .mod_revision = revision};
+    *head = (struct ms_store_value){
+        .request = request, .status = status, .mod_revision = revision, .version = 1};
     memcpy(tail, value, strlen(value));
     ms_link_commit(&fixture.storaged);
     ms_link_flush(&fixture.storaged);
@@ -103,7 +104,7 @@ static void answer_list(uint64_t request, uint64_t revision, const char *letters
                                    .next_bytes = (uint32_t)strlen(next)};
     dst = tail;
     for (size_t i = 0; i < count; i++) {
-        const struct ms_store_key key = {.key_bytes = 2, .mod_revision = revision};
+        const struct ms_store_key key = {.key_bytes = 2, .mod_revision = revision, .version = 1};
 
         memset(dst, 0, entry_bytes);
         memcpy(dst, &key, sizeof(key));

@@ -1,0 +1,166 @@
+#!/usr/bin/python3
+"""Patroni with three PostgreSQL servers on three nodes of this store: patroni_cluster.py BUILD SECONDS
+
+Bootstrap, a switchover and a failover must happen; then the store's workers are killed for SECONDS, and
+nothing may. MS_SEED repeats the order of the kills. PostgreSQL refuses root, who runs it as `nobody`.
+"""
+import contextlib
+import glob
+import json
+import os
+import random
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+import urllib.request
+
+import psycopg2
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+PATIENCE_S = 120
+USER = {"user": "nobody", "group": "nogroup", "extra_groups": []} if os.geteuid() == 0 else {}
+
+
+def ask(port, path, body=None):
+    data = json.dumps(body).encode() if body else None
+    with urllib.request.urlopen(f"http://127.0.0.1:{port}{path}", data, timeout=60) as answer:
+        return answer.read().decode(), answer.headers
+
+
+def until(what, condition):
+    """Patroni has no events to wait for."""
+    began = time.monotonic()
+    while time.monotonic() - began < PATIENCE_S:
+        with contextlib.suppress(OSError, psycopg2.Error):
+            if condition():
+                print(f"{what}: after {time.monotonic() - began:.1f} s", flush=True)
+                return
+        time.sleep(0.2)
+    sys.exit(f"FAIL: {what}: not within {PATIENCE_S} s")
+
+
+class Database:
+    """One Patroni and its PostgreSQL."""
+
+    def __init__(self, name, work, ports, store_ports):
+        self.name, self.path = name, os.path.join(work, name)
+        self.api, self.port = next(ports), next(ports)
+        api, address = f"127.0.0.1:{self.api}", f"127.0.0.1:{self.port}"
+        with open(self.path + ".yml", "w", encoding="utf-8") as file:
+            json.dump({
+                "scope": "test", "name": name,
+                "restapi": {"listen": api, "connect_address": api},
+                "etcd3": {"hosts": [f"127.0.0.1:{port}" for port in store_ports]},
+                "watchdog": {"mode": "off"},
+                "bootstrap": {"dcs": {"ttl": 20, "loop_wait": 2, "retry_timeout": 8,
+                                      "postgresql": {"use_pg_rewind": True}},
+                              "initdb": [{"auth": "trust"}, {"locale": "C"}]},
+                "postgresql": {"listen": address, "connect_address": address, "data_dir": self.path,
+                               "bin_dir": max(glob.glob("/usr/lib/postgresql/*/bin")),
+                               "pgpass": self.path + ".pgpass",
+                               "parameters": {"unix_socket_directories": work},
+                               "authentication": {"superuser": {"username": "postgres"},
+                                                  "replication": {"username": "replicator"}}},
+            }, file)
+        self.start()
+
+    def start(self):
+        work = os.path.dirname(self.path)
+        with open(self.path + ".log", "ab") as log:
+            self.process = subprocess.Popen(["patroni", self.path + ".yml"], stdout=log, stderr=log, cwd=work,
+                                            env={"PATH": os.defpath, "HOME": work}, **USER)
+
+    def kill(self):
+        self.process.kill()
+        self.process.wait()
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError), \
+                open(os.path.join(self.path, "postmaster.pid"), encoding="ascii") as file:
+            os.kill(int(file.readline()), signal.SIGQUIT)
+
+    def connect(self):
+        connection = psycopg2.connect(host="127.0.0.1", port=self.port, user="postgres")
+        connection.autocommit = True
+        return contextlib.closing(connection)
+
+    def replicas(self):
+        with self.connect() as connection, connection.cursor() as cursor:
+            cursor.execute("select count(*) from pg_stat_replication where state = 'streaming'"
+                           " and not pg_is_in_recovery()")
+            return cursor.fetchone()[0]
+
+
+def kill_a_worker(build, work, chance):
+    """Returns how many that were: one that is just being replaced is left alone."""
+    socket = os.path.join(work, "store", str(chance.randint(1, 3)), "admin.sock")
+    status = subprocess.check_output([os.path.join(build, "metastorectl"), "-S", socket, "--json", "status"])
+    worker = chance.choice(json.loads(status)["workers"])
+    if worker["state"] != "running":
+        return 0
+    os.kill(worker["pid"], signal.SIGKILL)
+    return 1
+
+
+def run(build, seconds, work, stack):
+    ports = map(int, subprocess.check_output([os.path.join(HERE, "free_ports.py"), "12"]).split())
+    store = [next(ports) for _ in range(3)]
+    peers = ",".join(f"http://127.0.0.1:{next(ports)}" for _ in store)
+    log = stack.enter_context(open(os.path.join(work, "store.log"), "ab"))
+    for number, port in enumerate(store, 1):
+        node = stack.enter_context(subprocess.Popen(
+            [os.path.join(build, "metastore"), "--id", str(number), "--cluster", peers, "--port", str(port),
+             "--data-dir", os.path.join(work, "store")], stderr=log))
+        stack.callback(node.terminate)
+    until("the store is ready", lambda: all(ask(port, "/readyz") for port in store))
+    databases = {}
+    for name in "abc":
+        databases[name] = Database(name, work, ports, store)
+        stack.callback(databases[name].kill)
+
+    def primary():
+        return databases[ask(store[0], "/service/test/leader")[0]]
+
+    until("bootstrap", lambda: primary().replicas() == 2)
+    first = primary()
+    second = next(database for database in databases.values() if database is not first)
+    until("switchover accepted", lambda: ask(first.api, "/switchover", {"leader": first.name, "candidate": second.name}))
+    until("switchover", lambda: primary() is second and second.replicas() == 2)
+    second.kill()
+    until("failover", lambda: primary() is not second and primary().replicas() == 1)
+    second.start()
+    until("the old primary follows", lambda: primary().replicas() == 2)
+
+    seed = int(os.environ.get("MS_SEED", random.getrandbits(63)))
+    print(f"killing workers for {seconds} s, MS_SEED={seed}", flush=True)
+    chance, kills, end = random.Random(seed), 0, time.monotonic() + seconds
+    elected = ask(store[0], "/service/test/leader")[1]["ETag"]
+    # A demotion, however short, would end this connection.
+    with primary().connect() as connection, connection.cursor() as cursor:
+        cursor.execute("create table kills (number int)")
+        while time.monotonic() < end:
+            kills += kill_a_worker(build, work, chance)
+            cursor.execute("insert into kills values (%s)", [kills])
+            time.sleep(chance.uniform(0.1, 0.9))
+    if ask(store[0], "/service/test/leader")[1]["ETag"] != elected:
+        sys.exit("FAIL: the primary has lost its key meanwhile")
+    print(f"{kills} workers were killed: the primary stayed, and took writes throughout")
+
+
+def main():
+    work = tempfile.mkdtemp()
+    if USER:
+        shutil.chown(work, USER["user"])
+    try:
+        with contextlib.ExitStack() as stack:
+            run(os.path.abspath(sys.argv[1]), int(sys.argv[2]), work, stack)
+    except BaseException:
+        subprocess.run(["tail", "-n", "25", *glob.glob(os.path.join(work, "*.log"))], check=False)
+        raise
+    finally:
+        shutil.rmtree(work, ignore_errors=True)  # PostgreSQL's last processes may still remove their files
+
+
+if __name__ == "__main__":
+    main()

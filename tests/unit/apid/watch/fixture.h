@@ -1,0 +1,98 @@
+/*
+ * fixture: apid beside a storaged that is played here, and tells the history in `fake`.
+ */
+#ifndef METASTORE_TESTS_UNIT_APID_WATCH_FIXTURE_H
+#define METASTORE_TESTS_UNIT_APID_WATCH_FIXTURE_H
+
+#include "common/kv/events_page.h"
+#include "tests/unit/apid/api_fixture.h"
+#include "tests/unit/common/kv/fake_source.h"
+
+#define PENDING   256
+#define PIECE_MAX 2048
+
+static struct fake_source fake;
+
+/* Requests for an entry that is yet to come. Entry and revision are counted alike here. */
+static struct {
+    struct ms_store_events request;
+    uint8_t range[MS_KEY_BYTES_MAX + MS_RANGE_END_BYTES_MAX];
+    size_t range_bytes;
+} pending[PENDING];
+static size_t pending_count;
+
+static inline void answer(const struct ms_store_events *request, const uint8_t *range,
+                          size_t range_bytes)
+{
+    const struct ms_source source = fake_source(&fake);
+    const struct ms_events_request wanted = {
+        .range = {.key = range,
+                  .key_bytes = request->key_bytes,
+                  .end = range + request->key_bytes,
+                  .end_bytes = range_bytes - request->key_bytes},
+        .from = {request->from_revision, request->from_sub},
+        .prev_kv = request->prev_kv != 0,
+    };
+    struct ms_result_writer writer = {.limit = MS_EVENTS_BODY_MAX};
+    struct ms_events_page page;
+    const int rc = ms_events_page_write(&source, &wanted, &writer, &page);
+    struct ms_store_result result = {.request = request->request,
+                                     .code =
+                                         rc == MS_ECOMPACTED ? MS_RESULT_COMPACTED : MS_RESULT_OK,
+                                     .body_bytes = (uint32_t)writer.used};
+
+    cr_assert(rc == MS_OK || rc == MS_ECOMPACTED);
+    while (result.offset < writer.used) {
+        const size_t left = writer.used - result.offset;
+        const size_t piece = left < PIECE_MAX ? left : PIECE_MAX;
+
+        while (ms_link_send_tail(&fixture.storaged, MS_IPC_STORE_RESULT, &result,
+                                 writer.data + result.offset, piece) != MS_OK) {
+            ms_link_flush(&fixture.storaged);
+            fixture_turn();
+        }
+        result.offset += (uint32_t)piece;
+    }
+    ms_link_flush(&fixture.storaged);
+    ms_result_writer_fini(&writer);
+}
+
+/* Answers what can be answered. */
+static inline void serve(void)
+{
+    struct ms_ipc_message message;
+
+    for (size_t i = 0; i < pending_count;) {
+        if (pending[i].request.index > fake.revision) {
+            i++;
+            continue;
+        }
+        answer(&pending[i].request, pending[i].range, pending[i].range_bytes);
+        pending[i] = pending[--pending_count];
+    }
+    while (ms_link_receive(&fixture.storaged, &message) == MS_OK) {
+        cr_assert_eq(message.type, MS_IPC_STORE_EVENTS);
+        cr_assert(pending_count < PENDING && message.tail_bytes <= sizeof(pending[0].range));
+        memcpy(&pending[pending_count].request, message.body, sizeof(struct ms_store_events));
+        memcpy(pending[pending_count].range, message.tail, message.tail_bytes);
+        pending[pending_count++].range_bytes = message.tail_bytes;
+        ms_link_release(&fixture.storaged);
+    }
+}
+
+static inline void turn(void)
+{
+    apid_turn(&fixture.apid, 0);
+    serve();
+}
+
+static inline void start_with_history(void)
+{
+    fake = (struct fake_source){.revision = 1};
+    fixture.storage = MS_STORAGE_ROCKSDB;
+    fixture_start(5000);
+    fixture_answer(&fixture.storaged, MS_IPC_STORE_OPENED, &(struct ms_store_opened){.epoch = 1},
+                   sizeof(struct ms_store_opened), NULL, 0);
+}
+
+#endif
