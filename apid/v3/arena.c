@@ -7,8 +7,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* A usual transaction needs no second one. */
-#define BLOCK_BYTES 4096
+/* Most messages need no more than the first block, which is of a size that malloc keeps at hand. */
+#define FIRST_BLOCK_BYTES 992
+#define BLOCK_BYTES       4096
 
 #define LIST_ROOM_MIN 4
 
@@ -35,8 +36,9 @@ void v3_arena_fini(struct v3_arena *arena)
 
 static int add_block(struct v3_arena *arena, size_t size_bytes)
 {
-    size_t data_bytes = size_bytes > BLOCK_BYTES ? size_bytes : BLOCK_BYTES;
-    struct v3_arena_block *block = calloc(1, sizeof(*block) + data_bytes);
+    const size_t least_bytes = arena->blocks == NULL ? FIRST_BLOCK_BYTES : BLOCK_BYTES;
+    const size_t data_bytes = size_bytes > least_bytes ? size_bytes : least_bytes;
+    struct v3_arena_block *block = malloc(sizeof(*block) + data_bytes);
 
     if (block == NULL) {
         return -1;
@@ -61,7 +63,7 @@ void *v3_arena_take(struct v3_arena *arena, size_t size_bytes)
         add_block(arena, size_bytes) != 0) {
         return NULL;
     }
-    memory = arena->free;
+    memory = memset(arena->free, 0, size_bytes);
     arena->free += size_bytes;
     arena->free_bytes -= size_bytes;
     arena->limit_bytes -= size_bytes < arena->limit_bytes ? size_bytes : arena->limit_bytes;

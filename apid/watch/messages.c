@@ -67,7 +67,9 @@ struct message *message_create(const struct watch *watch, enum message_kind kind
                                     .kind = kind,
                                     .id = watch->id,
                                     .flags = watch->flags,
-                                    .revision = revision};
+                                    .revision = revision,
+                                    .room = 1,
+                                    .events = &message->one};
     }
     return message;
 }
@@ -91,7 +93,9 @@ void message_destroy(struct message *message)
         unqueue(message);
     }
     message_cut(message, 0);
-    free(message->events);
+    if (message->room > 1) {
+        free(message->events);
+    }
     free(message);
 }
 
@@ -100,11 +104,15 @@ int message_add(struct message *message, struct watch_event *event)
     const size_t bytes = sizeof(*event) + event_bytes(&event->event);
 
     if (message->count == message->room) {
-        const size_t room = message->room == 0 ? 1 : 2 * message->room;
-        struct watch_event **events = realloc(message->events, room * sizeof(struct watch_event *));
+        const size_t room = 2 * message->room;
+        struct watch_event **events = realloc(message->room > 1 ? message->events : NULL,
+                                              room * sizeof(struct watch_event *));
 
         if (events == NULL) {
             return MS_ENOMEM;
+        }
+        if (message->room == 1) {
+            events[0] = message->one;
         }
         message->events = events;
         message->room = room;

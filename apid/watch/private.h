@@ -57,6 +57,7 @@ struct message {
     size_t count;
     size_t room;
     struct watch_event **events; /* each held */
+    struct watch_event *one;     /* where they lie while there is room for only one, as in most */
 };
 
 struct range_of_watch {
