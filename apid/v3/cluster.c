@@ -98,16 +98,6 @@ static void on_confirmed(struct rpc *rpc, const struct store_result *result)
     answer_members(rpc);
 }
 
-/* A read of the store tells that this member knows all that was decided until now. */
-static void confirm(struct rpc *rpc, rpc_next *next)
-{
-    static const uint8_t any_key;
-
-    rpc->op = (struct ms_op){
-        .kind = MS_OP_RANGE, .flags = MS_OP_COUNT_ONLY, .range = {.key = &any_key, .key_bytes = 1}};
-    rpc_operate(rpc, false, next);
-}
-
 /* A node that is starting knows no member yet, which would be no answer to give. */
 void v3_cluster_list(struct rpc *rpc)
 {
@@ -116,7 +106,7 @@ void v3_cluster_list(struct rpc *rpc)
     size_t count;
 
     if (request->linearizable || !show_members(rpc, &members, &count) || count == 0) {
-        confirm(rpc, on_confirmed);
+        rpc_confirm(rpc, on_confirmed);
     } else {
         answer_members(rpc);
     }
@@ -231,7 +221,7 @@ static void add(struct rpc *rpc, const struct store_result *result)
 
 void v3_cluster_add(struct rpc *rpc)
 {
-    confirm(rpc, add);
+    rpc_confirm(rpc, add);
 }
 
 void v3_cluster_remove(struct rpc *rpc)

@@ -104,13 +104,14 @@ static bool show_errors(struct rpc *rpc, const struct store_health *health, stru
     return true;
 }
 
-void v3_maintenance_status(struct rpc *rpc)
+static void tell_status(struct rpc *rpc, const struct store_result *result)
 {
     const int64_t used_bytes = (int64_t)gauge(rpc, MS_METRIC_STORE_BYTES);
     struct v3_status_response answer;
     struct store_health health;
     struct v3_list errors = {0};
 
+    (void)result;
     store_look_at_health(rpc->v3->store, ms_clock_now(), &health);
     if (!show_errors(rpc, &health, &errors)) {
         rpc_refuse(rpc, V3_ERROR_BUSY);
@@ -130,6 +131,16 @@ void v3_maintenance_status(struct rpc *rpc)
     answer.errors.items = errors.items;
     answer.errors.count = errors.count;
     rpc_answer(rpc, &answer);
+}
+
+/* It needs no leader; but a node that is starting does not even know who it is. */
+void v3_maintenance_status(struct rpc *rpc)
+{
+    if (v3_look_at_raft(rpc->v3)->self == 0) {
+        rpc_confirm(rpc, tell_status);
+    } else {
+        tell_status(rpc, NULL);
+    }
 }
 
 /* ---- hashes ------------------------------------------------------------------------------ */

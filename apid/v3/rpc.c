@@ -221,6 +221,15 @@ void rpc_operate(struct rpc *rpc, bool serializable, rpc_next *next)
     }
 }
 
+void rpc_confirm(struct rpc *rpc, rpc_next *next)
+{
+    static const uint8_t any_key;
+
+    rpc->op = (struct ms_op){
+        .kind = MS_OP_RANGE, .flags = MS_OP_COUNT_ONLY, .range = {.key = &any_key, .key_bytes = 1}};
+    rpc_operate(rpc, false, next);
+}
+
 void rpc_read_leases(struct rpc *rpc, rpc_next *next)
 {
     read(rpc, &(struct store_reading){.call = ask(rpc, &rpc->reading.call, on_store, next),

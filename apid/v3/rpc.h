@@ -76,6 +76,9 @@ void rpc_propose(struct rpc *rpc, const struct ms_command *command, rpc_next *ne
 /* Checks rpc->op, and proposes or reads it, whichever it needs. */
 void rpc_operate(struct rpc *rpc, bool serializable, rpc_next *next);
 
+/* Goes on when this member knows all that was decided until now. */
+void rpc_confirm(struct rpc *rpc, rpc_next *next);
+
 /* Asks rpc->lease_read. */
 void rpc_read_leases(struct rpc *rpc, rpc_next *next);
 
