@@ -1,0 +1,21 @@
+/*
+ * client_variables: the environment of metastorectl. A node refuses variables with its prefix that
+ * it does not know; it knows these, so that both programs can be started from one shell.
+ */
+#ifndef METASTORE_COMMON_CONFIG_CLIENT_VARIABLES_H
+#define METASTORE_COMMON_CONFIG_CLIENT_VARIABLES_H
+
+#define MS_CLIENT_ENDPOINTS "METASTORE_ENDPOINTS"
+#define MS_CLIENT_CACERT    "METASTORE_CACERT"
+#define MS_CLIENT_CERT      "METASTORE_CERT"
+#define MS_CLIENT_KEY       "METASTORE_KEY"
+#define MS_CLIENT_TIMEOUT   "METASTORE_TIMEOUT"
+#define MS_CLIENT_OUTPUT    "METASTORE_OUTPUT"
+#define MS_CLIENT_USER      "METASTORE_USER"
+#define MS_CLIENT_FROM_USER "METASTORE_FROM_USER"
+
+#define MS_CLIENT_VARIABLES                                                                  \
+    MS_CLIENT_ENDPOINTS, MS_CLIENT_CACERT, MS_CLIENT_CERT, MS_CLIENT_KEY, MS_CLIENT_TIMEOUT, \
+        MS_CLIENT_OUTPUT, MS_CLIENT_USER, MS_CLIENT_FROM_USER
+
+#endif
