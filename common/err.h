@@ -30,7 +30,8 @@
     X(MS_EUSAGE, -16, "wrong usage")        \
     X(MS_EDROPPED, -17, "proposal dropped") \
     X(MS_EPERM, -18, "not permitted")       \
-    X(MS_EFULL, -19, "limit reached")
+    X(MS_EFULL, -19, "limit reached")       \
+    X(MS_EINTR, -20, "interrupted")
 
 enum ms_status {
 #define MS_STATUS_ENUM(name, number, text) name = (number),

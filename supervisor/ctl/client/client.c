@@ -1,0 +1,317 @@
+/*
+ * client: see client.h.
+ */
+#include "supervisor/ctl/client/client.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "supervisor/ctl/client/message.h"
+
+/* How long one of several nodes is waited for in the first round; each round doubles it. */
+#define FIRST_PATIENCE_MS 1000
+
+#define ROUND_PAUSE_MS 50
+#define PATH_BYTES_MAX 64
+
+/* A linearizable read that costs next to nothing, of the key that etcdctl takes for it: "health".
+ */
+#define PROBE "{\"key\":\"aGVhbHRo\",\"count_only\":true}"
+
+struct call {
+    enum client_call kind;
+    const char *path;
+    const char *body;
+    bool is_stream;
+};
+
+/* ---- time ------------------------------------------------------------------------------------ */
+
+struct ms_instant client_earlier(struct ms_instant one, struct ms_instant other)
+{
+    return one.ns < other.ns ? one : other;
+}
+
+bool client_has_passed(struct ms_instant instant)
+{
+    return ms_clock_now().ns >= instant.ns;
+}
+
+static struct ms_instant within(uint64_t delay_ms, struct ms_instant limit)
+{
+    return client_earlier(ms_clock_add_ms(ms_clock_now(), delay_ms), limit);
+}
+
+int client_pause(const struct client *client, struct ms_instant until, struct ms_err *err)
+{
+    struct pollfd interrupt = {.fd = client->interrupt_fd, .events = POLLIN};
+
+    while (!client_has_passed(until)) {
+        const uint64_t left_ms = ms_clock_elapsed_ms(ms_clock_now(), until) + 1;
+        const int ready = poll(&interrupt, 1, (int)MIN(left_ms, INT_MAX));
+
+        if (ready > 0) {
+            return ms_err_set(err, MS_EINTR, 0, "interrupted");
+        }
+        if (ready < 0 && errno != EINTR) {
+            return ms_err_set(err, MS_EIO, errno, "poll");
+        }
+    }
+    return MS_OK;
+}
+
+/* ---- options --------------------------------------------------------------------------------- */
+
+/* text goes up to a comma or its end. */
+static int add_endpoint(struct client *client, const char *text, struct ms_err *err)
+{
+    const struct post_tls *tls = &client->options.tls;
+    const bool says_http = strncmp(text, "http://", strlen("http://")) == 0;
+    const bool says_https = strncmp(text, "https://", strlen("https://")) == 0;
+    const bool has_tls = says_https || (!says_http && (tls->cacert != NULL || tls->cert != NULL));
+    const char *host = says_http || says_https ? strchr(text, '/') + 2 : text;
+    const size_t host_bytes = strcspn(host, ",/?#@ ");
+    const char *end = host + host_bytes + (host[host_bytes] == '/');
+
+    if (client->endpoint_count == MS_STATUS_MEMBERS_MAX) {
+        return ms_err_set(err, MS_EUSAGE, 0, "more than %d endpoints", MS_STATUS_MEMBERS_MAX);
+    }
+    if (host_bytes == 0 || (*end != ',' && *end != '\0') ||
+        snprintf(client->endpoints[client->endpoint_count], MS_CLIENT_URLS_BYTES, "%s://%.*s",
+                 has_tls ? "https" : "http", (int)host_bytes, host) >= MS_CLIENT_URLS_BYTES) {
+        return ms_err_set(err, MS_EUSAGE, 0, "endpoint \"%.*s\" is not like http://HOST:PORT",
+                          (int)strcspn(text, ","), text);
+    }
+    client->endpoint_count++;
+    return MS_OK;
+}
+
+int client_init(struct client *client, const struct client_options *options, struct ms_err *err)
+{
+    const char *const files[] = {options->tls.cacert, options->tls.cert, options->tls.key};
+    int rc;
+
+    *client = (struct client){.interrupt_fd = -1, .not_after = CLIENT_NEVER, .options = *options};
+    for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
+        if (files[i] != NULL && access(files[i], R_OK) != 0) {
+            return ms_err_set(err, MS_EUSAGE, errno, "read %s", files[i]);
+        }
+    }
+    if (options->user != NULL && strchr(options->user, ':') == NULL) {
+        return ms_err_set(err, MS_EUSAGE, 0, "a user is given as NAME:PASSWORD");
+    }
+    rc = add_endpoint(client, options->endpoints, err);
+    for (const char *at = options->endpoints; rc == MS_OK && (at = strchr(at, ',')) != NULL;) {
+        rc = add_endpoint(client, ++at, err);
+    }
+    return rc == MS_OK ? post_create(&options->tls, &client->post, err) : rc;
+}
+
+void client_fini(struct client *client)
+{
+    post_destroy(client->post);
+    free(client->authorization);
+}
+
+/* ---- one node -------------------------------------------------------------------------------- */
+
+static int begin(const struct client *client, struct post *post, const struct call *call,
+                 struct ms_err *err)
+{
+    char url[MS_CLIENT_URLS_BYTES + PATH_BYTES_MAX];
+    const char *const headers[] = {
+        "Content-Type: application/json",
+        "Expect:", /* libcurl leaves out what has no value */
+        call->kind == CLIENT_LOCAL ? "hasleader:" : "hasleader: true",
+        client->authorization,
+        NULL,
+    };
+    const struct post_request request = {
+        .url = url, .headers = headers, .body = call->body, .is_stream = call->is_stream};
+
+    (void)snprintf(url, sizeof(url), "%s/v3/%s", client->endpoints[client->current], call->path);
+    return post_begin(post, &request, err);
+}
+
+/* One request and its answer. MS_EUNAVAILABLE: it may be sent again; MS_ETIMEDOUT: it may not. */
+static int exchange(struct client *client, const struct call *call, struct ms_instant until,
+                    json_t **answer, struct ms_err *err)
+{
+    struct bytes text;
+    int rc = begin(client, client->post, call, err);
+
+    if (rc == MS_OK) {
+        rc = post_receive(client->post, until, client->interrupt_fd, &text, err);
+    }
+    if (rc == MS_OK) {
+        rc = message_parse(text, answer, err);
+    }
+    client->has_met_node |= rc != MS_EUNAVAILABLE;
+    if (rc == MS_EAGAIN || rc == MS_EUNAVAILABLE) {
+        return call->kind == CLIENT_ONCE && post_was_sent(client->post) ? MS_ETIMEDOUT
+                                                                        : MS_EUNAVAILABLE;
+    }
+    return rc == MS_EDROPPED ? MS_EUNAVAILABLE : rc;
+}
+
+static int log_in(struct client *client, struct ms_instant until, struct ms_err *err)
+{
+    const char *user = client->options.user;
+    const size_t name_bytes = strcspn(user, ":");
+    json_t *request =
+        json_pack("{ss% ss}", "name", user, name_bytes, "password", user + name_bytes + 1);
+    char *body = json_dumps(request, JSON_COMPACT);
+    const struct call call = {.kind = CLIENT_REPEATABLE, .path = "auth/authenticate", .body = body};
+    json_t *answer = NULL;
+    const char *token;
+    int rc;
+
+    free(client->authorization);
+    client->authorization = NULL;
+    rc = body != NULL ? exchange(client, &call, until, &answer, err)
+                      : ms_err_set(err, MS_EUSAGE, 0, "name and password of a user are UTF-8");
+    token = json_string_value(json_object_get(answer, "token"));
+    if (rc == MS_OK && (token == NULL || strpbrk(token, "\r\n") != NULL)) {
+        rc = ms_err_set(err, MS_EPROTO, 0, "the login has brought no token");
+    }
+    if (rc == MS_OK && asprintf(&client->authorization, "Authorization: %s", token) < 0) {
+        client->authorization = NULL;
+        rc = ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    json_decref(answer);
+    free(body);
+    json_decref(request);
+    return rc;
+}
+
+/* Logs in only when the node asks for it: at first, and when the token has expired. */
+static int ask_node(struct client *client, const struct call *call, struct ms_instant until,
+                    json_t **answer, struct ms_err *err)
+{
+    int rc = exchange(client, call, until, answer, err);
+
+    if (rc == MS_EPERM && client->options.user != NULL) {
+        rc = log_in(client, until, err);
+        if (rc == MS_OK) {
+            rc = exchange(client, call, until, answer, err);
+        }
+    }
+    client->is_proven |= rc == MS_OK && call->kind != CLIENT_LOCAL;
+    return rc;
+}
+
+static const struct call probe = {.kind = CLIENT_REPEATABLE, .path = "kv/range", .body = PROBE};
+
+static int prove_node(struct client *client, struct ms_instant until, struct ms_err *err)
+{
+    json_t *answer = NULL;
+    int rc = client->is_proven ? MS_OK : ask_node(client, &probe, until, &answer, err);
+
+    json_decref(answer);
+    return rc == MS_EPERM ? MS_OK : rc; /* a user need not have a right to that key */
+}
+
+/* ---- all nodes ------------------------------------------------------------------------------- */
+
+void client_move_on(struct client *client)
+{
+    client->current = (client->current + 1) % client->endpoint_count;
+    client->is_proven = false;
+}
+
+/* Tries each node once. With MS_EUNAVAILABLE err tells of all of them. */
+static int go_round(struct client *client, const struct call *call, uint64_t patience_ms,
+                    struct ms_instant deadline, json_t **answer, struct ms_err *err)
+{
+    struct ms_err all = {0};
+
+    for (size_t i = 0; i < client->endpoint_count && !client_has_passed(deadline); i++) {
+        const char *endpoint = client->endpoints[client->current];
+        const struct ms_instant soon = within(patience_ms, deadline);
+        const bool is_once = call->kind == CLIENT_ONCE;
+        struct ms_err why;
+        int rc = is_once ? prove_node(client, soon, &why) : MS_OK;
+
+        if (rc == MS_OK) {
+            rc = ask_node(client, call, is_once ? deadline : soon, answer, &why);
+        }
+        if (rc != MS_EUNAVAILABLE && rc != MS_ETIMEDOUT) {
+            return rc == MS_OK ? MS_OK : ms_err_set(err, rc, 0, "%s", why.text);
+        }
+        client_move_on(client);
+        if (rc == MS_ETIMEDOUT) {
+            return ms_err_set(err, rc, 0, "the write may or may not have been carried out: %s: %s",
+                              endpoint, why.text);
+        }
+        (void)ms_err_set(err, rc, 0, "%s%s%s: %s", all.text, i > 0 ? "; " : "", endpoint, why.text);
+        all = *err;
+    }
+    return MS_EUNAVAILABLE;
+}
+
+static int ask_cluster(struct client *client, const struct call *call, json_t **answer,
+                       struct ms_err *err)
+{
+    const struct ms_instant deadline = within(client->options.timeout_ms, client->not_after);
+    const uint64_t all_ms = ms_clock_elapsed_ms(ms_clock_now(), deadline) + 1;
+    const uint64_t share_ms = all_ms / client->endpoint_count + 1;
+    uint64_t patience_ms = client->endpoint_count > 1 ? MIN(share_ms, FIRST_PATIENCE_MS) : all_ms;
+
+    (void)ms_err_set(err, MS_EUNAVAILABLE, 0, "no answer in time");
+    for (;; patience_ms = MIN(2 * patience_ms, share_ms)) {
+        int rc = go_round(client, call, patience_ms, deadline, answer, err);
+
+        /* A round that the deadline cuts short would only hide what this one has found out. */
+        if (rc != MS_EUNAVAILABLE || !client->has_met_node ||
+            ms_clock_elapsed_ms(ms_clock_now(), deadline) / 2 < ROUND_PAUSE_MS) {
+            return rc;
+        }
+        rc = client_pause(client, within(ROUND_PAUSE_MS, deadline), err);
+        if (rc != MS_OK) {
+            return rc;
+        }
+    }
+}
+
+int client_call(struct client *client, enum client_call kind, const char *path, json_t *request,
+                json_t **answer, struct ms_err *err)
+{
+    char *body = json_dumps(request, JSON_COMPACT);
+    const struct call call = {.kind = kind, .path = path, .body = body};
+    json_t *unwanted = NULL;
+    int rc;
+
+    json_decref(request);
+    if (body == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    rc = ask_cluster(client, &call, answer != NULL ? answer : &unwanted, err);
+    json_decref(unwanted);
+    free(body);
+    return rc;
+}
+
+int client_find_node(struct client *client, struct ms_err *err)
+{
+    json_t *answer = NULL;
+    int rc = ask_cluster(client, &probe, &answer, err);
+
+    json_decref(answer);
+    return rc == MS_EPERM ? MS_OK : rc;
+}
+
+int client_begin_stream(const struct client *client, const char *path, struct post *post,
+                        const char *body, struct ms_err *err)
+{
+    const struct call call = {
+        .kind = CLIENT_REPEATABLE, .path = path, .body = body, .is_stream = true};
+
+    return begin(client, post, &call, err);
+}

@@ -1,0 +1,206 @@
+/*
+ * message: see message.h.
+ */
+#include "supervisor/ctl/client/message.h"
+
+#include <ctype.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/base64.h"
+#include "common/decimal.h"
+
+/* gRPC's status codes, as far as they say that a request was refused. */
+enum code {
+    CODE_INVALID_ARGUMENT = 3,
+    CODE_NOT_FOUND = 5,
+    CODE_PERMISSION_DENIED = 7,
+    CODE_RESOURCE_EXHAUSTED = 8,
+    CODE_FAILED_PRECONDITION = 9,
+    CODE_OUT_OF_RANGE = 11,
+    CODE_UNIMPLEMENTED = 12,
+    CODE_UNAVAILABLE = 14,
+    CODE_DATA_LOSS = 15,
+    CODE_UNAUTHENTICATED = 16,
+};
+
+/* The first row that fits counts. An error without a row leaves the outcome open. */
+static const struct {
+    const char *words;
+    enum code code;
+    int status;
+} refusals[] = {
+    {"no leader", CODE_UNAVAILABLE, MS_EDROPPED},
+    {"not supported for learner", CODE_UNAVAILABLE, MS_EDROPPED},
+    {"too many requests", CODE_RESOURCE_EXHAUSTED, MS_EDROPPED},
+    {"answer is too large", CODE_RESOURCE_EXHAUSTED, MS_ERANGE},
+    {"larger than max", CODE_RESOURCE_EXHAUSTED, MS_ERANGE},
+    {"compacted", CODE_OUT_OF_RANGE, MS_ECOMPACTED},
+    {"lease not found", CODE_NOT_FOUND, MS_ENOENT},
+    {"lease already exists", CODE_FAILED_PRECONDITION, MS_EEXIST},
+    {"user name is empty", CODE_INVALID_ARGUMENT, MS_EPERM},
+    {"revision of auth store", CODE_INVALID_ARGUMENT, MS_EPERM},
+    {"", CODE_PERMISSION_DENIED, MS_EPERM},
+    {"", CODE_UNAUTHENTICATED, MS_EPERM},
+    {"", CODE_INVALID_ARGUMENT, MS_EINVAL},
+    {"", CODE_NOT_FOUND, MS_EINVAL},
+    {"", CODE_RESOURCE_EXHAUSTED, MS_EINVAL},
+    {"", CODE_FAILED_PRECONDITION, MS_EINVAL},
+    {"", CODE_OUT_OF_RANGE, MS_EINVAL},
+    {"", CODE_UNIMPLEMENTED, MS_EINVAL},
+    {"", CODE_DATA_LOSS, MS_EINVAL},
+};
+
+#define QUOTE_BYTES_MAX 160
+
+json_t *message_bytes(struct bytes bytes)
+{
+    char *text = malloc(MS_BASE64_ENCODED_BYTES(bytes.len_bytes) + 1);
+    json_t *string;
+
+    if (text == NULL) {
+        return NULL;
+    }
+    string = json_stringn_nocheck(
+        text, ms_base64_encode((const uint8_t *)bytes.data, bytes.len_bytes, text));
+    free(text);
+    return string;
+}
+
+json_t *message_number(uint64_t number)
+{
+    return json_integer((json_int_t)number);
+}
+
+json_t *message_with(json_t *object, const char *name, json_t *value)
+{
+    if (json_object_set_new(object, name, value) != 0) {
+        json_decref(object);
+        return NULL;
+    }
+    return object;
+}
+
+json_t *message_key(struct bytes key)
+{
+    return message_with(json_object(), "key", message_bytes(key));
+}
+
+json_t *message_prefix(struct bytes prefix)
+{
+    const struct bytes unbounded = {"\0", 1};
+    char *end = malloc(prefix.len_bytes + 1);
+    size_t end_bytes = prefix.len_bytes;
+    json_t *request;
+
+    if (end == NULL) {
+        return NULL;
+    }
+    /* The range ends at the prefix's successor. One of nothing but 0xff has none. */
+    memcpy(end, prefix.data, prefix.len_bytes);
+    while (end_bytes > 0 && ++((uint8_t *)end)[end_bytes - 1] == 0) {
+        end_bytes--;
+    }
+    request =
+        message_with(message_key(prefix.len_bytes > 0 ? prefix : unbounded), "range_end",
+                     message_bytes(end_bytes > 0 ? (struct bytes){end, end_bytes} : unbounded));
+    free(end);
+    return request;
+}
+
+json_t *message_put(struct bytes key, struct bytes value, uint64_t lease)
+{
+    return json_pack("{so so so}", "key", message_bytes(key), "value", message_bytes(value),
+                     "lease", message_number(lease));
+}
+
+json_t *message_is_at(struct bytes key, uint64_t revision)
+{
+    return json_pack("{so ss so}", "key", message_bytes(key), "target", "MOD", "mod_revision",
+                     message_number(revision));
+}
+
+int message_quote(struct bytes words, int status, struct ms_err *err)
+{
+    static const char sender[] = "etcdserver: ";
+    char text[QUOTE_BYTES_MAX + 1] = "";
+
+    for (size_t i = 0; i < MIN(words.len_bytes, QUOTE_BYTES_MAX); i++) {
+        text[i] = isprint((unsigned char)words.data[i]) ? words.data[i] : ' ';
+    }
+    return ms_err_set(err, status, 0, "%s",
+                      strncmp(text, sender, strlen(sender)) == 0 ? text + strlen(sender) : text);
+}
+
+/* Errors have four forms: of a call or in a stream, and before etcd 3.6 or since. */
+static int parse_error(const json_t *answer, struct bytes text, struct ms_err *err)
+{
+    const json_t *inner = json_object_get(answer, "error");
+    const json_t *error = json_is_object(inner) ? inner : answer;
+    const char *words = json_string_value(json_object_get(error, "message"));
+    const uint64_t code = MAX(message_get(error, "code"), message_get(error, "grpc_code"));
+
+    if (words == NULL) {
+        struct ms_err quoted;
+
+        (void)message_quote(text, MS_EPROTO, &quoted);
+        return ms_err_set(err, MS_EUNAVAILABLE, 0, "not an answer of the v3 API: %s", quoted.text);
+    }
+    for (size_t i = 0; i < sizeof(refusals) / sizeof(refusals[0]); i++) {
+        if (refusals[i].code == code && strstr(words, refusals[i].words) != NULL) {
+            return message_quote(bytes_of(words), refusals[i].status, err);
+        }
+    }
+    return message_quote(bytes_of(words), MS_EUNAVAILABLE, err);
+}
+
+int message_parse(struct bytes text, json_t **out, struct ms_err *err)
+{
+    json_t *whole = json_loadb(text.data, text.len_bytes, JSON_DISABLE_EOF_CHECK, NULL);
+    json_t *result = json_object_get(whole, "result");
+    json_t *answer = result != NULL ? result : whole;
+    int rc = MS_OK;
+
+    if (json_is_object(json_object_get(answer, "header"))) {
+        *out = json_incref(answer);
+    } else {
+        rc = parse_error(answer, text, err);
+    }
+    json_decref(whole);
+    return rc;
+}
+
+uint64_t message_get(const json_t *object, const char *name)
+{
+    const json_t *member = json_object_get(object, name);
+    const char *text = json_string_value(member);
+    uint64_t number;
+    bool is_negative;
+
+    if (text == NULL) {
+        return (uint64_t)json_integer_value(member);
+    }
+    is_negative = text[0] == '-';
+    if (!ms_decimal_parse(text + is_negative, strlen(text + is_negative), &number)) {
+        return 0;
+    }
+    return is_negative ? -number : number;
+}
+
+bool message_is(const json_t *object, const char *name)
+{
+    const json_t *member = json_object_get(object, name);
+
+    return json_is_true(member);
+}
+
+uint64_t message_revision(const json_t *answer)
+{
+    return message_get(json_object_get(answer, "header"), "revision");
+}
+
+const json_t *message_response(const json_t *answer, size_t position, const char *kind)
+{
+    return json_object_get(json_array_get(json_object_get(answer, "responses"), position), kind);
+}

@@ -1,0 +1,203 @@
+/*
+ * record: see record.h.
+ */
+#include "supervisor/ctl/client/record.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base64.h"
+#include "common/utf8.h"
+#include "supervisor/ctl/client/message.h"
+
+#define LEASE_DIGITS 16
+
+/* A JSON string's bytes in memory of their own; none at all stands for the empty one. */
+static int copy_string(const json_t *string, bool is_base64, struct bytes *out)
+{
+    size_t len_bytes = json_string_length(string);
+    char *data;
+
+    if (string != NULL && !json_is_string(string)) {
+        return MS_EPROTO;
+    }
+    data = malloc(len_bytes + 1);
+    if (data == NULL) {
+        return MS_ENOMEM;
+    }
+    memcpy(data, string != NULL ? json_string_value(string) : "", len_bytes);
+    if (is_base64 && !ms_base64_decode(data, len_bytes, (uint8_t *)data, &len_bytes)) {
+        free(data);
+        return MS_EPROTO;
+    }
+    data[len_bytes] = '\0';
+    *out = (struct bytes){data, len_bytes};
+    return MS_OK;
+}
+
+/* item: an event, a key with its value, or a bare key. */
+static int decode(const json_t *item, struct record *record)
+{
+    const char *type = json_string_value(json_object_get(item, "type"));
+    const json_t *of_event = json_object_get(item, "kv");
+    const json_t *kv = of_event != NULL ? of_event : item;
+    int rc = copy_string(json_is_string(kv) ? kv : json_object_get(kv, "key"), true, &record->key);
+
+    if (rc == MS_OK) {
+        rc = copy_string(json_object_get(kv, "value"), true, &record->value);
+    }
+    record->create_revision = message_get(kv, "create_revision");
+    record->mod_revision = message_get(kv, "mod_revision");
+    record->version = message_get(kv, "version");
+    record->lease = message_get(kv, "lease");
+    record->is_deletion = type != NULL && strcmp(type, "DELETE") == 0;
+    return rc == MS_OK && record->key.len_bytes == 0 ? MS_EPROTO : rc;
+}
+
+int records_decode(struct records *records, const json_t *answer, struct ms_err *err)
+{
+    static const char *const lists[] = {"kvs", "events", "keys"};
+    const json_t *list = NULL;
+    int rc;
+
+    for (size_t i = 0; list == NULL && i < sizeof(lists) / sizeof(lists[0]); i++) {
+        list = json_object_get(answer, lists[i]);
+    }
+    records_fini(records);
+    records->at = calloc(json_array_size(list) + 1, sizeof(*records->at));
+    rc = records->at != NULL ? MS_OK : MS_ENOMEM;
+    for (; rc == MS_OK && records->count < json_array_size(list); records->count++) {
+        rc = decode(json_array_get(list, records->count), &records->at[records->count]);
+    }
+    if (rc != MS_OK) {
+        records_fini(records);
+        return ms_err_set(err, rc, 0, "read the keys of an answer: %s", ms_status_text(rc));
+    }
+    return MS_OK;
+}
+
+void records_fini(struct records *records)
+{
+    for (size_t i = 0; i < records->count; i++) {
+        record_fini(&records->at[i]);
+    }
+    free(records->at);
+    *records = (struct records){.count = 0};
+}
+
+void record_fini(struct record *record)
+{
+    free((void *)record->key.data);
+    free((void *)record->value.data);
+}
+
+/* ---- the form for users ---------------------------------------------------------------------- */
+
+struct field {
+    const char *as_text;
+    const char *as_base64;
+};
+
+static const struct field key_field = {"key", "key_base64"};
+static const struct field value_field = {"value", "value_base64"};
+
+static json_t *with_field(json_t *object, const struct field *field, struct bytes bytes)
+{
+    if (memchr(bytes.data, 0, bytes.len_bytes) != NULL ||
+        !ms_utf8_is_valid((const uint8_t *)bytes.data, bytes.len_bytes)) {
+        return message_with(object, field->as_base64, message_bytes(bytes));
+    }
+    return message_with(object, field->as_text, json_stringn_nocheck(bytes.data, bytes.len_bytes));
+}
+
+static json_t *with_number(json_t *object, const char *name, uint64_t number)
+{
+    return number != 0 ? message_with(object, name, message_number(number)) : object;
+}
+
+json_t *record_to_json(const struct record *record, bool with_value)
+{
+    json_t *object = with_field(json_object(), &key_field, record->key);
+
+    if (with_value) {
+        object = with_field(object, &value_field, record->value);
+    }
+    object = with_number(object, "create_revision", record->create_revision);
+    object = with_number(object, "mod_revision", record->mod_revision);
+    object = with_number(object, "version", record->version);
+    return record->lease != 0 ? message_with(object, "lease", record_lease_to_json(record->lease))
+                              : object;
+}
+
+static int parse_field(const json_t *object, const struct field *field, struct bytes *out,
+                       struct ms_err *err)
+{
+    const json_t *text = json_object_get(object, field->as_text);
+    const json_t *base64 = json_object_get(object, field->as_base64);
+    int rc = MS_EPROTO;
+
+    if ((text == NULL) != (base64 == NULL)) {
+        rc = copy_string(text != NULL ? text : base64, text == NULL, out);
+    }
+    if (rc == MS_EPROTO) {
+        return ms_err_set(err, MS_EINVAL, 0, "needs either a string \"%s\", or \"%s\" in base64",
+                          field->as_text, field->as_base64);
+    }
+    return rc == MS_OK ? MS_OK : ms_err_set(err, rc, 0, "out of memory");
+}
+
+int record_parse(struct bytes line, struct record *out, uint64_t *ttl_s, struct ms_err *err)
+{
+    json_error_t error;
+    json_t *object =
+        json_loadb(line.data, line.len_bytes, JSON_ALLOW_NUL | JSON_REJECT_DUPLICATES, &error);
+    const json_t *lease = json_object_get(object, "lease");
+    const json_int_t ttl = json_integer_value(json_object_get(object, "ttl"));
+    struct record record = {.lease = 0};
+    int rc;
+
+    if (object == NULL) {
+        return message_quote(bytes_of(error.text), MS_EINVAL, err);
+    }
+    rc = parse_field(object, &key_field, &record.key, err);
+    if (rc == MS_OK) {
+        rc = parse_field(object, &value_field, &record.value, err);
+    }
+    if (rc == MS_OK && record.key.len_bytes == 0) {
+        rc = ms_err_set(err, MS_EINVAL, 0, "the key is empty");
+    }
+    if (rc == MS_OK && (lease != NULL || ttl != 0) &&
+        (ttl <= 0 || !record_lease_parse(bytes_of(json_string_value(lease)), &record.lease))) {
+        rc = ms_err_set(err, MS_EINVAL, 0, "a hexadecimal \"lease\" and a \"ttl\" go together");
+    }
+    json_decref(object);
+    if (rc != MS_OK) {
+        record_fini(&record);
+        return rc;
+    }
+    *out = record;
+    *ttl_s = (uint64_t)ttl;
+    return MS_OK;
+}
+
+json_t *record_lease_to_json(uint64_t lease)
+{
+    return json_sprintf("%0*" PRIx64, LEASE_DIGITS, lease);
+}
+
+bool record_lease_parse(struct bytes text, uint64_t *out)
+{
+    char digits[LEASE_DIGITS + 1] = "";
+
+    if (text.len_bytes > LEASE_DIGITS) {
+        return false;
+    }
+    memcpy(digits, text.data, text.len_bytes);
+    if (strspn(digits, "0123456789abcdefABCDEF") < text.len_bytes ||
+        strspn(digits, "0") == text.len_bytes) {
+        return false;
+    }
+    *out = strtoull(digits, NULL, 16);
+    return true;
+}

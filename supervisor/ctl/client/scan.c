@@ -1,0 +1,109 @@
+/*
+ * scan: see scan.h.
+ */
+#include "supervisor/ctl/client/scan.h"
+
+#include <sys/param.h>
+
+#include "common/kv/command.h"
+#include "supervisor/ctl/client/message.h"
+
+#define PAGE_KEYS_FIRST   64
+#define PAGE_KEYS_MAX     8192
+#define PAGE_GROWTH       8
+#define PAGE_BYTES_WANTED ((uint64_t)2 << 20)
+
+int scan_page(struct client *client, json_t *request, struct page *page, struct ms_err *err)
+{
+    const enum client_call kind =
+        message_is(request, "serializable") ? CLIENT_LOCAL : CLIENT_REPEATABLE;
+    json_t *answer = NULL;
+    int rc = client_call(client, kind, "kv/range", request, &answer, err);
+
+    if (rc == MS_OK) {
+        page->revision = message_revision(answer);
+        page->cluster_id = message_get(json_object_get(answer, "header"), "cluster_id");
+        page->total = message_get(answer, "count");
+        page->has_more = message_is(answer, "more");
+        rc = records_decode(&page->records, answer, err);
+    }
+    json_decref(answer);
+    return rc;
+}
+
+void scan_init(struct scan *scan, struct client *client, json_t *request)
+{
+    *scan = (struct scan){.client = client,
+                          .request = request,
+                          .page.has_more = true,
+                          .page_keys = PAGE_KEYS_FIRST,
+                          .revision = message_get(request, "revision")};
+}
+
+void scan_fini(struct scan *scan)
+{
+    records_fini(&scan->page.records);
+    json_decref(scan->request);
+}
+
+static void plan_next_page(struct scan *scan)
+{
+    const struct records *records = &scan->page.records;
+    const struct bytes last = records->at[records->count - 1].key;
+    const struct bytes behind_last = {last.data, last.len_bytes + 1}; /* with its zero byte */
+    uint64_t page_bytes = 1;
+
+    for (size_t i = 0; i < records->count; i++) {
+        page_bytes += records->at[i].key.len_bytes + records->at[i].value.len_bytes;
+    }
+    scan->page_keys = MIN(scan->page_keys * PAGE_GROWTH, PAGE_KEYS_MAX);
+    scan->page_keys = MIN(scan->page_keys, records->count * PAGE_BYTES_WANTED / page_bytes + 1);
+    scan->overlaps = behind_last.len_bytes > MS_KEY_BYTES_MAX; /* which would be refused */
+    scan->request =
+        message_with(scan->request, "key", message_bytes(scan->overlaps ? last : behind_last));
+    scan->request = message_with(scan->request, "revision", message_number(scan->revision));
+}
+
+static int turn_page(struct scan *scan, struct ms_err *err)
+{
+    int rc;
+
+    for (;;) {
+        scan->request =
+            message_with(scan->request, "limit", message_number(scan->page_keys + scan->overlaps));
+        rc = scan_page(scan->client, json_incref(scan->request), &scan->page, err);
+        if (rc != MS_ERANGE || scan->page_keys == 1) {
+            break;
+        }
+        scan->page_keys = howmany(scan->page_keys, PAGE_GROWTH);
+    }
+    if (rc != MS_OK) {
+        return rc;
+    }
+    scan->position = scan->overlaps;
+    scan->total = MAX(scan->total, scan->page.total);
+    if (scan->revision == 0) {
+        scan->revision = scan->page.revision;
+    }
+    if (scan->page.records.count > scan->position) {
+        plan_next_page(scan);
+    } else if (scan->page.has_more) {
+        return ms_err_set(err, MS_EPROTO, 0, "a page without keys is said not to be the last");
+    }
+    return MS_OK;
+}
+
+int scan_next(struct scan *scan, const struct record **out, struct ms_err *err)
+{
+    const struct records *records = &scan->page.records;
+
+    if (scan->position == records->count && scan->page.has_more) {
+        int rc = turn_page(scan, err);
+
+        if (rc != MS_OK) {
+            return rc;
+        }
+    }
+    *out = scan->position < records->count ? &records->at[scan->position++] : NULL;
+    return MS_OK;
+}

@@ -1,0 +1,15 @@
+/*
+ * commands: those that move many keys. What each does is in the table of supervisor/ctl/.
+ */
+#ifndef METASTORE_SUPERVISOR_CTL_COPY_COMMANDS_H
+#define METASTORE_SUPERVISOR_CTL_COPY_COMMANDS_H
+
+#include "supervisor/ctl/keys/task.h"
+
+task_fn ctl_export;
+task_fn ctl_import;
+
+/* import --from. */
+task_fn ctl_mirror;
+
+#endif

@@ -1,0 +1,55 @@
+/*
+ * export: metastorectl export. A line for each key, as record.h has it, all of one revision.
+ */
+#include <sys/param.h>
+
+#include "supervisor/ctl/client/message.h"
+#include "supervisor/ctl/client/scan.h"
+#include "supervisor/ctl/client/tenure.h"
+#include "supervisor/ctl/copy/commands.h"
+
+/* last: the lease of the key before, which is often this one's. */
+static int export_record(struct task *task, const struct record *record, struct tenure *last,
+                         struct ms_err *err)
+{
+    json_t *line;
+
+    if (record->lease != 0 && record->lease != last->id) {
+        int rc = tenure_look_up(&task->client, record->lease, &last->ttl_s, err);
+
+        if (rc != MS_OK) {
+            return rc;
+        }
+        last->id = record->lease;
+    }
+    line = record_to_json(record, true);
+    if (record->lease != 0) {
+        /* One that has ended since that revision gets the least there is. */
+        line = message_with(line, "ttl", message_number(MAX(last->ttl_s, 1)));
+    }
+    output_json(&task->output, line);
+    return output_check(&task->output, err);
+}
+
+int ctl_export(struct task *task, struct ms_err *err)
+{
+    struct tenure last = {0};
+    struct scan scan;
+    int rc = MS_OK;
+
+    scan_init(&scan, &task->client, task_keys(task, true));
+    for (uint64_t count = 1; rc == MS_OK; count++) {
+        const struct record *record = NULL;
+
+        rc = scan_next(&scan, &record, err);
+        if (record == NULL) {
+            break;
+        }
+        rc = export_record(task, record, &last, err);
+        if (!task->output.is_terminal) {
+            progress_show_keys(&task->progress, "exporting", count, scan.total);
+        }
+    }
+    scan_fini(&scan);
+    return rc;
+}

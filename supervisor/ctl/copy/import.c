@@ -1,0 +1,108 @@
+/*
+ * import: metastorectl import, of what export has written. It holds one line and one batch at a
+ * time, so the input may have any size, and be a pipe.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "supervisor/ctl/client/message.h"
+#include "supervisor/ctl/copy/batch.h"
+#include "supervisor/ctl/copy/commands.h"
+#include "supervisor/ctl/copy/twins.h"
+
+struct import {
+    struct task *task;
+    struct batch batch;
+    struct twins twins;
+    uint64_t line_number;
+};
+
+static int import_line(struct import *import, struct bytes line, struct ms_err *err)
+{
+    struct record record;
+    struct ms_err why;
+    uint64_t ttl_s;
+    int rc;
+
+    import->line_number++;
+    if (line.len_bytes == 0) {
+        return MS_OK;
+    }
+    if (record_parse(line, &record, &ttl_s, &why) != MS_OK) {
+        return ms_err_set(err, why.status, 0, "line %" PRIu64 ": %s", import->line_number,
+                          why.text);
+    }
+    rc = twins_need(&import->twins, record.lease, &ttl_s, err);
+    if (rc == MS_OK) {
+        rc = batch_add(&import->batch, &record, 1, err);
+    }
+    record_fini(&record);
+    progress_show_keys(&import->task->progress, "importing", import->batch.written, 0);
+    return rc == MS_OK ? twins_tend(&import->twins, err) : rc;
+}
+
+static int import_lines(struct import *import, int fd, struct ms_err *err)
+{
+    struct spool input = {.limit_bytes = TASK_INPUT_BYTES_MAX};
+    bool is_at_end = false;
+    int rc = MS_OK;
+
+    while (rc == MS_OK && !is_at_end) {
+        struct bytes line;
+
+        rc = spool_take_line(&input, &line) ? import_line(import, line, err)
+                                            : spool_read(&input, fd, &is_at_end, err);
+    }
+    if (rc == MS_OK) {
+        rc = import_line(import, spool_take_rest(&input), err);
+    }
+    spool_fini(&input);
+    return rc == MS_OK ? batch_flush(&import->batch, err) : rc;
+}
+
+static int import_from(struct task *task, int fd, struct ms_err *err)
+{
+    struct import import = {
+        .task = task, .batch.client = &task->client, .twins.target = &task->client};
+    struct ms_err why;
+    const int rc = import_lines(&import, fd, &why);
+    const uint64_t count = import.batch.written;
+
+    twins_fini(&import.twins);
+    batch_fini(&import.batch);
+    if (rc != MS_OK) {
+        return ms_err_set(err, rc, 0, "%s (%" PRIu64 " keys were imported before)", why.text,
+                          count);
+    }
+    progress_end(&task->progress);
+    output_facts(&task->output, json_pack("{so}", "imported", message_number(count)));
+    return MS_OK;
+}
+
+int ctl_import(struct task *task, struct ms_err *err)
+{
+    const char *path = task->arguments->operands[0];
+    int fd;
+    int rc;
+
+    if (path == NULL && arguments_has(task->arguments, OPTION_FROM)) {
+        return ctl_mirror(task, err);
+    }
+    rc = arguments_forbid(task->arguments, OPTIONS_MIRROR, "the import of a file", err);
+    if (rc != MS_OK) {
+        return rc;
+    }
+    if (path == NULL || strcmp(path, "-") == 0) {
+        return import_from(task, STDIN_FILENO, err);
+    }
+    fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return ms_err_set(err, MS_EIO, errno, "open %s", path);
+    }
+    rc = import_from(task, fd, err);
+    (void)close(fd);
+    return rc;
+}

@@ -1,0 +1,380 @@
+/*
+ * mirror: metastorectl import --from. Makes the target equal to a store that is in use, and keeps
+ * it so.
+ *
+ *   copy    walks through both at once, the source at one revision, and writes what differs
+ *   follow  applies the source's changes from there on; says "equal" when none is outstanding
+ *   verify  once told to stop: walks through both again, and writes nothing
+ *
+ * A write whose outcome is unknown, or a gap in the source's history, leads back to copy, which
+ * assumes nothing about the target. The source is only read.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "common/clock.h"
+#include "common/file.h"
+#include "supervisor/ctl/client/feed.h"
+#include "supervisor/ctl/client/message.h"
+#include "supervisor/ctl/client/scan.h"
+#include "supervisor/ctl/copy/batch.h"
+#include "supervisor/ctl/copy/commands.h"
+#include "supervisor/ctl/copy/twins.h"
+#include "supervisor/ctl/keys/word.h"
+#include "supervisor/ctl/line/signals.h"
+
+/* So long without a change, and the two are probably equal. */
+#define QUIET_MS 200
+
+/* In a row that do not come to their end. */
+#define COPIES_MAX 5
+
+#define DIFFERENCES_NAMED_MAX 10
+
+struct mirror {
+    struct task *task; /* its client is the target's */
+    struct client source;
+    struct bytes prefix;
+    struct batch batch;
+    struct twins twins;
+    int signal_fd;     /* from the end of the first copy on */
+    uint64_t revision; /* of the source, as far as the target or the batch has it */
+    uint64_t keys;     /* in the source, when they were last counted */
+    uint64_t differences;
+    bool is_equal; /* was said, and nothing has changed since */
+};
+
+static int report(struct mirror *mirror, const char *state, struct ms_err *err)
+{
+    progress_end(&mirror->task->progress);
+    output_facts(&mirror->task->output,
+                 json_pack("{ss so so}", "state", state, "keys", message_number(mirror->keys),
+                           "revision", message_number(mirror->revision)));
+    return output_flush(&mirror->task->output, err);
+}
+
+/* Changes that belong together go to the target, their leases first. */
+static int apply(struct mirror *mirror, const struct record *changes, size_t count,
+                 struct ms_err *err)
+{
+    int rc = twins_tend(&mirror->twins, err);
+
+    for (size_t i = 0; rc == MS_OK && i < count; i++) {
+        rc = twins_need(&mirror->twins, changes[i].lease, NULL, err);
+    }
+    return rc == MS_OK ? batch_add(&mirror->batch, changes, count, err) : rc;
+}
+
+static int count_keys(struct mirror *mirror, struct client *client, struct page *page,
+                      struct ms_err *err)
+{
+    json_t *request = message_with(message_prefix(mirror->prefix), "count_only", json_true());
+    int rc = scan_page(client, request, page, err);
+
+    records_fini(&page->records);
+    return rc;
+}
+
+/* ---- copy and verify ------------------------------------------------------------------------- */
+
+/* Gets the change that the target lacks. */
+typedef int difference_fn(struct mirror *mirror, const struct record *change, struct ms_err *err);
+
+struct walk {
+    struct scan source;
+    struct scan target;
+    const struct record *wanted; /* the source's next key; NULL: it has no more */
+    const struct record *found;  /* the target's */
+    difference_fn *on_difference;
+};
+
+/* Deals with the lower of the two keys, and moves behind it. */
+static int step(struct mirror *mirror, struct walk *walk, struct ms_err *err)
+{
+    const struct record *wanted = walk->wanted;
+    const struct record *found = walk->found;
+    const int order = wanted == NULL  ? 1
+                      : found == NULL ? -1
+                                      : bytes_compare(wanted->key, found->key);
+    int rc;
+
+    if (order > 0) {
+        rc = walk->on_difference(mirror, &(struct record){.key = found->key, .is_deletion = true},
+                                 err);
+    } else if (order < 0 || wanted->lease != found->lease ||
+               bytes_compare(wanted->value, found->value) != 0) {
+        rc = walk->on_difference(mirror, wanted, err);
+    } else {
+        rc = twins_need(&mirror->twins, wanted->lease, NULL, err);
+    }
+    if (rc == MS_OK && order <= 0) {
+        mirror->keys++;
+        rc = scan_next(&walk->source, &walk->wanted, err);
+    }
+    if (rc == MS_OK && order >= 0) {
+        rc = scan_next(&walk->target, &walk->found, err);
+    }
+    return rc == MS_OK ? twins_tend(&mirror->twins, err) : rc;
+}
+
+/* The target against the source at mirror->revision; 0 becomes its newest. */
+static int compare(struct mirror *mirror, const char *what, difference_fn *on_difference,
+                   struct ms_err *err)
+{
+    struct walk walk = {.on_difference = on_difference};
+    int rc;
+
+    scan_init(
+        &walk.source, &mirror->source,
+        message_with(message_prefix(mirror->prefix), "revision", message_number(mirror->revision)));
+    scan_init(&walk.target, &mirror->task->client, message_prefix(mirror->prefix));
+    mirror->keys = 0;
+    rc = scan_next(&walk.source, &walk.wanted, err);
+    if (rc == MS_OK) {
+        rc = scan_next(&walk.target, &walk.found, err);
+    }
+    while (rc == MS_OK && (walk.wanted != NULL || walk.found != NULL)) {
+        rc = step(mirror, &walk, err);
+        progress_show_keys(&mirror->task->progress, what, mirror->keys, walk.source.total);
+    }
+    mirror->revision = walk.source.revision;
+    scan_fini(&walk.target);
+    scan_fini(&walk.source);
+    return rc;
+}
+
+static int mend(struct mirror *mirror, const struct record *change, struct ms_err *err)
+{
+    return apply(mirror, change, 1, err);
+}
+
+static int copy(struct mirror *mirror, struct ms_err *err)
+{
+    int rc;
+
+    batch_fini(&mirror->batch);
+    mirror->revision = 0;
+    mirror->is_equal = false;
+    rc = compare(mirror, "copying", mend, err);
+    return rc == MS_OK ? batch_flush(&mirror->batch, err) : rc;
+}
+
+static int complain(struct mirror *mirror, const struct record *change, struct ms_err *err)
+{
+    (void)err;
+    if (++mirror->differences <= DIFFERENCES_NAMED_MAX) {
+        progress_end(&mirror->task->progress);
+        (void)fputs("differs: ", stderr);
+        (void)word_print(stderr, change->key);
+        (void)fputc('\n', stderr);
+    }
+    return MS_OK;
+}
+
+static int verify(struct mirror *mirror, struct ms_err *err)
+{
+    int rc = compare(mirror, "verifying", complain, err);
+
+    if (rc == MS_OK && mirror->differences > 0) {
+        rc = ms_err_set(err, MS_ECORRUPT, 0,
+                        "%" PRIu64 " keys differ from revision %" PRIu64 " of the source",
+                        mirror->differences, mirror->revision);
+    }
+    return rc == MS_OK ? report(mirror, "verified", err) : rc;
+}
+
+/* ---- follow ---------------------------------------------------------------------------------- */
+
+static int apply_revisions(struct mirror *mirror, const struct feed *feed, struct ms_err *err)
+{
+    const struct records *changes = &feed->changes;
+    int rc = MS_OK;
+
+    for (size_t first = 0, end = 1; rc == MS_OK && end <= changes->count; end++) {
+        if (end == changes->count ||
+            changes->at[end].mod_revision != changes->at[first].mod_revision) {
+            rc = apply(mirror, &changes->at[first], end - first, err);
+            first = end;
+        }
+    }
+    mirror->revision = feed->next_revision - 1;
+    mirror->is_equal &= changes->count == 0;
+    progress_show_keys(&mirror->task->progress, "following", mirror->batch.written, 0);
+    return rc;
+}
+
+/*
+ * Silence proves nothing, and the source's revision also grows by keys outside the prefix. But no
+ * put is outstanding if it has no newer key, and then no deletion if both have as many keys.
+ */
+static int check_equal(struct mirror *mirror, struct ms_err *err)
+{
+    struct page source = {0};
+    struct page target = {0};
+    int rc = count_keys(mirror, &mirror->source, &source, err);
+
+    if (rc == MS_OK && source.revision != mirror->revision) {
+        json_t *newer = message_with(message_prefix(mirror->prefix), "min_mod_revision",
+                                     message_number(mirror->revision + 1));
+
+        rc = scan_page(&mirror->source, message_with(newer, "limit", message_number(1)), &source,
+                       err);
+    }
+    if (rc == MS_OK) {
+        rc = count_keys(mirror, &mirror->task->client, &target, err);
+    }
+    if (rc == MS_OK && source.records.count == 0 && source.total == target.total) {
+        mirror->is_equal = true;
+        mirror->revision = source.revision;
+        mirror->keys = source.total;
+        rc = report(mirror, "equal", err);
+    } else if (rc == MS_OK && source.revision == mirror->revision) {
+        rc = ms_err_set(err, MS_ECORRUPT, 0,
+                        "the target has %" PRIu64 " keys, not %" PRIu64
+                        ": another client writes to it",
+                        target.total, source.total);
+    }
+    records_fini(&source.records);
+    return rc;
+}
+
+/* Changes are gathered for as long as more are there at once, so that a busy source is kept up
+ * with. */
+static int take_turn(struct mirror *mirror, struct feed *feed, struct ms_err *err)
+{
+    const bool has_gathered = mirror->batch.operations != NULL;
+    int rc = feed_next(feed, ms_clock_add_ms(ms_clock_now(), has_gathered ? 0 : QUIET_MS), err);
+
+    if (rc == MS_OK) {
+        rc = apply_revisions(mirror, feed, err);
+    } else if (rc == MS_EAGAIN && has_gathered) {
+        rc = batch_flush(&mirror->batch, err);
+    } else if (rc == MS_EAGAIN) {
+        rc = mirror->is_equal ? MS_OK : check_equal(mirror, err);
+    }
+    return rc == MS_OK ? twins_tend(&mirror->twins, err) : rc;
+}
+
+/* Applies what the source has had until now, and is yet to tell. */
+static int catch_up(struct mirror *mirror, struct feed *feed, struct ms_err *err)
+{
+    const uint64_t timeout_ms = mirror->source.options.timeout_ms;
+    struct ms_instant moved = ms_clock_now();
+    struct page now = {0};
+    int rc = count_keys(mirror, &mirror->source, &now, err);
+
+    mirror->is_equal = false;
+    while (rc == MS_OK && mirror->revision < now.revision) {
+        rc = take_turn(mirror, feed, err);
+        if (feed->changes.count > 0) {
+            moved = ms_clock_now();
+        } else if (client_has_passed(ms_clock_add_ms(moved, timeout_ms))) {
+            mirror->revision = now.revision; /* nothing more comes: verify tells what differs */
+        }
+    }
+    return rc == MS_OK ? batch_flush(&mirror->batch, err) : rc;
+}
+
+/* Signals are looked at between the turns, so that none cuts a write short. */
+static int follow(struct mirror *mirror, struct ms_err *err)
+{
+    struct feed feed;
+    int rc = mirror->signal_fd < 0 ? ctl_signals_open(&mirror->signal_fd, err) : MS_OK;
+
+    feed_init(&feed, &mirror->source, message_prefix(mirror->prefix), mirror->revision + 1);
+    if (rc == MS_OK) {
+        rc = report(mirror, "copied", err);
+    }
+    while (rc == MS_OK && !ctl_signals_came(mirror->signal_fd)) {
+        rc = take_turn(mirror, &feed, err);
+    }
+    if (rc == MS_OK) {
+        rc = catch_up(mirror, &feed, err);
+    }
+    if (rc == MS_OK) {
+        (void)ctl_signals_take(mirror->signal_fd);
+        mirror->source.interrupt_fd = mirror->signal_fd; /* a second one ends verify */
+    }
+    feed_fini(&feed);
+    return rc;
+}
+
+/* ---- the whole ------------------------------------------------------------------------------- */
+
+static int check_target(struct mirror *mirror, struct ms_err *err)
+{
+    struct page source = {0};
+    struct page target = {0};
+    int rc = count_keys(mirror, &mirror->source, &source, err);
+
+    if (rc == MS_OK) {
+        rc = count_keys(mirror, &mirror->task->client, &target, err);
+    }
+    if (rc != MS_OK) {
+        return rc;
+    }
+    /* A store that follows itself would write each change for ever. */
+    if (source.cluster_id == target.cluster_id) {
+        return ms_err_set(err, MS_EUSAGE, 0, "source and target have the same cluster id");
+    }
+    if (target.total > 0 && !arguments_has(mirror->task->arguments, OPTION_REPLACE)) {
+        return ms_err_set(err, MS_EBUSY, 0,
+                          "the target has %" PRIu64
+                          " keys there; --replace overwrites and deletes them",
+                          target.total);
+    }
+    return MS_OK;
+}
+
+static int copy_and_follow(struct mirror *mirror, struct ms_err *err)
+{
+    for (unsigned copies = 1;; copies++) {
+        int rc = copy(mirror, err);
+
+        if (rc == MS_OK && !arguments_has(mirror->task->arguments, OPTION_ONCE)) {
+            copies = 0;
+            rc = follow(mirror, err);
+        }
+        if ((rc != MS_ETIMEDOUT && rc != MS_ECOMPACTED) || copies == COPIES_MAX) {
+            return rc;
+        }
+        progress_end(&mirror->task->progress);
+        (void)fprintf(stderr, "warning: comparing all keys anew: %s\n", err->text);
+    }
+}
+
+int ctl_mirror(struct task *task, struct ms_err *err)
+{
+    const char *const *text = task->arguments->text;
+    const struct client_options options = {
+        .endpoints = text[OPTION_FROM],
+        .tls = {.cacert = text[OPTION_FROM_CACERT],
+                .cert = text[OPTION_FROM_CERT],
+                .key = text[OPTION_FROM_KEY]},
+        .user = text[OPTION_FROM_USER],
+        .timeout_ms = task->client.options.timeout_ms,
+    };
+    struct mirror mirror = {
+        .task = task,
+        .prefix = bytes_of(text[OPTION_FROM_PREFIX]),
+        .batch.client = &task->client,
+        .twins = {.target = &task->client, .source = &mirror.source},
+        .signal_fd = -1,
+    };
+    int rc = client_init(&mirror.source, &options, err);
+
+    if (rc == MS_OK) {
+        rc = check_target(&mirror, err);
+    }
+    if (rc == MS_OK) {
+        rc = copy_and_follow(&mirror, err);
+    }
+    if (rc == MS_OK) {
+        rc = verify(&mirror, err);
+    }
+    ms_file_close(mirror.signal_fd);
+    twins_fini(&mirror.twins);
+    batch_fini(&mirror.batch);
+    client_fini(&mirror.source);
+    return rc;
+}

@@ -1,0 +1,149 @@
+/*
+ * changes: metastorectl watch and history; those to come, and those that were.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "supervisor/ctl/client/feed.h"
+#include "supervisor/ctl/client/message.h"
+#include "supervisor/ctl/client/scan.h"
+#include "supervisor/ctl/keys/commands.h"
+#include "supervisor/ctl/line/child.h"
+
+/* ---- watch ----------------------------------------------------------------------------------- */
+
+static int run_program(struct task *task, const struct record *change, struct ms_err *err)
+{
+    const struct child_options options = {
+        .argv = task->arguments->program,
+        .event = change->is_deletion ? "delete" : "put",
+        .key = change->key.data,
+        .revision = change->mod_revision,
+        .input = change->value.data,
+        .input_bytes = change->value.len_bytes,
+    };
+    struct child child = {0};
+    int rc;
+
+    /* In the environment it would be cut short, and be taken for another key. */
+    if (strlen(change->key.data) < change->key.len_bytes) {
+        (void)fprintf(stderr, "warning: revision %" PRIu64 ": a key with a zero byte is skipped\n",
+                      change->mod_revision);
+        return MS_OK;
+    }
+    rc = child_start(&child, &options, err);
+    if (rc == MS_OK) {
+        rc = child_reap(&child, err);
+    }
+    task->exit_status = child.status;
+    return rc;
+}
+
+static int tell_change(struct task *task, const struct record *change, struct ms_err *err)
+{
+    if (task->arguments->program != NULL) {
+        return run_program(task, change, err);
+    }
+    output_change(&task->output, change);
+    return output_flush(&task->output, err);
+}
+
+int ctl_watch(struct task *task, struct ms_err *err)
+{
+    const struct arguments *arguments = task->arguments;
+    uint64_t left =
+        arguments_has(arguments, OPTION_LIMIT) ? arguments->number[OPTION_LIMIT] : UINT64_MAX;
+    size_t position = 0;
+    struct feed feed;
+    int rc = MS_OK;
+
+    feed_init(&feed, &task->client, task_keys(task, !arguments_has(arguments, OPTION_EXACT)),
+              arguments->number[OPTION_SINCE]);
+    while (rc == MS_OK && left > 0 && task->exit_status == 0) {
+        if (position < feed.changes.count) {
+            rc = tell_change(task, &feed.changes.at[position++], err);
+            left--;
+        } else {
+            rc = feed_next(&feed, CLIENT_NEVER, err);
+            position = 0;
+        }
+    }
+    if (rc == MS_EUNAVAILABLE && feed.next_revision != 0) {
+        (void)fprintf(stderr, "to go on without a gap: --since %" PRIu64 "\n", feed.next_revision);
+    }
+    feed_fini(&feed);
+    return rc;
+}
+
+/* ---- history --------------------------------------------------------------------------------- */
+
+/*
+ * A watch from the first revision on tells it, deletions included. Where history is compacted, the
+ * version that was valid at that point is still there, but only for a read.
+ */
+struct history {
+    struct task *task;
+    uint64_t floor; /* as far as is known, the revision at which history begins */
+    uint64_t shown; /* the revision of the last line */
+};
+
+static void show(struct history *history, const struct records *changes)
+{
+    for (size_t i = 0; i < changes->count; i++) {
+        if (changes->at[i].mod_revision > history->shown) {
+            history->shown = changes->at[i].mod_revision;
+            output_change(&history->task->output, &changes->at[i]);
+        }
+    }
+}
+
+static int show_floor(struct history *history, struct ms_err *err)
+{
+    json_t *request =
+        message_with(task_keys(history->task, false), "revision", message_number(history->floor));
+    struct page page = {0};
+    int rc = scan_page(&history->task->client, request, &page, err);
+
+    show(history, &page.records);
+    records_fini(&page.records);
+    return rc == MS_ECOMPACTED ? MS_OK : rc; /* the watch will tell how far */
+}
+
+/* MS_EAGAIN: the floor has risen. */
+static int show_since_floor(struct history *history, struct ms_err *err)
+{
+    struct feed feed;
+    int rc;
+
+    feed_init(&feed, &history->task->client, task_keys(history->task, false), history->floor);
+    feed.marks_present = true;
+    do {
+        rc = feed_next(&feed, CLIENT_NEVER, err);
+        show(history, &feed.changes);
+    } while (feed.changes.count > 0);
+    if (rc == MS_ECOMPACTED && feed.compact_revision > history->floor) {
+        history->floor = feed.compact_revision;
+        rc = MS_EAGAIN;
+    }
+    feed_fini(&feed);
+    return rc;
+}
+
+int ctl_history(struct task *task, struct ms_err *err)
+{
+    struct history history = {.task = task, .floor = 1};
+    int rc;
+
+    do {
+        rc = show_floor(&history, err);
+        if (rc == MS_OK) {
+            rc = show_since_floor(&history, err);
+        }
+    } while (rc == MS_EAGAIN);
+    if (rc == MS_OK && history.shown == 0) {
+        rc = ms_err_set(err, MS_ENOENT, 0, "no key %s since revision %" PRIu64,
+                        task->arguments->operands[0], history.floor);
+    }
+    return rc;
+}

@@ -1,0 +1,127 @@
+/*
+ * lease: metastorectl lease.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/decimal.h"
+#include "supervisor/ctl/client/message.h"
+#include "supervisor/ctl/client/tenure.h"
+#include "supervisor/ctl/keys/commands.h"
+#include "supervisor/ctl/keys/word.h"
+
+static json_t *facts_of(const struct tenure *lease)
+{
+    return json_pack("{so so}", "lease", record_lease_to_json(lease->id), "ttl",
+                     message_number(lease->ttl_s));
+}
+
+int ctl_lease_grant(struct task *task, struct ms_err *err)
+{
+    const char *text = task->arguments->operands[0];
+    struct tenure lease = {0};
+    int rc;
+
+    if (!ms_decimal_parse(text, strlen(text), &lease.ttl_s) || lease.ttl_s == 0 ||
+        lease.ttl_s > OPTION_SECONDS_MAX) {
+        return ms_err_set(err, MS_EUSAGE, 0, "SECONDS is a number from 1 to %" PRIu64,
+                          OPTION_SECONDS_MAX);
+    }
+    rc = tenure_grant(&lease, &task->client, err);
+    if (rc == MS_OK) {
+        output_facts(&task->output, facts_of(&lease));
+    }
+    return rc;
+}
+
+int ctl_lease_keep_alive(struct task *task, struct ms_err *err)
+{
+    struct tenure lease = {0};
+    int rc = task_parse_lease(task->arguments->operands[0], &lease.id, err);
+
+    if (rc == MS_OK) {
+        rc = tenure_renew(&lease, &task->client, err);
+    }
+    if (rc == MS_OK) {
+        output_facts(&task->output, facts_of(&lease));
+        rc = output_flush(&task->output, err);
+    }
+    if (arguments_has(task->arguments, OPTION_ONCE)) {
+        return rc;
+    }
+    while (rc == MS_OK || (rc == MS_EUNAVAILABLE && !client_has_passed(lease.ends_at))) {
+        rc = client_pause(&task->client, lease.renew_at, err);
+        if (rc == MS_OK) {
+            rc = tenure_renew(&lease, &task->client, err);
+        }
+    }
+    return rc;
+}
+
+static int show_lease(struct task *task, uint64_t id, bool with_keys, struct ms_err *err)
+{
+    json_t *request = message_with(tenure_request(id), "keys", json_boolean(with_keys));
+    json_t *answer = NULL;
+    int rc =
+        client_call(&task->client, CLIENT_REPEATABLE, "lease/timetolive", request, &answer, err);
+    const struct tenure lease = {.id = id, .ttl_s = message_get(answer, "grantedTTL")};
+    struct records keys = {0};
+
+    if (rc == MS_OK && lease.ttl_s == 0) {
+        rc = ms_err_set(err, MS_ENOENT, 0, "no lease %016" PRIx64, id);
+    }
+    if (rc == MS_OK) {
+        output_facts(&task->output, message_with(facts_of(&lease), "remaining",
+                                                 message_number(message_get(answer, "TTL"))));
+        rc = records_decode(&keys, answer, err);
+    }
+    for (size_t i = 0; i < keys.count; i++) {
+        if (task->output.format == OUTPUT_TABLE) {
+            (void)word_print(stdout, keys.at[i].key);
+            (void)putchar('\n');
+        } else {
+            output_row(&task->output, &keys.at[i], false);
+        }
+    }
+    records_fini(&keys);
+    json_decref(answer);
+    return rc;
+}
+
+int ctl_lease_show(struct task *task, struct ms_err *err)
+{
+    uint64_t id;
+    int rc = task_parse_lease(task->arguments->operands[0], &id, err);
+
+    return rc == MS_OK ? show_lease(task, id, true, err) : rc;
+}
+
+int ctl_lease_list(struct task *task, struct ms_err *err)
+{
+    json_t *answer = NULL;
+    int rc =
+        client_call(&task->client, CLIENT_REPEATABLE, "lease/leases", json_object(), &answer, err);
+    const json_t *leases = json_object_get(answer, "leases");
+
+    for (size_t i = 0; rc == MS_OK && i < json_array_size(leases); i++) {
+        rc = show_lease(task, message_get(json_array_get(leases, i), "ID"), false, err);
+        rc = rc == MS_ENOENT ? MS_OK : rc; /* it has ended meanwhile */
+    }
+    json_decref(answer);
+    return rc;
+}
+
+int ctl_lease_revoke(struct task *task, struct ms_err *err)
+{
+    uint64_t id;
+    int rc = task_parse_lease(task->arguments->operands[0], &id, err);
+
+    if (rc == MS_OK) {
+        rc = client_call(&task->client, CLIENT_ONCE, "lease/revoke", tenure_request(id), NULL, err);
+    }
+    if (rc == MS_OK) {
+        output_facts(&task->output, json_pack("{so}", "revoked", record_lease_to_json(id)));
+    }
+    return rc;
+}

@@ -1,0 +1,231 @@
+/*
+ * lock: metastorectl lock and elect. An election is a lock whose key has a value.
+ *
+ * The program that runs under a lock ends before another one can get it: when the lease cannot be
+ * renewed it gets SIGTERM, and SIGKILL when the lease may have run out.
+ */
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/file.h"
+#include "supervisor/ctl/client/claim.h"
+#include "supervisor/ctl/client/message.h"
+#include "supervisor/ctl/keys/commands.h"
+#include "supervisor/ctl/line/child.h"
+#include "supervisor/ctl/line/exits.h"
+#include "supervisor/ctl/line/signals.h"
+
+#define DEFAULT_TTL_S 10
+
+/* ---- holding --------------------------------------------------------------------------------- */
+
+static int wait_for_turn(struct task *task, struct claim *claim, struct ms_err *err)
+{
+    const struct arguments *arguments = task->arguments;
+    const struct ms_instant until =
+        arguments_has(arguments, OPTION_WAIT)
+            ? ms_clock_add_ms(ms_clock_now(), arguments->number[OPTION_WAIT] * 1000)
+            : CLIENT_NEVER;
+    int rc = claim_enter(claim, bytes_of(arguments->operands[1]), err);
+
+    while (rc == MS_OK && !claim->is_first) {
+        rc = claim_tend(claim, until, err);
+        progress_show(&task->progress, "waiting for the holder", 0, 0);
+    }
+    progress_end(&task->progress);
+    return rc == MS_EAGAIN ? ms_err_set(err, MS_EBUSY, 0, "%s is taken", arguments->operands[0])
+                           : rc;
+}
+
+/* MS_OK: a signal has come, and *number is which. */
+static int hold_until_signal(struct claim *claim, int *number, struct ms_err *err)
+{
+    int rc;
+
+    do {
+        rc = claim_tend(claim, CLIENT_NEVER, err);
+    } while (rc == MS_OK);
+    *number = ctl_signals_take(claim->client->interrupt_fd);
+    return rc == MS_EINTR ? MS_OK : rc;
+}
+
+static int hold_alone(struct task *task, struct claim *claim, struct ms_err *err)
+{
+    const struct record own = {
+        .key = bytes_of(claim->key), .mod_revision = claim->revision, .lease = claim->lease.id};
+    int number;
+    int rc;
+
+    if (task->output.format == OUTPUT_JSON) {
+        output_row(&task->output, &own, false);
+    } else {
+        (void)puts(claim->key);
+    }
+    rc = output_flush(&task->output, err);
+    return rc == MS_OK ? hold_until_signal(claim, &number, err) : rc;
+}
+
+static void stop_program(const struct claim *claim, const struct child *child)
+{
+    child_signal(child, SIGTERM);
+    while (!child_has_ended(child) &&
+           client_pause(claim->client, claim->lease.ends_at, NULL) == MS_EINTR) {
+        (void)ctl_signals_take(claim->client->interrupt_fd);
+    }
+    child_signal(child, SIGKILL); /* also for what is left of its group */
+}
+
+static int hold_for_program(struct task *task, struct claim *claim, struct ms_err *err)
+{
+    const struct child_options options = {
+        .argv = task->arguments->program,
+        .event = task->arguments->syntax->name,
+        .key = claim->key,
+        .revision = claim->revision,
+        .leads_group = isatty(STDIN_FILENO) != 1, /* only our group may read the terminal */
+    };
+    struct child child;
+    int reaped;
+    int rc = ctl_signals_add_child(task->client.interrupt_fd, err);
+
+    if (rc == MS_OK) {
+        rc = child_start(&child, &options, err);
+    }
+    if (rc != MS_OK) {
+        return rc;
+    }
+    while (rc == MS_OK && !child_has_ended(&child)) {
+        int number;
+
+        rc = hold_until_signal(claim, &number, err);
+        if (rc != MS_OK) {
+            stop_program(claim, &child);
+        } else if (number != SIGCHLD) {
+            child_signal(&child, number);
+        }
+    }
+    /* This process may have been stopped, and the program have run on without the lock. */
+    if (rc == MS_OK && client_has_passed(claim->lease.ends_at)) {
+        rc = ms_err_set(err, MS_EPEER, 0, "lost %s: its lease has run out", claim->key);
+    }
+    reaped = child_reap(&child, rc == MS_OK ? err : NULL);
+    task->exit_status = child.status;
+    return rc == MS_OK ? reaped : rc;
+}
+
+static int contend(struct task *task, const char *prefix, struct ms_err *err)
+{
+    const struct arguments *arguments = task->arguments;
+    struct client *client = &task->client;
+    struct claim claim = {
+        .client = client,
+        .prefix = prefix,
+        .lease.ttl_s =
+            arguments_has(arguments, OPTION_TTL) ? arguments->number[OPTION_TTL] : DEFAULT_TTL_S,
+    };
+    struct ms_err why;
+    int rc = ctl_signals_open(&client->interrupt_fd, err);
+
+    if (rc == MS_OK) {
+        rc = wait_for_turn(task, &claim, err);
+    }
+    if (rc == MS_EINTR) {
+        task->exit_status = EXIT_OF_SIGNAL(ctl_signals_take(client->interrupt_fd));
+        rc = MS_OK;
+    } else if (rc == MS_OK) {
+        rc = arguments->program != NULL ? hold_for_program(task, &claim, err)
+                                        : hold_alone(task, &claim, err);
+    }
+    ms_file_close(client->interrupt_fd);
+    client->interrupt_fd = -1;
+    if (claim_release(&claim, &why) != MS_OK && rc != MS_EPEER) {
+        (void)fprintf(stderr, "warning: not released before its lease ends: %s\n", why.text);
+    }
+    return rc;
+}
+
+/* ---- looking on ------------------------------------------------------------------------------ */
+
+static int wait_for_change(struct task *task, const char *prefix, uint64_t revision,
+                           struct ms_err *err)
+{
+    struct feed feed;
+    int rc;
+
+    feed_init(&feed, &task->client, message_prefix(bytes_of(prefix)), revision + 1);
+    rc = feed_next(&feed, CLIENT_NEVER, err);
+    feed_fini(&feed);
+    return rc == MS_ECOMPACTED ? MS_OK : rc;
+}
+
+static int observe(struct task *task, const char *prefix, struct ms_err *err)
+{
+    const bool follows = arguments_has(task->arguments, OPTION_FOLLOW);
+    struct page page = {0};
+    uint64_t shown = 0;
+    int rc;
+
+    do {
+        rc = claim_read_holder(&task->client, prefix, &page, err);
+        if (rc == MS_OK && page.records.count > 0 && page.records.at[0].mod_revision != shown) {
+            shown = page.records.at[0].mod_revision;
+            output_value(&task->output, &page.records.at[0]);
+            if (follows && task->output.format == OUTPUT_RAW) {
+                (void)putchar('\n');
+            }
+            rc = output_flush(&task->output, err);
+        }
+        if (rc == MS_OK && follows) {
+            rc = wait_for_change(task, prefix, page.revision, err);
+        }
+    } while (rc == MS_OK && follows);
+    records_fini(&page.records);
+    if (rc == MS_OK && shown == 0) {
+        rc = ms_err_set(err, MS_ENOENT, 0, "%s has no leader", task->arguments->operands[0]);
+    }
+    return rc;
+}
+
+/* ---- the commands ---------------------------------------------------------------------------- */
+
+typedef int queue_fn(struct task *task, const char *prefix, struct ms_err *err);
+
+static int with_prefix(struct task *task, queue_fn *run, struct ms_err *err)
+{
+    const char *name = task->arguments->operands[0];
+    char *prefix;
+    int rc;
+
+    if (name[0] == '\0') {
+        return ms_err_set(err, MS_EUSAGE, 0, "the name is empty");
+    }
+    if (asprintf(&prefix, "%s/", name) < 0) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    rc = run(task, prefix, err);
+    free(prefix);
+    return rc;
+}
+
+int ctl_lock(struct task *task, struct ms_err *err)
+{
+    return with_prefix(task, contend, err);
+}
+
+int ctl_elect(struct task *task, struct ms_err *err)
+{
+    const struct arguments *arguments = task->arguments;
+    int rc;
+
+    if (arguments->operands[1] != NULL) {
+        rc = arguments_forbid(arguments, OPTION(FOLLOW), "a VALUE", err);
+        return rc == MS_OK ? with_prefix(task, contend, err) : rc;
+    }
+    if (arguments->program != NULL || (arguments->given & (OPTION(TTL) | OPTION(WAIT))) != 0) {
+        return ms_err_set(err, MS_EUSAGE, 0, "a candidate needs a VALUE");
+    }
+    return with_prefix(task, observe, err);
+}

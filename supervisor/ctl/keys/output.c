@@ -1,0 +1,204 @@
+/*
+ * output: see output.h.
+ */
+#include "supervisor/ctl/keys/output.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "supervisor/ctl/client/message.h"
+#include "supervisor/ctl/keys/word.h"
+
+#define KEY_WIDTH_MAX  60
+#define CELL_BYTES_MAX 60 /* of a value in a table */
+
+#define BOLD  "\033[1m"
+#define FAINT "\033[2m"
+#define RED   "\033[31m"
+#define GREEN "\033[32m"
+#define PLAIN "\033[0m"
+
+void output_init(struct output *output, enum output_format format)
+{
+    const bool is_terminal = isatty(STDOUT_FILENO) == 1;
+    const bool wants_plain = bytes_of(getenv("NO_COLOR")).len_bytes > 0 ||
+                             strcmp(bytes_of(getenv("TERM")).data, "dumb") == 0;
+
+    *output = (struct output){.format = format,
+                              .is_terminal = is_terminal,
+                              .has_colours = is_terminal && !wants_plain,
+                              .key_width = strlen("KEY")};
+}
+
+static const char *colour(const struct output *output, const char *sequence)
+{
+    return output->has_colours ? sequence : "";
+}
+
+static void print_bytes(struct bytes bytes, const char *end)
+{
+    (void)fwrite(bytes.data, 1, bytes.len_bytes, stdout);
+    (void)fputs(end, stdout);
+}
+
+/* The last column: the beginning of a value. */
+static void print_cell(const struct output *output, struct bytes value)
+{
+    struct bytes shown = {value.data, MIN(value.len_bytes, CELL_BYTES_MAX)};
+
+    if (shown.len_bytes < value.len_bytes && word_is_text(value)) {
+        while (!word_is_text(shown)) {
+            shown.len_bytes--; /* not in the middle of a character */
+        }
+    }
+    (void)fputs("  ", stdout);
+    (void)word_print(stdout, shown);
+    if (shown.len_bytes < value.len_bytes) {
+        (void)printf("%s ... (%zu bytes)%s", colour(output, FAINT), value.len_bytes,
+                     colour(output, PLAIN));
+    }
+}
+
+void output_json(struct output *output, json_t *value)
+{
+    output->has_failed |= json_dumpf(value, stdout, JSON_COMPACT) != 0;
+    (void)putchar('\n');
+    json_decref(value);
+}
+
+void output_facts(struct output *output, json_t *facts)
+{
+    const char *separator = "";
+
+    if (output->format == OUTPUT_JSON || facts == NULL) {
+        output_json(output, facts);
+        return;
+    }
+    for (void *at = json_object_iter(facts); at != NULL; at = json_object_iter_next(facts, at)) {
+        const json_t *fact = json_object_iter_value(at);
+
+        if (output->format == OUTPUT_TABLE) {
+            (void)printf("%s%s ", separator, json_object_iter_key(at));
+        }
+        if (json_is_string(fact)) {
+            (void)fputs(json_string_value(fact), stdout);
+        } else {
+            (void)printf("%" JSON_INTEGER_FORMAT, json_integer_value(fact));
+        }
+        if (output->format == OUTPUT_RAW) {
+            break;
+        }
+        separator = ", ";
+    }
+    (void)putchar('\n');
+    json_decref(facts);
+}
+
+void output_value(struct output *output, const struct record *record)
+{
+    const struct bytes value = record->value;
+    const bool ends_line = value.len_bytes > 0 && value.data[value.len_bytes - 1] == '\n';
+
+    switch (output->format) {
+    case OUTPUT_JSON:
+        output_json(output, record_to_json(record, true));
+        break;
+    case OUTPUT_RAW:
+        print_bytes(value, "");
+        break;
+    case OUTPUT_TABLE:
+        if (output->is_terminal && !word_is_text(value)) {
+            (void)word_print(stdout, value);
+            (void)putchar('\n');
+        } else {
+            print_bytes(value, ends_line ? "" : "\n");
+        }
+        break;
+    }
+}
+
+void output_fit(struct output *output, const struct records *rows)
+{
+    for (size_t i = 0; output->format == OUTPUT_TABLE && i < rows->count; i++) {
+        const size_t width = word_print(NULL, rows->at[i].key);
+
+        if (width <= KEY_WIDTH_MAX) {
+            output->key_width = MAX(output->key_width, width);
+        }
+    }
+}
+
+static void print_table_row(struct output *output, const struct record *record, bool with_value)
+{
+    size_t width;
+
+    if (!output->has_heading) {
+        (void)printf("%s%-*s  REVISION%s%s\n", colour(output, BOLD), (int)output->key_width, "KEY",
+                     with_value ? "  VALUE" : "", colour(output, PLAIN));
+        output->has_heading = true;
+    }
+    width = word_print(stdout, record->key);
+    (void)printf("%*s  %8" PRIu64, (int)(output->key_width - MIN(width, output->key_width)), "",
+                 record->mod_revision);
+    if (with_value) {
+        print_cell(output, record->value);
+    }
+    (void)putchar('\n');
+}
+
+void output_row(struct output *output, const struct record *record, bool with_value)
+{
+    switch (output->format) {
+    case OUTPUT_JSON:
+        output_json(output, record_to_json(record, with_value));
+        break;
+    case OUTPUT_RAW:
+        print_bytes(record->key, "\n");
+        break;
+    case OUTPUT_TABLE:
+        print_table_row(output, record, with_value);
+        break;
+    }
+}
+
+void output_change(struct output *output, const struct record *change)
+{
+    const bool is_put = !change->is_deletion;
+    const char *event = is_put ? "put" : "delete";
+
+    switch (output->format) {
+    case OUTPUT_JSON:
+        output_json(output,
+                    message_with(record_to_json(change, is_put), "event", json_string(event)));
+        break;
+    case OUTPUT_RAW:
+        print_bytes(change->value, "\n");
+        break;
+    case OUTPUT_TABLE:
+        (void)printf("%8" PRIu64 "  %s%-6s%s  ", change->mod_revision,
+                     colour(output, is_put ? GREEN : RED), event, colour(output, PLAIN));
+        (void)word_print(stdout, change->key);
+        if (is_put) {
+            print_cell(output, change->value);
+        }
+        (void)putchar('\n');
+        break;
+    }
+}
+
+int output_check(const struct output *output, struct ms_err *err)
+{
+    return output->has_failed || ferror(stdout) ? ms_err_set(err, MS_EIO, errno, "write the output")
+                                                : MS_OK;
+}
+
+int output_flush(struct output *output, struct ms_err *err)
+{
+    output->has_failed |= fflush(stdout) != 0;
+    return output_check(output, err);
+}

@@ -1,0 +1,210 @@
+/*
+ * script: see script.h.
+ */
+#include "supervisor/ctl/keys/script.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/decimal.h"
+#include "common/kv/op.h"
+#include "supervisor/ctl/client/message.h"
+#include "supervisor/ctl/client/record.h"
+#include "supervisor/ctl/keys/word.h"
+
+#define WORDS_MAX 5
+
+struct line {
+    struct bytes words[WORDS_MAX + 1];
+    size_t count;
+};
+
+/* A word of the script and the API's for it. A table ends in a row without one. */
+struct term {
+    const char *word;
+    const char *name;
+    const char *operand; /* of a target: the member that it is compared with */
+    bool is_prefix;      /* of an operation */
+};
+
+static const struct term parts[] = {
+    {"if", .name = "compare"},
+    {"then", .name = "success"},
+    {"else", .name = "failure"},
+    {0},
+};
+
+static const struct term targets[] = {
+    {"value", "VALUE", .operand = "value"},
+    {"version", "VERSION", .operand = "version"},
+    {"create", "CREATE", .operand = "create_revision"},
+    {"mod", "MOD", .operand = "mod_revision"},
+    {"lease", "LEASE", .operand = "lease"},
+    {0},
+};
+
+static const struct term relations[] = {
+    {"=", .name = "EQUAL"},
+    {"!=", .name = "NOT_EQUAL"},
+    {"<", .name = "LESS"},
+    {">", .name = "GREATER"},
+    {0},
+};
+
+static const struct term operations[] = {
+    {"get", "request_range", .is_prefix = false},
+    {"list", "request_range", .is_prefix = true},
+    {"del", "request_delete_range", .is_prefix = false},
+    {"del-prefix", "request_delete_range", .is_prefix = true},
+    {0},
+};
+
+static bool says(const struct line *line, size_t position, const char *word)
+{
+    return position < line->count && bytes_compare(line->words[position], bytes_of(word)) == 0;
+}
+
+static const struct term *find(const struct line *line, size_t position, const struct term *table)
+{
+    while (table->word != NULL && !says(line, position, table->word)) {
+        table++;
+    }
+    return table->word != NULL ? table : NULL;
+}
+
+static bool parse_operand(const struct line *line, json_t **out)
+{
+    const struct bytes word = line->words[4];
+    uint64_t number = 0;
+    bool is_sound;
+
+    if (says(line, 1, "value")) {
+        *out = message_bytes(word);
+        return true;
+    }
+    if (says(line, 1, "lease")) {
+        is_sound = says(line, 4, "0") || record_lease_parse(word, &number);
+    } else {
+        is_sound = ms_decimal_parse(word.data, word.len_bytes, &number) && number <= INT64_MAX;
+    }
+    if (is_sound) {
+        *out = message_number(number);
+    }
+    return is_sound;
+}
+
+static int parse_condition(const struct line *line, json_t **out, struct ms_err *err)
+{
+    const struct term *target = find(line, 1, targets);
+    const struct term *relation = find(line, 3, relations);
+    json_t *operand;
+
+    if (line->count != 5 || target == NULL || relation == NULL || !parse_operand(line, &operand)) {
+        return ms_err_set(err, MS_EUSAGE, 0,
+                          "a condition is value|version|create|mod|lease KEY =|!=|<|> OPERAND");
+    }
+    *out = json_pack("{so ss ss so}", "key", message_bytes(line->words[2]), "target", target->name,
+                     "result", relation->name, target->operand, operand);
+    return MS_OK;
+}
+
+static int parse_operation(const struct line *line, json_t **out, struct ms_err *err)
+{
+    const struct term *operation = find(line, 1, operations);
+    const struct bytes key = line->words[2];
+    uint64_t lease = 0;
+
+    if (says(line, 2, "")) {
+        return ms_err_set(err, MS_EUSAGE, 0, "the key is empty");
+    }
+    if (operation != NULL && line->count == 3) {
+        *out = json_pack("{so}", operation->name,
+                         operation->is_prefix ? message_prefix(key) : message_key(key));
+        return MS_OK;
+    }
+    if (says(line, 1, "put") &&
+        (line->count == 4 || (line->count == 5 && record_lease_parse(line->words[4], &lease)))) {
+        *out = json_pack("{so}", "request_put", message_put(key, line->words[3], lease));
+        return MS_OK;
+    }
+    return ms_err_set(err, MS_EUSAGE, 0,
+                      "an operation is get|list|del|del-prefix KEY, or put KEY VALUE [LEASE]");
+}
+
+/* room is as long as text. A comment has no words. False: wrong quotes or escapes. */
+static bool split(struct bytes text, char *room, struct line *line)
+{
+    for (; line->count <= WORDS_MAX; line->count++) {
+        struct bytes *word = &line->words[line->count];
+        const int rc = word_take(&text, room, word);
+
+        if (rc != MS_OK || (line->count == 0 && word->len_bytes > 0 && word->data[0] == '#')) {
+            return rc != MS_EINVAL;
+        }
+        room += word->len_bytes;
+    }
+    return true;
+}
+
+static int add_line(json_t *request, const struct line *line, struct ms_err *err)
+{
+    const struct term *part = find(line, 0, parts);
+    json_t *item = NULL;
+    json_t *list;
+    int rc;
+
+    if (part == NULL) {
+        return ms_err_set(err, MS_EUSAGE, 0, "a line begins with if, then or else");
+    }
+    list = json_object_get(request, part->name);
+    if (json_array_size(list) == MS_TXN_OPS_MAX) {
+        return ms_err_set(err, MS_EUSAGE, 0, "more than %d times %s", MS_TXN_OPS_MAX, part->word);
+    }
+    rc =
+        says(line, 0, "if") ? parse_condition(line, &item, err) : parse_operation(line, &item, err);
+    if (rc == MS_OK && json_array_append_new(list, item) != 0) {
+        rc = ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    return rc;
+}
+
+static int add_lines(json_t *request, struct bytes text, char *room, struct ms_err *err)
+{
+    bool is_empty = true;
+
+    for (size_t at = 0, number = 1; at < text.len_bytes; number++) {
+        const char *begin = text.data + at;
+        const char *end = memchr(begin, '\n', text.len_bytes - at);
+        const struct bytes one = {begin, end != NULL ? (size_t)(end - begin) : text.len_bytes - at};
+        struct line line = {.count = 0};
+        struct ms_err why;
+        int rc = MS_OK;
+
+        if (!split(one, room, &line)) {
+            rc = ms_err_set(&why, MS_EUSAGE, 0, "wrong quotes or escapes");
+        } else if (line.count > 0) {
+            rc = add_line(request, &line, &why);
+            is_empty = false;
+        }
+        if (rc != MS_OK) {
+            return ms_err_set(err, rc, 0, "line %zu: %s", number, why.text);
+        }
+        at += one.len_bytes + 1;
+    }
+    return is_empty ? ms_err_set(err, MS_EUSAGE, 0, "the transaction is empty") : MS_OK;
+}
+
+int script_parse(struct bytes text, json_t **request, struct ms_err *err)
+{
+    json_t *made = json_pack("{s[] s[] s[]}", "compare", "success", "failure");
+    char *room = malloc(text.len_bytes + 1);
+    const int rc = made != NULL && room != NULL ? add_lines(made, text, room, err)
+                                                : ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+
+    if (rc == MS_OK) {
+        *request = json_incref(made);
+    }
+    free(room);
+    json_decref(made);
+    return rc;
+}

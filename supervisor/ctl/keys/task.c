@@ -1,0 +1,131 @@
+/*
+ * task: see task.h.
+ */
+#include "supervisor/ctl/keys/task.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "supervisor/ctl/client/message.h"
+#include "supervisor/ctl/line/exits.h"
+#include "supervisor/ctl/line/local.h"
+
+static int exit_status_of(int status)
+{
+    static const int statuses[] = {
+#define EXIT_STATUS(number, of, meaning) [number] = (of),
+        EXIT_LIST(EXIT_STATUS)
+#undef EXIT_STATUS
+    };
+
+    for (size_t number = 0; number < sizeof(statuses) / sizeof(statuses[0]); number++) {
+        if (statuses[number] == status) {
+            return (int)number;
+        }
+    }
+    return EXIT_FAILURE;
+}
+
+int task_run(task_fn *command, const struct arguments *arguments)
+{
+    const char *const *text = arguments->text;
+    char local[LOCAL_ENDPOINTS_BYTES] = "";
+    const struct client_options options = {
+        .endpoints = text[OPTION_ENDPOINTS] != NULL ? text[OPTION_ENDPOINTS] : local,
+        .tls = {.cacert = text[OPTION_CACERT], .cert = text[OPTION_CERT], .key = text[OPTION_KEY]},
+        .user = text[OPTION_USER],
+        .timeout_ms = arguments->number[OPTION_TIMEOUT] * 1000,
+    };
+    struct task task = {.arguments = arguments};
+    struct ms_err err = {0};
+    int rc = options.endpoints == local ? local_endpoints(local, &err) : MS_OK;
+
+    output_init(&task.output, arguments_has(arguments, OPTION_JSON)
+                                  ? OUTPUT_JSON
+                                  : (enum output_format)arguments->number[OPTION_OUTPUT]);
+    progress_begin(&task.progress);
+    if (rc == MS_OK) {
+        rc = client_init(&task.client, &options, &err);
+    }
+    if (rc == MS_OK) {
+        rc = command(&task, &err);
+    }
+    progress_end(&task.progress);
+    if (output_flush(&task.output, rc == MS_OK ? &err : NULL) != MS_OK && rc == MS_OK) {
+        rc = MS_EIO;
+    }
+    client_fini(&task.client);
+    if (rc == MS_OK) {
+        return task.exit_status;
+    }
+    if (rc == MS_EUSAGE) {
+        return arguments_refuse(arguments, err.text);
+    }
+    (void)fprintf(stderr, "error: %s\n", err.text);
+    return exit_status_of(rc);
+}
+
+json_t *task_keys(const struct task *task, bool is_prefix)
+{
+    const struct arguments *arguments = task->arguments;
+    const struct bytes key = bytes_of(arguments->operands[0]);
+    json_t *request = is_prefix || arguments_has(arguments, OPTION_PREFIX) ? message_prefix(key)
+                                                                           : message_key(key);
+
+    if (arguments_has(arguments, OPTION_REVISION)) {
+        request =
+            message_with(request, "revision", message_number(arguments->number[OPTION_REVISION]));
+    }
+    if (arguments_has(arguments, OPTION_LOCAL)) {
+        request = message_with(request, "serializable", json_true());
+    }
+    return request;
+}
+
+int task_read_input(struct spool *input, struct ms_err *err)
+{
+    bool is_at_end = false;
+    int rc = MS_OK;
+
+    *input = (struct spool){.limit_bytes = TASK_INPUT_BYTES_MAX};
+    if (isatty(STDIN_FILENO) == 1) {
+        (void)fputs("reading standard input; end it with Ctrl-D\n", stderr);
+    }
+    while (rc == MS_OK && !is_at_end) {
+        rc = spool_read(input, STDIN_FILENO, &is_at_end, err);
+    }
+    return rc;
+}
+
+int task_parse_lease(const char *text, uint64_t *out, struct ms_err *err)
+{
+    if (!record_lease_parse(bytes_of(text), out)) {
+        return ms_err_set(err, MS_EUSAGE, 0, "\"%.64s\" is not the hexadecimal id of a lease",
+                          text);
+    }
+    return MS_OK;
+}
+
+int task_write(struct task *task, json_t *operation, json_t **answer, struct ms_err *err)
+{
+    const struct arguments *arguments = task->arguments;
+    const char *key = arguments->operands[0];
+    const uint64_t revision = arguments->number[OPTION_IF_REVISION];
+    json_t *request = json_pack("{s[o]}", "success", operation);
+    int rc;
+
+    if (revision != 0 || arguments_has(arguments, OPTION_IF_ABSENT)) {
+        request = message_with(request, "compare",
+                               json_pack("[o]", message_is_at(bytes_of(key), revision)));
+    }
+    rc = client_call(&task->client, CLIENT_ONCE, "kv/txn", request, answer, err);
+    if (rc != MS_OK || message_is(*answer, "succeeded")) {
+        return rc;
+    }
+    if (revision == 0) {
+        return ms_err_set(err, MS_EBUSY, 0, "%s exists", key);
+    }
+    return ms_err_set(err, MS_EBUSY, 0, "%s is not at revision %" PRIu64, key, revision);
+}

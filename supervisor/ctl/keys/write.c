@@ -1,0 +1,145 @@
+/*
+ * write: metastorectl put, del and txn.
+ */
+#include <stdio.h>
+
+#include "supervisor/ctl/client/message.h"
+#include "supervisor/ctl/client/tenure.h"
+#include "supervisor/ctl/keys/commands.h"
+#include "supervisor/ctl/keys/script.h"
+
+static json_t *with_revision(json_t *facts, const json_t *answer)
+{
+    return message_with(facts, "revision", message_number(message_revision(answer)));
+}
+
+/* ---- put ------------------------------------------------------------------------------------- */
+
+static int put(struct task *task, struct bytes value, uint64_t lease, struct ms_err *err)
+{
+    json_t *request = message_put(bytes_of(task->arguments->operands[0]), value, lease);
+    json_t *answer = NULL;
+    int rc = task_write(task, json_pack("{so}", "request_put", request), &answer, err);
+
+    if (rc == MS_OK) {
+        json_t *facts = with_revision(json_object(), answer);
+
+        output_facts(&task->output, lease != 0
+                                        ? message_with(facts, "lease", record_lease_to_json(lease))
+                                        : facts);
+    }
+    json_decref(answer);
+    return rc;
+}
+
+static int put_with_new_lease(struct task *task, struct bytes value, struct ms_err *err)
+{
+    struct tenure lease = {.ttl_s = task->arguments->number[OPTION_TTL]};
+    struct ms_err why;
+    int rc = tenure_grant(&lease, &task->client, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    rc = put(task, value, lease.id, err);
+    if ((rc == MS_EBUSY || rc == MS_EINVAL) && tenure_end(&lease, &task->client, &why) != MS_OK) {
+        (void)fprintf(stderr, "warning: an unused lease is left to run out: %s\n", why.text);
+    }
+    return rc;
+}
+
+int ctl_put(struct task *task, struct ms_err *err)
+{
+    const struct arguments *arguments = task->arguments;
+    struct bytes value = bytes_of(arguments->operands[1]);
+    struct spool input = {0};
+    uint64_t lease = 0;
+    int rc = MS_OK;
+
+    if (arguments_has(arguments, OPTION_LEASE)) {
+        rc = task_parse_lease(arguments->text[OPTION_LEASE], &lease, err);
+    }
+    if (rc == MS_OK && arguments->operands[1] == NULL) {
+        rc = task_read_input(&input, err);
+        value = spool_take_rest(&input);
+    }
+    if (rc == MS_OK) {
+        rc = arguments_has(arguments, OPTION_TTL) ? put_with_new_lease(task, value, err)
+                                                  : put(task, value, lease, err);
+    }
+    spool_fini(&input);
+    return rc;
+}
+
+/* ---- del ------------------------------------------------------------------------------------- */
+
+int ctl_del(struct task *task, struct ms_err *err)
+{
+    const char *key = task->arguments->operands[0];
+    json_t *answer = NULL;
+    uint64_t deleted;
+    int rc;
+
+    /* A script's variable that is not set must not empty the store. */
+    if (key[0] == '\0') {
+        return ms_err_set(err, MS_EUSAGE, 0, "the key is empty");
+    }
+    rc = task_write(task, json_pack("{so}", "request_delete_range", task_keys(task, false)),
+                    &answer, err);
+    deleted = message_get(message_response(answer, 0, "response_delete_range"), "deleted");
+    if (rc == MS_OK && deleted == 0 && !arguments_has(task->arguments, OPTION_PREFIX)) {
+        rc = ms_err_set(err, MS_ENOENT, 0, "no key %s", key);
+    }
+    if (rc == MS_OK) {
+        output_facts(&task->output,
+                     with_revision(json_pack("{so}", "deleted", message_number(deleted)), answer));
+    }
+    json_decref(answer);
+    return rc;
+}
+
+/* ---- txn ------------------------------------------------------------------------------------- */
+
+static int print_reads(struct task *task, const json_t *answer, struct ms_err *err)
+{
+    const size_t count = json_array_size(json_object_get(answer, "responses"));
+    struct records found = {0};
+    int rc = MS_OK;
+
+    for (size_t i = 0; rc == MS_OK && i < count; i++) {
+        rc = records_decode(&found, message_response(answer, i, "response_range"), err);
+        output_fit(&task->output, &found);
+        for (size_t j = 0; j < found.count; j++) {
+            output_row(&task->output, &found.at[j], true);
+        }
+    }
+    records_fini(&found);
+    return rc;
+}
+
+int ctl_txn(struct task *task, struct ms_err *err)
+{
+    json_t *request = NULL;
+    json_t *answer = NULL;
+    struct spool input;
+    int rc = task_read_input(&input, err);
+
+    if (rc == MS_OK) {
+        rc = script_parse(spool_take_rest(&input), &request, err);
+    }
+    if (rc == MS_OK) {
+        rc = client_call(&task->client, CLIENT_ONCE, "kv/txn", request, &answer, err);
+    }
+    if (rc == MS_OK) {
+        const char *branch = message_is(answer, "succeeded") ? "then" : "else";
+
+        output_facts(&task->output, with_revision(json_pack("{ss}", "branch", branch), answer));
+        rc = print_reads(task, answer, err);
+    }
+    if (rc == MS_OK && !message_is(answer, "succeeded")) {
+        rc = ms_err_set(err, MS_EBUSY, 0, "a condition does not hold");
+    }
+    json_decref(answer);
+    spool_fini(&input);
+    return rc;
+}

@@ -1,0 +1,193 @@
+/*
+ * arguments: see arguments.h.
+ */
+#include "supervisor/ctl/line/arguments.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/decimal.h"
+#include "common/exit_codes.h"
+
+static int add_word(struct arguments *arguments, char *word, struct ms_err *err)
+{
+    if (arguments->word_count == ARGUMENTS_WORDS_MAX) {
+        return ms_err_set(err, MS_EUSAGE, 0, "more than %d arguments", ARGUMENTS_WORDS_MAX);
+    }
+    arguments->words[arguments->word_count++] = word;
+    return MS_OK;
+}
+
+/*
+ * The option that word names, or OPTION_END; *value is what is attached to it, or NULL. Unlike
+ * getopt_long this takes no abbreviations: the next new option would break a script that has one.
+ */
+static enum option_id find_option(const char *word, const char **value)
+{
+    const size_t name_bytes = strcspn(word, "=");
+
+    for (enum option_id id = 0; id < OPTION_END; id++) {
+        const struct option_row *row = options_row(id);
+
+        if (word[1] == row->letter) {
+            *value = word[2] != '\0' ? word + 2 : NULL;
+            return id;
+        }
+        if (strncmp(word, row->flag, name_bytes) == 0 && row->flag[name_bytes] == '\0') {
+            *value = word[name_bytes] == '=' ? word + name_bytes + 1 : NULL;
+            return id;
+        }
+    }
+    return OPTION_END;
+}
+
+/* Reads the option at argv[*at], and moves *at to its last word. */
+static int add_option(struct arguments *arguments, char *const argv[], int *at, struct ms_err *err)
+{
+    const char *value = NULL;
+    const enum option_id id = find_option(argv[*at], &value);
+    bool wants_value;
+
+    if (id == OPTION_END) {
+        return ms_err_set(err, MS_EUSAGE, 0, "unknown option %.64s", argv[*at]);
+    }
+    wants_value = options_row(id)->shape[0] != '\0';
+    if (wants_value && value == NULL) {
+        value = argv[++*at];
+    }
+    if (wants_value != (value != NULL)) {
+        return ms_err_set(err, MS_EUSAGE, 0, "%s %s value", options_row(id)->flag,
+                          wants_value ? "needs a" : "takes no");
+    }
+    arguments->given |= OPTION_BIT(id);
+    arguments->text[id] = value;
+    return MS_OK;
+}
+
+int arguments_read(struct arguments *arguments, int argc, char *const argv[], struct ms_err *err)
+{
+    int rc = MS_OK;
+
+    *arguments = (struct arguments){.word_count = 0};
+    for (int at = 1; rc == MS_OK && at < argc && arguments->program == NULL; at++) {
+        if (strcmp(argv[at], "--") == 0) {
+            arguments->program = argv + at + 1;
+        } else if (argv[at][0] == '-' && argv[at][1] != '\0') {
+            rc = add_option(arguments, argv, &at, err);
+        } else {
+            rc = add_word(arguments, argv[at], err);
+        }
+    }
+    return rc;
+}
+
+static bool find_choice(const struct option_row *row, const char *text, uint64_t *position)
+{
+    const char *word = row->shape;
+
+    for (*position = 0; *word != '\0'; ++*position) {
+        const size_t word_bytes = strcspn(word, "|");
+
+        if (strncmp(word, text, word_bytes) == 0 && text[word_bytes] == '\0') {
+            return true;
+        }
+        word += word_bytes + (word[word_bytes] == '|');
+    }
+    return false;
+}
+
+static int bind_option(struct arguments *arguments, enum option_id id, struct ms_err *err)
+{
+    const struct option_row *row = options_row(id);
+    const char *inherited = row->variable != NULL ? getenv(row->variable) : NULL;
+    const char *source = row->flag;
+    const char *text = row->fallback;
+    uint64_t *number = &arguments->number[id];
+
+    if (arguments_has(arguments, id)) {
+        text = arguments->text[id];
+    } else if (inherited != NULL && inherited[0] != '\0') {
+        text = inherited;
+        source = row->variable;
+    }
+    arguments->text[id] = text;
+    if (text != NULL && row->max != 0 &&
+        (!ms_decimal_parse(text, strlen(text), number) || *number < row->min ||
+         *number > row->max)) {
+        return ms_err_set(err, MS_EUSAGE, 0,
+                          "%s is a number from %" PRIu64 " to %" PRIu64 ", not \"%.64s\"", source,
+                          row->min, row->max, text);
+    }
+    if (text != NULL && strchr(row->shape, '|') != NULL && !find_choice(row, text, number)) {
+        return ms_err_set(err, MS_EUSAGE, 0, "%s is one of %s, not \"%.64s\"", source, row->shape,
+                          text);
+    }
+    return arguments_has(arguments, id) ? arguments_forbid(arguments, row->excludes, row->flag, err)
+                                        : MS_OK;
+}
+
+static int bind_operands(struct arguments *arguments, struct ms_err *err)
+{
+    const struct syntax *syntax = arguments->syntax;
+    const size_t own_words = syntax->verb != NULL && arguments->word_count > 1 ? 2 : 1;
+
+    if (arguments->program != NULL && !syntax->takes_program) {
+        for (char *const *word = arguments->program; *word != NULL; word++) {
+            int rc = add_word(arguments, *word, err);
+
+            if (rc != MS_OK) {
+                return rc;
+            }
+        }
+        arguments->program = NULL;
+    }
+    arguments->operands = arguments->words + own_words;
+    arguments->operand_count = arguments->word_count - own_words;
+    if (arguments->operand_count < syntax->operands_min ||
+        arguments->operand_count > syntax->operands_max ||
+        (arguments->program != NULL && arguments->program[0] == NULL)) {
+        return ms_err_set(err, MS_EUSAGE, 0, "usage: metastorectl %s", syntax->usage);
+    }
+    return MS_OK;
+}
+
+int arguments_bind(struct arguments *arguments, const struct syntax *syntax, struct ms_err *err)
+{
+    int rc = arguments_forbid(arguments, ~syntax->options, syntax->name, err);
+
+    arguments->syntax = syntax;
+    for (enum option_id id = 0; rc == MS_OK && id < OPTION_END; id++) {
+        if ((syntax->options & OPTION_BIT(id)) != 0) {
+            rc = bind_option(arguments, id, err);
+        }
+    }
+    return rc == MS_OK ? bind_operands(arguments, err) : rc;
+}
+
+bool arguments_has(const struct arguments *arguments, enum option_id id)
+{
+    return (arguments->given & OPTION_BIT(id)) != 0;
+}
+
+int arguments_forbid(const struct arguments *arguments, uint64_t options, const char *what,
+                     struct ms_err *err)
+{
+    for (enum option_id id = 0; id < OPTION_END; id++) {
+        if ((arguments->given & options & OPTION_BIT(id)) != 0) {
+            return ms_err_set(err, MS_EUSAGE, 0, "%s does not go with %s", options_row(id)->flag,
+                              what);
+        }
+    }
+    return MS_OK;
+}
+
+int arguments_refuse(const struct arguments *arguments, const char *text)
+{
+    const bool is_bound = arguments->syntax != NULL;
+
+    (void)fprintf(stderr, "error: %s\nTry 'metastorectl %s%s--help'.\n", text,
+                  is_bound ? arguments->syntax->name : "", is_bound ? " " : "");
+    return MS_EXIT_USAGE;
+}

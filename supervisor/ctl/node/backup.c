@@ -1,0 +1,235 @@
+/*
+ * ctl_backup: metastorectl snapshot and metastorectl backup.
+ *
+ * The node hands out a descriptor of a snapshot, and metastorectl writes the file from it: with the
+ * rights of its user, and relative to the directory it runs in.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <jansson.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "common/exit_codes.h"
+#include "common/file.h"
+#include "supervisor/admin/backup_file.h"
+#include "supervisor/admin/command.h"
+#include "supervisor/ctl/line/local.h"
+#include "supervisor/ctl/line/progress.h"
+#include "supervisor/ctl/line/signals.h"
+#include "supervisor/ctl/node/commands.h"
+#include "supervisor/ctl/node/private.h"
+
+#define ANSWER_BYTES_MAX 4096
+
+/* How often the line on the terminal is looked at while nothing comes. */
+#define TICK_MS 100
+
+/* What the node says, and what came along. */
+struct answer {
+    char text[ANSWER_BYTES_MAX];
+    size_t used;
+    int fd; /* -1: none */
+};
+
+/* ---- the answer ----------------------------------------------------------------------------- */
+
+static void keep_descriptor(struct answer *answer, const struct msghdr *message)
+{
+    const struct cmsghdr *part = CMSG_FIRSTHDR(message);
+
+    if (part != NULL && part->cmsg_level == SOL_SOCKET && part->cmsg_type == SCM_RIGHTS &&
+        part->cmsg_len == CMSG_LEN(sizeof(int))) {
+        ms_file_close(answer->fd);
+        memcpy(&answer->fd, CMSG_DATA(part), sizeof(int));
+    }
+}
+
+static int receive(int fd, struct answer *answer, struct ms_err *err)
+{
+    union {
+        struct cmsghdr align;
+        char bytes[CMSG_SPACE(sizeof(int))];
+    } room;
+    struct iovec space = {.iov_base = answer->text + answer->used,
+                          .iov_len = sizeof(answer->text) - 1 - answer->used};
+    struct msghdr message = {.msg_iov = &space,
+                             .msg_iovlen = 1,
+                             .msg_control = room.bytes,
+                             .msg_controllen = sizeof(room.bytes)};
+    ssize_t got;
+
+    if (space.iov_len == 0) {
+        return ms_err_set(err, MS_EPROTO, 0, "the node's answer is too long");
+    }
+    got = recvmsg(fd, &message, MSG_CMSG_CLOEXEC);
+    if (got < 0) {
+        return errno == EINTR ? MS_OK : ms_err_set(err, MS_EIO, errno, "no answer");
+    }
+    keep_descriptor(answer, &message);
+    if (got == 0) {
+        return ms_err_set(err, MS_EPEER, 0, "the node hung up");
+    }
+    answer->used += (size_t)got;
+    answer->text[answer->used] = '\0';
+    return MS_OK;
+}
+
+/* Sends the line and waits for the whole answer, however long that takes, or for a signal. */
+static int ask(const char *socket_path, int signal_fd, const char *line, struct answer *answer,
+               struct ms_err *err)
+{
+    static const char error_mark[] = "error: ";
+    struct progress progress;
+    struct pollfd wait[2] = {{.events = POLLIN}, {.fd = signal_fd, .events = POLLIN}};
+    int rc = ctl_connect(socket_path, 0, &wait[0].fd, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    progress_begin(&progress);
+    rc = ctl_send_all(wait[0].fd, line, err);
+    while (rc == MS_OK && strstr(answer->text, "\n\n") == NULL) {
+        if (poll(wait, 2, TICK_MS) > 0) {
+            rc = wait[1].revents != 0
+                     ? ms_err_set(err, MS_EAGAIN, 0, "interrupted; nothing was written")
+                     : receive(wait[0].fd, answer, err);
+        }
+        progress_show(&progress, "the node takes a snapshot", 0, 0);
+    }
+    progress_end(&progress);
+    (void)close(wait[0].fd);
+    if (rc == MS_OK && strncmp(answer->text, error_mark, sizeof(error_mark) - 1) == 0) {
+        answer->text[strcspn(answer->text, "\n")] = '\0';
+        rc = ms_err_set(err, MS_EPERM, 0, "%s", answer->text + sizeof(error_mark) - 1);
+    }
+    return rc;
+}
+
+/* ---- writing -------------------------------------------------------------------------------- */
+
+struct writing {
+    struct progress progress;
+    int signal_fd;
+    uint64_t total_bytes;
+};
+
+static bool go_on(void *ctx, uint64_t done_bytes)
+{
+    struct writing *writing = ctx;
+
+    progress_show(&writing->progress, "writing", done_bytes, writing->total_bytes);
+    return !ctl_signals_came(writing->signal_fd);
+}
+
+static int write_backup(const struct arguments *arguments, int signal_fd,
+                        const struct answer *answer, const json_t *facts, struct ms_err *err)
+{
+    struct writing writing = {.signal_fd = signal_fd};
+    const struct backup_file_progress progress = {.go_on = go_on, .ctx = &writing};
+    const json_t *bytes = json_object_get(facts, "bytes");
+    int rc;
+
+    if (!json_is_integer(bytes) || json_integer_value(bytes) <= 0 || answer->fd < 0) {
+        return ms_err_set(err, MS_EPROTO, 0, "the node's answer is not understood");
+    }
+    writing.total_bytes = (uint64_t)json_integer_value(bytes);
+    progress_begin(&writing.progress);
+    rc = backup_file_write(answer->fd, writing.total_bytes, arguments->operands[0], &progress, err);
+    progress_end(&writing.progress);
+    return rc;
+}
+
+static json_int_t fact(const json_t *facts, const char *name)
+{
+    return json_integer_value(json_object_get(facts, name));
+}
+
+static int report(const struct arguments *arguments, json_t *facts, struct ms_err *err)
+{
+    int done;
+
+    if (arguments_has(arguments, OPTION_JSON)) {
+        done = json_object_set_new(facts, "file", ctl_json_name(arguments->operands[0])) == 0
+                   ? ctl_json_print(facts)
+                   : -1;
+    } else {
+        done = printf("%s: index %" JSON_INTEGER_FORMAT ", term %" JSON_INTEGER_FORMAT
+                      ", revision %" JSON_INTEGER_FORMAT ", %" JSON_INTEGER_FORMAT " bytes\n",
+                      arguments->operands[0], fact(facts, "index"), fact(facts, "term"),
+                      fact(facts, "revision"), fact(facts, "bytes"));
+    }
+    if (done < 0 || fflush(stdout) != 0) {
+        return ms_err_set(err, MS_EIO, errno, "the backup is written, but not the answer");
+    }
+    return MS_OK;
+}
+
+static int back_up(const struct arguments *arguments, int signal_fd, struct ms_err *err)
+{
+    struct answer answer = {.fd = -1};
+    json_t *facts = NULL;
+    char line[64];
+    int rc =
+        backup_file_check_absent(arguments->operands[0], err); /* before the node goes to work */
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    (void)snprintf(line, sizeof(line), "--json backup --descriptor%s\n",
+                   arguments_has(arguments, OPTION_LOCAL) ? " --local" : "");
+    rc = ask(local_socket(arguments), signal_fd, line, &answer, err);
+    if (rc != MS_OK) {
+        goto out;
+    }
+    facts = json_loads(answer.text, 0, NULL);
+    if (facts == NULL) {
+        rc = ms_err_set(err, MS_EPROTO, 0, "the node's answer is not understood");
+        goto out;
+    }
+    rc = write_backup(arguments, signal_fd, &answer, facts, err);
+    if (rc == MS_OK) {
+        rc = report(arguments, facts, err);
+    }
+
+out:
+    json_decref(facts);
+    ms_file_close(answer.fd);
+    return rc;
+}
+
+/* ---- commands ------------------------------------------------------------------------------- */
+
+int ctl_snapshot(const struct arguments *arguments)
+{
+    struct answer answer = {.fd = -1};
+    struct ms_err err = {0};
+    int signal_fd = -1;
+
+    if (ctl_signals_open(&signal_fd, &err) != MS_OK ||
+        ask(local_socket(arguments), signal_fd,
+            arguments_has(arguments, OPTION_JSON) ? "--json snapshot\n" : "snapshot\n", &answer,
+            &err) != MS_OK) {
+        return ctl_failure(&err);
+    }
+    (void)close(signal_fd);
+    *strstr(answer.text, "\n\n") = '\0';
+    return puts(answer.text) >= 0 ? MS_EXIT_OK : MS_EXIT_CANNOT_RUN;
+}
+
+int ctl_backup(const struct arguments *arguments)
+{
+    struct ms_err err = {0};
+    int signal_fd = -1;
+
+    if (ctl_signals_open(&signal_fd, &err) != MS_OK ||
+        back_up(arguments, signal_fd, &err) != MS_OK) {
+        return ctl_failure(&err);
+    }
+    (void)close(signal_fd);
+    return MS_EXIT_OK;
+}

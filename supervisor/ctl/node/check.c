@@ -1,0 +1,320 @@
+/*
+ * ctl_check: metastorectl check.
+ *
+ * Finds the nodes' directories, keeps nodes away from them meanwhile, and shows what a process in
+ * storaged's role finds in them (offline.h). Nothing is changed.
+ */
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <jansson.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/exit_codes.h"
+#include "common/file.h"
+#include "supervisor/ctl/line/progress.h"
+#include "supervisor/ctl/line/signals.h"
+#include "supervisor/ctl/node/commands.h"
+#include "supervisor/ctl/node/offline.h"
+#include "supervisor/ctl/node/private.h"
+#include "supervisor/data/datadir.h"
+
+#define ROW "%-10s %-52s %-9s %s\n"
+
+struct checking {
+    bool json;
+    bool damaged;
+    int signal_fd;
+    struct offline offline;
+    struct progress progress;
+    struct ms_offline_order order;
+    struct ms_offline_news news;
+    json_t *nodes;    /* of all, with --json */
+    json_t *findings; /* of the node at hand */
+    bool incomplete;  /* there was no memory for some of that */
+};
+
+/* ---- showing --------------------------------------------------------------------------------- */
+
+static const char *state_name(uint32_t state)
+{
+    switch ((enum ms_offline_state)state) {
+    case MS_OFFLINE_OK:
+        return "ok";
+    case MS_OFFLINE_NOTE:
+        return "note";
+    case MS_OFFLINE_DAMAGED:
+        break;
+    }
+    return "DAMAGED";
+}
+
+/* Appends item (stolen); NULL: there was no memory for it. */
+static void add(struct checking *checking, json_t *array, json_t *item)
+{
+    checking->incomplete = json_array_append_new(array, item) != 0 || checking->incomplete;
+}
+
+static void show(struct checking *checking, uint32_t state, const char *part, const char *name,
+                 const char *text)
+{
+    checking->damaged = checking->damaged || state == MS_OFFLINE_DAMAGED;
+    progress_end(&checking->progress);
+    if (!checking->json) {
+        (void)printf(ROW, part, name, state_name(state), text);
+        return;
+    }
+    add(checking, checking->findings,
+        json_pack("{s:s, s:o, s:s, s:o}", "part", part, "name", ctl_json_name(name), "state",
+                  state == MS_OFFLINE_DAMAGED ? "damaged" : state_name(state), "detail",
+                  ctl_json_name(text)));
+}
+
+/* A line above the rows, or an object around them. */
+static void begin_rows(struct checking *checking, const char *path)
+{
+    if (checking->json) {
+        json_decref(checking->findings);
+        checking->findings = json_array();
+        add(checking, checking->nodes,
+            json_pack("{s:o, s:O}", "dir", ctl_json_name(path), "findings", checking->findings));
+    } else {
+        (void)printf("%s\n" ROW, path, "PART", "NAME", "STATE", "DETAIL");
+    }
+}
+
+static void on_progress(void *ctx, const struct ms_offline_news *news)
+{
+    struct checking *checking = ctx;
+
+    progress_show(&checking->progress, news->text, news->done_bytes, news->total_bytes);
+}
+
+static void on_finding(void *ctx, const struct ms_offline_news *news)
+{
+    show(ctx, news->state, news->part, news->name, news->text);
+}
+
+static int order(struct checking *checking, enum ms_offline_work work, int file_fd,
+                 struct ms_err *err)
+{
+    const struct offline_events events = {.progress = on_progress,
+                                          .finding = on_finding,
+                                          .ctx = checking,
+                                          .signal_fd = checking->signal_fd};
+    int rc;
+
+    checking->order.work = (uint32_t)work;
+    progress_begin(&checking->progress);
+    rc = offline_run(&checking->offline, &checking->order, file_fd, &events, &checking->news, err);
+    progress_end(&checking->progress);
+    return rc;
+}
+
+/* ---- one thing to check ---------------------------------------------------------------------- */
+
+static int check_node_dir(struct checking *checking, const char *path, struct ms_err *err)
+{
+    struct ms_config *config = &checking->order.config;
+    struct datadir_facts facts;
+    struct ms_err fault = {0};
+    char text[128];
+    int rc = datadir_inspect(path, &facts, &fault);
+
+    if (rc == MS_EBUSY || rc == MS_EIO) {
+        return ms_err_set(err, rc, fault.sys_errno, "%s", fault.text);
+    }
+    begin_rows(checking, path);
+    if (rc != MS_OK) {
+        /* Without the identity it is unknown which files belong here. */
+        show(checking, MS_OFFLINE_DAMAGED, "identity", "identity", fault.text);
+        return MS_OK;
+    }
+    (void)snprintf(text, sizeof(text),
+                   "node %" PRIu64 ", data id %016" PRIx64 ", storage %s, raft-log %s%s", facts.id,
+                   facts.data_id, facts.storage == MS_STORAGE_ROCKSDB ? "rocksdb" : "memory",
+                   facts.raft_log == MS_RAFT_LOG_ROCKSDB ? "rocksdb" : "wal",
+                   facts.was_used ? ", with data" : ", new");
+    show(checking, MS_OFFLINE_OK, "identity", "identity", text);
+    (void)snprintf(config->node_dir, sizeof(config->node_dir), "%s", path);
+    config->storage = facts.storage;
+    config->raft_log = facts.raft_log;
+    checking->order.data_was_used = facts.was_used;
+    rc = order(checking, MS_OFFLINE_CHECK_NODE, -1, err);
+    ms_file_close(facts.lock_fd);
+    return rc;
+}
+
+static int check_backup(struct checking *checking, const char *path, struct ms_err *err)
+{
+    const struct ms_offline_news *news = &checking->news;
+    struct ms_err fault = {0};
+    char log[64] = "";
+    char text[320];
+    int fd = ms_file_open(AT_FDCWD, path, O_RDONLY);
+    int rc;
+
+    if (fd < 0) {
+        return ms_err_set(err, MS_EIO, errno, "open %s", path);
+    }
+    (void)snprintf(checking->order.file, sizeof(checking->order.file), "%s", path);
+    begin_rows(checking, path);
+    rc = order(checking, MS_OFFLINE_CHECK_FILE, fd, &fault);
+    (void)close(fd);
+    if (rc == MS_ECORRUPT) {
+        show(checking, MS_OFFLINE_DAMAGED, "backup", ".", fault.text);
+        return MS_OK;
+    }
+    if (rc != MS_OK) {
+        return ms_err_set(err, rc, 0, "%s", fault.text);
+    }
+    if (news->last_index > news->index) {
+        (void)snprintf(log, sizeof(log), ", and the log to index %" PRIu64, news->last_index);
+    }
+    (void)snprintf(text, sizeof(text),
+                   "index %" PRIu64 ", term %" PRIu64 ", revision %" PRIu64 ", %" PRIu64
+                   " keys%s, format %" PRIu32 "%s%s, cluster %016" PRIx64,
+                   news->index, news->term, news->revision, news->keys, log, news->format,
+                   news->origin[0] != '\0' ? ", from " : "", news->origin, news->cluster_id);
+    show(checking, MS_OFFLINE_OK, "backup", ".", text);
+    return MS_OK;
+}
+
+/* ---- finding what there is ------------------------------------------------------------------- */
+
+static bool has_entry(const char *dir, const char *name)
+{
+    char path[PATH_MAX];
+    struct stat found;
+    int len = snprintf(path, sizeof(path), "%s/%s", dir, name);
+
+    return len > 0 && (size_t)len < sizeof(path) && lstat(path, &found) == 0;
+}
+
+/* A node's own directory, even if its identity is lost. */
+static bool is_node_dir(const char *path)
+{
+    return has_entry(path, "identity") || has_entry(path, "lock") || has_entry(path, "wal");
+}
+
+/* scandir's filter: names that are the id of a node. */
+static int is_id(const struct dirent *entry)
+{
+    size_t len = strlen(entry->d_name);
+
+    return len > 0 && entry->d_name[0] != '0' && strspn(entry->d_name, "0123456789") == len;
+}
+
+static int check_data_dir(struct checking *checking, const char *path, struct ms_err *err)
+{
+    struct dirent **entries = NULL;
+    int count = scandir(path, &entries, is_id, versionsort);
+    int found = 0;
+    int rc = MS_OK;
+
+    if (count < 0) {
+        return ms_err_set(err, MS_EIO, errno, "read directory %s", path);
+    }
+    for (int i = 0; i < count; i++) {
+        char node_dir[MS_CONFIG_PATH_BYTES];
+        int len = snprintf(node_dir, sizeof(node_dir), "%s/%s", path, entries[i]->d_name);
+
+        if (rc == MS_OK && len > 0 && (size_t)len < sizeof(node_dir) && is_node_dir(node_dir)) {
+            found++;
+            rc = check_node_dir(checking, node_dir, err);
+        }
+        free(entries[i]);
+    }
+    free(entries);
+    return rc == MS_OK && found == 0
+               ? ms_err_set(err, MS_ENOENT, 0, "%s is no data dir, and has none in it", path)
+               : rc;
+}
+
+static int check_path(struct checking *checking, const char *path, struct ms_err *err)
+{
+    char absolute[PATH_MAX];
+    struct stat found;
+
+    if (realpath(path, absolute) == NULL || stat(absolute, &found) != 0) {
+        return ms_err_set(err, MS_EIO, errno, "%s", path);
+    }
+    if (strlen(absolute) >= MS_CONFIG_PATH_BYTES) {
+        return ms_err_set(err, MS_EINVAL, 0, "the path %s is too long", absolute);
+    }
+    if (S_ISREG(found.st_mode)) {
+        return check_backup(checking, absolute, err);
+    }
+    return is_node_dir(absolute) ? check_node_dir(checking, absolute, err)
+                                 : check_data_dir(checking, absolute, err);
+}
+
+static int print_verdict(struct checking *checking, struct ms_err *err)
+{
+    int done;
+
+    if (checking->incomplete) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    if (checking->json) {
+        json_t *whole =
+            json_pack("{s:b, s:O}", "sound", !checking->damaged, "nodes", checking->nodes);
+
+        done = ctl_json_print(whole);
+        json_decref(whole);
+    } else {
+        done = printf("%s\n", checking->damaged ? "damaged" : "sound");
+    }
+    if (done < 0 || fflush(stdout) != 0) {
+        return ms_err_set(err, MS_EIO, errno, "write the answer");
+    }
+    return MS_OK;
+}
+
+static int run(struct checking *checking, const char *path, struct ms_err *err)
+{
+    int rc = ctl_signals_open(&checking->signal_fd, err);
+
+    if (rc == MS_OK) {
+        rc = offline_start(&checking->offline, err);
+    }
+    if (rc != MS_OK) {
+        return rc;
+    }
+    rc = check_path(checking, path, err);
+    offline_stop(&checking->offline);
+    return rc == MS_OK ? print_verdict(checking, err) : rc;
+}
+
+int ctl_check(const struct arguments *arguments)
+{
+    struct checking *checking;
+    struct ms_err err = {0};
+    bool damaged;
+    int rc;
+
+    checking = calloc(1, sizeof(*checking));
+    if (checking == NULL) {
+        (void)ms_err_set(&err, MS_ENOMEM, 0, "out of memory");
+        return ctl_failure(&err);
+    }
+    checking->json = arguments_has(arguments, OPTION_JSON);
+    checking->signal_fd = -1;
+    checking->nodes = json_array();
+    rc = run(checking, arguments->operands[0], &err);
+    damaged = checking->damaged;
+    json_decref(checking->findings);
+    json_decref(checking->nodes);
+    ms_file_close(checking->signal_fd);
+    free(checking);
+    if (rc != MS_OK) {
+        return ctl_failure(&err);
+    }
+    return damaged ? MS_EXIT_CANNOT_RUN : MS_EXIT_OK;
+}

@@ -1,0 +1,86 @@
+"""export, import, and the move from a store that is in use."""
+import os
+import signal
+
+from fixture import CONDITION, CTL, FAILED, PATIENCE_S, USAGE, NodeCase, as_export, needs_etcd
+from proxy import proxy
+
+
+class Copies(NodeCase):
+    def fill(self, url):
+        self.ctl("-e", url, "import", stdin=as_export((f"/k/{n}", str(n)) for n in range(300)))
+        self.ctl("-e", url, "put", os.fsdecode(b"/\xff"), "--ttl=600", stdin="\0\n")
+
+    def await_equal(self, mirror, revision):
+        while not (line := mirror.line()).startswith("state equal") or not line.endswith(f"revision {revision}"):
+            self.assertTrue(line, "it has ended")
+
+    def test_an_export_can_be_imported(self):
+        self.fill(self.node.url)
+        self.execute("sh", "-c", '"$0" export >file', CTL)
+        self.start_cluster(1)
+        self.assertEqual(self.ctl("import", "file"), "imported 301\n")
+        self.assertEqual(self.content(), self.content("-e", self.node.url))
+
+    def test_the_last_line_of_a_key_counts_and_a_wrong_one_is_named(self):
+        self.ctl("import", stdin=as_export([("k", "1"), ("k", "2")]).strip())
+        self.assertEqual(self.raw("get", "k"), "2")
+        for wrong in ['{"key":"k","val', "[]", '{"key":"k"}', '{"key":"","value":""}', '{"key":"k","value":1}',
+                      '{"key_base64":"!","value":""}', '{"key":"k","value":"","lease":"1f"}']:
+            self.ctl("import", stdin="\n" + wrong, status=FAILED)
+            self.assertIn("line 2", self.said)
+        self.ctl("import", "nowhere", status=FAILED)
+
+    def test_a_hundred_thousand_keys_are_listed_as_of_one_revision(self):
+        keys = [f"/{n:06}" for n in range(100_000)]
+        with open(f"{self.dir}/file", "w") as file:
+            file.write(as_export((key, "") for key in keys))
+        self.assertRegex(self.on_terminal("import", file.name), r"importing, \d+ keys")
+        listing = self.spawn(CTL, "list", "-oraw")
+        first = listing.line()
+        self.ctl("del", keys[-1])
+        self.assertTrue([first, *listing.communicate(timeout=PATIENCE_S)[0].decode().split()] == keys)
+
+    @needs_etcd
+    def test_the_move_from_an_etcd_with_users(self):
+        etcd = self.start_etcd()
+        self.fill(etcd)
+        for line in ["user add root:secret", "auth enable"]:
+            self.execute("etcdctl", "--endpoints", etcd, *line.split())
+        self.ctl("import", "--from", etcd, "--from-user=root:wrong", status=FAILED)
+        mirror = self.spawn(CTL, "import", "--from", etcd, METASTORE_FROM_USER="root:secret")
+        self.assertEqual(mirror.line(), "state copied, keys 301, revision 5")
+        source = ("-e", etcd, "--user=root:secret")
+        self.ctl(*source, "del", "/k/", "--prefix")
+        self.ctl(*source, "txn", stdin="then put /a 1\nthen put /b 2")
+        self.await_equal(mirror, self.raw(*source, "put", "/c", "c" * 9000, "--ttl=500"))
+        self.assertEqual(self.content(), self.content(*source))
+        self.assertEqual(self.json("get", "/a")[0]["mod_revision"], self.json("get", "/b")[0]["mod_revision"])
+
+        mirror.send_signal(signal.SIGSTOP)
+        self.ctl(*source, "put", "/last", "")
+        mirror.terminate()
+        mirror.send_signal(signal.SIGCONT)
+        self.assertEqual(mirror.status(), 0)
+        self.assertIn(b"state verified, keys 5, revision 9", mirror.stdout.read())
+
+    def test_only_replace_touches_what_is_there_and_a_lost_write_is_made_up_for(self):
+        self.fill(self.node.url)
+        words = ("import", "--from", self.node.url, "--from-prefix=/k/", "--once")
+        self.ctl(*words, "--replace", status=USAGE)
+        target, = self.start_cluster(1)
+        self.ctl("import", stdin=as_export([("/k/1", "other"), ("/k/extra", ""), ("/outside", "")]))
+        self.ctl(*words, status=CONDITION)
+        with proxy(target, False, None) as url:
+            self.assertEqual(self.raw(*words, "--replace", "-e", url), "verified")
+        self.assertEqual(self.content(), self.content("/k/", "-e", self.node.url) + [{"key": "/outside", "value": ""}])
+
+    def test_a_write_to_the_target_is_found_and_left_alone(self):
+        self.fill(self.node.url)
+        self.start_cluster(1)
+        mirror = self.spawn(CTL, "import", "--from", self.node.url, "--from-prefix=/k/")
+        mirror.line()
+        self.ctl("put", "/outside", "", "-e", self.node.url)
+        self.ctl("put", "/k/7", "newer")
+        self.assertEqual(mirror.stop(), FAILED)
+        self.assertEqual(self.raw("get", "/k/7"), "newer")

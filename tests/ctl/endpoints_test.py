@@ -1,0 +1,64 @@
+"""The way to a node: TLS, and nodes that are dead, hang, have no leader or lose an answer."""
+from fixture import CONDITION, CTL, NOBODY, UNAVAILABLE, UNKNOWN, Case, until
+from proxy import proxy
+
+
+class Endpoints(Case):
+    def test_a_write_is_repeated_only_when_it_was_certainly_refused(self):
+        node, = self.start_cluster(1)
+        for version, (carries_out, answer, status) in enumerate([
+            (True, None, UNKNOWN),
+            (True, b'{"code":14,"message":"etcdserver: request timed out"}', UNKNOWN),
+            (True, b"<h1>Bad gateway</h1>", UNKNOWN),
+            (False, b'{"code":14,"message":"etcdserver: no leader"}', 0),
+        ], 1):
+            with proxy(node, carries_out, answer) as url:
+                self.ctl("put", "k", "v", "-e", f"{NOBODY},{url},{node.url}", status=status)
+            self.assertEqual(self.json("get", "k")[0]["version"], version)
+
+    def test_a_lock_is_taken_although_the_answer_is_lost(self):
+        with proxy(self.start_cluster(1)[0], True, None) as url:
+            self.assertEqual(self.raw("lock", "name", "-e", url, "--", "printenv", "METASTORECTL_REVISION"), "2")
+
+    def test_watch_and_lock_outlive_their_node_and_the_last_node_only_reads(self):
+        nodes = self.start_cluster(3)
+        self.ctl("put", "k", "1")
+        watch = self.spawn(CTL, "watch", "k", "--since=1", "-oraw")
+        holder = self.spawn(CTL, "lock", "name")
+        holder.line()
+        self.assertEqual(watch.line(), "1")
+        self.kill(nodes[0])
+        self.ctl("put", "k", "2", "-e", nodes[2].url)
+        self.assertEqual(watch.line(), "2")
+        self.ctl("lock", "name", "--wait=0", status=CONDITION)
+        self.assertEqual(holder.stop(), 0)
+        self.assertEqual(self.raw("list"), "k")
+
+        self.kill(nodes[1])
+        until(lambda: not self.json("-S", nodes[2].socket, "status")[0]["node"]["leader"])
+        self.ctl("put", "k", "3", "--timeout=1", status=UNAVAILABLE)
+        self.assertIn("no leader", self.said)
+        self.assertEqual(self.raw("get", "k", "--local"), "2")
+
+    def test_a_node_that_hangs_is_passed_over(self):
+        nodes = self.start_cluster(3)
+        self.ctl("put", "k", "1", "-e", nodes[0].url)
+        watch = self.spawn(CTL, "watch", "k", "--since=1", "-oraw", "--timeout=2")
+        self.assertEqual(watch.line(), "1")
+        self.freeze(nodes[0])
+        self.assertEqual(self.raw("put", "k", "2"), "3")
+        self.assertEqual(watch.line(), "2")
+
+    def test_both_sides_of_tls_are_checked(self):
+        for name in ("node", "user"):
+            self.execute("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", f"/CN={name}",
+                         "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", f"{name}.key", "-out", f"{name}.pem")
+        node, = self.start_cluster(1, f"--tls-cert={self.dir}/node.pem", f"--tls-key={self.dir}/node.key",
+                                   f"--tls-client-ca={self.dir}/user.pem")
+        self.ctl("put", "k", "v", "--cacert=node.pem", status=UNAVAILABLE)
+        self.ctl("put", "k", "v", "--cacert=node.pem", "--cert=user.pem", "--key=user.key")
+        self.env.update(METASTORE_CACERT="node.pem", METASTORE_CERT="user.pem", METASTORE_KEY="user.key")
+        self.assertEqual(self.raw("history", "k"), "v")
+        for wrong in ("--cacert=user.pem", "--endpoints=https://" + node.url.replace("127.0.0.1", "localhost")):
+            self.ctl("get", "k", wrong, status=UNAVAILABLE)
+            self.assertIn("certificate", self.said)
