@@ -1,46 +1,48 @@
 #!/bin/sh
 # Packs an installed tree as a Debian package: make-deb.sh ROOT VERSION OUTPUT.deb
-# The dependencies are the packages that own the libraries the program is linked with. The one that
-# it loads when it needs it (ROCKSDB_LIBRARY in the environment, if any) is recommended.
+# debian/ has what the package adds to that tree. It depends on what the program is linked with and on
+# libcurl, and recommends RocksDB (ROCKSDB_LIBRARY in the environment, if any): those two are loaded.
 set -eu
-root=$1
+umask 022
+root=$(realpath "$1")
 version=$2
 output=$3
+debian=$(dirname "$0")/debian
+doc=$root/usr/share/doc/metastore
+: "${SOURCE_DATE_EPOCH:=$(git log -1 --format=%ct 2>/dev/null || date +%s)}"
+export SOURCE_DATE_EPOCH
 
-# The package that owns a library; nothing when there is none.
-owner() {
-    path=$(ldconfig -p | awk -v name="$1" '$1 == name { print $NF; exit }')
-    # dpkg records the path behind the /lib -> /usr/lib link, or the one before it.
-    dpkg-query -S "$(readlink -f "$path")" "$path" 2>/dev/null | head -n 1 | cut -d: -f1
-}
+strip --remove-section=.comment --remove-section=.note "$root/usr/bin/metastore"
+install -D -m 644 "$debian/user.conf" "$root/lib/systemd/system/metastore.service.d/10-user.conf"
+install -m 644 "$debian/copyright" "$doc/copyright"
+rm "$doc/LICENSE"
+cat >"$doc/changelog" <<END
+metastore ($version) unstable; urgency=medium
 
-needed=$(objdump -p "$root/usr/bin/metastore" | awk '$1 == "NEEDED" { print $2 }')
-depends=""
-for library in $needed; do
-    package=$(owner "$library")
-    [ -n "$package" ] || {
-        echo "make-deb: no package owns $library" >&2
-        exit 1
-    }
-    case " $depends " in *" $package, "*) ;; *) depends="$depends$package, " ;; esac
-done
+  * Version $version.
 
-recommends=""
-[ -z "${ROCKSDB_LIBRARY:-}" ] || recommends=$(owner "$ROCKSDB_LIBRARY")
+ -- $(sed -n 's/^Maintainer: //p' "$debian/control")  $(date -u -R -d "@$SOURCE_DATE_EPOCH")
+END
 
-mkdir -p "$root/DEBIAN"
-cat >"$root/DEBIAN/control" <<CONTROL
-Package: metastore
-Version: $version
-Architecture: $(dpkg --print-architecture)
-Maintainer: The metastore maintainers <metastore@localhost>
-Depends: ${depends%, }${recommends:+
-Recommends: $recommends}
-Section: database
-Priority: optional
-Description: Raft-replicated key-value store for metadata
- One executable that runs as a supervisor with isolated workers for consensus, HTTP and storage, so
- that the crash of a worker is never a client's problem.
-CONTROL
+install -d "$root/DEBIAN"
+install -m 755 "$debian/postinst" "$debian/prerm" "$debian/postrm" "$root/DEBIAN"
 echo /etc/metastore/metastore.ini >"$root/DEBIAN/conffiles"
+
+# dpkg's tools want to be run beside a debian/, and write into it.
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+install -D -m 644 -t "$work/debian" "$debian/control" "$doc/changelog"
+gzip -9n "$doc/changelog" "$root"/usr/share/man/man1/*.1
+rocksdb=""
+if [ -n "${ROCKSDB_LIBRARY:-}" ]; then
+    rocksdb=$(dpkg-query -S "*/$ROCKSDB_LIBRARY")
+fi
+(
+    cd "$work"
+    dpkg-shlibdeps "$root/usr/bin/metastore"
+    dpkg-gencontrol -P"$root" -Vrocksdb:Recommends="${rocksdb%%:*}"
+    cd "$root"
+    find lib usr -type f -print0 | LC_ALL=C sort -z | xargs -0 md5sum >DEBIAN/md5sums
+)
+chmod -R u=rwX,go=rX "$root"
 dpkg-deb --root-owner-group --build "$root" "$output"
