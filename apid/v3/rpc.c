@@ -262,8 +262,11 @@ void rpc_read_backup(struct rpc *rpc, rpc_next *next)
 
 static bool says_hasleader(struct http_exchange exchange)
 {
-    const struct request_text wish = http_header(exchange, "hasleader");
+    struct request_text wish = http_header(exchange, "hasleader");
 
+    if (wish.data == NULL) {
+        wish = http_header(exchange, "grpc-metadata-hasleader"); /* as etcd takes it in JSON */
+    }
     return wish.len_bytes == strlen("true") && memcmp(wish.data, "true", wish.len_bytes) == 0;
 }
 

@@ -314,7 +314,7 @@ static void answer_asking(struct watch_hub *hub)
     }
 }
 
-/* Tells those watches that were told nothing since the last time how far they have come. */
+/* Tells watches how far they have come: at the configured pace only those that heard nothing. */
 static void tell_progress(struct watch_stream *stream)
 {
     struct watch_hub *hub = stream->hub;
@@ -324,7 +324,8 @@ static void tell_progress(struct watch_stream *stream)
         struct watch *watch = watch_of(node);
         struct message *message = NULL;
 
-        if ((watch->flags & WATCH_PROGRESS) != 0 && !watch->was_told && !watch->is_behind) {
+        if ((watch->flags & WATCH_PROGRESS) != 0 && !watch->is_behind &&
+            (!watch->was_told || stream->pace == WATCH_OFTEN)) {
             message = message_create(watch, MESSAGE_PROGRESS, given_out(hub));
             if (message == NULL) {
                 stream_fail(stream);
