@@ -39,5 +39,6 @@ env -i PATH=/usr/sbin:/usr/bin chroot "$root" sh -ec '
     apt-get -qq update
     DEBIAN_FRONTEND=noninteractive apt-get -qq install -y sudo git make curl
     useradd --create-home stranger
+    echo no-progress-meter >/home/stranger/.curlrc # as on a terminal
     echo "stranger ALL=(ALL) NOPASSWD: ALL" >/etc/sudoers.d/stranger' >/dev/null
 tests/readme/follow.py README.md "$root"
