@@ -45,6 +45,7 @@ static const struct {
     [FAULT_STOP_NODE] = {"node stopped", 3, false},
     [FAULT_STOP_RAFTD] = {"raftd stopped", 2, false},
     [FAULT_STOP_STORAGED] = {"storaged stopped", 2, false},
+    [FAULT_STOP_APID] = {"apid stopped", 1, false},
     [FAULT_CUT_LINK] = {"link cut", 5, true},
     [FAULT_PART_PAIR] = {"pair parted", 3, true},
     [FAULT_DEAFEN] = {"node deaf", 3, true},
@@ -190,6 +191,9 @@ static void begin(struct faults *faults, size_t position, enum fault_kind kind)
     case FAULT_STOP_STORAGED:
         (void)cluster_signal_worker(cluster, position, "storaged", SIGSTOP);
         break;
+    case FAULT_STOP_APID:
+        (void)cluster_signal_worker(cluster, position, "apid", SIGSTOP);
+        break;
     case FAULT_CUT_LINK:
         cluster_cut(cluster, position, true);
         break;
@@ -227,6 +231,9 @@ static void end_fault(struct faults *faults, size_t position)
         break;
     case FAULT_STOP_STORAGED:
         (void)cluster_signal_worker(cluster, position, "storaged", SIGCONT);
+        break;
+    case FAULT_STOP_APID:
+        (void)cluster_signal_worker(cluster, position, "apid", SIGCONT);
         break;
     case FAULT_CUT_LINK:
         cluster_cut(cluster, position, false);

@@ -98,6 +98,7 @@ static void begin_at_oldest(struct watchers *watchers, struct watcher *watcher, 
 {
     watchers->compacted++;
     disconnect(watcher);
+    chronicle_add(&watchers->chronicle, watcher);
     begin_anew(watcher, number_behind(text, "compact_revision"));
 }
 
@@ -304,6 +305,7 @@ static void change(struct watchers *watchers, struct watcher *watcher)
     if (watcher->fd >= 0) {
         disconnect(watcher);
     }
+    chronicle_add(&watchers->chronicle, watcher);
     watcher->is_v3 = test_random_below(random, 3) == 0;
     watcher->is_prefix = test_random_below(random, 4) == 0;
     if (watcher->is_prefix) {
@@ -343,7 +345,7 @@ static void connect_any(struct watchers *watchers, struct watcher *watcher)
 /* ---- the threads ----------------------------------------------------------------------------- */
 
 /* Takes what comes, and connects those that are not. */
-static void look_after(struct watchers *watchers, struct watcher *all, size_t count)
+static void serve(struct watchers *watchers, struct watcher *all, size_t count)
 {
     struct pollfd polled[WATCHERS + 1];
     const struct ms_instant now = ms_clock_now();
@@ -372,7 +374,7 @@ static void *run(void *ctx)
                 change(watchers, &watchers->watchers[i]);
             }
         }
-        look_after(watchers, watchers->watchers, WATCHERS);
+        serve(watchers, watchers->watchers, WATCHERS);
     }
     return NULL;
 }
@@ -434,9 +436,10 @@ static void init_watcher(struct watcher *watcher)
     check_that(watcher->text != NULL, "no memory for a watcher");
 }
 
-static void fini_watcher(struct watcher *watcher)
+static void fini_watcher(struct watchers *watchers, struct watcher *watcher)
 {
     disconnect(watcher);
+    chronicle_add(&watchers->chronicle, watcher);
     free(watcher->events);
     free(watcher->text);
 }
@@ -456,7 +459,7 @@ void watchers_start(struct watchers *watchers, struct cluster_clients *clients, 
 
 /* ---- the judgement --------------------------------------------------------------------------- */
 
-static bool is_for(const struct watcher *watcher, const struct watcher_event *event)
+bool watcher_wants(const struct watcher *watcher, const struct watcher_event *event)
 {
     return event->revision >= watcher->from &&
            (watcher->is_prefix ? strncmp(event->key, watcher->key, strlen(watcher->key)) == 0
@@ -475,7 +478,7 @@ static const struct watcher_event *first_difference(const struct watcher *watche
     for (size_t i = 0; i < all->count; i++) {
         const struct watcher_event *event = &all->events[i];
 
-        if (!is_for(watcher, event)) {
+        if (!watcher_wants(watcher, event)) {
             continue;
         }
         if (*seen == watcher->count ||
@@ -553,8 +556,8 @@ bool watchers_judge(struct watchers *watchers, size_t position)
     all.is_prefix = true;
     begin_anew(&all, 1);
     while ((!has_last(&all) || wrong > 0) && ms_clock_now().ns < end.ns) {
-        look_after(watchers, &all, 1);
-        look_after(watchers, watchers->watchers, WATCHERS);
+        serve(watchers, &all, 1);
+        serve(watchers, watchers->watchers, WATCHERS);
         wrong = has_last(&all) ? count_wrong(watchers, &all, false) : wrong;
     }
     wrong = count_wrong(watchers, &all, true);
@@ -563,8 +566,9 @@ bool watchers_judge(struct watchers *watchers, size_t position)
                  watchers->begun, watchers->resumed, watchers->compacted, wrong, WATCHERS,
                  all.count);
     for (size_t i = 0; i < WATCHERS; i++) {
-        fini_watcher(&watchers->watchers[i]);
+        fini_watcher(watchers, &watchers->watchers[i]);
     }
-    fini_watcher(&all);
-    return wrong == 0 && has_last(&all);
+    wrong += !has_last(&all);
+    fini_watcher(watchers, &all);
+    return chronicle_judge(&watchers->chronicle) && wrong == 0;
 }

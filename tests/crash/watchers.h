@@ -16,6 +16,7 @@
 #include <stdint.h>
 
 #include "common/types.h"
+#include "tests/crash/chronicle.h"
 #include "tests/crash/cluster_client.h"
 
 enum {
@@ -53,11 +54,14 @@ struct watchers {
     pthread_t writer;
     _Atomic bool stopping;
     struct watcher watchers[WATCHERS];
+    struct chronicle chronicle;
     uint64_t newest; /* revision that any has seen */
     size_t begun;    /* watches, in all */
     size_t resumed;
     size_t compacted;
 };
+
+bool watcher_wants(const struct watcher *watcher, const struct watcher_event *event);
 
 void watchers_start(struct watchers *watchers, struct cluster_clients *clients, uint64_t seed);
 

@@ -1,0 +1,27 @@
+/*
+ * chronicle: what watches that have ended have seen, to be judged when the store has long forgotten
+ * it. Those of all keys must have seen every revision, and write the chronicle; each watch must
+ * have seen exactly its part of that.
+ */
+#ifndef METASTORE_TESTS_CRASH_CHRONICLE_H
+#define METASTORE_TESTS_CRASH_CHRONICLE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+struct watcher;
+
+/* Zeroed: empty. */
+struct chronicle {
+    struct chronicle_revision *revisions; /* by their number */
+    size_t revision_room;
+    struct chronicle_watch *watches; /* the newest first */
+};
+
+/* Notes what the watcher has seen up to watcher->through. */
+void chronicle_add(struct chronicle *chronicle, const struct watcher *watcher);
+
+/* Says on standard output what is wrong, and frees everything. True: nothing. */
+bool chronicle_judge(struct chronicle *chronicle);
+
+#endif
