@@ -5,6 +5,8 @@
 
 #include <string.h>
 
+#include "common/clock.h"
+
 void publisher_init(struct publisher *publisher, struct ms_status_page *page,
                     struct ms_metrics *metrics)
 {
@@ -62,11 +64,23 @@ static raft_index commit_to_publish(const struct raft_basic_status *basic,
     return facts->durable_index > published ? facts->durable_index : published;
 }
 
+/* A term has one leader, so the time holds for all of it, also for the next raftd. */
+static void update_leader_since(struct ms_metrics *metrics, const struct raft_basic_status *basic)
+{
+    if (ms_metrics_get(metrics, MS_METRIC_RAFT_TERM) != basic->term) {
+        ms_metrics_set(metrics, MS_METRIC_RAFT_LEADER_SINCE, 0);
+    }
+    if (basic->lead != 0 && ms_metrics_get(metrics, MS_METRIC_RAFT_LEADER_SINCE) == 0) {
+        ms_metrics_set(metrics, MS_METRIC_RAFT_LEADER_SINCE, ms_clock_wall_ms() / 1000);
+    }
+}
+
 static void update_metrics(struct publisher *publisher, const struct raft_basic_status *basic)
 {
     if (publisher->metrics == NULL) {
         return;
     }
+    update_leader_since(publisher->metrics, basic);
     ms_metrics_set(publisher->metrics, MS_METRIC_RAFT_TERM, basic->term);
     ms_metrics_set(publisher->metrics, MS_METRIC_RAFT_COMMIT, basic->commit);
     ms_metrics_set(publisher->metrics, MS_METRIC_RAFT_IS_LEADER,
@@ -123,6 +137,14 @@ void publisher_update(struct publisher *publisher, const struct raft_basic_statu
     publisher->written = true;
     update_metrics(publisher, basic);
     publisher_gauge(publisher, MS_METRIC_LOG_STUCK, status->log_stuck);
+}
+
+void publisher_show_progress(struct publisher *publisher, const struct ms_member_metrics *members,
+                             size_t count)
+{
+    if (publisher->metrics != NULL) {
+        ms_metrics_set_members(publisher->metrics, members, count);
+    }
 }
 
 void publisher_count(struct publisher *publisher, enum ms_metric metric, uint64_t delta)

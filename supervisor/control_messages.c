@@ -50,6 +50,10 @@ static void on_ready(struct supervisor *s, struct worker *worker)
     worker->state = WORKER_RUNNING;
     worker->unable = false;
     worker->ready_at = ms_clock_now();
+    if (worker->lost_at.ns != 0) {
+        ms_metrics_add(s->metrics, worker->role->downtime_metric,
+                       ms_clock_elapsed_ns(worker->lost_at, worker->ready_at));
+    }
     if (!worker->ending) {
         (void)uv_timer_stop(&worker->timer);
     }

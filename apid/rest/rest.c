@@ -40,6 +40,7 @@ static enum ms_route route_of(enum api_kind kind)
     case API_METRICS:
         return MS_ROUTE_METRICS;
     case API_PATCH:
+        return MS_ROUTE_TXN;
     case API_VERSION:
     case API_MEMBER_ADD:
     case API_MEMBER_REMOVE:

@@ -32,6 +32,8 @@ static enum ms_route route_of(const struct rpc *rpc)
         return MS_ROUTE_PUT;
     case V3_CALL_DELETE_RANGE:
         return MS_ROUTE_DELETE;
+    case V3_CALL_TXN:
+        return MS_ROUTE_TXN;
     default:
         return MS_ROUTE_OTHER;
     }

@@ -54,6 +54,36 @@ static void assert_line(struct metrics_fixture *f, const char *line)
     cr_assert_not_null(strstr(render(f), needle), "no line \"%s\" in\n%s", line, f->text);
 }
 
+Test(metrics, durations_are_shown_in_seconds)
+{
+    struct metrics_fixture f;
+
+    metrics_fixture_init(&f);
+    ms_metrics_add(ms_metrics_slot(f.page, MS_ROLE_SUPERVISOR, 0), MS_METRIC_DOWNTIME_APID,
+                   1004000000);
+    assert_line(&f, "# TYPE metastore_worker_downtime_seconds_total counter");
+    assert_line(&f, "metastore_worker_downtime_seconds_total{worker=\"apid\"} 1.004000000");
+    metrics_fixture_fini(&f);
+}
+
+Test(metrics, members_are_shown_until_they_are_replaced)
+{
+    const struct ms_member_metrics members[] = {{.id = 1, .is_connected = true},
+                                                {.id = 7, .lag_entries = 42}};
+    struct metrics_fixture f;
+    struct ms_metrics *slot;
+
+    metrics_fixture_init(&f);
+    slot = ms_metrics_slot(f.page, MS_ROLE_RAFTD, 0);
+    ms_metrics_set_members(slot, members, 2);
+    assert_line(&f, "metastore_member_lag_entries{member=\"7\"} 42");
+    assert_line(&f, "metastore_member_connected{member=\"7\"} 0");
+    ms_metrics_set_members(slot, members, 1);
+    assert_line(&f, "metastore_member_connected{member=\"1\"} 1");
+    cr_assert_null(strstr(render(&f), "member=\"7\""));
+    metrics_fixture_fini(&f);
+}
+
 Test(metrics, values_outlive_the_mapping_that_wrote_them)
 {
     struct metrics_fixture f;
