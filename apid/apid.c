@@ -26,6 +26,8 @@ static void on_request(void *ctx, struct http_exchange exchange, const struct re
 
     if (v3_is_meant(input)) {
         v3_on_request(&apid->v3, exchange, input);
+    } else if (console_is_meant(input)) {
+        console_on_request(&apid->console, exchange, input);
     } else {
         rest_on_request(&apid->rest, exchange, input);
     }
@@ -79,6 +81,7 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
         .request_max = rest->body_max,
     };
     v3_init(&apid->v3);
+    console_init(&apid->console);
     return MS_OK;
 }
 

@@ -11,7 +11,7 @@
 #include "common/clock.h"
 
 /* :status, server, date, content-length, and what http_add_headers adds; then trailers. */
-#define FIELDS_MAX (12 + HTTP_CORS_HEADERS_MAX + ANSWER_TRAILERS_MAX)
+#define FIELDS_MAX (14 + HTTP_CORS_HEADERS_MAX + ANSWER_TRAILERS_MAX)
 #define DIGITS_MAX 20
 
 /* Names stay where they are; values are copied by nghttp2. */

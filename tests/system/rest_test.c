@@ -537,7 +537,7 @@ Test(rest, reserved_names_are_no_keys)
     ASSERT_STATUS(http_put(client, "/v3/kv/put", "x", &answer), 405);
     ASSERT_STATUS(http_put(client, "/ui/x", "x", &answer), 404);
     assert_error_body(404);
-    ASSERT_STATUS(http_get(client, "/ui/", &answer), 404);
+    ASSERT_STATUS(http_get(client, "/ui/x", &answer), 404);
     node_finish(&node);
 }
 

@@ -1,0 +1,121 @@
+/*
+ * console: see console.h.
+ */
+#include "apid/console/console.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <xxhash.h>
+
+#include "apid/console/files.h"
+
+#define ROOT "/ui/"
+
+/* Stands in the page wherever the version belongs. */
+#define VERSION_MARK "VERSION-OF-FILES"
+_Static_assert(sizeof(VERSION_MARK) - 1 == CONSOLE_VERSION_DIGITS, "replaced in place");
+
+/*
+ * Keys and values are written by strangers. With Trusted Types required and none permitted, the
+ * browser refuses to turn any string into markup or code, even if a script of ours asked it to.
+ */
+static const char policy[] =
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
+    "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "
+    "require-trusted-types-for 'script'; trusted-types 'none'";
+
+static size_t bytes_of(const struct console_file *file)
+{
+    return (size_t)(file->end - file->begin);
+}
+
+void console_init(struct console *console)
+{
+    uint64_t hash = 0;
+
+    for (size_t i = 0; i < console_file_count; i++) {
+        hash = XXH3_64bits_withSeed(console_files[i].begin, bytes_of(&console_files[i]), hash);
+    }
+    (void)snprintf(console->version, sizeof(console->version), "%0*" PRIx64, CONSOLE_VERSION_DIGITS,
+                   hash);
+}
+
+/* Takes start off the text, if that begins with it. */
+static bool skip(struct request_text *text, const char *start)
+{
+    const size_t len_bytes = strlen(start);
+
+    if (text->len_bytes < len_bytes || memcmp(text->data, start, len_bytes) != 0) {
+        return false;
+    }
+    text->data += len_bytes;
+    text->len_bytes -= len_bytes;
+    return true;
+}
+
+static bool is_text(struct request_text text, const char *wanted)
+{
+    return skip(&text, wanted) && text.len_bytes == 0;
+}
+
+bool console_is_meant(const struct request_input *input)
+{
+    struct request_text target = input->target;
+
+    return skip(&target, ROOT) && input->framing == FRAMING_SOUND && !input->is_too_large &&
+           (is_text(input->method, "GET") || is_text(input->method, "HEAD"));
+}
+
+static struct answer answer_of(const struct console_file *file)
+{
+    return (struct answer){.status = 200,
+                           .type = file->type,
+                           .body = file->begin,
+                           .body_bytes = bytes_of(file),
+                           .body_stays = true,
+                           .is_immutable = file != &console_page,
+                           .policy = policy};
+}
+
+static struct answer page_answer(const struct console *console, struct http_exchange exchange)
+{
+    struct answer answer = answer_of(&console_page);
+    char *page = http_alloc(exchange, answer.body_bytes);
+    char *mark;
+
+    memcpy(page, answer.body, answer.body_bytes);
+    while ((mark = memmem(page, answer.body_bytes, VERSION_MARK, CONSOLE_VERSION_DIGITS)) != NULL) {
+        memcpy(mark, console->version, CONSOLE_VERSION_DIGITS);
+    }
+    answer.body = page;
+    return answer;
+}
+
+static struct answer file_answer(const struct console *console, struct request_text path)
+{
+    if (skip(&path, ROOT) && skip(&path, console->version) && skip(&path, "/")) {
+        for (size_t i = 0; i < console_file_count; i++) {
+            if (is_text(path, console_files[i].name)) {
+                return answer_of(&console_files[i]);
+            }
+        }
+    }
+    return answer_error(API_ERROR_NOT_FOUND);
+}
+
+void console_on_request(const struct console *console, struct http_exchange exchange,
+                        const struct request_input *input)
+{
+    struct request_text path = input->target;
+    const char *query = memchr(path.data, '?', path.len_bytes);
+    struct answer answer;
+
+    /* Links pick up parameters on their way through mail and chat. */
+    if (query != NULL) {
+        path.len_bytes = (size_t)(query - path.data);
+    }
+    answer = is_text(path, ROOT) ? page_answer(console, exchange) : file_answer(console, path);
+    http_answer(exchange, &answer);
+}

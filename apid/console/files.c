@@ -1,0 +1,49 @@
+/*
+ * files: see files.h. The assembler copies them in, so that building needs no generator.
+ */
+#include "apid/console/files.h"
+
+/* X(name, extension, type) */
+#define FILES(X)           \
+    X(icon, svg, SVG)      \
+    X(base, css, CSS)      \
+    X(screens, css, CSS)   \
+    X(api, js, SCRIPT)     \
+    X(app, js, SCRIPT)     \
+    X(bytes, js, SCRIPT)   \
+    X(cluster, js, SCRIPT) \
+    X(detail, js, SCRIPT)  \
+    X(diff, js, SCRIPT)    \
+    X(dom, js, SCRIPT)     \
+    X(editor, js, SCRIPT)  \
+    X(format, js, SCRIPT)  \
+    X(history, js, SCRIPT) \
+    X(keys, js, SCRIPT)    \
+    X(metrics, js, SCRIPT) \
+    X(monitor, js, SCRIPT) \
+    X(now, js, SCRIPT)     \
+    X(plot, js, SCRIPT)    \
+    X(store, js, SCRIPT)   \
+    X(tree, js, SCRIPT)    \
+    X(widgets, js, SCRIPT)
+
+/* clang-format off */
+#define EMBED(name, extension, type)                                    \
+    __asm__(".pushsection .rodata\n"                                    \
+            "web_" #name "_begin:\n"                                    \
+            ".incbin \"apid/console/web/" #name "." #extension "\"\n"   \
+            "web_" #name "_end:\n"                                      \
+            ".popsection");                                             \
+    extern const char web_##name##_begin[], web_##name##_end[];
+
+#define DESCRIBE(name, extension, type) \
+    {#name "." #extension, ANSWER_##type, web_##name##_begin, web_##name##_end}
+#define ROW(name, extension, type) DESCRIBE(name, extension, type),
+/* clang-format on */
+
+EMBED(index, html, HTML)
+FILES(EMBED)
+
+const struct console_file console_page = DESCRIBE(index, html, HTML);
+const struct console_file console_files[] = {FILES(ROW)};
+const size_t console_file_count = sizeof(console_files) / sizeof(console_files[0]);

@@ -1,0 +1,84 @@
+/*
+ * bytes: keys and values, and the ways to spell them. Pure.
+ *
+ * "Bytes" are strings with one character per byte, as atob gives them: they compare in the store's
+ * order, can be the keys of a Map, and need not be UTF-8.
+ */
+
+const HEX = Array.from({length: 256}, (_, code) => code.toString(16).padStart(2, '0'));
+
+const decoder = new TextDecoder('utf-8', {fatal: true, ignoreBOM: true});
+const hexOf = (byte) => HEX[byte.charCodeAt(0)];
+const byteOf = (hex) => String.fromCharCode(parseInt(hex, 16));
+const escaped = (bytes) => bytes.replace(/./gs, (byte) => `\\x${hexOf(byte)}`);
+
+export const toArray = (bytes) => new Uint8Array(bytes.length).map((_, i) => bytes.charCodeAt(i));
+export const fromArray = (array) => Array.from(array, (code) => String.fromCharCode(code)).join('');
+export const fromText = (text) => fromArray(new TextEncoder().encode(text));
+
+/** null: not UTF-8. */
+function decode(bytes) {
+    try {
+        return /[\x80-\xff]/.test(bytes) ? decoder.decode(toArray(bytes)) : bytes;
+    } catch {
+        return null;
+    }
+}
+
+/** null: not for reading. */
+export const toText = (bytes) => /[\0-\x08\x0b\x0c\x0e-\x1f]/.test(bytes) ? null : decode(bytes);
+
+export const toHex = (bytes) =>
+    bytes.replace(/./gs, (byte, at) => hexOf(byte) + (at % 16 === 15 ? '\n' : ' ')).trimEnd();
+
+export function fromHex(text) {
+    const digits = text.replace(/\s/g, '');
+
+    if (digits.length % 2 !== 0 || /[^0-9a-f]/i.test(digits)) {
+        throw new Error('Bytes are pairs of hexadecimal digits.');
+    }
+    return digits.replace(/../g, byteOf);
+}
+
+/** What is not UTF-8, or would not be seen, becomes \xNN: a key cannot hide a part of its name. */
+export const showKey = (key) =>
+    key.replace(/[\xc2-\xf4][\x80-\xbf]{1,3}|[^ -~]|\\(?=x)/g, (bytes) => {
+        const text = decode(bytes);
+
+        return text === null || /[\p{C}\p{Z}\\]/u.test(text) ? escaped(bytes) : text;
+    });
+
+export const parseKey = (text) =>
+    fromText(text).replace(/\\x([0-9a-fA-F]{2})/g, (_, hex) => byteOf(hex));
+
+export const toUrl = (bytes) => bytes.replace(/[^\w/.~-]/g, (byte) => `%${hexOf(byte)}`);
+export const fromUrl = (text) => text.replace(/%([0-9a-f]{2})/gi, (_, hex) => byteOf(hex));
+
+/* JSON is laid out token by token: parsing and printing it would round large numbers. */
+const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]|[^\s{}[\],:"]+/g;
+const INDENTS_MAX = 20;
+
+export function isJson(text) {
+    try {
+        JSON.parse(text);
+        return /^\s*[{[]/.test(text);
+    } catch {
+        return false;
+    }
+}
+
+export const compactJson = (text) => text.match(JSON_TOKEN).join('');
+
+export function indentJson(text) {
+    const opens = (token) => token === '{' || token === '[';
+    const closes = (token) => token === '}' || token === ']';
+    const line = (indents) => `\n${'  '.repeat(Math.min(indents, INDENTS_MAX))}`;
+    let depth = 0;
+
+    return text.match(JSON_TOKEN).map((token, i, tokens) => {
+        if (opens(token) && !closes(tokens[i + 1])) return token + line(++depth);
+        if (closes(token) && !opens(tokens[i - 1])) return line(--depth) + token;
+        if (token === ',') return token + line(depth);
+        return token === ':' ? ': ' : token;
+    }).join('');
+}

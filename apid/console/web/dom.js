@@ -1,0 +1,63 @@
+/*
+ * dom: makes elements, and brings those on the page up to date. Strings only ever become text.
+ */
+
+const nodesOf = (children) => children.flat(Infinity).filter((child) => child || child === 0);
+
+function fill(element, attributes, children) {
+    for (const [name, value] of Object.entries(attributes)) {
+        if (name.startsWith('on')) {
+            element[name] = value;
+        } else if (typeof value === 'boolean' && !name.startsWith('aria-')) {
+            element.toggleAttribute(name, value);
+        } else if (value !== undefined) {
+            element.setAttribute(name, value);
+        }
+    }
+    element.append(...nodesOf(children));
+    return element;
+}
+
+/** h('p.note', {id: 'x'}, ...children). Children may be nested; false, null and '' are left out. */
+export function h(selector, ...rest) {
+    const [tag, ...classes] = selector.split('.');
+    const attributes = rest[0]?.constructor === Object ? rest.shift() : {};
+    const element = fill(document.createElement(tag), attributes, rest);
+
+    element.classList.add(...classes);
+    return element;
+}
+
+export function svg(tag, attributes, ...children) {
+    return fill(document.createElementNS('http://www.w3.org/2000/svg', tag), attributes, children);
+}
+
+function patch(old, fresh) {
+    if (old.nodeName !== fresh.nodeName) {
+        old.replaceWith(fresh);
+    } else if (old instanceof Text) {
+        if (old.data !== fresh.data) old.data = fresh.data;
+    } else {
+        for (const name of old.getAttributeNames()) {
+            if (!fresh.hasAttribute(name)) old.removeAttribute(name);
+        }
+        for (const {name, value} of fresh.attributes) {
+            if (old.getAttribute(name) !== value) old.setAttribute(name, value);
+        }
+        old.onclick = fresh.onclick;
+        render(old, [...fresh.childNodes]);
+    }
+}
+
+/**
+ * Makes parent look as if it had these children, and keeps the elements that it has: focus,
+ * selection and a click under way outlast a redraw. Of handlers only onclick is carried over, so
+ * inputs belong outside.
+ */
+export function render(parent, ...children) {
+    const fresh = nodesOf(children).map((child) => child instanceof Node ? child : new Text(child));
+    const old = [...parent.childNodes];
+
+    fresh.forEach((node, i) => i < old.length ? patch(old[i], node) : parent.append(node));
+    old.slice(fresh.length).forEach((node) => node.remove());
+}

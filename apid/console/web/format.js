@@ -1,0 +1,34 @@
+/*
+ * format: numbers for people. Pure. What is not known (NaN, undefined) is a dash.
+ */
+
+const whole = new Intl.NumberFormat('en', {maximumFractionDigits: 0});
+const rough = new Intl.NumberFormat('en', {maximumSignificantDigits: 3});
+const short = new Intl.NumberFormat('en', {notation: 'compact'});
+
+const orDash = (format) => (number) => Number.isFinite(number) ? format(number) : '–';
+
+/** In the largest of the units, which ascend, that the number fills. */
+const inUnits = (units) => orDash((number) => {
+    const all = Object.entries(units);
+    const [name, worth] = all.findLast(([, each]) => number >= each) ?? all[0];
+
+    return `${rough.format(number / worth)} ${name}`;
+});
+
+export const count = orDash(whole.format);
+export const brief = orDash(short.format);
+export const size = inUnits({B: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30, TiB: 2 ** 40});
+export const latency = inUnits({µs: 1e-6, ms: 1e-3, s: 1});
+export const clock = (timeMs) => new Date(timeMs).toLocaleTimeString('en-GB');
+
+export const plural = (number, one, many = `${one}s`) =>
+    `${count(number)} ${number === 1 ? one : many}`;
+
+export const duration = orDash((seconds) => {
+    const [s, min, h, d] = [1, 60, 3600, 86400].map((unit) => Math.floor(seconds / unit));
+
+    if (d > 0) return `${d} d ${h % 24} h`;
+    if (h > 0) return `${h} h ${min % 60} min`;
+    return min > 0 ? `${min} min ${s % 60} s` : `${Math.max(s, 0)} s`;
+});

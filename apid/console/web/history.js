@@ -1,0 +1,103 @@
+/*
+ * history: the versions and deletions of one key, newest first, each with what it changed.
+ *
+ * It walks back from the present, so a key of a million versions costs no more than one of ten.
+ */
+import {difference} from './diff.js';
+import {h, render} from './dom.js';
+import {count, size} from './format.js';
+import {lastDeletion, previous} from './store.js';
+import {badge, button, icon} from './widgets.js';
+
+const PAGE_ENTRIES = 8;
+
+function kindOf({isDeleted, number}) {
+    if (isDeleted) return badge('deleted', 'bad');
+    return number === 1 ? badge('created', 'good') : badge('changed', 'accent');
+}
+
+export class KeyHistory {
+    #key;
+    #signal;
+    #restore;
+    #life = null;
+    /** Without gaps; one more than is shown, to compare the last one with. */
+    #entries = [];
+    #limit = PAGE_ENTRIES;
+    /** By revision, whether the differences were opened or closed by hand. */
+    #opened = new Map();
+    /** By entry: comparing megabytes is too slow to be done at each draw. */
+    #differences = new WeakMap();
+
+    element = h('div.stack.tight', h('p.muted', 'Reading…'));
+
+    /** restore(version) is called when somebody wants an old value back. */
+    constructor(key, signal, restore) {
+        this.#key = key;
+        this.#signal = signal;
+        this.#restore = restore;
+    }
+
+    /** current: the key's version, or null. Supersedes a load that is under way. */
+    async load(current) {
+        this.#life?.abort();
+        this.#life = new AbortController();
+        const signal = AbortSignal.any([this.#signal, this.#life.signal]);
+        const known = new Map(this.#entries.map(({revision}, i, all) => [revision, all[i + 1]]));
+        const entries = [];
+        let entry = current ?? await lastDeletion(this.#key, signal);
+
+        while (entry && entries.push(entry) <= this.#limit) {
+            entry = known.get(entry.revision) ?? await previous(entry, signal);
+        }
+        this.#entries = entries;
+        this.#draw();
+    }
+
+    #draw() {
+        const shown = this.#entries.slice(0, this.#limit);
+
+        render(this.element, h('ol.history', shown.map((_, i) => this.#row(i))), this.#end());
+    }
+
+    #row(i) {
+        const [entry, before] = this.#entries.slice(i);
+        const name = `revision ${count(entry.revision)}`;
+        const isOpen = this.#opened.get(entry.revision) ?? i === 0;
+        const toggle = () => {
+            this.#opened.set(entry.revision, !isOpen);
+            this.#draw();
+        };
+        const [verb, wanted] = i === 0 ? ['Undo', before] : ['Restore', entry];
+
+        return h('li.stack.tight',
+            h('div.bar',
+                button([icon(isOpen ? 'open' : 'closed'), name], toggle,
+                    {class: 'quiet', 'aria-expanded': isOpen}),
+                kindOf(entry),
+                h('span.muted.grow', !entry.isDeleted && size(entry.value.length)),
+                wanted && !wanted.isDeleted &&
+                    button(verb, () => this.#restore(wanted), {'aria-label': `${verb} ${name}`})),
+            isOpen && this.#differenceOf(entry, before));
+    }
+
+    #differenceOf(entry, before) {
+        if (!this.#differences.has(entry)) {
+            this.#differences.set(entry, difference(before?.value, entry.value));
+        }
+        return this.#differences.get(entry).cloneNode(true);
+    }
+
+    #end() {
+        const oldest = this.#entries.at(-1);
+
+        if (!oldest) return h('p.muted', 'History has nothing of this key.');
+        if (this.#entries.length > this.#limit) {
+            return button('Show older', () => {
+                this.#limit += PAGE_ENTRIES;
+                return this.load(this.#entries[0]);
+            });
+        }
+        return oldest.number !== 1 && h('p.muted', 'What came before was compacted.');
+    }
+}

@@ -1,0 +1,209 @@
+/*
+ * tree: the names of keys: by folders, or as what a search has found.
+ *
+ * Only open folders are read, and of those only the first entries, so the page does not grow with
+ * the store. The keyboard works as in the tree pattern of the WAI-ARIA Authoring Practices.
+ */
+import {showKey} from './bytes.js';
+import {h, render} from './dom.js';
+import {count, plural} from './format.js';
+import {foldersOf, level, search, searchDeleted} from './store.js';
+import {badge, icon} from './widgets.js';
+
+const PAGE_ENTRIES = 100;
+const FOUND_MAX = 200;
+const MARK_MS = 8000;
+const MARKS_MAX = 5000;
+const REVEALED_DEPTH = 32;
+
+/** A key may have the name of a folder. */
+const idOf = ({key, isFolder, rest}) => `${rest ? 'more' : isFolder ? 'folder' : 'key'} ${key}`;
+
+function glyphOf({rest, isFolder, isDeleted, lease}, isOpen) {
+    if (rest) return 'plus';
+    if (isFolder) return isOpen ? 'open' : 'closed';
+    if (isDeleted) return 'cross';
+    return lease ? 'clock' : 'key';
+}
+
+export class Tree {
+    #signal;
+    #onchoose;
+    #life = null;
+    #query = {text: '', isDeleted: false};
+    /** Open folders, and how many entries of each are shown. */
+    #open = new Map([['', PAGE_ENTRIES]]);
+    /** Entries of store.js, or {key, rest} for those left out; each with its parent and depth. */
+    #rows = [];
+    /** By id, what has happened of late: {text, untilMs}. */
+    #marks = new Map();
+    #cursorId = null;
+    #chosenId = null;
+    #list = h('div.tree', {role: 'tree', 'aria-label': 'Keys', tabindex: 0, hidden: true});
+    #note = h('p.muted', {role: 'status'}, 'Reading…');
+
+    element = h('div.stack.tight', this.#list, this.#note);
+
+    constructor(signal, onchoose) {
+        this.#signal = signal;
+        this.#onchoose = onchoose;
+        this.#list.onkeydown = (event) => this.#onKey(event);
+    }
+
+    find(query) {
+        this.#query = query;
+        render(this.#note, 'Searching…');
+        return this.load();
+    }
+
+    /** Shows a key ('': none) as the chosen one, and opens the way to it. */
+    async reveal(key) {
+        const closed = foldersOf(key).slice(0, REVEALED_DEPTH)
+            .filter((folder) => !this.#open.has(folder));
+
+        this.#chosenId = idOf({key});
+        if (key) this.#cursorId = this.#chosenId;
+        closed.forEach((folder) => this.#open.set(folder, PAGE_ENTRIES));
+        this.draw();
+        if (closed.length > 0) await this.load();
+    }
+
+    /** Takes note of a change, for the next draw. */
+    mark({key, number, isDeleted}) {
+        const untilMs = Date.now() + MARK_MS;
+        const note = (id, text) => {
+            if (this.#marks.size < MARKS_MAX || this.#marks.has(id)) {
+                this.#marks.set(id, {text, untilMs});
+            }
+        };
+
+        for (const folder of foldersOf(key)) {
+            note(idOf({key: folder, isFolder: true}), 'changed');
+            if (!this.#open.has(folder) && !this.#isSearch) return;
+        }
+        note(idOf({key}), isDeleted ? 'deleted' : number === 1 ? 'new' : 'changed');
+    }
+
+    get #isSearch() {
+        return this.#query.text !== '' || this.#query.isDeleted;
+    }
+
+    /** Reads all that is shown. Supersedes a load that is under way. */
+    async load() {
+        this.#life?.abort();
+        this.#life = new AbortController();
+        const signal = AbortSignal.any([this.#signal, this.#life.signal]);
+
+        if (this.#isSearch) {
+            const {text, isDeleted} = this.#query;
+            const [find, what] = isDeleted ? [searchDeleted, 'deleted key'] : [search, 'key'];
+            const {entries, isCut} = await find(text, FOUND_MAX, signal);
+
+            this.#rows = entries.map((entry) => ({...entry, parent: '', depth: 0}));
+            render(this.#note, `${plural(entries.length, what)} found.`,
+                isCut && ' There are more: narrow the filter.');
+        } else {
+            this.#rows = await this.#rowsOf('', 0, signal);
+            render(this.#note, this.#rows.length === 0 && 'There are no keys yet.');
+        }
+        this.draw();
+    }
+
+    async #rowsOf(parent, depth, signal) {
+        const {entries, rest} = await level(parent, this.#open.get(parent), signal);
+
+        if (rest > 0) entries.push({key: parent, rest});
+        const rows = await Promise.all(entries.map(async (entry) => [
+            {...entry, parent, depth},
+            this.#isOpen(entry) ? await this.#rowsOf(entry.key, depth + 1, signal) : [],
+        ]));
+
+        return rows.flat(2);
+    }
+
+    #isOpen({key, isFolder = false}) {
+        return isFolder && this.#open.has(key);
+    }
+
+    get #cursor() {
+        return Math.max(0, this.#rows.findIndex((row) => idOf(row) === this.#cursorId));
+    }
+
+    draw() {
+        const cursor = this.#cursor;
+
+        for (const [id, {untilMs}] of this.#marks) {
+            if (untilMs < Date.now()) this.#marks.delete(id);
+        }
+        render(this.#list, this.#rows.map((row, i) => this.#item(row, i, i === cursor)));
+        this.#list.hidden = this.#rows.length === 0;
+        this.#list.setAttribute('aria-activedescendant', `row-${cursor}`);
+    }
+
+    #item(row, i, hasCursor) {
+        const isOpen = this.#isOpen(row);
+        const mark = !isOpen && this.#marks.get(idOf(row));
+        const attributes = {
+            id: `row-${i}`,
+            role: 'treeitem',
+            class: hasCursor && 'cursor',
+            'aria-level': row.depth + 1,
+            'aria-expanded': row.isFolder && isOpen,
+            'aria-selected': idOf(row) === this.#chosenId,
+            onclick: () => this.#activate(row),
+        };
+
+        return h('div', attributes,
+            Array.from({length: row.depth}, () => h('span.indent')),
+            icon(glyphOf(row, isOpen)),
+            row.rest
+                ? h('span.label.muted', plural(row.rest, 'more key'))
+                : h('span.label.mono', {title: showKey(row.key)},
+                    showKey(row.key.slice(row.parent.length) || row.key)),
+            mark && badge(mark.text, 'warn'),
+            row.isFolder && h('small.muted', count(row.count)));
+    }
+
+    #activate(row) {
+        this.#cursorId = idOf(row);
+        if (row.rest) {
+            this.#open.set(row.key, (this.#open.get(row.key) ?? 0) + PAGE_ENTRIES);
+        } else if (!row.isFolder) {
+            this.#onchoose(row.key);
+            return;
+        } else if (!this.#open.delete(row.key)) {
+            this.#open.set(row.key, PAGE_ENTRIES);
+        }
+        this.draw();
+        this.load();
+    }
+
+    #moveTo(i) {
+        if (!this.#rows[i]) return;
+        this.#cursorId = idOf(this.#rows[i]);
+        this.draw();
+        this.#list.children[i].scrollIntoView({block: 'nearest'});
+    }
+
+    #onKey(event) {
+        const at = this.#cursor;
+        const row = this.#rows[at];
+        const isOpen = this.#isOpen(row);
+        const parent = this.#rows.findIndex(({key, isFolder}) => isFolder && key === row.parent);
+        const action = {
+            'ArrowDown': () => this.#moveTo(at + 1),
+            'ArrowUp': () => this.#moveTo(at - 1),
+            'ArrowRight': () => isOpen ? this.#moveTo(at + 1) : row.isFolder && this.#activate(row),
+            'ArrowLeft': () => isOpen ? this.#activate(row) : this.#moveTo(parent),
+            'Home': () => this.#moveTo(0),
+            'End': () => this.#moveTo(this.#rows.length - 1),
+            'Enter': () => this.#activate(row),
+            ' ': () => this.#activate(row),
+        }[event.key];
+
+        if (action && !event.altKey && !event.metaKey) {
+            event.preventDefault();
+            action();
+        }
+    }
+}

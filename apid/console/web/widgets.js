@@ -1,0 +1,94 @@
+/*
+ * widgets: the parts that all screens are made of.
+ */
+import {h, svg} from './dom.js';
+
+const TOAST_MS = 10000;
+
+const ICONS = {
+    now: 'M1 8h3l2-5 4 10 2-5h3',
+    key: 'M7.5 8.5 14 2m-2 2 2 2M8.5 11a3.5 3.5 0 1 1-7 0 3.5 3.5 0 0 1 7 0',
+    cluster: 'M2 2h12v5H2zM2 9.5h12v5H2zM4.5 4.5H5M4.5 12H5',
+    closed: 'm6 4 4 4-4 4',
+    open: 'm4 6 4 4 4-4',
+    clock: 'M14 8A6 6 0 1 1 2 8a6 6 0 0 1 12 0M8 5v3l2 1.5',
+    plus: 'M8 3v10M3 8h10',
+    cross: 'm4 4 8 8m0-8-8 8',
+    theme: 'M14 9.5A6.2 6.2 0 1 1 6.5 2 5.5 5.5 0 0 0 14 9.5',
+};
+
+export const icon = (name) => svg('svg', {class: 'icon', viewBox: '0 0 16 16', 'aria-hidden': true},
+    svg('path', {d: ICONS[name]}));
+
+/** tone, here and below: 'good', 'warn', 'bad', 'accent', or none. */
+export const badge = (text, tone) => h('span.badge', {class: tone}, text);
+
+export const notice = (tone, title, ...body) =>
+    h('div.notice', {class: tone}, h('strong', title), ' ', body);
+
+export const button = (label, onclick, attributes) =>
+    h('button', {type: 'button', onclick, ...attributes}, label);
+
+export const card = (title, tools, ...body) =>
+    h('section.card', h('div.bar', h('h2', title), tools), body);
+
+export const heading = (title, about, ...tools) =>
+    h('div.bar.heading', h('div.grow', h('h1', title), h('p.muted', about)), tools);
+
+export const tile = (name, value, note) =>
+    h('div.card.tile', h('dt', name), h('dd.figure', value), h('dd.muted', note));
+
+export const field = (label, input, hint) =>
+    h('label.field', h('span', label), input, hint && h('small.muted', hint));
+
+/** One of several. */
+export const choice = (label, names, chosen, choose) =>
+    h('div.choice', {role: 'group', 'aria-label': label},
+        names.map((name) => button(name, () => choose(name), {'aria-pressed': name === chosen})));
+
+/** On a phone each row becomes a block, whose cells are named by data-column. */
+export const table = (columns, rows) => h('table',
+    h('thead', h('tr', columns.map((name) => h('th', {scope: 'col'}, name)))),
+    h('tbody', rows.map((cells) =>
+        h('tr', cells.map((cell, i) => h('td', {'data-column': columns[i]}, h('div', cell)))))));
+
+/** Says what came of an action. A failure, or an offer to undo, stays until it is dismissed. */
+export function toast(text, {tone, undo} = {}) {
+    const dismiss = () => element.remove();
+    const element = h('div.toast', {class: tone}, h('span', text),
+        undo && button('Undo', () => {
+            dismiss();
+            return undo();
+        }),
+        button(icon('cross'), dismiss, {class: 'quiet', 'aria-label': 'Dismiss'}));
+
+    document.getElementById('toast').replaceChildren(element);
+    if (!tone && !undo) setTimeout(dismiss, TOAST_MS);
+}
+
+/** A question before an action. If act fails, the question stays and says why. */
+export function ask({title, body, verb, isDangerous = false, act}) {
+    const failure = h('div', {role: 'alert'});
+    const confirm = h('button.primary', {class: isDangerous && 'bad'}, verb);
+    const dialog = h('dialog.card', {'aria-label': title, onclose: () => dialog.remove()},
+        h('form.stack', {onsubmit}, h('h2', title), body, failure,
+            h('div.bar.end', button('Cancel', () => dialog.close()), confirm)));
+
+    async function onsubmit(event) {
+        event.preventDefault();
+        confirm.disabled = true;
+        failure.replaceChildren();
+        try {
+            await act();
+            dialog.close();
+        } catch (error) {
+            if (!dialog.open) throw error;
+            failure.append(notice('bad', error.message));
+        } finally {
+            confirm.disabled = false;
+        }
+    }
+
+    document.body.append(dialog);
+    dialog.showModal();
+}
