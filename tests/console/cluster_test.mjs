@@ -1,0 +1,92 @@
+/*
+ * cluster: members, their changes, and nodes that follow, die, or have no leader.
+ */
+import assert from 'node:assert/strict';
+
+import {scenario} from './fixture.mjs';
+
+const row = (page, name) => page.getByRole('row', {name: new RegExp(`^${name}`)});
+
+scenario('the leader shows lag and restarts', async ({page, cluster, open, see, inspect}) => {
+    const [leader, follower, lost] = await cluster.leaderFirst();
+
+    await open('#cluster', leader);
+    await see(/^for \d+ s, in term \d/);
+    await see('up to date', row(page, `node ${lost.id}`));
+    await lost.kill();
+    await leader.killWorker('storaged');
+    for (let i = 0; i < 25; i++) await leader.put(`/${i}`, 'x');
+    await see(/unreachable 2[5-9] entries behind/, row(page, `node ${lost.id}`));
+    await see('up to date', row(page, `node ${follower.id}`));
+    await row(page, 'storaged log and keys 1 [\\d.]+ m?s').waitFor();
+    await inspect('cluster');
+}, {size: 3});
+
+scenario('leadership is handed over, beginning on a follower', async (tools) => {
+    const {cluster, open, see, press, confirm} = tools;
+    const [leader, follower] = await cluster.leaderFirst();
+
+    await open('#cluster', follower);
+    await press(`Make leader: node ${follower.id}`);
+    await confirm(`Continue on node ${leader.id}`);
+    await confirm('Hand over');
+    await see(`node ${leader.id} · follows`);
+    await see(`Node ${follower.id} leads now`);
+    assert.equal((await follower.status()).node.state, 'leader');
+}, {size: 3});
+
+scenario('a follower adds, promotes and removes a member, each after a question', async (tools) => {
+    const {page, cluster, open, see, press, confirm, inspect} = tools;
+    const [leader, follower] = await cluster.leaderFirst();
+    const newcomer = await cluster.prepare();
+
+    await open('#cluster', follower);
+    await press('Add member');
+    await page.getByLabel('Peer URL').fill(leader.peerUrl);
+    await confirm('Add');
+    await see(/The node says: .*exist/, page.getByRole('dialog'));
+    await inspect('cluster-add');
+    await page.getByLabel('Peer URL').fill(newcomer.peerUrl);
+    await confirm('Add');
+    await newcomer.start((await page.getByText('--id 4 --join').textContent()).split(' '));
+
+    await press('Remove: node 4');
+    await confirm('Cancel');
+    await press('Promote: node 4');
+    await see('3 of 4 voters must run');
+    await confirm('Promote');
+    await see('voter', row(page, 'node 4'));
+    await press('Remove: node 4');
+    await confirm('Remove');
+    await row(page, 'node 4').waitFor({state: 'detached'});
+    assert.equal((await follower.status()).members.length, 3);
+}, {size: 3, requestsFail: true});
+
+scenario('a dead node leads to the same key on another; no leader is said', async (tools) => {
+    const {page, cluster, value, open, see, press, inspect} = tools;
+    const [leader, first, second] = await cluster.leaderFirst();
+
+    await first.put('/a', 'one');
+    await open('#keys:/a', first);
+    await see('follows');
+    await first.kill();
+    await see('This node has not answered since');
+    await inspect('dead');
+    await page.getByRole('link', {name: `Go on with node ${second.id}`}).click();
+    await see(`node ${second.id} · follows`);
+    await value.fill('two');
+    await press('Save');
+    await see('Saved /a');
+
+    await leader.kill();
+    await see('This node has no leader');
+    await page.reload();
+    await see('version 2');
+    await value.fill('three');
+    await press('Save');
+    await see('The node says: no leader');
+    assert.equal(await value.inputValue(), 'three');
+    await open('#cluster', second);
+    assert.ok(await page.getByRole('button', {name: 'Add member'}).isDisabled());
+    await inspect('leaderless');
+}, {size: 3, requestsFail: true});

@@ -1,0 +1,83 @@
+/*
+ * fixture: a cluster and a browser for each test. An error in the browser's console fails the test.
+ *
+ * Tests find things by role and name, as a person with a screen reader does.
+ */
+import assert from 'node:assert/strict';
+import {createRequire} from 'node:module';
+import {test} from 'node:test';
+
+import {Cluster, PATIENCE_MS} from './nodes.mjs';
+
+const DIR = process.env.MS_CONSOLE_DIR;
+const installed = createRequire(`${DIR}/`);
+const DESKTOP = {width: 1280, height: 800};
+const PHONE = {width: 400, height: 800};
+
+/** What is on the page now, in light and dark, wide and narrow: accessible, and photographed. */
+async function inspect(page, name) {
+    await page.evaluate(installed('axe-core').source);
+    for (const viewport of [PHONE, DESKTOP]) {
+        for (const colorScheme of ['dark', 'light']) {
+            const label = `${name}-${colorScheme}-${viewport.width}`;
+
+            await page.setViewportSize(viewport);
+            await page.emulateMedia({colorScheme});
+            const violations = await page.evaluate(async () => (await axe.run()).violations.flatMap(
+                ({nodes}) => nodes.map(({html, failureSummary}) => `${html} ${failureSummary}`)));
+
+            await page.screenshot({path: `${DIR}/${label}.png`, fullPage: true, caret: 'initial'});
+            assert.deepEqual({label, violations}, {label, violations: []});
+            assert.equal(await page.evaluate(() => document.documentElement.scrollWidth),
+                viewport.width, `${label} is wider than the window`);
+        }
+    }
+}
+
+function toolsFor(page, cluster) {
+    const press = (name, within = page) => within.getByRole('button', {name, exact: true}).click();
+
+    return {
+        page,
+        cluster,
+        node: cluster.nodes[0],
+        value: page.getByRole('main').getByRole('textbox', {name: 'Value'}),
+        item: (name) => page.getByRole('treeitem', {name}),
+        open: (hash, node = cluster.nodes[0]) => page.goto(`${node.url}/ui/${hash}`),
+        see: (text, within = page) => within.getByText(text).first().waitFor(),
+        press,
+        confirm: (verb) => press(verb, page.getByRole('dialog')),
+        inspect: (name) => inspect(page, name),
+    };
+}
+
+/** requestsFail: the test makes some fail, which a browser logs whatever the page does about it. */
+export function scenario(name, body, {size = 1, requestsFail = false, ...forPage} = {}) {
+    test(name, async (context) => {
+        const browser = await installed('playwright-core').chromium
+            .launch({executablePath: process.env.MS_CHROMIUM, args: ['--disable-lcd-text']});
+        const page = await browser.newPage({viewport: DESKTOP, ...forPage});
+        const cluster = new Cluster();
+        const errors = [];
+
+        page.setDefaultTimeout(PATIENCE_MS);
+        page.on('pageerror', (error) => errors.push(error.stack));
+        page.on('console', (message) => {
+            const isExpected = requestsFail && message.text().startsWith('Failed to load resource');
+
+            if (message.type() === 'error' && !isExpected) errors.push(message.text());
+        });
+        try {
+            await cluster.found(size);
+            await body({...toolsFor(page, cluster), report: (text) => context.diagnostic(text)});
+            assert.deepEqual(errors, []);
+        } catch (error) {
+            console.error(errors, ...cluster.nodes.map(({log}) => log));
+            await page.screenshot({path: `${DIR}/failed-${name.replace(/\W+/g, '-')}.png`});
+            throw error;
+        } finally {
+            await browser.close();
+            await cluster.destroy();
+        }
+    });
+}

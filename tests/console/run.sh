@@ -1,0 +1,31 @@
+#!/usr/bin/env bash
+# The console in a browser: run.sh BUILD [NAME], where NAME.mjs or NAME_test.mjs is a file here;
+# without one, all tests. Installs what is missing; what comes from npm stays below BUILD.
+set -euo pipefail
+here=$(dirname "$0")
+MS_CONSOLE_DIR=$(realpath "$1")/console
+export MS_CONSOLE_DIR
+
+# Neither depends on anything. Newer ones of Playwright do not run on Debian 12's Node.
+modules=(playwright-core@1.56.1 axe-core@4.14.1)
+
+packages=(fonts-inter openssl)
+command -v chromium >/dev/null || packages+=(chromium)
+command -v npm >/dev/null || packages+=(nodejs npm)
+"$here/../../deploy/install-deps.sh" "${packages[@]}"
+MS_CHROMIUM=$(command -v chromium)
+export MS_CHROMIUM
+
+mkdir -p "$MS_CONSOLE_DIR"
+if ! grep -qsxF "${modules[*]}" "$MS_CONSOLE_DIR/installed"; then
+    npm install --prefix "$MS_CONSOLE_DIR" --ignore-scripts --no-audit --no-fund "${modules[@]}"
+    echo "${modules[*]}" >"$MS_CONSOLE_DIR/installed"
+fi
+
+files=("$here"/*_test.mjs)
+[ $# -lt 2 ] || files=("$here/$2"*.mjs)
+status=0
+for file in "${files[@]}"; do
+    node --test-reporter=spec "$file" || status=1
+done
+exit $status
