@@ -101,6 +101,26 @@ scenario('100,000 keys in one folder are neither all read nor all drawn', async 
     await timed('among the deleted', () => press('Deleted'), '1 deleted key found');
 });
 
+scenario('100,000 keys in 200 folders take no request for each', async (tools) => {
+    const {page, node, item, open, see, report} = tools;
+    const pairs = Array.from({length: 500}, (_, i) => [i, 'v']);
+    let requests = 0;
+
+    for (let i = 0; i < 200; i++) {
+        await node.send('PATCH', `/many/${i}/`, JSON.stringify(Object.fromEntries(pairs)));
+    }
+    await open('#keys');
+    await page.getByLabel('Watch').uncheck();
+    await item('/many/').click();
+    const startMs = Date.now();
+
+    page.on('request', (request) => requests += request.url().endsWith('/range'));
+    await see('50,000 more keys');
+    report(`${Date.now() - startMs} ms, ${requests} requests`);
+    assert.ok(requests < 50);
+    assert.equal(await item(/ 500$/).count(), 100);
+});
+
 scenario('spelling and comparing lose nothing, for all short inputs', async ({page, open}) => {
     await open('');
     assert.deepEqual(await page.evaluate(async () => {

@@ -10,8 +10,8 @@
 import {call, Refusal, stream} from './api.js';
 import {showKey} from './bytes.js';
 
-const LEVEL_PAGE_KEYS = 250;
-const SEARCH_PAGE_KEYS = 5000;
+const SHORT_PAGE_KEYS = 250;
+const LONG_PAGE_KEYS = 5000;
 const TXN_OPERATIONS = 100;
 const DELETIONS_MAX = 1000;
 
@@ -61,13 +61,15 @@ export const foldersOf = (key) =>
 
 /**
  * The first entries of a folder ('': the top): keys, and folders as {key, isFolder, count}; and how
- * many keys come behind them. A large folder is leapt over, not read.
+ * many keys come behind them. A large folder is leapt over, not read. But each request has the node
+ * count all that follows, so among folders of middle size few long pages cost less than many leaps.
  */
 export async function level(prefix, limit, signal) {
     const entries = [];
+    let pageKeys = SHORT_PAGE_KEYS;
 
     for (let from = prefix || EDGE; ;) {
-        const {keys, total} = await names(from, prefixEnd(prefix), LEVEL_PAGE_KEYS, signal);
+        const {keys, total} = await names(from, prefixEnd(prefix), pageKeys, signal);
 
         for (const [i, version] of keys.entries()) {
             const folder = version.key.slice(0, version.key.indexOf('/', prefix.length || 1) + 1);
@@ -85,6 +87,7 @@ export async function level(prefix, limit, signal) {
 
         from = last.isFolder ? prefixEnd(last.key) : last.key + EDGE;
         if (last.isFolder) last.count = (await names(last.key, from, 1, signal)).total;
+        pageKeys = last.count < LONG_PAGE_KEYS ? LONG_PAGE_KEYS : SHORT_PAGE_KEYS;
     }
 }
 
@@ -95,7 +98,7 @@ export async function search(text, limit, signal) {
     const found = [];
 
     for (let from = EDGE; ;) {
-        const {keys, total} = await names(from, EDGE, SEARCH_PAGE_KEYS, signal);
+        const {keys, total} = await names(from, EDGE, LONG_PAGE_KEYS, signal);
 
         found.push(...keys.filter(({key}) => matches(key, text)));
         if (found.length > limit || keys.length === total) {
