@@ -8,7 +8,7 @@ import {underLoad} from './load.mjs';
 
 scenario('the picture', ({page, node, open, see}) => underLoad(node, 1500, async () => {
     await open('#now');
-    await pause(38000);
+    await pause(48000);
     await node.killWorker('storaged');
     await pause(26000);
     await see('storaged died');

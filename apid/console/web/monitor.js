@@ -22,7 +22,7 @@ class Monitor extends EventTarget {
     silentSinceMs = null;
     /** What metrics.between says of each interval; only timeMs where nothing is known. */
     samples = [];
-    /** {timeMs, worker, away, sample} for a death, {timeMs, text} for anything else. */
+    /** {timeMs, worker, away, samples} for a death, {timeMs, text} for anything else. */
     events = [];
 
     /** Calls draw now, if there is anything to draw, and after each look at the node. */
@@ -82,8 +82,12 @@ class Monitor extends EventTarget {
         const sample = between(before.reading, reading);
 
         this.samples.push(sample);
+        /* Requests that waited for a worker may be answered only in the next interval. */
+        for (const event of this.events) {
+            if (event.timeMs === before.reading.timeMs) event.samples?.push(sample);
+        }
         for (const comeback of comebacks(before.reading, reading)) {
-            this.events.push({timeMs, ...comeback, sample});
+            this.events.push({timeMs, ...comeback, samples: [sample]});
         }
         if (leader !== before.leader) {
             this.events.push({timeMs, text: leader ? `node ${leader} leads` : 'no leader'});

@@ -36,12 +36,17 @@ const markOf = ({timeMs, worker, away, text}) => worker
     ? {timeMs, tone: 'bad', label: `${worker} died · back in ${latency(away)}`}
     : {timeMs, tone: 'warn', label: text};
 
+const failuresIn = (samples) => samples.reduce((sum, {failures = 0}) => sum + failures, 0);
+
 /** What clients noticed of a death. */
-function effectOf({worker, sample: {failures, slowest}}) {
+function effectOf({worker, samples}) {
+    const failures = failuresIn(samples);
+    const slowest = Math.max(...samples.map((sample) => sample.slowest || 0));
+
     /* A dead apid counts nothing, so the figures would flatter it. */
     if (worker === 'apid') return 'Its connections were reset; new ones waited.';
-    if (Number.isNaN(slowest)) return 'No read or write was answered in that interval.';
-    return `${failures ? plural(failures, 'request') : 'No request'} failed in that interval; ` +
+    if (slowest === 0) return 'No read or write was answered around then.';
+    return `${failures ? plural(failures, 'request') : 'No request'} failed around then; ` +
         `the slowest took at most ${latency(slowest)}.`;
 }
 
@@ -60,7 +65,6 @@ function eventList(events) {
 
 function figures(samples, span, reading) {
     const last = samples.at(-1) ?? {};
-    const failures = samples.reduce((sum, sample) => sum + (sample.failures ?? 0), 0);
 
     return [
         tile('Writes per second', count(last.writes),
@@ -69,7 +73,7 @@ function figures(samples, span, reading) {
             plural(reading.sum('http_connections'), 'connection')),
         tile('Median write', latency(last.writeMedian),
             last.writes ? `p99 ${latency(last.write99)}` : 'nothing is being written'),
-        tile('Failed requests', count(failures), `seen in the last ${span}`),
+        tile('Failed requests', count(failuresIn(samples)), `seen in the last ${span}`),
     ];
 }
 
