@@ -1,5 +1,5 @@
 /*
- * cors: which pages of other origins may read answers (WHATWG Fetch 3.2, "CORS protocol").
+ * cors: which pages of other origins are served (WHATWG Fetch 3.2, "CORS protocol").
  *
  * Only browsers name an origin, so other clients pay one look through their headers.
  */
@@ -14,10 +14,55 @@ static void add(h2o_mem_pool_t *pool, h2o_headers_t *headers, const char *name, 
     h2o_add_header_by_str(pool, headers, name, strlen(name), 0, NULL, value, strlen(value));
 }
 
-bool http_is_preflight(struct http_exchange exchange, const struct request_input *input)
+static bool is_listed(const char *list, const char *origin, size_t origin_bytes)
 {
-    return h2o_memis(input->method.data, input->method.len_bytes, H2O_STRLIT("OPTIONS")) &&
-           http_header(exchange, "access-control-request-method").data != NULL;
+    return h2o_contains_token(list, strlen(list), origin, origin_bytes, ',');
+}
+
+/* Whether the page came from the host that it asks: the console, say. */
+static bool is_own(struct http_exchange exchange, struct request_text origin)
+{
+    const char *slash = memrchr(origin.data, '/', origin.len_bytes);
+    struct request_text host = http_header(exchange, ":authority");
+
+    if (!exchange.is_http2) {
+        const h2o_iovec_t said = ((h2o_req_t *)exchange.request)->input.authority;
+
+        host = (struct request_text){.data = said.base, .len_bytes = said.len};
+    }
+    return slash != NULL && host.len_bytes > 0 &&
+           h2o_memis(slash + 1, (size_t)(origin.data + origin.len_bytes - slash - 1), host.data,
+                     host.len_bytes);
+}
+
+/* Browsers send some writes without asking first, so it is not enough to withhold the answer. */
+static bool is_foreign(struct http_exchange exchange)
+{
+    const char *allowed = exchange.server->options.origins;
+    struct request_text origin;
+
+    if (strcmp(allowed, "*") == 0) {
+        return false;
+    }
+    origin = http_header(exchange, "origin");
+    return origin.data != NULL && !is_listed(allowed, origin.data, origin.len_bytes) &&
+           !is_own(exchange, origin);
+}
+
+bool http_answer_cors(struct http_exchange exchange, const struct request_input *input)
+{
+    if (is_foreign(exchange)) {
+        const struct answer refusal = answer_error(API_ERROR_ORIGIN);
+
+        http_answer(exchange, &refusal);
+        return true;
+    }
+    if (h2o_memis(input->method.data, input->method.len_bytes, H2O_STRLIT("OPTIONS")) &&
+        http_header(exchange, "access-control-request-method").data != NULL) {
+        http_answer(exchange, &(struct answer){.status = 200, .type = ANSWER_TEXT});
+        return true;
+    }
+    return false;
 }
 
 void http_add_cors(const struct http_server *server, h2o_mem_pool_t *pool,
@@ -32,7 +77,7 @@ void http_add_cors(const struct http_server *server, h2o_mem_pool_t *pool,
     if (strcmp(allowed, "*") != 0) {
         const h2o_iovec_t origin = request->entries[at].value;
 
-        if (!h2o_contains_token(allowed, strlen(allowed), origin.base, origin.len, ',')) {
+        if (!is_listed(allowed, origin.base, origin.len)) {
             return;
         }
         allowed = h2o_strdup(pool, origin.base, origin.len).base;

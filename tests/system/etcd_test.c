@@ -324,14 +324,18 @@ static bool may_be_read_by(const char *origin)
                  0);
     (void)http_raw_read(fd, reply, sizeof(reply) - 1, NODE_DEADLINE_MS, &closed);
     (void)close(fd);
-    cr_assert_not_null(strstr(reply, " 200 "), "%s", reply);
-    return strstr(reply, "access-control-allow-origin: ") != NULL;
+    return strstr(reply, " 200 ") != NULL && strstr(reply, "access-control-allow-origin: ") != NULL;
 }
 
-Test(etcd, only_the_origins_that_are_named_may_read)
+Test(etcd, only_the_origins_that_are_named_are_served)
 {
+    char own[128];
+
     node_start(&node, "--cors", "https://a.example,https://b.example", NULL);
     cr_assert(may_be_read_by("https://b.example"));
     cr_assert_not(may_be_read_by("https://b.example.org"));
+    ASSERT_STATUS(send_with("POST", "/v3/kv/put", "{\"key\":\"L2E=\"}", "Origin: null"), 403);
+    (void)snprintf(own, sizeof(own), "Origin: %s", node.url);
+    ASSERT_STATUS(send_with("GET", "/a", NULL, own), 404);
     node_finish(&node);
 }
