@@ -218,7 +218,7 @@ void proposals_on_refused(struct store *store, const struct ms_propose_refused *
         return;
     }
     /* While another copy may be in the log, only its answer, or the deadline, ends the wait. */
-    if (inflight_refused(&proposal->turn)) {
+    if (inflight_refused(&proposal->turn) && refused->reason != MS_REFUSED_FOR_NOW) {
         call_fail(&proposal->call, status_of_refusal(refused->reason));
     } else if (refused->reason == MS_REFUSED_REMOVED) {
         call_fail(&proposal->call, STORE_REMOVED_MEANWHILE); /* that answer will not come here */

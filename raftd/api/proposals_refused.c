@@ -64,6 +64,7 @@ static bool is_reason(uint8_t number)
     case MS_REFUSED_BUSY:
     case MS_REFUSED_NO_SPACE:
     case MS_REFUSED_TOO_LARGE:
+    case MS_REFUSED_FOR_NOW:
         return true;
     case MS_REFUSED_REMOVED: /* said by a node to its own apids alone */
         break;

@@ -10,7 +10,7 @@
  *        4    4  zero
  *        8   16  each: 8 origin, 8 seq
  *
- * For what will not get better by being proposed again soon; what may, is PROPOSALS_LOST.
+ * What may get better by being proposed again is MS_REFUSED_FOR_NOW, and PROPOSALS_LOST follows.
  */
 #ifndef METASTORE_RAFTD_API_PROPOSALS_REFUSED_H
 #define METASTORE_RAFTD_API_PROPOSALS_REFUSED_H

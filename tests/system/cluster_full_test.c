@@ -1,9 +1,11 @@
 /*
  * Members of a cluster whose disks are full: whoever can go on does, and whoever cannot says so.
  */
+#include <glob.h>
 #include <sched.h>
 #include <sys/mount.h>
 
+#include "storaged/wal/stock.h"
 #include "tests/system/members_fixture.h"
 
 MEMBERS_SUITE(cluster_full);
@@ -17,8 +19,23 @@ enum {
 
 static char value[VALUE_BYTES + 1];
 
-/* Three nodes, each on a small file system of its own, in a mount namespace that ends with the
- * test. */
+/* A new log makes the segments that it has in reserve in the background. */
+static void wait_stocked(unsigned i)
+{
+    const struct ms_instant since = ms_clock_now();
+    char pattern[FILES_PATH_BYTES];
+    glob_t found;
+
+    files_path(pattern, sizeof(pattern), "%s/%u/wal/*%d.wal", peers[i].node.data_dir, i,
+               1 + WAL_STOCK_READY);
+    while (glob(pattern, 0, NULL, &found) != 0) {
+        cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), PATIENCE_MS);
+        pause_briefly();
+    }
+    globfree(&found);
+}
+
+/* Three nodes, each on a small file system, in a mount namespace that ends with the test. */
 static bool start_three_on_small_disks(void)
 {
     if (geteuid() != 0 || unshare(CLONE_NEWNS) != 0 ||
@@ -33,6 +50,9 @@ static bool start_three_on_small_disks(void)
     }
     memset(value, 'v', VALUE_BYTES);
     start_three();
+    for (unsigned i = 1; i <= 3; i++) {
+        wait_stocked(i);
+    }
     return true;
 }
 
@@ -123,12 +143,32 @@ Test(cluster_full, leader_hands_over_to_who_has_room)
     finish(1, 2, 3, 0);
 }
 
-/* Fills the logs. The write that finds the last room may wait for it: its outcome is not known. */
 static bool is_taken(unsigned at)
 {
-    const int status = http_put(peers[at].client, "/fill", value, &answer);
+    return http_put(peers[at].client, "/fill", value, &answer) == 204;
+}
 
-    return status == 204 || status == 504;
+/* Their last room is kept for what makes some, though the leader has plenty. */
+Test(cluster_full, leader_refuses_for_a_majority_that_is_full)
+{
+    unsigned leader;
+
+    if (!start_three_on_small_disks()) {
+        cr_skip("needs root and mount namespaces");
+    }
+    put(1, "/k", "v");
+    leader = leader_at(1);
+    take_room(leader % 3 + 1);
+    take_room((leader + 1) % 3 + 1);
+    for (int i = 0; i < VALUES && is_taken(leader); i++) {
+    }
+    ASSERT_STATUS(answer.status, 507);
+    ASSERT_STATUS(http_get(peers[leader].client, "/readyz", &answer), 503);
+    ASSERT_STATUS(http_delete(peers[leader].client, "/k", &answer), 204);
+    give_room(leader % 3 + 1);
+    put(leader, "/k", "w");
+    give_room((leader + 1) % 3 + 1);
+    finish(1, 2, 3, 0);
 }
 
 /* Then nobody can write, everybody says so at once, and everybody can still be read. */

@@ -1,0 +1,133 @@
+/*
+ * node_room: whether a command would find room in the logs that have to take it.
+ *
+ * A follower stores whatever its leader sends, as long as it can. Where the leader cannot do
+ * without members that are short of room, it has to refuse for them: else their last room is used
+ * up, and not even the delete that would free some can be committed. So each member tells the
+ * others when its room changes, in a note of kind ROOM: one byte, an enum ms_log_room. A connection
+ * begins with room enough.
+ */
+#include "common/kv/room.h"
+#include "common/log.h"
+#include "raftd/node_private.h"
+
+/* Where a member is among those that lack room; their number if it is not. */
+static size_t find(const struct node_rooms *rooms, node_id id)
+{
+    size_t at = 0;
+
+    while (at < rooms->count && rooms->lacking[at].id != id) {
+        at++;
+    }
+    return at;
+}
+
+enum ms_log_room raftd_node_room_of(const struct raftd_node *node, node_id peer)
+{
+    const size_t at = find(&node->rooms, peer);
+
+    return at < node->rooms.count ? node->rooms.lacking[at].room : MS_LOG_ROOM_ENOUGH;
+}
+
+/* Whether no majority is left without the voters that have so little room, or less. */
+static bool majority_needs(const struct raftd_node *node, enum ms_log_room room)
+{
+    struct raft_status status;
+    size_t voters = 0;
+    size_t lacking = 0;
+    size_t able = 0;
+
+    raft_status(node->raft, &status);
+    for (size_t i = 0; i < status.progress_count; i++) {
+        const node_id id = status.progress[i].id;
+
+        if (status.progress[i].is_learner) {
+            continue;
+        }
+        voters++;
+        if (raftd_node_room_of(node, id) >= room) {
+            lacking++;
+        } else if (id == node->config.id || raftd_node_is_there(node, id)) {
+            able++;
+        }
+    }
+    return lacking > 0 && able <= voters / 2;
+}
+
+static enum ms_log_room room_of_majority(const struct raftd_node *node)
+{
+    if (node->rooms.count == 0 || node->basic.state != RAFT_STATE_LEADER ||
+        !majority_needs(node, MS_LOG_ROOM_SHORT)) {
+        return MS_LOG_ROOM_ENOUGH;
+    }
+    return majority_needs(node, MS_LOG_ROOM_NONE) ? MS_LOG_ROOM_NONE : MS_LOG_ROOM_SHORT;
+}
+
+bool raftd_node_has_room(const struct raftd_node *node, const uint8_t *command, size_t len_bytes)
+{
+    const enum ms_log_room room = node->rooms.of_majority;
+
+    return log_client_has_room(&node->log, command, len_bytes) &&
+           (room == MS_LOG_ROOM_ENOUGH ||
+            (room == MS_LOG_ROOM_SHORT && !ms_command_needs_room(command, len_bytes)));
+}
+
+void raftd_node_tell_room(struct raftd_node *node, node_id peer)
+{
+    const struct peers_network *network = &node->options.network;
+    const uint8_t note = (uint8_t)node->rooms.told;
+
+    if (network->send_note(network->peers, peer, PEERS_NOTE_ROOM, &note, sizeof(note)) != MS_OK &&
+        network->is_connected(network->peers, peer)) {
+        node->rooms.tell_again = true;
+    }
+}
+
+void raftd_node_review_room(struct raftd_node *node)
+{
+    const struct ms_conf_state *conf = &node->admission.conf;
+    const enum ms_log_room room = room_of_majority(node);
+    struct node_rooms *rooms = &node->rooms;
+
+    if (room != MS_LOG_ROOM_ENOUGH && rooms->of_majority == MS_LOG_ROOM_ENOUGH) {
+        ms_log(MS_LOG_ERROR, "no majority has room on its disks: writes are refused",
+               MS_F_U64("full_members", rooms->count));
+    }
+    rooms->of_majority = room;
+    if (rooms->told == node->log.full && !rooms->tell_again) {
+        return;
+    }
+    rooms->told = (enum ms_log_room)node->log.full;
+    rooms->tell_again = false;
+    for (size_t i = 0; i < conf->member_count; i++) {
+        if (conf->members[i].id != node->config.id) {
+            raftd_node_tell_room(node, conf->members[i].id);
+        }
+    }
+}
+
+void raftd_node_forget_room(struct raftd_node *node, node_id peer)
+{
+    struct node_rooms *rooms = &node->rooms;
+    const size_t at = find(rooms, peer);
+
+    if (at < rooms->count) {
+        rooms->lacking[at] = rooms->lacking[--rooms->count];
+    }
+}
+
+void raftd_node_take_room(struct raftd_node *node, node_id from, const uint8_t *data,
+                          size_t len_bytes)
+{
+    struct node_rooms *rooms = &node->rooms;
+
+    if (len_bytes != 1 || data[0] > MS_LOG_ROOM_NONE) {
+        ms_log(MS_LOG_WARN, "malformed note", MS_F_U64("member", from));
+        return;
+    }
+    raftd_node_forget_room(node, from);
+    if (data[0] != MS_LOG_ROOM_ENOUGH && rooms->count < MS_STATUS_MEMBERS_MAX) {
+        rooms->lacking[rooms->count++] =
+            (struct node_room){.id = from, .room = (enum ms_log_room)data[0]};
+    }
+}
