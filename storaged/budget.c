@@ -47,6 +47,14 @@ static uint64_t gained_bytes(const struct budget *budget)
            applier_past(budget->options.applier)->dropped_bytes;
 }
 
+/* By how much the state is smaller than it has been since the last sweep. */
+static uint64_t lost_bytes(const struct budget *budget)
+{
+    const int64_t lost = (int64_t)(budget->gained_most - gained_bytes(budget));
+
+    return lost > 0 ? (uint64_t)lost : 0;
+}
+
 /* How long a snapshot would be now, at most: several things bound it. */
 static uint64_t next_snapshot_bytes(const struct budget *budget)
 {
@@ -66,8 +74,11 @@ static uint64_t reserve_bytes(const struct budget *budget)
     const struct budget_making *making = &budget->making;
 
     if (is_on_disk(budget)) {
-        /* A log in RocksDB leaves more than that by itself. */
-        return budget->options.config->raft_log == MS_RAFT_LOG_WAL ? BUDGET_FLUSH_BYTES : 0;
+        struct engine_stats stats;
+
+        engine_stats(budget->options.engine, &stats);
+        /* A log in RocksDB has no room made ready, so deletes need some of the engine's. */
+        return budget->options.config->raft_log == MS_RAFT_LOG_WAL ? stats.wanted_free_bytes : 0;
     }
     if (making->file.index == 0) {
         return next_snapshot_bytes(budget) + BUDGET_AHEAD_BYTES;
@@ -86,7 +97,15 @@ static void look(struct budget *budget)
         less(log_store_disk_bytes(budget->options.store, growth->since), growth->before);
     growth->looked_applied = applier_meta(budget->options.applier)->applied;
     growth->looked_bytes = applier_bytes(budget->options.applier);
-    log_store_reserve(budget->options.store, reserve_bytes(budget));
+    if (!is_on_disk(budget)) {
+        /* A log in RocksDB can only guess, and too little while it gives room back. */
+        uint64_t before = budget->making.file.index != 0 ? budget->making.applied_bytes
+                                                         : budget->applied_at_newest;
+
+        growth->bytes = greatest(growth->bytes, growth->looked_bytes - before);
+    }
+    budget->reserve_bytes = reserve_bytes(budget);
+    log_store_reserve(budget->options.store, budget->reserve_bytes);
 }
 
 /* before: what the log had behind that entry already. */
@@ -110,10 +129,13 @@ static void plan(struct budget *budget)
 void budget_begin(struct budget *budget, const struct budget_options *options,
                   const struct snapshot_file *newest, raft_index safe)
 {
-    *budget = (struct budget){.options = *options};
+    *budget = (struct budget){.options = *options,
+                              .dropped_at_sweep = applier_past(options->applier)->dropped_bytes};
     if (!is_on_disk(budget)) {
         budget->newest = *newest;
     }
+    budget->gained_most = gained_bytes(budget);
+    budget->applied_at_newest = applier_bytes(options->applier);
     plan(budget);
     measure_from(budget, safe, 0);
 }
@@ -122,8 +144,10 @@ void budget_run(struct budget *budget)
 {
     const struct applier *applier = budget->options.applier;
 
+    budget->gained_most = gained_bytes(budget) + lost_bytes(budget);
     if (applier_meta(applier)->applied - budget->growth.looked_applied >= LOOK_ENTRIES ||
-        applier_bytes(applier) - budget->growth.looked_bytes >= LOOK_BYTES) {
+        applier_bytes(applier) - budget->growth.looked_bytes >= LOOK_BYTES ||
+        (is_on_disk(budget) && reserve_bytes(budget) != budget->reserve_bytes)) {
         look(budget);
     }
 }
@@ -151,6 +175,7 @@ void budget_snapshot_begun(struct budget *budget)
         .freed_bytes =
             less(budget->newest.size_bytes + less(log_store_disk_bytes(store, 0), behind), bytes),
         .gained = gained_bytes(budget),
+        .applied_bytes = applier_bytes(budget->options.applier),
     };
     measure_from(budget, meta->applied, behind);
 }
@@ -160,6 +185,7 @@ void budget_snapshot_made(struct budget *budget, const struct snapshot_file *fil
     if (!is_on_disk(budget)) {
         budget->newest = *file;
         budget->gained_at_newest = budget->making.gained;
+        budget->applied_at_newest = budget->making.applied_bytes;
         budget->knows_content = true;
     }
 }
@@ -215,6 +241,41 @@ raft_index budget_log_end(const struct budget *budget, raft_index index)
         }
     }
     return high;
+}
+
+bool budget_has_shrunk(const struct budget *budget)
+{
+    return budget->newest.size_bytes + budget->growth.bytes >
+           next_snapshot_bytes(budget) * BUDGET_SHRUNK_FACTOR + BUDGET_SHRUNK_BYTES;
+}
+
+uint64_t budget_dead_bytes(const struct budget *budget)
+{
+    return applier_past(budget->options.applier)->dropped_bytes - budget->dropped_at_sweep;
+}
+
+bool budget_wants_sweep(const struct budget *budget, bool is_full)
+{
+    const uint64_t dead = budget_dead_bytes(budget);
+    struct engine_stats stats;
+
+    if (is_full) {
+        return dead > 0 || !budget->swept;
+    }
+    engine_stats(budget->options.engine, &stats);
+    /* What is written over the engine finds by itself in time, if there is room to wait for that.
+     */
+    return stats.used_bytes > less(stats.used_bytes, lost_bytes(budget)) * BUDGET_SHRUNK_FACTOR +
+                                  BUDGET_SHRUNK_BYTES ||
+           dead > greatest(less(stats.limit_bytes, stats.used_bytes) / 2,
+                           stats.used_bytes / BUDGET_SWEEP_SHARE);
+}
+
+void budget_sweep_begun(struct budget *budget)
+{
+    budget->swept = true;
+    budget->gained_most = gained_bytes(budget);
+    budget->dropped_at_sweep = applier_past(budget->options.applier)->dropped_bytes;
 }
 
 uint64_t budget_history_end(const struct budget *budget)

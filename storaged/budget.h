@@ -37,8 +37,14 @@
  * leader sends. All of that comes to the next snapshot.
  */
 #define BUDGET_AHEAD_BYTES (UINT64_C(16) << 20)
-/* What the log leaves free for an engine on disk to flush. */
-#define BUDGET_FLUSH_BYTES (UINT64_C(64) << 20)
+/*
+ * A state that has shrunk is written anew, by a snapshot or a sweep, when the disk holds so many
+ * times what is left of it, and this.
+ */
+#define BUDGET_SHRUNK_FACTOR 3
+#define BUDGET_SHRUNK_BYTES  (UINT64_C(64) << 20)
+/* Where room gets short a sweep is sooner, but until it is full for no less than such a part. */
+#define BUDGET_SWEEP_SHARE 16
 
 /* All borrowed. */
 struct budget_options {
@@ -64,6 +70,7 @@ struct budget_making {
     uint64_t bytes;            /* it will take, at most */
     uint64_t freed_bytes;      /* beyond these, once it is there */
     uint64_t gained;
+    uint64_t applied_bytes; /* applier_bytes when it was begun */
 };
 
 struct budget {
@@ -71,9 +78,14 @@ struct budget {
     struct snapshot_file newest; /* index 0: there is none */
     bool knows_content;          /* of the newest: it was written since the start */
     uint64_t gained_at_newest;   /* what the state had gained when it was begun */
+    uint64_t applied_at_newest;  /* applier_bytes then, or at the start */
     struct budget_growth growth;
     uint64_t growth_max;
     struct budget_making making;
+    uint64_t reserve_bytes;    /* what the log was told last */
+    bool swept;                /* since the start: what was dead before it is not known */
+    uint64_t dropped_at_sweep; /* of history, when the last one was begun */
+    uint64_t gained_most;      /* by the state at any time since */
 };
 
 /*
@@ -88,6 +100,16 @@ void budget_run(struct budget *budget);
 
 /* Whether the log is so long that a snapshot, or a flush, is due. */
 bool budget_log_is_long(const struct budget *budget);
+
+/* Whether so much was deleted that a snapshot would free most of what the disk holds. */
+bool budget_has_shrunk(const struct budget *budget);
+
+/* History that has gone from an engine on disk since its last sweep, and may still take room. */
+uint64_t budget_dead_bytes(const struct budget *budget);
+
+/* Whether that is worth a sweep; anything is if the disk is full. One has been begun. */
+bool budget_wants_sweep(const struct budget *budget, bool is_full);
+void budget_sweep_begun(struct budget *budget);
 
 /* A snapshot has been begun; was written; could not be written. */
 void budget_snapshot_begun(struct budget *budget);

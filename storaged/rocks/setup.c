@@ -3,6 +3,11 @@
  */
 #include "storaged/rocks/setup.h"
 
+#include <libgen.h>
+#include <limits.h>
+#include <stdio.h>
+#include <sys/statvfs.h>
+
 #include "storaged/rocks/engine.h"
 #include "storaged/rocks/home.h"
 #include "storaged/rocks/log.h"
@@ -10,13 +15,31 @@
 /* Write buffers that must find room on disk when it gets short: two of each large family. */
 #define RESERVE_BUFFERS 4
 
+/* Of a small disk no more than one part in so many is kept in reserve. */
+#define RESERVE_DISK_SHARE 8
+
+/* directory may not be there yet. */
+static uint64_t reserve_for(const char *directory, uint64_t wanted_bytes)
+{
+    char path[PATH_MAX];
+    struct statvfs fs;
+    uint64_t share;
+
+    (void)snprintf(path, sizeof(path), "%s", directory);
+    if (statvfs(path, &fs) != 0 && statvfs(dirname(path), &fs) != 0) {
+        return wanted_bytes;
+    }
+    share = (uint64_t)fs.f_blocks * fs.f_frsize / RESERVE_DISK_SHARE;
+    return share > 0 && share < wanted_bytes ? share : wanted_bytes;
+}
+
 int rocks_setup_open_log(const struct ms_config *config, const char *directory,
                          struct log_store **out, struct ms_err *err)
 {
     const struct rocks_log_options options = {
         .directory = directory,
         .batch_bytes = rocks_log_batch_bytes_for(config->max_request_bytes),
-        .reserve_bytes = ROCKS_LOG_RESERVE_BYTES,
+        .reserve_bytes = reserve_for(directory, ROCKS_LOG_RESERVE_BYTES),
         .background_jobs = ROCKS_LOG_JOBS,
     };
 
@@ -56,8 +79,8 @@ int rocks_setup_open_home(const struct ms_config *config, const char *directory,
 
     rocks_engine_defaults(NULL, &options);
     options.tuning = tuning_of(config);
-    options.reserve_bytes =
-        buffers > ROCKS_ENGINE_RESERVE_BYTES ? buffers : ROCKS_ENGINE_RESERVE_BYTES;
+    options.reserve_bytes = reserve_for(
+        directory, buffers > ROCKS_ENGINE_RESERVE_BYTES ? buffers : ROCKS_ENGINE_RESERVE_BYTES);
     return rocks_home_open(directory, &options, out, err);
 }
 

@@ -1,0 +1,89 @@
+/*
+ * rocks_db_room: what a database takes of its disk, and giving back what it does not need.
+ */
+#include "storaged/rocks/db.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+
+#include "storaged/rocks/library.h"
+
+int rocks_free_bytes(const struct rocks *db, uint64_t *out, struct ms_err *err)
+{
+    struct statvfs fs;
+
+    if (statvfs(db->directory, &fs) != 0) {
+        return ms_err_set(err, MS_EIO, errno, "look for room in %s", db->directory);
+    }
+    *out = (uint64_t)fs.f_bavail * fs.f_frsize;
+    return MS_OK;
+}
+
+uint64_t rocks_table_file_bytes(const struct rocks *db)
+{
+    DIR *list = opendir(db->directory);
+    const struct dirent *file;
+    uint64_t bytes = 0;
+
+    if (list == NULL) {
+        return 0;
+    }
+    while ((file = readdir(list)) != NULL) {
+        struct stat st;
+
+        if (strstr(file->d_name, ".sst") != NULL &&
+            fstatat(dirfd(list), file->d_name, &st, 0) == 0) {
+            bytes += (uint64_t)st.st_size;
+        }
+    }
+    (void)closedir(list);
+    return bytes;
+}
+
+void rocks_drop_files(struct rocks *db, size_t family, const uint8_t *first, size_t first_bytes,
+                      const uint8_t *last, size_t last_bytes)
+{
+    char *text = NULL;
+
+    db->lib.delete_file_in_range_cf(db->db, db->families[family], (const char *)first, first_bytes,
+                                    (const char *)last, last_bytes, &text);
+    (void)rocks_library_result(db, "drop files", text, NULL); /* a compaction finds what stays */
+}
+
+static void sweep(void *ctx)
+{
+    struct rocks *db = ctx;
+
+    for (size_t i = 0; i < db->family_count && !atomic_load(&db->sweeper.cancel); i++) {
+        rocks_library_compact(db, i);
+    }
+}
+
+bool rocks_sweep(struct rocks *db)
+{
+    struct work_thread *sweeper = &db->sweeper;
+
+    if (sweeper->run == NULL && work_thread_init(sweeper, sweep, db, NULL) != MS_OK) {
+        return false;
+    }
+    if (sweeper->busy && !work_thread_collect(sweeper)) {
+        return false;
+    }
+    work_thread_start(sweeper);
+    return true;
+}
+
+void rocks_end_sweep(struct rocks *db)
+{
+    if (db == NULL || db->sweeper.run == NULL) {
+        return;
+    }
+    db->lib.disable_manual_compaction(db->db);
+    work_thread_fini(&db->sweeper);
+    db->sweeper = (struct work_thread){0};
+    db->lib.enable_manual_compaction(db->db);
+}
