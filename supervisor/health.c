@@ -51,6 +51,18 @@ static void check_start(struct supervisor *s, struct worker *worker)
     }
 }
 
+/*
+ * One command may take storaged long, as a delete of millions of keys does. To end it for that
+ * would help nobody: its successor has to apply the same command.
+ */
+static void excuse_work(struct worker *worker, struct ms_instant now)
+{
+    if (worker->role->role == MS_ROLE_STORAGED && !liveness_wants_ping(&worker->liveness) &&
+        process_is_working(worker->pid)) {
+        liveness_excuse(&worker->liveness, now);
+    }
+}
+
 static void measure_memory(const struct supervisor *s)
 {
     uint64_t bytes = process_resident_bytes(getpid());
@@ -94,6 +106,7 @@ void health_check(struct supervisor *s)
         if (slept) {
             liveness_restart(&worker->liveness, now);
         }
+        excuse_work(worker, now);
         silence_ms = liveness_silence_ms(&worker->liveness, now);
         if (silence_ms >= deadline_ms) {
             ms_log(MS_LOG_ERROR, "worker does not answer", MS_F_STR("worker", worker->name),

@@ -53,3 +53,18 @@ Test(liveness, forgiving_starts_the_wait_anew)
     liveness_restart(&l, at_ms(60000));
     cr_assert_eq(liveness_silence_ms(&l, at_ms(60010)), 10);
 }
+
+Test(liveness, work_excuses_silence_but_not_for_ever)
+{
+    struct liveness l;
+
+    liveness_reset(&l);
+    (void)liveness_sent(&l, at_ms(0));
+    liveness_excuse(&l, at_ms(LIVENESS_WORK_MS));
+    liveness_excuse(&l, at_ms(LIVENESS_WORK_MS + 10));
+    cr_assert_eq(liveness_silence_ms(&l, at_ms(LIVENESS_WORK_MS + 10)), 10);
+    liveness_answered(&l, 1);
+    (void)liveness_sent(&l, at_ms(LIVENESS_WORK_MS + 20));
+    liveness_excuse(&l, at_ms(LIVENESS_WORK_MS + 30));
+    cr_assert_eq(liveness_silence_ms(&l, at_ms(LIVENESS_WORK_MS + 30)), 0, "each ping anew");
+}
