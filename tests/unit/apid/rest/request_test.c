@@ -219,6 +219,14 @@ Test(request, a_part_of_a_value_is_refused)
     cr_assert_eq(translate(&input)->error, API_ERROR_CONTENT_RANGE);
 }
 
+Test(request, a_conditional_delete_removes_no_member)
+{
+    const struct request_input input = {
+        .method = text("DELETE"), .target = text("/2"), .if_match = text("\"5\"")};
+
+    cr_assert_eq(translate(&input)->error, API_ERROR_MEMBER_CONDITION);
+}
+
 Test(request, escaped_prefix_and_after_do_not_overlap)
 {
     struct translated *t = simple("GET", "/%61?prefix=true&after=%62%63");
