@@ -521,15 +521,17 @@ Test(node_cluster, proposals_passed_on_before_a_hand_over_find_the_next_leader)
 {
     struct cluster *cluster = cluster_create(3);
     struct ms_ipc_message message;
+    uint64_t seq;
 
     cr_assert_eq(cluster_await_leader(cluster), 1);
     cluster_tick(cluster, 5);
     drain_api(cluster->worlds[2]);
     say_full(cluster, 1);
     world_run_ok(cluster->worlds[1]);
-    (void)api_propose_delete(cluster->worlds[2], 0);
+    seq = api_propose_delete(cluster->worlds[2], 0);
     cluster_tick(cluster, 3);
     cr_assert_neq(cluster_leader(cluster), 1);
+    api_expect_refusal(cluster->worlds[2], 0, seq, MS_REFUSED_FOR_NOW);
     cr_assert(api_answer(cluster->worlds[2], 0, &message));
     cr_assert_eq(message.type, MS_IPC_PROPOSALS_LOST);
     cluster_destroy(cluster);

@@ -98,6 +98,21 @@ Test(proposals, refusal_of_a_removed_node_ends_the_wait_for_other_copies)
     (void)close(fd);
 }
 
+Test(proposals, a_copy_refused_for_now_neither_ends_the_wait_nor_prolongs_it)
+{
+    struct ms_command command;
+    int fd;
+
+    fixture_start(60000);
+    fd = fixture_connect(fixture.port);
+    fixture_start_put(fd, "/a", "v");
+    fixture_refuse(fixture_expect_proposal("/a", &command), MS_REFUSED_FOR_NOW);
+    lose_proposals();
+    fixture_refuse(fixture_expect_proposal("/a", &command), MS_REFUSED_NO_SPACE);
+    fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 507");
+    (void)close(fd);
+}
+
 Test(proposals, when_all_copies_are_refused_nothing_was_done)
 {
     struct ms_command command;
