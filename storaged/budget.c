@@ -183,6 +183,8 @@ void budget_snapshot_begun(struct budget *budget)
 void budget_snapshot_made(struct budget *budget, const struct snapshot_file *file)
 {
     if (!is_on_disk(budget)) {
+        budget->is_far_smaller = budget->newest.size_bytes >
+                                 file->size_bytes * BUDGET_SHRUNK_FACTOR + BUDGET_CATCH_UP_BYTES;
         budget->newest = *file;
         budget->gained_at_newest = budget->making.gained;
         budget->applied_at_newest = budget->making.applied_bytes;
@@ -231,6 +233,9 @@ raft_index budget_log_end(const struct budget *budget, raft_index index)
     raft_index low = less(index, budget->options.config->snapshot_catch_up_entries);
     raft_index high = index;
 
+    if (budget->is_far_smaller) {
+        return index; /* the one before stays for as long as the log leads on from it */
+    }
     while (low < high) {
         raft_index middle = low + (high - low) / 2;
 

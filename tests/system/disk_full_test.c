@@ -8,6 +8,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <sys/mount.h>
+#include <sys/random.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -303,13 +304,20 @@ Test(disk_full, what_is_deleted_leaves_the_disk)
     if (!mount_disk(ROOMY_DISK_BYTES)) {
         cr_skip("needs root and mount namespaces");
     }
-    make_value();
     node_start(&node, NULL);
     for (int i = 0; i < DELETED_VALUES; i++) {
         char key[32];
+        const struct http_request put = {
+            .method = "PUT", .path = key, .body = value, .body_bytes = VALUE_BYTES};
 
         (void)snprintf(key, sizeof(key), "/fill/%05d", i);
-        ASSERT_STATUS(http_put(client, key, value, &answer), 204);
+        cr_assert_gt(getrandom(value, VALUE_BYTES, 0), 0); /* equal ones would be packed */
+        ASSERT_STATUS(http_send(client, &put, &answer), 204);
+    }
+    if (!on_rocksdb()) {
+        char text[256];
+
+        admin_command(&node, "snapshot", text, sizeof(text));
     }
     ASSERT_STATUS(http_delete(client, "/fill/?prefix=true", &answer), 200);
     since = ms_clock_now();
