@@ -1,15 +1,18 @@
 /*
  * node_room: whether a command would find room in the logs that have to take it.
  *
- * A follower stores whatever its leader sends, as long as it can. Where the leader cannot do
- * without members that are short of room, it has to refuse for them: else their last room is used
- * up, and not even the delete that would free some can be committed. So each member tells the
- * others when its room changes, in a note of kind ROOM: one byte, an enum ms_log_room. A connection
- * begins with room enough.
+ * A follower that is short of room falls behind if the others are a majority. Where the leader
+ * cannot do without members that are short of room, it has to refuse for them: else their last room
+ * is used up, and not even the delete that would free some can be committed. So each member tells
+ * the others when its room changes, in a note of kind ROOM: one byte, an enum ms_log_room. A
+ * connection begins with room enough.
  */
 #include "common/kv/room.h"
 #include "common/log.h"
 #include "raftd/node_private.h"
+
+/* So much a follower that is short takes in any case: a delete may be right behind it. */
+#define SHORT_BYTES_MAX (UINT64_C(12) << 20)
 
 /* Where a member is among those that lack room; their number if it is not. */
 static size_t find(const struct node_rooms *rooms, node_id id)
@@ -32,6 +35,7 @@ enum ms_log_room raftd_node_room_of(const struct raftd_node *node, node_id peer)
 /* Whether no majority is left without the voters that have so little room, or less. */
 static bool majority_needs(const struct raftd_node *node, enum ms_log_room room)
 {
+    const struct peers_network *network = &node->options.network;
     struct raft_status status;
     size_t voters = 0;
     size_t lacking = 0;
@@ -47,7 +51,7 @@ static bool majority_needs(const struct raftd_node *node, enum ms_log_room room)
         voters++;
         if (raftd_node_room_of(node, id) >= room) {
             lacking++;
-        } else if (id == node->config.id || raftd_node_is_there(node, id)) {
+        } else if (id == node->config.id || network->is_connected(network->peers, id)) {
             able++;
         }
     }
@@ -67,9 +71,62 @@ bool raftd_node_has_room(const struct raftd_node *node, const uint8_t *command, 
 {
     const enum ms_log_room room = node->rooms.of_majority;
 
-    return log_client_has_room(&node->log, command, len_bytes) &&
+    return !node->rooms.declines && log_client_has_room(&node->log, command, len_bytes) &&
            (room == MS_LOG_ROOM_ENOUGH ||
             (room == MS_LOG_ROOM_SHORT && !ms_command_needs_room(command, len_bytes)));
+}
+
+enum ms_log_room raftd_node_own_room(const struct raftd_node *node)
+{
+    return node->rooms.declines ? MS_LOG_ROOM_NONE : (enum ms_log_room)node->log.full;
+}
+
+/* Whether the other voters that have room are a majority, as far as a follower can tell. */
+static bool others_suffice(const struct raftd_node *node)
+{
+    const struct peers_network *network = &node->options.network;
+    struct raft_conf_state conf;
+    size_t able = 0;
+
+    membership_to_core(&node->membership, &conf);
+    for (size_t i = 0; i < conf.voters.count; i++) {
+        const node_id id = conf.voters.ids[i];
+
+        if (id != node->config.id && network->is_connected(network->peers, id) &&
+            raftd_node_room_of(node, id) == MS_LOG_ROOM_ENOUGH) {
+            able++;
+        }
+    }
+    return able > conf.voters.count / 2;
+}
+
+bool raftd_node_declines(struct raftd_node *node, const struct raft_message *append)
+{
+    struct node_rooms *rooms = &node->rooms;
+    struct raft_basic_status basic;
+    uint64_t bytes = 0;
+
+    if (node->log.full == MS_LOG_ROOM_ENOUGH || append->entries.count == 0) {
+        return false;
+    }
+    raft_basic_status(node->raft, &basic);
+    if (append->index > basic.last_index) {
+        return false; /* the core rejects it, and the leader has to hear that */
+    }
+    for (size_t i = 0; i < append->entries.count; i++) {
+        const struct raft_entry *entry = &append->entries.entries[i];
+
+        if (entry->type == RAFT_ENTRY_NORMAL &&
+            ms_command_needs_room(entry->data, entry->len_bytes)) {
+            bytes += entry->len_bytes;
+        }
+    }
+    rooms->declines =
+        bytes > 0 &&
+        (rooms->short_bytes >= SHORT_BYTES_MAX || node->log.full == MS_LOG_ROOM_NONE) &&
+        (append->commit > basic.last_index || others_suffice(node));
+    rooms->short_bytes += bytes;
+    return rooms->declines;
 }
 
 void raftd_node_tell_room(struct raftd_node *node, node_id peer)
@@ -94,10 +151,14 @@ void raftd_node_review_room(struct raftd_node *node)
                MS_F_U64("full_members", rooms->count));
     }
     rooms->of_majority = room;
-    if (rooms->told == node->log.full && !rooms->tell_again) {
+    if (node->log.full == MS_LOG_ROOM_ENOUGH || node->basic.state == RAFT_STATE_LEADER) {
+        rooms->short_bytes = 0;
+        rooms->declines = false;
+    }
+    if (rooms->told == raftd_node_own_room(node) && !rooms->tell_again) {
         return;
     }
-    rooms->told = (enum ms_log_room)node->log.full;
+    rooms->told = raftd_node_own_room(node);
     rooms->tell_again = false;
     for (size_t i = 0; i < conf->member_count; i++) {
         if (conf->members[i].id != node->config.id) {

@@ -40,6 +40,11 @@ static uint64_t used_bytes(const struct budget *budget)
 
 /* ---- snapshots ------------------------------------------------------------------------------ */
 
+static bool is_far_larger(uint64_t old_bytes, uint64_t new_bytes)
+{
+    return old_bytes > new_bytes * BUDGET_SHRUNK_FACTOR + BUDGET_CATCH_UP_BYTES;
+}
+
 /* What has come to the state since the start, less the history that has gone; modulo 2^64. */
 static uint64_t gained_bytes(const struct budget *budget)
 {
@@ -77,8 +82,9 @@ static uint64_t reserve_bytes(const struct budget *budget)
         struct engine_stats stats;
 
         engine_stats(budget->options.engine, &stats);
-        /* A log in RocksDB has no room made ready, so deletes need some of the engine's. */
-        return budget->options.config->raft_log == MS_RAFT_LOG_WAL ? stats.wanted_free_bytes : 0;
+        /* A log in RocksDB keeps such a reserve by itself. */
+        return stats.scratch_bytes +
+               (budget->options.config->raft_log == MS_RAFT_LOG_WAL ? stats.reserve_bytes : 0);
     }
     if (making->file.index == 0) {
         return next_snapshot_bytes(budget) + BUDGET_AHEAD_BYTES;
@@ -183,8 +189,7 @@ void budget_snapshot_begun(struct budget *budget)
 void budget_snapshot_made(struct budget *budget, const struct snapshot_file *file)
 {
     if (!is_on_disk(budget)) {
-        budget->is_far_smaller = budget->newest.size_bytes >
-                                 file->size_bytes * BUDGET_SHRUNK_FACTOR + BUDGET_CATCH_UP_BYTES;
+        budget->is_far_smaller = is_far_larger(budget->newest.size_bytes, file->size_bytes);
         budget->newest = *file;
         budget->gained_at_newest = budget->making.gained;
         budget->applied_at_newest = budget->making.applied_bytes;
@@ -233,9 +238,6 @@ raft_index budget_log_end(const struct budget *budget, raft_index index)
     raft_index low = less(index, budget->options.config->snapshot_catch_up_entries);
     raft_index high = index;
 
-    if (budget->is_far_smaller) {
-        return index; /* the one before stays for as long as the log leads on from it */
-    }
     while (low < high) {
         raft_index middle = low + (high - low) / 2;
 
@@ -252,6 +254,12 @@ bool budget_has_shrunk(const struct budget *budget)
 {
     return budget->newest.size_bytes + budget->growth.bytes >
            next_snapshot_bytes(budget) * BUDGET_SHRUNK_FACTOR + BUDGET_SHRUNK_BYTES;
+}
+
+bool budget_has_stale_snapshot(const struct budget *budget, const struct snapshot_file *newest)
+{
+    return is_on_disk(budget) ? is_far_larger(newest->size_bytes, used_bytes(budget))
+                              : budget->is_far_smaller;
 }
 
 uint64_t budget_dead_bytes(const struct budget *budget)
@@ -276,8 +284,22 @@ bool budget_wants_sweep(const struct budget *budget, bool is_full)
                            stats.used_bytes / BUDGET_SWEEP_SHARE);
 }
 
+uint64_t budget_take_unswept(struct budget *budget)
+{
+    if (budget->sweep_tries == 0 ||
+        used_bytes(budget) + budget->swept_bytes / 2 <= budget->used_at_sweep) {
+        budget->sweep_tries = 0;
+        return 0;
+    }
+    budget->sweep_tries--;
+    return budget->swept_bytes;
+}
+
 void budget_sweep_begun(struct budget *budget)
 {
+    budget->used_at_sweep = used_bytes(budget);
+    budget->swept_bytes = least(budget_dead_bytes(budget), budget->used_at_sweep);
+    budget->sweep_tries = BUDGET_SWEEP_TRIES;
     budget->swept = true;
     budget->gained_most = gained_bytes(budget);
     budget->dropped_at_sweep = applier_past(budget->options.applier)->dropped_bytes;

@@ -45,6 +45,8 @@
 #define BUDGET_SHRUNK_BYTES  (UINT64_C(64) << 20)
 /* Where room gets short a sweep is sooner, but until it is full for no less than such a part. */
 #define BUDGET_SWEEP_SHARE 16
+/* A sweep that has left a disk full is repeated so often: it does not tell when it fails. */
+#define BUDGET_SWEEP_TRIES 3
 
 /* All borrowed. */
 struct budget_options {
@@ -86,6 +88,9 @@ struct budget {
     uint64_t reserve_bytes;    /* what the log was told last */
     bool swept;                /* since the start: what was dead before it is not known */
     uint64_t dropped_at_sweep; /* of history, when the last one was begun */
+    uint64_t used_at_sweep;    /* by the engine then */
+    uint64_t swept_bytes;      /* what it was to free of that */
+    unsigned sweep_tries;      /* that are left */
     uint64_t gained_most;      /* by the state at any time since */
 };
 
@@ -105,12 +110,21 @@ bool budget_log_is_long(const struct budget *budget);
 /* Whether so much was deleted that a snapshot would free most of what the disk holds. */
 bool budget_has_shrunk(const struct budget *budget);
 
+/*
+ * Whether there may be a snapshot that is far larger than the state is now. It stays, and is sent
+ * to followers, for as long as the log leads on from it.
+ */
+bool budget_has_stale_snapshot(const struct budget *budget, const struct snapshot_file *newest);
+
 /* History that has gone from an engine on disk since its last sweep, and may still take room. */
 uint64_t budget_dead_bytes(const struct budget *budget);
 
 /* Whether that is worth a sweep; anything is if the disk is full. One has been begun. */
 bool budget_wants_sweep(const struct budget *budget, bool is_full);
 void budget_sweep_begun(struct budget *budget);
+
+/* What the last sweep was to free and has not, for one more try; 0: none is due. */
+uint64_t budget_take_unswept(struct budget *budget);
 
 /* A snapshot has been begun; was written; could not be written. */
 void budget_snapshot_begun(struct budget *budget);

@@ -4,6 +4,7 @@
 #include <glob.h>
 #include <sched.h>
 #include <sys/mount.h>
+#include <sys/random.h>
 
 #include "storaged/wal/stock.h"
 #include "tests/system/members_fixture.h"
@@ -115,6 +116,39 @@ Test(cluster_full, follower_sends_readers_elsewhere_until_there_is_room)
     give_room(full);
     expect_value(full, "/fill/00399", value, false);
     put(full, "/k", "w");
+    finish(1, 2, 3, 0);
+}
+
+/* It needs no hand for that: it gets a snapshot of what is left, not the one that did not fit. */
+Test(cluster_full, follower_that_the_data_has_outgrown_is_back_after_a_delete)
+{
+    char text[256];
+    unsigned leader;
+    unsigned small;
+
+    if (!start_three_on_small_disks()) {
+        cr_skip("needs root and mount namespaces");
+    }
+    put(1, "/k", "v");
+    leader = leader_at(1);
+    small = leader % 3 + 1;
+    for (unsigned i = 1; i <= 3; i++) {
+        cr_assert_eq(mount("none", peers[i].node.data_dir, NULL, MS_REMOUNT,
+                           i == small ? "size=70m" : "size=1g"),
+                     0);
+    }
+    for (int i = 0; i < 2 * VALUES; i++) {
+        const struct http_request request = {
+            .method = "PUT", .path = text, .body = value, .body_bytes = VALUE_BYTES};
+
+        (void)snprintf(text, sizeof(text), "/fill/%05d", i);
+        cr_assert_gt(getrandom(value, VALUE_BYTES, 0), 0); /* equal ones would be packed */
+        ASSERT_STATUS(http_send(peers[leader].client, &request, &answer), 204);
+    }
+    admin_command(&peers[leader].node, "snapshot", text, sizeof(text));
+    wait_log(small, "a snapshot could not be received");
+    ASSERT_STATUS(http_delete(peers[leader].client, "/fill/?prefix=true", &answer), 200);
+    put(small, "/k", "w");
     finish(1, 2, 3, 0);
 }
 

@@ -300,6 +300,7 @@ static long state_megabytes(void)
 Test(disk_full, what_is_deleted_leaves_the_disk)
 {
     struct ms_instant since;
+    char text[256];
 
     if (!mount_disk(ROOMY_DISK_BYTES)) {
         cr_skip("needs root and mount namespaces");
@@ -314,11 +315,7 @@ Test(disk_full, what_is_deleted_leaves_the_disk)
         cr_assert_gt(getrandom(value, VALUE_BYTES, 0), 0); /* equal ones would be packed */
         ASSERT_STATUS(http_send(client, &put, &answer), 204);
     }
-    if (!on_rocksdb()) {
-        char text[256];
-
-        admin_command(&node, "snapshot", text, sizeof(text));
-    }
+    admin_command(&node, "snapshot", text, sizeof(text));
     ASSERT_STATUS(http_delete(client, "/fill/?prefix=true", &answer), 200);
     since = ms_clock_now();
     while (state_megabytes() > EMPTY_MEGABYTES) {
