@@ -253,9 +253,9 @@ Test(disk_full, what_is_written_again_and_again_never_keeps_the_disk_full, .time
     make_value();
     node_start(&node, NULL);
     for (uint64_t written = 0; written < room * 3 / 2; written += VALUE_BYTES) {
-        /* On a busy machine the writer may be faster than what makes room in the background. */
+        /* So small a disk may be full for as long as a sweep of RocksDB takes. */
         if (http_put(client, "/one", value, &answer) != 204) {
-            ASSERT_STATUS(answer.status, 507);
+            ASSERT_STATUS(answer.status, on_rocksdb() ? 507 : 204);
             assert_writable_again();
         }
     }
