@@ -276,8 +276,7 @@ bool budget_wants_sweep(const struct budget *budget, bool is_full)
         return dead > 0 || !budget->swept;
     }
     engine_stats(budget->options.engine, &stats);
-    /* What is written over the engine finds by itself in time, if there is room to wait for that.
-     */
+    /* What is written over the engine finds by itself, if there is room to wait for that. */
     return stats.used_bytes > less(stats.used_bytes, lost_bytes(budget)) * BUDGET_SHRUNK_FACTOR +
                                   BUDGET_SHRUNK_BYTES ||
            dead > greatest(less(stats.limit_bytes, stats.used_bytes) / 2,
