@@ -84,6 +84,8 @@ struct answer pages_answer(const struct rest *rest, struct http_exchange exchang
     switch (request->kind) {
     case API_HEALTH:
         state = health_now(rest, now);
+        /* As in etcd: who asks for this member alone does not mind that there is no leader. */
+        state.has_leader = state.has_leader || request->serializable;
         return health_answer(&state, request->excluded);
     case API_LIVEZ:
         state = health_now(rest, now);

@@ -74,6 +74,8 @@ static bool parse_value(enum query_parameter parameter, const struct request_tex
     switch (parameter) {
     case QUERY_CONSISTENCY:
         return parse_choice(value, "serializable", "linearizable", &out->serializable);
+    case QUERY_SERIALIZABLE:
+        return parse_choice(value, "true", "false", &out->serializable);
     case QUERY_PREFIX:
         return parse_choice(value, "true", "false", &out->prefix);
     case QUERY_WATCH:
@@ -113,6 +115,7 @@ static int take_parameter(const struct request_text *name, const struct request_
         {"ttl", QUERY_TTL, API_ERROR_BAD_TTL},
         {"lease", QUERY_LEASE, API_ERROR_BAD_LEASE},
         {"exclude", QUERY_EXCLUDE, API_ERROR_BAD_EXCLUDE},
+        {"serializable", QUERY_SERIALIZABLE, API_ERROR_BAD_SERIALIZABLE},
         {"watch", QUERY_WATCH, API_ERROR_BAD_WATCH},
         {"from", QUERY_FROM, API_ERROR_BAD_FROM},
     };

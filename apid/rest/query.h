@@ -26,6 +26,7 @@ enum query_parameter {
     QUERY_EXCLUDE = 128, /* the only one that may come again */
     QUERY_WATCH = 256,
     QUERY_FROM = 512,
+    QUERY_SERIALIZABLE = 1024,
 };
 
 struct query {

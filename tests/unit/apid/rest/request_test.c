@@ -343,6 +343,9 @@ Test(request, pages_take_get_and_head)
     cr_assert_eq(simple("GET", "/health/x")->request.kind, API_GET);
     cr_assert_eq(simple("GET", "/health?exclude=NOSPACE&exclude=CORRUPT")->request.excluded,
                  MS_ALARM_BIT(MS_ALARM_NO_SPACE) | MS_ALARM_BIT(MS_ALARM_CORRUPT));
+    cr_assert(simple("GET", "/health?exclude=NOSPACE&serializable=true")->request.serializable);
+    cr_assert_not(simple("GET", "/health?serializable=false")->request.serializable);
+    expect_error("GET", "/health?serializable=1", API_ERROR_BAD_SERIALIZABLE);
     expect_error("GET", "/health?exclude=nospace", API_ERROR_BAD_EXCLUDE);
     expect_error("GET", "/readyz?exclude=NOSPACE", API_ERROR_BAD_PARAMETER);
     expect_error("PUT", "/health", API_ERROR_PAGE_METHOD);
