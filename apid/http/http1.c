@@ -191,6 +191,7 @@ static void on_proceed(h2o_generator_t *self, h2o_req_t *request)
 {
     struct http1_stream *stream = (struct http1_stream *)self;
 
+    http_poll_anew(stream->connection->socket);
     stream->is_sending = false;
     http_pieces_drop(&stream->pieces);
     if (stream->has_left) {

@@ -23,6 +23,7 @@ static unsigned gone_count;
 static unsigned large_count;
 static bool is_echo_partial;
 static uint64_t arrival_ms = 10000;
+static size_t connections_max = CONNECTIONS_MAX;
 
 /* Each line comes back by itself. */
 static size_t echo(void *memory, const uint8_t *body, size_t len_bytes, bool is_last)
@@ -61,6 +62,16 @@ static void on_gone(void *memory)
     gone_count++;
 }
 
+static void on_stalled(void *memory)
+{
+    const struct call *call = memory;
+
+    http_send(call->exchange, &head, "stalled", 7);
+    http_end(call->exchange, &end);
+}
+
+static const struct http_stream_events stall_events = {.on_stalled = on_stalled,
+                                                       .on_gone = on_gone};
 static const struct http_stream_events echo_events = {.on_body = echo, .on_gone = on_gone};
 static const struct http_stream_events wait_events = {.on_gone = on_gone};
 static const struct http_stream_events count_events = {.on_sent = count_on, .on_gone = on_gone};
@@ -103,6 +114,8 @@ static void on_request(void *ctx, struct http_exchange exchange, const struct re
         count_on(start_call(exchange, &count_events));
     } else if (is_for(input, "/wait")) {
         start_call(exchange, &wait_events);
+    } else if (is_for(input, "/stall")) {
+        start_call(exchange, &stall_events);
     } else if (is_for(input, "/large")) {
         large_count++;
         answer.body = large;
@@ -128,7 +141,7 @@ static void start(struct http2_client *client)
     const struct http_options options = {.body_max = 4096,
                                          .bodies_max = 1 << 20,
                                          .answers_max = 1 << 20,
-                                         .connections_max = CONNECTIONS_MAX,
+                                         .connections_max = connections_max,
                                          .arrival_ms = arrival_ms,
                                          .pause_ms = 300000,
                                          .on_request = on_request,
@@ -358,6 +371,71 @@ Test(stream, clients_of_http1_that_leave_are_told)
     }
     cr_assert_eq(http_open_exchanges(server), 0);
     cr_assert_eq(http_connections(server), 0);
+}
+
+/* A connection whose request has become last_call. */
+static int open_http1(const char *request)
+{
+    const size_t before = http_open_exchanges(server);
+    const int fd = fixture_connect(fixture.port);
+
+    fixture_send(fd, request);
+    while (http_open_exchanges(server) == before) {
+        http_run(server, 1);
+    }
+    return fd;
+}
+
+/* More than one poll of libh2o reports. */
+Test(stream, many_answers_begin_between_two_turns)
+{
+    enum {
+        COUNT = 300
+    };
+    struct call *calls[COUNT];
+    int fds[COUNT];
+
+    connections_max = 2 * COUNT;
+    start(NULL);
+    for (size_t i = 0; i < COUNT; i++) {
+        fds[i] = open_http1("GET /wait HTTP/1.1\r\nHost: x\r\n\r\n");
+        calls[i] = last_call;
+    }
+    for (size_t i = 0; i < COUNT; i++) {
+        http_send(calls[i]->exchange, &head, "event", 5);
+    }
+    http_run(server, 0);
+    for (size_t i = 0; i < COUNT; i++) {
+        (void)close(fds[i]);
+    }
+    while (gone_count < COUNT) {
+        http_run(server, 1);
+    }
+}
+
+Test(stream, an_unread_answer_of_http1_ends_with_a_last_word)
+{
+    static const char last[] = "\r\n7\r\nstalled\r\n0\r\n\r\n";
+    static char text[20 * LARGE_BYTES];
+    size_t len_bytes = 0;
+    ssize_t got;
+    int fd;
+
+    start(NULL);
+    fd = open_http1("GET /stall HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
+    for (size_t sent = 0; sent < sizeof(text); sent += LARGE_BYTES) {
+        http_send(last_call->exchange, &head, text, LARGE_BYTES);
+    }
+    while (http_open_exchanges(server) > 0) {
+        http_run(server, 1);
+    }
+    while ((got = recv(fd, text + len_bytes, sizeof(text) - len_bytes, 0)) != 0) {
+        len_bytes += got > 0 ? (size_t)got : 0;
+        http_run(server, 1);
+    }
+    cr_assert_lt(len_bytes, sizeof(text), "what waited is dropped");
+    cr_assert_str_eq(text + len_bytes - strlen(last), last);
+    (void)close(fd);
 }
 
 /*
