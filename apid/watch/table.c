@@ -3,7 +3,6 @@
  */
 #include "apid/watch/table.h"
 
-#include <assert.h>
 #include <stdlib.h>
 
 #include "common/err.h"
@@ -33,7 +32,10 @@ static struct table_node **bucket_of(const struct table *table, uint64_t hash)
 
 static void push(struct table_node **bucket, struct table_node *node)
 {
-    node->next = *bucket;
+    *node = (struct table_node){.next = *bucket};
+    if (node->next != NULL) {
+        node->next->prev = node;
+    }
     *bucket = node;
 }
 
@@ -94,13 +96,14 @@ int table_add(struct table *table, struct table_node *node)
 
 void table_remove(struct table *table, struct table_node *node)
 {
-    struct table_node **at = bucket_of(table, table->hash_of(node));
-
-    while (*at != node) {
-        assert(*at != NULL);
-        at = &(*at)->next;
+    if (node->prev != NULL) {
+        node->prev->next = node->next;
+    } else {
+        *bucket_of(table, table->hash_of(node)) = node->next;
     }
-    *at = node->next;
+    if (node->next != NULL) {
+        node->next->prev = node->prev;
+    }
     if (--table->count == 0) {
         table_fini(table); /* after very many there is much to give back */
     }

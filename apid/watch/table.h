@@ -12,6 +12,7 @@
 
 struct table_node {
     struct table_node *next; /* another one whose hash may be the same, or NULL */
+    struct table_node *prev; /* any number may have one hash: none is searched for to be removed */
 };
 
 struct table {

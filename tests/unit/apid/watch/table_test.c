@@ -84,3 +84,19 @@ Test(table, chains_stay_short)
     table_fini(&table);
     free(items);
 }
+
+/* Searching for each would take minutes. */
+Test(table, many_of_one_hash_are_removed_at_once, .timeout = 20)
+{
+    static struct item items[25 * ITEMS];
+    struct table table;
+
+    table_init(&table, hash_of);
+    for (size_t i = 0; i < sizeof(items) / sizeof(items[0]); i++) {
+        (void)table_add(&table, &items[i].node);
+    }
+    for (size_t i = 0; i < sizeof(items) / sizeof(items[0]); i++) {
+        table_remove(&table, &items[i].node);
+    }
+    cr_assert_null(table_find(&table, 0));
+}
