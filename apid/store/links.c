@@ -53,6 +53,9 @@ static void on_store_opened(struct store *store, const struct ms_store_opened *o
     bool is_new = !view_is_open(&store->view) || store->view.epoch != opened->epoch;
     struct ms_err err;
 
+    if (is_new && view_is_open(&store->view)) {
+        reads_close_view(store);
+    }
     if (view_open(&store->view, directory, opened->epoch, &err) != MS_OK) {
         ms_log_err(MS_LOG_ERROR, "cannot open the memory engine", &err);
         barrier_on_store_closed(&store->barrier);
@@ -242,8 +245,7 @@ void store_on_peer_down(struct store *store, const struct ms_control_peer_down *
         if (store->options.storage == MS_STORAGE_MEMORY &&
             (down->end == MS_END_OWN_FAULT || !view_is_in_place(&store->view))) {
             /* A stray write may have hit the file, or it was removed: it will be built anew. */
-            view_close(&store->view);
-            barrier_on_store_closed(&store->barrier);
+            reads_close_view(store);
         }
     }
 }

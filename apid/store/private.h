@@ -6,7 +6,7 @@
  *   proposals.c commands on their way into the log, sent again when they may be lost
  *   reads.c     reads: from when on, and who carries them out
  *   view        the memory engine, which this process reads itself
- *   remote.c    reads that storaged carries out
+ *   remote.c    reads that storaged carries out; remote_results.c takes some of its answers
  *   members.c   changes of the membership
  *   backups.c   snapshots for clients
  *
@@ -141,9 +141,13 @@ bool proposals_next_repeat(const struct store *store, struct ms_instant *out);
 /* ---- reads.c --------------------------------------------------------------------------------- */
 
 void reads_init(struct store *store);
+void reads_fini(struct store *store);
 
 /* Serves what had to wait for this turn, and asks what is to be asked. */
 void reads_pump(struct store *store);
+
+/* Closes the view. What was being read from it in steps waits for the next one. */
+void reads_close_view(struct store *store);
 
 /* Whether it is of one key, as it is: found without a walk, answered without an encoding. */
 bool reading_is_of_key(const struct store_reading *reading);
@@ -156,6 +160,10 @@ void reading_finish_key(const struct store_reading *reading, int found, const st
                         uint64_t revision);
 void reading_finish(const struct store_reading *reading, enum ms_result_code code,
                     const struct ms_op_result *op);
+
+/* The same with the body of a result. MS_ECORRUPT: it is none, and done was not called. */
+int reading_finish_body(const struct store_reading *reading, enum ms_result_code code,
+                        const struct ms_result_writer *body);
 
 /* The same of a page of history, of which rc is MS_OK or MS_ECOMPACTED. */
 void reading_finish_history(const struct store_reading *reading, int rc,
@@ -172,6 +180,9 @@ void remote_start(struct store *store, struct store_reading *reading);
 
 /* Sends what waits to be sent, as far as there is room. */
 void remote_send(struct store *store);
+
+/* The reading that waits for the answer to this request, or NULL. */
+struct store_reading *remote_find(struct store *store, uint64_t request);
 
 /* The reading is over, or given up. */
 void remote_leave(struct store *store, struct store_reading *reading);

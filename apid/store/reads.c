@@ -4,8 +4,15 @@
  * The barrier decides when. Then this process looks into the memory engine itself (view), or asks
  * storaged (remote.c).
  */
+#include <stdlib.h>
+
 #include "apid/store/private.h"
 #include "common/log.h"
+
+struct store_steps {
+    struct store_reading *reading;
+    struct ms_long_read read;
+};
 
 static struct store_reading *reading_of(struct barrier_read *gate)
 {
@@ -52,6 +59,18 @@ void reading_finish_key(const struct store_reading *reading, int found, const st
     }
 }
 
+int reading_finish_body(const struct store_reading *reading, enum ms_result_code code,
+                        const struct ms_result_writer *body)
+{
+    struct ms_op_result op;
+    int rc = code == MS_RESULT_OK ? ms_op_result_decode(body->data, body->used, &op) : MS_OK;
+
+    if (rc == MS_OK) {
+        reading_finish(reading, code, code == MS_RESULT_OK ? &op : NULL);
+    }
+    return rc;
+}
+
 void reading_finish_history(const struct store_reading *reading, int rc,
                             const struct ms_events_page *page)
 {
@@ -70,19 +89,15 @@ void reading_finish_history(const struct store_reading *reading, int rc,
 static void view_is_damaged(struct store *store)
 {
     ms_log_plain(MS_LOG_ERROR, "memory engine is damaged");
-    view_close(&store->view);
-    barrier_on_store_closed(&store->barrier);
+    reads_close_view(store);
     neighbour_break(&store->storaged, "memory engine is damaged");
 }
 
-static void read_view(struct store *store, const struct store_reading *reading)
+/* Ends a reading that is in no queue with an error of the view. */
+static void fail(struct store *store, const struct store_reading *reading, int rc)
 {
     enum store_status status = STORE_FAILED;
-    int rc = view_read(&store->view, reading, &store->turn_bytes);
 
-    if (rc == MS_OK) {
-        return;
-    }
     if (rc == MS_EUNAVAILABLE) {
         status = STORE_CLOSED;
     } else if (rc == MS_EBUSY) {
@@ -94,6 +109,17 @@ static void read_view(struct store *store, const struct store_reading *reading)
     if (rc == MS_ECORRUPT) {
         view_is_damaged(store);
     }
+}
+
+/* False: it is too long for that, and nothing has happened. */
+static bool read_view(struct store *store, const struct store_reading *reading)
+{
+    int rc = view_read(&store->view, reading, &store->turn_bytes);
+
+    if (rc != MS_OK && rc != MS_EAGAIN) {
+        fail(store, reading, rc);
+    }
+    return rc != MS_EAGAIN;
 }
 
 /* Whether this process can carry it out by itself. */
@@ -109,6 +135,69 @@ static bool has_time(const struct store *store)
            (store->turn_bytes < store->options.turn_bytes_max && !store->view.is_reading);
 }
 
+/* ---- in steps -------------------------------------------------------------------------------- */
+
+static void begin_steps(struct store *store, struct store_reading *reading)
+{
+    reading->steps = malloc(sizeof(*reading->steps));
+    if (reading->steps == NULL) {
+        call_fail(&reading->call, STORE_BUSY);
+        return;
+    }
+    reading->steps->reading = reading;
+    ms_long_reads_add(&store->view.long_reads, &reading->steps->read, reading->op);
+}
+
+static void end_steps(struct store *store, struct store_reading *reading)
+{
+    if (reading->steps != NULL) {
+        ms_long_reads_remove(&store->view.long_reads, &reading->steps->read);
+        free(reading->steps);
+        reading->steps = NULL;
+    }
+}
+
+/* NULL: none is read in steps. */
+static struct store_reading *next_to_step(struct store *store)
+{
+    struct ms_long_read *read = ms_long_reads_next(&store->view.long_reads);
+
+    return read != NULL ? MS_QUEUE_OWNER(read, struct store_steps, read)->reading : NULL;
+}
+
+static void step(struct store *store, struct store_reading *reading)
+{
+    struct ms_long_read *read = &reading->steps->read;
+    int rc = view_step(&store->view, read);
+    struct ms_result_writer body = read->result;
+    const enum ms_result_code code = read->code;
+
+    if (rc == MS_EAGAIN) {
+        return;
+    }
+    read->result = (struct ms_result_writer){0};
+    call_unlink(&reading->call);
+    if (rc == MS_OK) {
+        rc = reading_finish_body(reading, code, &body);
+    }
+    if (rc != MS_OK) {
+        fail(store, reading, rc);
+    }
+    ms_result_writer_fini(&body);
+}
+
+void reads_close_view(struct store *store)
+{
+    struct store_reading *reading;
+
+    view_close(&store->view);
+    barrier_on_store_closed(&store->barrier);
+    while ((reading = next_to_step(store)) != NULL) {
+        end_steps(store, reading);
+        barrier_add(&store->barrier, &reading->gate, BARRIER_FOR_STORE, 0);
+    }
+}
+
 /* ---- from when on ---------------------------------------------------------------------------- */
 
 static void leave(struct store_call *call)
@@ -118,6 +207,7 @@ static void leave(struct store_call *call)
     if (ms_queue_holds(&reading->gate.node)) {
         barrier_remove(&reading->gate);
     }
+    end_steps(call->store, reading);
     remote_leave(call->store, reading);
 }
 
@@ -143,8 +233,7 @@ static bool read_at_once(struct store *store, const struct store_reading *readin
         *gate = BARRIER_FOR_APPLIED;
         return false;
     }
-    read_view(store, reading);
-    return true;
+    return read_view(store, reading);
 }
 
 bool store_read_now(struct store *store, const struct store_reading *reading)
@@ -179,7 +268,9 @@ void store_read(struct store *store, struct store_reading *reading)
     if (reading->history != NULL) {
         reading->gate.from = reading->history->index != 0 ? reading->history->index : 1;
     }
-    if (wait == BARRIER_NOW) {
+    if (wait == BARRIER_NOW && is_for_view(store, reading)) {
+        begin_steps(store, reading);
+    } else if (wait == BARRIER_NOW) {
         reading->gate.index = index;
         remote_start(store, reading);
     } else {
@@ -246,7 +337,9 @@ static void port_serve(void *ctx, struct barrier_read *gate)
         return;
     }
     call_unlink(&reading->call);
-    read_view(store, reading);
+    if (!read_view(store, reading) && call_begin(store, &reading->call, &reads_kind, 0)) {
+        begin_steps(store, reading);
+    }
 }
 
 static void port_refuse(void *ctx, struct barrier_read *gate, uint32_t reason)
@@ -274,10 +367,25 @@ void reads_init(struct store *store)
     barrier_init(&store->barrier, &port, store->options.read_mode);
 }
 
+void reads_fini(struct store *store)
+{
+    struct ms_long_read *read;
+
+    while ((read = ms_long_reads_next(&store->view.long_reads)) != NULL) {
+        ms_long_reads_remove(&store->view.long_reads, read);
+        free(MS_QUEUE_OWNER(read, struct store_steps, read));
+    }
+    view_close(&store->view);
+}
+
 void reads_pump(struct store *store)
 {
     size_t half = store->options.turn_bytes_max / 2;
+    struct store_reading *reading = next_to_step(store);
 
+    if (reading != NULL) {
+        step(store, reading);
+    }
     store->turn_bytes = 0;
     barrier_pump(&store->barrier);
     if (store->turn_bytes > half) {

@@ -3,7 +3,7 @@
  *
  * One key is a message and one back. A range that a visitor takes comes in pages of one revision,
  * each a message and one back, so that storaged is never busy with it for long. Every other
- * operation is carried out as a whole; its result may come in parts.
+ * operation is one message, however many steps it takes there; its result may come in parts.
  *
  * Each request says which applied index it needs, and storaged waits for that. When storaged is
  * replaced, what has no answer goes back to the barrier, which decides anew from when on it may be
@@ -31,9 +31,16 @@ static struct store_reading *reading_of(struct inflight_op *turn)
     return turn == NULL ? NULL : MS_QUEUE_OWNER(turn, struct store_reading, turn);
 }
 
+struct store_reading *remote_find(struct store *store, uint64_t request)
+{
+    return reading_of(inflight_find(&store->remote, request));
+}
+
 int remote_init(struct store *store)
 {
-    store->read_parts.body_max = MS_EVENTS_BODY_MAX;
+    _Static_assert(MS_EVENTS_BODY_MAX <= MS_READ_BODY_MAX, "history comes the same way");
+
+    store->read_parts.body_max = MS_READ_BODY_MAX;
     ms_queue_init(&store->paged_waiting);
     return inflight_init(&store->remote, STORE_CALLS_MAX);
 }
@@ -133,6 +140,7 @@ static int ask_op(struct store *store, const struct store_reading *reading)
         body = fixed;
         body->request = reading->turn.seq;
         body->index = reading->gate.index;
+        body->deadline_ns = reading->call.deadline.ns;
         ms_op_encode(reading->op, tail);
         ms_link_commit(&store->storaged.link);
     }
@@ -462,7 +470,7 @@ static bool on_page_value(struct store *store, struct store_reading *reading,
 bool remote_on_value(struct store *store, const struct ms_store_value *value, const uint8_t *tail,
                      size_t tail_bytes)
 {
-    struct store_reading *reading = reading_of(inflight_find(&store->remote, value->request));
+    struct store_reading *reading = remote_find(store, value->request);
 
     if (reading == NULL) {
         return true; /* it was given up */
@@ -476,7 +484,7 @@ bool remote_on_value(struct store *store, const struct ms_store_value *value, co
 bool remote_on_keys(struct store *store, const struct ms_store_keys *keys, const uint8_t *tail,
                     size_t tail_bytes)
 {
-    struct store_reading *reading = reading_of(inflight_find(&store->remote, keys->request));
+    struct store_reading *reading = remote_find(store, keys->request);
 
     if (reading == NULL) {
         return true; /* it was given up */
@@ -508,111 +516,6 @@ bool remote_on_keys(struct store *store, const struct ms_store_keys *keys, const
         break;
     }
     return false;
-}
-
-/* ---- answers: everything else ---------------------------------------------------------------- */
-
-/* Hands the keys of a result to the visitor, and leaves what there is to say besides. */
-static void show_result(const struct store_reading *reading, struct ms_op_result *op)
-{
-    struct ms_kv kv;
-
-    reading->visitor->begin(reading->call.ctx);
-    while (ms_kv_list_next(&op->kvs, &kv)) {
-        if (!reading->visitor->take(reading->call.ctx, &kv)) {
-            op->flags |= MS_OP_RESULT_MORE;
-            break;
-        }
-    }
-    op->kvs.count = 0;
-}
-
-/* False: it is no page of history. */
-static bool show_history(struct store *store, struct store_reading *reading, uint32_t code)
-{
-    const struct ms_result_writer *body = &store->read_parts.parts;
-    const struct store_history *history = reading->history;
-    struct ms_events_page page;
-    int rc = ms_events_page_read(body->data, body->used, history->take, reading->call.ctx, &page);
-
-    if (rc == MS_ECORRUPT || (code != MS_RESULT_OK && code != MS_RESULT_COMPACTED)) {
-        return false;
-    }
-    if (rc != MS_OK) {
-        call_fail(&reading->call, STORE_FAILED);
-        return true;
-    }
-    store_learn_revision(store, page.revision);
-    call_unlink(&reading->call);
-    reading_finish_history(reading, code == MS_RESULT_OK ? MS_OK : MS_ECOMPACTED, &page);
-    if (body->room > MS_RESULT_BODY_MAX) { /* it is rarely needed, and much */
-        ms_result_parts_fini(&store->read_parts);
-    }
-    return true;
-}
-
-bool remote_on_result(struct store *store, const struct ms_store_result *result,
-                      const uint8_t *tail, size_t tail_bytes)
-{
-    const struct ms_result_part part = {.id.seq = result->request, .offset = result->offset};
-    struct ms_result_writer *body = &store->read_parts.parts;
-    struct store_reading *reading;
-    struct ms_op_result op;
-
-    if (ms_result_parts_add(&store->read_parts, &part, tail, tail_bytes) != MS_OK ||
-        result->body_bytes < body->used) {
-        return false;
-    }
-    reading = reading_of(inflight_find(&store->remote, result->request));
-    if (result->body_bytes > body->used || reading == NULL) {
-        return true; /* more is to come, or it was given up */
-    }
-    if (reading->history != NULL) {
-        return show_history(store, reading, result->code);
-    }
-    if (reading->leases != NULL || reading->pages != NULL || reading_is_of_key(reading)) {
-        return false;
-    }
-    if (result->code == MS_RESULT_OK) {
-        if (ms_op_result_decode(body->data, body->used, &op) != MS_OK) {
-            return false;
-        }
-        store_learn_revision(store, op.revision);
-        if (reading->visitor != NULL) {
-            show_result(reading, &op);
-        }
-    }
-    call_unlink(&reading->call);
-    reading_finish(reading, result->code, result->code == MS_RESULT_OK ? &op : NULL);
-    return true;
-}
-
-/* ---- answers: leases ------------------------------------------------------------------------- */
-
-bool remote_on_leases(struct store *store, const struct ms_lease_info *info, const uint8_t *tail,
-                      size_t tail_bytes)
-{
-    struct store_reading *reading = reading_of(inflight_find(&store->remote, info->request));
-    struct store_result result = {.status = STORE_OK,
-                                  .revision = info->revision,
-                                  .body = tail,
-                                  .body_bytes = tail_bytes,
-                                  .leases = info};
-
-    if (reading == NULL) {
-        return true; /* it was given up */
-    }
-    if (reading->leases == NULL) {
-        return false;
-    }
-    if (info->status == MS_ENOENT) {
-        result.code = MS_RESULT_LEASE_NOT_FOUND;
-    } else if (info->status != MS_OK) {
-        call_fail(&reading->call, info->status == MS_ENOMEM ? STORE_BUSY : STORE_FAILED);
-        return true;
-    }
-    call_finish(&reading->call, &result);
-    return true;
 }
 
 /* ---- another storaged ------------------------------------------------------------------------ */

@@ -113,6 +113,9 @@ int store_next_due_ms(const struct store *store, struct ms_instant now)
     if (first == NULL) {
         return -1;
     }
+    if (store->view.long_reads.count > 0) {
+        return 0;
+    }
     due = first->at;
     if (proposals_next_repeat(store, &repeat) && repeat.ns < due.ns) {
         due = repeat;
@@ -163,7 +166,7 @@ void store_destroy(struct store *store)
     }
     neighbour_drop(&store->raftd);
     neighbour_drop(&store->storaged);
-    view_close(&store->view);
+    reads_fini(store);
     remote_fini(store);
     ms_result_parts_fini(&store->result_parts);
     inflight_fini(&store->proposals);

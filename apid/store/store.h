@@ -137,6 +137,9 @@ struct store_history {
 /* The pages of a reading that storaged serves piece by piece. */
 struct store_pages;
 
+/* How far one has come that this process carries out in steps. */
+struct store_steps;
+
 struct store_reading {
     struct store_call call;
     const struct ms_op *op; /* without puts and deletes (ms_op_is_read); it passed ms_op_check */
@@ -159,6 +162,7 @@ struct store_reading {
     struct inflight_op turn;
     struct ms_queue_node node;
     struct store_pages *pages;
+    struct store_steps *steps;
 };
 
 void store_read(struct store *store, struct store_reading *reading);

@@ -8,9 +8,6 @@
 #include "common/kv/read_txn.h"
 #include "common/kv/source.h"
 
-/* Looking at one more key costs about as much as this many bytes of a value. */
-#define KEY_COST_BYTES 64
-
 int view_open(struct view *view, const char *directory, uint64_t epoch, struct ms_err *err)
 {
     int rc;
@@ -85,7 +82,7 @@ static int read_key(struct view *view, const struct store_reading *reading, size
         rc = reading->wants_revision ? ms_memdb_read_meta(view->read, &meta) : MS_OK;
     }
     if (rc == MS_OK) {
-        *read_bytes += KEY_COST_BYTES + (found == MS_OK ? kv.value_bytes : 0);
+        *read_bytes += MS_KEY_COST_BYTES + (found == MS_OK ? kv.value_bytes : 0);
         reading_finish_key(reading, found, &kv, meta.revision);
     }
     return rc;
@@ -93,37 +90,33 @@ static int read_key(struct view *view, const struct store_reading *reading, size
 
 /* ---- a range, key by key --------------------------------------------------------------------- */
 
-struct visiting {
-    const struct store_reading *reading;
-    size_t *read_bytes;
-};
-
 static int on_key(void *ctx, const struct ms_kv *kv)
 {
-    const struct visiting *visiting = ctx;
-    const struct store_reading *reading = visiting->reading;
+    const struct store_reading *reading = *(const struct store_reading **)ctx;
 
-    *visiting->read_bytes += KEY_COST_BYTES + kv->value_bytes;
     return reading->visitor->take(reading->call.ctx, kv) ? MS_OK : MS_EFULL;
 }
 
+/* The visitor says how much is enough. */
 static int visit_range(struct view *view, const struct store_reading *reading, size_t *read_bytes)
 {
     const struct ms_source source = ms_source_of_memdb(view->read);
-    struct visiting visiting = {.reading = reading, .read_bytes = read_bytes};
     struct ms_range_summary found = {.more = true};
-    struct ms_store_meta meta;
+    struct ms_source counted;
+    struct ms_stride stride;
     int rc;
 
+    ms_stride_init(&stride);
+    rc = ms_stride_begin(&stride, &source, SIZE_MAX, &counted);
+    if (rc != MS_OK) {
+        return rc;
+    }
     reading->visitor->begin(reading->call.ctx);
-    rc = ms_range_read(&source, reading->op, on_key, &visiting, &found);
+    rc = ms_range_read(&counted, reading->op, on_key, &reading, &found);
+    *read_bytes += stride.cost_bytes;
     switch (rc) {
     case MS_EFULL: /* take had enough: nobody counted */
-        rc = ms_memdb_read_meta(view->read, &meta);
-        if (rc != MS_OK) {
-            return rc;
-        }
-        found.revision = meta.revision;
+        found.revision = stride.revision;
         break;
     case MS_ECOMPACTED:
         reading_finish(reading, MS_RESULT_COMPACTED, NULL);
@@ -154,7 +147,7 @@ static int read_history(struct view *view, const struct store_reading *reading, 
     int rc = ms_events_read(&source, &history->request, history->take, reading->call.ctx, &page);
 
     if (rc == MS_OK || rc == MS_ECOMPACTED) {
-        *read_bytes += KEY_COST_BYTES * (size_t)page.looked;
+        *read_bytes += MS_KEY_COST_BYTES * (size_t)page.looked;
         reading_finish_history(reading, rc, &page);
         rc = MS_OK;
     }
@@ -166,23 +159,21 @@ static int read_history(struct view *view, const struct store_reading *reading, 
 static int read_op(struct view *view, const struct store_reading *reading, size_t *read_bytes)
 {
     const struct ms_source source = ms_source_of_memdb(view->read);
-    struct ms_result_writer *writer = &view->result;
     enum ms_result_code code;
-    struct ms_op_result result;
-    int rc;
+    int rc = ms_long_reads_try(&view->long_reads, &source, reading->op, &view->result, &code,
+                               read_bytes);
 
-    writer->used = 0;
-    writer->limit = MS_RESULT_BODY_MAX;
-    rc = ms_op_read(&source, reading->op, writer, &code);
-    if (rc != MS_OK) {
-        return rc;
-    }
-    *read_bytes += writer->used;
-    if (code == MS_RESULT_OK) {
-        rc = ms_op_result_decode(writer->data, writer->used, &result);
-    }
+    return rc == MS_OK ? reading_finish_body(reading, code, &view->result) : rc;
+}
+
+int view_step(struct view *view, struct ms_long_read *read)
+{
+    const struct ms_source source = ms_source_of_memdb(view->read);
+    int rc = view_is_open(view) ? ms_memdb_read_begin(view->read) : MS_EUNAVAILABLE;
+
     if (rc == MS_OK) {
-        reading_finish(reading, code, code == MS_RESULT_OK ? &result : NULL);
+        rc = ms_long_reads_step(&view->long_reads, read, &source);
+        ms_memdb_read_end(view->read);
     }
     return rc;
 }

@@ -12,6 +12,7 @@
 
 #include "apid/store/store.h"
 #include "common/err.h"
+#include "common/kv/long_reads.h"
 #include "common/kv/memdb.h"
 #include "common/kv/result.h"
 #include "common/types.h"
@@ -21,7 +22,8 @@ struct view {
     struct ms_memdb_read *read;
     uint64_t epoch;                 /* of the open file */
     struct ms_result_writer result; /* of the reading at hand, when it is more than one key */
-    bool is_reading;                /* done runs inside the transaction: nothing else may begin */
+    struct ms_long_reads long_reads;
+    bool is_reading; /* done runs inside the transaction: nothing else may begin */
 };
 
 /*
@@ -43,8 +45,12 @@ int view_meta(struct view *view, struct ms_store_meta *out);
 /*
  * Carries out the reading. done is called exactly once when MS_OK, and not at all otherwise:
  * MS_EUNAVAILABLE, MS_EBUSY, MS_ENOMEM; MS_ECORRUPT: the file must not be used any more.
- * *read_bytes grows by what was looked at, before done is called.
+ * MS_EAGAIN: it is one for long_reads. *read_bytes grows by what was looked at, before done is
+ * called.
  */
 int view_read(struct view *view, const struct store_reading *reading, size_t *read_bytes);
+
+/* One step of a reading in long_reads: as ms_long_reads_step, and errors as above. */
+int view_step(struct view *view, struct ms_long_read *read);
 
 #endif

@@ -213,6 +213,23 @@ static int on_ordered(void *ctx, const struct ms_kv *kv)
     return MS_OK;
 }
 
+Test(range, a_small_key_does_not_pass_a_large_one_that_had_no_room)
+{
+    static uint8_t value[MS_RANGE_SORT_BYTES / 2];
+    const struct ms_source source = fake_source(&fake);
+    const struct ms_op op = {
+        .kind = MS_OP_RANGE, .range = fake_open_range("a"), .get.target = MS_SORT_MOD};
+    struct order order = {.last_version = UINT64_MAX};
+    struct ms_range_summary summary;
+
+    fake = (struct fake_source){.revision = 1};
+    fake_add(&fake, "a", value, sizeof(value), false);
+    fake_add(&fake, "b", value, sizeof(value), false);
+    fake_put(&fake, "c", "small");
+    cr_assert_eq(ms_range_read(&source, &op, on_ordered, &order, &summary), MS_OK);
+    cr_assert_eq(order.count, 3);
+}
+
 /* Values of several times the memory are sorted in several walks; nothing is lost or doubled. */
 Test(range, what_is_sorted_may_be_larger_than_memory)
 {

@@ -566,6 +566,9 @@ Test(api_reads, a_long_result_comes_in_parts)
         change(&world, MS_COMMAND_PUT, key, value, sizeof(value));
     }
     cr_assert_eq(ask_op(&world, 1, 0, &op), MS_OK);
+    while (world.aside.long_reads.count > 0) {
+        cr_assert_eq(api_reads_step(&world.reads, &world.aside, &world.near), MS_OK);
+    }
     cr_assert_eq(ask_get(&world, 2, 0, "/none"), MS_EAGAIN);
     while (!take_parts(&world, 1, &body)) {
         (void)api_reads_answer_due(&world.reads, &world.aside, &world.near, 100, &world.work);

@@ -1,0 +1,123 @@
+/*
+ * remote_results: storaged's answers to what remote.c asks in one message: operations, history and
+ * leases.
+ */
+#include "apid/store/private.h"
+#include "common/kv/events_page.h"
+
+/* ---- operations and history ------------------------------------------------------------------ */
+
+/* Hands the keys of a result to the visitor, and leaves what there is to say besides. */
+static void show_result(const struct store_reading *reading, struct ms_op_result *op)
+{
+    struct ms_kv kv;
+
+    reading->visitor->begin(reading->call.ctx);
+    while (ms_kv_list_next(&op->kvs, &kv)) {
+        if (!reading->visitor->take(reading->call.ctx, &kv)) {
+            op->flags |= MS_OP_RESULT_MORE;
+            break;
+        }
+    }
+    op->kvs.count = 0;
+}
+
+/* False: it is no page of history. */
+static bool show_history(struct store *store, struct store_reading *reading, uint32_t code)
+{
+    const struct ms_result_writer *body = &store->read_parts.parts;
+    const struct store_history *history = reading->history;
+    struct ms_events_page page;
+    int rc = ms_events_page_read(body->data, body->used, history->take, reading->call.ctx, &page);
+
+    if (rc == MS_ECORRUPT || (code != MS_RESULT_OK && code != MS_RESULT_COMPACTED)) {
+        return false;
+    }
+    if (rc != MS_OK) {
+        call_fail(&reading->call, STORE_FAILED);
+        return true;
+    }
+    store_learn_revision(store, page.revision);
+    call_unlink(&reading->call);
+    reading_finish_history(reading, code == MS_RESULT_OK ? MS_OK : MS_ECOMPACTED, &page);
+    return true;
+}
+
+/* All parts have come. */
+static bool on_whole_result(struct store *store, const struct ms_store_result *result)
+{
+    struct store_reading *reading = remote_find(store, result->request);
+    const struct ms_result_writer *body = &store->read_parts.parts;
+    struct ms_op_result op;
+
+    if (reading == NULL) {
+        return true; /* it was given up */
+    }
+    if (reading->history != NULL) {
+        return show_history(store, reading, result->code);
+    }
+    if (reading->leases != NULL || reading->pages != NULL || reading_is_of_key(reading)) {
+        return false;
+    }
+    if (result->is_busy != 0) {
+        call_fail(&reading->call, STORE_BUSY);
+        return true;
+    }
+    if (result->code == MS_RESULT_OK) {
+        if (ms_op_result_decode(body->data, body->used, &op) != MS_OK) {
+            return false;
+        }
+        store_learn_revision(store, op.revision);
+        if (reading->visitor != NULL) {
+            show_result(reading, &op);
+        }
+    }
+    call_unlink(&reading->call);
+    reading_finish(reading, result->code, result->code == MS_RESULT_OK ? &op : NULL);
+    return true;
+}
+
+bool remote_on_result(struct store *store, const struct ms_store_result *result,
+                      const uint8_t *tail, size_t tail_bytes)
+{
+    const struct ms_result_part part = {.id.seq = result->request, .offset = result->offset};
+    const struct ms_result_writer *body = &store->read_parts.parts;
+    bool is_sound = ms_result_parts_add(&store->read_parts, &part, tail, tail_bytes) == MS_OK &&
+                    body->used <= result->body_bytes;
+
+    if (is_sound && body->used == result->body_bytes) {
+        is_sound = on_whole_result(store, result);
+        if (body->room > MS_RESULT_BODY_MAX) { /* it is rarely needed, and much */
+            ms_result_parts_fini(&store->read_parts);
+        }
+    }
+    return is_sound;
+}
+
+/* ---- leases ---------------------------------------------------------------------------------- */
+
+bool remote_on_leases(struct store *store, const struct ms_lease_info *info, const uint8_t *tail,
+                      size_t tail_bytes)
+{
+    struct store_reading *reading = remote_find(store, info->request);
+    struct store_result result = {.status = STORE_OK,
+                                  .revision = info->revision,
+                                  .body = tail,
+                                  .body_bytes = tail_bytes,
+                                  .leases = info};
+
+    if (reading == NULL) {
+        return true; /* it was given up */
+    }
+    if (reading->leases == NULL) {
+        return false;
+    }
+    if (info->status == MS_ENOENT) {
+        result.code = MS_RESULT_LEASE_NOT_FOUND;
+    } else if (info->status != MS_OK) {
+        call_fail(&reading->call, info->status == MS_ENOMEM ? STORE_BUSY : STORE_FAILED);
+        return true;
+    }
+    call_finish(&reading->call, &result);
+    return true;
+}

@@ -1,0 +1,102 @@
+/*
+ * long_reads: see long_reads.h.
+ */
+#include "common/kv/long_reads.h"
+
+#define STEP_BYTES ((size_t)512 << 10)
+
+/* A try is in vain for a long one. In a crowd of those, less is spent on finding that out. */
+#define TRY_BYTES       ((size_t)128 << 10)
+#define CROWD_TRY_BYTES ((size_t)8 << 10)
+#define CROWD_COUNT     16
+
+/* While all but the oldest hold so much together, they wait. */
+#define HELD_BYTES_MAX ((size_t)64 << 20)
+
+int ms_long_reads_try(const struct ms_long_reads *line, const struct ms_source *source,
+                      const struct ms_op *op, struct ms_result_writer *writer,
+                      enum ms_result_code *code, size_t *cost_bytes)
+{
+    const size_t allowed_bytes = line->count < CROWD_COUNT ? TRY_BYTES : CROWD_TRY_BYTES;
+    struct ms_stride stride;
+    struct ms_source piece;
+    int rc;
+
+    writer->used = 0;
+    writer->limit = MS_READ_BODY_MAX;
+    ms_stride_init(&stride);
+    rc = ms_stride_begin(&stride, source, allowed_bytes, &piece);
+    if (rc == MS_OK) {
+        rc = ms_op_read(&piece, op, writer, code);
+    }
+    *cost_bytes += stride.cost_bytes;
+    return rc == MS_EAGAIN && line->count >= MS_LONG_READS_MAX ? MS_EBUSY : rc;
+}
+
+static void begin(struct ms_long_read *read, const struct ms_op *op)
+{
+    read->result.used = 0;
+    ms_op_reader_init(&read->reader, op, &read->result);
+    ms_stride_init(&read->stride);
+}
+
+void ms_long_reads_add(struct ms_long_reads *line, struct ms_long_read *read,
+                       const struct ms_op *op)
+{
+    if (line->count++ == 0) {
+        ms_queue_init(&line->by_age);
+        ms_queue_init(&line->by_turn);
+    }
+    *read = (struct ms_long_read){.result.limit = MS_READ_BODY_MAX};
+    begin(read, op);
+    ms_queue_append(&line->by_age, &read->age);
+    ms_queue_append(&line->by_turn, &read->turn);
+}
+
+void ms_long_reads_remove(struct ms_long_reads *line, struct ms_long_read *read)
+{
+    ms_queue_remove(&read->age);
+    ms_queue_remove(&read->turn);
+    line->count--;
+    line->held_bytes -= read->held_bytes;
+    ms_op_reader_fini(&read->reader);
+    ms_result_writer_fini(&read->result);
+}
+
+struct ms_long_read *ms_long_reads_next(struct ms_long_reads *line)
+{
+    struct ms_long_read *oldest;
+    struct ms_queue_node *node;
+
+    if (line->count == 0) {
+        return NULL;
+    }
+    oldest = MS_QUEUE_OWNER(ms_queue_first(&line->by_age), struct ms_long_read, age);
+    line->is_for_oldest = !line->is_for_oldest;
+    if (line->is_for_oldest || line->held_bytes - oldest->held_bytes >= HELD_BYTES_MAX) {
+        return oldest;
+    }
+    node = ms_queue_first(&line->by_turn);
+    ms_queue_remove(node);
+    ms_queue_append(&line->by_turn, node);
+    return MS_QUEUE_OWNER(node, struct ms_long_read, turn);
+}
+
+int ms_long_reads_step(struct ms_long_reads *line, struct ms_long_read *read,
+                       const struct ms_source *source)
+{
+    struct ms_source piece;
+    int rc = ms_stride_begin(&read->stride, source, STEP_BYTES, &piece);
+
+    if (rc == MS_OK) {
+        rc = ms_op_reader_run(&read->reader, &piece, &read->code);
+    } else if (rc == MS_ECOMPACTED) {
+        ms_op_reader_fini(&read->reader);
+        begin(read, read->reader.op);
+        rc = MS_EAGAIN;
+    }
+    line->held_bytes -= read->held_bytes;
+    read->held_bytes = read->result.room + ms_range_reader_bytes(read->reader.range);
+    line->held_bytes += read->held_bytes;
+    return rc;
+}

@@ -1,0 +1,167 @@
+/*
+ * api_reads_list: one page of a list, written in place in the ring.
+ */
+#include <assert.h>
+#include <string.h>
+
+#include "common/ipc/store_page.h"
+#include "common/kv/op.h"
+#include "storaged/api/reads_private.h"
+
+/* The tail of a STORE_KEYS while it is filled. */
+struct page {
+    uint8_t *dst;
+    size_t room_bytes; /* for entries */
+    size_t used_bytes;
+    uint32_t count;
+    uint32_t limit;
+    bool is_full;         /* an entry found no room, or the limit was reached */
+    uint64_t needs_bytes; /* by the first entry, when it found no room */
+    size_t last_bytes;    /* of the key of the last entry, or of the one that needs_bytes */
+    uint8_t last[MS_KEY_BYTES_MAX];
+};
+
+static bool add_entry(void *ctx, const struct ms_kv *kv)
+{
+    struct page *page = ctx;
+    uint64_t bytes = ms_store_entry_bytes(kv);
+
+    if (bytes > page->room_bytes - page->used_bytes) {
+        page->is_full = true;
+        if (page->count == 0) {
+            page->needs_bytes = bytes;
+            memcpy(page->last, kv->key, kv->key_bytes);
+            page->last_bytes = kv->key_bytes;
+        }
+        return false;
+    }
+    ms_store_entry_put(page->dst + page->used_bytes, kv);
+    page->used_bytes += bytes;
+    memcpy(page->last, kv->key, kv->key_bytes);
+    page->last_bytes = kv->key_bytes;
+    page->count++;
+    page->is_full = page->count == page->limit;
+    return !page->is_full;
+}
+
+/* The bounds of a request, copied out of the ring. */
+struct bounds {
+    struct ms_scan range; /* points to data */
+    uint8_t data[MS_KEY_BYTES_MAX + MS_RANGE_END_BYTES_MAX];
+};
+
+static int copy_bounds(const struct ms_store_list *request, const struct ms_ipc_message *message,
+                       struct bounds *out)
+{
+    if (message->tail_bytes > sizeof(out->data)) {
+        return MS_EPROTO;
+    }
+    memcpy(out->data, message->tail, message->tail_bytes);
+    return ms_store_list_range(request, out->data, message->tail_bytes, &out->range);
+}
+
+/* Fills one page in place, in a message of that size. Statuses of the engine come in *status. */
+static int fill_page(struct api_reads *reads, const struct ms_scan *range, struct ms_link *link,
+                     size_t tail_bytes, struct page *page, struct engine_page *looked, int *status)
+{
+    struct ms_err err = {.status = MS_OK};
+    void *body;
+    void *tail;
+    int rc = ms_link_begin(link, MS_IPC_STORE_KEYS, tail_bytes, &body, &tail);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    page->dst = tail;
+    page->room_bytes = tail_bytes - MS_KEY_BYTES_MAX; /* for the next key */
+    page->used_bytes = 0;
+    page->count = 0;
+    page->last_bytes = 0;
+    page->is_full = false;
+    page->needs_bytes = 0;
+    looked->budget = API_READS_PAGE_KEYS;
+    *status = engine_page(reads->engine, range, looked, add_entry, page, &err);
+    return is_answer(*status) ? MS_OK : engine_failed(reads, *status, &err);
+}
+
+/* Cuts the message that was begun to what is in it, and publishes it. */
+static void send_page(const struct api_reads *reads, struct ms_link *link,
+                      const struct ms_store_list *request, const struct page *page,
+                      const struct engine_page *looked, int status)
+{
+    struct ms_store_meta meta;
+    const uint8_t *next = NULL;
+    size_t next_bytes = 0;
+    struct ms_store_keys *keys;
+    void *body;
+    void *tail;
+    int rc;
+
+    engine_meta(reads->engine, &meta);
+    if (status == MS_OK && looked->is_cut) {
+        next = looked->last;
+        next_bytes = looked->last_bytes;
+    } else if (status == MS_ERANGE || (status == MS_OK && page->is_full)) {
+        next = page->last;
+        next_bytes = page->last_bytes;
+    }
+    /* The same place in the ring, and shorter: what is written there stays. */
+    rc = ms_link_begin(link, MS_IPC_STORE_KEYS, page->used_bytes + next_bytes, &body, &tail);
+    assert(rc == MS_OK && tail == page->dst);
+    (void)rc;
+    keys = body;
+    *keys = (struct ms_store_keys){
+        .request = request->request,
+        .revision = status != MS_OK && status != MS_ERANGE ? 0
+                    : request->revision != 0               ? request->revision
+                                                           : meta.revision,
+        .store_revision = meta.revision,
+        .count = page->count,
+        .next_bytes = (uint32_t)next_bytes,
+        .status = status,
+    };
+    if (next_bytes > 0) {
+        memcpy((uint8_t *)tail + page->used_bytes, next, next_bytes);
+    }
+    ms_link_commit(link);
+}
+
+int api_reads_list(struct api_reads *reads, const struct ms_ipc_message *message,
+                   struct ms_link *link, size_t *work)
+{
+    size_t tail_max = ms_link_tail_max(link, MS_IPC_STORE_KEYS);
+    size_t tail_bytes = API_READS_PAGE_BYTES < tail_max ? API_READS_PAGE_BYTES : tail_max;
+    struct engine_page looked = {.budget = 0};
+    struct ms_store_list request;
+    struct bounds bounds;
+    struct page page;
+    int status = MS_OK;
+    int rc;
+
+    memcpy(&request, message->body, sizeof(request));
+    rc = copy_bounds(&request, message, &bounds);
+    if (rc != MS_OK) {
+        return rc;
+    }
+    page.limit = request.limit;
+    rc = fill_page(reads, &bounds.range, link, tail_bytes, &page, &looked, &status);
+    if (rc == MS_OK && page.needs_bytes > 0) {
+        /* A long value: in a message of its own, if there can be one. */
+        if (page.needs_bytes + MS_KEY_BYTES_MAX > tail_max) {
+            status = MS_ERANGE;
+        } else {
+            rc = fill_page(reads, &bounds.range, link, page.needs_bytes + MS_KEY_BYTES_MAX, &page,
+                           &looked, &status);
+        }
+    }
+    if (rc != MS_OK) {
+        return rc;
+    }
+    if (status != MS_OK) {
+        page.used_bytes = 0;
+        page.count = 0;
+    }
+    send_page(reads, link, &request, &page, &looked, status);
+    *work += 1 + (API_READS_PAGE_KEYS - looked.budget) + page.used_bytes / WORK_BYTES;
+    return MS_OK;
+}

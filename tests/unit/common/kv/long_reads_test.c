@@ -1,0 +1,45 @@
+/*
+ * long_reads: whose turn it is, and what a compaction does to a reading.
+ */
+#include "common/kv/long_reads.h"
+
+#include "tests/unit/common/kv/fake_source.h"
+
+static struct fake_source fake;
+static struct ms_long_reads line;
+static struct ms_long_read reads[3];
+
+Test(long_reads, every_other_step_is_the_oldest_ones)
+{
+    static const size_t turns[] = {0, 0, 0, 1, 0, 2};
+    const struct ms_op op = {.kind = MS_OP_RANGE};
+
+    for (size_t i = 0; i < 3; i++) {
+        ms_long_reads_add(&line, &reads[i], &op);
+    }
+    for (size_t i = 0; i < sizeof(turns) / sizeof(turns[0]); i++) {
+        cr_assert_eq(ms_long_reads_next(&line), &reads[turns[i]]);
+    }
+}
+
+Test(long_reads, one_whose_revision_is_compacted_begins_anew)
+{
+    static uint8_t value[1 << 20];
+    const struct ms_source source = fake_source(&fake);
+    const struct ms_op op = {.kind = MS_OP_RANGE, .range = fake_open_range("a")};
+    struct ms_op_result result;
+
+    fake_add(&fake, "a", value, sizeof(value), false);
+    fake_add(&fake, "b", value, sizeof(value), false);
+    ms_long_reads_add(&line, reads, &op);
+    cr_assert_eq(ms_long_reads_step(&line, reads, &source), MS_EAGAIN);
+    fake_delete(&fake, "a");
+    fake.compact_revision = fake.revision;
+    while (ms_long_reads_step(&line, reads, &source) == MS_EAGAIN) {
+    }
+    cr_assert_eq(ms_op_result_decode(reads->result.data, reads->result.used, &result), MS_OK);
+    cr_assert_eq(result.revision, fake.revision);
+    cr_assert_eq(result.kvs.count, 1);
+    ms_long_reads_remove(&line, reads);
+    cr_assert_eq(line.held_bytes, 0);
+}

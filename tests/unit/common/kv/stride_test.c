@@ -1,0 +1,67 @@
+/*
+ * stride: what is read in pieces is what would have been read at once.
+ */
+#include "common/kv/stride.h"
+
+#include "common/kv/read_txn.h"
+#include "tests/unit/common/kv/fake_source.h"
+
+static struct fake_source fake;
+
+/* Keys change between any two pieces. */
+static void expect_the_same(const struct ms_op *op, size_t allowed_bytes)
+{
+    static const char *const keys[] = {"c", "a", "e", "b", "d", "a", "f"};
+    const struct ms_source source = fake_source(&fake);
+    struct ms_result_writer whole = {.limit = MS_READ_BODY_MAX};
+    struct ms_result_writer pieced = whole;
+    struct ms_op_reader reader;
+    enum ms_result_code code;
+    struct ms_stride stride;
+    struct ms_source piece;
+    size_t pieces = 0;
+    int rc;
+
+    fake = (struct fake_source){.revision = 1};
+    for (size_t i = 0; i < 6; i++) {
+        fake_put(&fake, keys[i], keys[i + 1]);
+    }
+    cr_assert_eq(ms_op_read(&source, op, &whole, &code), MS_OK);
+    ms_stride_init(&stride);
+    ms_op_reader_init(&reader, op, &pieced);
+    do {
+        cr_assert_eq(ms_stride_begin(&stride, &source, allowed_bytes, &piece), MS_OK);
+        rc = ms_op_reader_run(&reader, &piece, &code);
+        fake_delete(&fake, keys[pieces++ % 7]);
+        fake_put(&fake, keys[pieces % 7], "new");
+    } while (rc == MS_EAGAIN);
+    cr_assert_eq(rc, MS_OK);
+    cr_assert_gt(pieces, 1);
+    cr_assert_eq(pieced.used, whole.used);
+    cr_assert_arr_eq(pieced.data, whole.data, whole.used);
+    ms_op_reader_fini(&reader);
+    ms_result_writer_fini(&pieced);
+    ms_result_writer_fini(&whole);
+}
+
+Test(stride, an_operation_may_pause_anywhere)
+{
+    const struct ms_key_range all = fake_open_range("a");
+    const struct ms_compare compares[] = {
+        {.relation = MS_RELATION_GREATER, .range = all},
+        {.relation = MS_RELATION_GREATER, .range = fake_range("x", "y")}};
+    const struct ms_op ranges[] = {
+        {.kind = MS_OP_RANGE, .range = all},
+        {.kind = MS_OP_RANGE, .range = fake_range("b", "")},
+        {.kind = MS_OP_RANGE, .range = all, .flags = MS_OP_COUNT_ONLY},
+        {.kind = MS_OP_RANGE, .range = all, .get = {.limit = 2, .revision = 5}},
+        {.kind = MS_OP_RANGE, .range = all, .get = {.limit = 3, .target = MS_SORT_VALUE}}};
+    const struct ms_op inner[] = {
+        {.kind = MS_OP_TXN, .txn = {compares, 2, .failure = {ranges, 5}}},
+        {.kind = MS_OP_TXN, .txn = {compares, 1, .success = {ranges, 5}}}};
+    const struct ms_op txn = {.kind = MS_OP_TXN, .txn = {compares, 1, .success = {inner, 2}}};
+
+    for (size_t keys = 1; keys < 20; keys++) {
+        expect_the_same(&txn, keys * MS_KEY_COST_BYTES);
+    }
+}
