@@ -33,9 +33,11 @@ static void get_in_line(struct rpc *rpc);
 
 /* Outlives the call for which it is proposed. */
 struct withdrawal {
+    const struct v3 *v3;
     struct store_proposal proposal;
     struct ms_compare is_first;
     struct ms_op txn;
+    struct ms_op find;
     struct ms_op delete;
     uint8_t keys[];
 };
@@ -45,6 +47,31 @@ static void on_withdrawn(void *ctx, const struct store_result *result)
 {
     (void)result;
     free(ctx);
+}
+
+static void propose(struct withdrawal *w, const struct ms_op *op, store_done *done)
+{
+    w->proposal = (struct store_proposal){
+        .call = {.done = done,
+                 .ctx = w,
+                 .deadline = ms_clock_add_ms(ms_clock_now(), w->v3->timeout_ms)},
+        .command.kind = MS_COMMAND_OP,
+        .op = op};
+    store_propose(w->v3->store, &w->proposal);
+}
+
+static void on_place_found(void *ctx, const struct store_result *result)
+{
+    struct ms_kv_list found = result->op != NULL ? result->op->kvs : (struct ms_kv_list){0};
+    struct withdrawal *w = ctx;
+    struct ms_kv own;
+
+    if (!ms_kv_list_next(&found, &own)) {
+        free(w);
+        return;
+    }
+    w->is_first.number = own.create_revision - 1;
+    propose(w, &w->txn, on_withdrawn);
 }
 
 /*
@@ -71,21 +98,23 @@ static void withdraw(const struct v3 *v3, const struct candidate *candidate)
     w->txn = (struct ms_op){
         .kind = MS_OP_TXN,
         .txn = {.compares = &w->is_first, .compare_count = 1, .failure = {&w->delete, 1}}};
-    w->proposal = (struct store_proposal){
-        .call = {.done = on_withdrawn,
-                 .ctx = w,
-                 .deadline = ms_clock_add_ms(ms_clock_now(), v3->timeout_ms)},
-        .command.kind = MS_COMMAND_OP,
-        .op = &w->txn};
-    store_propose(v3->store, &w->proposal);
+    w->find =
+        (struct ms_op){.kind = MS_OP_RANGE, .flags = MS_OP_KEYS_ONLY, .range = w->delete.range};
+    w->v3 = v3;
+    if (candidate->place != 0) {
+        propose(w, &w->txn, on_withdrawn);
+    } else {
+        propose(w, &w->find, on_place_found); /* through the log: behind what writes the key */
+    }
 }
 
 static void on_over(struct rpc *rpc)
 {
     struct candidate *candidate = rpc->state;
+    const bool is_getting_in = rpc->asked != NULL && candidate->key.key != NULL;
 
     line_fini(&candidate->line);
-    if (candidate->place != 0) {
+    if (candidate->place != 0 || is_getting_in) {
         withdraw(rpc->v3, candidate);
     }
 }

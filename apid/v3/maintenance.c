@@ -145,11 +145,13 @@ void v3_maintenance_status(struct rpc *rpc)
 
 /* ---- hashes ------------------------------------------------------------------------------ */
 
-/* Keys that are hashed at a time: others' requests go on in between. */
-#define HASH_KEYS 1000
+/* What is hashed at a time: others' requests go on in between. */
+#define HASH_PAGE_BYTES ((size_t)2 << 20)
 
 struct hashing {
-    uint64_t sum; /* each part is hashed with the sum of all before as its seed */
+    uint64_t sum;        /* each part is hashed with the sum of all before as its seed */
+    uint64_t sum_before; /* the page at hand */
+    size_t page_bytes;
     size_t next_bytes;
     uint8_t next[MS_KEY_BYTES_MAX]; /* where the next page begins */
 };
@@ -159,9 +161,31 @@ static void add_to_hash(struct hashing *hashing, const struct ms_kv *kv)
     const uint64_t numbers[] = {kv->key_bytes,    kv->value_bytes, kv->create_revision,
                                 kv->mod_revision, kv->version,     kv->lease};
 
+    hashing->page_bytes += sizeof(numbers) + kv->key_bytes + kv->value_bytes;
     hashing->sum = XXH3_64bits_withSeed(numbers, sizeof(numbers), hashing->sum);
     hashing->sum = XXH3_64bits_withSeed(kv->key, kv->key_bytes, hashing->sum);
     hashing->sum = XXH3_64bits_withSeed(kv->value, kv->value_bytes, hashing->sum);
+}
+
+static void begin_hash_page(void *ctx)
+{
+    struct hashing *hashing = ((struct rpc *)ctx)->state;
+
+    hashing->sum = hashing->sum_before;
+    hashing->page_bytes = 0;
+}
+
+static bool take_to_hash(void *ctx, const struct ms_kv *kv)
+{
+    struct hashing *hashing = ((struct rpc *)ctx)->state;
+
+    if (hashing->page_bytes >= HASH_PAGE_BYTES) {
+        memcpy(hashing->next, kv->key, kv->key_bytes);
+        hashing->next_bytes = kv->key_bytes;
+        return false;
+    }
+    add_to_hash(hashing, kv);
+    return true;
 }
 
 static void on_hash_page(struct rpc *rpc, const struct store_result *result);
@@ -169,28 +193,23 @@ static void on_hash_page(struct rpc *rpc, const struct store_result *result);
 static void read_hash_page(struct rpc *rpc)
 {
     static const uint8_t open_end;
-    const struct hashing *hashing = rpc->state;
+    static const struct store_visitor visitor = {.begin = begin_hash_page, .take = take_to_hash};
+    struct hashing *hashing = rpc->state;
 
+    if (!rpc->hurries) {
+        rpc->started = ms_clock_now(); /* the node's deadline is for a page, not for all there is */
+    }
+    hashing->sum_before = hashing->sum;
     rpc->op.range = (struct ms_key_range){
         .key = hashing->next, .key_bytes = hashing->next_bytes, .end = &open_end, .end_bytes = 1};
-    rpc_operate(rpc, true, on_hash_page);
+    rpc_visit(rpc, &visitor, on_hash_page);
 }
 
 static void on_hash_page(struct rpc *rpc, const struct store_result *result)
 {
     const bool has_more = (result->op->flags & MS_OP_RESULT_MORE) != 0;
-    struct ms_kv_list kvs = result->op->kvs;
-    struct hashing *hashing = rpc->state;
-    struct ms_kv kv;
+    const struct hashing *hashing = rpc->state;
 
-    while (ms_kv_list_next(&kvs, &kv)) {
-        if (has_more && kvs.count == 0) { /* the last key of a page begins the next */
-            memcpy(hashing->next, kv.key, kv.key_bytes);
-            hashing->next_bytes = kv.key_bytes;
-        } else {
-            add_to_hash(hashing, &kv);
-        }
-    }
     if (rpc->op.get.revision == 0) {
         rpc->op.get.revision = result->op->revision; /* all of it as of one moment */
     }
@@ -225,7 +244,7 @@ void v3_maintenance_hash(struct rpc *rpc)
     hashing->sum = 1;        /* a store without keys has a hash as well: clients take 0 for none */
     hashing->next_bytes = 1; /* no key comes before the zero byte */
     rpc->state = hashing;
-    rpc->op = (struct ms_op){.kind = MS_OP_RANGE, .get = {.limit = HASH_KEYS}};
+    rpc->op = (struct ms_op){.kind = MS_OP_RANGE};
     if (rpc->reply.call->id == V3_CALL_HASH_KV && request->revision > 0) {
         rpc->op.get.revision = (uint64_t)request->revision;
     }

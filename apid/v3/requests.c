@@ -16,12 +16,16 @@
  */
 #define REQUEST_ROOM(body_bytes) ((body_bytes) + ((size_t)1 << 20))
 /* And an answer, for the struct that stands for each key. */
-#define ANSWER_ROOM ((size_t)64 << 20)
+#define ANSWER_ROOM ((size_t)MS_READ_BODY_MAX)
 /* And a message beside its value. */
 #define MESSAGE_SLACK_BYTES ((size_t)512 << 10)
 
 /* While so much of a stream's answers is unread, its requests wait. */
 #define UNREAD_BYTES_MAX ((size_t)4 << 20)
+
+/* Requests that are taken from a stream in a row, and such rows that a turn of the loop resumes. */
+#define ROW_REQUESTS_MAX 64
+#define TURN_ROWS_MAX    16
 
 static rpc_handler *const handlers[V3_CALL_COUNT] = {
     [V3_CALL_RANGE] = v3_kv_range,
@@ -230,7 +234,7 @@ static void rest(struct rpc *rpc)
 
 static bool may_take(const struct rpc *rpc)
 {
-    return !rpc->is_busy &&
+    return !rpc->is_busy && !ms_queue_holds(&rpc->yielded) &&
            (!rpc->has_sent || http_unsent(rpc->reply.exchange) <= UNREAD_BYTES_MAX);
 }
 
@@ -243,13 +247,25 @@ void rpc_go_on(struct rpc *rpc)
         return; /* the loop that took the last request goes on, further up on the stack */
     }
     v3->turn = &turn;
-    while (turn.rpc != NULL && may_take(rpc)) {
-        if (!take_request(rpc)) {
+    for (unsigned taken = 0; turn.rpc != NULL && may_take(rpc); taken++) {
+        if (taken == ROW_REQUESTS_MAX) {
+            ms_queue_append(&v3->yielded, &rpc->yielded);
+        } else if (!take_request(rpc)) {
             rest(rpc);
             break;
         }
     }
     v3->turn = turn.outer;
+}
+
+void requests_resume(struct v3 *v3)
+{
+    struct ms_queue_node *node;
+
+    for (unsigned i = 0; i < TURN_ROWS_MAX && (node = ms_queue_first(&v3->yielded)) != NULL; i++) {
+        ms_queue_remove(node);
+        rpc_go_on(MS_QUEUE_OWNER(node, struct rpc, yielded));
+    }
 }
 
 /* ---- their bytes ----------------------------------------------------------------------------- */
@@ -318,6 +334,9 @@ void requests_drop(struct rpc *rpc)
 
     if (turn != NULL) {
         turn->rpc = NULL;
+    }
+    if (ms_queue_holds(&rpc->yielded)) {
+        ms_queue_remove(&rpc->yielded);
     }
     free(rpc->inbox);
 }

@@ -15,4 +15,7 @@ size_t requests_take(void *memory, const uint8_t *body, size_t len_bytes, bool i
 /* The call is over: nothing more is taken, and what waits is freed. */
 void requests_drop(struct rpc *rpc);
 
+/* Another turn: goes on with some of the streams that have yielded. */
+void requests_resume(struct v3 *v3);
+
 #endif

@@ -200,9 +200,7 @@ void rpc_propose(struct rpc *rpc, const struct ms_command *command, rpc_next *ne
 static void read(struct rpc *rpc, const struct store_reading *reading)
 {
     rpc->reading = *reading;
-    if (!store_read_now(rpc->v3->store, &rpc->reading)) {
-        store_read(rpc->v3->store, &rpc->reading);
-    }
+    store_read(rpc->v3->store, &rpc->reading);
 }
 
 void rpc_operate(struct rpc *rpc, bool serializable, rpc_next *next)
@@ -230,6 +228,14 @@ void rpc_confirm(struct rpc *rpc, rpc_next *next)
     rpc->op = (struct ms_op){
         .kind = MS_OP_RANGE, .flags = MS_OP_COUNT_ONLY, .range = {.key = &any_key, .key_bytes = 1}};
     rpc_operate(rpc, false, next);
+}
+
+void rpc_visit(struct rpc *rpc, const struct store_visitor *visitor, rpc_next *next)
+{
+    read(rpc, &(struct store_reading){.call = ask(rpc, &rpc->reading.call, on_store, next),
+                                      .op = &rpc->op,
+                                      .serializable = true,
+                                      .visitor = visitor});
 }
 
 void rpc_read_leases(struct rpc *rpc, rpc_next *next)

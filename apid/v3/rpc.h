@@ -49,15 +49,16 @@ struct rpc {
     uint8_t *spent;          /* owned; what the request that is being answered points into, if not
                               * the inbox: the one before, or what a message was unpacked to */
     size_t unpacked_bytes;   /* of spent, if it is the latter */
-    struct ms_queue_node stream; /* in v3->streams, if it may last */
-    struct ms_queue_node packed; /* in v3->packed */
-    bool is_last;                /* no more come than are there */
-    bool has_taken;              /* one at least */
-    bool has_sent;               /* a piece of the answer */
-    bool is_busy;                /* a request is being answered */
-    bool hurries;                /* the client waits for less than the node would */
-    bool wants_leader;           /* of a call that may last */
-    struct ms_instant deadline;  /* likewise: when its client gives up; 0: never */
+    struct ms_queue_node stream;  /* in v3->streams, if it may last */
+    struct ms_queue_node packed;  /* in v3->packed */
+    struct ms_queue_node yielded; /* in v3->yielded */
+    bool is_last;                 /* no more come than are there */
+    bool has_taken;               /* one at least */
+    bool has_sent;                /* a piece of the answer */
+    bool is_busy;                 /* a request is being answered */
+    bool hurries;                 /* the client waits for less than the node would */
+    bool wants_leader;            /* of a call that may last */
+    struct ms_instant deadline;   /* likewise: when its client gives up; 0: never */
     rpc_next *next;
     struct store_call *asked; /* under way; NULL: nothing */
     union {
@@ -78,6 +79,9 @@ void rpc_operate(struct rpc *rpc, bool serializable, rpc_next *next);
 
 /* Goes on when this member knows all that was decided until now. */
 void rpc_confirm(struct rpc *rpc, rpc_next *next);
+
+/* Shows the keys of rpc->op, a range, as this member has them. The visitor's ctx is the call. */
+void rpc_visit(struct rpc *rpc, const struct store_visitor *visitor, rpc_next *next);
 
 /* Asks rpc->lease_read. */
 void rpc_read_leases(struct rpc *rpc, rpc_next *next);

@@ -7,6 +7,7 @@
 
 #include "apid/v3/json.h"
 #include "apid/v3/proto.h"
+#include "apid/v3/requests.h"
 #include "apid/v3/rpc.h"
 #include "apid/v3/streams.h"
 #include "apid/v3/unpack.h"
@@ -15,17 +16,21 @@ void v3_init(struct v3 *v3)
 {
     ms_queue_init(&v3->streams);
     ms_queue_init(&v3->packed);
+    ms_queue_init(&v3->yielded);
 }
 
 void v3_pump(struct v3 *v3, struct ms_instant now)
 {
     unpack_waiting(v3);
+    requests_resume(v3);
     streams_look(v3, now);
 }
 
 int v3_next_due_ms(const struct v3 *v3, struct ms_instant now)
 {
-    return ms_queue_is_empty(&v3->packed) ? streams_next_due_ms(v3, now) : 0;
+    return ms_queue_is_empty(&v3->packed) && ms_queue_is_empty(&v3->yielded)
+               ? streams_next_due_ms(v3, now)
+               : 0;
 }
 
 static bool starts_with(const struct request_text *text, const char *start)

@@ -46,6 +46,7 @@ struct v3 {
     struct ms_instant deadline; /* none of theirs is earlier; 0: they have none */
     size_t renewals;            /* of leases, under way */
     bool is_draining;           /* the process is about to stop, and streams end: to be set then */
+    struct ms_queue yielded;    /* streams that have more requests, and let others go first */
     struct ms_queue packed;     /* calls whose request is to be unpacked in the next turn */
     size_t unpacked_in_turn;
     size_t unpacked_bytes; /* of requests that are not answered yet */

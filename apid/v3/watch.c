@@ -243,6 +243,7 @@ static struct watcher *create(struct rpc *rpc)
     rpc->lasts = true;
     rpc->on_sent = on_sent;
     rpc->on_over = on_over;
+    http_mind_client(rpc->reply.exchange); /* there may never be anything to say to it */
     return watcher;
 }
 

@@ -14,6 +14,9 @@
 /* More than apid ever needs for what is done here; each case once took hundreds. */
 #define MEMORY_MAX_KB (100 << 10)
 
+/* What it may hold beside that of answers that are not read; of streams half as much. */
+#define ANSWERS_MAX_KB (256 << 10)
+
 SYSTEM_SUITE(http2);
 
 /* RFC 9113 6: the types of frames, and flags. */
@@ -33,6 +36,7 @@ enum {
 /* GET and PUT, scheme http, authority x (RFC 7541 6); the path follows. */
 static const char get[] = "\x82\x86\x01\x01x\x04";
 static const char put[] = "\x02\x03PUT\x86\x01\x01x\x04";
+static const char post[] = "\x83\x86\x01\x01x\x04";
 static const char window_closed[] = "\0\x04\0\0\0";
 
 /* Writes a frame to room, and returns its length. */
@@ -82,8 +86,8 @@ static int greet(const void *settings, size_t len_bytes)
     return fd;
 }
 
-/* No worker was replaced, others are served, and apid never held much. */
-static void assert_unharmed(void)
+/* No worker was replaced, others are served, and apid never held more. */
+static void assert_unharmed_within(long max_kb)
 {
     const struct admin_worker apid = admin_worker(&node, "apid");
     char path[64];
@@ -102,8 +106,15 @@ static void assert_unharmed(void)
     }
     (void)fclose(file);
 #ifndef MS_SANITIZED
-    cr_assert_leq(most_kb, MEMORY_MAX_KB);
+    cr_assert_leq(most_kb, max_kb, "apid has held %ld kB", most_kb);
+#else
+    (void)max_kb;
 #endif
+}
+
+static void assert_unharmed(void)
+{
+    assert_unharmed_within(MEMORY_MAX_KB);
 }
 
 /* The node ends the connection with a GOAWAY of this code. */
@@ -249,5 +260,116 @@ Test(http2, idle_frames)
         assert_sent_away(fd, 11); /* ENHANCE_YOUR_CALM */
     }
     assert_unharmed();
+    node_finish(&node);
+}
+
+/* Reads up to the next frame of this type. False: the connection has ended. */
+static bool await_frame(int fd, int type)
+{
+    static char payload[1 << 16];
+    uint8_t head[9];
+
+    while (recv(fd, head, sizeof(head), MSG_WAITALL) == sizeof(head)) {
+        const size_t len_bytes = (size_t)head[1] << 8 | head[2];
+
+        if (len_bytes > 0 && recv(fd, payload, len_bytes, MSG_WAITALL) <= 0) {
+            break;
+        }
+        if (head[3] == type) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Waits until the node has seen all that was sent, or has had enough of it. */
+static void await_seen(int fd)
+{
+    (void)send_frame(fd, PING, 0, 0, "8 bytes.", 8);
+    (void)await_frame(fd, PING);
+}
+
+static void close_all(const int *fds, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        (void)close(fds[i]);
+    }
+}
+
+static void put_megabyte(void)
+{
+    static char value[1000001];
+
+    memset(value, 'v', sizeof(value) - 1);
+    ASSERT_STATUS(http_put(client, "/big", value, &answer), 204);
+}
+
+/* Each is within the limit of one head, and waits for its body. */
+Test(http2, heads_that_expand_on_all_streams)
+{
+    static const char start[] = "\x83\x86\x01\x01x\x04\x02/k\x40\x01z";
+    char head[1800];
+    int fds[4];
+
+    memset(head, 0xbe, sizeof(head));
+    memcpy(head, start, sizeof(start));
+    node_start(&node, NULL);
+    for (size_t i = 0; i < sizeof(fds) / sizeof(fds[0]); i++) {
+        fds[i] = greet("", 0);
+        for (uint32_t id = 1; id < 2000; id += 2) {
+            (void)send_frame(fds[i], HEADERS, END_HEADERS, id, head, sizeof(head));
+        }
+        await_seen(fds[i]);
+    }
+    assert_unharmed();
+    close_all(fds, sizeof(fds) / sizeof(fds[0]));
+    node_finish(&node);
+}
+
+/* A connection with as many calls as there may be, and no window for their answers. */
+static int call_without_window(const char *path, const char *body)
+{
+    const int fd = greet(window_closed, 6);
+
+    for (uint32_t id = 1; id < 2000; id += 2) {
+        (void)send_request(fd, post, sizeof(post) - 1, path, 0, id);
+        (void)send_frame(fd, DATA, END_STREAM, id, body, strlen(body));
+    }
+    return fd;
+}
+
+/* They take steps, so many are begun before the first answer shows that nobody reads. */
+Test(http2, ranges_that_nobody_takes)
+{
+    int fd;
+
+    node_start(&node, NULL);
+    put_megabyte();
+    fd = call_without_window("/v3/kv/range", "{\"key\":\"Lw==\",\"range_end\":\"MA==\"}");
+    await_seen(fd);
+    do {
+        ASSERT_STATUS(http_get(client, "/metrics", &answer), 200);
+    } while (strstr(answer.body, "\nmetastore_http_requests_in_flight 0\n") == NULL);
+    assert_unharmed_within(ANSWERS_MAX_KB + MEMORY_MAX_KB);
+    (void)close(fd);
+    node_finish(&node);
+}
+
+Test(http2, events_that_nobody_takes)
+{
+    int fds[3];
+
+    node_start(&node, NULL);
+    for (size_t i = 0; i < sizeof(fds) / sizeof(fds[0]); i++) {
+        fds[i] = call_without_window("/v3/watch", "{\"create_request\":{\"key\":\"L2JpZw==\"}}");
+        for (int created = 0; created < 1000; created++) {
+            cr_assert(await_frame(fds[i], HEADERS));
+        }
+    }
+    for (int i = 0; i < 5; i++) {
+        put_megabyte();
+    }
+    assert_unharmed_within(ANSWERS_MAX_KB / 2 + MEMORY_MAX_KB);
+    close_all(fds, sizeof(fds) / sizeof(fds[0]));
     node_finish(&node);
 }

@@ -1,0 +1,197 @@
+/*
+ * Clients of etcd's API that ask for very much, or leave in the middle of it.
+ */
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "tests/system/fixture.h"
+
+SYSTEM_SUITE(etcd_limits);
+
+#define ALL_KEYS  "\"key\":\"AA==\",\"range_end\":\"AA==\""
+#define COUNT_ALL "{\"request_range\":{" ALL_KEYS ",\"count_only\":true}},"
+
+static char text[1 << 20];
+
+static int call(const char *path, const char *body)
+{
+    return send_with("POST", path, body, NULL);
+}
+
+/* Sends a request on a connection of its own, and returns that. */
+static int begin_call(const char *path, const char *body)
+{
+    const int fd = http_raw_connect(node.port);
+
+    cr_assert_gt(
+        dprintf(fd,
+                "POST %s HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: %zu\r\n\r\n",
+                path, strlen(body)),
+        0);
+    cr_assert(http_raw_send(fd, body, strlen(body)));
+    return fd;
+}
+
+static bool is_answered(int fd, int wait_ms)
+{
+    return poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, wait_ms) == 1;
+}
+
+/* Asks until the answer has this in it. */
+static void await(const char *path, const char *body, const char *wanted)
+{
+    for (int waited_ms = 0; waited_ms < NODE_DEADLINE_MS; waited_ms += 5) {
+        ASSERT_STATUS(send_with(body != NULL ? "POST" : "GET", path, body, NULL), 200);
+        if (strstr(answer.body, wanted) != NULL) {
+            return;
+        }
+        (void)poll(NULL, 0, 5);
+    }
+    cr_assert_fail("%s never says %s", path, wanted);
+}
+
+static const char *repeat(const char *before, const char *part, size_t times, const char *behind)
+{
+    char *at = stpcpy(text, before);
+
+    for (size_t i = 0; i < times; i++) {
+        at = stpcpy(at, part);
+    }
+    (void)stpcpy(at, behind);
+    return text;
+}
+
+static void put_hundreds(unsigned count)
+{
+    char *at = text;
+    char path[32];
+
+    for (unsigned i = 0; i < 100; i++) {
+        at += snprintf(at, 16, "%c\"%u\":\"\"", i == 0 ? '{' : ',', i);
+    }
+    (void)stpcpy(at, "}");
+    for (unsigned i = 0; i < count; i++) {
+        (void)snprintf(path, sizeof(path), "/%u/", i);
+        ASSERT_STATUS(send_with("PATCH", path, text, NULL), 200);
+    }
+}
+
+/* ---- much ------------------------------------------------------------------------------------ */
+
+static void look_at_many_keys(void)
+{
+    unsigned served = 0;
+    bool closed;
+    int fd;
+
+    put_hundreds(100);
+    fd = begin_call("/v3/kv/txn", repeat("{\"success\":[", COUNT_ALL, 127,
+                                         "{\"request_range\":{\"key\":\"eA==\"}}]}"));
+    for (; !is_answered(fd, 0); served++) {
+        ASSERT_STATUS(http_get(client, "/0/0", &answer), 200);
+    }
+    cr_assert_gt(served, 3, "others had to wait");
+    (void)http_raw_read(fd, text, sizeof(text), NODE_DEADLINE_MS, &closed);
+    cr_assert_not_null(strstr(text, "\"count\":\"10000\""), "%s", text);
+    (void)close(fd);
+    /* One that writes cannot pause. */
+    ASSERT_STATUS(call("/v3/kv/txn", repeat("{\"success\":[", COUNT_ALL, 127,
+                                            "{\"request_put\":{\"key\":\"eA==\"}}]}")),
+                  400);
+}
+
+static void read_large_values(void)
+{
+    char *hash;
+
+    for (char path[] = "/a"; path[1] < 'a' + 20; path[1]++) {
+        ASSERT_STATUS(http_put(client, path, repeat("", "v", 1000000, ""), &answer), 204);
+    }
+    ASSERT_STATUS(call("/v3/kv/range", "{" ALL_KEYS "}"), 200);
+    cr_assert_gt(answer.body_bytes, 20000000 / 3 * 4);
+    ASSERT_STATUS(call("/v3/maintenance/hash", "{}"), 200);
+    hash = strstr(answer.body, "\"hash\"");
+    cr_assert_not_null(hash);
+    (void)snprintf(text, sizeof(text), "%.*s", (int)strcspn(hash, ",}"), hash);
+    ASSERT_STATUS(http_put(client, "/z", "the last page", &answer), 204);
+    ASSERT_STATUS(call("/v3/maintenance/hash", "{}"), 200);
+    cr_assert_null(strstr(answer.body, text));
+}
+
+Test(etcd_limits, much_is_read_from_memory)
+{
+    node_start(&node, "--request-timeout", "60s", NULL);
+    look_at_many_keys();
+    read_large_values();
+    node_finish(&node);
+}
+
+#if MS_ROCKSDB
+Test(etcd_limits, much_is_read_from_rocksdb)
+{
+    node_start(&node, "--request-timeout", "60s", "--storage", "rocksdb", NULL);
+    look_at_many_keys();
+    read_large_values();
+    node_finish(&node);
+}
+#endif
+
+/* ---- streams --------------------------------------------------------------------------------- */
+
+Test(etcd_limits, a_stream_of_many_requests_lets_others_in)
+{
+    unsigned served = 0;
+    int fd;
+
+    node_start(&node, NULL);
+    fd = begin_call("/v3/watch", repeat("", "{}", 500000, "{\"create_request\":{}}"));
+    await("/metrics", NULL, "\nmetastore_watch_streams 1\n");
+    for (; !is_answered(fd, 0); served++) {
+        ASSERT_STATUS(http_get(client, "/version", &answer), 200);
+    }
+    cr_assert_gt(served, 3, "others had to wait");
+    (void)close(fd);
+    node_finish(&node);
+}
+
+Test(etcd_limits, a_watcher_that_was_never_told_anything_leaves)
+{
+    int fd;
+
+    node_start(&node, NULL);
+    fd = begin_call("/v3/watch", "{}");
+    await("/metrics", NULL, "\nmetastore_watch_streams 1\n");
+    (void)close(fd);
+    await("/metrics", NULL, "\nmetastore_watch_streams 0\n");
+    node_finish(&node);
+}
+
+Test(etcd_limits, who_leaves_while_getting_in_line_is_taken_out)
+{
+    node_start(&node, NULL);
+    ASSERT_STATUS(call("/v3/lock/lock", "{\"name\":\"TA==\"}"), 200);
+    ASSERT_STATUS(call("/v3/lease/grant", "{\"TTL\":600,\"ID\":77}"), 200);
+    (void)close(begin_call("/v3/lock/lock", "{\"name\":\"TA==\",\"lease\":77}"));
+    await("/v3/kv/range", "{" ALL_KEYS "}", "\"revision\":\"4\"");
+    cr_assert_not_null(strstr(answer.body, "\"count\":\"1\""), "%s", answer.body);
+    node_finish(&node);
+}
+
+Test(etcd_limits, renewals_without_a_pause_do_not_delay_a_stop)
+{
+    static char reply[16 << 20]; /* far less than all answers */
+    bool closed;
+    int fd;
+
+    node_start(&node, NULL);
+    fd = begin_call("/v3/lease/keepalive", repeat("", "{}", 500000, ""));
+    cr_assert(is_answered(fd, NODE_DEADLINE_MS));
+    cr_assert_eq(kill(node.pid, SIGTERM), 0);
+    (void)http_raw_read(fd, reply, sizeof(reply), NODE_DEADLINE_MS, &closed);
+    cr_assert_not_null(strstr(reply, "etcdserver: server stopped"));
+    (void)close(fd);
+    cr_assert_eq(node_wait_exit(&node, NODE_DEADLINE_MS), 0);
+    node_finish(&node);
+}
