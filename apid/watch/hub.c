@@ -97,6 +97,7 @@ static bool give(struct round *round, struct watch *watch)
         if (watch->open != NULL) {
             watch->open->watch = watch;
             ms_queue_append(&round->hub->open, &watch->open->node);
+            ms_queue_append(&watch->stream->messages, &watch->open->own);
         }
     }
     return round->copy != NULL && watch->open != NULL &&

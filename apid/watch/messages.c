@@ -83,6 +83,7 @@ static void count_queued(struct watch_stream *stream, size_t bytes)
 static void unqueue(struct message *message)
 {
     ms_queue_remove(&message->node);
+    ms_queue_remove(&message->own);
     message->stream->queued_bytes -= message->bytes;
     message->stream->hub->queued_bytes -= message->bytes;
 }
@@ -144,6 +145,7 @@ void message_ready(struct message *message)
         ms_queue_remove(&message->node);
     } else {
         count_queued(stream, message->bytes);
+        ms_queue_append(&stream->messages, &message->own);
     }
     message->watch = NULL;
     ms_queue_append(&stream->hub->ready, &message->node);
@@ -223,30 +225,22 @@ void messages_send(struct watch_hub *hub)
     hub->speaking = NULL;
 }
 
-static void forget_in(struct ms_queue *queue, const struct watch_stream *stream, int64_t id)
+void messages_forget(struct watch_stream *stream, int64_t id)
 {
-    struct ms_queue_node *node = ms_queue_first(queue);
+    struct ms_queue_node *node = ms_queue_first(&stream->messages);
 
+    if (stream->hub->speaking == stream && id == WATCH_ALL) {
+        stream->hub->speaking = NULL;
+    }
     while (node != NULL) {
-        struct message *message = MS_QUEUE_OWNER(node, struct message, node);
+        struct message *message = MS_QUEUE_OWNER(node, struct message, own);
 
-        node = ms_queue_next(queue, node);
-        if (message->stream == stream && (id == WATCH_ALL || message->id == id)) {
+        node = ms_queue_next(&stream->messages, node);
+        if (id == WATCH_ALL || message->id == id) {
             if (message->watch != NULL) {
                 message->watch->open = NULL;
             }
             message_destroy(message);
         }
     }
-}
-
-void messages_forget(struct watch_stream *stream, int64_t id)
-{
-    struct watch_hub *hub = stream->hub;
-
-    if (hub->speaking == stream && id == WATCH_ALL) {
-        hub->speaking = NULL;
-    }
-    forget_in(&hub->open, stream, id);
-    forget_in(&hub->ready, stream, id);
 }

@@ -46,6 +46,7 @@ enum message_kind {
 /* Something to be said to a stream. */
 struct message {
     struct ms_queue_node node; /* in open or ready */
+    struct ms_queue_node own;  /* and then in stream->messages */
     struct watch *watch;       /* while it is open */
     struct watch_stream *stream;
     enum message_kind kind;

@@ -235,6 +235,7 @@ void watch_stream_init(struct watch_hub *hub, struct watch_stream *stream)
         .calls = stream->calls, .ctx = stream->ctx, .pace = stream->pace, .hub = hub};
     ms_queue_init(&stream->watches);
     ms_queue_init(&stream->parked);
+    ms_queue_init(&stream->messages);
     hub->stream_count++;
     look_later(stream, ms_clock_now());
 }

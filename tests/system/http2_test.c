@@ -373,3 +373,22 @@ Test(http2, events_that_nobody_takes)
     close_all(fds, sizeof(fds) / sizeof(fds[0]));
     node_finish(&node);
 }
+
+/* Each of them ends its watch while all the others are yet to be told. */
+Test(http2, many_observers_lose_their_leader)
+{
+    int fds[30];
+
+    node_start(&node, NULL);
+    ASSERT_STATUS(http_put(client, "/e/1", "leader", &answer), 204);
+    for (size_t i = 0; i < sizeof(fds) / sizeof(fds[0]); i++) {
+        fds[i] = call_without_window("/v3/election/observe", "{\"name\":\"L2U=\"}");
+        for (int told = 0; told < 1000; told++) {
+            cr_assert(await_frame(fds[i], HEADERS));
+        }
+    }
+    ASSERT_STATUS(http_delete(client, "/e/1", &answer), 204);
+    assert_unharmed_within(5 * MEMORY_MAX_KB);
+    close_all(fds, sizeof(fds) / sizeof(fds[0]));
+    node_finish(&node);
+}
