@@ -48,7 +48,8 @@ static inline bool free_port_claim(uint16_t port)
     return true;
 }
 
-/* Whether nobody has it now. Ends of old connections do not count: a node binds in spite of them.
+/*
+ * Whether nobody has it now. Ends of old connections do not count: a node binds in spite of them.
  */
 static inline bool free_port_is_unused(uint16_t port)
 {

@@ -91,7 +91,7 @@ static void on_progress(void *ctx, int64_t id, uint64_t revision)
     say(ctx, text);
 }
 
-/* Whoever asks again from there gets 410. */
+/* A client that asks again from there gets 410. */
 static void on_compacted(void *ctx, int64_t id, uint64_t compact_revision)
 {
     struct follower *follower = ctx;

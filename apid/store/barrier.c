@@ -141,8 +141,8 @@ static raft_index lowest_wanted(const struct barrier *barrier)
 }
 
 /*
- * Serves what has waited long enough, while there is time; the others stay. Whoever is served may
- * remove any other read, so nothing but the queues remembers them.
+ * Serves what has waited long enough, while there is time; the others stay. A reader that is served
+ * may remove any other read, so nothing but the queues remembers them.
  */
 static void serve_applied(struct barrier *barrier, raft_index applied)
 {

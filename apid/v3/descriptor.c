@@ -35,7 +35,8 @@ static const uint32_t types_of_kinds[] = {
 
 /* ---- names ----------------------------------------------------------------------------------- */
 
-/* What stands behind the scope and a dot; NULL: the name is of another scope, or one inside of it.
+/*
+ * What stands behind the scope and a dot; NULL: the name is of another scope, or one inside of it.
  */
 static const char *name_in(const char *name, const char *scope)
 {
@@ -162,8 +163,7 @@ const struct v3_file *v3_file_by_symbol(struct v3_span symbol)
     return is_known ? file_of(symbol) : NULL;
 }
 
-/* ---- describing them: each false if the arena is full -----------------------------------------
- */
+/* ---- describing them: each false if the arena is full ---------------------------------------- */
 
 static bool describe_enumeration(const struct v3_enumeration *from, struct v3_arena *arena,
                                  struct v3_enum_descriptor *out)

@@ -101,8 +101,7 @@ void watch_stream_has_room(struct watch_stream *stream)
     ms_queue_append_all(&stream->hub->behind, &stream->parked);
 }
 
-/* ---- reading ----------------------------------------------------------------------------------
- */
+/* ---- reading --------------------------------------------------------------------------------- */
 
 /* Gives what was found to the client, but for the events behind the first ones. */
 static void say(struct reader *reader, size_t count, uint64_t revision)

@@ -17,8 +17,7 @@
 
 static const uint8_t end_of_all[] = {0};
 
-/* ---- who wants it -----------------------------------------------------------------------------
- */
+/* ---- who wants it ---------------------------------------------------------------------------- */
 
 uint64_t hub_hash_key(const struct watch_hub *hub, const uint8_t *key, size_t key_bytes)
 {
@@ -64,8 +63,7 @@ static bool is_wanted(void *ctx, const uint8_t *key, size_t key_bytes)
            !ranges_find(&hub->ranges, key, key_bytes, stop_at_range, NULL);
 }
 
-/* ---- giving it out ----------------------------------------------------------------------------
- */
+/* ---- giving it out --------------------------------------------------------------------------- */
 
 /* An event on its way to all who want it. */
 struct round {
@@ -169,10 +167,10 @@ static int take(void *ctx, const struct ms_event *event)
     return MS_OK;
 }
 
-/* ---- reading it -------------------------------------------------------------------------------
- */
+/* ---- reading it ------------------------------------------------------------------------------ */
 
-/* What comes next was compacted: each watch finds out for itself whether it has missed something.
+/*
+ * What comes next was compacted: each watch finds out for itself whether it has missed something.
  */
 static void lose_touch(struct watch_hub *hub)
 {
@@ -260,8 +258,7 @@ static void read_on(struct watch_hub *hub)
     store_read(hub->options.store, &hub->reading);
 }
 
-/* ---- the turn of the loop ---------------------------------------------------------------------
- */
+/* ---- the turn of the loop -------------------------------------------------------------------- */
 
 bool watch_is_ready(const struct watch_hub *hub)
 {
@@ -366,8 +363,7 @@ void watch_drain(struct watch_hub *hub)
     hub->is_draining = true;
 }
 
-/* ---- life -------------------------------------------------------------------------------------
- */
+/* ---- life ------------------------------------------------------------------------------------ */
 
 int watch_create(const struct watch_options *options, struct watch_hub **out, struct ms_err *err)
 {

@@ -7,8 +7,7 @@
 
 #include "apid/watch/private.h"
 
-/* ---- events -----------------------------------------------------------------------------------
- */
+/* ---- events ---------------------------------------------------------------------------------- */
 
 /* Copies key and value to dst, and lets kv point there. Returns what is behind them. */
 static uint8_t *keep(struct ms_kv *kv, uint8_t *dst)
@@ -55,8 +54,7 @@ void event_release(struct watch_event *event)
     }
 }
 
-/* ---- messages ---------------------------------------------------------------------------------
- */
+/* ---- messages -------------------------------------------------------------------------------- */
 
 struct message *message_create(const struct watch *watch, enum message_kind kind, uint64_t revision)
 {
@@ -151,8 +149,7 @@ void message_ready(struct message *message)
     ms_queue_append(&stream->hub->ready, &message->node);
 }
 
-/* ---- saying them ------------------------------------------------------------------------------
- */
+/* ---- saying them ----------------------------------------------------------------------------- */
 
 /* How many events, from the first on, go into one part. */
 static size_t part_of(const struct message *message, size_t first)

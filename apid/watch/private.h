@@ -157,8 +157,7 @@ static inline struct ms_key_range watch_range(const struct watch *watch)
                                  .end_bytes = watch->end_bytes};
 }
 
-/* ---- hub.c ------------------------------------------------------------------------------------
- */
+/* ---- hub.c ----------------------------------------------------------------------------------- */
 
 /* Whether all up to its first unknown revision was given out already: then it is behind. */
 static inline bool hub_has_passed(const struct watch_hub *hub, uint64_t from)
@@ -177,8 +176,7 @@ void hub_ask_anew(struct watch_hub *hub);
 
 uint64_t hub_hash_key(const struct watch_hub *hub, const uint8_t *key, size_t key_bytes);
 
-/* ---- streams.c --------------------------------------------------------------------------------
- */
+/* ---- streams.c ------------------------------------------------------------------------------- */
 
 /* Ends a watch without a word. */
 void watch_remove(struct watch *watch);
@@ -200,8 +198,7 @@ void streams_pump(struct watch_hub *hub, struct ms_instant now);
 void streams_end(struct watch_hub *hub);
 bool streams_next_due(const struct watch_hub *hub, struct ms_instant *out);
 
-/* ---- behind.c ---------------------------------------------------------------------------------
- */
+/* ---- behind.c -------------------------------------------------------------------------------- */
 
 void behind_init(struct watch_hub *hub);
 
@@ -217,8 +214,7 @@ void behind_pump(struct watch_hub *hub, struct ms_instant now);
 /* Whether there is something that behind_pump can do. */
 bool behind_has_work(const struct watch_hub *hub);
 
-/* ---- messages.c -------------------------------------------------------------------------------
- */
+/* ---- messages.c ------------------------------------------------------------------------------ */
 
 /* Its keys and values. */
 size_t event_bytes(const struct ms_event *event);

@@ -21,8 +21,7 @@ static struct watch_stream *stream_of(struct ms_queue_node *node)
     return MS_QUEUE_OWNER(node, struct watch_stream, node);
 }
 
-/* ---- watches ----------------------------------------------------------------------------------
- */
+/* ---- watches --------------------------------------------------------------------------------- */
 
 static uint64_t hash_id(const struct watch_stream *stream, int64_t id)
 {
@@ -215,8 +214,7 @@ bool watch_ignores(const struct watch *watch, const struct ms_event *event)
     return (watch->flags & (event->deleted ? WATCH_NO_DELETES : WATCH_NO_PUTS)) != 0;
 }
 
-/* ---- streams ----------------------------------------------------------------------------------
- */
+/* ---- streams --------------------------------------------------------------------------------- */
 
 static uint64_t pace_ms(const struct watch_hub *hub, enum watch_pace pace)
 {
@@ -276,8 +274,7 @@ bool stream_has_room(const struct watch_stream *stream)
     return stream_bytes(stream) < STREAM_BYTES_MAX;
 }
 
-/* ---- progress ---------------------------------------------------------------------------------
- */
+/* ---- progress -------------------------------------------------------------------------------- */
 
 void watch_stream_ask_progress(struct watch_stream *stream)
 {
@@ -370,8 +367,7 @@ bool streams_next_due(const struct watch_hub *hub, struct ms_instant *out)
     return is_due;
 }
 
-/* ---- the end ----------------------------------------------------------------------------------
- */
+/* ---- the end --------------------------------------------------------------------------------- */
 
 /* on_end takes a stream out of its queue, and no other one. */
 void streams_end(struct watch_hub *hub)

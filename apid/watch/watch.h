@@ -25,8 +25,7 @@
 
 struct watch_hub;
 
-/* ---- what a dialect hears ---------------------------------------------------------------------
- */
+/* ---- what a dialect hears -------------------------------------------------------------------- */
 
 /* Part of a message: borrowed while that is being said. Several watches share one. */
 struct watch_event {
@@ -66,8 +65,7 @@ struct watch_calls {
 
 #define WATCH_ALL (-1)
 
-/* ---- streams ----------------------------------------------------------------------------------
- */
+/* ---- streams --------------------------------------------------------------------------------- */
 
 /* How often a watch with WATCH_PROGRESS hears of it when nothing happens. */
 enum watch_pace {
@@ -108,8 +106,7 @@ void watch_stream_has_room(struct watch_stream *stream);
 /* on_progress for WATCH_ALL follows, when every watch of the stream has been told everything. */
 void watch_stream_ask_progress(struct watch_stream *stream);
 
-/* ---- watches ----------------------------------------------------------------------------------
- */
+/* ---- watches --------------------------------------------------------------------------------- */
 
 enum watch_flag {
     WATCH_PREV_KV = 1,
@@ -151,8 +148,7 @@ uint64_t watch_revision(const struct watch_hub *hub);
 /* The first revision from which on history can be read, as far as is known here. */
 uint64_t watch_oldest_revision(const struct watch_hub *hub);
 
-/* ---- the process around it --------------------------------------------------------------------
- */
+/* ---- the process around it ------------------------------------------------------------------- */
 
 struct watch_options {
     struct store *store;

@@ -15,7 +15,8 @@
 #include "common/kv/events.h"
 #include "common/kv/result.h"
 
-/* More than two of the longest values, which a page may have to hold: a change and the one before.
+/*
+ * More than two of the longest values, which a page may have to hold: a change and the one before.
  */
 #define MS_EVENTS_BODY_MAX (160u * 1024u * 1024u)
 

@@ -42,7 +42,8 @@ struct api_backups {
 /* Whether the message is one of these: BACKUP_READ, BACKUP_END. */
 bool api_backups_takes(enum ms_ipc_type type);
 
-/* As api_reads_handle: MS_OK, or MS_EAGAIN: to be given the same message again; others as of links.
+/*
+ * As api_reads_handle: MS_OK, or MS_EAGAIN: to be given the same message again; others as of links.
  */
 int api_backups_handle(struct api_backups *backups, const struct ms_ipc_message *message,
                        struct ms_link *link);

@@ -9,7 +9,7 @@
 /* Bytes of values that count like looking at one more key. */
 #define WORK_BYTES 4096
 
-/* The engine's error, for whoever has to end the process. */
+/* The engine's error, for the node, which has to end the process. */
 static inline int engine_failed(struct api_reads *reads, int rc, const struct ms_err *cause)
 {
     reads->failure = *cause;

@@ -302,8 +302,7 @@ uint64_t image_acked(const struct image *image)
     return image->acked;
 }
 
-/* ---- what a power cut leaves ------------------------------------------------------------------
- */
+/* ---- what a power cut leaves ----------------------------------------------------------------- */
 
 /* Which of the operations that wait a sector has seen: so many of the oldest. */
 static size_t *draw_sectors(const struct file *file, size_t sectors, uint64_t *random)
@@ -484,8 +483,7 @@ void image_reread(struct image *image, uint32_t file, const char *path)
     free(content.data);
 }
 
-/* ---- the beginning ----------------------------------------------------------------------------
- */
+/* ---- the beginning --------------------------------------------------------------------------- */
 
 static void load_file(struct file *file, int dir_fd, const char *name, size_t bytes)
 {

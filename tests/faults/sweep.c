@@ -74,8 +74,7 @@ static void renew(const struct place *place)
     make_dir(place->memory);
 }
 
-/* ---- what is found ----------------------------------------------------------------------------
- */
+/* ---- what is found --------------------------------------------------------------------------- */
 
 static const char *op_text(const struct op *op, char *dst, size_t dst_bytes)
 {
@@ -159,8 +158,7 @@ static bool is_drawn(struct run *run, uint64_t wanted, uint64_t total)
     return test_random_below(&run->random, total) < wanted;
 }
 
-/* ---- power cuts --------------------------------------------------------------------------------
- */
+/* ---- power cuts ------------------------------------------------------------------------------ */
 
 static const char *cut_text(enum cut cut)
 {
@@ -283,8 +281,7 @@ static bool sweep_cuts(struct run *run)
     return good;
 }
 
-/* ---- kills -------------------------------------------------------------------------------------
- */
+/* ---- kills ----------------------------------------------------------------------------------- */
 
 /* A process is killed before operation number nth; the next one goes on, then power is cut. */
 static bool kill_at(struct run *run, uint64_t nth)
@@ -337,8 +334,7 @@ static bool sweep_kills(struct run *run)
     return good;
 }
 
-/* ---- failing calls -----------------------------------------------------------------------------
- */
+/* ---- failing calls --------------------------------------------------------------------------- */
 
 struct failure {
     enum call call;

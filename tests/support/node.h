@@ -86,7 +86,8 @@ void node_forget_memory(const struct node *node);
 /* At the end of a test that went well: node_stop unless it ended already. */
 void node_finish(struct node *node);
 
-/* After every test: ends and removes what is left; prints the log unless node_finish was reached.
+/*
+ * After every test: ends and removes what is left; prints the log unless node_finish was reached.
  */
 void node_fini(struct node *node);
 

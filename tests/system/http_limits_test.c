@@ -34,7 +34,8 @@ static int exchange(const char *text)
     return http_raw_exchange(node.port, text, strlen(text), reply, sizeof(reply));
 }
 
-/* The same on a connection that stays open: the answer must not wait for the rest of the request.
+/*
+ * The same on a connection that stays open: the answer must not wait for the rest of the request.
  */
 static int exchange_open(const char *text)
 {

@@ -21,7 +21,8 @@
 #define ROUND_PAUSE_MS 50
 #define PATH_BYTES_MAX 64
 
-/* A linearizable read that costs next to nothing, of the key that etcdctl takes for it: "health".
+/*
+ * A linearizable read that costs next to nothing, of the key that etcdctl takes for it: "health".
  */
 #define PROBE "{\"key\":\"aGVhbHRo\",\"count_only\":true}"
 

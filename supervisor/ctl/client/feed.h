@@ -25,7 +25,8 @@ struct feed {
     unsigned failures; /* since a watch was last confirmed */
 };
 
-/* Takes keys, as message_key or message_prefix make them. revision: the first one; 0: from now on.
+/*
+ * Takes keys, as message_key or message_prefix make them. revision: the first one; 0: from now on.
  */
 void feed_init(struct feed *feed, struct client *client, json_t *keys, uint64_t revision);
 

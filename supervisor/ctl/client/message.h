@@ -46,7 +46,8 @@ int message_parse(struct bytes text, json_t **out, struct ms_err *err);
 /* Puts a server's words into err, as harmless text. Returns status. */
 int message_quote(struct bytes words, int status, struct ms_err *err);
 
-/* A 64-bit member, a negative one in two's complement. 0 if there is none, as the API leaves 0 out.
+/*
+ * A 64-bit member, a negative one in two's complement. 0 if there is none, as the API leaves 0 out.
  */
 uint64_t message_get(const json_t *object, const char *name);
 

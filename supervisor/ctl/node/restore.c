@@ -132,7 +132,7 @@ static int check_free(const char *node_dir, struct ms_err *err)
                             "%s is there and not empty: a restore makes a new data dir", node_dir);
 }
 
-/* Whoever has the empty DIR/N, or else what there is above it, is to have what is restored. */
+/* The owner of the empty DIR/N, or else of what there is above it, gets what is restored. */
 static int find_owner(struct restore *restore, struct ms_err *err)
 {
     char present[MS_CONFIG_PATH_BYTES];

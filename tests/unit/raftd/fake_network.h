@@ -23,7 +23,8 @@ struct fake_note {
     uint8_t data[PEERS_NOTE_BYTES_MAX];
 };
 
-/* What the node says about a snapshot transfer, in order: an offer, a frame, or that it gives up.
+/*
+ * What the node says about a snapshot transfer, in order: an offer, a frame, or that it gives up.
  */
 struct fake_transfer {
     peers_transfer transfer;

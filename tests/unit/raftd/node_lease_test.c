@@ -249,7 +249,8 @@ static void had_another_member(struct fake_conf *conf)
     ms_conf_state_encode(&state, conf->bytes);
 }
 
-/* The node that was the other voter until a moment ago may have a lease that counts on this node.
+/*
+ * The node that was the other voter until a moment ago may have a lease that counts on this node.
  */
 Test(node_lease, lone_voter_that_was_started_anew_waits)
 {

@@ -555,7 +555,8 @@ static int produce(int ring_fd, int own_bell, int far_bell, uint64_t random)
     return 0;
 }
 
-/* Both sides sleep whenever they can, thousands of times; each wait that is not ended is a failure.
+/*
+ * Both sides sleep whenever they can, thousands of times; each wait that is not ended is a failure.
  */
 Test(ring, no_wake_up_is_lost_between_processes)
 {

@@ -103,7 +103,8 @@ Test(events, compacted_ones_are_refused)
     cr_assert_eq(seen.count, 0);
 }
 
-/* Pages end for what they hold, and for what they had to look at; one after the other has it all.
+/*
+ * Pages end for what they hold, and for what they had to look at; one after the other has it all.
  */
 Test(events, pages_are_bounded)
 {

@@ -181,7 +181,8 @@ static bool count_change(void *ctx, const struct ms_change *change)
     return true;
 }
 
-/* All changes of a transaction have one revision, and are numbered in the order they are made in.
+/*
+ * All changes of a transaction have one revision, and are numbered in the order they are made in.
  */
 static void run_order(struct machine *m)
 {

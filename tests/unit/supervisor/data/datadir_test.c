@@ -283,8 +283,7 @@ Test(datadir, remembers_that_it_is_in_use)
     datadir_close(&d);
 }
 
-/* ---- looking ----------------------------------------------------------------------------------
- */
+/* ---- looking --------------------------------------------------------------------------------- */
 
 Test(datadir, a_look_tells_what_is_there_and_changes_nothing)
 {

@@ -15,8 +15,7 @@
 
 #include "common/log.h"
 
-/* ---- a disk that stands still, or fails -------------------------------------------------------
- */
+/* ---- a disk that stands still, or fails ------------------------------------------------------ */
 
 static pthread_mutex_t disk_lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t disk_changed = PTHREAD_COND_INITIALIZER;
@@ -62,8 +61,7 @@ static void await_waiter(void)
     (void)pthread_mutex_unlock(&disk_lock);
 }
 
-/* ---- a supervisor's part of it ----------------------------------------------------------------
- */
+/* ---- a supervisor's part of it --------------------------------------------------------------- */
 
 struct use_fixture {
     char root[64];
