@@ -31,6 +31,12 @@ class Locks(NodeCase):
         self.assertEqual(holder.stop(), 9)
         self.assertEqual(self.ctl("list"), "")
 
+    def test_nohup_is_heeded(self):
+        holder = self.spawn("nohup", CTL, "lock", "name")
+        holder.line()
+        holder.send_signal(signal.SIGHUP)
+        self.ctl("lock", "name", "--wait=1", status=CONDITION)
+
     def test_a_lost_lock_ends_the_command_and_its_children(self):
         holder = self.spawn(CTL, "lock", "name", "--", "sh", "-c", "echo $METASTORECTL_KEY; cat; true")
         self.ctl("del", holder.line())

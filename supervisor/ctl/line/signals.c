@@ -12,12 +12,16 @@
 /* Blocks them and has fd (-1: a new one) tell of them. Returns as signalfd does. */
 static int redirect(int fd, bool with_child)
 {
+    struct sigaction hangup;
     sigset_t set;
 
     (void)sigemptyset(&set);
     (void)sigaddset(&set, SIGINT);
     (void)sigaddset(&set, SIGTERM);
-    (void)sigaddset(&set, SIGHUP);
+    /* A blocked signal arrives even if it is ignored, which would undo nohup. */
+    if (sigaction(SIGHUP, NULL, &hangup) != 0 || hangup.sa_handler != SIG_IGN) {
+        (void)sigaddset(&set, SIGHUP);
+    }
     if (with_child) {
         (void)sigaddset(&set, SIGCHLD);
     }

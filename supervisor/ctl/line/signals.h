@@ -10,7 +10,7 @@
 
 /*
  * From now on SIGINT, SIGTERM and SIGHUP make *out_fd (the caller's) readable and do nothing else,
- * so that a command can clean up before it ends.
+ * so that a command can clean up before it ends. A SIGHUP that is ignored stays so.
  */
 int ctl_signals_open(int *out_fd, struct ms_err *err);
 
