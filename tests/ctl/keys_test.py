@@ -41,6 +41,11 @@ class Keys(NodeCase):
         self.assertEqual(self.ctl("list", "/a/"), "")
         self.assertEqual(self.raw("list", "--count", "--revision=2"), "3")
 
+    def test_columns_allow_for_wide_and_combining_characters(self):
+        self.ctl("import", stdin=as_export([("e\u0301", ""), ("日本語", "")]))
+        self.assertEqual(self.ctl("list", "--keys-only").splitlines(),
+                         ["KEY     REVISION", "e\u0301" + " " * 14 + "2", "日本語" + " " * 9 + "2"])
+
     def test_a_page_may_end_in_the_longest_key(self):
         keys = [f"{n:08192}" for n in range(70)]
         self.ctl("import", stdin=as_export((key, "") for key in keys))

@@ -5,6 +5,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <locale.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -29,6 +30,7 @@ void output_init(struct output *output, enum output_format format)
     const bool wants_plain = bytes_of(getenv("NO_COLOR")).len_bytes > 0 ||
                              strcmp(bytes_of(getenv("TERM")).data, "dumb") == 0;
 
+    (void)setlocale(LC_CTYPE, "C.UTF-8"); /* without it, columns are ragged at worst */
     *output = (struct output){.format = format,
                               .is_terminal = is_terminal,
                               .has_colours = is_terminal && !wants_plain,

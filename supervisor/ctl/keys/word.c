@@ -6,6 +6,7 @@
 #include <ctype.h>
 #include <stdint.h>
 #include <string.h>
+#include <wchar.h>
 
 #include "common/hex.h"
 #include "common/utf8.h"
@@ -54,6 +55,16 @@ static size_t emit(FILE *out, const char *text)
     return strlen(text);
 }
 
+/* Of one character; one that the locale does not know is taken to be narrow. */
+static size_t columns_of(const char *text, size_t len_bytes)
+{
+    wchar_t wide;
+    const int columns =
+        mbrtowc(&wide, text, len_bytes, &(mbstate_t){0}) == len_bytes ? wcwidth(wide) : -1;
+
+    return columns < 0 ? 1 : (size_t)columns;
+}
+
 size_t word_print(FILE *out, struct bytes bytes)
 {
     const bool is_quoted = needs_quotes(bytes);
@@ -72,7 +83,7 @@ size_t word_print(FILE *out, struct bytes bytes)
             width += emit(out, text);
         } else {
             (void)emit(out, memcpy(text, bytes.data + at, len_bytes));
-            width++;
+            width += columns_of(text, len_bytes);
             at += len_bytes;
         }
     }

@@ -12,7 +12,7 @@
 
 #include "supervisor/ctl/client/bytes.h"
 
-/* Prints to out (NULL: nowhere) and returns how many characters that takes. */
+/* Prints to out (NULL: nowhere) and returns how many columns that takes, by LC_CTYPE. */
 size_t word_print(FILE *out, struct bytes bytes);
 
 /* Whether a terminal shows them as they are: UTF-8 without controls other than tab and line end. */
