@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "supervisor/ctl/client/message.h"
+#include "supervisor/ctl/keys/word.h"
 #include "supervisor/ctl/line/exits.h"
 #include "supervisor/ctl/line/local.h"
 
@@ -26,6 +27,18 @@ static int exit_status_of(int status)
         }
     }
     return EXIT_FAILURE;
+}
+
+/* It may name a key, or repeat what a server has said. */
+static void print_error(const char *text)
+{
+    if (word_is_text(bytes_of(text))) {
+        (void)fprintf(stderr, "error: %s\n", text);
+        return;
+    }
+    (void)fputs("error: ", stderr);
+    (void)word_print(stderr, bytes_of(text));
+    (void)fputc('\n', stderr);
 }
 
 int task_run(task_fn *command, const struct arguments *arguments)
@@ -63,7 +76,7 @@ int task_run(task_fn *command, const struct arguments *arguments)
     if (rc == MS_EUSAGE) {
         return arguments_refuse(arguments, err.text);
     }
-    (void)fprintf(stderr, "error: %s\n", err.text);
+    print_error(err.text);
     return exit_status_of(rc);
 }
 
