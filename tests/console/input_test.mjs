@@ -45,6 +45,21 @@ scenario('what is not UTF-8, or not plain text, is kept byte for byte', async (t
     await node.has('/lines', '\ufeffa\r\nb\r\nc');
 });
 
+scenario('names in other scripts are found, and their folders keep their order', async (tools) => {
+    const {page, node, item, open} = tools;
+    const cases = [['می\u200cخواهم'], ['山田\u3000太郎'], ['C:\\xy'], ['ΟΔΟΣΤΡΩΜΑ', 'ΟΔΟΣ'],
+        ['İzmir', 'izmir'], ['cafe\u0301', 'caf\u00e9'], ['\x01', '\\x01']];
+    const left = async (text) => (await page.getByRole('heading').getByText(text).boundingBox()).x;
+
+    await open('#keys:/אב/12');
+    assert.ok(await left('אב') < await left('12'));
+    for (const [i, [name, typed = name]] of cases.entries()) {
+        await node.put(`/in/${i}-${encodeURIComponent(name)}`, '');
+        await page.getByLabel('Filter').fill(typed);
+        await item(`/in/${i}-`).waitFor();
+    }
+});
+
 scenario('values of 1 MB are shown, compared, saved and downloaded', async (tools) => {
     const {page, node, value, open, see, press, report} = tools;
     const text = randomBytes(1 << 19).toString('hex').replace(/(.{63})./g, '$1\n');

@@ -51,6 +51,19 @@ export const showKey = (key) =>
 export const parseKey = (text) =>
     fromText(text).replace(/\\x([0-9a-fA-F]{2})/g, (_, hex) => byteOf(hex));
 
+/** A test whether a key has the text in its name, as it is or as it is shown, in any case. */
+export function filterFor(text) {
+    /* Not to lower case, where a sigma depends on what follows it. */
+    const fold = (letters) => letters.toUpperCase().normalize().replaceAll('\u0130', 'I');
+    const spellings = [text, showKey(fromText(text))].map(fold);
+
+    return (key) => {
+        const name = fold(showKey(key));
+
+        return spellings.some((spelling) => name.includes(spelling));
+    };
+}
+
 export const toUrl = (bytes) => bytes.replace(/[^\w/.~-]/g, (byte) => `%${hexOf(byte)}`);
 export const fromUrl = (text) => text.replace(/%([0-9a-f]{2})/gi, (_, hex) => byteOf(hex));
 

@@ -22,6 +22,9 @@ addEventListener('beforeunload', (event) => {
     if (drafts.size > 0) event.preventDefault();
 });
 
+/** Folders keep their order, also if their names are written from right to left. */
+const pathOf = (key) => showKey(key).split(/(\/)/).map((part) => h('bdi', part));
+
 export class Detail {
     #signal;
     #onwrite;
@@ -44,7 +47,7 @@ export class Detail {
         this.#editor = drafts.get(key)?.editor ?? new Editor();
         this.#editor.onedit = () => this.#beginDraft();
         this.#editor.element.hidden = true;
-        this.title = h('h2.mono.name', {tabindex: -1}, showKey(key));
+        this.title = h('h2.mono.name', {tabindex: -1}, pathOf(key));
         this.element = h('div.stack',
             h('section.card', {onkeydown: (event) => this.#onKey(event)},
                 h('div', this.title, h('div.bar', this.#facts, this.#lease)),
@@ -173,7 +176,7 @@ export class Detail {
         ask({
             title: 'Delete this key?',
             body: [
-                h('p.mono', showKey(this.key)),
+                h('p.mono', pathOf(this.key)),
                 h('p', 'It can be brought back for as long as it is in history',
                     base.lease ? ', but without its time to live.' : '.'),
             ],

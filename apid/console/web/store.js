@@ -8,7 +8,7 @@
  * each one is a compare-and-set.
  */
 import {call, Refusal, stream} from './api.js';
-import {showKey} from './bytes.js';
+import {filterFor} from './bytes.js';
 
 const SHORT_PAGE_KEYS = 250;
 const LONG_PAGE_KEYS = 5000;
@@ -91,16 +91,15 @@ export async function level(prefix, limit, signal) {
     }
 }
 
-const matches = (key, text) => showKey(key).toLowerCase().includes(text.toLowerCase());
-
 /** The first keys that have the text anywhere in their name, and whether there are more. */
 export async function search(text, limit, signal) {
+    const matches = filterFor(text);
     const found = [];
 
     for (let from = EDGE; ;) {
         const {keys, total} = await names(from, EDGE, LONG_PAGE_KEYS, signal);
 
-        found.push(...keys.filter(({key}) => matches(key, text)));
+        found.push(...keys.filter(({key}) => matches(key)));
         if (found.length > limit || keys.length === total) {
             return {entries: found.slice(0, limit), isCut: found.length > limit};
         }
@@ -143,11 +142,12 @@ async function* deletions(keys, signal) {
 
 /** As search, of keys that were deleted and have not come back; the latest first. */
 export async function searchDeleted(text, limit, signal) {
+    const matches = filterFor(text);
     const latest = new Map();
     const found = [];
 
     for await (const deletion of deletions(EVERYTHING, signal)) {
-        if (!matches(deletion.key, text)) continue;
+        if (!matches(deletion.key)) continue;
         latest.delete(deletion.key);
         latest.set(deletion.key, deletion);
         if (latest.size > DELETIONS_MAX) latest.delete(latest.keys().next().value);
