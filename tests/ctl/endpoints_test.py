@@ -55,6 +55,8 @@ class Endpoints(Case):
                          "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", f"{name}.key", "-out", f"{name}.pem")
         node, = self.start_cluster(1, f"--tls-cert={self.dir}/node.pem", f"--tls-key={self.dir}/node.key",
                                    f"--tls-client-ca={self.dir}/user.pem")
+        self.ctl("get", "k", status=UNAVAILABLE)
+        self.assertIn("--cacert", self.said)
         self.ctl("put", "k", "v", "--cacert=node.pem", status=UNAVAILABLE)
         self.ctl("put", "k", "v", "--cacert=node.pem", "--cert=user.pem", "--key=user.key")
         self.env.update(METASTORE_CACERT="node.pem", METASTORE_CERT="user.pem", METASTORE_KEY="user.key")

@@ -19,6 +19,7 @@ struct post {
     struct curl_slist *headers;
     bool is_stream;
     bool was_sent;
+    bool was_answered; /* ever, also in an earlier request */
     bool is_over;
     CURLcode result; /* once it is over */
     char result_text[CURL_ERROR_SIZE];
@@ -34,6 +35,7 @@ static size_t on_body(char *data, size_t size, size_t count, void *ctx)
     struct post *post = ctx;
     const struct bytes piece = {data, size * count};
 
+    post->was_answered = true;
     return spool_add(&post->answer, piece, &post->aborted) == MS_OK ? piece.len_bytes : 0;
 }
 
@@ -175,6 +177,9 @@ static int conclude(struct post *post, struct bytes *out, struct ms_err *err)
 
     if (post->aborted.status != MS_OK) {
         return ms_err_set(err, post->aborted.status, 0, "%s", post->aborted.text);
+    }
+    if (post->result == CURLE_GOT_NOTHING && !post->was_answered) {
+        return ms_err_set(err, MS_EUNAVAILABLE, 0, "it hung up (is --cacert or --cert missing?)");
     }
     if (post->result != CURLE_OK) {
         const bool has_details =
