@@ -275,7 +275,7 @@ def main():
         os.execvp(jobs[0].words()[0], jobs[0].words())
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("run.py: terminated"))
     display = Display(len(jobs))
-    run([job for job in jobs if not job.alone], len(os.sched_getaffinity(0)), display)
+    run([job for job in jobs if not job.alone], len(os.sched_getaffinity(0)) + 1, display)  # one waits
     run([job for job in jobs if job.alone], 1, display)
     run_again(jobs, display)
     return 0 if summarise(jobs, display, options["--reports"]) else 1

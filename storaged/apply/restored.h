@@ -7,11 +7,11 @@
  * on from a number that only time leads to:
  *
  *   - A restored node begins with a term that is the time of its restore (restored_first_term).
- * Terms only have to grow, and need not be equal on all nodes.
+ *     Terms only have to grow, and need not be equal on all nodes.
  *   - The state has a record that says so: the last term of what was restored.
  *   - The first entry of a later term is the new cluster's first. Its term is the same on every
- * node, and above that of a restored majority. Revisions go on from RESTORED_REVISIONS_PER_TERM
- * times that, and all below it are compacted, for nobody can tell which of them were given.
+ *     node, and above that of a restored majority. Revisions go on from that many times
+ *     RESTORED_REVISIONS_PER_TERM, and all below are compacted: nobody can tell which were given.
  *
  * No cluster reaches what a later restore begins with: for that it would have to write
  * RESTORED_REVISIONS_PER_TERM revisions in every millisecond of its life.

@@ -161,7 +161,6 @@ Test(backup, a_new_node_has_what_the_old_one_had)
     cr_assert_not_null(strstr(out, "of the new cluster"), "%s", out);
     node_start(&other, NULL);
     expect_pairs(other.url, before, after);
-    cr_assert_gt(admin_status_number(&other, "revision"), revision, "none is given twice");
     {
         struct http_client *writer = http_client_create(other.url);
 
@@ -173,6 +172,7 @@ Test(backup, a_new_node_has_what_the_old_one_had)
     }
     node_stop(&other);
     node_start(&other, NULL); /* and it is one like any other */
+    cr_assert_gt(admin_status_number(&other, "revision"), revision, "none is given twice");
     node_finish(&other);
     node_fini(&other);
     node_finish(&node);
