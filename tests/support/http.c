@@ -7,6 +7,7 @@
 #include <ctype.h>
 #include <curl/curl.h>
 #include <errno.h>
+#include <malloc.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -66,8 +67,12 @@ static size_t on_body(char *data, size_t size, size_t count, void *ctx)
 {
     struct http_response *response = ctx;
     size_t len_bytes = size * count;
-    char *grown = realloc(response->body, response->body_bytes + len_bytes + 1);
+    const size_t needed_bytes = response->body_bytes + len_bytes + 1;
+    char *grown = response->body;
 
+    if (needed_bytes > malloc_usable_size(grown)) { /* a sanitizer's realloc always copies */
+        grown = realloc(grown, 2 * needed_bytes);
+    }
     if (grown == NULL) {
         return 0;
     }
