@@ -219,6 +219,8 @@ Test(log_reads, entry_that_fits_no_ring_comes_in_parts)
 
 /* ---- while it is written -------------------------------------------------------------------- */
 
+#define READS_PER_ROUND 8
+
 struct writer {
     struct log_store *store;
     atomic_bool stop;
@@ -250,7 +252,7 @@ static void run_concurrently(struct fixture *f)
 
     put_term(f, 1, 60, 1);
     cr_assert_eq(pthread_create(&thread, NULL, write_and_cut, &writer), 0);
-    while (atomic_load(&writer.rounds) < 300) {
+    for (unsigned reads = 0; atomic_load(&writer.rounds) < 300; reads++) {
         struct ms_log_terms terms = read_terms(f, runs);
         struct ms_ipc_entry last;
 
@@ -260,7 +262,9 @@ static void run_concurrently(struct fixture *f)
             cr_assert_gt(runs[i].index, runs[i - 1].index);
             cr_assert_gt(runs[i].term, runs[i - 1].term);
         }
-        (void)sched_yield(); /* else the writer hardly ever gets the lock on a busy machine */
+        while (reads > READS_PER_ROUND * atomic_load(&writer.rounds)) {
+            (void)sched_yield(); /* else the writer hardly ever gets the lock on a busy machine */
+        }
     }
     atomic_store(&writer.stop, true);
     cr_assert_eq(pthread_join(thread, NULL), 0);
