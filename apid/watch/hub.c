@@ -325,7 +325,8 @@ void watch_send(struct watch_hub *hub)
 {
     const bool has_news = hub->commit_at.ns != 0 && !ms_queue_is_empty(&hub->ready);
 
-    messages_send(hub);
+    while (messages_send_next(hub)) {
+    }
     if (has_news) {
         ms_metrics_observe(hub->options.metrics, MS_HISTOGRAM_WATCH_DELAY,
                            ms_clock_elapsed_ns(hub->commit_at, ms_clock_now()));

@@ -207,19 +207,21 @@ static void say(struct watch_hub *hub, const struct message *message)
     }
 }
 
-void messages_send(struct watch_hub *hub)
+bool messages_send_next(struct watch_hub *hub)
 {
-    struct ms_queue_node *node;
+    struct ms_queue_node *node = ms_queue_first(&hub->ready);
+    struct message *message;
 
-    while ((node = ms_queue_first(&hub->ready)) != NULL) {
-        struct message *message = MS_QUEUE_OWNER(node, struct message, node);
-
-        unqueue(message);
-        hub->speaking = message->stream;
-        say(hub, message);
-        message_destroy(message);
+    if (node == NULL) {
+        return false;
     }
+    message = MS_QUEUE_OWNER(node, struct message, node);
+    unqueue(message);
+    hub->speaking = message->stream;
+    say(hub, message);
     hub->speaking = NULL;
+    message_destroy(message);
+    return true;
 }
 
 void messages_forget(struct watch_stream *stream, int64_t id)

@@ -237,8 +237,8 @@ void message_cut(struct message *message, size_t count);
 /* It will be said, behind those that are ready already. */
 void message_ready(struct message *message);
 
-/* Says all that is ready. */
-void messages_send(struct watch_hub *hub);
+/* Says the first that is ready. False: none is. */
+bool messages_send_next(struct watch_hub *hub);
 
 /* Forgets what was to be said to a stream; id: about that watch, or WATCH_ALL. */
 void messages_forget(struct watch_stream *stream, int64_t id);
