@@ -219,11 +219,11 @@ Test(log_reads, entry_that_fits_no_ring_comes_in_parts)
 
 /* ---- while it is written -------------------------------------------------------------------- */
 
-#define READS_PER_ROUND 8
+/* The writer ends by itself: a slow reader begins anew with each cut. */
+#define ROUNDS 300
 
 struct writer {
     struct log_store *store;
-    atomic_bool stop;
     atomic_uint rounds;
 };
 
@@ -232,7 +232,7 @@ static void *write_and_cut(void *ctx)
 {
     struct writer *writer = ctx;
 
-    for (raft_term term = 2; !atomic_load(&writer->stop); term++) {
+    for (raft_term term = 2; atomic_load(&writer->rounds) < ROUNDS; term++) {
         raft_index first = 21 + term * 7 % 20;
 
         for (raft_index index = first; index <= 60; index++) {
@@ -252,7 +252,7 @@ static void run_concurrently(struct fixture *f)
 
     put_term(f, 1, 60, 1);
     cr_assert_eq(pthread_create(&thread, NULL, write_and_cut, &writer), 0);
-    for (unsigned reads = 0; atomic_load(&writer.rounds) < 300; reads++) {
+    while (atomic_load(&writer.rounds) < ROUNDS) {
         struct ms_log_terms terms = read_terms(f, runs);
         struct ms_ipc_entry last;
 
@@ -262,11 +262,8 @@ static void run_concurrently(struct fixture *f)
             cr_assert_gt(runs[i].index, runs[i - 1].index);
             cr_assert_gt(runs[i].term, runs[i - 1].term);
         }
-        while (reads > READS_PER_ROUND * atomic_load(&writer.rounds)) {
-            (void)sched_yield(); /* else the writer hardly ever gets the lock on a busy machine */
-        }
+        (void)sched_yield(); /* else the writer hardly ever gets the lock on a busy machine */
     }
-    atomic_store(&writer.stop, true);
     cr_assert_eq(pthread_join(thread, NULL), 0);
 }
 
