@@ -116,8 +116,8 @@ normalise() {
         -e 's/took = [0-9.]+.?s/took = TIME/; s/remaining\([0-9]+s/remaining(TIME/' \
         -e 's/"(cluster_id|member_id|ID|lease|leader|raft[A-Z_a-z]+|dbSize|dbSizeInUse|hash)":[0-9]+/"\1":N/g' \
         -e 's/"version":"[0-9.]+"/"version":V/; s/^(http:..ADDRESS), .* kB, (true, false), .*/\1, STATUS, \2/' \
-        -e 's/\b[0-9a-f]{13,16}\b/ID/g; s/^(Member|Leadership transferred from) +[0-9]+/\1 ID/; s/ to [0-9]+$/ to ID/' \
-        -e 's/^[0-9]+, /ID, /'
+        -e 's/\b[0-9a-f]{10,16}\b/ID/g; s/^(Member|Leadership transferred from) +[0-9]+/\1 ID/; s/ to [0-9]+$/ to ID/' \
+        -e 's/^[0-9]+, /ID, /; s/ +ID\b/ ID/g'
 }
 
 commands | while IFS= read -r command; do
