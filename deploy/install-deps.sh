@@ -7,7 +7,7 @@ set -eu
 
 build="gcc make pkg-config libc6-dev libuv1-dev libh2o-evloop-dev libh2o-dev-common libnghttp2-dev
 liblmdb-dev libsodium-dev libjansson-dev libxxhash-dev libzstd-dev zlib1g-dev libinih-dev
-libsystemd-dev libssl-dev libcurl4-openssl-dev"
+libsystemd-dev libssl-dev libcurl4-openssl-dev procps"
 [ "${ROCKSDB:-1}" = 0 ] || build="$build librocksdb-dev"
 
 print=false
@@ -19,7 +19,7 @@ want=""
 for word in "${@:-build}"; do
     case $word in
     build) more=$build ;;
-    test) more="$build libcriterion-dev curl openssl iproute2 socat procps util-linux python3 python3-etcd3gw" ;;
+    test) more="$build libcriterion-dev curl openssl iproute2 socat util-linux python3 python3-etcd3gw" ;;
     bench) more="$build python3 wrk nghttp2-client etcd-server" ;;
     fuzz) more="$build clang libclang-rt-14-dev libcriterion-dev" ;;
     lint) more="$build clang-format clang-tidy cppcheck" ;;
