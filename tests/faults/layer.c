@@ -125,6 +125,18 @@ void layer_ack(uint64_t step)
     note_step(OP_ACK, step);
 }
 
+bool layer_has_failed(void)
+{
+    const struct fault *fault = &layer_journal->fault;
+    bool has_failed;
+
+    (void)pthread_mutex_lock(&layer_lock);
+    has_failed =
+        fault->armed && fault->error != 0 && fault->error != EINTR && layer_journal->fired > 0;
+    (void)pthread_mutex_unlock(&layer_lock);
+    return has_failed;
+}
+
 bool layer_refuses_memory(void)
 {
     bool refused = false;
@@ -513,12 +525,22 @@ int ftruncate64(int fd, off64_t size_bytes)
     return do_resize(fd, size_bytes);
 }
 
+/* Holes read as reserved blocks do, and cost no time: a full disk is played here, not met. */
+static int reserve(int fd, int mode, off_t offset, off_t len_bytes)
+{
+    if (len_bytes > 0 && (mode & ~FALLOC_FL_KEEP_SIZE) == 0) {
+        offset += len_bytes - 1;
+        len_bytes = 1;
+    }
+    return (int)syscall(SYS_fallocate, fd, mode, offset, len_bytes);
+}
+
 int fallocate(int fd, int mode, off_t offset, off_t len_bytes)
 {
     int result = -1;
 
     if (watched_fd(fd) == NULL) {
-        return (int)syscall(SYS_fallocate, fd, mode, offset, len_bytes);
+        return reserve(fd, mode, offset, len_bytes);
     }
     (void)pthread_mutex_lock(&layer_lock);
     if (!layer_refuses(CALL_RESERVE)) {
@@ -528,7 +550,7 @@ int fallocate(int fd, int mode, off_t offset, off_t len_bytes)
             op->file = open_files[fd].file;
             op->offset = (uint64_t)(offset + len_bytes);
         }
-        result = (int)syscall(SYS_fallocate, fd, mode, offset, len_bytes);
+        result = reserve(fd, mode, offset, len_bytes);
     }
     (void)pthread_mutex_unlock(&layer_lock);
     return result;

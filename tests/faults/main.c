@@ -7,7 +7,9 @@
  * Prints what it finds, then a table; exits 1 if something was found, 2 if it cannot run.
  */
 #include <dlfcn.h>
+#include <errno.h>
 #include <inttypes.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -22,7 +24,8 @@
 #include "tests/seed.h"
 
 #define EFFORT_DEFAULT 300
-#define JOBS_DEFAULT   3
+#define JOBS_PER_CORE  4 /* much of a sweep is waiting */
+#define PROGRESS_S     30
 #define WORKLOADS_MAX  32
 
 struct arguments {
@@ -105,8 +108,10 @@ static bool is_workload(const char *name)
 
 static struct arguments parse(int argc, char **argv)
 {
-    struct arguments out = {
-        .effort = EFFORT_DEFAULT, .seeds = 1, .jobs = JOBS_DEFAULT, .call = CALL_COUNT};
+    struct arguments out = {.effort = EFFORT_DEFAULT,
+                            .seeds = 1,
+                            .jobs = JOBS_PER_CORE * (uint64_t)sysconf(_SC_NPROCESSORS_ONLN),
+                            .call = CALL_COUNT};
 
     for (int i = 1; i < argc; i++) {
         const char *value = i + 1 < argc ? argv[i + 1] : NULL;
@@ -138,6 +143,9 @@ static struct arguments parse(int argc, char **argv)
             usage();
         }
     }
+    if (out.jobs == 0) {
+        usage();
+    }
     default_parts(&out);
     return out;
 }
@@ -152,11 +160,11 @@ static bool is_wanted(const struct arguments *arguments, const char *name)
     return arguments->only_count == 0;
 }
 
-/* Loaded once here, it need not be in each of the processes that are forked. */
+/* Loaded and bound once here, it need not be in each of the processes that are forked. */
 static void load_library(void)
 {
 #if MS_ROCKSDB
-    if (dlopen(MS_ROCKSDB_LIBRARY, RTLD_LAZY | RTLD_LOCAL | RTLD_NODELETE) == NULL) {
+    if (dlopen(MS_ROCKSDB_LIBRARY, RTLD_NOW | RTLD_LOCAL | RTLD_NODELETE) == NULL) {
         (void)fprintf(stderr, "faults: %s\n", dlerror());
         exit(2);
     }
@@ -184,95 +192,170 @@ static void add(struct tally *to, const struct tally *tally)
     to->bad += tally->bad;
 }
 
-/* What a process that sweeps a workload tells. */
-struct report {
+/* A process that sweeps a shard of a workload, in memory that it shares with us. */
+struct job {
+    pid_t pid; /* 0: not begun */
+    struct ms_instant began;
     struct tally tally;
-    uint64_t seconds;
-    bool done;
+    bool has_ended;
 };
 
-/* Sweeps one workload, in a process and a directory of its own. */
-static pid_t begin_sweep(const struct workload *workload, const struct sweep_options *options,
-                         struct report *report)
+/* The sweeps of one seed. */
+struct round {
+    const struct sweep_options *options;
+    struct job *jobs; /* by workload, then by shard */
+    size_t job_count;
+    uint64_t running;
+    struct tally *total;
+};
+
+static void begin_job(struct round *round, size_t number)
 {
+    const struct workload *workload = workloads[number / round->options->shards];
+    struct job *job = &round->jobs[number];
     pid_t child = fork();
 
+    if (child < 0) {
+        perror("faults: fork");
+        exit(2);
+    }
     if (child == 0) {
-        struct sweep_options own = *options;
-        struct ms_instant begin = ms_clock_now();
+        struct sweep_options own = *round->options;
         char scratch[JOURNAL_PATH_BYTES];
 
-        (void)snprintf(scratch, sizeof(scratch), "%s/%s", options->scratch, workload->name);
+        (void)signal(SIGALRM, SIG_DFL); /* it ends a run that hangs */
+        own.shard = number % own.shards;
+        (void)snprintf(scratch, sizeof(scratch), "%s/%s-%" PRIu64, own.scratch, workload->name,
+                       own.shard);
         own.scratch = scratch;
         if (mkdir(scratch, 0700) != 0) {
             perror(scratch);
             exit(2);
         }
-        (void)sweep(workload, &own, journal_create(), journal_create(), &report->tally);
-        report->seconds = ms_clock_elapsed_ms(begin, ms_clock_now()) / 1000;
-        report->done = true;
+        (void)sweep(workload, &own, journal_create(), journal_create(), &job->tally);
         (void)rmdir(scratch); /* what was found stays in it */
         exit(0);
     }
-    return child;
+    job->pid = child;
+    job->began = ms_clock_now();
+    round->running++;
 }
 
-/* Waits for one of them; false: there is none. */
-static bool end_sweep(struct report *reports, pid_t *pids, struct tally *total)
+/* What the shards of a workload have done so far; true if all of them have ended. */
+static bool sum_up(const struct round *round, const struct job *first, struct tally *out)
 {
-    int status;
-    pid_t child = wait(&status);
+    bool have_ended = true;
 
-    for (size_t i = 0; child > 0 && i < workload_count; i++) {
-        if (pids[i] != child) {
+    *out = (struct tally){0};
+    for (const struct job *job = first; job < first + round->options->shards; job++) {
+        add(out, &job->tally);
+        out->expected = job->tally.expected > out->expected ? job->tally.expected : out->expected;
+        have_ended = have_ended && job->has_ended;
+    }
+    out->calls = first->tally.calls;
+    return have_ended;
+}
+
+static void print_progress(const struct round *round)
+{
+    for (size_t i = 0; i < workload_count; i++) {
+        const struct job *first = &round->jobs[i * round->options->shards];
+        struct tally tally;
+
+        if (first->pid == 0 || sum_up(round, first, &tally)) {
             continue;
         }
-        if (!reports[i].done) {
-            (void)printf("%s: the sweep itself failed, status %#x\n", workloads[i]->name,
-                         (unsigned)status);
-            reports[i].tally.bad++;
+        (void)fprintf(stderr, "  %s: %" PRIu64 " cuts, %" PRIu64 " kills, %" PRIu64 " failures",
+                      workloads[i]->name, tally.cuts, tally.kills,
+                      tally.failures + tally.allocations);
+        if (round->options->effort == 0 && tally.expected > 0) {
+            (void)fprintf(stderr, " of about %" PRIu64, tally.expected);
         }
-        print_tally(workloads[i]->name, &reports[i].tally, reports[i].seconds);
-        add(total, &reports[i].tally);
+        (void)fputc('\n', stderr);
     }
-    return child > 0;
 }
 
-/* All workloads with one seed, some at a time: much of it is waiting. */
+static void on_job_ended(struct round *round, size_t number, int status)
+{
+    const size_t workload = number / round->options->shards;
+    const struct job *first = &round->jobs[workload * round->options->shards];
+    struct tally tally;
+
+    round->running--;
+    round->jobs[number].has_ended = true;
+    if (status != 0) {
+        (void)printf("%s: the sweep itself failed, status %#x\n", workloads[workload]->name,
+                     (unsigned)status);
+        round->jobs[number].tally.bad++;
+    }
+    if (sum_up(round, first, &tally)) {
+        print_tally(workloads[workload]->name, &tally,
+                    ms_clock_elapsed_ms(first->began, ms_clock_now()) / 1000);
+        add(round->total, &tally);
+    }
+}
+
+static void interrupt_wait(int number)
+{
+    (void)number;
+}
+
+/* Waits until no more than so many jobs run. */
+static void await_jobs(struct round *round, uint64_t running_max)
+{
+    (void)sigaction(SIGALRM, &(struct sigaction){.sa_handler = interrupt_wait}, NULL);
+    while (round->running > running_max) {
+        int status;
+        pid_t child;
+
+        (void)alarm(PROGRESS_S);
+        child = wait(&status);
+        (void)alarm(0);
+        if (child < 0 && errno != EINTR) {
+            perror("faults: wait");
+            exit(2);
+        }
+        if (child < 0) {
+            print_progress(round);
+        }
+        for (size_t i = 0; i < round->job_count; i++) {
+            if (round->jobs[i].pid == child && !round->jobs[i].has_ended) {
+                on_job_ended(round, i, status);
+            }
+        }
+    }
+}
+
+/* All workloads with one seed. */
 static void run_seed(const struct arguments *arguments, const struct sweep_options *options,
                      struct tally *total)
 {
-    size_t bytes = workload_count * sizeof(struct report);
-    struct report *reports =
-        mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    struct ms_instant began = ms_clock_now();
-    pid_t pids[WORKLOADS_MAX] = {0};
-    uint64_t running = 0;
+    const struct ms_instant began = ms_clock_now();
+    struct round round = {
+        .options = options, .job_count = workload_count * options->shards, .total = total};
+    const size_t bytes = round.job_count * sizeof(struct job);
 
-    if (reports == MAP_FAILED || workload_count > WORKLOADS_MAX) {
+    round.jobs = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (round.jobs == MAP_FAILED) {
+        perror("faults: mmap");
         exit(2);
     }
     (void)printf("%-16s %7s %7s %7s %7s %6s %8s %7s %6s\n", "workload", "calls", "points", "cuts",
                  "2nd cut", "kills", "failures", "no mem", "s");
     (void)fflush(stdout);
-    for (size_t i = 0; i < workload_count; i++) {
-        if (!is_wanted(arguments, workloads[i]->name)) {
+    for (size_t i = 0; i < round.job_count; i++) {
+        if (!is_wanted(arguments, workloads[i / options->shards]->name)) {
             continue;
         }
-        if (running == arguments->jobs) {
-            running -= end_sweep(reports, pids, total);
-        }
+        await_jobs(&round, arguments->jobs - 1);
         if (arguments->first && total->bad > 0) {
             break;
         }
-        pids[i] = begin_sweep(workloads[i], options, &reports[i]);
-        running++;
+        begin_job(&round, i);
     }
-    while (end_sweep(reports, pids, total)) {
-        ;
-    }
+    await_jobs(&round, 0);
     print_tally("all", total, ms_clock_elapsed_ms(began, ms_clock_now()) / 1000);
-    (void)munmap(reports, bytes);
+    (void)munmap(round.jobs, bytes);
 }
 
 int main(int argc, char **argv)
@@ -294,6 +377,7 @@ int main(int argc, char **argv)
     }
     memcpy(options.parts, arguments.parts, sizeof(options.parts));
     options.scratch = scratch;
+    options.shards = arguments.effort == 0 ? arguments.jobs : 1;
     load_library();
     if (!store_script_prepare(scratch)) {
         return 2;

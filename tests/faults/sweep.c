@@ -263,7 +263,7 @@ static bool sweep_cuts(struct run *run)
     points = share(run, journal->op_count, CUTS_PER_POINT);
     while (good && image_advance(image)) {
         if (run->workload->in_memory || !run->options->parts[SWEEP_CUTS] ||
-            !is_drawn(run, points, journal->op_count)) {
+            run->options->shard > 0 || !is_drawn(run, points, journal->op_count)) {
             continue;
         }
         run->tally->points++;
@@ -326,7 +326,8 @@ static bool sweep_kills(struct run *run)
     bool good = true;
 
     run->part = "kill";
-    for (uint64_t nth = 1; good && nth <= total; nth++) {
+    for (uint64_t nth = 1 + run->options->shard; good && nth <= total;
+         nth += run->options->shards) {
         if (is_drawn(run, wanted, total)) {
             good = kill_at(run, nth) || goes_on(run);
         }
@@ -357,6 +358,8 @@ static const struct failure failures[] = {
     {CALL_RESERVE, ENOSPC, true, false}, {CALL_RESERVE, EINTR, false, false},
     {CALL_ALLOC, ENOMEM, false, false},
 };
+
+#define FAILURE_COUNT (sizeof(failures) / sizeof(failures[0]))
 
 static const char *failure_text(const struct failure *failure, uint64_t nth, char *dst,
                                 size_t dst_bytes)
@@ -483,12 +486,12 @@ static bool fail_at(struct run *run, const struct failure *failure, uint64_t nth
 static bool sweep_failure(struct run *run, const struct failure *failure, uint64_t total)
 {
     /* One that stays is waited for in vain, which takes its time. */
-    uint64_t each = (failure->stays ? 24 : 6) * sizeof(failures) / sizeof(failures[0]);
+    uint64_t each = (failure->stays ? 24 : 6) * FAILURE_COUNT;
     uint64_t wanted = share(run, total, each);
     bool good = true;
     bool struck = true;
 
-    for (uint64_t nth = 1; good && struck; nth++) {
+    for (uint64_t nth = 1 + run->options->shard; good && struck; nth += run->options->shards) {
         /* Beyond what the first run did, each is tried until none is struck. */
         if (nth <= total && !is_drawn(run, wanted, total)) {
             continue;
@@ -499,23 +502,47 @@ static bool sweep_failure(struct run *run, const struct failure *failure, uint64
     return good;
 }
 
-static bool sweep_failures(struct run *run, bool half_way)
+static bool is_wanted(const struct run *run, const struct failure *failure)
 {
-    struct image *image;
-    uint64_t calls[CALL_COUNT];
-    bool good;
+    return run->options->call == CALL_COUNT || run->options->call == failure->call;
+}
 
+static void choose_beginning(struct run *run, bool half_way)
+{
     run->part = half_way ? "failing call, half-way" : "failing call";
     run->half_way = half_way;
-    image = begin_failing(run);
-    good = run_to_end(run, &run->live, run->journal, image);
+}
+
+/* How often a run that nothing disturbs makes each call. */
+static bool count_calls(struct run *run, uint64_t calls[CALL_COUNT])
+{
+    struct image *image = begin_failing(run);
+    bool good = run_to_end(run, &run->live, run->journal, image);
+
     image_destroy(image);
-    memcpy(calls, run->journal->calls, sizeof(calls));
-    for (size_t i = 0; good && i < sizeof(failures) / sizeof(failures[0]); i++) {
-        if (run->options->call != CALL_COUNT && run->options->call != failures[i].call) {
-            continue;
+    memcpy(calls, run->journal->calls, CALL_COUNT * sizeof(calls[0]));
+    for (size_t i = 0; i < FAILURE_COUNT; i++) {
+        run->tally->expected += is_wanted(run, &failures[i]) ? calls[failures[i].call] : 0;
+    }
+    return good;
+}
+
+static bool sweep_failures(struct run *run)
+{
+    uint64_t calls[2][CALL_COUNT];
+    bool good = true;
+
+    for (int half_way = 0; good && half_way < 2; half_way++) {
+        choose_beginning(run, half_way);
+        good = count_calls(run, calls[half_way]);
+    }
+    for (int half_way = 0; half_way < 2; half_way++) {
+        choose_beginning(run, half_way);
+        for (size_t i = 0; good && i < FAILURE_COUNT; i++) {
+            good = !is_wanted(run, &failures[i]) ||
+                   sweep_failure(run, &failures[i], calls[half_way][failures[i].call]) ||
+                   goes_on(run);
         }
-        good = sweep_failure(run, &failures[i], calls[failures[i].call]) || goes_on(run);
     }
     return good;
 }
@@ -531,7 +558,7 @@ bool sweep(const struct workload *workload, const struct sweep_options *options,
                       .journal = journal,
                       .second = second,
                       .tally = tally,
-                      .random = options->seed};
+                      .random = options->seed + options->shard};
 
     for (const char *c = workload->name; *c != '\0'; c++) {
         run.random = run.random * 31 + (uint8_t)*c;
@@ -543,8 +570,7 @@ bool sweep(const struct workload *workload, const struct sweep_options *options,
     *tally = (struct tally){0};
     (void)(sweep_cuts(&run) && /* also counts the operations */
            (!options->parts[SWEEP_KILLS] || sweep_kills(&run)) &&
-           (!options->parts[SWEEP_FAILURES] ||
-            (sweep_failures(&run, false) && sweep_failures(&run, true))));
+           (!options->parts[SWEEP_FAILURES] || sweep_failures(&run)));
     remove_tree(run.live.data);
     remove_tree(run.live.memory);
     remove_tree(run.cut.data);

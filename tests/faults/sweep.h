@@ -22,6 +22,8 @@ struct sweep_options {
     enum call call;          /* of the failures, only those of this one; CALL_COUNT: all */
     uint64_t seed;
     uint64_t effort;       /* reopenings of cost 1 that each part may take; 0: all there are */
+    uint64_t shards;       /* so many sweeps share the kills and failures of the workload */
+    uint64_t shard;        /* which of them this is; the first one also does the power cuts */
     bool to_first_failure; /* of each workload */
     const char *scratch;   /* an empty directory; what failed stays in it */
 };
@@ -35,10 +37,14 @@ struct tally {
     uint64_t kills;       /* processes killed, then power cut in the next one */
     uint64_t failures;    /* runs with a failing system call */
     uint64_t allocations; /* runs with a failing allocation */
+    uint64_t expected;    /* failures and allocations of all shards, if none is left out */
     uint64_t bad;
 };
 
-/* False: something was found; it has been printed, with how to see it again. */
+/*
+ * tally is kept up to date meanwhile. False: something was found; it has been printed, with how to
+ * see it again.
+ */
 bool sweep(const struct workload *workload, const struct sweep_options *options,
            struct journal *journal, struct journal *second, struct tally *tally);
 
