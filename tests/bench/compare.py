@@ -1,0 +1,86 @@
+#!/usr/bin/env python3
+"""Two builds of metastore side by side: has a change cost speed?
+
+    compare.py BEFORE/metastore AFTER/metastore [--rounds N] [-- options of the nodes]
+
+The figures are those of the benchmark's part "throughput". A machine's speed drifts by more than the
+few percent in question, so each figure is taken from both builds within two seconds, in turns, and
+what counts is the median of these ratios, with its 95% confidence interval.
+"""
+import argparse
+import math
+import os
+import statistics
+import sys
+import tempfile
+
+sys.dont_write_bytecode = True  # the source tree stays as it is
+
+from report import Results, machine, number
+from servers import Metastore, running
+from single import wrk
+
+ROUNDS_PER_START = 5  # where its memory and files happen to lie makes a node faster or slower
+
+
+def measure(results, servers):
+    for kind in ("put", "get"):
+        for server in servers:
+            rate, _, p99 = wrk(server, kind, 64, 1)
+            results.add(f"{kind.upper()}/s, 64 connections", server.name, rate)
+            results.add(f"{kind.upper()} p99 in us, 64 connections", server.name, p99)
+        for server in servers:
+            _, p50, _ = wrk(server, kind, 1, 1)
+            results.add(f"{kind.upper()} p50 in us, 1 connection", server.name, p50)
+
+
+def run_rounds(results, args, rounds):
+    # Beside the build: the disk that is measured is one of the machine's, not a tmpfs.
+    with tempfile.TemporaryDirectory(prefix="bench-data-", dir=os.path.dirname(args.after)) as where:
+        servers = [Metastore(where, binary, args.options) for binary in (args.before, args.after)]
+        servers[0].name, servers[1].name = "before", "after"
+        with running(servers):
+            for server in servers:
+                wrk(server, "put", 64, 3)  # all keys exist, all is warm
+            for count in rounds:
+                print(f"\r  round {count + 1} of {args.rounds}", end="", file=sys.stderr, flush=True)
+                measure(results, servers if count % 2 == 0 else servers[::-1])
+
+
+def interval(values):
+    """Of their median, from the binomial distribution of the sign test; None: they are too few."""
+    values, count = sorted(values), len(values)
+    ranks = [rank for rank in range(count // 2)
+             if sum(math.comb(count, i) for i in range(rank + 1)) / 2 ** count <= 0.025]
+    return (values[ranks[-1]], values[-1 - ranks[-1]]) if ranks else None
+
+
+def print_table(results):
+    print(f"{'metric':30}{'before':>9}{'after':>9}{'ratio':>7}  95% interval")
+    for metric, samples in results.samples.items():
+        ratios = [after / before for before, after in zip(samples["before"], samples["after"])]
+        bounds = interval(ratios)
+        print(f"{metric:30}{number(results.median(metric, 'before')):>9}"
+              f"{number(results.median(metric, 'after')):>9}{statistics.median(ratios):7.3f}  "
+              + (f"{bounds[0]:.3f} to {bounds[1]:.3f}" if bounds else "-"))
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__.split("\n", maxsplit=1)[0])
+    parser.add_argument("before", type=os.path.abspath)
+    parser.add_argument("after", type=os.path.abspath)
+    parser.add_argument("options", nargs="*", help="of both nodes")
+    parser.add_argument("--rounds", type=int, default=30)
+    args = parser.parse_intermixed_args()
+    if args.rounds < 1:
+        parser.error("impossible number of rounds")
+    print(f"{machine()}; {args.rounds} rounds", flush=True)
+    results = Results()
+    for first in range(0, args.rounds, ROUNDS_PER_START):
+        run_rounds(results, args, range(first, min(first + ROUNDS_PER_START, args.rounds)))
+    print(file=sys.stderr)
+    print_table(results)
+
+
+if __name__ == "__main__":
+    main()
