@@ -93,6 +93,20 @@ Test(http, pipelined_requests_are_answered_in_order)
     (void)close(fd);
 }
 
+Test(http, an_encoded_value_is_refused)
+{
+    struct ms_command command;
+    int fd;
+
+    fixture_start(FIXTURE_PATIENCE_MS);
+    fd = fixture_connect(fixture.port);
+    expect_start(fixture_ask(fd, "PUT /a HTTP/1.1\r\nHost: x\r\nContent-Encoding: gzip\r\n\r\n"),
+                 "HTTP/1.1 400");
+    fixture_send(fd, "PUT /b HTTP/1.1\r\nHost: x\r\nContent-Encoding: Identity\r\n\r\n");
+    (void)fixture_expect_proposal("/b", &command);
+    (void)close(fd);
+}
+
 /* Such a request could bring others past a proxy that looks at HTTP/1 only. */
 Test(http, an_upgrade_to_http2_is_not_made)
 {
