@@ -130,6 +130,8 @@ Test(http_bodies, slow_bodies_may_hold_half)
 Test(http_bodies, slow_requests_get_408_whatever_the_wall_clock_says)
 {
     static const char request[] = "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n";
+    /* Back; ahead; to 1970, as on a board without a battery; and right again. */
+    const int64_t steps_s[] = {-3600, -7200, 40000000, 60 - time(NULL), 0};
     const char *response;
     int pausing;
     int slow;
@@ -138,11 +140,11 @@ Test(http_bodies, slow_requests_get_408_whatever_the_wall_clock_says)
     fixture_start(1000);
     pausing = fixture_connect(fixture.port);
     fixture_expect_start(fixture_ask(pausing, request), "HTTP/1.1 200");
-    for (int i = 0; i < 2; i++) {
+    for (size_t i = 0; i < sizeof(steps_s) / sizeof(steps_s[0]); i++) {
         slow = fixture_connect(fixture.port);
         fixture_send(slow, "PUT /a HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\nv");
         fixture_turn();
-        wall_step_s -= 3600;
+        wall_step_s = steps_s[i];
         response = fixture_receive(slow, false);
         fixture_expect_start(response, "HTTP/1.1 408 Request Timeout\r\n");
         fixture_expect_part(response, "connection: close\r\n");
