@@ -15,9 +15,7 @@
 /* Of a stream, in the kernel and not yet on the wire: with more, a slow client looks stalled. */
 #define SOCKET_UNSENT_BYTES (128 << 10)
 
-/*
- * What a client may send while its answer comes in pieces; then we no longer look whether it left.
- */
+/* How far a client may be ahead of its answers; then we stop reading, and miss it if it leaves. */
 #define EARLY_BYTES_MAX 65536
 
 /* Marks the answers that are ours: h2o's own ones carry another generator. */
@@ -80,6 +78,56 @@ static enum framing_defect framing_of(h2o_req_t *request)
     return framing_check(socket->input->bytes, socket->input->size, request->version >= 0x101);
 }
 
+/* ---- requests -------------------------------------------------------------------------------- */
+
+/* The request has ended: h2o expects its bytes, and behind them what has come since. */
+static void put_request_back(void *memory)
+{
+    struct http_connection *connection = *(struct http_connection **)memory;
+    h2o_socket_t *socket = connection->socket;
+    h2o_buffer_t *early = socket->input;
+
+    socket->input = connection->aside;
+    connection->aside = NULL;
+    if (early->size > 0) {
+        char *room = h2o_buffer_reserve(&socket->input, early->size).base;
+
+        if (room == NULL) {
+            h2o_fatal("no memory"); /* as wherever else h2o finds none */
+        }
+        memcpy(room, early->bytes, early->size);
+        socket->input->size += early->size;
+    }
+    h2o_buffer_dispose(&early);
+}
+
+/* Reads on while the request is open; into another buffer, since reading may move what is in one.
+ */
+static void read_beside(h2o_req_t *request, h2o_socket_cb on_read)
+{
+    struct http_connection *connection = http1_connection_of(request);
+
+    if (connection->socket->input->size > request->entity.len + EARLY_BYTES_MAX) {
+        return; /* with a read for each request, a pipeline would only grow */
+    }
+    if (connection->aside == NULL) {
+        struct http_connection **owner = h2o_mem_alloc_shared(
+            &request->pool, sizeof(struct http_connection *), put_request_back);
+
+        *owner = connection;
+        connection->aside = connection->socket->input;
+        h2o_buffer_init(&connection->socket->input, &h2o_socket_buffer_prototype);
+    }
+    h2o_socket_read_start(connection->socket, on_read);
+}
+
+/* The next request, or the end of input: h2o meets either once the answer is out. */
+static void on_early_read(h2o_socket_t *socket, const char *error)
+{
+    (void)error;
+    h2o_socket_read_stop(socket);
+}
+
 static int on_request(h2o_handler_t *self, h2o_req_t *request)
 {
     struct http_connection *connection = http1_connection_of(request);
@@ -99,6 +147,10 @@ static int on_request(h2o_handler_t *self, h2o_req_t *request)
         http_linger_after(connection);
     }
     http_hand_over(connection, request, &input);
+    if (request->res.status == 0 && connection->aside == NULL) {
+        /* Else h2o takes the socket out of epoll and puts it back: two of a PUT's four calls. */
+        read_beside(request, on_early_read);
+    }
     return 0;
 }
 
@@ -139,6 +191,8 @@ static void set_head(h2o_req_t *request, const struct answer *answer)
 {
     request->res.status = answer->status;
     request->res.reason = answer_reason(answer->status);
+    h2o_add_header(&request->pool, &request->res.headers, H2O_TOKEN_SERVER, "Server",
+                   H2O_STRLIT(HTTP_SERVER_NAME));
     http_add_headers(&request->pool, &request->res.headers, answer);
 }
 
@@ -273,16 +327,10 @@ void http1_stream_destroy(struct http1_stream *stream)
 
 void http1_mind_client(struct http1_stream *stream)
 {
-    h2o_req_t *request = stream->request;
-
-    if (stream->connection->http1 != NULL) {
-        return;
+    if (stream->connection->http1 == NULL) {
+        stream->connection->http1 = stream;
+        read_beside(stream->request, on_client_read);
     }
-    /* Reading may move the bytes of the request, and the answer depends on these. */
-    request->method = h2o_strdup(&request->pool, request->method.base, request->method.len);
-    request->input.method = request->method;
-    stream->connection->http1 = stream;
-    h2o_socket_read_start(stream->connection->socket, on_client_read);
 }
 
 void http1_stream_look(struct http1_stream *stream, struct ms_instant now)
@@ -342,9 +390,9 @@ static void on_setup_ostream(h2o_filter_t *self, h2o_req_t *request, h2o_ostream
     (void)self;
     if (!is_ours(request)) {
         answer = answer_error(answer_error_of_status(request->res.status));
-        request->res.reason = answer_reason(request->res.status);
+        answer.status = request->res.status;
         request->res.headers = (h2o_headers_t){NULL};
-        http_add_headers(&request->pool, &request->res.headers, &answer);
+        set_head(request, &answer);
         request->res.content_length = answer.body_bytes;
         replaced = (void *)h2o_add_ostream(request, sizeof(*replaced), slot);
         replaced->super.do_send = send_replaced;

@@ -105,8 +105,7 @@ static size_t add_head(struct http2_stream *stream, const struct answer *answer,
 
     if (answer->type != ANSWER_GRPC) { /* whose clients look at none of these */
         h2o_get_timestamp(context, &stream->pool, &now);
-        fields[count++] = field_of(H2O_STRLIT("server"), context->globalconf->server_name.base,
-                                   context->globalconf->server_name.len);
+        fields[count++] = field_of(H2O_STRLIT("server"), H2O_STRLIT(HTTP_SERVER_NAME));
         fields[count++] = field_of(H2O_STRLIT("date"), now.str->rfc1123, H2O_TIMESTR_RFC1123_LEN);
         http_add_cors(stream->connection->server, &stream->pool, &stream->headers, &headers);
     }

@@ -299,7 +299,6 @@ void rpc_begin(struct v3 *v3, const struct reply *reply, const struct request_in
     rpc->hurries = input->timeout_ms > 0 && input->timeout_ms < v3->timeout_ms;
     rpc->timeout_ms = rpc->hurries ? input->timeout_ms : v3->timeout_ms;
     if (may_last(reply->call)) {
-        /* It outlives its input (http_mind_client), and so takes a copy of what it needs. */
         rpc->wants_leader = says_hasleader(exchange);
         streams_add(rpc, input->timeout_ms);
         if (rpc->wants_leader && v3_look_at_raft(v3)->leader == 0) {

@@ -40,6 +40,8 @@ static int on_request(h2o_handler_t *self, h2o_req_t *request)
                    H2O_STRLIT("application/octet-stream"));
     h2o_add_header(&request->pool, &request->res.headers, H2O_TOKEN_ETAG, NULL,
                    H2O_STRLIT("\"1234567\""));
+    h2o_add_header(&request->pool, &request->res.headers, H2O_TOKEN_SERVER, "Server",
+                   H2O_STRLIT("metastore"));
     h2o_start_response(request, &generator);
     h2o_send(request, &body, 1, H2O_SEND_STATE_FINAL);
     return 0;
@@ -88,7 +90,7 @@ int main(int argc, char *argv[])
         return 2;
     }
     h2o_config_init(&bare.config);
-    bare.config.server_name = h2o_iovec_init(H2O_STRLIT("metastore"));
+    bare.config.server_name = h2o_iovec_init(H2O_STRLIT("")); /* as apid does, to spare a printf */
     host = h2o_config_register_host(&bare.config, h2o_iovec_init(H2O_STRLIT("default")), 65535);
     h2o_create_handler(&host->fallback_path, sizeof(h2o_handler_t))->on_req = on_request;
     loop = h2o_evloop_create();

@@ -93,6 +93,58 @@ Test(http, pipelined_requests_are_answered_in_order)
     (void)close(fd);
 }
 
+/* The second one is longer than the room behind the first, which is needed again meanwhile. */
+Test(http, what_comes_while_a_request_waits_leaves_it_alone_and_is_served_next)
+{
+    static char next[20000];
+    struct ms_command command;
+    int fd;
+
+    fixture_start(FIXTURE_PATIENCE_MS);
+    fd = fixture_connect(fixture.port);
+    fixture_start_put(fd, "/first", "v");
+    (void)fixture_expect_proposal("/first", &command);
+    (void)snprintf(next, sizeof(next), "DELETE /second HTTP/1.1\r\nHost: x\r\nX: %019000d\r\n\r\n",
+                   0);
+    fixture_send(fd, next);
+    cr_assert_eq(shutdown(fd, SHUT_WR), 0);
+    fixture_turn();
+    fixture_link_raftd();
+    fixture_apply(fixture_expect_proposal("/first", &command), MS_RESULT_OK, 2);
+    expect_part(fixture_receive(fd, false), "etag: \"2\"");
+    fixture_apply(fixture_expect_proposal("/second", &command), MS_RESULT_OK, 3);
+    expect_start(fixture_receive(fd, false), "HTTP/1.1 204");
+    cr_assert(fixture_is_closed(fd));
+    (void)close(fd);
+}
+
+Test(http, a_pipeline_is_read_no_faster_than_it_is_served)
+{
+    static const char request[] = "DELETE /a HTTP/1.1\r\nHost: x\r\n\r\n";
+    const size_t request_bytes = sizeof(request) - 1;
+    const int buffer_bytes = 65536;
+    struct ms_command command;
+    size_t sent_bytes = 0;
+    int fd;
+
+    fixture_start(FIXTURE_PATIENCE_MS);
+    fd = fixture_connect(fixture.port);
+    cr_assert_eq(setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &buffer_bytes, sizeof(buffer_bytes)), 0);
+    for (uint64_t revision = 2; revision < 100; revision++) {
+        for (ssize_t sent = 0; sent >= 0;) {
+            size_t at;
+
+            sent_bytes += (size_t)sent;
+            at = sent_bytes % request_bytes;
+            sent = send(fd, request + at, request_bytes - at, MSG_NOSIGNAL);
+        }
+        fixture_apply(fixture_expect_proposal("/a", &command), MS_RESULT_OK, revision);
+        expect_start(fixture_receive(fd, false), "HTTP/1.1 204");
+    }
+    cr_assert_lt(sent_bytes, 2 << 20, "%zu bytes were taken", sent_bytes);
+    (void)close(fd);
+}
+
 Test(http, an_encoded_value_is_refused)
 {
     struct ms_command command;

@@ -364,3 +364,32 @@ Test(tls, client_certificates_are_required)
     client_destroy(&client);
     directory_remove();
 }
+
+/* The answer meets a session that has failed. */
+Test(tls, a_broken_record_behind_a_request_that_waits_hurts_nobody_else)
+{
+    static const char request[] = "DELETE /a HTTP/1.1\r\nHost: x\r\n\r\n";
+    struct ms_command command;
+    struct tls_files files;
+    struct client client;
+    struct ms_op_id id;
+
+    directory_create();
+    make_certificate("a");
+    files = files_of("a");
+    fixture_start_tls(FIXTURE_PATIENCE_MS, &files);
+    client_create(&client);
+    cr_assert(handshake(&client));
+    cr_assert_gt(SSL_write(client.ssl, request, sizeof(request) - 1), 0);
+    id = fixture_expect_proposal("/a", &command);
+    fixture_send(client.fd, "this is no record of TLS");
+    fixture_turn();
+    fixture_apply(id, MS_RESULT_OK, 2);
+    fixture_wait_for(0);
+    client_destroy(&client);
+    client_create(&client);
+    cr_assert(handshake(&client));
+    fixture_expect_start(ask(&client), "HTTP/1.1 200");
+    client_destroy(&client);
+    directory_remove();
+}
