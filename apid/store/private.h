@@ -1,7 +1,7 @@
 /*
- * store, inside: the state, and how the files share the work.
+ * store, inside: the state, and how the files share the work. Each calls only those below it.
  *
- *   store.c     calls: admission, deadlines, ends; one turn of the loop
+ *   store.c     life, health, one turn of the loop
  *   links.c     raftd and storaged: messages, deaths, new links
  *   proposals.c commands on their way into the log, sent again when they may be lost
  *   reads.c     reads: from when on, and who carries them out
@@ -9,6 +9,9 @@
  *   remote.c    reads that storaged carries out; remote_results.c takes some of its answers
  *   members.c   changes of the membership
  *   backups.c   snapshots for clients
+ *   reading.c   the result of a read, as its caller gets it
+ *   neighbour.c the end of a link
+ *   call.c      admission, deadlines, ends
  *
  * inflight, barrier and deadlines are tables that know neither neighbours nor each other.
  */
@@ -70,7 +73,15 @@ struct store {
     size_t backups_ended_count;
 };
 
-/* ---- store.c --------------------------------------------------------------------------------- */
+/* A client will hear of this revision: see store_known_revision. */
+static inline void store_learn_revision(struct store *store, uint64_t revision)
+{
+    if (revision > store->known_revision) {
+        store->known_revision = revision;
+    }
+}
+
+/* ---- call.c ---------------------------------------------------------------------------------- */
 
 struct store_call_kind {
     enum store_status late;                 /* what a passed deadline means */
@@ -91,10 +102,13 @@ void call_unlink(struct store_call *call);
 void call_finish(struct store_call *call, const struct store_result *result);
 void call_fail(struct store_call *call, enum store_status status);
 
+/* Fails the calls whose deadline has passed. */
+void call_expire_due(struct store *store, struct ms_instant now);
+
 /* What a refusal by raftd (enum ms_refusal) means. */
 enum store_status status_of_refusal(uint32_t reason);
 
-/* ---- links.c --------------------------------------------------------------------------------- */
+/* ---- neighbour.c ----------------------------------------------------------------------------- */
 
 /*
  * What follows when nothing more could be sent. Full or away: the doorbell or the next link goes on
@@ -108,13 +122,27 @@ void neighbour_break(struct neighbour *neighbour, const char *what);
 /* The same without a word: it is gone. */
 void neighbour_drop(struct neighbour *neighbour);
 
-/* Somebody will be told of this revision: see store_known_revision. */
-static inline void store_learn_revision(struct store *store, uint64_t revision)
-{
-    if (revision > store->known_revision) {
-        store->known_revision = revision;
-    }
-}
+/* ---- reading.c ------------------------------------------------------------------------------- */
+
+/* Whether it is of one key, as it is: found without a walk, answered without an encoding. */
+bool reading_is_of_key(const struct store_reading *reading);
+
+/*
+ * Calls done, of a reading that is in no queue. Of a key: found is MS_OK, MS_ENOENT, or, of the
+ * revision, MS_ECOMPACTED or MS_EINVAL. op is NULL unless the code is MS_RESULT_OK.
+ */
+void reading_finish_key(const struct store_reading *reading, int found, const struct ms_kv *kv,
+                        uint64_t revision);
+void reading_finish(const struct store_reading *reading, enum ms_result_code code,
+                    const struct ms_op_result *op);
+
+/* The same with the body of a result. MS_ECORRUPT: it is none, and done was not called. */
+int reading_finish_body(const struct store_reading *reading, enum ms_result_code code,
+                        const struct ms_result_writer *body);
+
+/* The same of a page of history, of which rc is MS_OK or MS_ECOMPACTED. */
+void reading_finish_history(const struct store_reading *reading, int rc,
+                            const struct ms_events_page *page);
 
 /* ---- proposals.c ----------------------------------------------------------------------------- */
 
@@ -148,26 +176,6 @@ void reads_pump(struct store *store);
 
 /* Closes the view. What was being read from it in steps waits for the next one. */
 void reads_close_view(struct store *store);
-
-/* Whether it is of one key, as it is: found without a walk, answered without an encoding. */
-bool reading_is_of_key(const struct store_reading *reading);
-
-/*
- * Calls done, of a reading that is in no queue. Of a key: found is MS_OK, MS_ENOENT, or, of the
- * revision, MS_ECOMPACTED or MS_EINVAL. op is NULL unless the code is MS_RESULT_OK.
- */
-void reading_finish_key(const struct store_reading *reading, int found, const struct ms_kv *kv,
-                        uint64_t revision);
-void reading_finish(const struct store_reading *reading, enum ms_result_code code,
-                    const struct ms_op_result *op);
-
-/* The same with the body of a result. MS_ECORRUPT: it is none, and done was not called. */
-int reading_finish_body(const struct store_reading *reading, enum ms_result_code code,
-                        const struct ms_result_writer *body);
-
-/* The same of a page of history, of which rc is MS_OK or MS_ECOMPACTED. */
-void reading_finish_history(const struct store_reading *reading, int rc,
-                            const struct ms_events_page *page);
 
 /* ---- remote.c -------------------------------------------------------------------------------- */
 

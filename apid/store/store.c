@@ -1,87 +1,10 @@
 /*
- * store: calls from admission to their end, and one turn of the loop.
+ * store: its life, its health, and one turn of the loop.
  */
-#include <assert.h>
 #include <limits.h>
 #include <stdlib.h>
 
 #include "apid/store/private.h"
-
-/* ---- calls ----------------------------------------------------------------------------------- */
-
-static struct store_call *call_of(const struct deadline *deadline)
-{
-    return MS_QUEUE_OWNER(deadline->place, struct store_call, place);
-}
-
-bool call_begin(struct store *store, struct store_call *call, const struct store_call_kind *kind,
-                size_t bytes)
-{
-    assert(call->store == NULL);
-    if (bytes > store->options.calls_bytes_max - store->calls_bytes ||
-        deadlines_add(&store->deadlines, call->deadline, &call->place) != MS_OK) {
-        call->done(call->ctx, &(struct store_result){.status = STORE_BUSY});
-        return false;
-    }
-    call->store = store;
-    call->kind = kind;
-    call->bytes = bytes;
-    store->calls_bytes += bytes;
-    return true;
-}
-
-void call_unlink(struct store_call *call)
-{
-    struct store *store = call->store;
-
-    call->kind->leave(call);
-    deadlines_remove(&store->deadlines, call->place);
-    store->calls_bytes -= call->bytes;
-    call->store = NULL;
-}
-
-void call_finish(struct store_call *call, const struct store_result *result)
-{
-    call_unlink(call);
-    call->done(call->ctx, result);
-}
-
-void call_fail(struct store_call *call, enum store_status status)
-{
-    call_finish(call, &(struct store_result){.status = status});
-}
-
-void store_cancel(struct store_call *call)
-{
-    call_unlink(call);
-}
-
-enum store_status status_of_refusal(uint32_t reason)
-{
-    switch (reason) {
-    case MS_REFUSED_NO_LEADER:
-        return STORE_NO_LEADER;
-    case MS_REFUSED_NO_SPACE:
-        return STORE_LOG_FULL;
-    case MS_REFUSED_TOO_LARGE:
-        return STORE_TOO_LARGE;
-    case MS_REFUSED_REMOVED:
-        return STORE_REMOVED;
-    default:
-        return STORE_BUSY;
-    }
-}
-
-static void expire(struct store *store, struct ms_instant now)
-{
-    const struct deadline *first;
-
-    while ((first = deadlines_first(&store->deadlines)) != NULL && first->at.ns <= now.ns) {
-        struct store_call *call = call_of(first);
-
-        call_fail(call, call->kind->late);
-    }
-}
 
 /* ---- the turn of the loop -------------------------------------------------------------------- */
 
@@ -89,7 +12,7 @@ void store_pump(struct store *store, struct ms_instant now)
 {
     struct ms_metrics *metrics = store->options.metrics;
 
-    expire(store, now);
+    call_expire_due(store, now);
     proposals_repeat(store, now);
     proposals_send(store);
     members_send(store);
