@@ -1,10 +1,12 @@
 /*
  * rest, inside: a request that has no answer yet, and how the files share the work.
  *
- *   rest.c     requests to whom they concern; answers; reads of keys
+ *   rest.c     hands each request to one of the next four
+ *   reads.c    GET
  *   writes.c   PUT, DELETE, PATCH
  *   members.c  changes of the membership
  *   watch.c    server-sent events
+ *   call.c     what they all need: waiting, and answers
  */
 #ifndef METASTORE_APID_REST_PRIVATE_H
 #define METASTORE_APID_REST_PRIVATE_H
@@ -35,6 +37,8 @@ void *call_keep(const struct call *call, size_t size_bytes, void (*on_gone)(void
 /* What the store has to know of it. */
 struct store_call call_of_store(const struct call *call, store_done *done, void *ctx);
 
+/* Each takes over a request of its kind; call is borrowed. */
+void reads_start(const struct call *call);
 void writes_start(const struct call *call);
 void members_start(const struct call *call);
 void watch_start(const struct call *call);

@@ -1,0 +1,115 @@
+/*
+ * call: keeps a request while it waits, answers it, and counts the answer.
+ */
+#include "apid/rest/private.h"
+#include "common/clock.h"
+
+static enum ms_route route_of(enum api_kind kind)
+{
+    switch (kind) {
+    case API_GET:
+        return MS_ROUTE_GET;
+    case API_PUT:
+        return MS_ROUTE_PUT;
+    case API_DELETE:
+    case API_DELETE_PREFIX:
+        return MS_ROUTE_DELETE;
+    case API_LIST:
+        return MS_ROUTE_LIST;
+    case API_WATCH:
+        return MS_ROUTE_OTHER;
+    case API_HEALTH:
+    case API_LIVEZ:
+    case API_READYZ:
+        return MS_ROUTE_HEALTH;
+    case API_METRICS:
+        return MS_ROUTE_METRICS;
+    case API_PATCH:
+        return MS_ROUTE_TXN;
+    case API_VERSION:
+    case API_MEMBER_ADD:
+    case API_MEMBER_REMOVE:
+    case API_UNKNOWN:
+        break;
+    }
+    return MS_ROUTE_OTHER;
+}
+
+void call_answer(const struct call *call, const struct answer *found)
+{
+    const struct rest *rest = call->rest;
+    const enum ms_route route = route_of(call->request.kind);
+    struct answer answer = *found;
+
+    if (!http_has_room(call->exchange, answer.body_bytes)) {
+        /* Only reads have answers that large, so this hides no write that took effect. */
+        answer = answer_error(API_ERROR_BUSY);
+    }
+    ms_metrics_count_request(rest->metrics, route, answer.status);
+    ms_metrics_observe_request(rest->metrics, route,
+                               ms_clock_elapsed_ns(call->started, ms_clock_now()));
+    http_answer(call->exchange, &answer);
+}
+
+void call_refuse(const struct call *call, enum api_error error)
+{
+    const struct answer answer = answer_error(error);
+
+    call_answer(call, &answer);
+}
+
+static enum api_error error_of(enum store_status status)
+{
+    switch (status) {
+    case STORE_BUSY:
+        return API_ERROR_BUSY;
+    case STORE_TOO_LARGE:
+        return API_ERROR_TOO_LARGE;
+    case STORE_NO_LEADER:
+        return API_ERROR_NO_LEADER;
+    case STORE_REMOVED:
+        return API_ERROR_REMOVED;
+    case STORE_LOG_FULL:
+        return API_ERROR_LOG_FULL;
+    case STORE_MEMORY_FULL:
+        return API_ERROR_MEMORY_FULL;
+    case STORE_LAGS_FULL:
+        return API_ERROR_LAGS_FULL;
+    case STORE_CLOSED:
+        return API_ERROR_NO_STORE;
+    case STORE_READ_TIMEOUT:
+        return API_ERROR_READ_TIMEOUT;
+    case STORE_TIMEOUT:
+        return API_ERROR_WRITE_TIMEOUT;
+    case STORE_REMOVED_MEANWHILE:
+        return API_ERROR_WRITE_REMOVED;
+    case STORE_RAFTD_REPLACED:
+        return API_ERROR_MEMBER_UNKNOWN;
+    case STORE_OK:
+    case STORE_FAILED:
+        break;
+    }
+    return API_ERROR_INTERNAL;
+}
+
+void call_refuse_status(const struct call *call, enum store_status status)
+{
+    call_refuse(call, error_of(status));
+}
+
+void *call_keep(const struct call *call, size_t size_bytes, void (*on_gone)(void *memory))
+{
+    struct http_exchange exchange = call->exchange;
+    struct call *kept = http_attach(&exchange, size_bytes, on_gone);
+
+    *kept = *call;
+    kept->exchange = exchange;
+    return kept;
+}
+
+struct store_call call_of_store(const struct call *call, store_done *done, void *ctx)
+{
+    return (struct store_call){.done = done,
+                               .ctx = ctx,
+                               .deadline = ms_clock_add_ms(call->started, call->rest->timeout_ms)};
+}

@@ -1,0 +1,123 @@
+/*
+ * reads: GET of one key, or of a listing.
+ */
+#include "apid/rest/found.h"
+#include "apid/rest/list.h"
+#include "apid/rest/private.h"
+
+struct read_call {
+    struct call call;
+    struct store_reading reading;
+    struct ms_op op;
+    struct list list; /* of a listing */
+};
+
+/* There is nothing to show: why not? */
+static void refuse_read(const struct call *call, const struct store_result *result)
+{
+    if (result->status != STORE_OK) {
+        call_refuse_status(call, result->status);
+    } else if (result->code == MS_RESULT_COMPACTED) {
+        call_refuse(call, API_ERROR_COMPACTED);
+    } else if (result->code == MS_RESULT_FUTURE_REVISION) {
+        call_refuse(call, API_ERROR_FUTURE_REVISION);
+    } else {
+        call_refuse(call, API_ERROR_INTERNAL);
+    }
+}
+
+static void on_key_read(void *ctx, const struct store_result *result)
+{
+    const struct read_call *read = ctx;
+    struct ms_kv_list kvs;
+    struct answer answer;
+    struct ms_kv kv;
+
+    if (result->op == NULL) {
+        refuse_read(&read->call, result);
+        return;
+    }
+    kvs = result->op->kvs;
+    answer = ms_kv_list_next(&kvs, &kv) ? found_version(&read->call.request, &kv)
+                                        : found_nothing(&read->call.request);
+    call_answer(&read->call, &answer);
+}
+
+static void begin_list(void *ctx)
+{
+    struct read_call *read = ctx;
+
+    list_fini(&read->list);
+    list_init(&read->list, read->call.request.limit);
+}
+
+static bool take_entry(void *ctx, const struct ms_kv *kv)
+{
+    return list_add(&((struct read_call *)ctx)->list, kv);
+}
+
+static const struct store_visitor list_visitor = {.begin = begin_list, .take = take_entry};
+
+static void on_list_read(void *ctx, const struct store_result *result)
+{
+    struct read_call *read = ctx;
+    struct list list = read->list; /* the memory of the call may end with the answer */
+
+    read->list = (struct list){.text = NULL};
+    if (result->op == NULL) {
+        refuse_read(&read->call, result);
+    } else if (list_finish(&list) != MS_OK) {
+        call_refuse(&read->call, API_ERROR_INTERNAL);
+    } else {
+        const struct answer answer = found_list(&list);
+
+        call_answer(&read->call, &answer);
+    }
+    list_fini(&list);
+}
+
+static void on_reader_gone(void *memory)
+{
+    struct read_call *read = memory;
+
+    store_cancel(&read->reading.call);
+    list_fini(&read->list);
+}
+
+/* What is to be read; read must not move afterwards. */
+static void prepare_read(struct read_call *read, const struct ms_key_range *range)
+{
+    const struct api_request *request = &read->call.request;
+    bool is_list = request->kind == API_LIST;
+
+    read->op =
+        (struct ms_op){.kind = MS_OP_RANGE, .range = *range, .get.revision = request->at_revision};
+    read->reading = (struct store_reading){
+        .call = call_of_store(&read->call, is_list ? on_list_read : on_key_read, read),
+        .op = &read->op,
+        .serializable = request->serializable,
+        .visitor = is_list ? &list_visitor : NULL,
+        .keys_max = is_list ? request->limit + 1 : 0, /* one more says that there is more */
+    };
+}
+
+void reads_start(const struct call *call)
+{
+    const struct api_request *request = &call->request;
+    struct read_call now; /* zeroes only what prepare_read leaves: most reads end here */
+    struct ms_key_range range = {.key = request->key, .key_bytes = request->key_bytes};
+    struct read_call *later;
+
+    if (request->kind == API_LIST) {
+        list_range(request, http_alloc(call->exchange, LIST_RANGE_BYTES(request)), &range);
+    }
+    now.call = *call;
+    now.list = (struct list){.text = NULL};
+    prepare_read(&now, &range);
+    if (store_read_now(call->rest->store, &now.reading)) {
+        return;
+    }
+    later = call_keep(call, sizeof(*later), on_reader_gone);
+    prepare_read(later, &range);
+    store_read(call->rest->store, &later->reading);
+}
