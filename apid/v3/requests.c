@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "apid/v3/proto.h"
-#include "apid/v3/services.h"
+#include "apid/v3/streams.h"
 #include "apid/v3/unpack.h"
 #include "common/be.h"
 
@@ -26,47 +26,6 @@
 /* Requests that are taken from a stream in a row, and such rows that a turn of the loop resumes. */
 #define ROW_REQUESTS_MAX 64
 #define TURN_ROWS_MAX    16
-
-static rpc_handler *const handlers[V3_CALL_COUNT] = {
-    [V3_CALL_RANGE] = v3_kv_range,
-    [V3_CALL_PUT] = v3_kv_put,
-    [V3_CALL_DELETE_RANGE] = v3_kv_delete_range,
-    [V3_CALL_TXN] = v3_kv_txn,
-    [V3_CALL_COMPACT] = v3_kv_compact,
-    [V3_CALL_WATCH] = v3_watch,
-    [V3_CALL_LEASE_GRANT] = v3_lease_grant,
-    [V3_CALL_LEASE_REVOKE] = v3_lease_revoke,
-    [V3_CALL_LEASE_KEEP_ALIVE] = v3_lease_keep_alive,
-    [V3_CALL_LEASE_TIME_TO_LIVE] = v3_lease_time_to_live,
-    [V3_CALL_LEASE_LEASES] = v3_lease_leases,
-    [V3_CALL_MEMBER_ADD] = v3_cluster_add,
-    [V3_CALL_MEMBER_REMOVE] = v3_cluster_remove,
-    [V3_CALL_MEMBER_UPDATE] = v3_cluster_update,
-    [V3_CALL_MEMBER_LIST] = v3_cluster_list,
-    [V3_CALL_MEMBER_PROMOTE] = v3_cluster_promote,
-    [V3_CALL_ALARM] = v3_maintenance_alarm,
-    [V3_CALL_STATUS] = v3_maintenance_status,
-    [V3_CALL_DEFRAGMENT] = v3_maintenance_defragment,
-    [V3_CALL_HASH] = v3_maintenance_hash,
-    [V3_CALL_HASH_KV] = v3_maintenance_hash,
-    [V3_CALL_SNAPSHOT] = v3_maintenance_snapshot,
-    [V3_CALL_MOVE_LEADER] = v3_maintenance_move_leader,
-    [V3_CALL_DOWNGRADE] = v3_maintenance_downgrade,
-    [V3_CALL_LOCK] = v3_lock,
-    [V3_CALL_UNLOCK] = v3_unlock,
-    [V3_CALL_CAMPAIGN] = v3_election_campaign,
-    [V3_CALL_PROCLAIM] = v3_election_proclaim,
-    [V3_CALL_LEADER] = v3_election_leader,
-    [V3_CALL_OBSERVE] = v3_election_observe,
-    [V3_CALL_RESIGN] = v3_election_resign,
-    [V3_CALL_AUTHENTICATE] = v3_auth_authenticate,
-    [V3_CALL_AUTH_DISABLE] = v3_auth_disable,
-    [V3_CALL_AUTH_STATUS] = v3_auth_status,
-    [V3_CALL_HEALTH_CHECK] = v3_health_check,
-    [V3_CALL_HEALTH_WATCH] = v3_health_watch,
-    [V3_CALL_REFLECT] = v3_reflection_info,
-    [V3_CALL_REFLECT_ALPHA] = v3_reflection_info,
-};
 
 /* ---- one request ----------------------------------------------------------------------------- */
 
@@ -91,10 +50,9 @@ static bool learner_serves(const struct rpc *rpc)
 /* Has a request answered that is understood. */
 static void serve(struct rpc *rpc)
 {
-    const struct ms_raft_status *raft = v3_look_at_raft(rpc->v3);
-    rpc_handler *handler = handlers[rpc->reply.call->id];
+    const struct ms_raft_status *raft = rpc_look_at_raft(rpc->v3);
 
-    if (handler == NULL) {
+    if (rpc->handler == NULL) {
         rpc_refuse(rpc, V3_ERROR_NOT_SERVED);
     } else if (raft->is_learner != 0 && !learner_serves(rpc)) {
         rpc_refuse(rpc, V3_ERROR_LEARNER);
@@ -102,7 +60,7 @@ static void serve(struct rpc *rpc)
         rpc_refuse(rpc, V3_ERROR_NO_LEADER);
     } else {
         rpc->arena.limit_bytes = ANSWER_ROOM;
-        handler(rpc);
+        rpc->handler(rpc);
     }
 }
 
@@ -142,22 +100,6 @@ static void handle_message(struct rpc *rpc, struct v3_span *text)
 }
 
 /* ---- one after the other --------------------------------------------------------------------- */
-
-/* The call's requests are being taken, further up on the stack: see rpc_go_on. */
-struct rpc_turn {
-    struct rpc *rpc; /* NULL: it is over */
-    struct rpc_turn *outer;
-};
-
-static struct rpc_turn *turn_of(const struct rpc *rpc)
-{
-    struct rpc_turn *turn = rpc->v3->turn;
-
-    while (turn != NULL && turn->rpc != rpc) {
-        turn = turn->outer;
-    }
-    return turn;
-}
 
 static size_t message_bytes_max(const struct rpc *rpc)
 {
@@ -243,7 +185,7 @@ void rpc_go_on(struct rpc *rpc)
     struct v3 *v3 = rpc->v3;
     struct rpc_turn turn = {.rpc = rpc, .outer = v3->turn};
 
-    if (turn_of(rpc) != NULL) {
+    if (rpc_turn_of(rpc) != NULL) {
         return; /* the loop that took the last request goes on, further up on the stack */
     }
     v3->turn = &turn;
@@ -258,10 +200,36 @@ void rpc_go_on(struct rpc *rpc)
     v3->turn = turn.outer;
 }
 
+void rpc_done(struct rpc *rpc)
+{
+    rpc_release_request(rpc);
+    rpc->is_busy = false;
+    rpc_go_on(rpc);
+}
+
+void rpc_answer(struct rpc *rpc, const void *message)
+{
+    struct answer answer;
+
+    if (rpc->reply.call->streams != V3_STREAMS_NOTHING) {
+        rpc_send(rpc, message);
+        rpc_done(rpc);
+    } else if (reply_message(&rpc->reply, message, &answer)) {
+        rpc_finish(rpc, V3_OK, &answer);
+    } else {
+        rpc_refuse(rpc, V3_ERROR_BUSY);
+    }
+}
+
 void requests_resume(struct v3 *v3)
 {
     struct ms_queue_node *node;
+    struct rpc *rpc;
 
+    unpack_begin_turn(v3);
+    while ((rpc = unpack_take_waiting(v3)) != NULL) {
+        rpc_go_on(rpc);
+    }
     for (unsigned i = 0; i < TURN_ROWS_MAX && (node = ms_queue_first(&v3->yielded)) != NULL; i++) {
         ms_queue_remove(node);
         rpc_go_on(MS_QUEUE_OWNER(node, struct rpc, yielded));
@@ -314,7 +282,7 @@ static bool add_to_inbox(struct rpc *rpc, const uint8_t *data, size_t len_bytes)
 }
 
 /* Half a message stays with http/, which bounds how long it may take and what all of them hold. */
-size_t requests_take(void *memory, const uint8_t *body, size_t len_bytes, bool is_last)
+static size_t on_body(void *memory, const uint8_t *body, size_t len_bytes, bool is_last)
 {
     struct rpc *rpc = memory;
     const size_t used_bytes = is_last ? len_bytes : whole_bytes(rpc, body, len_bytes);
@@ -328,15 +296,60 @@ size_t requests_take(void *memory, const uint8_t *body, size_t len_bytes, bool i
     return used_bytes;
 }
 
-void requests_drop(struct rpc *rpc)
-{
-    struct rpc_turn *turn = turn_of(rpc);
+/* ---- the beginning --------------------------------------------------------------------------- */
 
-    if (turn != NULL) {
-        turn->rpc = NULL;
+static void on_gone(void *memory)
+{
+    rpc_release(memory);
+}
+
+/* It may come early, for what left before the last answer. */
+static void on_sent(void *memory)
+{
+    struct rpc *rpc = memory;
+    const bool was_busy = rpc->is_busy; /* only then can the service end the call here */
+
+    if (rpc->on_sent != NULL && rpc->asked == NULL && http_unsent(rpc->reply.exchange) == 0) {
+        rpc->on_sent(rpc);
     }
-    if (ms_queue_holds(&rpc->yielded)) {
-        ms_queue_remove(&rpc->yielded);
+    if (!was_busy) {
+        rpc_go_on(rpc);
     }
-    free(rpc->inbox);
+}
+
+static void on_stalled(void *memory)
+{
+    rpc_refuse(memory, V3_ERROR_STALLED);
+}
+
+void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handler,
+                    const struct request_input *input)
+{
+    static const struct http_stream_events events = {
+        .on_body = on_body, .on_sent = on_sent, .on_stalled = on_stalled, .on_gone = on_gone};
+    const struct v3_span body = {.data = (const uint8_t *)input->body.data,
+                                 .len_bytes = input->body.len_bytes};
+    struct http_exchange exchange = reply->exchange;
+    struct rpc *rpc = rpc_may_last(reply->call) ? http_stream(&exchange, sizeof(*rpc), &events)
+                                                : http_attach(&exchange, sizeof(*rpc), on_gone);
+
+    rpc->v3 = v3;
+    rpc->handler = handler;
+    rpc->reply = *reply;
+    rpc->reply.exchange = exchange;
+    rpc->hurries = input->timeout_ms > 0 && input->timeout_ms < v3->timeout_ms;
+    rpc->timeout_ms = rpc->hurries ? input->timeout_ms : v3->timeout_ms;
+    if (rpc_may_last(reply->call)) {
+        rpc->wants_leader = rpc_says_hasleader(exchange);
+        streams_add(rpc, input->timeout_ms);
+        if (rpc->wants_leader && rpc_look_at_raft(v3)->leader == 0) {
+            rpc_refuse(rpc, V3_ERROR_NO_LEADER); /* its first request may never come */
+        } else {
+            (void)on_body(rpc, body.data, body.len_bytes, !input->is_partial);
+        }
+    } else {
+        rpc->requests = body;
+        rpc->is_last = true;
+        rpc_go_on(rpc);
+    }
 }

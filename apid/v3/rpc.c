@@ -3,10 +3,9 @@
  */
 #include "apid/v3/rpc.h"
 
+#include <stdlib.h>
 #include <string.h>
 
-#include "apid/v3/requests.h"
-#include "apid/v3/streams.h"
 #include "apid/v3/unpack.h"
 #include "common/clock.h"
 #include "common/kv/read_txn.h"
@@ -14,11 +13,20 @@
 /* For a snapshot to be made: as long as it takes, but not for ever. */
 #define BACKUP_PIECE_MS 3600000
 
-/* Whether it may take as long as its client likes. */
-static bool may_last(const struct v3_call *call)
+bool rpc_may_last(const struct v3_call *call)
 {
     return call->streams != V3_STREAMS_NOTHING || call->id == V3_CALL_LOCK ||
            call->id == V3_CALL_CAMPAIGN;
+}
+
+struct rpc_turn *rpc_turn_of(const struct rpc *rpc)
+{
+    struct rpc_turn *turn = rpc->v3->turn;
+
+    while (turn != NULL && turn->rpc != rpc) {
+        turn = turn->outer;
+    }
+    return turn;
 }
 
 /* ---- the end ----------------------------------------------------------------------------- */
@@ -39,8 +47,7 @@ static enum ms_route route_of(const struct rpc *rpc)
     }
 }
 
-/* What was held for the request at hand. */
-static void release_request(struct rpc *rpc)
+void rpc_release_request(struct rpc *rpc)
 {
     if (rpc->on_end != NULL) {
         rpc->on_end(rpc);
@@ -54,9 +61,10 @@ static void release_request(struct rpc *rpc)
     unpack_drop(rpc);
 }
 
-/* What the call holds beside the exchange's memory, and who would call it back. */
-static void release(struct rpc *rpc)
+void rpc_release(struct rpc *rpc)
 {
+    struct rpc_turn *turn = rpc_turn_of(rpc);
+
     if (ms_queue_holds(&rpc->stream)) {
         ms_queue_remove(&rpc->stream);
     }
@@ -66,47 +74,28 @@ static void release(struct rpc *rpc)
     if (rpc->on_over != NULL) {
         rpc->on_over(rpc);
     }
-    release_request(rpc);
-    requests_drop(rpc);
-}
-
-static void on_gone(void *memory)
-{
-    release(memory);
-}
-
-/* It may come early, for what left before the last answer. */
-static void on_sent(void *memory)
-{
-    struct rpc *rpc = memory;
-    const bool was_busy = rpc->is_busy; /* only then can the service end the call here */
-
-    if (rpc->on_sent != NULL && rpc->asked == NULL && http_unsent(rpc->reply.exchange) == 0) {
-        rpc->on_sent(rpc);
+    rpc_release_request(rpc);
+    if (turn != NULL) {
+        turn->rpc = NULL;
     }
-    if (!was_busy) {
-        rpc_go_on(rpc);
+    if (ms_queue_holds(&rpc->yielded)) {
+        ms_queue_remove(&rpc->yielded);
     }
+    free(rpc->inbox);
 }
 
-static void on_stalled(void *memory)
-{
-    rpc_refuse(memory, V3_ERROR_STALLED);
-}
-
-/* The last word of the call, of which answer is the whole, or what follows the pieces. */
-static void finish(struct rpc *rpc, enum v3_code code, const struct answer *answer)
+void rpc_finish(struct rpc *rpc, enum v3_code code, const struct answer *answer)
 {
     const enum ms_route route = route_of(rpc);
     const struct http_exchange exchange = rpc->reply.exchange;
     const bool has_sent = rpc->has_sent;
 
     ms_metrics_count_request(rpc->v3->metrics, route, v3_http_status(code));
-    if (!may_last(rpc->reply.call)) {
+    if (!rpc_may_last(rpc->reply.call)) {
         ms_metrics_observe_request(rpc->v3->metrics, route,
                                    ms_clock_elapsed_ns(rpc->started, ms_clock_now()));
     }
-    release(rpc);
+    rpc_release(rpc);
     if (has_sent) {
         http_end(exchange, answer);
     } else {
@@ -132,7 +121,7 @@ void rpc_end(struct rpc *rpc, enum v3_code code, const char *text)
     } else {
         answer = reply_error(reply, code, text);
     }
-    finish(rpc, code, &answer);
+    rpc_finish(rpc, code, &answer);
 }
 
 void rpc_refuse(struct rpc *rpc, enum v3_error error)
@@ -266,9 +255,9 @@ void rpc_read_backup(struct rpc *rpc, rpc_next *next)
     store_read_backup(rpc->v3->store, &rpc->backup);
 }
 
-/* ---- the beginning --------------------------------------------------------------------------- */
+/* ---- the client's wishes --------------------------------------------------------------------- */
 
-static bool says_hasleader(struct http_exchange exchange)
+bool rpc_says_hasleader(struct http_exchange exchange)
 {
     struct request_text wish = http_header(exchange, "hasleader");
 
@@ -280,44 +269,27 @@ static bool says_hasleader(struct http_exchange exchange)
 
 bool rpc_wants_leader(const struct rpc *rpc)
 {
-    return may_last(rpc->reply.call) ? rpc->wants_leader : says_hasleader(rpc->reply.exchange);
-}
-
-void rpc_begin(struct v3 *v3, const struct reply *reply, const struct request_input *input)
-{
-    static const struct http_stream_events events = {
-        .on_body = requests_take, .on_sent = on_sent, .on_stalled = on_stalled, .on_gone = on_gone};
-    const struct v3_span body = {.data = (const uint8_t *)input->body.data,
-                                 .len_bytes = input->body.len_bytes};
-    struct http_exchange exchange = reply->exchange;
-    struct rpc *rpc = may_last(reply->call) ? http_stream(&exchange, sizeof(*rpc), &events)
-                                            : http_attach(&exchange, sizeof(*rpc), on_gone);
-
-    rpc->v3 = v3;
-    rpc->reply = *reply;
-    rpc->reply.exchange = exchange;
-    rpc->hurries = input->timeout_ms > 0 && input->timeout_ms < v3->timeout_ms;
-    rpc->timeout_ms = rpc->hurries ? input->timeout_ms : v3->timeout_ms;
-    if (may_last(reply->call)) {
-        rpc->wants_leader = says_hasleader(exchange);
-        streams_add(rpc, input->timeout_ms);
-        if (rpc->wants_leader && v3_look_at_raft(v3)->leader == 0) {
-            rpc_refuse(rpc, V3_ERROR_NO_LEADER); /* its first request may never come */
-        } else {
-            (void)requests_take(rpc, body.data, body.len_bytes, !input->is_partial);
-        }
-    } else {
-        rpc->requests = body;
-        rpc->is_last = true;
-        rpc_go_on(rpc);
-    }
+    return rpc_may_last(rpc->reply.call) ? rpc->wants_leader
+                                         : rpc_says_hasleader(rpc->reply.exchange);
 }
 
 /* ---- answers ----------------------------------------------------------------------------- */
 
+const struct ms_raft_status *rpc_look_at_raft(struct v3 *v3)
+{
+    struct ms_raft_status now;
+
+    /* Clients leave a member whose term has gone back, which a raftd that starts could cause. */
+    if (ms_status_page_read(v3->page, false, &now) == MS_OK && now.term >= v3->raft.term) {
+        /* Once per request and once per answer: the members are a hundred times the rest. */
+        memcpy(&v3->raft, &now, offsetof(struct ms_raft_status, members));
+    }
+    return &v3->raft;
+}
+
 struct v3_response_header *rpc_header(struct rpc *rpc, uint64_t revision)
 {
-    const struct ms_raft_status *raft = v3_look_at_raft(rpc->v3);
+    const struct ms_raft_status *raft = rpc_look_at_raft(rpc->v3);
 
     rpc->header = (struct v3_response_header){
         .cluster_id = raft->cluster_id,
@@ -332,25 +304,4 @@ void rpc_send(struct rpc *rpc, const void *message)
 {
     reply_send(&rpc->reply, message);
     rpc->has_sent = true;
-}
-
-void rpc_done(struct rpc *rpc)
-{
-    release_request(rpc);
-    rpc->is_busy = false;
-    rpc_go_on(rpc);
-}
-
-void rpc_answer(struct rpc *rpc, const void *message)
-{
-    struct answer answer;
-
-    if (rpc->reply.call->streams != V3_STREAMS_NOTHING) {
-        rpc_send(rpc, message);
-        rpc_done(rpc);
-    } else if (reply_message(&rpc->reply, message, &answer)) {
-        finish(rpc, V3_OK, &answer);
-    } else {
-        rpc_refuse(rpc, V3_ERROR_BUSY);
-    }
 }

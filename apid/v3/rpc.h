@@ -2,8 +2,9 @@
  * rpc: one call of a client, from its request to its answer. A service sees nothing else: neither
  * the transport nor the encoding, nor what the store does when its neighbours die.
  *
- * A call is taken up by its handler (services.h). That answers or refuses it, at once or from the
- * continuation of what it has asked of the store: then the call is over, and its memory gone.
+ * A call is taken up by its handler (services.h). That answers (requests.h) or refuses it, at once
+ * or from the continuation of what it has asked of the store: then the call is over, and its memory
+ * gone.
  */
 #ifndef METASTORE_APID_V3_RPC_H
 #define METASTORE_APID_V3_RPC_H
@@ -20,6 +21,9 @@
 #include "apid/v3/v3.h"
 
 struct rpc;
+
+/* Serves rpc->request. */
+typedef void rpc_handler(struct rpc *rpc);
 
 /* Goes on with a call whose question the store has answered. result is borrowed. */
 typedef void rpc_next(struct rpc *rpc, const struct store_result *result);
@@ -44,6 +48,7 @@ struct rpc {
     struct ms_instant started; /* from then on the store has timeout_ms for its answers */
     uint64_t timeout_ms;
     /* ---- of rpc.c, requests.c and streams.c ---- */
+    rpc_handler *handler;    /* NULL: the call is known, but not served */
     struct v3_span requests; /* that are yet to be taken: of a call one, of a stream any number */
     uint8_t *inbox;          /* owned; where those of a call that may last lie */
     uint8_t *spent;          /* owned; what the request that is being answered points into, if not
@@ -93,26 +98,13 @@ void rpc_change_member(struct rpc *rpc, enum ms_member_operation operation, node
 /* The next piece of a backup, which the service ends in on_end (store_end_backup). */
 void rpc_read_backup(struct rpc *rpc, rpc_next *next);
 
-/* ---- beginning and end ------------------------------------------------------------------------*/
+/* ---- errors, and pieces of an answer --------------------------------------------------------- */
 
-/*
- * Takes up a call. Its requests are in input's body, or come piece by piece (http_stream). What
- * cannot be understood is refused at once.
- */
-void rpc_begin(struct v3 *v3, const struct reply *reply, const struct request_input *input);
-
-/* Takes requests one after the other: the next when the last one is answered. */
-void rpc_go_on(struct rpc *rpc);
-
-/* Sends the answer, the struct of call->answer. */
-void rpc_answer(struct rpc *rpc, const void *answer);
+/* Ends the call with the code and text of this error. */
 void rpc_refuse(struct rpc *rpc, enum v3_error error);
 
 /* Ends the call with any code and text; V3_OK is for streams that have said all. */
 void rpc_end(struct rpc *rpc, enum v3_code code, const char *text);
-
-/* A request of a stream needs no answer, or no other one: the next is taken. */
-void rpc_done(struct rpc *rpc);
 
 /* Sends one of several answers to the same request. */
 void rpc_send(struct rpc *rpc, const void *answer);
@@ -125,7 +117,38 @@ bool rpc_wants_leader(const struct rpc *rpc);
 
 /* ---- what every answer has --------------------------------------------------------------------*/
 
+/*
+ * The state of Raft as of now, or as last seen while it cannot be read. Its term never goes back.
+ */
+const struct ms_raft_status *rpc_look_at_raft(struct v3 *v3);
+
 /* This member, and the store at that revision; 0: without one. Lives as long as the call. */
 struct v3_response_header *rpc_header(struct rpc *rpc, uint64_t revision);
+
+/* ---- for requests.c, not for services -------------------------------------------------------- */
+
+/* The call's requests are being taken, further up on the stack: see rpc_go_on. */
+struct rpc_turn {
+    struct rpc *rpc; /* NULL: it is over */
+    struct rpc_turn *outer;
+};
+
+/* NULL: they are not being taken. */
+struct rpc_turn *rpc_turn_of(const struct rpc *rpc);
+
+/* Whether such a call may take as long as its client likes. */
+bool rpc_may_last(const struct v3_call *call);
+
+/* Reads the metadata that rpc_wants_leader goes by. */
+bool rpc_says_hasleader(struct http_exchange exchange);
+
+/* Frees what was held for the request at hand. */
+void rpc_release_request(struct rpc *rpc);
+
+/* Frees all but the exchange's memory, and cancels whatever would call back. */
+void rpc_release(struct rpc *rpc);
+
+/* Ends the call with answer: the whole of it, or what follows the pieces that were sent. */
+void rpc_finish(struct rpc *rpc, enum v3_code code, const struct answer *answer);
 
 #endif

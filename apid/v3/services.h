@@ -1,12 +1,11 @@
 /*
- * services: who answers which call.
+ * services: the handlers of the calls, by file. v3.c says which call goes to which.
  */
 #ifndef METASTORE_APID_V3_SERVICES_H
 #define METASTORE_APID_V3_SERVICES_H
 
+#include "apid/v3/requests.h"
 #include "apid/v3/rpc.h"
-
-typedef void rpc_handler(struct rpc *rpc);
 
 /* kv.c */
 rpc_handler v3_kv_range, v3_kv_put, v3_kv_delete_range, v3_kv_txn, v3_kv_compact;

@@ -11,7 +11,7 @@
 
 static enum streams_leader look_for_leader(struct v3 *v3, struct ms_instant now)
 {
-    const struct ms_raft_status *raft = v3_look_at_raft(v3);
+    const struct ms_raft_status *raft = rpc_look_at_raft(v3);
     const struct ms_instant since = {.ns = raft->leaderless_since_ns};
 
     if (raft->leader != 0) {

@@ -76,13 +76,18 @@ void unpack_drop(struct rpc *rpc)
     rpc->spent = NULL;
 }
 
-void unpack_waiting(struct v3 *v3)
+void unpack_begin_turn(struct v3 *v3)
 {
-    struct ms_queue_node *node;
-
     v3->unpacked_in_turn = 0;
-    while (v3->unpacked_in_turn < TURN_BYTES_MAX && (node = ms_queue_first(&v3->packed)) != NULL) {
-        ms_queue_remove(node);
-        rpc_go_on(MS_QUEUE_OWNER(node, struct rpc, packed));
+}
+
+struct rpc *unpack_take_waiting(struct v3 *v3)
+{
+    struct ms_queue_node *node = ms_queue_first(&v3->packed);
+
+    if (node == NULL || v3->unpacked_in_turn >= TURN_BYTES_MAX) {
+        return NULL;
     }
+    ms_queue_remove(node);
+    return MS_QUEUE_OWNER(node, struct rpc, packed);
 }

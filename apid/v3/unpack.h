@@ -23,7 +23,10 @@ enum v3_error unpack_message(struct rpc *rpc, size_t max_bytes, struct v3_span *
 /* The request is answered, or the call over. */
 void unpack_drop(struct rpc *rpc);
 
-/* Another turn: goes on with the calls that had to wait for it. */
-void unpack_waiting(struct v3 *v3);
+/* Another turn of the loop: there is time again. */
+void unpack_begin_turn(struct v3 *v3);
+
+/* The call that has waited longest. NULL: none waits, or this turn's time is used up. */
+struct rpc *unpack_take_waiting(struct v3 *v3);
 
 #endif

@@ -8,9 +8,49 @@
 #include "apid/v3/json.h"
 #include "apid/v3/proto.h"
 #include "apid/v3/requests.h"
-#include "apid/v3/rpc.h"
+#include "apid/v3/services.h"
 #include "apid/v3/streams.h"
-#include "apid/v3/unpack.h"
+
+static rpc_handler *const handlers[V3_CALL_COUNT] = {
+    [V3_CALL_RANGE] = v3_kv_range,
+    [V3_CALL_PUT] = v3_kv_put,
+    [V3_CALL_DELETE_RANGE] = v3_kv_delete_range,
+    [V3_CALL_TXN] = v3_kv_txn,
+    [V3_CALL_COMPACT] = v3_kv_compact,
+    [V3_CALL_WATCH] = v3_watch,
+    [V3_CALL_LEASE_GRANT] = v3_lease_grant,
+    [V3_CALL_LEASE_REVOKE] = v3_lease_revoke,
+    [V3_CALL_LEASE_KEEP_ALIVE] = v3_lease_keep_alive,
+    [V3_CALL_LEASE_TIME_TO_LIVE] = v3_lease_time_to_live,
+    [V3_CALL_LEASE_LEASES] = v3_lease_leases,
+    [V3_CALL_MEMBER_ADD] = v3_cluster_add,
+    [V3_CALL_MEMBER_REMOVE] = v3_cluster_remove,
+    [V3_CALL_MEMBER_UPDATE] = v3_cluster_update,
+    [V3_CALL_MEMBER_LIST] = v3_cluster_list,
+    [V3_CALL_MEMBER_PROMOTE] = v3_cluster_promote,
+    [V3_CALL_ALARM] = v3_maintenance_alarm,
+    [V3_CALL_STATUS] = v3_maintenance_status,
+    [V3_CALL_DEFRAGMENT] = v3_maintenance_defragment,
+    [V3_CALL_HASH] = v3_maintenance_hash,
+    [V3_CALL_HASH_KV] = v3_maintenance_hash,
+    [V3_CALL_SNAPSHOT] = v3_maintenance_snapshot,
+    [V3_CALL_MOVE_LEADER] = v3_maintenance_move_leader,
+    [V3_CALL_DOWNGRADE] = v3_maintenance_downgrade,
+    [V3_CALL_LOCK] = v3_lock,
+    [V3_CALL_UNLOCK] = v3_unlock,
+    [V3_CALL_CAMPAIGN] = v3_election_campaign,
+    [V3_CALL_PROCLAIM] = v3_election_proclaim,
+    [V3_CALL_LEADER] = v3_election_leader,
+    [V3_CALL_OBSERVE] = v3_election_observe,
+    [V3_CALL_RESIGN] = v3_election_resign,
+    [V3_CALL_AUTHENTICATE] = v3_auth_authenticate,
+    [V3_CALL_AUTH_DISABLE] = v3_auth_disable,
+    [V3_CALL_AUTH_STATUS] = v3_auth_status,
+    [V3_CALL_HEALTH_CHECK] = v3_health_check,
+    [V3_CALL_HEALTH_WATCH] = v3_health_watch,
+    [V3_CALL_REFLECT] = v3_reflection_info,
+    [V3_CALL_REFLECT_ALPHA] = v3_reflection_info,
+};
 
 void v3_init(struct v3 *v3)
 {
@@ -21,7 +61,6 @@ void v3_init(struct v3 *v3)
 
 void v3_pump(struct v3 *v3, struct ms_instant now)
 {
-    unpack_waiting(v3);
     requests_resume(v3);
     streams_look(v3, now);
 }
@@ -66,18 +105,6 @@ bool v3_wants_stream(const struct request_input *input)
     return call != NULL && call->streams == V3_STREAMS_BOTH;
 }
 
-const struct ms_raft_status *v3_look_at_raft(struct v3 *v3)
-{
-    struct ms_raft_status now;
-
-    /* Clients leave a member whose term has gone back, which a raftd that starts could cause. */
-    if (ms_status_page_read(v3->page, false, &now) == MS_OK && now.term >= v3->raft.term) {
-        /* Once per request and once per answer: the members are a hundred times the rest. */
-        memcpy(&v3->raft, &now, offsetof(struct ms_raft_status, members));
-    }
-    return &v3->raft;
-}
-
 /* As etcd says it, for which there is no call yet that could fail. */
 static void answer_plainly(struct http_exchange exchange, int status, const char *text)
 {
@@ -108,7 +135,7 @@ static void on_grpc(struct v3 *v3, struct http_exchange exchange, const struct r
         error = V3_ERROR_MESSAGE_TOO_LARGE;
     }
     if (error == V3_ERROR_NONE) {
-        rpc_begin(v3, &reply, input);
+        requests_begin(v3, &reply, handlers[reply.call->id], input);
         return;
     }
     answer = reply_error(&reply, v3_error_code(error), v3_error_text(error));
@@ -134,7 +161,7 @@ static void on_json(struct v3 *v3, struct http_exchange exchange, const struct r
     } else if (input->is_too_large) {
         answer_plainly(exchange, 413, "Request Entity Too Large\n");
     } else {
-        rpc_begin(v3, &reply, input);
+        requests_begin(v3, &reply, handlers[reply.call->id], input);
     }
 }
 

@@ -39,7 +39,7 @@ struct v3 {
     char client_urls[MS_CLIENT_URLS_BYTES]; /* where clients find this member */
     /* ---- the state, zero at first ---- */
     struct ms_raft_status raft; /* as last seen, without members */
-    struct rpc_turn *turn;      /* calls whose requests are being taken now; requests.c's */
+    struct rpc_turn *turn;      /* calls whose requests are being taken now; see rpc.h */
     struct ms_queue streams;    /* calls that stream, from beginning to end; see streams.h */
     enum streams_leader leader; /* what they know */
     struct ms_instant look_at;  /* when there may be news for them */
@@ -69,10 +69,5 @@ void v3_pump(struct v3 *v3, struct ms_instant now);
 
 /* Milliseconds until v3_pump has something to do; -1: nothing waits. */
 int v3_next_due_ms(const struct v3 *v3, struct ms_instant now);
-
-/*
- * The state of Raft as of now, or as last seen while it cannot be read. Its term never goes back.
- */
-const struct ms_raft_status *v3_look_at_raft(struct v3 *v3);
 
 #endif
