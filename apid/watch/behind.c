@@ -162,7 +162,8 @@ static void on_compacted(struct reader *reader, uint64_t compact_revision)
         stream_fail(watch->stream);
         return;
     }
-    watch_remove(watch);
+    behind_remove(watch);
+    watches_destroy(watch);
     message_ready(message);
 }
 

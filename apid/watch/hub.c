@@ -1,11 +1,10 @@
 /*
  * hub: what is new, read once and given to all whose keys it concerns.
  */
+#include <assert.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <sys/random.h>
-
-#include <xxhash.h>
 
 #include "apid/watch/private.h"
 
@@ -18,11 +17,6 @@
 static const uint8_t end_of_all[] = {0};
 
 /* ---- who wants it ---------------------------------------------------------------------------- */
-
-uint64_t hub_hash_key(const struct watch_hub *hub, const uint8_t *key, size_t key_bytes)
-{
-    return XXH3_64bits_withSeed(key, key_bytes, hub->seed);
-}
 
 static bool has_key(const struct watch *watch, const struct ms_kv *kv)
 {
@@ -44,7 +38,7 @@ static struct watch *next_of_key(struct table_node *node, const struct ms_kv *kv
 
 static struct watch *first_of_key(const struct watch_hub *hub, const struct ms_kv *kv)
 {
-    return next_of_key(table_find(&hub->by_key, hub_hash_key(hub, kv->key, kv->key_bytes)), kv);
+    return next_of_key(table_find(&hub->by_key, watches_hash_key(hub, kv->key, kv->key_bytes)), kv);
 }
 
 static bool stop_at_range(void *ctx, struct ranges_node *node)
@@ -272,11 +266,48 @@ void watch_wait(struct watch_stream *stream)
     }
 }
 
-uint64_t watch_revision(const struct watch_hub *hub)
+/* What was asked of the store is not what is wanted any more. */
+static void ask_anew(struct watch_hub *hub)
 {
-    const uint64_t known = store_known_revision(hub->options.store);
+    if (hub->is_reading) {
+        store_cancel(&hub->reading.call);
+        hub->is_reading = false;
+    }
+}
 
-    return known >= hub->next.revision ? known : hub->next.revision - 1;
+int watch_add(struct watch_stream *stream, const struct watch_request *request, int64_t *id)
+{
+    const struct ms_key_range *range = &request->range;
+    struct watch_hub *hub = stream->hub;
+    struct watch *watch;
+    uint64_t from = request->from;
+
+    assert(hub->is_ready);
+    if (range->key_bytes > MS_KEY_BYTES_MAX || range->end_bytes > MS_RANGE_END_BYTES_MAX ||
+        (!ms_key_range_is_single(range) && !ms_key_range_is_open(range) &&
+         ms_key_compare(range->key, range->key_bytes, range->end, range->end_bytes) >= 0)) {
+        return MS_EINVAL;
+    }
+    if (request->id == WATCH_ALL ||
+        (request->id != 0 && watches_find(stream, request->id) != NULL)) {
+        return MS_EEXIST;
+    }
+    watch = watches_create(stream, request);
+    if (watch == NULL) {
+        return MS_EFULL;
+    }
+    if ((watch->flags & WATCH_PREV_KV) != 0 && hub->prev_count == 1) {
+        ask_anew(hub);
+    }
+    from = from != 0 ? from : watch_revision(hub) + 1;
+    if (hub_has_passed(hub, from)) {
+        behind_add(watch, from);
+    } else {
+        watch->flags &= (uint8_t)~WATCH_BATCH;
+    }
+    watch->from = from;
+    *id = watch->id;
+    return MS_OK;
 }
 
 uint64_t watch_oldest_revision(const struct watch_hub *hub)
@@ -289,18 +320,10 @@ static bool is_needed(const struct watch_hub *hub)
     return hub->stream_count > 0;
 }
 
-void hub_ask_anew(struct watch_hub *hub)
-{
-    if (hub->is_reading) {
-        store_cancel(&hub->reading.call);
-        hub->is_reading = false;
-    }
-}
-
 /* Nobody is there to be told anything: commits need not wake this process. */
 static void rest(struct watch_hub *hub)
 {
-    hub_ask_anew(hub);
+    ask_anew(hub);
     hub->is_ready = false;
     hub->applied = 0;
 }
@@ -381,6 +404,7 @@ int watch_create(const struct watch_options *options, struct watch_hub **out, st
     ms_queue_init(&hub->open);
     ms_queue_init(&hub->ready);
     ms_queue_init(&hub->waiting);
+    watches_init(hub);
     streams_init(hub);
     behind_init(hub);
     *out = hub;

@@ -243,3 +243,21 @@ void messages_forget(struct watch_stream *stream, int64_t id)
         }
     }
 }
+
+/* ---- the room of a stream -------------------------------------------------------------------- */
+
+size_t stream_bytes(const struct watch_stream *stream)
+{
+    return stream->queued_bytes + stream->calls->unsent(stream->ctx);
+}
+
+bool stream_has_room(const struct watch_stream *stream)
+{
+    return stream_bytes(stream) < STREAM_BYTES_MAX;
+}
+
+void stream_fail(struct watch_stream *stream)
+{
+    stream->hub->failed_count += !stream->has_failed;
+    stream->has_failed = true;
+}

@@ -1,10 +1,11 @@
 /*
- * watch, inside.
+ * watch, inside. Each file calls only those below it.
  *
  *   hub.c       what is new: read once, given to all whose keys it concerns; a turn of the loop
- *   streams.c   streams and their watches, from beginning to end; progress
+ *   streams.c   streams from beginning to end; progress
  *   behind.c    watches that get the past, page by page
  *   messages.c  what is yet to be said, in order
+ *   watches.c   their memory, and the tables that find them
  *
  * A watch is live or behind. Live: everything from `from` on that is read anew is for it, and the
  * hub's place in history is at or before that. Behind: it is in the hands of behind.c, and what is
@@ -171,25 +172,7 @@ static inline bool hub_has_room(const struct watch_hub *hub)
     return hub->options.has_room(hub->options.ctx, hub->queued_bytes);
 }
 
-/* What was asked of the store is not what is wanted any more. */
-void hub_ask_anew(struct watch_hub *hub);
-
-uint64_t hub_hash_key(const struct watch_hub *hub, const uint8_t *key, size_t key_bytes);
-
 /* ---- streams.c ------------------------------------------------------------------------------- */
-
-/* Ends a watch without a word. */
-void watch_remove(struct watch *watch);
-
-/* There is no memory to keep the stream's promises: it ends with the next watch_send. */
-void stream_fail(struct watch_stream *stream);
-
-/* What the stream has yet to say, or to send. */
-size_t stream_bytes(const struct watch_stream *stream);
-bool stream_has_room(const struct watch_stream *stream);
-
-/* Whether a watch does not want such an event. */
-bool watch_ignores(const struct watch *watch, const struct ms_event *event);
 
 void streams_init(struct watch_hub *hub);
 
@@ -242,5 +225,31 @@ bool messages_send_next(struct watch_hub *hub);
 
 /* Forgets what was to be said to a stream; id: about that watch, or WATCH_ALL. */
 void messages_forget(struct watch_stream *stream, int64_t id);
+
+/* There is no memory to keep the stream's promises: it ends with the next watch_send. */
+void stream_fail(struct watch_stream *stream);
+
+/* What the stream has yet to say, or to send. */
+size_t stream_bytes(const struct watch_stream *stream);
+bool stream_has_room(const struct watch_stream *stream);
+
+/* ---- watches.c ------------------------------------------------------------------------------- */
+
+void watches_init(struct watch_hub *hub);
+
+/* A watch of the stream, in all tables, with the id it asks for or a free one. NULL: no room. */
+struct watch *watches_create(struct watch_stream *stream, const struct watch_request *request);
+
+/* It must not be behind, nor have an open message. */
+void watches_destroy(struct watch *watch);
+
+/* NULL: the stream has no such watch. */
+struct watch *watches_find(const struct watch_stream *stream, int64_t id);
+
+/* What hub->by_key files the watches of this key under. */
+uint64_t watches_hash_key(const struct watch_hub *hub, const uint8_t *key, size_t key_bytes);
+
+/* Whether a watch does not want such an event. */
+bool watch_ignores(const struct watch *watch, const struct ms_event *event);
 
 #endif

@@ -1,0 +1,151 @@
+/*
+ * watches: their memory, and the tables that find them by id, key and range.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include <xxhash.h>
+
+#include "apid/watch/private.h"
+
+uint64_t watches_hash_key(const struct watch_hub *hub, const uint8_t *key, size_t key_bytes)
+{
+    return XXH3_64bits_withSeed(key, key_bytes, hub->seed);
+}
+
+static uint64_t hash_id(const struct watch_stream *stream, int64_t id)
+{
+    const uint64_t name[] = {(uintptr_t)stream, (uint64_t)id};
+
+    return XXH3_64bits_withSeed(name, sizeof(name), stream->hub->seed);
+}
+
+static uint64_t hash_by_id(const struct table_node *node)
+{
+    const struct watch *watch = MS_QUEUE_OWNER(node, const struct watch, by_id);
+
+    return hash_id(watch->stream, watch->id);
+}
+
+static uint64_t hash_by_key(const struct table_node *node)
+{
+    const struct watch *watch = MS_QUEUE_OWNER(node, const struct watch, by_key);
+
+    return watches_hash_key(watch->stream->hub, watch->data, watch->key_bytes);
+}
+
+void watches_init(struct watch_hub *hub)
+{
+    pool_init(&hub->pool);
+    table_init(&hub->by_key, hash_by_key);
+    table_init(&hub->by_id, hash_by_id);
+}
+
+struct watch *watches_find(const struct watch_stream *stream, int64_t id)
+{
+    struct table_node *node = table_find(&stream->hub->by_id, hash_id(stream, id));
+
+    for (; node != NULL; node = node->next) {
+        struct watch *watch = MS_QUEUE_OWNER(node, struct watch, by_id);
+
+        if (watch->stream == stream && watch->id == id) {
+            return watch;
+        }
+    }
+    return NULL;
+}
+
+static size_t bytes_of(const struct watch *watch)
+{
+    return WATCH_BYTES(watch->key_bytes, watch->end_bytes);
+}
+
+/* Makes it found by its keys. MS_ENOMEM. */
+static int add_keys(struct watch_hub *hub, struct watch *watch)
+{
+    const struct ms_key_range range = watch_range(watch);
+
+    if (ms_key_range_is_single(&range)) {
+        return table_add(&hub->by_key, &watch->by_key);
+    }
+    watch->range = malloc(sizeof(*watch->range));
+    if (watch->range == NULL) {
+        return MS_ENOMEM;
+    }
+    *watch->range = (struct range_of_watch){.node.range = range, .watch = watch};
+    ranges_add(&hub->ranges, &watch->range->node);
+    return MS_OK;
+}
+
+static void remove_keys(struct watch_hub *hub, struct watch *watch)
+{
+    if (watch->end_bytes == 0) {
+        table_remove(&hub->by_key, &watch->by_key);
+    } else {
+        ranges_remove(&hub->ranges, &watch->range->node);
+        free(watch->range);
+    }
+}
+
+static int64_t free_id(struct watch_stream *stream)
+{
+    while (watches_find(stream, stream->next_id) != NULL) {
+        stream->next_id++;
+    }
+    return stream->next_id++;
+}
+
+struct watch *watches_create(struct watch_stream *stream, const struct watch_request *request)
+{
+    const int64_t id = request->id != 0 ? request->id : free_id(stream);
+    const struct ms_key_range *range = &request->range;
+    const size_t bytes = WATCH_BYTES(range->key_bytes, range->end_bytes);
+    struct watch_hub *hub = stream->hub;
+    struct watch *watch;
+
+    if (bytes > WATCHES_BYTES_MAX - hub->bytes || (watch = pool_take(&hub->pool, bytes)) == NULL) {
+        return NULL;
+    }
+    memset(watch, 0, offsetof(struct watch, data)); /* the struct may be longer than the memory */
+    watch->stream = stream;
+    watch->id = id;
+    watch->key_bytes = (uint16_t)range->key_bytes;
+    watch->end_bytes = (uint16_t)range->end_bytes;
+    watch->flags = (uint8_t)request->flags;
+    memcpy(watch->data, range->key, range->key_bytes);
+    if (range->end_bytes > 0) {
+        memcpy(watch->data + range->key_bytes, range->end, range->end_bytes);
+    }
+    if (add_keys(hub, watch) != MS_OK) {
+        pool_give(&hub->pool, watch, bytes);
+        return NULL;
+    }
+    if (table_add(&hub->by_id, &watch->by_id) != MS_OK) {
+        remove_keys(hub, watch);
+        pool_give(&hub->pool, watch, bytes);
+        return NULL;
+    }
+    ms_queue_append(&stream->watches, &watch->node);
+    hub->watch_count++;
+    hub->prev_count += (watch->flags & WATCH_PREV_KV) != 0;
+    hub->bytes += bytes;
+    return watch;
+}
+
+void watches_destroy(struct watch *watch)
+{
+    struct watch_hub *hub = watch->stream->hub;
+
+    table_remove(&hub->by_id, &watch->by_id);
+    remove_keys(hub, watch);
+    ms_queue_remove(&watch->node);
+    hub->watch_count--;
+    hub->prev_count -= (watch->flags & WATCH_PREV_KV) != 0;
+    hub->bytes -= bytes_of(watch);
+    pool_give(&hub->pool, watch, bytes_of(watch));
+}
+
+bool watch_ignores(const struct watch *watch, const struct ms_event *event)
+{
+    return (watch->flags & (event->deleted ? WATCH_NO_DELETES : WATCH_NO_PUTS)) != 0;
+}
