@@ -8,36 +8,6 @@
 
 #include "storaged/apply/sessions_private.h"
 
-/* ---- finding ------------------------------------------------------------------------------- */
-
-/* Where the origin's session is, or belongs. */
-static size_t position_of(const struct sessions *sessions, uint64_t origin)
-{
-    size_t low = 0;
-    size_t high = sessions->count;
-
-    while (low < high) {
-        size_t middle = (low + high) / 2;
-
-        if (sessions->list[middle]->origin < origin) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low;
-}
-
-struct session *sessions_of(const struct sessions *sessions, uint64_t origin)
-{
-    size_t position = position_of(sessions, origin);
-
-    if (position == sessions->count || sessions->list[position]->origin != origin) {
-        return NULL;
-    }
-    return sessions->list[position];
-}
-
 /* ---- changes to be flushed ----------------------------------------------------------------- */
 
 /* Room for so many more changes, so that noting them cannot fail half-way. */
@@ -144,18 +114,6 @@ static int evict_session(struct sessions *sessions, struct engine *engine, struc
         }
     }
     return remove_session(sessions, oldest, engine, err);
-}
-
-void sessions_insert(struct sessions *sessions, struct session *session)
-{
-    size_t position = position_of(sessions, session->origin);
-
-    assert(sessions->count < SESSIONS_MAX);
-    for (size_t i = sessions->count; i > position; i--) {
-        sessions->list[i] = sessions->list[i - 1];
-    }
-    sessions->list[position] = session;
-    sessions->count++;
 }
 
 /* ---- the public side ----------------------------------------------------------------------- */

@@ -44,7 +44,7 @@ struct sessions {
     size_t changed_room;
 };
 
-/* ---- sessions ---- */
+/* ---- session_list ---- */
 
 /* NULL: the origin has none. */
 struct session *sessions_of(const struct sessions *sessions, uint64_t origin);
