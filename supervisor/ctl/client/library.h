@@ -1,8 +1,5 @@
 /*
  * library: libcurl's functions, as found at run time; for post.c alone.
- *
- * The workers are this same executable. Linked with it, libcurl and the libraries behind it would
- * be bound at every start of every worker, while clients wait for that worker.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_LIBRARY_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_LIBRARY_H
