@@ -36,26 +36,17 @@ void store_change_member(struct store *store, struct store_member_change *change
 
 static int send_one(struct store *store, struct store_member_change *change)
 {
-    struct ms_member_request *body;
-    void *fixed;
-    void *tail;
-    int rc = ms_link_begin(&store->raftd.link, MS_IPC_MEMBER_REQUEST, change->peer_url_bytes,
-                           &fixed, &tail);
+    const struct ms_member_request body = {.request = store->last_change + 1,
+                                           .deadline_ns = change->call.deadline.ns,
+                                           .id = change->id,
+                                           .operation = change->operation};
+    int rc = ms_link_send_tail(&store->raftd.link, MS_IPC_MEMBER_REQUEST, &body, change->peer_url,
+                               change->peer_url_bytes);
 
-    if (rc != MS_OK) {
-        return rc;
+    if (rc == MS_OK) {
+        change->number = ++store->last_change;
     }
-    change->number = ++store->last_change;
-    body = fixed;
-    body->request = change->number;
-    body->deadline_ns = change->call.deadline.ns;
-    body->id = change->id;
-    body->operation = change->operation;
-    if (change->peer_url_bytes > 0) {
-        memcpy(tail, change->peer_url, change->peer_url_bytes);
-    }
-    ms_link_commit(&store->raftd.link);
-    return MS_OK;
+    return rc;
 }
 
 void members_send(struct store *store)

@@ -75,20 +75,10 @@ static bool is_paged(const struct store_reading *reading, struct ms_scan *bounds
 static int ask_key(struct store *store, const struct store_reading *reading, const uint8_t *key,
                    size_t key_bytes, uint64_t revision)
 {
-    struct ms_store_get *body;
-    void *fixed;
-    void *tail;
-    int rc = ms_link_begin(&store->storaged.link, MS_IPC_STORE_GET, key_bytes, &fixed, &tail);
+    const struct ms_store_get body = {
+        .request = reading->turn.seq, .index = reading->gate.index, .revision = revision};
 
-    if (rc == MS_OK) {
-        body = fixed;
-        body->request = reading->turn.seq;
-        body->index = reading->gate.index;
-        body->revision = revision;
-        memcpy(tail, key, key_bytes);
-        ms_link_commit(&store->storaged.link);
-    }
-    return rc;
+    return ms_link_send_tail(&store->storaged.link, MS_IPC_STORE_GET, &body, key, key_bytes);
 }
 
 static int ask_page(struct store *store, const struct store_reading *reading)
@@ -130,17 +120,14 @@ static int ask_page(struct store *store, const struct store_reading *reading)
 
 static int ask_op(struct store *store, const struct store_reading *reading)
 {
-    struct ms_store_read *body;
-    void *fixed;
+    const struct ms_store_read body = {.request = reading->turn.seq,
+                                       .index = reading->gate.index,
+                                       .deadline_ns = reading->call.deadline.ns};
     void *tail;
-    int rc = ms_link_begin(&store->storaged.link, MS_IPC_STORE_READ,
-                           ms_op_encoded_bytes(reading->op), &fixed, &tail);
+    int rc = ms_link_begin_tail(&store->storaged.link, MS_IPC_STORE_READ, &body,
+                                ms_op_encoded_bytes(reading->op), &tail);
 
     if (rc == MS_OK) {
-        body = fixed;
-        body->request = reading->turn.seq;
-        body->index = reading->gate.index;
-        body->deadline_ns = reading->call.deadline.ns;
         ms_op_encode(reading->op, tail);
         ms_link_commit(&store->storaged.link);
     }
@@ -160,20 +147,17 @@ static int ask_history(struct store *store, const struct store_reading *reading)
 {
     const struct ms_events_request *request = &reading->history->request;
     const struct ms_key_range *range = &request->range;
-    struct ms_store_events *body;
-    void *fixed;
-    void *tail;
-    int rc = ms_link_begin(&store->storaged.link, MS_IPC_STORE_EVENTS,
-                           range->key_bytes + range->end_bytes, &fixed, &tail);
-
-    if (rc == MS_OK) {
-        body = fixed;
-        *body = (struct ms_store_events){.request = reading->turn.seq,
+    const struct ms_store_events body = {.request = reading->turn.seq,
                                          .index = reading->gate.index,
                                          .from_revision = request->from.revision,
                                          .from_sub = request->from.sub,
                                          .key_bytes = (uint32_t)range->key_bytes,
                                          .prev_kv = request->prev_kv};
+    void *tail;
+    int rc = ms_link_begin_tail(&store->storaged.link, MS_IPC_STORE_EVENTS, &body,
+                                range->key_bytes + range->end_bytes, &tail);
+
+    if (rc == MS_OK) {
         memcpy(tail, range->key, range->key_bytes);
         if (range->end_bytes > 0) {
             memcpy((uint8_t *)tail + range->key_bytes, range->end, range->end_bytes);
