@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "common/kv/command.h"
 #include "tests/system/fixture.h"
 
 SYSTEM_SUITE(etcd_limits);
@@ -120,11 +121,29 @@ static void read_large_values(void)
     cr_assert_null(strstr(answer.body, text));
 }
 
+/* The range from the longest key of tildes plus a zero byte on. In base64 "~~~" is "fn5+". */
+static const char *behind_the_longest_key(void)
+{
+    return repeat("{\"key\":\"", "fn5+", MS_KEY_BYTES_MAX / 3, "fn4A\",\"range_end\":\"AA==\"}");
+}
+
+static void go_on_behind_the_longest_key(void)
+{
+    ASSERT_STATUS(
+        call("/v3/kv/put", repeat("{\"key\":\"", "fn5+", MS_KEY_BYTES_MAX / 3, "fn4=\"}")), 200);
+    ASSERT_STATUS(call("/v3/kv/put", "{\"key\":\"/w==\"}"), 200);
+    ASSERT_STATUS(call("/v3/kv/range", behind_the_longest_key()), 200);
+    cr_assert_not_null(strstr(answer.body, "\"count\":\"1\""), "%s", answer.body);
+    ASSERT_STATUS(call("/v3/kv/deleterange", behind_the_longest_key()), 200);
+    cr_assert_not_null(strstr(answer.body, "\"deleted\":\"1\""), "%s", answer.body);
+}
+
 Test(etcd_limits, much_is_read_from_memory)
 {
     node_start(&node, "--request-timeout", "60s", NULL);
     look_at_many_keys();
     read_large_values();
+    go_on_behind_the_longest_key();
     node_finish(&node);
 }
 
@@ -134,6 +153,7 @@ Test(etcd_limits, much_is_read_from_rocksdb)
     node_start(&node, "--request-timeout", "60s", "--storage", "rocksdb", NULL);
     look_at_many_keys();
     read_large_values();
+    go_on_behind_the_longest_key();
     node_finish(&node);
 }
 #endif

@@ -5,7 +5,6 @@
 
 #include <sys/param.h>
 
-#include "common/kv/command.h"
 #include "supervisor/ctl/client/message.h"
 
 #define PAGE_KEYS_FIRST   64
@@ -58,9 +57,7 @@ static void plan_next_page(struct scan *scan)
     }
     scan->page_keys = MIN(scan->page_keys * PAGE_GROWTH, PAGE_KEYS_MAX);
     scan->page_keys = MIN(scan->page_keys, records->count * PAGE_BYTES_WANTED / page_bytes + 1);
-    scan->overlaps = behind_last.len_bytes > MS_KEY_BYTES_MAX; /* which would be refused */
-    scan->request =
-        message_with(scan->request, "key", message_bytes(scan->overlaps ? last : behind_last));
+    scan->request = message_with(scan->request, "key", message_bytes(behind_last));
     scan->request = message_with(scan->request, "revision", message_number(scan->revision));
 }
 
@@ -69,8 +66,7 @@ static int turn_page(struct scan *scan, struct ms_err *err)
     int rc;
 
     for (;;) {
-        scan->request =
-            message_with(scan->request, "limit", message_number(scan->page_keys + scan->overlaps));
+        scan->request = message_with(scan->request, "limit", message_number(scan->page_keys));
         rc = scan_page(scan->client, json_incref(scan->request), &scan->page, err);
         if (rc != MS_ERANGE || scan->page_keys == 1) {
             break;
@@ -80,12 +76,12 @@ static int turn_page(struct scan *scan, struct ms_err *err)
     if (rc != MS_OK) {
         return rc;
     }
-    scan->position = scan->overlaps;
+    scan->position = 0;
     scan->total = MAX(scan->total, scan->page.total);
     if (scan->revision == 0) {
         scan->revision = scan->page.revision;
     }
-    if (scan->page.records.count > scan->position) {
+    if (scan->page.records.count > 0) {
         plan_next_page(scan);
     } else if (scan->page.has_more) {
         return ms_err_set(err, MS_EPROTO, 0, "a page without keys is said not to be the last");

@@ -26,7 +26,6 @@ struct scan {
     struct page page;
     size_t position;    /* of the next record in the page */
     uint64_t page_keys; /* the next page's limit */
-    bool overlaps;      /* the next page begins with the last key of this one */
     uint64_t revision;  /* these two are known after the first scan_next */
     uint64_t total;
 };

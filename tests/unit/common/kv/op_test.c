@@ -166,6 +166,21 @@ Test(op, keys_and_flags_are_checked)
     cr_assert_eq(ms_op_check(&range), MS_RESULT_KEY_TOO_LONG);
 }
 
+Test(op, a_range_may_begin_behind_the_longest_key)
+{
+    static uint8_t long_key[MS_KEY_BYTES_MAX + 2];
+    struct ms_op op = RANGE("", "b");
+
+    op.range.key = long_key;
+    op.range.key_bytes = MS_KEY_BYTES_MAX + 2;
+    cr_assert_eq(ms_op_check(&op), MS_RESULT_KEY_TOO_LONG);
+    op.range.key_bytes--;
+    cr_assert_eq(ms_op_check(&op), MS_RESULT_OK);
+    round_trip(&op);
+    op.range.end_bytes = 0;
+    cr_assert_eq(ms_op_check(&op), MS_RESULT_KEY_TOO_LONG, "no single key is as long");
+}
+
 Test(op, operations_on_the_same_key_are_refused)
 {
     const struct ms_op put_d[] = {PUT("d", "1")};
