@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/config/options.h"
 #include "supervisor/ctl/client/message.h"
 
 /* How long one of several nodes is waited for in the first round; each round doubles it. */
@@ -70,6 +71,12 @@ int client_pause(const struct client *client, struct ms_instant until, struct ms
 
 /* ---- options --------------------------------------------------------------------------------- */
 
+/* The colons of an IPv6 address stand in brackets. */
+static bool names_port(const char *host, size_t host_bytes)
+{
+    return memchr(host, ':', host_bytes) != NULL && host[host_bytes - 1] != ']';
+}
+
 /* text goes up to a comma or its end. */
 static int add_endpoint(struct client *client, const char *text, struct ms_err *err)
 {
@@ -80,13 +87,16 @@ static int add_endpoint(struct client *client, const char *text, struct ms_err *
     const char *host = says_http || says_https ? strchr(text, '/') + 2 : text;
     const size_t host_bytes = strcspn(host, ",/?#@ ");
     const char *end = host + host_bytes + (host[host_bytes] == '/');
+    /* A URL without a port means that of its scheme, as everywhere. */
+    const char *port =
+        says_http || says_https || names_port(host, host_bytes) ? "" : ":" MS_DEFAULT_PORT;
 
     if (client->endpoint_count == MS_STATUS_MEMBERS_MAX) {
         return ms_err_set(err, MS_EUSAGE, 0, "more than %d endpoints", MS_STATUS_MEMBERS_MAX);
     }
     if (host_bytes == 0 || (*end != ',' && *end != '\0') ||
-        snprintf(client->endpoints[client->endpoint_count], MS_CLIENT_URLS_BYTES, "%s://%.*s",
-                 has_tls ? "https" : "http", (int)host_bytes, host) >= MS_CLIENT_URLS_BYTES) {
+        snprintf(client->endpoints[client->endpoint_count], MS_CLIENT_URLS_BYTES, "%s://%.*s%s",
+                 has_tls ? "https" : "http", (int)host_bytes, host, port) >= MS_CLIENT_URLS_BYTES) {
         return ms_err_set(err, MS_EUSAGE, 0, "endpoint \"%.*s\" is not like http://HOST:PORT",
                           (int)strcspn(text, ","), text);
     }

@@ -21,7 +21,7 @@
 
 /* The texts are borrowed for the client's life; endpoints is copied. */
 struct client_options {
-    const char *endpoints; /* [http[s]://]HOST:PORT, with commas in between */
+    const char *endpoints; /* [http[s]://]HOST[:PORT], with commas in between */
     struct post_tls tls;
     const char *user;    /* NAME:PASSWORD, or NULL */
     uint64_t timeout_ms; /* of one call */
