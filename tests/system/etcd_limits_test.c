@@ -21,20 +21,6 @@ static int call(const char *path, const char *body)
     return send_with("POST", path, body, NULL);
 }
 
-/* Sends a request on a connection of its own, and returns that. */
-static int begin_call(const char *path, const char *body)
-{
-    const int fd = http_raw_connect(node.port);
-
-    cr_assert_gt(
-        dprintf(fd,
-                "POST %s HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: %zu\r\n\r\n",
-                path, strlen(body)),
-        0);
-    cr_assert(http_raw_send(fd, body, strlen(body)));
-    return fd;
-}
-
 static bool is_answered(int fd, int wait_ms)
 {
     return poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, wait_ms) == 1;

@@ -192,17 +192,6 @@ Test(etcd, requests_that_make_no_sense_change_nothing)
 
 /* ---- locks and elections --------------------------------------------------------------------- */
 
-/* Begins a call whose answer takes its time, on a connection of its own. */
-static int begin_call(const char *path, const char *body)
-{
-    const int fd = http_raw_connect(node.port);
-
-    cr_assert_gt(dprintf(fd, "POST %s HTTP/1.1\r\nHost: x\r\nContent-Length: %zu\r\n\r\n%s", path,
-                         strlen(body), body),
-                 0);
-    return fd;
-}
-
 /* Reads until the text has come. */
 static void expect_text(int fd, const char *text)
 {

@@ -7,6 +7,7 @@
 #define METASTORE_TESTS_SYSTEM_FIXTURE_H
 
 #include <criterion/criterion.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -79,6 +80,20 @@ static inline int send_with(const char *method, const char *path, const char *bo
     };
 
     return http_send(client, &request, &answer);
+}
+
+/* Sends a POST on a connection of its own, and returns that. */
+static inline int begin_call(const char *path, const char *body)
+{
+    const int fd = http_raw_connect(node.port);
+
+    cr_assert_gt(
+        dprintf(fd,
+                "POST %s HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: %zu\r\n\r\n",
+                path, strlen(body)),
+        0);
+    cr_assert(http_raw_send(fd, body, strlen(body)));
+    return fd;
 }
 
 /* The last answer's body is exactly this text. */
