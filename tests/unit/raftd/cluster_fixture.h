@@ -579,4 +579,19 @@ static inline uint64_t cluster_propose(struct cluster *cluster, node_id id)
     return world->next_op - 1;
 }
 
+/* What a node has told another to do, MsgTimeoutNow, gets lost. */
+static inline unsigned lose_orders(struct cluster *cluster, node_id from, node_id to)
+{
+    struct fake_network *network = &cluster->worlds[from]->network;
+    unsigned lost = 0;
+
+    for (size_t i = 0; i < network->message_count; i++) {
+        if (network->messages[i].type == RAFT_MSG_TIMEOUT_NOW && network->messages[i].to == to) {
+            network->messages[i].to = 0; /* nobody */
+            lost++;
+        }
+    }
+    return lost;
+}
+
 #endif

@@ -133,235 +133,6 @@ Test(node_cluster, read_at_a_follower_is_confirmed_by_a_quorum)
     cluster_destroy(cluster);
 }
 
-/* ---- another leader ---- */
-
-/* What only the old leader has is replaced by what the others have committed (Raft 5.3). */
-Test(node_cluster, entries_of_a_deposed_leader_are_replaced)
-{
-    struct cluster *cluster = cluster_create(3);
-    uint64_t lost;
-    uint64_t kept;
-    node_id leader;
-
-    cr_assert_eq(cluster_await_leader(cluster), 1);
-    cluster_cut_off(cluster, 1, true);
-    lost = cluster_propose(cluster, 1);
-    cluster_settle(cluster);
-    for (unsigned i = 0; i < 200 && (cluster_leader(cluster) == 1 || cluster_leader(cluster) == 0);
-         i++) {
-        cluster_tick(cluster, 1);
-    }
-    leader = cluster_leader(cluster);
-    cr_assert_neq(leader, 1);
-    cr_assert_neq(leader, 0);
-    kept = cluster_propose(cluster, leader);
-    cluster_settle(cluster);
-    cluster_cut_off(cluster, 1, false);
-    cluster_tick(cluster, 3);
-    cluster_assert_equal(cluster);
-    cr_assert_eq(cluster_count_op(cluster, 1, kept), 1);
-    cr_assert_eq(cluster_count_op(cluster, 1, lost), 0);
-    cluster_destroy(cluster);
-}
-
-static bool got_proposals_lost(struct world *world)
-{
-    struct ms_ipc_message message;
-    bool got = false;
-
-    while (api_answer(world, 0, &message)) {
-        got = got || message.type == MS_IPC_PROPOSALS_LOST;
-    }
-    return got;
-}
-
-Test(node_cluster, apid_is_told_when_its_proposals_may_be_lost)
-{
-    struct cluster *cluster = cluster_create(3);
-
-    cr_assert_eq(cluster_await_leader(cluster), 1);
-    cluster_tick(cluster, 3);
-    cr_assert_not(got_proposals_lost(cluster->worlds[2]), "nothing was proposed yet");
-    cluster_cut_off(cluster, 1, true);
-    (void)cluster_propose(cluster, 1);
-    for (unsigned i = 0; i < 40; i++) {
-        cluster_tick(cluster, 1);
-    }
-    cr_assert_not(got_proposals_lost(cluster->worlds[1]), "nobody to propose it to");
-    cluster_cut_off(cluster, 1, false);
-    cluster_tick(cluster, 3);
-    cr_assert(got_proposals_lost(cluster->worlds[1]));
-    cr_assert_not(got_proposals_lost(cluster->worlds[2]));
-    cluster_destroy(cluster);
-}
-
-Test(node_cluster, raftd_that_led_leads_again_at_once)
-{
-    struct cluster *cluster = cluster_create(3);
-    raft_term term;
-
-    cr_assert_eq(cluster_await_leader(cluster), 1);
-    cluster_tick(cluster, 5);
-    term = cluster_status(cluster, 1).term;
-    cluster_kill_raftd(cluster, 1);
-    cluster_restart_raftd(cluster, 1);
-    cluster_settle(cluster);
-    cluster_tick(cluster, 1);
-    cr_assert_eq(cluster_leader(cluster), 1);
-    cr_assert_eq(cluster_status(cluster, 1).term, term + 1);
-    cluster_destroy(cluster);
-}
-
-Test(node_cluster, follower_whose_raftd_died_disturbs_nobody)
-{
-    struct cluster *cluster = cluster_create(3);
-    raft_term term;
-
-    cr_assert_eq(cluster_await_leader(cluster), 1);
-    cluster_tick(cluster, 5);
-    term = cluster_status(cluster, 1).term;
-    cluster_kill_raftd(cluster, 2);
-    (void)cluster_propose(cluster, 1);
-    cluster_settle(cluster);
-    cluster_restart_raftd(cluster, 2);
-    cluster_tick(cluster, 5);
-    cr_assert_eq(cluster_leader(cluster), 1);
-    cr_assert_eq(cluster_status(cluster, 1).term, term);
-    cluster_assert_equal(cluster);
-    cluster_destroy(cluster);
-}
-
-Test(node_cluster, leader_that_stops_hands_over)
-{
-    struct cluster *cluster = cluster_create(3);
-    node_id leader;
-
-    cr_assert_eq(cluster_await_leader(cluster), 1);
-    cr_assert_not(raftd_node_may_leave(cluster->worlds[1]->node));
-    raftd_node_leave(cluster->worlds[1]->node, cluster->worlds[1]->now);
-    cluster_settle(cluster);
-    leader = cluster_leader(cluster);
-    cr_assert_neq(leader, 1);
-    cr_assert_neq(leader, 0);
-    cr_assert(raftd_node_may_leave(cluster->worlds[1]->node));
-    cluster_destroy(cluster);
-}
-
-/* What a node has told another to do, MsgTimeoutNow, gets lost. */
-static unsigned lose_orders(struct cluster *cluster, node_id from, node_id to)
-{
-    struct fake_network *network = &cluster->worlds[from]->network;
-    unsigned lost = 0;
-
-    for (size_t i = 0; i < network->message_count; i++) {
-        if (network->messages[i].type == RAFT_MSG_TIMEOUT_NOW && network->messages[i].to == to) {
-            network->messages[i].to = 0; /* nobody */
-            lost++;
-        }
-    }
-    return lost;
-}
-
-Test(node_cluster, leader_that_stops_asks_again)
-{
-    struct cluster *cluster = cluster_create(3);
-
-    cr_assert_eq(cluster_await_leader(cluster), 1);
-    cluster_tick(cluster, 3);
-    raftd_node_leave(cluster->worlds[1]->node, cluster->worlds[1]->now);
-    world_run_ok(cluster->worlds[1]);
-    cr_assert_eq(lose_orders(cluster, 1, 2) + lose_orders(cluster, 1, 3), 1);
-    cluster_settle(cluster);
-    cr_assert_eq(cluster_leader(cluster), 1);
-    cluster_tick(cluster, 1);
-    cr_assert_neq(cluster_leader(cluster), 1);
-    cr_assert_neq(cluster_leader(cluster), 0);
-    cr_assert(raftd_node_may_leave(cluster->worlds[1]->node));
-    cluster_destroy(cluster);
-}
-
-Test(node_cluster, transfer_that_was_asked_for_is_told_again)
-{
-    struct cluster *cluster = cluster_create(3);
-
-    cr_assert_eq(cluster_await_leader(cluster), 1);
-    cluster_tick(cluster, 3);
-    cluster_ask(cluster, 1, MS_MEMBER_TRANSFER, 3);
-    world_run_ok(cluster->worlds[1]);
-    cr_assert_eq(lose_orders(cluster, 1, 3), 1);
-    cluster_settle(cluster);
-    cr_assert_eq(cluster_leader(cluster), 1);
-    cluster_tick(cluster, 2);
-    cr_assert_eq(cluster_leader(cluster), 3);
-    cr_assert_eq(cluster->worlds[1]->admin_answers, 1);
-    cr_assert_eq(cluster->worlds[1]->admin_answer.head.code, MS_MEMBER_OK);
-    cluster_destroy(cluster);
-}
-
-/* The time that it has is not prolonged by that. */
-Test(node_cluster, transfer_to_who_never_takes_over_ends_after_an_election_timeout)
-{
-    struct cluster *cluster = cluster_create(3);
-
-    cr_assert_eq(cluster_await_leader(cluster), 1);
-    cluster_tick(cluster, 3);
-    cluster_ask(cluster, 1, MS_MEMBER_TRANSFER, 3);
-    for (unsigned i = 0; i < 12; i++) {
-        world_tick(cluster->worlds[1], CLUSTER_TICK_MS);
-        (void)lose_orders(cluster, 1, 3);
-        cluster_settle(cluster);
-    }
-    cr_assert_eq(cluster_leader(cluster), 1);
-    cr_assert_eq(cluster->worlds[1]->admin_answers, 1);
-    cr_assert_neq(cluster->worlds[1]->admin_answer.head.code, MS_MEMBER_OK);
-    cluster_destroy(cluster);
-}
-
-/* One that is asked twice in vain is not the only one that there is. */
-Test(node_cluster, leader_that_stops_asks_another)
-{
-    struct cluster *cluster = cluster_create(3);
-
-    cr_assert_eq(cluster_await_leader(cluster), 1);
-    cluster_tick(cluster, 3);
-    raftd_node_leave(cluster->worlds[1]->node, cluster->worlds[1]->now);
-    for (unsigned i = 0; i < 3; i++) {
-        world_run_ok(cluster->worlds[1]);
-        (void)lose_orders(cluster, 1, 2);
-        cluster_settle(cluster);
-        world_tick(cluster->worlds[1], CLUSTER_TICK_MS);
-    }
-    cluster_settle(cluster);
-    cr_assert_eq(cluster_leader(cluster), 3);
-    cr_assert(raftd_node_may_leave(cluster->worlds[1]->node));
-    cluster_destroy(cluster);
-}
-
-/* Right after a change the member asked may still have to apply it, and must not campaign. */
-Test(node_cluster, leader_that_stops_waits_for_a_successor_with_a_change_to_apply)
-{
-    struct cluster *cluster = cluster_create(3);
-
-    cr_assert_eq(cluster_await_leader(cluster), 1);
-    cluster_tick(cluster, 3);
-    cluster->slow_apply[2] = true;
-    cluster->slow_apply[3] = true;
-    cluster_ask(cluster, 1, MS_MEMBER_ADD_LEARNER, 4);
-    cluster_tick(cluster, 2);
-    cr_assert_lt(cluster->worlds[2]->store.applied, cluster_status(cluster, 2).commit);
-    raftd_node_leave(cluster->worlds[1]->node, cluster->worlds[1]->now);
-    cluster_settle(cluster);
-    cr_assert_eq(cluster_leader(cluster), 1);
-    cluster->slow_apply[2] = false;
-    cluster->slow_apply[3] = false;
-    cluster_settle(cluster);
-    cluster_tick(cluster, 1);
-    cr_assert_neq(cluster_leader(cluster), 1);
-    cr_assert_neq(cluster_leader(cluster), 0);
-    cr_assert(raftd_node_may_leave(cluster->worlds[1]->node));
-    cluster_destroy(cluster);
-}
-
 /* ---- storaged away, or stuck ---- */
 
 Test(node_cluster, leader_whose_storaged_died_goes_on_leading)
@@ -683,6 +454,37 @@ Test(node_cluster, commit_is_not_published_for_entries_that_are_about_to_be_repl
 }
 
 /* ---- proposals that get lost ---- */
+
+static bool got_proposals_lost(struct world *world)
+{
+    struct ms_ipc_message message;
+    bool got = false;
+
+    while (api_answer(world, 0, &message)) {
+        got = got || message.type == MS_IPC_PROPOSALS_LOST;
+    }
+    return got;
+}
+
+Test(node_cluster, apid_is_told_when_its_proposals_may_be_lost)
+{
+    struct cluster *cluster = cluster_create(3);
+
+    cr_assert_eq(cluster_await_leader(cluster), 1);
+    cluster_tick(cluster, 3);
+    cr_assert_not(got_proposals_lost(cluster->worlds[2]), "nothing was proposed yet");
+    cluster_cut_off(cluster, 1, true);
+    (void)cluster_propose(cluster, 1);
+    for (unsigned i = 0; i < 40; i++) {
+        cluster_tick(cluster, 1);
+    }
+    cr_assert_not(got_proposals_lost(cluster->worlds[1]), "nobody to propose it to");
+    cluster_cut_off(cluster, 1, false);
+    cluster_tick(cluster, 3);
+    cr_assert(got_proposals_lost(cluster->worlds[1]));
+    cr_assert_not(got_proposals_lost(cluster->worlds[2]));
+    cluster_destroy(cluster);
+}
 
 Test(node_cluster, leader_that_cannot_take_a_proposal_says_so_and_the_apid_hears_of_it)
 {
