@@ -6,12 +6,9 @@
 bool reading_is_of_key(const struct store_reading *reading)
 {
     const struct ms_op *op = reading->op;
-    const struct ms_range_filter *filter = op != NULL ? &op->get.filter : NULL;
 
     return op != NULL && op->kind == MS_OP_RANGE && ms_key_range_is_single(&op->range) &&
-           op->flags == 0 && reading->visitor == NULL && filter->min_mod_revision == 0 &&
-           filter->max_mod_revision == 0 && filter->min_create_revision == 0 &&
-           filter->max_create_revision == 0;
+           op->flags == 0 && reading->visitor == NULL && !ms_range_filter_is_set(&op->get.filter);
 }
 
 void reading_finish(const struct store_reading *reading, enum ms_result_code code,

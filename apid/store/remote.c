@@ -56,18 +56,14 @@ void remote_fini(struct store *store)
 static bool is_paged(const struct store_reading *reading, struct ms_scan *bounds)
 {
     const struct ms_op *op = reading->op;
-    const struct ms_range_filter *filter;
 
     if (reading->visitor == NULL) { /* leases have no operation, either */
         return false;
     }
-    filter = &op->get.filter;
     return op->kind == MS_OP_RANGE && !ms_key_range_is_single(&op->range) &&
            (op->flags & MS_OP_COUNT_ONLY) == 0 && op->get.limit == 0 &&
            op->get.target == MS_SORT_KEY && op->get.order != MS_ORDER_DESCEND &&
-           filter->min_mod_revision == 0 && filter->max_mod_revision == 0 &&
-           filter->min_create_revision == 0 && filter->max_create_revision == 0 &&
-           ms_range_bounds(&op->range, bounds);
+           !ms_range_filter_is_set(&op->get.filter) && ms_range_bounds(&op->range, bounds);
 }
 
 /* ---- asking ---------------------------------------------------------------------------------- */
