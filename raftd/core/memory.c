@@ -294,3 +294,13 @@ void raft_message_take(struct raft_message *dst, struct raft_message *src)
     *dst = *src;
     memset(src, 0, sizeof(*src));
 }
+
+uint64_t core_entries_payload_bytes(const struct raft_entry *entries, size_t count)
+{
+    uint64_t bytes = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        bytes += entries[i].len_bytes;
+    }
+    return bytes;
+}

@@ -43,4 +43,7 @@ struct raft_message *core_list_push(struct message_list *list);
 /* Releases the messages and the array. */
 void core_list_clear(const struct raft_alloc *alloc, struct message_list *list);
 
+/* The bytes that the data of these entries takes. */
+uint64_t core_entries_payload_bytes(const struct raft_entry *entries, size_t count);
+
 #endif

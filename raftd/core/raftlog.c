@@ -16,16 +16,6 @@ uint64_t core_entries_encoded_bytes(const struct raft_entry *entries, size_t cou
     return bytes;
 }
 
-uint64_t core_entries_payload_bytes(const struct raft_entry *entries, size_t count)
-{
-    uint64_t bytes = 0;
-
-    for (size_t i = 0; i < count; i++) {
-        bytes += entries[i].len_bytes;
-    }
-    return bytes;
-}
-
 void raftlog_init(struct raftlog *log, const struct raft_options *options,
                   const struct logger *logger)
 {

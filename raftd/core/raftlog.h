@@ -83,7 +83,5 @@ void raftlog_applied_to(struct raftlog *log, raft_index index, uint64_t bytes);
 
 /* The bytes of entries as max_applying_bytes counts them. */
 uint64_t core_entries_encoded_bytes(const struct raft_entry *entries, size_t count);
-/* The bytes of their data alone. */
-uint64_t core_entries_payload_bytes(const struct raft_entry *entries, size_t count);
 
 #endif

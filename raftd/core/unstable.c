@@ -25,16 +25,6 @@ void unstable_fini(struct unstable *unstable)
     raft_snapshot_release(unstable->snapshot);
 }
 
-static uint64_t payload_bytes(const struct raft_entry *entries, size_t count)
-{
-    uint64_t bytes = 0;
-
-    for (size_t i = 0; i < count; i++) {
-        bytes += entries[i].len_bytes;
-    }
-    return bytes;
-}
-
 static const struct raft_entry *entries_of(const struct unstable *unstable)
 {
     return unstable->block == NULL ? NULL : &unstable->block->entries[unstable->start];
@@ -119,7 +109,7 @@ static void cut(struct unstable *unstable, size_t keep)
     unstable->start = 0;
     unstable->count = keep;
     core_block_release(old);
-    unstable->bytes = payload_bytes(entries_of(unstable), keep);
+    unstable->bytes = core_entries_payload_bytes(entries_of(unstable), keep);
 }
 
 void unstable_append(struct unstable *unstable, const struct raft_entry *entries, size_t count)
@@ -145,7 +135,7 @@ void unstable_append(struct unstable *unstable, const struct raft_entry *entries
     }
     core_block_append(unstable->block, entries, count);
     unstable->count += count;
-    unstable->bytes += payload_bytes(entries, count);
+    unstable->bytes += core_entries_payload_bytes(entries, count);
 }
 
 void unstable_restore(struct unstable *unstable, struct raft_snapshot *snapshot)
@@ -262,7 +252,7 @@ void unstable_stable_to(struct unstable *unstable, raft_index index, raft_term t
         return;
     }
     gone = (size_t)(index + 1 - unstable->offset);
-    unstable->bytes -= payload_bytes(entries_of(unstable), gone);
+    unstable->bytes -= core_entries_payload_bytes(entries_of(unstable), gone);
     unstable->start += gone;
     unstable->count -= gone;
     unstable->offset = index + 1;
