@@ -1,8 +1,8 @@
 /*
  * members: POST and DELETE of a member by its number.
  *
- * A number can be the name of a key as well. Who deletes one that exists as a key may mean that:
- * so it has to go first.
+ * A number can be the name of a key as well. While such a key exists, a DELETE may mean either,
+ * and is refused.
  */
 #include "apid/rest/private.h"
 

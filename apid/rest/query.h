@@ -1,9 +1,8 @@
 /*
  * query: the parameters behind the question mark.
  *
- * Who misspells a parameter, or thinks that there is one, asks for something else than he would
- * get. So each is known, comes once, and is taken by the request that it stands in, or the request
- * is refused. Pure.
+ * Ignoring a misspelt parameter would answer another question than the client asked. So a request
+ * is refused unless each parameter is known, comes once, and applies to it. Pure.
  */
 #ifndef METASTORE_APID_REST_QUERY_H
 #define METASTORE_APID_REST_QUERY_H

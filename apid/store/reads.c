@@ -325,6 +325,6 @@ void reads_pump(struct store *store)
     store->turn_bytes = 0;
     barrier_pump(&store->barrier);
     if (store->turn_bytes > half) {
-        store->turn_bytes = half; /* who comes now is not always behind them */
+        store->turn_bytes = half; /* leaves time for new reads, however many wait */
     }
 }

@@ -32,7 +32,7 @@ static void tell_leader(struct rpc *rpc)
     }
 }
 
-/* What is asked of the store has its deadline; then there is another look. */
+/* Spares a call that waits for the store: a later look ends it, once the store has answered. */
 static void end(struct rpc *rpc)
 {
     if (rpc->asked == NULL && !rpc->awaits_store) {

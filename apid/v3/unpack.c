@@ -8,7 +8,7 @@
 
 #include "apid/v3/gzip.h"
 
-/* Begun when less was unpacked in a turn: some 20 ms. */
+/* A turn of the loop begins no further message once it has unpacked this much: some 20 ms. */
 #define TURN_BYTES_MAX ((size_t)8 << 20)
 /* Of all requests that are being answered. */
 #define HELD_BYTES_MAX ((size_t)256 << 20)

@@ -105,7 +105,7 @@ bool v3_wants_stream(const struct request_input *input)
     return call != NULL && call->streams == V3_STREAMS_BOTH;
 }
 
-/* As etcd says it, for which there is no call yet that could fail. */
+/* Answers a request that never becomes a call: in plain text, as etcd does. */
 static void answer_plainly(struct http_exchange exchange, int status, const char *text)
 {
     const struct answer answer = {

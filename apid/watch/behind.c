@@ -13,7 +13,7 @@
 /* Pages of history in one turn of the loop. */
 #define PAGES_PER_TURN 16
 
-/* Before the store is asked again that could not answer. */
+/* The pause before the next read, when the store could not answer. */
 #define RETRY_MS 10
 
 /* A longer message goes out in parts, also where the client did not say that it takes them. */

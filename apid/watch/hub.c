@@ -8,7 +8,7 @@
 
 #include "apid/watch/private.h"
 
-/* Before the store is asked again that could not answer. */
+/* The pause before the next read, when the store could not answer. */
 #define RETRY_MS 10
 
 /* Of what is new, in one turn of the loop. */
@@ -266,7 +266,7 @@ void watch_wait(struct watch_stream *stream)
     }
 }
 
-/* What was asked of the store is not what is wanted any more. */
+/* Cancels the read under way; the next turn asks for what is wanted then. */
 static void ask_anew(struct watch_hub *hub)
 {
     if (hub->is_reading) {

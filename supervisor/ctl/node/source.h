@@ -20,7 +20,7 @@ struct source {
     struct ms_offline_news facts;
 };
 
-/* Who does the work, and hears of it. */
+/* How orders about a source are carried out. */
 struct source_work {
     /* Carries out *order, with a descriptor; *done is the last news. */
     int (*run)(void *ctx, const struct ms_offline_order *order, int fd,
