@@ -147,7 +147,7 @@ static int on_request(h2o_handler_t *self, h2o_req_t *request)
         http_linger_after(connection);
     }
     http_hand_over(connection, request, &input);
-    if (request->res.status == 0 && connection->aside == NULL) {
+    if (request->res.status == 0 && connection->aside == NULL && !connection->has_alerted) {
         /* Else h2o takes the socket out of epoll and puts it back: two of a PUT's four calls. */
         read_beside(request, on_early_read);
     }

@@ -393,3 +393,28 @@ Test(tls, a_broken_record_behind_a_request_that_waits_hurts_nobody_else)
     client_destroy(&client);
     directory_remove();
 }
+
+Test(tls, what_comes_before_close_notify_is_answered_and_nothing_behind_it_is_kept)
+{
+    static const char request[] = "DELETE /a HTTP/1.1\r\nHost: x\r\n\r\n";
+    struct ms_instant start;
+    struct tls_files files;
+    struct client client;
+    char text[64] = "";
+
+    directory_create();
+    make_certificate("a");
+    files = files_of("a");
+    fixture_start_tls(100, &files);
+    client_create(&client);
+    cr_assert(handshake(&client));
+    cr_assert_gt(SSL_write(client.ssl, request, sizeof(request) - 1), 0);
+    cr_assert_eq(SSL_shutdown(client.ssl), 0);
+    for (start = ms_clock_now(); http_connections(fixture.apid.http) > 0; fixture_turn()) {
+        cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_PATIENCE_MS);
+    }
+    cr_assert_gt(SSL_read(client.ssl, text, sizeof(text) - 1), 0);
+    fixture_expect_start(text, "HTTP/1.1 504");
+    client_destroy(&client);
+    directory_remove();
+}
