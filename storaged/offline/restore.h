@@ -38,7 +38,8 @@ uint64_t restore_cluster_id(const struct ms_conf_state *conf, uint64_t digest, c
 
 /*
  * Writes snapshot and log, durably. The caller makes the directory, and removes it after an error.
- * *facts is of what was written, *cluster_id its cluster.
+ * *facts is of the backup, with the revision and keys that its tail leads to (replay.h);
+ * *cluster_id is the new cluster.
  *
  *   MS_ECORRUPT  the backup is damaged, or not the one that has this digest
  *   MS_EINVAL    it holds nothing: no entry was ever applied

@@ -9,8 +9,8 @@
  *   value  0 8 term, 8 8 when the backup was made (milliseconds since 1970), 16 . data
  *
  * What changed the membership or began a term is there without data: it means nothing to the
- * cluster that a restore makes. No state has such records: a restore lets them be the end of the
- * new log.
+ * cluster that a restore makes. No state has such records: a restore applies them
+ * (offline/replay.h).
  */
 #ifndef METASTORE_STORAGED_SNAPSHOT_TAIL_H
 #define METASTORE_STORAGED_SNAPSHOT_TAIL_H

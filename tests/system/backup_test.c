@@ -524,6 +524,65 @@ Test(backup, a_survivor_has_all_that_is_in_its_log)
     node_finish(&node);
 }
 
+static int put_if(const char *value, uint64_t revision)
+{
+    char condition[64];
+
+    (void)snprintf(condition, sizeof(condition), "If-Match: \"%llu\"",
+                   (unsigned long long)revision);
+    return send_with("PUT", "/k", value, condition);
+}
+
+/* From the second round on, the log begins with the leap of the restore before. */
+Test(backup, conditions_in_the_log_of_a_survivor_come_out_as_they_did)
+{
+    char survivor[FILES_PATH_BYTES];
+
+    node_start(&node, NULL);
+    for (int round = 0; round < 3; round++) {
+        uint64_t first;
+        uint64_t second;
+
+        ASSERT_STATUS(http_put(client, "/k", "first", &answer), 204);
+        first = http_revision(&answer);
+        ASSERT_STATUS(put_if("second", first), 204);
+        second = http_revision(&answer);
+        ASSERT_STATUS(put_if("refused", first), 412);
+        node_stop(&node);
+        files_path(survivor, sizeof(survivor), "%s/old-%d", node.dir, round);
+        cr_assert_eq(rename(node.data_dir, survivor), 0);
+        files_path(survivor, sizeof(survivor), "%s/old-%d/1", node.dir, round);
+        cr_assert_eq(RUN(node_ctl(), "restore", survivor, "--data-dir", node.data_dir), 0, "%s",
+                     out);
+        cr_assert_not_null(strstr(out, "come from the log"), "%s", out);
+        cr_assert_eq(RUN(node_ctl(), "check", node.data_dir), 0, "%s", out);
+        node_start(&node, NULL);
+        ASSERT_STATUS(http_get(client, "/k", &answer), 200);
+        assert_body("second");
+        cr_assert_gt(http_revision(&answer), second, "another value may have had that one");
+        cr_assert(round == 0 || http_revision(&answer) - second < UINT32_MAX, "leaps add up");
+        ASSERT_STATUS(put_if("third", http_revision(&answer)), 204);
+    }
+    node_finish(&node);
+}
+
+Test(backup, a_restore_warns_of_a_clock_that_is_behind)
+{
+    const struct timespec tomorrow[2] = {{.tv_nsec = UTIME_OMIT}, {.tv_sec = time(NULL) + 86400}};
+
+    name_backup();
+    node_start(&node, NULL);
+    cr_assert_eq(back_up(&node), 0, "%s", out);
+    node_stop(&node);
+    for (int is_behind = 0; is_behind < 2; is_behind++) {
+        cr_assert(files_remove_tree(node.data_dir));
+        cr_assert_eq(RUN(node_ctl(), "restore", backup_path, "--data-dir", node.data_dir), 0);
+        cr_assert_eq(strstr(out, "clock is behind") != NULL, is_behind, "%s", out);
+        cr_assert_eq(utimensat(AT_FDCWD, backup_path, tomorrow, 0), 0);
+    }
+    node_finish(&node);
+}
+
 /* ---- dying in the middle --------------------------------------------------------------------- */
 
 /* Whenever storaged is killed: a whole backup, or an error and no file. */

@@ -17,6 +17,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/clock.h"
 #include "common/exit_codes.h"
 #include "common/file.h"
 #include "supervisor/ctl/line/progress.h"
@@ -33,6 +34,9 @@ static const enum option_id node_options[] = {OPTION_DATA_DIR, OPTION_ID, OPTION
                                               OPTION_STORAGE, OPTION_RAFT_LOG};
 
 #define NODE_OPTION_COUNT (sizeof(node_options) / sizeof(node_options[0]))
+
+/* By so much the clocks of two machines may differ. */
+#define CLOCK_SLACK_S 60
 
 struct restore {
     const struct arguments *arguments;
@@ -211,6 +215,19 @@ static int run_order(void *ctx, const struct ms_offline_order *order, int fd,
     return rc;
 }
 
+/* Revisions go on from the time of the restore, which cannot lie before that of these files. */
+static void warn_of_clock(const struct source *source)
+{
+    const time_t soon = (time_t)(ms_clock_wall_ms() / 1000) + CLOCK_SLACK_S;
+    struct stat file;
+
+    if ((fstat(source->fd, &file) == 0 && file.st_mtime > soon) ||
+        (stat("/proc/self/exe", &file) == 0 && file.st_mtime > soon)) {
+        (void)fprintf(stderr, "warning: this machine's clock is behind, so revisions of an earlier "
+                              "restore may be given again: set it, and restore anew\n");
+    }
+}
+
 /* All of it is read before anything is made. */
 static int open_source(struct restore *restore, struct ms_err *err)
 {
@@ -226,6 +243,9 @@ static int open_source(struct restore *restore, struct ms_err *err)
         rc = ms_err_set(err, MS_EUSAGE, 0,
                         "--cluster: out of %s comes a cluster of one, which others can join",
                         restore->source.name);
+    }
+    if (rc == MS_OK) {
+        warn_of_clock(&restore->source);
     }
     return rc;
 }
@@ -299,9 +319,6 @@ static int make(struct restore *restore, struct ms_err *err)
     }
     *config = restore->config;
     memcpy(config->node_dir, restore->work_dir, sizeof(config->node_dir));
-    if (restore->source.facts.entry_bytes > config->max_request_bytes) {
-        config->max_request_bytes = restore->source.facts.entry_bytes; /* the old cluster's */
-    }
     rc = datadir_open(config, &datadir, err);
     if (rc == MS_OK) {
         rc = datadir_write_used(&datadir, config, err);

@@ -24,16 +24,22 @@ static void append_entries(const struct site *site)
 {
     struct log_store *store = open_log(site);
     struct log_entry entries[ENTRIES];
+    uint8_t data[ENTRIES][MS_COMMAND_HEADER_BYTES + 8];
     struct log_state state;
 
     log_store_state(store, &state);
     state.hard_state.term++;
     for (uint32_t i = 0; i < ENTRIES; i++) {
+        const uint8_t key[] = {'n', 'e', 'w', (uint8_t)i};
+        const struct ms_command put = {
+            .kind = MS_COMMAND_PUT, .key = key, .key_bytes = sizeof(key)};
+
+        ms_command_encode(&put, data[i]);
         entries[i] = (struct log_entry){.term = state.hard_state.term,
                                         .index = state.last_index + 1 + i,
                                         .type = i == 1 ? MS_ENTRY_CONF_CHANGE_V2 : MS_ENTRY_NORMAL,
-                                        .data = (const uint8_t *)"data",
-                                        .data_bytes = 4};
+                                        .data = data[i],
+                                        .data_bytes = (uint32_t)ms_command_encoded_bytes(&put)};
     }
     MUST(log_store_append(store, entries, ENTRIES, &state.hard_state, err));
     MUST(log_store_sync(store, err));
@@ -54,17 +60,7 @@ static int extract(struct site *site, struct ms_err *cause)
     return rc;
 }
 
-static bool see_entry(void *ctx, const struct log_entry *entry)
-{
-    unsigned *seen = ctx;
-
-    cr_assert_eq(entry->type, MS_ENTRY_NORMAL);
-    cr_assert_eq(entry->data_bytes, *seen == 1 ? 0 : 4, "entry %u", *seen);
-    (*seen)++;
-    return true;
-}
-
-Test(extract, the_log_goes_on_in_what_is_restored)
+Test(extract, the_log_is_applied_in_what_is_restored)
 {
     static struct engine_snapshot_info info;
     static struct site site;
@@ -73,7 +69,6 @@ Test(extract, the_log_goes_on_in_what_is_restored)
     struct log_store *store;
     struct log_state state;
     uint64_t cluster_id;
-    unsigned seen = 0;
     char path[400];
 
     site_init(&site, &memory_kind);
@@ -86,16 +81,10 @@ Test(extract, the_log_goes_on_in_what_is_restored)
 
     store = open_log(&site);
     log_store_state(store, &state);
-    cr_assert_eq(state.snapshot_index, site.meta.applied);
+    cr_assert_eq(state.snapshot_index, state.last_index);
     cr_assert_eq(state.last_index, site.meta.applied + ENTRIES);
-    cr_assert_eq(state.hard_state.commit, site.meta.applied);
+    cr_assert_eq(state.hard_state.commit, state.last_index);
     cr_assert_geq(state.hard_state.term, state.last_term);
-    MUST(log_store_entries(store,
-                           &(struct log_store_range){.low = state.first_index,
-                                                     .high = state.last_index + 1,
-                                                     .max_bytes = 1000},
-                           see_entry, &seen, err));
-    cr_assert_eq(seen, ENTRIES);
     log_store_destroy(store);
 
     /* What the old cluster may have done in place of these entries had those revisions. */
@@ -104,6 +93,7 @@ Test(extract, the_log_goes_on_in_what_is_restored)
     MUST(snapshot_files_get(files, 0, &file));
     MUST(snapshot_files_info(files, &file, &info, err));
     cr_assert_gt(info.meta.revision, site.meta.revision + 1000000);
+    cr_assert_eq(info.meta.keys, site.meta.keys + ENTRIES - 1, "each but the second has put one");
     snapshot_files_close(files);
     site_fini(&site);
 }

@@ -1,0 +1,217 @@
+/*
+ * replay: see replay.h. The engine is the memory engine with its file on disk, so the state may be
+ * larger than memory.
+ */
+#include "storaged/offline/replay.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "common/config/config.h"
+#include "common/file.h"
+#include "common/kv/memdb_layout.h"
+#include "storaged/apply/apply.h"
+#include "storaged/apply/restored.h"
+#include "storaged/disk/dir.h"
+#include "storaged/memory/engine.h"
+#include "storaged/snapshot/tail.h"
+
+/* However large the disk is: the engine takes address space in proportion. */
+#define STATE_BYTES_MAX (UINT64_C(256) << 30)
+#define COMPACT_STEP    4096
+
+struct replay {
+    char directory[MS_CONFIG_PATH_BYTES];
+    int dir_fd;
+    struct engine *engine;
+    struct apply *apply;
+    struct engine_snapshot *result;
+    struct engine_sink next; /* the engine's while it is filled, then that of the export */
+    uint64_t made_ms;        /* of the backup */
+    uint64_t certain;        /* revisions up to here stay ... */
+    uint64_t shift;          /* ... and later ones move by so much; 0 until the tail has ended */
+    struct engine_stamp stamps[ENGINE_STAMPS_MAX];
+};
+
+/* ---- content, on its way into the engine and out of it --------------------------------------- */
+
+static uint64_t moved(const struct replay *replay, uint64_t revision)
+{
+    return revision > replay->certain ? revision + replay->shift : revision;
+}
+
+static int pass_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                       size_t value_bytes, struct ms_err *err)
+{
+    const struct engine_sink *next = &((const struct replay *)ctx)->next;
+
+    return snapshot_tail_has(name)
+               ? MS_OK
+               : next->record(next->ctx, name, name_bytes, value, value_bytes, err);
+}
+
+static int pass_key(void *ctx, const uint8_t *key, size_t key_bytes,
+                    const struct engine_stamp *stamps, size_t count, struct ms_err *err)
+{
+    struct replay *replay = ctx;
+
+    assert(count <= ENGINE_STAMPS_MAX);
+    for (size_t i = 0; i < count; i++) {
+        replay->stamps[i] = stamps[i];
+        replay->stamps[i].revision = moved(replay, stamps[i].revision);
+    }
+    return replay->next.key(replay->next.ctx, key, key_bytes, replay->stamps, count, err);
+}
+
+static int pass_change(void *ctx, const struct engine_change *change, struct ms_err *err)
+{
+    const struct replay *replay = ctx;
+    struct engine_change copy = *change;
+
+    copy.kv.create_revision = moved(replay, change->kv.create_revision);
+    copy.kv.mod_revision = moved(replay, change->kv.mod_revision);
+    return replay->next.change(replay->next.ctx, &copy, err);
+}
+
+static struct engine_sink passing(struct replay *replay)
+{
+    return (struct engine_sink){pass_record, pass_key, pass_change, replay};
+}
+
+/* ---- entries --------------------------------------------------------------------------------- */
+
+static int apply_one(struct replay *replay, const struct log_entry *logged, struct ms_err *err)
+{
+    const struct apply_entry entry = {.index = logged->index,
+                                      .term = logged->term,
+                                      .type = logged->type,
+                                      .data = logged->data,
+                                      .len_bytes = logged->data_bytes};
+    struct ms_store_meta before;
+    struct ms_store_meta after;
+    struct apply_result result;
+    size_t count;
+    int rc;
+
+    engine_meta(replay->engine, &before);
+    rc = apply_entries(replay->apply, &entry, 1, &result, &count, err);
+    engine_meta(replay->engine, &after);
+    if (entry.len_bytes == 0 && after.revision != before.revision) {
+        /* The old cluster came from a restore itself, and this was its first entry. */
+        replay->certain = after.revision;
+    }
+    for (bool more = after.compact_revision != before.compact_revision; rc == MS_OK && more;) {
+        rc = engine_compact_step(replay->engine, COMPACT_STEP, &more, err);
+    }
+    return rc;
+}
+
+static int apply_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                        size_t value_bytes, struct ms_err *err)
+{
+    struct replay *replay = ctx;
+    struct snapshot_tail_entry of;
+    int rc;
+
+    if (!snapshot_tail_has(name)) {
+        return MS_OK;
+    }
+    rc = snapshot_tail_decode(name, name_bytes, value, value_bytes, &of, err);
+    if (rc != MS_OK) {
+        return rc;
+    }
+    replay->made_ms = of.made_ms;
+    return apply_one(replay, &of.entry, err);
+}
+
+/* ---- from beginning to end ------------------------------------------------------------------- */
+
+int replay_create(const char *directory, struct replay **out, struct engine_sink *state,
+                  struct ms_err *err)
+{
+    struct replay *replay = calloc(1, sizeof(*replay));
+    int rc;
+
+    if (replay == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "memory to apply the entries of a backup");
+    }
+    replay->dir_fd = -1;
+    (void)snprintf(replay->directory, sizeof(replay->directory), "%s", directory);
+    rc = disk_dir_open(directory, &replay->dir_fd, err);
+    if (rc == MS_OK) {
+        const uint64_t free_bytes = disk_dir_free_bytes(replay->dir_fd);
+
+        rc = memory_engine_create(directory,
+                                  free_bytes < STATE_BYTES_MAX ? free_bytes : STATE_BYTES_MAX,
+                                  &replay->engine, err);
+    }
+    if (rc == MS_OK) {
+        rc = engine_install_begin(replay->engine, &replay->next, err);
+    }
+    if (rc != MS_OK) {
+        replay_destroy(replay);
+        return rc;
+    }
+    *out = replay;
+    *state = passing(replay);
+    return MS_OK;
+}
+
+int replay_begin_tail(struct replay *replay, const struct engine_snapshot_info *info,
+                      struct engine_sink *tail, struct ms_err *err)
+{
+    int rc = engine_install_finish(replay->engine, info, err);
+
+    if (rc == MS_OK) {
+        rc = apply_create(replay->engine, &replay->apply, err);
+    }
+    if (rc == MS_OK) {
+        replay->certain = info->meta.revision;
+        *tail = (struct engine_sink){.record = apply_record, .ctx = replay};
+    }
+    return rc;
+}
+
+int replay_finish(struct replay *replay, struct engine_snapshot_info *out, struct ms_err *err)
+{
+    int rc = engine_snapshot_begin(replay->engine, &replay->result, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    engine_snapshot_info(replay->engine, replay->result, out);
+    replay->shift = restored_revision(restored_first_term(replay->made_ms, 0), out->meta.revision) -
+                    replay->certain;
+    out->meta.revision = moved(replay, out->meta.revision);
+    out->meta.compact_revision = out->meta.revision;
+    out->compacted_to = moved(replay, out->compacted_to);
+    return MS_OK;
+}
+
+int replay_export(struct replay *replay, const struct engine_sink *sink, struct ms_err *err)
+{
+    const struct engine_sink moving = passing(replay);
+
+    replay->next = *sink;
+    return engine_snapshot_export(replay->engine, replay->result, &moving, err);
+}
+
+void replay_destroy(struct replay *replay)
+{
+    if (replay == NULL) {
+        return;
+    }
+    if (replay->result != NULL) {
+        engine_snapshot_end(replay->engine, replay->result);
+    }
+    apply_destroy(replay->apply);
+    engine_close(replay->engine);
+    /* Left-overs would cost room, nothing else. */
+    (void)unlinkat(replay->dir_fd, MS_MEMDB_DATA_FILE, 0);
+    (void)unlinkat(replay->dir_fd, MS_MEMDB_LOCK_FILE, 0);
+    (void)rmdir(replay->directory);
+    ms_file_close(replay->dir_fd);
+    free(replay);
+}
