@@ -6,6 +6,10 @@
  * is used up, and not even the delete that would free some can be committed. So each member tells
  * the others when its room changes, in a note of kind ROOM: one byte, an enum ms_log_room. A
  * connection begins with room enough.
+ *
+ * A stall is a lack of room that storaged ends by itself. raftd keeps nothing meanwhile: the apids
+ * propose again, and the leader sends again. The log has no write to answer, so it does not look
+ * stuck, and reads, deletes and renewals of leases go on.
  */
 #include "common/kv/room.h"
 #include "common/log.h"
@@ -76,6 +80,11 @@ bool raftd_node_has_room(const struct raftd_node *node, const uint8_t *command, 
             (room == MS_LOG_ROOM_SHORT && !ms_command_needs_room(command, len_bytes)));
 }
 
+bool raftd_node_stalls(const struct raftd_node *node, const uint8_t *command, size_t len_bytes)
+{
+    return node->log.stalled && ms_command_needs_room(command, len_bytes);
+}
+
 enum ms_log_room raftd_node_own_room(const struct raftd_node *node)
 {
     return node->rooms.declines ? MS_LOG_ROOM_NONE : (enum ms_log_room)node->log.full;
@@ -106,7 +115,8 @@ bool raftd_node_declines(struct raftd_node *node, const struct raft_message *app
     struct raft_basic_status basic;
     uint64_t bytes = 0;
 
-    if (node->log.full == MS_LOG_ROOM_ENOUGH || append->entries.count == 0) {
+    if ((node->log.full == MS_LOG_ROOM_ENOUGH && !node->log.stalled) ||
+        append->entries.count == 0) {
         return false;
     }
     raft_basic_status(node->raft, &basic);
@@ -120,6 +130,9 @@ bool raftd_node_declines(struct raftd_node *node, const struct raft_message *app
             ms_command_needs_room(entry->data, entry->len_bytes)) {
             bytes += entry->len_bytes;
         }
+    }
+    if (node->log.stalled) {
+        return bytes > 0;
     }
     rooms->declines =
         bytes > 0 &&
@@ -151,6 +164,10 @@ void raftd_node_review_room(struct raftd_node *node)
                MS_F_U64("full_members", rooms->count));
     }
     rooms->of_majority = room;
+    if (rooms->has_put_off && !node->log.stalled) {
+        rooms->has_put_off = false;
+        api_clients_proposals_lost(&node->api, node->basic.term);
+    }
     if (node->log.full == MS_LOG_ROOM_ENOUGH || node->basic.state == RAFT_STATE_LEADER) {
         rooms->short_bytes = 0;
         rooms->declines = false;

@@ -38,6 +38,60 @@ static uint64_t used_bytes(const struct budget *budget)
     return stats.used_bytes;
 }
 
+/* One part in so many of the state with its history, but at least so much. */
+static uint64_t share_of_state(const struct budget *budget, uint64_t share, uint64_t bytes_min)
+{
+    uint64_t bytes = is_on_disk(budget) ? least(used_bytes(budget), budget->needed_bytes)
+                                        : budget->newest.content_bytes;
+
+    return greatest(bytes / share, bytes_min);
+}
+
+static uint64_t history_bytes_max(const struct budget *budget)
+{
+    return budget->options.config->history == 0
+               ? UINT64_MAX
+               : share_of_state(budget, BUDGET_HISTORY_SHARE, BUDGET_HISTORY_BYTES);
+}
+
+/* What keys and values have gained since the start, without history; modulo 2^64. */
+static uint64_t live_bytes(const struct budget *budget)
+{
+    const struct past *past = applier_past(budget->options.applier);
+
+    return past->stored_bytes - past_replaced_bytes(past);
+}
+
+/* ---- waste in an engine on disk ------------------------------------------------------------- */
+
+/* The engine drops dead history by itself, too: only what it has grown by counts as waste. */
+static void review_needed(struct budget *budget)
+{
+    const uint64_t dropped = applier_past(budget->options.applier)->dropped_bytes;
+    struct engine_stats stats;
+
+    engine_stats(budget->options.engine, &stats);
+    if (budget->sweeping && !stats.sweeping) {
+        budget->sweeping = false;
+        budget->dropped_at_swept = budget->dropped_at_sweep;
+        budget->needed_bytes = 0;
+    }
+    budget->needed_bytes =
+        greatest(budget->needed_bytes, less(stats.used_bytes, dropped - budget->dropped_at_swept));
+}
+
+/* Whether there is so many times the waste that makes a sweep due. */
+static bool has_waste(const struct budget *budget, uint64_t times)
+{
+    return less(used_bytes(budget), budget->needed_bytes) >=
+           times * greatest(budget->needed_bytes, BUDGET_WASTE_BYTES);
+}
+
+bool budget_sweep_is_overdue(const struct budget *budget)
+{
+    return is_on_disk(budget) && has_waste(budget, BUDGET_OVERDUE_FACTOR);
+}
+
 /* ---- snapshots ------------------------------------------------------------------------------ */
 
 static bool is_far_larger(uint64_t old_bytes, uint64_t new_bytes)
@@ -126,7 +180,9 @@ static void measure_from(struct budget *budget, raft_index since, uint64_t befor
 static void plan(struct budget *budget)
 {
     const struct snapshot_file *newest = &budget->newest;
-    uint64_t wanted = greatest(newest->content_bytes * BUDGET_LOG_FACTOR, BUDGET_LOG_BYTES);
+    uint64_t wanted =
+        greatest(less(newest->content_bytes, budget->excess_in_newest) * BUDGET_LOG_FACTOR,
+                 BUDGET_LOG_BYTES);
     uint64_t room = less(snapshot_files_free_bytes(budget->options.files), newest->size_bytes) / 2;
 
     budget->growth_max = least(wanted, greatest(room, BUDGET_LOG_BYTES_MIN));
@@ -142,6 +198,9 @@ void budget_begin(struct budget *budget, const struct budget_options *options,
     }
     budget->gained_most = gained_bytes(budget);
     budget->applied_at_newest = applier_bytes(options->applier);
+    budget->live_at_newest = live_bytes(budget);
+    budget->dropped_at_swept = budget->dropped_at_sweep;
+    budget->needed_bytes = used_bytes(budget);
     plan(budget);
     measure_from(budget, safe, 0);
 }
@@ -151,6 +210,9 @@ void budget_run(struct budget *budget)
     const struct applier *applier = budget->options.applier;
 
     budget->gained_most = gained_bytes(budget) + lost_bytes(budget);
+    if (is_on_disk(budget)) {
+        review_needed(budget);
+    }
     if (applier_meta(applier)->applied - budget->growth.looked_applied >= LOOK_ENTRIES ||
         applier_bytes(applier) - budget->growth.looked_bytes >= LOOK_BYTES ||
         (is_on_disk(budget) && reserve_bytes(budget) != budget->reserve_bytes)) {
@@ -161,6 +223,25 @@ void budget_run(struct budget *budget)
 bool budget_log_is_long(const struct budget *budget)
 {
     return budget->growth.bytes >= budget->growth_max;
+}
+
+bool budget_log_is_overdue(const struct budget *budget)
+{
+    const int64_t grown = (int64_t)(live_bytes(budget) - budget->live_at_newest);
+    uint64_t bytes = budget->growth.bytes;
+    uint64_t due = budget->growth_max;
+
+    if (budget->making.file.index != 0) {
+        bytes += budget->making.log_bytes;
+    } else if (applier_meta(budget->options.applier)->applied <= budget->growth.since) {
+        return false; /* nothing can go before more is committed, and that may take more entries */
+    }
+    if (is_on_disk(budget)) {
+        due = greatest(due, budget->needed_bytes); /* a snapshot for a member keeps the log */
+    } else if (grown > 0) {
+        due += (uint64_t)grown * BUDGET_LOG_FACTOR; /* who only adds keys never waits */
+    }
+    return bytes >= due * BUDGET_OVERDUE_FACTOR;
 }
 
 void budget_snapshot_begun(struct budget *budget)
@@ -181,6 +262,10 @@ void budget_snapshot_begun(struct budget *budget)
         .freed_bytes =
             less(budget->newest.size_bytes + less(log_store_disk_bytes(store, 0), behind), bytes),
         .gained = gained_bytes(budget),
+        .log_bytes = budget->growth.bytes,
+        .live = live_bytes(budget),
+        .excess_bytes =
+            less(applier_past(budget->options.applier)->bytes, history_bytes_max(budget)),
         .applied_bytes = applier_bytes(budget->options.applier),
     };
     measure_from(budget, meta->applied, behind);
@@ -193,7 +278,11 @@ void budget_snapshot_made(struct budget *budget, const struct snapshot_file *fil
         budget->newest = *file;
         budget->gained_at_newest = budget->making.gained;
         budget->applied_at_newest = budget->making.applied_bytes;
+        budget->live_at_newest = budget->making.live;
+        budget->excess_in_newest = budget->making.excess_bytes;
+        budget->making.log_bytes = 0; /* the log thread cuts before it takes another entry */
         budget->knows_content = true;
+        plan(budget);
     }
 }
 
@@ -220,14 +309,6 @@ void budget_settled(struct budget *budget, bool busy)
 }
 
 /* ---- what may go ---------------------------------------------------------------------------- */
-
-/* One part in so many of the state with its history, but at least so much. */
-static uint64_t share_of_state(const struct budget *budget, uint64_t share, uint64_t bytes_min)
-{
-    uint64_t bytes = is_on_disk(budget) ? used_bytes(budget) : budget->newest.content_bytes;
-
-    return greatest(bytes / share, bytes_min);
-}
 
 raft_index budget_log_end(const struct budget *budget, raft_index index)
 {
@@ -277,7 +358,8 @@ bool budget_wants_sweep(const struct budget *budget, bool is_full)
     }
     engine_stats(budget->options.engine, &stats);
     /* What is written over the engine finds by itself, if there is room to wait for that. */
-    return stats.used_bytes > less(stats.used_bytes, lost_bytes(budget)) * BUDGET_SHRUNK_FACTOR +
+    return has_waste(budget, 1) ||
+           stats.used_bytes > less(stats.used_bytes, lost_bytes(budget)) * BUDGET_SHRUNK_FACTOR +
                                   BUDGET_SHRUNK_BYTES ||
            dead > greatest(less(stats.limit_bytes, stats.used_bytes) / 2,
                            stats.used_bytes / BUDGET_SWEEP_SHARE);
@@ -300,6 +382,7 @@ void budget_sweep_begun(struct budget *budget)
     budget->swept_bytes = least(budget_dead_bytes(budget), budget->used_at_sweep);
     budget->sweep_tries = BUDGET_SWEEP_TRIES;
     budget->swept = true;
+    budget->sweeping = true;
     budget->gained_most = gained_bytes(budget);
     budget->dropped_at_sweep = applier_past(budget->options.applier)->dropped_bytes;
 }
@@ -307,7 +390,7 @@ void budget_sweep_begun(struct budget *budget)
 uint64_t budget_history_end(const struct budget *budget)
 {
     const struct past *past = applier_past(budget->options.applier);
-    uint64_t bytes_max = share_of_state(budget, BUDGET_HISTORY_SHARE, BUDGET_HISTORY_BYTES);
+    uint64_t bytes_max = history_bytes_max(budget);
 
     return past->bytes > bytes_max ? past_revision_for(past, bytes_max / 2) : 0;
 }

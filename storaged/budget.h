@@ -45,6 +45,10 @@
 #define BUDGET_SHRUNK_BYTES  (UINT64_C(64) << 20)
 /* Where room gets short a sweep is sooner, but until it is full for no less than such a part. */
 #define BUDGET_SWEEP_SHARE 16
+/* A sweep is due, too, when dead history takes as much as the state, and at least this. */
+#define BUDGET_WASTE_BYTES (UINT64_C(48) << 20)
+/* Writers wait at so many times what makes a snapshot, a flush or a sweep due. */
+#define BUDGET_OVERDUE_FACTOR 2
 /* A sweep that has left a disk full is repeated so often: it does not tell when it fails. */
 #define BUDGET_SWEEP_TRIES 3
 
@@ -73,6 +77,9 @@ struct budget_making {
     uint64_t freed_bytes;      /* beyond these, once it is there */
     uint64_t gained;
     uint64_t applied_bytes; /* applier_bytes when it was begun */
+    uint64_t log_bytes;     /* by which the log had grown then */
+    uint64_t live;          /* what keys and values had gained then */
+    uint64_t excess_bytes;  /* of history in it, beyond the share that history has */
 };
 
 struct budget {
@@ -82,6 +89,8 @@ struct budget {
     bool knows_content;          /* of the newest: it was written since the start */
     uint64_t gained_at_newest;   /* what the state had gained when it was begun */
     uint64_t applied_at_newest;  /* applier_bytes then, or at the start */
+    uint64_t live_at_newest;     /* these two as in struct budget_making */
+    uint64_t excess_in_newest;
     struct budget_growth growth;
     uint64_t growth_max;
     struct budget_making making;
@@ -92,6 +101,9 @@ struct budget {
     uint64_t swept_bytes;      /* what it was to free of that */
     unsigned sweep_tries;      /* that are left */
     uint64_t gained_most;      /* by the state at any time since */
+    bool sweeping;             /* the last one is not over */
+    uint64_t dropped_at_swept; /* dropped_at_sweep of the last one that is over */
+    uint64_t needed_bytes;     /* by an engine on disk: the most since then, without dead history */
 };
 
 /*
@@ -106,6 +118,10 @@ void budget_run(struct budget *budget);
 
 /* Whether the log is so long that a snapshot, or a flush, is due. */
 bool budget_log_is_long(const struct budget *budget);
+
+/* Whether the log, or dead history in an engine on disk, must not grow any further. */
+bool budget_log_is_overdue(const struct budget *budget);
+bool budget_sweep_is_overdue(const struct budget *budget);
 
 /* Whether so much was deleted that a snapshot would free most of what the disk holds. */
 bool budget_has_shrunk(const struct budget *budget);

@@ -43,6 +43,12 @@ static void on_busy(uv_idle_t *handle);
 /* Acts on what run or tick of the node returned. */
 static void after_run(struct process *process, int rc, const struct ms_err *err)
 {
+    const uint64_t tick_ms = store_node_tick_ms(process->node);
+
+    if (tick_ms != uv_timer_get_repeat(&process->tick)) {
+        uv_timer_set_repeat(&process->tick, tick_ms);
+        (void)uv_timer_again(&process->tick); /* fails only if it was never started */
+    }
     if (rc == MS_OK) {
         (void)uv_idle_stop(&process->busy);
     } else if (rc == MS_EAGAIN) {

@@ -33,6 +33,7 @@ struct past {
     struct past_mark open;                  /* the newest, which still grows */
     uint64_t bytes;                         /* of all marks */
     uint64_t dropped_bytes;                 /* of all that were dropped since the start */
+    uint64_t stored_bytes;                  /* of all versions that were written since the start */
     bool marks_changed;                     /* since they were written last */
     bool open_changed;
 };
@@ -45,6 +46,12 @@ int past_store(struct past *past, struct engine *engine, struct ms_err *err);
 
 /* A change of that revision, the newest, has turned so many bytes into history. */
 void past_add(struct past *past, uint64_t revision, uint64_t bytes);
+
+/* All that has become history, whether it is still there or was dropped since the start. */
+static inline uint64_t past_replaced_bytes(const struct past *past)
+{
+    return past->bytes + past->dropped_bytes;
+}
 
 /* The store was compacted to a revision. */
 void past_drop(struct past *past, uint64_t revision);

@@ -49,6 +49,12 @@ struct log_thread_mark {
     raft_index compact_index; /* 0: leave the log as it is */
 };
 
+/* When raftd is to let writers wait. */
+struct log_thread_pace {
+    bool stalls;      /* now, unless it refuses them */
+    bool awaits_room; /* when the log lacks room, instead of refusing them */
+};
+
 /* News for the owner. Fields hold what was said last; those whose flag is false are zero. */
 struct log_thread_news {
     bool failed; /* the thread has ended: the process must, too */
@@ -79,6 +85,9 @@ int log_thread_take_link(struct log_thread *thread, const struct log_thread_link
 uint64_t log_thread_drop_link(struct log_thread *thread);
 
 void log_thread_mark(struct log_thread *thread, const struct log_thread_mark *mark);
+
+/* Owner: holds until the next call, also for later links. */
+void log_thread_set_pace(struct log_thread *thread, struct log_thread_pace pace);
 
 /* Readable when there is news; borrowed. */
 int log_thread_fd(const struct log_thread *thread);

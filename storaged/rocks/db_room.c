@@ -63,6 +63,11 @@ static void sweep(void *ctx)
     }
 }
 
+bool rocks_is_sweeping(struct rocks *db)
+{
+    return db->sweeper.busy && !work_thread_collect(&db->sweeper);
+}
+
 bool rocks_sweep(struct rocks *db)
 {
     struct work_thread *sweeper = &db->sweeper;
@@ -70,7 +75,7 @@ bool rocks_sweep(struct rocks *db)
     if (sweeper->run == NULL && work_thread_init(sweeper, sweep, db, NULL) != MS_OK) {
         return false;
     }
-    if (sweeper->busy && !work_thread_collect(sweeper)) {
+    if (rocks_is_sweeping(db)) {
         return false;
     }
     work_thread_start(sweeper);

@@ -8,9 +8,11 @@
 #include <signal.h>
 #include <stdio.h>
 #include <sys/mount.h>
+#include <sys/ptrace.h>
 #include <sys/random.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -29,6 +31,9 @@ enum {
     TRIES_WITHOUT_ROOM = 7, /* more than the restart intensity allows for crashes */
     REWRITTEN_DISK_BYTES = 200 * 1024 * 1024,
     ROOMY_DISK_BYTES = 1024 * 1024 * 1024,
+    BOUND_BYTES = 250 * 1000 * 1000, /* of deploy/README.md, for next to no data */
+    LARGE_VALUE_BYTES = 1024 * 1024,
+    THREADS_MAX = 32,
     DELETED_VALUES = 1000,
     EMPTY_MEGABYTES = 4,
     TRIES_MAX = 20000
@@ -36,6 +41,9 @@ enum {
 
 #define MEMORY_LIMIT      UINT64_C(33554432)
 #define MEMORY_LIMIT_TEXT "33554432"
+
+/* What frees room has a low priority: on a busy machine writers wait long for it. */
+#define PATIENT_TIMEOUT "60000"
 
 static char value[VALUE_BYTES + 1];
 
@@ -251,13 +259,75 @@ Test(disk_full, what_is_written_again_and_again_never_keeps_the_disk_full, .time
     }
     room = room_left();
     make_value();
-    node_start(&node, NULL);
+    node_start(&node, "--request-timeout", PATIENT_TIMEOUT, NULL);
     for (uint64_t written = 0; written < room * 3 / 2; written += VALUE_BYTES) {
-        /* So small a disk may be full for as long as a sweep of RocksDB takes. */
-        if (http_put(client, "/one", value, &answer) != 204) {
-            ASSERT_STATUS(answer.status, on_rocksdb() ? 507 : 204);
-            assert_writable_again();
+        ASSERT_STATUS(http_put(client, "/one", value, &answer), 204);
+    }
+    assert_no_worker_down();
+    node_finish(&node);
+}
+
+/* Stops those threads of storaged that have a lower priority than it; returns how many. */
+static size_t freeze_background(pid_t threads[THREADS_MAX])
+{
+    const pid_t storaged = admin_worker(&node, "storaged").pid;
+    char names[THREADS_MAX][256];
+    char path[FILES_PATH_BYTES];
+    size_t frozen = 0;
+
+    files_path(path, sizeof(path), "/proc/%d/task", storaged);
+    for (size_t i = files_list(path, "", names, THREADS_MAX); i-- > 0;) {
+        const pid_t thread = (pid_t)strtol(names[i], NULL, 10);
+
+        if (getpriority(PRIO_PROCESS, thread) > getpriority(PRIO_PROCESS, storaged) &&
+            ptrace(PTRACE_SEIZE, thread, NULL, NULL) == 0) {
+            cr_assert_eq(ptrace(PTRACE_INTERRUPT, thread, NULL, NULL), 0);
+            cr_assert_eq(waitpid(thread, NULL, __WALL), thread);
+            threads[frozen++] = thread;
         }
+    }
+    return frozen;
+}
+
+static bool has_stalled(void)
+{
+    ASSERT_STATUS(http_get(client, "/metrics", &answer), 200);
+    return strstr(answer.body, "\nmetastore_write_stalls_total 0") == NULL;
+}
+
+/* However slow the snapshot is: here it stands still. */
+Test(disk_full_by_default, writers_wait_for_a_snapshot_before_the_bound_is_reached)
+{
+    static char large[LARGE_VALUE_BYTES];
+    const struct http_request put = {
+        .method = "PUT", .path = "/one", .body = large, .body_bytes = sizeof(large)};
+    pid_t threads[THREADS_MAX];
+    char text[256];
+    size_t frozen;
+    int status;
+
+    if (!mount_disk(ROOMY_DISK_BYTES)) {
+        cr_skip("needs root and mount namespaces");
+    }
+    cr_assert_eq(getrandom(large, sizeof(large), 0), sizeof(large));
+    node_start(&node, "--request-timeout", "1000", NULL);
+    admin_command(&node, "snapshot", text, sizeof(text)); /* its thread has its priority now */
+    frozen = freeze_background(threads);
+    if (frozen == 0) {
+        cr_skip("needs ptrace");
+    }
+    do {
+        status = http_send(client, &put, &answer);
+        cr_assert(status == 204 || status == 504, "status %d", status);
+        cr_assert_lt(ROOMY_DISK_BYTES - room_left(), BOUND_BYTES);
+    } while (status == 204 || !has_stalled());
+    ASSERT_STATUS(http_get(client, "/one", &answer), 200);
+
+    while (frozen > 0) {
+        cr_assert_eq(ptrace(PTRACE_DETACH, threads[--frozen], NULL, NULL), 0);
+    }
+    while (http_put(client, "/again", "yes", &answer) != 204) {
+        ASSERT_STATUS(answer.status, 504);
     }
     assert_no_worker_down();
     node_finish(&node);

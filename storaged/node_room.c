@@ -1,0 +1,102 @@
+/*
+ * node_room: whether writers go on, wait or are refused.
+ *
+ * They wait while they are too far ahead of what frees room; the checkpointer knows that. A disk
+ * that gets full while they replace data has room again soon, as a rule, so they wait for that,
+ * too, but only for so long that a refusal still reaches them in time.
+ */
+#include "common/log.h"
+#include "storaged/apply/past.h"
+#include "storaged/node_private.h"
+
+/* So much must have been replaced since the last refusal for waiting to be worth it. */
+#define REPLACED_BYTES_MIN (UINT64_C(4) << 20)
+
+/* Says where room is lacking. */
+static const char *no_room_text(const struct store_node *node, const struct engine_stats *stats)
+{
+    if (node->parts.home->ops->durable) {
+        return "the disk has no room left for the state: puts are refused";
+    }
+    return stats->used_bytes > stats->limit_bytes
+               ? "the memory limit is reached: puts are refused"
+               : "the memory directory has no room left: puts are refused";
+}
+
+/* Has the apids refuse puts, or take them again. */
+static void refuse_for_engine(struct store_node *node, const struct engine_stats *stats,
+                              bool refuses)
+{
+    if (refuses == node->api.memory_full) {
+        return;
+    }
+    node->api.memory_full = refuses;
+    if (refuses) {
+        ms_log(MS_LOG_ERROR, no_room_text(node, stats), MS_F_U64("used_bytes", stats->used_bytes),
+               MS_F_U64("limit_bytes", stats->limit_bytes));
+    } else {
+        ms_log_plain(MS_LOG_INFO, node->parts.home->ops->durable ? "there is room on the disk again"
+                                                                 : "there is room in memory again");
+    }
+}
+
+/* The log thread tells raftd; this tells the operator. */
+static void show_log_refuses(struct store_node *node, bool refuses)
+{
+    if (node->options.metrics != NULL) {
+        ms_metrics_set(node->options.metrics, MS_METRIC_WAL_FULL, refuses ? 1 : 0);
+    }
+    if (refuses && !node->room.log_refuses) {
+        ms_log_err(MS_LOG_ERROR, "no room for the log: writes are refused", &node->room.log_why);
+    } else if (!refuses && node->room.log_refuses) {
+        ms_log_plain(MS_LOG_INFO, "there is room for the log again");
+    }
+    node->room.log_refuses = refuses;
+}
+
+/* Whether writers wait for a disk that is full, or gets full before the next call. */
+static bool awaits_room(struct store_node *node, bool is_full, struct ms_instant now)
+{
+    const uint64_t replaced = past_replaced_bytes(applier_past(node->applier));
+    struct node_room *room = &node->room;
+
+    if (!is_full) {
+        room->had_room_at = now;
+        return replaced - room->replaced_at_refusal >= REPLACED_BYTES_MIN;
+    }
+    if (room->pace.awaits_room && ms_clock_elapsed_ms(room->had_room_at, now) <
+                                      node->options.config->request_timeout_ms / 2) {
+        return true;
+    }
+    room->replaced_at_refusal = replaced;
+    return false;
+}
+
+void node_room_run(struct store_node *node, struct ms_instant now)
+{
+    const bool on_disk = engine_is_on_disk(node->parts.engine);
+    struct node_room *room = &node->room;
+    struct log_thread_pace pace;
+    struct engine_stats stats;
+    bool is_full;
+
+    engine_stats(node->parts.engine, &stats);
+    room->engine_full = stats.memory_full;
+    is_full = room->log_full || (on_disk && room->engine_full);
+    pace.awaits_room = awaits_room(node, is_full, now);
+    pace.stalls = is_full ? pace.awaits_room : checkpointer_lags(node->checkpointer, now);
+    if (pace.stalls != room->pace.stalls || pace.awaits_room != room->pace.awaits_room) {
+        if (pace.stalls && !room->pace.stalls && node->options.metrics != NULL) {
+            ms_metrics_add(node->options.metrics, MS_METRIC_WRITE_STALLS, 1);
+        }
+        room->pace = pace;
+        log_thread_set_pace(node->log, pace);
+    }
+    refuse_for_engine(node, &stats, room->engine_full && !(on_disk && pace.awaits_room));
+    show_log_refuses(node, room->log_full && !pace.awaits_room);
+}
+
+uint64_t store_node_tick_ms(const struct store_node *node)
+{
+    return node->room.pace.stalls ? STORE_NODE_STALL_TICK_MS : STORE_NODE_TICK_MS;
+}
