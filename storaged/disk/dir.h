@@ -5,6 +5,7 @@
 #define METASTORE_STORAGED_DISK_DIR_H
 
 #include <dirent.h>
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"
@@ -23,6 +24,9 @@ int disk_dir_open(const char *path, int *out_fd, struct ms_err *err);
  * is missing, the directory itself too, is left to the library. MS_EIO.
  */
 int disk_dir_check(const char *path, struct ms_err *err);
+
+/* Whether the directory lies on a disk that takes no writes at all. */
+bool disk_dir_is_read_only(const char *path);
 
 /* Room that is left on the directory's disk; UINT64_MAX if that cannot be told. */
 uint64_t disk_dir_free_bytes(int dir_fd);

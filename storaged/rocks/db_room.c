@@ -19,7 +19,7 @@ int rocks_free_bytes(const struct rocks *db, uint64_t *out, struct ms_err *err)
     if (statvfs(db->directory, &fs) != 0) {
         return ms_err_set(err, MS_EIO, errno, "look for room in %s", db->directory);
     }
-    *out = (uint64_t)fs.f_bavail * fs.f_frsize;
+    *out = db->writes_files ? (uint64_t)fs.f_bavail * fs.f_frsize : 0;
     return MS_OK;
 }
 

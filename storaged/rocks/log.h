@@ -17,7 +17,7 @@ struct rocks_log_options {
     size_t batch_bytes;       /* what one sync takes at most; several requests long */
     uint64_t reserve_bytes;   /* the store is full while the file system has less than this */
     unsigned background_jobs; /* flushes and compactions at a time */
-    bool read_only; /* for looking at it: nothing is changed, and nothing may be written */
+    bool read_only;           /* nothing is changed: the store counts as full */
 };
 
 #define ROCKS_LOG_BATCH_BYTES_MIN (UINT64_C(64) << 10)

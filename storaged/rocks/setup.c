@@ -8,6 +8,8 @@
 #include <stdio.h>
 #include <sys/statvfs.h>
 
+#include "common/log.h"
+#include "storaged/disk/dir.h"
 #include "storaged/rocks/engine.h"
 #include "storaged/rocks/home.h"
 #include "storaged/rocks/log.h"
@@ -41,9 +43,15 @@ int rocks_setup_open_log(const struct ms_config *config, const char *directory,
         .batch_bytes = rocks_log_batch_bytes_for(config->max_request_bytes),
         .reserve_bytes = reserve_for(directory, ROCKS_LOG_RESERVE_BYTES),
         .background_jobs = ROCKS_LOG_JOBS,
+        .read_only = disk_dir_is_read_only(directory),
     };
+    int rc = rocks_log_open(&options, out, err);
 
-    return rocks_log_open(&options, out, err);
+    if (!options.read_only) {
+        return rc;
+    }
+    ms_log(MS_LOG_ERROR, "the disk is read-only, and so is this node", MS_F_STR("dir", directory));
+    return rc == MS_EUNAVAILABLE ? MS_EIO : rc; /* a torn end waits for the disk to be mended */
 }
 
 /* The same, in the words of rocks/db.h. */
@@ -81,6 +89,7 @@ int rocks_setup_open_home(const struct ms_config *config, const char *directory,
     options.tuning = tuning_of(config);
     options.reserve_bytes = reserve_for(
         directory, buffers > ROCKS_ENGINE_RESERVE_BYTES ? buffers : ROCKS_ENGINE_RESERVE_BYTES);
+    options.shadow_dir = disk_dir_is_read_only(directory) ? config->memory_dir : NULL;
     return rocks_home_open(directory, &options, out, err);
 }
 

@@ -465,25 +465,39 @@ Test(disk_full_by_default, a_full_memory_survives_kills, .timeout = 200)
     node_finish(&node);
 }
 
-/* After an error ext4 takes no writes any more; reads of the memory engine need none. */
-Test(disk_full_by_default, a_disk_that_becomes_read_only_leaves_the_reads)
+/* After an error ext4 takes no writes any more; reads need none. */
+Test(disk_full, a_disk_that_becomes_read_only_leaves_the_reads)
 {
     char image_path[FILES_PATH_BYTES];
     const char *reason = NULL;
     struct disk disk;
+    pid_t storaged;
 
     files_path(image_path, sizeof(image_path), "%s/image", node.dir);
     if (!disk_create(&disk, image_path, node.data_dir, &reason)) {
         cr_skip("%s", reason);
     }
+    node_start(&node, NULL);
+    ASSERT_STATUS(http_put(client, "/flushed", "f", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "stale", &answer), 204);
+    node_stop(&node); /* RocksDB has these in its files, and the next one only in the log */
     node_start(&node, "--request-timeout", "1000", NULL);
     ASSERT_STATUS(http_put(client, "/k", "v", &answer), 204);
+    storaged = admin_worker(&node, "storaged").pid;
     disk_make_read_only(&disk);
     /* If it is this one that finds out, it is neither done nor refused. */
     cr_assert_geq(http_put(client, "/other", "v", &answer), 504);
+    if (answer.status == 504) {
+        (void)admin_wait_replaced(&node, "storaged", storaged);
+        ASSERT_STATUS(http_get(client, "/k", &answer), 200);
+    }
     ASSERT_STATUS(http_put(client, "/other", "v", &answer), 507);
     ASSERT_STATUS(http_get(client, "/k", &answer), 200);
     assert_body("v");
+    (void)admin_wait_replaced(&node, "storaged", admin_kill_worker(&node, "storaged", SIGKILL));
+    ASSERT_STATUS(http_get(client, "/k", &answer), 200);
+    assert_body("v");
+    ASSERT_STATUS(http_get(client, "/flushed", &answer), 200);
     node_finish(&node);
     disk_destroy(&disk);
 }

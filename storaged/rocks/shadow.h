@@ -1,0 +1,26 @@
+/*
+ * rocks_shadow: a directory of links to the files of a database that cannot be written.
+ *
+ * The library takes writes, even into memory, only where it could make some small files when it
+ * opened. It makes them in the shadow.
+ */
+#ifndef METASTORE_STORAGED_ROCKS_SHADOW_H
+#define METASTORE_STORAGED_ROCKS_SHADOW_H
+
+#include <limits.h>
+
+#include "common/err.h"
+#include "storaged/rocks/db.h"
+
+struct rocks_shadow {
+    char path[PATH_MAX];
+};
+
+/* Makes one of options->directory below options->shadow_dir. MS_EIO: nothing is left of it. */
+int rocks_shadow_init(struct rocks_shadow *shadow, const struct rocks_options *options,
+                      struct ms_err *err);
+
+/* Removes it, with all that the library has made there. */
+void rocks_shadow_fini(const struct rocks_shadow *shadow);
+
+#endif
