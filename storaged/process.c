@@ -138,6 +138,11 @@ static void on_stop(void *ctx)
     leave(process, MS_EXIT_OK);
 }
 
+static bool is_stopped(void *ctx)
+{
+    return ms_worker_is_told_to_stop(((struct process *)ctx)->worker);
+}
+
 static void on_take_snapshot(void *ctx, const struct ms_control_take_snapshot *order)
 {
     store_node_take_snapshot(((struct process *)ctx)->node, order);
@@ -196,6 +201,7 @@ static int create_node(struct process *process, struct ms_err *err)
         .page = ms_worker_status_page(process->worker),
         .metrics = ms_worker_metrics(process->worker),
         .report_peer = on_bad_peer,
+        .is_stopped = is_stopped,
         .orders = {.taken = on_taken, .failed = on_not_taken, .ctx = process},
         .ctx = process,
     };

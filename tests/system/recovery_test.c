@@ -486,3 +486,79 @@ Test(recovery, a_node_that_waits_to_join_may_be_restarted_with_an_empty_log)
     cr_assert_not(node_log_has(&node, "its log is empty"));
     node_finish(&node);
 }
+
+/* How many entries the last start has replayed. */
+static long last_replayed(void)
+{
+    static const char field[] = " replayed=";
+    char *log = node_log(&node);
+    long count = -1;
+
+    for (const char *at = strstr(log, field); at != NULL; at = strstr(at + 1, field)) {
+        count = strtol(at + strlen(field), NULL, 10);
+    }
+    free(log);
+    return count;
+}
+
+/*
+ * Cuts the power, and holds a file that storaged opens before it replays: the next one waits there
+ * until the descriptor is closed.
+ */
+static int cut_power_and_hold_storaged(void)
+{
+    char names[NAMES_MAX][256];
+    char path[FILES_PATH_BYTES];
+    int fd;
+
+    node_kill_all(&node);
+    if (files_list(node.memory_dir, "", names, NAMES_MAX) == 0) {
+        files_path(path, sizeof(path), "%s/raft-rocksdb/LOCK", node.node_dir);
+    } else {
+        files_path(path, sizeof(path), "%s/%s/owner", node.memory_dir, names[0]);
+        cr_assert_eq(truncate(path, 0), 0); /* what is in memory is of another boot now */
+    }
+    fd = open(path, O_RDONLY | O_CLOEXEC);
+    cr_assert_geq(fd, 0, "%s", path);
+    (void)signal(SIGIO, SIG_IGN);
+    if (fcntl(fd, F_SETLEASE, F_RDLCK) != 0) {
+        cr_skip("needs leases on files");
+    }
+    return fd;
+}
+
+Test(recovery, a_stop_ends_a_replay_and_the_next_start_goes_on_from_there)
+{
+    static char large[600000]; /* a batch of the replay has one */
+    const int puts = 8;
+    long first;
+    int held;
+
+    memset(large, 'x', sizeof(large) - 1);
+    node_start(&node, NULL);
+    for (int i = 0; i < puts; i++) {
+        ASSERT_STATUS(http_put(client, "/large", large, &answer), 204);
+    }
+    put_numbers(0, 1);
+
+    held = cut_power_and_hold_storaged();
+    node_spawn(&node, &(struct node_launch){0});
+    while (fcntl(held, F_GETLEASE) != F_UNLCK) {
+        (void)usleep(5000); /* until storaged waits for the file */
+    }
+    cr_assert_eq(kill(node.pid, SIGTERM), 0);
+    while (strcmp(admin_worker(&node, "storaged").state, "stopping") != 0) {
+        (void)usleep(5000); /* nothing announces it */
+    }
+    (void)close(held);
+    cr_assert_eq(node_wait_exit(&node, NODE_DEADLINE_MS), 0);
+    first = last_replayed();
+    cr_assert(first > 0 && first < puts, "%ld entries", first);
+
+    node_forget_memory(&node);
+    node_start(&node, NULL);
+    reconnect();
+    assert_numbers(0, 1);
+    cr_assert_lt((uint64_t)(first + last_replayed()), admin_status_number(&node, "applied"));
+    node_finish(&node);
+}
