@@ -3,16 +3,20 @@
  */
 #include "storaged/process.h"
 
+#include <sys/mman.h>
+#include <unistd.h>
 #include <uv.h>
 
 #include "common/clock.h"
 #include "common/exit_codes.h"
 #include "common/log.h"
+#include "common/shm.h"
 #include "storaged/node.h"
 
 struct process {
     struct ms_worker *worker; /* borrowed */
     struct store_node *node;
+    void *ages; /* a mapped struct ages */
     uv_loop_t loop;
     uv_poll_t control; /* the supervisor has sent something */
     uv_poll_t wake;    /* the node has something to do */
@@ -191,6 +195,24 @@ static int exit_of_start(int rc, enum ms_worker_end previous_end)
     }
 }
 
+/* The supervisor keeps them for the next storaged. One that crashed may have written anywhere. */
+static int map_ages(struct process *process, struct ms_err *err)
+{
+    int fd = ms_worker_kept(process->worker);
+    int rc;
+
+    if (fd >= 0 && ms_worker_identity(process->worker)->previous_end != MS_END_OWN_FAULT) {
+        return ms_shm_map(fd, sizeof(struct ages), true, &process->ages, err);
+    }
+    rc = ms_shm_create("metastore-ages", sizeof(struct ages), "", 0, &fd, err);
+    if (rc == MS_OK) {
+        ms_worker_keep(process->worker, fd);
+        rc = ms_shm_map(fd, sizeof(struct ages), true, &process->ages, err);
+        (void)close(fd);
+    }
+    return rc;
+}
+
 static int create_node(struct process *process, struct ms_err *err)
 {
     const struct store_node_options options = {
@@ -200,6 +222,7 @@ static int create_node(struct process *process, struct ms_err *err)
         .data_id = ms_worker_identity(process->worker)->data_id,
         .page = ms_worker_status_page(process->worker),
         .metrics = ms_worker_metrics(process->worker),
+        .ages = process->ages,
         .report_peer = on_bad_peer,
         .is_stopped = is_stopped,
         .orders = {.taken = on_taken, .failed = on_not_taken, .ctx = process},
@@ -287,7 +310,10 @@ int storaged_process_run(struct ms_worker *worker)
         ms_log_err(MS_LOG_ERROR, "cannot start", &err);
         return MS_EXIT_INTERNAL;
     }
-    rc = create_node(&process, &err);
+    rc = map_ages(&process, &err);
+    if (rc == MS_OK) {
+        rc = create_node(&process, &err);
+    }
     if (rc == MS_OK) {
         run(&process);
     } else {
@@ -303,6 +329,9 @@ int storaged_process_run(struct ms_worker *worker)
         store_node_stop(process.node);
     } else {
         store_node_destroy(process.node);
+    }
+    if (process.ages != NULL) {
+        (void)munmap(process.ages, sizeof(struct ages));
     }
     return process.exit_status;
 }

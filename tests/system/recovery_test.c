@@ -7,6 +7,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/clock.h"
+#include "tests/patience.h"
 #include "tests/seed.h"
 #include "tests/system/fixture.h"
 
@@ -560,5 +562,23 @@ Test(recovery, a_stop_ends_a_replay_and_the_next_start_goes_on_from_there)
     reconnect();
     assert_numbers(0, 1);
     cr_assert_lt((uint64_t)(first + last_replayed()), admin_status_number(&node, "applied"));
+    node_finish(&node);
+}
+
+Test(recovery_by_default, a_lease_ends_however_often_storaged_is_killed_and_not_early)
+{
+    struct ms_instant since;
+
+    node_start(&node, "--election-timeout", "300", "--heartbeat-interval", "30", NULL);
+    since = ms_clock_now();
+    ASSERT_STATUS(http_put(client, "/k?ttl=1", "v", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/long?ttl=600", "v", &answer), 204);
+    while (http_get(client, "/k", &answer) != 404) {
+        cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), TEST_PATIENCE_MS);
+        (void)admin_wait_replaced(&node, "storaged", admin_kill_worker(&node, "storaged", SIGKILL));
+        put_numbers(0, 1);
+    }
+    cr_assert_geq(ms_clock_elapsed_ms(since, ms_clock_now()), 1000);
+    ASSERT_STATUS(http_get(client, "/long", &answer), 200);
     node_finish(&node);
 }
