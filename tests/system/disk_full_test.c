@@ -334,15 +334,11 @@ Test(disk_full_by_default, writers_wait_for_a_snapshot_before_the_bound_is_reach
 }
 
 /* Too much data: what is deleted makes room by itself, and deleting needs none. */
-Test(disk_full, deletes_end_a_shortage, .timeout = 200)
+static void assert_deletes_end_a_shortage(void)
 {
     int taken;
 
-    if (!mount_small_disk()) {
-        cr_skip("needs root and mount namespaces");
-    }
     make_value();
-    node_start(&node, NULL);
     taken = fill();
     assert_filled(taken);
     for (int i = 0; i < taken; i++) {
@@ -353,8 +349,69 @@ Test(disk_full, deletes_end_a_shortage, .timeout = 200)
     }
     assert_writable_again();
     assert_no_worker_down();
+}
+
+Test(disk_full, deletes_end_a_shortage, .timeout = 200)
+{
+    if (!mount_small_disk()) {
+        cr_skip("needs root and mount namespaces");
+    }
+    node_start(&node, NULL);
+    assert_deletes_end_a_shortage();
     node_finish(&node);
 }
+
+#if MS_ROCKSDB
+/* That log can only guess its length, and so how much room the next snapshot needs. */
+Test(disk_full_by_default, deletes_end_a_shortage_with_only_the_log_in_rocksdb, .timeout = 200)
+{
+    if (!mount_disk(ROCKSDB_DISK_BYTES)) {
+        cr_skip("needs root and mount namespaces");
+    }
+    node_start(&node, "--raft-log", "rocksdb", NULL);
+    assert_deletes_end_a_shortage();
+    node_finish(&node);
+}
+
+/* Lets the small disk have so many more files, however many bytes are free. */
+static void allow_files(uint64_t count)
+{
+    char options[64];
+    struct statvfs fs;
+
+    cr_assert_eq(statvfs(node.data_dir, &fs), 0);
+    (void)snprintf(options, sizeof(options), "nr_inodes=%ju",
+                   (uintmax_t)(fs.f_files - fs.f_ffree + count));
+    cr_assert_eq(mount("none", node.data_dir, NULL, MS_REMOUNT, options), 0);
+}
+
+/* A flush that finds no room ends storaged, which is not its fault. */
+Test(disk_full_by_default, an_engine_in_rocksdb_without_room_does_not_end_the_node)
+{
+    char path[FILES_PATH_BYTES];
+
+    if (!mount_disk(ROOMY_DISK_BYTES)) {
+        cr_skip("needs root and mount namespaces");
+    }
+    make_value();
+    node_start(&node, "--storage", "rocksdb", "--rocksdb-write-buffer", "1MiB",
+               "--restart-intensity", "0", "--request-timeout", "500", NULL);
+    files_path(path, sizeof(path), "%s/wal/0000000000000003.wal", node.node_dir);
+    while (access(path, F_OK) != 0) {
+        (void)usleep(5000); /* without its spare segments the log would refuse first */
+    }
+    allow_files(0);
+    while (!node_log_has(&node, "worker died")) {
+        (void)http_put(client, "/one", value, &answer);
+    }
+    allow_files(TRIES_MAX);
+    while (http_put(client, "/again", "yes", &answer) != 204) {
+        cr_assert_geq(answer.status, 503);
+    }
+    ASSERT_STATUS(http_get(client, "/one", &answer), 200);
+    node_finish(&node);
+}
+#endif
 
 /* Of snapshots and of an engine on disk. */
 static long state_megabytes(void)
