@@ -523,7 +523,7 @@ Test(disk_full_by_default, a_full_memory_survives_kills, .timeout = 200)
 }
 
 /* After an error ext4 takes no writes any more; reads need none. */
-Test(disk_full, a_disk_that_becomes_read_only_leaves_the_reads)
+static void assert_read_only_disk_leaves_the_reads(bool has_flushed)
 {
     char image_path[FILES_PATH_BYTES];
     const char *reason = NULL;
@@ -534,11 +534,13 @@ Test(disk_full, a_disk_that_becomes_read_only_leaves_the_reads)
     if (!disk_create(&disk, image_path, node.data_dir, &reason)) {
         cr_skip("%s", reason);
     }
-    node_start(&node, NULL);
-    ASSERT_STATUS(http_put(client, "/flushed", "f", &answer), 204);
-    ASSERT_STATUS(http_put(client, "/k", "stale", &answer), 204);
-    node_stop(&node); /* RocksDB has these in its files, and the next one only in the log */
     node_start(&node, "--request-timeout", "1000", NULL);
+    ASSERT_STATUS(http_put(client, "/first", "f", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "stale", &answer), 204);
+    if (has_flushed) {
+        node_stop(&node); /* RocksDB has these in its files, and the next one only in the log */
+        node_start(&node, "--request-timeout", "1000", NULL);
+    }
     ASSERT_STATUS(http_put(client, "/k", "v", &answer), 204);
     storaged = admin_worker(&node, "storaged").pid;
     disk_make_read_only(&disk);
@@ -554,7 +556,21 @@ Test(disk_full, a_disk_that_becomes_read_only_leaves_the_reads)
     (void)admin_wait_replaced(&node, "storaged", admin_kill_worker(&node, "storaged", SIGKILL));
     ASSERT_STATUS(http_get(client, "/k", &answer), 200);
     assert_body("v");
-    ASSERT_STATUS(http_get(client, "/flushed", &answer), 200);
+    ASSERT_STATUS(http_get(client, "/first", &answer), 200);
     node_finish(&node);
     disk_destroy(&disk);
+}
+
+Test(disk_full, a_disk_that_becomes_read_only_leaves_the_reads)
+{
+    assert_read_only_disk_leaves_the_reads(false);
+}
+
+Test(disk_full, a_disk_that_becomes_read_only_after_a_flush_leaves_the_reads)
+{
+    if (on_rocksdb()) {
+        assert_read_only_disk_leaves_the_reads(true);
+    } else {
+        node_finish(&node); /* the memory engine does not flush */
+    }
 }
