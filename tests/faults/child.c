@@ -62,7 +62,9 @@ static enum child_end await(pid_t child, struct verdict *verdict)
     }
     if (WIFSIGNALED(status) && WTERMSIG(status) == SIGALRM) {
         (void)snprintf(verdict->text, sizeof(verdict->text), "it hangs");
-    } else if (WIFSIGNALED(status)) {
+        return CHILD_HUNG;
+    }
+    if (WIFSIGNALED(status)) {
         (void)snprintf(verdict->text, sizeof(verdict->text), "it died of signal %d: %s",
                        WTERMSIG(status), strsignal(WTERMSIG(status)));
     } else {

@@ -12,6 +12,7 @@
 enum child_end {
     CHILD_ENDED,   /* it came to its end: journal->verdict */
     CHILD_KILLED,  /* as the fault ordered */
+    CHILD_HUNG,    /* and was ended for that */
     CHILD_CRASHED, /* verdict.text says how */
 };
 

@@ -91,6 +91,7 @@ struct verdict {
     char text[JOURNAL_TEXT_BYTES];
     int64_t memory_left; /* allocations that were not given back */
     int descriptors_left;
+    bool closes_rocksdb; /* right now, or when it was ended */
 };
 
 struct journal {

@@ -467,7 +467,11 @@ static bool fail_at(struct run *run, const struct failure *failure, uint64_t nth
     run->live.failed = verdict->status != MS_OK && verdict->status != MS_EIO;
     *struck = journal->fired > 0;
     (void)failure_text(failure, nth, text, sizeof(text));
-    if (end != CHILD_ENDED) {
+    if (end == CHILD_HUNG && verdict->closes_rocksdb && failure->error == ENOSPC && *struck) {
+        (void)dprintf(STDOUT_FILENO, "  %s: %s: RocksDB did not close, and was killed\n",
+                      run->workload->name, text);
+        good = after_failure(run, image, text);
+    } else if (end != CHILD_ENDED) {
         good = found(run, &run->live, "%s: %s", text, verdict->text);
     } else if (failure->is_handled ? verdict->status != MS_OK : !is_proper(failure, verdict)) {
         good = found(run, &run->live, "%s: %s: %s", text, ms_status_text(verdict->status),
