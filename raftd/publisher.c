@@ -128,6 +128,7 @@ void publisher_update(struct publisher *publisher, const struct raft_basic_statu
     REPLACE(status->sole_voter, sole_voter ? 1u : 0u, changed);
     REPLACE(status->log_full, facts->log_full ? 1u : 0u, changed);
     REPLACE(status->log_stuck, facts->log_stuck ? 1u : 0u, changed);
+    REPLACE(status->quorum_stuck, facts->quorum_stuck ? 1u : 0u, changed);
     REPLACE(status->removed, facts->removed ? 1u : 0u, changed);
     if (!changed) {
         return;
@@ -137,6 +138,7 @@ void publisher_update(struct publisher *publisher, const struct raft_basic_statu
     publisher->written = true;
     update_metrics(publisher, basic);
     publisher_gauge(publisher, MS_METRIC_LOG_STUCK, status->log_stuck);
+    publisher_gauge(publisher, MS_METRIC_RAFT_QUORUM_STUCK, status->quorum_stuck);
 }
 
 void publisher_show_progress(struct publisher *publisher, const struct ms_member_metrics *members,

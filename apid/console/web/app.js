@@ -64,6 +64,9 @@ function trouble({node, silentSinceMs}) {
     if (node.reading.sum('log_stuck')) {
         return notice('bad', 'The disk of this node does not answer.', ways);
     }
+    if (node.reading.sum('raft_quorum_stuck')) {
+        return notice('bad', 'No majority of the voters stores writes.', ways);
+    }
     return node.alarms.length > 0 && notice('bad', 'Writes are refused:', node.alarms);
 }
 

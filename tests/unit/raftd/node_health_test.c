@@ -33,3 +33,37 @@ Test(node_health, nodes_that_cannot_campaign_give_up_a_silent_leader)
     cr_assert_eq(cluster_status(cluster, 4).leader, cluster_await_leader(cluster));
     cluster_destroy(cluster);
 }
+
+Test(node_health, healthy_nodes_say_that_no_majority_stores_writes)
+{
+    struct cluster *cluster = with_learner();
+
+    cluster->stalled[2] = cluster->stalled[3] = true;
+    (void)cluster_propose(cluster, 1);
+    cluster_tick(cluster, 35);
+    for (node_id id = 1; id <= 4; id++) {
+        cr_assert_eq(cluster_status(cluster, id).quorum_stuck, cluster->stalled[id] ? 0u : 1u);
+    }
+    cluster->stalled[2] = false;
+    cluster_tick(cluster, 3);
+    cr_assert_eq(cluster_status(cluster, 1).quorum_stuck, 0);
+    cr_assert_eq(cluster_status(cluster, 4).quorum_stuck, 0);
+    cluster_destroy(cluster);
+}
+
+Test(node_health, slow_majority_is_not_stuck)
+{
+    struct cluster *cluster = with_learner();
+
+    cluster->stalled[3] = true;
+    for (unsigned i = 0; i < 5; i++) {
+        cluster->stalled[2] = true;
+        (void)cluster_propose(cluster, 1);
+        cluster_settle(cluster); /* so every tick finds an entry that waits */
+        cluster_tick(cluster, 15);
+        cr_assert_eq(cluster_status(cluster, 1).quorum_stuck, 0);
+        cluster->stalled[2] = false;
+        cluster_settle(cluster);
+    }
+    cluster_destroy(cluster);
+}

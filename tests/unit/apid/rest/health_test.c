@@ -87,6 +87,9 @@ Test(health, ready_is_able_to_commit_and_caught_up)
     expect(readyz_answer(&state), 200, "ok\n");
     state.catch_up_index++; /* the leader has more, and this node has not been there yet */
     expect(readyz_answer(&state), 503, "catching up\n");
+    state.quorum_stuck = true;
+    expect(readyz_answer(&state), 503, "no majority stores writes\n");
+    cr_assert_eq(health_answer(&state, 0).status, 503);
     state.memory_full = true;
     expect(readyz_answer(&state), 503, "the memory limit is reached\n");
     state.log_full = true;

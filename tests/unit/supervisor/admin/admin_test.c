@@ -446,6 +446,13 @@ Test(admin_status, disk_that_takes_nothing_is_told, .init = show_a_leader)
     cr_assert_not_null(strstr(run("status"), "disk         stuck\n"));
 }
 
+Test(admin_status, majority_that_takes_nothing_is_told, .init = show_a_leader)
+{
+    shown.status.quorum_stuck = 1;
+    cr_assert_not_null(strstr(run("status --json"), "\"quorum\":\"stuck\""));
+    cr_assert_not_null(strstr(run("status"), "quorum       stuck"));
+}
+
 Test(admin_status, text_is_aligned, .init = show_a_leader)
 {
     cr_assert_str_eq(run("workers"), "WORKER            PID  STATE      RESTARTS    UPTIME\n"
