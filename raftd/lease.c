@@ -15,12 +15,10 @@
 
 void lease_init(struct lease *lease, uint64_t origin, uint64_t tick_ms, uint64_t election_ticks)
 {
-    /* The first tick may come right after they heard of us, and timers count in milliseconds. */
-    const uint64_t promised_ms = (election_ticks - 1) * tick_ms - 1;
-
     memset(lease, 0, sizeof(*lease));
     lease->origin = origin;
-    lease->length_ns = promised_ms * NS_PER_MS / DRIFT_DENOMINATOR * DRIFT_NUMERATOR;
+    /* The first tick may come right after the heartbeat, and timers count in milliseconds. */
+    lease->promise_ms = (election_ticks - 1) * tick_ms - 1;
 }
 
 int lease_ask(struct lease *lease, struct raft *raft, const struct raft_basic_status *basic,
@@ -39,13 +37,24 @@ int lease_ask(struct lease *lease, struct raft *raft, const struct raft_basic_st
     }
     if (rc == MS_OK) {
         lease->last_seq = id.seq;
-        lease->asked[id.seq % LEASE_QUESTIONS_MAX] = now;
+        lease->asked[id.seq % LEASE_QUESTIONS_MAX] =
+            (struct lease_question){.at = now, .promise_ms = lease->promise_ms};
     }
     return rc;
 }
 
+void lease_take_promise(struct lease *lease, uint64_t promise_ms)
+{
+    for (size_t i = 0; i < LEASE_QUESTIONS_MAX; i++) {
+        if (promise_ms < lease->asked[i].promise_ms) {
+            lease->asked[i].promise_ms = promise_ms;
+        }
+    }
+}
+
 bool lease_answer(struct lease *lease, const struct raft_read_state *state)
 {
+    const struct lease_question *question = &lease->asked[state->id.seq % LEASE_QUESTIONS_MAX];
     uint64_t end_ns;
 
     if (state->id.origin != lease->origin) {
@@ -55,7 +64,8 @@ bool lease_answer(struct lease *lease, const struct raft_read_state *state)
         lease->last_seq - state->id.seq >= LEASE_QUESTIONS_MAX) {
         return true;
     }
-    end_ns = lease->asked[state->id.seq % LEASE_QUESTIONS_MAX].ns + lease->length_ns;
+    end_ns =
+        question->at.ns + question->promise_ms * NS_PER_MS / DRIFT_DENOMINATOR * DRIFT_NUMERATOR;
     if (end_ns > lease->end.ns) {
         lease->end.ns = end_ns;
     }

@@ -238,7 +238,10 @@ struct raft_message {
     raft_index commit;
     raft_term commit_term; /* votes: the term of entry commit; 0: nothing is known of it */
     node_id vote;
-    raft_index reject_hint;
+    union {
+        raft_index reject_hint;
+        uint64_t promise_ms; /* answers to heartbeats: the caller's own, for its leases */
+    };
     union {
         uint64_t read_round; /* heartbeats; 0: none */
         uint64_t session;    /* appends and snapshots; comes back in the response */

@@ -14,7 +14,7 @@
  *       32    8  index
  *       40    8  commit
  *       48    8  commit_term
- *       56    8  reject_hint
+ *       56    8  reject_hint, or promise_ms
  *       64    8  read_round
  *       72    8  read_id.origin
  *       80    8  read_id.seq

@@ -19,7 +19,8 @@ static const struct raft_basic_status leading = {
 static void asked(struct lease *lease, uint64_t at_ms)
 {
     lease->last_seq++;
-    lease->asked[lease->last_seq % LEASE_QUESTIONS_MAX].ns = at_ms * MS;
+    lease->asked[lease->last_seq % LEASE_QUESTIONS_MAX] =
+        (struct lease_question){.at.ns = at_ms * MS, .promise_ms = lease->promise_ms};
 }
 
 static void answered(struct lease *lease, uint64_t seq)

@@ -76,6 +76,45 @@ Test(node_lease, ends_before_another_can_lead)
     cluster_destroy(cluster);
 }
 
+/* As in a rolling change: the leader has lease reads, and a longer timeout than the others. */
+static struct cluster *create_mixed(bool all_lease)
+{
+    struct cluster *cluster = cluster_allocate(3);
+
+    for (node_id id = 1; id <= 3; id++) {
+        struct ms_config *config = &cluster_add_world(cluster, id)->config;
+
+        config->read_mode = id == 1 || all_lease ? MS_READ_LEASE : MS_READ_SAFE;
+        config->election_timeout_ms *= id == 1 ? 5 : 1;
+        cluster_start_node(cluster, id);
+    }
+    cr_assert_eq(cluster_await_leader(cluster), 1);
+    cluster_tick(cluster, 30);
+    return cluster;
+}
+
+Test(node_lease, is_no_longer_than_the_voters_promise)
+{
+    struct cluster *cluster = create_mixed(true);
+
+    cr_assert(has_lease(cluster, 1));
+    cluster_cut_off(cluster, 1, true);
+    for (unsigned i = 0; i < 50; i++) {
+        cluster_tick(cluster, 1);
+        check_leases(cluster);
+    }
+    cr_assert_neq(cluster_leader(cluster), 1);
+    cluster_destroy(cluster);
+}
+
+Test(node_lease, voters_without_lease_reads_grant_none)
+{
+    struct cluster *cluster = create_mixed(false);
+
+    cr_assert_not(has_lease(cluster, 1));
+    cluster_destroy(cluster);
+}
+
 /* A follower that was started anew has forgotten what it promised, and keeps it all the same. */
 Test(node_lease, follower_that_was_started_anew_elects_nobody_while_it_may_hold)
 {
