@@ -84,6 +84,14 @@ static int propose_change(void *ctx, const struct raft_conf_change *change)
     return raft_propose_conf_change(node->raft, change);
 }
 
+static int propose_empty(void *ctx)
+{
+    const struct raft_entry entry = {.type = RAFT_ENTRY_NORMAL};
+    struct raftd_node *node = ctx;
+
+    return raft_propose(node->raft, &entry, 1);
+}
+
 static int transfer_leader(void *ctx, node_id target)
 {
     struct raftd_node *node = ctx;
@@ -204,6 +212,7 @@ int raftd_node_create_modules(struct raftd_node *node)
                                                              .client_urls = said_client_urls,
                                                              .propose = propose_change,
                                                              .transfer = transfer_leader,
+                                                             .propose_empty = propose_empty,
                                                              .send_note = send_note,
                                                              .answer = answer_member,
                                                              .ctx = node}};

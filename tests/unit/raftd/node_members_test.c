@@ -118,6 +118,27 @@ Test(node_members, learner_that_takes_nothing_more_gets_no_vote)
     cluster_destroy(cluster);
 }
 
+Test(node_members, learner_whose_disk_froze_in_an_idle_cluster_gets_no_vote)
+{
+    struct cluster *cluster = cluster_create(1);
+    raft_index last;
+
+    (void)cluster_await_leader(cluster);
+    cr_assert_eq(cluster_change(cluster, 1, MS_MEMBER_ADD_LEARNER, 2), MS_MEMBER_OK);
+    cluster_join(cluster, 2);
+    cluster_tick(cluster, 20);
+    last = cluster_status(cluster, 1).last_index;
+    cluster->stalled[2] = true;
+    cr_assert_eq(cluster_change(cluster, 1, MS_MEMBER_PROMOTE, 2), MS_MEMBER_BUSY);
+    cr_assert_eq(cluster_status(cluster, 1).last_index, last + 1, "one entry serves all rounds");
+    cluster->stalled[2] = false;
+    cluster_tick(cluster, 20);
+    cluster_ask(cluster, 1, MS_MEMBER_PROMOTE, 2);
+    cluster_tick(cluster, 2);
+    cr_assert_eq(cluster_status(cluster, 1).members[1].role, MS_MEMBER_VOTER);
+    cluster_destroy(cluster);
+}
+
 /* After its restart the voter has the older entries on its disk only. */
 Test(node_members, learner_of_a_sole_voter_gets_what_is_older_than_its_raftd)
 {
