@@ -4,6 +4,7 @@
  * The reviews count ticks and read no clock: a process that was paused has not listened meanwhile,
  * so it must not blame the others for the silence.
  */
+#include "common/clock.h"
 #include "common/log.h"
 #include "raftd/node_private.h"
 
@@ -12,6 +13,9 @@
 
 /* Longer than a leader needs to notice its own disk and hand over, in election timeouts. */
 #define COMMIT_TIMEOUTS 3u
+
+/* A leader that has not registered a member after so many election timeouts cannot reach it. */
+#define REGISTER_TIMEOUTS 2u
 
 /*
  * The core gives up a leader only by campaigning. A learner never campaigns, nor does a node that
@@ -66,4 +70,77 @@ void raftd_node_review_health(struct raftd_node *node)
 {
     review_leader(node);
     review_commit(node);
+}
+
+/* Whether this node knows of a data dir, its own or a peer's, that a restart would forget. */
+static bool awaits_registration(const struct raftd_node *node)
+{
+    const struct ms_conf_member *self = membership_find(&node->membership.conf, node->config.id);
+
+    if (self == NULL || node->membership.conf.member_count == 1 ||
+        ms_clock_elapsed_ms(node->lead_since, node->now) >=
+            REGISTER_TIMEOUTS * node->config.election_timeout_ms) {
+        return false;
+    }
+    return self->data_id == 0 || node->admission.pin_count > 0 ||
+           node->apply.applied < node->membership.index;
+}
+
+raft_index raftd_node_catch_up_index(const struct raftd_node *node)
+{
+    const raft_index index = node->reads.own_index;
+
+    /* What is published stays: a member that comes later makes nobody unready. */
+    if (index != node->publisher.status.catch_up_index && awaits_registration(node)) {
+        return READ_QUEUE_UNKNOWN;
+    }
+    return index;
+}
+
+/* Whether a MsgApp has another entry than one that is applied here. The core does not look. */
+static bool contradicts_applied(const struct raftd_node *node, const struct raft_message *append)
+{
+    size_t count = append->entries.count;
+    raft_term theirs;
+    raft_term ours = 0;
+
+    if (append->index >= node->apply.applied) {
+        return false;
+    }
+    if (count > node->apply.applied - append->index) {
+        count = node->apply.applied - append->index;
+    }
+    theirs = count > 0 ? append->entries.entries[count - 1].term : append->log_term;
+    return entry_store_term(&node->store, append->index + count, &ours) == MS_OK && ours != theirs;
+}
+
+/*
+ * Whether the leader of this term gave a read index below what was committed before the question.
+ * Terms do not show everything: a cluster that was founded twice uses the same ones again.
+ */
+static bool has_committed_less(const struct raftd_node *node, raft_term term)
+{
+    return term == node->known_term && node->reads.own_index < node->health.own_index_min;
+}
+
+bool raftd_node_hears_leader(struct raftd_node *node, const struct raft_message *message)
+{
+    if (message->term < node->basic.term) {
+        return true; /* the core tells it that its term is over */
+    }
+    if (message->term == node->health.foreign_term) {
+        return false;
+    }
+    if (has_committed_less(node, message->term) ||
+        (message->type == RAFT_MSG_APP && contradicts_applied(node, message))) {
+        ms_log(MS_LOG_ERROR,
+               "the leader lacks writes that are committed here, so this node does not follow it: "
+               "did another member lose its data dir? Back this one up before you replace it",
+               MS_F_U64("leader", message->from), MS_F_U64("term", message->term),
+               MS_F_U64("applied", node->apply.applied));
+        node->health.foreign_term = message->term;
+        return false;
+    }
+    node->health.silent_ticks = 0;
+    return true;
 }

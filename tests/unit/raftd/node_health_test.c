@@ -1,6 +1,7 @@
 /*
  * node among others: it says when it cannot serve, and only then.
  */
+#include "raftd/node_private.h"
 #include "tests/unit/raftd/cluster_fixture.h"
 
 /* Three voters, of which the first leads, and a learner. */
@@ -65,5 +66,72 @@ Test(node_health, slow_majority_is_not_stuck)
         cluster->stalled[2] = false;
         cluster_settle(cluster);
     }
+    cluster_destroy(cluster);
+}
+
+Test(node_health, founder_is_ready_only_when_it_knows_the_data_dirs)
+{
+    struct cluster *cluster = cluster_create(3);
+
+    world_settle(cluster->worlds[1]);
+    cluster->slow_apply[1] = true; /* so the leader registers one data dir at most */
+    cr_assert_eq(cluster_await_leader(cluster), 1);
+    cluster_tick(cluster, 5);
+    cr_assert_eq(cluster_status(cluster, 3).catch_up_index, READ_QUEUE_UNKNOWN);
+    cluster->slow_apply[1] = false;
+    cluster_tick(cluster, 1);
+    cr_assert_leq(cluster_status(cluster, 3).catch_up_index, cluster->worlds[3]->store.applied);
+    for (size_t i = 0; i < 3; i++) {
+        cr_assert_neq(cluster->worlds[3]->node->membership.conf.members[i].data_id, 0);
+    }
+    cluster_destroy(cluster);
+}
+
+Test(node_health, leader_with_another_history_is_not_followed)
+{
+    struct cluster *cluster = with_learner();
+    const struct ms_raft_status status = cluster_status(cluster, 2);
+    const struct peers_events *events = &cluster->events[2];
+    const struct raft_message heartbeat = {
+        .type = RAFT_MSG_HEARTBEAT, .from = 3, .to = 2, .term = status.term + 1};
+    struct raft_message append = heartbeat;
+
+    append.type = RAFT_MSG_APP;
+    append.index = status.commit - 1;
+    append.log_term = append.term;
+    cluster_cut_off(cluster, 2, true);
+    events->message(events->ctx, &append);
+    for (unsigned i = 0; i < 22; i++) {
+        events->message(events->ctx, &heartbeat);
+        cluster_tick(cluster, 1);
+    }
+    cr_assert_eq(cluster_status(cluster, 2).leader, 0);
+    cluster_destroy(cluster);
+}
+
+Test(node_health, leader_that_has_committed_less_is_not_followed)
+{
+    struct cluster *cluster = with_learner();
+    const struct ms_raft_status status = cluster_status(cluster, 2);
+    const struct peers_events *events = &cluster->events[2];
+    const struct read_queue *reads = &cluster->worlds[2]->node->reads;
+    const struct raft_message heartbeat = {
+        .type = RAFT_MSG_HEARTBEAT, .from = 3, .to = 2, .term = status.term};
+    struct raft_message answer = heartbeat;
+
+    events->message(events->ctx, &heartbeat);
+    world_run_ok(cluster->worlds[2]); /* it learns of the leader */
+    world_run_ok(cluster->worlds[2]); /* and asks where the cluster stands */
+    answer.type = RAFT_MSG_READ_INDEX_RESP;
+    answer.index = status.commit - 1;
+    answer.read_id = (struct raft_read_id){.origin = reads->origin, .seq = reads->last_seq};
+    events->message(events->ctx, &answer);
+    world_run_ok(cluster->worlds[2]);
+    cluster_cut_off(cluster, 2, true);
+    for (unsigned i = 0; i < 22; i++) {
+        events->message(events->ctx, &heartbeat);
+        cluster_tick(cluster, 1);
+    }
+    cr_assert_eq(cluster_status(cluster, 2).leader, 0);
     cluster_destroy(cluster);
 }
