@@ -8,9 +8,16 @@
  *   offset size (little-endian)
  *        0    8  conf_index: of the sender's membership
  *        8    .  peer URL where it listens, a zero byte, the URLs for clients
+ *
+ * Two members that have both moved cannot tell each other. So a node that reaches a member which
+ * has moved tells all others, once per election timeout, in a note of kind HEARSAY:
+ *
+ *        0    8  id of that member
+ *        8    .  peer URL where it listens
  */
 #include <string.h>
 
+#include "common/clock.h"
 #include "common/le.h"
 #include "common/log.h"
 #include "raftd/node_private.h"
@@ -25,6 +32,20 @@ static struct node_address *find_address(struct raftd_node *node, node_id id)
         }
     }
     return NULL;
+}
+
+/* The address of a member, an empty one if it has none yet. NULL: all are taken. */
+static struct node_address *address_for(struct raftd_node *node, node_id id)
+{
+    struct node_address *address = find_address(node, id);
+
+    if (address == NULL) {
+        address = find_address(node, 0);
+        if (address != NULL) {
+            *address = (struct node_address){.id = id};
+        }
+    }
+    return address;
 }
 
 /*
@@ -129,21 +150,85 @@ static int parse_address(const uint8_t *data, size_t len_bytes, struct node_addr
 void raftd_node_take_address(struct raftd_node *node, node_id from, const uint8_t *data,
                              size_t len_bytes)
 {
-    struct node_address *address = find_address(node, from);
+    struct node_address *address;
     struct node_address said = {.id = from};
 
     if (parse_address(data, len_bytes, &said) != MS_OK) {
         ms_log(MS_LOG_WARN, "malformed note", MS_F_U64("member", from));
         return;
     }
-    if (address == NULL) {
-        address = find_address(node, 0);
-    }
+    address = address_for(node, from);
     if (address == NULL) {
         return; /* as many as there can be members; some are gone when the membership moves on */
     }
     *address = said;
     if (node->phase == NODE_RUNNING) { /* else once the membership is known */
+        raftd_node_set_contacts(node);
+    }
+}
+
+/* ---- hearsay ---- */
+
+static void tell_others(struct raftd_node *node, const struct node_address *address)
+{
+    const struct peers_network *network = &node->options.network;
+    const struct ms_conf_state *conf = &node->admission.conf;
+    const size_t url_bytes = strlen(address->url);
+    uint8_t note[ADDRESS_URL_AT + MS_PEER_URL_BYTES];
+
+    ms_le_put_u64(note, address->id);
+    memcpy(note + ADDRESS_URL_AT, address->url, url_bytes);
+    for (uint32_t i = 0; i < conf->member_count; i++) {
+        const node_id to = conf->members[i].id;
+
+        if (to != node->config.id && to != address->id) {
+            (void)network->send_note(network->peers, to, PEERS_NOTE_HEARSAY, note,
+                                     ADDRESS_URL_AT + url_bytes); /* or next time */
+        }
+    }
+}
+
+void raftd_node_tell_hearsay(struct raftd_node *node)
+{
+    const struct peers_network *network = &node->options.network;
+    const struct ms_conf_state *conf = &node->admission.conf;
+
+    if (node->now.ns < node->hearsay_at.ns) {
+        return;
+    }
+    node->hearsay_at = ms_clock_add_ms(node->now, node->config.election_timeout_ms);
+    for (uint32_t i = 0; i < conf->member_count; i++) {
+        const struct node_address *address = find_address(node, conf->members[i].id);
+
+        /* Without a connection the address may be stale, and would displace a better one. */
+        if (address != NULL && strcmp(address->url, conf->members[i].peer_url) != 0 &&
+            network->is_connected(network->peers, address->id)) {
+            tell_others(node, address);
+        }
+    }
+}
+
+void raftd_node_take_hearsay(struct raftd_node *node, node_id from, const uint8_t *data,
+                             size_t len_bytes)
+{
+    const struct peers_network *network = &node->options.network;
+    const size_t url_bytes = len_bytes > ADDRESS_URL_AT ? len_bytes - ADDRESS_URL_AT : 0;
+    struct node_address *address;
+    node_id id;
+
+    if (url_bytes == 0 || url_bytes >= MS_PEER_URL_BYTES ||
+        !member_context_is_text(data + ADDRESS_URL_AT, url_bytes, false)) {
+        ms_log(MS_LOG_WARN, "malformed note", MS_F_U64("member", from));
+        return;
+    }
+    id = ms_le_get_u64(data);
+    if (id == node->config.id || network->is_connected(network->peers, id)) {
+        return;
+    }
+    address = address_for(node, id);
+    if (address != NULL) {
+        memcpy(address->url, data + ADDRESS_URL_AT, url_bytes);
+        address->url[url_bytes] = '\0';
         raftd_node_set_contacts(node);
     }
 }

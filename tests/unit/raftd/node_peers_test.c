@@ -54,6 +54,24 @@ Test(node_peers, message_that_finds_no_connection_is_reported_to_the_core)
     cluster_destroy(cluster);
 }
 
+Test(node_peers, member_that_has_moved_is_found_through_a_third)
+{
+    struct cluster *cluster = led_by_one();
+    struct ms_config *config = &cluster->worlds[3]->config;
+    const struct peers_member *contact = &cluster->worlds[1]->network.members[1];
+
+    cluster->cut[1][3] = cluster->cut[3][1] = true;
+    cluster_kill_raftd(cluster, 3);
+    (void)snprintf(config->cluster, sizeof(config->cluster),
+                   "http://127.0.0.1:9021,http://127.0.0.1:9022,http://127.0.0.1:9033");
+    cluster_restart_raftd(cluster, 3);
+    cluster_tick(cluster, 12);
+    cr_assert_eq(contact->id, 3);
+    cr_assert_str_eq(contact->url, "http://127.0.0.1:9023");
+    cr_assert_str_eq(contact->other_url, "http://127.0.0.1:9033");
+    cluster_destroy(cluster);
+}
+
 /* ---- what must not be ---- */
 
 static void receive(struct cluster *cluster, node_id at, const struct raft_message *message)
@@ -124,8 +142,8 @@ Test(node_peers, notes_that_make_no_sense_change_nothing)
 {
     static const uint8_t garbage[PEERS_NOTE_BYTES_MAX] = {0xff, 1, 2, 3, 4, 5, 6, 7, 8};
     static const enum peers_note kinds[] = {PEERS_NOTE_MEMBER_REQUEST, PEERS_NOTE_MEMBER_ANSWER,
-                                            PEERS_NOTE_ADDRESS, PEERS_NOTE_PROPOSALS_REFUSED,
-                                            PEERS_NOTE_ROOM};
+                                            PEERS_NOTE_ADDRESS,        PEERS_NOTE_PROPOSALS_REFUSED,
+                                            PEERS_NOTE_ROOM,           PEERS_NOTE_HEARSAY};
     struct cluster *cluster = led_by_one();
     const struct raft_basic_status before = core_of(cluster, 1);
     struct raft_basic_status after;
