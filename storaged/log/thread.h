@@ -65,8 +65,9 @@ struct log_thread_news {
     bool space_changed;
     bool full;
     struct ms_err full_why;
-    bool marked;      /* an order to mark was carried out */
-    uint64_t dropped; /* log_thread_drop_link was carried out, up to the one with this number */
+    raft_index sealed_to; /* not 0: a compaction up to here rids the log of damage */
+    bool marked;          /* an order to mark was carried out */
+    uint64_t dropped;     /* log_thread_drop_link was carried out, up to the one with this number */
 };
 
 int log_thread_start(const struct log_thread_options *options, struct log_thread **out,
@@ -85,6 +86,13 @@ int log_thread_take_link(struct log_thread *thread, const struct log_thread_link
 uint64_t log_thread_drop_link(struct log_thread *thread);
 
 void log_thread_mark(struct log_thread *thread, const struct log_thread_mark *mark);
+
+/*
+ * Any thread: an entry that the state has applied does not read back. Logs why and has the store
+ * sealed (log_store_seal); the news will say sealed_to. False, and nothing happens: why is no
+ * damage that the store can shed.
+ */
+bool log_thread_shed(struct log_thread *thread, const struct ms_err *why);
 
 /* Owner: holds until the next call, also for later links. */
 void log_thread_set_pace(struct log_thread *thread, struct log_thread_pace pace);

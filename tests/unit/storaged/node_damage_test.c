@@ -1,0 +1,174 @@
+/*
+ * node_damage_test: the log rots under a node. What the state has applied, the node can do without.
+ */
+#include <fcntl.h>
+
+#include "storaged/wal/private.h"
+#include "tests/unit/storaged/node_fixture.h"
+
+#define FIRST_SEGMENT "0000000000000001.wal"
+
+/* Entries that reach into the second segment, for each takes a block. */
+#define MANY (wal_segment_bytes_for(0) / WAL_BLOCK_BYTES)
+
+TestSuite(node_damage, .timeout = 120);
+
+/* A node that has applied count entries. */
+static void begin(struct node_fixture *f, uint64_t count)
+{
+    struct ms_store_opened opened;
+    struct ms_apply_state apply;
+    struct ms_log_state log;
+
+    fixture_init(f);
+    fixture_connect_raftd(f, &log, &apply);
+    fixture_connect_apid(f, &opened);
+    for (uint64_t i = 1; i <= count; i++) {
+        fixture_do_put(f, i);
+    }
+}
+
+/* Spoils a byte of the entry at index. */
+static void rot(const struct node_fixture *f, raft_index index)
+{
+    const off_t batch = (off_t)(WAL_BATCHES_AT + (index - 1) * WAL_BLOCK_BYTES);
+    char path[FIXTURE_PATH_BYTES + 64];
+    int fd;
+
+    (void)snprintf(path, sizeof(path), "%s/node/wal/" FIRST_SEGMENT, f->root);
+    fd = open(path, O_WRONLY | O_CLOEXEC);
+    cr_assert_geq(fd, 0);
+    cr_assert_eq(pwrite(fd, "?", 1, batch + WAL_BATCH_HEADER_BYTES), 1);
+    (void)close(fd);
+}
+
+static void ask_for_all(struct node_fixture *f)
+{
+    const struct ms_log_read read = {
+        .request = 1, .low = 1, .high = f->index + 1, .max_bytes = UINT64_MAX};
+
+    fixture_send(&f->apply, MS_IPC_LOG_READ, &read);
+}
+
+static void expect_gone(struct node_fixture *f)
+{
+    struct ms_log_entries entries;
+
+    ask_for_all(f);
+    fixture_expect(f, &f->apply, MS_IPC_LOG_ENTRIES, &entries, sizeof(entries));
+    cr_assert_eq(entries.status, MS_ECOMPACTED);
+}
+
+/* Lets the node work until its log has forgotten the entry at index. */
+static void await_cut(struct node_fixture *f, raft_index index)
+{
+    struct pollfd wait = {.fd = store_node_fd(f->node), .events = POLLIN};
+
+    while (fixture_metric(f, MS_METRIC_LOG_FIRST_INDEX) <= index) {
+        fixture_tick(f);
+        (void)poll(&wait, 1, 10);
+    }
+}
+
+/* The log forgets all entries; a start that checks every byte then finds state, term and vote. */
+static void expect_healed(struct node_fixture *f)
+{
+    const raft_index last = f->index;
+    struct ms_apply_state apply;
+    struct ms_log_state log;
+
+    await_cut(f, last);
+    store_node_destroy(f->node);
+    fixture_remove_dir(f->config.memory_dir); /* as a power cut does */
+    cr_assert_eq(mkdir(f->config.memory_dir, 0700), 0);
+    fixture_start(f, MS_END_NONE);
+    fixture_connect_raftd(f, &log, &apply);
+    cr_assert_eq(apply.applied, last);
+    cr_assert_eq(fixture_metric(f, MS_METRIC_STORE_KEYS), last);
+    cr_assert_eq(log.hard_state.term, 1);
+    cr_assert_eq(log.hard_state.vote, 1);
+}
+
+Test(node_damage, a_read_for_a_member_sheds_it)
+{
+    struct node_fixture f;
+
+    begin(&f, 10);
+    rot(&f, 8);
+    expect_gone(&f);
+    expect_healed(&f);
+    fixture_fini(&f);
+}
+
+Test(node_damage, entries_behind_it_stay_until_they_are_applied)
+{
+    const struct ms_control_take_snapshot order = {.request = 1};
+    struct node_fixture f;
+
+    begin(&f, 10);
+    fixture_append(&f, 11);
+    rot(&f, 10);
+    expect_gone(&f);
+    store_node_take_snapshot(f.node, &order); /* of the damaged entry itself */
+    await_cut(&f, 10);
+    cr_assert_eq(fixture_metric(&f, MS_METRIC_LOG_FIRST_INDEX), 11);
+    fixture_send_apply(&f, 11, 11);
+    expect_healed(&f);
+    fixture_fini(&f);
+}
+
+Test(node_damage, a_search_for_terms_sheds_it)
+{
+    const struct ms_log_terms_read read = {.request = 1};
+    struct ms_log_terms terms;
+    struct node_fixture f;
+
+    begin(&f, 10);
+    rot(&f, 5);
+    fixture_send(&f.apply, MS_IPC_LOG_TERMS_READ, &read);
+    fixture_expect(&f, &f.apply, MS_IPC_LOG_TERMS, &terms, sizeof(terms));
+    cr_assert_gt(terms.first_index, 5);
+    cr_assert_eq(terms.last_index, 10);
+    expect_healed(&f);
+    fixture_fini(&f);
+}
+
+Test(node_damage, a_compaction_sheds_it)
+{
+    struct node_fixture f;
+
+    begin(&f, 10);
+    rot(&f, 10 - f.config.snapshot_catch_up_entries);
+    f.config.snapshot_count = 10;
+    expect_healed(&f);
+    fixture_fini(&f);
+}
+
+Test(node_damage, a_start_sheds_a_segment_that_the_snapshot_covers)
+{
+    struct node_fixture f;
+
+    begin(&f, MANY);
+    f.config.snapshot_catch_up_entries = 100;
+    f.config.snapshot_count = MANY;
+    await_cut(&f, 1);
+    rot(&f, MANY - 50);
+    fixture_restart(&f, MS_END_NONE);
+    expect_healed(&f);
+    fixture_fini(&f);
+}
+
+Test(node_damage, in_an_entry_that_is_not_applied_it_ends_the_node)
+{
+    struct ms_err err = {.status = MS_OK};
+    struct node_fixture f;
+
+    begin(&f, 2);
+    fixture_append(&f, 3);
+    rot(&f, 3);
+    ask_for_all(&f);
+    cr_assert_eq(store_node_run(f.node, ms_clock_now(), &err), MS_ECORRUPT);
+    cr_assert_eq(store_node_exit(f.node), MS_EXIT_CANNOT_RUN);
+    cr_assert_not_null(strstr(err.text, FIRST_SEGMENT ", offset 16384"), "%s", err.text);
+    fixture_fini(&f);
+}
