@@ -1,0 +1,144 @@
+/*
+ * log_thread_boxes: how orders reach the log thread, and how its owner gets the news.
+ */
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/log.h"
+#include "storaged/log/thread_private.h"
+
+void log_thread_ring(int fd)
+{
+    uint64_t one = 1;
+    ssize_t n = write(fd, &one, sizeof(one));
+
+    assert(n == (ssize_t)sizeof(one) || errno == EAGAIN);
+    (void)n;
+}
+
+void log_thread_hush(int fd)
+{
+    uint64_t count;
+
+    (void)!read(fd, &count, sizeof(count)); /* EAGAIN: it was silent */
+}
+
+void log_thread_free_link(struct log_thread_link *link)
+{
+    if (link != NULL) {
+        ms_link_fini(&link->link);
+        free(link);
+    }
+}
+
+int log_thread_take_link(struct log_thread *thread, const struct log_thread_link *link)
+{
+    struct log_thread_link *copy = malloc(sizeof(*copy));
+    struct log_thread_link *older;
+
+    if (copy == NULL) {
+        struct ms_link unused = link->link;
+
+        ms_link_fini(&unused);
+        return MS_ENOMEM;
+    }
+    *copy = *link;
+    (void)pthread_mutex_lock(&thread->lock);
+    older = thread->orders.link;
+    thread->orders.link = copy;
+    thread->orders.drop_link = true;
+    (void)pthread_mutex_unlock(&thread->lock);
+    log_thread_free_link(older);
+    log_thread_ring(thread->order_fd);
+    return MS_OK;
+}
+
+uint64_t log_thread_drop_link(struct log_thread *thread)
+{
+    struct log_thread_link *older;
+
+    (void)pthread_mutex_lock(&thread->lock);
+    older = thread->orders.link;
+    thread->orders.link = NULL;
+    thread->orders.drop_link = true;
+    thread->orders.drop_number = ++thread->drops;
+    (void)pthread_mutex_unlock(&thread->lock);
+    log_thread_free_link(older);
+    log_thread_ring(thread->order_fd);
+    return thread->drops;
+}
+
+void log_thread_mark(struct log_thread *thread, const struct log_thread_mark *mark)
+{
+    (void)pthread_mutex_lock(&thread->lock);
+    thread->orders.has_mark = true;
+    thread->orders.mark = *mark;
+    (void)pthread_mutex_unlock(&thread->lock);
+    log_thread_ring(thread->order_fd);
+}
+
+bool log_thread_shed(struct log_thread *thread, const struct ms_err *why)
+{
+    if (!log_store_can_shed(thread->store, why->status)) {
+        return false;
+    }
+    ms_log_err(MS_LOG_ERROR, "the log is damaged in applied entries: check the disk", why);
+    (void)pthread_mutex_lock(&thread->lock);
+    thread->orders.seal = true;
+    (void)pthread_mutex_unlock(&thread->lock);
+    log_thread_ring(thread->order_fd);
+    return true;
+}
+
+void log_thread_set_pace(struct log_thread *thread, struct log_thread_pace pace)
+{
+    (void)pthread_mutex_lock(&thread->lock);
+    thread->orders.pace = pace;
+    (void)pthread_mutex_unlock(&thread->lock);
+    log_thread_ring(thread->order_fd);
+}
+
+int log_thread_fd(const struct log_thread *thread)
+{
+    return thread->news_fd;
+}
+
+void log_thread_collect(struct log_thread *thread, struct log_thread_news *out)
+{
+    log_thread_hush(thread->news_fd);
+    (void)pthread_mutex_lock(&thread->lock);
+    *out = thread->news;
+    memset(&thread->news, 0, sizeof(thread->news));
+    (void)pthread_mutex_unlock(&thread->lock);
+}
+
+void log_thread_take_orders(struct log_thread *thread)
+{
+    struct log_thread_orders *pending = &thread->pending;
+    struct log_thread_orders *orders = &thread->orders;
+    struct log_thread_link *older = NULL;
+
+    (void)pthread_mutex_lock(&thread->lock);
+    pending->stop = pending->stop || orders->stop;
+    pending->seal = pending->seal || orders->seal;
+    if (orders->drop_link) {
+        /* What waited to be taken up is replaced, or its far end is dead too. */
+        older = pending->link;
+        pending->link = orders->link;
+        if (orders->drop_number != 0) {
+            pending->drop_number = orders->drop_number;
+        }
+        thread->draining = true;
+    }
+    if (orders->has_mark) {
+        pending->has_mark = true;
+        pending->mark = orders->mark;
+    }
+    pending->pace = orders->pace;
+    *orders = (struct log_thread_orders){.pace = pending->pace};
+    (void)pthread_mutex_unlock(&thread->lock);
+    log_thread_free_link(older);
+}

@@ -1,0 +1,58 @@
+/*
+ * log_thread_private: what the thread and its boxes share.
+ */
+#ifndef METASTORE_STORAGED_LOG_THREAD_PRIVATE_H
+#define METASTORE_STORAGED_LOG_THREAD_PRIVATE_H
+
+#include <pthread.h>
+
+#include "storaged/log/thread.h"
+
+struct log_thread_orders {
+    bool stop;
+    bool drop_link;
+    uint64_t drop_number;         /* of the last order to drop the link */
+    struct log_thread_link *link; /* owned; NULL: none */
+    bool seal;
+    bool has_mark;
+    struct log_thread_mark mark;
+    struct log_thread_pace pace; /* stays when the orders are taken */
+};
+
+struct log_thread {
+    struct log_store *store;
+    struct ms_metrics *metrics;
+    pthread_t thread;
+    int order_fd;
+    int news_fd;
+    pthread_mutex_t lock; /* of the two boxes */
+    uint64_t drops;       /* orders to drop a link, so far; the owner's */
+    struct log_thread_orders orders;
+    struct log_thread_news news;
+
+    /* The thread's own. */
+    struct ms_link link;
+    bool draining; /* the far end is dead */
+    struct log_thread_orders pending;
+    struct log_intake intake;
+    size_t staged_bytes;
+    uint64_t staged_seq;  /* of the last message staged whole */
+    uint64_t durable_seq; /* of the last one that is durable */
+    uint64_t answered_seq;
+    enum ms_log_room room;
+    struct ms_log_space space;      /* what that and the pace mean for raftd */
+    struct ms_log_space said_space; /* on the present link */
+    struct log_store_stats counted;
+};
+
+/* Makes the descriptor of a box readable, and silent again. */
+void log_thread_ring(int fd);
+void log_thread_hush(int fd);
+
+/* Closes and frees a link that the thread never took up. NULL is allowed. */
+void log_thread_free_link(struct log_thread_link *link);
+
+/* Moves orders into the thread's own hands. */
+void log_thread_take_orders(struct log_thread *thread);
+
+#endif
