@@ -8,8 +8,7 @@ build=$1
 pairs=$2
 here=$(dirname "$0")
 ports=$here/free_ports.py
-memory="kv txn lease watch compaction maintenance cluster malformed probe lock-election"
-rocksdb=$memory
+groups="kv txn lease watch compaction maintenance cluster malformed probe lock-election"
 work=$(mktemp -d) || exit 2
 trap 'kill $(jobs -p) 2>/dev/null; wait; rm -rf "$work"' EXIT
 
@@ -35,7 +34,7 @@ replay() (
 # All mostly wait: watches for what happens, others for leases to end.
 engines="memory $([ "${ROCKSDB:-1}" = 1 ] && echo rocksdb)"
 for storage in $engines; do
-    for group in ${!storage}; do
+    for group in $groups; do
         replay "$storage" "$group" &
     done
 done
@@ -43,12 +42,14 @@ wait
 
 bad=0
 for storage in $engines; do
-    for group in ${!storage}; do
+    for group in $groups; do
         grep "^$group/" "$here/etcd_pairs.expected" | sort >"$work/expected"
         if ! diff "$work/expected" <(sort "$work/$storage-$group.differ") >"$work/diff"; then
             bad=1
             echo "FAIL $storage $group: > differs, < does so no more"
             grep '^[<>]' "$work/diff"
+            head -n 12 "$work/$storage-$group/out" | cut -c 1-300
+            tail -n 5 "$work/$storage-$group/log"
         fi
     done
 done

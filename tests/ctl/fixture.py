@@ -29,8 +29,8 @@ def until(holds):
 
 
 def free_ports(count):
-    with contextlib.ExitStack() as stack:
-        return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
+    program = os.path.join(os.path.dirname(__file__), "..", "conformance", "free_ports.py")
+    return [int(port) for port in subprocess.check_output([program, str(count)]).split()]
 
 
 def as_export(pairs):
