@@ -37,8 +37,12 @@ static const struct ms_conf_state *applied_membership(void *ctx)
 static bool has_settled(void *ctx)
 {
     const struct raftd_node *node = ctx;
+    struct raft_basic_status basic;
 
-    return ms_clock_elapsed_ms(node->lead_since, node->now) >= node->config.election_timeout_ms;
+    /* Until the first Ready after an election, lead_since is still that of the leader before. */
+    raft_basic_status(node->raft, &basic);
+    return basic.term == node->known_term &&
+           ms_clock_elapsed_ms(node->lead_since, node->now) >= node->config.election_timeout_ms;
 }
 
 static bool peer_is_there(void *ctx, node_id peer)

@@ -52,6 +52,23 @@ Test(node_members, new_member_gets_the_whole_log_and_votes)
     cluster_destroy(cluster);
 }
 
+/* The request has waited for the election, and is the first thing that its winner decides. */
+Test(node_members, leader_that_was_just_elected_waits_to_hear_of_the_others)
+{
+    struct cluster *cluster = cluster_create(3);
+    const struct world *leader;
+
+    cluster_cut_off(cluster, 3, true);
+    cluster_ask(cluster, 1, MS_MEMBER_ADD_VOTER, 4);
+    cluster_ask(cluster, 2, MS_MEMBER_ADD_VOTER, 4);
+    leader = cluster->worlds[cluster_await_leader(cluster)];
+    cr_assert_eq(leader->admin_answers, 0, "%s", leader->admin_answer.text);
+    cluster_cut_off(cluster, 3, false);
+    cluster_tick(cluster, 10);
+    cr_assert_eq(members_at(cluster, 3), 4);
+    cluster_destroy(cluster);
+}
+
 /* Its core takes no answer from a leader of whom the log has not told it yet. */
 Test(node_members, new_member_reads_as_soon_as_it_has_the_log)
 {
