@@ -3,6 +3,7 @@
  */
 #include "apid/http/http.h"
 
+#include "apid/http/private.h"
 #include "tests/unit/apid/api_fixture.h"
 
 static void expect_start(const char *response, const char *start)
@@ -412,6 +413,27 @@ Test(http, connections_that_pause_make_room_at_the_limit)
     }
     cr_assert(fixture_is_closed(fds[0]), "its last request is longest ago");
     expect_start(fixture_ask(fds[63], "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
+    for (size_t i = 0; i < 65; i++) {
+        (void)close(fds[i]);
+    }
+}
+
+Test(http, a_connection_with_unread_input_does_not_make_room)
+{
+    int fds[65];
+
+    fixture_start(1000);
+    for (size_t i = 0; i < 63; i++) {
+        fds[i] = fixture_connect(fixture.port);
+        expect_start(fixture_ask(fds[i], "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
+    }
+    http_bodies_watch(fixture.apid.http, fixture.apid.http->look_at); /* notes that they pause */
+    /* One turn finds all of this, and serves the listener first. */
+    fds[63] = fixture_connect(fixture.port);
+    fds[64] = fixture_connect(fixture.port);
+    cr_assert_eq(send(fds[0], "GET ", 4, 0), 4);
+    cr_assert(fixture_is_closed(fds[1]));
+    expect_start(fixture_ask(fds[0], "/livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
     for (size_t i = 0; i < 65; i++) {
         (void)close(fds[i]);
     }
