@@ -1,6 +1,7 @@
 /*
  * node among others: read leases, and when another node may be elected.
  */
+#include "raftd/node_private.h"
 #include "tests/unit/raftd/cluster_fixture.h"
 
 static struct cluster *create(void)
@@ -131,6 +132,65 @@ Test(node_lease, follower_that_was_started_anew_elects_nobody_while_it_may_hold)
         }
         check_leases(cluster);
     }
+    cluster_destroy(cluster);
+}
+
+/*
+ * The third's late refusal of a pre-vote brings the second a later term, in which its core protects
+ * no leader. Then the third asks for its vote.
+ */
+static void tempt_second(struct cluster *cluster)
+{
+    const struct ms_raft_status status = cluster_status(cluster, 2);
+    const struct peers_events *events = &cluster->events[2];
+    const struct raft_message refusal = {.type = RAFT_MSG_PRE_VOTE_RESP,
+                                         .from = 3,
+                                         .to = 2,
+                                         .term = status.term + 1,
+                                         .reject = true};
+    const struct raft_message request = {.type = RAFT_MSG_VOTE,
+                                         .from = 3,
+                                         .to = 2,
+                                         .term = status.term + 2,
+                                         .index = status.last_index,
+                                         .log_term = status.term};
+
+    events->message(events->ctx, &refusal);
+    events->message(events->ctx, &request);
+    world_run_ok(cluster->worlds[2]);
+}
+
+Test(node_lease, follower_that_hears_of_a_later_term_keeps_its_promise)
+{
+    struct cluster *cluster = create();
+
+    cluster_tick(cluster, 3);
+    cluster_cut_off(cluster, 1, true);
+    cluster_tick(cluster, 5);
+    tempt_second(cluster);
+    cr_assert(has_lease(cluster, 1));
+    cr_assert_eq(cluster->worlds[2]->node->basic.vote, 0);
+    cluster_tick(cluster, 60);
+    cr_assert_neq(cluster_await_leader(cluster), 1);
+    cluster_destroy(cluster);
+}
+
+Test(node_lease, follower_that_has_voted_since_the_heartbeat_promises_nothing)
+{
+    struct cluster *cluster = create();
+    const struct world *second = cluster->worlds[2];
+    const struct raft_message heartbeat = {
+        .type = RAFT_MSG_HEARTBEAT, .from = 1, .to = 2, .term = cluster_status(cluster, 2).term};
+
+    cluster_cut_off(cluster, 2, true);
+    cluster_tick(cluster, 12);
+    cluster_cut_off(cluster, 2, false);
+    cluster_settle(cluster);
+    cluster->events[2].message(cluster->events[2].ctx, &heartbeat);
+    tempt_second(cluster);
+    cr_assert_eq(second->node->basic.vote, 3);
+    cr_assert_eq(second->network.messages[0].type, RAFT_MSG_HEARTBEAT_RESP);
+    cr_assert_eq(second->network.messages[0].promise_ms, 0);
     cluster_destroy(cluster);
 }
 
