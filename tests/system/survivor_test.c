@@ -1,0 +1,169 @@
+/*
+ * A majority is lost: backups of a node that is left, and new nodes made of its state and its log.
+ */
+#include "tests/support/cluster.h"
+#include "tests/support/cluster_state.h"
+#include "tests/system/backup_fixture.h"
+
+SYSTEM_SUITE(survivor);
+
+enum {
+    NODES = 3
+};
+
+static struct cluster cluster;
+
+/* Without a leader nobody knows what is committed; what a node has can still be saved. */
+Test(survivor, without_a_leader_a_backup_is_of_what_the_node_has)
+{
+    const char *const arguments[] = {"--request-timeout", "1000", NULL};
+    struct node *last;
+    struct http_client *writer;
+
+    name_backup();
+    cluster_init(&cluster, NODES, NODES, arguments);
+    for (size_t i = 0; i < NODES; i++) {
+        cluster_spawn(&cluster, i);
+    }
+    for (size_t i = 0; i < NODES; i++) {
+        cluster_wait_ready(&cluster, i);
+    }
+    (void)cluster_state_wait_leader(&cluster);
+    last = &cluster.nodes[0].node;
+    writer = http_client_create(last->url);
+    ASSERT_STATUS(http_put(writer, "/k", "v", &answer), 204);
+    http_client_destroy(writer);
+    free(cluster_state_wait_equal(&cluster, "/"));
+    cluster_kill(&cluster, 1, false);
+    cluster_kill(&cluster, 2, false);
+    cluster_state_wait_follower(&cluster, 0, NODE_DEADLINE_MS);
+    cr_assert_eq(back_up(last), 1, "%s", out);
+    cr_assert_not_null(strstr(out, "--local"), "%s", out);
+    cr_assert_not(files_exist(backup_path));
+    cr_assert_eq(RUN(node_ctl(), "-S", last->admin_path, "backup", backup_path, "--local"), 0, "%s",
+                 out);
+    cr_assert_eq(RUN(node_ctl(), "check", backup_path), 0, "%s", out);
+    cr_assert_not_null(strstr(out, "1 keys"), "%s", out);
+    node_stop(last);
+    cluster_fini(&cluster, true);
+    node_finish(&node);
+}
+
+/* Starts a node on what was restored, and expects the three keys. */
+static void expect_all_in(const struct node *restored)
+{
+    static const char *const keys[] = {"/a", "/b", "/c"};
+    struct http_client *reader = http_client_create(restored->url);
+
+    for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
+        ASSERT_STATUS(http_get(reader, keys[i], &answer), 200);
+        assert_body(keys[i]);
+    }
+    http_client_destroy(reader);
+}
+
+static void put_at(size_t position, const char *key)
+{
+    struct http_client *writer = http_client_create(cluster.nodes[position].node.url);
+
+    ASSERT_STATUS(http_put(writer, key, key, &answer), 204);
+    http_client_destroy(writer);
+}
+
+/*
+ * A majority is lost for good. What was acknowledged is in the log of a survivor, which does not
+ * know that it was committed: both its data dir and a backup of it have that, and of several
+ * survivors the one that knows most is found.
+ */
+Test(survivor, a_survivor_has_all_that_is_in_its_log)
+{
+    struct node *best;
+    char dirs[2][FILES_PATH_BYTES];
+    struct node restored;
+
+    name_backup();
+    cluster_init(&cluster, NODES, NODES, NULL);
+    for (size_t i = 0; i < NODES; i++) {
+        cluster_spawn(&cluster, i);
+    }
+    for (size_t i = 0; i < NODES; i++) {
+        cluster_wait_ready(&cluster, i);
+    }
+    (void)cluster_state_wait_leader(&cluster);
+    put_at(0, "/a");
+    put_at(0, "/b");
+    cluster_kill(&cluster, 1, true);
+    (void)cluster_state_wait_leader(&cluster);
+    put_at(0, "/c");
+    cluster_kill(&cluster, 2, true);
+    cluster_kill(&cluster, 0, true);
+    best = &cluster.nodes[0].node;
+    files_path(dirs[0], sizeof(dirs[0]), "%s/2", cluster.nodes[1].node.data_dir);
+    files_path(dirs[1], sizeof(dirs[1]), "%s/1", best->data_dir);
+
+    node_init(&restored);
+    cr_assert_eq(RUN(node_ctl(), "restore", dirs[0], dirs[1], "--data-dir", restored.data_dir), 0,
+                 "%s", out);
+    cr_assert_not_null(strstr(out, "come from the log"), "%s", out);
+    cr_assert_not_null(strstr(out, dirs[1]), "%s", out);
+    node_start(&restored, NULL);
+    expect_all_in(&restored);
+    node_finish(&restored);
+    node_fini(&restored);
+
+    cluster_spawn(&cluster, 0);
+    cluster_wait_ready(&cluster, 0);
+    cr_assert_eq(RUN(node_ctl(), "-S", best->admin_path, "backup", backup_path, "--local"), 0, "%s",
+                 out);
+    node_init(&restored);
+    cr_assert_eq(RUN(node_ctl(), "restore", backup_path, "--data-dir", restored.data_dir), 0, "%s",
+                 out);
+    node_start(&restored, NULL);
+    expect_all_in(&restored);
+    node_finish(&restored);
+    node_fini(&restored);
+    cluster_fini(&cluster, true);
+    node_finish(&node);
+}
+
+static int put_if(const char *value, uint64_t revision)
+{
+    char condition[64];
+
+    (void)snprintf(condition, sizeof(condition), "If-Match: \"%llu\"",
+                   (unsigned long long)revision);
+    return send_with("PUT", "/k", value, condition);
+}
+
+/* From the second round on, the log begins with the leap of the restore before. */
+Test(survivor, conditions_in_the_log_of_a_survivor_come_out_as_they_did)
+{
+    char survivor[FILES_PATH_BYTES];
+
+    node_start(&node, NULL);
+    for (int round = 0; round < 3; round++) {
+        uint64_t first;
+        uint64_t second;
+
+        ASSERT_STATUS(http_put(client, "/k", "first", &answer), 204);
+        first = http_revision(&answer);
+        ASSERT_STATUS(put_if("second", first), 204);
+        second = http_revision(&answer);
+        ASSERT_STATUS(put_if("refused", first), 412);
+        node_stop(&node);
+        files_path(survivor, sizeof(survivor), "%s/old-%d", node.dir, round);
+        cr_assert_eq(rename(node.data_dir, survivor), 0);
+        files_path(survivor, sizeof(survivor), "%s/old-%d/1", node.dir, round);
+        cr_assert_eq(RUN(node_ctl(), "restore", survivor, "--data-dir", node.data_dir), 0, "%s",
+                     out);
+        cr_assert_not_null(strstr(out, "come from the log"), "%s", out);
+        cr_assert_eq(RUN(node_ctl(), "check", node.data_dir), 0, "%s", out);
+        node_start(&node, NULL);
+        ASSERT_STATUS(http_get(client, "/k", &answer), 200);
+        assert_body("second");
+        cr_assert_gt(http_revision(&answer), second, "another value may have had that one");
+        cr_assert(round == 0 || http_revision(&answer) - second < UINT32_MAX, "leaps add up");
+        ASSERT_STATUS(put_if("third", http_revision(&answer)), 204);
+    }
+    node_finish(&node);
+}
