@@ -1,14 +1,21 @@
 /*
  * A majority is lost: backups of a node that is left, and new nodes made of its state and its log.
  */
+#include <sched.h>
+#include <sys/mount.h>
+#include <sys/stat.h>
+
 #include "tests/support/cluster.h"
 #include "tests/support/cluster_state.h"
+#include "tests/support/halt.h"
 #include "tests/system/backup_fixture.h"
 
 SYSTEM_SUITE(survivor);
 
 enum {
-    NODES = 3
+    NODES = 3,
+    LARGE_VALUES = 24,
+    LARGE_VALUE_BYTES = 1000000
 };
 
 static struct cluster cluster;
@@ -166,4 +173,130 @@ Test(survivor, conditions_in_the_log_of_a_survivor_come_out_as_they_did)
         ASSERT_STATUS(put_if("third", http_revision(&answer)), 204);
     }
     node_finish(&node);
+}
+
+/* ---- a replay that does not get to its end --------------------------------------------------- */
+
+static char survivor_dir[FILES_PATH_BYTES];
+static char large_value[LARGE_VALUE_BYTES + 1];
+
+/* Its log has more than an engine reserves at first. The node's data dir is empty afterwards. */
+static void leave_large_survivor(void)
+{
+    memset(large_value, 'x', LARGE_VALUE_BYTES);
+    node_start(&node, NULL);
+    for (int i = 0; i < LARGE_VALUES; i++) {
+        char key[32];
+
+        (void)snprintf(key, sizeof(key), "/large/%d", i);
+        ASSERT_STATUS(http_put(client, key, large_value, &answer), 204);
+    }
+    node_power_cut(&node);
+    files_path(survivor_dir, sizeof(survivor_dir), "%s/1", node.dir);
+    cr_assert_eq(rename(node.node_dir, survivor_dir), 0);
+}
+
+static int restore_survivor(void)
+{
+    return RUN(node_ctl(), "restore", survivor_dir, "--data-dir", node.data_dir);
+}
+
+/* Hidden names count, too. */
+static void expect_in_data_dir(const char *names)
+{
+    cr_assert_eq(RUN("/bin/ls", "-A", node.data_dir), 0, "%s", out);
+    cr_assert_str_eq(out, names);
+}
+
+static void expect_whole_restore(void)
+{
+    cr_assert_eq(restore_survivor(), 0, "%s", out);
+    cr_assert_not_null(strstr(out, "come from the log"), "%s", out);
+    expect_in_data_dir("1\n");
+    node_start(&node, NULL);
+    for (int i = 0; i < LARGE_VALUES; i++) {
+        char key[32];
+
+        (void)snprintf(key, sizeof(key), "/large/%d", i);
+        ASSERT_STATUS(http_get(client, key, &answer), 200);
+        cr_assert_eq(strcmp(answer.body, large_value), 0, "%s", key);
+    }
+    node_finish(&node);
+}
+
+Test(survivor, a_replay_without_room_says_so_and_leaves_nothing)
+{
+    static const char *const too_small[] = {"size=1m", "size=16m"}; /* to begin, and to end */
+
+    if (unshare(CLONE_NEWNS) != 0 ||
+        mount("none", "/", NULL, (unsigned long)MS_REC | MS_PRIVATE, NULL) != 0) {
+        cr_skip("needs root and mount namespaces");
+    }
+    leave_large_survivor();
+    for (size_t i = 0; i < sizeof(too_small) / sizeof(too_small[0]); i++) {
+        cr_assert_eq(mount("none", node.data_dir, "tmpfs", 0, too_small[i]), 0);
+        cr_assert_eq(restore_survivor(), 1, "%s", out);
+        cr_assert_not_null(strstr(out, "No space left on device"), "%s", out);
+        cr_assert_not_null(strstr(out, node.data_dir), "it does not say where: %s", out);
+        expect_in_data_dir("");
+        cr_assert_eq(umount(node.data_dir), 0);
+    }
+    expect_whole_restore();
+}
+
+/* A restore has come so far when a file of its own takes so much room. */
+struct stage {
+    const char *name;
+    int bytes;
+};
+
+static bool is_at_stage(const void *ctx)
+{
+    const struct stage *stage = ctx;
+    char path[FILES_PATH_BYTES];
+    struct stat found;
+
+    files_path(path, sizeof(path), "%s/.1.restore/%s", node.data_dir, stage->name);
+    return stat(path, &found) == 0 && found.st_blocks * S_BLKSIZE >= stage->bytes;
+}
+
+static void kill_restore_at(const struct stage *stage)
+{
+    /* The shell waits until it is traced. */
+    const char *const argv[] = {"/bin/sh",    "-c",          "kill -STOP $$; exec \"$0\" \"$@\"",
+                                node_ctl(),   "restore",     survivor_dir,
+                                "--data-dir", node.data_dir, NULL};
+    const pid_t pid = spawn(argv);
+    struct halt halt;
+
+    cr_assert_not(is_at_stage(stage));
+    cr_assert_eq(waitpid(pid, NULL, WUNTRACED), pid);
+    if (!halt_init(&halt, pid, is_at_stage, stage)) {
+        (void)kill(pid, SIGKILL);
+        cr_skip("needs ptrace");
+    }
+    cr_assert_eq(kill(pid, SIGCONT), 0);
+    halt_wait(&halt);
+    cr_assert_eq(kill(pid, SIGKILL), 0);
+    cr_assert_eq(wait_for(pid), 128 + SIGKILL);
+    cr_assert(node_wait_gone(halt.tracer, NODE_DEADLINE_MS), "its worker lives on");
+    halt_fini(&halt);
+}
+
+/* Each restore finds what the one before has left. */
+Test(survivor, a_replay_that_is_killed_leaves_no_data_dir_and_can_be_repeated)
+{
+    static const struct stage stages[] = {
+        {"memory/data.mdb", 0},
+        {"memory/data.mdb", LARGE_VALUES * LARGE_VALUE_BYTES},
+        {"snap", 0},
+        {"wal", 0},
+    };
+
+    leave_large_survivor();
+    for (size_t i = 0; i < sizeof(stages) / sizeof(stages[0]); i++) {
+        kill_restore_at(&stages[i]);
+        cr_assert_not(files_exist(node.node_dir));
+    }
+    expect_whole_restore();
 }
