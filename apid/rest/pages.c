@@ -26,6 +26,7 @@ static struct health_state health_now(const struct rest *rest, struct ms_instant
         .applied = store.applied,
         .raftd_gone_ms = store.raftd_away_ms,
         .storaged_gone_ms = store.storaged_away_ms,
+        .storaged_silent_ms = store.storaged_silent_ms,
         .gone_limit_ms = rest->away_limit_ms,
     };
     if (store.has_raft) {

@@ -138,6 +138,7 @@ static void receive(struct neighbour *neighbour, unsigned max)
         if (rc != MS_OK) {
             break;
         }
+        neighbour->has_spoken = true;
         understood = handle(neighbour->store, &message);
         if (!ms_link_is_open(&neighbour->link)) {
             return; /* the message made us drop it */

@@ -14,6 +14,10 @@ void neighbour_drop(struct neighbour *neighbour)
     ms_link_fini(&neighbour->link);
     ms_link_init_closed(&neighbour->link);
     neighbour->away_since = ms_clock_now();
+    if (neighbour->has_spoken) {
+        neighbour->has_spoken = false;
+        neighbour->silent_since = neighbour->away_since;
+    }
 }
 
 void neighbour_break(struct neighbour *neighbour, const char *what)

@@ -31,7 +31,9 @@ struct neighbour {
     struct store *store;
     struct ms_link link; /* closed while the neighbour is away */
     void *doorbell;
-    struct ms_instant away_since; /* meaningful while the link is closed */
+    struct ms_instant away_since;   /* meaningful while the link is closed */
+    bool has_spoken;                /* on this link: one that cannot start gets links, too */
+    struct ms_instant silent_since; /* meaningful while it has not */
 };
 
 struct store {

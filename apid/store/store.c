@@ -55,6 +55,7 @@ static void init_neighbour(struct store *store, struct neighbour *neighbour)
 {
     neighbour->store = store;
     neighbour->away_since = ms_clock_now();
+    neighbour->silent_since = neighbour->away_since;
     ms_link_init_closed(&neighbour->link);
 }
 
@@ -104,6 +105,11 @@ static uint64_t away_ms(const struct neighbour *neighbour, struct ms_instant now
     return ms_link_is_open(&neighbour->link) ? 0 : ms_clock_elapsed_ms(neighbour->away_since, now);
 }
 
+static uint64_t silent_ms(const struct neighbour *neighbour, struct ms_instant now)
+{
+    return neighbour->has_spoken ? 0 : ms_clock_elapsed_ms(neighbour->silent_since, now);
+}
+
 void store_look_at_health(struct store *store, struct ms_instant now, struct store_health *out)
 {
     const struct store_options *options = &store->options;
@@ -113,6 +119,7 @@ void store_look_at_health(struct store *store, struct ms_instant now, struct sto
         .alarms = store->alarms,
         .raftd_away_ms = away_ms(&store->raftd, now),
         .storaged_away_ms = away_ms(&store->storaged, now),
+        .storaged_silent_ms = silent_ms(&store->storaged, now),
     };
     out->has_raft = ms_status_page_read(options->status_page, false, &out->raft) == MS_OK;
     if (options->storage == MS_STORAGE_MEMORY) {

@@ -289,8 +289,9 @@ struct store_health {
     uint32_t alarms; /* that clients have activated, MS_ALARM_BIT each */
     bool is_open;    /* the store can be read, and applied is where it stands */
     raft_index applied;
-    uint64_t raftd_away_ms;    /* for how long raftd has not been there; 0: it is */
-    uint64_t storaged_away_ms; /* the same of storaged */
+    uint64_t raftd_away_ms;      /* for how long raftd has not been there; 0: it is */
+    uint64_t storaged_away_ms;   /* the same of storaged */
+    uint64_t storaged_silent_ms; /* the same, but one that starts is not there yet */
 };
 
 void store_look_at_health(struct store *store, struct ms_instant now, struct store_health *out);

@@ -418,6 +418,24 @@ Test(http, connections_that_pause_make_room_at_the_limit)
     }
 }
 
+Test(http, a_storaged_that_never_gets_to_serve_is_bad_health)
+{
+    static const char question[] = "GET /health HTTP/1.1\r\nHost: x\r\n\r\n";
+    const struct ms_instant start = ms_clock_now();
+    int fd;
+
+    fixture_start(1000);
+    fixture_status(1, 0);
+    fixture.apid.rest.away_limit_ms = 100;
+    fd = fixture_connect(fixture.port);
+    do {
+        cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_PATIENCE_MS);
+        fixture_link_storaged();
+    } while (strstr(fixture_ask(fd, question), "{\"health\":\"false\"}") == NULL);
+    cr_assert_geq(ms_clock_elapsed_ms(start, ms_clock_now()), 100, "a restart is none");
+    (void)close(fd);
+}
+
 Test(http, a_connection_with_unread_input_does_not_make_room)
 {
     int fds[65];
