@@ -579,7 +579,7 @@ struct raft_status {
 
 void raft_status(const struct raft *raft, struct raft_status *out);
 
-/* Replaces the election timeout, in ticks, until the next one is drawn. For tests. */
+/* Replaces the election timeout, in ticks (not 0), until the next one is drawn. For tests. */
 void raft_set_election_timeout(struct raft *raft, uint32_t ticks);
 
 #endif

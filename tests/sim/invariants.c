@@ -369,8 +369,27 @@ static void check_committed(struct sim *sim, struct sim_node *node, raft_index i
     }
 }
 
+/* Two changes later, a majority may have nobody in common with the one that a candidate asks. */
+static void check_candidate(const struct sim_node *node)
+{
+    size_t changes = 0;
+
+    for (raft_index at = node->basic.applied + 1; at <= node->basic.last_index; at++) {
+        changes += check_change_between(node, at - 1, at);
+    }
+    if (changes > 1) {
+        report_fail("campaign-by-old-members",
+                    "node %lu campaigns at %lu, %zu changes behind its log", node->id,
+                    node->basic.applied, changes);
+    }
+}
+
 void check_log(struct sim *sim, struct sim_node *node)
 {
+    if (node->basic.state == RAFT_STATE_PRE_CANDIDATE ||
+        node->basic.state == RAFT_STATE_CANDIDATE) {
+        check_candidate(node);
+    }
     if (node->checked_commit < node->store.base_index) {
         node->checked_commit =
             node->store.base_index; /* a snapshot: compared when it is in place */

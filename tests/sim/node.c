@@ -311,6 +311,20 @@ void node_start_storage(struct sim *sim, struct sim_node *node)
     }
 }
 
+/*
+ * The commit index is not synced by itself, and a torn write may have entries without it: nothing
+ * may depend on how far it has come. The founders' entries are committed as they are written.
+ */
+static void set_commit_back(struct sim *sim, struct disk *disk)
+{
+    const raft_index founded = sim->profile.nodes;
+    const raft_index least = disk->snapshot.applied > founded ? disk->snapshot.applied : founded;
+
+    if (disk->hard.commit > least && sim_chance(sim, 300)) {
+        disk->hard.commit = sim_between(sim, least, disk->hard.commit);
+    }
+}
+
 void node_cut_power(struct sim *sim, struct sim_node *node)
 {
     REPORT(node->id, "power cut", "", "");
@@ -321,6 +335,7 @@ void node_cut_power(struct sim *sim, struct sim_node *node)
     node_kill_storage(sim, node);
     node->page_commit = 0;
     node->page_leader = false;
+    set_commit_back(sim, &node->disk);
     disk_rebuild(&node->disk, &node->machine);
     check_rebuilt(sim, node);
 }

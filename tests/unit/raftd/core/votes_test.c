@@ -79,6 +79,46 @@ Test(raft_votes, thesis_9_6_rejected_pre_votes_tell_it_too)
     check_successor(true);
 }
 
+/* Nothing raises the term of a node that may not campaign and refuses pre-votes. */
+Test(raft_votes, thesis_9_6_a_rejection_from_an_earlier_term_tells_it_too)
+{
+    prepare_removed_leader(true);
+    fixture_crash(&f, 2);
+    f.nodes[1].hard.term++;
+    fixture_start(&f.nodes[1]);
+
+    campaign(2);
+    cr_assert(fixture_status(&f, 2).sole_voter);
+    fixture_elect(&f, 2);
+    fixture_fini(&f);
+}
+
+/* Nodes 1 and 2 are a majority of three; 3, 4 and 5 are one of the five that there are by now. */
+Test(raft_votes, thesis_4_1_a_forgotten_commit_index_does_not_bring_back_old_members)
+{
+    static const struct raft_conf_change add_4 = {.count = 1, .changes = {{RAFT_ADD_VOTER, 4}}};
+    static const struct raft_conf_change add_5 = {.count = 1, .changes = {{RAFT_ADD_VOTER, 5}}};
+    static const struct raft_conf_state three = {.voters = {.count = 3, .ids = {1, 2, 3}}};
+    struct raft_entry *second = &f.nodes[0].entries[CHANGE_AT];
+    uint8_t bytes[sizeof(change_bytes)];
+
+    fixture_prepare(&f, 5);
+    store(1, &add_4, CHANGE_AT + 1, CHANGE_AT - 1, &three);
+    store(2, &add_4, CHANGE_AT - 1, CHANGE_AT - 1, &three);
+    second->type = RAFT_ENTRY_CONF_CHANGE_V2;
+    second->data = bytes;
+    cr_assert_eq(raft_conf_change_encode(&add_5, bytes, sizeof(bytes), &second->len_bytes), MS_OK);
+
+    campaign(1);
+    cr_assert_eq(fixture_status(&f, 1).state, RAFT_STATE_FOLLOWER);
+    cr_assert_eq(fixture_status(&f, 1).commit, CHANGE_AT,
+                 "the second change proves the first only");
+    campaign(1);
+    cr_assert_eq(fixture_status(&f, 2).vote, 1);
+    cr_assert_eq(fixture_status(&f, 1).state, RAFT_STATE_CANDIDATE, "two of four elect nobody");
+    fixture_fini(&f);
+}
+
 /* The longest log is that of a voter who does not know that it is one; who asks it does. */
 Test(raft_votes, thesis_4_2_1_a_new_voter_learns_from_a_request_that_it_may_lead)
 {
