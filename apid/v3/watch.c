@@ -150,10 +150,20 @@ static const char *reason_of(int rc)
     }
 }
 
+static uint64_t first_revision(const struct v3_watch_create_request *request, uint64_t current)
+{
+    if (request->start_revision == 0) {
+        return current + 1;
+    }
+    return request->start_revision < 0 ? 1 : (uint64_t)request->start_revision;
+}
+
 static void begin(struct watcher *watcher, const struct v3_watch_create_request *request)
 {
     static const uint8_t zero[] = {0};
     struct rpc *rpc = watcher->rpc;
+    /* Asked once: the client counts on every event behind the revision in the answer. */
+    const uint64_t current = watch_revision(rpc->v3->watches);
     /* As in etcd no key is the key of one zero byte. */
     const struct v3_span key = request->key.len_bytes > 0 ? request->key : span(zero, sizeof(zero));
     const struct watch_request wanted = {
@@ -161,12 +171,11 @@ static void begin(struct watcher *watcher, const struct v3_watch_create_request 
                   .key_bytes = key.len_bytes,
                   .end = request->range_end.data,
                   .end_bytes = request->range_end.len_bytes},
-        .from = request->start_revision < 0 ? 1 : (uint64_t)request->start_revision,
+        .from = first_revision(request, current),
         .id = request->watch_id,
         .flags = flags_of(request) | (takes_any_size(rpc) ? WATCH_BATCH : 0u),
     };
-    struct v3_watch_response answer = {.header = rpc_header(rpc, watch_revision(rpc->v3->watches)),
-                                       .created = true};
+    struct v3_watch_response answer = {.header = rpc_header(rpc, current), .created = true};
     int rc = watch_add(&watcher->stream, &wanted, &answer.watch_id);
 
     if (rc != MS_OK) {

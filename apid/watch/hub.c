@@ -219,8 +219,11 @@ static void on_page(void *ctx, const struct store_result *result)
         hub->is_ready = true;
         return;
     }
-    if (!page->more) {
+    /* Before anybody is told of progress beyond that revision. */
+    if (page->next.revision > hub->open_revision) {
         close_revision(hub);
+    }
+    if (!page->more) {
         hub->commit_at = ms_metrics_last_commit(ms_metrics_page_of(hub->options.metrics));
     }
     /* A state that is being built anew may yet be behind what it has told before. */
@@ -280,9 +283,8 @@ int watch_add(struct watch_stream *stream, const struct watch_request *request, 
     const struct ms_key_range *range = &request->range;
     struct watch_hub *hub = stream->hub;
     struct watch *watch;
-    uint64_t from = request->from;
 
-    assert(hub->is_ready);
+    assert(hub->is_ready && request->from > 0);
     if (range->key_bytes > MS_KEY_BYTES_MAX || range->end_bytes > MS_RANGE_END_BYTES_MAX ||
         (!ms_key_range_is_single(range) && !ms_key_range_is_open(range) &&
          ms_key_compare(range->key, range->key_bytes, range->end, range->end_bytes) >= 0)) {
@@ -299,13 +301,12 @@ int watch_add(struct watch_stream *stream, const struct watch_request *request, 
     if ((watch->flags & WATCH_PREV_KV) != 0 && hub->prev_count == 1) {
         ask_anew(hub);
     }
-    from = from != 0 ? from : watch_revision(hub) + 1;
-    if (hub_has_passed(hub, from)) {
-        behind_add(watch, from);
+    if (hub_has_passed(hub, request->from)) {
+        behind_add(watch, request->from);
     } else {
         watch->flags &= (uint8_t)~WATCH_BATCH;
     }
-    watch->from = from;
+    watch->from = request->from;
     *id = watch->id;
     return MS_OK;
 }

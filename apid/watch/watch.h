@@ -119,7 +119,7 @@ enum watch_flag {
 
 struct watch_request {
     struct ms_key_range range;
-    uint64_t from; /* the first revision wanted; 0: the next one */
+    uint64_t from; /* the first revision wanted, at least 1 */
     int64_t id;    /* 0: the next that is free */
     unsigned flags;
 };
@@ -142,7 +142,7 @@ int watch_add(struct watch_stream *stream, const struct watch_request *request, 
 /* Ends it; nothing is said of it any more. False: there is none of that name. */
 bool watch_cancel(struct watch_stream *stream, int64_t id);
 
-/* The newest revision that anybody was told of here. */
+/* The newest revision that anybody was told of here. It may grow between any two calls. */
 uint64_t watch_revision(const struct watch_hub *hub);
 
 /* The first revision from which on history can be read, as far as is known here. */

@@ -20,10 +20,16 @@ struct chronicle_revision {
     size_t count;
 };
 
+/* What is kept of each of millions of events. */
+struct sighting {
+    uint64_t revision;
+    uint64_t digest;
+};
+
 struct chronicle_watch {
     struct chronicle_watch *next;
     struct watcher watcher; /* without what it points to */
-    uint64_t sum;           /* of its events, in their order */
+    struct sighting seen[]; /* watcher.count of them */
 };
 
 enum verdict {
@@ -38,9 +44,9 @@ static bool sees_all(const struct watcher *watcher)
     return strcmp(watcher->key, "/") == 0;
 }
 
-static uint64_t add_to_sum(uint64_t sum, const struct watcher_event *event)
+static uint64_t digest_of(const struct watcher_event *event)
 {
-    return XXH3_64bits_withSeed(event, sizeof(*event), sum);
+    return XXH3_64bits(event, sizeof(*event));
 }
 
 static struct chronicle_revision *revision_of(struct chronicle *chronicle, uint64_t number)
@@ -83,36 +89,58 @@ void chronicle_add(struct chronicle *chronicle, const struct watcher *watcher)
     if (watcher->from == 0 || watcher->through < watcher->from) {
         return;
     }
-    watch = malloc(sizeof(*watch));
+    watch = malloc(sizeof(*watch) + watcher->count * sizeof(watch->seen[0]));
     check_that(watch != NULL, "no memory for the chronicle");
     *watch = (struct chronicle_watch){.next = chronicle->watches, .watcher = *watcher};
     chronicle->watches = watch;
     for (size_t i = 0; i < watcher->count; i++) {
-        watch->sum = add_to_sum(watch->sum, &watcher->events[i]);
+        watch->seen[i] =
+            (struct sighting){watcher->events[i].revision, digest_of(&watcher->events[i])};
     }
     if (sees_all(watcher)) {
         write_down(chronicle, watcher);
     }
 }
 
+/* The watch's event at that place should have been a change of key at the revision. */
+static enum verdict object(const struct chronicle_watch *watch, size_t place, const char *key,
+                           uint64_t revision)
+{
+    const struct watcher *watcher = &watch->watcher;
+
+    (void)printf("a watcher of %s from %" PRIu64 " to %" PRIu64
+                 " (%s): event %zu of %zu is of revision %" PRIu64 ", where %s changed at %" PRIu64
+                 "\n",
+                 watcher->key, watcher->from, watcher->through,
+                 watcher->is_v3 ? "etcd's API" : "events", place + 1, watcher->count,
+                 place < watcher->count ? watch->seen[place].revision : 0, key, revision);
+    return WRONG;
+}
+
 static enum verdict judge_one(struct chronicle *chronicle, const struct chronicle_watch *watch)
 {
     const struct watcher *watcher = &watch->watcher;
-    uint64_t sum = 0;
+    size_t place = 0;
 
     for (uint64_t at = watcher->from; at <= watcher->through; at++) {
         const struct chronicle_revision *revision = revision_of(chronicle, at);
 
         if (revision->events == NULL && at >= FIRST_WRITE) {
-            return sees_all(watcher) ? WRONG : UNKNOWN;
+            return sees_all(watcher) ? object(watch, place, "something", at) : UNKNOWN;
         }
         for (size_t i = 0; i < revision->count; i++) {
-            if (watcher_wants(watcher, &revision->events[i])) {
-                sum = add_to_sum(sum, &revision->events[i]);
+            const struct watcher_event *event = &revision->events[i];
+
+            if (!watcher_wants(watcher, event)) {
+                continue;
             }
+            if (place == watcher->count || watch->seen[place].digest != digest_of(event)) {
+                return object(watch, place, event->key, at);
+            }
+            place++;
         }
     }
-    return sum == watch->sum ? RIGHT : WRONG;
+    return place == watcher->count ? RIGHT : object(watch, place, "nothing more", watcher->through);
 }
 
 bool chronicle_judge(struct chronicle *chronicle)
@@ -124,11 +152,6 @@ bool chronicle_judge(struct chronicle *chronicle)
         struct chronicle_watch *watch = chronicle->watches;
         const enum verdict verdict = judge_one(chronicle, watch);
 
-        if (verdict == WRONG) {
-            (void)printf("a watcher of %s did not see what happened from %" PRIu64 " to %" PRIu64
-                         "\n",
-                         watch->watcher.key, watch->watcher.from, watch->watcher.through);
-        }
         verdicts[verdict]++;
         events += verdict == RIGHT ? watch->watcher.count : 0;
         chronicle->watches = watch->next;

@@ -160,6 +160,7 @@ static void take_line(struct watcher *watcher, const char *line)
     const json_t *result = json_object_get(message, "result");
     const json_t *events = json_object_get(result, "events");
 
+    check_that(message != NULL, "no JSON: %.200s", line);
     if (json_is_true(json_object_get(result, "created")) && watcher->from == 0) {
         begin_anew(watcher, number_in(json_object_get(result, "header"), "revision") + 1);
     }

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "common/kv/command.h"
+#include "tests/support/traffic.h"
 #include "tests/system/fixture.h"
 
 SYSTEM_SUITE(etcd_limits);
@@ -159,6 +160,61 @@ Test(etcd_limits, a_stream_of_many_requests_lets_others_in)
     }
     cr_assert_gt(served, 3, "others had to wait");
     (void)close(fd);
+    node_finish(&node);
+}
+
+/* The number that follows name in a message; 0 if it is left out. */
+static uint64_t number_of(const char *message, const char *name)
+{
+    const char *at = strstr(message, name);
+
+    return at != NULL ? strtoull(at + strlen(name) + strlen(":\""), NULL, 10) : 0;
+}
+
+/* Begins many watches in one stream, and reads until each has had an event. */
+static void check_first_events(void)
+{
+    enum {
+        WATCHES = 200
+    };
+    const char *body = repeat("", "{\"create_request\":{" ALL_KEYS "}}", WATCHES, "");
+    const int fd = http_raw_connect(node.port);
+    FILE *stream = fdopen(fd, "r");
+    uint64_t created_at[WATCHES] = {0};
+
+    /* HTTP/1.0: lines without chunks around them. */
+    cr_assert_gt(
+        dprintf(fd, "POST /v3/watch HTTP/1.0\r\nContent-Length: %zu\r\n\r\n%s", strlen(body), body),
+        0);
+    for (unsigned told = 0; told < WATCHES;) {
+        uint64_t id;
+
+        cr_assert_not_null(fgets(text, sizeof(text), stream));
+        id = number_of(text, "\"watch_id\"");
+        cr_assert_lt(id, WATCHES);
+        if (strstr(text, "\"created\"") != NULL) {
+            created_at[id] = number_of(text, "\"revision\"");
+        } else if (created_at[id] != 0) {
+            cr_assert_eq(number_of(text, "\"mod_revision\""), created_at[id] + 1,
+                         "created at %ju: %.300s", (uintmax_t)created_at[id], text);
+            created_at[id] = 0;
+            told++;
+        }
+    }
+    (void)fclose(stream);
+}
+
+Test(etcd_limits, watches_begin_right_behind_the_revision_they_name_while_others_write)
+{
+    struct traffic writer;
+
+    node_start(&node, NULL);
+    traffic_start_writer(&writer, node.url, "w");
+    for (int round = 0; round < 100; round++) {
+        check_first_events();
+    }
+    traffic_stop(&writer);
+    traffic_fini(&writer);
     node_finish(&node);
 }
 

@@ -166,7 +166,7 @@ static void disconnect(struct client *client)
 static void watch(struct told *told, struct client *client, const char *key, const char *end,
                   uint64_t from, unsigned flags)
 {
-    struct watch_request request = {.from = from, .flags = flags};
+    struct watch_request request = {.flags = flags};
 
     *told = (struct told){.client = client, .flags = flags};
     (void)snprintf(told->key, sizeof(told->key), "%s", key);
@@ -177,6 +177,7 @@ static void watch(struct told *told, struct client *client, const char *key, con
                                         .end_bytes = strlen(end)};
     told->from = from != 0 ? from : watch_revision(fixture.apid.watches) + 1;
     request.range = told->range;
+    request.from = told->from;
     cr_assert_eq(watch_add(&client->stream, &request, &told->id), MS_OK);
 }
 
@@ -236,15 +237,22 @@ Test(hub, what_cannot_begin_says_why)
     int64_t id;
 
     begin();
-    cr_assert_eq(watch_add(&clients[0].stream, &(struct watch_request){.range = key, .id = 1}, &id),
+    cr_assert_eq(watch_add(&clients[0].stream,
+                           &(struct watch_request){.range = key, .from = 1, .id = 1}, &id),
                  MS_OK);
-    cr_assert_eq(watch_add(&clients[0].stream, &(struct watch_request){.range = key, .id = 1}, &id),
+    cr_assert_eq(watch_add(&clients[0].stream,
+                           &(struct watch_request){.range = key, .from = 1, .id = 1}, &id),
                  MS_EEXIST);
-    cr_assert_eq(watch_add(&clients[0].stream, &(struct watch_request){.range = empty}, &id),
-                 MS_EINVAL);
-    cr_assert_eq(watch_add(&clients[0].stream, &(struct watch_request){.range = key}, &id), MS_OK);
+    cr_assert_eq(
+        watch_add(&clients[0].stream, &(struct watch_request){.range = empty, .from = 1}, &id),
+        MS_EINVAL);
+    cr_assert_eq(
+        watch_add(&clients[0].stream, &(struct watch_request){.range = key, .from = 1}, &id),
+        MS_OK);
     cr_assert_eq(id, 0);
-    cr_assert_eq(watch_add(&clients[0].stream, &(struct watch_request){.range = key}, &id), MS_OK);
+    cr_assert_eq(
+        watch_add(&clients[0].stream, &(struct watch_request){.range = key, .from = 1}, &id),
+        MS_OK);
     cr_assert_eq(id, 2, "a name that is in use is passed over");
     disconnect(&clients[0]);
 }
@@ -276,6 +284,26 @@ Test(hub, progress_is_told_when_nothing_is_missing)
     watch_stream_ask_progress(&clients[0].stream);
     settle();
     cr_assert_eq(clients[0].progress, 3);
+    disconnect(&clients[0]);
+}
+
+/* Or it would wait for the next page, and word of progress could overtake it. */
+Test(hub, a_revision_that_ends_with_its_page_is_told_at_once)
+{
+    static const uint8_t large[MS_EVENTS_PAGE_BYTES / 2 + 1];
+
+    begin();
+    fake_add(&fake, "a", large, sizeof(large), false);
+    fake_add(&fake, "b", large, sizeof(large), false);
+    settle();
+    watch(&watches[0], &clients[0], "a", "", 0, WATCH_PREV_KV);
+    fake_put(&fake, "a", "4");
+    fake_put(&fake, "b", "5");
+    while (fixture.apid.watches->next.revision <= 4) {
+        turn();
+    }
+    cr_assert_eq(fixture.apid.watches->next.revision, 5, "the page was not cut");
+    cr_assert_null(next_of(&watches[0]));
     disconnect(&clients[0]);
 }
 
