@@ -174,6 +174,16 @@ void cluster_wait_ready(struct cluster *cluster, size_t position)
     node_wait_ready(&cluster->nodes[position].node);
 }
 
+void cluster_start_all(struct cluster *cluster)
+{
+    for (size_t i = 0; i < cluster->node_count; i++) {
+        cluster_spawn(cluster, i);
+    }
+    for (size_t i = 0; i < cluster->node_count; i++) {
+        cluster_wait_ready(cluster, i);
+    }
+}
+
 void cluster_hear(const struct cluster *cluster)
 {
     for (size_t i = 0; i < cluster->node_count; i++) {

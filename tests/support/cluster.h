@@ -59,6 +59,8 @@ bool cluster_can_cut(const struct cluster *cluster);
 /* Starts a node that does not run; it is ready when cluster_wait_ready returns. */
 void cluster_spawn(struct cluster *cluster, size_t position);
 void cluster_wait_ready(struct cluster *cluster, size_t position);
+/* Both, for all nodes side by side. */
+void cluster_start_all(struct cluster *cluster);
 
 /*
  * Takes what all nodes have told their service manager out of their sockets. To be called now and

@@ -307,12 +307,7 @@ Test(backup, a_cluster_is_restored_as_a_new_one)
 
     name_backup();
     cluster_init(&cluster, NODES, NODES, arguments);
-    for (size_t i = 0; i < NODES; i++) {
-        cluster_spawn(&cluster, i);
-    }
-    for (size_t i = 0; i < NODES; i++) {
-        cluster_wait_ready(&cluster, i);
-    }
+    cluster_start_all(&cluster);
     leader = cluster_state_wait_leader(&cluster);
     pairs_start(&pairs, cluster.nodes[leader].node.url);
     pairs_wait(&pairs, PAIRS_BEFORE);
@@ -330,12 +325,7 @@ Test(backup, a_cluster_is_restored_as_a_new_one)
         (void)snprintf(id, sizeof(id), "%zu", i + 1);
         cr_assert_eq(restore(restored.nodes[i].node.data_dir, id, urls), 0, "%s", out);
     }
-    for (size_t i = 0; i < NODES; i++) {
-        cluster_spawn(&restored, i);
-    }
-    for (size_t i = 0; i < NODES; i++) {
-        cluster_wait_ready(&restored, i);
-    }
+    cluster_start_all(&restored);
     (void)cluster_state_wait_leader(&restored);
     for (size_t i = 0; i < NODES; i++) {
         expect_pairs(restored.nodes[i].node.url, before, after);
@@ -380,12 +370,7 @@ Test(backup, a_node_of_the_old_cluster_is_kept_out)
     cluster_init(&cluster, NODES, NODES, arguments);
     list_urls(&cluster, urls, sizeof(urls));
     old = &cluster.nodes[2].node;
-    for (size_t i = 0; i < NODES; i++) {
-        cluster_spawn(&cluster, i);
-    }
-    for (size_t i = 0; i < NODES; i++) {
-        cluster_wait_ready(&cluster, i);
-    }
+    cluster_start_all(&cluster);
     (void)cluster_state_wait_leader(&cluster);
     writer = http_client_create(old->url);
     ASSERT_STATUS(http_put(writer, "/kept", "1", &answer), 204);

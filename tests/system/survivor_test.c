@@ -29,12 +29,7 @@ Test(survivor, without_a_leader_a_backup_is_of_what_the_node_has)
 
     name_backup();
     cluster_init(&cluster, NODES, NODES, arguments);
-    for (size_t i = 0; i < NODES; i++) {
-        cluster_spawn(&cluster, i);
-    }
-    for (size_t i = 0; i < NODES; i++) {
-        cluster_wait_ready(&cluster, i);
-    }
+    cluster_start_all(&cluster);
     (void)cluster_state_wait_leader(&cluster);
     last = &cluster.nodes[0].node;
     writer = http_client_create(last->url);
@@ -90,12 +85,7 @@ Test(survivor, a_survivor_has_all_that_is_in_its_log)
 
     name_backup();
     cluster_init(&cluster, NODES, NODES, NULL);
-    for (size_t i = 0; i < NODES; i++) {
-        cluster_spawn(&cluster, i);
-    }
-    for (size_t i = 0; i < NODES; i++) {
-        cluster_wait_ready(&cluster, i);
-    }
+    cluster_start_all(&cluster);
     (void)cluster_state_wait_leader(&cluster);
     put_at(0, "/a");
     put_at(0, "/b");
