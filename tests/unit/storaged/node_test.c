@@ -236,6 +236,10 @@ Test(node, killed_it_continues_and_after_a_fault_of_its_own_it_rebuilds)
     fixture_connect_apid(&f, &opened);
     cr_assert_eq(opened.epoch == epoch, FIXTURE_ON_DISK, "another file, if it was in memory");
     cr_assert_eq(opened.read_floor, 11);
+
+    fixture_restart(&f, MS_END_KILLED);
+    fixture_connect_apid(&f, &opened);
+    cr_assert_eq(opened.read_floor, 11, "an engine that is kept has not caught up by that");
     fixture_fini(&f);
 }
 
