@@ -167,19 +167,29 @@ static void on_compacted(struct reader *reader, uint64_t compact_revision)
     message_ready(message);
 }
 
-/* Of a very long revision a part goes out, marked as such. */
+/* The client has to come again: the watch reads no more. */
+static void give_up(struct reader *reader)
+{
+    stream_fail(reader->behind->watch->stream);
+    leave_reader(reader);
+}
+
+/* Of a very long revision a part goes out, marked as such. One event stays for the last part. */
 static void say_part(struct reader *reader, uint64_t revision)
 {
-    const struct watch *watch = reader->behind->watch;
+    struct message *part = reader->message;
+    struct message *rest = message_create(reader->behind->watch, MESSAGE_EVENTS, 0);
 
-    reader->message->flags |= WATCH_FRAGMENTS;
-    reader->message->is_cut = true;
-    say(reader, reader->message->count, revision);
-    reader->message = message_create(watch, MESSAGE_EVENTS, 0);
-    if (reader->message == NULL) {
-        stream_fail(watch->stream);
-        leave_reader(reader);
+    if (rest == NULL) {
+        give_up(reader);
+        return;
     }
+    (void)message_add(rest, part->events[part->count - 1]); /* the first needs no memory */
+    part->flags |= WATCH_FRAGMENTS;
+    part->is_cut = true;
+    say(reader, part->count - 1, revision);
+    reader->message = rest;
+    reader->has_said_part = true;
 }
 
 /*
@@ -210,6 +220,10 @@ static void on_page(void *ctx, const struct store_result *result)
     const struct ms_events_page *page = result->events;
 
     reader->is_reading = false;
+    if (result->status != STORE_OK && reader->has_said_part) {
+        give_up(reader); /* to begin the revision again would repeat that part */
+        return;
+    }
     if (result->status != STORE_OK) {
         hub->retry_at = ms_clock_add_ms(ms_clock_now(), RETRY_MS);
         stand_back(reader, reader->behind->watch->from);
@@ -257,6 +271,7 @@ static bool begin(struct reader *reader, struct behind *behind)
     behind->reader = reader;
     reader->whole = 0;
     reader->last = 0;
+    reader->has_said_part = false;
     reader->history = (struct store_history){
         .request = {.range = watch_range(watch),
                     .from = {.revision = watch->from},

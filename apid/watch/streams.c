@@ -114,6 +114,22 @@ static uint64_t given_out(const struct watch_hub *hub)
     return hub->next.revision - 1;
 }
 
+/* Progress would lead its client back to revisions that it has had from another member. */
+static bool is_ahead(const struct watch *watch)
+{
+    return watch->from > watch->stream->hub->next.revision;
+}
+
+static bool has_watch_ahead(struct watch_stream *stream)
+{
+    struct ms_queue_node *node = ms_queue_first(&stream->watches);
+
+    while (node != NULL && !is_ahead(watch_of(node))) {
+        node = ms_queue_next(&stream->watches, node);
+    }
+    return node != NULL;
+}
+
 static void answer_asking(struct watch_hub *hub)
 {
     struct ms_queue_node *node = ms_queue_first(&hub->asking);
@@ -128,6 +144,9 @@ static void answer_asking(struct watch_hub *hub)
             continue;
         }
         ms_queue_remove(&stream->asking);
+        if (has_watch_ahead(stream)) {
+            continue;
+        }
         message = message_create(&all, MESSAGE_PROGRESS, given_out(hub));
         if (message != NULL) {
             message_ready(message);
@@ -148,8 +167,9 @@ static void tell_progress(struct watch_stream *stream)
         struct message *message = NULL;
 
         if ((watch->flags & WATCH_PROGRESS) != 0 && !watch->is_behind &&
-            (!watch->was_told || stream->pace == WATCH_OFTEN)) {
-            message = message_create(watch, MESSAGE_PROGRESS, given_out(hub));
+            (stream->pace == WATCH_OFTEN || (!watch->was_told && !is_ahead(watch)))) {
+            message = message_create(watch, MESSAGE_PROGRESS,
+                                     is_ahead(watch) ? watch->from - 1 : given_out(hub));
             if (message == NULL) {
                 stream_fail(stream);
                 return;

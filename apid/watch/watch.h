@@ -103,7 +103,10 @@ void watch_stream_fini(struct watch_stream *stream);
 /* All that was sent has left: who fell behind may go on. */
 void watch_stream_has_room(struct watch_stream *stream);
 
-/* on_progress for WATCH_ALL follows, when every watch of the stream has been told everything. */
+/*
+ * on_progress for WATCH_ALL follows, when every watch of the stream has been told everything; but
+ * not if one of them then begins beyond the next revision.
+ */
 void watch_stream_ask_progress(struct watch_stream *stream);
 
 /* ---- watches --------------------------------------------------------------------------------- */

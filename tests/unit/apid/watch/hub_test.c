@@ -30,6 +30,8 @@ struct told {
     char end[12];
     uint64_t from;
     unsigned flags;
+    bool takes_parts;
+    unsigned parts;     /* before the last one */
     size_t at;          /* the change that comes next */
     uint64_t compacted; /* it has ended so */
 };
@@ -71,7 +73,8 @@ static void on_events(void *ctx, const struct watch_message *message)
 
     news++;
     cr_assert_gt(message->count, 0);
-    cr_assert(!message->is_fragment);
+    cr_assert(!message->is_fragment || told->takes_parts);
+    told->parts += message->is_fragment;
     for (size_t i = 0; i < message->count; i++) {
         const struct ms_event *event = &message->events[i]->event;
         const struct ms_change *wanted = next_of(told);
@@ -91,8 +94,10 @@ static void on_events(void *ctx, const struct watch_message *message)
         cr_assert_leq(event->kv.mod_revision, message->revision);
         told->at++;
     }
-    /* No revision is split: what follows is of another one. */
-    if (next_of(told) != NULL) {
+    if (message->is_fragment) {
+        cr_assert_not_null(next_of(told), "nothing is left for the last part");
+    } else if (next_of(told) != NULL) {
+        /* No revision is split: what follows is of another one. */
         const uint64_t last = message->events[message->count - 1]->event.kv.mod_revision;
 
         cr_assert_gt(next_of(told)->kv.mod_revision, last);
@@ -304,6 +309,46 @@ Test(hub, a_revision_that_ends_with_its_page_is_told_at_once)
     }
     cr_assert_eq(fixture.apid.watches->next.revision, 5, "the page was not cut");
     cr_assert_null(next_of(&watches[0]));
+    disconnect(&clients[0]);
+}
+
+Test(hub, progress_never_leads_back_before_the_start_of_a_watch)
+{
+    begin();
+    watch(&watches[0], &clients[0], "a", "", 3, WATCH_PROGRESS);
+    watch_stream_ask_progress(&clients[0].stream);
+    clients[0].stream.look_at = ms_clock_now();
+    settle();
+    cr_assert_eq(news, 0);
+    fake_put(&fake, "b", "2");
+    settle();
+    watch_stream_ask_progress(&clients[0].stream);
+    settle();
+    cr_assert_eq(clients[0].progress, 2);
+    disconnect(&clients[0]);
+}
+
+/* The limit is passed with the last event that the watch wants, and the revision goes on. */
+Test(hub, a_revision_in_parts_has_a_last_part)
+{
+    static const uint8_t large[1 << 20];
+
+    begin();
+    for (uint32_t sub = 0; sub < 64 + 2 * MS_EVENTS_SCAN_MAX; sub++) {
+        fake.revision = 1;
+        fake_add(&fake, sub < 64 ? "a" : "b", large, sub < 64 ? sizeof(large) : 0, false);
+        fake.changes[sub].kv.sub = sub;
+    }
+    while (fixture.apid.watches->next.revision <= 2) {
+        turn();
+    }
+    watch(&watches[0], &clients[0], "a", "", 2, 0);
+    watches[0].takes_parts = true;
+    while (clients[0].stream.behind > 0) {
+        turn();
+    }
+    cr_assert_null(next_of(&watches[0]));
+    cr_assert_gt(watches[0].parts, 0);
     disconnect(&clients[0]);
 }
 
