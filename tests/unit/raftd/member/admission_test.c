@@ -461,6 +461,9 @@ Test(admission, node_that_was_added_anew_outlives_a_member_that_lags)
     cr_assert_eq(meet(&a, &c, 0), PEERS_REFUSED_DATA);
     cr_assert_eq(meet(&b, &c, 0), PEERS_ADMITTED);
     admission_connected(&c, 2);
+    conf = three(&b, true);
+    admission_set_membership(&c, &conf, 9); /* further than a, but that is still its predecessor */
+    cr_assert_eq(meet(&b, &c, 100), PEERS_ADMITTED);
     cr_assert_eq(meet(&a, &c, 100), PEERS_REFUSED_DATA);
     cr_assert_eq(admission_fate(&c, after_ms(60000)), ADMISSION_GOES_ON);
     admission_disconnected(&c, 2);
@@ -595,6 +598,7 @@ Test(admission, joining_node_that_replays_history_is_not_taken_for_a_removed_one
     conf = three(&a, true);
     conf.members[3] = conf.members[2];
     conf.members[3].id = 4;
+    conf.members[3].data_id = data_of(4);
     conf.member_count = 4;
     admission_set_membership(&d, &conf, 9);
     cr_assert(!admission_is_joining(&d));
