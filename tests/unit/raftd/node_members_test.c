@@ -313,6 +313,36 @@ Test(node_members, last_two_become_one)
     cluster_destroy(cluster);
 }
 
+Test(node_members, last_voter_that_forgot_a_removal_is_told_by_the_removed)
+{
+    struct cluster *cluster = cluster_create(2);
+
+    cr_assert_eq(cluster_await_leader(cluster), 1);
+    cluster_tick(cluster, 15);
+    cluster->stalled[2] = true;
+    cluster_ask(cluster, 1, MS_MEMBER_REMOVE, 2);
+    cluster_tick(cluster, 1);
+    cluster->stalled[1] = true; /* it has the entry, and never records that it is committed */
+    cluster->stalled[2] = false;
+    cluster_tick(cluster, 5);
+    cr_assert_eq(cluster->worlds[2]->removed_calls, 1);
+    for (node_id id = 1; id <= 2; id++) {
+        cluster_kill_raftd(cluster, id);
+        cluster_kill_store(cluster, id);
+        world_renew_page(cluster->worlds[id]);
+    }
+    cluster->stalled[1] = false;
+    cluster_start_node(cluster, 1);
+    cluster_tick(cluster, 50);
+    cr_assert_eq(cluster_leader(cluster), 0);
+
+    cluster->worlds[2]->config.join = 1;
+    cluster_start_node(cluster, 2);
+    cr_assert_eq(cluster_await_leader(cluster), 1);
+    cr_assert_eq(members_at(cluster, 1), 1);
+    cluster_destroy(cluster);
+}
+
 Test(node_members, data_dir_of_a_removed_member_is_refused_at_the_next_start)
 {
     struct cluster *cluster = cluster_create(3);
