@@ -152,7 +152,8 @@ static bool may_run(struct raftd_node *node)
     (void)raftd_node_fail(
         node, MS_EINVAL,
         "member %ju was removed from the cluster: to add it again, use another "
-        "data dir and --join. If it has left a single voter that finds no leader, start it once with this data dir and --join",
+        "data dir and --join. If it has left a single voter that finds no leader, "
+        "start it once with this data dir and --join",
         (uintmax_t)node->config.id);
     return false;
 }
