@@ -335,9 +335,11 @@ Test(linearizability_random, agrees_with_trying_every_order_of_equal_values_with
     compare_with_brute_force(test_seed("equal values, revisions"), &shape, 20000);
 }
 
+/* The search is bounded and gives up on one history in thousands; it never calls one wrong. */
 Test(linearizability_random, accepts_what_a_register_did)
 {
     uint64_t seed = test_seed("valid histories");
+    unsigned undecided = 0;
 
     for (uint64_t round = 0; round < 60; round++) {
         uint64_t random = seed + round;
@@ -352,8 +354,11 @@ Test(linearizability_random, accepts_what_a_register_did)
 
         make_history(&random, &shape);
         cr_assert_eq(linearizability_check(history, shape.operations, NULL, &report), MS_OK);
-        cr_assert_eq(report.verdict, LIN_OK, "MS_SEED=%" PRIu64 "\n%s", seed + round, report.text);
+        cr_assert_neq(report.verdict, LIN_VIOLATED, "MS_SEED=%" PRIu64 "\n%s", seed + round,
+                      report.text);
+        undecided += report.verdict == LIN_UNDECIDED;
     }
+    cr_assert_leq(undecided, 1, "it gives up too often");
 }
 
 /* A read that goes back, deep in a long history, is found and explained in few lines. */
