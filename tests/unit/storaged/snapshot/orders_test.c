@@ -5,6 +5,7 @@
 #include <sys/resource.h>
 
 #include "storaged/snapshot/verify.h"
+#include "storaged/wal/stock.h"
 #include "tests/unit/storaged/node_fixture.h"
 
 #define PATIENCE_MS 20000
@@ -225,6 +226,21 @@ Test(snapshot_orders, too_many_are_refused)
     fixture_fini(&f);
 }
 
+/* A log that cannot make its spare segments has snapshots begun that nobody has ordered. */
+static void await_spare_segments(const struct node_fixture *f)
+{
+    const struct ms_instant deadline = ms_clock_add_ms(ms_clock_now(), PATIENCE_MS);
+    char name[WAL_NAME_BYTES];
+    char path[2 * FIXTURE_PATH_BYTES];
+
+    wal_segment_name(1 + WAL_STOCK_READY, name);
+    (void)snprintf(path, sizeof(path), "%s/node/wal/%s", f->root, name);
+    while (access(path, F_OK) != 0) {
+        cr_assert_lt(ms_clock_now().ns, deadline.ns, "no %s", path);
+        (void)poll(NULL, 0, 1);
+    }
+}
+
 /* A full disk is told to whoever waits; with room again the next order is carried out at once. */
 Test(snapshot_orders, a_full_disk_is_told)
 {
@@ -237,6 +253,7 @@ Test(snapshot_orders, a_full_disk_is_told)
     ms_log_set_level(MS_LOG_ERROR);
     connect(&f);
     put(&f, 1);
+    await_spare_segments(&f);
     cr_assert_eq(getrlimit(RLIMIT_FSIZE, &old), 0);
     small = old;
     small.rlim_cur = 20;
