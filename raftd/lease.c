@@ -52,7 +52,7 @@ void lease_take_promise(struct lease *lease, uint64_t promise_ms)
     }
 }
 
-bool lease_answer(struct lease *lease, const struct raft_read_state *state)
+bool read_lease_handle_read_state(struct lease *lease, const struct raft_read_state *state)
 {
     const struct lease_question *question = &lease->asked[state->id.seq % LEASE_QUESTIONS_MAX];
     uint64_t end_ns;

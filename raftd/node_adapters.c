@@ -111,21 +111,21 @@ static int send_note(void *ctx, node_id to, enum peers_note kind, const uint8_t 
     return node->options.network.send_note(node->options.network.peers, to, kind, data, len_bytes);
 }
 
-static void answer_member(void *ctx, const struct member_asker *asker,
-                          const struct ms_member_answer *answer, const char *text)
+static void respond_to_member_request(void *ctx, const struct member_asker *asker,
+                          const struct ms_member_response *response, const char *text)
 {
     struct raftd_node *node = ctx;
 
     if (asker->supervisor) {
-        struct ms_control_member_answer control = {.head = *answer};
+        struct ms_control_member_response control = {.head = *response};
 
         (void)snprintf(control.text, sizeof(control.text), "%s", text);
-        node->options.answer_admin(node->options.ctx, &control);
+        node->options.on_member_response(node->options.ctx, &control);
     } else {
         const struct api_client_ref ref = {.instance = asker->instance,
                                            .generation = asker->generation};
 
-        api_clients_answer_member(&node->api, ref, answer, text);
+        api_clients_respond_member(&node->api, ref, response, text);
     }
 }
 
@@ -218,7 +218,7 @@ int raftd_node_create_modules(struct raftd_node *node)
                                                              .transfer = transfer_leader,
                                                              .propose_empty = propose_empty,
                                                              .send_note = send_note,
-                                                             .answer = answer_member,
+                                                             .respond = respond_to_member_request,
                                                              .ctx = node}};
     const struct snapshot_exchange_options snapshots = {.alloc = &node->alloc,
                                                         .network = &node->options.network,

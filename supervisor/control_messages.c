@@ -80,29 +80,29 @@ static void on_peer_corrupt(struct supervisor *s, struct worker *reporter, const
     worker_replace(accused, KILL_PROTOCOL);
 }
 
-static void on_member_answer(struct supervisor *s, struct worker *worker, const void *payload)
+static void on_member_response(struct supervisor *s, struct worker *worker, const void *payload)
 {
-    struct ms_control_member_answer answer;
+    struct ms_control_member_response response;
 
     if (worker->role->role != MS_ROLE_RAFTD) {
         on_protocol_error(worker, "MEMBER_ANSWER of another than raftd");
         return;
     }
-    memcpy(&answer, payload, sizeof(answer));
-    answer.text[sizeof(answer.text) - 1] = '\0';
-    admin_on_member_answer(s->admin, &answer);
+    memcpy(&response, payload, sizeof(response));
+    response.text[sizeof(response.text) - 1] = '\0';
+    admin_on_member_response(s->admin, &response);
 }
 
 static void on_read_ready(struct supervisor *s, struct worker *worker, const void *payload)
 {
-    struct ms_read_ready answer;
+    struct ms_read_ready response;
 
     if (worker->role->role != MS_ROLE_RAFTD) {
         on_protocol_error(worker, "READ_READY of another than raftd");
         return;
     }
-    memcpy(&answer, payload, sizeof(answer));
-    admin_on_read_ready(s->admin, &answer);
+    memcpy(&response, payload, sizeof(response));
+    admin_on_read_ready(s->admin, &response);
 }
 
 static void on_snapshot_taken(struct supervisor *s, struct worker *worker, const void *payload,
@@ -143,11 +143,11 @@ static void on_removed(struct supervisor *s, struct worker *worker)
 
 static void on_reloaded(struct supervisor *s, struct worker *worker, const void *payload)
 {
-    struct ms_control_reloaded answer;
+    struct ms_control_reloaded response;
 
-    memcpy(&answer, payload, sizeof(answer));
-    answer.text[sizeof(answer.text) - 1] = '\0';
-    reload_answered(s, worker, &answer);
+    memcpy(&response, payload, sizeof(response));
+    response.text[sizeof(response.text) - 1] = '\0';
+    reload_on_response(s, worker, &response);
 }
 
 static void on_message(struct supervisor *s, struct worker *worker,
@@ -164,7 +164,7 @@ static void on_message(struct supervisor *s, struct worker *worker,
         break;
     case MS_CONTROL_PONG:
         memcpy(&pong, message->payload, sizeof(pong));
-        liveness_answered(&worker->liveness, pong.seq);
+        liveness_on_pong(&worker->liveness, pong.seq);
         break;
     case MS_CONTROL_DRAINED:
         stop_drained(s, worker);
@@ -172,8 +172,8 @@ static void on_message(struct supervisor *s, struct worker *worker,
     case MS_CONTROL_PEER_CORRUPT:
         on_peer_corrupt(s, worker, message->payload);
         break;
-    case MS_CONTROL_MEMBER_ANSWER:
-        on_member_answer(s, worker, message->payload);
+    case MS_CONTROL_MEMBER_RESPONSE:
+        on_member_response(s, worker, message->payload);
         break;
     case MS_CONTROL_REMOVED:
         on_removed(s, worker);

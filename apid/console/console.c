@@ -68,9 +68,9 @@ bool console_is_meant(const struct request_input *input)
            (is_text(input->method, "GET") || is_text(input->method, "HEAD"));
 }
 
-static struct answer answer_of(const struct console_file *file)
+static struct response response_of(const struct console_file *file)
 {
-    return (struct answer){.status = 200,
+    return (struct response){.status = 200,
                            .type = file->type,
                            .body = file->begin,
                            .body_bytes = bytes_of(file),
@@ -79,30 +79,30 @@ static struct answer answer_of(const struct console_file *file)
                            .policy = policy};
 }
 
-static struct answer page_answer(const struct console *console, struct http_exchange exchange)
+static struct response page_response(const struct console *console, struct http_exchange exchange)
 {
-    struct answer answer = answer_of(&console_page);
-    char *page = http_alloc(exchange, answer.body_bytes);
+    struct response response = response_of(&console_page);
+    char *page = http_alloc(exchange, response.body_bytes);
     char *mark;
 
-    memcpy(page, answer.body, answer.body_bytes);
-    while ((mark = memmem(page, answer.body_bytes, VERSION_MARK, CONSOLE_VERSION_DIGITS)) != NULL) {
+    memcpy(page, response.body, response.body_bytes);
+    while ((mark = memmem(page, response.body_bytes, VERSION_MARK, CONSOLE_VERSION_DIGITS)) != NULL) {
         memcpy(mark, console->version, CONSOLE_VERSION_DIGITS);
     }
-    answer.body = page;
-    return answer;
+    response.body = page;
+    return response;
 }
 
-static struct answer file_answer(const struct console *console, struct request_text path)
+static struct response file_response(const struct console *console, struct request_text path)
 {
     if (skip(&path, ROOT) && skip(&path, console->version) && skip(&path, "/")) {
         for (size_t i = 0; i < console_file_count; i++) {
             if (is_text(path, console_files[i].name)) {
-                return answer_of(&console_files[i]);
+                return response_of(&console_files[i]);
             }
         }
     }
-    return answer_error(API_ERROR_NOT_FOUND);
+    return response_error(API_ERROR_NOT_FOUND);
 }
 
 void console_on_request(const struct console *console, struct http_exchange exchange,
@@ -110,12 +110,12 @@ void console_on_request(const struct console *console, struct http_exchange exch
 {
     struct request_text path = input->target;
     const char *query = memchr(path.data, '?', path.len_bytes);
-    struct answer answer;
+    struct response response;
 
     /* Links pick up parameters on their way through mail and chat. */
     if (query != NULL) {
         path.len_bytes = (size_t)(query - path.data);
     }
-    answer = is_text(path, ROOT) ? page_answer(console, exchange) : file_answer(console, path);
-    http_answer(exchange, &answer);
+    response = is_text(path, ROOT) ? page_response(console, exchange) : file_response(console, path);
+    http_respond(exchange, &response);
 }

@@ -10,7 +10,7 @@
 
 struct console_file {
     const char *name;
-    enum answer_type type;
+    enum response_type type;
     const char *begin;
     const char *end;
 };

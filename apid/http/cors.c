@@ -49,17 +49,17 @@ static bool is_foreign(struct http_exchange exchange)
            !is_own(exchange, origin);
 }
 
-bool http_answer_cors(struct http_exchange exchange, const struct request_input *input)
+bool http_handle_cors(struct http_exchange exchange, const struct request_input *input)
 {
     if (is_foreign(exchange)) {
-        const struct answer refusal = answer_error(API_ERROR_ORIGIN);
+        const struct response refusal = response_error(API_ERROR_ORIGIN);
 
-        http_answer(exchange, &refusal);
+        http_respond(exchange, &refusal);
         return true;
     }
     if (h2o_memis(input->method.data, input->method.len_bytes, H2O_STRLIT("OPTIONS")) &&
         http_header(exchange, "access-control-request-method").data != NULL) {
-        http_answer(exchange, &(struct answer){.status = 200, .type = ANSWER_TEXT});
+        http_respond(exchange, &(struct response){.status = 200, .type = RESPONSE_TEXT});
         return true;
     }
     return false;

@@ -160,17 +160,17 @@ static void on_body_gone(void *memory)
 {
     struct kept_body *kept = memory;
 
-    kept->connection->server->answer_bytes -= kept->len_bytes;
-    kept->connection->answer_bytes -= kept->len_bytes;
+    kept->connection->server->response_bytes -= kept->len_bytes;
+    kept->connection->response_bytes -= kept->len_bytes;
 }
 
 /* Where the body lies until it is sent. Larger ones are counted meanwhile. */
-static const void *keep_body(h2o_req_t *request, const struct answer *answer)
+static const void *keep_body(h2o_req_t *request, const struct response *response)
 {
-    const size_t copy_bytes = answer->body_stays ? 0 : answer->body_bytes;
+    const size_t copy_bytes = response->body_stays ? 0 : response->body_bytes;
     void *room;
 
-    if (answer->body_bytes <= HTTP_SMALL_ANSWER_BYTES) {
+    if (response->body_bytes <= HTTP_SMALL_RESPONSE_BYTES) {
         room = h2o_mem_alloc_pool(&request->pool, copy_bytes);
     } else {
         struct http_connection *connection = http1_connection_of(request);
@@ -178,39 +178,39 @@ static const void *keep_body(h2o_req_t *request, const struct answer *answer)
             h2o_mem_alloc_shared(&request->pool, sizeof(*kept) + copy_bytes, on_body_gone);
 
         kept->connection = connection;
-        kept->len_bytes = answer->body_bytes;
-        connection->server->answer_bytes += kept->len_bytes;
-        connection->answer_bytes += kept->len_bytes;
+        kept->len_bytes = response->body_bytes;
+        connection->server->response_bytes += kept->len_bytes;
+        connection->response_bytes += kept->len_bytes;
         connection->taken_at = ms_clock_now();
         room = kept->bytes;
     }
-    return answer->body_stays ? answer->body : memcpy(room, answer->body, copy_bytes);
+    return response->body_stays ? response->body : memcpy(room, response->body, copy_bytes);
 }
 
-static void set_head(h2o_req_t *request, const struct answer *answer)
+static void set_head(h2o_req_t *request, const struct response *response)
 {
-    request->res.status = answer->status;
-    request->res.reason = answer_reason(answer->status);
+    request->res.status = response->status;
+    request->res.reason = response_reason_phrase(response->status);
     h2o_add_header(&request->pool, &request->res.headers, H2O_TOKEN_SERVER, "Server",
                    H2O_STRLIT(HTTP_SERVER_NAME));
-    http_add_headers(&request->pool, &request->res.headers, answer);
+    http_add_headers(&request->pool, &request->res.headers, response);
 }
 
-void http1_answer(struct http_exchange exchange, const struct answer *answer)
+void http1_respond(struct http_exchange exchange, const struct response *response)
 {
     const struct http_attachment *attachment = exchange.attachment;
     h2o_req_t *request = exchange.request;
-    h2o_iovec_t body = h2o_iovec_init(answer->body, answer->body_bytes);
+    h2o_iovec_t body = h2o_iovec_init(response->body, response->body_bytes);
     size_t body_count = 0;
 
     if (attachment != NULL && attachment->http1 != NULL && attachment->http1->has_left) {
         return; /* the request is being ended */
     }
-    set_head(request, answer);
-    if (answer->type != ANSWER_EMPTY) {
-        request->res.content_length = answer->body_bytes;
+    set_head(request, response);
+    if (response->type != RESPONSE_EMPTY) {
+        request->res.content_length = response->body_bytes;
         if (body.len > 0 && !http_is_head(exchange)) {
-            body = h2o_iovec_init(keep_body(request, answer), body.len);
+            body = h2o_iovec_init(keep_body(request, response), body.len);
             body_count = 1;
         }
     }
@@ -272,7 +272,7 @@ static void set_tcp_option(const struct http_connection *connection, int option,
                      sizeof(value));
 }
 
-static void begin(struct http1_stream *stream, const struct answer *head)
+static void begin(struct http1_stream *stream, const struct response *head)
 {
     stream->has_begun = true;
     if (stream->request->version < 0x101) {
@@ -292,12 +292,12 @@ static void on_client_read(h2o_socket_t *socket, const char *error)
         return;
     }
     h2o_socket_read_stop(socket);
-    if (error == NULL || stream == NULL || stream->attachment->answered) {
+    if (error == NULL || stream == NULL || stream->attachment->responded) {
         return;
     }
     stream->has_left = true;
     if (!stream->has_begun) { /* h2o ends no request without an answer */
-        begin(stream, &(struct answer){.status = 408});
+        begin(stream, &(struct response){.status = 408});
     }
     if (!stream->is_sending) { /* else the end of that tells: one write at a time */
         h2o_send(stream->request, NULL, 0, H2O_SEND_STATE_ERROR);
@@ -313,8 +313,8 @@ void http1_stream_create(h2o_req_t *request, struct http_attachment *attachment)
         .request = request,
         .connection = http1_connection_of(request),
         .attachment = attachment,
-        .pieces.total_bytes = &attachment->server->answer_bytes,
-        .pieces.connection_bytes = &http1_connection_of(request)->answer_bytes,
+        .pieces.total_bytes = &attachment->server->response_bytes,
+        .pieces.connection_bytes = &http1_connection_of(request)->response_bytes,
     };
     attachment->http1 = stream;
 }
@@ -342,7 +342,7 @@ void http1_stream_look(struct http1_stream *stream, struct ms_instant now)
     }
 }
 
-void http1_send(struct http1_stream *stream, const struct answer *head, struct http_piece *piece,
+void http1_send(struct http1_stream *stream, const struct response *head, struct http_piece *piece,
                 size_t len_bytes)
 {
     if (!stream->has_begun) {
@@ -385,18 +385,18 @@ static bool is_ours(const h2o_req_t *request)
 static void on_setup_ostream(h2o_filter_t *self, h2o_req_t *request, h2o_ostream_t **slot)
 {
     struct replaced_body *replaced;
-    struct answer answer;
+    struct response response;
 
     (void)self;
     if (!is_ours(request)) {
-        answer = answer_error(answer_error_of_status(request->res.status));
-        answer.status = request->res.status;
+        response = response_error(response_error_of_status(request->res.status));
+        response.status = request->res.status;
         request->res.headers = (h2o_headers_t){NULL};
-        set_head(request, &answer);
-        request->res.content_length = answer.body_bytes;
+        set_head(request, &response);
+        request->res.content_length = response.body_bytes;
         replaced = (void *)h2o_add_ostream(request, sizeof(*replaced), slot);
         replaced->super.do_send = send_replaced;
-        replaced->body = h2o_iovec_init(answer.body, answer.body_bytes);
+        replaced->body = h2o_iovec_init(response.body, response.body_bytes);
         slot = &replaced->super.next;
         if (!request->http1_is_persistent) {
             http_linger_after(http1_connection_of(request));

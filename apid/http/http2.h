@@ -76,7 +76,7 @@ struct http2_stream {
     struct http_pieces pieces;
     bool has_begun; /* the answer */
     bool has_ended;
-    nghttp2_nv trailers[ANSWER_TRAILERS_MAX];
+    nghttp2_nv trailers[RESPONSE_TRAILERS_MAX];
     size_t trailer_count;
     struct http_attachment *attachment; /* NULL, or of a call that streams */
 };
@@ -135,9 +135,9 @@ void http2_unask(struct http2_stream *stream);
 /* ---- http2_answer.c -------------------------------------------------------------------------- */
 
 /* The second halves of http_answer, http_send and http_end. */
-void http2_answer(struct http2_stream *stream, const struct answer *answer);
-void http2_send(struct http2_stream *stream, const struct answer *head, struct http_piece *piece,
+void http2_respond(struct http2_stream *stream, const struct response *response);
+void http2_send(struct http2_stream *stream, const struct response *head, struct http_piece *piece,
                 size_t len_bytes);
-void http2_end(struct http2_stream *stream, const struct answer *end);
+void http2_end(struct http2_stream *stream, const struct response *end);
 
 #endif

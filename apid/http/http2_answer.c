@@ -11,7 +11,7 @@
 #include "common/clock.h"
 
 /* :status, server, date, content-length, and what http_add_headers adds; then trailers. */
-#define FIELDS_MAX (14 + HTTP_CORS_HEADERS_MAX + ANSWER_TRAILERS_MAX)
+#define FIELDS_MAX (14 + HTTP_CORS_HEADERS_MAX + RESPONSE_TRAILERS_MAX)
 #define DIGITS_MAX 20
 
 /* Names stay where they are; values are copied by nghttp2. */
@@ -32,22 +32,22 @@ static nghttp2_nv decimal_field_of(const char *name, size_t name_bytes, char roo
     return field_of(name, name_bytes, value, (size_t)(end - value));
 }
 
-static size_t add_trailers(const struct answer *answer, nghttp2_nv *fields)
+static size_t add_trailers(const struct response *response, nghttp2_nv *fields)
 {
-    assert(answer->trailer_count <= ANSWER_TRAILERS_MAX);
-    for (size_t i = 0; i < answer->trailer_count; i++) {
-        const struct answer_trailer *trailer = &answer->trailers[i];
+    assert(response->trailer_count <= RESPONSE_TRAILERS_MAX);
+    for (size_t i = 0; i < response->trailer_count; i++) {
+        const struct response_trailer *trailer = &response->trailers[i];
 
         fields[i] =
             field_of(trailer->name, strlen(trailer->name), trailer->value, strlen(trailer->value));
     }
-    return answer->trailer_count;
+    return response->trailer_count;
 }
 
 /* The trailers, until the body is sent. */
-static void keep_trailers(struct http2_stream *stream, const struct answer *answer)
+static void keep_trailers(struct http2_stream *stream, const struct response *response)
 {
-    stream->trailer_count = add_trailers(answer, stream->trailers);
+    stream->trailer_count = add_trailers(response, stream->trailers);
     for (size_t i = 0; i < stream->trailer_count; i++) {
         nghttp2_nv *field = &stream->trailers[i];
 
@@ -87,29 +87,29 @@ static ssize_t on_body_wanted(nghttp2_session *session, int32_t id, uint8_t *roo
 }
 
 /* What the connection holds will grow. */
-static void note_answer(const struct http2_stream *stream)
+static void start_send_timer(const struct http2_stream *stream)
 {
     struct http_connection *base = stream->connection->base;
 
-    if (base->answer_bytes == 0) {
+    if (base->response_bytes == 0) {
         base->taken_at = ms_clock_now();
     }
 }
 
-static size_t add_head(struct http2_stream *stream, const struct answer *answer, nghttp2_nv *fields)
+static size_t add_head(struct http2_stream *stream, const struct response *response, nghttp2_nv *fields)
 {
     h2o_context_t *context = &stream->connection->server->context;
     h2o_headers_t headers = {NULL};
     h2o_timestamp_t now;
     size_t count = 0;
 
-    if (answer->type != ANSWER_GRPC) { /* whose clients look at none of these */
+    if (response->type != RESPONSE_GRPC) { /* whose clients look at none of these */
         h2o_get_timestamp(context, &stream->pool, &now);
         fields[count++] = field_of(H2O_STRLIT("server"), H2O_STRLIT(HTTP_SERVER_NAME));
         fields[count++] = field_of(H2O_STRLIT("date"), now.str->rfc1123, H2O_TIMESTR_RFC1123_LEN);
         http_add_cors(stream->connection->server, &stream->pool, &stream->headers, &headers);
     }
-    http_add_headers(&stream->pool, &headers, answer);
+    http_add_headers(&stream->pool, &headers, response);
     for (size_t i = 0; i < headers.size; i++) {
         const h2o_header_t *header = &headers.entries[i];
 
@@ -120,7 +120,7 @@ static size_t add_head(struct http2_stream *stream, const struct answer *answer,
 }
 
 /* Sends the head; length_bytes below 0: the answer does not tell its length. */
-static void submit(struct http2_stream *stream, const struct answer *answer, ssize_t length_bytes,
+static void submit(struct http2_stream *stream, const struct response *response, ssize_t length_bytes,
                    bool has_body)
 {
     nghttp2_data_provider provider = {.source.ptr = stream, .read_callback = on_body_wanted};
@@ -129,14 +129,14 @@ static void submit(struct http2_stream *stream, const struct answer *answer, ssi
     char status[DIGITS_MAX];
     char length[DIGITS_MAX];
 
-    fields[count++] = decimal_field_of(H2O_STRLIT(":status"), status, (uint64_t)answer->status);
-    count += add_head(stream, answer, fields + count);
+    fields[count++] = decimal_field_of(H2O_STRLIT(":status"), status, (uint64_t)response->status);
+    count += add_head(stream, response, fields + count);
     if (length_bytes >= 0) {
         fields[count++] =
             decimal_field_of(H2O_STRLIT("content-length"), length, (uint64_t)length_bytes);
     }
     if (!has_body) {
-        count += add_trailers(answer, fields + count);
+        count += add_trailers(response, fields + count);
     }
     assert(count <= FIELDS_MAX);
     stream->has_begun = true;
@@ -156,21 +156,21 @@ static void learn_length(struct http2_connection *connection, size_t len_bytes)
     connection->guess_bytes = len_bytes > half_bytes ? len_bytes : half_bytes;
 }
 
-void http2_answer(struct http2_stream *stream, const struct answer *answer)
+void http2_respond(struct http2_stream *stream, const struct response *response)
 {
-    bool tells_length = answer->type != ANSWER_EMPTY && answer->type != ANSWER_GRPC;
-    bool has_body = answer->type != ANSWER_EMPTY && answer->body_bytes > 0 &&
+    bool tells_length = response->type != RESPONSE_EMPTY && response->type != RESPONSE_GRPC;
+    bool has_body = response->type != RESPONSE_EMPTY && response->body_bytes > 0 &&
                     !h2o_memis(stream->method.data, stream->method.len_bytes, H2O_STRLIT("HEAD"));
 
     if (has_body) {
-        note_answer(stream);
-        http_pieces_add(&stream->pieces, answer->body, answer->body_bytes, answer->body_stays);
-        keep_trailers(stream, answer);
+        start_send_timer(stream);
+        http_pieces_add(&stream->pieces, response->body, response->body_bytes, response->body_stays);
+        keep_trailers(stream, response);
     }
     http2_unask(stream);
-    learn_length(stream->connection, has_body ? answer->body_bytes : 0);
+    learn_length(stream->connection, has_body ? response->body_bytes : 0);
     stream->has_ended = true;
-    submit(stream, answer, tells_length ? (ssize_t)answer->body_bytes : -1, has_body);
+    submit(stream, response, tells_length ? (ssize_t)response->body_bytes : -1, has_body);
 }
 
 static void resume(struct http2_stream *stream)
@@ -181,12 +181,12 @@ static void resume(struct http2_stream *stream)
     http2_wake(stream->connection);
 }
 
-void http2_send(struct http2_stream *stream, const struct answer *head, struct http_piece *piece,
+void http2_send(struct http2_stream *stream, const struct response *head, struct http_piece *piece,
                 size_t len_bytes)
 {
     bool was_empty = stream->pieces.first == NULL;
 
-    note_answer(stream);
+    start_send_timer(stream);
     http_pieces_append(&stream->pieces, piece, len_bytes);
     if (!stream->has_begun) {
         submit(stream, head, -1, true);
@@ -195,7 +195,7 @@ void http2_send(struct http2_stream *stream, const struct answer *head, struct h
     }
 }
 
-void http2_end(struct http2_stream *stream, const struct answer *end)
+void http2_end(struct http2_stream *stream, const struct response *end)
 {
     keep_trailers(stream, end);
     stream->has_ended = true;

@@ -29,7 +29,7 @@
 /* A call that streams gets no more from its client while so much of its answer is unread. */
 #define UNREAD_BYTES_MAX (64 << 10)
 /* Nor does a connection get its next request served while so much of all its answers is. */
-#define UNREAD_ANSWERS_MAX (1 << 20)
+#define UNREAD_RESPONSES_MAX (1 << 20)
 /* While the bodies of a connection hold more, only the oldest one comes on. */
 #define BODIES_BYTES_MAX (16 << 20)
 
@@ -134,8 +134,8 @@ static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame
     stream->connection = connection;
     stream->id = frame->hd.stream_id;
     stream->came_at = ms_clock_now();
-    stream->pieces.total_bytes = &connection->server->answer_bytes;
-    stream->pieces.connection_bytes = &connection->base->answer_bytes;
+    stream->pieces.total_bytes = &connection->server->response_bytes;
+    stream->pieces.connection_bytes = &connection->base->response_bytes;
     h2o_mem_init_pool(&stream->pool);
     hold(stream, STREAM_BYTES);
     ms_queue_append(&connection->streams, &stream->node);
@@ -286,7 +286,7 @@ static void offer_body(struct http2_stream *stream)
     const struct http_attachment *attachment = stream->attachment;
     size_t used_bytes;
 
-    if (attachment == NULL || attachment->answered) {
+    if (attachment == NULL || attachment->responded) {
         use_body(stream, stream->body_bytes);
         return;
     }
@@ -314,8 +314,8 @@ void http2_keep(struct http2_stream *stream, size_t kept_bytes)
 /* Whether there is room for one more answer, beside those that are unread or yet to come. */
 static bool may_ask(const struct http2_connection *connection)
 {
-    return connection->base->answer_bytes + connection->asked_count * connection->guess_bytes <=
-           UNREAD_ANSWERS_MAX;
+    return connection->base->response_bytes + connection->asked_count * connection->guess_bytes <=
+           UNREAD_RESPONSES_MAX;
 }
 
 /* In order, as long as the client reads what it has asked for. */
@@ -343,14 +343,14 @@ static void on_end(struct http2_stream *stream)
 
 static void on_head(struct http2_stream *stream, bool is_whole)
 {
-    struct answer answer;
+    struct response response;
 
     stream->has_head = true;
     if (stream->head_bytes > HEAD_BYTES_MAX) {
-        answer = answer_error(API_ERROR_HEADERS_TOO_LARGE);
+        response = response_error(API_ERROR_HEADERS_TOO_LARGE);
         stream->is_handed_over = true;
         stream->is_whole = is_whole;
-        http2_answer(stream, &answer);
+        http2_respond(stream, &response);
     } else if (is_whole) {
         on_end(stream);
     } else {
@@ -553,7 +553,7 @@ void http2_stream_look(struct http2_stream *stream, struct ms_instant now)
 
 void http2_stream_refuse(struct http2_stream *stream)
 {
-    struct answer answer = answer_error(API_ERROR_BUSY);
+    struct response response = response_error(API_ERROR_BUSY);
 
     if (stream->is_handed_over) {
         http2_reset(stream, NGHTTP2_CANCEL);
@@ -561,7 +561,7 @@ void http2_stream_refuse(struct http2_stream *stream)
     }
     stream->is_handed_over = true;
     drop_body(stream);
-    http2_answer(stream, &answer);
+    http2_respond(stream, &response);
 }
 
 void http2_stream_setup(nghttp2_session_callbacks *callbacks)

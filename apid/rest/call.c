@@ -35,27 +35,27 @@ static enum ms_route route_of(enum api_kind kind)
     return MS_ROUTE_OTHER;
 }
 
-void call_answer(const struct call *call, const struct answer *found)
+void call_respond(const struct call *call, const struct response *found)
 {
     const struct rest *rest = call->rest;
     const enum ms_route route = route_of(call->request.kind);
-    struct answer answer = *found;
+    struct response response = *found;
 
-    if (!http_has_room(call->exchange, answer.body_bytes)) {
+    if (!http_has_room(call->exchange, response.body_bytes)) {
         /* Only reads have answers that large, so this hides no write that took effect. */
-        answer = answer_error(API_ERROR_BUSY);
+        response = response_error(API_ERROR_BUSY);
     }
-    ms_metrics_count_request(rest->metrics, route, answer.status);
+    ms_metrics_count_request(rest->metrics, route, response.status);
     ms_metrics_observe_request(rest->metrics, route,
                                ms_clock_elapsed_ns(call->started, ms_clock_now()));
-    http_answer(call->exchange, &answer);
+    http_respond(call->exchange, &response);
 }
 
 void call_refuse(const struct call *call, enum api_error error)
 {
-    const struct answer answer = answer_error(error);
+    const struct response response = response_error(error);
 
-    call_answer(call, &answer);
+    call_respond(call, &response);
 }
 
 static enum api_error error_of(enum store_status status)

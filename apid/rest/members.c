@@ -36,18 +36,18 @@ static int status_of(uint32_t code)
 static void on_changed(void *ctx, const struct store_result *result)
 {
     const struct call *call = ctx;
-    size_t room_bytes = ANSWER_WORDS_BYTES(result->body_bytes);
-    struct answer answer = {.status = 204, .type = ANSWER_EMPTY};
+    size_t room_bytes = RESPONSE_ERROR_TEXT_BYTES(result->body_bytes);
+    struct response response = {.status = 204, .type = RESPONSE_EMPTY};
 
     if (result->status != STORE_OK) {
         call_refuse_status(call, result->status);
         return;
     }
     if (result->code != MS_MEMBER_OK) {
-        answer = answer_in_words(status_of(result->code), result->body, result->body_bytes,
+        response = response_error_with_text(status_of(result->code), result->body, result->body_bytes,
                                  http_alloc(call->exchange, room_bytes), room_bytes);
     }
-    call_answer(call, &answer);
+    call_respond(call, &response);
 }
 
 static void on_key_read(void *ctx, const struct store_result *result)

@@ -42,7 +42,7 @@ static struct health_state health_now(const struct rest *rest, struct ms_instant
     return state;
 }
 
-static struct answer metrics_answer(const struct rest *rest, struct http_exchange exchange)
+static struct response metrics_response(const struct rest *rest, struct http_exchange exchange)
 {
     const struct ms_metrics_page *page = ms_metrics_page_of(rest->metrics);
     size_t room_bytes = METRICS_BYTES;
@@ -55,14 +55,14 @@ static struct answer metrics_answer(const struct rest *rest, struct http_exchang
         len_bytes = ms_metrics_render(page, text, room_bytes);
         len_bytes = len_bytes < room_bytes ? len_bytes : room_bytes - 1;
     }
-    return (struct answer){.status = 200,
-                           .type = ANSWER_PROMETHEUS,
+    return (struct response){.status = 200,
+                           .type = RESPONSE_PROMETHEUS,
                            .body = text,
                            .body_bytes = len_bytes,
                            .body_stays = true};
 }
 
-static struct answer version_answer(enum ms_storage_kind storage)
+static struct response version_response(enum ms_storage_kind storage)
 {
 #define VERSION_BODY(storage_)                                  \
     "{\"metastore\":\"" MS_VERSION "\",\"storage\":\"" storage_ \
@@ -71,14 +71,14 @@ static struct answer version_answer(enum ms_storage_kind storage)
         storage == MS_STORAGE_ROCKSDB ? VERSION_BODY("rocksdb") : VERSION_BODY("memory");
 #undef VERSION_BODY
 
-    return (struct answer){.status = 200,
-                           .type = ANSWER_JSON,
+    return (struct response){.status = 200,
+                           .type = RESPONSE_JSON,
                            .body = body,
                            .body_bytes = strlen(body),
                            .body_stays = true};
 }
 
-struct answer pages_answer(const struct rest *rest, struct http_exchange exchange,
+struct response status_endpoints_response(const struct rest *rest, struct http_exchange exchange,
                            const struct api_request *request, struct ms_instant now)
 {
     struct health_state state;
@@ -88,17 +88,17 @@ struct answer pages_answer(const struct rest *rest, struct http_exchange exchang
         state = health_now(rest, now);
         /* As in etcd: who asks for this member alone does not mind that there is no leader. */
         state.has_leader = state.has_leader || request->serializable;
-        return health_answer(&state, request->excluded);
+        return health_response(&state, request->excluded);
     case API_LIVEZ:
         state = health_now(rest, now);
-        return livez_answer(&state);
+        return livez_response(&state);
     case API_READYZ:
         state = health_now(rest, now);
-        return readyz_answer(&state);
+        return readyz_response(&state);
     case API_METRICS:
-        return metrics_answer(rest, exchange);
+        return metrics_response(rest, exchange);
     case API_VERSION:
-        return version_answer(rest->storage);
+        return version_response(rest->storage);
     case API_GET:
     case API_DELETE_PREFIX:
     case API_PATCH:
@@ -111,5 +111,5 @@ struct answer pages_answer(const struct rest *rest, struct http_exchange exchang
     case API_UNKNOWN:
         break;
     }
-    return answer_error(API_ERROR_INTERNAL);
+    return response_error(API_ERROR_INTERNAL);
 }

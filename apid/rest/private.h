@@ -22,7 +22,7 @@ struct call {
 };
 
 /* Answers the request, and counts it. */
-void call_answer(const struct call *call, const struct answer *answer);
+void call_respond(const struct call *call, const struct response *response);
 void call_refuse(const struct call *call, enum api_error error);
 
 /* The same when the store has no answer. */

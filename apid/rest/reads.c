@@ -30,7 +30,7 @@ static void on_key_read(void *ctx, const struct store_result *result)
 {
     const struct read_call *read = ctx;
     struct ms_kv_list kvs;
-    struct answer answer;
+    struct response response;
     struct ms_kv kv;
 
     if (result->op == NULL) {
@@ -38,9 +38,9 @@ static void on_key_read(void *ctx, const struct store_result *result)
         return;
     }
     kvs = result->op->kvs;
-    answer = ms_kv_list_next(&kvs, &kv) ? found_version(&read->call.request, &kv)
+    response = ms_kv_list_next(&kvs, &kv) ? found_version(&read->call.request, &kv)
                                         : found_nothing(&read->call.request);
-    call_answer(&read->call, &answer);
+    call_respond(&read->call, &response);
 }
 
 static void begin_list(void *ctx)
@@ -69,9 +69,9 @@ static void on_list_read(void *ctx, const struct store_result *result)
     } else if (list_finish(&list) != MS_OK) {
         call_refuse(&read->call, API_ERROR_INTERNAL);
     } else {
-        const struct answer answer = found_list(&list);
+        const struct response response = found_list(&list);
 
-        call_answer(&read->call, &answer);
+        call_respond(&read->call, &response);
     }
     list_fini(&list);
 }

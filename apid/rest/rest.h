@@ -39,7 +39,7 @@ void rest_on_request(void *ctx, struct http_exchange exchange, const struct requ
 /* ---- pages.c --------------------------------------------------------------------------------- */
 
 /* The answer to a request that is neither about keys nor about members. */
-struct answer pages_answer(const struct rest *rest, struct http_exchange exchange,
+struct response status_endpoints_response(const struct rest *rest, struct http_exchange exchange,
                            const struct api_request *request, struct ms_instant now);
 
 #endif

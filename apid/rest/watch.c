@@ -23,7 +23,7 @@ struct follower {
     bool has_begun; /* the head is sent */
 };
 
-static const struct answer events_head = {.status = 200, .type = ANSWER_EVENTS};
+static const struct response events_head = {.status = 200, .type = RESPONSE_EVENTS};
 
 /* ---- what is said ---------------------------------------------------------------------------- */
 
@@ -133,11 +133,11 @@ static void refuse_compacted(struct follower *follower, uint64_t compact_revisio
         "{\"error\":\"the revision was compacted\",\"code\":410,\"compact_revision\":%" PRIu64
         "}\n",
         compact_revision);
-    const struct answer answer = {
-        .status = 410, .type = ANSWER_JSON, .body = text, .body_bytes = (size_t)len_bytes};
+    const struct response response = {
+        .status = 410, .type = RESPONSE_JSON, .body = text, .body_bytes = (size_t)len_bytes};
 
     watch_stream_fini(&follower->stream);
-    call_answer(&follower->call, &answer);
+    call_respond(&follower->call, &response);
 }
 
 /* The watches know where history stands. */
@@ -227,7 +227,7 @@ void watch_start(const struct call *call)
         return;
     }
     if (http_is_head(exchange)) {
-        call_answer(call, &events_head);
+        call_respond(call, &events_head);
         return;
     }
     follower = http_stream(&exchange, sizeof(*follower), &events);

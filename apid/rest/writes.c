@@ -25,19 +25,19 @@ struct txn_call {
 /* ---- results --------------------------------------------------------------------------------- */
 
 /* {"name": number} */
-static void answer_number(const struct call *call, const char *name, uint64_t number)
+static void respond_with_number(const struct call *call, const char *name, uint64_t number)
 {
     char text[64];
     int len_bytes =
         snprintf(text, sizeof(text), "{\"%s\":%llu}\n", name, (unsigned long long)number);
 
-    call_answer(call, &(struct answer){.status = 200,
-                                       .type = ANSWER_JSON,
+    call_respond(call, &(struct response){.status = 200,
+                                       .type = RESPONSE_JSON,
                                        .body = text,
                                        .body_bytes = (size_t)len_bytes});
 }
 
-static void answer_done(const struct call *call, const struct store_result *result)
+static void respond_success(const struct call *call, const struct store_result *result)
 {
     struct ms_result_list results;
     struct ms_op_result deleted;
@@ -45,15 +45,15 @@ static void answer_done(const struct call *call, const struct store_result *resu
     switch (call->request.kind) {
     case API_DELETE_PREFIX:
         results = result->op->list;
-        answer_number(call, "deleted", ms_result_list_next(&results, &deleted) ? deleted.keys : 0);
+        respond_with_number(call, "deleted", ms_result_list_next(&results, &deleted) ? deleted.keys : 0);
         break;
     case API_PATCH:
-        answer_number(call, "revision", result->revision);
+        respond_with_number(call, "revision", result->revision);
         break;
     default: /* one key */
-        call_answer(call, &(struct answer){
+        call_respond(call, &(struct response){
                               .status = 204,
-                              .type = ANSWER_EMPTY,
+                              .type = RESPONSE_EMPTY,
                               .revision = call->request.kind == API_PUT ? result->revision : 0});
         break;
     }
@@ -72,7 +72,7 @@ static void on_written(void *ctx, const struct store_result *result)
         if (result->op != NULL && (result->op->flags & MS_OP_RESULT_SUCCEEDED) == 0) {
             call_refuse(call, API_ERROR_CONDITION_FAILED);
         } else {
-            answer_done(call, result);
+            respond_success(call, result);
         }
         break;
     case MS_RESULT_NOT_FOUND:

@@ -15,7 +15,7 @@ void barrier_init(struct barrier *barrier, const struct barrier_port *port, enum
     *barrier = (struct barrier){.port = *port, .mode = mode};
     ms_queue_init(&barrier->for_store);
     ms_queue_init(&barrier->for_question);
-    ms_queue_init(&barrier->for_answer);
+    ms_queue_init(&barrier->for_index_response);
     ms_queue_init(&barrier->for_applied);
 }
 
@@ -179,7 +179,7 @@ void barrier_pump(struct barrier *barrier)
     if (barrier->question == 0 && !ms_queue_is_empty(&barrier->for_question) &&
         barrier->port.ask_index(barrier->port.ctx, barrier->last_request + 1)) {
         barrier->question = ++barrier->last_request;
-        ms_queue_append_all(&barrier->for_answer, &barrier->for_question);
+        ms_queue_append_all(&barrier->for_index_response, &barrier->for_question);
     }
     if (barrier->applied_question == 0 && !ms_queue_is_empty(&barrier->for_applied) &&
         barrier->port.wait_applied(barrier->port.ctx, barrier->last_request + 1,
@@ -190,7 +190,7 @@ void barrier_pump(struct barrier *barrier)
 
 void barrier_on_ready(struct barrier *barrier, uint64_t request, raft_index index, uint32_t reason)
 {
-    struct ms_queue answered;
+    struct ms_queue released;
     struct ms_queue_node *node;
     raft_index applied;
 
@@ -198,9 +198,9 @@ void barrier_on_ready(struct barrier *barrier, uint64_t request, raft_index inde
         return;
     }
     barrier->question = 0;
-    ms_queue_init(&answered);
-    ms_queue_append_all(&answered, &barrier->for_answer);
-    while ((node = ms_queue_first(&answered)) != NULL) {
+    ms_queue_init(&released);
+    ms_queue_append_all(&released, &barrier->for_index_response);
+    while ((node = ms_queue_first(&released)) != NULL) {
         ms_queue_remove(node);
         if (reason != 0) {
             barrier->port.refuse(barrier->port.ctx, op_of(node), reason);
@@ -229,8 +229,8 @@ void barrier_on_raft_replaced(struct barrier *barrier)
 {
     barrier->question = 0;
     /* Those that were asked for come first again. */
-    ms_queue_append_all(&barrier->for_answer, &barrier->for_question);
-    ms_queue_append_all(&barrier->for_question, &barrier->for_answer);
+    ms_queue_append_all(&barrier->for_index_response, &barrier->for_question);
+    ms_queue_append_all(&barrier->for_question, &barrier->for_index_response);
 }
 
 void barrier_on_store_replaced(struct barrier *barrier)

@@ -59,7 +59,7 @@ struct barrier {
 
     struct ms_queue for_store;    /* until a store is open */
     struct ms_queue for_question; /* until the next READ_INDEX goes out */
-    struct ms_queue for_answer;   /* until READ_READY answers question */
+    struct ms_queue for_index_response;   /* until READ_READY answers question */
     struct ms_queue for_applied;  /* until applied >= their index */
     uint64_t question;            /* the READ_INDEX that is out; 0: none */
     uint64_t applied_question;    /* the WAIT_APPLIED that is out; 0: none */

@@ -54,7 +54,7 @@ static bool handle(struct store *store, const struct ms_ipc_message *message)
         struct ms_result_part part;
         struct ms_wait_done done;
         struct ms_store_space space;
-        struct ms_member_answer member;
+        struct ms_member_response member;
         struct ms_store_value value;
         struct ms_store_keys keys;
         struct ms_store_result read;
@@ -72,8 +72,8 @@ static bool handle(struct store *store, const struct ms_ipc_message *message)
     case MS_IPC_PROPOSALS_LOST:
         proposals_send_again(store);
         return true;
-    case MS_IPC_MEMBER_ANSWER:
-        members_on_answer(store, &body.member, message->tail, message->tail_bytes);
+    case MS_IPC_MEMBER_RESPONSE:
+        members_on_response(store, &body.member, message->tail, message->tail_bytes);
         return true;
     case MS_IPC_READ_READY:
         barrier_on_ready(&store->barrier, body.ready.request, body.ready.index, body.ready.reason);

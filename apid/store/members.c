@@ -78,14 +78,14 @@ static struct store_member_change *find_sent(const struct store *store, uint64_t
     return NULL;
 }
 
-void members_on_answer(struct store *store, const struct ms_member_answer *answer,
+void members_on_response(struct store *store, const struct ms_member_response *response,
                        const uint8_t *text, size_t text_bytes)
 {
-    struct store_member_change *change = find_sent(store, answer->request);
+    struct store_member_change *change = find_sent(store, response->request);
 
     if (change != NULL) { /* else it was given up */
         call_finish(&change->call, &(struct store_result){.status = STORE_OK,
-                                                          .code = answer->code,
+                                                          .code = response->code,
                                                           .body = text,
                                                           .body_bytes = text_bytes});
     }

@@ -220,7 +220,7 @@ void remote_on_store_lost(struct store *store);
 void members_send(struct store *store);
 
 /* raftd's answer; text is the reason of a refusal, in the ring. */
-void members_on_answer(struct store *store, const struct ms_member_answer *answer,
+void members_on_response(struct store *store, const struct ms_member_response *response,
                        const uint8_t *text, size_t text_bytes);
 
 /* raftd is gone, and what it said before was handled. */

@@ -11,15 +11,15 @@ void v3_auth_authenticate(struct rpc *rpc)
 
 void v3_auth_disable(struct rpc *rpc)
 {
-    const struct v3_auth_disable_response answer = {.header = rpc_header(rpc, 0)};
+    const struct v3_auth_disable_response response = {.header = rpc_header(rpc, 0)};
 
-    rpc_answer(rpc, &answer);
+    rpc_respond(rpc, &response);
 }
 
 void v3_auth_status(struct rpc *rpc)
 {
-    const struct v3_auth_status_response answer = {.header = rpc_header(rpc, 0),
+    const struct v3_auth_status_response response = {.header = rpc_header(rpc, 0),
                                                    .auth_revision = 1};
 
-    rpc_answer(rpc, &answer);
+    rpc_respond(rpc, &response);
 }

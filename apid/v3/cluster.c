@@ -81,12 +81,12 @@ static bool show_members(struct rpc *rpc, struct v3_member **out, size_t *count)
 }
 
 /* All answers but one are a header and the members. */
-static void answer_members(struct rpc *rpc)
+static void respond_with_members(struct rpc *rpc)
 {
-    struct v3_member_list_response answer = {.header = rpc_header(rpc, 0)};
+    struct v3_member_list_response response = {.header = rpc_header(rpc, 0)};
 
-    if (show_members(rpc, &answer.members.items, &answer.members.count)) {
-        rpc_answer(rpc, &answer);
+    if (show_members(rpc, &response.members.items, &response.members.count)) {
+        rpc_respond(rpc, &response);
     } else {
         rpc_refuse(rpc, V3_ERROR_BUSY);
     }
@@ -95,7 +95,7 @@ static void answer_members(struct rpc *rpc)
 static void on_confirmed(struct rpc *rpc, const struct store_result *result)
 {
     (void)result;
-    answer_members(rpc);
+    respond_with_members(rpc);
 }
 
 /* A node that is starting knows no member yet, which would be no answer to give. */
@@ -108,7 +108,7 @@ void v3_cluster_list(struct rpc *rpc)
     if (request->linearizable || !show_members(rpc, &members, &count) || count == 0) {
         rpc_confirm(rpc, on_confirmed);
     } else {
-        answer_members(rpc);
+        respond_with_members(rpc);
     }
 }
 
@@ -150,29 +150,29 @@ static void on_changed(struct rpc *rpc, const struct store_result *result)
     if (error != V3_ERROR_NONE) {
         rpc_refuse(rpc, error);
     } else {
-        answer_members(rpc);
+        respond_with_members(rpc);
     }
 }
 
 static void on_added(struct rpc *rpc, const struct store_result *result)
 {
     const enum v3_error error = error_of(rpc, result->code);
-    struct v3_member_add_response answer = {.header = rpc_header(rpc, 0)};
+    struct v3_member_add_response response = {.header = rpc_header(rpc, 0)};
 
     if (error != V3_ERROR_NONE) {
         rpc_refuse(rpc, error);
         return;
     }
-    if (!show_members(rpc, &answer.members.items, &answer.members.count)) {
+    if (!show_members(rpc, &response.members.items, &response.members.count)) {
         rpc_refuse(rpc, V3_ERROR_BUSY);
         return;
     }
-    for (size_t i = 0; i < answer.members.count; i++) {
-        if (answer.members.items[i].id == rpc->change.id) {
-            answer.member = &answer.members.items[i];
+    for (size_t i = 0; i < response.members.count; i++) {
+        if (response.members.items[i].id == rpc->change.id) {
+            response.member = &response.members.items[i];
         }
     }
-    rpc_answer(rpc, &answer);
+    rpc_respond(rpc, &response);
 }
 
 /* A member has one peer URL here. */

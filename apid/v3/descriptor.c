@@ -282,7 +282,7 @@ static bool describe_method(const struct v3_call *call, struct v3_arena *arena,
     out->client_streaming = call->streams == V3_STREAMS_BOTH;
     out->server_streaming = call->streams != V3_STREAMS_NOTHING;
     return refer_to(call->request->name, arena, &out->input_type) &&
-           refer_to(call->answer->name, arena, &out->output_type);
+           refer_to(call->response->name, arena, &out->output_type);
 }
 
 /* Calls of a service stand together. */

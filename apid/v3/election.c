@@ -32,10 +32,10 @@ static void as_leader(struct rpc *rpc, const struct v3_leader_key *leader, const
 
 static void on_proclaimed(struct rpc *rpc, const struct store_result *result)
 {
-    const struct v3_proclaim_response answer = {.header = rpc_header(rpc, result->op->revision)};
+    const struct v3_proclaim_response response = {.header = rpc_header(rpc, result->op->revision)};
 
     if ((result->op->flags & MS_OP_RESULT_SUCCEEDED) != 0) {
-        rpc_answer(rpc, &answer);
+        rpc_respond(rpc, &response);
     } else {
         rpc_refuse(rpc, V3_ERROR_NOT_ELECTED);
     }
@@ -54,7 +54,7 @@ void v3_election_proclaim(struct rpc *rpc)
 
 static void on_resigned(struct rpc *rpc, const struct store_result *result)
 {
-    rpc_answer(rpc, &(struct v3_resign_response){.header = rpc_header(rpc, result->op->revision)});
+    rpc_respond(rpc, &(struct v3_resign_response){.header = rpc_header(rpc, result->op->revision)});
 }
 
 void v3_election_resign(struct rpc *rpc)
@@ -77,7 +77,7 @@ static void on_leader(struct rpc *rpc, const struct store_result *result)
         return;
     }
     v3_show_kv(&first, &shown);
-    rpc_answer(rpc, &(struct v3_leader_response){.header = rpc_header(rpc, result->op->revision),
+    rpc_respond(rpc, &(struct v3_leader_response){.header = rpc_header(rpc, result->op->revision),
                                                  .kv = &shown});
 }
 

@@ -115,7 +115,7 @@ enum v3_error v3_error_of_result(uint32_t code)
     case MS_RESULT_TXN_TOO_DEEP:
         return V3_ERROR_TOO_MANY_OPS;
     case MS_RESULT_RESULT_TOO_LARGE:
-        return V3_ERROR_ANSWER_TOO_LARGE;
+        return V3_ERROR_RESPONSE_TOO_LARGE;
     case MS_RESULT_COMPACTED:
         return V3_ERROR_COMPACTED;
     case MS_RESULT_FUTURE_REVISION:
@@ -137,7 +137,7 @@ enum v3_error v3_error_of_result(uint32_t code)
     case MS_RESULT_CONDITION_FAILED:
     case MS_RESULT_INVALID:
     case MS_RESULT_FORGOTTEN:
-    case MS_RESULT_ANSWER_LOST:
+    case MS_RESULT_BODY_LOST:
     case MS_RESULT_LEASE_RENEWED:
         break;
     }

@@ -42,7 +42,7 @@ enum v3_code {
     X(BAD_COMPARE, INVALID_ARGUMENT, "etcdserver: invalid compare in txn request")                 \
     X(KEY_TOO_LONG, INVALID_ARGUMENT, "etcdserver: a key has at most 8192 bytes")                  \
     X(TOO_LARGE, INVALID_ARGUMENT, "etcdserver: request is too large")                             \
-    X(ANSWER_TOO_LARGE, RESOURCE_EXHAUSTED, "etcdserver: the answer is too large; use a limit")    \
+    X(RESPONSE_TOO_LARGE, RESOURCE_EXHAUSTED, "etcdserver: the answer is too large; use a limit")    \
     X(COMPACTED, OUT_OF_RANGE, "etcdserver: mvcc: required revision has been compacted")           \
     X(FUTURE_REVISION, OUT_OF_RANGE, "etcdserver: mvcc: required revision is a future revision")   \
     X(NO_SPACE, RESOURCE_EXHAUSTED, "etcdserver: mvcc: database space exceeded")                   \

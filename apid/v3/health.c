@@ -16,24 +16,24 @@ static enum v3_serving_status status_of(const struct rpc *rpc)
 
 void v3_health_check(struct rpc *rpc)
 {
-    const struct v3_health_check_response answer = {.status = status_of(rpc)};
+    const struct v3_health_check_response response = {.status = status_of(rpc)};
 
-    if (answer.status == V3_HEALTH_SERVICE_UNKNOWN) {
+    if (response.status == V3_HEALTH_SERVICE_UNKNOWN) {
         rpc_refuse(rpc, V3_ERROR_NO_SERVICE);
     } else {
-        rpc_answer(rpc, &answer);
+        rpc_respond(rpc, &response);
     }
 }
 
 /* Only what the client does not know yet. */
 static void tell(struct rpc *rpc)
 {
-    const struct v3_health_check_response answer = {.status = status_of(rpc)};
+    const struct v3_health_check_response response = {.status = status_of(rpc)};
     int32_t *told = rpc->state;
 
-    if (answer.status != *told) {
-        *told = answer.status;
-        rpc_send(rpc, &answer);
+    if (response.status != *told) {
+        *told = response.status;
+        rpc_send(rpc, &response);
     }
 }
 

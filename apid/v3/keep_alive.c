@@ -58,7 +58,7 @@ static void go_on(struct keeper *keeper)
     struct renewal *renewal = oldest(keeper);
 
     for (; renewal != NULL && renewal->is_done; renewal = destroy(renewal)) {
-        const struct v3_lease_keep_alive_response answer = {
+        const struct v3_lease_keep_alive_response response = {
             .header = rpc_header(rpc, renewal->revision),
             .id = (int64_t)renewal->proposal.command.lease.lease,
             .ttl = (int64_t)renewal->ttl_s};
@@ -67,7 +67,7 @@ static void go_on(struct keeper *keeper)
             rpc_refuse(rpc, renewal->error);
             return;
         }
-        rpc_send(rpc, &answer);
+        rpc_send(rpc, &response);
     }
     rpc->lasts = renewal != NULL;
     rpc->awaits_store = renewal != NULL;

@@ -5,16 +5,16 @@
 #include "apid/v3/services.h"
 
 /* The answer's own header says more than its parts' do. */
-#define ANSWER(rpc, result, kind)                                        \
+#define RESPOND_WITH_RESULT(rpc, result, kind)                                        \
     do {                                                                 \
-        struct v3_##kind##_response answer;                              \
+        struct v3_##kind##_response response;                              \
                                                                          \
-        if (!v3_##kind##_answer((result)->op, &(rpc)->arena, &answer)) { \
-            rpc_refuse((rpc), V3_ERROR_ANSWER_TOO_LARGE);                \
+        if (!v3_##kind##_build_response((result)->op, &(rpc)->arena, &response)) { \
+            rpc_refuse((rpc), V3_ERROR_RESPONSE_TOO_LARGE);                \
             return;                                                      \
         }                                                                \
-        answer.header = rpc_header((rpc), (result)->op->revision);       \
-        rpc_answer((rpc), &answer);                                      \
+        response.header = rpc_header((rpc), (result)->op->revision);       \
+        rpc_respond((rpc), &response);                                      \
     } while (0)
 
 static void operate(struct rpc *rpc, enum v3_error error, bool serializable, rpc_next *next)
@@ -28,7 +28,7 @@ static void operate(struct rpc *rpc, enum v3_error error, bool serializable, rpc
 
 static void on_range(struct rpc *rpc, const struct store_result *result)
 {
-    ANSWER(rpc, result, range);
+    RESPOND_WITH_RESULT(rpc, result, range);
 }
 
 void v3_kv_range(struct rpc *rpc)
@@ -40,14 +40,14 @@ void v3_kv_range(struct rpc *rpc)
 
 static void on_put(struct rpc *rpc, const struct store_result *result)
 {
-    ANSWER(rpc, result, put);
+    RESPOND_WITH_RESULT(rpc, result, put);
 }
 
 static void on_plain_put(struct rpc *rpc, const struct store_result *result)
 {
-    const struct v3_put_response answer = {.header = rpc_header(rpc, result->revision)};
+    const struct v3_put_response response = {.header = rpc_header(rpc, result->revision)};
 
-    rpc_answer(rpc, &answer);
+    rpc_respond(rpc, &response);
 }
 
 /* Most puts only set a value: there is a command for that, shorter in the log and to answer. */
@@ -78,7 +78,7 @@ void v3_kv_put(struct rpc *rpc)
 
 static void on_deleted(struct rpc *rpc, const struct store_result *result)
 {
-    ANSWER(rpc, result, delete_range);
+    RESPOND_WITH_RESULT(rpc, result, delete_range);
 }
 
 void v3_kv_delete_range(struct rpc *rpc)
@@ -89,7 +89,7 @@ void v3_kv_delete_range(struct rpc *rpc)
 
 static void on_txn(struct rpc *rpc, const struct store_result *result)
 {
-    ANSWER(rpc, result, txn);
+    RESPOND_WITH_RESULT(rpc, result, txn);
 }
 
 void v3_kv_txn(struct rpc *rpc)
@@ -99,9 +99,9 @@ void v3_kv_txn(struct rpc *rpc)
 
 static void on_compacted(struct rpc *rpc, const struct store_result *result)
 {
-    const struct v3_compaction_response answer = {.header = rpc_header(rpc, result->revision)};
+    const struct v3_compaction_response response = {.header = rpc_header(rpc, result->revision)};
 
-    rpc_answer(rpc, &answer);
+    rpc_respond(rpc, &response);
 }
 
 void v3_kv_compact(struct rpc *rpc)

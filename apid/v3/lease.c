@@ -14,16 +14,16 @@
 static void on_granted(struct rpc *rpc, const struct store_result *result)
 {
     struct ms_lease_result lease;
-    struct v3_lease_grant_response answer;
+    struct v3_lease_grant_response response;
 
     if (ms_lease_result_decode(result->body, result->body_bytes, &lease) != MS_OK) {
         rpc_refuse(rpc, V3_ERROR_FAILED);
         return;
     }
-    answer = (struct v3_lease_grant_response){.header = rpc_header(rpc, result->revision),
+    response = (struct v3_lease_grant_response){.header = rpc_header(rpc, result->revision),
                                               .id = (int64_t)lease.lease,
                                               .ttl = (int64_t)lease.ttl_s};
-    rpc_answer(rpc, &answer);
+    rpc_respond(rpc, &response);
 }
 
 void v3_lease_grant(struct rpc *rpc)
@@ -41,9 +41,9 @@ void v3_lease_grant(struct rpc *rpc)
 
 static void on_revoked(struct rpc *rpc, const struct store_result *result)
 {
-    const struct v3_lease_revoke_response answer = {.header = rpc_header(rpc, result->revision)};
+    const struct v3_lease_revoke_response response = {.header = rpc_header(rpc, result->revision)};
 
-    rpc_answer(rpc, &answer);
+    rpc_respond(rpc, &response);
 }
 
 void v3_lease_revoke(struct rpc *rpc)
@@ -92,13 +92,13 @@ static void on_time(struct rpc *rpc, const struct store_result *result)
 {
     const struct v3_lease_time_to_live_request *request = rpc->request;
     const struct ms_lease_info *info = result->leases;
-    struct v3_lease_time_to_live_response answer = {
+    struct v3_lease_time_to_live_response response = {
         .header = rpc_header(rpc, info->revision), .id = request->id, .ttl = -1};
     struct v3_list *keys = rpc->state;
 
     if (info->status == MS_OK && info->remaining_ms > 0) {
         if (request->keys && !gather_keys(rpc, result, keys)) {
-            rpc_refuse(rpc, V3_ERROR_ANSWER_TOO_LARGE);
+            rpc_refuse(rpc, V3_ERROR_RESPONSE_TOO_LARGE);
             return;
         }
         if (request->keys && info->more != 0) {
@@ -107,12 +107,12 @@ static void on_time(struct rpc *rpc, const struct store_result *result)
             rpc_read_leases(rpc, on_time);
             return;
         }
-        answer.ttl = (int64_t)(info->remaining_ms / 1000);
-        answer.granted_ttl = (int64_t)info->ttl_s;
-        answer.keys.items = keys->items;
-        answer.keys.count = keys->count;
+        response.ttl = (int64_t)(info->remaining_ms / 1000);
+        response.granted_ttl = (int64_t)info->ttl_s;
+        response.keys.items = keys->items;
+        response.keys.count = keys->count;
     }
-    rpc_answer(rpc, &answer);
+    rpc_respond(rpc, &response);
 }
 
 void v3_lease_time_to_live(struct rpc *rpc)
@@ -140,15 +140,15 @@ static int by_deadline(const void *left, const void *right)
 }
 
 /* As etcd has them: what runs out next comes first. */
-static void answer_leases(struct rpc *rpc, uint64_t revision, const struct v3_list *listed)
+static void respond_with_leases(struct rpc *rpc, uint64_t revision, const struct v3_list *listed)
 {
     struct ms_lease_listed *sorted = listed->items;
     struct v3_lease_status *leases = v3_arena_take(&rpc->arena, listed->count * sizeof(*leases));
-    struct v3_lease_leases_response answer = {.header = rpc_header(rpc, revision),
+    struct v3_lease_leases_response response = {.header = rpc_header(rpc, revision),
                                               .leases = {.items = leases, .count = listed->count}};
 
     if (leases == NULL) {
-        rpc_refuse(rpc, V3_ERROR_ANSWER_TOO_LARGE);
+        rpc_refuse(rpc, V3_ERROR_RESPONSE_TOO_LARGE);
         return;
     }
     if (listed->count > 0) {
@@ -157,7 +157,7 @@ static void answer_leases(struct rpc *rpc, uint64_t revision, const struct v3_li
     for (size_t i = 0; i < listed->count; i++) {
         leases[i].id = (int64_t)sorted[i].id;
     }
-    rpc_answer(rpc, &answer);
+    rpc_respond(rpc, &response);
 }
 
 static void on_leases(struct rpc *rpc, const struct store_result *result)
@@ -170,7 +170,7 @@ static void on_leases(struct rpc *rpc, const struct store_result *result)
         struct ms_lease_listed *kept = v3_list_add(&rpc->arena, leases, sizeof(*kept));
 
         if (kept == NULL) {
-            rpc_refuse(rpc, V3_ERROR_ANSWER_TOO_LARGE);
+            rpc_refuse(rpc, V3_ERROR_RESPONSE_TOO_LARGE);
             return;
         }
         *kept = lease;
@@ -179,7 +179,7 @@ static void on_leases(struct rpc *rpc, const struct store_result *result)
     if (result->leases->more != 0) {
         rpc_read_leases(rpc, on_leases);
     } else {
-        answer_leases(rpc, result->leases->revision, leases);
+        respond_with_leases(rpc, result->leases->revision, leases);
     }
 }
 

@@ -133,9 +133,9 @@ static void win(struct rpc *rpc, uint64_t revision)
 
     candidate->place = 0;
     if (rpc->reply.call->id == V3_CALL_LOCK) {
-        rpc_answer(rpc, &(struct v3_lock_response){.header = header, .key = leader.key});
+        rpc_respond(rpc, &(struct v3_lock_response){.header = header, .key = leader.key});
     } else {
-        rpc_answer(rpc, &(struct v3_campaign_response){.header = header, .leader = &leader});
+        rpc_respond(rpc, &(struct v3_campaign_response){.header = header, .leader = &leader});
     }
 }
 
@@ -290,7 +290,7 @@ void v3_lock(struct rpc *rpc)
 
 static void on_unlocked(struct rpc *rpc, const struct store_result *result)
 {
-    rpc_answer(rpc, &(struct v3_unlock_response){.header = rpc_header(rpc, result->op->revision)});
+    rpc_respond(rpc, &(struct v3_unlock_response){.header = rpc_header(rpc, result->op->revision)});
 }
 
 void v3_unlock(struct rpc *rpc)

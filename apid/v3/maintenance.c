@@ -35,7 +35,7 @@ static void on_alarms(struct rpc *rpc, const struct store_result *result)
     const struct v3_alarm_request *request = rpc->request;
     const struct ms_alarm own = {.member = rpc_look_at_raft(rpc->v3)->self,
                                  .kind = MS_ALARM_NO_SPACE};
-    struct v3_alarm_response answer = {0};
+    struct v3_alarm_response response = {0};
     struct v3_list alarms = {0};
     struct store_health health;
     bool has_room = true;
@@ -55,9 +55,9 @@ static void on_alarms(struct rpc *rpc, const struct store_result *result)
         rpc_refuse(rpc, V3_ERROR_BUSY);
         return;
     }
-    answer.alarms.items = alarms.items;
-    answer.alarms.count = alarms.count;
-    rpc_answer(rpc, &answer);
+    response.alarms.items = alarms.items;
+    response.alarms.count = alarms.count;
+    rpc_respond(rpc, &response);
 }
 
 void v3_maintenance_alarm(struct rpc *rpc)
@@ -70,7 +70,7 @@ void v3_maintenance_alarm(struct rpc *rpc)
 
     if ((unsigned)request->action > MS_ALARM_ACTION_MAX ||
         (unsigned)request->alarm > MS_ALARM_KIND_MAX) {
-        rpc_answer(rpc, &(const struct v3_alarm_response){0}); /* there is no such alarm */
+        rpc_respond(rpc, &(const struct v3_alarm_response){0}); /* there is no such alarm */
     } else {
         rpc_propose(rpc, &command, on_alarms);
     }
@@ -107,7 +107,7 @@ static bool show_errors(struct rpc *rpc, const struct store_health *health, stru
 static void tell_status(struct rpc *rpc, const struct store_result *result)
 {
     const int64_t used_bytes = (int64_t)gauge(rpc, MS_METRIC_STORE_BYTES);
-    struct v3_status_response answer;
+    struct v3_status_response response;
     struct store_health health;
     struct v3_list errors = {0};
 
@@ -117,7 +117,7 @@ static void tell_status(struct rpc *rpc, const struct store_result *result)
         rpc_refuse(rpc, V3_ERROR_BUSY);
         return;
     }
-    answer = (struct v3_status_response){
+    response = (struct v3_status_response){
         .header = rpc_header(rpc, gauge(rpc, MS_METRIC_STORE_REVISION)),
         .version = V3_TEXT(REST_ETCD_VERSION),
         .db_size = used_bytes,
@@ -128,9 +128,9 @@ static void tell_status(struct rpc *rpc, const struct store_result *result)
         .db_size_in_use = used_bytes,
         .is_learner = rpc->v3->raft.is_learner != 0,
     };
-    answer.errors.items = errors.items;
-    answer.errors.count = errors.count;
-    rpc_answer(rpc, &answer);
+    response.errors.items = errors.items;
+    response.errors.count = errors.count;
+    rpc_respond(rpc, &response);
 }
 
 /* It needs no leader; but a node that is starting does not even know who it is. */
@@ -218,16 +218,16 @@ static void on_hash_page(struct rpc *rpc, const struct store_result *result)
         return;
     }
     if (rpc->reply.call->id == V3_CALL_HASH_KV) {
-        const struct v3_hash_kv_response answer = {.header = rpc_header(rpc, result->op->revision),
+        const struct v3_hash_kv_response response = {.header = rpc_header(rpc, result->op->revision),
                                                    .hash = (uint32_t)hashing->sum,
                                                    .hash_revision = (int64_t)rpc->op.get.revision};
 
-        rpc_answer(rpc, &answer);
+        rpc_respond(rpc, &response);
     } else {
-        const struct v3_hash_response answer = {.header = rpc_header(rpc, result->op->revision),
+        const struct v3_hash_response response = {.header = rpc_header(rpc, result->op->revision),
                                                 .hash = (uint32_t)hashing->sum};
 
-        rpc_answer(rpc, &answer);
+        rpc_respond(rpc, &response);
     }
 }
 
@@ -256,18 +256,18 @@ void v3_maintenance_hash(struct rpc *rpc)
 /* Neither engine leaves holes that would have to be closed by order. */
 void v3_maintenance_defragment(struct rpc *rpc)
 {
-    const struct v3_defragment_response answer = {0};
+    const struct v3_defragment_response response = {0};
 
-    rpc_answer(rpc, &answer);
+    rpc_respond(rpc, &response);
 }
 
 static void on_moved(struct rpc *rpc, const struct store_result *result)
 {
-    const struct v3_move_leader_response answer = {0};
+    const struct v3_move_leader_response response = {0};
 
     switch ((enum ms_member_code)result->code) {
     case MS_MEMBER_OK:
-        rpc_answer(rpc, &answer);
+        rpc_respond(rpc, &response);
         return;
     case MS_MEMBER_INVALID:
     case MS_MEMBER_NOT_FOUND:
@@ -309,12 +309,12 @@ void v3_maintenance_downgrade(struct rpc *rpc)
     const struct v3_downgrade_request *request = rpc->request;
 
     if (request->action == V3_DOWNGRADE_CANCEL) {
-        const struct v3_downgrade_response answer = {
+        const struct v3_downgrade_response response = {
             .header = rpc_header(rpc, gauge(rpc, MS_METRIC_STORE_REVISION)),
             .version = V3_TEXT(REST_ETCD_VERSION),
         };
 
-        rpc_answer(rpc, &answer);
+        rpc_respond(rpc, &response);
     } else {
         rpc_refuse(rpc, V3_ERROR_NO_DOWNGRADE);
     }

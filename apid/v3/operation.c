@@ -227,7 +227,7 @@ static struct v3_response_header *revision_header(uint64_t revision, struct v3_a
     return header;
 }
 
-bool v3_range_answer(const struct ms_op_result *result, struct v3_arena *arena,
+bool v3_range_build_response(const struct ms_op_result *result, struct v3_arena *arena,
                      struct v3_range_response *out)
 {
     *out = (struct v3_range_response){
@@ -239,7 +239,7 @@ bool v3_range_answer(const struct ms_op_result *result, struct v3_arena *arena,
     return out->header != NULL && out->kvs.items != NULL;
 }
 
-bool v3_put_answer(const struct ms_op_result *result, struct v3_arena *arena,
+bool v3_put_build_response(const struct ms_op_result *result, struct v3_arena *arena,
                    struct v3_put_response *out)
 {
     *out = (struct v3_put_response){.header = revision_header(result->revision, arena)};
@@ -250,7 +250,7 @@ bool v3_put_answer(const struct ms_op_result *result, struct v3_arena *arena,
     return out->header != NULL;
 }
 
-bool v3_delete_range_answer(const struct ms_op_result *result, struct v3_arena *arena,
+bool v3_delete_range_build_response(const struct ms_op_result *result, struct v3_arena *arena,
                             struct v3_delete_range_response *out)
 {
     *out = (struct v3_delete_range_response){
@@ -269,20 +269,20 @@ static bool show_result(const struct ms_op_result *result, struct v3_arena *aren
     case MS_OP_RANGE:
         out->which = V3_RESPONSE_RANGE;
         out->response_range = v3_arena_take(arena, sizeof(*out->response_range));
-        return out->response_range != NULL && v3_range_answer(result, arena, out->response_range);
+        return out->response_range != NULL && v3_range_build_response(result, arena, out->response_range);
     case MS_OP_PUT:
         out->which = V3_RESPONSE_PUT;
         out->response_put = v3_arena_take(arena, sizeof(*out->response_put));
-        return out->response_put != NULL && v3_put_answer(result, arena, out->response_put);
+        return out->response_put != NULL && v3_put_build_response(result, arena, out->response_put);
     case MS_OP_DELETE_RANGE:
         out->which = V3_RESPONSE_DELETE_RANGE;
         out->response_delete_range = v3_arena_take(arena, sizeof(*out->response_delete_range));
         return out->response_delete_range != NULL &&
-               v3_delete_range_answer(result, arena, out->response_delete_range);
+               v3_delete_range_build_response(result, arena, out->response_delete_range);
     case MS_OP_TXN:
         out->which = V3_RESPONSE_TXN;
         out->response_txn = v3_arena_take(arena, sizeof(*out->response_txn));
-        if (out->response_txn == NULL || !v3_txn_answer(result, arena, out->response_txn)) {
+        if (out->response_txn == NULL || !v3_txn_build_response(result, arena, out->response_txn)) {
             return false;
         }
         out->response_txn->header->revision = 0; /* as in etcd; only the outermost has one */
@@ -291,7 +291,7 @@ static bool show_result(const struct ms_op_result *result, struct v3_arena *aren
     return false;
 }
 
-bool v3_txn_answer(const struct ms_op_result *result, struct v3_arena *arena,
+bool v3_txn_build_response(const struct ms_op_result *result, struct v3_arena *arena,
                    struct v3_txn_response *out)
 {
     struct ms_result_list rest = result->list;

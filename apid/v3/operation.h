@@ -27,13 +27,13 @@ void v3_show_kv(const struct ms_kv *kv, struct v3_key_value *out);
  * The answers borrow from the result and the arena. Their headers have the revision only: within a
  * transaction there is nothing else. False: the arena has no room.
  */
-bool v3_range_answer(const struct ms_op_result *result, struct v3_arena *arena,
+bool v3_range_build_response(const struct ms_op_result *result, struct v3_arena *arena,
                      struct v3_range_response *out);
-bool v3_put_answer(const struct ms_op_result *result, struct v3_arena *arena,
+bool v3_put_build_response(const struct ms_op_result *result, struct v3_arena *arena,
                    struct v3_put_response *out);
-bool v3_delete_range_answer(const struct ms_op_result *result, struct v3_arena *arena,
+bool v3_delete_range_build_response(const struct ms_op_result *result, struct v3_arena *arena,
                             struct v3_delete_range_response *out);
-bool v3_txn_answer(const struct ms_op_result *result, struct v3_arena *arena,
+bool v3_txn_build_response(const struct ms_op_result *result, struct v3_arena *arena,
                    struct v3_txn_response *out);
 
 #endif

@@ -11,7 +11,7 @@
 
 /* All that an answer may be; one of them is set. */
 struct reflected {
-    struct v3_reflection_response answer;
+    struct v3_reflection_response response;
     struct v3_reflected_files files;
     struct v3_reflected_extensions extensions;
     struct v3_reflected_services services;
@@ -23,8 +23,8 @@ static void show_error(struct reflected *reflected, enum v3_code code, const cha
 {
     reflected->error =
         (struct v3_reflection_error){.error_code = code, .error_message = v3_text(text)};
-    reflected->answer.which = V3_REFLECTION_ERROR;
-    reflected->answer.error_response = &reflected->error;
+    reflected->response.which = V3_REFLECTION_ERROR;
+    reflected->response.error_response = &reflected->error;
 }
 
 /* Adds the file as protobuf has it. False: the arena is full. */
@@ -60,8 +60,8 @@ static bool show_file(const struct v3_file *file, struct v3_arena *arena,
         return true;
     }
     reflected->files.file_descriptor_proto.items = reflected->texts;
-    reflected->answer.which = V3_REFLECTED_FILES;
-    reflected->answer.file_descriptor_response = &reflected->files;
+    reflected->response.which = V3_REFLECTED_FILES;
+    reflected->response.file_descriptor_response = &reflected->files;
     has_room = add_file(file, arena, reflected);
     for (size_t i = 0; has_room && file->dependencies[i] != NULL; i++) {
         has_room = add_file(v3_file_by_name(v3_text(file->dependencies[i])), arena, reflected);
@@ -76,8 +76,8 @@ static bool show_services(struct v3_arena *arena, struct reflected *reflected)
 
     reflected->services.service.items = services.items;
     reflected->services.service.count = services.count;
-    reflected->answer.which = V3_REFLECTED_SERVICES;
-    reflected->answer.list_services_response = &reflected->services;
+    reflected->response.which = V3_REFLECTED_SERVICES;
+    reflected->response.list_services_response = &reflected->services;
     return has_room;
 }
 
@@ -89,16 +89,16 @@ static void show_extensions(struct v3_span type, struct reflected *reflected)
         return;
     }
     reflected->extensions.base_type_name = type;
-    reflected->answer.which = V3_REFLECTED_EXTENSIONS;
-    reflected->answer.all_extension_numbers_response = &reflected->extensions;
+    reflected->response.which = V3_REFLECTED_EXTENSIONS;
+    reflected->response.all_extension_numbers_response = &reflected->extensions;
 }
 
 /* False: the arena is full. */
 static bool reflect(struct v3_reflection_request *request, struct v3_arena *arena,
                     struct reflected *reflected)
 {
-    reflected->answer.valid_host = request->host;
-    reflected->answer.original_request = request;
+    reflected->response.valid_host = request->host;
+    reflected->response.original_request = request;
     switch (request->which) {
     case V3_REFLECT_FILE:
         return show_file(v3_file_by_name(request->file_by_filename), arena, reflected);
@@ -124,7 +124,7 @@ void v3_reflection_info(struct rpc *rpc)
     struct reflected reflected = {0};
 
     if (reflect(&request, &rpc->arena, &reflected)) {
-        rpc_answer(rpc, &reflected.answer);
+        rpc_respond(rpc, &reflected.response);
     } else {
         rpc_refuse(rpc, V3_ERROR_BUSY);
     }

@@ -55,9 +55,9 @@ static struct v3_span write_message(const struct reply *reply, const struct arou
     return (struct v3_span){.data = text, .len_bytes = before_bytes + len_bytes + behind_bytes};
 }
 
-static struct answer answer_of(int status, enum answer_type type, struct v3_span body)
+static struct response response_of(int status, enum response_type type, struct v3_span body)
 {
-    return (struct answer){.status = status,
+    return (struct response){.status = status,
                            .type = type,
                            .body = body.data,
                            .body_bytes = body.len_bytes,
@@ -89,27 +89,27 @@ static const char *escape(const struct reply *reply, const char *text)
 }
 
 static void add_trailers(const struct reply *reply, enum v3_code code, const char *text,
-                         struct answer *answer)
+                         struct response *response)
 {
-    static const struct answer_trailer fine = {.name = "grpc-status", .value = "0"};
-    struct answer_trailer *trailers;
+    static const struct response_trailer fine = {.name = "grpc-status", .value = "0"};
+    struct response_trailer *trailers;
     char *number;
 
     if (code == V3_OK) {
-        answer->trailers = &fine;
-        answer->trailer_count = 1;
+        response->trailers = &fine;
+        response->trailer_count = 1;
         return;
     }
     trailers = http_alloc(reply->exchange, TRAILERS_MAX * sizeof(*trailers));
     number = http_alloc(reply->exchange, 4);
     (void)snprintf(number, 4, "%d", (int)code);
-    trailers[0] = (struct answer_trailer){.name = "grpc-status", .value = number};
-    trailers[1] = (struct answer_trailer){.name = "grpc-message", .value = escape(reply, text)};
-    answer->trailers = trailers;
-    answer->trailer_count = 2;
+    trailers[0] = (struct response_trailer){.name = "grpc-status", .value = number};
+    trailers[1] = (struct response_trailer){.name = "grpc-message", .value = escape(reply, text)};
+    response->trailers = trailers;
+    response->trailer_count = 2;
     if (reply->names_encodings) {
-        trailers[answer->trailer_count++] =
-            (struct answer_trailer){.name = "grpc-accept-encoding", .value = "identity,gzip"};
+        trailers[response->trailer_count++] =
+            (struct response_trailer){.name = "grpc-accept-encoding", .value = "identity,gzip"};
     }
 }
 
@@ -120,10 +120,10 @@ static void *take_if_room(struct http_exchange exchange, size_t size_bytes)
     return http_has_room(exchange, size_bytes) ? http_alloc(exchange, size_bytes) : NULL;
 }
 
-bool reply_message(const struct reply *reply, const void *message, struct answer *out)
+bool reply_message(const struct reply *reply, const void *message, struct response *out)
 {
     const struct v3_span body =
-        write_message(reply, &nothing, reply->call->answer, message, take_if_room);
+        write_message(reply, &nothing, reply->call->response, message, take_if_room);
 
     if (body.data == NULL) {
         return false;
@@ -143,21 +143,21 @@ static void *take_piece(struct http_exchange exchange, size_t size_bytes)
 void reply_send(const struct reply *reply, const void *message)
 {
     static const struct around result = {"{\"result\":", "}\n"};
-    const struct answer head = reply_head(reply);
+    const struct response head = reply_head(reply);
     const struct v3_span piece =
-        write_message(reply, &result, reply->call->answer, message, take_piece);
+        write_message(reply, &result, reply->call->response, message, take_piece);
 
     http_send_piece(reply->exchange, &head, (void *)piece.data, piece.len_bytes);
 }
 
-struct answer reply_head(const struct reply *reply)
+struct response reply_head(const struct reply *reply)
 {
-    return answer_of(200, reply_is_grpc(reply) ? ANSWER_GRPC : ANSWER_JSON, (struct v3_span){0});
+    return response_of(200, reply_is_grpc(reply) ? RESPONSE_GRPC : RESPONSE_JSON, (struct v3_span){0});
 }
 
-struct answer reply_end(const struct reply *reply, enum v3_code code, const char *text)
+struct response reply_end(const struct reply *reply, enum v3_code code, const char *text)
 {
-    struct answer end = reply_head(reply);
+    struct response end = reply_head(reply);
 
     if (reply_is_grpc(reply)) {
         add_trailers(reply, code, text, &end);
@@ -172,7 +172,7 @@ struct v3_span reply_error_piece(const struct reply *reply, enum v3_code code, c
     const struct v3_stream_error error = {.grpc_code = code,
                                           .http_code = (uint32_t)status,
                                           .message = v3_text(text),
-                                          .http_status = v3_text(answer_reason(status)),
+                                          .http_status = v3_text(response_reason_phrase(status)),
                                           .code = code};
 
     if (reply_is_grpc(reply)) {
@@ -181,7 +181,7 @@ struct v3_span reply_error_piece(const struct reply *reply, enum v3_code code, c
     return write_message(reply, &around, &v3_stream_error_type, &error, http_alloc);
 }
 
-struct answer reply_error(const struct reply *reply, enum v3_code code, const char *text)
+struct response reply_error(const struct reply *reply, enum v3_code code, const char *text)
 {
     const struct v3_gateway_error error = {
         .error = v3_text(text), .message = v3_text(text), .code = code};
@@ -190,8 +190,8 @@ struct answer reply_error(const struct reply *reply, enum v3_code code, const ch
         return reply_end(reply, code, text);
     }
     if (reply->call->streams != V3_STREAMS_NOTHING) {
-        return answer_of(v3_http_status(code), ANSWER_JSON, reply_error_piece(reply, code, text));
+        return response_of(v3_http_status(code), RESPONSE_JSON, reply_error_piece(reply, code, text));
     }
-    return answer_of(v3_http_status(code), ANSWER_JSON,
+    return response_of(v3_http_status(code), RESPONSE_JSON,
                      write_message(reply, &nothing, &v3_gateway_error_type, &error, http_alloc));
 }

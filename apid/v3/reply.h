@@ -32,21 +32,21 @@ struct reply {
 bool reply_is_grpc(const struct reply *reply);
 
 /* The whole answer to a call. False: too many answers wait for their clients. */
-bool reply_message(const struct reply *reply, const void *message, struct answer *out);
+bool reply_message(const struct reply *reply, const void *message, struct response *out);
 
 /* Sends a piece of a stream. */
 void reply_send(const struct reply *reply, const void *message);
 
 /* What goes out in front of the first piece. */
-struct answer reply_head(const struct reply *reply);
+struct response reply_head(const struct reply *reply);
 
 /* The end of a stream behind the pieces. */
-struct answer reply_end(const struct reply *reply, enum v3_code code, const char *text);
+struct response reply_end(const struct reply *reply, enum v3_code code, const char *text);
 
 /* JSON has no trailers: an error behind pieces is another one. Empty with gRPC. */
 struct v3_span reply_error_piece(const struct reply *reply, enum v3_code code, const char *text);
 
 /* An error before anything else was said. */
-struct answer reply_error(const struct reply *reply, enum v3_code code, const char *text);
+struct response reply_error(const struct reply *reply, enum v3_code code, const char *text);
 
 #endif

@@ -16,7 +16,7 @@
  */
 #define REQUEST_ROOM(body_bytes) ((body_bytes) + ((size_t)1 << 20))
 /* And an answer, for the struct that stands for each key. */
-#define ANSWER_ROOM ((size_t)MS_READ_BODY_MAX)
+#define RESPONSE_ARENA_BYTES ((size_t)MS_READ_BODY_MAX)
 /* And a message beside its value. */
 #define MESSAGE_SLACK_BYTES ((size_t)512 << 10)
 
@@ -59,7 +59,7 @@ static void serve(struct rpc *rpc)
     } else if (raft->leader == 0 && rpc_wants_leader(rpc)) {
         rpc_refuse(rpc, V3_ERROR_NO_LEADER);
     } else {
-        rpc->arena.limit_bytes = ANSWER_ROOM;
+        rpc->arena.limit_bytes = RESPONSE_ARENA_BYTES;
         rpc->handler(rpc);
     }
 }
@@ -207,15 +207,15 @@ void rpc_done(struct rpc *rpc)
     rpc_go_on(rpc);
 }
 
-void rpc_answer(struct rpc *rpc, const void *message)
+void rpc_respond(struct rpc *rpc, const void *message)
 {
-    struct answer answer;
+    struct response response;
 
     if (rpc->reply.call->streams != V3_STREAMS_NOTHING) {
         rpc_send(rpc, message);
         rpc_done(rpc);
-    } else if (reply_message(&rpc->reply, message, &answer)) {
-        rpc_finish(rpc, V3_OK, &answer);
+    } else if (reply_message(&rpc->reply, message, &response)) {
+        rpc_finish(rpc, V3_OK, &response);
     } else {
         rpc_refuse(rpc, V3_ERROR_BUSY);
     }

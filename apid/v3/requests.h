@@ -22,7 +22,7 @@ void requests_resume(struct v3 *v3);
 /* ---- for services; the call may be over after each ------------------------------------------- */
 
 /* Answers the request with the struct of call->answer. A stream goes on to its next request. */
-void rpc_answer(struct rpc *rpc, const void *answer);
+void rpc_respond(struct rpc *rpc, const void *response);
 
 /* A request of a stream needs no answer, or no other one: the next is taken. */
 void rpc_done(struct rpc *rpc);

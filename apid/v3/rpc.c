@@ -84,7 +84,7 @@ void rpc_release(struct rpc *rpc)
     free(rpc->inbox);
 }
 
-void rpc_finish(struct rpc *rpc, enum v3_code code, const struct answer *answer)
+void rpc_finish(struct rpc *rpc, enum v3_code code, const struct response *response)
 {
     const enum ms_route route = route_of(rpc);
     const struct http_exchange exchange = rpc->reply.exchange;
@@ -97,31 +97,31 @@ void rpc_finish(struct rpc *rpc, enum v3_code code, const struct answer *answer)
     }
     rpc_release(rpc);
     if (has_sent) {
-        http_end(exchange, answer);
+        http_end(exchange, response);
     } else {
-        http_answer(exchange, answer);
+        http_respond(exchange, response);
     }
 }
 
 void rpc_end(struct rpc *rpc, enum v3_code code, const char *text)
 {
     const struct reply *reply = &rpc->reply;
-    struct answer answer;
+    struct response response;
 
     if (code == V3_OK) {
-        answer = reply_end(reply, code, text);
+        response = reply_end(reply, code, text);
     } else if (rpc->has_sent) {
-        const struct answer head = reply_head(reply);
+        const struct response head = reply_head(reply);
         const struct v3_span piece = reply_error_piece(reply, code, text);
 
         if (piece.len_bytes > 0) {
             http_send(reply->exchange, &head, piece.data, piece.len_bytes);
         }
-        answer = reply_end(reply, code, text);
+        response = reply_end(reply, code, text);
     } else {
-        answer = reply_error(reply, code, text);
+        response = reply_error(reply, code, text);
     }
-    rpc_finish(rpc, code, &answer);
+    rpc_finish(rpc, code, &response);
 }
 
 void rpc_refuse(struct rpc *rpc, enum v3_error error)

@@ -107,7 +107,7 @@ void rpc_refuse(struct rpc *rpc, enum v3_error error);
 void rpc_end(struct rpc *rpc, enum v3_code code, const char *text);
 
 /* Sends one of several answers to the same request. */
-void rpc_send(struct rpc *rpc, const void *answer);
+void rpc_send(struct rpc *rpc, const void *response);
 
 /*
  * Whether the client wants an error rather than to wait for a leader, or to listen to a member that
@@ -149,6 +149,6 @@ void rpc_release_request(struct rpc *rpc);
 void rpc_release(struct rpc *rpc);
 
 /* Ends the call with answer: the whole of it, or what follows the pieces that were sent. */
-void rpc_finish(struct rpc *rpc, enum v3_code code, const struct answer *answer);
+void rpc_finish(struct rpc *rpc, enum v3_code code, const struct response *response);
 
 #endif

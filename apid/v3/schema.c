@@ -66,10 +66,10 @@ const struct v3_enumeration *const v3_enumerations[] = {
 };
 
 const struct v3_call v3_calls[V3_CALL_COUNT] = {
-#define CALL(id_, service, name, request_, answer_, streams_, path, other_path)         \
+#define CALL(id_, service, name, request_, response_, streams_, path, other_path)         \
     {.id = V3_CALL_##id_, .streams = V3_STREAMS_##streams_,                             \
      .grpc_path = "/" service "/" name, .json_paths = {path, other_path},               \
-     .request = &v3_##request_##_type, .answer = &v3_##answer_##_type},
+     .request = &v3_##request_##_type, .response = &v3_##response_##_type},
 #include "apid/v3/calls.def"
 };
 /* clang-format on */

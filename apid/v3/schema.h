@@ -82,7 +82,7 @@ enum v3_call_id {
 
 enum v3_streams {
     V3_STREAMS_NOTHING, /* one request, one answer */
-    V3_STREAMS_ANSWERS,
+    V3_STREAMS_SERVER,
     V3_STREAMS_BOTH,
 };
 
@@ -92,7 +92,7 @@ struct v3_call {
     const char *grpc_path;     /* "/etcdserverpb.KV/Put" */
     const char *json_paths[2]; /* without the version in front: "/kv/put"; NULL: none */
     const struct v3_type *request;
-    const struct v3_type *answer;
+    const struct v3_type *response;
 };
 
 /* By id. */

@@ -25,7 +25,7 @@ static void end(struct rpc *rpc)
 
 static void on_piece(struct rpc *rpc, const struct store_result *result)
 {
-    const struct v3_snapshot_response answer = {
+    const struct v3_snapshot_response response = {
         .remaining_bytes = result->left_bytes,
         .blob = {.data = result->body, .len_bytes = result->body_bytes},
         .version = V3_TEXT(REST_ETCD_VERSION),
@@ -37,13 +37,13 @@ static void on_piece(struct rpc *rpc, const struct store_result *result)
         return;
     }
     download->is_whole = result->left_bytes == 0;
-    rpc_send(rpc, &answer);
+    rpc_send(rpc, &response);
 }
 
 static void send_sum(struct rpc *rpc)
 {
     const struct download *download = rpc->state;
-    struct v3_snapshot_response answer = {.version = V3_TEXT(REST_ETCD_VERSION)};
+    struct v3_snapshot_response response = {.version = V3_TEXT(REST_ETCD_VERSION)};
     uint8_t sum[EVP_MAX_MD_SIZE];
     unsigned sum_bytes;
 
@@ -51,8 +51,8 @@ static void send_sum(struct rpc *rpc)
         rpc_refuse(rpc, V3_ERROR_FAILED);
         return;
     }
-    answer.blob = (struct v3_span){.data = sum, .len_bytes = sum_bytes};
-    rpc_answer(rpc, &answer);
+    response.blob = (struct v3_span){.data = sum, .len_bytes = sum_bytes};
+    rpc_respond(rpc, &response);
 }
 
 static void go_on(struct rpc *rpc)

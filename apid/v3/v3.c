@@ -106,18 +106,18 @@ bool v3_wants_stream(const struct request_input *input)
 }
 
 /* Answers a request that never becomes a call: in plain text, as etcd does. */
-static void answer_plainly(struct http_exchange exchange, int status, const char *text)
+static void respond_plain_text(struct http_exchange exchange, int status, const char *text)
 {
-    const struct answer answer = {
+    const struct response response = {
         .status = status,
-        .type = text[0] != '\0' ? ANSWER_TEXT : ANSWER_EMPTY,
+        .type = text[0] != '\0' ? RESPONSE_TEXT : RESPONSE_EMPTY,
         .body = text,
         .body_bytes = strlen(text),
         .body_stays = true,
         .allow = status == 405 ? "POST" : NULL,
     };
 
-    http_answer(exchange, &answer);
+    http_respond(exchange, &response);
 }
 
 static void on_grpc(struct v3 *v3, struct http_exchange exchange, const struct request_input *input)
@@ -127,7 +127,7 @@ static void on_grpc(struct v3 *v3, struct http_exchange exchange, const struct r
     const struct reply reply = {
         .exchange = exchange, .call = call != NULL ? call : &none, .codec = &v3_proto};
     enum v3_error error = V3_ERROR_NONE;
-    struct answer answer;
+    struct response response;
 
     if (call == NULL) {
         error = V3_ERROR_NO_CALL;
@@ -138,8 +138,8 @@ static void on_grpc(struct v3 *v3, struct http_exchange exchange, const struct r
         requests_begin(v3, &reply, handlers[reply.call->id], input);
         return;
     }
-    answer = reply_error(&reply, v3_error_code(error), v3_error_text(error));
-    http_answer(exchange, &answer);
+    response = reply_error(&reply, v3_error_code(error), v3_error_text(error));
+    http_respond(exchange, &response);
 }
 
 static void on_json(struct v3 *v3, struct http_exchange exchange, const struct request_input *input)
@@ -151,15 +151,15 @@ static void on_json(struct v3 *v3, struct http_exchange exchange, const struct r
         .exchange = exchange, .call = v3_call_by_json(target->data, path_bytes), .codec = &v3_json};
 
     if (input->framing != FRAMING_SOUND) {
-        answer_plainly(exchange, 400, "Bad Request\n");
+        respond_plain_text(exchange, 400, "Bad Request\n");
     } else if (reply.call == NULL) {
-        answer_plainly(exchange, 404, "Not Found\n");
+        respond_plain_text(exchange, 404, "Not Found\n");
     } else if (is_text(&input->method, "OPTIONS")) {
-        answer_plainly(exchange, 200, "");
+        respond_plain_text(exchange, 200, "");
     } else if (!is_text(&input->method, "POST")) {
-        answer_plainly(exchange, 405, "Method Not Allowed\n");
+        respond_plain_text(exchange, 405, "Method Not Allowed\n");
     } else if (input->is_too_large) {
-        answer_plainly(exchange, 413, "Request Entity Too Large\n");
+        respond_plain_text(exchange, 413, "Request Entity Too Large\n");
     } else {
         requests_begin(v3, &reply, handlers[reply.call->id], input);
     }

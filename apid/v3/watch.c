@@ -55,20 +55,20 @@ static bool show_event(struct v3_arena *arena, const struct watch_message *messa
 static void on_events(void *ctx, const struct watch_message *message)
 {
     struct watcher *watcher = ctx;
-    struct v3_watch_response answer = {.watch_id = message->id, .fragment = message->is_fragment};
+    struct v3_watch_response response = {.watch_id = message->id, .fragment = message->is_fragment};
     struct v3_arena arena;
     bool has_room;
 
     v3_arena_init(&arena, MESSAGE_ROOM);
-    answer.events.items = v3_arena_take(&arena, message->count * sizeof(struct v3_event));
-    answer.events.count = message->count;
-    has_room = answer.events.items != NULL;
+    response.events.items = v3_arena_take(&arena, message->count * sizeof(struct v3_event));
+    response.events.count = message->count;
+    has_room = response.events.items != NULL;
     for (size_t i = 0; i < message->count && has_room; i++) {
-        has_room = show_event(&arena, message, i, &answer.events.items[i]);
+        has_room = show_event(&arena, message, i, &response.events.items[i]);
     }
     if (has_room) {
-        answer.header = rpc_header(watcher->rpc, message->revision);
-        rpc_send(watcher->rpc, &answer);
+        response.header = rpc_header(watcher->rpc, message->revision);
+        rpc_send(watcher->rpc, &response);
     } else {
         rpc_refuse(watcher->rpc, V3_ERROR_BUSY);
     }
@@ -78,21 +78,21 @@ static void on_events(void *ctx, const struct watch_message *message)
 static void on_compacted(void *ctx, int64_t id, uint64_t compact_revision)
 {
     struct watcher *watcher = ctx;
-    const struct v3_watch_response answer = {.header = rpc_header(watcher->rpc, 0),
+    const struct v3_watch_response response = {.header = rpc_header(watcher->rpc, 0),
                                              .watch_id = id,
                                              .canceled = true,
                                              .compact_revision = (int64_t)compact_revision};
 
-    rpc_send(watcher->rpc, &answer);
+    rpc_send(watcher->rpc, &response);
 }
 
 static void on_progress(void *ctx, int64_t id, uint64_t revision)
 {
     struct watcher *watcher = ctx;
-    const struct v3_watch_response answer = {.header = rpc_header(watcher->rpc, revision),
+    const struct v3_watch_response response = {.header = rpc_header(watcher->rpc, revision),
                                              .watch_id = id};
 
-    rpc_send(watcher->rpc, &answer);
+    rpc_send(watcher->rpc, &response);
 }
 
 static void on_end(void *ctx, enum watch_end why)
@@ -175,27 +175,27 @@ static void begin(struct watcher *watcher, const struct v3_watch_create_request 
         .id = request->watch_id,
         .flags = flags_of(request) | (takes_any_size(rpc) ? WATCH_BATCH : 0u),
     };
-    struct v3_watch_response answer = {.header = rpc_header(rpc, current), .created = true};
-    int rc = watch_add(&watcher->stream, &wanted, &answer.watch_id);
+    struct v3_watch_response response = {.header = rpc_header(rpc, current), .created = true};
+    int rc = watch_add(&watcher->stream, &wanted, &response.watch_id);
 
     if (rc != MS_OK) {
-        answer.watch_id = WATCH_ALL;
-        answer.canceled = true;
-        answer.cancel_reason = v3_text(reason_of(rc));
+        response.watch_id = WATCH_ALL;
+        response.canceled = true;
+        response.cancel_reason = v3_text(reason_of(rc));
     }
-    rpc_answer(rpc, &answer);
+    rpc_respond(rpc, &response);
 }
 
 static void cancel(struct watcher *watcher, int64_t id)
 {
     struct rpc *rpc = watcher->rpc;
-    const struct v3_watch_response answer = {.header =
+    const struct v3_watch_response response = {.header =
                                                  rpc_header(rpc, watch_revision(rpc->v3->watches)),
                                              .watch_id = id,
                                              .canceled = true};
 
     if (watch_cancel(&watcher->stream, id)) {
-        rpc_send(rpc, &answer);
+        rpc_send(rpc, &response);
     }
     rpc_done(rpc);
 }

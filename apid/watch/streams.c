@@ -130,7 +130,7 @@ static bool has_watch_ahead(struct watch_stream *stream)
     return node != NULL;
 }
 
-static void answer_asking(struct watch_hub *hub)
+static void serve_progress_requests(struct watch_hub *hub)
 {
     struct ms_queue_node *node = ms_queue_first(&hub->asking);
 
@@ -182,7 +182,7 @@ static void tell_progress(struct watch_stream *stream)
 
 void streams_pump(struct watch_hub *hub, struct ms_instant now)
 {
-    answer_asking(hub);
+    serve_progress_requests(hub);
     for (int i = 0; i < WATCH_PACES; i++) {
         struct ms_queue_node *node;
 

@@ -42,7 +42,7 @@ struct read_queue {
     raft_index own_index;
     bool own_waits;
     /* Gets the answers for administrators. */
-    void (*answer_admin)(void *ctx, const struct ms_read_ready *answer);
+    void (*on_admin_response)(void *ctx, const struct ms_read_ready *response);
     void *ctx;
 };
 
@@ -79,7 +79,7 @@ void read_queue_ask_again_after(struct read_queue *queue, struct ms_instant now,
  * The core's answer; goes to all that it covers: the index, or reason if that is not 0, because
  * this node cannot get there.
  */
-void read_queue_answer(struct read_queue *queue, const struct raft_read_state *state,
+void read_queue_complete(struct read_queue *queue, const struct raft_read_state *state,
                        uint32_t reason, struct api_clients *clients);
 
 /* Refuses with NO_LEADER those past their deadline, or all. */

@@ -7,7 +7,7 @@
 #include "raftd/core/core.h"
 
 /* The answer to a MsgApp or MsgSnap. */
-static struct raft_message *answer_append(struct raft *raft, const struct raft_message *message)
+static struct raft_message *push_append_response(struct raft *raft, const struct raft_message *message)
 {
     struct raft_message *response = core_outbox_push(raft, RAFT_MSG_APP_RESP, message->from);
 
@@ -30,7 +30,7 @@ static void reject_append(struct raft *raft, const struct raft_message *message)
     /* What this log has of larger terms than the leader's at that place cannot match. */
     hint = raftlog_find_by_term(&raft->log, message->index < last ? message->index : last,
                                 message->log_term);
-    response = answer_append(raft, message);
+    response = push_append_response(raft, message);
     response->index = message->index;
     response->reject = true;
     response->reject_hint = hint.index;
@@ -45,7 +45,7 @@ static int handle_append(struct raft *raft, const struct raft_message *message)
     raft_index conflict;
 
     if (previous.index < raft->log.committed) {
-        answer_append(raft, message)->index = raft->log.committed;
+        push_append_response(raft, message)->index = raft->log.committed;
         return MS_OK;
     }
     if (!raftlog_match(&raft->log, previous)) {
@@ -62,7 +62,7 @@ static int handle_append(struct raft *raft, const struct raft_message *message)
         raftlog_append(&raft->log, &entries->entries[known], entries->count - known);
     }
     raftlog_commit_to(&raft->log, message->commit < last_new ? message->commit : last_new);
-    answer_append(raft, message)->index = last_new;
+    push_append_response(raft, message)->index = last_new;
     return MS_OK;
 }
 
@@ -134,7 +134,7 @@ static void handle_snapshot(struct raft *raft, const struct raft_message *messag
              restored ? "%lx [commit: %lu] restored snapshot [index: %lu, term: %lu]"
                       : "%lx [commit: %lu] ignored snapshot [index: %lu, term: %lu]",
              raft->id, raft->log.committed, snapshot->index, snapshot->term);
-    answer_append(raft, message)->index = raft->log.committed;
+    push_append_response(raft, message)->index = raft->log.committed;
 }
 
 /* ---- requests for the leader ---- */
@@ -230,7 +230,7 @@ int core_follower_step(struct raft *raft, const struct raft_message *message)
         /* A refusal has no answer: the asking process sees that the leader stays. */
         (void)forward_request(raft, message, "leader transfer");
     } else if (message->type == RAFT_MSG_READ_INDEX_RESP) {
-        core_reads_answer_self(raft, message->read_id, message->index);
+        core_reads_complete_local(raft, message->read_id, message->index);
     } else if (message->type == RAFT_MSG_FORGET_LEADER) {
         forget_leader(raft);
     } else if (message->type == RAFT_MSG_TIMEOUT_NOW) {

@@ -163,7 +163,7 @@ static int send_piece(struct api_backup *backup, struct ms_link *link)
 }
 
 /* Says what is due, if it can be said yet. */
-static int answer(struct api_backup *backup, struct ms_link *link)
+static int respond(struct api_backup *backup, struct ms_link *link)
 {
     const struct ms_backup_read read = {.request = backup->request, .offset = backup->offset};
     int rc = MS_OK;
@@ -180,7 +180,7 @@ static int answer(struct api_backup *backup, struct ms_link *link)
     return rc;
 }
 
-int api_backups_answer_due(struct api_backups *backups, struct ms_link *link)
+int api_backups_send_pending(struct api_backups *backups, struct ms_link *link)
 {
     int rc = MS_OK;
 
@@ -188,7 +188,7 @@ int api_backups_answer_due(struct api_backups *backups, struct ms_link *link)
         struct api_backup *backup = &backups->list[i];
 
         if (backup->is_wanted && backup->is_due && backup->instance == link->info.peer_instance) {
-            rc = answer(backup, link);
+            rc = respond(backup, link);
         }
     }
     return rc;
@@ -222,6 +222,6 @@ int api_backups_handle(struct api_backups *backups, const struct ms_ipc_message 
     }
     backup->offset = read.offset;
     backup->is_due = true;
-    rc = answer(backup, link);
+    rc = respond(backup, link);
     return rc == MS_EAGAIN ? MS_OK : rc; /* it stays due */
 }

@@ -49,7 +49,7 @@ int api_backups_handle(struct api_backups *backups, const struct ms_ipc_message 
                        struct ms_link *link);
 
 /* Sends the pieces that are due on this link. MS_EAGAIN: the ring is full; others likewise. */
-int api_backups_answer_due(struct api_backups *backups, struct ms_link *link);
+int api_backups_send_pending(struct api_backups *backups, struct ms_link *link);
 
 /* That apid is gone, or its link. */
 void api_backups_drop(struct api_backups *backups, uint32_t instance);

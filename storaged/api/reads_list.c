@@ -81,7 +81,7 @@ static int fill_page(struct api_reads *reads, const struct ms_scan *range, struc
     page->needs_bytes = 0;
     looked->budget = API_READS_PAGE_KEYS;
     *status = engine_page(reads->engine, range, looked, add_entry, page, &err);
-    return is_answer(*status) ? MS_OK : engine_failed(reads, *status, &err);
+    return is_client_status(*status) ? MS_OK : engine_failed(reads, *status, &err);
 }
 
 /* Cuts the message that was begun to what is in it, and publishes it. */

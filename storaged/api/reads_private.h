@@ -18,7 +18,7 @@ static inline int engine_failed(struct api_reads *reads, int rc, const struct ms
 }
 
 /* Those are the asker's business. */
-static inline bool is_answer(int rc)
+static inline bool is_client_status(int rc)
 {
     return rc == MS_OK || rc == MS_ENOENT || rc == MS_ECOMPACTED || rc == MS_EINVAL;
 }

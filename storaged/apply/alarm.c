@@ -82,7 +82,7 @@ static int store(struct apply_step *step)
 
 /* ---- the command ---------------------------------------------------------------------------- */
 
-static int answer(struct apply_step *step, const uint8_t *encoded, size_t len_bytes)
+static int set_result_body(struct apply_step *step, const uint8_t *encoded, size_t len_bytes)
 {
     struct ms_result_writer *bodies = &step->apply->bodies;
     int rc;
@@ -96,12 +96,12 @@ static int answer(struct apply_step *step, const uint8_t *encoded, size_t len_by
     return MS_OK;
 }
 
-static int answer_one(struct apply_step *step)
+static int return_command_alarm(struct apply_step *step)
 {
     uint8_t encoded[MS_ALARM_BYTES];
 
     ms_alarm_encode(&step->command->alarm, encoded);
-    return answer(step, encoded, sizeof(encoded));
+    return set_result_body(step, encoded, sizeof(encoded));
 }
 
 /* Where the alarm of the command stands, or would. */
@@ -129,14 +129,14 @@ static int activate(struct apply_step *step)
         return MS_OK;
     }
     if (at == MS_ALARMS_MAX) {
-        step->answer.code = MS_RESULT_TOO_MANY_ALARMS;
+        step->outcome.code = MS_RESULT_TOO_MANY_ALARMS;
         return MS_OK;
     }
     if (at == alarms->count) {
         alarms->items[alarms->count++] = step->command->alarm;
         rc = store(step);
     }
-    return rc == MS_OK ? answer_one(step) : rc;
+    return rc == MS_OK ? return_command_alarm(step) : rc;
 }
 
 /* One that is not active is answered by nothing. */
@@ -153,7 +153,7 @@ static int deactivate(struct apply_step *step)
     memmove(&alarms->items[at], &alarms->items[at + 1],
             (alarms->count - at) * sizeof(alarms->items[0]));
     rc = store(step);
-    return rc == MS_OK ? answer_one(step) : rc;
+    return rc == MS_OK ? return_command_alarm(step) : rc;
 }
 
 int apply_alarm_command(struct apply_step *step)
@@ -162,7 +162,7 @@ int apply_alarm_command(struct apply_step *step)
 
     switch (step->command->alarm_action) {
     case MS_ALARM_GET:
-        return answer(step, encoded,
+        return set_result_body(step, encoded,
                       encode(&step->apply->alarms, step->command->alarm.kind, encoded));
     case MS_ALARM_ACTIVATE:
         return activate(step);
@@ -211,8 +211,8 @@ static enum ms_result_code refusal(const struct apply_step *step)
 
 bool apply_alarms_refuse(struct apply_step *step)
 {
-    step->answer.code = step->apply->alarms.kinds == 0 ? MS_RESULT_OK : refusal(step);
-    return step->answer.code != MS_RESULT_OK;
+    step->outcome.code = step->apply->alarms.kinds == 0 ? MS_RESULT_OK : refusal(step);
+    return step->outcome.code != MS_RESULT_OK;
 }
 
 uint32_t apply_alarm_kinds(const struct apply *apply)

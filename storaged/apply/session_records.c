@@ -17,15 +17,15 @@ _Static_assert(MS_RESULT_CODE_MAX < CODE_MASK, "a code must fit into its bits");
 
 /* ---- one answer ---------------------------------------------------------------------------- */
 
-uint64_t session_slot_encode(struct answer answer)
+uint64_t session_slot_encode(struct op_outcome outcome)
 {
-    assert(answer.revision <= SESSIONS_REVISION_MAX);
-    return answer.revision << 8 | (uint64_t)answer.flags << CODE_BITS | ((uint64_t)answer.code + 1);
+    assert(outcome.revision <= SESSIONS_REVISION_MAX);
+    return outcome.revision << 8 | (uint64_t)outcome.flags << CODE_BITS | ((uint64_t)outcome.code + 1);
 }
 
-struct answer session_slot_decode(uint64_t slot)
+struct op_outcome session_slot_decode(uint64_t slot)
 {
-    return (struct answer){.revision = slot >> 8,
+    return (struct op_outcome){.revision = slot >> 8,
                            .code = (enum ms_result_code)((slot & CODE_MASK) - 1),
                            .flags = (unsigned)(slot & 0xff) >> CODE_BITS};
 }
@@ -39,7 +39,7 @@ static bool slot_is_valid(uint64_t slot)
 
 static bool has_body(uint64_t slot)
 {
-    return slot != 0 && (session_slot_decode(slot).flags & ANSWER_KEPT) != 0;
+    return slot != 0 && (session_slot_decode(slot).flags & OUTCOME_BODY_STORED) != 0;
 }
 
 /* ---- names --------------------------------------------------------------------------------- */
@@ -118,10 +118,10 @@ int session_body_keep(struct session *session, struct session_chunk *chunk, stru
     }
     if (entry->body_bytes > SESSIONS_BODY_MAX ||
         session->body_bytes + entry->body_bytes > SESSIONS_BODIES_BYTES_MAX) {
-        *flags |= ANSWER_LONG;
+        *flags |= OUTCOME_BODY_OMITTED;
         return MS_OK;
     }
-    *flags |= ANSWER_KEPT;
+    *flags |= OUTCOME_BODY_STORED;
     session->body_bytes += entry->body_bytes;
     chunk->body_bytes += entry->body_bytes;
     encode_name(ENGINE_RECORD_BODY, entry->id.origin, entry->id.seq, name);

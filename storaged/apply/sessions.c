@@ -142,7 +142,7 @@ void sessions_destroy(struct sessions *sessions)
 }
 
 enum sessions_verdict sessions_find(const struct sessions *sessions, struct ms_op_id id,
-                                    struct answer *out)
+                                    struct op_outcome *out)
 {
     const struct session *session = sessions_of(sessions, id.origin);
     const struct session_chunk *chunk;
@@ -164,7 +164,7 @@ enum sessions_verdict sessions_find(const struct sessions *sessions, struct ms_o
 }
 
 bool sessions_next(const struct sessions *sessions, uint64_t origin, uint64_t from_seq,
-                   uint64_t *seq, struct answer *out)
+                   uint64_t *seq, struct op_outcome *out)
 {
     const struct session *session = sessions_of(sessions, origin);
     uint64_t at = from_seq;
@@ -231,7 +231,7 @@ int sessions_record(struct sessions *sessions, struct engine *engine,
 {
     uint64_t number = entry->id.seq / SESSIONS_CHUNK;
     uint64_t watermark = entry->ack_seq < entry->id.seq ? entry->ack_seq : entry->id.seq;
-    struct answer answer = entry->answer;
+    struct op_outcome outcome = entry->outcome;
     struct session *session = NULL;
     struct session_chunk *chunk = NULL;
     int rc = make_place(sessions, entry, &session, &chunk, err);
@@ -261,9 +261,9 @@ int sessions_record(struct sessions *sessions, struct engine *engine,
     chunk->last_index = entry->log_index;
     chunk->watermark = session->watermark;
     if (rc == MS_OK) {
-        rc = session_body_keep(session, chunk, engine, entry, &answer.flags, err);
+        rc = session_body_keep(session, chunk, engine, entry, &outcome.flags, err);
     }
-    chunk->slots[entry->id.seq % SESSIONS_CHUNK] = session_slot_encode(answer);
+    chunk->slots[entry->id.seq % SESSIONS_CHUNK] = session_slot_encode(outcome);
     if (!chunk->dirty) {
         chunk->dirty = true;
         note_change(sessions, session->origin, number);

@@ -67,13 +67,13 @@
 
 struct sessions;
 
-enum answer_flag {
-    ANSWER_KEPT = 1,  /* there is a body, and it is kept */
-    ANSWER_LONG = 2,  /* there was one, and it is not */
-    ANSWER_WROTE = 4, /* the operation made the revision */
+enum op_outcome_flag {
+    OUTCOME_BODY_STORED = 1,  /* there is a body, and it is kept */
+    OUTCOME_BODY_OMITTED = 2,  /* there was one, and it is not */
+    OUTCOME_WROTE = 4, /* the operation made the revision */
 };
 
-struct answer {
+struct op_outcome {
     uint64_t revision;
     enum ms_result_code code;
     unsigned flags;
@@ -84,7 +84,7 @@ struct sessions_entry {
     struct ms_op_id id;
     uint64_t ack_seq;     /* the origin has got every answer below it */
     raft_index log_index; /* of the entry */
-    struct answer answer; /* as found for a repeated one; else without ANSWER_KEPT and _LONG */
+    struct op_outcome outcome; /* as found for a repeated one; else without ANSWER_KEPT and _LONG */
     const uint8_t *body;  /* of a new one; borrowed */
     size_t body_bytes;
 };
@@ -104,13 +104,13 @@ int sessions_load(struct sessions *sessions, struct engine *engine, struct ms_er
 
 /* Changes nothing. *out is set for SESSIONS_KNOWN only. */
 enum sessions_verdict sessions_find(const struct sessions *sessions, struct ms_op_id id,
-                                    struct answer *out);
+                                    struct op_outcome *out);
 
 /*
  * The first answer of the origin for a seq of at least from_seq that is kept. False: there is none.
  */
 bool sessions_next(const struct sessions *sessions, uint64_t origin, uint64_t from_seq,
-                   uint64_t *seq, struct answer *out);
+                   uint64_t *seq, struct op_outcome *out);
 
 /*
  * Records what an operation was answered (or was answered before, for a repeated one), and what the

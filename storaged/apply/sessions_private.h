@@ -68,8 +68,8 @@ static inline struct session_chunk *session_chunk(const struct session *session,
 
 /* ---- session_records ---- */
 
-uint64_t session_slot_encode(struct answer answer);
-struct answer session_slot_decode(uint64_t slot);
+uint64_t session_slot_encode(struct op_outcome outcome);
+struct op_outcome session_slot_decode(uint64_t slot);
 
 /* Keeps the body of a new answer, if it may be kept; *flags says what became of it. */
 int session_body_keep(struct session *session, struct session_chunk *chunk, struct engine *engine,

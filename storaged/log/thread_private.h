@@ -38,7 +38,7 @@ struct log_thread {
     size_t staged_bytes;
     uint64_t staged_seq;  /* of the last message staged whole */
     uint64_t durable_seq; /* of the last one that is durable */
-    uint64_t answered_seq;
+    uint64_t acked_seq;
     enum ms_log_room room;
     struct ms_log_space space;      /* what that and the pace mean for raftd */
     struct ms_log_space said_space; /* on the present link */

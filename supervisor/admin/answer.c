@@ -7,26 +7,26 @@
 
 static char *join(const char *start, const char *text, const char *remarks)
 {
-    char *answer = NULL;
+    char *response = NULL;
 
-    if (asprintf(&answer, "%s%s%s%s\n\n", start, text, remarks[0] != '\0' ? "; " : "", remarks) <
+    if (asprintf(&response, "%s%s%s%s\n\n", start, text, remarks[0] != '\0' ? "; " : "", remarks) <
         0) {
         return NULL;
     }
-    for (char *at = answer; at[2] != '\0'; at++) { /* up to the line's end */
+    for (char *at = response; at[2] != '\0'; at++) { /* up to the line's end */
         if (*at < ' ' || *at > '~') {
             *at = '?';
         }
     }
-    return answer;
+    return response;
 }
 
-char *admin_answer_text(const char *text, const char *remarks)
+char *admin_response_text(const char *text, const char *remarks)
 {
     return join("", text, remarks);
 }
 
-char *admin_answer_error(const char *text, const char *remarks)
+char *admin_response_error(const char *text, const char *remarks)
 {
     return join("error: ", text, remarks);
 }

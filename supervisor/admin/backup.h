@@ -22,7 +22,7 @@ int admin_backup_parse(const char *const *arguments, size_t count, struct admin_
 
 /* The answer to the client when the snapshot is taken, or the file written. Heap memory; NULL when
  * there is none. */
-char *admin_backup_answer(const struct admin_request *request,
+char *admin_backup_response(const struct admin_request *request,
                           const struct ms_control_snapshot_taken *taken);
 
 #endif

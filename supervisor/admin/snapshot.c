@@ -106,17 +106,17 @@ static struct client *find_client(const struct admin *admin, enum admin_snapshot
     return client;
 }
 
-void admin_on_read_ready(struct admin *admin, const struct ms_read_ready *answer)
+void admin_on_read_ready(struct admin *admin, const struct ms_read_ready *response)
 {
-    struct client *client = find_client(admin, SNAPSHOT_INDEX, answer->request);
+    struct client *client = find_client(admin, SNAPSHOT_INDEX, response->request);
 
     if (client == NULL) {
         return;
     }
-    if (answer->reason != 0) {
+    if (response->reason != 0) {
         refuse_without_leader(client);
     } else {
-        take_snapshot(client, answer->index);
+        take_snapshot(client, response->index);
     }
 }
 
@@ -155,13 +155,13 @@ void admin_on_storaged_lost(struct admin *admin)
 /* ---- to the client -------------------------------------------------------------------------- */
 
 /* The first byte and the descriptor go together, the rest follows as always. */
-static bool send_first_byte(struct client *client, const char *answer, int fd)
+static bool send_first_byte(struct client *client, const char *response, int fd)
 {
     union {
         struct cmsghdr align;
         uint8_t bytes[CMSG_SPACE(sizeof(int))];
     } room = {.bytes = {0}};
-    struct iovec byte = {.iov_base = (void *)(uintptr_t)answer, .iov_len = 1};
+    struct iovec byte = {.iov_base = (void *)(uintptr_t)response, .iov_len = 1};
     struct msghdr message = {.msg_iov = &byte,
                              .msg_iovlen = 1,
                              .msg_control = room.bytes,
@@ -180,17 +180,17 @@ static bool send_first_byte(struct client *client, const char *answer, int fd)
 static void send_descriptor(struct client *client, const struct ms_control_snapshot_taken *taken,
                             int fd)
 {
-    char *answer = admin_backup_answer(&client->request, taken);
+    char *response = admin_backup_response(&client->request, taken);
 
-    if (answer != NULL) {
-        if (send_first_byte(client, answer, fd)) {
-            memmove(answer, answer + 1, strlen(answer));
+    if (response != NULL) {
+        if (send_first_byte(client, response, fd)) {
+            memmove(response, response + 1, strlen(response));
         } else { /* it reads nothing, or has gone */
-            free(answer);
-            answer = NULL;
+            free(response);
+            response = NULL;
         }
     }
-    admin_reply(client, answer);
+    admin_reply(client, response);
 }
 
 /* ---- into a file ---------------------------------------------------------------------------- */
@@ -223,7 +223,7 @@ static void on_copied(uv_work_t *work, int status)
     ms_handover_take(&copy->handover);
     (void)status; /* it is never taken back once it was queued */
     if (client != NULL && copy->status == MS_OK) {
-        admin_reply(client, admin_backup_answer(&client->request, &copy->taken));
+        admin_reply(client, admin_backup_response(&client->request, &copy->taken));
     } else if (client != NULL) {
         admin_reply_error(client, copy->err.text);
     }
@@ -268,7 +268,7 @@ void admin_on_snapshot_taken(struct admin *admin, const struct ms_control_snapsh
     if (client != NULL && client->request.kind == ADMIN_REQUEST_BACKUP) {
         send_descriptor(client, taken, fd);
     } else if (client != NULL) {
-        admin_reply(client, admin_backup_answer(&client->request, taken));
+        admin_reply(client, admin_backup_response(&client->request, taken));
     }
     (void)close(fd);
 }

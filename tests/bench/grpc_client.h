@@ -29,7 +29,7 @@ struct grpc_bytes {
 /* Frees itself when it is over. */
 struct grpc_call {
     const struct v3_call *kind;
-    void (*on_answer)(struct grpc_call *call, const void *answer);
+    void (*on_response)(struct grpc_call *call, const void *response);
     nghttp2_session *session;
     int32_t id;
     struct grpc_bytes out;
@@ -80,17 +80,17 @@ static inline ssize_t grpc_on_wanted(nghttp2_session *session, int32_t id, uint8
     return (ssize_t)len_bytes;
 }
 
-static inline void grpc_take_answer(struct grpc_call *call, struct v3_span text)
+static inline void grpc_handle_response(struct grpc_call *call, struct v3_span text)
 {
-    const struct v3_type *type = call->kind->answer;
+    const struct v3_type *type = call->kind->response;
     struct v3_arena arena;
-    void *answer;
+    void *response;
 
     v3_arena_init(&arena, SIZE_MAX / 2);
-    answer = v3_arena_take(&arena, type->struct_bytes);
-    grpc_require(answer != NULL && v3_proto.decode(type, &text, &arena, answer, NULL) == MS_OK,
+    response = v3_arena_take(&arena, type->struct_bytes);
+    grpc_require(response != NULL && v3_proto.decode(type, &text, &arena, response, NULL) == MS_OK,
                  "decoding an answer");
-    call->on_answer(call, answer);
+    call->on_response(call, response);
     v3_arena_fini(&arena);
 }
 
@@ -109,7 +109,7 @@ static inline int grpc_on_data(nghttp2_session *session, uint8_t flags, int32_t 
         if (call->in.len_bytes - at - GRPC_FRAME_BYTES < text.len_bytes) {
             break;
         }
-        grpc_take_answer(call, text);
+        grpc_handle_response(call, text);
         at += GRPC_FRAME_BYTES + text.len_bytes;
     }
     grpc_consume(&call->in, at);
@@ -157,7 +157,7 @@ static inline nghttp2_nv grpc_field(const char *name, const char *value)
 }
 
 static inline struct grpc_call *grpc_begin(size_t connection, enum v3_call_id id,
-                                           void (*on_answer)(struct grpc_call *, const void *))
+                                           void (*on_response)(struct grpc_call *, const void *))
 {
     struct grpc_call *call = malloc(sizeof(*call));
     const nghttp2_data_provider provider = {.source.ptr = call, .read_callback = grpc_on_wanted};
@@ -170,7 +170,7 @@ static inline struct grpc_call *grpc_begin(size_t connection, enum v3_call_id id
 
     grpc_require(call != NULL, "an allocation");
     *call = (struct grpc_call){
-        .kind = &v3_calls[id], .on_answer = on_answer, .session = grpc_sessions[connection]};
+        .kind = &v3_calls[id], .on_response = on_response, .session = grpc_sessions[connection]};
     call->id = nghttp2_submit_request(call->session, NULL, fields,
                                       sizeof(fields) / sizeof(fields[0]), &provider, call);
     grpc_require(call->id > 0, "beginning a call");

@@ -70,7 +70,7 @@ static int connect_lane(struct lane *lane, uint16_t port)
 }
 
 /* 1: a whole answer is there, 0: not yet, -1: broken, or not 204. */
-static int take_answer(struct lane *lane)
+static int read_response(struct lane *lane)
 {
     ssize_t got = recv(lane->fd, lane->reply + lane->have, REPLY_BYTES - 1 - lane->have, 0);
 
@@ -94,7 +94,7 @@ int main(int argc, char **argv)
     uint64_t count = argc == 4 ? strtoull(argv[2], NULL, 10) : 0;
     uint64_t connections = argc == 4 ? strtoull(argv[3], NULL, 10) : 0;
     uint64_t sent = 0;
-    uint64_t answered = 0;
+    uint64_t completed = 0;
     struct ms_instant began;
     double seconds;
     int poll_fd;
@@ -119,19 +119,19 @@ int main(int argc, char **argv)
             return 1;
         }
     }
-    while (answered < count) {
+    while (completed < count) {
         struct epoll_event events[EVENTS_MAX];
         int ready = epoll_wait(poll_fd, events, EVENTS_MAX, -1);
 
         for (int i = 0; i < ready; i++) {
             struct lane *lane = events[i].data.ptr;
-            int answer = take_answer(lane);
+            int response = read_response(lane);
 
-            if (answer < 0 || (answer > 0 && sent < count && send_next(lane, sent++, count) != 0)) {
-                (void)fprintf(stderr, "load: failed after %" PRIu64 " keys\n", answered);
+            if (response < 0 || (response > 0 && sent < count && send_next(lane, sent++, count) != 0)) {
+                (void)fprintf(stderr, "load: failed after %" PRIu64 " keys\n", completed);
                 return 1;
             }
-            answered += answer > 0;
+            completed += response > 0;
         }
     }
     seconds = (double)ms_clock_elapsed_ns(began, ms_clock_now()) / 1e9;

@@ -39,7 +39,7 @@ struct run {
     uint64_t gap_ns;
     uint64_t began_ns;
     uint64_t sent;
-    uint64_t answered;
+    uint64_t completed;
     uint64_t random;
     uint32_t *latencies_us;
     struct lane *idle[CONNECTIONS_MAX];
@@ -86,7 +86,7 @@ static int send_due(struct run *run)
 }
 
 /* 1: a whole answer is there, 0: not yet, -1: broken, or not 200. Bodies are short. */
-static int take_answer(struct lane *lane)
+static int read_response(struct lane *lane)
 {
     ssize_t got = recv(lane->fd, lane->reply + lane->have, REPLY_BYTES - 1 - lane->have, 0);
     const char *length;
@@ -132,13 +132,13 @@ static int wait_and_take(struct run *run, int poll_fd)
     ready = epoll_pwait2(poll_fd, events, EVENTS_MAX, &wait, NULL);
     for (int i = 0; i < ready; i++) {
         struct lane *lane = events[i].data.ptr;
-        int answer = take_answer(lane);
+        int response = read_response(lane);
 
-        if (answer < 0) {
+        if (response < 0) {
             return -1;
         }
-        if (answer > 0) {
-            run->latencies_us[run->answered++] =
+        if (response > 0) {
+            run->latencies_us[run->completed++] =
                 (uint32_t)((ms_clock_now().ns - lane->due_ns) / 1000);
             run->idle[run->idle_count++] = lane;
         }
@@ -186,9 +186,9 @@ int main(int argc, char **argv)
         run.idle[run.idle_count++] = &lanes[i];
     }
     run.began_ns = ms_clock_now().ns;
-    while (run.answered < run.count) {
+    while (run.completed < run.count) {
         if (send_due(&run) != 0 || wait_and_take(&run, poll_fd) != 0) {
-            (void)fprintf(stderr, "paced: failed after %" PRIu64 " answers\n", run.answered);
+            (void)fprintf(stderr, "paced: failed after %" PRIu64 " answers\n", run.completed);
             return 1;
         }
     }

@@ -32,7 +32,7 @@ static struct {
 } writes[WRITES_MAX];
 
 static uint64_t count; /* of watches or leases */
-static uint64_t answered;
+static uint64_t completed;
 static uint64_t created;
 static uint64_t delivered; /* writes */
 
@@ -50,13 +50,13 @@ static bool is_due(struct ms_instant began, uint64_t rate, uint64_t sent)
 
 static void on_watch(struct grpc_call *call, const void *message)
 {
-    const struct v3_watch_response *answer = message;
+    const struct v3_watch_response *response = message;
 
     (void)call;
-    grpc_require(!answer->canceled, "a watch");
-    created += answer->created;
-    for (size_t i = 0; i < answer->events.count; i++) {
-        const uint32_t at = ms_be_get_u32(answer->events.items[i].kv->value.data);
+    grpc_require(!response->canceled, "a watch");
+    created += response->created;
+    for (size_t i = 0; i < response->events.count; i++) {
+        const uint32_t at = ms_be_get_u32(response->events.items[i].kv->value.data);
 
         if (++writes[at].deliveries == count) {
             writes[at].delivered = ms_clock_now();
@@ -101,7 +101,7 @@ static void idle(uint64_t streams, uint64_t unused)
 static void on_written(struct grpc_call *call, const void *message)
 {
     (void)call, (void)message;
-    writes[answered++].acknowledged = ms_clock_now();
+    writes[completed++].acknowledged = ms_clock_now();
 }
 
 static int by_size(const void *left, const void *right)
@@ -122,13 +122,13 @@ static void fanout(uint64_t rate, uint64_t seconds)
     create_watches(WATCHES_PER_STREAM, "/watch/one");
     began = ms_clock_now();
     while (seconds_since(began) < (double)seconds && sent < WRITES_MAX) {
-        if (sent == answered && sent - delivered < WRITES_AHEAD && is_due(began, rate, sent)) {
+        if (sent == completed && sent - delivered < WRITES_AHEAD && is_due(began, rate, sent)) {
             ms_be_put_u32(value, sent++);
             grpc_send(grpc_begin(0, V3_CALL_PUT, on_written), &put);
         }
         grpc_turn(1);
     }
-    while (delivered < sent || answered < sent) {
+    while (delivered < sent || completed < sent) {
         grpc_turn(-1);
     }
     for (uint32_t i = 0; i < sent; i++) {
@@ -144,15 +144,15 @@ static void fanout(uint64_t rate, uint64_t seconds)
 static void on_granted(struct grpc_call *call, const void *message)
 {
     (void)call, (void)message;
-    answered++;
+    completed++;
 }
 
 static void grant(uint64_t first, uint64_t ttl_s)
 {
     const struct ms_instant began = ms_clock_now();
 
-    for (uint64_t sent = 0; answered < count; grpc_turn(-1)) {
-        for (; sent < count && sent - answered < UNDER_WAY_MAX; sent++) {
+    for (uint64_t sent = 0; completed < count; grpc_turn(-1)) {
+        for (; sent < count && sent - completed < UNDER_WAY_MAX; sent++) {
             grpc_send(grpc_begin(sent % GRPC_CONNECTIONS, V3_CALL_LEASE_GRANT, on_granted),
                       &(struct v3_lease_grant_request){.id = (int64_t)(first + sent),
                                                        .ttl = (int64_t)ttl_s});
@@ -165,7 +165,7 @@ static void on_renewed(struct grpc_call *call, const void *message)
 {
     (void)call;
     grpc_require(((const struct v3_lease_keep_alive_response *)message)->ttl > 0, "a renewal");
-    answered++;
+    completed++;
 }
 
 static void renew(uint64_t rate, uint64_t seconds)
@@ -177,12 +177,12 @@ static void renew(uint64_t rate, uint64_t seconds)
         calls[i] = grpc_begin(0, V3_CALL_LEASE_KEEP_ALIVE, on_renewed);
     }
     for (uint64_t sent = 0; seconds_since(began) < (double)seconds; grpc_turn(1)) {
-        for (; sent - answered < UNDER_WAY_MAX && is_due(began, rate, sent); sent++) {
+        for (; sent - completed < UNDER_WAY_MAX && is_due(began, rate, sent); sent++) {
             grpc_send(calls[sent % RENEWAL_STREAMS],
                       &(struct v3_lease_keep_alive_request){.id = (int64_t)(1 + sent % count)});
         }
     }
-    printf("{\"per_second\":%.0f}\n", (double)answered / seconds_since(began));
+    printf("{\"per_second\":%.0f}\n", (double)completed / seconds_since(began));
 }
 
 int main(int argc, char **argv)

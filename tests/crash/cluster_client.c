@@ -89,7 +89,7 @@ static struct history_request draw_request(struct session *session)
     return request;
 }
 
-static void note_answer(struct session *session, const struct history_request *request,
+static void handle_response(struct session *session, const struct history_request *request,
                         const struct reply *reply)
 {
     struct cluster_clients *shared = session->client->shared;
@@ -99,7 +99,7 @@ static void note_answer(struct session *session, const struct history_request *r
 
     if (understood) {
         if (request->kind != LIN_GET) {
-            atomic_fetch_add(&shared->answered, 1);
+            atomic_fetch_add(&shared->completed_writes, 1);
         }
         session->revisions[which] = reply->revision;
         return;
@@ -135,7 +135,7 @@ static void *run(void *ctx)
         request = draw_request(&session);
         cluster_client_path(request.key, path, sizeof(path));
         (void)history_ask(&client->history, &session.connection, path, &request, &reply);
-        note_answer(&session, &request, &reply);
+        handle_response(&session, &request, &reply);
         if (test_random_below(&client->random, 100) < WANDER_PERCENT) {
             go_elsewhere(&session);
         }

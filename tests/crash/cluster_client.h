@@ -28,7 +28,7 @@ struct cluster_clients {
     _Atomic bool stopping;
     _Atomic uint64_t generation;            /* of the keys in use */
     _Atomic bool serves[CLUSTER_NODES_MAX]; /* worth asking */
-    _Atomic uint64_t answered;              /* writes, by all */
+    _Atomic uint64_t completed_writes;              /* writes, by all */
     _Atomic uint64_t unanswered;
 };
 

@@ -255,7 +255,7 @@ static bool run(size_t founders, bool mixed, unsigned seconds, uint64_t seed)
     faults_fini(&faults);
     (void)printf("%zu clients: %" PRIu64 " writes answered, %" PRIu64
                  " requests refused or without an answer\n",
-                 count, atomic_load(&clients.answered), atomic_load(&clients.unanswered));
+                 count, atomic_load(&clients.completed_writes), atomic_load(&clients.unanswered));
     read_all(&history);
     good = history_judge(&history);
     wait_until_states_agree();

@@ -16,7 +16,7 @@
 #include "tests/support/check.h"
 
 enum {
-    ANSWER_DEADLINE_MS = 30000,
+    RESPONSE_DEADLINE_MS = 30000,
     REQUEST_BYTES = 4096
 };
 
@@ -25,7 +25,7 @@ void connection_init(struct connection *connection, uint16_t port)
     const struct sockaddr_in address = {
         .sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
 
-    connection_init_at(connection, &address, ANSWER_DEADLINE_MS);
+    connection_init_at(connection, &address, RESPONSE_DEADLINE_MS);
 }
 
 void connection_init_at(struct connection *connection, const struct sockaddr_in *address,
@@ -86,7 +86,7 @@ static const char *header_value(const char *head, const char *name)
 }
 
 /* Reads one answer; 0, or the errno of what went wrong (0-length read: ECONNRESET). */
-static int read_answer(struct connection *connection, struct reply *reply)
+static int read_response(struct connection *connection, struct reply *reply)
 {
     char *buffer = connection->buffer;
     size_t have = 0;
@@ -124,7 +124,7 @@ static int read_answer(struct connection *connection, struct reply *reply)
         have += (size_t)got;
     }
 
-    reply->answered_ns = ms_clock_now().ns;
+    reply->responded_ns = ms_clock_now().ns;
     check_that(sscanf(buffer, "HTTP/1.1 %d", &reply->status) == 1, "no HTTP answer: %.40s", buffer);
     reply->body = buffer + head_bytes;
     reply->body_bytes = body_bytes;
@@ -162,7 +162,7 @@ void connection_send(struct connection *connection, const char *method, const ch
         }
     }
     if (failure == 0) {
-        failure = read_answer(connection, reply);
+        failure = read_response(connection, reply);
     }
     if (failure != 0) {
         disconnect(connection);

@@ -30,7 +30,7 @@ struct reply {
     const char *body;  /* zero-terminated, in the connection's buffer until the next request */
     size_t body_bytes;
     uint64_t sent_ns;     /* when the request had been sent */
-    uint64_t answered_ns; /* when the answer was complete */
+    uint64_t responded_ns; /* when the answer was complete */
 };
 
 /* To a port of this machine, with a deadline that nothing healthy comes near. */

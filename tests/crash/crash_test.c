@@ -45,7 +45,7 @@ enum {
 #define LIVENESS_DEADLINE_MS "600"
 
 /* Answers under way when a wait begins may be to old questions; later ones are not. */
-#define ANSWERS_BEFORE_STOP 8
+#define RESPONSES_BEFORE_STOP 8
 
 enum phase {
     PHASE_NO_FAILURE, /* only raftd and storaged die */
@@ -134,7 +134,7 @@ static void write_once(struct writer *writer, struct connection *connection)
     connection_send(connection, "PUT", path, headers, value, &reply);
     if (reply.status == 204) {
         atomic_fetch_add(&writes_done, 1);
-        recovery_times_answered(reply.sent_ns, reply.answered_ns);
+        recovery_times_responded(reply.sent_ns, reply.responded_ns);
         if (reply.revision <= key->revision) {
             count_failure("PUT with a revision that did not grow:", path, &reply);
         }
@@ -211,7 +211,7 @@ static void *run_reader(void *ctx)
         steady_path(number, path, sizeof(path));
         connection_send(&connection, "GET", path, "", "", &reply);
         if (reply.status == 200 && strtoull(reply.body, NULL, 10) == number) {
-            uint64_t took_ns = reply.answered_ns - reply.sent_ns;
+            uint64_t took_ns = reply.responded_ns - reply.sent_ns;
             uint64_t slowest = atomic_load(&slowest_read_ns);
 
             atomic_fetch_add(&reads_done, 1);
@@ -257,7 +257,7 @@ static void sleep_until(struct ms_instant at)
 
 static void wait_for_growth(_Atomic uint64_t *counter)
 {
-    uint64_t wanted = atomic_load(counter) + ANSWERS_BEFORE_STOP;
+    uint64_t wanted = atomic_load(counter) + RESPONSES_BEFORE_STOP;
 
     while (atomic_load(counter) < wanted) {
         sleep_until(ms_clock_add_ms(ms_clock_now(), 1));

@@ -44,7 +44,7 @@ void recovery_times_forget(void)
     (void)pthread_mutex_unlock(&lock);
 }
 
-void recovery_times_answered(uint64_t sent_ns, uint64_t answered_ns)
+void recovery_times_responded(uint64_t sent_ns, uint64_t responded_ns)
 {
     (void)pthread_mutex_lock(&lock);
     for (int i = 0; i < VICTIM_COUNT; i++) {
@@ -53,7 +53,7 @@ void recovery_times_answered(uint64_t sent_ns, uint64_t answered_ns)
         if (series->killed_ns != 0 && sent_ns > series->killed_ns) {
             if (series->count < SAMPLES_MAX) {
                 series->samples_ms[series->count++] =
-                    (double)(answered_ns - series->killed_ns) / 1e6;
+                    (double)(responded_ns - series->killed_ns) / 1e6;
             }
             series->killed_ns = 0;
         }

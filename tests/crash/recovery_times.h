@@ -27,7 +27,7 @@ void recovery_times_forget(void);
  * Any writer, for each answer. Only a request sent after the kill says something: an older one may
  * have been decided before.
  */
-void recovery_times_answered(uint64_t sent_ns, uint64_t answered_ns);
+void recovery_times_responded(uint64_t sent_ns, uint64_t responded_ns);
 
 /* In milliseconds; 0 when nothing was measured. */
 double recovery_times_median(enum victim victim);

@@ -20,14 +20,14 @@ static void read_line(struct bytes line)
     struct records records = {0};
     struct record record;
     struct ms_err err;
-    json_t *answer;
+    json_t *response;
     uint64_t ttl_s;
 
-    if (message_parse(line, &answer, &err) == MS_OK) {
-        (void)records_decode(&records, answer, &err);
-        (void)records_decode(&records, message_response(answer, 0, "response_range"), &err);
+    if (message_parse(line, &response, &err) == MS_OK) {
+        (void)records_decode(&records, response, &err);
+        (void)records_decode(&records, message_response(response, 0, "response_range"), &err);
         records_fini(&records);
-        json_decref(answer);
+        json_decref(response);
     } else {
         assert(word_is_text(bytes_of(err.text)));
     }

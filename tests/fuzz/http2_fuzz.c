@@ -26,8 +26,8 @@ struct call {
     bool has_sent;
 };
 
-static const struct answer_trailer trailer = {.name = "grpc-status", .value = "0"};
-static const struct answer head = {.status = 200, .type = ANSWER_GRPC};
+static const struct response_trailer trailer = {.name = "grpc-status", .value = "0"};
+static const struct response head = {.status = 200, .type = RESPONSE_GRPC};
 static struct http_server *server;
 static struct sockaddr_un address;
 static socklen_t address_bytes;
@@ -43,17 +43,17 @@ static void require(int holds)
 
 static void finish(struct call *call)
 {
-    struct answer answer = head;
+    struct response response = head;
 
-    answer.trailers = &trailer;
-    answer.trailer_count = 1;
-    answer.body = "whole answer";
-    answer.body_bytes = 12;
+    response.trailers = &trailer;
+    response.trailer_count = 1;
+    response.body = "whole answer";
+    response.body_bytes = 12;
     ms_queue_remove(&call->node);
     if (call->has_sent) {
-        http_end(call->exchange, &answer);
+        http_end(call->exchange, &response);
     } else {
-        http_answer(call->exchange, &answer);
+        http_respond(call->exchange, &response);
     }
 }
 
@@ -124,7 +124,7 @@ static void start(void)
 {
     const struct http_options options = {.body_max = BODY_MAX,
                                          .bodies_max = 1 << 16,
-                                         .answers_max = 1 << 16,
+                                         .responses_max = 1 << 16,
                                          .connections_max = 16,
                                          .arrival_ms = 10000,
                                          .pause_ms = 300000,
@@ -201,7 +201,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     require(http_open_exchanges(server) == 0);
     require(ms_queue_is_empty(&calls));
-    require(server->answer_bytes == 0);
+    require(server->response_bytes == 0);
     require(server->head_bytes == 0);
     return 0;
 }

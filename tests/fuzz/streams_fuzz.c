@@ -56,7 +56,7 @@ static int begin_call(const char *path)
 static void take_step(int fd, enum step step, const uint8_t *data, size_t len_bytes)
 {
     static const char *const keys[] = {"a", "b", "ba", "c"};
-    char answers[4096];
+    char responses[4096];
 
     if (step == SEND_MESSAGE) {
         send_frame(fd, 0, 0, (const uint8_t[]){0, 0, 0, 0, (uint8_t)len_bytes}, 5);
@@ -68,7 +68,7 @@ static void take_step(int fd, enum step step, const uint8_t *data, size_t len_by
     } else if (step == COMPACT) {
         fake.compact_revision = fake.revision;
     } else {
-        (void)recv(fd, answers, sizeof(answers), 0);
+        (void)recv(fd, responses, sizeof(responses), 0);
     }
 }
 

@@ -79,7 +79,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     }
     call = &v3_calls[data[0] % V3_CALL_COUNT];
-    type = data[1] % 2 == 0 ? call->request : call->answer;
+    type = data[1] % 2 == 0 ? call->request : call->response;
     text = (struct v3_span){.data = data + HEAD_BYTES, .len_bytes = size - HEAD_BYTES};
     proto = to_proto(data[2] % 2 == 0 ? &v3_proto : &v3_json, type, text);
     if (proto.data != NULL) {

@@ -142,7 +142,7 @@ static void propose(struct sim *sim, struct sim_client *client)
     node_touch(sim, node);
 }
 
-static void answer_read(struct sim *sim, struct sim_client *client)
+static void complete_read(struct sim *sim, struct sim_client *client)
 {
     struct sim_node *node = sim_node(sim, client->node);
     const struct machine_cell *cell = &node->machine.cells[client->operation.key];
@@ -171,7 +171,7 @@ static void ask(struct sim *sim, struct sim_client *client)
         client->read_index = node->basic.commit;
         check_read(node, client->read_index, client->floor, true);
         sim->totals->lease_reads++;
-        answer_read(sim, client);
+        complete_read(sim, client);
         return;
     }
     client->read = (struct raft_read_id){.origin = node->read_origin, .seq = ++node->read_seq};
@@ -262,7 +262,7 @@ void clients_wake(struct sim *sim, const struct event *event)
 /* ---- answers ---- */
 
 void clients_applied(struct sim *sim, struct sim_node *node, const struct machine_command *command,
-                     const struct machine_answer *answer)
+                     const struct machine_result *result)
 {
     for (size_t i = 0; i < sim->profile.clients; i++) {
         struct sim_client *client = &sim->clients->clients[i];
@@ -271,16 +271,16 @@ void clients_applied(struct sim *sim, struct sim_node *node, const struct machin
             continue;
         }
         if (client->state == CLIENT_WAITS) {
-            answer_read(sim, client);
+            complete_read(sim, client);
         } else if (client->state == CLIENT_WRITES && command->seq != 0 && command->origin == i &&
-                   command->seq == client->command.seq && answer->seq != 0) {
-            REPORT(node->id, "answers", "", "client seq outcome revision", i, answer->seq,
-                   (uint64_t)answer->outcome, answer->revision);
-            client->operation.revision = answer->revision;
-            if (answer->revision != 0) {
-                client->last_revision = answer->revision;
+                   command->seq == client->command.seq && result->seq != 0) {
+            REPORT(node->id, "answers", "", "client seq outcome revision", i, result->seq,
+                   (uint64_t)result->outcome, result->revision);
+            client->operation.revision = result->revision;
+            if (result->revision != 0) {
+                client->last_revision = result->revision;
             }
-            record(sim, client, answer->outcome);
+            record(sim, client, result->outcome);
             finish(sim, client);
         }
     }
@@ -309,7 +309,7 @@ void clients_reads_ready(struct sim *sim, struct sim_node *node,
             check_read(node, state->index, client->floor, false);
             sim->totals->index_reads++;
             client->read_index = state->index;
-            answer_read(sim, client);
+            complete_read(sim, client);
         }
     }
 }

@@ -187,9 +187,9 @@ void disk_rebuild(const struct disk *disk, struct machine *machine)
 
         if (entry->type == RAFT_ENTRY_NORMAL) {
             struct machine_command command;
-            struct machine_answer answer;
+            struct machine_result result;
 
-            machine_apply(machine, entry, &command, &answer);
+            machine_apply(machine, entry, &command, &result);
             continue;
         }
         if (index > newest_at) {

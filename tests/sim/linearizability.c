@@ -367,7 +367,7 @@ static size_t weaken(const struct shrink *shrink, size_t first, size_t count, bo
     return kept;
 }
 
-static bool any_answer(const struct shrink *shrink, size_t first, size_t count)
+static bool any_response(const struct shrink *shrink, size_t first, size_t count)
 {
     for (size_t i = first; i < first + count && i < shrink->count; i++) {
         if (shrink->operations[i].outcome != LIN_UNKNOWN) {
@@ -378,7 +378,7 @@ static bool any_answer(const struct shrink *shrink, size_t first, size_t count)
 }
 
 /* Drops answers that are not needed for the contradiction, in ever smaller runs. */
-static void shrink_answers(struct shrink *shrink)
+static void shrink_responses(struct shrink *shrink)
 {
     for (size_t run = shrink->count / 2 + 1; run > 0; run /= 2) {
         size_t first = 0;
@@ -387,7 +387,7 @@ static void shrink_answers(struct shrink *shrink)
             size_t kept;
             size_t before = shrink->count;
 
-            if (!any_answer(shrink, first, run)) {
+            if (!any_response(shrink, first, run)) {
                 first += run;
                 continue;
             }
@@ -428,7 +428,7 @@ static void explain(struct lin_report *report, struct shrink *shrink)
     shrink_end(shrink);
     do { /* what was needed, or too hard to tell, before others went may not be any more */
         before = shrink->count;
-        shrink_answers(shrink);
+        shrink_responses(shrink);
     } while (shrink->count < before);
     say(report, "key %" PRIu64 ": no order of its %zu operations explains these answers:\n",
         report->key, total);

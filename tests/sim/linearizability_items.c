@@ -250,14 +250,14 @@ static uint32_t find_alike(const struct lin_items *items, const struct lin_item 
 
 static void build_lists(struct lin_items *items)
 {
-    uint32_t last_answered = LIN_NOTHING;
+    uint32_t last_completed = LIN_NOTHING;
     uint32_t last_unanswered = LIN_NOTHING;
 
     for (uint32_t i = 0; i < items->count; i++) {
         struct lin_item *item = &items->items[i];
-        bool answered = item->operation.outcome != LIN_UNKNOWN;
-        uint32_t *head = answered ? &items->answered_head : &items->unanswered_head;
-        uint32_t *last = answered ? &last_answered : &last_unanswered;
+        bool completed = item->operation.outcome != LIN_UNKNOWN;
+        uint32_t *head = completed ? &items->completed_head : &items->unanswered_head;
+        uint32_t *last = completed ? &last_completed : &last_unanswered;
 
         item->next = LIN_NOTHING;
         item->prev = *last;
@@ -267,8 +267,8 @@ static void build_lists(struct lin_items *items)
             items->items[*last].next = i;
         }
         *last = i;
-        item->alike = answered ? LIN_NOTHING : find_alike(items, item);
-        items->answered_count += answered;
+        item->alike = completed ? LIN_NOTHING : find_alike(items, item);
+        items->completed_count += completed;
     }
 }
 
@@ -336,7 +336,7 @@ int lin_items_init(struct lin_items *items, const struct lin_operation *operatio
         .mentions = calloc(2 * count + 1, sizeof(*items->mentions)),
         .open = calloc(2 * count + 1, sizeof(*items->open)),
         .named = calloc(count + 1, sizeof(*items->named)),
-        .answered_head = LIN_NOTHING,
+        .completed_head = LIN_NOTHING,
         .unanswered_head = LIN_NOTHING,
     };
     if (values != NULL && found != NULL && items->items != NULL && items->mentions != NULL &&

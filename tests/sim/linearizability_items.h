@@ -62,9 +62,9 @@ struct lin_items {
     size_t open_count;
     struct lin_named *named; /* by revision */
     size_t named_count;
-    uint32_t answered_head;
+    uint32_t completed_head;
     uint32_t unanswered_head;
-    size_t answered_count;
+    size_t completed_count;
 };
 
 /* Scrambles the bits of a number. */

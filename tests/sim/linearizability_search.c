@@ -47,7 +47,7 @@ struct node {
 
 struct search {
     struct lin_items items;
-    size_t answered_left;
+    size_t completed_left;
     struct node *nodes; /* a stack */
     size_t depth;
     uint32_t *trail; /* items in the order found */
@@ -207,14 +207,14 @@ static enum fit fit_of(const struct lin_item *item, const struct lin_state *stat
 
 /* ---- the search ------------------------------------------------------------------------------ */
 
-static bool is_answered(const struct lin_item *item)
+static bool is_completed(const struct lin_item *item)
 {
     return item->operation.outcome != LIN_UNKNOWN;
 }
 
 static uint32_t *head_of(struct search *search, const struct lin_item *item)
 {
-    return is_answered(item) ? &search->items.answered_head : &search->items.unanswered_head;
+    return is_completed(item) ? &search->items.completed_head : &search->items.unanswered_head;
 }
 
 static void put_in_order(struct search *search, uint32_t number)
@@ -231,7 +231,7 @@ static void put_in_order(struct search *search, uint32_t number)
     if (item->next != LIN_NOTHING) {
         search->items.items[item->next].prev = item->prev;
     }
-    search->answered_left -= is_answered(item);
+    search->completed_left -= is_completed(item);
     toggle(&search->ordered_hash, item->hash);
     search->trail[search->trail_length++] = number;
 }
@@ -251,7 +251,7 @@ static void take_back(struct search *search)
     if (item->next != LIN_NOTHING) {
         search->items.items[item->next].prev = number;
     }
-    search->answered_left += is_answered(item);
+    search->completed_left += is_completed(item);
     toggle(&search->ordered_hash, item->hash);
 }
 
@@ -270,7 +270,7 @@ static void absorb(struct search *search, const struct lin_state *state)
         uint32_t next;
 
         again = false;
-        for (uint32_t i = search->items.answered_head; i != LIN_NOTHING; i = next) {
+        for (uint32_t i = search->items.completed_head; i != LIN_NOTHING; i = next) {
             const struct lin_item *item = &search->items.items[i];
 
             next = item->next;
@@ -296,7 +296,7 @@ static uint32_t next_item(struct search *search, struct node *node)
 
     if (!node->unanswered) {
         if (node->item == LIN_NOTHING) {
-            number = search->items.answered_head;
+            number = search->items.completed_head;
         } else {
             item = &search->items.items[node->item];
             node->earliest_return = min_u64(node->earliest_return, item->operation.returned);
@@ -343,7 +343,7 @@ static void push_node(struct search *search, const struct lin_state *state, uint
     absorb(search, state);
     absorbed = search->trail_length - absorbed;
     node->idle =
-        number != LIN_NOTHING && !is_answered(&search->items.items[number]) && absorbed == 0;
+        number != LIN_NOTHING && !is_completed(&search->items.items[number]) && absorbed == 0;
     while (named < search->items.named_count &&
            search->items.items[search->items.named[named].item].ordered) {
         named++;
@@ -435,7 +435,7 @@ static int run(struct search *search, enum lin_verdict *verdict)
     for (;;) {
         int rc;
 
-        if (search->answered_left == 0) {
+        if (search->completed_left == 0) {
             *verdict = LIN_OK;
             return MS_OK;
         }
@@ -470,7 +470,7 @@ int lin_search(const struct lin_operation *operations, size_t count,
     if (rc != MS_OK) {
         goto out;
     }
-    search.answered_left = search.items.answered_count;
+    search.completed_left = search.items.completed_count;
     search.nodes = calloc(search.items.count + 1, sizeof(*search.nodes));
     search.trail = calloc(search.items.count + 1, sizeof(*search.trail));
     if (search.nodes == NULL || search.trail == NULL) {

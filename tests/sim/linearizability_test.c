@@ -206,7 +206,7 @@ Test(linearizability, one_write_done_twice)
     CHECK(unanswered, LIN_VIOLATED);
 }
 
-Test(linearizability, write_without_answer_may_come_late)
+Test(linearizability, pending_write_may_take_effect_late)
 {
     const struct lin_operation history[] = {LOST_PUT(1, 1, 7), PUT(2, 2, 3, 8), GET(2, 4, 5, 8),
                                             GET(2, 6, 7, 7), GET(3, 8, 9, 7)};
@@ -214,7 +214,7 @@ Test(linearizability, write_without_answer_may_come_late)
     CHECK(history, LIN_OK);
 }
 
-Test(linearizability, write_without_answer_may_never_come)
+Test(linearizability, pending_write_may_never_take_effect)
 {
     const struct lin_operation history[] = {LOST_PUT(1, 1, 7), GET_ABSENT(2, 2, 3),
                                             GET_ABSENT(2, 100, 101)};
@@ -222,7 +222,7 @@ Test(linearizability, write_without_answer_may_never_come)
     CHECK(history, LIN_OK);
 }
 
-Test(linearizability, write_without_answer_does_not_undo_itself)
+Test(linearizability, pending_write_cannot_be_undone)
 {
     const struct lin_operation history[] = {LOST_PUT(1, 1, 7), GET(2, 2, 3, 7),
                                             GET_ABSENT(2, 4, 5)};
@@ -230,7 +230,7 @@ Test(linearizability, write_without_answer_does_not_undo_itself)
     CHECK(history, LIN_VIOLATED);
 }
 
-Test(linearizability, removal_without_answer_explains_one_absence)
+Test(linearizability, pending_delete_explains_one_absence)
 {
     const struct lin_operation once[] = {LOST_DELETE(3, 1), PUT(1, 2, 3, 7), GET_ABSENT(2, 4, 5),
                                          PUT(1, 6, 7, 8), GET(2, 8, 9, 8)};

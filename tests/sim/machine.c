@@ -23,32 +23,32 @@ static bool condition_holds(const struct machine_command *command, const struct 
     return false;
 }
 
-static struct machine_answer execute(struct machine *machine, const struct machine_command *command)
+static struct machine_result execute(struct machine *machine, const struct machine_command *command)
 {
-    struct machine_answer answer = {.seq = command->seq, .outcome = LIN_DONE};
+    struct machine_result result = {.seq = command->seq, .outcome = LIN_DONE};
     struct machine_cell *cell = &machine->cells[command->key];
 
     if (!condition_holds(command, cell)) {
-        answer.outcome = LIN_REFUSED;
+        result.outcome = LIN_REFUSED;
     } else if (command->kind == LIN_PUT) {
         machine->revision++;
         *cell = (struct machine_cell){.value = command->value, .revision = machine->revision};
-        answer.revision = machine->revision;
+        result.revision = machine->revision;
     } else if (cell->revision == 0) {
-        answer.outcome = LIN_ABSENT;
+        result.outcome = LIN_ABSENT;
     } else {
         machine->revision++;
         *cell = (struct machine_cell){0};
-        answer.revision = machine->revision;
+        result.revision = machine->revision;
     }
-    return answer;
+    return result;
 }
 
 void machine_apply(struct machine *machine, const struct raft_entry *entry,
-                   struct machine_command *command, struct machine_answer *answer)
+                   struct machine_command *command, struct machine_result *result)
 {
     *command = (struct machine_command){0};
-    *answer = (struct machine_answer){0};
+    *result = (struct machine_result){0};
     machine->applied = entry->index;
     machine->applied_term = entry->term;
     if (entry->len_bytes == 0) {
@@ -62,15 +62,15 @@ void machine_apply(struct machine *machine, const struct raft_entry *entry,
     if (command->seq < machine->origins[command->origin].ack) {
         return; /* its answer was given, or it was given up: forgotten */
     }
-    if (command->seq == machine->origins[command->origin].answer.seq) {
-        *answer = machine->origins[command->origin].answer;
+    if (command->seq == machine->origins[command->origin].result.seq) {
+        *result = machine->origins[command->origin].result;
         return;
     }
     if (command->ack > machine->origins[command->origin].ack) {
         machine->origins[command->origin].ack = command->ack;
     }
-    *answer = execute(machine, command);
-    machine->origins[command->origin].answer = *answer;
+    *result = execute(machine, command);
+    machine->origins[command->origin].result = *result;
 }
 
 uint64_t machine_hash(const struct machine *machine)
@@ -86,9 +86,9 @@ uint64_t machine_hash(const struct machine *machine)
     }
     for (size_t i = 0; i < MACHINE_ORIGINS_MAX; i++) {
         MIX(machine->origins[i].ack);
-        MIX(machine->origins[i].answer.seq);
-        MIX(machine->origins[i].answer.revision);
-        MIX((uint64_t)machine->origins[i].answer.outcome);
+        MIX(machine->origins[i].result.seq);
+        MIX(machine->origins[i].result.revision);
+        MIX((uint64_t)machine->origins[i].result.outcome);
     }
 #undef MIX
     return hash == 0 ? 1 : hash;

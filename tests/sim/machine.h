@@ -25,7 +25,7 @@ struct machine_command {
     uint32_t condition; /* enum lin_condition */
 };
 
-struct machine_answer {
+struct machine_result {
     uint64_t seq; /* 0: there is none */
     uint64_t revision;
     enum lin_outcome outcome;
@@ -44,7 +44,7 @@ struct machine {
     struct machine_cell cells[MACHINE_KEYS_MAX];
     struct {
         uint64_t ack;
-        struct machine_answer answer; /* an origin waits for one at a time */
+        struct machine_result result; /* an origin waits for one at a time */
     } origins[MACHINE_ORIGINS_MAX];
     struct raft_conf_state conf; /* as of applied */
 };
@@ -54,7 +54,7 @@ struct machine {
  * for an entry without data, answer->seq for an operation whose answer nobody may want any more.
  */
 void machine_apply(struct machine *machine, const struct raft_entry *entry,
-                   struct machine_command *command, struct machine_answer *answer);
+                   struct machine_command *command, struct machine_result *result);
 /* The same for equal contents, whatever way led there. Never 0. */
 uint64_t machine_hash(const struct machine *machine);
 

@@ -95,14 +95,14 @@ static void apply_one(struct sim *sim, struct sim_node *node, const struct raft_
 {
     struct machine *machine = &node->machine;
     struct machine_command command = {0};
-    struct machine_answer answer = {0};
+    struct machine_result result = {0};
 
     if (entry->index != machine->applied + 1) {
         report_fail("apply-order", "node %lu gets entry %lu after %lu", node->id, entry->index,
                     machine->applied);
     }
     if (entry->type == RAFT_ENTRY_NORMAL) {
-        machine_apply(machine, entry, &command, &answer);
+        machine_apply(machine, entry, &command, &result);
     } else {
         const struct pending_conf *conf = find_conf(node, entry->index);
 
@@ -113,7 +113,7 @@ static void apply_one(struct sim *sim, struct sim_node *node, const struct raft_
         }
     }
     check_applied(sim, node, entry);
-    clients_applied(sim, node, &command, &answer);
+    clients_applied(sim, node, &command, &result);
     if (machine->applied - node->disk.snapshot.applied >= sim->profile.snapshot_entries) {
         node_want_snapshot(sim, node);
     }

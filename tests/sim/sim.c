@@ -299,7 +299,7 @@ static bool recovered(struct sim *sim, raft_index after)
     struct raft_status status;
 
     if (node == NULL || node->machine.applied <= after ||
-        node->machine.origins[MACHINE_ORIGINS_MAX - 1].answer.seq == 0) {
+        node->machine.origins[MACHINE_ORIGINS_MAX - 1].result.seq == 0) {
         return false;
     }
     raft_status(node->raft, &status);

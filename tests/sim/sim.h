@@ -319,7 +319,7 @@ void clients_destroy(struct sim *sim);
 void clients_wake(struct sim *sim, const struct event *event);
 /* The node has applied a command, or more of the log. */
 void clients_applied(struct sim *sim, struct sim_node *node, const struct machine_command *command,
-                     const struct machine_answer *answer);
+                     const struct machine_result *result);
 void clients_reads_ready(struct sim *sim, struct sim_node *node,
                          const struct raft_read_state *state);
 /* Asks for reads that the current leader's lease is to be renewed with. */

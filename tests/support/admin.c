@@ -17,7 +17,7 @@
 #include "tests/support/files.h"
 
 enum {
-    ANSWER_BYTES = 65536,
+    RESPONSE_BYTES = 65536,
     POLL_PAUSE_MS = 2
 };
 
@@ -74,9 +74,9 @@ void admin_command(const struct node *node, const char *line, char *out, size_t 
     (void)close(fd);
 }
 
-static json_t *json_answer(const struct node *node, const char *line)
+static json_t *json_response(const struct node *node, const char *line)
 {
-    static char text[ANSWER_BYTES];
+    static char text[RESPONSE_BYTES];
     json_error_t error;
     json_t *json;
 
@@ -88,7 +88,7 @@ static json_t *json_answer(const struct node *node, const char *line)
 
 json_t *admin_status(const struct node *node)
 {
-    return json_answer(node, "--json status");
+    return json_response(node, "--json status");
 }
 
 uint64_t admin_status_number(const struct node *node, const char *name)
@@ -105,7 +105,7 @@ uint64_t admin_status_number(const struct node *node, const char *name)
 
 size_t admin_workers(const struct node *node, struct admin_worker *out, size_t max)
 {
-    json_t *workers = json_answer(node, "--json workers");
+    json_t *workers = json_response(node, "--json workers");
     size_t count = json_array_size(workers);
 
     check_that(json_is_array(workers) && count > 0 && count <= max, "no list of workers");

@@ -120,7 +120,7 @@ size_t cluster_state_wait_other_leader(const struct cluster *cluster, size_t at,
 static bool add_page(struct http_client *client, const char *prefix, char after[KEY_BYTES_MAX],
                      FILE *dst, bool *more)
 {
-    struct http_response answer = {0};
+    struct http_response response = {0};
     char path[512];
     const struct http_request request = {.path = path, .timeout_ms = PAGE_TIMEOUT_MS};
     json_t *page = NULL;
@@ -128,20 +128,20 @@ static bool add_page(struct http_client *client, const char *prefix, char after[
 
     (void)snprintf(path, sizeof(path), "%s?prefix=true&consistency=serializable&limit=%d%s%s",
                    prefix, PAGE_KEYS, after[0] != '\0' ? "&after=" : "", after);
-    if (http_send(client, &request, &answer) == 200) {
-        page = json_loads(answer.body, 0, NULL);
+    if (http_send(client, &request, &response) == 200) {
+        page = json_loads(response.body, 0, NULL);
     }
     rows = json_array_size(page);
-    *more = rows > 0 && http_header(&answer, "x-metastore-more") != NULL;
+    *more = rows > 0 && http_header(&response, "x-metastore-more") != NULL;
     if (rows > 0) {
         const json_t *last = json_object_get(json_array_get(page, rows - 1), "key");
 
         (void)snprintf(after, KEY_BYTES_MAX, "%s", json_string_value(last));
     }
     if (page != NULL) {
-        (void)fputs(answer.body, dst);
+        (void)fputs(response.body, dst);
     }
-    http_response_fini(&answer);
+    http_response_fini(&response);
     json_decref(page);
     return page != NULL;
 }

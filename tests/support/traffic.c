@@ -65,7 +65,7 @@ static bool record(struct traffic *traffic, const struct traffic_request *reques
 static void *run(void *ctx)
 {
     struct traffic *traffic = ctx;
-    struct http_response answer = {0};
+    struct http_response response = {0};
     bool more = true;
 
     while (more) {
@@ -75,17 +75,17 @@ static void *run(void *ctx)
 
         if (traffic->writer == NULL) {
             key_of(traffic, traffic->count + 1, path);
-            request.status = http_put(traffic->client, path, "v", &answer);
+            request.status = http_put(traffic->client, path, "v", &response);
         } else {
             key_of(traffic->writer, newest_of(traffic->writer), path);
-            request.status = http_get(traffic->client, path, &answer);
+            request.status = http_get(traffic->client, path, &response);
         }
-        request.answered = ms_clock_now();
+        request.responded = ms_clock_now();
         more = record(traffic, &request);
         pause.tv_nsec = (is_done(request.status) ? PAUSE_MS : REFUSED_PAUSE_MS) * NS_PER_MS;
         (void)nanosleep(&pause, NULL);
     }
-    http_response_fini(&answer);
+    http_response_fini(&response);
     return NULL;
 }
 
@@ -169,7 +169,7 @@ int traffic_wait_done(struct traffic *traffic, struct ms_instant since, unsigned
         rc = pthread_cond_clockwait(&traffic->news, &traffic->lock, CLOCK_MONOTONIC, &deadline);
     }
     if (found != NULL) {
-        after_ms = (int)ms_clock_elapsed_ms(since, found->answered);
+        after_ms = (int)ms_clock_elapsed_ms(since, found->responded);
     }
     (void)pthread_mutex_unlock(&traffic->lock);
     return after_ms;
@@ -184,7 +184,7 @@ static size_t count(struct traffic *traffic, struct ms_instant from, struct ms_i
     for (size_t i = 0; i < traffic->count; i++) {
         const struct traffic_request *request = &traffic->requests[i];
 
-        found += request->sent.ns >= from.ns && request->answered.ns < to.ns &&
+        found += request->sent.ns >= from.ns && request->responded.ns < to.ns &&
                  is_done(request->status) == done;
     }
     (void)pthread_mutex_unlock(&traffic->lock);
@@ -210,8 +210,8 @@ uint64_t traffic_longest_gap_ms(struct traffic *traffic, struct ms_instant from,
     (void)pthread_mutex_lock(&traffic->lock);
     for (size_t i = 0; i <= traffic->count; i++) {
         const struct traffic_request *request = &traffic->requests[i];
-        const bool at_end = i == traffic->count || request->answered.ns >= to.ns;
-        const struct ms_instant now = at_end ? to : request->answered;
+        const bool at_end = i == traffic->count || request->responded.ns >= to.ns;
+        const struct ms_instant now = at_end ? to : request->responded;
 
         if (!at_end && (now.ns < from.ns || !is_done(request->status))) {
             continue;

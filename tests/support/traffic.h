@@ -22,7 +22,7 @@ enum {
 
 struct traffic_request {
     struct ms_instant sent;
-    struct ms_instant answered;
+    struct ms_instant responded;
     int status; /* 0: no answer */
 };
 

@@ -49,7 +49,7 @@ Test(admin, status_has_the_shape_that_scripts_rely_on)
     json_t *part;
 
     node_start(&node, NULL);
-    ASSERT_STATUS(http_put(client, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     status = admin_status(&node);
     part = json_object_get(status, "node");
     for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
@@ -163,7 +163,7 @@ Test(admin, more_clients_than_allowed_are_turned_away_not_waited_for)
     for (int i = 0; i < MANY; i++) {
         fds[i] = admin_connect(&node);
     }
-    ASSERT_STATUS(http_put(client, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     for (int i = 0; i < 10; i++) { /* whether or not it can still send its command */
         cr_assert_eq(ctl("status", NULL, NULL), 1, "%s", out);
         cr_assert_str_eq(out, "error: too many admin clients\n");
@@ -217,7 +217,7 @@ Test(admin, restart_replaces_one_worker)
     }
     http_client_destroy(client);
     client = http_client_create(node.url);
-    ASSERT_STATUS(http_put(client, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     node_finish(&node);
 }
 
@@ -234,7 +234,7 @@ Test(admin, log_level_takes_effect_everywhere)
 Test(admin, stop_is_an_orderly_stop)
 {
     node_start(&node, NULL);
-    ASSERT_STATUS(http_put(client, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     cr_assert_eq(ctl("stop", NULL, NULL), 0, "%s", out);
     cr_assert_eq(node_wait_exit(&node, 0), 0, "the command waits for the end");
     cr_assert(!files_exist(node.admin_path), "the socket is left behind");
@@ -261,7 +261,7 @@ Test(admin, one_node_is_its_own_cluster)
     json_t *json;
 
     node_start(&node, NULL);
-    ASSERT_STATUS(http_put(client, "/k", "v", &answer), 204); /* so it has elected itself */
+    ASSERT_STATUS(http_put(client, "/k", "v", &response), 204); /* so it has elected itself */
     cr_assert_eq(ctl_line("member list"), 0, "%s", out);
     cr_assert_not_null(strstr(out, "1               voter  http://127.0.0.1:9021\n"), "%s", out);
     cr_assert_eq(ctl_line("member list --json"), 0, "%s", out);
@@ -304,7 +304,7 @@ Test(admin, changes_of_the_membership_that_cannot_be_are_refused_and_change_noth
     cr_assert_eq(ctl_line("member list"), 0, "%s", out);
     cr_assert_not_null(strstr(out, "1               voter  http://127.0.0.1:9021\n"), "%s", out);
     cr_assert_eq(strchr(strchr(out, '\n') + 1, '\n')[1], '\0', "more than one member: %s", out);
-    ASSERT_STATUS(http_put(client, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     node_finish(&node);
 }
 
@@ -319,7 +319,7 @@ Test(admin, a_learner_comes_and_goes)
     cr_assert_eq(ctl_line("member add 2 http://127.0.0.1:7 --learner"), 0, "%s", out);
     cr_assert_eq(ctl_line("member list"), 0, "%s", out);
     cr_assert_not_null(strstr(out, "2             learner  http://127.0.0.1:7\n"), "%s", out);
-    ASSERT_STATUS(http_put(client, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     cr_assert_eq(ctl_line("member promote 2"), 1, "it was never there: %s", out);
     cr_assert_eq(ctl_line("member update 2 http://127.0.0.1:8"), 0, "%s", out);
     cr_assert_eq(ctl_line("member list"), 0, "%s", out);

@@ -41,7 +41,7 @@ static inline void put_numbers(int count)
         char path[64];
 
         (void)snprintf(path, sizeof(path), "/number/%d", i);
-        ASSERT_STATUS(http_put(client, path, path, &answer), 204);
+        ASSERT_STATUS(http_put(client, path, path, &response), 204);
     }
 }
 

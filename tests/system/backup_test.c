@@ -164,10 +164,10 @@ Test(backup, a_new_node_has_what_the_old_one_had)
     {
         struct http_client *writer = http_client_create(other.url);
 
-        ASSERT_STATUS(http_get(writer, "/number/7", &answer), 200);
+        ASSERT_STATUS(http_get(writer, "/number/7", &response), 200);
         assert_body("/number/7");
-        ASSERT_STATUS(http_put(writer, "/number/7", "new", &answer), 204);
-        cr_assert_gt(http_revision(&answer), revision + 1);
+        ASSERT_STATUS(http_put(writer, "/number/7", "new", &response), 204);
+        cr_assert_gt(http_revision(&response), revision + 1);
         http_client_destroy(writer);
     }
     node_stop(&other);
@@ -190,8 +190,8 @@ static uint64_t revision_after_restore(const char *value)
                  out);
     node_start(&restored, NULL);
     writer = http_client_create(restored.url);
-    ASSERT_STATUS(http_put(writer, "/k", value, &answer), 204);
-    revision = http_revision(&answer);
+    ASSERT_STATUS(http_put(writer, "/k", value, &response), 204);
+    revision = http_revision(&response);
     http_client_destroy(writer);
     /* What comes next is restored from what was restored. */
     cr_assert_eq(unlink(backup_path), 0);
@@ -215,11 +215,11 @@ Test(backup, no_revision_is_given_twice)
     name_backup();
     files_path(first_backup, sizeof(first_backup), "%s/first", node.dir);
     node_start(&node, NULL);
-    ASSERT_STATUS(http_put(client, "/k", "old", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "old", &response), 204);
     cr_assert_eq(back_up(&node), 0, "%s", out);
     cr_assert_eq(link(backup_path, first_backup), 0);
-    ASSERT_STATUS(http_put(client, "/k", "new", &answer), 204);
-    revisions[0] = http_revision(&answer);
+    ASSERT_STATUS(http_put(client, "/k", "new", &response), 204);
+    revisions[0] = http_revision(&response);
     revisions[1] = revision_after_restore("one");
     revisions[2] = revision_after_restore("two");
     cr_assert_eq(unlink(backup_path), 0);
@@ -373,9 +373,9 @@ Test(backup, a_node_of_the_old_cluster_is_kept_out)
     cluster_start_all(&cluster);
     (void)cluster_state_wait_leader(&cluster);
     writer = http_client_create(old->url);
-    ASSERT_STATUS(http_put(writer, "/kept", "1", &answer), 204);
+    ASSERT_STATUS(http_put(writer, "/kept", "1", &response), 204);
     cr_assert_eq(back_up(old), 0, "%s", out);
-    ASSERT_STATUS(http_put(writer, "/gone", "1", &answer), 204);
+    ASSERT_STATUS(http_put(writer, "/gone", "1", &response), 204);
     http_client_destroy(writer);
     for (size_t i = 0; i < NODES; i++) {
         node_stop(&cluster.nodes[i].node);
@@ -395,9 +395,9 @@ Test(backup, a_node_of_the_old_cluster_is_kept_out)
     }
     wait_leader_at(0);
     writer = http_client_create(cluster.nodes[0].node.url);
-    ASSERT_STATUS(http_put(writer, "/new", "1", &answer), 204);
-    ASSERT_STATUS(http_get(writer, "/kept", &answer), 200);
-    ASSERT_STATUS(http_get(writer, "/gone", &answer), 404);
+    ASSERT_STATUS(http_put(writer, "/new", "1", &response), 204);
+    ASSERT_STATUS(http_get(writer, "/kept", &response), 200);
+    ASSERT_STATUS(http_get(writer, "/gone", &response), 404);
     http_client_destroy(writer);
     state = read_all(cluster.nodes[1].node.url);
     cr_assert_null(strstr(state, "/gone"));

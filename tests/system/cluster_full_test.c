@@ -106,12 +106,12 @@ Test(cluster_full, follower_sends_readers_elsewhere_until_there_is_room)
     put_values(leader);
     wait_log(full, "no room for the log");
 
-    ASSERT_STATUS(http_get(peers[full].client, "/k", &answer), 507);
-    cr_assert_not_null(strstr(answer.body, "cannot keep up"), "%s", answer.body);
-    ASSERT_STATUS(http_get(peers[full].client, "/k?consistency=serializable", &answer), 200);
-    ASSERT_STATUS(http_put(peers[full].client, "/k", "w", &answer), 507);
-    ASSERT_STATUS(http_get(peers[full].client, "/livez", &answer), 200);
-    ASSERT_STATUS(http_get(peers[leader].client, "/fill/00399", &answer), 200);
+    ASSERT_STATUS(http_get(peers[full].client, "/k", &response), 507);
+    cr_assert_not_null(strstr(response.body, "cannot keep up"), "%s", response.body);
+    ASSERT_STATUS(http_get(peers[full].client, "/k?consistency=serializable", &response), 200);
+    ASSERT_STATUS(http_put(peers[full].client, "/k", "w", &response), 507);
+    ASSERT_STATUS(http_get(peers[full].client, "/livez", &response), 200);
+    ASSERT_STATUS(http_get(peers[leader].client, "/fill/00399", &response), 200);
 
     give_room(full);
     expect_value(full, "/fill/00399", value, false);
@@ -143,11 +143,11 @@ Test(cluster_full, follower_that_the_data_has_outgrown_is_back_after_a_delete)
 
         (void)snprintf(text, sizeof(text), "/fill/%05d", i);
         cr_assert_gt(getrandom(value, VALUE_BYTES, 0), 0); /* equal ones would be packed */
-        ASSERT_STATUS(http_send(peers[leader].client, &request, &answer), 204);
+        ASSERT_STATUS(http_send(peers[leader].client, &request, &response), 204);
     }
     admin_command(&peers[leader].node, "snapshot", text, sizeof(text));
     wait_log(small, "a snapshot could not be received");
-    ASSERT_STATUS(http_delete(peers[leader].client, "/fill/?prefix=true", &answer), 200);
+    ASSERT_STATUS(http_delete(peers[leader].client, "/fill/?prefix=true", &response), 200);
     put(small, "/k", "w");
     finish(1, 2, 3, 0);
 }
@@ -169,7 +169,7 @@ Test(cluster_full, leader_hands_over_to_who_has_room)
         char key[32];
 
         (void)snprintf(key, sizeof(key), "/fill/%05d", i);
-        ASSERT_STATUS(http_put(peers[other].client, key, value, &answer), 204);
+        ASSERT_STATUS(http_put(peers[other].client, key, value, &response), 204);
     }
     cr_assert_neq(leader_at(other), leader);
     give_room(leader);
@@ -179,7 +179,7 @@ Test(cluster_full, leader_hands_over_to_who_has_room)
 
 static bool is_taken(unsigned at)
 {
-    return http_put(peers[at].client, "/fill", value, &answer) == 204;
+    return http_put(peers[at].client, "/fill", value, &response) == 204;
 }
 
 /* Their last room is kept for what makes some, though the leader has plenty. */
@@ -196,9 +196,9 @@ Test(cluster_full, leader_refuses_for_a_majority_that_is_full)
     take_room((leader + 1) % 3 + 1);
     for (int i = 0; i < VALUES && is_taken(leader); i++) {
     }
-    ASSERT_STATUS(answer.status, 507);
-    ASSERT_STATUS(http_get(peers[leader].client, "/readyz", &answer), 503);
-    ASSERT_STATUS(http_delete(peers[leader].client, "/k", &answer), 204);
+    ASSERT_STATUS(response.status, 507);
+    ASSERT_STATUS(http_get(peers[leader].client, "/readyz", &response), 503);
+    ASSERT_STATUS(http_delete(peers[leader].client, "/k", &response), 204);
     give_room(leader % 3 + 1);
     put(leader, "/k", "w");
     give_room((leader + 1) % 3 + 1);
@@ -219,17 +219,17 @@ Test(cluster_full, all_full_refuse_writes_at_once_and_serve_reads)
     }
     for (int i = 0; i < 2 * VALUES && is_taken(1); i++) {
     }
-    ASSERT_STATUS(answer.status, 507);
+    ASSERT_STATUS(response.status, 507);
     /* Leadership may still go to one whose log has a little room left, but not for ever. */
     since = ms_clock_now();
     for (unsigned i = 1; i <= 3; i++) {
         while (is_taken(i)) {
             cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), PATIENCE_MS);
         }
-        ASSERT_STATUS(answer.status, 507);
-        ASSERT_STATUS(http_get(peers[i].client, "/k?consistency=serializable", &answer), 200);
+        ASSERT_STATUS(response.status, 507);
+        ASSERT_STATUS(http_get(peers[i].client, "/k?consistency=serializable", &response), 200);
     }
-    ASSERT_STATUS(http_get(peers[leader_at(1)].client, "/k", &answer), 200);
+    ASSERT_STATUS(http_get(peers[leader_at(1)].client, "/k", &response), 200);
     for (unsigned i = 1; i <= 3; i++) {
         give_room(i);
     }

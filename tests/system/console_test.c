@@ -20,8 +20,8 @@ static void start_and_get_page(void)
     const char *script;
 
     node_start(&node, NULL);
-    ASSERT_STATUS(http_get(client, "/ui/", &answer), 200);
-    script = strstr(answer.body, "src=\"");
+    ASSERT_STATUS(http_get(client, "/ui/", &response), 200);
+    script = strstr(response.body, "src=\"");
     cr_assert_not_null(script);
     cr_assert_eq(sscanf(script, "src=\"%16[0-9a-f]", version), 1);
 }
@@ -31,12 +31,12 @@ static int get_file(const char *name)
     char path[256];
 
     (void)snprintf(path, sizeof(path), "/ui/%s/%s", version, name);
-    return http_get(client, path, &answer);
+    return http_get(client, path, &response);
 }
 
 static void assert_header_has(const char *name, const char *part)
 {
-    const char *value = http_header(&answer, name);
+    const char *value = http_header(&response, name);
 
     cr_assert_not_null(value, "no %s", name);
     cr_assert_not_null(strstr(value, part), "%s: %s", name, value);
@@ -51,8 +51,8 @@ Test(console, the_page_is_confined_and_asked_for_each_time)
     assert_header_has("content-security-policy", "default-src 'none'");
     assert_header_has("content-security-policy", "frame-ancestors 'none'");
     assert_header_has("content-security-policy", "require-trusted-types-for 'script'");
-    cr_assert_null(strstr(http_header(&answer, "content-security-policy"), "unsafe"));
-    ASSERT_STATUS(http_get(client, "/ui/?from=mail", &answer), 200);
+    cr_assert_null(strstr(http_header(&response, "content-security-policy"), "unsafe"));
+    ASSERT_STATUS(http_get(client, "/ui/?from=mail", &response), 200);
     ASSERT_STATUS(send_with("HEAD", "/ui/", NULL, NULL), 200);
     assert_body("");
     node_finish(&node);
@@ -69,7 +69,7 @@ Test(console, every_source_is_served_for_good_and_all_fit_the_budget)
     size_t total_bytes;
 
     start_and_get_page();
-    total_bytes = answer.body_bytes;
+    total_bytes = response.body_bytes;
     for (size_t kind = 0; kind < sizeof(kinds) / sizeof(kinds[0]); kind++) {
         glob_t found;
 
@@ -80,10 +80,10 @@ Test(console, every_source_is_served_for_good_and_all_fit_the_budget)
 
             cr_assert_eq(stat(path, &source), 0);
             cr_assert_eq(get_file(path + strlen(SOURCES)), 200, "%s is not in files.c", path);
-            cr_assert_eq(answer.body_bytes, (size_t)source.st_size, "%s", path);
+            cr_assert_eq(response.body_bytes, (size_t)source.st_size, "%s", path);
             assert_header_has("content-type", kinds[kind].type);
             assert_header_has("cache-control", "immutable");
-            total_bytes += answer.body_bytes;
+            total_bytes += response.body_bytes;
         }
         globfree(&found);
     }
@@ -103,8 +103,8 @@ Test(console, nothing_else_is_served)
         assert_error_body(404);
         assert_header_has("cache-control", "no-cache");
     }
-    ASSERT_STATUS(http_get(client, "/ui/app.js", &answer), 404);
-    ASSERT_STATUS(http_get(client, "/ui/0123456789abcdef/app.js", &answer), 404);
-    ASSERT_STATUS(http_put(client, "/ui/", "x", &answer), 404);
+    ASSERT_STATUS(http_get(client, "/ui/app.js", &response), 404);
+    ASSERT_STATUS(http_get(client, "/ui/0123456789abcdef/app.js", &response), 404);
+    ASSERT_STATUS(http_put(client, "/ui/", "x", &response), 404);
     node_finish(&node);
 }

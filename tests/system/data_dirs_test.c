@@ -95,7 +95,7 @@ Test(data_dirs, copy_that_runs_beside_the_member_is_refused)
     wait_log(4, "another process runs with this data dir");
     put(copied, "/k", "w");
     expect_value(copied, "/k", "w", false);
-    cr_assert_neq(http_put(twin->client, "/k", "twin", &answer), 204);
+    cr_assert_neq(http_put(twin->client, "/k", "twin", &response), 204);
     cr_assert_eq(leader_at(copied), leader);
     node_stop(&twin->node);
     expect_value(leader, "/k", "w", false);

@@ -65,9 +65,9 @@ static int fill(void)
         int status;
 
         (void)snprintf(key, sizeof(key), "/fill/%05d", i);
-        status = http_put(client, key, value, &answer);
+        status = http_put(client, key, value, &response);
         if (status != 204) {
-            cr_assert_eq(status, 507, "write %d: %d %s%s", i, status, answer.body, answer.error);
+            cr_assert_eq(status, 507, "write %d: %d %s%s", i, status, response.body, response.error);
             assert_error_body(507);
             return i;
         }
@@ -82,8 +82,8 @@ static void assert_filled(int count)
         char key[32];
 
         (void)snprintf(key, sizeof(key), "/fill/%05d", i);
-        ASSERT_STATUS(http_get(client, key, &answer), 200);
-        cr_assert_eq(answer.body_bytes, VALUE_BYTES);
+        ASSERT_STATUS(http_get(client, key, &response), 200);
+        cr_assert_eq(response.body_bytes, VALUE_BYTES);
     }
 }
 
@@ -157,10 +157,10 @@ static void take_room(uint64_t left_bytes, char *path, size_t path_bytes)
 static void assert_writable_again(void)
 {
     for (int tries = 0; tries < 600; tries++) {
-        if (http_put(client, "/again", "yes", &answer) == 204) {
+        if (http_put(client, "/again", "yes", &response) == 204) {
             return;
         }
-        ASSERT_STATUS(answer.status, 507);
+        ASSERT_STATUS(response.status, 507);
         (void)usleep(50000); /* nothing announces that a node found room: ask now and then */
     }
     cr_assert_fail("writes are still refused although there is room");
@@ -177,15 +177,15 @@ Test(disk_full, a_full_disk_refuses_writes_and_recovers_when_room_returns, .time
     make_value();
     /* No snapshots: they would free the log's segments and hide what is tested. */
     node_start(&node, "--snapshot-count", "100000000", NULL);
-    ASSERT_STATUS(http_put(client, "/first", "1", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/first", "1", &response), 204);
     take_room(room_to_leave(), ballast, sizeof(ballast));
     taken = fill();
     for (int i = 0; i < 20; i++) {
-        ASSERT_STATUS(http_put(client, "/more", value, &answer), 507);
-        ASSERT_STATUS(http_get(client, "/first", &answer), 200);
+        ASSERT_STATUS(http_put(client, "/more", value, &response), 507);
+        ASSERT_STATUS(http_get(client, "/first", &response), 200);
     }
     assert_filled(taken);
-    ASSERT_STATUS(http_get(client, "/livez", &answer), 200);
+    ASSERT_STATUS(http_get(client, "/livez", &response), 200);
     assert_no_worker_down();
 
     cr_assert_eq(unlink(ballast), 0);
@@ -196,7 +196,7 @@ Test(disk_full, a_full_disk_refuses_writes_and_recovers_when_room_returns, .time
     http_client_destroy(client);
     client = http_client_create(node.url);
     assert_filled(taken);
-    ASSERT_STATUS(http_get(client, "/again", &answer), 200);
+    ASSERT_STATUS(http_get(client, "/again", &response), 200);
     node_finish(&node);
 }
 
@@ -231,17 +231,17 @@ Test(disk_full, a_worker_without_room_to_start_is_tried_until_there_is_some, .ti
         cr_skip("needs root and mount namespaces");
     }
     node_start(&node, "--request-timeout", "1000", "--restart-intensity", "3", NULL);
-    ASSERT_STATUS(http_put(client, "/first", "1", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/first", "1", &response), 204);
     take_room(0, ballast, sizeof(ballast));
     (void)admin_kill_worker(&node, "storaged", SIGKILL);
     while (needs_room && admin_worker(&node, "storaged").restarts < TRIES_WITHOUT_ROOM) {
         (void)usleep(50000); /* the supervisor announces no deaths: the test's limit ends this */
     }
-    ASSERT_STATUS(http_get(client, "/livez", &answer), 200);
+    ASSERT_STATUS(http_get(client, "/livez", &response), 200);
 
     cr_assert_eq(unlink(ballast), 0);
-    while (http_get(client, "/first", &answer) != 200) {
-        cr_assert_geq(answer.status, 503);
+    while (http_get(client, "/first", &response) != 200) {
+        cr_assert_geq(response.status, 503);
         (void)usleep(50000);
     }
     assert_body("1");
@@ -261,7 +261,7 @@ Test(disk_full, what_is_written_again_and_again_never_keeps_the_disk_full, .time
     make_value();
     node_start(&node, "--request-timeout", PATIENT_TIMEOUT, NULL);
     for (uint64_t written = 0; written < room * 3 / 2; written += VALUE_BYTES) {
-        ASSERT_STATUS(http_put(client, "/one", value, &answer), 204);
+        ASSERT_STATUS(http_put(client, "/one", value, &response), 204);
     }
     assert_no_worker_down();
     node_finish(&node);
@@ -291,8 +291,8 @@ static size_t freeze_background(pid_t threads[THREADS_MAX])
 
 static bool has_stalled(void)
 {
-    ASSERT_STATUS(http_get(client, "/metrics", &answer), 200);
-    return strstr(answer.body, "\nmetastore_write_stalls_total 0") == NULL;
+    ASSERT_STATUS(http_get(client, "/metrics", &response), 200);
+    return strstr(response.body, "\nmetastore_write_stalls_total 0") == NULL;
 }
 
 /* However slow the snapshot is: here it stands still. */
@@ -317,17 +317,17 @@ Test(disk_full_by_default, writers_wait_for_a_snapshot_before_the_bound_is_reach
         cr_skip("needs ptrace");
     }
     do {
-        status = http_send(client, &put, &answer);
+        status = http_send(client, &put, &response);
         cr_assert(status == 204 || status == 504, "status %d", status);
         cr_assert_lt(ROOMY_DISK_BYTES - room_left(), BOUND_BYTES);
     } while (status == 204 || !has_stalled());
-    ASSERT_STATUS(http_get(client, "/one", &answer), 200);
+    ASSERT_STATUS(http_get(client, "/one", &response), 200);
 
     while (frozen > 0) {
         cr_assert_eq(ptrace(PTRACE_DETACH, threads[--frozen], NULL, NULL), 0);
     }
-    while (http_put(client, "/again", "yes", &answer) != 204) {
-        ASSERT_STATUS(answer.status, 504);
+    while (http_put(client, "/again", "yes", &response) != 204) {
+        ASSERT_STATUS(response.status, 504);
     }
     assert_no_worker_down();
     node_finish(&node);
@@ -345,7 +345,7 @@ static void assert_deletes_end_a_shortage(void)
         char key[32];
 
         (void)snprintf(key, sizeof(key), "/fill/%05d", i);
-        ASSERT_STATUS(http_delete(client, key, &answer), 204);
+        ASSERT_STATUS(http_delete(client, key, &response), 204);
     }
     assert_writable_again();
     assert_no_worker_down();
@@ -402,13 +402,13 @@ Test(disk_full_by_default, an_engine_in_rocksdb_without_room_does_not_end_the_no
     }
     allow_files(0);
     while (!node_log_has(&node, "worker died")) {
-        (void)http_put(client, "/one", value, &answer);
+        (void)http_put(client, "/one", value, &response);
     }
     allow_files(TRIES_MAX);
-    while (http_put(client, "/again", "yes", &answer) != 204) {
-        cr_assert_geq(answer.status, 503);
+    while (http_put(client, "/again", "yes", &response) != 204) {
+        cr_assert_geq(response.status, 503);
     }
-    ASSERT_STATUS(http_get(client, "/one", &answer), 200);
+    ASSERT_STATUS(http_get(client, "/one", &response), 200);
     node_finish(&node);
 }
 #endif
@@ -440,10 +440,10 @@ Test(disk_full, what_is_deleted_leaves_the_disk)
 
         (void)snprintf(key, sizeof(key), "/fill/%05d", i);
         cr_assert_gt(getrandom(value, VALUE_BYTES, 0), 0); /* equal ones would be packed */
-        ASSERT_STATUS(http_send(client, &put, &answer), 204);
+        ASSERT_STATUS(http_send(client, &put, &response), 204);
     }
     admin_command(&node, "snapshot", text, sizeof(text));
-    ASSERT_STATUS(http_delete(client, "/fill/?prefix=true", &answer), 200);
+    ASSERT_STATUS(http_delete(client, "/fill/?prefix=true", &response), 200);
     since = ms_clock_now();
     while (state_megabytes() > EMPTY_MEGABYTES) {
         cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), TEST_PATIENCE_MS);
@@ -461,7 +461,7 @@ Test(disk_full_by_default, a_file_size_limit_is_a_full_disk_as_well, .timeout = 
     if (node_wait_notify(&node, "READY=1", NODE_DEADLINE_MS, NULL, 0)) {
         make_value();
         (void)fill();
-        ASSERT_STATUS(http_get(client, "/livez", &answer), 200);
+        ASSERT_STATUS(http_get(client, "/livez", &response), 200);
         assert_no_worker_down();
         node_stop(&node);
     } else {
@@ -483,7 +483,7 @@ Test(disk_full_by_default, past_the_memory_limit_puts_are_refused_and_deletes_go
     cr_assert_lt((uint64_t)taken * VALUE_BYTES, MEMORY_LIMIT + MEMORY_LIMIT / 4, "%d values",
                  taken);
     assert_filled(taken);
-    ASSERT_STATUS(http_get(client, "/livez", &answer), 200);
+    ASSERT_STATUS(http_get(client, "/livez", &response), 200);
     assert_no_worker_down();
     cr_assert(node_log_has(&node, "error storaged msg=\"the memory limit is reached"));
 
@@ -492,7 +492,7 @@ Test(disk_full_by_default, past_the_memory_limit_puts_are_refused_and_deletes_go
         char key[32];
 
         (void)snprintf(key, sizeof(key), "/fill/%05d", i);
-        ASSERT_STATUS(http_delete(client, key, &answer), 204);
+        ASSERT_STATUS(http_delete(client, key, &response), 204);
     }
     assert_writable_again();
     cr_assert(node_log_has(&node, "info storaged msg=\"there is room in memory again\""));
@@ -510,15 +510,15 @@ Test(disk_full_by_default, a_full_memory_survives_kills, .timeout = 200)
     taken = fill();
     (void)admin_wait_replaced(&node, "storaged", admin_kill_worker(&node, "storaged", SIGKILL));
     assert_filled(taken);
-    ASSERT_STATUS(http_delete(client, "/fill/00000", &answer), 204);
+    ASSERT_STATUS(http_delete(client, "/fill/00000", &response), 204);
     (void)admin_wait_replaced(&node, "storaged", admin_kill_worker(&node, "storaged", SIGABRT));
-    ASSERT_STATUS(http_get(client, "/fill/00001", &answer), 200);
-    ASSERT_STATUS(http_get(client, "/fill/00000", &answer), 404);
+    ASSERT_STATUS(http_get(client, "/fill/00001", &response), 200);
+    ASSERT_STATUS(http_get(client, "/fill/00000", &response), 404);
     node_power_cut(&node);
     node_start(&node, "--memory-limit", MEMORY_LIMIT_TEXT, NULL);
     http_client_destroy(client);
     client = http_client_create(node.url);
-    ASSERT_STATUS(http_get(client, "/fill/00001", &answer), 200);
+    ASSERT_STATUS(http_get(client, "/fill/00001", &response), 200);
     node_finish(&node);
 }
 
@@ -535,28 +535,28 @@ static void assert_read_only_disk_leaves_the_reads(bool has_flushed)
         cr_skip("%s", reason);
     }
     node_start(&node, "--request-timeout", "1000", NULL);
-    ASSERT_STATUS(http_put(client, "/first", "f", &answer), 204);
-    ASSERT_STATUS(http_put(client, "/k", "stale", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/first", "f", &response), 204);
+    ASSERT_STATUS(http_put(client, "/k", "stale", &response), 204);
     if (has_flushed) {
         node_stop(&node); /* RocksDB has these in its files, and the next one only in the log */
         node_start(&node, "--request-timeout", "1000", NULL);
     }
-    ASSERT_STATUS(http_put(client, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     storaged = admin_worker(&node, "storaged").pid;
     disk_make_read_only(&disk);
     /* If it is this one that finds out, it is neither done nor refused. */
-    cr_assert_geq(http_put(client, "/other", "v", &answer), 504);
-    if (answer.status == 504) {
+    cr_assert_geq(http_put(client, "/other", "v", &response), 504);
+    if (response.status == 504) {
         (void)admin_wait_replaced(&node, "storaged", storaged);
-        ASSERT_STATUS(http_get(client, "/k", &answer), 200);
+        ASSERT_STATUS(http_get(client, "/k", &response), 200);
     }
-    ASSERT_STATUS(http_put(client, "/other", "v", &answer), 507);
-    ASSERT_STATUS(http_get(client, "/k", &answer), 200);
+    ASSERT_STATUS(http_put(client, "/other", "v", &response), 507);
+    ASSERT_STATUS(http_get(client, "/k", &response), 200);
     assert_body("v");
     (void)admin_wait_replaced(&node, "storaged", admin_kill_worker(&node, "storaged", SIGKILL));
-    ASSERT_STATUS(http_get(client, "/k", &answer), 200);
+    ASSERT_STATUS(http_get(client, "/k", &response), 200);
     assert_body("v");
-    ASSERT_STATUS(http_get(client, "/first", &answer), 200);
+    ASSERT_STATUS(http_get(client, "/first", &response), 200);
     node_finish(&node);
     disk_destroy(&disk);
 }

@@ -22,7 +22,7 @@ static int call(const char *path, const char *body)
     return send_with("POST", path, body, NULL);
 }
 
-static bool is_answered(int fd, int wait_ms)
+static bool has_response(int fd, int wait_ms)
 {
     return poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, wait_ms) == 1;
 }
@@ -32,7 +32,7 @@ static void await(const char *path, const char *body, const char *wanted)
 {
     for (int waited_ms = 0; waited_ms < NODE_DEADLINE_MS; waited_ms += 5) {
         ASSERT_STATUS(send_with(body != NULL ? "POST" : "GET", path, body, NULL), 200);
-        if (strstr(answer.body, wanted) != NULL) {
+        if (strstr(response.body, wanted) != NULL) {
             return;
         }
         (void)poll(NULL, 0, 5);
@@ -77,8 +77,8 @@ static void look_at_many_keys(void)
     put_hundreds(100);
     fd = begin_call("/v3/kv/txn", repeat("{\"success\":[", COUNT_ALL, 127,
                                          "{\"request_range\":{\"key\":\"eA==\"}}]}"));
-    for (; !is_answered(fd, 0); served++) {
-        ASSERT_STATUS(http_get(client, "/0/0", &answer), 200);
+    for (; !has_response(fd, 0); served++) {
+        ASSERT_STATUS(http_get(client, "/0/0", &response), 200);
     }
     cr_assert_gt(served, 3, "others had to wait");
     (void)http_raw_read(fd, text, sizeof(text), NODE_DEADLINE_MS, &closed);
@@ -95,17 +95,17 @@ static void read_large_values(void)
     char *hash;
 
     for (char path[] = "/a"; path[1] < 'a' + 20; path[1]++) {
-        ASSERT_STATUS(http_put(client, path, repeat("", "v", 1000000, ""), &answer), 204);
+        ASSERT_STATUS(http_put(client, path, repeat("", "v", 1000000, ""), &response), 204);
     }
     ASSERT_STATUS(call("/v3/kv/range", "{" ALL_KEYS "}"), 200);
-    cr_assert_gt(answer.body_bytes, 20000000 / 3 * 4);
+    cr_assert_gt(response.body_bytes, 20000000 / 3 * 4);
     ASSERT_STATUS(call("/v3/maintenance/hash", "{}"), 200);
-    hash = strstr(answer.body, "\"hash\"");
+    hash = strstr(response.body, "\"hash\"");
     cr_assert_not_null(hash);
     (void)snprintf(text, sizeof(text), "%.*s", (int)strcspn(hash, ",}"), hash);
-    ASSERT_STATUS(http_put(client, "/z", "the last page", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/z", "the last page", &response), 204);
     ASSERT_STATUS(call("/v3/maintenance/hash", "{}"), 200);
-    cr_assert_null(strstr(answer.body, text));
+    cr_assert_null(strstr(response.body, text));
 }
 
 /* The range from the longest key of tildes plus a zero byte on. In base64 "~~~" is "fn5+". */
@@ -120,9 +120,9 @@ static void go_on_behind_the_longest_key(void)
         call("/v3/kv/put", repeat("{\"key\":\"", "fn5+", MS_KEY_BYTES_MAX / 3, "fn4=\"}")), 200);
     ASSERT_STATUS(call("/v3/kv/put", "{\"key\":\"/w==\"}"), 200);
     ASSERT_STATUS(call("/v3/kv/range", behind_the_longest_key()), 200);
-    cr_assert_not_null(strstr(answer.body, "\"count\":\"1\""), "%s", answer.body);
+    cr_assert_not_null(strstr(response.body, "\"count\":\"1\""), "%s", response.body);
     ASSERT_STATUS(call("/v3/kv/deleterange", behind_the_longest_key()), 200);
-    cr_assert_not_null(strstr(answer.body, "\"deleted\":\"1\""), "%s", answer.body);
+    cr_assert_not_null(strstr(response.body, "\"deleted\":\"1\""), "%s", response.body);
 }
 
 Test(etcd_limits, much_is_read_from_memory)
@@ -155,8 +155,8 @@ Test(etcd_limits, a_stream_of_many_requests_lets_others_in)
     node_start(&node, NULL);
     fd = begin_call("/v3/watch", repeat("", "{}", 500000, "{\"create_request\":{}}"));
     await("/metrics", NULL, "\nmetastore_watch_streams 1\n");
-    for (; !is_answered(fd, 0); served++) {
-        ASSERT_STATUS(http_get(client, "/version", &answer), 200);
+    for (; !has_response(fd, 0); served++) {
+        ASSERT_STATUS(http_get(client, "/version", &response), 200);
     }
     cr_assert_gt(served, 3, "others had to wait");
     (void)close(fd);
@@ -237,7 +237,7 @@ Test(etcd_limits, who_leaves_while_getting_in_line_is_taken_out)
     ASSERT_STATUS(call("/v3/lease/grant", "{\"TTL\":600,\"ID\":77}"), 200);
     (void)close(begin_call("/v3/lock/lock", "{\"name\":\"TA==\",\"lease\":77}"));
     await("/v3/kv/range", "{" ALL_KEYS "}", "\"revision\":\"4\"");
-    cr_assert_not_null(strstr(answer.body, "\"count\":\"1\""), "%s", answer.body);
+    cr_assert_not_null(strstr(response.body, "\"count\":\"1\""), "%s", response.body);
     node_finish(&node);
 }
 
@@ -249,7 +249,7 @@ Test(etcd_limits, renewals_without_a_pause_do_not_delay_a_stop)
 
     node_start(&node, NULL);
     fd = begin_call("/v3/lease/keepalive", repeat("", "{}", 500000, ""));
-    cr_assert(is_answered(fd, NODE_DEADLINE_MS));
+    cr_assert(has_response(fd, NODE_DEADLINE_MS));
     cr_assert_eq(kill(node.pid, SIGTERM), 0);
     (void)http_raw_read(fd, reply, sizeof(reply), NODE_DEADLINE_MS, &closed);
     cr_assert_not_null(strstr(reply, "etcdserver: server stopped"));

@@ -24,10 +24,10 @@ static int call(const char *path, const char *body)
 static const char *field(const char *outer, const char *inner)
 {
     static char text[256];
-    json_t *json = json_loads(answer.body, 0, NULL);
+    json_t *json = json_loads(response.body, 0, NULL);
     const json_t *value = json_object_get(json, outer);
 
-    cr_assert_not_null(json, "not JSON: %s", answer.body);
+    cr_assert_not_null(json, "not JSON: %s", response.body);
     if (inner != NULL) {
         value = json_object_get(value, inner);
     }
@@ -41,12 +41,12 @@ Test(etcd, both_apis_see_the_same_keys)
     node_start(&node, NULL);
     ASSERT_STATUS(call("/v3/kv/put", "{\"key\":\"L2E=\",\"value\":\"b25l\"}"), 200);
     cr_assert_str_eq(field("header", "revision"), "2");
-    ASSERT_STATUS(http_get(client, "/a", &answer), 200);
+    ASSERT_STATUS(http_get(client, "/a", &response), 200);
     assert_body("one");
-    cr_assert_eq(http_revision(&answer), 2);
-    ASSERT_STATUS(http_put(client, "/a", "two", &answer), 204);
+    cr_assert_eq(http_revision(&response), 2);
+    ASSERT_STATUS(http_put(client, "/a", "two", &response), 204);
     ASSERT_STATUS(call("/v3/kv/range", "{\"key\":\"L2E=\"}"), 200);
-    cr_assert_not_null(strstr(answer.body, "\"value\":\"dHdv\""), "%s", answer.body);
+    cr_assert_not_null(strstr(response.body, "\"value\":\"dHdv\""), "%s", response.body);
     node_finish(&node);
 }
 
@@ -63,10 +63,10 @@ Test(etcd, a_lease_outlives_the_workers_that_renew_it)
     ASSERT_STATUS(call("/v3/kv/put", put), 200);
     (void)admin_kill_worker(&node, "storaged", SIGKILL);
     ASSERT_STATUS(call("/v3/lease/keepalive", renew), 200);
-    cr_assert_not_null(strstr(answer.body, "\"TTL\":\"60\""), "%s", answer.body);
+    cr_assert_not_null(strstr(response.body, "\"TTL\":\"60\""), "%s", response.body);
     (void)admin_kill_worker(&node, "raftd", SIGKILL);
     ASSERT_STATUS(call("/v3/lease/revoke", renew), 200);
-    ASSERT_STATUS(http_get(client, "/l", &answer), 404);
+    ASSERT_STATUS(http_get(client, "/l", &response), 404);
     node_finish(&node);
 }
 
@@ -74,7 +74,7 @@ Test(etcd, a_lease_outlives_the_workers_that_renew_it)
 static void save_snapshot(const char *path)
 {
     FILE *file = fopen(path, "wb");
-    char *rest = answer.body;
+    char *rest = response.body;
     char *line;
 
     cr_assert_not_null(file);
@@ -101,7 +101,7 @@ Test(etcd, a_saved_snapshot_can_be_restored)
     char out[4096];
 
     node_start(&node, NULL);
-    ASSERT_STATUS(http_put(client, "/a", "one", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/a", "one", &response), 204);
     ASSERT_STATUS(call("/v3/maintenance/snapshot", "{}"), 200);
     files_path(path, sizeof(path), "%s/saved", node.dir);
     files_path(data_dir, sizeof(data_dir), "%s/restored", node.dir);
@@ -121,8 +121,8 @@ Test(etcd, leases_are_listed_as_they_run_out)
     ASSERT_STATUS(call("/v3/lease/grant", "{\"TTL\":30,\"ID\":3}"), 200);
     ASSERT_STATUS(call("/v3/lease/grant", "{\"TTL\":60,\"ID\":2}"), 200);
     ASSERT_STATUS(call("/v3/lease/leases", "{}"), 200);
-    cr_assert_not_null(strstr(answer.body, "[{\"ID\":\"3\"},{\"ID\":\"2\"},{\"ID\":\"1\"}]"), "%s",
-                       answer.body);
+    cr_assert_not_null(strstr(response.body, "[{\"ID\":\"3\"},{\"ID\":\"2\"},{\"ID\":\"1\"}]"), "%s",
+                       response.body);
     node_finish(&node);
 }
 
@@ -138,13 +138,13 @@ Test(etcd, an_alarm_outlives_a_crash_of_storaged)
     (void)admin_kill_worker(&node, "storaged", SIGSEGV);
     ASSERT_STATUS(call("/v3/kv/put", "{\"key\":\"L2E=\"}"), 429);
     cr_assert_str_eq(field("error", NULL), "etcdserver: mvcc: database space exceeded");
-    ASSERT_STATUS(http_put(client, "/a", "1", &answer), 507);
-    ASSERT_STATUS(http_get(client, "/health", &answer), 503);
-    ASSERT_STATUS(http_get(client, "/health?exclude=NOSPACE", &answer), 200);
+    ASSERT_STATUS(http_put(client, "/a", "1", &response), 507);
+    ASSERT_STATUS(http_get(client, "/health", &response), 503);
+    ASSERT_STATUS(http_get(client, "/health?exclude=NOSPACE", &response), 200);
     (void)snprintf(body, sizeof(body), alarm, "DEACTIVATE");
     ASSERT_STATUS(call("/v3/maintenance/alarm", body), 200);
-    ASSERT_STATUS(http_get(client, "/health", &answer), 200);
-    ASSERT_STATUS(http_put(client, "/a", "1", &answer), 204);
+    ASSERT_STATUS(http_get(client, "/health", &response), 200);
+    ASSERT_STATUS(http_put(client, "/a", "1", &response), 204);
     node_finish(&node);
 }
 
@@ -155,7 +155,7 @@ Test(etcd, all_of_a_transaction_or_nothing)
                                      "{\"request_put\":{\"key\":\"L3k=\",\"lease\":\"5\"}}]}"),
                   404);
     cr_assert_str_eq(field("error", NULL), "etcdserver: requested lease not found");
-    ASSERT_STATUS(http_get(client, "/x", &answer), 404);
+    ASSERT_STATUS(http_get(client, "/x", &response), 404);
     ASSERT_STATUS(call("/v3/kv/txn", "{\"compare\":[{\"key\":\"L3g=\",\"target\":\"CREATE\"}],"
                                      "\"success\":[{\"request_put\":{\"key\":\"L3g=\"}},"
                                      "{\"request_put\":{\"key\":\"L3k=\"}}]}"),
@@ -229,8 +229,8 @@ static void await_watches(const char *count)
     (void)snprintf(line, sizeof(line), "\nmetastore_watches %s\n", count);
     do {
         cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), NODE_DEADLINE_MS);
-        ASSERT_STATUS(http_get(client, "/metrics", &answer), 200);
-    } while (strstr(answer.body, line) == NULL);
+        ASSERT_STATUS(http_get(client, "/metrics", &response), 200);
+    } while (strstr(response.body, line) == NULL);
 }
 
 Test(etcd, a_lock_goes_to_the_next_who_still_waits)

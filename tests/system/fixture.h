@@ -19,7 +19,7 @@
 
 static struct node node;
 static struct http_client *client;
-static struct http_response answer;
+static struct http_response response;
 
 static inline void fixture_fail(const char *text)
 {
@@ -35,7 +35,7 @@ static inline void fixture_init(void)
 
 static inline void fixture_fini(void)
 {
-    http_response_fini(&answer);
+    http_response_fini(&response);
     http_client_destroy(client);
     client = NULL;
     node_fini(&node);
@@ -49,19 +49,19 @@ static inline void fixture_fini(void)
     do {                                                                                           \
         int status_ = (expression);                                                                \
         cr_assert_eq(status_, (wanted), "%s: status %d instead of %d: %s%s", #expression, status_, \
-                     (wanted), answer.body != NULL ? answer.body : "", answer.error);              \
+                     (wanted), response.body != NULL ? response.body : "", response.error);              \
     } while (0)
 
 /* The last answer is an error as the manual describes it: JSON with "error" and "code". */
 static inline void assert_error_body(int code)
 {
     json_error_t error;
-    json_t *json = json_loads(answer.body != NULL ? answer.body : "", 0, &error);
-    const char *type = http_header(&answer, "content-type");
+    json_t *json = json_loads(response.body != NULL ? response.body : "", 0, &error);
+    const char *type = http_header(&response, "content-type");
 
-    cr_assert_not_null(json, "not JSON: \"%s\"", answer.body);
-    cr_assert(json_is_string(json_object_get(json, "error")), "no error text: %s", answer.body);
-    cr_assert_eq(json_integer_value(json_object_get(json, "code")), code, "code: %s", answer.body);
+    cr_assert_not_null(json, "not JSON: \"%s\"", response.body);
+    cr_assert(json_is_string(json_object_get(json, "error")), "no error text: %s", response.body);
+    cr_assert_eq(json_integer_value(json_object_get(json, "code")), code, "code: %s", response.body);
     cr_assert_not_null(type);
     cr_assert_eq(strncmp(type, "application/json", 16), 0, "type %s", type);
     json_decref(json);
@@ -79,7 +79,7 @@ static inline int send_with(const char *method, const char *path, const char *bo
         .headers = {header},
     };
 
-    return http_send(client, &request, &answer);
+    return http_send(client, &request, &response);
 }
 
 /* Sends a POST on a connection of its own, and returns that. */
@@ -99,8 +99,8 @@ static inline int begin_call(const char *path, const char *body)
 /* The last answer's body is exactly this text. */
 static inline void assert_body(const char *text)
 {
-    cr_assert_eq(answer.body_bytes, strlen(text), "body is \"%s\"", answer.body);
-    cr_assert_eq(memcmp(answer.body, text, strlen(text)), 0, "body is \"%s\"", answer.body);
+    cr_assert_eq(response.body_bytes, strlen(text), "body is \"%s\"", response.body);
+    cr_assert_eq(memcmp(response.body, text, strlen(text)), 0, "body is \"%s\"", response.body);
 }
 
 #endif

@@ -114,8 +114,8 @@ struct grpc_call {
     int32_t id;
     struct grpc_message request; /* with its frame; what is left to be sent */
     bool is_last;
-    uint8_t answer[4 * GRPC_MESSAGE_BYTES];
-    size_t answer_bytes;
+    uint8_t response[4 * GRPC_MESSAGE_BYTES];
+    size_t response_bytes;
     bool is_over;
     char status[8]; /* "" without trailers */
     char text[128];
@@ -172,9 +172,9 @@ static inline int grpc_on_data(nghttp2_session *session, uint8_t flags, int32_t 
 
     (void)flags;
     (void)ctx;
-    cr_assert_leq(call->answer_bytes + len_bytes, sizeof(call->answer));
-    memcpy(call->answer + call->answer_bytes, data, len_bytes);
-    call->answer_bytes += len_bytes;
+    cr_assert_leq(call->response_bytes + len_bytes, sizeof(call->response));
+    memcpy(call->response + call->response_bytes, data, len_bytes);
+    call->response_bytes += len_bytes;
     return 0;
 }
 
@@ -271,21 +271,21 @@ static inline void grpc_turn(struct grpc_client *grpc)
 }
 
 /* The call's next answer, which stays until something is sent or received; false: none is there. */
-static inline bool grpc_take_answer(struct grpc_call *call, struct grpc_field *out)
+static inline bool grpc_next_response(struct grpc_call *call, struct grpc_field *out)
 {
-    static uint8_t message[sizeof(call->answer)];
+    static uint8_t message[sizeof(call->response)];
     size_t len_bytes;
 
-    if (call->answer_bytes < GRPC_FRAME_BYTES) {
+    if (call->response_bytes < GRPC_FRAME_BYTES) {
         return false;
     }
-    len_bytes = ms_be_get_u32(call->answer + 1);
-    if (call->answer_bytes < GRPC_FRAME_BYTES + len_bytes) {
+    len_bytes = ms_be_get_u32(call->response + 1);
+    if (call->response_bytes < GRPC_FRAME_BYTES + len_bytes) {
         return false;
     }
-    memcpy(message, call->answer + GRPC_FRAME_BYTES, len_bytes);
-    call->answer_bytes -= GRPC_FRAME_BYTES + len_bytes;
-    memmove(call->answer, call->answer + GRPC_FRAME_BYTES + len_bytes, call->answer_bytes);
+    memcpy(message, call->response + GRPC_FRAME_BYTES, len_bytes);
+    call->response_bytes -= GRPC_FRAME_BYTES + len_bytes;
+    memmove(call->response, call->response + GRPC_FRAME_BYTES + len_bytes, call->response_bytes);
     *out = (struct grpc_field){.data = message, .len_bytes = len_bytes};
     return true;
 }

@@ -79,7 +79,7 @@ static void check(struct caller *caller)
 
     cr_assert_str_eq(caller->call.status, "0", "%s, step %u: %s", caller->key, caller->done,
                      caller->call.text);
-    cr_assert(grpc_take_answer(&caller->call, &message));
+    cr_assert(grpc_next_response(&caller->call, &message));
     if (caller->done % 3 == 1) {
         cr_assert_eq(grpc_field(grpc_field(message, 2), 4).number, version_of(caller));
     } else if (caller->done % 3 == 2) {
@@ -114,7 +114,7 @@ static void check_renewal(struct keeper *keeper, struct grpc_field message)
     keeper->done++;
 }
 
-static void take_answers(struct caller *callers, struct keeper *keeper)
+static void handle_responses(struct caller *callers, struct keeper *keeper)
 {
     struct grpc_field message;
 
@@ -126,7 +126,7 @@ static void take_answers(struct caller *callers, struct keeper *keeper)
         }
     }
     cr_assert_not(keeper->call.is_over, "renewals ended: %s", keeper->call.text);
-    if (grpc_take_answer(&keeper->call, &message)) {
+    if (grpc_next_response(&keeper->call, &message)) {
         check_renewal(keeper, message);
         renew(keeper, false);
     }
@@ -143,7 +143,7 @@ static void serve_all(struct caller *callers, struct keeper *keeper)
         wanted[i] = callers[i].done + 2;
     }
     while (served < CALLERS || keeper->done < renewals) {
-        take_answers(callers, keeper);
+        handle_responses(callers, keeper);
         while (served < CALLERS && callers[served].done >= wanted[served]) {
             served++;
         }
@@ -161,7 +161,7 @@ static void grant(struct keeper *keeper)
     while (!keeper->call.is_over) {
         grpc_turn(&grpc);
     }
-    cr_assert(grpc_take_answer(&keeper->call, &message), "%s", keeper->call.text);
+    cr_assert(grpc_next_response(&keeper->call, &message), "%s", keeper->call.text);
     keeper->lease = grpc_field(message, 2).number;
 }
 

@@ -15,7 +15,7 @@
 #define MEMORY_MAX_KB (100 << 10)
 
 /* What it may hold beside that of answers that are not read; of streams half as much. */
-#define ANSWERS_MAX_KB (256 << 10)
+#define RESPONSES_MAX_KB (256 << 10)
 
 SYSTEM_SUITE(http2);
 
@@ -95,8 +95,8 @@ static void assert_unharmed_within(long max_kb)
     long most_kb = 0;
     FILE *file;
 
-    ASSERT_STATUS(http_put(client, "/unharmed", "yes", &answer), 204);
-    ASSERT_STATUS(http_get(client, "/unharmed", &answer), 200);
+    ASSERT_STATUS(http_put(client, "/unharmed", "yes", &response), 204);
+    ASSERT_STATUS(http_get(client, "/unharmed", &response), 200);
     cr_assert_eq(apid.restarts, 0, "apid was replaced");
     (void)snprintf(path, sizeof(path), "/proc/%d/status", (int)apid.pid);
     file = fopen(path, "re");
@@ -175,14 +175,14 @@ Test(http2, heads_that_expand)
 }
 
 /* Who opens no window leaves its answers to us. Others get theirs, large ones too. */
-Test(http2, answers_that_nobody_takes)
+Test(http2, unread_responses_are_bounded)
 {
     static char value[1500000];
     int fds[6];
 
     node_start(&node, NULL);
     memset(value, 'v', sizeof(value) - 1);
-    ASSERT_STATUS(http_put(client, "/big", value, &answer), 204);
+    ASSERT_STATUS(http_put(client, "/big", value, &response), 204);
     for (size_t i = 0; i < sizeof(fds) / sizeof(fds[0]); i++) {
         fds[i] = greet(window_closed, 6);
         for (uint32_t id = 1; id < 200; id += 2) {
@@ -190,7 +190,7 @@ Test(http2, answers_that_nobody_takes)
         }
     }
     for (int i = 0; i < 5; i++) {
-        ASSERT_STATUS(http_get(client, "/big", &answer), 200);
+        ASSERT_STATUS(http_get(client, "/big", &response), 200);
     }
     assert_unharmed();
     for (size_t i = 0; i < sizeof(fds) / sizeof(fds[0]); i++) {
@@ -301,7 +301,7 @@ static void put_megabyte(void)
     static char value[1000001];
 
     memset(value, 'v', sizeof(value) - 1);
-    ASSERT_STATUS(http_put(client, "/big", value, &answer), 204);
+    ASSERT_STATUS(http_put(client, "/big", value, &response), 204);
 }
 
 /* Each is within the limit of one head, and waits for its body. */
@@ -348,9 +348,9 @@ Test(http2, ranges_that_nobody_takes)
     fd = call_without_window("/v3/kv/range", "{\"key\":\"Lw==\",\"range_end\":\"MA==\"}");
     await_seen(fd);
     do {
-        ASSERT_STATUS(http_get(client, "/metrics", &answer), 200);
-    } while (strstr(answer.body, "\nmetastore_http_requests_in_flight 0\n") == NULL);
-    assert_unharmed_within(ANSWERS_MAX_KB + MEMORY_MAX_KB);
+        ASSERT_STATUS(http_get(client, "/metrics", &response), 200);
+    } while (strstr(response.body, "\nmetastore_http_requests_in_flight 0\n") == NULL);
+    assert_unharmed_within(RESPONSES_MAX_KB + MEMORY_MAX_KB);
     (void)close(fd);
     node_finish(&node);
 }
@@ -369,7 +369,7 @@ Test(http2, events_that_nobody_takes)
     for (int i = 0; i < 5; i++) {
         put_megabyte();
     }
-    assert_unharmed_within(ANSWERS_MAX_KB / 2 + MEMORY_MAX_KB);
+    assert_unharmed_within(RESPONSES_MAX_KB / 2 + MEMORY_MAX_KB);
     close_all(fds, sizeof(fds) / sizeof(fds[0]));
     node_finish(&node);
 }
@@ -380,14 +380,14 @@ Test(http2, many_observers_lose_their_leader)
     int fds[30];
 
     node_start(&node, NULL);
-    ASSERT_STATUS(http_put(client, "/e/1", "leader", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/e/1", "leader", &response), 204);
     for (size_t i = 0; i < sizeof(fds) / sizeof(fds[0]); i++) {
         fds[i] = call_without_window("/v3/election/observe", "{\"name\":\"L2U=\"}");
         for (int told = 0; told < 1000; told++) {
             cr_assert(await_frame(fds[i], HEADERS));
         }
     }
-    ASSERT_STATUS(http_delete(client, "/e/1", &answer), 204);
+    ASSERT_STATUS(http_delete(client, "/e/1", &response), 204);
     assert_unharmed_within(5 * MEMORY_MAX_KB);
     close_all(fds, sizeof(fds) / sizeof(fds[0]));
     node_finish(&node);

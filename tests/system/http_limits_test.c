@@ -19,8 +19,8 @@ static void assert_unharmed(void)
     struct admin_worker workers[ADMIN_WORKERS_MAX];
     size_t count;
 
-    ASSERT_STATUS(http_put(client, "/unharmed", "yes", &answer), 204);
-    ASSERT_STATUS(http_get(client, "/unharmed", &answer), 200);
+    ASSERT_STATUS(http_put(client, "/unharmed", "yes", &response), 204);
+    ASSERT_STATUS(http_get(client, "/unharmed", &response), 200);
     count = admin_workers(&node, workers, ADMIN_WORKERS_MAX);
     for (size_t i = 0; i < count; i++) {
         cr_assert_eq(workers[i].restarts, 0, "%s was replaced", workers[i].name);
@@ -54,7 +54,7 @@ static int exchange_open(const char *text)
     return status;
 }
 
-Test(http_limits, garbage_is_answered_with_400_or_closed)
+Test(http_limits, malformed_requests_get_an_error_or_are_closed)
 {
     static const char *const requests[] = {
         "\r\n\r\n",
@@ -86,7 +86,7 @@ Test(http_limits, garbage_is_answered_with_400_or_closed)
                   status);
     }
     assert_unharmed();
-    ASSERT_STATUS(http_get(client, "/k", &answer), 404);
+    ASSERT_STATUS(http_get(client, "/k", &response), 404);
     node_finish(&node);
 }
 
@@ -126,9 +126,9 @@ Test(http_limits, a_request_cut_anywhere_has_no_effect)
         (void)close(fd);
     }
     assert_unharmed();
-    ASSERT_STATUS(http_get(client, "/cut", &answer), 404);
+    ASSERT_STATUS(http_get(client, "/cut", &response), 404);
     cr_assert_eq(exchange(request), 204);
-    ASSERT_STATUS(http_get(client, "/cut", &answer), 200);
+    ASSERT_STATUS(http_get(client, "/cut", &response), 200);
     node_finish(&node);
 }
 
@@ -193,16 +193,16 @@ Test(http_limits, a_chunked_body_that_grows_too_large_is_refused)
     }
     (void)sprintf(request + at, "0\r\n\r\n");
     cr_assert_eq(exchange(request), 413);
-    ASSERT_STATUS(http_get(client, "/k", &answer), 404);
+    ASSERT_STATUS(http_get(client, "/k", &response), 404);
     cr_assert_eq(exchange("PUT /k HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n"
                           "3\r\nabc\r\n2\r\nde\r\n0\r\n\r\n"),
                  204);
-    ASSERT_STATUS(http_get(client, "/k", &answer), 200);
+    ASSERT_STATUS(http_get(client, "/k", &response), 200);
     assert_body("abcde");
     node_finish(&node);
 }
 
-Test(http_limits, pipelined_requests_are_answered_in_order)
+Test(http_limits, pipelined_responses_are_in_order)
 {
     static char requests[32768];
     static char reply[65536];
@@ -295,7 +295,7 @@ Test(http_limits, slow_clients_are_cut_off_and_hinder_nobody)
         cr_assert_lt(ms_clock_elapsed_ms(began, ms_clock_now()), LIMIT_MS,
                      "%d slow connections are still open", open_count);
         /* Everybody else is served meanwhile; the slow ones go on dripping. */
-        ASSERT_STATUS(http_put(client, "/fast", "x", &answer), 204);
+        ASSERT_STATUS(http_put(client, "/fast", "x", &response), 204);
         (void)poll(waits, SLOW, 500);
         for (int i = 0; i < SLOW; i++) {
             char reply[512];
@@ -325,7 +325,7 @@ Test(http_limits, many_connections_at_once_are_served)
     int fds[MANY];
 
     node_start(&node, NULL);
-    ASSERT_STATUS(http_put(client, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     for (int i = 0; i < MANY; i++) {
         fds[i] = http_raw_connect(node.port);
     }

@@ -126,10 +126,10 @@ static void die_after(enum wal_record_type record, enum death death)
 static void expect_all_keys(void)
 {
     for (int i = 0; i < KEYS; i++) {
-        ASSERT_STATUS(http_get(client, key_of(i), &answer), 200);
+        ASSERT_STATUS(http_get(client, key_of(i), &response), 200);
         assert_body("value");
     }
-    ASSERT_STATUS(http_put(client, "/more", "value", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/more", "value", &response), 204);
 }
 
 static void await_old_segment_gone(void)
@@ -147,7 +147,7 @@ static void interrupt_repair(enum wal_record_type record, enum death death)
     (void)snprintf(peer_url, sizeof(peer_url), "http://127.0.0.1:%u", free_port());
     start_node();
     for (int i = 0; i < KEYS; i++) {
-        ASSERT_STATUS(http_put(client, key_of(i), "value", &answer), 204);
+        ASSERT_STATUS(http_put(client, key_of(i), "value", &response), 204);
     }
     flip_bits();
     die_after(record, death);

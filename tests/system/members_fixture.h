@@ -40,7 +40,7 @@ struct peer {
 };
 
 static struct peer peers[PEERS + 1];
-static struct http_response answer;
+static struct http_response response;
 static char printed[16384];
 static char key_path[FILES_PATH_BYTES]; /* "": none */
 static bool short_log;                  /* snapshots come early and little of the log is kept */
@@ -70,7 +70,7 @@ static inline void init(void)
 
 static inline void fini(void)
 {
-    http_response_fini(&answer);
+    http_response_fini(&response);
     for (unsigned i = 1; i <= PEERS; i++) {
         http_client_destroy(peers[i].client);
         node_fini(&peers[i].node);
@@ -147,9 +147,9 @@ static inline void put(unsigned at, const char *path, const char *value)
     int status;
 
     do {
-        status = http_put(peers[at].client, path, value, &answer);
+        status = http_put(peers[at].client, path, value, &response);
         cr_assert(status == 204 || ms_clock_elapsed_ms(since, ms_clock_now()) < PATIENCE_MS,
-                  "PUT %s at node %u: %d %s%s", path, at, status, answer.body, answer.error);
+                  "PUT %s at node %u: %d %s%s", path, at, status, response.body, response.error);
         if (status != 204) {
             pause_briefly();
         }
@@ -165,12 +165,12 @@ static inline void expect_value(unsigned at, const char *path, const char *value
 
     (void)snprintf(target, sizeof(target), "%s%s", path, local ? "?consistency=serializable" : "");
     for (;;) {
-        status = http_get(peers[at].client, target, &answer);
-        if (status == 200 && strcmp(answer.body, value) == 0) {
+        status = http_get(peers[at].client, target, &response);
+        if (status == 200 && strcmp(response.body, value) == 0) {
             return;
         }
         cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), PATIENCE_MS,
-                     "GET %s at node %u: %d %s%s", target, at, status, answer.body, answer.error);
+                     "GET %s at node %u: %d %s%s", target, at, status, response.body, response.error);
         pause_briefly();
     }
 }
@@ -234,7 +234,7 @@ static inline int post(unsigned at, unsigned id, const char *url)
         .method = "POST", .path = path, .body = url, .body_bytes = strlen(url)};
 
     (void)snprintf(path, sizeof(path), "/%u", id);
-    return http_send(peers[at].client, &request, &answer);
+    return http_send(peers[at].client, &request, &response);
 }
 
 static inline int delete (unsigned at, unsigned id)
@@ -242,7 +242,7 @@ static inline int delete (unsigned at, unsigned id)
     char path[16];
 
     (void)snprintf(path, sizeof(path), "/%u", id);
-    return http_delete(peers[at].client, path, &answer);
+    return http_delete(peers[at].client, path, &response);
 }
 
 /* metastorectl at a node with the words of one line. */
@@ -269,7 +269,7 @@ static inline int ctl(unsigned at, const char *format, ...)
     do {                                                                                           \
         int status_ = (expression);                                                                \
         cr_assert_eq(status_, (wanted), "%s: status %d instead of %d: %s%s", #expression, status_, \
-                     (wanted), answer.body != NULL ? answer.body : "", answer.error);              \
+                     (wanted), response.body != NULL ? response.body : "", response.error);              \
     } while (0)
 
 #define ASSERT_CTL(expression, wanted)                                                            \

@@ -61,8 +61,8 @@ static unsigned count_in_list(unsigned at, const char *text)
         .method = "POST", .path = "/v3/cluster/member/list", .body = "{}", .body_bytes = 2};
     unsigned count = 0;
 
-    ASSERT_STATUS(http_send(peers[at].client, &request, &answer), 200);
-    for (const char *found = answer.body; (found = strstr(found, text)) != NULL; found++) {
+    ASSERT_STATUS(http_send(peers[at].client, &request, &response), 200);
+    for (const char *found = response.body; (found = strstr(found, text)) != NULL; found++) {
         count++;
     }
     return count;
@@ -74,7 +74,7 @@ static void wait_listed(unsigned at, const char *url)
 
     while (count_in_list(at, url) != 1) {
         cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), PATIENCE_MS,
-                     "node %u does not know %s: %s", at, url, answer.body);
+                     "node %u does not know %s: %s", at, url, response.body);
         pause_briefly();
     }
 }
@@ -88,7 +88,7 @@ Test(membership, clients_learn_from_any_member_where_the_others_are)
         }
     }
     ASSERT_STATUS(post(1, 4, peers[4].url), 204);
-    cr_assert_eq(count_in_list(1, "clientURLs"), 3, "%s", answer.body);
+    cr_assert_eq(count_in_list(1, "clientURLs"), 3, "%s", response.body);
     cr_assert_eq(count_in_list(1, "name"), 3, "one that never ran has no name");
     spawn(4, list(1, 2, 3, 4, 0), true);
     node_wait_ready(&peers[4].node);
@@ -154,7 +154,7 @@ Test(membership, new_member_is_ready_when_it_has_the_data)
     ASSERT_STATUS(post(1, 4, peers[4].url), 204);
     spawn(4, list(1, 2, 3, 4, 0), true);
     expect_value(4, "/readyz", "ok\n", false);
-    ASSERT_STATUS(http_get(peers[4].client, "/key-59?consistency=serializable", &answer), 200);
+    ASSERT_STATUS(http_get(peers[4].client, "/key-59?consistency=serializable", &response), 200);
     finish(1, 2, 3, 4, 0);
 }
 
@@ -191,7 +191,7 @@ Test(membership, single_node_goes_on_until_a_second_one_is_there)
     node_wait_ready(&peers[1].node);
     (void)snprintf(wrong_url, sizeof(wrong_url), "http://127.0.0.1:%u", free_port());
     ASSERT_STATUS(post(1, 2, wrong_url), 204);
-    ASSERT_STATUS(http_put(peers[1].client, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_put(peers[1].client, "/k", "v", &response), 204);
     spawn(2, list(1, 2, 0), true);
     node_wait_ready(&peers[2].node);
     expect_value(2, "/k", "v", false);
@@ -250,9 +250,9 @@ Test(membership, traffic_between_members_shows_in_the_metrics)
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]);) {
         const char *line;
 
-        ASSERT_STATUS(http_get(peers[leader].client, "/metrics", &answer), 200);
-        line = strstr(answer.body, names[i]);
-        cr_assert_not_null(line, "%s", answer.body);
+        ASSERT_STATUS(http_get(peers[leader].client, "/metrics", &response), 200);
+        line = strstr(response.body, names[i]);
+        cr_assert_not_null(line, "%s", response.body);
         cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), PATIENCE_MS, "%s", names[i]);
         if (strtoull(line + strlen(names[i]), NULL, 10) > 0) {
             i++;
@@ -278,7 +278,7 @@ Test(membership, members_follow_one_that_accepts_larger_requests)
     if (leader_at(1) != 2) {
         ASSERT_CTL(ctl(1, "leader transfer 2"), 0);
     }
-    ASSERT_STATUS(http_put(peers[1].client, "/large", value, &answer), 413);
+    ASSERT_STATUS(http_put(peers[1].client, "/large", value, &response), 413);
     put(1, "/k", "w");
 
     wait_caught_up(1, 2);
@@ -286,7 +286,7 @@ Test(membership, members_follow_one_that_accepts_larger_requests)
     put(1, "/large", value);
     for (unsigned i = 2; i <= 3; i++) {
         expect_value(i, "/large", value, true);
-        ASSERT_STATUS(http_put(peers[i].client, "/other", value, &answer), 413);
+        ASSERT_STATUS(http_put(peers[i].client, "/other", value, &response), 413);
     }
     /* Its storaged does not read: raftd gets no further than a part of the entry; either dies. */
     for (unsigned i = 0; i < 2; i++) {
@@ -383,7 +383,7 @@ Test(membership, different_lists_do_not_become_two_clusters)
     since = ms_clock_now();
     while (ms_clock_elapsed_ms(since, ms_clock_now()) < 3000) {
         for (unsigned i = 1; i <= 3; i++) {
-            cr_assert_neq(http_put(peers[i].client, "/k", "v", &answer), 204, "at node %u", i);
+            cr_assert_neq(http_put(peers[i].client, "/k", "v", &response), 204, "at node %u", i);
         }
     }
 
@@ -410,7 +410,7 @@ Test(membership, founder_with_another_list_does_not_disturb_a_running_cluster)
     spawn(3, list(1, 2, 3, 0), false);
     wait_log(3, "a peer belongs to another cluster");
     put(1, "/k", "w");
-    cr_assert_neq(http_put(peers[3].client, "/k", "x", &answer), 204);
+    cr_assert_neq(http_put(peers[3].client, "/k", "x", &response), 204);
     expect_value(2, "/k", "w", false);
     finish(1, 2, 3, 0);
 }
@@ -433,7 +433,7 @@ Test(membership, node_with_another_key_stays_outside)
     spawn(4, list(1, 2, 3, 4, 0), true);
     wait_log(4, "storage recovered");
     put(2, "/k", "w");
-    cr_assert_neq(http_get(peers[4].client, "/k?consistency=serializable", &answer), 200);
+    cr_assert_neq(http_get(peers[4].client, "/k?consistency=serializable", &response), 200);
     node_stop(&peers[4].node);
     (void)snprintf(key_path, sizeof(key_path), "%s", paths[0]);
     spawn(4, list(1, 2, 3, 4, 0), true);
@@ -502,9 +502,9 @@ Test(membership, impossible_changes_are_refused_and_change_nothing)
     spawn(1, list(1, 0), false);
     node_wait_ready(&peers[1].node);
     ASSERT_STATUS(delete (1, 1), 409);
-    cr_assert_not_null(strstr(answer.body, "last voter"), "%s", answer.body);
+    cr_assert_not_null(strstr(response.body, "last voter"), "%s", response.body);
     ASSERT_STATUS(post(1, 1, peers[2].url), 409);
-    cr_assert_not_null(strstr(answer.body, "member 1 exists already"), "%s", answer.body);
+    cr_assert_not_null(strstr(response.body, "member 1 exists already"), "%s", response.body);
     ASSERT_STATUS(post(1, 2, peers[1].url), 409);
     ASSERT_STATUS(post(1, 2, "nonsense"), 400);
     ASSERT_STATUS(post(1, 2, "http://127.0.0.1:0"), 400);

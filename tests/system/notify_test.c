@@ -19,7 +19,7 @@ Test(notify, ready_comes_when_requests_are_served_and_stopping_before_the_end)
 
     node_spawn(&node, &(struct node_launch){0});
     cr_assert(node_wait_notify(&node, "READY=1", NODE_DEADLINE_MS, NULL, 0));
-    ASSERT_STATUS(http_put(client, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     cr_assert_eq(kill(node.pid, SIGTERM), 0);
     cr_assert(node_wait_notify(&node, "STOPPING=1", NODE_DEADLINE_MS, text, sizeof(text)));
     cr_assert_eq(node_wait_exit(&node, NODE_DEADLINE_MS), 0);
@@ -48,7 +48,7 @@ Test(notify, reloading_carries_the_time_and_ends_in_ready)
     cr_assert(node_wait_notify(&node, "RELOADING=1", NODE_DEADLINE_MS, text, sizeof(text)));
     cr_assert_not_null(strstr(text, "MONOTONIC_USEC="), "%s", text);
     node_wait_ready(&node);
-    ASSERT_STATUS(http_put(client, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     node_finish(&node);
 }
 
@@ -75,11 +75,11 @@ Test(notify, a_reload_takes_effect)
     cr_assert(node_wait_notify(&node, "RELOADING=1", NODE_DEADLINE_MS, NULL, 0));
     node_wait_ready(&node);
     cr_assert(node_log_has(&node, "metastore.ini:1"));
-    ASSERT_STATUS(http_put(client, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     node_finish(&node);
 }
 
-Test(notify, the_watchdog_is_fed_while_all_workers_answer)
+Test(notify, watchdog_is_notified_only_while_all_workers_respond)
 {
     const char *environment[] = {"WATCHDOG_USEC=200000", NULL};
     struct ms_instant began;
@@ -123,13 +123,13 @@ Test(notify, a_passed_socket_is_the_api)
     node_wait_ready(&node);
     (void)snprintf(url, sizeof(url), "http://127.0.0.1:%u", ntohs(address.sin_port));
     passed = http_client_create(url);
-    ASSERT_STATUS(http_put(passed, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_put(passed, "/k", "v", &response), 204);
 
     /* It outlives apid, as any listening socket here does. */
     (void)admin_wait_replaced(&node, "apid", admin_kill_worker(&node, "apid", SIGKILL));
     http_client_destroy(passed);
     passed = http_client_create(url);
-    ASSERT_STATUS(http_get(passed, "/k", &answer), 200);
+    ASSERT_STATUS(http_get(passed, "/k", &response), 200);
     http_client_destroy(passed);
     (void)close(fd);
     node_finish(&node);

@@ -42,10 +42,10 @@ static void cut(size_t leader, enum direction direction, bool cut_now)
 static int ask(size_t at, const char *path)
 {
     struct http_client *client = http_client_create(cluster.nodes[at].node.url);
-    struct http_response answer = {0};
-    const int status = http_get(client, path, &answer);
+    struct http_response response = {0};
+    const int status = http_get(client, path, &response);
 
-    http_response_fini(&answer);
+    http_response_fini(&response);
     http_client_destroy(client);
     return status;
 }

@@ -33,7 +33,7 @@ static void put_numbers(int from, int to)
 
         (void)snprintf(key, sizeof(key), "/n/%05d", i);
         (void)snprintf(value, sizeof(value), "value %d", i);
-        ASSERT_STATUS(http_put(client, key, value, &answer), 204);
+        ASSERT_STATUS(http_put(client, key, value, &response), 204);
     }
 }
 
@@ -45,7 +45,7 @@ static void assert_numbers(int from, int to)
 
         (void)snprintf(key, sizeof(key), "/n/%05d", i);
         (void)snprintf(value, sizeof(value), "value %d", i);
-        ASSERT_STATUS(http_get(client, key, &answer), 200);
+        ASSERT_STATUS(http_get(client, key, &response), 200);
         assert_body(value);
     }
 }
@@ -63,7 +63,7 @@ Test(recovery, an_orderly_stop_keeps_everything_and_leaves_no_memory)
 
     node_start(&node, NULL);
     put_numbers(0, 50);
-    revision = http_revision(&answer);
+    revision = http_revision(&response);
     node_stop(&node);
     cr_assert_eq(files_list(node.memory_dir, "", names, NAMES_MAX), 0, "%s is left", names[0]);
     node_start(&node, NULL);
@@ -71,7 +71,7 @@ Test(recovery, an_orderly_stop_keeps_everything_and_leaves_no_memory)
     assert_numbers(0, 50);
     cr_assert_eq(admin_status_number(&node, "revision"), revision);
     put_numbers(50, 51);
-    cr_assert_eq(http_revision(&answer), revision + 1);
+    cr_assert_eq(http_revision(&response), revision + 1);
     node_finish(&node);
 }
 
@@ -110,16 +110,16 @@ Test(recovery, revisions_and_conditions_survive_a_power_cut)
     char condition[64];
 
     node_start(&node, NULL);
-    ASSERT_STATUS(http_put(client, "/k", "1", &answer), 204);
-    ASSERT_STATUS(http_put(client, "/k", "2", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "1", &response), 204);
+    ASSERT_STATUS(http_put(client, "/k", "2", &response), 204);
     (void)snprintf(condition, sizeof(condition), "If-Match: \"%llu\"",
-                   (unsigned long long)http_revision(&answer));
-    ASSERT_STATUS(http_put(client, "/gone", "x", &answer), 204);
-    ASSERT_STATUS(http_delete(client, "/gone", &answer), 204);
+                   (unsigned long long)http_revision(&response));
+    ASSERT_STATUS(http_put(client, "/gone", "x", &response), 204);
+    ASSERT_STATUS(http_delete(client, "/gone", &response), 204);
     node_power_cut(&node);
     node_start(&node, NULL);
     reconnect();
-    ASSERT_STATUS(http_get(client, "/gone", &answer), 404);
+    ASSERT_STATUS(http_get(client, "/gone", &response), 404);
     ASSERT_STATUS(send_with("PUT", "/k", "3", condition), 204);
     node_finish(&node);
 }
@@ -164,8 +164,8 @@ Test(recovery, history_is_compacted_by_itself)
     node_start(&node, "--history", "100", NULL);
     for (int i = 0; i < 20 && line == NULL; i++) {
         put_numbers(0, 50);
-        ASSERT_STATUS(http_get(client, "/metrics", &answer), 200);
-        line = strstr(answer.body, "\nmetastore_store_compact_revision ");
+        ASSERT_STATUS(http_get(client, "/metrics", &response), 200);
+        line = strstr(response.body, "\nmetastore_store_compact_revision ");
         if (line != NULL &&
             strtoull(line + strlen("\nmetastore_store_compact_revision "), NULL, 10) < 2) {
             line = NULL;
@@ -205,8 +205,8 @@ static void expect_healing(const char *removal, const char *dies)
     (void)admin_kill_worker(&node, "apid", SIGKILL);
     reconnect();
     assert_numbers(0, 20);
-    ASSERT_STATUS(http_put(client, "/after", removal, &answer), 204);
-    ASSERT_STATUS(http_get(client, "/after", &answer), 200);
+    ASSERT_STATUS(http_put(client, "/after", removal, &response), 204);
+    ASSERT_STATUS(http_get(client, "/after", &response), 200);
     assert_body(removal);
     in_memory_dir("ls */epoch-*/data.mdb */epoch-*/lock.mdb */owner */poisoned");
 }
@@ -449,7 +449,7 @@ Test(recovery_by_default, a_log_that_is_gone_as_a_whole_is_missed)
     files_path(wal_dir, sizeof(wal_dir), "%s/wal", node.node_dir);
     files_path(kept, sizeof(kept), "%s/kept", node.dir);
     node_start(&node, NULL);
-    ASSERT_STATUS(http_put(client, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     node_stop(&node);
     cr_assert_eq(rename(wal_dir, kept), 0);
     for (int i = 0; i < 2; i++) { /* also when the first try has left an empty log behind */
@@ -461,7 +461,7 @@ Test(recovery_by_default, a_log_that_is_gone_as_a_whole_is_missed)
     cr_assert_eq(rename(kept, wal_dir), 0);
     node_start(&node, NULL);
     reconnect();
-    ASSERT_STATUS(http_get(client, "/k", &answer), 200);
+    ASSERT_STATUS(http_get(client, "/k", &response), 200);
     assert_body("v");
     node_finish(&node);
 }
@@ -539,7 +539,7 @@ Test(recovery, a_stop_ends_a_replay_and_the_next_start_goes_on_from_there)
     memset(large, 'x', sizeof(large) - 1);
     node_start(&node, NULL);
     for (int i = 0; i < puts; i++) {
-        ASSERT_STATUS(http_put(client, "/large", large, &answer), 204);
+        ASSERT_STATUS(http_put(client, "/large", large, &response), 204);
     }
     put_numbers(0, 1);
 
@@ -571,14 +571,14 @@ Test(recovery_by_default, a_lease_ends_however_often_storaged_is_killed_and_not_
 
     node_start(&node, "--election-timeout", "300", "--heartbeat-interval", "30", NULL);
     since = ms_clock_now();
-    ASSERT_STATUS(http_put(client, "/k?ttl=1", "v", &answer), 204);
-    ASSERT_STATUS(http_put(client, "/long?ttl=600", "v", &answer), 204);
-    while (http_get(client, "/k", &answer) != 404) {
+    ASSERT_STATUS(http_put(client, "/k?ttl=1", "v", &response), 204);
+    ASSERT_STATUS(http_put(client, "/long?ttl=600", "v", &response), 204);
+    while (http_get(client, "/k", &response) != 404) {
         cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), TEST_PATIENCE_MS);
         (void)admin_wait_replaced(&node, "storaged", admin_kill_worker(&node, "storaged", SIGKILL));
         put_numbers(0, 1);
     }
     cr_assert_geq(ms_clock_elapsed_ms(since, ms_clock_now()), 1000);
-    ASSERT_STATUS(http_get(client, "/long", &answer), 200);
+    ASSERT_STATUS(http_get(client, "/long", &response), 200);
     node_finish(&node);
 }

@@ -14,18 +14,18 @@ Test(rest, a_value_is_stored_read_and_deleted)
     uint64_t revision;
 
     node_start(&node, NULL);
-    ASSERT_STATUS(http_get(client, "/config/db/host", &answer), 404);
+    ASSERT_STATUS(http_get(client, "/config/db/host", &response), 404);
     assert_error_body(404);
-    ASSERT_STATUS(http_put(client, "/config/db/host", "db1.example", &answer), 204);
-    revision = http_revision(&answer);
-    cr_assert_eq(answer.body_bytes, 0);
-    ASSERT_STATUS(http_get(client, "/config/db/host", &answer), 200);
+    ASSERT_STATUS(http_put(client, "/config/db/host", "db1.example", &response), 204);
+    revision = http_revision(&response);
+    cr_assert_eq(response.body_bytes, 0);
+    ASSERT_STATUS(http_get(client, "/config/db/host", &response), 200);
     assert_body("db1.example");
-    cr_assert_eq(http_revision(&answer), revision);
-    cr_assert_str_eq(http_header(&answer, "content-type"), "application/octet-stream");
-    ASSERT_STATUS(http_delete(client, "/config/db/host", &answer), 204);
-    ASSERT_STATUS(http_get(client, "/config/db/host", &answer), 404);
-    ASSERT_STATUS(http_delete(client, "/config/db/host", &answer), 404);
+    cr_assert_eq(http_revision(&response), revision);
+    cr_assert_str_eq(http_header(&response, "content-type"), "application/octet-stream");
+    ASSERT_STATUS(http_delete(client, "/config/db/host", &response), 204);
+    ASSERT_STATUS(http_get(client, "/config/db/host", &response), 404);
+    ASSERT_STATUS(http_delete(client, "/config/db/host", &response), 404);
     assert_error_body(404);
     node_finish(&node);
 }
@@ -35,17 +35,17 @@ Test(rest, revisions_count_the_stores_changes)
     uint64_t first;
 
     node_start(&node, NULL);
-    ASSERT_STATUS(http_put(client, "/a", "1", &answer), 204);
-    first = http_revision(&answer);
+    ASSERT_STATUS(http_put(client, "/a", "1", &response), 204);
+    first = http_revision(&response);
     cr_assert_eq(first, 2, "a new store stands at revision 1");
-    ASSERT_STATUS(http_put(client, "/b", "1", &answer), 204);
-    cr_assert_eq(http_revision(&answer), first + 1);
-    ASSERT_STATUS(http_put(client, "/a", "1", &answer), 204);
-    cr_assert_eq(http_revision(&answer), first + 2, "the same value is a change as well");
-    ASSERT_STATUS(http_delete(client, "/nothing", &answer), 404);
-    ASSERT_STATUS(http_delete(client, "/b", &answer), 204);
-    ASSERT_STATUS(http_put(client, "/c", "1", &answer), 204);
-    cr_assert_eq(http_revision(&answer), first + 4, "a 404 changes nothing, a DELETE does");
+    ASSERT_STATUS(http_put(client, "/b", "1", &response), 204);
+    cr_assert_eq(http_revision(&response), first + 1);
+    ASSERT_STATUS(http_put(client, "/a", "1", &response), 204);
+    cr_assert_eq(http_revision(&response), first + 2, "the same value is a change as well");
+    ASSERT_STATUS(http_delete(client, "/nothing", &response), 404);
+    ASSERT_STATUS(http_delete(client, "/b", &response), 204);
+    ASSERT_STATUS(http_put(client, "/c", "1", &response), 204);
+    cr_assert_eq(http_revision(&response), first + 4, "a 404 changes nothing, a DELETE does");
     node_finish(&node);
 }
 
@@ -63,16 +63,16 @@ Test(rest, values_are_any_bytes)
     node_start(&node, NULL);
     for (size_t len_bytes = 0; len_bytes <= BIG; len_bytes = len_bytes * 10 + 1) {
         put.body_bytes = len_bytes;
-        ASSERT_STATUS(http_send(client, &put, &answer), 204);
-        ASSERT_STATUS(http_get(client, "/bytes", &answer), 200);
-        cr_assert_eq(answer.body_bytes, len_bytes);
-        cr_assert_eq(memcmp(answer.body, big, len_bytes), 0);
+        ASSERT_STATUS(http_send(client, &put, &response), 204);
+        ASSERT_STATUS(http_get(client, "/bytes", &response), 200);
+        cr_assert_eq(response.body_bytes, len_bytes);
+        cr_assert_eq(memcmp(response.body, big, len_bytes), 0);
     }
     put.body_bytes = BIG;
-    ASSERT_STATUS(http_send(client, &put, &answer), 204);
-    ASSERT_STATUS(http_get(client, "/bytes", &answer), 200);
-    cr_assert_eq(answer.body_bytes, BIG);
-    cr_assert_eq(memcmp(answer.body, big, BIG), 0);
+    ASSERT_STATUS(http_send(client, &put, &response), 204);
+    ASSERT_STATUS(http_get(client, "/bytes", &response), 200);
+    cr_assert_eq(response.body_bytes, BIG);
+    cr_assert_eq(memcmp(response.body, big, BIG), 0);
     node_finish(&node);
 }
 
@@ -90,15 +90,15 @@ Test(rest, keys_are_any_bytes)
         char value[32];
 
         (void)snprintf(value, sizeof(value), "value %zu", i);
-        ASSERT_STATUS(http_put(client, paths[i], value, &answer), 204);
+        ASSERT_STATUS(http_put(client, paths[i], value, &response), 204);
     }
     for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++) {
         char value[32];
 
         /* "//" and "/%2f" are one key; the later value holds. */
         (void)snprintf(value, sizeof(value), "value %zu", strcmp(paths[i], "/%2f") == 0 ? 7 : i);
-        ASSERT_STATUS(http_get(client, paths[i], &answer), 200);
-        cr_assert_str_eq(answer.body, value, "%s", paths[i]);
+        ASSERT_STATUS(http_get(client, paths[i], &response), 200);
+        cr_assert_str_eq(response.body, value, "%s", paths[i]);
     }
     node_finish(&node);
 }
@@ -116,7 +116,7 @@ Test(rest, keys_up_to_8_kib_are_taken)
         path[0] = '/';
         path[sizes[i]] = '\0';
         (void)snprintf(value, sizeof(value), "%zu", sizes[i]);
-        ASSERT_STATUS(http_put(client, path, value, &answer), 204);
+        ASSERT_STATUS(http_put(client, path, value, &response), 204);
     }
     for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
         char value[32];
@@ -125,16 +125,16 @@ Test(rest, keys_up_to_8_kib_are_taken)
         path[0] = '/';
         path[sizes[i]] = '\0';
         (void)snprintf(value, sizeof(value), "%zu", sizes[i]);
-        ASSERT_STATUS(http_get(client, path, &answer), 200);
+        ASSERT_STATUS(http_get(client, path, &response), 200);
         assert_body(value);
     }
     memset(path, 'k', 8193);
     path[0] = '/';
     path[8193] = '\0';
-    ASSERT_STATUS(http_put(client, path, "x", &answer), 414);
+    ASSERT_STATUS(http_put(client, path, "x", &response), 414);
     assert_error_body(414);
-    ASSERT_STATUS(http_get(client, path, &answer), 414);
-    ASSERT_STATUS(http_delete(client, path, &answer), 414);
+    ASSERT_STATUS(http_get(client, path, &response), 414);
+    ASSERT_STATUS(http_delete(client, path, &response), 414);
     node_finish(&node);
 }
 
@@ -147,8 +147,8 @@ Test(rest, a_percent_encoded_key_may_be_8_kib_as_well)
         memcpy(path + 1 + 3 * i, "%fe", 4);
     }
     node_start(&node, NULL);
-    ASSERT_STATUS(http_put(client, path, "x", &answer), 204);
-    ASSERT_STATUS(http_get(client, path, &answer), 200);
+    ASSERT_STATUS(http_put(client, path, "x", &response), 204);
+    ASSERT_STATUS(http_get(client, path, &response), 200);
     assert_body("x");
     node_finish(&node);
 }
@@ -160,16 +160,16 @@ Test(rest, if_match_changes_only_what_was_read)
     node_start(&node, NULL);
     ASSERT_STATUS(send_with("PUT", "/k", "0", "If-Match: \"2\""), 412);
     assert_error_body(412);
-    ASSERT_STATUS(http_put(client, "/k", "1", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "1", &response), 204);
     (void)snprintf(condition, sizeof(condition), "If-Match: \"%llu\"",
-                   (unsigned long long)http_revision(&answer));
+                   (unsigned long long)http_revision(&response));
     ASSERT_STATUS(send_with("PUT", "/k", "2", condition), 204);
     ASSERT_STATUS(send_with("PUT", "/k", "3", condition), 412);
     ASSERT_STATUS(send_with("DELETE", "/k", NULL, condition), 412);
-    ASSERT_STATUS(http_get(client, "/k", &answer), 200);
+    ASSERT_STATUS(http_get(client, "/k", &response), 200);
     assert_body("2");
     (void)snprintf(condition, sizeof(condition), "If-Match: \"%llu\"",
-                   (unsigned long long)http_revision(&answer));
+                   (unsigned long long)http_revision(&response));
     ASSERT_STATUS(send_with("DELETE", "/k", NULL, condition), 204);
     ASSERT_STATUS(send_with("DELETE", "/k", NULL, condition), 412);
     node_finish(&node);
@@ -181,9 +181,9 @@ Test(rest, if_none_match_creates_once)
     ASSERT_STATUS(send_with("PUT", "/lock", "mine", "If-None-Match: *"), 204);
     ASSERT_STATUS(send_with("PUT", "/lock", "yours", "If-None-Match: *"), 412);
     assert_error_body(412);
-    ASSERT_STATUS(http_get(client, "/lock", &answer), 200);
+    ASSERT_STATUS(http_get(client, "/lock", &response), 200);
     assert_body("mine");
-    ASSERT_STATUS(http_delete(client, "/lock", &answer), 204);
+    ASSERT_STATUS(http_delete(client, "/lock", &response), 204);
     ASSERT_STATUS(send_with("PUT", "/lock", "yours", "If-None-Match: *"), 204);
     node_finish(&node);
 }
@@ -192,7 +192,7 @@ Test(rest, if_match_star_needs_any_value)
 {
     node_start(&node, NULL);
     ASSERT_STATUS(send_with("PUT", "/k", "1", "If-Match: *"), 412);
-    ASSERT_STATUS(http_put(client, "/k", "1", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "1", &response), 204);
     ASSERT_STATUS(send_with("PUT", "/k", "2", "If-Match: *"), 204);
     node_finish(&node);
 }
@@ -212,21 +212,21 @@ Test(rest, malformed_conditions_are_refused)
         cr_assert(status == 400 || status == 412, "%s: %d", headers[i], status);
         assert_error_body(status);
     }
-    ASSERT_STATUS(http_get(client, "/k", &answer), 404);
+    ASSERT_STATUS(http_get(client, "/k", &response), 404);
     node_finish(&node);
 }
 
-Test(rest, a_get_can_be_answered_with_not_modified)
+Test(rest, conditional_get_returns_not_modified)
 {
     char condition[64];
 
     node_start(&node, NULL);
-    ASSERT_STATUS(http_put(client, "/k", "1", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "1", &response), 204);
     (void)snprintf(condition, sizeof(condition), "If-None-Match: \"%llu\"",
-                   (unsigned long long)http_revision(&answer));
+                   (unsigned long long)http_revision(&response));
     ASSERT_STATUS(send_with("GET", "/k", NULL, condition), 304);
-    cr_assert_eq(answer.body_bytes, 0);
-    ASSERT_STATUS(http_put(client, "/k", "2", &answer), 204);
+    cr_assert_eq(response.body_bytes, 0);
+    ASSERT_STATUS(http_put(client, "/k", "2", &response), 204);
     ASSERT_STATUS(send_with("GET", "/k", NULL, condition), 200);
     assert_body("2");
     node_finish(&node);
@@ -235,11 +235,11 @@ Test(rest, a_get_can_be_answered_with_not_modified)
 Test(rest, head_is_get_without_the_body)
 {
     node_start(&node, NULL);
-    ASSERT_STATUS(http_put(client, "/k", "12345", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "12345", &response), 204);
     ASSERT_STATUS(send_with("HEAD", "/k", NULL, NULL), 200);
-    cr_assert_eq(answer.body_bytes, 0);
-    cr_assert_str_eq(http_header(&answer, "content-length"), "5");
-    cr_assert_gt(http_revision(&answer), 0);
+    cr_assert_eq(response.body_bytes, 0);
+    cr_assert_str_eq(http_header(&response, "content-length"), "5");
+    cr_assert_gt(http_revision(&response), 0);
     ASSERT_STATUS(send_with("HEAD", "/absent", NULL, NULL), 404);
     node_finish(&node);
 }
@@ -247,11 +247,11 @@ Test(rest, head_is_get_without_the_body)
 Test(rest, consistency_can_be_chosen)
 {
     node_start(&node, NULL);
-    ASSERT_STATUS(http_put(client, "/k", "1", &answer), 204);
-    ASSERT_STATUS(http_get(client, "/k?consistency=serializable", &answer), 200);
+    ASSERT_STATUS(http_put(client, "/k", "1", &response), 204);
+    ASSERT_STATUS(http_get(client, "/k?consistency=serializable", &response), 200);
     assert_body("1");
-    ASSERT_STATUS(http_get(client, "/k?consistency=linearizable", &answer), 200);
-    ASSERT_STATUS(http_get(client, "/k?consistency=whatever", &answer), 400);
+    ASSERT_STATUS(http_get(client, "/k?consistency=linearizable", &response), 200);
+    ASSERT_STATUS(http_get(client, "/k?consistency=whatever", &response), 400);
     assert_error_body(400);
     node_finish(&node);
 }
@@ -263,9 +263,9 @@ static json_t *list(const char *path)
     json_error_t error;
     json_t *json;
 
-    ASSERT_STATUS(http_get(client, path, &answer), 200);
-    json = json_loads(answer.body, 0, &error);
-    cr_assert(json_is_array(json), "%s: not a list: %s", path, answer.body);
+    ASSERT_STATUS(http_get(client, path, &response), 200);
+    json = json_loads(response.body, 0, &error);
+    cr_assert(json_is_array(json), "%s: not a list: %s", path, response.body);
     return json;
 }
 
@@ -275,7 +275,7 @@ static void assert_listed(json_t *json, size_t position, const char *key, const 
     const char *name = json_string_value(json_object_get(row, "key"));
     const char *value = json_string_value(json_object_get(row, "value"));
 
-    cr_assert_not_null(name, "row %zu of %s", position, answer.body);
+    cr_assert_not_null(name, "row %zu of %s", position, response.body);
     cr_assert_str_eq(name, key);
     cr_assert_str_eq(value, base64);
     cr_assert_gt(json_integer_value(json_object_get(row, "mod_revision")), 1);
@@ -291,11 +291,11 @@ Test(rest, a_prefix_is_listed_in_byte_order)
     json = list("/p/?prefix=true");
     cr_assert_eq(json_array_size(json), 0);
     json_decref(json);
-    ASSERT_STATUS(http_put(client, "/p/b", "B", &answer), 204);
-    ASSERT_STATUS(http_put(client, "/p/a", "", &answer), 204);
-    ASSERT_STATUS(http_put(client, "/p/a/x", "AX", &answer), 204);
-    ASSERT_STATUS(http_put(client, "/q", "Q", &answer), 204);
-    ASSERT_STATUS(http_put(client, "/p/a", "A", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/p/b", "B", &response), 204);
+    ASSERT_STATUS(http_put(client, "/p/a", "", &response), 204);
+    ASSERT_STATUS(http_put(client, "/p/a/x", "AX", &response), 204);
+    ASSERT_STATUS(http_put(client, "/q", "Q", &response), 204);
+    ASSERT_STATUS(http_put(client, "/p/a", "A", &response), 204);
 
     json = list("/p/?prefix=true");
     cr_assert_eq(json_array_size(json), 3);
@@ -303,7 +303,7 @@ Test(rest, a_prefix_is_listed_in_byte_order)
     assert_listed(json, 1, "/p/a/x", "QVg=");
     assert_listed(json, 2, "/p/b", "Qg==");
     cr_assert_eq(json_integer_value(json_object_get(json_array_get(json, 0), "version")), 2);
-    cr_assert_null(http_header(&answer, "x-metastore-more"));
+    cr_assert_null(http_header(&response, "x-metastore-more"));
     json_decref(json);
 
     json = list("/?prefix=true");
@@ -323,7 +323,7 @@ Test(rest, a_listing_is_cut_and_continued)
         char key[32];
 
         (void)snprintf(key, sizeof(key), "/n/%03d", i);
-        ASSERT_STATUS(http_put(client, key, "v", &answer), 204);
+        ASSERT_STATUS(http_put(client, key, "v", &response), 204);
     }
     for (;;) {
         size_t count;
@@ -336,7 +336,7 @@ Test(rest, a_listing_is_cut_and_continued)
             (void)snprintf(key, sizeof(key), "/n/%03zu", seen++);
             assert_listed(json, i, key, "dg==");
         }
-        if (http_header(&answer, "x-metastore-more") == NULL) {
+        if (http_header(&response, "x-metastore-more") == NULL) {
             json_decref(json);
             break;
         }
@@ -355,11 +355,11 @@ Test(rest, keys_that_are_not_text_are_listed_in_base64)
     json_t *row;
 
     node_start(&node, NULL);
-    ASSERT_STATUS(http_put(client, "/b/%ff", "v", &answer), 204);
-    ASSERT_STATUS(http_put(client, "/b/%22%5c%0a%00", "v", &answer), 204);
-    ASSERT_STATUS(http_get(client, "/b/?prefix=true", &answer), 200);
-    json = json_loads(answer.body, JSON_ALLOW_NUL, NULL);
-    cr_assert_eq(json_array_size(json), 2, "%s", answer.body);
+    ASSERT_STATUS(http_put(client, "/b/%ff", "v", &response), 204);
+    ASSERT_STATUS(http_put(client, "/b/%22%5c%0a%00", "v", &response), 204);
+    ASSERT_STATUS(http_get(client, "/b/?prefix=true", &response), 200);
+    json = json_loads(response.body, JSON_ALLOW_NUL, NULL);
+    cr_assert_eq(json_array_size(json), 2, "%s", response.body);
     row = json_array_get(json, 1);
     cr_assert_str_eq(json_string_value(json_object_get(row, "key_base64")), "L2Iv/w==");
     cr_assert_null(json_object_get(row, "key"));
@@ -383,8 +383,8 @@ Test(rest, wrong_list_parameters_are_refused)
 
         (void)snprintf(path, sizeof(path), "/n/?prefix=true&%s", queries[i]);
         /* "prefix" given twice, or a limit that is cut to the largest, may also be taken. */
-        if (http_get(client, path, &answer) != 200) {
-            cr_assert_eq(answer.status, 400, "%s: %d", queries[i], answer.status);
+        if (http_get(client, path, &response) != 200) {
+            cr_assert_eq(response.status, 400, "%s: %d", queries[i], response.status);
             assert_error_body(400);
         } else {
             cr_assert(i >= 6 && i != 7, "%s was taken", queries[i]);
@@ -398,16 +398,16 @@ Test(rest, wrong_list_parameters_are_refused)
 Test(rest, all_keys_with_a_prefix_are_deleted_at_once)
 {
     node_start(&node, NULL);
-    ASSERT_STATUS(http_put(client, "/d/a", "1", &answer), 204);
-    ASSERT_STATUS(http_put(client, "/d/b/c", "1", &answer), 204);
-    ASSERT_STATUS(http_put(client, "/e", "1", &answer), 204);
-    ASSERT_STATUS(http_delete(client, "/d/?prefix=tru", &answer), 400);
-    ASSERT_STATUS(http_delete(client, "/d/?prefix=true", &answer), 200);
+    ASSERT_STATUS(http_put(client, "/d/a", "1", &response), 204);
+    ASSERT_STATUS(http_put(client, "/d/b/c", "1", &response), 204);
+    ASSERT_STATUS(http_put(client, "/e", "1", &response), 204);
+    ASSERT_STATUS(http_delete(client, "/d/?prefix=tru", &response), 400);
+    ASSERT_STATUS(http_delete(client, "/d/?prefix=true", &response), 200);
     assert_body("{\"deleted\":2}\n");
-    ASSERT_STATUS(http_delete(client, "/d/?prefix=true", &answer), 200);
+    ASSERT_STATUS(http_delete(client, "/d/?prefix=true", &response), 200);
     assert_body("{\"deleted\":0}\n");
-    ASSERT_STATUS(http_get(client, "/d/a", &answer), 404);
-    ASSERT_STATUS(http_get(client, "/e", &answer), 200);
+    ASSERT_STATUS(http_get(client, "/d/a", &response), 404);
+    ASSERT_STATUS(http_get(client, "/e", &response), 200);
     node_finish(&node);
 }
 
@@ -417,7 +417,7 @@ Test(rest, a_patch_changes_all_its_names_or_none)
     json_t *json;
 
     node_start(&node, NULL);
-    ASSERT_STATUS(http_put(client, "/p/old", "1", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/p/old", "1", &response), 204);
     ASSERT_STATUS(send_with("PATCH", "/p/", "{\"a\":\"A\",\"b/c\":\"\",\"old\":null}", NULL), 200);
     assert_body("{\"revision\":3}\n");
     json = list("/p/?prefix=true");
@@ -427,16 +427,16 @@ Test(rest, a_patch_changes_all_its_names_or_none)
     cr_assert_eq(json_integer_value(json_object_get(json_array_get(json, 1), "mod_revision")), 3);
     json_decref(json);
 
-    ASSERT_STATUS(http_put(client, "/elsewhere", "1", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/elsewhere", "1", &response), 204);
     ASSERT_STATUS(send_with("PATCH", "/p/", "{\"a\":\"B\"}", condition), 200);
     ASSERT_STATUS(send_with("PATCH", "/p/", "{\"a\":\"C\",\"d\":\"D\"}", condition), 412);
     ASSERT_STATUS(send_with("PATCH", "/p/", "{\"a\":\"C\"}", "If-None-Match: *"), 412);
     ASSERT_STATUS(send_with("PATCH", "/new/", "{\"a\":\"C\"}", "If-Match: *"), 412);
     ASSERT_STATUS(send_with("PATCH", "/new/", "{\"a\":\"C\"}", "If-None-Match: *"), 200);
     ASSERT_STATUS(send_with("PATCH", "/p/", "{\"a\":\"C\",\"a\":\"D\"}", NULL), 400);
-    ASSERT_STATUS(http_get(client, "/p/a", &answer), 200);
+    ASSERT_STATUS(http_get(client, "/p/a", &response), 200);
     assert_body("B");
-    ASSERT_STATUS(http_get(client, "/p/d", &answer), 404);
+    ASSERT_STATUS(http_get(client, "/p/d", &response), 404);
     node_finish(&node);
 }
 
@@ -445,43 +445,43 @@ Test(rest, the_past_is_readable_until_it_is_compacted)
     json_t *json;
 
     node_start(&node, "--history", "10", NULL);
-    ASSERT_STATUS(http_put(client, "/k", "1", &answer), 204);
-    ASSERT_STATUS(http_put(client, "/k", "2", &answer), 204);
-    ASSERT_STATUS(http_delete(client, "/k", &answer), 204);
-    ASSERT_STATUS(http_get(client, "/k?revision=2", &answer), 200);
+    ASSERT_STATUS(http_put(client, "/k", "1", &response), 204);
+    ASSERT_STATUS(http_put(client, "/k", "2", &response), 204);
+    ASSERT_STATUS(http_delete(client, "/k", &response), 204);
+    ASSERT_STATUS(http_get(client, "/k?revision=2", &response), 200);
     assert_body("1");
-    cr_assert_eq(http_revision(&answer), 2);
-    ASSERT_STATUS(http_get(client, "/k?revision=4", &answer), 404);
-    ASSERT_STATUS(http_get(client, "/k?revision=5", &answer), 400);
-    ASSERT_STATUS(http_get(client, "/?prefix=true&revision=5", &answer), 400);
+    cr_assert_eq(http_revision(&response), 2);
+    ASSERT_STATUS(http_get(client, "/k?revision=4", &response), 404);
+    ASSERT_STATUS(http_get(client, "/k?revision=5", &response), 400);
+    ASSERT_STATUS(http_get(client, "/?prefix=true&revision=5", &response), 400);
     json = list("/?prefix=true&revision=3");
     assert_listed(json, 0, "/k", "Mg==");
     json_decref(json);
-    while (http_get(client, "/k?revision=2", &answer) != 410) {
-        ASSERT_STATUS(http_put(client, "/more", "1", &answer), 204);
+    while (http_get(client, "/k?revision=2", &response) != 410) {
+        ASSERT_STATUS(http_put(client, "/more", "1", &response), 204);
     }
-    ASSERT_STATUS(http_get(client, "/?prefix=true&revision=2", &answer), 410);
+    ASSERT_STATUS(http_get(client, "/?prefix=true&revision=2", &response), 410);
     node_finish(&node);
 }
 
 Test(rest, a_key_with_a_ttl_goes_unless_it_is_written_again)
 {
     node_start(&node, NULL);
-    ASSERT_STATUS(http_put(client, "/gone?ttl=1", "1", &answer), 204);
-    cr_assert_eq(http_revision(&answer), 2);
-    ASSERT_STATUS(http_put(client, "/kept?ttl=1", "1", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/gone?ttl=1", "1", &response), 204);
+    cr_assert_eq(http_revision(&response), 2);
+    ASSERT_STATUS(http_put(client, "/kept?ttl=1", "1", &response), 204);
     ASSERT_STATUS(send_with("PUT", "/kept?ttl=1", "2", "If-None-Match: *"), 412);
     ASSERT_STATUS(send_with("PUT", "/kept?ttl=1", "2", "If-Match: \"2\""), 412);
     ASSERT_STATUS(send_with("PUT", "/kept?ttl=1", "2", "If-Match: \"3\""), 204);
-    ASSERT_STATUS(http_put(client, "/kept", "3", &answer), 204);
-    ASSERT_STATUS(http_put(client, "/kept?lease=7", "4", &answer), 404);
-    ASSERT_STATUS(http_put(client, "/kept?ttl=0", "4", &answer), 400);
-    ASSERT_STATUS(http_put(client, "/kept?ttl=1&lease=7", "4", &answer), 400);
-    while (http_get(client, "/gone", &answer) != 404) {
-        ASSERT_STATUS(answer.status, 200);
+    ASSERT_STATUS(http_put(client, "/kept", "3", &response), 204);
+    ASSERT_STATUS(http_put(client, "/kept?lease=7", "4", &response), 404);
+    ASSERT_STATUS(http_put(client, "/kept?ttl=0", "4", &response), 400);
+    ASSERT_STATUS(http_put(client, "/kept?ttl=1&lease=7", "4", &response), 400);
+    while (http_get(client, "/gone", &response) != 404) {
+        ASSERT_STATUS(response.status, 200);
         (void)usleep(50000); /* the suite's timeout is the bound */
     }
-    ASSERT_STATUS(http_get(client, "/kept", &answer), 200);
+    ASSERT_STATUS(http_get(client, "/kept", &response), 200);
     assert_body("3");
     node_finish(&node);
 }
@@ -490,36 +490,36 @@ Test(rest, a_key_with_a_ttl_goes_unless_it_is_written_again)
 Test(rest, a_key_with_the_name_of_a_member_has_to_go_first)
 {
     node_start(&node, NULL);
-    ASSERT_STATUS(http_put(client, "/2", "1", &answer), 204);
-    ASSERT_STATUS(http_delete(client, "/2", &answer), 409);
+    ASSERT_STATUS(http_put(client, "/2", "1", &response), 204);
+    ASSERT_STATUS(http_delete(client, "/2", &response), 409);
     assert_error_body(409);
     ASSERT_STATUS(send_with("PATCH", "/", "{\"2\":null}", NULL), 200);
-    ASSERT_STATUS(http_delete(client, "/2", &answer), 404);
-    cr_assert_not_null(strstr(answer.body, "member"), "%s", answer.body);
+    ASSERT_STATUS(http_delete(client, "/2", &response), 404);
+    cr_assert_not_null(strstr(response.body, "member"), "%s", response.body);
     node_finish(&node);
 }
 
 /* ---- the rest of the surface ---------------------------------------------------------------- */
 
-Test(rest, the_nodes_own_routes_answer)
+Test(rest, status_endpoints_respond)
 {
     node_start(&node, NULL);
-    ASSERT_STATUS(http_put(client, "/k", "1", &answer), 204);
-    ASSERT_STATUS(http_get(client, "/health", &answer), 200);
+    ASSERT_STATUS(http_put(client, "/k", "1", &response), 204);
+    ASSERT_STATUS(http_get(client, "/health", &response), 200);
     assert_body("{\"health\":\"true\"}");
-    ASSERT_STATUS(http_get(client, "/livez", &answer), 200);
-    ASSERT_STATUS(http_get(client, "/readyz", &answer), 200);
-    ASSERT_STATUS(http_get(client, "/version", &answer), 200);
-    cr_assert_not_null(strstr(answer.body, "\"metastore\""));
-    ASSERT_STATUS(http_get(client, "/metrics", &answer), 200);
-    cr_assert_eq(strncmp(http_header(&answer, "content-type"), "text/plain", 10), 0);
-    cr_assert_not_null(strstr(answer.body, "\nmetastore_raft_is_leader 1\n"));
+    ASSERT_STATUS(http_get(client, "/livez", &response), 200);
+    ASSERT_STATUS(http_get(client, "/readyz", &response), 200);
+    ASSERT_STATUS(http_get(client, "/version", &response), 200);
+    cr_assert_not_null(strstr(response.body, "\"metastore\""));
+    ASSERT_STATUS(http_get(client, "/metrics", &response), 200);
+    cr_assert_eq(strncmp(http_header(&response, "content-type"), "text/plain", 10), 0);
+    cr_assert_not_null(strstr(response.body, "\nmetastore_raft_is_leader 1\n"));
     cr_assert_not_null(
-        strstr(answer.body, "\nmetastore_http_requests_total{route=\"put\",code=\"204\"} 1\n"));
+        strstr(response.body, "\nmetastore_http_requests_total{route=\"put\",code=\"204\"} 1\n"));
     cr_assert_not_null(
-        strstr(answer.body, "\nmetastore_http_request_duration_seconds_count{route=\"put\"} 1\n"));
+        strstr(response.body, "\nmetastore_http_request_duration_seconds_count{route=\"put\"} 1\n"));
     cr_assert_not_null(
-        strstr(answer.body, "\nmetastore_worker_restarts_total{worker=\"raftd\"} 0\n"));
+        strstr(response.body, "\nmetastore_worker_restarts_total{worker=\"raftd\"} 0\n"));
     node_finish(&node);
 }
 
@@ -529,15 +529,15 @@ Test(rest, reserved_names_are_no_keys)
 
     node_start(&node, NULL);
     for (size_t i = 0; i < sizeof(reserved) / sizeof(reserved[0]); i++) {
-        ASSERT_STATUS(http_put(client, reserved[i], "x", &answer), 405);
+        ASSERT_STATUS(http_put(client, reserved[i], "x", &response), 405);
         assert_error_body(405);
-        cr_assert_not_null(strstr(http_header(&answer, "allow"), "GET"));
-        ASSERT_STATUS(http_delete(client, reserved[i], &answer), 405);
+        cr_assert_not_null(strstr(http_header(&response, "allow"), "GET"));
+        ASSERT_STATUS(http_delete(client, reserved[i], &response), 405);
     }
-    ASSERT_STATUS(http_put(client, "/v3/kv/put", "x", &answer), 405);
-    ASSERT_STATUS(http_put(client, "/ui/x", "x", &answer), 404);
+    ASSERT_STATUS(http_put(client, "/v3/kv/put", "x", &response), 405);
+    ASSERT_STATUS(http_put(client, "/ui/x", "x", &response), 404);
     assert_error_body(404);
-    ASSERT_STATUS(http_get(client, "/ui/x", &answer), 404);
+    ASSERT_STATUS(http_get(client, "/ui/x", &response), 404);
     node_finish(&node);
 }
 
@@ -551,7 +551,7 @@ Test(rest, other_methods_are_refused_with_allow)
 
         ASSERT_STATUS(send_with(methods[i], "/k", NULL, NULL), 405);
         assert_error_body(405);
-        allow = http_header(&answer, "allow");
+        allow = http_header(&response, "allow");
         cr_assert_not_null(allow);
         cr_assert(strstr(allow, "GET") != NULL && strstr(allow, "PUT") != NULL &&
                       strstr(allow, "DELETE") != NULL,
@@ -567,11 +567,11 @@ Test(rest, malformed_paths_are_refused)
 
     node_start(&node, NULL);
     for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++) {
-        ASSERT_STATUS(http_put(client, paths[i], "x", &answer), 400);
+        ASSERT_STATUS(http_put(client, paths[i], "x", &response), 400);
         assert_error_body(400);
-        ASSERT_STATUS(http_get(client, paths[i], &answer), 400);
+        ASSERT_STATUS(http_get(client, paths[i], &response), 400);
     }
-    ASSERT_STATUS(http_put(client, "/", "x", &answer), 400);
+    ASSERT_STATUS(http_put(client, "/", "x", &response), 400);
     node_finish(&node);
 }
 
@@ -583,12 +583,12 @@ Test(rest, a_larger_request_than_allowed_gets_413)
     memset(body, 'v', sizeof(body));
     node_start(&node, "--max-request-bytes", "20000", NULL);
     put.body_bytes = 20000;
-    ASSERT_STATUS(http_send(client, &put, &answer), 204);
+    ASSERT_STATUS(http_send(client, &put, &response), 204);
     put.body_bytes = 20001;
-    ASSERT_STATUS(http_send(client, &put, &answer), 413);
+    ASSERT_STATUS(http_send(client, &put, &response), 413);
     assert_error_body(413);
-    ASSERT_STATUS(http_get(client, "/k", &answer), 200);
-    cr_assert_eq(answer.body_bytes, 20000);
+    ASSERT_STATUS(http_get(client, "/k", &response), 200);
+    cr_assert_eq(response.body_bytes, 20000);
     node_finish(&node);
 }
 
@@ -598,14 +598,14 @@ Test(rest, a_passed_deadline_is_504_and_says_that_the_outcome_is_unknown)
     pid_t raftd;
 
     node_start(&node, "--request-timeout", "2000", "--liveness-deadline", "30000", NULL);
-    ASSERT_STATUS(http_put(client, "/k", "1", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "1", &response), 204);
     raftd = admin_kill_worker(&node, "raftd", SIGSTOP);
-    ASSERT_STATUS(http_put(client, "/k", "2", &answer), 504);
+    ASSERT_STATUS(http_put(client, "/k", "2", &response), 504);
     assert_error_body(504);
-    cr_assert_not_null(strstr(answer.body, "unknown"), "%s", answer.body);
+    cr_assert_not_null(strstr(response.body, "unknown"), "%s", response.body);
     cr_assert_eq(kill(raftd, SIGCONT), 0);
-    ASSERT_STATUS(http_put(client, "/k", "3", &answer), 204);
-    ASSERT_STATUS(http_get(client, "/k", &answer), 200);
+    ASSERT_STATUS(http_put(client, "/k", "3", &response), 204);
+    ASSERT_STATUS(http_get(client, "/k", &response), 200);
     assert_body("3");
     node_finish(&node);
 }
@@ -621,9 +621,9 @@ Test(rest, several_api_processes_share_the_port)
         char key[32];
 
         (void)snprintf(key, sizeof(key), "/k%d", i);
-        ASSERT_STATUS(http_put(other, key, key, &answer), 204);
+        ASSERT_STATUS(http_put(other, key, key, &response), 204);
         http_client_destroy(other);
-        ASSERT_STATUS(http_get(client, key, &answer), 200);
+        ASSERT_STATUS(http_get(client, key, &response), 200);
         assert_body(key);
     }
     for (size_t i = admin_workers(&node, workers, ADMIN_WORKERS_MAX); i > 0; i--) {

@@ -144,7 +144,7 @@ Test(restore, without_room_nothing_is_left_behind)
     for (size_t i = 0; i < sizeof(value) - 1; i++) {
         value[i] = (char)check_random_between(&random, 'a', 'z');
     }
-    ASSERT_STATUS(http_put(client, "/large", value, &answer), 204);
+    ASSERT_STATUS(http_put(client, "/large", value, &response), 204);
     files_path(target, sizeof(target), "%s/target", node.dir);
     cr_assert_eq(mkdir(target, 0700), 0);
     files_path(backup_path, sizeof(backup_path), "%s/file", target);

@@ -45,7 +45,7 @@ static void put_numbers(int from, int to)
         char key[32];
 
         (void)snprintf(key, sizeof(key), "/n/%05d", i);
-        ASSERT_STATUS(http_put(client, key, value, &answer), 204);
+        ASSERT_STATUS(http_put(client, key, value, &response), 204);
     }
 }
 
@@ -55,8 +55,8 @@ static void assert_numbers(int from, int to)
         char key[32];
 
         (void)snprintf(key, sizeof(key), "/n/%05d", i);
-        ASSERT_STATUS(http_get(client, key, &answer), 200);
-        cr_assert_eq(answer.body_bytes, VALUE_BYTES);
+        ASSERT_STATUS(http_get(client, key, &response), 200);
+        cr_assert_eq(response.body_bytes, VALUE_BYTES);
     }
 }
 
@@ -72,9 +72,9 @@ static uint64_t metric(const char *name)
     char line[128];
     const char *at;
 
-    ASSERT_STATUS(http_get(client, "/metrics", &answer), 200);
+    ASSERT_STATUS(http_get(client, "/metrics", &response), 200);
     (void)snprintf(line, sizeof(line), "\n%s ", name);
-    at = strstr(answer.body, line);
+    at = strstr(response.body, line);
     return at != NULL ? strtoull(at + strlen(line), NULL, 10) : 0;
 }
 
@@ -119,7 +119,7 @@ Test(rocksdb, without_it_other_nodes_run)
     (void)snprintf(path, sizeof(path), "LD_LIBRARY_PATH=%s", node.dir);
     node_spawn(&node, &(struct node_launch){.environment = environment});
     node_wait_ready(&node);
-    ASSERT_STATUS(http_put(client, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     node_finish(&node);
 }
 
@@ -132,7 +132,7 @@ Test(rocksdb, data_of_another_kind_is_refused_and_named)
     char *identity;
 
     node_start(&node, "--storage", "rocksdb", "--raft-log", "rocksdb", NULL);
-    ASSERT_STATUS(http_put(client, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     node_stop(&node);
     cr_assert_eq(node_run(&node, &(struct node_launch){.arguments = memory}), 1);
     cr_assert(node_log_has(&node, "was made with --storage rocksdb, not memory"));
@@ -148,7 +148,7 @@ Test(rocksdb, data_of_another_kind_is_refused_and_named)
     free(identity);
     node_start(&node, "--storage", "rocksdb", "--raft-log", "rocksdb", NULL);
     reconnect();
-    ASSERT_STATUS(http_get(client, "/k", &answer), 200);
+    ASSERT_STATUS(http_get(client, "/k", &response), 200);
     node_finish(&node);
 }
 
@@ -265,14 +265,14 @@ Test(rocksdb, long_listings_are_complete)
         char key[32];
 
         (void)snprintf(key, sizeof(key), "/n/%05d", i);
-        ASSERT_STATUS(http_delete(client, key, &answer), 204);
+        ASSERT_STATUS(http_delete(client, key, &response), 204);
     }
     for (bool more = true; more; pages++) {
         json_t *page;
         const char *last = NULL;
 
-        ASSERT_STATUS(http_get(client, path, &answer), 200);
-        page = json_loads(answer.body, 0, &error);
+        ASSERT_STATUS(http_get(client, path, &response), 200);
+        page = json_loads(response.body, 0, &error);
         cr_assert(json_is_array(page), "%s", error.text);
         for (size_t i = 0; i < json_array_size(page); i++) {
             char wanted[32];
@@ -282,7 +282,7 @@ Test(rocksdb, long_listings_are_complete)
             cr_assert_str_eq(last, wanted);
             seen++;
         }
-        more = http_header(&answer, "x-metastore-more") != NULL;
+        more = http_header(&response, "x-metastore-more") != NULL;
         (void)snprintf(path, sizeof(path), "/n/?prefix=true&limit=400&after=%s", last);
         json_decref(page);
     }
@@ -304,23 +304,23 @@ Test(rocksdb, values_of_any_size_that_is_allowed_are_read)
 
     memset(big, 'b', sizeof(big));
     node_start(&node, "--rocksdb", NULL);
-    ASSERT_STATUS(http_send(client, &put, &answer), 204);
-    ASSERT_STATUS(http_send(client, &other, &answer), 204);
-    ASSERT_STATUS(http_get(client, "/big/1", &answer), 200);
-    cr_assert_eq(answer.body_bytes, sizeof(big));
-    cr_assert_eq(memcmp(answer.body, big, sizeof(big)), 0);
-    ASSERT_STATUS(http_get(client, "/big/?prefix=true", &answer), 200);
-    cr_assert_gt(answer.body_bytes, sizeof(big) / 3 * 4);
+    ASSERT_STATUS(http_send(client, &put, &response), 204);
+    ASSERT_STATUS(http_send(client, &other, &response), 204);
+    ASSERT_STATUS(http_get(client, "/big/1", &response), 200);
+    cr_assert_eq(response.body_bytes, sizeof(big));
+    cr_assert_eq(memcmp(response.body, big, sizeof(big)), 0);
+    ASSERT_STATUS(http_get(client, "/big/?prefix=true", &response), 200);
+    cr_assert_gt(response.body_bytes, sizeof(big) / 3 * 4);
     node_finish(&node);
     /* A lower limit is one on requests, not on what can be read. */
     node_start(&node, "--rocksdb", "--max-request-bytes", "1000", NULL);
     reconnect();
-    ASSERT_STATUS(http_get(client, "/big/1", &answer), 200);
-    cr_assert_eq(answer.body_bytes, sizeof(big));
-    cr_assert_eq(memcmp(answer.body, big, sizeof(big)), 0);
-    ASSERT_STATUS(http_get(client, "/big/?prefix=true", &answer), 200);
-    cr_assert_gt(answer.body_bytes, sizeof(big) / 3 * 4);
-    ASSERT_STATUS(http_put(client, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_get(client, "/big/1", &response), 200);
+    cr_assert_eq(response.body_bytes, sizeof(big));
+    cr_assert_eq(memcmp(response.body, big, sizeof(big)), 0);
+    ASSERT_STATUS(http_get(client, "/big/?prefix=true", &response), 200);
+    cr_assert_gt(response.body_bytes, sizeof(big) / 3 * 4);
+    ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     node_finish(&node);
 }
 

@@ -138,15 +138,15 @@ static double rounds_at(size_t at)
 {
     static const char name[] = "\nmetastore_raft_read_index_total ";
     struct http_client *client = http_client_create(cluster.nodes[at].node.url);
-    struct http_response answer = {0};
+    struct http_response response = {0};
     const char *line;
     double rounds;
 
-    cr_assert_eq(http_get(client, "/metrics", &answer), 200);
-    line = strstr(answer.body, name);
-    cr_assert_not_null(line, "no such metric: %s", answer.body);
+    cr_assert_eq(http_get(client, "/metrics", &response), 200);
+    line = strstr(response.body, name);
+    cr_assert_not_null(line, "no such metric: %s", response.body);
     rounds = strtod(line + sizeof(name) - 1, NULL);
-    http_response_fini(&answer);
+    http_response_fini(&response);
     http_client_destroy(client);
     return rounds;
 }
@@ -172,7 +172,7 @@ static void wait_lease(struct traffic *reader, size_t leader)
     } while (rounds_at(leader) > rounds || reads == 0);
 }
 
-Test(stall, leader_whose_storage_is_replaced_in_the_end_gives_no_stale_answer)
+Test(stall, leader_serves_no_stale_reads_after_stalled_storaged_is_replaced)
 {
     const size_t old_leader = cluster_begin(with_lease);
     struct traffic reader;

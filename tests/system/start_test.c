@@ -91,7 +91,7 @@ Test(start, ipv6_is_served)
     node_start(&node, "--listen", "::1", NULL);
     (void)snprintf(url, sizeof(url), "http://[::1]:%u", node.port);
     six = http_client_create(url);
-    ASSERT_STATUS(http_put(six, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_put(six, "/k", "v", &response), 204);
     http_client_destroy(six);
     node_finish(&node);
 }
@@ -103,7 +103,7 @@ Test(start, twice_on_one_data_dir_is_1_and_leaves_the_first_alone)
     int status;
 
     node_start(&node, NULL);
-    ASSERT_STATUS(http_put(client, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     node_init(&second);
     status = node_run(&second, &(struct node_launch){.arguments = arguments});
     cr_assert_eq(status, 1);
@@ -111,7 +111,7 @@ Test(start, twice_on_one_data_dir_is_1_and_leaves_the_first_alone)
     cr_assert(node_log_has(&second, node.node_dir), "the message names the directory");
     node_finish(&second);
     node_fini(&second);
-    ASSERT_STATUS(http_get(client, "/k", &answer), 200);
+    ASSERT_STATUS(http_get(client, "/k", &response), 200);
     assert_body("v");
     node_finish(&node);
 }
@@ -121,7 +121,7 @@ Test(start, another_nodes_or_engines_data_is_1)
     char moved[FILES_PATH_BYTES];
 
     node_start(&node, NULL);
-    ASSERT_STATUS(http_put(client, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     node_stop(&node);
     assert_refused(1, "rocksdb", ARGUMENTS("--storage", "rocksdb"));
     assert_refused(1, "rocksdb", ARGUMENTS("--raft-log", "rocksdb"));
@@ -132,7 +132,7 @@ Test(start, another_nodes_or_engines_data_is_1)
     cr_assert_eq(rename(moved, node.node_dir), 0);
 
     node_start(&node, NULL);
-    ASSERT_STATUS(http_get(client, "/k", &answer), 200);
+    ASSERT_STATUS(http_get(client, "/k", &response), 200);
     assert_body("v");
     node_finish(&node);
 }
@@ -238,7 +238,7 @@ Test(start, environment_and_file_configure_as_well)
     files_write(path, text, strlen(text));
     node_spawn(&node, &(struct node_launch){.bare = true, .environment = environment});
     node_wait_ready(&node);
-    ASSERT_STATUS(http_put(client, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     node_stop(&node);
     log = node_log(&node);
     for (char *rest, *line = strtok_r(log, "\n", &rest); line != NULL;

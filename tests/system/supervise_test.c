@@ -23,7 +23,7 @@ static void reconnect(void)
 
 static void assert_stored(const char *path, const char *value)
 {
-    ASSERT_STATUS(http_get(client, path, &answer), 200);
+    ASSERT_STATUS(http_get(client, path, &response), 200);
     assert_body(value);
 }
 
@@ -38,7 +38,7 @@ Test(supervise, a_killed_worker_costs_no_request)
             pid_t old_pid = admin_kill_worker(&node, names[i], SIGKILL);
 
             (void)snprintf(value, sizeof(value), "%s %d", names[i], round);
-            ASSERT_STATUS(http_put(client, "/k", value, &answer), 204);
+            ASSERT_STATUS(http_put(client, "/k", value, &response), 204);
             assert_stored("/k", value);
             (void)admin_wait_replaced(&node, names[i], old_pid);
         }
@@ -46,9 +46,9 @@ Test(supervise, a_killed_worker_costs_no_request)
     cr_assert_eq(admin_worker(&node, "raftd").restarts, 10);
     cr_assert_eq(admin_worker(&node, "storaged").restarts, 10);
     cr_assert_eq(admin_worker(&node, "apid").restarts, 0);
-    ASSERT_STATUS(http_get(client, "/metrics", &answer), 200);
+    ASSERT_STATUS(http_get(client, "/metrics", &response), 200);
     cr_assert_not_null(
-        strstr(answer.body, "\nmetastore_worker_restarts_total{worker=\"storaged\"} 10\n"));
+        strstr(response.body, "\nmetastore_worker_restarts_total{worker=\"storaged\"} 10\n"));
     node_finish(&node);
 }
 
@@ -61,7 +61,7 @@ Test(supervise, kills_from_outside_are_not_counted)
 
         (void)admin_wait_replaced(&node, "apid", old_pid);
         reconnect();
-        ASSERT_STATUS(http_put(client, "/k", "v", &answer), 204);
+        ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     }
     node_finish(&node);
 }
@@ -69,7 +69,7 @@ Test(supervise, kills_from_outside_are_not_counted)
 Test(supervise, all_workers_at_once)
 {
     node_start(&node, NULL);
-    ASSERT_STATUS(http_put(client, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     for (int round = 0; round < 5; round++) {
         struct admin_worker workers[ADMIN_WORKERS_MAX];
         size_t count = admin_workers(&node, workers, ADMIN_WORKERS_MAX);
@@ -82,7 +82,7 @@ Test(supervise, all_workers_at_once)
         }
         reconnect();
         assert_stored("/k", "v");
-        ASSERT_STATUS(http_put(client, "/k", "v", &answer), 204);
+        ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     }
     node_finish(&node);
 }
@@ -106,7 +106,7 @@ Test(supervise, a_worker_that_keeps_crashing_ends_the_node_with_3)
     cr_assert(node_log_has(&node, "raftd"));
 
     node_start(&node, NULL);
-    ASSERT_STATUS(http_put(client, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     node_finish(&node);
 }
 
@@ -138,10 +138,10 @@ Test(supervise_by_default, after_a_crash_of_storaged_the_memory_is_rebuilt)
         char key[32];
 
         (void)snprintf(key, sizeof(key), "/k%d", i);
-        ASSERT_STATUS(http_put(client, key, key, &answer), 204);
+        ASSERT_STATUS(http_put(client, key, key, &response), 204);
     }
     (void)admin_kill_worker(&node, "storaged", SIGABRT);
-    ASSERT_STATUS(http_put(client, "/after", "v", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/after", "v", &response), 204);
     cr_assert(node_log_has(&node, "rebuilt"));
     for (int i = 0; i < 100; i++) {
         char key[32];
@@ -155,7 +155,7 @@ Test(supervise_by_default, after_a_crash_of_storaged_the_memory_is_rebuilt)
 Test(supervise_by_default, reads_go_on_while_storaged_is_stopped_or_dead)
 {
     node_start(&node, "--liveness-deadline", "3000", NULL);
-    ASSERT_STATUS(http_put(client, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     for (int round = 0; round < 3; round++) {
         const struct ms_instant began = ms_clock_now();
         pid_t pid = admin_kill_worker(&node, "storaged", SIGSTOP);
@@ -171,7 +171,7 @@ Test(supervise_by_default, reads_go_on_while_storaged_is_stopped_or_dead)
             reads++;
         }
         cr_assert_gt(reads, 10);
-        ASSERT_STATUS(http_put(client, "/k", "v", &answer), 204);
+        ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     }
     node_finish(&node);
 }
@@ -187,7 +187,7 @@ Test(supervise, a_stopped_worker_is_replaced_after_the_liveness_deadline)
         cr_assert(node_wait_gone(old_pid, NODE_DEADLINE_MS), "%s", names[i]);
         (void)admin_wait_replaced(&node, names[i], old_pid);
         reconnect();
-        ASSERT_STATUS(http_put(client, "/k", "v", &answer), 204);
+        ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     }
     node_finish(&node);
 }
@@ -199,7 +199,7 @@ Test(supervise, no_worker_outlives_a_killed_supervisor)
     size_t count;
 
     node_start(&node, NULL);
-    ASSERT_STATUS(http_put(client, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     count = admin_workers(&node, workers, ADMIN_WORKERS_MAX);
     killed = ms_clock_now();
     cr_assert_eq(kill(node.pid, SIGKILL), 0);
@@ -213,7 +213,7 @@ Test(supervise, no_worker_outlives_a_killed_supervisor)
     node_start(&node, NULL);
     reconnect();
     assert_stored("/k", "v");
-    ASSERT_STATUS(http_put(client, "/k", "w", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "w", &response), 204);
     node_finish(&node);
 }
 
@@ -345,7 +345,7 @@ Test(supervise, signals_up_to_the_end_leave_the_exit_status)
 Test(supervise, sigint_is_an_orderly_stop)
 {
     node_start(&node, NULL);
-    ASSERT_STATUS(http_put(client, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     cr_assert_eq(kill(-node.pid, SIGINT), 0, "as a terminal does it: to the whole group");
     cr_assert_eq(node_wait_exit(&node, NODE_DEADLINE_MS), 0);
     node_start(&node, NULL);

@@ -33,7 +33,7 @@ Test(survivor, without_a_leader_a_backup_is_of_what_the_node_has)
     (void)cluster_state_wait_leader(&cluster);
     last = &cluster.nodes[0].node;
     writer = http_client_create(last->url);
-    ASSERT_STATUS(http_put(writer, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_put(writer, "/k", "v", &response), 204);
     http_client_destroy(writer);
     free(cluster_state_wait_equal(&cluster, "/"));
     cluster_kill(&cluster, 1, false);
@@ -58,7 +58,7 @@ static void expect_all_in(const struct node *restored)
     struct http_client *reader = http_client_create(restored->url);
 
     for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
-        ASSERT_STATUS(http_get(reader, keys[i], &answer), 200);
+        ASSERT_STATUS(http_get(reader, keys[i], &response), 200);
         assert_body(keys[i]);
     }
     http_client_destroy(reader);
@@ -68,7 +68,7 @@ static void put_at(size_t position, const char *key)
 {
     struct http_client *writer = http_client_create(cluster.nodes[position].node.url);
 
-    ASSERT_STATUS(http_put(writer, key, key, &answer), 204);
+    ASSERT_STATUS(http_put(writer, key, key, &response), 204);
     http_client_destroy(writer);
 }
 
@@ -142,10 +142,10 @@ Test(survivor, conditions_in_the_log_of_a_survivor_come_out_as_they_did)
         uint64_t first;
         uint64_t second;
 
-        ASSERT_STATUS(http_put(client, "/k", "first", &answer), 204);
-        first = http_revision(&answer);
+        ASSERT_STATUS(http_put(client, "/k", "first", &response), 204);
+        first = http_revision(&response);
         ASSERT_STATUS(put_if("second", first), 204);
-        second = http_revision(&answer);
+        second = http_revision(&response);
         ASSERT_STATUS(put_if("refused", first), 412);
         node_stop(&node);
         files_path(survivor, sizeof(survivor), "%s/old-%d", node.dir, round);
@@ -156,11 +156,11 @@ Test(survivor, conditions_in_the_log_of_a_survivor_come_out_as_they_did)
         cr_assert_not_null(strstr(out, "come from the log"), "%s", out);
         cr_assert_eq(RUN(node_ctl(), "check", node.data_dir), 0, "%s", out);
         node_start(&node, NULL);
-        ASSERT_STATUS(http_get(client, "/k", &answer), 200);
+        ASSERT_STATUS(http_get(client, "/k", &response), 200);
         assert_body("second");
-        cr_assert_gt(http_revision(&answer), second, "another value may have had that one");
-        cr_assert(round == 0 || http_revision(&answer) - second < UINT32_MAX, "leaps add up");
-        ASSERT_STATUS(put_if("third", http_revision(&answer)), 204);
+        cr_assert_gt(http_revision(&response), second, "another value may have had that one");
+        cr_assert(round == 0 || http_revision(&response) - second < UINT32_MAX, "leaps add up");
+        ASSERT_STATUS(put_if("third", http_revision(&response)), 204);
     }
     node_finish(&node);
 }
@@ -179,7 +179,7 @@ static void leave_large_survivor(void)
         char key[32];
 
         (void)snprintf(key, sizeof(key), "/large/%d", i);
-        ASSERT_STATUS(http_put(client, key, large_value, &answer), 204);
+        ASSERT_STATUS(http_put(client, key, large_value, &response), 204);
     }
     node_power_cut(&node);
     files_path(survivor_dir, sizeof(survivor_dir), "%s/1", node.dir);
@@ -208,8 +208,8 @@ static void expect_whole_restore(void)
         char key[32];
 
         (void)snprintf(key, sizeof(key), "/large/%d", i);
-        ASSERT_STATUS(http_get(client, key, &answer), 200);
-        cr_assert_eq(strcmp(answer.body, large_value), 0, "%s", key);
+        ASSERT_STATUS(http_get(client, key, &response), 200);
+        cr_assert_eq(strcmp(response.body, large_value), 0, "%s", key);
     }
     node_finish(&node);
 }

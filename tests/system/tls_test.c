@@ -50,7 +50,7 @@ static void assert_served(const char *ca_file)
 {
     struct http_client *tls = tls_client(ca_file);
 
-    ASSERT_STATUS(http_put(tls, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_put(tls, "/k", "v", &response), 204);
     http_client_destroy(tls);
 }
 
@@ -68,11 +68,11 @@ Test(tls, requests_are_served_over_https_and_not_over_http)
     make_usual_files();
     node_start(&node, "--tls-cert", cert, "--tls-key", key, NULL);
     tls = tls_client(cert);
-    ASSERT_STATUS(http_put(tls, "/k", "v", &answer), 204);
-    ASSERT_STATUS(http_get(tls, "/k", &answer), 200);
+    ASSERT_STATUS(http_put(tls, "/k", "v", &response), 204);
+    ASSERT_STATUS(http_get(tls, "/k", &response), 200);
     assert_body("v");
-    cr_assert_eq(answer.version, 11);
-    cr_assert_neq(http_get(client, "/k", &answer), 200, "plain HTTP was served");
+    cr_assert_eq(response.version, 11);
+    cr_assert_neq(http_get(client, "/k", &response), 200, "plain HTTP was served");
     http_client_destroy(tls);
     node_finish(&node);
 }
@@ -85,11 +85,11 @@ Test(tls, http2_is_negotiated)
     node_start(&node, "--tls-cert", cert, "--tls-key", key, NULL);
     tls = tls_client(cert);
     http_client_set_http2(tls);
-    ASSERT_STATUS(http_put(tls, "/k", "v", &answer), 204);
-    cr_assert_eq(answer.version, 20, "HTTP/2 was not used");
-    ASSERT_STATUS(http_get(tls, "/k", &answer), 200);
+    ASSERT_STATUS(http_put(tls, "/k", "v", &response), 204);
+    cr_assert_eq(response.version, 20, "HTTP/2 was not used");
+    ASSERT_STATUS(http_get(tls, "/k", &response), 200);
     assert_body("v");
-    ASSERT_STATUS(http_get(tls, "/absent", &answer), 404);
+    ASSERT_STATUS(http_get(tls, "/absent", &response), 404);
     http_client_destroy(tls);
     node_finish(&node);
 }
@@ -107,7 +107,7 @@ Test(tls, a_reload_takes_the_new_certificate_and_keeps_connections)
     make_certificate("second", second, second_key);
     node_start(&node, "--tls-cert", cert, "--tls-key", key, NULL);
     open_before = tls_client(cert);
-    ASSERT_STATUS(http_put(open_before, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_put(open_before, "/k", "v", &response), 204);
 
     cr_assert_eq(rename(second, cert), 0);
     cr_assert_eq(rename(second_key, key), 0);
@@ -116,9 +116,9 @@ Test(tls, a_reload_takes_the_new_certificate_and_keeps_connections)
     node_wait_ready(&node);
 
     /* The old connection goes on; new ones see the new certificate. */
-    ASSERT_STATUS(http_get(open_before, "/k", &answer), 200);
+    ASSERT_STATUS(http_get(open_before, "/k", &response), 200);
     after = tls_client(cert); /* trusts only the second one */
-    ASSERT_STATUS(http_get(after, "/k", &answer), 200);
+    ASSERT_STATUS(http_get(after, "/k", &response), 200);
     http_client_destroy(after);
     http_client_destroy(open_before);
     node_finish(&node);
@@ -148,7 +148,7 @@ Test(tls, a_reload_with_a_bad_certificate_keeps_the_old_one)
                        out);
     cr_assert_not_null(strstr(out, cert), "%s", out);
     tls = tls_client(copy);
-    ASSERT_STATUS(http_put(tls, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_put(tls, "/k", "v", &response), 204);
     cr_assert_eq(admin_worker(&node, "apid").restarts, 0);
     http_client_destroy(tls);
     node_finish(&node);
@@ -166,10 +166,10 @@ Test(tls, client_certificates_are_asked_for_when_wanted)
     make_certificate("client", ca, client_key);
     node_start(&node, "--tls-cert", cert, "--tls-key", key, "--tls-client-ca", ca, NULL);
     stranger = tls_client(cert);
-    cr_assert_eq(http_get(stranger, "/k", &answer), 0, "served without a certificate");
+    cr_assert_eq(http_get(stranger, "/k", &response), 0, "served without a certificate");
     known = tls_client(cert);
     http_client_set_tls(known, cert, ca, client_key);
-    ASSERT_STATUS(http_put(known, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_put(known, "/k", "v", &response), 204);
     http_client_destroy(stranger);
     http_client_destroy(known);
     node_finish(&node);
@@ -241,7 +241,7 @@ Test(tls, noise_instead_of_a_handshake_does_no_harm)
         (void)http_raw_exchange(node.port, bytes, sizeof(bytes), reply, sizeof(reply));
     }
     tls = tls_client(cert);
-    ASSERT_STATUS(http_put(tls, "/k", "v", &answer), 204);
+    ASSERT_STATUS(http_put(tls, "/k", "v", &response), 204);
     cr_assert_eq(admin_worker(&node, "apid").restarts, 0);
     http_client_destroy(tls);
     node_finish(&node);

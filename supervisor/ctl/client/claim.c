@@ -31,15 +31,15 @@ static int make_key(struct claim *claim, struct bytes value, struct ms_err *err)
                                 "success", "request_put", message_put(key, value, claim->lease.id),
                                 "failure", "request_range", message_key(key));
     struct records found = {0};
-    json_t *answer = NULL;
-    int rc = client_call(claim->client, CLIENT_REPEATABLE, "kv/txn", request, &answer, err);
+    json_t *response = NULL;
+    int rc = client_call(claim->client, CLIENT_REPEATABLE, "kv/txn", request, &response, err);
 
     if (rc == MS_OK) {
-        rc = records_decode(&found, message_response(answer, 0, "response_range"), err);
+        rc = records_decode(&found, message_response(response, 0, "response_range"), err);
     }
-    claim->revision = found.count > 0 ? found.at[0].create_revision : message_revision(answer);
+    claim->revision = found.count > 0 ? found.at[0].create_revision : message_revision(response);
     records_fini(&found);
-    json_decref(answer);
+    json_decref(response);
     return rc;
 }
 

@@ -153,7 +153,7 @@ static int begin(const struct client *client, struct post *post, const struct ca
 
 /* One request and its answer. MS_EUNAVAILABLE: it may be sent again; MS_ETIMEDOUT: it may not. */
 static int exchange(struct client *client, const struct call *call, struct ms_instant until,
-                    json_t **answer, struct ms_err *err)
+                    json_t **response, struct ms_err *err)
 {
     struct bytes text;
     int rc = begin(client, client->post, call, err);
@@ -162,7 +162,7 @@ static int exchange(struct client *client, const struct call *call, struct ms_in
         rc = post_receive(client->post, until, client->interrupt_fd, &text, err);
     }
     if (rc == MS_OK) {
-        rc = message_parse(text, answer, err);
+        rc = message_parse(text, response, err);
     }
     client->has_met_node |= rc != MS_EUNAVAILABLE;
     if (rc == MS_EAGAIN || rc == MS_EUNAVAILABLE) {
@@ -180,15 +180,15 @@ static int log_in(struct client *client, struct ms_instant until, struct ms_err 
         json_pack("{ss% ss}", "name", user, name_bytes, "password", user + name_bytes + 1);
     char *body = json_dumps(request, JSON_COMPACT);
     const struct call call = {.kind = CLIENT_REPEATABLE, .path = "auth/authenticate", .body = body};
-    json_t *answer = NULL;
+    json_t *response = NULL;
     const char *token;
     int rc;
 
     free(client->authorization);
     client->authorization = NULL;
-    rc = body != NULL ? exchange(client, &call, until, &answer, err)
+    rc = body != NULL ? exchange(client, &call, until, &response, err)
                       : ms_err_set(err, MS_EUSAGE, 0, "name and password of a user are UTF-8");
-    token = json_string_value(json_object_get(answer, "token"));
+    token = json_string_value(json_object_get(response, "token"));
     if (rc == MS_OK && (token == NULL || strpbrk(token, "\r\n") != NULL)) {
         rc = ms_err_set(err, MS_EPROTO, 0, "the login has brought no token");
     }
@@ -196,7 +196,7 @@ static int log_in(struct client *client, struct ms_instant until, struct ms_err 
         client->authorization = NULL;
         rc = ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
-    json_decref(answer);
+    json_decref(response);
     free(body);
     json_decref(request);
     return rc;
@@ -204,14 +204,14 @@ static int log_in(struct client *client, struct ms_instant until, struct ms_err 
 
 /* Logs in only when the node asks for it: at first, and when the token has expired. */
 static int ask_node(struct client *client, const struct call *call, struct ms_instant until,
-                    json_t **answer, struct ms_err *err)
+                    json_t **response, struct ms_err *err)
 {
-    int rc = exchange(client, call, until, answer, err);
+    int rc = exchange(client, call, until, response, err);
 
     if (rc == MS_EPERM && client->options.user != NULL) {
         rc = log_in(client, until, err);
         if (rc == MS_OK) {
-            rc = exchange(client, call, until, answer, err);
+            rc = exchange(client, call, until, response, err);
         }
     }
     client->is_proven |= rc == MS_OK && call->kind != CLIENT_LOCAL;
@@ -222,10 +222,10 @@ static const struct call probe = {.kind = CLIENT_REPEATABLE, .path = "kv/range",
 
 static int prove_node(struct client *client, struct ms_instant until, struct ms_err *err)
 {
-    json_t *answer = NULL;
-    int rc = client->is_proven ? MS_OK : ask_node(client, &probe, until, &answer, err);
+    json_t *response = NULL;
+    int rc = client->is_proven ? MS_OK : ask_node(client, &probe, until, &response, err);
 
-    json_decref(answer);
+    json_decref(response);
     return rc == MS_EPERM ? MS_OK : rc; /* a user need not have a right to that key */
 }
 
@@ -239,7 +239,7 @@ void client_move_on(struct client *client)
 
 /* Tries each node once. With MS_EUNAVAILABLE err tells of all of them. */
 static int go_round(struct client *client, const struct call *call, uint64_t patience_ms,
-                    struct ms_instant deadline, json_t **answer, struct ms_err *err)
+                    struct ms_instant deadline, json_t **response, struct ms_err *err)
 {
     struct ms_err all = {0};
 
@@ -251,7 +251,7 @@ static int go_round(struct client *client, const struct call *call, uint64_t pat
         int rc = is_once ? prove_node(client, soon, &why) : MS_OK;
 
         if (rc == MS_OK) {
-            rc = ask_node(client, call, is_once ? deadline : soon, answer, &why);
+            rc = ask_node(client, call, is_once ? deadline : soon, response, &why);
         }
         if (rc != MS_EUNAVAILABLE && rc != MS_ETIMEDOUT) {
             return rc == MS_OK ? MS_OK : ms_err_set(err, rc, 0, "%s", why.text);
@@ -267,7 +267,7 @@ static int go_round(struct client *client, const struct call *call, uint64_t pat
     return MS_EUNAVAILABLE;
 }
 
-static int ask_cluster(struct client *client, const struct call *call, json_t **answer,
+static int ask_cluster(struct client *client, const struct call *call, json_t **response,
                        struct ms_err *err)
 {
     const struct ms_instant deadline = within(client->options.timeout_ms, client->not_after);
@@ -277,7 +277,7 @@ static int ask_cluster(struct client *client, const struct call *call, json_t **
 
     (void)ms_err_set(err, MS_EUNAVAILABLE, 0, "no answer in time");
     for (;; patience_ms = MIN(2 * patience_ms, share_ms)) {
-        int rc = go_round(client, call, patience_ms, deadline, answer, err);
+        int rc = go_round(client, call, patience_ms, deadline, response, err);
 
         /* A round that the deadline cuts short would only hide what this one has found out. */
         if (rc != MS_EUNAVAILABLE || !client->has_met_node ||
@@ -292,7 +292,7 @@ static int ask_cluster(struct client *client, const struct call *call, json_t **
 }
 
 int client_call(struct client *client, enum client_call kind, const char *path, json_t *request,
-                json_t **answer, struct ms_err *err)
+                json_t **response, struct ms_err *err)
 {
     char *body = json_dumps(request, JSON_COMPACT);
     const struct call call = {.kind = kind, .path = path, .body = body};
@@ -303,7 +303,7 @@ int client_call(struct client *client, enum client_call kind, const char *path, 
     if (body == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
-    rc = ask_cluster(client, &call, answer != NULL ? answer : &unwanted, err);
+    rc = ask_cluster(client, &call, response != NULL ? response : &unwanted, err);
     json_decref(unwanted);
     free(body);
     return rc;
@@ -311,10 +311,10 @@ int client_call(struct client *client, enum client_call kind, const char *path, 
 
 int client_find_node(struct client *client, struct ms_err *err)
 {
-    json_t *answer = NULL;
-    int rc = ask_cluster(client, &probe, &answer, err);
+    json_t *response = NULL;
+    int rc = ask_cluster(client, &probe, &response, err);
 
-    json_decref(answer);
+    json_decref(response);
     return rc == MS_EPERM ? MS_OK : rc;
 }
 

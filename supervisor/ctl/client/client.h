@@ -62,7 +62,7 @@ void client_fini(struct client *client);
  *   the server's refusal, as message_parse has them
  */
 int client_call(struct client *client, enum client_call kind, const char *path, json_t *request,
-                json_t **answer, struct ms_err *err);
+                json_t **response, struct ms_err *err);
 
 /* Makes a node that has a leader the current one, and renews the login. Errors as above. */
 int client_find_node(struct client *client, struct ms_err *err);

@@ -134,10 +134,10 @@ int message_quote(struct bytes words, int status, struct ms_err *err)
 }
 
 /* Errors have four forms: of a call or in a stream, and before etcd 3.6 or since. */
-static int parse_error(const json_t *answer, struct bytes text, struct ms_err *err)
+static int parse_error(const json_t *response, struct bytes text, struct ms_err *err)
 {
-    const json_t *inner = json_object_get(answer, "error");
-    const json_t *error = json_is_object(inner) ? inner : answer;
+    const json_t *inner = json_object_get(response, "error");
+    const json_t *error = json_is_object(inner) ? inner : response;
     const char *words = json_string_value(json_object_get(error, "message"));
     const uint64_t code = MAX(message_get(error, "code"), message_get(error, "grpc_code"));
 
@@ -159,13 +159,13 @@ int message_parse(struct bytes text, json_t **out, struct ms_err *err)
 {
     json_t *whole = json_loadb(text.data, text.len_bytes, JSON_DISABLE_EOF_CHECK, NULL);
     json_t *result = json_object_get(whole, "result");
-    json_t *answer = result != NULL ? result : whole;
+    json_t *response = result != NULL ? result : whole;
     int rc = MS_OK;
 
-    if (json_is_object(json_object_get(answer, "header"))) {
-        *out = json_incref(answer);
+    if (json_is_object(json_object_get(response, "header"))) {
+        *out = json_incref(response);
     } else {
-        rc = parse_error(answer, text, err);
+        rc = parse_error(response, text, err);
     }
     json_decref(whole);
     return rc;
@@ -195,12 +195,12 @@ bool message_is(const json_t *object, const char *name)
     return json_is_true(member);
 }
 
-uint64_t message_revision(const json_t *answer)
+uint64_t message_revision(const json_t *response)
 {
-    return message_get(json_object_get(answer, "header"), "revision");
+    return message_get(json_object_get(response, "header"), "revision");
 }
 
-const json_t *message_response(const json_t *answer, size_t position, const char *kind)
+const json_t *message_response(const json_t *response, size_t position, const char *kind)
 {
-    return json_object_get(json_array_get(json_object_get(answer, "responses"), position), kind);
+    return json_object_get(json_array_get(json_object_get(response, "responses"), position), kind);
 }

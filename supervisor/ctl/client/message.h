@@ -55,9 +55,9 @@ uint64_t message_get(const json_t *object, const char *name);
 bool message_is(const json_t *object, const char *name);
 
 /* The store's revision as an answer's header tells it. */
-uint64_t message_revision(const json_t *answer);
+uint64_t message_revision(const json_t *response);
 
 /* What a transaction answers to its operation at this position; borrowed. NULL: nothing such. */
-const json_t *message_response(const json_t *answer, size_t position, const char *kind);
+const json_t *message_response(const json_t *response, size_t position, const char *kind);
 
 #endif

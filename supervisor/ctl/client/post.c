@@ -10,7 +10,7 @@
 #include "common/clock.h"
 #include "supervisor/ctl/client/library.h"
 
-#define ANSWER_BYTES_MAX ((size_t)256 << 20)
+#define RESPONSE_BYTES_MAX ((size_t)256 << 20)
 
 struct post {
     struct client_library curl;
@@ -19,12 +19,12 @@ struct post {
     struct curl_slist *headers;
     bool is_stream;
     bool was_sent;
-    bool was_answered; /* ever, also in an earlier request */
+    bool got_response; /* ever, also in an earlier request */
     bool is_over;
     CURLcode result; /* once it is over */
     char result_text[CURL_ERROR_SIZE];
     struct ms_err aborted; /* why a callback has ended it */
-    struct spool answer;
+    struct spool response;
 };
 
 #define SET(post, option, value) \
@@ -35,8 +35,8 @@ static size_t on_body(char *data, size_t size, size_t count, void *ctx)
     struct post *post = ctx;
     const struct bytes piece = {data, size * count};
 
-    post->was_answered = true;
-    return spool_add(&post->answer, piece, &post->aborted) == MS_OK ? piece.len_bytes : 0;
+    post->got_response = true;
+    return spool_add(&post->response, piece, &post->aborted) == MS_OK ? piece.len_bytes : 0;
 }
 
 /*
@@ -87,7 +87,7 @@ int post_create(const struct post_tls *tls, struct post **out, struct ms_err *er
         return ms_err_set(err, MS_ENOMEM, 0, "cannot start libcurl");
     }
     post->curl = curl;
-    post->answer.limit_bytes = ANSWER_BYTES_MAX;
+    post->response.limit_bytes = RESPONSE_BYTES_MAX;
     post->multi = curl.multi_init();
     post->easy = curl.easy_init();
     if (post->multi == NULL || post->easy == NULL || !configure(post, tls)) {
@@ -108,7 +108,7 @@ static void abandon(struct post *post)
     post->was_sent = false;
     post->is_over = false;
     post->aborted.status = MS_OK;
-    (void)spool_take_rest(&post->answer);
+    (void)spool_take_rest(&post->response);
 }
 
 void post_destroy(struct post *post)
@@ -120,7 +120,7 @@ void post_destroy(struct post *post)
     post->curl.easy_cleanup(post->easy);
     (void)post->curl.multi_cleanup(post->multi);
     post->curl.global_cleanup();
-    spool_fini(&post->answer);
+    spool_fini(&post->response);
     free(post);
 }
 
@@ -173,12 +173,12 @@ static int advance(struct post *post, uint64_t wait_ms, int interrupt_fd, struct
 
 static int conclude(struct post *post, struct bytes *out, struct ms_err *err)
 {
-    const struct bytes rest = spool_take_rest(&post->answer);
+    const struct bytes rest = spool_take_rest(&post->response);
 
     if (post->aborted.status != MS_OK) {
         return ms_err_set(err, post->aborted.status, 0, "%s", post->aborted.text);
     }
-    if (post->result == CURLE_GOT_NOTHING && !post->was_answered) {
+    if (post->result == CURLE_GOT_NOTHING && !post->got_response) {
         return ms_err_set(err, MS_EUNAVAILABLE, 0, "it hung up (is --cacert or --cert missing?)");
     }
     if (post->result != CURLE_OK) {
@@ -202,7 +202,7 @@ int post_receive(struct post *post, struct ms_instant until, int interrupt_fd, s
         const struct ms_instant now = ms_clock_now();
         int rc;
 
-        if (post->is_stream && spool_take_line(&post->answer, out)) {
+        if (post->is_stream && spool_take_line(&post->response, out)) {
             return MS_OK;
         }
         if (post->is_over) {

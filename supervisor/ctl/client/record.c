@@ -55,14 +55,14 @@ static int decode(const json_t *item, struct record *record)
     return rc == MS_OK && record->key.len_bytes == 0 ? MS_EPROTO : rc;
 }
 
-int records_decode(struct records *records, const json_t *answer, struct ms_err *err)
+int records_decode(struct records *records, const json_t *response, struct ms_err *err)
 {
     static const char *const lists[] = {"kvs", "events", "keys"};
     const json_t *list = NULL;
     int rc;
 
     for (size_t i = 0; list == NULL && i < sizeof(lists) / sizeof(lists[0]); i++) {
-        list = json_object_get(answer, lists[i]);
+        list = json_object_get(response, lists[i]);
     }
     records_fini(records);
     records->at = calloc(json_array_size(list) + 1, sizeof(*records->at));

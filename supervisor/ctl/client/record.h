@@ -38,7 +38,7 @@ struct records {
  * Replaces *records by what an answer holds: the keys of a range or of a lease, or the events of a
  * watch. After an error (MS_EPROTO, MS_ENOMEM) there are none.
  */
-int records_decode(struct records *records, const json_t *answer, struct ms_err *err);
+int records_decode(struct records *records, const json_t *response, struct ms_err *err);
 
 /* Leaves none; they can be used again. */
 void records_fini(struct records *records);

@@ -16,17 +16,17 @@ int scan_page(struct client *client, json_t *request, struct page *page, struct 
 {
     const enum client_call kind =
         message_is(request, "serializable") ? CLIENT_LOCAL : CLIENT_REPEATABLE;
-    json_t *answer = NULL;
-    int rc = client_call(client, kind, "kv/range", request, &answer, err);
+    json_t *response = NULL;
+    int rc = client_call(client, kind, "kv/range", request, &response, err);
 
     if (rc == MS_OK) {
-        page->revision = message_revision(answer);
-        page->cluster_id = message_get(json_object_get(answer, "header"), "cluster_id");
-        page->total = message_get(answer, "count");
-        page->has_more = message_is(answer, "more");
-        rc = records_decode(&page->records, answer, err);
+        page->revision = message_revision(response);
+        page->cluster_id = message_get(json_object_get(response, "header"), "cluster_id");
+        page->total = message_get(response, "count");
+        page->has_more = message_is(response, "more");
+        rc = records_decode(&page->records, response, err);
     }
-    json_decref(answer);
+    json_decref(response);
     return rc;
 }
 

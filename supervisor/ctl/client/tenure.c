@@ -21,12 +21,12 @@ static int extend(struct tenure *tenure, struct client *client, const char *path
                   struct ms_err *err)
 {
     const struct ms_instant asked = ms_clock_now();
-    json_t *answer = NULL;
-    const int rc = client_call(client, CLIENT_REPEATABLE, path, request, &answer, err);
-    const uint64_t ttl_s = message_get(answer, "TTL");
+    json_t *response = NULL;
+    const int rc = client_call(client, CLIENT_REPEATABLE, path, request, &response, err);
+    const uint64_t ttl_s = message_get(response, "TTL");
     const uint64_t quarter_ms = ttl_s * 1000 / 4;
 
-    json_decref(answer);
+    json_decref(response);
     if (rc != MS_OK) {
         return rc;
     }
@@ -75,13 +75,13 @@ int tenure_end(const struct tenure *tenure, struct client *client, struct ms_err
 
 int tenure_look_up(struct client *client, uint64_t id, uint64_t *ttl_s, struct ms_err *err)
 {
-    json_t *answer = NULL;
-    int rc = client_call(client, CLIENT_REPEATABLE, "lease/timetolive", tenure_request(id), &answer,
+    json_t *response = NULL;
+    int rc = client_call(client, CLIENT_REPEATABLE, "lease/timetolive", tenure_request(id), &response,
                          err);
 
     if (rc == MS_OK) {
-        *ttl_s = message_get(answer, "grantedTTL");
+        *ttl_s = message_get(response, "grantedTTL");
     }
-    json_decref(answer);
+    json_decref(response);
     return rc;
 }

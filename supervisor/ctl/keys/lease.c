@@ -62,10 +62,10 @@ int ctl_lease_keep_alive(struct task *task, struct ms_err *err)
 static int show_lease(struct task *task, uint64_t id, bool with_keys, struct ms_err *err)
 {
     json_t *request = message_with(tenure_request(id), "keys", json_boolean(with_keys));
-    json_t *answer = NULL;
+    json_t *response = NULL;
     int rc =
-        client_call(&task->client, CLIENT_REPEATABLE, "lease/timetolive", request, &answer, err);
-    const struct tenure lease = {.id = id, .ttl_s = message_get(answer, "grantedTTL")};
+        client_call(&task->client, CLIENT_REPEATABLE, "lease/timetolive", request, &response, err);
+    const struct tenure lease = {.id = id, .ttl_s = message_get(response, "grantedTTL")};
     struct records keys = {0};
 
     if (rc == MS_OK && lease.ttl_s == 0) {
@@ -73,8 +73,8 @@ static int show_lease(struct task *task, uint64_t id, bool with_keys, struct ms_
     }
     if (rc == MS_OK) {
         output_facts(&task->output, message_with(facts_of(&lease), "remaining",
-                                                 message_number(message_get(answer, "TTL"))));
-        rc = records_decode(&keys, answer, err);
+                                                 message_number(message_get(response, "TTL"))));
+        rc = records_decode(&keys, response, err);
     }
     for (size_t i = 0; i < keys.count; i++) {
         if (task->output.format == OUTPUT_TABLE) {
@@ -85,7 +85,7 @@ static int show_lease(struct task *task, uint64_t id, bool with_keys, struct ms_
         }
     }
     records_fini(&keys);
-    json_decref(answer);
+    json_decref(response);
     return rc;
 }
 
@@ -99,16 +99,16 @@ int ctl_lease_show(struct task *task, struct ms_err *err)
 
 int ctl_lease_list(struct task *task, struct ms_err *err)
 {
-    json_t *answer = NULL;
+    json_t *response = NULL;
     int rc =
-        client_call(&task->client, CLIENT_REPEATABLE, "lease/leases", json_object(), &answer, err);
-    const json_t *leases = json_object_get(answer, "leases");
+        client_call(&task->client, CLIENT_REPEATABLE, "lease/leases", json_object(), &response, err);
+    const json_t *leases = json_object_get(response, "leases");
 
     for (size_t i = 0; rc == MS_OK && i < json_array_size(leases); i++) {
         rc = show_lease(task, message_get(json_array_get(leases, i), "ID"), false, err);
         rc = rc == MS_ENOENT ? MS_OK : rc; /* it has ended meanwhile */
     }
-    json_decref(answer);
+    json_decref(response);
     return rc;
 }
 

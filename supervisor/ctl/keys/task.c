@@ -121,7 +121,7 @@ int task_parse_lease(const char *text, uint64_t *out, struct ms_err *err)
     return MS_OK;
 }
 
-int task_write(struct task *task, json_t *operation, json_t **answer, struct ms_err *err)
+int task_write(struct task *task, json_t *operation, json_t **response, struct ms_err *err)
 {
     const struct arguments *arguments = task->arguments;
     const char *key = arguments->operands[0];
@@ -133,8 +133,8 @@ int task_write(struct task *task, json_t *operation, json_t **answer, struct ms_
         request = message_with(request, "compare",
                                json_pack("[o]", message_is_at(bytes_of(key), revision)));
     }
-    rc = client_call(&task->client, CLIENT_ONCE, "kv/txn", request, answer, err);
-    if (rc != MS_OK || message_is(*answer, "succeeded")) {
+    rc = client_call(&task->client, CLIENT_ONCE, "kv/txn", request, response, err);
+    if (rc != MS_OK || message_is(*response, "succeeded")) {
         return rc;
     }
     if (revision == 0) {

@@ -39,6 +39,6 @@ int task_parse_lease(const char *text, uint64_t *out, struct ms_err *err);
  * Carries out one operation of a transaction, which it takes, if --if-revision or --if-absent hold
  * of the first operand. MS_EBUSY if not; else as client_call. *answer is the caller's in any case.
  */
-int task_write(struct task *task, json_t *operation, json_t **answer, struct ms_err *err);
+int task_write(struct task *task, json_t *operation, json_t **response, struct ms_err *err);
 
 #endif

@@ -8,9 +8,9 @@
 #include "supervisor/ctl/keys/commands.h"
 #include "supervisor/ctl/keys/script.h"
 
-static json_t *with_revision(json_t *facts, const json_t *answer)
+static json_t *with_revision(json_t *facts, const json_t *response)
 {
-    return message_with(facts, "revision", message_number(message_revision(answer)));
+    return message_with(facts, "revision", message_number(message_revision(response)));
 }
 
 /* ---- put ------------------------------------------------------------------------------------- */
@@ -18,17 +18,17 @@ static json_t *with_revision(json_t *facts, const json_t *answer)
 static int put(struct task *task, struct bytes value, uint64_t lease, struct ms_err *err)
 {
     json_t *request = message_put(bytes_of(task->arguments->operands[0]), value, lease);
-    json_t *answer = NULL;
-    int rc = task_write(task, json_pack("{so}", "request_put", request), &answer, err);
+    json_t *response = NULL;
+    int rc = task_write(task, json_pack("{so}", "request_put", request), &response, err);
 
     if (rc == MS_OK) {
-        json_t *facts = with_revision(json_object(), answer);
+        json_t *facts = with_revision(json_object(), response);
 
         output_facts(&task->output, lease != 0
                                         ? message_with(facts, "lease", record_lease_to_json(lease))
                                         : facts);
     }
-    json_decref(answer);
+    json_decref(response);
     return rc;
 }
 
@@ -76,7 +76,7 @@ int ctl_put(struct task *task, struct ms_err *err)
 int ctl_del(struct task *task, struct ms_err *err)
 {
     const char *key = task->arguments->operands[0];
-    json_t *answer = NULL;
+    json_t *response = NULL;
     uint64_t deleted;
     int rc;
 
@@ -85,29 +85,29 @@ int ctl_del(struct task *task, struct ms_err *err)
         return ms_err_set(err, MS_EUSAGE, 0, "the key is empty");
     }
     rc = task_write(task, json_pack("{so}", "request_delete_range", task_keys(task, false)),
-                    &answer, err);
-    deleted = message_get(message_response(answer, 0, "response_delete_range"), "deleted");
+                    &response, err);
+    deleted = message_get(message_response(response, 0, "response_delete_range"), "deleted");
     if (rc == MS_OK && deleted == 0 && !arguments_has(task->arguments, OPTION_PREFIX)) {
         rc = ms_err_set(err, MS_ENOENT, 0, "no key %s", key);
     }
     if (rc == MS_OK) {
         output_facts(&task->output,
-                     with_revision(json_pack("{so}", "deleted", message_number(deleted)), answer));
+                     with_revision(json_pack("{so}", "deleted", message_number(deleted)), response));
     }
-    json_decref(answer);
+    json_decref(response);
     return rc;
 }
 
 /* ---- txn ------------------------------------------------------------------------------------- */
 
-static int print_reads(struct task *task, const json_t *answer, struct ms_err *err)
+static int print_reads(struct task *task, const json_t *response, struct ms_err *err)
 {
-    const size_t count = json_array_size(json_object_get(answer, "responses"));
+    const size_t count = json_array_size(json_object_get(response, "responses"));
     struct records found = {0};
     int rc = MS_OK;
 
     for (size_t i = 0; rc == MS_OK && i < count; i++) {
-        rc = records_decode(&found, message_response(answer, i, "response_range"), err);
+        rc = records_decode(&found, message_response(response, i, "response_range"), err);
         output_fit(&task->output, &found);
         for (size_t j = 0; j < found.count; j++) {
             output_row(&task->output, &found.at[j], true);
@@ -120,7 +120,7 @@ static int print_reads(struct task *task, const json_t *answer, struct ms_err *e
 int ctl_txn(struct task *task, struct ms_err *err)
 {
     json_t *request = NULL;
-    json_t *answer = NULL;
+    json_t *response = NULL;
     struct spool input;
     int rc = task_read_input(&input, err);
 
@@ -128,18 +128,18 @@ int ctl_txn(struct task *task, struct ms_err *err)
         rc = script_parse(spool_take_rest(&input), &request, err);
     }
     if (rc == MS_OK) {
-        rc = client_call(&task->client, CLIENT_ONCE, "kv/txn", request, &answer, err);
+        rc = client_call(&task->client, CLIENT_ONCE, "kv/txn", request, &response, err);
     }
     if (rc == MS_OK) {
-        const char *branch = message_is(answer, "succeeded") ? "then" : "else";
+        const char *branch = message_is(response, "succeeded") ? "then" : "else";
 
-        output_facts(&task->output, with_revision(json_pack("{ss}", "branch", branch), answer));
-        rc = print_reads(task, answer, err);
+        output_facts(&task->output, with_revision(json_pack("{ss}", "branch", branch), response));
+        rc = print_reads(task, response, err);
     }
-    if (rc == MS_OK && !message_is(answer, "succeeded")) {
+    if (rc == MS_OK && !message_is(response, "succeeded")) {
         rc = ms_err_set(err, MS_EBUSY, 0, "a condition does not hold");
     }
-    json_decref(answer);
+    json_decref(response);
     spool_fini(&input);
     return rc;
 }

@@ -54,7 +54,7 @@ static int make_line(const struct arguments *arguments, char *line, size_t line_
 }
 
 /* Prints the lines up to the empty one. MS_EPERM: the node answered with an error, in err. */
-static int print_answer(FILE *in, struct ms_err *err)
+static int print_response(FILE *in, struct ms_err *err)
 {
     static const char error_mark[] = "error: ";
     char *line = NULL;
@@ -114,10 +114,10 @@ static int ask(const char *socket_path, const char *line, pid_t *node, struct ms
     }
     rc = ctl_send_all(fd, line, err);
     if (rc == MS_OK) {
-        rc = print_answer(in, err);
+        rc = print_response(in, err);
     } else if (err->sys_errno == EPIPE) {
         /* The node closed first, and has said why. */
-        if (print_answer(in, &why) == MS_EPERM) {
+        if (print_response(in, &why) == MS_EPERM) {
             *err = why;
             rc = MS_EPERM;
         }

@@ -24,39 +24,39 @@
 #include "supervisor/ctl/node/commands.h"
 #include "supervisor/ctl/node/private.h"
 
-#define ANSWER_BYTES_MAX 4096
+#define RESPONSE_BYTES_MAX 4096
 
 /* How often the line on the terminal is looked at while nothing comes. */
 #define TICK_MS 100
 
 /* What the node says, and what came along. */
-struct answer {
-    char text[ANSWER_BYTES_MAX];
+struct response {
+    char text[RESPONSE_BYTES_MAX];
     size_t used;
     int fd; /* -1: none */
 };
 
 /* ---- the answer ----------------------------------------------------------------------------- */
 
-static void keep_descriptor(struct answer *answer, const struct msghdr *message)
+static void keep_descriptor(struct response *response, const struct msghdr *message)
 {
     const struct cmsghdr *part = CMSG_FIRSTHDR(message);
 
     if (part != NULL && part->cmsg_level == SOL_SOCKET && part->cmsg_type == SCM_RIGHTS &&
         part->cmsg_len == CMSG_LEN(sizeof(int))) {
-        ms_file_close(answer->fd);
-        memcpy(&answer->fd, CMSG_DATA(part), sizeof(int));
+        ms_file_close(response->fd);
+        memcpy(&response->fd, CMSG_DATA(part), sizeof(int));
     }
 }
 
-static int receive(int fd, struct answer *answer, struct ms_err *err)
+static int receive(int fd, struct response *response, struct ms_err *err)
 {
     union {
         struct cmsghdr align;
         char bytes[CMSG_SPACE(sizeof(int))];
     } room;
-    struct iovec space = {.iov_base = answer->text + answer->used,
-                          .iov_len = sizeof(answer->text) - 1 - answer->used};
+    struct iovec space = {.iov_base = response->text + response->used,
+                          .iov_len = sizeof(response->text) - 1 - response->used};
     struct msghdr message = {.msg_iov = &space,
                              .msg_iovlen = 1,
                              .msg_control = room.bytes,
@@ -70,17 +70,17 @@ static int receive(int fd, struct answer *answer, struct ms_err *err)
     if (got < 0) {
         return errno == EINTR ? MS_OK : ms_err_set(err, MS_EIO, errno, "no answer");
     }
-    keep_descriptor(answer, &message);
+    keep_descriptor(response, &message);
     if (got == 0) {
         return ms_err_set(err, MS_EPEER, 0, "the node hung up");
     }
-    answer->used += (size_t)got;
-    answer->text[answer->used] = '\0';
+    response->used += (size_t)got;
+    response->text[response->used] = '\0';
     return MS_OK;
 }
 
 /* Sends the line and waits for the whole answer, however long that takes, or for a signal. */
-static int ask(const char *socket_path, int signal_fd, const char *line, struct answer *answer,
+static int ask(const char *socket_path, int signal_fd, const char *line, struct response *response,
                struct ms_err *err)
 {
     static const char error_mark[] = "error: ";
@@ -93,19 +93,19 @@ static int ask(const char *socket_path, int signal_fd, const char *line, struct 
     }
     progress_begin(&progress);
     rc = ctl_send_all(wait[0].fd, line, err);
-    while (rc == MS_OK && strstr(answer->text, "\n\n") == NULL) {
+    while (rc == MS_OK && strstr(response->text, "\n\n") == NULL) {
         if (poll(wait, 2, TICK_MS) > 0) {
             rc = wait[1].revents != 0
                      ? ms_err_set(err, MS_EAGAIN, 0, "interrupted; nothing was written")
-                     : receive(wait[0].fd, answer, err);
+                     : receive(wait[0].fd, response, err);
         }
         progress_show(&progress, "the node takes a snapshot", 0, 0);
     }
     progress_end(&progress);
     (void)close(wait[0].fd);
-    if (rc == MS_OK && strncmp(answer->text, error_mark, sizeof(error_mark) - 1) == 0) {
-        answer->text[strcspn(answer->text, "\n")] = '\0';
-        rc = ms_err_set(err, MS_EPERM, 0, "%s", answer->text + sizeof(error_mark) - 1);
+    if (rc == MS_OK && strncmp(response->text, error_mark, sizeof(error_mark) - 1) == 0) {
+        response->text[strcspn(response->text, "\n")] = '\0';
+        rc = ms_err_set(err, MS_EPERM, 0, "%s", response->text + sizeof(error_mark) - 1);
     }
     return rc;
 }
@@ -127,19 +127,19 @@ static bool go_on(void *ctx, uint64_t done_bytes)
 }
 
 static int write_backup(const struct arguments *arguments, int signal_fd,
-                        const struct answer *answer, const json_t *facts, struct ms_err *err)
+                        const struct response *response, const json_t *facts, struct ms_err *err)
 {
     struct writing writing = {.signal_fd = signal_fd};
     const struct backup_file_progress progress = {.go_on = go_on, .ctx = &writing};
     const json_t *bytes = json_object_get(facts, "bytes");
     int rc;
 
-    if (!json_is_integer(bytes) || json_integer_value(bytes) <= 0 || answer->fd < 0) {
+    if (!json_is_integer(bytes) || json_integer_value(bytes) <= 0 || response->fd < 0) {
         return ms_err_set(err, MS_EPROTO, 0, "the node's answer is not understood");
     }
     writing.total_bytes = (uint64_t)json_integer_value(bytes);
     progress_begin(&writing.progress);
-    rc = backup_file_write(answer->fd, writing.total_bytes, arguments->operands[0], &progress, err);
+    rc = backup_file_write(response->fd, writing.total_bytes, arguments->operands[0], &progress, err);
     progress_end(&writing.progress);
     return rc;
 }
@@ -171,7 +171,7 @@ static int report(const struct arguments *arguments, json_t *facts, struct ms_er
 
 static int back_up(const struct arguments *arguments, int signal_fd, struct ms_err *err)
 {
-    struct answer answer = {.fd = -1};
+    struct response response = {.fd = -1};
     json_t *facts = NULL;
     char line[64];
     int rc =
@@ -182,23 +182,23 @@ static int back_up(const struct arguments *arguments, int signal_fd, struct ms_e
     }
     (void)snprintf(line, sizeof(line), "--json backup --descriptor%s\n",
                    arguments_has(arguments, OPTION_LOCAL) ? " --local" : "");
-    rc = ask(local_socket(arguments), signal_fd, line, &answer, err);
+    rc = ask(local_socket(arguments), signal_fd, line, &response, err);
     if (rc != MS_OK) {
         goto out;
     }
-    facts = json_loads(answer.text, 0, NULL);
+    facts = json_loads(response.text, 0, NULL);
     if (facts == NULL) {
         rc = ms_err_set(err, MS_EPROTO, 0, "the node's answer is not understood");
         goto out;
     }
-    rc = write_backup(arguments, signal_fd, &answer, facts, err);
+    rc = write_backup(arguments, signal_fd, &response, facts, err);
     if (rc == MS_OK) {
         rc = report(arguments, facts, err);
     }
 
 out:
     json_decref(facts);
-    ms_file_close(answer.fd);
+    ms_file_close(response.fd);
     return rc;
 }
 
@@ -206,19 +206,19 @@ out:
 
 int ctl_snapshot(const struct arguments *arguments)
 {
-    struct answer answer = {.fd = -1};
+    struct response response = {.fd = -1};
     struct ms_err err = {0};
     int signal_fd = -1;
 
     if (ctl_signals_open(&signal_fd, &err) != MS_OK ||
         ask(local_socket(arguments), signal_fd,
-            arguments_has(arguments, OPTION_JSON) ? "--json snapshot\n" : "snapshot\n", &answer,
+            arguments_has(arguments, OPTION_JSON) ? "--json snapshot\n" : "snapshot\n", &response,
             &err) != MS_OK) {
         return ctl_failure(&err);
     }
     (void)close(signal_fd);
-    *strstr(answer.text, "\n\n") = '\0';
-    return puts(answer.text) >= 0 ? MS_EXIT_OK : MS_EXIT_CANNOT_RUN;
+    *strstr(response.text, "\n\n") = '\0';
+    return puts(response.text) >= 0 ? MS_EXIT_OK : MS_EXIT_CANNOT_RUN;
 }
 
 int ctl_backup(const struct arguments *arguments)

@@ -209,22 +209,22 @@ static inline bool cluster_admits(struct cluster *cluster, node_id from, node_id
     const struct peers_events *caller = &cluster->events[from];
     const struct peers_events *called = &cluster->events[to];
     struct peers_hello hello;
-    struct peers_hello answer;
+    struct peers_hello response;
     enum peers_refusal refusal;
     char text[128] = "";
 
     caller->say_hello(caller->ctx, &hello);
-    called->say_hello(called->ctx, &answer);
+    called->say_hello(called->ctx, &response);
     hello.to = to;
     hello.is_new = !cluster->connected[from][to];
-    answer.to = from;
-    answer.is_new = hello.is_new;
+    response.to = from;
+    response.is_new = hello.is_new;
     refusal = called->judge(called->ctx, &hello, text, sizeof(text));
     if (refusal != PEERS_ADMITTED) {
-        caller->refused(caller->ctx, &answer, refusal, text);
+        caller->refused(caller->ctx, &response, refusal, text);
         return false;
     }
-    return caller->judge(caller->ctx, &answer, text, sizeof(text)) == PEERS_ADMITTED;
+    return caller->judge(caller->ctx, &response, text, sizeof(text)) == PEERS_ADMITTED;
 }
 
 /* Brings every connection to what it should be, and tells its two ends. */
@@ -414,17 +414,17 @@ static inline enum ms_member_code cluster_change(struct cluster *cluster, node_i
                                                  enum ms_member_operation operation, node_id id)
 {
     struct world *world = cluster->worlds[at];
-    unsigned before = world->admin_answers;
+    unsigned before = world->admin_responses;
 
     cluster_ask(cluster, at, operation, id);
-    for (unsigned i = 0; i < 100 && world->admin_answers == before; i++) {
+    for (unsigned i = 0; i < 100 && world->admin_responses == before; i++) {
         cluster_tick(cluster, 1);
     }
-    cr_assert_eq(world->admin_answers, before + 1, "no answer");
-    if (world->admin_answer.head.code != MS_MEMBER_OK) {
-        fprintf(stderr, "answer: %s\n", world->admin_answer.text);
+    cr_assert_eq(world->admin_responses, before + 1, "no answer");
+    if (world->admin_response.head.code != MS_MEMBER_OK) {
+        fprintf(stderr, "answer: %s\n", world->admin_response.text);
     }
-    return (enum ms_member_code)world->admin_answer.head.code;
+    return (enum ms_member_code)world->admin_response.head.code;
 }
 
 /* A node that was added comes up with an empty data dir; it knows the members in its list. */

@@ -23,11 +23,11 @@ static void asked(struct lease *lease, uint64_t at_ms)
         (struct lease_question){.at.ns = at_ms * MS, .promise_ms = lease->promise_ms};
 }
 
-static void answered(struct lease *lease, uint64_t seq)
+static void deliver_result(struct lease *lease, uint64_t seq)
 {
     const struct raft_read_state state = {.id = {.origin = ORIGIN, .seq = seq}};
 
-    cr_assert(lease_answer(lease, &state));
+    cr_assert(read_lease_handle_read_state(lease, &state));
 }
 
 static void start(struct lease *lease)
@@ -36,7 +36,7 @@ static void start(struct lease *lease)
     lease_follow(lease, &leading);
 }
 
-Test(lease, counts_from_the_question_not_from_the_answer)
+Test(lease, starts_when_request_is_sent)
 {
     struct lease lease;
 
@@ -44,41 +44,41 @@ Test(lease, counts_from_the_question_not_from_the_answer)
     cr_assert_eq(lease.end.ns, 0);
     asked(&lease, 1000);
     cr_assert_eq(lease.end.ns, 0);
-    answered(&lease, 1);
+    deliver_result(&lease, 1);
     cr_assert_eq(lease.end.ns, 1000 * MS + LENGTH_NS);
 }
 
-Test(lease, late_answer_to_an_old_question_does_not_shorten_it)
+Test(lease, late_response_does_not_shorten_lease)
 {
     struct lease lease;
 
     start(&lease);
     asked(&lease, 1000);
     asked(&lease, 1100);
-    answered(&lease, 2);
-    answered(&lease, 1);
+    deliver_result(&lease, 2);
+    deliver_result(&lease, 1);
     cr_assert_eq(lease.end.ns, 1100 * MS + LENGTH_NS);
 }
 
-Test(lease, answers_of_others_are_not_its_own)
+Test(lease, ignores_results_of_other_requesters)
 {
     const struct raft_read_state state = {.id = {.origin = ORIGIN + 1, .seq = 1}};
     struct lease lease;
 
     start(&lease);
     asked(&lease, 1000);
-    cr_assert_not(lease_answer(&lease, &state));
+    cr_assert_not(read_lease_handle_read_state(&lease, &state));
     cr_assert_eq(lease.end.ns, 0);
 }
 
-Test(lease, ends_with_leadership_and_answers_from_before_do_not_bring_it_back)
+Test(lease, ends_with_leadership_and_ignores_older_responses)
 {
     struct raft_basic_status basic = leading;
     struct lease lease;
 
     start(&lease);
     asked(&lease, 1000);
-    answered(&lease, 1);
+    deliver_result(&lease, 1);
     asked(&lease, 1100);
     basic.state = RAFT_STATE_FOLLOWER;
     lease_follow(&lease, &basic);
@@ -86,10 +86,10 @@ Test(lease, ends_with_leadership_and_answers_from_before_do_not_bring_it_back)
     basic = leading;
     basic.term = 5;
     lease_follow(&lease, &basic);
-    answered(&lease, 2);
+    deliver_result(&lease, 2);
     cr_assert_eq(lease.end.ns, 0);
     asked(&lease, 1200);
-    answered(&lease, 3);
+    deliver_result(&lease, 3);
     cr_assert_eq(lease.end.ns, 1200 * MS + LENGTH_NS);
 }
 
@@ -101,14 +101,14 @@ Test(lease, transfer_ends_it_for_the_rest_of_the_term)
 
     start(&lease);
     asked(&lease, 1000);
-    answered(&lease, 1);
+    deliver_result(&lease, 1);
     basic.lead_transferee = 2;
     lease_follow(&lease, &basic);
     cr_assert_eq(lease.end.ns, 0);
     lease_follow(&lease, &leading);
     cr_assert_eq(lease_ask(&lease, NULL, &leading, (struct ms_instant){0}), 0, "it must not ask");
     asked(&lease, 1200);
-    answered(&lease, 2);
+    deliver_result(&lease, 2);
     lease_follow(&lease, &leading);
     cr_assert_eq(lease.end.ns, 0);
 }
@@ -138,8 +138,8 @@ Test(lease, question_that_was_forgotten_is_no_proof)
     for (unsigned i = 0; i <= LEASE_QUESTIONS_MAX; i++) {
         asked(&lease, 1000 + i);
     }
-    answered(&lease, 1);
+    deliver_result(&lease, 1);
     cr_assert_eq(lease.end.ns, 0);
-    answered(&lease, LEASE_QUESTIONS_MAX + 9);
+    deliver_result(&lease, LEASE_QUESTIONS_MAX + 9);
     cr_assert_eq(lease.end.ns, 0);
 }

@@ -218,7 +218,7 @@ static void drain_api(struct world *world)
 {
     struct ms_ipc_message message;
 
-    while (api_answer(world, 0, &message)) {
+    while (api_next_response(world, 0, &message)) {
     }
 }
 
@@ -303,7 +303,7 @@ Test(node_cluster, proposals_passed_on_before_a_hand_over_find_the_next_leader)
     cluster_tick(cluster, 3);
     cr_assert_neq(cluster_leader(cluster), 1);
     api_expect_refusal(cluster->worlds[2], 0, seq, MS_REFUSED_FOR_NOW);
-    cr_assert(api_answer(cluster->worlds[2], 0, &message));
+    cr_assert(api_next_response(cluster->worlds[2], 0, &message));
     cr_assert_eq(message.type, MS_IPC_PROPOSALS_LOST);
     cluster_destroy(cluster);
 }
@@ -460,7 +460,7 @@ static bool got_proposals_lost(struct world *world)
     struct ms_ipc_message message;
     bool got = false;
 
-    while (api_answer(world, 0, &message)) {
+    while (api_next_response(world, 0, &message)) {
         got = got || message.type == MS_IPC_PROPOSALS_LOST;
     }
     return got;

@@ -117,15 +117,15 @@ Test(node_health, leader_that_has_committed_less_is_not_followed)
     const struct read_queue *reads = &cluster->worlds[2]->node->reads;
     const struct raft_message heartbeat = {
         .type = RAFT_MSG_HEARTBEAT, .from = 3, .to = 2, .term = status.term};
-    struct raft_message answer = heartbeat;
+    struct raft_message response = heartbeat;
 
     events->message(events->ctx, &heartbeat);
     world_run_ok(cluster->worlds[2]); /* it learns of the leader */
     world_run_ok(cluster->worlds[2]); /* and asks where the cluster stands */
-    answer.type = RAFT_MSG_READ_INDEX_RESP;
-    answer.index = status.commit - 1;
-    answer.read_id = (struct raft_read_id){.origin = reads->origin, .seq = reads->last_seq};
-    events->message(events->ctx, &answer);
+    response.type = RAFT_MSG_READ_INDEX_RESP;
+    response.index = status.commit - 1;
+    response.read_id = (struct raft_read_id){.origin = reads->origin, .seq = reads->last_seq};
+    events->message(events->ctx, &response);
     world_run_ok(cluster->worlds[2]);
     cluster_cut_off(cluster, 2, true);
     for (unsigned i = 0; i < 22; i++) {

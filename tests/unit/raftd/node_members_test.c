@@ -62,7 +62,7 @@ Test(node_members, leader_that_was_just_elected_waits_to_hear_of_the_others)
     cluster_ask(cluster, 1, MS_MEMBER_ADD_VOTER, 4);
     cluster_ask(cluster, 2, MS_MEMBER_ADD_VOTER, 4);
     leader = cluster->worlds[cluster_await_leader(cluster)];
-    cr_assert_eq(leader->admin_answers, 0, "%s", leader->admin_answer.text);
+    cr_assert_eq(leader->admin_responses, 0, "%s", leader->admin_response.text);
     cluster_cut_off(cluster, 3, false);
     cluster_tick(cluster, 10);
     cr_assert_eq(members_at(cluster, 3), 4);
@@ -126,9 +126,9 @@ Test(node_members, learner_that_takes_nothing_more_gets_no_vote)
     cluster_tick(cluster, 1);
     cluster_ask(cluster, 1, MS_MEMBER_PROMOTE, 2);
     cluster_tick(cluster, 110);
-    cr_assert_eq(voter->admin_answers, 2, "the deadline has passed");
-    cr_assert_eq(voter->admin_answer.head.code, MS_MEMBER_BUSY);
-    cr_assert_not_null(strstr(voter->admin_answer.text, "has not caught up"));
+    cr_assert_eq(voter->admin_responses, 2, "the deadline has passed");
+    cr_assert_eq(voter->admin_response.head.code, MS_MEMBER_BUSY);
+    cr_assert_not_null(strstr(voter->admin_response.text, "has not caught up"));
     cluster->stalled[2] = false;
     cluster_tick(cluster, 10);
     cr_assert_eq(cluster_change(cluster, 1, MS_MEMBER_PROMOTE, 2), MS_MEMBER_OK);
@@ -266,11 +266,11 @@ Test(node_members, removed_follower_takes_no_more_proposals)
     op = cluster_propose(cluster, 3);
     cluster_settle(cluster);
     cr_assert_eq(cluster_count_op(cluster, 1, op), 1);
-    cr_assert_not(api_answer(cluster->worlds[3], 0, &message));
+    cr_assert_not(api_next_response(cluster->worlds[3], 0, &message));
 
     cr_assert_eq(cluster_change(cluster, 1, MS_MEMBER_REMOVE, 3), MS_MEMBER_OK);
     cluster_tick(cluster, 2);
-    cr_assert(api_answer(cluster->worlds[3], 0, &message), "no answer");
+    cr_assert(api_next_response(cluster->worlds[3], 0, &message), "no answer");
     cr_assert_eq(message.type, MS_IPC_PROPOSALS_LOST);
     op = cluster_propose(cluster, 3);
     cluster_settle(cluster);
@@ -517,10 +517,10 @@ Test(node_members, node_that_nobody_can_connect_to_adds_nobody)
     cluster_tick(cluster, 1);
     cluster_ask(cluster, 1, MS_MEMBER_ADD_LEARNER, 2);
     world_settle(world);
-    cr_assert_eq(world->admin_answers, 1, "no answer");
-    cr_assert_eq(world->admin_answer.head.code, MS_MEMBER_NOT_READY);
-    cr_assert_not_null(strstr(world->admin_answer.text, "no peer port"), "%s",
-                       world->admin_answer.text);
+    cr_assert_eq(world->admin_responses, 1, "no answer");
+    cr_assert_eq(world->admin_response.head.code, MS_MEMBER_NOT_READY);
+    cr_assert_not_null(strstr(world->admin_response.text, "no peer port"), "%s",
+                       world->admin_response.text);
     cr_assert_eq(members_at(cluster, 1), 1);
     cluster_destroy(cluster);
 }

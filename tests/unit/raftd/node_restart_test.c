@@ -90,7 +90,7 @@ Test(node_restart, record_of_which_a_part_is_durable_continues_after_it)
     world_destroy(world);
 }
 
-Test(node_restart, answer_that_was_published_before_the_death_counts)
+Test(node_restart, ack_sent_before_crash_is_processed)
 {
     struct world *world = world_create_leader();
 
@@ -320,7 +320,7 @@ static void assert_recovers(struct world *world)
     world_destroy(world);
 }
 
-Test(node_restart, answer_to_a_record_that_was_never_sent_is_reported)
+Test(node_restart, ack_for_unsent_record_is_reported)
 {
     struct world *world = world_create_leader();
     struct ms_log_durable body = {.seq = 1000};

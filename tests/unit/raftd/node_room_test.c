@@ -27,7 +27,7 @@ static void expect_call_to_propose_again(struct world *world)
 {
     struct ms_ipc_message message;
 
-    cr_assert(api_answer(world, 0, &message));
+    cr_assert(api_next_response(world, 0, &message));
     cr_assert_eq(message.type, MS_IPC_PROPOSALS_LOST);
 }
 

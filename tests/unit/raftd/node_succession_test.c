@@ -115,8 +115,8 @@ Test(node_succession, transfer_that_was_asked_for_is_told_again)
     cr_assert_eq(cluster_leader(cluster), 1);
     cluster_tick(cluster, 2);
     cr_assert_eq(cluster_leader(cluster), 3);
-    cr_assert_eq(cluster->worlds[1]->admin_answers, 1);
-    cr_assert_eq(cluster->worlds[1]->admin_answer.head.code, MS_MEMBER_OK);
+    cr_assert_eq(cluster->worlds[1]->admin_responses, 1);
+    cr_assert_eq(cluster->worlds[1]->admin_response.head.code, MS_MEMBER_OK);
     cluster_destroy(cluster);
 }
 
@@ -134,8 +134,8 @@ Test(node_succession, transfer_to_who_never_takes_over_ends_after_an_election_ti
         cluster_settle(cluster);
     }
     cr_assert_eq(cluster_leader(cluster), 1);
-    cr_assert_eq(cluster->worlds[1]->admin_answers, 1);
-    cr_assert_neq(cluster->worlds[1]->admin_answer.head.code, MS_MEMBER_OK);
+    cr_assert_eq(cluster->worlds[1]->admin_responses, 1);
+    cr_assert_neq(cluster->worlds[1]->admin_response.head.code, MS_MEMBER_OK);
     cluster_destroy(cluster);
 }
 

@@ -310,12 +310,12 @@ Test(node, storaged_that_does_not_read_stops_the_apid_and_loses_nothing)
     world_destroy(world);
 }
 
-Test(node, answers_that_find_the_ring_full_arrive_later)
+Test(node, responses_are_queued_while_ring_is_full)
 {
     struct world *world = world_create_leader();
     struct ms_log_space space = {.full = MS_LOG_ROOM_NONE};
     unsigned proposed = 0;
-    unsigned answered = 0;
+    unsigned responded = 0;
     struct ms_ipc_message message;
 
     world->ring_bytes = 4096;
@@ -328,8 +328,8 @@ Test(node, answers_that_find_the_ring_full_arrive_later)
         }
         world_run_ok(world);
         if (!api_propose_sized(world, 0, 64)) {
-            while (api_answer(world, 0, &message)) {
-                answered++;
+            while (api_next_response(world, 0, &message)) {
+                responded++;
             }
         } else {
             proposed++;
@@ -337,17 +337,17 @@ Test(node, answers_that_find_the_ring_full_arrive_later)
     }
     for (unsigned i = 0; i < 1000; i++) {
         world_run_ok(world);
-        while (api_answer(world, 0, &message)) {
-            answered++;
+        while (api_next_response(world, 0, &message)) {
+            responded++;
         }
     }
-    cr_assert_eq(answered, proposed);
+    cr_assert_eq(responded, proposed);
     world_destroy(world);
 }
 
 /* ---- reads ---- */
 
-Test(node, leader_answers_a_read_at_once_with_its_commit_index)
+Test(node, sole_leader_returns_commit_index_immediately)
 {
     struct world *world = world_create_leader();
 
@@ -372,13 +372,13 @@ Test(node, read_waits_for_the_first_commit_of_the_term)
     world_link_api(world, 0);
     api_read(world, 0, 5);
     world_run_ok(world);
-    cr_assert_not(api_answer(world, 0, &message));
+    cr_assert_not(api_next_response(world, 0, &message));
     world_settle(world);
     cr_assert_eq(api_expect_read(world, 0, 5).index, 3);
     world_destroy(world);
 }
 
-Test(node, answer_to_an_apid_that_was_replaced_is_dropped)
+Test(node, response_to_an_apid_that_was_replaced_is_dropped)
 {
     struct world *world = world_create_leader();
     struct ms_ipc_message message;
@@ -391,7 +391,7 @@ Test(node, answer_to_an_apid_that_was_replaced_is_dropped)
     world_run_ok(world);
     world_link_api(world, 0);
     world_settle(world);
-    cr_assert_not(api_answer(world, 0, &message));
+    cr_assert_not(api_next_response(world, 0, &message));
     world_destroy(world);
 }
 
@@ -434,7 +434,7 @@ Test(node, who_waits_for_a_leader_is_refused_at_his_deadline)
     world_run_ok(world);
     world_tick(world, 2000);
     world_tick(world, 2000);
-    cr_assert_not(api_answer(world, 0, &message), "a sole voter's proposals wait");
+    cr_assert_not(api_next_response(world, 0, &message), "a sole voter's proposals wait");
     world_tick(world, 2000);
     api_expect_refusal(world, 0, 1, MS_REFUSED_NO_LEADER);
     cr_assert_eq(api_expect_read(world, 0, 5).reason, MS_REFUSED_NO_LEADER);

@@ -295,7 +295,7 @@ Test(node_install, apids_know_the_new_state_before_raftd_does)
     struct ms_apply_state apply;
     struct ms_store_opened opened;
     struct ms_wait_applied wait = {.index = 1};
-    uint64_t answers = 0;
+    uint64_t requests = 0;
 
     make_shipment(10, &shipment);
     fixture_init(&f);
@@ -308,10 +308,10 @@ Test(node_install, apids_know_the_new_state_before_raftd_does)
         fixture_expect(&f, &f.api, MS_IPC_APPLY_RESULT, &result, sizeof(result));
     }
     /* Its apid asks and asks, and reads no answer: the ring fills up. */
-    while (ms_link_send(&f.api, MS_IPC_WAIT_APPLIED, &wait) == MS_OK && answers < 5000) {
+    while (ms_link_send(&f.api, MS_IPC_WAIT_APPLIED, &wait) == MS_OK && requests < 5000) {
         ms_link_flush(&f.api);
         fixture_settle(&f);
-        wait.request = ++answers;
+        wait.request = ++requests;
     }
     transfer_all(&f, 1, &shipment);
     begin_log(&f, &shipment);

@@ -4,7 +4,7 @@
 #include "common/conf_state.h"
 #include "tests/unit/storaged/node_fixture.h"
 
-Test(node, operations_are_made_durable_applied_and_answered)
+Test(node, operations_are_logged_applied_and_return_results)
 {
     struct node_fixture f;
     struct ms_log_state log;
@@ -99,7 +99,7 @@ Test(node, a_long_value_in_a_broken_message_is_not_applied)
     fixture_fini(&f);
 }
 
-Test(node, a_repeated_operation_gets_its_first_answer)
+Test(node, a_duplicate_operation_returns_the_original_result)
 {
     struct node_fixture f;
     struct ms_log_state log;

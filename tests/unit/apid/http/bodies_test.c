@@ -25,7 +25,7 @@ static void send_bytes(int fd, const char *bytes, size_t left)
     }
 }
 
-static bool has_answer(int fd)
+static bool has_response(int fd)
 {
     char byte;
 
@@ -61,11 +61,11 @@ static void expect_stalled_are_refused(const char *framing)
         fixture_turn();
         refused = 0;
         for (size_t i = 0; i < STALLED_COUNT; i++) {
-            refused += has_answer(fds[i]);
+            refused += has_response(fds[i]);
         }
     }
     for (size_t i = 0; i < STALLED_COUNT; i++) {
-        if (has_answer(fds[i])) {
+        if (has_response(fds[i])) {
             const char *response = fixture_receive(fds[i], false);
 
             fixture_expect_start(response, "HTTP/1.1 503 Service Unavailable\r\n");
@@ -116,7 +116,7 @@ Test(http_bodies, slow_bodies_may_hold_half)
         cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_PATIENCE_MS);
         fixture_turn();
         for (size_t i = 0; i < SLOW_COUNT; i++) {
-            refused += has_answer(fds[i]);
+            refused += has_response(fds[i]);
         }
     }
     cr_assert_geq(ms_clock_elapsed_ms(start, ms_clock_now()), 900, "a second, on another clock");
@@ -184,7 +184,7 @@ Test(http_bodies, stalled_streams_get_503)
         "\x02\x03PUT\x86\x01\x01x\x04\x02/a"; /* :method, :scheme http, :authority, :path */
     static const char status[] = "\x03"
                                  "503";
-    static char answers[FIXTURE_RESPONSE_MAX];
+    static char responses[FIXTURE_RESPONSE_MAX];
     const struct ms_instant start = ms_clock_now();
     const size_t frame_bytes = 16384;
     size_t len_bytes = 0;
@@ -200,8 +200,8 @@ Test(http_bodies, stalled_streams_get_503)
             send_frame(fd, 0, 0, stream, stalled_body, frame_bytes);
         }
     }
-    while (memmem(answers, len_bytes, status, sizeof(status) - 1) == NULL) {
-        ssize_t got = recv(fd, answers + len_bytes, sizeof(answers) - len_bytes, 0);
+    while (memmem(responses, len_bytes, status, sizeof(status) - 1) == NULL) {
+        ssize_t got = recv(fd, responses + len_bytes, sizeof(responses) - len_bytes, 0);
 
         cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_PATIENCE_MS);
         cr_assert_neq(got, 0, "connection ended");

@@ -58,10 +58,10 @@ Test(http, head_tells_the_length_and_sends_no_body)
     (void)close(fd);
 }
 
-Test(http, pipelined_requests_are_answered_in_order)
+Test(http, pipelined_responses_are_in_order)
 {
     static char request[4096];
-    unsigned answers = 0;
+    unsigned responses = 0;
     int fd;
 
     fixture_start(1000);
@@ -79,7 +79,7 @@ Test(http, pipelined_requests_are_answered_in_order)
 
         if (got == 0) {
             for (const char *at = text; (at = strstr(at, "HTTP/1.1 200")) != NULL; at++) {
-                answers++;
+                responses++;
             }
             cr_assert_not_null(strstr(text, "\"metastore\""));
             break;
@@ -90,7 +90,7 @@ Test(http, pipelined_requests_are_answered_in_order)
             fixture_turn();
         }
     }
-    cr_assert_eq(answers, 21);
+    cr_assert_eq(responses, 21);
     (void)close(fd);
 }
 

@@ -15,9 +15,9 @@ struct call {
     unsigned count;
 };
 
-static const struct answer head = {.status = 200, .type = ANSWER_JSON};
-static const struct answer_trailer fine = {.name = "x-code", .value = "0"};
-static const struct answer end = {.trailers = &fine, .trailer_count = 1};
+static const struct response head = {.status = 200, .type = RESPONSE_JSON};
+static const struct response_trailer fine = {.name = "x-code", .value = "0"};
+static const struct response end = {.trailers = &fine, .trailer_count = 1};
 static struct call *last_call;
 static unsigned gone_count;
 static unsigned large_count;
@@ -101,7 +101,7 @@ static bool wants_stream(void *ctx, const struct request_input *input)
 static void on_request(void *ctx, struct http_exchange exchange, const struct request_input *input)
 {
     static char large[LARGE_BYTES];
-    struct answer answer = head;
+    struct response response = head;
 
     (void)ctx;
     if (is_for(input, "/echo")) {
@@ -118,21 +118,21 @@ static void on_request(void *ctx, struct http_exchange exchange, const struct re
         start_call(exchange, &stall_events);
     } else if (is_for(input, "/large")) {
         large_count++;
-        answer.body = large;
-        answer.body_bytes = sizeof(large);
-        http_answer(exchange, &answer);
+        response.body = large;
+        response.body_bytes = sizeof(large);
+        http_respond(exchange, &response);
     } else {
         /* A whole answer with trailers, and one that has nothing else. */
-        answer.trailers = &fine;
-        answer.trailer_count = 1;
+        response.trailers = &fine;
+        response.trailer_count = 1;
         if (is_for(input, "/whole")) {
-            answer.body = input->is_too_large ? "too large" : input->body.data;
-            answer.body_bytes = input->is_too_large ? 9 : input->body.len_bytes;
+            response.body = input->is_too_large ? "too large" : input->body.data;
+            response.body_bytes = input->is_too_large ? 9 : input->body.len_bytes;
             cr_assert_eq(input->timeout_ms, 2);
             cr_assert_eq(http_header(exchange, "x-word").len_bytes, 3);
             cr_assert_null(http_header(exchange, "x-other").data);
         }
-        http_answer(exchange, &answer);
+        http_respond(exchange, &response);
     }
 }
 
@@ -140,7 +140,7 @@ static void start(struct http2_client *client)
 {
     const struct http_options options = {.body_max = 4096,
                                          .bodies_max = 1 << 20,
-                                         .answers_max = 1 << 20,
+                                         .responses_max = 1 << 20,
                                          .connections_max = connections_max,
                                          .arrival_ms = arrival_ms,
                                          .pause_ms = 300000,
@@ -274,7 +274,7 @@ Test(stream, one_piece_is_one_chunk)
 }
 
 /* What libh2o times goes by the wall clock: it must not be what an answer waits for. */
-Test(stream, answers_leave_when_the_clock_is_set_back)
+Test(stream, responses_are_sent_after_the_clock_is_set_back)
 {
     struct http2_client client;
 
@@ -326,7 +326,7 @@ static void await_text(int fd, const char *wanted)
 }
 
 /* What a client sends meanwhile is not late: nobody takes it yet. */
-Test(stream, answers_in_pieces_outlast_slow_requests)
+Test(stream, arrival_timeout_does_not_end_a_streaming_response)
 {
     int fd;
     int slow;
@@ -387,7 +387,7 @@ static int open_http1(const char *request)
 }
 
 /* More than one poll of libh2o reports. */
-Test(stream, many_answers_begin_between_two_turns)
+Test(stream, many_responses_can_start_between_two_iterations)
 {
     enum {
         COUNT = 300
@@ -413,7 +413,7 @@ Test(stream, many_answers_begin_between_two_turns)
     }
 }
 
-Test(stream, an_unread_answer_of_http1_ends_with_a_last_word)
+Test(stream, stalled_http1_stream_ends_with_a_final_message)
 {
     static const char last[] = "\r\n7\r\nstalled\r\n0\r\n\r\n";
     static char text[20 * LARGE_BYTES];
@@ -458,7 +458,7 @@ Test(stream, a_stop_fails_no_request)
     }
     cr_assert_eq(client.goaway, NGHTTP2_NO_ERROR);
     cr_assert_not(client.closed);
-    http_answer(last_call->exchange, &(struct answer){.status = 200});
+    http_respond(last_call->exchange, &(struct response){.status = 200});
     http2_expect(&client, "[:status=200 ]end");
     while (!client.closed) {
         http2_turn(&client);

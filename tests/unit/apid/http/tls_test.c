@@ -394,7 +394,7 @@ Test(tls, a_broken_record_behind_a_request_that_waits_hurts_nobody_else)
     directory_remove();
 }
 
-Test(tls, what_comes_before_close_notify_is_answered_and_nothing_behind_it_is_kept)
+Test(tls, request_before_close_notify_is_served_and_the_connection_closes)
 {
     static const char request[] = "DELETE /a HTTP/1.1\r\nHost: x\r\n\r\n";
     struct ms_instant start;

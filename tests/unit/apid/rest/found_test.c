@@ -11,11 +11,11 @@ static const struct ms_kv version = {
 Test(found, a_version_is_given_unless_a_condition_says_otherwise)
 {
     struct api_request request = {.kind = API_GET};
-    struct answer answer = found_version(&request, &version);
+    struct response response = found_version(&request, &version);
 
-    cr_assert_eq(answer.status, 200);
-    cr_assert_eq(answer.body_bytes, 1);
-    cr_assert_eq(answer.revision, 7);
+    cr_assert_eq(response.status, 200);
+    cr_assert_eq(response.body_bytes, 1);
+    cr_assert_eq(response.revision, 7);
     request.unless_revision = 6;
     cr_assert_eq(found_version(&request, &version).status, 200);
     request.unless_revision = 7;

@@ -14,26 +14,26 @@ static struct health_state good(void)
         .has_leader = true, .store_open = true, .commit = 10, .applied = 10, .gone_limit_ms = 1000};
 }
 
-static void expect(struct answer answer, int status, const char *body)
+static void expect(struct response response, int status, const char *body)
 {
-    cr_assert_eq(answer.status, status, "%.*s", (int)answer.body_bytes, (const char *)answer.body);
-    cr_assert_eq(answer.body_bytes, strlen(body));
-    cr_assert_arr_eq(answer.body, body, strlen(body));
+    cr_assert_eq(response.status, status, "%.*s", (int)response.body_bytes, (const char *)response.body);
+    cr_assert_eq(response.body_bytes, strlen(body));
+    cr_assert_arr_eq(response.body, body, strlen(body));
 }
 
 Test(health, is_what_etcd_says)
 {
     struct health_state state = good();
 
-    expect(health_answer(&state, 0), 200, "{\"health\":\"true\"}");
+    expect(health_response(&state, 0), 200, "{\"health\":\"true\"}");
     state.has_leader = false;
-    expect(health_answer(&state, 0), 503, "{\"health\":\"false\"}");
+    expect(health_response(&state, 0), 503, "{\"health\":\"false\"}");
     state = good();
     state.log_full = true;
-    expect(health_answer(&state, 0), 503, "{\"health\":\"false\"}");
+    expect(health_response(&state, 0), 503, "{\"health\":\"false\"}");
     state = good();
     state.memory_full = true;
-    expect(health_answer(&state, 0), 503, "{\"health\":\"false\"}");
+    expect(health_response(&state, 0), 503, "{\"health\":\"false\"}");
 }
 
 Test(health, alarms_count_unless_they_are_excluded)
@@ -42,22 +42,22 @@ Test(health, alarms_count_unless_they_are_excluded)
     struct health_state state = good();
 
     state.alarms = no_space;
-    expect(health_answer(&state, 0), 503, "{\"health\":\"false\"}");
-    expect(health_answer(&state, no_space), 200, "{\"health\":\"true\"}");
+    expect(health_response(&state, 0), 503, "{\"health\":\"false\"}");
+    expect(health_response(&state, no_space), 200, "{\"health\":\"true\"}");
     state.alarms |= MS_ALARM_BIT(MS_ALARM_CORRUPT);
-    expect(health_answer(&state, no_space), 503, "{\"health\":\"false\"}");
+    expect(health_response(&state, no_space), 503, "{\"health\":\"false\"}");
     state.alarms = 0;
     state.memory_full = true;
-    expect(health_answer(&state, no_space), 200, "{\"health\":\"true\"}");
+    expect(health_response(&state, no_space), 200, "{\"health\":\"true\"}");
     state.has_leader = false;
-    expect(health_answer(&state, no_space), 503, "{\"health\":\"false\"}");
+    expect(health_response(&state, no_space), 503, "{\"health\":\"false\"}");
 }
 
 Test(health, leaderless_is_alive)
 {
     struct health_state state = {.gone_limit_ms = 1000};
 
-    expect(livez_answer(&state), 200, "ok\n");
+    expect(livez_response(&state), 200, "ok\n");
 }
 
 Test(health, restart_is_no_death_but_absence_is)
@@ -65,42 +65,42 @@ Test(health, restart_is_no_death_but_absence_is)
     struct health_state state = good();
 
     state.raftd_gone_ms = 1000;
-    expect(livez_answer(&state), 200, "ok\n");
+    expect(livez_response(&state), 200, "ok\n");
     state.raftd_gone_ms = 1001;
-    expect(livez_answer(&state), 503, "raftd is not running\n");
+    expect(livez_response(&state), 503, "raftd is not running\n");
     state = good();
     state.storaged_gone_ms = 1001;
-    expect(livez_answer(&state), 503, "storaged is not running\n");
+    expect(livez_response(&state), 503, "storaged is not running\n");
 }
 
 Test(health, ready_is_able_to_commit_and_caught_up)
 {
     struct health_state state = good();
 
-    expect(readyz_answer(&state), 200, "ok\n");
+    expect(readyz_response(&state), 200, "ok\n");
     state.commit = state.applied + HEALTH_LAG_MAX;
-    expect(readyz_answer(&state), 200, "ok\n");
+    expect(readyz_response(&state), 200, "ok\n");
     state.commit++;
-    expect(readyz_answer(&state), 503, "catching up\n");
+    expect(readyz_response(&state), 503, "catching up\n");
     state.commit = state.applied;
     state.catch_up_index = state.applied;
-    expect(readyz_answer(&state), 200, "ok\n");
+    expect(readyz_response(&state), 200, "ok\n");
     state.catch_up_index++; /* the leader has more, and this node has not been there yet */
-    expect(readyz_answer(&state), 503, "catching up\n");
+    expect(readyz_response(&state), 503, "catching up\n");
     state.quorum_stuck = true;
-    expect(readyz_answer(&state), 503, "no majority stores writes\n");
-    cr_assert_eq(health_answer(&state, 0).status, 503);
+    expect(readyz_response(&state), 503, "no majority stores writes\n");
+    cr_assert_eq(health_response(&state, 0).status, 503);
     state.memory_full = true;
-    expect(readyz_answer(&state), 503, "the memory limit is reached\n");
+    expect(readyz_response(&state), 503, "the memory limit is reached\n");
     state.log_full = true;
-    expect(readyz_answer(&state), 503, "the disk is full\n");
+    expect(readyz_response(&state), 503, "the disk is full\n");
     state.log_stuck = true;
-    expect(readyz_answer(&state), 503, "the disk does not answer\n");
+    expect(readyz_response(&state), 503, "the disk does not answer\n");
     state.store_open = false;
-    expect(readyz_answer(&state), 503, "the store is not open\n");
+    expect(readyz_response(&state), 503, "the store is not open\n");
     state.has_leader = false;
-    expect(readyz_answer(&state), 503, "no leader\n");
+    expect(readyz_response(&state), 503, "no leader\n");
     state.draining = true;
-    expect(readyz_answer(&state), 503, "stopping\n");
-    cr_assert(readyz_answer(&state).retry_after);
+    expect(readyz_response(&state), 503, "stopping\n");
+    cr_assert(readyz_response(&state).retry_after);
 }

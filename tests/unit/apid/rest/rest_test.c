@@ -8,7 +8,7 @@
 #include "tests/unit/apid/api_fixture.h"
 #include "tests/unit/apid/memory_fixture.h"
 
-Test(rest, put_is_proposed_and_answered_when_applied)
+Test(rest, put_is_proposed_and_succeeds_when_applied)
 {
     struct ms_command command;
     struct ms_op_id id;
@@ -325,7 +325,7 @@ Test(rest, listing_keeps_prefix_order_and_limit)
     (void)close(fd);
 }
 
-static void answer_index(raft_index index)
+static void respond_to_read_index(raft_index index)
 {
     struct ms_ipc_message message = fixture_message(&fixture.raftd, MS_IPC_READ_INDEX);
     struct ms_read_ready ready = {.index = index};
@@ -353,10 +353,10 @@ Test(rest, linearizable_read_asks_for_an_index)
     fixture_expect_part(response, "\r\netag: \"2\"\r\n");
     fixture_expect_part(response, "\r\n\r\nvalue");
     fixture_send(fd, "GET /a HTTP/1.1\r\nHost: x\r\n\r\n");
-    answer_index(MEMORY_APPLIED);
+    respond_to_read_index(MEMORY_APPLIED);
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 200");
     fixture_send(fd, "HEAD /b HTTP/1.1\r\nHost: x\r\n\r\n");
-    answer_index(MEMORY_APPLIED);
+    respond_to_read_index(MEMORY_APPLIED);
     fixture_expect_start(fixture_receive(fd, true), "HTTP/1.1 404");
     view_close(&fixture.apid.store->view);
     memory_remove();
@@ -378,7 +378,7 @@ Test(rest, read_waits_for_the_store_to_catch_up)
     fixture_open_store(1, 0);
     fd = fixture_connect(fixture.port);
     fixture_send(fd, "GET /a HTTP/1.1\r\nHost: x\r\n\r\n");
-    answer_index(MEMORY_APPLIED + 1);
+    respond_to_read_index(MEMORY_APPLIED + 1);
     message = fixture_message(&fixture.storaged, MS_IPC_WAIT_APPLIED);
     memcpy(&wait, message.body, sizeof(wait));
     ms_link_release(&fixture.storaged);
@@ -469,7 +469,7 @@ Test(rest, reads_move_over_when_the_store_becomes_another_one)
     fixture_send(fd, "GET /a HTTP/1.1\r\nHost: x\r\n\r\n");
     fixture_wait_for(1);
     fixture_open_store(2, 0); /* while a read waits for its index */
-    answer_index(MEMORY_APPLIED);
+    respond_to_read_index(MEMORY_APPLIED);
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 200");
     cr_assert_eq(fixture.apid.store->view.epoch, 2);
     fixture_expect_start(fixture_ask(fd, request), "HTTP/1.1 200");
@@ -479,7 +479,7 @@ Test(rest, reads_move_over_when_the_store_becomes_another_one)
 }
 
 /* A client of HTTP/2 that opens no window leaves all it asked for to us. */
-Test(rest, answers_that_nobody_reads_are_bounded)
+Test(rest, unread_responses_are_bounded)
 {
     static const char start[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
                                 "\0\0\x06\x04\0\0\0\0\0\0\x04\0\0\0\0"; /* SETTINGS: window 0 */
@@ -492,7 +492,7 @@ Test(rest, answers_that_nobody_reads_are_bounded)
                                   "503";
     static char value[900];
     const struct ms_instant begun = ms_clock_now();
-    char answers[4096];
+    char responses[4096];
     size_t len_bytes = 0;
     int other;
     int fd;
@@ -510,8 +510,8 @@ Test(rest, answers_that_nobody_reads_are_bounded)
         list[8] = stream;
         cr_assert_eq(send(fd, list, sizeof(list) - 1, MSG_NOSIGNAL), (ssize_t)sizeof(list) - 1);
     }
-    while (memmem(answers, len_bytes, refused, sizeof(refused) - 1) == NULL) {
-        ssize_t got = recv(fd, answers + len_bytes, sizeof(answers) - len_bytes, 0);
+    while (memmem(responses, len_bytes, refused, sizeof(refused) - 1) == NULL) {
+        ssize_t got = recv(fd, responses + len_bytes, sizeof(responses) - len_bytes, 0);
 
         cr_assert_lt(ms_clock_elapsed_ms(begun, ms_clock_now()), FIXTURE_PATIENCE_MS);
         cr_assert_neq(got, 0, "connection ended");

@@ -311,7 +311,7 @@ Test(barrier, wait_for_the_store_to_reach_the_index)
     cr_assert(world.served[1]);
 }
 
-Test(barrier, stale_answers_are_ignored)
+Test(barrier, stale_responses_are_ignored)
 {
     world_start(MS_READ_SAFE);
     barrier_on_store_opened(&world.barrier, 0, true);

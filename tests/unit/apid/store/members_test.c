@@ -32,13 +32,13 @@ static struct ms_member_request take_request(char *url, size_t url_bytes)
     return request;
 }
 
-static void answer(uint64_t request, uint32_t code, const char *text)
+static void respond(uint64_t request, uint32_t code, const char *text)
 {
-    struct ms_member_answer *body;
+    struct ms_member_response *body;
     void *fixed;
     void *tail;
 
-    cr_assert_eq(ms_link_begin(&fixture.raftd, MS_IPC_MEMBER_ANSWER, strlen(text), &fixed, &tail),
+    cr_assert_eq(ms_link_begin(&fixture.raftd, MS_IPC_MEMBER_RESPONSE, strlen(text), &fixed, &tail),
                  MS_OK);
     body = fixed;
     body->request = request;
@@ -48,7 +48,7 @@ static void answer(uint64_t request, uint32_t code, const char *text)
     ms_link_flush(&fixture.raftd);
 }
 
-Test(members, go_to_raftd_and_are_answered_when_done)
+Test(members, requests_reach_raftd_and_complete)
 {
     struct ms_raft_status status = {.self = 1, .leader = 1, .sole_voter = 1, .member_count = 1};
     struct ms_member_request request;
@@ -67,7 +67,7 @@ Test(members, go_to_raftd_and_are_answered_when_done)
     cr_assert_eq(request.operation, MS_MEMBER_ADD_VOTER);
     cr_assert_eq(request.id, 4);
     cr_assert_str_eq(url, "http://127.0.0.1:42379");
-    answer(request.request, MS_MEMBER_OK, "");
+    respond(request.request, MS_MEMBER_OK, "");
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 204");
 
     fixture_send(fd, "DELETE /4 HTTP/1.1\r\nHost: x\r\n\r\n");
@@ -75,7 +75,7 @@ Test(members, go_to_raftd_and_are_answered_when_done)
     cr_assert_eq(request.operation, MS_MEMBER_REMOVE);
     cr_assert_eq(request.id, 4);
     cr_assert_str_eq(url, "");
-    answer(request.request, MS_MEMBER_OK, "");
+    respond(request.request, MS_MEMBER_OK, "");
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 204");
     cr_assert_eq(fixture.apid.store->deadlines.count, 0);
     cr_assert_eq(fixture.apid.store->changes_count, 0);
@@ -107,7 +107,7 @@ Test(members, refusals_become_status_codes_with_the_reason)
         const char *response;
 
         start_add(fd, "7", "http://h:1");
-        answer(take_request(url, sizeof(url)).request, rows[i].code, "because of \"this\"");
+        respond(take_request(url, sizeof(url)).request, rows[i].code, "because of \"this\"");
         response = fixture_receive(fd, false);
         fixture_expect_start(response, rows[i].start);
         cr_assert_not_null(strstr(response, "{\"error\":\"because of \\\"this\\\"\",\"code\":"),
@@ -168,7 +168,7 @@ Test(members, what_was_not_sent_waits_for_the_next_raftd)
     start_add(fd, "3", "http://h:1");
     fixture_wait_for(1);
     fixture_link_raftd();
-    answer(take_request(url, sizeof(url)).request, MS_MEMBER_OK, "");
+    respond(take_request(url, sizeof(url)).request, MS_MEMBER_OK, "");
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 204");
     (void)close(fd);
 }
@@ -187,8 +187,8 @@ Test(members, a_deadline_leaves_the_outcome_unknown)
     response = fixture_receive(fd, false);
     fixture_expect_start(response, "HTTP/1.1 504");
     cr_assert_not_null(strstr(response, "the outcome is unknown"), "%s", response);
-    answer(request.request, MS_MEMBER_OK, ""); /* too late: nobody waits */
-    answer(0, MS_MEMBER_OK, "");
+    respond(request.request, MS_MEMBER_OK, ""); /* too late: nobody waits */
+    respond(0, MS_MEMBER_OK, "");
     fixture_turn();
     cr_assert_eq(fixture.apid.store->changes_count, 0);
     (void)close(fd);
@@ -209,7 +209,7 @@ Test(members, only_so_many_wait_at_a_time)
     fd = fixture_connect(fixture.port);
     start_add(fd, "3", "http://h:1");
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 503");
-    answer(take_request(url, sizeof(url)).request, MS_MEMBER_NOT_FOUND, "");
+    respond(take_request(url, sizeof(url)).request, MS_MEMBER_NOT_FOUND, "");
     fixture_expect_start(fixture_receive(fds[0], false), "HTTP/1.1 404");
     start_add(fd, "3", "http://h:1");
     fixture_wait_for(STORE_MEMBER_CHANGES_MAX);

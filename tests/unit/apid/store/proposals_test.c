@@ -59,7 +59,7 @@ static void lose_proposals(void)
     ms_link_flush(&fixture.raftd);
 }
 
-Test(proposals, the_answer_may_still_come_after_the_refusal_of_a_second_copy)
+Test(proposals, result_may_arrive_after_a_second_copy_is_rejected)
 {
     struct ms_command command;
     struct ms_op_id id;

@@ -50,7 +50,7 @@ static void expect_get(const char *key, uint64_t revision, struct ms_store_get *
     ms_link_release(&fixture.storaged);
 }
 
-static void answer_get(uint64_t request, int status, const char *value, uint64_t revision)
+static void respond_get(uint64_t request, int status, const char *value, uint64_t revision)
 {
     struct ms_store_value *head;
     void *body;
@@ -85,7 +85,7 @@ static void expect_list(struct bounds *out)
 }
 
 /* A page of the keys in the text, which are one letter each, with empty values. */
-static void answer_list(uint64_t request, uint64_t revision, const char *letters, const char *next)
+static void respond_list(uint64_t request, uint64_t revision, const char *letters, const char *next)
 {
     const size_t entry_bytes = sizeof(struct ms_store_key) + 8;
     size_t count = strlen(letters);
@@ -139,14 +139,14 @@ Test(remote, a_get_is_one_message_and_one_back)
     fd = ask("/a");
     expect_get("/a", 0, &get);
     cr_assert_eq(get.index, FLOOR, "what was answered before must be seen");
-    answer_get(get.request, MS_OK, "value", 17);
+    respond_get(get.request, MS_OK, "value", 17);
     response = fixture_receive(fd, false);
     fixture_expect_start(response, "HTTP/1.1 200");
     fixture_expect_part(response, "etag: \"17\"\r\n");
     fixture_expect_part(response, "\r\n\r\nvalue");
     fixture_send(fd, "HEAD /b HTTP/1.1\r\nHost: x\r\n\r\n");
     expect_get("/b", 0, &get);
-    answer_get(get.request, MS_OK, "value", 18);
+    respond_get(get.request, MS_OK, "value", 18);
     response = fixture_receive(fd, true);
     fixture_expect_part(response, "content-length: 5\r\n");
     cr_assert_null(strstr(response, "value"));
@@ -176,7 +176,7 @@ Test(remote, what_storaged_finds_decides_the_status)
                        rows[i].header);
         fixture_send(fd, request);
         expect_get("/b", 0, &get);
-        answer_get(get.request, rows[i].found, "", rows[i].revision);
+        respond_get(get.request, rows[i].found, "", rows[i].revision);
         fixture_expect_start(fixture_receive(fd, false), rows[i].status);
     }
     (void)close(fd);
@@ -191,7 +191,7 @@ Test(remote, serializable_reads_need_no_index)
     fd = ask("/a?consistency=serializable");
     expect_get("/a", 0, &get);
     cr_assert_eq(get.index, 0);
-    answer_get(get.request, MS_OK, "v", 2);
+    respond_get(get.request, MS_OK, "v", 2);
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 200");
     (void)close(fd);
 }
@@ -214,12 +214,12 @@ Test(remote, the_read_index_goes_with_the_request)
     ms_link_flush(&fixture.raftd);
     expect_get("/a", 0, &get);
     cr_assert_eq(get.index, 321);
-    answer_get(get.request, MS_OK, "v", 2);
+    respond_get(get.request, MS_OK, "v", 2);
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 200");
     (void)close(fd);
 }
 
-Test(remote, answers_may_come_in_any_order)
+Test(remote, responses_may_arrive_in_any_order)
 {
     struct ms_store_get gets[3];
     const char *keys[] = {"/0", "/1", "/2"};
@@ -231,9 +231,9 @@ Test(remote, answers_may_come_in_any_order)
         expect_get(keys[i], 0, &gets[i]);
     }
     for (size_t i = 3; i-- > 0;) {
-        answer_get(gets[i].request, MS_OK, keys[i], 2);
+        respond_get(gets[i].request, MS_OK, keys[i], 2);
     }
-    answer_get(gets[0].request, MS_OK, "again", 2); /* nobody waits for that */
+    respond_get(gets[0].request, MS_OK, "again", 2); /* nobody waits for that */
     for (size_t i = 0; i < 3; i++) {
         fixture_expect_part(fixture_receive(fds[i], false), keys[i]);
         (void)close(fds[i]);
@@ -255,7 +255,7 @@ Test(remote, requests_outlive_storaged)
     expect_get("/a", 0, &get);
     second = ask("/?prefix=true");
     expect_list(&bounds);
-    answer_list(bounds.list.request, 9, "ab", "/b");
+    respond_list(bounds.list.request, 9, "ab", "/b");
     expect_list(&bounds);
     store_on_peer_down(fixture.apid.store, &down);
     third = ask("/c");
@@ -270,13 +270,13 @@ Test(remote, requests_outlive_storaged)
     open_store(FLOOR + 2);
     expect_get("/a", 0, &get);
     cr_assert_eq(get.index, FLOOR + 2);
-    answer_get(get.request, MS_OK, "A", 2);
+    respond_get(get.request, MS_OK, "A", 2);
     expect_list(&bounds);
     cr_assert_str_eq(bounds.from, "/", "from the beginning");
     cr_assert_eq(bounds.list.revision, 0);
-    answer_list(bounds.list.request, 7, "x", "");
+    respond_list(bounds.list.request, 7, "x", "");
     expect_get("/c", 0, &get);
-    answer_get(get.request, MS_OK, "C", 2);
+    respond_get(get.request, MS_OK, "C", 2);
     fixture_expect_part(fixture_receive(first, false), "\r\n\r\nA");
     fixture_expect_part(fixture_receive(second, false), "\"/x\"");
     fixture_expect_part(fixture_receive(third, false), "\r\n\r\nC");
@@ -301,15 +301,15 @@ Test(remote, a_listing_is_put_together_from_pages_of_one_revision)
     cr_assert_str_eq(bounds.to, "0", "the first one that does not begin with a slash");
     cr_assert_eq(bounds.list.limit, 6);
     cr_assert_eq(bounds.list.index, FLOOR);
-    answer_list(bounds.list.request, 33, "bc", "/c");
+    respond_list(bounds.list.request, 33, "bc", "/c");
     expect_list(&bounds);
     cr_assert_str_eq(bounds.from, "/c");
     cr_assert_eq(bounds.list.revision, 33);
     cr_assert_eq(bounds.list.limit, 4);
-    answer_list(bounds.list.request, 33, "", "/f"); /* nothing in it but the place to go on */
+    respond_list(bounds.list.request, 33, "", "/f"); /* nothing in it but the place to go on */
     expect_list(&bounds);
     cr_assert_str_eq(bounds.from, "/f");
-    answer_list(bounds.list.request, 33, "ghij", "/j");
+    respond_list(bounds.list.request, 33, "ghij", "/j");
     response = fixture_receive(fd, false);
     fixture_expect_start(response, "HTTP/1.1 200");
     fixture_expect_part(response, "x-metastore-more: true");
@@ -327,7 +327,7 @@ Test(remote, a_listing_may_be_empty)
     start(1000);
     fd = ask("/?prefix=true");
     expect_list(&bounds);
-    answer_list(bounds.list.request, 33, "", "");
+    respond_list(bounds.list.request, 33, "", "");
     fixture_expect_part(fixture_receive(fd, false), "\r\n\r\n[]\n");
     (void)close(fd);
 }
@@ -341,13 +341,13 @@ Test(remote, a_listing_whose_revision_is_gone_begins_anew)
     start(1000);
     fd = ask("/?prefix=true");
     expect_list(&bounds);
-    answer_list(bounds.list.request, 33, "bc", "/c");
+    respond_list(bounds.list.request, 33, "bc", "/c");
     expect_list(&bounds);
     refuse_list(bounds.list.request, MS_ECOMPACTED);
     expect_list(&bounds);
     cr_assert_eq(bounds.list.revision, 0);
     cr_assert_str_eq(bounds.from, "/");
-    answer_list(bounds.list.request, 50, "z", "");
+    respond_list(bounds.list.request, 50, "z", "");
     response = fixture_receive(fd, false);
     fixture_expect_part(response, "\"/z\"");
     cr_assert_null(strstr(response, "\"/b\""));
@@ -365,7 +365,7 @@ Test(remote, a_value_that_no_page_has_room_for_is_asked_for_by_itself)
     start(1000);
     fd = ask("/?prefix=true");
     expect_list(&bounds);
-    answer_list(bounds.list.request, 33, "b", "/b");
+    respond_list(bounds.list.request, 33, "b", "/b");
     expect_list(&bounds);
     keys.request = bounds.list.request;
     cr_assert_eq(
@@ -373,11 +373,11 @@ Test(remote, a_value_that_no_page_has_room_for_is_asked_for_by_itself)
         MS_OK);
     ms_link_flush(&fixture.storaged);
     expect_get("/c", 33, &get);
-    answer_get(get.request, MS_OK, "long", 17);
+    respond_get(get.request, MS_OK, "long", 17);
     expect_list(&bounds);
     cr_assert_str_eq(bounds.from, "/c");
     cr_assert_eq(bounds.list.revision, 33);
-    answer_list(bounds.list.request, 33, "d", "");
+    respond_list(bounds.list.request, 33, "d", "");
     response = fixture_receive(fd, false);
     fixture_expect_part(response, "\"/b\"");
     fixture_expect_part(response, "{\"key\":\"/c\",\"value\":\"bG9uZw==\"");
@@ -403,9 +403,9 @@ Test(remote, only_so_many_listings_are_put_together_at_a_time)
     }
     other = ask("/a");
     expect_get("/a", 0, &get); /* nothing else came before it */
-    answer_get(get.request, MS_OK, "v", 2);
+    respond_get(get.request, MS_OK, "v", 2);
     fixture_expect_start(fixture_receive(other, false), "HTTP/1.1 200");
-    answer_list(bounds[3].list.request, 9, "a", "");
+    respond_list(bounds[3].list.request, 9, "a", "");
     fixture_expect_start(fixture_receive(fds[3], false), "HTTP/1.1 200");
     expect_list(&next);
     cr_assert_eq(fixture.apid.store->paged_count, STORE_PAGED_MAX);
@@ -432,7 +432,7 @@ Test(remote, a_full_ring_is_waited_for)
     for (size_t i = 0; i < 8; i++) {
         expect_get(key, 0, &get);
         ms_link_flush(&fixture.storaged);
-        answer_get(get.request, MS_OK, "v", 2);
+        respond_get(get.request, MS_OK, "v", 2);
     }
     for (size_t i = 0; i < 8; i++) {
         fixture_expect_start(fixture_receive(fds[i], false), "HTTP/1.1 200");
@@ -450,13 +450,13 @@ Test(remote, a_deadline_ends_the_wait)
     fd = ask("/a");
     expect_get("/a", 0, &get);
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 504");
-    answer_get(get.request, MS_OK, "late", 2);
+    respond_get(get.request, MS_OK, "late", 2);
     fixture_send(fd, "GET /?prefix=true HTTP/1.1\r\nHost: x\r\n\r\n");
     expect_list(&bounds);
-    answer_list(bounds.list.request, 33, "bc", "/c");
+    respond_list(bounds.list.request, 33, "bc", "/c");
     expect_list(&bounds);
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 504");
-    answer_list(bounds.list.request, 33, "d", "");
+    respond_list(bounds.list.request, 33, "d", "");
     fixture_turn();
     cr_assert_eq(fixture.apid.store->deadlines.count, 0);
     cr_assert_eq(fixture.apid.store->paged_count, 0);
@@ -525,7 +525,7 @@ Test(remote, a_revision_that_was_not_asked_for_cannot_be_gone)
     cr_assert_not(take_page((struct ms_store_keys){.status = MS_ECOMPACTED}, "", 0));
 }
 
-Test(remote, an_answer_of_the_other_kind_is_refused)
+Test(remote, response_of_the_wrong_type_is_rejected)
 {
     struct ms_store_keys keys = {.count = 0};
     struct ms_store_value value = {.status = MS_OK};
@@ -541,7 +541,7 @@ Test(remote, an_answer_of_the_other_kind_is_refused)
     value.request = get.request;
     value.status = MS_EIO;
     cr_assert_not(remote_on_value(fixture.apid.store, &value, NULL, 0));
-    answer_get(get.request, MS_OK, "v", 2);
+    respond_get(get.request, MS_OK, "v", 2);
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 200");
     fixture_send(fd, "GET /?prefix=true HTTP/1.1\r\nHost: x\r\n\r\n");
     expect_list(&bounds);

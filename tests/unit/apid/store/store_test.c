@@ -90,12 +90,12 @@ static struct ms_op_id expect_op(struct ms_op_tree *tree, uint8_t data[512])
     return command.id;
 }
 
-static void answer_body(struct ms_op_id id, const uint8_t *body, size_t body_bytes)
+static void send_apply_result(struct ms_op_id id, const uint8_t *body, size_t body_bytes)
 {
     const struct ms_apply_result result = {
         .id = id, .revision = 7, .code = MS_RESULT_OK, .body_bytes = (uint32_t)body_bytes};
 
-    fixture_answer(&fixture.storaged, MS_IPC_APPLY_RESULT, &result, sizeof(result), body,
+    fixture_send_ipc(&fixture.storaged, MS_IPC_APPLY_RESULT, &result, sizeof(result), body,
                    body_bytes);
 }
 
@@ -136,7 +136,7 @@ Test(store, an_operation_is_proposed_and_its_result_taken_apart)
     cr_assert_eq(tree.ops[0].kind, MS_OP_PUT);
     cr_assert_arr_eq(tree.ops[0].put.value, "new", 3);
     write_previous(&writer);
-    answer_body(id, writer.data, writer.used);
+    send_apply_result(id, writer.data, writer.used);
     wait_for(&outcome, 1);
     cr_assert_eq(outcome.status, STORE_OK);
     cr_assert_eq(outcome.code, MS_RESULT_OK);
@@ -243,7 +243,7 @@ static uint64_t expect_read(struct ms_op_tree *tree, uint8_t data[512])
 }
 
 /* Sends len_bytes of the body from offset on. */
-static void answer_read(uint64_t request, const struct ms_result_writer *body, size_t offset,
+static void send_read_result(uint64_t request, const struct ms_result_writer *body, size_t offset,
                         size_t len_bytes)
 {
     const struct ms_store_result head = {.request = request,
@@ -251,7 +251,7 @@ static void answer_read(uint64_t request, const struct ms_result_writer *body, s
                                          .body_bytes = (uint32_t)body->used,
                                          .offset = (uint32_t)offset};
 
-    fixture_answer(&fixture.storaged, MS_IPC_STORE_RESULT, &head, sizeof(head), body->data + offset,
+    fixture_send_ipc(&fixture.storaged, MS_IPC_STORE_RESULT, &head, sizeof(head), body->data + offset,
                    len_bytes);
 }
 
@@ -305,8 +305,8 @@ Test(store, any_operation_that_reads_can_be_asked_of_storaged)
     request = expect_read(&tree, data);
     cr_assert_eq(tree.ops[0].get.order, MS_ORDER_DESCEND);
     write_range(&body);
-    answer_read(request, &body, 0, 50);
-    answer_read(request, &body, 50, body.used - 50);
+    send_read_result(request, &body, 0, 50);
+    send_read_result(request, &body, 50, body.used - 50);
     wait_for(&outcome, 1);
     cr_assert_eq(outcome.op.keys, 2);
     cr_assert_eq(outcome.revision, 7);
@@ -315,7 +315,7 @@ Test(store, any_operation_that_reads_can_be_asked_of_storaged)
     reading =
         (struct store_reading){.call = call_for(&outcome, 5000), .op = &op, .visitor = &visitor};
     store_read(fixture.apid.store, &reading);
-    answer_read(expect_read(&tree, data), &body, 0, body.used);
+    send_read_result(expect_read(&tree, data), &body, 0, body.used);
     wait_for(&outcome, 2);
     cr_assert_eq(outcome.begun, 1);
     cr_assert_str_eq(outcome.letters, "ba");
@@ -337,13 +337,13 @@ Test(store, a_reading_outlives_storaged_in_the_middle_of_its_result)
     reading.call = call_for(&outcome, 5000);
     store_read(fixture.apid.store, &reading);
     write_range(&body);
-    answer_read(expect_read(&tree, data), &body, 0, 50);
+    send_read_result(expect_read(&tree, data), &body, 0, 50);
     fixture_turn();
     store_on_peer_down(fixture.apid.store, &down);
     fixture_link_storaged();
     cr_assert_eq(ms_link_send(&fixture.storaged, MS_IPC_STORE_OPENED, &opened), MS_OK);
     ms_link_flush(&fixture.storaged);
-    answer_read(expect_read(&tree, data), &body, 0, body.used);
+    send_read_result(expect_read(&tree, data), &body, 0, body.used);
     wait_for(&outcome, 1);
     cr_assert_eq(outcome.op.keys, 2);
     ms_result_writer_fini(&body);
@@ -369,7 +369,7 @@ Test(store, a_named_revision_that_is_compacted_is_said)
     cr_assert_eq(((const struct ms_store_get *)(const void *)message.body)->revision, 3);
     memcpy(&value.request, message.body, sizeof(value.request));
     ms_link_release(&fixture.storaged);
-    fixture_answer(&fixture.storaged, MS_IPC_STORE_VALUE, &value, sizeof(value), NULL, 0);
+    fixture_send_ipc(&fixture.storaged, MS_IPC_STORE_VALUE, &value, sizeof(value), NULL, 0);
     wait_for(&outcome, 1);
     cr_assert_eq(outcome.status, STORE_OK);
     cr_assert_eq(outcome.code, MS_RESULT_COMPACTED);
@@ -382,7 +382,7 @@ Test(store, a_named_revision_that_is_compacted_is_said)
     memcpy(&keys.request, message.body, sizeof(keys.request));
     ms_link_release(&fixture.storaged);
     outcome.code = 0;
-    fixture_answer(&fixture.storaged, MS_IPC_STORE_KEYS, &keys, sizeof(keys), NULL, 0);
+    fixture_send_ipc(&fixture.storaged, MS_IPC_STORE_KEYS, &keys, sizeof(keys), NULL, 0);
     wait_for(&outcome, 2);
     cr_assert_eq(outcome.code, MS_RESULT_COMPACTED);
     cr_assert_eq(fixture.apid.store->paged_count, 0);
@@ -428,7 +428,7 @@ Test(store, leases_are_read_behind_the_barrier)
         }
     }
     info.request = asked.request;
-    fixture_answer(&fixture.storaged, MS_IPC_LEASE_INFO, &info, sizeof(info), NULL, 0);
+    fixture_send_ipc(&fixture.storaged, MS_IPC_LEASE_INFO, &info, sizeof(info), NULL, 0);
     wait_for(&outcome, 1);
     cr_assert_eq(outcome.status, STORE_OK);
     cr_assert_eq(outcome.revision, 4);

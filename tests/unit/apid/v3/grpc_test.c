@@ -57,7 +57,7 @@ static struct ms_op_id expect_command(struct ms_command *out)
     return propose.id;
 }
 
-Test(grpc, an_answer_is_a_frame_and_trailers)
+Test(grpc, unary_response_is_one_message_and_trailers)
 {
     START("\0\0\0\0\0");
     fixture_status(1, 1);
@@ -241,7 +241,7 @@ Test(grpc, a_length_that_lies_costs_no_memory)
 }
 
 /* The second request of a stream comes in two parts, and while the first is being answered. */
-Test(grpc, requests_of_a_stream_are_answered_in_order)
+Test(grpc, stream_responses_are_in_request_order)
 {
     struct ms_command command;
     struct ms_op_id id;
@@ -265,7 +265,7 @@ Test(grpc, requests_of_a_stream_are_answered_in_order)
     EXPECT("[grpc-status=0 ]end");
 }
 
-Test(grpc, renewals_do_not_wait_for_each_other_but_their_answers_do)
+Test(grpc, renewals_are_pipelined_and_responses_stay_in_order)
 {
     struct ms_command command;
     struct ms_op_id first;
@@ -459,7 +459,7 @@ static void send_piece(const struct ms_backup_read *read, const char *piece)
     const struct ms_backup_piece head = {
         .request = read->request, .offset = read->offset, .size_bytes = 6};
 
-    fixture_answer(&fixture.storaged, MS_IPC_BACKUP_PIECE, &head, sizeof(head), piece,
+    fixture_send_ipc(&fixture.storaged, MS_IPC_BACKUP_PIECE, &head, sizeof(head), piece,
                    strlen(piece));
 }
 

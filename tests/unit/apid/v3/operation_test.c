@@ -60,16 +60,16 @@ Test(operation, too_many_operations_cost_nothing)
 }
 
 /* The arena is the bound on an answer: it is refused, not cut. */
-Test(operation, an_answer_beyond_the_arena_is_none)
+Test(operation, response_larger_than_the_arena_fails)
 {
     const struct ms_kv kv = {.key = (const uint8_t *)"a", .key_bytes = 1};
     const struct ms_op_result result = {
         .kind = MS_OP_RANGE, .keys = 1, .kvs = {.one = &kv, .count = 1}};
-    struct v3_range_response answer;
+    struct v3_range_response response;
 
-    cr_assert(v3_range_answer(&result, &arena, &answer));
-    cr_assert_eq(answer.kvs.count, 1);
-    cr_assert(span_is(answer.kvs.items[0].key, "a"));
+    cr_assert(v3_range_build_response(&result, &arena, &response));
+    cr_assert_eq(response.kvs.count, 1);
+    cr_assert(span_is(response.kvs.items[0].key, "a"));
     arena.limit_bytes = 16;
-    cr_assert_not(v3_range_answer(&result, &arena, &answer));
+    cr_assert_not(v3_range_build_response(&result, &arena, &response));
 }

@@ -21,7 +21,7 @@ static struct {
 } pending[PENDING];
 static size_t pending_count;
 
-static inline void answer(const struct ms_store_events *request, const uint8_t *range,
+static inline void respond(const struct ms_store_events *request, const uint8_t *range,
                           size_t range_bytes)
 {
     const struct ms_source source = fake_source(&fake);
@@ -67,7 +67,7 @@ static inline void serve(void)
             i++;
             continue;
         }
-        answer(&pending[i].request, pending[i].range, pending[i].range_bytes);
+        respond(&pending[i].request, pending[i].range, pending[i].range_bytes);
         pending[i] = pending[--pending_count];
     }
     while (ms_link_receive(&fixture.storaged, &message) == MS_OK) {
@@ -91,7 +91,7 @@ static inline void start_with_history(void)
     fake = (struct fake_source){.revision = 1};
     fixture.storage = MS_STORAGE_ROCKSDB;
     fixture_start(5000);
-    fixture_answer(&fixture.storaged, MS_IPC_STORE_OPENED, &(struct ms_store_opened){.epoch = 1},
+    fixture_send_ipc(&fixture.storaged, MS_IPC_STORE_OPENED, &(struct ms_store_opened){.epoch = 1},
                    sizeof(struct ms_store_opened), NULL, 0);
 }
 

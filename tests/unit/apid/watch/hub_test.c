@@ -383,7 +383,7 @@ static void disturb(uint64_t *state)
     case 3:
         pending_count = 0;
         fixture_link_storaged();
-        fixture_answer(&fixture.storaged, MS_IPC_STORE_OPENED,
+        fixture_send_ipc(&fixture.storaged, MS_IPC_STORE_OPENED,
                        &(struct ms_store_opened){.epoch = *state}, sizeof(struct ms_store_opened),
                        NULL, 0);
         break;

@@ -145,7 +145,7 @@ Test(link, send_goes_both_ways)
     struct link_fixture f;
     struct ms_ipc_message message;
     struct ms_read_index ask = {.request = 4, .deadline_ns = 5};
-    struct ms_read_ready answer = {.request = 4, .index = 6};
+    struct ms_read_ready response = {.request = 4, .index = 6};
 
     link_fixture_init(&f);
     cr_assert_eq(ms_link_send(&f.apid, MS_IPC_READ_INDEX, &ask), MS_OK);
@@ -153,10 +153,10 @@ Test(link, send_goes_both_ways)
     cr_assert_eq(message.type, MS_IPC_READ_INDEX);
     cr_assert_eq(memcmp(message.body, &ask, sizeof(ask)), 0);
     ms_link_release(&f.raftd);
-    cr_assert_eq(ms_link_send(&f.raftd, MS_IPC_READ_READY, &answer), MS_OK);
+    cr_assert_eq(ms_link_send(&f.raftd, MS_IPC_READ_READY, &response), MS_OK);
     cr_assert_eq(ms_link_receive(&f.apid, &message), MS_OK);
     cr_assert_eq(message.type, MS_IPC_READ_READY);
-    cr_assert_eq(memcmp(message.body, &answer, sizeof(answer)), 0);
+    cr_assert_eq(memcmp(message.body, &response, sizeof(response)), 0);
     ms_link_release(&f.apid);
     link_fixture_fini(&f);
 }

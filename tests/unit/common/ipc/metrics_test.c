@@ -166,7 +166,7 @@ Test(metrics, labels_and_bounds_share_the_braces)
     metrics_fixture_fini(&f);
 }
 
-Test(metrics, the_time_of_an_answer_counts_for_its_route)
+Test(metrics, request_latency_is_recorded_by_route)
 {
     struct metrics_fixture f;
     struct ms_metrics *apid;

@@ -107,7 +107,7 @@ static void on_read_index(void *ctx, const struct ms_read_index *request)
     const struct ms_read_ready ready = {.request = request->request, .index = 12};
 
     expect(request->deadline_ns == 77);
-    ms_worker_answer_read_index(seen->worker, &ready);
+    ms_worker_respond_read_index(seen->worker, &ready);
 }
 
 /* Hands out a pipe with a word in it, then refuses. */
@@ -468,7 +468,7 @@ Test(worker, create_refuses_more_than_it_can_keep)
 
 /* ---- serving ------------------------------------------------------------------------------- */
 
-Test(worker, every_ping_is_answered)
+Test(worker, responds_to_every_ping)
 {
     struct worker_fixture f;
 

@@ -66,7 +66,7 @@ Test(read_txn, a_read_is_what_changes_nothing_in_any_branch)
     cr_assert(!ms_op_is_read(&txn));
 }
 
-Test(read_txn, a_transaction_of_reads_is_answered)
+Test(read_txn, executes_a_read_only_transaction)
 {
     const struct ms_source source = fake_source(&fake);
     const struct ms_compare compare = {.target = MS_COMPARE_MOD,

@@ -10,13 +10,13 @@
 
 #include "raftd/api/client.h"
 
-struct answers_fixture {
+struct responses_fixture {
     struct api_clients clients;
     struct ms_link api; /* the apid's end */
     struct api_client_ref ref;
 };
 
-static inline void answers_init(struct answers_fixture *f, uint64_t ring_bytes)
+static inline void responses_init(struct responses_fixture *f, uint64_t ring_bytes)
 {
     struct ms_link_info info = {.kind = MS_LINK_API_RAFT,
                                 .peer_role = MS_ROLE_APID,
@@ -36,14 +36,14 @@ static inline void answers_init(struct answers_fixture *f, uint64_t ring_bytes)
     cr_assert_eq(api_client_take_link(&f->clients.slots[3], &link), MS_OK);
 }
 
-static inline void answers_fini(struct answers_fixture *f)
+static inline void responses_fini(struct responses_fixture *f)
 {
     api_clients_fini(&f->clients);
     ms_link_fini(&f->api);
 }
 
 /* Sends what waits and takes the next answer; false if there is none. */
-static inline bool answers_next(struct answers_fixture *f, struct ms_ipc_message *out)
+static inline bool responses_next(struct responses_fixture *f, struct ms_ipc_message *out)
 {
     cr_assert_eq(api_client_pump(&f->clients.slots[3]), MS_OK);
     if (ms_link_receive(&f->api, out) != MS_OK) {
@@ -53,14 +53,14 @@ static inline bool answers_next(struct answers_fixture *f, struct ms_ipc_message
     return true;
 }
 
-static inline void *answers_take(void *ctx, size_t len_bytes)
+static inline void *fixture_alloc(void *ctx, size_t len_bytes)
 {
     bool *refuse = ctx;
 
     return refuse != NULL && *refuse ? NULL : malloc(len_bytes);
 }
 
-static inline void answers_give(void *ctx, void *memory)
+static inline void fixture_free(void *ctx, void *memory)
 {
     (void)ctx;
     free(memory);

@@ -9,7 +9,7 @@
 
 static bool refuse_memory;
 static const struct raft_alloc alloc = {
-    .alloc = answers_take, .free = answers_give, .ctx = &refuse_memory};
+    .alloc = fixture_alloc, .free = fixture_free, .ctx = &refuse_memory};
 
 static int add(struct proposals *proposals, struct api_client_ref from, uint64_t seq,
                uint64_t deadline_ns, size_t len_bytes)
@@ -25,12 +25,12 @@ static int add(struct proposals *proposals, struct api_client_ref from, uint64_t
     return rc;
 }
 
-static void expect(struct answers_fixture *f, uint64_t seq, enum ms_refusal reason)
+static void expect(struct responses_fixture *f, uint64_t seq, enum ms_refusal reason)
 {
     struct ms_ipc_message message;
     struct ms_propose_refused body;
 
-    cr_assert(answers_next(f, &message));
+    cr_assert(responses_next(f, &message));
     cr_assert_eq(message.type, MS_IPC_PROPOSE_REFUSED);
     memcpy(&body, message.body, sizeof(body));
     cr_assert_eq(body.id.seq, seq);
@@ -40,10 +40,10 @@ static void expect(struct answers_fixture *f, uint64_t seq, enum ms_refusal reas
 Test(proposals, those_past_their_deadline_are_refused_and_the_others_stay)
 {
     static struct proposals proposals;
-    struct answers_fixture f;
+    struct responses_fixture f;
     const struct ms_instant now = {.ns = 100};
 
-    answers_init(&f, 65536);
+    responses_init(&f, 65536);
     proposals_init(&proposals, &alloc);
     cr_assert_eq(add(&proposals, f.ref, 1, 50, COMMAND_BYTES), MS_OK);
     cr_assert_eq(add(&proposals, f.ref, 2, 150, COMMAND_BYTES), MS_OK);
@@ -59,7 +59,7 @@ Test(proposals, those_past_their_deadline_are_refused_and_the_others_stay)
     cr_assert(proposals_is_empty(&proposals));
     cr_assert_eq(proposals.batch_bytes, 0);
     proposals_fini(&proposals);
-    answers_fini(&f);
+    responses_fini(&f);
 }
 
 Test(proposals, batch_is_bounded_by_count_and_by_bytes)

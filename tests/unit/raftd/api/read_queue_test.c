@@ -8,7 +8,7 @@
 static struct read_queue queue;
 
 /* Adds a waiter; as if it had been asked for with the question seq (0: not yet). */
-static void add(const struct answers_fixture *f, uint64_t request, uint64_t asked_seq)
+static void add(const struct responses_fixture *f, uint64_t request, uint64_t asked_seq)
 {
     const struct ms_read_index body = {.request = request, .deadline_ns = 100 * request};
 
@@ -16,12 +16,12 @@ static void add(const struct answers_fixture *f, uint64_t request, uint64_t aske
     queue.waiters[queue.count - 1].asked_seq = asked_seq;
 }
 
-static void expect(struct answers_fixture *f, uint64_t request, raft_index index, uint32_t reason)
+static void expect(struct responses_fixture *f, uint64_t request, raft_index index, uint32_t reason)
 {
     struct ms_ipc_message message;
     struct ms_read_ready body;
 
-    cr_assert(answers_next(f, &message));
+    cr_assert(responses_next(f, &message));
     cr_assert_eq(message.type, MS_IPC_READ_READY);
     memcpy(&body, message.body, sizeof(body));
     cr_assert_eq(body.request, request);
@@ -30,39 +30,39 @@ static void expect(struct answers_fixture *f, uint64_t request, raft_index index
 }
 
 /* Thesis 6.4: a later round confirms what an earlier one would have. */
-Test(read_queue, later_answer_covers_earlier_questions)
+Test(read_queue, later_result_completes_earlier_requests)
 {
-    struct answers_fixture f;
+    struct responses_fixture f;
     struct raft_read_state state = {.id = {.origin = 5, .seq = 2}, .index = 40};
 
-    answers_init(&f, 65536);
+    responses_init(&f, 65536);
     read_queue_init(&queue, 5);
     add(&f, 1, 1);
     add(&f, 2, 2);
     add(&f, 3, 3);
     add(&f, 4, 0);
-    read_queue_answer(&queue, &state, 0, &f.clients);
+    read_queue_complete(&queue, &state, 0, &f.clients);
     expect(&f, 1, 40, 0);
     expect(&f, 2, 40, 0);
     cr_assert_eq(queue.count, 2);
-    answers_fini(&f);
+    responses_fini(&f);
 }
 
 /* The node's own question is answered like any other, and once. */
 Test(read_queue, node_learns_where_the_cluster_stands)
 {
-    struct answers_fixture f;
+    struct responses_fixture f;
     struct raft_read_state state = {.id = {.origin = 5, .seq = 1}, .index = 40};
     struct ms_ipc_message message;
 
-    answers_init(&f, 65536);
+    responses_init(&f, 65536);
     read_queue_init(&queue, 5);
     cr_assert_eq(queue.own_index, READ_QUEUE_UNKNOWN);
     read_queue_add_own(&queue);
     read_queue_add_own(&queue);
     cr_assert_eq(queue.count, 1);
     queue.waiters[0].asked_seq = 1;
-    read_queue_answer(&queue, &state, 0, &f.clients);
+    read_queue_complete(&queue, &state, 0, &f.clients);
     cr_assert_eq(queue.own_index, 40);
     read_queue_add_own(&queue);
     cr_assert_eq(queue.count, 0, "it knows");
@@ -73,59 +73,59 @@ Test(read_queue, node_learns_where_the_cluster_stands)
     cr_assert_eq(queue.own_index, READ_QUEUE_UNKNOWN);
     read_queue_add_own(&queue);
     cr_assert_eq(queue.count, 1, "asked again");
-    cr_assert_not(answers_next(&f, &message), "no apid has asked");
-    answers_fini(&f);
+    cr_assert_not(responses_next(&f, &message), "no apid has asked");
+    responses_fini(&f);
 }
 
-Test(read_queue, answer_may_be_that_this_node_cannot_get_there)
+Test(read_queue, unreachable_index_rejects_reads)
 {
-    struct answers_fixture f;
+    struct responses_fixture f;
     struct raft_read_state state = {.id = {.origin = 5, .seq = 1}, .index = 40};
 
-    answers_init(&f, 65536);
+    responses_init(&f, 65536);
     read_queue_init(&queue, 5);
     add(&f, 1, 1);
-    read_queue_answer(&queue, &state, MS_REFUSED_NO_SPACE, &f.clients);
+    read_queue_complete(&queue, &state, MS_REFUSED_NO_SPACE, &f.clients);
     expect(&f, 1, 0, MS_REFUSED_NO_SPACE);
     cr_assert_eq(queue.count, 0);
-    answers_fini(&f);
+    responses_fini(&f);
 }
 
-Test(read_queue, answer_to_another_incarnation_answers_nobody)
+Test(read_queue, result_for_other_incarnation_is_ignored)
 {
-    struct answers_fixture f;
+    struct responses_fixture f;
     struct raft_read_state state = {.id = {.origin = 4, .seq = 2}, .index = 40};
 
-    answers_init(&f, 65536);
+    responses_init(&f, 65536);
     read_queue_init(&queue, 5);
     add(&f, 1, 1);
-    read_queue_answer(&queue, &state, 0, &f.clients);
+    read_queue_complete(&queue, &state, 0, &f.clients);
     cr_assert_eq(queue.count, 1);
-    answers_fini(&f);
+    responses_fini(&f);
 }
 
 Test(read_queue, old_question_is_forgotten_when_asked_again)
 {
-    struct answers_fixture f;
+    struct responses_fixture f;
     struct raft_read_state state = {.id = {.origin = 5, .seq = 1}, .index = 40};
 
-    answers_init(&f, 65536);
+    responses_init(&f, 65536);
     read_queue_init(&queue, 5);
     add(&f, 1, 1);
     read_queue_ask_again_after(&queue, (struct ms_instant){.ns = 1000000}, 10);
     cr_assert_eq(queue.waiters[0].asked_seq, 1, "too early");
     read_queue_ask_again_after(&queue, (struct ms_instant){.ns = 50000000}, 10);
     cr_assert_eq(queue.waiters[0].asked_seq, 0);
-    read_queue_answer(&queue, &state, 0, &f.clients);
+    read_queue_complete(&queue, &state, 0, &f.clients);
     cr_assert_eq(queue.count, 1);
-    answers_fini(&f);
+    responses_fini(&f);
 }
 
 Test(read_queue, deadline_refuses)
 {
-    struct answers_fixture f;
+    struct responses_fixture f;
 
-    answers_init(&f, 65536);
+    responses_init(&f, 65536);
     read_queue_init(&queue, 5);
     add(&f, 1, 1);
     add(&f, 2, 0);
@@ -135,31 +135,31 @@ Test(read_queue, deadline_refuses)
     read_queue_refuse(&queue, (struct ms_instant){.ns = 150}, true, &f.clients);
     expect(&f, 2, 0, MS_REFUSED_NO_LEADER);
     cr_assert_eq(queue.count, 0);
-    answers_fini(&f);
+    responses_fini(&f);
 }
 
 static struct ms_read_ready admin_ready;
 
-static void on_admin(void *ctx, const struct ms_read_ready *answer)
+static void on_admin(void *ctx, const struct ms_read_ready *response)
 {
     cr_assert_eq(ctx, &queue);
-    admin_ready = *answer;
+    admin_ready = *response;
 }
 
 Test(read_queue, administrators_have_a_way_of_their_own)
 {
     const struct ms_read_index question = {.request = 9, .deadline_ns = 900};
     struct raft_read_state state = {.id = {.origin = 5, .seq = 1}, .index = 40};
-    struct answers_fixture f;
+    struct responses_fixture f;
 
-    answers_init(&f, 65536);
+    responses_init(&f, 65536);
     read_queue_init(&queue, 5);
-    queue.answer_admin = on_admin;
+    queue.on_admin_response = on_admin;
     queue.ctx = &queue;
     read_queue_add_admin(&queue, &question);
     queue.waiters[0].asked_seq = 1;
     add(&f, 1, 1);
-    read_queue_answer(&queue, &state, 0, &f.clients);
+    read_queue_complete(&queue, &state, 0, &f.clients);
     expect(&f, 1, 40, 0);
     cr_assert_eq(admin_ready.request, 9);
     cr_assert_eq(admin_ready.index, 40);
@@ -169,19 +169,19 @@ Test(read_queue, administrators_have_a_way_of_their_own)
     cr_assert_eq(admin_ready.index, 0);
     cr_assert_eq(admin_ready.reason, MS_REFUSED_NO_LEADER);
     cr_assert_eq(queue.count, 0);
-    answers_fini(&f);
+    responses_fini(&f);
 }
 
 Test(read_queue, is_bounded)
 {
-    struct answers_fixture f;
+    struct responses_fixture f;
 
-    answers_init(&f, 65536);
+    responses_init(&f, 65536);
     read_queue_init(&queue, 5);
     for (uint64_t i = 0; i < READ_QUEUE_MAX; i++) {
         cr_assert_not(read_queue_is_full(&queue));
         add(&f, i, 0);
     }
     cr_assert(read_queue_is_full(&queue));
-    answers_fini(&f);
+    responses_fini(&f);
 }

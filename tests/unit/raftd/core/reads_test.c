@@ -17,7 +17,7 @@ static int read_on(node_id id, uint64_t seq)
                            (struct raft_read_id){.origin = 77, .seq = seq});
 }
 
-Test(raft_reads, thesis_6_4_leader_answers_after_a_quorum_confirms)
+Test(raft_reads, thesis_6_4_leader_responds_after_a_quorum_confirms)
 {
     struct fixture_node *leader;
 
@@ -39,7 +39,7 @@ Test(raft_reads, thesis_6_4_leader_answers_after_a_quorum_confirms)
     fixture_fini(&f);
 }
 
-Test(raft_reads, thesis_6_4_isolated_leader_does_not_answer)
+Test(raft_reads, thesis_6_4_isolated_leader_does_not_serve_reads)
 {
     start(3);
     fixture_elect(&f, 1);
@@ -126,7 +126,7 @@ Test(raft_reads, without_a_leader_a_read_is_refused)
     fixture_fini(&f);
 }
 
-Test(raft_reads, sole_voter_answers_at_once_after_its_first_commit)
+Test(raft_reads, sole_voter_responds_at_once_after_its_first_commit)
 {
     start(1);
     cr_assert_eq(raft_campaign(fixture_node(&f, 1)->raft), MS_OK);
@@ -179,7 +179,7 @@ Test(raft_reads, thesis_6_4_leader_without_a_vote_asks_the_only_voter)
     }
 }
 
-Test(raft_reads, leader_without_a_vote_answers_once_the_only_voter_confirms)
+Test(raft_reads, non_voting_leader_responds_once_the_only_voter_confirms)
 {
     struct raft_conf_change change = {.count = 1, .changes = {{RAFT_REMOVE_MEMBER, 1}}};
 
@@ -204,7 +204,7 @@ static void start_lease(void)
     fixture_elect(&f, 1);
 }
 
-Test(raft_reads, thesis_6_4_1_lease_answers_without_a_round)
+Test(raft_reads, thesis_6_4_1_lease_responds_without_a_round)
 {
     start_lease();
     cr_assert_eq(read_on(1, 1), MS_OK);

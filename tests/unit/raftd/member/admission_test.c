@@ -96,12 +96,12 @@ static enum peers_refusal judge(struct admission *me, const struct admission *th
 static enum peers_refusal meet(struct admission *refuser, struct admission *dialler, uint64_t ms)
 {
     const struct peers_hello hello = hello_to(dialler, refuser->self);
-    const struct peers_hello answer = hello_to(refuser, dialler->self);
+    const struct peers_hello response = hello_to(refuser, dialler->self);
     char text[200] = "";
     enum peers_refusal verdict = admission_judge(refuser, &hello, after_ms(ms), text, sizeof(text));
 
     if (verdict != PEERS_ADMITTED) {
-        admission_refused(dialler, &answer, verdict, text, after_ms(ms));
+        admission_refused(dialler, &response, verdict, text, after_ms(ms));
     }
     return verdict;
 }

@@ -44,8 +44,8 @@ struct node {
     struct member_service *service;
     struct ms_conf_state conf;
     raft_index applied;
-    size_t answers;
-    struct ms_member_answer answer; /* the last one */
+    size_t responses;
+    struct ms_member_response response; /* the last one */
     char text[MS_MEMBER_TEXT_BYTES];
 };
 
@@ -170,15 +170,15 @@ static inline int fixture_send_note(void *ctx, node_id to, enum peers_note kind,
     return MS_OK;
 }
 
-static inline void fixture_answer(void *ctx, const struct member_asker *asker,
-                                  const struct ms_member_answer *given, const char *text)
+static inline void fixture_respond(void *ctx, const struct member_asker *asker,
+                                  const struct ms_member_response *given, const char *text)
 {
     struct node *node = ctx;
 
     cr_assert_eq(asker->instance, 3);
     cr_assert_eq(asker->generation, 4);
-    node->answers++;
-    node->answer = *given;
+    node->responses++;
+    node->response = *given;
     (void)snprintf(node->text, sizeof(node->text), "%s", text);
 }
 
@@ -209,7 +209,7 @@ static inline void world_init(struct world *world, bool registered)
                       .propose = fixture_propose,
                       .transfer = fixture_transfer,
                       .send_note = fixture_send_note,
-                      .answer = fixture_answer,
+                      .respond = fixture_respond,
                       .ctx = node}};
 
         node->world = world;
@@ -361,15 +361,15 @@ static inline void world_expect(struct world *world, node_id at, enum ms_member_
 {
     struct node *node = world_node(world, at);
 
-    cr_assert_eq(node->answers, 1, "%zu answers at node %ju", node->answers, (uintmax_t)at);
-    cr_assert_eq(node->answer.code, code, "code %u: %s", node->answer.code, node->text);
-    node->answers = 0;
+    cr_assert_eq(node->responses, 1, "%zu answers at node %ju", node->responses, (uintmax_t)at);
+    cr_assert_eq(node->response.code, code, "code %u: %s", node->response.code, node->text);
+    node->responses = 0;
     cr_assert(member_service_is_idle(node->service));
 }
 
 static inline void world_expect_none(struct world *world, node_id at)
 {
-    cr_assert_eq(world_node(world, at)->answers, 0, "%s", world_node(world, at)->text);
+    cr_assert_eq(world_node(world, at)->responses, 0, "%s", world_node(world, at)->text);
 }
 
 static inline size_t world_entries_about(const struct world *world, node_id id)

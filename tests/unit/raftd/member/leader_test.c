@@ -5,7 +5,7 @@
 
 /* ---- leadership ---- */
 
-Test(member_leader, transfer_is_answered_when_the_lead_has_changed)
+Test(member_leader, transfer_completes_when_leader_changes)
 {
     struct world world;
 

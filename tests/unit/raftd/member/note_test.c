@@ -42,7 +42,7 @@ Test(member_note, request_comes_back_as_it_was)
     cr_assert_eq(back.term, ask.term);
 }
 
-Test(member_note, answer_comes_back_as_it_was)
+Test(member_note, response_round_trips)
 {
     const struct member_reply reply = sample_reply();
     uint8_t bytes[MEMBER_NOTE_BYTES_MAX];

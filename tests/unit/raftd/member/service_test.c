@@ -5,7 +5,7 @@
 
 /* ---- the straight way ---- */
 
-Test(member_service, leader_adds_a_member_and_answers_when_it_is_applied)
+Test(member_service, leader_responds_after_change_is_applied)
 {
     struct world world;
 
@@ -21,7 +21,7 @@ Test(member_service, leader_adds_a_member_and_answers_when_it_is_applied)
     world_fini(&world);
 }
 
-Test(member_service, follower_answers_when_it_has_applied_the_change_itself)
+Test(member_service, follower_responds_after_applying_change_locally)
 {
     struct world world;
 
@@ -65,7 +65,7 @@ Test(member_service, nonsense_is_refused_where_it_is_asked)
     world_fini(&world);
 }
 
-Test(member_service, what_is_so_already_is_answered_at_once)
+Test(member_service, no_op_request_succeeds_without_proposal)
 {
     struct world world;
 
@@ -146,14 +146,14 @@ Test(member_service, table_is_bounded)
     }
     world_expect_none(&world, 2);
     world_ask(&world, 2, MS_MEMBER_REMOVE, 3, "");
-    cr_assert_eq(world.nodes[1].answers, 1);
-    cr_assert_eq(world.nodes[1].answer.code, MS_MEMBER_BUSY);
+    cr_assert_eq(world.nodes[1].responses, 1);
+    cr_assert_eq(world.nodes[1].response.code, MS_MEMBER_BUSY);
     world_fini(&world);
 }
 
 /* ---- what gets lost ---- */
 
-Test(member_service, lost_request_and_lost_answer_are_repeated_and_done_once)
+Test(member_service, lost_request_and_lost_response_are_repeated_and_done_once)
 {
     struct world world;
 
@@ -179,7 +179,7 @@ Test(member_service, lost_request_and_lost_answer_are_repeated_and_done_once)
     world_fini(&world);
 }
 
-Test(member_service, answer_to_an_earlier_attempt_counts_no_more)
+Test(member_service, response_to_earlier_attempt_is_ignored)
 {
     struct world world;
     struct note late;
@@ -377,7 +377,7 @@ Test(member_service, malformed_notes_are_refused)
         cr_assert_eq(member_service_note(world.nodes[0].service, 2, PEERS_NOTE_MEMBER_REQUEST,
                                          bytes, len, world_now(&world)),
                      MS_EPROTO);
-        cr_assert_eq(member_service_note(world.nodes[0].service, 2, PEERS_NOTE_MEMBER_ANSWER, bytes,
+        cr_assert_eq(member_service_note(world.nodes[0].service, 2, PEERS_CONTROL_MEMBER_RESPONSE, bytes,
                                          len, world_now(&world)),
                      MS_EPROTO);
     }

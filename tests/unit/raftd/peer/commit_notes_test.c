@@ -113,14 +113,14 @@ Test(commit_notes, goes_before_what_does_not_contain_it)
 {
     struct raft_message heartbeat = {
         .type = RAFT_MSG_HEARTBEAT, .to = 2, .from = 1, .term = 5, .commit = 9};
-    struct raft_message answer = {
+    struct raft_message response = {
         .type = RAFT_MSG_READ_INDEX_RESP, .to = 2, .from = 1, .term = 5, .index = 10};
     struct raft_message later_term = app_with_entry(2, 10, 10);
 
     expect_held(app(2, 10, 10));
     cr_assert_eq(expect_sent(heartbeat), 10);
     expect_held(app(2, 11, 11));
-    cr_assert_eq(expect_sent(answer), 11, "whoever asked where to read must get there");
+    cr_assert_eq(expect_sent(response), 11, "whoever asked where to read must get there");
     expect_held(app(2, 12, 12));
     cr_assert_eq(expect_sent(app_with_entry(2, 8, 12)), 12, "entries from further back");
     expect_held(app(2, 13, 13));

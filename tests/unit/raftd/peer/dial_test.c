@@ -80,7 +80,7 @@ Test(peer_dial, loopback_is_told_from_the_rest)
 
 struct attempt {
     struct peer_dial dial; /* must be first */
-    unsigned answers;
+    unsigned done_calls;
     int status;
 };
 
@@ -88,7 +88,7 @@ static void on_done(struct peer_dial *dial, int status)
 {
     struct attempt *attempt = (struct attempt *)dial;
 
-    attempt->answers++;
+    attempt->done_calls++;
     attempt->status = status;
 }
 
@@ -106,7 +106,7 @@ static int dial(struct attempt *attempt, const char *url, bool give_up)
     if (give_up) {
         peer_dial_give_up(&attempt->dial);
     }
-    while (rc == MS_OK && attempt->answers == 0) {
+    while (rc == MS_OK && attempt->done_calls == 0) {
         (void)uv_run(&loop, UV_RUN_ONCE);
     }
     uv_close((uv_handle_t *)&tcp, NULL);
@@ -121,7 +121,7 @@ Test(peer_dial, says_what_came_of_it)
 
     cr_assert_eq(dial(&attempt, "http://127.0.0.1:1", false), MS_EUNAVAILABLE);
     cr_assert_eq(dial(&attempt, "http://192.0.2.1:1", false), MS_EPERM);
-    cr_assert_eq(attempt.answers, 0, "never from within the call");
+    cr_assert_eq(attempt.done_calls, 0, "never from within the call");
     cr_assert_eq(dial(&attempt, "http://localhost:1", false), MS_EUNAVAILABLE);
     cr_assert_eq(dial(&attempt, "http://localhost:1", true), MS_EAGAIN);
 }

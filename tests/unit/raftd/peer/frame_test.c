@@ -15,7 +15,7 @@ struct listener {
     size_t count;
     size_t bytes;
     uint64_t sum; /* over types and payloads, in order */
-    int answer;
+    int handler_rc;
 };
 
 static uint64_t add_up(uint64_t sum, uint8_t type, const uint8_t *payload, size_t len_bytes)
@@ -41,7 +41,7 @@ static int on_frame(void *ctx, const struct peer_frame *frame)
     listener->count++;
     listener->bytes += frame->len_bytes;
     listener->sum = add_up(listener->sum, frame->type, frame->payload, frame->len_bytes);
-    return listener->answer;
+    return listener->handler_rc;
 }
 
 static void begin(struct peer_frame_reader *reader, struct listener *listener)
@@ -154,7 +154,7 @@ Test(peer_frame, a_handler_ends_the_feeding)
     struct listener listener;
 
     begin(&reader, &listener);
-    listener.answer = MS_EPEER;
+    listener.handler_rc = MS_EPEER;
     cr_assert_eq(peer_frame_feed(&reader, stream, sizeof(stream)), MS_EPEER);
     cr_assert_eq(listener.count, 1);
     peer_frame_reader_fini(&reader);

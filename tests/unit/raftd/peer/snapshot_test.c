@@ -84,7 +84,7 @@ static void say_progress(struct end *end)
     from_storaged(end, MS_IPC_SNAP_PROGRESS, &body, sizeof(body), NULL, 0);
 }
 
-static void answer(struct end *end)
+static void respond(struct end *end)
 {
     end->asked = false;
     if (end->type == MS_IPC_SNAP_OPEN) {
@@ -127,7 +127,7 @@ static bool work(void)
         }
         do {
             if (end->asked) {
-                answer(end);
+                respond(end);
             }
             cr_assert_eq(snapshot_exchange_pump(end->exchange, ms_clock_now()), MS_OK);
         } while (end->asked);

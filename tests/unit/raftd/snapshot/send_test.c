@@ -61,7 +61,7 @@ static int finish(struct world *world, peers_transfer transfer, int status)
         &(struct peers_snapshot_frame){.type = PEER_FRAME_FINISH, .status = status});
 }
 
-static int answer_read(struct world *world, const struct sent *sent)
+static int serve_read(struct world *world, const struct sent *sent)
 {
     const struct ms_snap_data body = {.session = sent->body.read.session,
                                       .offset = sent->body.read.offset};
@@ -71,12 +71,12 @@ static int answer_read(struct world *world, const struct sent *sent)
                                world->file + body.offset, sent->body.read.len_bytes);
 }
 
-static void answer_reads(struct world *world)
+static void serve_reads(struct world *world)
 {
     while (world->sent_count > 0) {
         struct sent sent = world_take(world, MS_IPC_SNAP_READ);
 
-        cr_assert_eq(answer_read(world, &sent), MS_OK);
+        cr_assert_eq(serve_read(world, &sent), MS_OK);
     }
 }
 
@@ -88,7 +88,7 @@ static void send_rest(struct world *world, peers_transfer transfer)
     while (one->written < FILE_BYTES) {
         const uint64_t before = one->written;
 
-        answer_reads(world);
+        serve_reads(world);
         cr_assert_gt(one->written, before);
         cr_assert_eq(say(world, transfer, PEER_FRAME_CONSUMED, one->written), MS_OK);
     }
@@ -111,7 +111,7 @@ static uint64_t send_both_ms(struct world *world, peers_transfer a, peers_transf
     for (;;) {
         int wait_ms;
 
-        answer_reads(world);
+        serve_reads(world);
         if (world->transfers[a].ended || world->transfers[b].ended) {
             return ms_clock_elapsed_ms(begin, world->now);
         }
@@ -195,7 +195,7 @@ Test(snapshot_send, no_more_than_the_window_is_under_way)
     cr_assert_eq(world.sent_count, 0, "nobody has said where to start");
     accept_from(&world, transfer, 0);
     cr_assert_eq(world.sent_count, 1, "one piece at a time");
-    answer_reads(&world);
+    serve_reads(&world);
     cr_assert_eq(world.transfers[transfer].written, SNAPSHOT_WINDOW_BYTES);
     cr_assert_eq(say(&world, transfer, PEER_FRAME_CONSUMED, MS_SNAP_PIECE_BYTES - 1), MS_OK);
     cr_assert_eq(world.sent_count, 0, "no room for a piece");
@@ -240,7 +240,7 @@ Test(snapshot_send, nothing_waits_for_the_rate_limit_while_storaged_is_away)
     snapshot = open_snapshot(&world, 20);
     transfer = send_to(&world, 2, snapshot);
     accept_from(&world, transfer, 0);
-    answer_reads(&world);
+    serve_reads(&world);
     cr_assert_eq(world.transfers[transfer].written, MS_SNAP_PIECE_BYTES);
     cr_assert_gt(snapshot_exchange_wait_ms(world.exchange, world.now), 0);
     snapshot_exchange_link_down(world.exchange);
@@ -290,7 +290,7 @@ Test(snapshot_send, peers_share_a_session)
     to_3 = send_to(&world, 3, snapshot);
     accept_from(&world, to_2, 500);
     accept_from(&world, to_3, 500);
-    answer_reads(&world);
+    serve_reads(&world);
     cr_assert_eq(world.transfers[to_2].written, 500 + SNAPSHOT_WINDOW_BYTES);
     cr_assert_eq(world.transfers[to_3].written, 500 + SNAPSHOT_WINDOW_BYTES);
     (void)say(&world, to_2, PEER_FRAME_CONSUMED, world.transfers[to_2].written);
@@ -388,7 +388,7 @@ Test(snapshot_send, peer_that_fails_is_reported_and_may_come_again)
     snapshot = open_snapshot(&world, 20);
     transfer = send_to(&world, 2, snapshot);
     accept_from(&world, transfer, 0);
-    answer_reads(&world);
+    serve_reads(&world);
     snapshot_exchange_lost(world.exchange, transfer, MS_EPEER);
     cr_assert_eq(world.reports[2][1], 1);
     tick_ms(&world, 100);
@@ -464,7 +464,7 @@ Test(snapshot_send, second_send_replaces_the_first)
     accept_from(&world, first, 0);
     second = send_to(&world, 2, snapshot);
     cr_assert(world.transfers[first].aborted);
-    answer_reads(&world);
+    serve_reads(&world);
     cr_assert_eq(world.transfers[first].written, 0);
     accept_from(&world, second, 0);
     send_rest(&world, second);

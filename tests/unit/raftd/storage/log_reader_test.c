@@ -53,8 +53,8 @@ static bool requested(struct fixture *f, struct ms_log_read *out)
 }
 
 /* storaged answers with count entries of term 1 from first on. */
-static int answer(struct fixture *f, const struct ms_log_entries *body,
-                  struct log_reader_answer *out)
+static int respond(struct fixture *f, const struct ms_log_entries *body,
+                  struct log_reader_result *out)
 {
     struct raft_entry entries[32];
     struct ms_ipc_message message;
@@ -74,11 +74,11 @@ static int answer(struct fixture *f, const struct ms_log_entries *body,
 /* Asks, answers with count entries, and expects that they are taken. */
 static void serve(struct fixture *f, uint32_t count)
 {
-    struct log_reader_answer out;
+    struct log_reader_result out;
     struct ms_log_read read;
 
     cr_assert(requested(f, &read));
-    cr_assert_eq(answer(f,
+    cr_assert_eq(respond(f,
                         &(struct ms_log_entries){
                             .request = read.request, .first_index = read.low, .count = count},
                         &out),
@@ -100,7 +100,7 @@ static int get(struct fixture *f, raft_index first, raft_index end, size_t *coun
     return rc;
 }
 
-Test(log_reader, what_is_asked_for_is_there_after_the_answer)
+Test(log_reader, requested_entries_are_cached_after_response)
 {
     struct fixture f;
     struct ms_log_read read;
@@ -141,7 +141,7 @@ Test(log_reader, several_stretches_are_kept_and_the_least_used_goes)
     fini(&f);
 }
 
-Test(log_reader, too_many_questions_wait_for_answers)
+Test(log_reader, outstanding_requests_are_bounded)
 {
     struct fixture f;
     struct ms_log_read read;
@@ -178,14 +178,14 @@ Test(log_reader, new_storaged_is_asked_again)
 Test(log_reader, compacted_entries_are_reported_gone)
 {
     struct fixture f;
-    struct log_reader_answer out;
+    struct log_reader_result out;
     struct ms_log_read read;
     size_t count = 0;
 
     init(&f);
     cr_assert_eq(get(&f, 10, 12, &count), MS_EAGAIN);
     cr_assert(requested(&f, &read));
-    cr_assert_eq(answer(&f,
+    cr_assert_eq(respond(&f,
                         &(struct ms_log_entries){.request = read.request, .status = MS_ECOMPACTED},
                         &out),
                  MS_OK);
@@ -194,28 +194,28 @@ Test(log_reader, compacted_entries_are_reported_gone)
     fini(&f);
 }
 
-Test(log_reader, answer_that_does_not_fit_the_question_is_a_violation)
+Test(log_reader, mismatched_response_is_protocol_error)
 {
     struct fixture f;
-    struct log_reader_answer out;
+    struct log_reader_result out;
     struct ms_log_read read;
     size_t count = 0;
 
     init(&f);
     cr_assert_eq(get(&f, 10, 12, &count), MS_EAGAIN);
     cr_assert(requested(&f, &read));
-    cr_assert_eq(answer(&f, &(struct ms_log_entries){.request = read.request + 1}, &out),
+    cr_assert_eq(respond(&f, &(struct ms_log_entries){.request = read.request + 1}, &out),
                  MS_EPROTO);
     cr_assert_eq(
-        answer(&f, &(struct ms_log_entries){.request = read.request, .first_index = 11, .count = 1},
+        respond(&f, &(struct ms_log_entries){.request = read.request, .first_index = 11, .count = 1},
                &out),
         MS_EPROTO);
     cr_assert_eq(
-        answer(&f, &(struct ms_log_entries){.request = read.request, .first_index = 10, .count = 3},
+        respond(&f, &(struct ms_log_entries){.request = read.request, .first_index = 10, .count = 3},
                &out),
         MS_EPROTO);
     cr_assert_eq(
-        answer(&f, &(struct ms_log_entries){.request = read.request, .status = MS_EIO}, &out),
+        respond(&f, &(struct ms_log_entries){.request = read.request, .status = MS_EIO}, &out),
         MS_EPROTO);
     fini(&f);
 }

@@ -49,7 +49,7 @@ Test(api_reads, leases_are_told_of_any_engine_when_their_state_is_there)
     cr_assert_eq(api_reads_handle(&reads, &message, &aside, &near, &work), MS_OK);
     cr_assert_eq(aside.count, 1);
     reads.applied = 6;
-    cr_assert_eq(api_reads_answer_due(&reads, &aside, &near, 10, &work), MS_OK);
+    cr_assert_eq(api_reads_run_deferred(&reads, &aside, &near, 10, &work), MS_OK);
     ms_link_flush(&near);
     link_fixture_expect(&far, MS_IPC_LEASE_INFO, &info, sizeof(info));
     cr_assert_eq(info.request, 3);
@@ -223,16 +223,16 @@ Test(api_reads, requests_for_a_later_state_do_not_hold_up_others)
     cr_assert_eq(ask_get(&world, 3, 1, "/k"), MS_OK);
     expect_value(&world, 3, MS_OK, "one");
     cr_assert_eq(world.aside.count, 2);
-    cr_assert_eq(api_reads_answer_due(&world.reads, &world.aside, &world.near, 100, &world.work),
+    cr_assert_eq(api_reads_run_deferred(&world.reads, &world.aside, &world.near, 100, &world.work),
                  MS_OK);
     cr_assert_eq(world.aside.count, 2);
     put(&world, "/k", "two");
-    cr_assert_eq(api_reads_answer_due(&world.reads, &world.aside, &world.near, 100, &world.work),
+    cr_assert_eq(api_reads_run_deferred(&world.reads, &world.aside, &world.near, 100, &world.work),
                  MS_OK);
     expect_value(&world, 2, MS_OK, "two");
     cr_assert_eq(world.aside.count, 1);
     put(&world, "/k", "three");
-    cr_assert_eq(api_reads_answer_due(&world.reads, &world.aside, &world.near, 100, &world.work),
+    cr_assert_eq(api_reads_run_deferred(&world.reads, &world.aside, &world.near, 100, &world.work),
                  MS_OK);
     expect_value(&world, 1, MS_OK, "three");
     cr_assert_eq(world.aside.count, 0);
@@ -243,7 +243,7 @@ Test(api_reads, requests_for_a_later_state_do_not_hold_up_others)
     world_fini(&world);
 }
 
-Test(api_reads, what_is_put_aside_is_bounded_and_answered_in_pieces)
+Test(api_reads, deferred_requests_are_limited_and_served_incrementally)
 {
     struct world world;
     int rc = MS_OK;
@@ -259,7 +259,7 @@ Test(api_reads, what_is_put_aside_is_bounded_and_answered_in_pieces)
         struct ms_ipc_message message;
 
         world.work = 0;
-        rc = api_reads_answer_due(&world.reads, &world.aside, &world.near, 10, &world.work);
+        rc = api_reads_run_deferred(&world.reads, &world.aside, &world.near, 10, &world.work);
         cr_assert(rc == MS_OK || rc == MS_EAGAIN);
         cr_assert_leq(world.work, 10);
         while (ms_link_receive(&world.far, &message) == MS_OK) {
@@ -535,7 +535,7 @@ Test(api_reads, an_operation_is_carried_out_when_its_state_is_there)
     cr_assert_eq(ask_op(&world, 1, 2, &op), MS_OK);
     cr_assert_eq(world.aside.count, 1);
     put(&world, "/b", "two");
-    cr_assert_eq(api_reads_answer_due(&world.reads, &world.aside, &world.near, 100, &world.work),
+    cr_assert_eq(api_reads_run_deferred(&world.reads, &world.aside, &world.near, 100, &world.work),
                  MS_OK);
     cr_assert(take_parts(&world, 1, &body));
     cr_assert_eq(ms_op_result_decode(body.data, body.used, &result), MS_OK);
@@ -571,7 +571,7 @@ Test(api_reads, a_long_result_comes_in_parts)
     }
     cr_assert_eq(ask_get(&world, 2, 0, "/none"), MS_EAGAIN);
     while (!take_parts(&world, 1, &body)) {
-        (void)api_reads_answer_due(&world.reads, &world.aside, &world.near, 100, &world.work);
+        (void)api_reads_run_deferred(&world.reads, &world.aside, &world.near, 100, &world.work);
         cr_assert_lt(++rounds, 100);
     }
     cr_assert_eq(ms_op_result_decode(body.data, body.used, &result), MS_OK);

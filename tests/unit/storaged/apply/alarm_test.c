@@ -45,7 +45,7 @@ static enum ms_result_code code_of(struct machine *m, struct ms_command command)
 
 #define CODE_OF(m, ...) code_of((m), (struct ms_command){__VA_ARGS__})
 
-static void run_answers(struct machine *m)
+static void run_results(struct machine *m)
 {
     const struct ms_alarm no_space = {.member = 0, .kind = MS_ALARM_NO_SPACE};
     const struct ms_alarm corrupt = {.member = 3, .kind = MS_ALARM_CORRUPT};
@@ -70,9 +70,9 @@ static void run_answers(struct machine *m)
                  MS_ALARMS_MAX * MS_ALARM_BYTES);
 }
 
-Test(apply_alarm, answers_are_etcds)
+Test(apply_alarm, results_match_etcd)
 {
-    on_each(run_answers);
+    on_each(run_results);
 }
 
 static void run_no_space(struct machine *m)

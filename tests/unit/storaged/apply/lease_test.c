@@ -103,7 +103,7 @@ static void run_like_etcd(struct machine *m)
     EXPECT(m, "code 17", PUT_WITH("x", "1", 0, 1001));
 }
 
-Test(apply_lease, answers_are_etcds)
+Test(apply_lease, results_match_etcd)
 {
     on_each(run_like_etcd);
 }

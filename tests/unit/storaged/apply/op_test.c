@@ -65,7 +65,7 @@ static void run_single_operations(struct machine *m)
     EXPECT(m, "delete 17 n=0", DELETE("\0", "\0"));
 }
 
-Test(apply_op, single_operations_answer_as_etcds)
+Test(apply_op, single_operations_match_etcd)
 {
     on_each(run_single_operations);
 }
@@ -108,7 +108,7 @@ static void run_transactions(struct machine *m)
                RANGE_WITH("x", "z", 0, .limit = 1));
 }
 
-Test(apply_op, transactions_answer_as_etcds)
+Test(apply_op, transactions_match_etcd)
 {
     on_each(run_transactions);
 }
@@ -136,7 +136,7 @@ static void run_nested(struct machine *m)
                PUT("s1", "newer"), sees, RANGE("s", "t"));
 }
 
-Test(apply_op, nested_transactions_answer_as_etcds)
+Test(apply_op, nested_transactions_match_etcd)
 {
     on_each(run_nested);
 }
@@ -282,7 +282,7 @@ static void run_repeated(struct machine *m)
     cr_assert_eq(revision_of(m), 5);
 }
 
-Test(apply_op, a_repeated_operation_gets_its_answer_again)
+Test(apply_op, a_duplicate_operation_returns_the_original_result)
 {
     on_each(run_repeated);
 }
@@ -326,7 +326,7 @@ Test(apply_op, a_copy_may_be_in_the_same_batch)
 }
 
 /* An answer that is too long to be kept is found again in history, until that is compacted. */
-static void run_long_answers(struct machine *m)
+static void run_long_results(struct machine *m)
 {
     static char value[SESSIONS_BODY_MAX / 4];
     static uint8_t body[8 * SESSIONS_BODY_MAX];
@@ -367,20 +367,20 @@ static void run_long_answers(struct machine *m)
     expect_again(m, &op, 50, &first, body);
     expect_again(m, &read_only, 51, &second, second_body);
     /* What is not kept is not offered either. */
-    cr_assert_eq(apply_next_answer(m->apply, ORIGIN, 50, &first, NULL), MS_OK);
+    cr_assert_eq(apply_next_result(m->apply, ORIGIN, 50, &first, NULL), MS_OK);
     cr_assert_eq(first.id.seq, 52);
     fixture_apply(m->engine, m->apply,
                   &(struct ms_command){.kind = MS_COMMAND_COMPACT, .revision = 10});
     first = apply_as(m, &op, 50);
-    cr_assert_eq(first.code, MS_RESULT_ANSWER_LOST);
+    cr_assert_eq(first.code, MS_RESULT_BODY_LOST);
     cr_assert_eq(first.revision, 10);
     cr_assert_eq(first.body_bytes, 0);
     expect_again(m, &read_only, 51, &second, second_body);
 }
 
-Test(apply_op, long_answers_are_found_again_in_history)
+Test(apply_op, large_results_are_recomputed_from_history)
 {
-    on_each(run_long_answers);
+    on_each(run_long_results);
 }
 
 /* One that would be longer than a result may be is refused before anything is done. */

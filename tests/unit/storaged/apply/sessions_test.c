@@ -128,8 +128,8 @@ static void record_in(struct sessions *sessions, struct shelf *shelf, struct ses
     uint8_t body[512];
     uint64_t seq = entry.id.seq;
 
-    if (sessions_find(sessions, entry.id, &entry.answer) == SESSIONS_NEW) {
-        entry.answer = (struct answer){.revision = 1000 + seq, .code = seq % 3};
+    if (sessions_find(sessions, entry.id, &entry.outcome) == SESSIONS_NEW) {
+        entry.outcome = (struct op_outcome){.revision = 1000 + seq, .code = seq % 3};
         entry.body = body;
         entry.body_bytes = with_body ? body_of(seq, body) : 0;
     }
@@ -148,13 +148,13 @@ static void record(struct sessions *sessions, uint64_t origin, uint64_t seq, uin
 static void expect(const struct sessions *sessions, uint64_t origin, uint64_t seq,
                    enum sessions_verdict verdict)
 {
-    struct answer answer = {0};
+    struct op_outcome outcome = {0};
 
-    cr_assert_eq(sessions_find(sessions, (struct ms_op_id){origin, seq}, &answer), verdict,
+    cr_assert_eq(sessions_find(sessions, (struct ms_op_id){origin, seq}, &outcome), verdict,
                  "origin %llu seq %llu", (unsigned long long)origin, (unsigned long long)seq);
     if (verdict == SESSIONS_KNOWN) {
-        cr_assert_eq(answer.revision, 1000 + seq);
-        cr_assert_eq(answer.code, seq % 3);
+        cr_assert_eq(outcome.revision, 1000 + seq);
+        cr_assert_eq(outcome.code, seq % 3);
     }
 }
 
@@ -276,8 +276,8 @@ Test(sessions, records_say_everything)
         uint64_t origin = 1 + fixture_below(&random, SESSIONS_MAX + 20);
         uint64_t seq = 1 + fixture_below(&random, 1 + index / 8);
         uint64_t ack = fixture_below(&random, seq + 2);
-        struct answer a = {0};
-        struct answer b = {0};
+        struct op_outcome a = {0};
+        struct op_outcome b = {0};
         struct ms_op_id id = {origin, seq};
         enum sessions_verdict verdict = sessions_find(living, id, &a);
 
@@ -352,12 +352,12 @@ static void expect_body(struct sessions *sessions, struct shelf *shelf, uint64_t
 {
     struct ms_result_writer out = {.limit = SESSIONS_BODY_MAX};
     const struct ms_op_id id = {origin, seq};
-    struct answer answer;
+    struct op_outcome outcome;
     uint8_t body[512];
     size_t bytes = body_of(seq, body);
 
-    cr_assert_eq(sessions_find(sessions, id, &answer), SESSIONS_KNOWN);
-    cr_assert_eq(answer.flags, ANSWER_KEPT);
+    cr_assert_eq(sessions_find(sessions, id, &outcome), SESSIONS_KNOWN);
+    cr_assert_eq(outcome.flags, OUTCOME_BODY_STORED);
     MUST(sessions_body(&shelf->base, id, &out, err));
     cr_assert_eq(out.used, bytes);
     cr_assert_eq(memcmp(out.data, body, bytes), 0);
@@ -374,7 +374,7 @@ static size_t count_bodies(const struct shelf *shelf)
     return count;
 }
 
-Test(sessions, bodies_are_kept_as_long_as_their_answers)
+Test(sessions, bodies_are_kept_as_long_as_their_outcomes)
 {
     struct sessions *sessions = NULL;
     struct shelf shelf;
@@ -413,7 +413,7 @@ Test(sessions, long_bodies_are_not_kept)
 {
     static uint8_t body[SESSIONS_BODY_MAX + 1];
     struct sessions *sessions = NULL;
-    struct answer answer;
+    struct op_outcome outcome;
     struct engine *engine = NULL;
     char dir[256];
     struct sessions_entry entry = {.id = {1, 1}, .log_index = 1, .body = body};
@@ -427,24 +427,24 @@ Test(sessions, long_bodies_are_not_kept)
     MUST(engine_begin(engine, &volume, err));
     entry.body_bytes = SESSIONS_BODY_MAX + 1;
     MUST(sessions_record(sessions, engine, &entry, err));
-    cr_assert_eq(sessions_find(sessions, entry.id, &answer), SESSIONS_KNOWN);
-    cr_assert_eq(answer.flags, ANSWER_LONG);
+    cr_assert_eq(sessions_find(sessions, entry.id, &outcome), SESSIONS_KNOWN);
+    cr_assert_eq(outcome.flags, OUTCOME_BODY_OMITTED);
     entry.body_bytes = SESSIONS_BODY_MAX;
     for (size_t i = 0; i < SESSIONS_BODIES_BYTES_MAX / SESSIONS_BODY_MAX; i++) {
         entry.id.seq++;
         MUST(sessions_record(sessions, engine, &entry, err));
-        cr_assert_eq(sessions_find(sessions, entry.id, &answer), SESSIONS_KNOWN);
-        cr_assert_eq(answer.flags, ANSWER_KEPT);
+        cr_assert_eq(sessions_find(sessions, entry.id, &outcome), SESSIONS_KNOWN);
+        cr_assert_eq(outcome.flags, OUTCOME_BODY_STORED);
     }
     entry.body_bytes = 1;
     entry.id.seq++;
     MUST(sessions_record(sessions, engine, &entry, err));
-    cr_assert_eq(sessions_find(sessions, entry.id, &answer), SESSIONS_KNOWN);
-    cr_assert_eq(answer.flags, ANSWER_LONG);
+    cr_assert_eq(sessions_find(sessions, entry.id, &outcome), SESSIONS_KNOWN);
+    cr_assert_eq(outcome.flags, OUTCOME_BODY_OMITTED);
     entry.id.origin++;
     MUST(sessions_record(sessions, engine, &entry, err));
-    cr_assert_eq(sessions_find(sessions, entry.id, &answer), SESSIONS_KNOWN);
-    cr_assert_eq(answer.flags, ANSWER_KEPT);
+    cr_assert_eq(sessions_find(sessions, entry.id, &outcome), SESSIONS_KNOWN);
+    cr_assert_eq(outcome.flags, OUTCOME_BODY_STORED);
     MUST(sessions_flush(sessions, engine, err));
     MUST(engine_commit(engine, &meta, err));
     /* The sum is known again after a reload. */
@@ -454,15 +454,15 @@ Test(sessions, long_bodies_are_not_kept)
     MUST(engine_begin(engine, &volume, err));
     entry.id = (struct ms_op_id){1, 1000};
     MUST(sessions_record(sessions, engine, &entry, err));
-    cr_assert_eq(sessions_find(sessions, entry.id, &answer), SESSIONS_KNOWN);
-    cr_assert_eq(answer.flags, ANSWER_LONG);
+    cr_assert_eq(sessions_find(sessions, entry.id, &outcome), SESSIONS_KNOWN);
+    cr_assert_eq(outcome.flags, OUTCOME_BODY_OMITTED);
     MUST(engine_commit(engine, &meta, err));
     sessions_destroy(sessions);
     engine_close(engine);
     fixture_remove_dir(dir);
 }
 
-Test(sessions, body_without_its_answer_is_corrupt)
+Test(sessions, body_without_its_outcome_is_corrupt)
 {
     struct sessions *sessions = NULL;
     struct shelf shelf;

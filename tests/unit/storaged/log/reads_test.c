@@ -140,7 +140,7 @@ static struct ms_log_entries read_entries(struct fixture *f, raft_index low, raf
 {
     const struct ms_log_read read = {
         .request = 9, .low = low, .high = high, .max_bytes = max_bytes};
-    struct ms_log_entries answer;
+    struct ms_log_entries response;
     struct ms_ipc_message message;
     struct ms_entries walk;
     const uint8_t *data;
@@ -148,9 +148,9 @@ static struct ms_log_entries read_entries(struct fixture *f, raft_index low, raf
     cr_assert_eq(log_reads_entries(&f->reads, &read, &f->near_end, NULL), MS_OK);
     cr_assert_eq(ms_link_receive(&f->far_end, &message), MS_OK);
     cr_assert_eq(message.type, MS_IPC_LOG_ENTRIES);
-    memcpy(&answer, message.body, sizeof(answer));
+    memcpy(&response, message.body, sizeof(response));
     walk = (struct ms_entries){.tail = message.tail, .tail_bytes = message.tail_bytes};
-    for (uint32_t i = 0; i < answer.count; i++) {
+    for (uint32_t i = 0; i < response.count; i++) {
         raft_term before = i > 0 ? last->term : 0;
 
         cr_assert_eq(ms_entries_next(&walk, last, &data), MS_OK);
@@ -158,7 +158,7 @@ static struct ms_log_entries read_entries(struct fixture *f, raft_index low, raf
         cr_assert_geq(last->term, before, "terms never fall along a log");
     }
     ms_link_release(&f->far_end);
-    return answer;
+    return response;
 }
 
 static void run_entries(struct fixture *f)
@@ -267,7 +267,7 @@ static void run_concurrently(struct fixture *f)
     cr_assert_eq(pthread_join(thread, NULL), 0);
 }
 
-Test(log_reads, an_answer_is_of_one_moment, .timeout = 60)
+Test(log_reads, responses_are_consistent_during_truncation, .timeout = 60)
 {
     on_each(run_concurrently);
 }

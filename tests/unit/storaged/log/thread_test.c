@@ -101,7 +101,7 @@ static void collect(struct thread_fixture *f, struct log_thread_news *news)
     log_thread_collect(f->thread, news);
 }
 
-Test(log_thread, appends_are_answered_once_durable)
+Test(log_thread, appends_are_acknowledged_once_durable)
 {
     struct thread_fixture f;
     struct ms_log_state state;

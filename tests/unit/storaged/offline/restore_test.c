@@ -97,7 +97,7 @@ static uint64_t begin_term(struct engine *engine, struct apply *apply, raft_term
 }
 
 /* An operation that was answered before the backup gets the same answer after the restore. */
-static void expect_answers(struct site *site, const struct engine_kind *kind)
+static void expect_results(struct site *site, const struct engine_kind *kind)
 {
     const struct ms_command again = {.id = {.origin = 5, .seq = SITE_OPERATIONS},
                                      .kind = MS_COMMAND_PUT,
@@ -128,7 +128,7 @@ Test(restore, any_engine_takes_up_the_state_of_any_other)
             site_init(&site, engine_kinds[from]);
             MUST(site_restore(&site, &cluster_id, err));
             expect_state(&site, engine_kinds[to], cluster_id);
-            expect_answers(&site, engine_kinds[to]);
+            expect_results(&site, engine_kinds[to]);
             site_fini(&site);
         }
     }

@@ -122,12 +122,12 @@ Test(installer, builds_a_state_beside_the_one_in_use_and_takes_the_old_one_away)
     cr_assert_eq(outcome.file.size_bytes, world.file.size_bytes);
     engine_meta(outcome.engine, &meta);
     cr_assert_eq(meta.applied, world.file.index);
-    cr_assert_eq(apply_next_answer(outcome.apply, 8, 0, &result, NULL), MS_OK);
+    cr_assert_eq(apply_next_result(outcome.apply, 8, 0, &result, NULL), MS_OK);
     cr_assert_eq(result.id.seq, 1);
-    cr_assert_eq(apply_next_answer(outcome.apply, 8, 50, &result, NULL), MS_OK);
+    cr_assert_eq(apply_next_result(outcome.apply, 8, 50, &result, NULL), MS_OK);
     cr_assert_eq(result.revision, 51);
-    cr_assert_eq(apply_next_answer(outcome.apply, 8, 51, &result, NULL), MS_ENOENT);
-    cr_assert_eq(apply_next_answer(outcome.apply, 9, 0, &result, NULL), MS_ENOENT);
+    cr_assert_eq(apply_next_result(outcome.apply, 8, 51, &result, NULL), MS_ENOENT);
+    cr_assert_eq(apply_next_result(outcome.apply, 9, 0, &result, NULL), MS_ENOENT);
     installer_destroy_old(world.installer, outcome.engine, outcome.apply, outcome.aside.epoch);
     wait = (struct pollfd){.fd = installer_fd(world.installer), .events = POLLIN};
     cr_assert(poll(&wait, 1, TEST_PATIENCE_MS) == 1);

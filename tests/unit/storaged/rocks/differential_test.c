@@ -135,7 +135,7 @@ static bool next_entry(struct twins *twins, raft_index index, struct apply_entry
     twins->repeat_next =
         !result.duplicate && result.body_bytes > SESSIONS_BODY_MAX && one_in(&twins->random, 3);
     twins->last_origin = origin;
-    return result.answered;
+    return result.has_result;
 }
 
 /* ---- applying ---- */
@@ -161,10 +161,10 @@ static void expect_results(const struct side *side, const struct apply_result *r
 }
 
 static void apply_on_side(struct side *side, const struct apply_entry *entries, size_t count,
-                          const struct expected *expected, size_t answers)
+                          const struct expected *expected, size_t expected_count)
 {
     static struct apply_result results[BATCH_MAX];
-    size_t answered = 0;
+    size_t result_count = 0;
     struct ms_err err = {0};
     int rc;
 
@@ -173,10 +173,10 @@ static void apply_on_side(struct side *side, const struct apply_entry *entries, 
 
         rc = apply_entries(side->apply, entries, count, results, &some, &err);
         cr_assert(rc == MS_OK || rc == MS_EAGAIN, "%s: %s", side->kind->name, err.text);
-        expect_results(side, results, some, expected + answered);
-        answered += some;
+        expect_results(side, results, some, expected + result_count);
+        result_count += some;
     } while (rc == MS_EAGAIN);
-    cr_assert_eq(answered, answers);
+    cr_assert_eq(result_count, expected_count);
 }
 
 static void apply_on_both(struct twins *twins)
@@ -184,15 +184,15 @@ static void apply_on_both(struct twins *twins)
     struct apply_entry entries[BATCH_MAX];
     struct expected expected[BATCH_MAX];
     size_t count = 1 + below(&twins->random, BATCH_MAX);
-    size_t answers = 0;
+    size_t expected_count = 0;
     struct ms_store_meta meta;
 
     engine_meta(twins->sides[0].engine, &meta);
     for (size_t i = 0; i < count; i++) {
-        answers += next_entry(twins, meta.applied + 1 + i, &entries[i], &expected[answers]);
+        expected_count += next_entry(twins, meta.applied + 1 + i, &entries[i], &expected[expected_count]);
     }
     for (size_t i = 0; i < SIDES; i++) {
-        apply_on_side(&twins->sides[i], entries, count, expected, answers);
+        apply_on_side(&twins->sides[i], entries, count, expected, expected_count);
     }
     twins->operations += count;
     twins->batches++;
@@ -293,7 +293,7 @@ static void twins_fini(struct twins *twins)
     fixture_remove_dir(twins->dir);
 }
 
-Test(rocks_differential, both_engines_give_the_same_answers)
+Test(rocks_differential, both_engines_give_the_same_results)
 {
     const char *given = getenv("MS_OPERATIONS");
     uint64_t wanted = given != NULL ? strtoull(given, NULL, 10) : OPERATIONS_DEFAULT;

@@ -272,7 +272,7 @@ static inline enum ms_result_code reference_carry_out(struct reference *referenc
 
 /* What a command comes to. */
 struct reference_result {
-    bool answered;
+    bool has_result;
     bool duplicate;
     enum ms_result_code code;
     uint64_t revision;
@@ -287,14 +287,14 @@ static inline void reference_apply(struct reference *reference,
 {
     const struct ms_command *command = &wanted->command;
     struct reference_origin *origin = &reference->origins[(command->id.origin + 2) % 3];
-    struct reference_answer *answer = &origin->answers[command->id.seq % REFERENCE_KEPT];
+    struct reference_saved_result *saved = &origin->results[command->id.seq % REFERENCE_KEPT];
     uint64_t watermark = command->ack_seq < command->id.seq ? command->ack_seq : command->id.seq;
 
-    *out = (struct reference_result){.answered = command->id.origin != 0, .code = MS_RESULT_OK};
+    *out = (struct reference_result){.has_result = command->id.origin != 0, .code = MS_RESULT_OK};
     reference->body.used = 0;
     reference->body.limit = MS_RESULT_BODY_MAX;
     reference->needs = reference->revision;
-    if (!out->answered) {
+    if (!out->has_result) {
         (void)reference_carry_out(reference, wanted, index, seed_of);
         return;
     }
@@ -307,26 +307,26 @@ static inline void reference_apply(struct reference *reference,
     if (watermark > origin->watermark) {
         origin->watermark = watermark;
     }
-    out->duplicate = answer->seq == command->id.seq;
+    out->duplicate = saved->seq == command->id.seq;
     if (!out->duplicate) {
-        answer->seq = command->id.seq;
-        answer->code = reference_carry_out(reference, wanted, index, seed_of);
-        answer->revision = reference->revision;
-        answer->needs = reference->needs;
-        answer->body_bytes = reference->body.used;
-        answer->body = realloc(answer->body, answer->body_bytes + 1);
-        cr_assert_not_null(answer->body);
-        if (answer->body_bytes > 0) {
-            memcpy(answer->body, reference->body.data, answer->body_bytes);
+        saved->seq = command->id.seq;
+        saved->code = reference_carry_out(reference, wanted, index, seed_of);
+        saved->revision = reference->revision;
+        saved->needs = reference->needs;
+        saved->body_bytes = reference->body.used;
+        saved->body = realloc(saved->body, saved->body_bytes + 1);
+        cr_assert_not_null(saved->body);
+        if (saved->body_bytes > 0) {
+            memcpy(saved->body, reference->body.data, saved->body_bytes);
         }
     }
-    out->code = answer->code;
-    out->revision = answer->revision;
-    out->body = answer->body;
-    out->body_bytes = answer->body_bytes;
-    if (out->duplicate && answer->body_bytes > SESSIONS_BODY_MAX &&
-        answer->needs < reference->compact_revision) {
-        out->code = MS_RESULT_ANSWER_LOST;
+    out->code = saved->code;
+    out->revision = saved->revision;
+    out->body = saved->body;
+    out->body_bytes = saved->body_bytes;
+    if (out->duplicate && saved->body_bytes > SESSIONS_BODY_MAX &&
+        saved->needs < reference->compact_revision) {
+        out->code = MS_RESULT_BODY_LOST;
         out->body_bytes = 0;
     }
 }

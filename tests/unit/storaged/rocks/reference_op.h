@@ -38,7 +38,7 @@ struct reference_lease {
     raft_index stamp;
 };
 
-struct reference_answer {
+struct reference_saved_result {
     uint64_t seq; /* 0: none */
     enum ms_result_code code;
     uint64_t revision;
@@ -49,7 +49,7 @@ struct reference_answer {
 
 struct reference_origin {
     uint64_t watermark;
-    struct reference_answer answers[REFERENCE_KEPT]; /* by seq */
+    struct reference_saved_result results[REFERENCE_KEPT]; /* by seq */
 };
 
 struct reference {
@@ -97,7 +97,7 @@ static inline void reference_fini(struct reference *reference)
     }
     for (size_t i = 0; i < REFERENCE_ORIGINS; i++) {
         for (size_t k = 0; k < REFERENCE_KEPT; k++) {
-            free(reference->origins[i].answers[k].body);
+            free(reference->origins[i].results[k].body);
         }
     }
     ms_result_writer_fini(&reference->body);

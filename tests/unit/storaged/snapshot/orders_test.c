@@ -21,19 +21,19 @@ static void order(struct node_fixture *f, uint64_t request, raft_index min_index
 }
 
 /* Lets the node work until so many orders have been answered. */
-static void await_answers(struct node_fixture *f, unsigned answers)
+static void await_responses(struct node_fixture *f, unsigned responses)
 {
     struct ms_instant deadline = ms_clock_add_ms(ms_clock_now(), PATIENCE_MS);
 
     fixture_settle(f);
-    while (f->taken + f->not_taken < answers) {
+    while (f->taken + f->not_taken < responses) {
         struct pollfd wait = {.fd = store_node_fd(f->node), .events = POLLIN};
 
         cr_assert_lt(ms_clock_now().ns, deadline.ns, "no answer");
         (void)poll(&wait, 1, 100);
         fixture_settle(f);
     }
-    cr_assert_eq(f->taken + f->not_taken, answers);
+    cr_assert_eq(f->taken + f->not_taken, responses);
 }
 
 /* Whatever the node has to say to raftd and apid: it is not what is tested here. */
@@ -109,18 +109,18 @@ Test(snapshot_orders, an_order_gets_a_snapshot_of_now)
         put(&f, i);
     }
     order(&f, 1, 0);
-    await_answers(&f, 1);
+    await_responses(&f, 1);
     cr_assert_eq(f.taken, 1, "%s", f.why.text);
     cr_assert_eq(f.last_taken.request, 1);
     expect_snapshot(&f, 7);
     order(&f, 2, 3);
-    await_answers(&f, 2);
+    await_responses(&f, 2);
     cr_assert_eq(f.last_taken.request, 2);
     expect_snapshot(&f, 7);
     cr_assert_eq(fixture_metric(&f, MS_METRIC_SNAPSHOTS), 1, "the one that is there will do");
     put(&f, 8);
     order(&f, 3, 0);
-    await_answers(&f, 3);
+    await_responses(&f, 3);
     expect_snapshot(&f, 8);
     fixture_fini(&f);
 }
@@ -139,7 +139,7 @@ Test(snapshot_orders, orders_at_once_get_what_is_new_enough_for_each)
     for (uint64_t request = 2; request <= 5; request++) {
         order(&f, request, 0);
     }
-    await_answers(&f, 5);
+    await_responses(&f, 5);
     cr_assert_eq(f.taken, 5);
     expect_snapshot(&f, 2);
     cr_assert_leq(fixture_metric(&f, MS_METRIC_SNAPSHOTS), 2);
@@ -159,12 +159,12 @@ Test(snapshot_orders, an_order_waits_for_what_is_committed_and_not_for_ever)
     put(&f, 2);
     cr_assert_eq(f.taken + f.not_taken, 0, "entry 3 is not applied yet");
     store_node_take_snapshot(f.node, &late);
-    await_answers(&f, 1);
+    await_responses(&f, 1);
     cr_assert_eq(f.why.status, MS_ETIMEDOUT);
     cr_assert_not_null(strstr(f.why.text, "it stands at entry 2, 9 is committed"), "%s",
                        f.why.text);
     put(&f, 3);
-    await_answers(&f, 2);
+    await_responses(&f, 2);
     expect_snapshot(&f, 3);
     fixture_fini(&f);
 }
@@ -183,10 +183,10 @@ Test(snapshot_orders, with_the_log_it_is_a_file_of_its_own)
     put(&f, 1);
     put(&f, 2);
     order(&f, 1, 0);
-    await_answers(&f, 1);
+    await_responses(&f, 1);
     fixture_append(&f, 3);
     store_node_take_snapshot(f.node, &message);
-    await_answers(&f, 2);
+    await_responses(&f, 2);
     cr_assert_eq(f.taken, 2, "%s", f.why.text);
     expect_snapshot(&f, 2);
     cr_assert_eq(lseek(f.taken_fd, 0, SEEK_SET), 0);
@@ -203,7 +203,7 @@ Test(snapshot_orders, there_is_none_of_nothing)
 
     fixture_init(&f);
     order(&f, 1, 0);
-    await_answers(&f, 1);
+    await_responses(&f, 1);
     cr_assert_eq(f.why.status, MS_EUNAVAILABLE);
     fixture_fini(&f);
 }
@@ -221,7 +221,7 @@ Test(snapshot_orders, too_many_are_refused)
     cr_assert_eq(f.not_taken, 1);
     cr_assert_eq(f.why.status, MS_EFULL);
     put(&f, 2);
-    await_answers(&f, SNAPSHOT_ORDERS_MAX + 1);
+    await_responses(&f, SNAPSHOT_ORDERS_MAX + 1);
     cr_assert_eq(f.taken, SNAPSHOT_ORDERS_MAX);
     fixture_fini(&f);
 }
@@ -259,11 +259,11 @@ Test(snapshot_orders, a_full_disk_is_told)
     small.rlim_cur = 20;
     cr_assert_eq(setrlimit(RLIMIT_FSIZE, &small), 0);
     order(&f, 1, 0);
-    await_answers(&f, 1);
+    await_responses(&f, 1);
     cr_assert_eq(f.why.status, MS_ENOSPC, "%s", f.why.text);
     cr_assert_eq(setrlimit(RLIMIT_FSIZE, &old), 0);
     order(&f, 2, 0);
-    await_answers(&f, 2);
+    await_responses(&f, 2);
     cr_assert_eq(f.taken, 1);
     expect_snapshot(&f, 1);
     fixture_fini(&f);

@@ -163,11 +163,11 @@ static char *run(const char *text)
 
 static void expect_error(const char *text, const char *part)
 {
-    char *answer = run(text);
+    char *response = run(text);
 
-    cr_assert_eq(strncmp(answer, "error: ", 7), 0, "%s: %s", text, answer);
-    cr_assert_not_null(strstr(answer, part), "%s: %s", text, answer);
-    cr_assert_eq(strchr(answer, '\n'), answer + strlen(answer) - 2, "more than one line");
+    cr_assert_eq(strncmp(response, "error: ", 7), 0, "%s: %s", text, response);
+    cr_assert_not_null(strstr(response, part), "%s: %s", text, response);
+    cr_assert_eq(strchr(response, '\n'), response + strlen(response) - 2, "more than one line");
 }
 
 Test(admin_execute, wrong_commands_get_one_line_of_error)
@@ -289,32 +289,32 @@ Test(admin_member, other_words_are_refused)
     expect_error("leader 1", "usage: leader | leader transfer [ID]");
 }
 
-static const char *answer_to(const char *line, enum ms_member_code code, const char *text)
+static const char *response_to(const char *line, enum ms_member_code code, const char *text)
 {
     struct admin_request request;
 
     cr_assert_eq(execute(line, &request), MS_EAGAIN);
-    last = admin_member_answer(&request, code, text);
+    last = admin_member_response(&request, code, text);
     expect_form();
     return last;
 }
 
-Test(admin_member, answers_become_text)
+Test(admin_member, results_are_formatted)
 {
     static const char add[] = "member add 4 http://h:1";
 
-    cr_assert_str_eq(answer_to(add, MS_MEMBER_OK, ""), "added\n\n");
-    cr_assert_str_eq(answer_to(add, MS_MEMBER_OK, "it is one already"), "it is one already\n\n");
-    cr_assert_str_eq(answer_to("--json member remove 4", MS_MEMBER_OK, "x"), "{\"ok\":true}\n\n");
-    cr_assert_str_eq(answer_to("leader transfer", MS_MEMBER_OK, ""), "leadership transferred\n\n");
-    cr_assert_str_eq(answer_to(add, MS_MEMBER_CONFLICT, "member 4 is http://h:2"),
+    cr_assert_str_eq(response_to(add, MS_MEMBER_OK, ""), "added\n\n");
+    cr_assert_str_eq(response_to(add, MS_MEMBER_OK, "it is one already"), "it is one already\n\n");
+    cr_assert_str_eq(response_to("--json member remove 4", MS_MEMBER_OK, "x"), "{\"ok\":true}\n\n");
+    cr_assert_str_eq(response_to("leader transfer", MS_MEMBER_OK, ""), "leadership transferred\n\n");
+    cr_assert_str_eq(response_to(add, MS_MEMBER_CONFLICT, "member 4 is http://h:2"),
                      "error: member 4 is http://h:2\n\n");
-    cr_assert_str_eq(answer_to(add, MS_MEMBER_NO_LEADER, ""),
+    cr_assert_str_eq(response_to(add, MS_MEMBER_NO_LEADER, ""),
                      "error: no leader; nothing was done\n\n");
-    cr_assert_str_eq(answer_to(add, MS_MEMBER_UNKNOWN, ""), "error: the outcome is unknown\n\n");
-    cr_assert_str_eq(answer_to(add, (enum ms_member_code)99, ""),
+    cr_assert_str_eq(response_to(add, MS_MEMBER_UNKNOWN, ""), "error: the outcome is unknown\n\n");
+    cr_assert_str_eq(response_to(add, (enum ms_member_code)99, ""),
                      "error: the outcome is unknown\n\n");
-    cr_assert_str_eq(answer_to(add, MS_MEMBER_INVALID, "two\n\nlines\x80"),
+    cr_assert_str_eq(response_to(add, MS_MEMBER_INVALID, "two\n\nlines\x80"),
                      "error: two??lines?\n\n");
 }
 
@@ -361,11 +361,11 @@ Test(admin_backup_words, outcomes_become_text)
     struct admin_request request;
 
     cr_assert_eq(execute("snapshot", &request), MS_EAGAIN);
-    last = admin_backup_answer(&request, &taken);
+    last = admin_backup_response(&request, &taken);
     cr_assert_str_eq(last, "index 9, term 2, revision 7, 1234 bytes\n\n");
     cr_assert_eq(execute("backup /a --json", &request), MS_EAGAIN);
     (void)strcpy(request.backup_file, "/a\"b\\c");
-    last = admin_backup_answer(&request, &taken);
+    last = admin_backup_response(&request, &taken);
     cr_assert_str_eq(last, "{\"index\":9,\"term\":2,\"revision\":7,\"bytes\":1234,"
                            "\"file\":\"/a\\\"b\\\\c\"}\n\n");
 }

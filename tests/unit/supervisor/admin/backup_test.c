@@ -45,11 +45,11 @@ static void stop(void)
     cr_assert_eq(fake_node_wait_exit(&node), MS_EXIT_OK, "%s", fake_node_log(&node));
 }
 
-static void expect_answer(const char *line, const char *expected)
+static void expect_response(const char *line, const char *expected)
 {
-    const char *answer = fake_node_admin(&node, line);
+    const char *response = fake_node_admin(&node, line);
 
-    cr_assert_str_eq(answer, expected, "%s: %s", line, answer);
+    cr_assert_str_eq(response, expected, "%s: %s", line, response);
 }
 
 /* "backup PATH OPTION" */
@@ -66,8 +66,8 @@ TestSuite(admin_backup, .init = set_up, .fini = clean_up, .timeout = 120);
 Test(admin_backup, a_snapshot_is_of_what_this_node_has)
 {
     start_ready(NULL);
-    expect_answer("snapshot", "index 1, term 3, revision 7, 29 bytes");
-    expect_answer("--json snapshot", "{\"index\":1,\"term\":3,\"revision\":7,\"bytes\":29}");
+    expect_response("snapshot", "index 1, term 3, revision 7, 29 bytes");
+    expect_response("--json snapshot", "{\"index\":1,\"term\":3,\"revision\":7,\"bytes\":29}");
     stop();
 }
 
@@ -81,7 +81,7 @@ Test(admin_backup, a_plain_client_has_the_node_write_the_file)
 
     start_ready(NULL);
     (void)snprintf(expected, sizeof(expected), "%s: index 42, term 3, revision 7, 29 bytes", path);
-    expect_answer(backup_line(""), expected);
+    expect_response(backup_line(""), expected);
     cr_assert(fake_node_log_has(&node, "take snapshot\" min_index=41"), "%s", fake_node_log(&node));
     cr_assert_eq(stat(path, &found), 0);
     cr_assert_eq(found.st_mode & 07777, 0600);
@@ -92,10 +92,10 @@ Test(admin_backup, a_plain_client_has_the_node_write_the_file)
     cr_assert_str_eq(content, FAKE_SNAPSHOT);
     (void)snprintf(expected, sizeof(expected),
                    "error: %s is there already: a backup replaces no file", path);
-    expect_answer(backup_line(""), expected);
-    expect_answer("backup /nonexistent/file",
+    expect_response(backup_line(""), expected);
+    expect_response("backup /nonexistent/file",
                   "error: open the directory of /nonexistent/file: No such file or directory");
-    expect_answer("backup file", "error: the path of the backup must be absolute: the node writes "
+    expect_response("backup file", "error: the path of the backup must be absolute: the node writes "
                                  "it, and not where you are");
     stop();
 }
@@ -105,18 +105,18 @@ Test(admin_backup, what_this_node_has_needs_no_leader)
     char expected[256];
 
     start_ready("FAKE_RAFTD=leaderless");
-    expect_answer(backup_line(""), "error: no leader can be asked what is committed; with --local "
+    expect_response(backup_line(""), "error: no leader can be asked what is committed; with --local "
                                    "the backup is of what this node has");
     cr_assert_neq(access(path, F_OK), 0);
     (void)snprintf(expected, sizeof(expected), "%s: index 1, term 3, revision 7, 29 bytes", path);
-    expect_answer(backup_line(" --local"), expected);
+    expect_response(backup_line(" --local"), expected);
     stop();
 }
 
 Test(admin_backup, a_raftd_that_says_nothing_is_not_waited_for)
 {
     start_ready("FAKE_RAFTD=silent");
-    expect_answer(backup_line(""), "error: no leader can be asked what is committed; with --local "
+    expect_response(backup_line(""), "error: no leader can be asked what is committed; with --local "
                                    "the backup is of what this node has");
     stop();
 }
@@ -124,7 +124,7 @@ Test(admin_backup, a_raftd_that_says_nothing_is_not_waited_for)
 Test(admin_backup, a_raftd_that_dies_is_told)
 {
     start_ready("FAKE_RAFTD=dies-of-reading");
-    expect_answer(backup_line(""), "error: raftd was lost; nothing was written, try again");
+    expect_response(backup_line(""), "error: raftd was lost; nothing was written, try again");
     fake_node_wait_restarts(&node, "raftd", 1);
     stop();
 }
@@ -132,9 +132,9 @@ Test(admin_backup, a_raftd_that_dies_is_told)
 Test(admin_backup, a_storaged_that_dies_is_told)
 {
     start_ready("FAKE_STORAGED=dies-of-snapshots");
-    expect_answer(backup_line(""), "error: storaged was lost; nothing was written, try again");
+    expect_response(backup_line(""), "error: storaged was lost; nothing was written, try again");
     fake_node_wait_restarts(&node, "storaged", 1);
-    expect_answer("snapshot", "error: storaged was lost; nothing was written, try again");
+    expect_response("snapshot", "error: storaged was lost; nothing was written, try again");
     cr_assert_neq(access(path, F_OK), 0);
     fake_node_wait_restarts(&node, "storaged", 2);
     stop();
@@ -143,8 +143,8 @@ Test(admin_backup, a_storaged_that_dies_is_told)
 Test(admin_backup, a_storaged_that_refuses_says_why)
 {
     start_ready("FAKE_STORAGED=full");
-    expect_answer("snapshot", "error: no room?for it");
-    expect_answer(backup_line(""), "error: no room?for it");
+    expect_response("snapshot", "error: no room?for it");
+    expect_response(backup_line(""), "error: no room?for it");
     stop();
 }
 

@@ -21,7 +21,7 @@ static struct {
     char path[96];
     int listener;
     pthread_t thread;
-    const char *answer;
+    const char *response;
     char line[4200];
 } far;
 
@@ -31,7 +31,7 @@ static void *serve(void *unused)
     ssize_t len = read(fd, far.line, sizeof(far.line) - 1);
 
     far.line[len > 0 ? len : 0] = '\0';
-    (void)!write(fd, far.answer, strlen(far.answer));
+    (void)!write(fd, far.response, strlen(far.response));
     (void)close(fd);
     return unused;
 }
@@ -71,9 +71,9 @@ static int run(char *const argv[])
 
 #define RUN(...) run((char *[]){(char[]){"metastorectl"}, __VA_ARGS__, NULL})
 
-static void answer_with(const char *answer)
+static void respond_with(const char *response)
 {
-    far.answer = answer;
+    far.response = response;
     cr_assert_eq(pthread_create(&far.thread, NULL, serve, NULL), 0);
 }
 
@@ -85,9 +85,9 @@ static void expect_line(const char *line)
 
 TestSuite(ctl, .init = set_up, .fini = clean_up, .timeout = 60);
 
-Test(ctl, prints_the_answer_up_to_the_empty_line)
+Test(ctl, prints_the_response_up_to_the_empty_line)
 {
-    answer_with("one\ntwo\n\nthree\n");
+    respond_with("one\ntwo\n\nthree\n");
     cr_assert_eq(RUN((char[]){"-S"}, far.path, (char[]){"status"}), 0);
     expect_line("status\n");
     (void)fflush(stdout);
@@ -96,7 +96,7 @@ Test(ctl, prints_the_answer_up_to_the_empty_line)
 
 Test(ctl, an_error_goes_to_standard_error_and_is_1)
 {
-    answer_with("error: no such thing\n\n");
+    respond_with("error: no such thing\n\n");
     cr_assert_eq(RUN((char[]){"--socket"}, far.path, (char[]){"restart"}, (char[]){"nobody"}), 1);
     expect_line("restart nobody\n");
     (void)fflush(stderr);
@@ -105,7 +105,7 @@ Test(ctl, an_error_goes_to_standard_error_and_is_1)
 
 Test(ctl, words_of_a_command_that_look_like_options_reach_the_node)
 {
-    answer_with("added as a learner\n\n");
+    respond_with("added as a learner\n\n");
     cr_assert_eq(RUN((char[]){"-S"}, far.path, (char[]){"member"}, (char[]){"add"},
                      (char[]){"--learner"}, (char[]){"4"}, (char[]){"http://h:1"}),
                  0);
@@ -115,14 +115,14 @@ Test(ctl, words_of_a_command_that_look_like_options_reach_the_node)
 Test(ctl, json_may_stand_on_either_side_and_the_environment_names_the_socket)
 {
     (void)setenv(SOCKET_VARIABLE, far.path, 1);
-    answer_with("[]\n\n");
+    respond_with("[]\n\n");
     cr_assert_eq(RUN((char[]){"workers"}, (char[]){"--json"}), 0);
     expect_line("--json workers\n");
 }
 
 Test(ctl, a_node_that_hangs_up_is_an_error)
 {
-    answer_with("half an ans");
+    respond_with("half an ans");
     cr_assert_eq(RUN((char[]){"-S"}, far.path, (char[]){"status"}), 1);
     expect_line("status\n");
 }
@@ -146,19 +146,19 @@ Test(ctl, snapshot_waits_and_backup_wants_a_descriptor)
 {
     char file[128];
 
-    answer_with("index 9, term 2, revision 7, 55 bytes\n\n");
+    respond_with("index 9, term 2, revision 7, 55 bytes\n\n");
     cr_assert_eq(RUN((char[]){"snapshot"}, (char[]){"-S"}, far.path), 0);
     expect_line("snapshot\n");
     (void)fflush(stdout);
     cr_assert_stdout_eq_str("index 9, term 2, revision 7, 55 bytes\n");
     (void)snprintf(file, sizeof(file), "%s/file", far.dir);
-    answer_with("{\"bytes\":55}\n\n");
+    respond_with("{\"bytes\":55}\n\n");
     cr_assert_eq(RUN((char[]){"-S"}, far.path, (char[]){"backup"}, file, (char[]){"--local"}), 1);
     expect_line("--json backup --descriptor --local\n");
-    answer_with("error: nothing has been applied yet\n\n");
+    respond_with("error: nothing has been applied yet\n\n");
     cr_assert_eq(RUN((char[]){"-S"}, far.path, (char[]){"backup"}, file), 1);
     expect_line("--json backup --descriptor\n");
-    answer_with("half an ans");
+    respond_with("half an ans");
     cr_assert_eq(RUN((char[]){"-S"}, far.path, (char[]){"backup"}, file), 1);
     expect_line("--json backup --descriptor\n");
     cr_assert_neq(access(file, F_OK), 0);

@@ -20,24 +20,24 @@ Test(liveness, silence_is_the_age_of_the_unanswered_ping)
     cr_assert_eq(liveness_sent(&l, at_ms(5000)), 1);
     cr_assert_not(liveness_wants_ping(&l), "one ping at a time");
     cr_assert_eq(liveness_silence_ms(&l, at_ms(7500)), 2500);
-    liveness_answered(&l, 1);
+    liveness_on_pong(&l, 1);
     cr_assert_eq(liveness_silence_ms(&l, at_ms(9000)), 0);
     cr_assert(liveness_wants_ping(&l));
 }
 
-Test(liveness, an_answer_to_another_ping_does_not_count)
+Test(liveness, pong_for_another_ping_is_ignored)
 {
     struct liveness l;
 
     liveness_reset(&l);
     (void)liveness_sent(&l, at_ms(1));
-    liveness_answered(&l, 1);
+    liveness_on_pong(&l, 1);
     (void)liveness_sent(&l, at_ms(10));
-    liveness_answered(&l, 1);
-    liveness_answered(&l, 3);
-    liveness_answered(&l, UINT64_MAX);
+    liveness_on_pong(&l, 1);
+    liveness_on_pong(&l, 3);
+    liveness_on_pong(&l, UINT64_MAX);
     cr_assert_eq(liveness_silence_ms(&l, at_ms(110)), 100);
-    liveness_answered(&l, 2);
+    liveness_on_pong(&l, 2);
     cr_assert_eq(liveness_silence_ms(&l, at_ms(110)), 0);
 }
 
@@ -63,7 +63,7 @@ Test(liveness, work_excuses_silence_but_not_for_ever)
     liveness_excuse(&l, at_ms(LIVENESS_WORK_MS));
     liveness_excuse(&l, at_ms(LIVENESS_WORK_MS + 10));
     cr_assert_eq(liveness_silence_ms(&l, at_ms(LIVENESS_WORK_MS + 10)), 10);
-    liveness_answered(&l, 1);
+    liveness_on_pong(&l, 1);
     (void)liveness_sent(&l, at_ms(LIVENESS_WORK_MS + 20));
     liveness_excuse(&l, at_ms(LIVENESS_WORK_MS + 30));
     cr_assert_eq(liveness_silence_ms(&l, at_ms(LIVENESS_WORK_MS + 30)), 0, "each ping anew");
