@@ -24,14 +24,14 @@ static const char *no_room_text(const struct store_node *node, const struct engi
 }
 
 /* Has the apids refuse puts, or take them again. */
-static void refuse_for_engine(struct store_node *node, const struct engine_stats *stats,
-                              bool refuses)
+static void set_engine_rejects(struct store_node *node, const struct engine_stats *stats,
+                              bool rejects)
 {
-    if (refuses == node->api.memory_full) {
+    if (rejects == node->api.memory_full) {
         return;
     }
-    node->api.memory_full = refuses;
-    if (refuses) {
+    node->api.memory_full = rejects;
+    if (rejects) {
         ms_log(MS_LOG_ERROR, no_room_text(node, stats), MS_F_U64("used_bytes", stats->used_bytes),
                MS_F_U64("limit_bytes", stats->limit_bytes));
     } else {
@@ -41,17 +41,17 @@ static void refuse_for_engine(struct store_node *node, const struct engine_stats
 }
 
 /* The log thread tells raftd; this tells the operator. */
-static void show_log_refuses(struct store_node *node, bool refuses)
+static void set_log_rejects(struct store_node *node, bool rejects)
 {
     if (node->options.metrics != NULL) {
-        ms_metrics_set(node->options.metrics, MS_METRIC_WAL_FULL, refuses ? 1 : 0);
+        ms_metrics_set(node->options.metrics, MS_METRIC_WAL_FULL, rejects ? 1 : 0);
     }
-    if (refuses && !node->room.log_refuses) {
+    if (rejects && !node->room.log_rejects) {
         ms_log_err(MS_LOG_ERROR, "no room for the log: writes are refused", &node->room.log_why);
-    } else if (!refuses && node->room.log_refuses) {
+    } else if (!rejects && node->room.log_rejects) {
         ms_log_plain(MS_LOG_INFO, "there is room for the log again");
     }
-    node->room.log_refuses = refuses;
+    node->room.log_rejects = rejects;
 }
 
 /* Whether writers wait for a disk that is full, or gets full before the next call. */
@@ -62,13 +62,13 @@ static bool awaits_room(struct store_node *node, bool is_full, struct ms_instant
 
     if (!is_full) {
         room->had_room_at = now;
-        return replaced - room->replaced_at_refusal >= REPLACED_BYTES_MIN;
+        return replaced - room->replaced_at_rejection >= REPLACED_BYTES_MIN;
     }
     if (room->pace.awaits_room && ms_clock_elapsed_ms(room->had_room_at, now) <
                                       node->options.config->request_timeout_ms / 2) {
         return true;
     }
-    room->replaced_at_refusal = replaced;
+    room->replaced_at_rejection = replaced;
     return false;
 }
 
@@ -92,8 +92,8 @@ void node_room_run(struct store_node *node, struct ms_instant now)
         room->pace = pace;
         log_thread_set_pace(node->log, pace);
     }
-    refuse_for_engine(node, &stats, room->engine_full && !(on_disk && pace.awaits_room));
-    show_log_refuses(node, room->log_full && !pace.awaits_room);
+    set_engine_rejects(node, &stats, room->engine_full && !(on_disk && pace.awaits_room));
+    set_log_rejects(node, room->log_full && !pace.awaits_room);
 }
 
 uint64_t store_node_tick_ms(const struct store_node *node)

@@ -52,9 +52,9 @@ static bool is_foreign(struct http_exchange exchange)
 bool http_handle_cors(struct http_exchange exchange, const struct request_input *input)
 {
     if (is_foreign(exchange)) {
-        const struct response refusal = response_error(API_ERROR_ORIGIN);
+        const struct response rejection = response_error(API_ERROR_ORIGIN);
 
-        http_respond(exchange, &refusal);
+        http_respond(exchange, &rejection);
         return true;
     }
     if (h2o_memis(input->method.data, input->method.len_bytes, H2O_STRLIT("OPTIONS")) &&

@@ -267,7 +267,7 @@ struct http2_connection *http2_next(const struct http_server *server,
     return NULL;
 }
 
-void http2_refuse_unfinished(struct http2_connection *connection)
+void http2_reject_unfinished(struct http2_connection *connection)
 {
     for (struct ms_queue_node *node = ms_queue_first(&connection->streams); node != NULL;
          node = ms_queue_next(&connection->streams, node)) {

@@ -110,7 +110,7 @@ void http2_notice(struct http2_connection *connection);
 void http2_drain(struct http2_connection *connection);
 
 /* Behind http2_drain: nor any that have yet to come to their end. They were not served. */
-void http2_refuse_unfinished(struct http2_connection *connection);
+void http2_reject_unfinished(struct http2_connection *connection);
 
 /* ---- http2_stream.c -------------------------------------------------------------------------- */
 
@@ -124,7 +124,7 @@ void http2_go_on(struct http2_connection *connection);
 void http2_stream_look(struct http2_stream *stream, struct ms_instant now);
 
 /* Answers for want of room a request that is still coming. */
-void http2_stream_refuse(struct http2_stream *stream);
+void http2_stream_reject(struct http2_stream *stream);
 
 void http2_keep(struct http2_stream *stream, size_t kept_bytes);
 void http2_reset(struct http2_stream *stream, uint32_t code);

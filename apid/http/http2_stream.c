@@ -551,7 +551,7 @@ void http2_stream_look(struct http2_stream *stream, struct ms_instant now)
     }
 }
 
-void http2_stream_refuse(struct http2_stream *stream)
+void http2_stream_reject(struct http2_stream *stream)
 {
     struct response response = response_error(API_ERROR_BUSY);
 

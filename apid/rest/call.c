@@ -51,7 +51,7 @@ void call_respond(const struct call *call, const struct response *found)
     http_respond(call->exchange, &response);
 }
 
-void call_refuse(const struct call *call, enum api_error error)
+void call_reject(const struct call *call, enum api_error error)
 {
     const struct response response = response_error(error);
 
@@ -92,9 +92,9 @@ static enum api_error error_of(enum store_status status)
     return API_ERROR_INTERNAL;
 }
 
-void call_refuse_status(const struct call *call, enum store_status status)
+void call_reject_status(const struct call *call, enum store_status status)
 {
-    call_refuse(call, error_of(status));
+    call_reject(call, error_of(status));
 }
 
 void *call_keep(const struct call *call, size_t size_bytes, void (*on_gone)(void *memory))

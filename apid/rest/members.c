@@ -40,7 +40,7 @@ static void on_changed(void *ctx, const struct store_result *result)
     struct response response = {.status = 204, .type = RESPONSE_EMPTY};
 
     if (result->status != STORE_OK) {
-        call_refuse_status(call, result->status);
+        call_reject_status(call, result->status);
         return;
     }
     if (result->code != MS_MEMBER_OK) {
@@ -55,9 +55,9 @@ static void on_key_read(void *ctx, const struct store_result *result)
     struct change_call *change = ctx;
 
     if (result->op == NULL) {
-        call_refuse_status(&change->call, result->status);
+        call_reject_status(&change->call, result->status);
     } else if (result->op->keys > 0) {
-        call_refuse(&change->call, API_ERROR_MEMBER_IS_KEY);
+        call_reject(&change->call, API_ERROR_MEMBER_IS_KEY);
     } else {
         store_change_member(change->call.rest->store, &change->change);
     }

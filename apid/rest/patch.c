@@ -24,7 +24,7 @@ struct reader {
     enum api_error error;
 };
 
-static bool refuse(struct reader *reader, enum api_error error)
+static bool reject(struct reader *reader, enum api_error error)
 {
     reader->error = error;
     return false;
@@ -181,13 +181,13 @@ static bool check_key(const struct api_request *request, const struct ms_key_ran
     const uint8_t *name = key->key + request->key_bytes;
 
     if (key->key_bytes > MS_KEY_BYTES_MAX) {
-        return refuse(reader, API_ERROR_KEY_TOO_LONG);
+        return reject(reader, API_ERROR_KEY_TOO_LONG);
     }
     if (key->key_bytes == request->key_bytes || !request_names_key(key->key, key->key_bytes)) {
-        return refuse(reader, API_ERROR_PATCH_NAME);
+        return reject(reader, API_ERROR_PATCH_NAME);
     }
     /* /config and host: who would mean /confighost? */
-    return name[-1] == '/' || name[0] == '/' || refuse(reader, API_ERROR_PATCH_SLASH);
+    return name[-1] == '/' || name[0] == '/' || reject(reader, API_ERROR_PATCH_SLASH);
 }
 
 /* One name and its value. */

@@ -23,10 +23,10 @@ struct call {
 
 /* Answers the request, and counts it. */
 void call_respond(const struct call *call, const struct response *response);
-void call_refuse(const struct call *call, enum api_error error);
+void call_reject(const struct call *call, enum api_error error);
 
 /* The same when the store has no answer. */
-void call_refuse_status(const struct call *call, enum store_status status);
+void call_reject_status(const struct call *call, enum store_status status);
 
 /*
  * Memory for a request that waits, as long as it is not answered; it begins with *call, the rest is

@@ -13,16 +13,16 @@ struct read_call {
 };
 
 /* There is nothing to show: why not? */
-static void refuse_read(const struct call *call, const struct store_result *result)
+static void reject_read(const struct call *call, const struct store_result *result)
 {
     if (result->status != STORE_OK) {
-        call_refuse_status(call, result->status);
+        call_reject_status(call, result->status);
     } else if (result->code == MS_RESULT_COMPACTED) {
-        call_refuse(call, API_ERROR_COMPACTED);
+        call_reject(call, API_ERROR_COMPACTED);
     } else if (result->code == MS_RESULT_FUTURE_REVISION) {
-        call_refuse(call, API_ERROR_FUTURE_REVISION);
+        call_reject(call, API_ERROR_FUTURE_REVISION);
     } else {
-        call_refuse(call, API_ERROR_INTERNAL);
+        call_reject(call, API_ERROR_INTERNAL);
     }
 }
 
@@ -34,7 +34,7 @@ static void on_key_read(void *ctx, const struct store_result *result)
     struct ms_kv kv;
 
     if (result->op == NULL) {
-        refuse_read(&read->call, result);
+        reject_read(&read->call, result);
         return;
     }
     kvs = result->op->kvs;
@@ -65,9 +65,9 @@ static void on_list_read(void *ctx, const struct store_result *result)
 
     read->list = (struct list){.text = NULL};
     if (result->op == NULL) {
-        refuse_read(&read->call, result);
+        reject_read(&read->call, result);
     } else if (list_finish(&list) != MS_OK) {
-        call_refuse(&read->call, API_ERROR_INTERNAL);
+        call_reject(&read->call, API_ERROR_INTERNAL);
     } else {
         const struct response response = found_list(&list);
 

@@ -17,7 +17,7 @@ void rest_on_request(void *ctx, struct http_exchange exchange, const struct requ
     enum api_error error;
 
     if (request_translate(input, rest->body_max, scratch, &call.request, &error) != MS_OK) {
-        call_refuse(&call, error);
+        call_reject(&call, error);
         return;
     }
     switch (call.request.kind) {

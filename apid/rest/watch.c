@@ -114,7 +114,7 @@ static void on_end(void *ctx, enum watch_end why)
         finish(follower);
     } else {
         watch_stream_fini(&follower->stream);
-        call_refuse(&follower->call, API_ERROR_BUSY);
+        call_reject(&follower->call, API_ERROR_BUSY);
     }
 }
 
@@ -125,7 +125,7 @@ static size_t unsent(const void *ctx)
 
 /* ---- beginning and end ----------------------------------------------------------------------- */
 
-static void refuse_compacted(struct follower *follower, uint64_t compact_revision)
+static void reject_compacted(struct follower *follower, uint64_t compact_revision)
 {
     char text[128];
     const int len_bytes = snprintf(
@@ -157,7 +157,7 @@ static void begin(void *ctx)
     char text[96];
 
     if (from < watch_oldest_revision(hub)) {
-        refuse_compacted(follower, watch_oldest_revision(hub));
+        reject_compacted(follower, watch_oldest_revision(hub));
         return;
     }
     if (request->is_prefix) {
@@ -223,7 +223,7 @@ void watch_start(const struct call *call)
     struct follower *follower;
 
     if (!take_event_id(call, &known.request.from)) {
-        call_refuse(call, API_ERROR_BAD_EVENT_ID);
+        call_reject(call, API_ERROR_BAD_EVENT_ID);
         return;
     }
     if (http_is_head(exchange)) {

@@ -64,37 +64,37 @@ static void on_written(void *ctx, const struct store_result *result)
     const struct call *call = ctx;
 
     if (result->status != STORE_OK) {
-        call_refuse_status(call, result->status);
+        call_reject_status(call, result->status);
         return;
     }
     switch (result->code) {
     case MS_RESULT_OK:
         if (result->op != NULL && (result->op->flags & MS_OP_RESULT_SUCCEEDED) == 0) {
-            call_refuse(call, API_ERROR_CONDITION_FAILED);
+            call_reject(call, API_ERROR_CONDITION_FAILED);
         } else {
             respond_success(call, result);
         }
         break;
     case MS_RESULT_NOT_FOUND:
-        call_refuse(call, API_ERROR_NO_KEY);
+        call_reject(call, API_ERROR_NO_KEY);
         break;
     case MS_RESULT_CONDITION_FAILED:
-        call_refuse(call, API_ERROR_CONDITION_FAILED);
+        call_reject(call, API_ERROR_CONDITION_FAILED);
         break;
     case MS_RESULT_LEASE_NOT_FOUND:
-        call_refuse(call, API_ERROR_NO_LEASE);
+        call_reject(call, API_ERROR_NO_LEASE);
         break;
     case MS_RESULT_TOO_MANY_LEASES:
-        call_refuse(call, API_ERROR_LEASES_FULL);
+        call_reject(call, API_ERROR_LEASES_FULL);
         break;
     case MS_RESULT_NO_SPACE:
-        call_refuse(call, API_ERROR_ALARM_NO_SPACE);
+        call_reject(call, API_ERROR_ALARM_NO_SPACE);
         break;
     case MS_RESULT_CORRUPT:
-        call_refuse(call, API_ERROR_ALARM_CORRUPT);
+        call_reject(call, API_ERROR_ALARM_CORRUPT);
         break;
     default: /* the command was not understood, or acknowledged before it was answered: our fault */
-        call_refuse(call, API_ERROR_INTERNAL);
+        call_reject(call, API_ERROR_INTERNAL);
         break;
     }
 }
@@ -163,7 +163,7 @@ static bool prepare_patch(struct txn_call *txn)
         ms_op_check(&txn->txn) == MS_RESULT_OK) {
         return true;
     }
-    call_refuse(&write->call, error);
+    call_reject(&write->call, error);
     return false;
 }
 

@@ -203,7 +203,7 @@ void barrier_on_ready(struct barrier *barrier, uint64_t request, raft_index inde
     while ((node = ms_queue_first(&released)) != NULL) {
         ms_queue_remove(node);
         if (reason != 0) {
-            barrier->port.refuse(barrier->port.ctx, op_of(node), reason);
+            barrier->port.reject(barrier->port.ctx, op_of(node), reason);
         } else if (barrier->store_open) {
             op_of(node)->index = index;
             ms_queue_append(&barrier->for_applied, node);

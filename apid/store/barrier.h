@@ -47,7 +47,7 @@ struct barrier_port {
      * ms_refusal). The op is out of all queues.
      */
     void (*serve)(void *ctx, struct barrier_read *op);
-    void (*refuse)(void *ctx, struct barrier_read *op, uint32_t reason);
+    void (*reject)(void *ctx, struct barrier_read *op, uint32_t reason);
 };
 
 struct barrier {

@@ -52,16 +52,16 @@ void store_cancel(struct store_call *call)
     call_unlink(call);
 }
 
-enum store_status status_of_refusal(uint32_t reason)
+enum store_status status_of_reject_reason(uint32_t reason)
 {
     switch (reason) {
-    case MS_REFUSED_NO_LEADER:
+    case MS_REJECTED_NO_LEADER:
         return STORE_NO_LEADER;
-    case MS_REFUSED_NO_SPACE:
+    case MS_REJECTED_NO_SPACE:
         return STORE_LOG_FULL;
-    case MS_REFUSED_TOO_LARGE:
+    case MS_REJECTED_TOO_LARGE:
         return STORE_TOO_LARGE;
-    case MS_REFUSED_REMOVED:
+    case MS_REJECTED_REMOVED:
         return STORE_REMOVED;
     default:
         return STORE_BUSY;

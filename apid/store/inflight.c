@@ -150,7 +150,7 @@ bool inflight_oldest_sent(const struct inflight *table, struct ms_instant *out)
     return oldest != NULL;
 }
 
-bool inflight_refused(struct inflight_op *op)
+bool inflight_rejected(struct inflight_op *op)
 {
     if (op->copies > 0) { /* else the refusal is of none of ours */
         op->copies--;

@@ -80,6 +80,6 @@ bool inflight_oldest_sent(const struct inflight *table, struct ms_instant *out);
  * One copy of op certainly did not enter the log. True: no other copy is under way, so op will
  * never be applied, and the caller decides what follows. False: another copy may still be applied.
  */
-bool inflight_refused(struct inflight_op *op);
+bool inflight_rejected(struct inflight_op *op);
 
 #endif

@@ -47,7 +47,7 @@ static void on_remote_store_opened(struct store *store, const struct ms_store_op
 static bool handle(struct store *store, const struct ms_ipc_message *message)
 {
     union {
-        struct ms_propose_refused refused;
+        struct ms_propose_rejected rejected;
         struct ms_read_ready ready;
         struct ms_store_opened opened;
         struct ms_apply_result result;
@@ -66,8 +66,8 @@ static bool handle(struct store *store, const struct ms_ipc_message *message)
 
     memcpy(&body, message->body, sizeof(body));
     switch (message->type) {
-    case MS_IPC_PROPOSE_REFUSED:
-        proposals_on_refused(store, &body.refused);
+    case MS_IPC_PROPOSE_REJECTED:
+        proposals_on_rejected(store, &body.rejected);
         return true;
     case MS_IPC_PROPOSALS_LOST:
         proposals_send_again(store);

@@ -108,7 +108,7 @@ void call_fail(struct store_call *call, enum store_status status);
 void call_expire_due(struct store *store, struct ms_instant now);
 
 /* What a refusal by raftd (enum ms_refusal) means. */
-enum store_status status_of_refusal(uint32_t reason);
+enum store_status status_of_reject_reason(uint32_t reason);
 
 /* ---- neighbour.c ----------------------------------------------------------------------------- */
 
@@ -157,7 +157,7 @@ void proposals_send(struct store *store);
  */
 bool proposals_on_applied(struct store *store, const struct ms_apply_result *result,
                           const uint8_t *body);
-void proposals_on_refused(struct store *store, const struct ms_propose_refused *refused);
+void proposals_on_rejected(struct store *store, const struct ms_propose_rejected *rejected);
 
 /* What was sent may be lost: everything unanswered is proposed again. */
 void proposals_send_again(struct store *store);

@@ -210,17 +210,17 @@ bool proposals_on_applied(struct store *store, const struct ms_apply_result *app
     return true;
 }
 
-void proposals_on_refused(struct store *store, const struct ms_propose_refused *refused)
+void proposals_on_rejected(struct store *store, const struct ms_propose_rejected *rejected)
 {
-    struct store_proposal *proposal = find(store, &refused->id);
+    struct store_proposal *proposal = find(store, &rejected->id);
 
     if (proposal == NULL) {
         return;
     }
     /* While another copy may be in the log, only its answer, or the deadline, ends the wait. */
-    if (inflight_refused(&proposal->turn) && refused->reason != MS_REFUSED_FOR_NOW) {
-        call_fail(&proposal->call, status_of_refusal(refused->reason));
-    } else if (refused->reason == MS_REFUSED_REMOVED) {
+    if (inflight_rejected(&proposal->turn) && rejected->reason != MS_REJECTED_RETRY_LATER) {
+        call_fail(&proposal->call, status_of_reject_reason(rejected->reason));
+    } else if (rejected->reason == MS_REJECTED_REMOVED) {
         call_fail(&proposal->call, STORE_REMOVED_MEANWHILE); /* that answer will not come here */
     }
 }

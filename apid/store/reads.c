@@ -278,11 +278,11 @@ static void port_serve(void *ctx, struct barrier_read *gate)
     }
 }
 
-static void port_refuse(void *ctx, struct barrier_read *gate, uint32_t reason)
+static void port_reject(void *ctx, struct barrier_read *gate, uint32_t reason)
 {
     (void)ctx;
     call_fail(&reading_of(gate)->call,
-              reason == MS_REFUSED_NO_SPACE ? STORE_LAGS_FULL : status_of_refusal(reason));
+              reason == MS_REJECTED_NO_SPACE ? STORE_LAGS_FULL : status_of_reject_reason(reason));
 }
 
 void reads_init(struct store *store)
@@ -297,7 +297,7 @@ void reads_init(struct store *store)
         .wait_applied = port_wait_applied,
         .has_time = port_has_time,
         .serve = port_serve,
-        .refuse = port_refuse,
+        .reject = port_reject,
     };
 
     barrier_init(&store->barrier, &port, store->options.read_mode);

@@ -6,7 +6,7 @@
 
 void v3_auth_authenticate(struct rpc *rpc)
 {
-    rpc_refuse(rpc, V3_ERROR_NO_AUTH);
+    rpc_reject(rpc, V3_ERROR_NO_AUTH);
 }
 
 void v3_auth_disable(struct rpc *rpc)

@@ -88,7 +88,7 @@ static void respond_with_members(struct rpc *rpc)
     if (show_members(rpc, &response.members.items, &response.members.count)) {
         rpc_respond(rpc, &response);
     } else {
-        rpc_refuse(rpc, V3_ERROR_BUSY);
+        rpc_reject(rpc, V3_ERROR_BUSY);
     }
 }
 
@@ -148,7 +148,7 @@ static void on_changed(struct rpc *rpc, const struct store_result *result)
     const enum v3_error error = error_of(rpc, result->code);
 
     if (error != V3_ERROR_NONE) {
-        rpc_refuse(rpc, error);
+        rpc_reject(rpc, error);
     } else {
         respond_with_members(rpc);
     }
@@ -160,11 +160,11 @@ static void on_added(struct rpc *rpc, const struct store_result *result)
     struct v3_member_add_response response = {.header = rpc_header(rpc, 0)};
 
     if (error != V3_ERROR_NONE) {
-        rpc_refuse(rpc, error);
+        rpc_reject(rpc, error);
         return;
     }
     if (!show_members(rpc, &response.members.items, &response.members.count)) {
-        rpc_refuse(rpc, V3_ERROR_BUSY);
+        rpc_reject(rpc, V3_ERROR_BUSY);
         return;
     }
     for (size_t i = 0; i < response.members.count; i++) {
@@ -200,11 +200,11 @@ static void add(struct rpc *rpc, const struct store_result *result)
 
     (void)result;
     if (!sole_url(request->peer_urls.items, request->peer_urls.count, &url)) {
-        rpc_refuse(rpc, V3_ERROR_BAD_MEMBER_URLS);
+        rpc_reject(rpc, V3_ERROR_BAD_MEMBER_URLS);
         return;
     }
     if (!show_members(rpc, &members, &count)) {
-        rpc_refuse(rpc, V3_ERROR_BUSY);
+        rpc_reject(rpc, V3_ERROR_BUSY);
         return;
     }
     for (size_t i = 0; i < count; i++) {
@@ -212,7 +212,7 @@ static void add(struct rpc *rpc, const struct store_result *result)
         has_learner = has_learner || members[i].is_learner;
     }
     if (request->is_learner && has_learner) {
-        rpc_refuse(rpc, V3_ERROR_TOO_MANY_LEARNERS); /* as etcd by default; others may add more */
+        rpc_reject(rpc, V3_ERROR_TOO_MANY_LEARNERS); /* as etcd by default; others may add more */
         return;
     }
     rpc_change_member(rpc, request->is_learner ? MS_MEMBER_ADD_LEARNER : MS_MEMBER_ADD_VOTER,
@@ -237,7 +237,7 @@ void v3_cluster_update(struct rpc *rpc)
     struct v3_span url;
 
     if (!sole_url(request->peer_urls.items, request->peer_urls.count, &url)) {
-        rpc_refuse(rpc, V3_ERROR_BAD_MEMBER_URLS);
+        rpc_reject(rpc, V3_ERROR_BAD_MEMBER_URLS);
         return;
     }
     rpc_change_member(rpc, MS_MEMBER_UPDATE_URL, request->id, url, on_changed);

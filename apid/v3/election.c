@@ -16,7 +16,7 @@ static void as_leader(struct rpc *rpc, const struct v3_leader_key *leader, const
     struct ms_op *deed = http_alloc(rpc->reply.exchange, sizeof(*deed));
 
     if (leader == NULL) {
-        rpc_refuse(rpc, V3_ERROR_NO_LEADER_KEY);
+        rpc_reject(rpc, V3_ERROR_NO_LEADER_KEY);
         return;
     }
     *deed = *op;
@@ -37,7 +37,7 @@ static void on_proclaimed(struct rpc *rpc, const struct store_result *result)
     if ((result->op->flags & MS_OP_RESULT_SUCCEEDED) != 0) {
         rpc_respond(rpc, &response);
     } else {
-        rpc_refuse(rpc, V3_ERROR_NOT_ELECTED);
+        rpc_reject(rpc, V3_ERROR_NOT_ELECTED);
     }
 }
 
@@ -73,7 +73,7 @@ static void on_leader(struct rpc *rpc, const struct store_result *result)
     struct ms_kv first;
 
     if (!ms_kv_list_next(&found, &first)) {
-        rpc_refuse(rpc, V3_ERROR_NOBODY_ELECTED);
+        rpc_reject(rpc, V3_ERROR_NOBODY_ELECTED);
         return;
     }
     v3_show_kv(&first, &shown);

@@ -19,7 +19,7 @@ void v3_health_check(struct rpc *rpc)
     const struct v3_health_check_response response = {.status = status_of(rpc)};
 
     if (response.status == V3_HEALTH_SERVICE_UNKNOWN) {
-        rpc_refuse(rpc, V3_ERROR_NO_SERVICE);
+        rpc_reject(rpc, V3_ERROR_NO_SERVICE);
     } else {
         rpc_respond(rpc, &response);
     }
@@ -42,7 +42,7 @@ void v3_health_watch(struct rpc *rpc)
 {
     rpc->state = v3_arena_take(&rpc->arena, sizeof(int32_t)); /* 0: unknown */
     if (rpc->state == NULL) {
-        rpc_refuse(rpc, V3_ERROR_BUSY);
+        rpc_reject(rpc, V3_ERROR_BUSY);
         return;
     }
     rpc->on_leader = tell;

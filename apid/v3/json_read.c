@@ -21,7 +21,7 @@ struct reader {
 };
 
 /* What is wrong begins at that place. At the end, the rest may only not have come yet. */
-static int refuse(const struct reader *reader, const uint8_t *at, const char *why)
+static int reject(const struct reader *reader, const uint8_t *at, const char *why)
 {
     if (at == reader->end) {
         return ms_err_set(reader->err, MS_EAGAIN, 0, "the JSON ends too early");
@@ -30,7 +30,7 @@ static int refuse(const struct reader *reader, const uint8_t *at, const char *wh
                       (size_t)(at - reader->start) + 1, why);
 }
 
-static int refuse_size(const struct reader *reader)
+static int reject_size(const struct reader *reader)
 {
     return ms_err_set(reader->err, MS_EFULL, 0, "JSON: too much, or nested too deep");
 }
@@ -70,11 +70,11 @@ static struct v3_span take_word(struct reader *reader)
 }
 
 /* Of a word at the end, the rest may be missing. */
-static int refuse_word(const struct reader *reader, struct v3_span word, const char *why)
+static int reject_token(const struct reader *reader, struct v3_span word, const char *why)
 {
     const uint8_t *end = word.data + word.len_bytes;
 
-    return refuse(reader, end == reader->end ? end : word.data, why);
+    return reject(reader, end == reader->end ? end : word.data, why);
 }
 
 static bool is_word(struct v3_span span, const char *word)
@@ -157,11 +157,11 @@ static int scan_string(struct reader *reader, struct v3_span *out, bool *has_esc
 
     *has_escapes = false;
     if (!take(reader, '"')) {
-        return refuse(reader, reader->at, "a string is expected");
+        return reject(reader, reader->at, "a string is expected");
     }
     for (at = reader->at; at < reader->end && *at != '"'; at++) {
         if (*at < ' ') {
-            return refuse(reader, at, "a control character in a string");
+            return reject(reader, at, "a control character in a string");
         }
         if (*at == '\\') {
             *has_escapes = true;
@@ -172,11 +172,11 @@ static int scan_string(struct reader *reader, struct v3_span *out, bool *has_esc
         all |= *at;
     }
     if (at == reader->end) {
-        return refuse(reader, at, "");
+        return reject(reader, at, "");
     }
     *out = (struct v3_span){.data = reader->at, .len_bytes = (size_t)(at - reader->at)};
     if (all >= 0x80 && !ms_utf8_is_valid(out->data, out->len_bytes)) {
-        return refuse(reader, out->data, "the string is not valid UTF-8");
+        return reject(reader, out->data, "the string is not valid UTF-8");
     }
     reader->at = at + 1;
     return MS_OK;
@@ -195,10 +195,10 @@ static int read_string(struct reader *reader, struct v3_span *out, uint8_t **own
     if (has_escapes) {
         text = v3_arena_take(reader->arena, out->len_bytes);
         if (text == NULL) {
-            return refuse_size(reader);
+            return reject_size(reader);
         }
         if (!unescape(*out, text, &out->len_bytes)) {
-            return refuse(reader, out->data, "the string has an escape that does not exist");
+            return reject(reader, out->data, "the string has an escape that does not exist");
         }
         out->data = text;
     }
@@ -221,10 +221,10 @@ static int read_bytes(struct reader *reader, struct v3_span *out)
         bytes = v3_arena_take(reader->arena, MS_BASE64_DECODED_BYTES(text.len_bytes));
     }
     if (bytes == NULL) {
-        return refuse_size(reader);
+        return reject_size(reader);
     }
     if (!ms_base64_decode((const char *)text.data, text.len_bytes, bytes, &out->len_bytes)) {
-        return refuse(reader, reader->at - 1, "the string before is not base64");
+        return reject(reader, reader->at - 1, "the string before is not base64");
     }
     out->data = bytes;
     return MS_OK;
@@ -270,7 +270,7 @@ static int read_number(struct reader *reader, const struct v3_field *field, void
     if (!is_good) {
         const char *why = "the value does not fit the field";
 
-        return is_string ? refuse(reader, reader->at - 1, why) : refuse_word(reader, text, why);
+        return is_string ? reject(reader, reader->at - 1, why) : reject_token(reader, text, why);
     }
     v3_number_set(field, value, number);
     return MS_OK;
@@ -283,7 +283,7 @@ static int read_value(struct reader *reader, const struct v3_field *field, void 
 {
     value = v3_value_add(reader->arena, field, value);
     if (value == NULL) {
-        return refuse_size(reader);
+        return reject_size(reader);
     }
     switch ((enum v3_kind)field->kind) {
     case V3_SUB:
@@ -306,7 +306,7 @@ static int read_value(struct reader *reader, const struct v3_field *field, void 
 static int read_list(struct reader *reader, const struct v3_field *field, void *list)
 {
     if (!take(reader, '[')) {
-        return refuse(reader, reader->at, "an array is expected");
+        return reject(reader, reader->at, "an array is expected");
     }
     if (take(reader, ']')) {
         return MS_OK;
@@ -318,7 +318,7 @@ static int read_list(struct reader *reader, const struct v3_field *field, void *
             return rc;
         }
     } while (take(reader, ','));
-    return take(reader, ']') ? MS_OK : refuse(reader, reader->at, "a comma or ] is expected");
+    return take(reader, ']') ? MS_OK : reject(reader, reader->at, "a comma or ] is expected");
 }
 
 /* seen has a bit for each field, and one for all cases. */
@@ -335,7 +335,7 @@ static int read_member(struct reader *reader, const struct v3_type *type, void *
         return rc;
     }
     if (!take(reader, ':')) {
-        return refuse(reader, reader->at, "a colon is expected");
+        return reject(reader, reader->at, "a colon is expected");
     }
     if (type != NULL) {
         field = v3_field_by_name(type, name);
@@ -345,7 +345,7 @@ static int read_member(struct reader *reader, const struct v3_type *type, void *
     }
     bits = 1U << (field - type->fields) | (field->is_case ? 1U << 31 : 0);
     if ((*seen & bits) != 0) {
-        return refuse(reader, reader->at,
+        return reject(reader, reader->at,
                       "this field, or another one instead of it, is there already");
     }
     *seen |= bits;
@@ -359,10 +359,10 @@ static int read_object(struct reader *reader, const struct v3_type *type, void *
     uint32_t seen = 0;
 
     if (!take(reader, '{')) {
-        return refuse(reader, reader->at, "an object is expected");
+        return reject(reader, reader->at, "an object is expected");
     }
     if (++reader->depth > V3_DEPTH_MAX) {
-        return refuse_size(reader);
+        return reject_size(reader);
     }
     if (take(reader, '}')) {
         reader->depth--;
@@ -376,7 +376,7 @@ static int read_object(struct reader *reader, const struct v3_type *type, void *
         }
     } while (take(reader, ','));
     reader->depth--;
-    return take(reader, '}') ? MS_OK : refuse(reader, reader->at, "a comma or } is expected");
+    return take(reader, '}') ? MS_OK : reject(reader, reader->at, "a comma or } is expected");
 }
 
 static int skip_value(struct reader *reader)
@@ -394,7 +394,7 @@ static int skip_value(struct reader *reader)
     }
     if (first == '[') {
         if (++reader->depth > V3_DEPTH_MAX) {
-            return refuse_size(reader);
+            return reject_size(reader);
         }
         rc = read_list(reader, NULL, NULL);
         reader->depth--;
@@ -404,7 +404,7 @@ static int skip_value(struct reader *reader)
     return is_word(text, "null") || is_word(text, "true") || is_word(text, "false") ||
                    v3_json_is_number(text)
                ? MS_OK
-               : refuse_word(reader, text, "a value is expected");
+               : reject_token(reader, text, "a value is expected");
 }
 
 int v3_json_decode(const struct v3_type *type, struct v3_span *text, struct v3_arena *arena,

@@ -64,7 +64,7 @@ static void go_on(struct keeper *keeper)
             .ttl = (int64_t)renewal->ttl_s};
 
         if (renewal->error != V3_ERROR_NONE) {
-            rpc_refuse(rpc, renewal->error);
+            rpc_reject(rpc, renewal->error);
             return;
         }
         rpc_send(rpc, &response);
@@ -128,12 +128,12 @@ void v3_lease_keep_alive(struct rpc *rpc)
     struct renewal *renewal;
 
     if (rpc->v3->is_draining && oldest(keeper) != NULL) {
-        rpc_refuse(rpc, V3_ERROR_STOPPED); /* a busy stream would never come to rest */
+        rpc_reject(rpc, V3_ERROR_STOPPED); /* a busy stream would never come to rest */
         return;
     }
     renewal = calloc(1, sizeof(*renewal));
     if (renewal == NULL) {
-        rpc_refuse(rpc, V3_ERROR_BUSY);
+        rpc_reject(rpc, V3_ERROR_BUSY);
         return;
     }
     renewal->keeper = keeper;

@@ -10,7 +10,7 @@
         struct v3_##kind##_response response;                              \
                                                                          \
         if (!v3_##kind##_build_response((result)->op, &(rpc)->arena, &response)) { \
-            rpc_refuse((rpc), V3_ERROR_RESPONSE_TOO_LARGE);                \
+            rpc_reject((rpc), V3_ERROR_RESPONSE_TOO_LARGE);                \
             return;                                                      \
         }                                                                \
         response.header = rpc_header((rpc), (result)->op->revision);       \
@@ -20,7 +20,7 @@
 static void operate(struct rpc *rpc, enum v3_error error, bool serializable, rpc_next *next)
 {
     if (error != V3_ERROR_NONE) {
-        rpc_refuse(rpc, error);
+        rpc_reject(rpc, error);
     } else {
         rpc_operate(rpc, serializable, next);
     }

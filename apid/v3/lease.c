@@ -17,7 +17,7 @@ static void on_granted(struct rpc *rpc, const struct store_result *result)
     struct v3_lease_grant_response response;
 
     if (ms_lease_result_decode(result->body, result->body_bytes, &lease) != MS_OK) {
-        rpc_refuse(rpc, V3_ERROR_FAILED);
+        rpc_reject(rpc, V3_ERROR_FAILED);
         return;
     }
     response = (struct v3_lease_grant_response){.header = rpc_header(rpc, result->revision),
@@ -98,7 +98,7 @@ static void on_time(struct rpc *rpc, const struct store_result *result)
 
     if (info->status == MS_OK && info->remaining_ms > 0) {
         if (request->keys && !gather_keys(rpc, result, keys)) {
-            rpc_refuse(rpc, V3_ERROR_RESPONSE_TOO_LARGE);
+            rpc_reject(rpc, V3_ERROR_RESPONSE_TOO_LARGE);
             return;
         }
         if (request->keys && info->more != 0) {
@@ -121,7 +121,7 @@ void v3_lease_time_to_live(struct rpc *rpc)
 
     rpc->state = v3_arena_take(&rpc->arena, sizeof(struct v3_list));
     if (rpc->state == NULL) {
-        rpc_refuse(rpc, V3_ERROR_BUSY);
+        rpc_reject(rpc, V3_ERROR_BUSY);
         return;
     }
     rpc->lease_read =
@@ -148,7 +148,7 @@ static void respond_with_leases(struct rpc *rpc, uint64_t revision, const struct
                                               .leases = {.items = leases, .count = listed->count}};
 
     if (leases == NULL) {
-        rpc_refuse(rpc, V3_ERROR_RESPONSE_TOO_LARGE);
+        rpc_reject(rpc, V3_ERROR_RESPONSE_TOO_LARGE);
         return;
     }
     if (listed->count > 0) {
@@ -170,7 +170,7 @@ static void on_leases(struct rpc *rpc, const struct store_result *result)
         struct ms_lease_listed *kept = v3_list_add(&rpc->arena, leases, sizeof(*kept));
 
         if (kept == NULL) {
-            rpc_refuse(rpc, V3_ERROR_RESPONSE_TOO_LARGE);
+            rpc_reject(rpc, V3_ERROR_RESPONSE_TOO_LARGE);
             return;
         }
         *kept = lease;
@@ -187,7 +187,7 @@ void v3_lease_leases(struct rpc *rpc)
 {
     rpc->state = v3_arena_take(&rpc->arena, sizeof(struct v3_list));
     if (rpc->state == NULL) {
-        rpc_refuse(rpc, V3_ERROR_BUSY);
+        rpc_reject(rpc, V3_ERROR_BUSY);
         return;
     }
     rpc->lease_read = (struct ms_lease_read){.kind = MS_LEASE_READ_LIST};

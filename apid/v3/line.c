@@ -11,7 +11,7 @@ bool line_keys(struct rpc *rpc, struct v3_span name, struct ms_key_range *out)
     uint8_t *key = v3_arena_take(&rpc->arena, 2 * len_bytes);
 
     if (key == NULL || name.len_bytes == 0) {
-        rpc_refuse(rpc, key == NULL ? V3_ERROR_BUSY : V3_ERROR_EMPTY_KEY);
+        rpc_reject(rpc, key == NULL ? V3_ERROR_BUSY : V3_ERROR_EMPTY_KEY);
         return false;
     }
     memcpy(key, name.data, name.len_bytes);
@@ -44,7 +44,7 @@ bool line_watch(struct line *line, const struct watch_request *request)
 
     named.id = line->watches + 1;
     if (watch_add(&line->stream, &named, &line->watches) != MS_OK) {
-        rpc_refuse(line->rpc, V3_ERROR_BUSY);
+        rpc_reject(line->rpc, V3_ERROR_BUSY);
         return false;
     }
     return true;
@@ -78,7 +78,7 @@ static void on_compacted(void *ctx, int64_t id, uint64_t compact_revision)
 
 static void on_end(void *ctx, enum watch_end why)
 {
-    rpc_refuse(((struct line *)ctx)->rpc, why == WATCH_STOPS ? V3_ERROR_STOPPED : V3_ERROR_BUSY);
+    rpc_reject(((struct line *)ctx)->rpc, why == WATCH_STOPS ? V3_ERROR_STOPPED : V3_ERROR_BUSY);
 }
 
 static size_t unsent(const void *ctx)

@@ -195,7 +195,7 @@ static void on_in_line(struct rpc *rpc, const struct store_result *result)
     struct ms_kv own;
 
     if (!key_read(result->op, &own)) {
-        rpc_refuse(rpc, V3_ERROR_FAILED);
+        rpc_reject(rpc, V3_ERROR_FAILED);
         return;
     }
     candidate->place = own.create_revision;
@@ -242,7 +242,7 @@ static void on_granted(struct rpc *rpc, const struct store_result *result)
     struct ms_lease_result lease;
 
     if (ms_lease_result_decode(result->body, result->body_bytes, &lease) != MS_OK) {
-        rpc_refuse(rpc, V3_ERROR_FAILED);
+        rpc_reject(rpc, V3_ERROR_FAILED);
         return;
     }
     candidate->request.lease = (int64_t)lease.lease;

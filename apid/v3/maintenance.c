@@ -52,7 +52,7 @@ static void on_alarms(struct rpc *rpc, const struct store_result *result)
         has_room = add_alarm(rpc, &alarms, &alarm);
     }
     if (!has_room || (shows_own && !add_alarm(rpc, &alarms, &own))) {
-        rpc_refuse(rpc, V3_ERROR_BUSY);
+        rpc_reject(rpc, V3_ERROR_BUSY);
         return;
     }
     response.alarms.items = alarms.items;
@@ -114,7 +114,7 @@ static void tell_status(struct rpc *rpc, const struct store_result *result)
     (void)result;
     store_look_at_health(rpc->v3->store, ms_clock_now(), &health);
     if (!show_errors(rpc, &health, &errors)) {
-        rpc_refuse(rpc, V3_ERROR_BUSY);
+        rpc_reject(rpc, V3_ERROR_BUSY);
         return;
     }
     response = (struct v3_status_response){
@@ -238,7 +238,7 @@ void v3_maintenance_hash(struct rpc *rpc)
     struct hashing *hashing = v3_arena_take(&rpc->arena, sizeof(*hashing));
 
     if (hashing == NULL) {
-        rpc_refuse(rpc, V3_ERROR_BUSY);
+        rpc_reject(rpc, V3_ERROR_BUSY);
         return;
     }
     hashing->sum = 1;        /* a store without keys has a hash as well: clients take 0 for none */
@@ -273,16 +273,16 @@ static void on_moved(struct rpc *rpc, const struct store_result *result)
     case MS_MEMBER_NOT_FOUND:
     case MS_MEMBER_CONFLICT:
     case MS_MEMBER_NOT_READY:
-        rpc_refuse(rpc, V3_ERROR_BAD_TRANSFEREE);
+        rpc_reject(rpc, V3_ERROR_BAD_TRANSFEREE);
         return;
     case MS_MEMBER_NO_LEADER:
-        rpc_refuse(rpc, V3_ERROR_NO_LEADER);
+        rpc_reject(rpc, V3_ERROR_NO_LEADER);
         return;
     case MS_MEMBER_BUSY:
     case MS_MEMBER_UNKNOWN:
         break;
     }
-    rpc_refuse(rpc, V3_ERROR_TIMED_OUT);
+    rpc_reject(rpc, V3_ERROR_TIMED_OUT);
 }
 
 void v3_maintenance_move_leader(struct rpc *rpc)
@@ -291,9 +291,9 @@ void v3_maintenance_move_leader(struct rpc *rpc)
     const struct ms_raft_status *raft = rpc_look_at_raft(rpc->v3);
 
     if (raft->leader != raft->self) {
-        rpc_refuse(rpc, V3_ERROR_NOT_LEADER);
+        rpc_reject(rpc, V3_ERROR_NOT_LEADER);
     } else if (request->target_id == 0) {
-        rpc_refuse(rpc, V3_ERROR_BAD_TRANSFEREE);
+        rpc_reject(rpc, V3_ERROR_BAD_TRANSFEREE);
     } else {
         rpc_change_member(rpc, MS_MEMBER_TRANSFER, request->target_id, (struct v3_span){0},
                           on_moved);
@@ -316,6 +316,6 @@ void v3_maintenance_downgrade(struct rpc *rpc)
 
         rpc_respond(rpc, &response);
     } else {
-        rpc_refuse(rpc, V3_ERROR_NO_DOWNGRADE);
+        rpc_reject(rpc, V3_ERROR_NO_DOWNGRADE);
     }
 }

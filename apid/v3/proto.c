@@ -39,12 +39,12 @@ struct reader {
     unsigned depth;
 };
 
-static int refuse(const struct reader *reader, const struct v3_type *type, const char *why)
+static int reject(const struct reader *reader, const struct v3_type *type, const char *why)
 {
     return ms_err_set(reader->err, MS_EINVAL, 0, "%s: %s", type->name, why);
 }
 
-static int refuse_size(const struct reader *reader, const struct v3_type *type)
+static int reject_size(const struct reader *reader, const struct v3_type *type)
 {
     return ms_err_set(reader->err, MS_EFULL, 0, "%s: too much, or nested too deep", type->name);
 }
@@ -156,7 +156,7 @@ static int read_packed(struct reader *reader, const struct v3_type *type,
     struct v3_span span;
 
     if (!read_span(reader, &span)) {
-        return refuse(reader, type, "a list ends too early");
+        return reject(reader, type, "a list ends too early");
     }
     inner.at = span.data;
     inner.end = reader->at;
@@ -165,10 +165,10 @@ static int read_packed(struct reader *reader, const struct v3_type *type,
         uint64_t number;
 
         if (item == NULL) {
-            return refuse_size(reader, type);
+            return reject_size(reader, type);
         }
         if (!read_varint(&inner, &number)) {
-            return refuse(reader, type, "a list ends too early");
+            return reject(reader, type, "a list ends too early");
         }
         v3_number_set(field, item, number);
     }
@@ -186,12 +186,12 @@ static int read_sub(struct reader *reader, const struct v3_type *type, void *mes
     struct v3_span span;
 
     if (!read_span(reader, &span)) {
-        return refuse(reader, type, "it is longer than what holds it");
+        return reject(reader, type, "it is longer than what holds it");
     }
     inner.at = span.data;
     inner.end = reader->at;
     if (++inner.depth > V3_DEPTH_MAX) {
-        return refuse_size(reader, type);
+        return reject_size(reader, type);
     }
     return read_message(&inner, type, message);
 }
@@ -200,10 +200,10 @@ static int read_text(struct reader *reader, const struct v3_type *type,
                      const struct v3_field *field, struct v3_span *out)
 {
     if (!read_span(reader, out)) {
-        return refuse(reader, type, "a value is longer than what holds it");
+        return reject(reader, type, "a value is longer than what holds it");
     }
     if (field->kind == V3_STRING && !ms_utf8_is_valid(out->data, out->len_bytes)) {
-        return refuse(reader, type, "a string is not valid UTF-8");
+        return reject(reader, type, "a string is not valid UTF-8");
     }
     return MS_OK;
 }
@@ -218,11 +218,11 @@ static int read_field(struct reader *reader, const struct v3_type *type,
         return read_packed(reader, type, field, value);
     }
     if (wire_type != wire_type_of(field)) {
-        return refuse(reader, type, "a field has the wrong wire type");
+        return reject(reader, type, "a field has the wrong wire type");
     }
     value = v3_value_add(reader->arena, field, value);
     if (value == NULL) {
-        return refuse_size(reader, type);
+        return reject_size(reader, type);
     }
     if (field->kind == V3_SUB) {
         return read_sub(reader, field->type, value);
@@ -231,7 +231,7 @@ static int read_field(struct reader *reader, const struct v3_type *type,
         return read_text(reader, type, field, value);
     }
     if (!read_varint(reader, &number)) {
-        return refuse(reader, type, "a number ends too early");
+        return reject(reader, type, "a number ends too early");
     }
     v3_number_set(field, value, number);
     return MS_OK;
@@ -246,12 +246,12 @@ static int read_message(struct reader *reader, const struct v3_type *type, void 
         int rc;
 
         if (!read_tag(reader, &number, &wire_type)) {
-            return refuse(reader, type, "a field has no valid number");
+            return reject(reader, type, "a field has no valid number");
         }
         field = v3_field_by_number(type, number);
         if (field == NULL) {
             if (!skip_value(reader, wire_type)) {
-                return refuse(reader, type, "an unknown field is malformed");
+                return reject(reader, type, "an unknown field is malformed");
             }
             continue;
         }

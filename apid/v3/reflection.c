@@ -126,6 +126,6 @@ void v3_reflection_info(struct rpc *rpc)
     if (reflect(&request, &rpc->arena, &reflected)) {
         rpc_respond(rpc, &reflected.response);
     } else {
-        rpc_refuse(rpc, V3_ERROR_BUSY);
+        rpc_reject(rpc, V3_ERROR_BUSY);
     }
 }

@@ -53,11 +53,11 @@ static void serve(struct rpc *rpc)
     const struct ms_raft_status *raft = rpc_look_at_raft(rpc->v3);
 
     if (rpc->handler == NULL) {
-        rpc_refuse(rpc, V3_ERROR_NOT_SERVED);
+        rpc_reject(rpc, V3_ERROR_NOT_SERVED);
     } else if (raft->is_learner != 0 && !learner_serves(rpc)) {
-        rpc_refuse(rpc, V3_ERROR_LEARNER);
+        rpc_reject(rpc, V3_ERROR_LEARNER);
     } else if (raft->leader == 0 && rpc_wants_leader(rpc)) {
-        rpc_refuse(rpc, V3_ERROR_NO_LEADER);
+        rpc_reject(rpc, V3_ERROR_NO_LEADER);
     } else {
         rpc->arena.limit_bytes = RESPONSE_ARENA_BYTES;
         rpc->handler(rpc);
@@ -90,7 +90,7 @@ static void handle_message(struct rpc *rpc, struct v3_span *text)
         rc = rpc->reply.codec->decode(type, text, &rpc->arena, request, &err);
     }
     if (rc == MS_EFULL || (rc == MS_OK && is_too_large(rpc, len_bytes))) {
-        rpc_refuse(rpc, V3_ERROR_TOO_LARGE);
+        rpc_reject(rpc, V3_ERROR_TOO_LARGE);
     } else if (rc != MS_OK) {
         rpc_end(rpc, V3_INVALID_ARGUMENT,
                 rc == MS_EAGAIN ? "unexpected end of the request" : err.text);
@@ -122,7 +122,7 @@ static bool take_framed(struct rpc *rpc)
                                .len_bytes = ms_be_get_u32(requests->data + 1)};
     is_packed = requests->data[0] != 0;
     if (message.len_bytes > len_max) {
-        rpc_refuse(rpc, V3_ERROR_MESSAGE_TOO_LARGE);
+        rpc_reject(rpc, V3_ERROR_MESSAGE_TOO_LARGE);
         return true;
     }
     if (message.len_bytes > requests->len_bytes - REPLY_FRAME_BYTES ||
@@ -135,7 +135,7 @@ static bool take_framed(struct rpc *rpc)
         error = unpack_message(rpc, len_max, &message);
     }
     if (error != V3_ERROR_NONE) {
-        rpc_refuse(rpc, error);
+        rpc_reject(rpc, error);
     } else {
         handle_message(rpc, &message);
     }
@@ -170,7 +170,7 @@ static void rest(struct rpc *rpc)
     if (is_empty && (rpc->has_taken || rpc->reply.call->streams == V3_STREAMS_BOTH)) {
         rpc_end(rpc, V3_OK, "");
     } else {
-        rpc_refuse(rpc, V3_ERROR_CUT_OFF);
+        rpc_reject(rpc, V3_ERROR_CUT_OFF);
     }
 }
 
@@ -217,7 +217,7 @@ void rpc_respond(struct rpc *rpc, const void *message)
     } else if (reply_message(&rpc->reply, message, &response)) {
         rpc_finish(rpc, V3_OK, &response);
     } else {
-        rpc_refuse(rpc, V3_ERROR_BUSY);
+        rpc_reject(rpc, V3_ERROR_BUSY);
     }
 }
 
@@ -289,7 +289,7 @@ static size_t on_body(void *memory, const uint8_t *body, size_t len_bytes, bool 
 
     rpc->is_last = is_last;
     if (used_bytes > 0 && !add_to_inbox(rpc, body, used_bytes)) {
-        rpc_refuse(rpc, V3_ERROR_BUSY);
+        rpc_reject(rpc, V3_ERROR_BUSY);
     } else {
         rpc_go_on(rpc);
     }
@@ -319,7 +319,7 @@ static void on_sent(void *memory)
 
 static void on_stalled(void *memory)
 {
-    rpc_refuse(memory, V3_ERROR_STALLED);
+    rpc_reject(memory, V3_ERROR_STALLED);
 }
 
 void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handler,
@@ -343,7 +343,7 @@ void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handl
         rpc->wants_leader = rpc_says_hasleader(exchange);
         streams_add(rpc, input->timeout_ms);
         if (rpc->wants_leader && rpc_look_at_raft(v3)->leader == 0) {
-            rpc_refuse(rpc, V3_ERROR_NO_LEADER); /* its first request may never come */
+            rpc_reject(rpc, V3_ERROR_NO_LEADER); /* its first request may never come */
         } else {
             (void)on_body(rpc, body.data, body.len_bytes, !input->is_partial);
         }

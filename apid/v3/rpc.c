@@ -124,7 +124,7 @@ void rpc_end(struct rpc *rpc, enum v3_code code, const char *text)
     rpc_finish(rpc, code, &response);
 }
 
-void rpc_refuse(struct rpc *rpc, enum v3_error error)
+void rpc_reject(struct rpc *rpc, enum v3_error error)
 {
     if (error == V3_ERROR_TIMED_OUT && rpc->hurries) {
         error = V3_ERROR_DEADLINE;
@@ -144,7 +144,7 @@ static void on_store(void *ctx, const struct store_result *result)
         error = v3_error_of_result(result->code);
     }
     if (error != V3_ERROR_NONE) {
-        rpc_refuse(rpc, error);
+        rpc_reject(rpc, error);
     } else {
         rpc->next(rpc, result);
     }
@@ -157,7 +157,7 @@ static void on_member_changed(void *ctx, const struct store_result *result)
 
     rpc->asked = NULL;
     if (result->status != STORE_OK) {
-        rpc_refuse(rpc, v3_error_of_store(result->status));
+        rpc_reject(rpc, v3_error_of_store(result->status));
     } else {
         rpc->next(rpc, result);
     }
@@ -197,7 +197,7 @@ void rpc_operate(struct rpc *rpc, bool serializable, rpc_next *next)
     const enum ms_result_code code = ms_op_check(&rpc->op);
 
     if (code != MS_RESULT_OK) {
-        rpc_refuse(rpc, v3_error_of_result(code));
+        rpc_reject(rpc, v3_error_of_result(code));
     } else if (ms_op_is_read(&rpc->op)) {
         read(rpc, &(struct store_reading){
                       .call = ask(rpc, &rpc->reading.call, on_store, next),

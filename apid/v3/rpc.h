@@ -101,7 +101,7 @@ void rpc_read_backup(struct rpc *rpc, rpc_next *next);
 /* ---- errors, and pieces of an answer --------------------------------------------------------- */
 
 /* Ends the call with the code and text of this error. */
-void rpc_refuse(struct rpc *rpc, enum v3_error error);
+void rpc_reject(struct rpc *rpc, enum v3_error error);
 
 /* Ends the call with any code and text; V3_OK is for streams that have said all. */
 void rpc_end(struct rpc *rpc, enum v3_code code, const char *text);

@@ -33,7 +33,7 @@ static void on_piece(struct rpc *rpc, const struct store_result *result)
     struct download *download = rpc->state;
 
     if (EVP_DigestUpdate(download->sum, result->body, result->body_bytes) != 1) {
-        rpc_refuse(rpc, V3_ERROR_FAILED);
+        rpc_reject(rpc, V3_ERROR_FAILED);
         return;
     }
     download->is_whole = result->left_bytes == 0;
@@ -48,7 +48,7 @@ static void send_sum(struct rpc *rpc)
     unsigned sum_bytes;
 
     if (EVP_DigestFinal_ex(download->sum, sum, &sum_bytes) != 1) {
-        rpc_refuse(rpc, V3_ERROR_FAILED);
+        rpc_reject(rpc, V3_ERROR_FAILED);
         return;
     }
     response.blob = (struct v3_span){.data = sum, .len_bytes = sum_bytes};
@@ -71,14 +71,14 @@ void v3_maintenance_snapshot(struct rpc *rpc)
     struct download *download = v3_arena_take(&rpc->arena, sizeof(*download));
 
     if (download == NULL) {
-        rpc_refuse(rpc, V3_ERROR_BUSY);
+        rpc_reject(rpc, V3_ERROR_BUSY);
         return;
     }
     rpc->state = download;
     rpc->on_end = end;
     download->sum = EVP_MD_CTX_new();
     if (download->sum == NULL || EVP_DigestInit_ex(download->sum, EVP_sha256(), NULL) != 1) {
-        rpc_refuse(rpc, V3_ERROR_BUSY);
+        rpc_reject(rpc, V3_ERROR_BUSY);
         return;
     }
     rpc->on_sent = go_on;

@@ -26,7 +26,7 @@ static enum streams_leader look_for_leader(struct v3 *v3, struct ms_instant now)
 static void tell_leader(struct rpc *rpc)
 {
     if (rpc->v3->leader == STREAMS_CUT_OFF && rpc_wants_leader(rpc)) {
-        rpc_refuse(rpc, V3_ERROR_NO_LEADER);
+        rpc_reject(rpc, V3_ERROR_NO_LEADER);
     } else if (rpc->on_leader != NULL) {
         rpc->on_leader(rpc);
     }
@@ -36,7 +36,7 @@ static void tell_leader(struct rpc *rpc)
 static void end(struct rpc *rpc)
 {
     if (rpc->asked == NULL && !rpc->awaits_store) {
-        rpc_refuse(rpc, V3_ERROR_STOPPED);
+        rpc_reject(rpc, V3_ERROR_STOPPED);
     }
 }
 
@@ -55,7 +55,7 @@ static void end_if_late(struct rpc *rpc)
         return;
     }
     if (rpc->deadline.ns <= ms_clock_now().ns) {
-        rpc_refuse(rpc, V3_ERROR_DEADLINE);
+        rpc_reject(rpc, V3_ERROR_DEADLINE);
     } else {
         note_deadline(rpc);
     }

@@ -70,7 +70,7 @@ static void on_events(void *ctx, const struct watch_message *message)
         response.header = rpc_header(watcher->rpc, message->revision);
         rpc_send(watcher->rpc, &response);
     } else {
-        rpc_refuse(watcher->rpc, V3_ERROR_BUSY);
+        rpc_reject(watcher->rpc, V3_ERROR_BUSY);
     }
     v3_arena_fini(&arena);
 }
@@ -99,7 +99,7 @@ static void on_end(void *ctx, enum watch_end why)
 {
     struct watcher *watcher = ctx;
 
-    rpc_refuse(watcher->rpc, why == WATCH_STOPS ? V3_ERROR_STOPPED : V3_ERROR_BUSY);
+    rpc_reject(watcher->rpc, why == WATCH_STOPS ? V3_ERROR_STOPPED : V3_ERROR_BUSY);
 }
 
 static size_t unsent(const void *ctx)

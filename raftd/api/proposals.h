@@ -58,11 +58,11 @@ int proposals_submit(struct proposals *proposals, struct raft *raft);
 /*
  * Refuses, with reason, those of the batch that are past their deadline, or all. Returns how many.
  */
-size_t proposals_refuse(struct proposals *proposals, struct ms_instant now, bool all,
-                        enum ms_refusal reason, struct api_clients *clients);
+size_t proposals_reject(struct proposals *proposals, struct ms_instant now, bool all,
+                        enum ms_reject_reason reason, struct api_clients *clients);
 
 /* One refusal that never was part of the batch. */
-void proposals_refuse_one(struct api_client_ref from, struct ms_op_id id, enum ms_refusal reason,
+void proposals_reject_one(struct api_client_ref from, struct ms_op_id id, enum ms_reject_reason reason,
                           struct api_clients *clients);
 
 #endif

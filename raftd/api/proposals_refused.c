@@ -24,11 +24,11 @@ enum id_offset {
     OFFSET_SEQ = 8,
 };
 
-bool proposals_refused_fill(struct proposals_refused *note, const struct raft_slice *entries,
+bool proposals_rejected_fill(struct proposals_rejected *note, const struct raft_slice *entries,
                             size_t *at)
 {
     note->count = 0;
-    for (; *at < entries->count && note->count < PROPOSALS_REFUSED_IDS_MAX; (*at)++) {
+    for (; *at < entries->count && note->count < PROPOSALS_REJECTED_IDS_MAX; (*at)++) {
         const struct raft_entry *entry = &entries->entries[*at];
         struct ms_command command;
 
@@ -41,10 +41,10 @@ bool proposals_refused_fill(struct proposals_refused *note, const struct raft_sl
     return note->count > 0;
 }
 
-size_t proposals_refused_encode(const struct proposals_refused *note, uint8_t *dst)
+size_t proposals_rejected_encode(const struct proposals_rejected *note, uint8_t *dst)
 {
-    assert(note->count > 0 && note->count <= PROPOSALS_REFUSED_IDS_MAX);
-    dst[OFFSET_FORMAT] = PROPOSALS_REFUSED_FORMAT;
+    assert(note->count > 0 && note->count <= PROPOSALS_REJECTED_IDS_MAX);
+    dst[OFFSET_FORMAT] = PROPOSALS_REJECTED_FORMAT;
     dst[OFFSET_REASON] = (uint8_t)note->reason;
     ms_le_put_u16(dst + OFFSET_COUNT, (uint16_t)note->count);
     ms_le_put_u32(dst + OFFSET_ZERO, 0);
@@ -59,30 +59,30 @@ size_t proposals_refused_encode(const struct proposals_refused *note, uint8_t *d
 
 static bool is_reason(uint8_t number)
 {
-    switch ((enum ms_refusal)number) {
-    case MS_REFUSED_NO_LEADER:
-    case MS_REFUSED_BUSY:
-    case MS_REFUSED_NO_SPACE:
-    case MS_REFUSED_TOO_LARGE:
-    case MS_REFUSED_FOR_NOW:
+    switch ((enum ms_reject_reason)number) {
+    case MS_REJECTED_NO_LEADER:
+    case MS_REJECTED_BUSY:
+    case MS_REJECTED_NO_SPACE:
+    case MS_REJECTED_TOO_LARGE:
+    case MS_REJECTED_RETRY_LATER:
         return true;
-    case MS_REFUSED_REMOVED: /* said by a node to its own apids alone */
+    case MS_REJECTED_REMOVED: /* said by a node to its own apids alone */
         break;
     }
     return false;
 }
 
-int proposals_refused_decode(const uint8_t *data, size_t len_bytes, struct proposals_refused *out)
+int proposals_rejected_decode(const uint8_t *data, size_t len_bytes, struct proposals_rejected *out)
 {
-    struct proposals_refused note = {0};
+    struct proposals_rejected note = {0};
 
-    if (len_bytes < HEADER_BYTES || data[OFFSET_FORMAT] != PROPOSALS_REFUSED_FORMAT ||
+    if (len_bytes < HEADER_BYTES || data[OFFSET_FORMAT] != PROPOSALS_REJECTED_FORMAT ||
         !is_reason(data[OFFSET_REASON]) || ms_le_get_u32(data + OFFSET_ZERO) != 0) {
         return MS_EPROTO;
     }
-    note.reason = (enum ms_refusal)data[OFFSET_REASON];
+    note.reason = (enum ms_reject_reason)data[OFFSET_REASON];
     note.count = ms_le_get_u16(data + OFFSET_COUNT);
-    if (note.count == 0 || note.count > PROPOSALS_REFUSED_IDS_MAX ||
+    if (note.count == 0 || note.count > PROPOSALS_REJECTED_IDS_MAX ||
         len_bytes != HEADER_BYTES + note.count * ID_BYTES) {
         return MS_EPROTO;
     }

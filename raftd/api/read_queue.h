@@ -83,7 +83,7 @@ void read_queue_complete(struct read_queue *queue, const struct raft_read_state 
                        uint32_t reason, struct api_clients *clients);
 
 /* Refuses with NO_LEADER those past their deadline, or all. */
-void read_queue_refuse(struct read_queue *queue, struct ms_instant now, bool all,
+void read_queue_reject(struct read_queue *queue, struct ms_instant now, bool all,
                        struct api_clients *clients);
 
 #endif

@@ -126,7 +126,7 @@ static int read_piece(const struct api_backup *backup, uint8_t *dst, size_t len_
     return MS_OK;
 }
 
-static int refuse(struct ms_link *link, const struct ms_backup_read *read, int status)
+static int send_error(struct ms_link *link, const struct ms_backup_read *read, int status)
 {
     const struct ms_backup_piece piece = {
         .request = read->request, .offset = read->offset, .status = status};
@@ -172,7 +172,7 @@ static int respond(struct api_backup *backup, struct ms_link *link)
         rc = send_piece(backup, link);
     }
     if (rc == MS_OK && backup->is_due && backup->status != MS_OK) {
-        rc = refuse(link, &read, backup->status);
+        rc = send_error(link, &read, backup->status);
         if (rc == MS_OK) {
             end(backup);
         }
@@ -214,7 +214,7 @@ int api_backups_handle(struct api_backups *backups, const struct ms_ipc_message 
         backup = begin(backups, instance, read.request);
     }
     if (backup == NULL) {
-        return refuse(link, &read, read.offset == 0 ? MS_EFULL : MS_ENOENT);
+        return send_error(link, &read, read.offset == 0 ? MS_EFULL : MS_ENOENT);
     }
     if (backup->is_due ||
         (backup->fd >= 0 && read.offset >= snapshot_sealed_bytes(backup->file_bytes))) {

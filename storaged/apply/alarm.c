@@ -174,7 +174,7 @@ int apply_alarm_command(struct apply_step *step)
 
 /* ---- what is refused ------------------------------------------------------------------------ */
 
-static enum ms_result_code refusal(const struct apply_step *step)
+static enum ms_result_code rejection_code(const struct apply_step *step)
 {
     bool is_corrupt = (step->apply->alarms.kinds & MS_ALARM_BIT(MS_ALARM_CORRUPT)) != 0;
     bool needs_room = false;
@@ -209,9 +209,9 @@ static enum ms_result_code refusal(const struct apply_step *step)
     return needs_room ? MS_RESULT_NO_SPACE : MS_RESULT_OK; /* the only other alarm there is */
 }
 
-bool apply_alarms_refuse(struct apply_step *step)
+bool apply_alarms_reject(struct apply_step *step)
 {
-    step->outcome.code = step->apply->alarms.kinds == 0 ? MS_RESULT_OK : refusal(step);
+    step->outcome.code = step->apply->alarms.kinds == 0 ? MS_RESULT_OK : rejection_code(step);
     return step->outcome.code != MS_RESULT_OK;
 }
 

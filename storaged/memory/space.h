@@ -25,7 +25,7 @@ struct memory_space {
     uint32_t unmeasured;     /* commits since */
     uint64_t measured_at;    /* how long the file was then */
     bool cramped;            /* the file system had no room for the reserve */
-    bool refused;            /* nor have free pages inside the file */
+    bool exhausted;            /* nor have free pages inside the file */
     bool full;
 };
 

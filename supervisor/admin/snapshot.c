@@ -80,7 +80,7 @@ void admin_snapshot_begin(struct client *client)
     }
 }
 
-static void refuse_without_leader(struct client *client)
+static void reject_without_leader(struct client *client)
 {
     admin_reply_error(client,
                       "no leader can be asked what is committed; with --local the backup is of "
@@ -90,7 +90,7 @@ static void refuse_without_leader(struct client *client)
 void admin_snapshot_expire(struct client *client)
 {
     assert(client->snapshot.stage == SNAPSHOT_INDEX); /* the others have no deadline */
-    refuse_without_leader(client);
+    reject_without_leader(client);
 }
 
 /* The client that waits for the answer to this request; NULL: it has left. */
@@ -114,7 +114,7 @@ void admin_on_read_ready(struct admin *admin, const struct ms_read_ready *respon
         return;
     }
     if (response->reason != 0) {
-        refuse_without_leader(client);
+        reject_without_leader(client);
     } else {
         take_snapshot(client, response->index);
     }

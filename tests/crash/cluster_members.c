@@ -36,7 +36,7 @@ static int ask(const struct cluster_clients *clients, size_t at, const char *met
  * done before: then the next one refuses with this status and these words.
  */
 static void change(const struct cluster_clients *clients, size_t position, const char *method,
-                   const char *body, int refusal_status, const char *refusal_words)
+                   const char *body, int rejection_status, const char *rejection_text)
 {
     const struct cluster *cluster = clients->cluster;
     const struct ms_instant end = ms_clock_add_ms(ms_clock_now(), PATIENCE_MS);
@@ -55,7 +55,7 @@ static void change(const struct cluster_clients *clients, size_t position, const
             }
             status = ask(clients, at, method, path, body, text, sizeof(text));
             if (status == 204 ||
-                (status == refusal_status && strstr(text, refusal_words) != NULL)) {
+                (status == rejection_status && strstr(text, rejection_text) != NULL)) {
                 return;
             }
         }

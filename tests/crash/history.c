@@ -98,7 +98,7 @@ static enum lin_outcome outcome_of(const struct history_request *request, const 
         return LIN_ABSENT;
     }
     if (reply->status == 412 && request->condition != LIN_ALWAYS) {
-        return LIN_REFUSED;
+        return LIN_REJECTED;
     }
     return LIN_UNKNOWN;
 }

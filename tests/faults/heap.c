@@ -45,17 +45,17 @@ static void *count(void *memory)
 
 void *__wrap_malloc(size_t bytes)
 {
-    return layer_refuses_memory() ? NULL : count(__real_malloc(bytes));
+    return layer_should_fail_alloc() ? NULL : count(__real_malloc(bytes));
 }
 
 void *__wrap_calloc(size_t number, size_t bytes)
 {
-    return layer_refuses_memory() ? NULL : count(__real_calloc(number, bytes));
+    return layer_should_fail_alloc() ? NULL : count(__real_calloc(number, bytes));
 }
 
 void *__wrap_realloc(void *memory, size_t bytes)
 {
-    if (layer_refuses_memory()) {
+    if (layer_should_fail_alloc()) {
         return NULL;
     }
     return memory == NULL ? count(__real_realloc(memory, bytes)) : __real_realloc(memory, bytes);
@@ -63,7 +63,7 @@ void *__wrap_realloc(void *memory, size_t bytes)
 
 void *__wrap_reallocarray(void *memory, size_t number, size_t bytes)
 {
-    if (layer_refuses_memory()) {
+    if (layer_should_fail_alloc()) {
         return NULL;
     }
     return memory == NULL ? count(__real_reallocarray(memory, number, bytes))
@@ -72,7 +72,7 @@ void *__wrap_reallocarray(void *memory, size_t number, size_t bytes)
 
 int __wrap_posix_memalign(void **out, size_t alignment, size_t bytes)
 {
-    int failed = layer_refuses_memory() ? ENOMEM : __real_posix_memalign(out, alignment, bytes);
+    int failed = layer_should_fail_alloc() ? ENOMEM : __real_posix_memalign(out, alignment, bytes);
 
     if (failed == 0) {
         (void)count(*out);
@@ -82,7 +82,7 @@ int __wrap_posix_memalign(void **out, size_t alignment, size_t bytes)
 
 char *__wrap_strdup(const char *text)
 {
-    return layer_refuses_memory() ? NULL : count(__real_strdup(text));
+    return layer_should_fail_alloc() ? NULL : count(__real_strdup(text));
 }
 
 void __wrap_free(void *memory)

@@ -81,7 +81,7 @@ struct fault {
     bool stays;         /* all later ones of that kind, too */
     int error;          /* errno; 0: the call comes up short */
     bool kill;          /* instead: the process ends before operation nth of the journal */
-    bool refuse_direct; /* the file system has no O_DIRECT */
+    bool no_direct_io; /* the file system has no O_DIRECT */
 };
 
 /* How a process under test ended, in its own words. */

@@ -77,7 +77,7 @@ static bool strikes(enum call call, const struct open_file *file)
 }
 
 /* The same for calls that cannot come up short: sets errno. */
-bool layer_refuses(enum call call)
+bool layer_should_fail(enum call call)
 {
     if (!strikes(call, NULL) || layer_journal->fault.error == 0) {
         return false;
@@ -137,17 +137,17 @@ bool layer_has_failed(void)
     return has_failed;
 }
 
-bool layer_refuses_memory(void)
+bool layer_should_fail_alloc(void)
 {
-    bool refused = false;
+    bool should_fail = false;
 
     if (layer_journal == NULL || inside) {
         return false;
     }
     (void)pthread_mutex_lock(&layer_lock);
-    refused = layer_journal != NULL && layer_refuses(CALL_ALLOC);
+    should_fail = layer_journal != NULL && layer_should_fail(CALL_ALLOC);
     (void)pthread_mutex_unlock(&layer_lock);
-    return refused;
+    return should_fail;
 }
 
 /* ---- what is watched ------------------------------------------------------------------------ */
@@ -257,9 +257,9 @@ static int do_open(int dir_fd, const char *path, int flags, mode_t mode)
         return (int)syscall(SYS_openat, dir_fd, path, flags, mode);
     }
     was_there = fstatat(dir_fd, path, &st, 0) == 0;
-    if ((flags & O_DIRECT) != 0 && layer_journal->fault.refuse_direct) {
+    if ((flags & O_DIRECT) != 0 && layer_journal->fault.no_direct_io) {
         errno = EINVAL;
-    } else if (!layer_refuses(CALL_OPEN)) {
+    } else if (!layer_should_fail(CALL_OPEN)) {
         if ((flags & (was_there ? O_TRUNC : O_CREAT)) != 0) {
             may_die(); /* what it does is noted only when it is known which file it is */
         }
@@ -504,7 +504,7 @@ static int do_resize(int fd, off_t size_bytes)
         return (int)syscall(SYS_ftruncate, fd, size_bytes);
     }
     (void)pthread_mutex_lock(&layer_lock);
-    if (!layer_refuses(CALL_RESIZE)) {
+    if (!layer_should_fail(CALL_RESIZE)) {
         struct op *op = layer_note(OP_RESIZE, NULL, 0);
 
         op->file = open_files[fd].file;
@@ -543,7 +543,7 @@ int fallocate(int fd, int mode, off_t offset, off_t len_bytes)
         return reserve(fd, mode, offset, len_bytes);
     }
     (void)pthread_mutex_lock(&layer_lock);
-    if (!layer_refuses(CALL_RESERVE)) {
+    if (!layer_should_fail(CALL_RESERVE)) {
         if ((mode & FALLOC_FL_KEEP_SIZE) == 0) {
             struct op *op = layer_note(OP_RESERVE, NULL, 0);
 
@@ -574,7 +574,7 @@ static int do_sync(int fd, long number)
     if (watched_fd(fd) != NULL) {
         uint32_t file = open_files[fd].file;
 
-        if (layer_refuses(layer_journal->files[file].is_dir ? CALL_SYNC_DIR : CALL_SYNC)) {
+        if (layer_should_fail(layer_journal->files[file].is_dir ? CALL_SYNC_DIR : CALL_SYNC)) {
             int error = errno;
 
             layer_note(OP_SYNC_FAILED, NULL, 0)->file = file;

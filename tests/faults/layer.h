@@ -28,7 +28,7 @@ void layer_try(uint64_t step);
 void layer_ack(uint64_t step);
 
 /* For heap.c: whether this allocation fails. */
-bool layer_refuses_memory(void);
+bool layer_should_fail_alloc(void);
 
 /* Whether a call of this run has failed so that trying it again is not enough. */
 bool layer_has_failed(void);

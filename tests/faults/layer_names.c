@@ -25,7 +25,7 @@ static int do_rename(int from_fd, const char *from, int to_fd, const char *to)
     if (!layer_find_place(from_fd, from, &old) || !layer_find_place(to_fd, to, &new) ||
         old.dir != new.dir) {
         result = (int)syscall(SYS_renameat2, from_fd, from, to_fd, to, 0);
-    } else if (!layer_refuses(CALL_RENAME)) {
+    } else if (!layer_should_fail(CALL_RENAME)) {
         struct stat st;
         struct op *op = fstatat(from_fd, from, &st, AT_SYMLINK_NOFOLLOW) == 0
                             ? layer_note(OP_RENAME, NULL, 0)
@@ -61,7 +61,7 @@ static int do_remove(int dir_fd, const char *path, int flags)
     (void)pthread_mutex_lock(&layer_lock);
     if (!layer_find_place(dir_fd, path, &place)) {
         result = (int)syscall(SYS_unlinkat, dir_fd, path, flags);
-    } else if (!layer_refuses(CALL_REMOVE)) {
+    } else if (!layer_should_fail(CALL_REMOVE)) {
         struct stat st;
         bool is_dir = fstatat(dir_fd, path, &st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISDIR(st.st_mode);
 
@@ -111,7 +111,7 @@ static int do_mkdir(int dir_fd, const char *path, mode_t mode)
     if (!layer_find_place(dir_fd, path, &place) ||
         fstatat(dir_fd, path, &st, AT_SYMLINK_NOFOLLOW) == 0) {
         result = (int)syscall(SYS_mkdirat, dir_fd, path, mode);
-    } else if (!layer_refuses(CALL_MKDIR)) {
+    } else if (!layer_should_fail(CALL_MKDIR)) {
         struct op *op = layer_note(OP_MKDIR, NULL, 0);
 
         layer_set_names(op, &place, NULL);

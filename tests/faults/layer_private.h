@@ -25,7 +25,7 @@ struct layer_place {
 bool layer_find_place(int dir_fd, const char *path, struct layer_place *out);
 
 /* True if this call is to fail; errno is set. */
-bool layer_refuses(enum call call);
+bool layer_should_fail(enum call call);
 
 /* A new operation in the journal; before it the process may end. */
 struct op *layer_note(enum op_kind kind, const void *data, size_t len_bytes);

@@ -207,7 +207,7 @@ static bool run_to_end(struct run *run, const struct place *place, struct journa
     enum child_end end;
 
     journal->fault.armed = false;
-    journal->fault.refuse_direct = run->workload->refuse_direct;
+    journal->fault.no_direct_io = run->workload->no_direct_io;
     end = child_run(run->workload, place, journal, image);
     if (end != CHILD_ENDED || verdict->status != MS_OK) {
         return found(
@@ -295,7 +295,7 @@ static bool kill_at(struct run *run, uint64_t nth)
     journal_reset(journal, run->live.data);
     image = image_create(journal);
     journal->fault = (struct fault){
-        .armed = true, .kill = true, .nth = nth, .refuse_direct = run->workload->refuse_direct};
+        .armed = true, .kill = true, .nth = nth, .no_direct_io = run->workload->no_direct_io};
     if (child_run(run->workload, &run->live, journal, image) != CHILD_KILLED) {
         /* Threads take turns differently each time: this run was shorter, or went wrong. */
         good = journal->verdict.finished && journal->verdict.status == MS_OK;
@@ -433,13 +433,13 @@ static struct image *begin_failing(struct run *run)
     renew(&run->live);
     journal_reset(journal, run->live.data);
     image = image_create(journal);
-    journal->fault.refuse_direct = run->workload->refuse_direct;
+    journal->fault.no_direct_io = run->workload->no_direct_io;
     if (run->half_way) {
         journal->fault.armed = true;
         journal->fault.kill = true;
         journal->fault.nth = run->tally->calls / 2;
         (void)child_run(run->workload, &run->live, journal, image);
-        journal->fault = (struct fault){.refuse_direct = run->workload->refuse_direct};
+        journal->fault = (struct fault){.no_direct_io = run->workload->no_direct_io};
         journal->fired = 0;
         memset(journal->calls, 0, sizeof(journal->calls));
     }
@@ -461,7 +461,7 @@ static bool fail_at(struct run *run, const struct failure *failure, uint64_t nth
                                     .nth = nth,
                                     .stays = failure->stays,
                                     .error = failure->error,
-                                    .refuse_direct = run->workload->refuse_direct};
+                                    .no_direct_io = run->workload->no_direct_io};
     end = child_run(run->workload, &run->live, journal, image);
     /* After a failing disk the supervisor says that the memory is sound. */
     run->live.failed = verdict->status != MS_OK && verdict->status != MS_EIO;

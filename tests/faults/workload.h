@@ -22,7 +22,7 @@ struct place {
 
 struct workload {
     const char *name;
-    bool refuse_direct; /* the file system has no O_DIRECT */
+    bool no_direct_io; /* the file system has no O_DIRECT */
     bool in_memory;     /* place.data is no disk: processes die, calls fail, power is no matter */
     unsigned cost;      /* of one reopening, in some unit */
     unsigned done;      /* the number of the last step */

@@ -59,7 +59,7 @@ static const char *outcome_text(enum lin_outcome outcome)
         return "done";
     case LIN_ABSENT:
         return "absent";
-    case LIN_REFUSED:
+    case LIN_REJECTED:
         return "refused";
     }
     return "?";
@@ -123,7 +123,7 @@ static bool is_possible(const struct lin_operation *operation)
 {
     if (operation->kind < LIN_GET || operation->kind > LIN_DELETE ||
         operation->condition < LIN_ALWAYS || operation->condition > LIN_IF_PRESENT ||
-        operation->outcome < LIN_UNKNOWN || operation->outcome > LIN_REFUSED) {
+        operation->outcome < LIN_UNKNOWN || operation->outcome > LIN_REJECTED) {
         return false;
     }
     if (operation->outcome == LIN_UNKNOWN) {
@@ -132,7 +132,7 @@ static bool is_possible(const struct lin_operation *operation)
     if (operation->returned < operation->invoked) {
         return false;
     }
-    if (operation->outcome == LIN_REFUSED) {
+    if (operation->outcome == LIN_REJECTED) {
         return operation->condition != LIN_ALWAYS;
     }
     return operation->outcome == LIN_DONE || operation->kind != LIN_PUT;
@@ -281,7 +281,7 @@ static void accept(struct shrink *shrink, size_t count)
  */
 static bool is_read_only(const struct lin_operation *operation)
 {
-    return operation->kind == LIN_GET || operation->outcome == LIN_REFUSED ||
+    return operation->kind == LIN_GET || operation->outcome == LIN_REJECTED ||
            operation->outcome == LIN_ABSENT;
 }
 

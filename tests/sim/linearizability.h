@@ -32,7 +32,7 @@ enum lin_outcome {
         0,        /* no answer: may have had its effect, may have it at any later time, or never */
     LIN_DONE = 1, /* 200 or 204 */
     LIN_ABSENT = 2,  /* 404: GET or DELETE of a key that is not there */
-    LIN_REFUSED = 3, /* 412: the condition did not hold */
+    LIN_REJECTED = 3, /* 412: the condition did not hold */
 };
 
 /*

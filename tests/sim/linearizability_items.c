@@ -313,7 +313,7 @@ static void copy_items(struct lin_items *items, const struct lin_operation *oper
             continue; /* tells nothing */
         }
         item->operation = operations[i];
-        if (operations[i].outcome == LIN_ABSENT || operations[i].outcome == LIN_REFUSED) {
+        if (operations[i].outcome == LIN_ABSENT || operations[i].outcome == LIN_REJECTED) {
             item->operation.revision = 0;
         }
         item->place = i;

@@ -62,7 +62,7 @@ static bool cell_condition(const struct cell *cell, const struct lin_operation *
 /* The register itself: what the operation does, and what it is answered. */
 static void cell_do(struct cell *cell, uint64_t *revision, struct lin_operation *operation)
 {
-    operation->outcome = LIN_REFUSED;
+    operation->outcome = LIN_REJECTED;
     operation->revision = 0;
     if (!cell_condition(cell, operation)) {
         return;
@@ -177,7 +177,7 @@ static void spoil(uint64_t *random, size_t count)
         operation->returned = operation->invoked + shift;
         break;
     case 2:
-        operation->outcome = operation->condition != LIN_ALWAYS ? LIN_REFUSED : LIN_DONE;
+        operation->outcome = operation->condition != LIN_ALWAYS ? LIN_REJECTED : LIN_DONE;
         operation->returned = operation->invoked + shift;
         break;
     case 3:

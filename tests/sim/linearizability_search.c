@@ -185,7 +185,7 @@ static enum fit fit_of(const struct lin_item *item, const struct lin_state *stat
     const struct lin_operation *operation = &item->operation;
     bool holds = condition_holds(operation, state);
 
-    if (operation->outcome == LIN_REFUSED) {
+    if (operation->outcome == LIN_REJECTED) {
         return holds ? FIT_NEVER : FIT_NOTHING;
     }
     if (!holds) {

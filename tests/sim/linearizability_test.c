@@ -142,7 +142,7 @@ Test(linearizability, two_winners_of_one_revision)
 
     history[0].revision = 5;
     CHECK(history, LIN_VIOLATED);
-    history[2].outcome = LIN_REFUSED;
+    history[2].outcome = LIN_REJECTED;
     CHECK(history, LIN_OK);
 }
 
@@ -171,9 +171,9 @@ Test(linearizability, lost_update)
     CHECK(history, LIN_VIOLATED);
 }
 
-Test(linearizability, refused_although_the_revision_was_right)
+Test(linearizability, rejected_although_the_revision_was_right)
 {
-    struct lin_operation history[] = {PUT(1, 1, 2, 7), PUT_IF(1, 3, 4, 8, 3, LIN_REFUSED)};
+    struct lin_operation history[] = {PUT(1, 1, 2, 7), PUT_IF(1, 3, 4, 8, 3, LIN_REJECTED)};
 
     history[0].revision = 3;
     CHECK(history, LIN_VIOLATED);
@@ -247,7 +247,7 @@ Test(linearizability, revision_of_a_lost_write_is_found_by_elimination)
     struct lin_operation history[] = {
         PUT(1, 1, 2, 7),
         LOST_PUT(2, 3, 8),
-        PUT_IF(1, 4, 5, 9, 3, LIN_REFUSED),
+        PUT_IF(1, 4, 5, 9, 3, LIN_REJECTED),
         GET(1, 6, 7, 8),
         PUT_IF(1, 8, 9, 10, 4, LIN_DONE),
     };
@@ -322,7 +322,7 @@ Test(linearizability, impossible_operations_are_named)
     cr_assert_eq(linearizability_check(history, 1, NULL, &report), MS_EINVAL);
     cr_assert(strstr(report.text, "operation 0") != NULL);
     history[0].returned = 6;
-    history[0].outcome = LIN_REFUSED; /* nothing was asked */
+    history[0].outcome = LIN_REJECTED; /* nothing was asked */
     cr_assert_eq(linearizability_check(history, 1, NULL, &report), MS_EINVAL);
     history[0].outcome = LIN_ABSENT;
     cr_assert_eq(linearizability_check(history, 1, NULL, &report), MS_EINVAL);

@@ -29,7 +29,7 @@ static struct machine_result execute(struct machine *machine, const struct machi
     struct machine_cell *cell = &machine->cells[command->key];
 
     if (!condition_holds(command, cell)) {
-        result.outcome = LIN_REFUSED;
+        result.outcome = LIN_REJECTED;
     } else if (command->kind == LIN_PUT) {
         machine->revision++;
         *cell = (struct machine_cell){.value = command->value, .revision = machine->revision};

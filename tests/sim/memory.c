@@ -11,17 +11,17 @@
 #include "tests/sim/wire.h"
 
 /* A caller that insists is not refused for ever: the process would end, and start anew. */
-#define REFUSALS_MAX 1000
+#define RETRIES_MAX 1000
 
 void memory_draw(struct sim *sim)
 {
     static const uint32_t choices[] = {0, 0, 0, 2, 20, 200};
 
     sim->memory_random = sim->seed ^ UINT64_C(0x6d656d6f7279);
-    sim->profile.refusal_permille = (uint32_t)
+    sim->profile.alloc_failure_permille = (uint32_t)
         choices[test_random_below(&sim->memory_random, sizeof(choices) / sizeof(choices[0]))];
     if (sim->profile.core_lease) {
-        sim->profile.refusal_permille = 0; /* a tick that is refused is one that others had */
+        sim->profile.alloc_failure_permille = 0; /* a tick that is refused is one that others had */
     }
 }
 
@@ -30,10 +30,10 @@ static void *take(void *ctx, size_t len_bytes)
     struct sim_node *node = ctx;
     struct sim *sim = node->sim;
 
-    if (sim->profile.refusal_permille > 0 && !sim->healing &&
-        test_random_below(&sim->memory_random, 1000) < sim->profile.refusal_permille) {
-        node->refusals++;
-        sim->totals->refusals++;
+    if (sim->profile.alloc_failure_permille > 0 && !sim->healing &&
+        test_random_below(&sim->memory_random, 1000) < sim->profile.alloc_failure_permille) {
+        node->alloc_failures++;
+        sim->totals->alloc_failures++;
         return NULL;
     }
     return wire_alloc.alloc(wire_alloc.ctx, len_bytes);
@@ -52,9 +52,9 @@ struct raft_alloc memory_of(struct sim_node *node)
 
 void memory_before(struct sim_node *node)
 {
-    if (node->sim->profile.refusal_permille > 0 && node->raft != NULL) {
+    if (node->sim->profile.alloc_failure_permille > 0 && node->raft != NULL) {
         raft_status(node->raft, &node->before);
-        node->refusals = 0;
+        node->alloc_failures = 0;
     }
 }
 
@@ -65,7 +65,7 @@ int memory_after(struct sim_node *node, const char *what, int rc)
     if (rc != MS_ENOMEM) {
         return rc;
     }
-    if (node->refusals == 0) {
+    if (node->alloc_failures == 0) {
         report_fail("memory", "node %lu: %s wants memory that nobody refused", node->id, what);
     }
     if (node->raft != NULL) {
@@ -80,8 +80,8 @@ int memory_after(struct sim_node *node, const char *what, int rc)
 
 bool memory_again(const struct sim_node *node, int rc, size_t *tries)
 {
-    if (rc == MS_ENOMEM && ++*tries == REFUSALS_MAX) {
-        report_fail("memory", "node %lu gets no memory in %d tries", node->id, REFUSALS_MAX);
+    if (rc == MS_ENOMEM && ++*tries == RETRIES_MAX) {
+        report_fail("memory", "node %lu gets no memory in %d tries", node->id, RETRIES_MAX);
     }
     return rc == MS_ENOMEM;
 }

@@ -58,7 +58,7 @@ struct sim_profile {
     uint64_t think_us; /* a client's pause */
     uint32_t fault_weights[16];
     uint64_t snapshot_entries; /* applied entries between two snapshots */
-    uint32_t refusal_permille; /* of what the cores allocate; see memory.c */
+    uint32_t alloc_failure_permille; /* of what the cores allocate; see memory.c */
 };
 
 /* A committed change of configuration on its way to disk and state machine. */
@@ -94,7 +94,7 @@ struct sim_node {
     /* raftd: gone when it dies. */
     struct raft *raft; /* NULL while it is down */
     uint64_t raft_life;
-    size_t refusals;           /* of memory, in the last call into the core */
+    size_t alloc_failures;           /* of memory, in the last call into the core */
     struct raft_status before; /* that call; see memory_before */
     struct raft_hard_state initial_hard;
     struct entry_log store; /* entries handed out, durable or not */
@@ -165,7 +165,7 @@ struct sim_totals {
     uint64_t snapshots;   /* taken over from a leader */
     uint64_t changes;     /* of membership, applied somewhere */
     uint64_t deaths;      /* of a raftd or storaged */
-    uint64_t refusals;    /* of memory, to a core */
+    uint64_t alloc_failures;    /* of memory, to a core */
 };
 
 struct entry_oracle;    /* which entries there are: invariants.c */

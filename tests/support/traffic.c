@@ -15,7 +15,7 @@
 enum {
     PATH_BYTES = 64,
     PAUSE_MS = 2,         /* leaves some of the machine to the nodes */
-    REFUSED_PAUSE_MS = 10 /* a refused connection costs nothing: without it they would be all */
+    FAILURE_PAUSE_MS = 10 /* a refused connection costs nothing: without it they would be all */
 };
 
 #define NS_PER_MS 1000000L
@@ -82,7 +82,7 @@ static void *run(void *ctx)
         }
         request.responded = ms_clock_now();
         more = record(traffic, &request);
-        pause.tv_nsec = (is_done(request.status) ? PAUSE_MS : REFUSED_PAUSE_MS) * NS_PER_MS;
+        pause.tv_nsec = (is_done(request.status) ? PAUSE_MS : FAILURE_PAUSE_MS) * NS_PER_MS;
         (void)nanosleep(&pause, NULL);
     }
     http_response_fini(&response);
@@ -196,7 +196,7 @@ size_t traffic_count_done(struct traffic *traffic, struct ms_instant from, struc
     return count(traffic, from, to, true);
 }
 
-size_t traffic_count_refused(struct traffic *traffic, struct ms_instant from, struct ms_instant to)
+size_t traffic_count_failed(struct traffic *traffic, struct ms_instant from, struct ms_instant to)
 {
     return count(traffic, from, to, false);
 }

@@ -59,7 +59,7 @@ int traffic_wait_done(struct traffic *traffic, struct ms_instant since, unsigned
 /* How many requests, sent at from or later and answered before to, were done. */
 size_t traffic_count_done(struct traffic *traffic, struct ms_instant from, struct ms_instant to);
 /* How many requests, sent at from or later and answered before to, were not. */
-size_t traffic_count_refused(struct traffic *traffic, struct ms_instant from, struct ms_instant to);
+size_t traffic_count_failed(struct traffic *traffic, struct ms_instant from, struct ms_instant to);
 /* The longest time in milliseconds between from and to in which nothing was done. */
 uint64_t traffic_longest_gap_ms(struct traffic *traffic, struct ms_instant from,
                                 struct ms_instant to);

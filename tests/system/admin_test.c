@@ -277,7 +277,7 @@ Test(admin, one_node_is_its_own_cluster)
     node_finish(&node);
 }
 
-Test(admin, changes_of_the_membership_that_cannot_be_are_refused_and_change_nothing)
+Test(admin, invalid_membership_changes_are_rejected_without_effect)
 {
     static const char *const lines[] = {
         "member remove 1",                           /* the last voter */

@@ -183,7 +183,7 @@ static bool is_taken(unsigned at)
 }
 
 /* Their last room is kept for what makes some, though the leader has plenty. */
-Test(cluster_full, leader_refuses_for_a_majority_that_is_full)
+Test(cluster_full, leader_rejects_writes_when_a_majority_is_full)
 {
     unsigned leader;
 
@@ -206,7 +206,7 @@ Test(cluster_full, leader_refuses_for_a_majority_that_is_full)
 }
 
 /* Then nobody can write, everybody says so at once, and everybody can still be read. */
-Test(cluster_full, all_full_refuse_writes_at_once_and_serve_reads)
+Test(cluster_full, full_cluster_rejects_writes_immediately_and_serves_reads)
 {
     struct ms_instant since;
 

@@ -17,7 +17,7 @@ static void add_anew(unsigned leader, unsigned member)
     node_wait_ready(&peers[member].node);
 }
 
-Test(data_dirs, lost_data_dir_is_refused_until_the_member_is_added_anew)
+Test(data_dirs, member_with_lost_data_dir_is_rejected_until_readded)
 {
     unsigned leader;
     unsigned lost;
@@ -70,7 +70,7 @@ Test(data_dirs, older_copy_is_found_out_and_the_way_back_told)
 }
 
 /* The copy runs with a peer port of its own, or it could not run at all. */
-Test(data_dirs, copy_that_runs_beside_the_member_is_refused)
+Test(data_dirs, second_process_with_a_copied_data_dir_is_rejected)
 {
     struct peer *twin = &peers[4];
     unsigned leader;

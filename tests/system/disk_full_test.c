@@ -166,7 +166,7 @@ static void assert_writable_again(void)
     cr_assert_fail("writes are still refused although there is room");
 }
 
-Test(disk_full, a_full_disk_refuses_writes_and_recovers_when_room_returns, .timeout = 200)
+Test(disk_full, full_disk_rejects_writes_until_space_is_freed, .timeout = 200)
 {
     char ballast[FILES_PATH_BYTES];
     int taken;
@@ -471,7 +471,7 @@ Test(disk_full_by_default, a_file_size_limit_is_a_full_disk_as_well, .timeout = 
     node_finish(&node);
 }
 
-Test(disk_full_by_default, past_the_memory_limit_puts_are_refused_and_deletes_go_on, .timeout = 200)
+Test(disk_full_by_default, memory_limit_rejects_puts_but_allows_deletes, .timeout = 200)
 {
     int taken;
 

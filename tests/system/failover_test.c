@@ -29,14 +29,14 @@ static int kill_worker(size_t leader, const char *name)
     return after_ms;
 }
 
-static size_t count_refused(struct ms_instant since)
+static size_t count_failed(struct ms_instant since)
 {
-    size_t refused = 0;
+    size_t failed = 0;
 
     for (size_t i = 0; i < NODES; i++) {
-        refused += traffic_count_refused(&writers[i], since, ms_clock_now());
+        failed += traffic_count_failed(&writers[i], since, ms_clock_now());
     }
-    return refused;
+    return failed;
 }
 
 Test(failover, leader_without_raftd_is_missed_for_a_moment)
@@ -57,7 +57,7 @@ Test(failover, leader_without_raftd_is_missed_for_a_moment)
     cr_assert_lt(
         print_times("PUT at the leader after kill -9 of its raftd", times_ms, WORKER_ROUNDS),
         ELECTION_TIMEOUT_MS);
-    cr_assert_eq(count_refused(since), 0, "no client's request may fail");
+    cr_assert_eq(count_failed(since), 0, "no client's request may fail");
     cluster_end();
 }
 
@@ -79,7 +79,7 @@ Test(failover, leader_without_storaged_goes_on_leading)
     cr_assert_lt(
         print_times("PUT at the leader after kill -9 of its storaged", times_ms, WORKER_ROUNDS),
         ELECTION_TIMEOUT_MS);
-    cr_assert_eq(count_refused(since), 0, "no client's request may fail");
+    cr_assert_eq(count_failed(since), 0, "no client's request may fail");
     cluster_end();
 }
 
@@ -126,7 +126,7 @@ Test(failover, leader_that_is_stopped_hands_over_first)
             }
             gap_ms = traffic_longest_gap_ms(&writers[at], since, until);
             longest_ms = gap_ms > longest_ms ? gap_ms : longest_ms;
-            cr_assert_eq(traffic_count_refused(&writers[at], since, until), 0,
+            cr_assert_eq(traffic_count_failed(&writers[at], since, until), 0,
                          "no request at a node that stays may fail");
         }
         times_ms[i] = (int)longest_ms;

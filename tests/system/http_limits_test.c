@@ -132,7 +132,7 @@ Test(http_limits, a_request_cut_anywhere_has_no_effect)
     node_finish(&node);
 }
 
-Test(http_limits, header_bombs_are_refused)
+Test(http_limits, header_bombs_are_rejected)
 {
     enum {
         BOMB = 1024 * 1024
@@ -171,7 +171,7 @@ Test(http_limits, header_bombs_are_refused)
     node_finish(&node);
 }
 
-Test(http_limits, a_body_that_is_announced_too_large_is_refused_at_once)
+Test(http_limits, oversized_content_length_is_rejected_immediately)
 {
     node_start(&node, "--max-request-bytes", "1000", NULL);
     cr_assert_eq(
@@ -180,7 +180,7 @@ Test(http_limits, a_body_that_is_announced_too_large_is_refused_at_once)
     node_finish(&node);
 }
 
-Test(http_limits, a_chunked_body_that_grows_too_large_is_refused)
+Test(http_limits, a_chunked_body_that_grows_too_large_is_rejected)
 {
     static char request[8192];
     size_t at;

@@ -156,7 +156,7 @@ static void interrupt_repair(enum wal_record_type record, enum death death)
     }
 }
 
-static void expect_refusal_after(enum wal_record_type record, enum death death)
+static void expect_rejection_after(enum wal_record_type record, enum death death)
 {
     interrupt_repair(record, death);
     cr_assert_eq(node_wait_exit(&node, NODE_DEADLINE_MS), 1);
@@ -183,12 +183,12 @@ static void expect_healing_after(enum wal_record_type record, enum death death)
 
 Test(log_repair, after_the_seal_a_kill_destroys_nothing)
 {
-    expect_refusal_after(WAL_RECORD_OPENING, STORAGED_KILLED);
+    expect_rejection_after(WAL_RECORD_OPENING, STORAGED_KILLED);
 }
 
 Test(log_repair, after_the_seal_a_power_cut_destroys_nothing)
 {
-    expect_refusal_after(WAL_RECORD_OPENING, POWER_CUT);
+    expect_rejection_after(WAL_RECORD_OPENING, POWER_CUT);
 }
 
 Test(log_repair, after_the_mark_of_the_snapshot_a_kill_is_outlived)

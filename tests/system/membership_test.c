@@ -497,7 +497,7 @@ Test(membership, leadership_is_transferred_on_request)
 
 /* ---- what is refused ------------------------------------------------------------------------- */
 
-Test(membership, impossible_changes_are_refused_and_change_nothing)
+Test(membership, impossible_changes_are_rejected_and_change_nothing)
 {
     spawn(1, list(1, 0), false);
     node_wait_ready(&peers[1].node);
@@ -519,7 +519,7 @@ Test(membership, impossible_changes_are_refused_and_change_nothing)
     finish(1, 0);
 }
 
-Test(membership, change_that_would_cost_the_quorum_is_refused)
+Test(membership, change_that_would_cost_the_quorum_is_rejected)
 {
     unsigned leader;
 

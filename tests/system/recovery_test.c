@@ -369,7 +369,7 @@ Test(recovery_by_default, damage_before_the_tail_is_refused_with_file_and_offset
     node_finish(&node);
 }
 
-Test(recovery_by_default, a_missing_or_foreign_log_file_is_refused_by_name)
+Test(recovery_by_default, a_missing_or_foreign_log_file_is_rejected_by_name)
 {
     char copy[FILES_PATH_BYTES];
     char path[FILES_PATH_BYTES];

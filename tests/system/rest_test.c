@@ -197,7 +197,7 @@ Test(rest, if_match_star_needs_any_value)
     node_finish(&node);
 }
 
-Test(rest, malformed_conditions_are_refused)
+Test(rest, malformed_conditions_are_rejected)
 {
     static const char *const headers[] = {
         "If-Match: 2",    "If-Match: \"two\"", "If-Match: \"2",
@@ -370,7 +370,7 @@ Test(rest, keys_that_are_not_text_are_listed_in_base64)
     node_finish(&node);
 }
 
-Test(rest, wrong_list_parameters_are_refused)
+Test(rest, wrong_list_parameters_are_rejected)
 {
     static const char *const queries[] = {
         "limit=0",  "limit=-1",    "limit=x",   "limit=",       "limit=99999999999999999999",
@@ -541,7 +541,7 @@ Test(rest, reserved_names_are_no_keys)
     node_finish(&node);
 }
 
-Test(rest, other_methods_are_refused_with_allow)
+Test(rest, other_methods_are_rejected_with_allow)
 {
     static const char *const methods[] = {"OPTIONS", "TRACE", "FOO"};
 
@@ -561,7 +561,7 @@ Test(rest, other_methods_are_refused_with_allow)
     node_finish(&node);
 }
 
-Test(rest, malformed_paths_are_refused)
+Test(rest, malformed_paths_are_rejected)
 {
     static const char *const paths[] = {"/%", "/%1", "/%zz", "/a%2", "/%%20"};
 

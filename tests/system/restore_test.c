@@ -11,7 +11,7 @@ SYSTEM_SUITE(restore);
 /* ---- refusals -------------------------------------------------------------------------------- */
 
 /* Restores what lies in backup_path, which must be refused without a trace. */
-static void expect_refusal(const char *data_dir, const char *part)
+static void expect_rejection(const char *data_dir, const char *part)
 {
     char *lower;
 
@@ -44,7 +44,7 @@ Test(restore, a_file_that_is_no_sound_backup_is_refused)
 
         data[at] ^= mask;
         files_write(backup_path, data, len_bytes);
-        expect_refusal(data_dir, "at byte");
+        expect_rejection(data_dir, "at byte");
         cr_assert_eq(RUN(node_ctl(), "check", backup_path), 1, "byte %zu: %s", at, out);
         cr_assert_not_null(strstr(out, "DAMAGED"), "%s", out);
         data[at] ^= mask;
@@ -53,22 +53,22 @@ Test(restore, a_file_that_is_no_sound_backup_is_refused)
         size_t cut = i < 4 ? (size_t)i * 8 : check_random_between(&random, 17, len_bytes - 1);
 
         files_write(backup_path, data, cut);
-        expect_refusal(data_dir, cut == 0 ? "ends too early" : "at byte");
+        expect_rejection(data_dir, cut == 0 ? "ends too early" : "at byte");
     }
     data = realloc(data, len_bytes + 1);
     data[len_bytes] = 'x';
     files_write(backup_path, data, len_bytes + 1);
-    expect_refusal(data_dir, "at byte");
+    expect_rejection(data_dir, "at byte");
     free(data);
     files_write(backup_path, "PK\003\004 this is another program's file, long enough", 47);
-    expect_refusal(data_dir, "at byte 0");
+    expect_rejection(data_dir, "at byte 0");
     cr_assert_eq(unlink(backup_path), 0);
-    expect_refusal(data_dir, "no such file");
+    expect_rejection(data_dir, "no such file");
     cr_assert_eq(mkdir(backup_path, 0700), 0);
-    expect_refusal(data_dir, "is no node's own directory");
+    expect_rejection(data_dir, "is no node's own directory");
     cr_assert_eq(rmdir(backup_path), 0);
     cr_assert_eq(mkfifo(backup_path, 0600), 0);
-    expect_refusal(data_dir, "is no file");
+    expect_rejection(data_dir, "is no file");
     cr_assert_eq(RUN(node_ctl(), "check", backup_path), 1, "%s", out);
     node_finish(&node);
 }

@@ -123,7 +123,7 @@ Test(rocksdb, without_it_other_nodes_run)
     node_finish(&node);
 }
 
-Test(rocksdb, data_of_another_kind_is_refused_and_named)
+Test(rocksdb, data_of_another_backend_is_rejected)
 {
     const char *memory[] = {"--storage", "memory", NULL};
     const char *wal[] = {"--storage", "rocksdb", "--raft-log", "wal", NULL};
@@ -225,7 +225,7 @@ Test(rocksdb, a_damaged_state_is_refused_and_named)
     node_finish(&node);
 }
 
-Test(rocksdb, a_log_that_lacks_what_the_state_has_is_refused)
+Test(rocksdb, log_older_than_the_state_is_rejected)
 {
     char kept[FILES_PATH_BYTES];
     char wal[FILES_PATH_BYTES];

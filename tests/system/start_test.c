@@ -13,7 +13,7 @@
 SYSTEM_SUITE(start);
 
 /* A start with these further arguments ends with the status, and the log names the thing. */
-static void assert_refused(int status, const char *named, const char *const *arguments)
+static void assert_rejected(int status, const char *named, const char *const *arguments)
 {
     int got = node_run(&node, &(struct node_launch){.arguments = arguments});
 
@@ -26,27 +26,27 @@ static void assert_refused(int status, const char *named, const char *const *arg
 
 Test(start, wrong_usage_is_2_and_names_the_option)
 {
-    assert_refused(2, "--prot", ARGUMENTS("--prot", "1"));
-    assert_refused(2, "--port", ARGUMENTS("--port", "99999"));
-    assert_refused(2, "--port", ARGUMENTS("--port"));
-    assert_refused(2, "--id", ARGUMENTS("--id", "0"));
-    assert_refused(2, "--id", ARGUMENTS("--id", "2"));
-    assert_refused(2, "--storage", ARGUMENTS("--storage", "floppy"));
-    assert_refused(2, "--cluster", ARGUMENTS("--cluster", "127.0.0.1"));
-    assert_refused(2, "--tls-key", ARGUMENTS("--tls-cert", "x"));
-    assert_refused(2, "argument", ARGUMENTS("run"));
+    assert_rejected(2, "--prot", ARGUMENTS("--prot", "1"));
+    assert_rejected(2, "--port", ARGUMENTS("--port", "99999"));
+    assert_rejected(2, "--port", ARGUMENTS("--port"));
+    assert_rejected(2, "--id", ARGUMENTS("--id", "0"));
+    assert_rejected(2, "--id", ARGUMENTS("--id", "2"));
+    assert_rejected(2, "--storage", ARGUMENTS("--storage", "floppy"));
+    assert_rejected(2, "--cluster", ARGUMENTS("--cluster", "127.0.0.1"));
+    assert_rejected(2, "--tls-key", ARGUMENTS("--tls-cert", "x"));
+    assert_rejected(2, "argument", ARGUMENTS("run"));
     cr_assert(!files_exist(node.data_dir), "a wrong usage must leave no trace");
     node_finish(&node);
 }
 
-Test(start, a_wrong_file_is_refused_with_its_line)
+Test(start, invalid_config_file_is_rejected_with_line_number)
 {
     char path[FILES_PATH_BYTES];
 
     files_path(path, sizeof(path), "%s/metastore.ini", node.dir);
     files_write(path, "id = 1\nprot = 9121\n", 19);
-    assert_refused(2, "metastore.ini:2", ARGUMENTS("--config", path));
-    assert_refused(1, "/nowhere.ini", ARGUMENTS("--config", "/nowhere.ini"));
+    assert_rejected(2, "metastore.ini:2", ARGUMENTS("--config", path));
+    assert_rejected(1, "/nowhere.ini", ARGUMENTS("--config", "/nowhere.ini"));
     node_finish(&node);
 }
 
@@ -72,14 +72,14 @@ Test(start, a_port_in_use_is_1)
     cr_assert_eq(bind(fd, (struct sockaddr *)&address, sizeof(address)), 0);
     cr_assert_eq(listen(fd, 1), 0);
     (void)snprintf(port, sizeof(port), "%u", node.port);
-    assert_refused(1, port, ARGUMENTS("--log-level", "info"));
+    assert_rejected(1, port, ARGUMENTS("--log-level", "info"));
     (void)close(fd);
     node_finish(&node);
 }
 
 Test(start, an_address_that_is_not_ours_is_1)
 {
-    assert_refused(1, "192.0.2.1", ARGUMENTS("--listen", "192.0.2.1"));
+    assert_rejected(1, "192.0.2.1", ARGUMENTS("--listen", "192.0.2.1"));
     node_finish(&node);
 }
 
@@ -123,12 +123,12 @@ Test(start, another_nodes_or_engines_data_is_1)
     node_start(&node, NULL);
     ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     node_stop(&node);
-    assert_refused(1, "rocksdb", ARGUMENTS("--storage", "rocksdb"));
-    assert_refused(1, "rocksdb", ARGUMENTS("--raft-log", "rocksdb"));
+    assert_rejected(1, "rocksdb", ARGUMENTS("--storage", "rocksdb"));
+    assert_rejected(1, "rocksdb", ARGUMENTS("--raft-log", "rocksdb"));
 
     files_path(moved, sizeof(moved), "%s/2", node.data_dir);
     cr_assert_eq(rename(node.node_dir, moved), 0);
-    assert_refused(1, "id", ARGUMENTS("--id", "2", "--join"));
+    assert_rejected(1, "id", ARGUMENTS("--id", "2", "--join"));
     cr_assert_eq(rename(moved, node.node_dir), 0);
 
     node_start(&node, NULL);
@@ -140,7 +140,7 @@ Test(start, another_nodes_or_engines_data_is_1)
 Test(start, a_data_dir_that_is_a_file_is_1)
 {
     files_write(node.data_dir, "x", 1);
-    assert_refused(1, node.data_dir, ARGUMENTS("--log-level", "info"));
+    assert_rejected(1, node.data_dir, ARGUMENTS("--log-level", "info"));
     node_finish(&node);
 }
 
@@ -152,7 +152,7 @@ Test(start, a_log_that_is_no_directory_is_1)
     cr_assert_eq(mkdir(node.node_dir, 0700), 0);
     files_path(path, sizeof(path), "%s/wal", node.node_dir);
     files_write(path, "x", 1);
-    assert_refused(1, path, ARGUMENTS("--log-level", "info"));
+    assert_rejected(1, path, ARGUMENTS("--log-level", "info"));
     node_finish(&node);
 }
 
@@ -167,7 +167,7 @@ Test(start, a_read_only_data_dir_is_1)
         cr_assert_eq(mkdir(locked, 0500), 0);
         read_only = locked;
     }
-    assert_refused(1, read_only, ARGUMENTS("--data-dir", read_only));
+    assert_rejected(1, read_only, ARGUMENTS("--data-dir", read_only));
     node_finish(&node);
 }
 
@@ -175,17 +175,17 @@ Test(start, a_memory_dir_that_is_no_directory_is_1)
 {
     char path[FILES_PATH_BYTES];
 
-    assert_refused(1, "open memory directory /nowhere/at/all: No such file or directory",
+    assert_rejected(1, "open memory directory /nowhere/at/all: No such file or directory",
                    ARGUMENTS("--memory-dir", "/nowhere/at/all"));
     files_path(path, sizeof(path), "%s/file", node.dir);
     files_write(path, "x", 1);
-    assert_refused(1, path, ARGUMENTS("--memory-dir", path));
+    assert_rejected(1, path, ARGUMENTS("--memory-dir", path));
     node_finish(&node);
 }
 
 Test(start, a_key_file_that_is_not_there_is_1)
 {
-    assert_refused(1, "/nowhere.key: No such file or directory",
+    assert_rejected(1, "/nowhere.key: No such file or directory",
                    ARGUMENTS("--cluster-key-file", "/nowhere.key"));
     node_finish(&node);
 }
@@ -198,7 +198,7 @@ Test(start, the_identity_file_is_checked)
     node_stop(&node);
     files_path(path, sizeof(path), "%s/identity", node.node_dir);
     files_write(path, "rubbish\n", 8);
-    assert_refused(1, "identity", ARGUMENTS("--log-level", "info"));
+    assert_rejected(1, "identity", ARGUMENTS("--log-level", "info"));
     node_finish(&node);
 }
 
@@ -217,7 +217,7 @@ Test(start, a_fifo_in_place_of_a_file_is_1)
         files_path(aside, sizeof(aside), "%s/aside", node.dir);
         cr_assert_eq(rename(path, aside), 0);
         cr_assert_eq(mkfifo(path, 0600), 0);
-        assert_refused(1, names[i] + (i == 0 ? 4 : 0), ARGUMENTS("--log-level", "info"));
+        assert_rejected(1, names[i] + (i == 0 ? 4 : 0), ARGUMENTS("--log-level", "info"));
         cr_assert_eq(rename(aside, path), 0);
     }
     node_finish(&node);

@@ -30,7 +30,7 @@ static const struct {
     const char *words;
     enum code code;
     int status;
-} refusals[] = {
+} rejections[] = {
     {"no leader", CODE_UNAVAILABLE, MS_EDROPPED},
     {"not supported for learner", CODE_UNAVAILABLE, MS_EDROPPED},
     {"too many requests", CODE_RESOURCE_EXHAUSTED, MS_EDROPPED},
@@ -147,9 +147,9 @@ static int parse_error(const json_t *response, struct bytes text, struct ms_err 
         (void)message_quote(text, MS_EPROTO, &quoted);
         return ms_err_set(err, MS_EUNAVAILABLE, 0, "not an answer of the v3 API: %s", quoted.text);
     }
-    for (size_t i = 0; i < sizeof(refusals) / sizeof(refusals[0]); i++) {
-        if (refusals[i].code == code && strstr(words, refusals[i].words) != NULL) {
-            return message_quote(bytes_of(words), refusals[i].status, err);
+    for (size_t i = 0; i < sizeof(rejections) / sizeof(rejections[0]); i++) {
+        if (rejections[i].code == code && strstr(words, rejections[i].words) != NULL) {
+            return message_quote(bytes_of(words), rejections[i].status, err);
         }
     }
     return message_quote(bytes_of(words), MS_EUNAVAILABLE, err);

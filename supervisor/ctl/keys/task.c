@@ -74,7 +74,7 @@ int task_run(task_fn *command, const struct arguments *arguments)
         return task.exit_status;
     }
     if (rc == MS_EUSAGE) {
-        return arguments_refuse(arguments, err.text);
+        return arguments_usage_error(arguments, err.text);
     }
     print_error(err.text);
     return exit_status_of(rc);

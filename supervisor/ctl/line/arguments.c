@@ -183,7 +183,7 @@ int arguments_forbid(const struct arguments *arguments, uint64_t options, const 
     return MS_OK;
 }
 
-int arguments_refuse(const struct arguments *arguments, const char *text)
+int arguments_usage_error(const struct arguments *arguments, const char *text)
 {
     const bool is_bound = arguments->syntax != NULL;
 

@@ -57,6 +57,6 @@ int arguments_forbid(const struct arguments *arguments, uint64_t options, const 
                      struct ms_err *err);
 
 /* Tells the user of a wrong usage and where to find help. Returns the exit status. */
-int arguments_refuse(const struct arguments *arguments, const char *text);
+int arguments_usage_error(const struct arguments *arguments, const char *text);
 
 #endif

@@ -133,7 +133,7 @@ int ctl_admin(const struct arguments *arguments)
     pid_t node = 0;
 
     if (make_line(arguments, line, sizeof(line)) != MS_OK) {
-        return arguments_refuse(
+        return arguments_usage_error(
             arguments, "a command's words are not empty, without blanks, and not too long");
     }
     if (ask(local_socket(arguments), line, &node, &err) != MS_OK) {

@@ -432,10 +432,10 @@ int ctl_restore(const struct arguments *arguments)
     int rc;
 
     if (!arguments_has(arguments, OPTION_DATA_DIR)) {
-        return arguments_refuse(arguments, "--data-dir is needed");
+        return arguments_usage_error(arguments, "--data-dir is needed");
     }
     if (strlen(token) >= MS_OFFLINE_TOKEN_BYTES) {
-        return arguments_refuse(arguments, "--token is too long");
+        return arguments_usage_error(arguments, "--token is too long");
     }
     restore = calloc(1, sizeof(*restore));
     if (restore == NULL) {
@@ -454,7 +454,7 @@ int ctl_restore(const struct arguments *arguments)
     ms_file_close(restore->signal_fd);
     free(restore);
     if (rc == MS_EUSAGE) {
-        return arguments_refuse(arguments, err.text);
+        return arguments_usage_error(arguments, err.text);
     }
     return rc == MS_OK ? MS_EXIT_OK : ctl_failure(&err);
 }

@@ -44,7 +44,7 @@ Test(base64, both_alphabets_padding_or_not_and_line_ends)
     cr_assert(decodes_to("Zm\n9vYg=\r\n=\n", "foob"));
 }
 
-Test(base64, anything_else_is_refused)
+Test(base64, rejects_invalid_input)
 {
     static const char *const texts[] = {"Z",     "Zm9vY",    "Zm9vYg=", "Zm9vYg===", "Zg==Zg==",
                                         "Zm9v=", "Zm9v====", "=",       "Zm 9v",     "Zm9\xff"};

@@ -91,7 +91,7 @@ Test(file, what_was_written_is_read_up_to_the_end)
     (void)close(fd);
 }
 
-Test(file, what_the_system_refuses_is_told_with_its_errno)
+Test(file, failures_set_errno)
 {
     int fd = open_temporary(O_RDONLY);
     char byte;

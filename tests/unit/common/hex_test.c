@@ -19,7 +19,7 @@ Test(hex, every_byte_is_decoded_in_either_case)
     }
 }
 
-Test(hex, anything_else_is_refused_in_either_place)
+Test(hex, rejects_invalid_digit_in_either_position)
 {
     for (int c = 0; c < 256; c++) {
         const char high[] = {(char)c, '1'};

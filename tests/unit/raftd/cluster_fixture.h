@@ -210,7 +210,7 @@ static inline bool cluster_admits(struct cluster *cluster, node_id from, node_id
     const struct peers_events *called = &cluster->events[to];
     struct peers_hello hello;
     struct peers_hello response;
-    enum peers_refusal refusal;
+    enum peers_rejection rejection;
     char text[128] = "";
 
     caller->say_hello(caller->ctx, &hello);
@@ -219,9 +219,9 @@ static inline bool cluster_admits(struct cluster *cluster, node_id from, node_id
     hello.is_new = !cluster->connected[from][to];
     response.to = from;
     response.is_new = hello.is_new;
-    refusal = called->judge(called->ctx, &hello, text, sizeof(text));
-    if (refusal != PEERS_ADMITTED) {
-        caller->refused(caller->ctx, &response, refusal, text);
+    rejection = called->judge(called->ctx, &hello, text, sizeof(text));
+    if (rejection != PEERS_ADMITTED) {
+        caller->rejected(caller->ctx, &response, rejection, text);
         return false;
     }
     return caller->judge(caller->ctx, &response, text, sizeof(text)) == PEERS_ADMITTED;

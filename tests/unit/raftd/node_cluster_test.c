@@ -265,7 +265,7 @@ Test(node_cluster, leader_with_a_full_disk_hands_over)
 }
 
 /* Clients of others hear it as soon as there is no hope for another leader. */
-Test(node_cluster, proposals_passed_on_to_a_full_disk_are_refused)
+Test(node_cluster, full_leader_rejects_forwarded_proposals)
 {
     struct cluster *cluster = cluster_create(3);
     uint64_t seq;
@@ -283,7 +283,7 @@ Test(node_cluster, proposals_passed_on_to_a_full_disk_are_refused)
     drain_api(cluster->worlds[2]);
     seq = api_propose_delete(cluster->worlds[2], 0);
     cluster_settle(cluster);
-    api_expect_refusal(cluster->worlds[2], 0, seq, MS_REFUSED_NO_SPACE);
+    api_expect_rejection(cluster->worlds[2], 0, seq, MS_REJECTED_NO_SPACE);
     cluster_destroy(cluster);
 }
 
@@ -302,7 +302,7 @@ Test(node_cluster, proposals_passed_on_before_a_hand_over_find_the_next_leader)
     seq = api_propose_delete(cluster->worlds[2], 0);
     cluster_tick(cluster, 3);
     cr_assert_neq(cluster_leader(cluster), 1);
-    api_expect_refusal(cluster->worlds[2], 0, seq, MS_REFUSED_FOR_NOW);
+    api_expect_rejection(cluster->worlds[2], 0, seq, MS_REJECTED_RETRY_LATER);
     cr_assert(api_next_response(cluster->worlds[2], 0, &message));
     cr_assert_eq(message.type, MS_IPC_PROPOSALS_LOST);
     cluster_destroy(cluster);
@@ -340,7 +340,7 @@ Test(node_cluster, follower_with_a_full_disk_sends_readers_elsewhere_when_it_lag
     api_read(cluster->worlds[3], 0, 5);
     cluster_settle(cluster);
     ready = api_expect_read(cluster->worlds[3], 0, 5);
-    cr_assert_eq(ready.reason, (uint32_t)MS_REFUSED_NO_SPACE);
+    cr_assert_eq(ready.reason, (uint32_t)MS_REJECTED_NO_SPACE);
     cr_assert_eq(ready.index, 0);
     cluster->stalled[3] = false;
     say_room(cluster, 3);
@@ -368,7 +368,7 @@ Test(node_cluster, reads_at_a_full_disk_are_not_held_back)
     say_full(cluster, 3);
     api_read(cluster->worlds[3], 0, 5);
     cluster_settle(cluster);
-    cr_assert_eq(api_expect_read(cluster->worlds[3], 0, 5).reason, (uint32_t)MS_REFUSED_NO_SPACE);
+    cr_assert_eq(api_expect_read(cluster->worlds[3], 0, 5).reason, (uint32_t)MS_REJECTED_NO_SPACE);
     cluster_destroy(cluster);
 }
 

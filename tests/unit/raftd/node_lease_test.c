@@ -143,7 +143,7 @@ static void tempt_second(struct cluster *cluster)
 {
     const struct ms_raft_status status = cluster_status(cluster, 2);
     const struct peers_events *events = &cluster->events[2];
-    const struct raft_message refusal = {.type = RAFT_MSG_PRE_VOTE_RESP,
+    const struct raft_message rejection = {.type = RAFT_MSG_PRE_VOTE_RESP,
                                          .from = 3,
                                          .to = 2,
                                          .term = status.term + 1,
@@ -155,7 +155,7 @@ static void tempt_second(struct cluster *cluster)
                                          .index = status.last_index,
                                          .log_term = status.term};
 
-    events->message(events->ctx, &refusal);
+    events->message(events->ctx, &rejection);
     events->message(events->ctx, &request);
     world_run_ok(cluster->worlds[2]);
 }

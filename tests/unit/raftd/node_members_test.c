@@ -274,7 +274,7 @@ Test(node_members, removed_follower_takes_no_more_proposals)
     cr_assert_eq(message.type, MS_IPC_PROPOSALS_LOST);
     op = cluster_propose(cluster, 3);
     cluster_settle(cluster);
-    api_expect_refusal(cluster->worlds[3], 0, op, MS_REFUSED_REMOVED);
+    api_expect_rejection(cluster->worlds[3], 0, op, MS_REJECTED_REMOVED);
     cr_assert_eq(cluster_count_op(cluster, 1, op), 0);
     cluster_destroy(cluster);
 }
@@ -343,7 +343,7 @@ Test(node_members, last_voter_that_forgot_a_removal_is_told_by_the_removed)
     cluster_destroy(cluster);
 }
 
-Test(node_members, data_dir_of_a_removed_member_is_refused_at_the_next_start)
+Test(node_members, data_dir_of_a_removed_member_is_rejected_at_the_next_start)
 {
     struct cluster *cluster = cluster_create(3);
     struct world *world;

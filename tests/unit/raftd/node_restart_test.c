@@ -396,7 +396,7 @@ Test(node_restart, proposal_without_a_command_is_reported)
     assert_recovers(world);
 }
 
-Test(node_restart, link_that_raftd_has_no_end_of_is_refused)
+Test(node_restart, unexpected_link_is_rejected)
 {
     struct world *world = world_create_leader();
     struct ms_link link;

@@ -42,7 +42,7 @@ Test(node_room, stalled_leader_puts_off_puts_and_goes_on_with_the_rest)
     api_propose(leader, 1);
     (void)api_propose_delete(leader, 0);
     cluster_tick(cluster, LONG_TICKS);
-    api_expect_refusal(leader, 0, seq, MS_REFUSED_FOR_NOW);
+    api_expect_rejection(leader, 0, seq, MS_REJECTED_RETRY_LATER);
     cr_assert_eq(cluster_leader(cluster), 1);
     api_read(leader, 0, 5);
     cluster_settle(cluster);

@@ -97,7 +97,7 @@ Test(node, sole_voter_is_not_claimed_before_an_entry_of_the_term_is_committed)
     world_destroy(world);
 }
 
-Test(node, state_machine_ahead_of_the_log_is_refused)
+Test(node, state_machine_ahead_of_the_log_is_rejected)
 {
     struct world *world = world_create();
 
@@ -182,7 +182,7 @@ Test(node, both_apids_are_served)
     world_destroy(world);
 }
 
-Test(node, full_log_refuses_proposals_until_there_is_room)
+Test(node, full_disk_rejects_proposals_until_space_is_freed)
 {
     struct world *world = world_create_leader();
     struct ms_log_space space = {.full = MS_LOG_ROOM_NONE};
@@ -192,10 +192,10 @@ Test(node, full_log_refuses_proposals_until_there_is_room)
     cr_assert_eq(world_status(world).log_full, 1);
     api_propose(world, 2);
     world_settle(world);
-    api_expect_refusal(world, 0, 1, MS_REFUSED_NO_SPACE);
-    api_expect_refusal(world, 0, 2, MS_REFUSED_NO_SPACE);
+    api_expect_rejection(world, 0, 1, MS_REJECTED_NO_SPACE);
+    api_expect_rejection(world, 0, 2, MS_REJECTED_NO_SPACE);
     cr_assert_eq(world->store.applied, 2);
-    cr_assert_eq(world_metric(world, MS_METRIC_RAFT_PROPOSALS_REFUSED), 2);
+    cr_assert_eq(world_metric(world, MS_METRIC_RAFT_PROPOSALS_REJECTED), 2);
 
     space.full = 0;
     cr_assert_eq(ms_link_send(&world->store.log, MS_IPC_LOG_SPACE, &space), MS_OK);
@@ -212,7 +212,7 @@ Test(node, log_that_is_short_of_room_takes_deletes)
 {
     struct world *world = world_create_leader();
     struct ms_log_space space = {.full = MS_LOG_ROOM_SHORT};
-    uint64_t refused;
+    uint64_t rejected;
 
     cr_assert_eq(ms_link_send(&world->store.log, MS_IPC_LOG_SPACE, &space), MS_OK);
     world_run_ok(world);
@@ -220,22 +220,22 @@ Test(node, log_that_is_short_of_room_takes_deletes)
     (void)api_propose_delete(world, 0);
     world_settle(world);
     cr_assert_eq(world->store.applied, 3);
-    refused = world->next_op;
+    rejected = world->next_op;
     api_propose(world, 1);
     world_settle(world);
-    api_expect_refusal(world, 0, refused, MS_REFUSED_NO_SPACE);
+    api_expect_rejection(world, 0, rejected, MS_REJECTED_NO_SPACE);
 
     space.full = MS_LOG_ROOM_NONE;
     cr_assert_eq(ms_link_send(&world->store.log, MS_IPC_LOG_SPACE, &space), MS_OK);
     world_run_ok(world);
-    refused = api_propose_delete(world, 0);
+    rejected = api_propose_delete(world, 0);
     world_settle(world);
-    api_expect_refusal(world, 0, refused, MS_REFUSED_NO_SPACE);
+    api_expect_rejection(world, 0, rejected, MS_REJECTED_NO_SPACE);
     cr_assert_eq(world->store.applied, 3);
     world_destroy(world);
 }
 
-Test(node, command_too_large_for_the_rings_to_storaged_is_refused)
+Test(node, command_too_large_for_the_rings_to_storaged_is_rejected)
 {
     struct world *world = world_create_leader();
 
@@ -244,7 +244,7 @@ Test(node, command_too_large_for_the_rings_to_storaged_is_refused)
     cr_assert(api_propose_sized(world, 0, FIXTURE_RING_BYTES));
     cr_assert(api_propose_sized(world, 0, FIXTURE_RING_BYTES / 2 - 256));
     world_settle(world);
-    api_expect_refusal(world, 0, 1, MS_REFUSED_TOO_LARGE);
+    api_expect_rejection(world, 0, 1, MS_REJECTED_TOO_LARGE);
     cr_assert_eq(world->store.applied, 3);
     cr_assert_eq(store_op(&world->store, 3), 2);
     world_destroy(world);
@@ -414,13 +414,13 @@ Test(node, administrator_is_told_what_is_committed)
     raftd_node_ask_read_index(world->node, &question, world->now);
     cr_assert_eq(world->admin_reads, 2, "its core is not there yet");
     cr_assert_eq(world->admin_read.request, 9);
-    cr_assert_eq(world->admin_read.reason, MS_REFUSED_NO_LEADER);
+    cr_assert_eq(world->admin_read.reason, MS_REJECTED_NO_LEADER);
     world_destroy(world);
 }
 
 /* ---- without a leader ---- */
 
-Test(node, who_waits_for_a_leader_is_refused_at_his_deadline)
+Test(node, requests_without_leader_are_rejected_at_deadline)
 {
     struct world *world = world_create_leader();
     struct ms_ipc_message message;
@@ -436,8 +436,8 @@ Test(node, who_waits_for_a_leader_is_refused_at_his_deadline)
     world_tick(world, 2000);
     cr_assert_not(api_next_response(world, 0, &message), "a sole voter's proposals wait");
     world_tick(world, 2000);
-    api_expect_refusal(world, 0, 1, MS_REFUSED_NO_LEADER);
-    cr_assert_eq(api_expect_read(world, 0, 5).reason, MS_REFUSED_NO_LEADER);
+    api_expect_rejection(world, 0, 1, MS_REJECTED_NO_LEADER);
+    cr_assert_eq(api_expect_read(world, 0, 5).reason, MS_REJECTED_NO_LEADER);
     world_settle(world);
     cr_assert_eq(world->store.last, 3, "refused, and yet in the log");
     world_destroy(world);

@@ -25,7 +25,7 @@ static void say_absent(struct cluster *cluster, node_id to, node_id peer)
     cluster->events[to].absent(cluster->events[to].ctx, peer);
 }
 
-Test(node_time, leader_whose_host_refuses_is_replaced_without_a_timeout)
+Test(node_time, absent_leader_is_replaced_without_timeout)
 {
     struct cluster *cluster = led_by_one(MS_READ_SAFE);
 

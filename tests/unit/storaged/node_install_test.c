@@ -482,7 +482,7 @@ Test(node_install, a_raftd_that_dies_anywhere_finds_log_and_state_together)
     free_shipment(&shipment);
 }
 
-Test(node_install, a_snapshot_that_is_not_there_is_refused)
+Test(node_install, a_missing_snapshot_is_rejected)
 {
     const struct ms_control_peer_down down = {.role = MS_ROLE_RAFTD};
     struct shipment shipment = {.index = 100, .term = 4};

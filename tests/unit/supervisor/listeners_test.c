@@ -22,7 +22,7 @@ static uint16_t port_of(int fd)
                                              : ((struct sockaddr_in *)&bound)->sin_port);
 }
 
-Test(listeners, a_bound_port_is_refused_to_the_next)
+Test(listeners, binding_a_used_port_fails)
 {
     struct listen_address address = {.host = "127.0.0.1"};
     struct ms_err err = {0};
@@ -61,7 +61,7 @@ Test(listeners, ipv6_any_takes_ipv4_as_well)
     listener_set_close(&listener);
 }
 
-Test(listeners, an_address_that_is_not_ours_is_refused)
+Test(listeners, binding_a_non_local_address_fails)
 {
     struct listen_address address = {.host = "192.0.2.1"};
     struct ms_err err = {0};

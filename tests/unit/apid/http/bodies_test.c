@@ -42,12 +42,12 @@ static int start_stalled_put(const char *framing)
     return fd;
 }
 
-static void expect_stalled_are_refused(const char *framing)
+static void expect_stalled_are_rejected(const char *framing)
 {
     const struct ms_instant start = ms_clock_now();
     int fds[STALLED_COUNT];
     int small;
-    size_t refused = 0;
+    size_t rejected = 0;
 
     fixture_start(1000);
     small = fixture_connect(fixture.port);
@@ -55,13 +55,13 @@ static void expect_stalled_are_refused(const char *framing)
     for (size_t i = 0; i < STALLED_COUNT; i++) {
         fds[i] = start_stalled_put(framing);
     }
-    while (refused < STALLED_COUNT / 2) {
+    while (rejected < STALLED_COUNT / 2) {
         cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_PATIENCE_MS, "%zu refused",
-                     refused);
+                     rejected);
         fixture_turn();
-        refused = 0;
+        rejected = 0;
         for (size_t i = 0; i < STALLED_COUNT; i++) {
-            refused += has_response(fds[i]);
+            rejected += has_response(fds[i]);
         }
     }
     for (size_t i = 0; i < STALLED_COUNT; i++) {
@@ -84,18 +84,18 @@ static void expect_stalled_are_refused(const char *framing)
 
 Test(http_bodies, stalled_bodies_get_503)
 {
-    expect_stalled_are_refused("Content-Length: 1000000\r\n\r\n");
+    expect_stalled_are_rejected("Content-Length: 1000000\r\n\r\n");
 }
 
 Test(http_bodies, stalled_chunked_bodies_get_503)
 {
-    expect_stalled_are_refused("Transfer-Encoding: chunked\r\n\r\nfffff\r\n");
+    expect_stalled_are_rejected("Transfer-Encoding: chunked\r\n\r\nfffff\r\n");
 }
 
 Test(http_bodies, stalled_heads_get_503)
 {
     memset(stalled_body, 'h', sizeof(stalled_body));
-    expect_stalled_are_refused("X-Long: ");
+    expect_stalled_are_rejected("X-Long: ");
 }
 
 /* Within the bound, but for long: room is made, and only as much as is needed. */
@@ -106,21 +106,21 @@ Test(http_bodies, slow_bodies_may_hold_half)
     };
     const struct ms_instant start = ms_clock_now();
     int fds[SLOW_COUNT];
-    size_t refused = 0;
+    size_t rejected = 0;
 
     fixture_start(1000);
     for (size_t i = 0; i < SLOW_COUNT; i++) {
         fds[i] = start_stalled_put("Content-Length: 1000000\r\n\r\n");
     }
-    while (refused == 0) {
+    while (rejected == 0) {
         cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_PATIENCE_MS);
         fixture_turn();
         for (size_t i = 0; i < SLOW_COUNT; i++) {
-            refused += has_response(fds[i]);
+            rejected += has_response(fds[i]);
         }
     }
     cr_assert_geq(ms_clock_elapsed_ms(start, ms_clock_now()), 900, "a second, on another clock");
-    cr_assert_leq(refused, 3);
+    cr_assert_leq(rejected, 3);
     for (size_t i = 0; i < SLOW_COUNT; i++) {
         (void)close(fds[i]);
     }

@@ -52,7 +52,7 @@ Test(chunks, only_the_data_is_left_and_what_follows_the_body)
                "\r\nb", "next");
 }
 
-Test(chunks, what_could_be_read_in_two_ways_is_refused)
+Test(chunks, ambiguous_input_is_rejected)
 {
     static const char *const texts[] = {
         "0x5\r\nhello\r\n0\r\n\r\n",
@@ -86,7 +86,7 @@ Test(chunks, what_could_be_read_in_two_ways_is_refused)
     }
 }
 
-Test(chunks, lines_without_an_end_are_refused)
+Test(chunks, overlong_lines_are_rejected)
 {
     static char buffer[20000];
     char text[20000];

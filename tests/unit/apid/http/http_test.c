@@ -146,7 +146,7 @@ Test(http, a_pipeline_is_read_no_faster_than_it_is_served)
     (void)close(fd);
 }
 
-Test(http, an_encoded_value_is_refused)
+Test(http, an_encoded_value_is_rejected)
 {
     struct ms_command command;
     int fd;
@@ -457,7 +457,7 @@ Test(http, a_connection_with_unread_input_does_not_make_room)
     }
 }
 
-Test(http, draining_ends_idle_connections_and_refuses_new_ones)
+Test(http, drain_closes_idle_connections_and_listeners)
 {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     const char *response;

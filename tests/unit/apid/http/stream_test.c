@@ -467,7 +467,7 @@ Test(stream, a_stop_fails_no_request)
 }
 
 /* What came in part when the server stops was not served, and the client may ask another one. */
-Test(stream, a_stop_refuses_half_a_request)
+Test(stream, drain_resets_an_incomplete_request)
 {
     struct http2_client client;
 

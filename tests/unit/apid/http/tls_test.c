@@ -201,7 +201,7 @@ Test(tls, unusable_files_are_named)
 }
 
 /* Nobody waits for what a FIFO may bring. */
-Test(tls, what_is_no_file_is_refused, .timeout = 30)
+Test(tls, non_regular_files_are_rejected, .timeout = 30)
 {
     struct tls_files files;
 
@@ -221,7 +221,7 @@ Test(tls, what_is_no_file_is_refused, .timeout = 30)
 }
 
 /* Nobody is asked for the pass phrase, although there may be a terminal. */
-Test(tls, an_encrypted_key_is_refused)
+Test(tls, an_encrypted_key_is_rejected)
 {
     EVP_PKEY *key = EVP_EC_gen("P-256");
     struct tls_files files;
@@ -267,7 +267,7 @@ Test(tls, http_over_tls_with_alpn)
     directory_remove();
 }
 
-Test(tls, old_versions_are_refused)
+Test(tls, old_versions_are_rejected)
 {
     struct tls_files files;
     struct client client;

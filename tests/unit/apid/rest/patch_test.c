@@ -58,7 +58,7 @@ Test(patch, names_are_below_the_prefix_and_null_deletes)
     free(got.room);
 }
 
-Test(patch, everything_else_is_refused)
+Test(patch, invalid_patches_are_rejected)
 {
     static const struct {
         const char *prefix;

@@ -114,7 +114,7 @@ Test(request, path_is_not_normalised)
     expect_key(simple("GET", "/a/./+b"), "/a/./+b", 7);
 }
 
-Test(request, malformed_escape_is_refused)
+Test(request, malformed_escape_is_rejected)
 {
     expect_error("GET", "/a%", API_ERROR_BAD_PERCENT);
     expect_error("GET", "/a%1", API_ERROR_BAD_PERCENT);
@@ -123,14 +123,14 @@ Test(request, malformed_escape_is_refused)
     expect_error("GET", "/?prefix=true&after=%zz", API_ERROR_BAD_PERCENT);
 }
 
-Test(request, other_targets_are_refused)
+Test(request, target_without_leading_slash_is_rejected)
 {
     expect_error("GET", "", API_ERROR_BAD_PATH);
     expect_error("OPTIONS", "*", API_ERROR_BAD_PATH);
     expect_error("CONNECT", "host:1", API_ERROR_BAD_PATH);
 }
 
-Test(request, empty_key_is_refused_but_lists_everything)
+Test(request, empty_key_is_valid_only_as_a_prefix)
 {
     struct translated *t;
 
@@ -211,7 +211,7 @@ Test(request, parameters_are_known_single_and_in_their_place)
 }
 
 /* A part would be taken for the whole (RFC 9110 14.5). */
-Test(request, a_part_of_a_value_is_refused)
+Test(request, content_range_is_rejected)
 {
     struct request_input input = {
         .method = text("PUT"), .target = text("/a"), .has_content_range = true};
@@ -275,7 +275,7 @@ Test(request, write_conditions)
                  MS_CONDITION_MOD_REVISION);
 }
 
-Test(request, malformed_write_conditions_are_refused)
+Test(request, malformed_write_conditions_are_rejected)
 {
     static const char *const bad[] = {"12",          "\"\"", "\"x\"", "\"1",    "W/\"1\"", "\"-1\"",
                                       "\"1\",\"2\"", "",     "\"",    "\"03\"", "\"0\""};
@@ -291,7 +291,7 @@ Test(request, malformed_write_conditions_are_refused)
 }
 
 /* Several lines are one list (RFC 9110 5.3), and of a list we could only guess. */
-Test(request, repeated_conditions_are_refused_on_a_write_and_ignored_on_a_read)
+Test(request, repeated_conditions_are_rejected_on_a_write_and_ignored_on_a_read)
 {
     struct request_input input = {.method = text("PUT"),
                                   .target = text("/a"),

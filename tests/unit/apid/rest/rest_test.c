@@ -60,16 +60,16 @@ Test(rest, results_become_status_codes)
     (void)close(fd);
 }
 
-Test(rest, refusals_become_status_codes)
+Test(rest, rejections_become_status_codes)
 {
     static const struct {
-        enum ms_refusal reason;
+        enum ms_reject_reason reason;
         const char *start;
-    } rows[] = {{MS_REFUSED_NO_LEADER, "HTTP/1.1 503"},
-                {MS_REFUSED_NO_SPACE, "HTTP/1.1 507"},
-                {MS_REFUSED_BUSY, "HTTP/1.1 503"},
-                {MS_REFUSED_REMOVED, "HTTP/1.1 503"},
-                {MS_REFUSED_TOO_LARGE, "HTTP/1.1 413"}};
+    } rows[] = {{MS_REJECTED_NO_LEADER, "HTTP/1.1 503"},
+                {MS_REJECTED_NO_SPACE, "HTTP/1.1 507"},
+                {MS_REJECTED_BUSY, "HTTP/1.1 503"},
+                {MS_REJECTED_REMOVED, "HTTP/1.1 503"},
+                {MS_REJECTED_TOO_LARGE, "HTTP/1.1 413"}};
     struct ms_command command;
     const char *response;
     int fd;
@@ -78,10 +78,10 @@ Test(rest, refusals_become_status_codes)
     fd = fixture_connect(fixture.port);
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         fixture_start_put(fd, "/a", "v");
-        fixture_refuse(fixture_expect_proposal("/a", &command), rows[i].reason);
+        fixture_reject(fixture_expect_proposal("/a", &command), rows[i].reason);
         response = fixture_receive(fd, false);
         fixture_expect_start(response, rows[i].start);
-        if (rows[i].reason == MS_REFUSED_NO_LEADER) {
+        if (rows[i].reason == MS_REJECTED_NO_LEADER) {
             fixture_expect_part(response, "retry-after: 1\r\n");
         }
     }
@@ -153,7 +153,7 @@ static void tell_space(uint32_t memory_full)
     fixture_turn();
 }
 
-Test(rest, full_memory_refuses_puts_and_takes_deletes)
+Test(rest, full_memory_rejects_puts_and_accepts_deletes)
 {
     struct ms_command command;
     int fd;
@@ -488,7 +488,7 @@ Test(rest, unread_responses_are_bounded)
                          "/?prefix=true&consistency=serializable";
     static const char list_by_http1[] =
         "GET /?prefix=true&consistency=serializable HTTP/1.1\r\nHost: x\r\n\r\n";
-    static const char refused[] = "\x03"
+    static const char rejected[] = "\x03"
                                   "503";
     static char value[900];
     const struct ms_instant begun = ms_clock_now();
@@ -510,7 +510,7 @@ Test(rest, unread_responses_are_bounded)
         list[8] = stream;
         cr_assert_eq(send(fd, list, sizeof(list) - 1, MSG_NOSIGNAL), (ssize_t)sizeof(list) - 1);
     }
-    while (memmem(responses, len_bytes, refused, sizeof(refused) - 1) == NULL) {
+    while (memmem(responses, len_bytes, rejected, sizeof(rejected) - 1) == NULL) {
         ssize_t got = recv(fd, responses + len_bytes, sizeof(responses) - len_bytes, 0);
 
         cr_assert_lt(ms_clock_elapsed_ms(begun, ms_clock_now()), FIXTURE_PATIENCE_MS);

@@ -25,7 +25,7 @@ struct world {
     unsigned wait_count;
     struct barrier_read ops[READS_MAX];
     bool served[READS_MAX];
-    uint32_t refused[READS_MAX];
+    uint32_t rejected[READS_MAX];
 };
 
 static bool world_status(void *ctx, struct ms_raft_status *out)
@@ -86,12 +86,12 @@ static void world_serve(void *ctx, struct barrier_read *op)
     world->served[op - world->ops] = true;
 }
 
-static void world_refuse(void *ctx, struct barrier_read *op, uint32_t reason)
+static void world_reject(void *ctx, struct barrier_read *op, uint32_t reason)
 {
     struct world *world = ctx;
 
     cr_assert_not(ms_queue_holds(&op->node));
-    world->refused[op - world->ops] = reason;
+    world->rejected[op - world->ops] = reason;
 }
 
 static struct world world;
@@ -106,7 +106,7 @@ static void world_start(enum ms_read_mode mode)
                                       .wait_applied = world_wait,
                                       .has_time = world_has_time,
                                       .serve = world_serve,
-                                      .refuse = world_refuse};
+                                      .reject = world_reject};
 
     world = (struct world){.has_status = true, .has_room = true, .applied = 10};
     world.status = (struct ms_raft_status){.self = 1, .leader = 2, .role = MS_RAFT_FOLLOWER};
@@ -277,16 +277,16 @@ Test(barrier, one_question_serves_all_that_waited_when_it_was_asked)
     cr_assert(world.served[2]);
 }
 
-Test(barrier, refusal_reaches_those_that_asked)
+Test(barrier, rejection_fails_only_the_covered_reads)
 {
     world_start(MS_READ_SAFE);
     barrier_on_store_opened(&world.barrier, 0, true);
     arrive(0, false);
     barrier_pump(&world.barrier);
     arrive(1, false);
-    barrier_on_ready(&world.barrier, world.asked, 0, MS_REFUSED_NO_LEADER);
-    cr_assert_eq(world.refused[0], MS_REFUSED_NO_LEADER);
-    cr_assert_eq(world.refused[1], 0);
+    barrier_on_ready(&world.barrier, world.asked, 0, MS_REJECTED_NO_LEADER);
+    cr_assert_eq(world.rejected[0], MS_REJECTED_NO_LEADER);
+    cr_assert_eq(world.rejected[1], 0);
 }
 
 Test(barrier, wait_for_the_store_to_reach_the_index)

@@ -148,20 +148,20 @@ Test(inflight, the_old_ones_are_sent_again_behind_the_new)
 }
 
 /* What one copy did not do, another may have done. */
-Test(inflight, only_the_refusal_of_the_last_copy_is_one_of_the_operation)
+Test(inflight, operation_is_rejected_only_with_its_last_copy)
 {
     struct inflight table;
     struct inflight_op op;
 
     cr_assert_eq(inflight_init(&table, LIMIT), MS_OK);
     cr_assert_eq(inflight_add(&table, &op), MS_OK);
-    cr_assert_not(inflight_refused(&op), "nothing was sent");
+    cr_assert_not(inflight_rejected(&op), "nothing was sent");
     send_all(&table);
     (void)inflight_resend_all(&table);
     send_all(&table);
-    cr_assert_not(inflight_refused(&op));
-    cr_assert(inflight_refused(&op));
-    cr_assert_not(inflight_refused(&op), "more refusals than copies say nothing");
+    cr_assert_not(inflight_rejected(&op));
+    cr_assert(inflight_rejected(&op));
+    cr_assert_not(inflight_rejected(&op), "more refusals than copies say nothing");
     inflight_fini(&table);
 }
 
@@ -202,7 +202,7 @@ Test(inflight, agrees_with_a_model)
             }
             (void)inflight_resend_older(&table, at(step - 40));
         } else if (rand() % 4 == 0) {
-            cr_assert_eq(inflight_refused(&ops[i]), copies[i] == 1);
+            cr_assert_eq(inflight_rejected(&ops[i]), copies[i] == 1);
             copies[i] -= copies[i] > 0;
         } else if (next != NULL) {
             inflight_mark_sent(&table, next, at(step));

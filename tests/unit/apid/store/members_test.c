@@ -87,7 +87,7 @@ Test(members, requests_reach_raftd_and_complete)
     (void)close(fd);
 }
 
-Test(members, refusals_become_status_codes_with_the_reason)
+Test(members, rejections_map_to_http_status_with_reason)
 {
     static const struct {
         uint32_t code;

@@ -31,7 +31,7 @@ Test(proposals, unanswered_is_proposed_again_with_the_same_id)
 }
 
 /* The first copy went to a raftd that died: it may be in the log. */
-Test(proposals, refusal_of_a_second_copy_is_no_refusal)
+Test(proposals, rejection_of_a_second_copy_does_not_fail_the_call)
 {
     struct ms_command command;
     const char *response;
@@ -42,7 +42,7 @@ Test(proposals, refusal_of_a_second_copy_is_no_refusal)
     fixture_start_put(fd, "/a", "v");
     (void)fixture_expect_proposal("/a", &command);
     fixture_link_raftd();
-    fixture_refuse(fixture_expect_proposal("/a", &command), MS_REFUSED_NO_LEADER);
+    fixture_reject(fixture_expect_proposal("/a", &command), MS_REJECTED_NO_LEADER);
     fixture_turn();
     cr_assert_eq(fixture.apid.store->deadlines.count, 1);
     response = fixture_receive(fd, false);
@@ -71,7 +71,7 @@ Test(proposals, result_may_arrive_after_a_second_copy_is_rejected)
     (void)fixture_expect_proposal("/a", &command);
     fixture_link_raftd();
     id = fixture_expect_proposal("/a", &command);
-    fixture_refuse(id, MS_REFUSED_NO_LEADER);
+    fixture_reject(id, MS_REJECTED_NO_LEADER);
     lose_proposals(); /* a leader is known again */
     (void)fixture_expect_proposal("/a", &command);
     fixture_apply(id, MS_RESULT_OK, 5);
@@ -80,7 +80,7 @@ Test(proposals, result_may_arrive_after_a_second_copy_is_rejected)
 }
 
 /* A removed node does not hear of what becomes of the first copy. */
-Test(proposals, refusal_of_a_removed_node_ends_the_wait_for_other_copies)
+Test(proposals, removal_of_the_node_fails_the_call_immediately)
 {
     struct ms_command command;
     const char *response;
@@ -91,14 +91,14 @@ Test(proposals, refusal_of_a_removed_node_ends_the_wait_for_other_copies)
     fixture_start_put(fd, "/a", "v");
     (void)fixture_expect_proposal("/a", &command);
     lose_proposals();
-    fixture_refuse(fixture_expect_proposal("/a", &command), MS_REFUSED_REMOVED);
+    fixture_reject(fixture_expect_proposal("/a", &command), MS_REJECTED_REMOVED);
     response = fixture_receive(fd, false);
     fixture_expect_start(response, "HTTP/1.1 504");
     fixture_expect_part(response, "removed");
     (void)close(fd);
 }
 
-Test(proposals, a_copy_refused_for_now_neither_ends_the_wait_nor_prolongs_it)
+Test(proposals, retry_later_rejection_cancels_only_that_copy)
 {
     struct ms_command command;
     int fd;
@@ -106,14 +106,14 @@ Test(proposals, a_copy_refused_for_now_neither_ends_the_wait_nor_prolongs_it)
     fixture_start(60000);
     fd = fixture_connect(fixture.port);
     fixture_start_put(fd, "/a", "v");
-    fixture_refuse(fixture_expect_proposal("/a", &command), MS_REFUSED_FOR_NOW);
+    fixture_reject(fixture_expect_proposal("/a", &command), MS_REJECTED_RETRY_LATER);
     lose_proposals();
-    fixture_refuse(fixture_expect_proposal("/a", &command), MS_REFUSED_NO_SPACE);
+    fixture_reject(fixture_expect_proposal("/a", &command), MS_REJECTED_NO_SPACE);
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 507");
     (void)close(fd);
 }
 
-Test(proposals, when_all_copies_are_refused_nothing_was_done)
+Test(proposals, call_fails_when_all_copies_are_rejected)
 {
     struct ms_command command;
     struct ms_op_id id;
@@ -125,10 +125,10 @@ Test(proposals, when_all_copies_are_refused_nothing_was_done)
     (void)fixture_expect_proposal("/a", &command);
     lose_proposals();
     id = fixture_expect_proposal("/a", &command);
-    fixture_refuse(id, MS_REFUSED_NO_LEADER);
-    fixture_refuse(id, MS_REFUSED_NO_LEADER);
+    fixture_reject(id, MS_REJECTED_NO_LEADER);
+    fixture_reject(id, MS_REJECTED_NO_LEADER);
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 503");
-    fixture_refuse(id, MS_REFUSED_NO_LEADER);
+    fixture_reject(id, MS_REJECTED_NO_LEADER);
     fixture_turn();
     (void)close(fd);
 }

@@ -117,7 +117,7 @@ static void respond_list(uint64_t request, uint64_t revision, const char *letter
     ms_link_flush(&fixture.storaged);
 }
 
-static void refuse_list(uint64_t request, int status)
+static void reject_list(uint64_t request, int status)
 {
     const struct ms_store_keys keys = {.request = request, .status = status};
     void *body;
@@ -343,7 +343,7 @@ Test(remote, a_listing_whose_revision_is_gone_begins_anew)
     expect_list(&bounds);
     respond_list(bounds.list.request, 33, "bc", "/c");
     expect_list(&bounds);
-    refuse_list(bounds.list.request, MS_ECOMPACTED);
+    reject_list(bounds.list.request, MS_ECOMPACTED);
     expect_list(&bounds);
     cr_assert_eq(bounds.list.revision, 0);
     cr_assert_str_eq(bounds.from, "/");
@@ -481,7 +481,7 @@ static bool take_page(struct ms_store_keys keys, const void *tail, size_t tail_b
     return taken;
 }
 
-Test(remote, a_page_that_ends_too_early_is_refused)
+Test(remote, truncated_page_is_rejected)
 {
     const struct ms_store_key key = {.key_bytes = 2, .value_bytes = 2};
 
@@ -493,7 +493,7 @@ Test(remote, a_page_of_fewer_entries_than_it_says_is_refused)
     cr_assert_not(take_page((struct ms_store_keys){.count = UINT32_MAX}, "", 0));
 }
 
-Test(remote, an_entry_with_an_impossible_key_is_refused)
+Test(remote, an_entry_with_an_invalid_key_is_rejected)
 {
     static struct {
         struct ms_store_key key;
@@ -503,19 +503,19 @@ Test(remote, an_entry_with_an_impossible_key_is_refused)
     cr_assert_not(take_page((struct ms_store_keys){.count = 1}, &entry, sizeof(entry)));
 }
 
-Test(remote, an_entry_of_impossible_length_is_refused)
+Test(remote, an_entry_of_invalid_length_is_rejected)
 {
     const struct ms_store_key key = {.key_bytes = 1, .value_bytes = UINT32_MAX};
 
     cr_assert_not(take_page((struct ms_store_keys){.count = 1}, &key, sizeof(key)));
 }
 
-Test(remote, a_page_with_something_behind_it_is_refused)
+Test(remote, page_with_trailing_bytes_is_rejected)
 {
     cr_assert_not(take_page((struct ms_store_keys){.revision = 4, .next_bytes = 1}, "ab", 2));
 }
 
-Test(remote, an_impossible_status_is_refused)
+Test(remote, an_invalid_status_is_rejected)
 {
     cr_assert_not(take_page((struct ms_store_keys){.status = MS_ENOENT}, "", 0));
 }

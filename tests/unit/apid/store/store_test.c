@@ -146,7 +146,7 @@ Test(store, an_operation_is_proposed_and_its_result_taken_apart)
     ms_result_writer_fini(&writer);
 }
 
-Test(store, a_result_that_is_none_is_refused)
+Test(store, malformed_result_is_rejected)
 {
     static struct ms_op_tree tree;
     const struct ms_op op = {.kind = MS_OP_DELETE_RANGE, .range = key_of("/a")};

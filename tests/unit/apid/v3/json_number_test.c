@@ -43,7 +43,7 @@ Test(v3_json_number, whole_numbers_are_exact_however_they_are_written)
     }
 }
 
-Test(v3_json_number, what_does_not_fit_is_refused)
+Test(v3_json_number, fractional_and_out_of_range_numbers_are_rejected)
 {
     static const struct {
         const char *text;

@@ -95,7 +95,7 @@ Test(v3_json, base64_may_have_escapes)
     cr_assert(span_is(put.value, "\xff\xfe"));
 }
 
-Test(v3_json, what_is_malformed_is_refused)
+Test(v3_json, malformed_input_is_rejected)
 {
     static const char *const texts[] = {
         "hello",

@@ -84,7 +84,7 @@ Test(v3_proto, unknown_fields_are_skipped)
     cr_assert(is_written(&v3_proto, &v3_put_request_type, &put, V3_TEXT("\x0a\x01k")));
 }
 
-Test(v3_proto, what_is_malformed_is_refused)
+Test(v3_proto, malformed_input_is_rejected)
 {
     static const struct v3_span texts[] = {
         V3_TEXT("\x0a"),                                                 /* no length */

@@ -63,7 +63,7 @@ static void remove_file(void)
 
 TestSuite(config, .fini = remove_file);
 
-static void assert_refused(int rc, const char *needle)
+static void assert_rejected(int rc, const char *needle)
 {
     cr_assert_eq(rc, MS_EUSAGE, "%s", err.text);
     cr_assert_not_null(strstr(err.text, needle), "\"%s\" does not name %s", err.text, needle);
@@ -155,7 +155,7 @@ Test(config, flags_take_no_value_but_may_have_one_after_an_equals_sign)
     cr_assert_eq(config.join, 0);
     cr_assert_eq(config.storage, MS_STORAGE_MEMORY);
     environment[0] = (char *)"METASTORE_JOIN=perhaps";
-    assert_refused(load(NULL), "METASTORE_JOIN");
+    assert_rejected(load(NULL), "METASTORE_JOIN");
 }
 
 Test(config, rocksdb_can_be_tuned_within_limits)
@@ -206,7 +206,7 @@ Test(config, help_and_version_need_no_sound_rest)
     cr_assert_eq(action, MS_CONFIG_SHOW_VERSION);
 }
 
-Test(config, wrong_values_are_refused_by_name)
+Test(config, invalid_value_error_names_the_option)
 {
     static const char *const cases[][2] = {
         {"--advertise", "db:9121"},
@@ -265,30 +265,30 @@ Test(config, wrong_values_are_refused_by_name)
         int rc = load(cases[i][0], cases[i][1], NULL);
 
         cr_assert_eq(rc, MS_EUSAGE, "%s \"%s\" was taken", cases[i][0], cases[i][1]);
-        assert_refused(rc, cases[i][0]);
+        assert_rejected(rc, cases[i][0]);
     }
 }
 
-Test(config, unknown_arguments_are_refused_by_name)
+Test(config, unknown_argument_error_names_the_argument)
 {
-    assert_refused(load("--prot", "1", NULL), "--prot");
-    assert_refused(load("--port-", "1", NULL), "--port-");
-    assert_refused(load("--por", "1", NULL), "--por");
-    assert_refused(load("--", NULL), "--");
-    assert_refused(load("--=1", NULL), "--");
-    assert_refused(load("-p", "1", NULL), "-p");
-    assert_refused(load("data", NULL), "data");
-    assert_refused(load("", NULL), "argument");
-    assert_refused(load("--port", NULL), "--port");
+    assert_rejected(load("--prot", "1", NULL), "--prot");
+    assert_rejected(load("--port-", "1", NULL), "--port-");
+    assert_rejected(load("--por", "1", NULL), "--por");
+    assert_rejected(load("--", NULL), "--");
+    assert_rejected(load("--=1", NULL), "--");
+    assert_rejected(load("-p", "1", NULL), "-p");
+    assert_rejected(load("data", NULL), "data");
+    assert_rejected(load("", NULL), "argument");
+    assert_rejected(load("--port", NULL), "--port");
 }
 
-Test(config, contradictions_are_refused)
+Test(config, inconsistent_options_are_rejected)
 {
-    assert_refused(load("--tls-cert", "c", NULL), "--tls-key");
-    assert_refused(load("--tls-key", "k", NULL), "--tls-cert");
-    assert_refused(load("--tls-client-ca", "k", NULL), "--tls-cert");
-    assert_refused(load("--election-timeout", "100", NULL), "--heartbeat-interval");
-    assert_refused(load("--id", "2", NULL), "--id");
+    assert_rejected(load("--tls-cert", "c", NULL), "--tls-key");
+    assert_rejected(load("--tls-key", "k", NULL), "--tls-cert");
+    assert_rejected(load("--tls-client-ca", "k", NULL), "--tls-cert");
+    assert_rejected(load("--election-timeout", "100", NULL), "--heartbeat-interval");
+    assert_rejected(load("--id", "2", NULL), "--id");
     cr_assert_eq(load("--id", "2", "--join", NULL), MS_OK, "%s", err.text);
 }
 
@@ -296,10 +296,10 @@ Test(config, mistakes_in_the_environment_name_the_variable)
 {
     environment[0] = (char *)"METASTORE_DATA_DIR=/x";
     environment[1] = (char *)"METASTORE_REQUEST_TIMEOUT=soon";
-    assert_refused(load(NULL), "METASTORE_REQUEST_TIMEOUT");
+    assert_rejected(load(NULL), "METASTORE_REQUEST_TIMEOUT");
 }
 
-Test(config, a_variable_of_no_option_is_refused_unless_kubernetes_made_it)
+Test(config, unknown_variable_is_rejected_except_kubernetes_service_links)
 {
     environment[0] = (char *)"METASTORE_PROT=";
     environment[1] = (char *)"METASTORE_SERVICE_HOST=10.0.0.7";
@@ -310,9 +310,9 @@ Test(config, a_variable_of_no_option_is_refused_unless_kubernetes_made_it)
     cr_assert_eq(load(NULL), MS_OK, "%s", err.text);
     cr_assert_eq(config.port, 9121);
     environment[0] = (char *)"METASTORE_PROT=1";
-    assert_refused(load(NULL), "METASTORE_PROT");
+    assert_rejected(load(NULL), "METASTORE_PROT");
     environment[0] = (char *)"METASTORE_PORTS=1";
-    assert_refused(load(NULL), "METASTORE_PORTS");
+    assert_rejected(load(NULL), "METASTORE_PORTS");
 }
 
 Test(config, mistakes_in_the_file_name_file_and_line)
@@ -338,9 +338,9 @@ Test(config, mistakes_in_the_file_name_file_and_line)
 
         write_file(cases[i].text);
         rc = load("--config", file_path, NULL);
-        assert_refused(rc, file_path);
-        assert_refused(rc, cases[i].line);
-        assert_refused(rc, cases[i].name);
+        assert_rejected(rc, file_path);
+        assert_rejected(rc, cases[i].line);
+        assert_rejected(rc, cases[i].name);
         remove_file();
     }
 }
@@ -350,7 +350,7 @@ Test(config, a_file_that_cannot_be_read_is_told_from_wrong_usage)
     cr_assert_eq(load("--config", "/nowhere/metastore.ini", NULL), MS_ENOENT);
     cr_assert_not_null(strstr(err.text, "/nowhere/metastore.ini"));
     cr_assert_eq(load("--config", "/", NULL), MS_EIO);
-    assert_refused(load("--config", "/dev/zero", NULL), "/dev/zero");
+    assert_rejected(load("--config", "/dev/zero", NULL), "/dev/zero");
 }
 
 /* As the shell's <(...) hands it over. */
@@ -375,14 +375,14 @@ Test(config, long_lines_and_values_have_a_bound)
     static char path[3000];
 
     memset(path, 'p', sizeof(path) - 1);
-    assert_refused(load("--data-dir", path, NULL), "--data-dir");
+    assert_rejected(load("--data-dir", path, NULL), "--data-dir");
     path[MS_CONFIG_PATH_BYTES - 10] = '\0';
-    assert_refused(load("--data-dir", path, NULL), "--data-dir");
+    assert_rejected(load("--data-dir", path, NULL), "--data-dir");
 
     (void)strcpy(text, "id = 1\ncluster = ");
     memset(text + strlen(text), 'x', 10000);
     write_file(text);
-    assert_refused(load("--config", file_path, NULL), ":2: line is too long");
+    assert_rejected(load("--config", file_path, NULL), ":2: line is too long");
     remove_file();
 
     text[0] = '\0';
@@ -395,14 +395,14 @@ Test(config, long_lines_and_values_have_a_bound)
     cr_assert_eq(ms_config_cluster_size(&config), 60);
 }
 
-Test(config, more_members_than_a_cluster_may_have_are_refused)
+Test(config, too_many_members_are_rejected)
 {
     char cluster[2000] = "http://h:1";
 
     for (int i = 2; i <= 65; i++) {
         (void)sprintf(cluster + strlen(cluster), ",http://h:%d", i);
     }
-    assert_refused(load("--cluster", cluster, NULL), "--cluster");
+    assert_rejected(load("--cluster", cluster, NULL), "--cluster");
 }
 
 Test(config, cluster_urls_are_split_and_checked)
@@ -424,9 +424,9 @@ Test(config, cluster_urls_are_split_and_checked)
 
 Test(config, peers_elsewhere_need_a_key)
 {
-    assert_refused(load("--cluster", "http://127.0.0.1:1,http://10.0.0.1:1", NULL),
+    assert_rejected(load("--cluster", "http://127.0.0.1:1,http://10.0.0.1:1", NULL),
                    "--cluster-key-file");
-    assert_refused(load("--cluster", "http://10.0.0.1:1", NULL), "http://10.0.0.1:1");
+    assert_rejected(load("--cluster", "http://10.0.0.1:1", NULL), "http://10.0.0.1:1");
     cr_assert_eq(load("--cluster", "http://localhost:1,http://[::1]:1", NULL), MS_OK);
     cr_assert_eq(load("--cluster", "http://10.0.0.1:1", "--cluster-key-file", "key", NULL), MS_OK);
 }
@@ -509,7 +509,7 @@ Test(config, reload_does_not_wait_for_a_fifo)
     remove_file();
 }
 
-Test(config, reload_takes_new_certificate_files_and_refuses_mistakes)
+Test(config, reload_accepts_new_certificates_and_rejects_invalid_options)
 {
     char *argv[] = {(char *)"metastore", (char *)"--tls-cert=c", (char *)"--tls-key=k"};
     char *bad[] = {(char *)"metastore", (char *)"--port=x"};

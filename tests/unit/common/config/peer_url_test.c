@@ -42,7 +42,7 @@ Test(peer_url, a_slash_at_the_end_is_not_kept)
     cr_assert_eq(parse("http://a:1//", &url), MS_EINVAL);
 }
 
-Test(peer_url, anything_else_is_refused_and_changes_nothing)
+Test(peer_url, invalid_url_leaves_output_unchanged)
 {
     static const char *const bad[] = {
         "",

@@ -40,7 +40,7 @@ static int read_one(const struct ms_ipc_entry *entry, size_t tail_bytes)
     return ms_entries_next(&walk, &head, &data);
 }
 
-Test(entries, lengths_beyond_the_tail_are_refused)
+Test(entries, lengths_beyond_the_payload_are_rejected)
 {
     struct ms_ipc_entry entry = {.term = 1, .index = 1, .len_bytes = 64 - sizeof(entry)};
 
@@ -53,7 +53,7 @@ Test(entries, lengths_beyond_the_tail_are_refused)
     cr_assert_eq(read_one(&entry, 64), MS_EPROTO);
 }
 
-Test(entries, heads_of_no_entry_are_refused)
+Test(entries, invalid_headers_are_rejected)
 {
     cr_assert_eq(read_one(&(struct ms_ipc_entry){.term = 1}, 64), MS_EPROTO);
     cr_assert_eq(read_one(&(struct ms_ipc_entry){.index = 1}, 64), MS_EPROTO);

@@ -161,7 +161,7 @@ Test(link, send_goes_both_ways)
     link_fixture_fini(&f);
 }
 
-Test(link, longest_tail_fits_and_one_byte_more_is_refused)
+Test(link, longest_payload_fits_and_one_byte_more_is_rejected)
 {
     struct link_fixture f;
     struct ms_ipc_message message;
@@ -217,7 +217,7 @@ Test(link, unknown_type_is_a_violation)
 
 Test(link, message_from_the_wrong_end_is_a_violation)
 {
-    assert_violation(MS_IPC_PROPOSE_REFUSED, 0, 8 + sizeof(struct ms_propose_refused));
+    assert_violation(MS_IPC_PROPOSE_REJECTED, 0, 8 + sizeof(struct ms_propose_rejected));
     assert_violation(MS_IPC_READ_READY, 0, 8 + sizeof(struct ms_read_ready));
 }
 
@@ -383,7 +383,7 @@ Test(link, full_link_rings_when_there_is_room)
 
 /* ---- opening and closing ------------------------------------------------------------------- */
 
-Test(link, closed_link_refuses_everything)
+Test(link, closed_link_rejects_everything)
 {
     struct ms_link link;
     struct ms_ipc_message message;
@@ -451,7 +451,7 @@ static void assert_take_fails(const struct ms_link_info *info, enum ms_role self
     cr_assert_eq(open_descriptors(), before, "the descriptors are taken even so");
 }
 
-Test(link, take_refuses_ends_that_do_not_fit)
+Test(link, attach_rejects_mismatched_roles)
 {
     struct ms_link_info info = to_raftd;
 
@@ -463,7 +463,7 @@ Test(link, take_refuses_ends_that_do_not_fit)
     assert_take_fails(&info, MS_ROLE_APID, MS_EINVAL);
 }
 
-Test(link, take_refuses_another_generation)
+Test(link, attach_rejects_wrong_generation)
 {
     struct ms_link_info info = to_raftd;
 
@@ -471,7 +471,7 @@ Test(link, take_refuses_another_generation)
     assert_take_fails(&info, MS_ROLE_APID, MS_ECORRUPT);
 }
 
-Test(link, create_refuses_what_cannot_be)
+Test(link, create_rejects_invalid_arguments)
 {
     size_t before = open_descriptors();
     struct ms_link_info info = to_raftd;

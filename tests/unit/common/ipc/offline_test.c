@@ -54,7 +54,7 @@ Test(offline, an_order_comes_with_its_file)
     cr_assert_eq(fd, -1);
 }
 
-Test(offline, what_is_no_order_is_refused)
+Test(offline, invalid_request_is_rejected)
 {
     static const uint32_t works[] = {0, MS_OFFLINE_EXTRACT + 1, UINT32_MAX};
     int fd = -1;

@@ -116,7 +116,7 @@ static int forge(struct fixture *f, uint32_t type, uint32_t tail_bytes, size_t c
     return ms_link_receive(&f->raftd, &message);
 }
 
-static void expect_refused(uint32_t type, uint32_t tail_bytes, size_t content_bytes)
+static void expect_rejected(uint32_t type, uint32_t tail_bytes, size_t content_bytes)
 {
     struct fixture f;
 
@@ -126,23 +126,23 @@ static void expect_refused(uint32_t type, uint32_t tail_bytes, size_t content_by
     fini(&f);
 }
 
-Test(parts, what_does_not_go_on_is_refused)
+Test(parts, invalid_parts_are_rejected)
 {
     const size_t body_bytes = sizeof(struct ms_log_entries);
 
-    expect_refused(MS_IPC_LOG_ENTRIES | PART, 99, 10);
-    expect_refused(MS_IPC_LOG_ENTRIES | PART, 101, 10);
-    expect_refused(MS_IPC_LOG_ENTRIES | PART, 100, 0);
-    expect_refused(MS_IPC_LOG_ENTRIES, 111, body_bytes + 10);
-    expect_refused(MS_IPC_LOG_ENTRIES, 9, body_bytes + 10);
-    expect_refused(MS_IPC_LOG_ENTRIES, UINT32_MAX, body_bytes + 10);
-    expect_refused(MS_IPC_LOG_TERMS | PART, 0, 10);
-    expect_refused(MS_IPC_APPLY_ENTRIES | PART, 0, 10);
-    expect_refused(PART, 0, 10);
+    expect_rejected(MS_IPC_LOG_ENTRIES | PART, 99, 10);
+    expect_rejected(MS_IPC_LOG_ENTRIES | PART, 101, 10);
+    expect_rejected(MS_IPC_LOG_ENTRIES | PART, 100, 0);
+    expect_rejected(MS_IPC_LOG_ENTRIES, 111, body_bytes + 10);
+    expect_rejected(MS_IPC_LOG_ENTRIES, 9, body_bytes + 10);
+    expect_rejected(MS_IPC_LOG_ENTRIES, UINT32_MAX, body_bytes + 10);
+    expect_rejected(MS_IPC_LOG_TERMS | PART, 0, 10);
+    expect_rejected(MS_IPC_APPLY_ENTRIES | PART, 0, 10);
+    expect_rejected(PART, 0, 10);
 }
 
 /* However much it sends, it costs us no more memory than the longest tail. */
-Test(parts, a_tail_without_end_is_refused)
+Test(parts, oversized_payload_is_rejected)
 {
     const size_t part_bytes = LINK_FIXTURE_RING / 4;
     struct fixture f;

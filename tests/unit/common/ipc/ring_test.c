@@ -142,7 +142,7 @@ Test(ring, every_length_arrives_whole)
     ring_fixture_fini(&f);
 }
 
-Test(ring, longer_than_the_limit_is_refused)
+Test(ring, longer_than_the_limit_is_rejected)
 {
     struct ring_fixture f;
     void *record = &f;
@@ -405,7 +405,7 @@ Test(ring, impossible_length_is_corrupt)
 
 /* ---- attaching ----------------------------------------------------------------------------- */
 
-static void assert_refused(int fd, uint64_t generation)
+static void assert_rejected(int fd, uint64_t generation)
 {
     struct ms_ring ring = {.position = 77};
     struct ms_err err;
@@ -415,7 +415,7 @@ static void assert_refused(int fd, uint64_t generation)
     cr_assert_eq(ring.position, 77, "an error must leave *out alone");
 }
 
-Test(ring, create_refuses_impossible_capacities)
+Test(ring, create_rejects_invalid_capacities)
 {
     static const uint64_t capacities[] = {
         0, 1, CAPACITY / 2, CAPACITY + 1, CAPACITY * 3, 2 * MS_RING_CAPACITY_MAX, UINT64_MAX};
@@ -429,39 +429,39 @@ Test(ring, create_refuses_impossible_capacities)
     }
 }
 
-Test(ring, attach_refuses_another_generation)
+Test(ring, attach_rejects_another_generation)
 {
     int fd = create_ring();
 
-    assert_refused(fd, GENERATION + 1);
+    assert_rejected(fd, GENERATION + 1);
     (void)close(fd);
 }
 
-Test(ring, attach_refuses_a_broken_header)
+Test(ring, attach_rejects_a_broken_header)
 {
     struct ring_fixture f;
 
     ring_fixture_init(&f);
     f.region->magic++;
-    assert_refused(f.fd, GENERATION);
+    assert_rejected(f.fd, GENERATION);
     f.region->magic--;
     f.region->version++;
-    assert_refused(f.fd, GENERATION);
+    assert_rejected(f.fd, GENERATION);
     f.region->version--;
     f.region->capacity_bytes *= 2;
-    assert_refused(f.fd, GENERATION);
+    assert_rejected(f.fd, GENERATION);
     f.region->capacity_bytes /= 2;
     atomic_store(&f.region->tail, 4);
-    assert_refused(f.fd, GENERATION);
+    assert_rejected(f.fd, GENERATION);
     atomic_store(&f.region->tail, CAPACITY + 8);
-    assert_refused(f.fd, GENERATION);
+    assert_rejected(f.fd, GENERATION);
     atomic_store(&f.region->tail, CAPACITY);
     atomic_store(&f.region->head, CAPACITY + 8);
-    assert_refused(f.fd, GENERATION);
+    assert_rejected(f.fd, GENERATION);
     ring_fixture_fini(&f);
 }
 
-Test(ring, attach_refuses_what_is_no_sealed_memory_of_the_right_size)
+Test(ring, attach_rejects_unsealed_or_wrongly_sized_memory)
 {
     static const off_t sizes[] = {0, 100, MS_RING_HEADER_BYTES, CAPACITY + 100,
                                   MS_RING_HEADER_BYTES + CAPACITY - 1};
@@ -471,15 +471,15 @@ Test(ring, attach_refuses_what_is_no_sealed_memory_of_the_right_size)
         fd = memfd_create("short", MFD_CLOEXEC | MFD_ALLOW_SEALING);
         cr_assert_eq(ftruncate(fd, sizes[i]), 0);
         cr_assert_eq(fcntl(fd, F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_SEAL), 0);
-        assert_refused(fd, 0);
+        assert_rejected(fd, 0);
         (void)close(fd);
     }
     fd = memfd_create("unsealed", MFD_CLOEXEC | MFD_ALLOW_SEALING);
     cr_assert_eq(ftruncate(fd, MS_RING_HEADER_BYTES + CAPACITY), 0);
-    assert_refused(fd, 0);
+    assert_rejected(fd, 0);
     (void)close(fd);
     fd = open("/dev/null", O_RDWR | O_CLOEXEC);
-    assert_refused(fd, 0);
+    assert_rejected(fd, 0);
     (void)close(fd);
 }
 

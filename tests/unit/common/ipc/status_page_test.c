@@ -140,7 +140,7 @@ Test(status_page, an_impossible_number_of_members_is_cut)
     page_fixture_fini(&f);
 }
 
-Test(status_page, memory_that_is_no_status_page_is_refused)
+Test(status_page, map_rejects_other_memory)
 {
     struct ms_status_page *page;
     int fd = memfd_create("other", MFD_CLOEXEC | MFD_ALLOW_SEALING);

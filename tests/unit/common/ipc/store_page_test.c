@@ -52,7 +52,7 @@ Test(store_page, entries_come_back_as_they_were)
     cr_assert_eq(ms_store_entry_next(data, used, &at, &found), MS_EPROTO, "there are no more");
 }
 
-Test(store_page, entries_that_cannot_be_are_refused)
+Test(store_page, invalid_entries_are_rejected)
 {
     const struct ms_kv kv = kv_of("/key", "value");
     struct ms_store_key heads[] = {
@@ -100,7 +100,7 @@ Test(store_page, bounds_are_taken_apart)
     cr_assert_null(range.to);
 }
 
-Test(store_page, bounds_that_cannot_be_are_refused)
+Test(store_page, invalid_bounds_are_rejected)
 {
     static const struct ms_store_list lists[] = {
         {.limit = 0, .from_bytes = 12},

@@ -413,7 +413,7 @@ Test(worker, create_fails_when_the_supervisor_is_gone)
     assert_exits(&f, MS_EXIT_OK);
 }
 
-Test(worker, create_refuses_go_before_the_rest)
+Test(worker, create_rejects_early_go)
 {
     struct worker_fixture f;
 
@@ -423,7 +423,7 @@ Test(worker, create_refuses_go_before_the_rest)
     assert_exits(&f, MS_EXIT_OK);
 }
 
-Test(worker, create_refuses_a_wrong_or_second_welcome)
+Test(worker, create_rejects_a_wrong_or_second_welcome)
 {
     struct ms_control_welcome welcome = {
         .protocol = MS_CONTROL_PROTOCOL + 1, .role = MS_ROLE_RAFTD, .origin = 1, .data_id = 2};
@@ -451,7 +451,7 @@ Test(worker, create_refuses_a_wrong_or_second_welcome)
     assert_exits(&f, MS_EXIT_OK);
 }
 
-Test(worker, create_refuses_more_than_it_can_keep)
+Test(worker, create_fails_when_the_startup_queue_overflows)
 {
     const struct ms_control_peer_down down = {.role = MS_ROLE_STORAGED, .end = MS_END_KILLED};
     struct worker_fixture f;
@@ -516,11 +516,11 @@ Test(worker, every_order_reaches_its_handler)
     send_link(&f);
     send_message(&f, MS_CONTROL_RELOAD, &reload, NULL);
     reloaded = await(&f, MS_CONTROL_RELOADED);
-    cr_assert(reloaded->number == 1 && reloaded->refused == 0);
+    cr_assert(reloaded->number == 1 && reloaded->rejected == 0);
     reload.number = 2;
     send_message(&f, MS_CONTROL_RELOAD, &reload, NULL);
     reloaded = await(&f, MS_CONTROL_RELOADED);
-    cr_assert(reloaded->number == 2 && reloaded->refused == 1);
+    cr_assert(reloaded->number == 2 && reloaded->rejected == 1);
     cr_assert_str_eq(reloaded->text, "of no use");
     send_message(&f, MS_CONTROL_LOG_LEVEL, &level, NULL);
     send_plain(&f, MS_CONTROL_DRAIN);

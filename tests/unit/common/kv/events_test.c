@@ -88,7 +88,7 @@ Test(events, what_was_before_comes_along_if_it_can_be_read)
     cr_assert_eq(expect(&request, "+w+x-w(2)+w").compact_revision, 3);
 }
 
-Test(events, compacted_ones_are_refused)
+Test(events, compacted_revision_is_rejected)
 {
     const struct ms_source source = fake_source(&fake);
     const struct ms_events_request request = {.range = fake_range("w", ""),

@@ -497,7 +497,7 @@ Test(memdb, impossible_branches_are_found)
 }
 
 /* What is not a finished store of this layout is not opened. */
-Test(memdb, unfinished_and_foreign_stores_are_refused)
+Test(memdb, incomplete_or_invalid_store_is_rejected)
 {
     struct fixture f;
     struct ms_memdb *db = NULL;

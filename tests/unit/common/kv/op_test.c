@@ -181,7 +181,7 @@ Test(op, a_range_may_begin_behind_the_longest_key)
     cr_assert_eq(ms_op_check(&op), MS_RESULT_KEY_TOO_LONG, "no single key is as long");
 }
 
-Test(op, operations_on_the_same_key_are_refused)
+Test(op, operations_on_the_same_key_are_rejected)
 {
     const struct ms_op put_d[] = {PUT("d", "1")};
     const struct ms_op delete_d[] = {DELETE("a", "\0")};

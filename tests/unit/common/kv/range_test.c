@@ -265,7 +265,7 @@ Test(range, what_is_sorted_may_be_larger_than_memory)
     cr_assert_leq(fake.walks, 3);
 }
 
-static int refuse_third(void *ctx, const struct ms_kv *kv)
+static int fail_on_third_key(void *ctx, const struct ms_kv *kv)
 {
     (void)kv;
     return ++*(size_t *)ctx == 3 ? MS_EFULL : MS_OK;
@@ -282,7 +282,7 @@ Test(range, what_emit_says_ends_the_reading)
         size_t calls = 0;
 
         op.get.order = (enum ms_order)order;
-        cr_assert_eq(ms_range_read(&source, &op, refuse_third, &calls, &summary), MS_EFULL);
+        cr_assert_eq(ms_range_read(&source, &op, fail_on_third_key, &calls, &summary), MS_EFULL);
         cr_assert_eq(calls, 3);
     }
 }

@@ -155,7 +155,7 @@ Test(result, parts_make_a_whole)
     ms_result_parts_fini(&parts);
 }
 
-Test(result, parts_that_do_not_fit_are_refused)
+Test(result, inconsistent_parts_are_rejected)
 {
     static const uint8_t bytes[16];
     struct ms_result_parts parts = {.id = {0}};

@@ -57,26 +57,26 @@ Test(api_client, response_to_an_earlier_incarnation_is_dropped)
     responses_fini(&f);
 }
 
-Test(api_client, refusal_by_another_node_goes_to_the_apid_of_that_origin)
+Test(api_client, remote_rejection_is_routed_by_client_id)
 {
     struct responses_fixture f;
     struct ms_ipc_message message;
-    struct ms_propose_refused refused;
+    struct ms_propose_rejected rejected;
 
     responses_init(&f, MS_RING_CAPACITY_MIN);
-    api_clients_refuse(&f.clients, (struct ms_op_id){.origin = 76, .seq = 1}, MS_REFUSED_NO_SPACE);
-    api_clients_refuse(&f.clients, (struct ms_op_id){.origin = 77, .seq = 2}, MS_REFUSED_NO_SPACE);
+    api_clients_reject(&f.clients, (struct ms_op_id){.origin = 76, .seq = 1}, MS_REJECTED_NO_SPACE);
+    api_clients_reject(&f.clients, (struct ms_op_id){.origin = 77, .seq = 2}, MS_REJECTED_NO_SPACE);
     cr_assert(responses_next(&f, &message));
-    cr_assert_eq(message.type, MS_IPC_PROPOSE_REFUSED);
-    memcpy(&refused, message.body, sizeof(refused));
-    cr_assert_eq(refused.id.seq, 2);
-    cr_assert_eq(refused.reason, (uint32_t)MS_REFUSED_NO_SPACE);
+    cr_assert_eq(message.type, MS_IPC_PROPOSE_REJECTED);
+    memcpy(&rejected, message.body, sizeof(rejected));
+    cr_assert_eq(rejected.id.seq, 2);
+    cr_assert_eq(rejected.reason, (uint32_t)MS_REJECTED_NO_SPACE);
     cr_assert_not(responses_next(&f, &message));
     responses_fini(&f);
 }
 
 /* A node that refuses without end takes no room from what was taken here. */
-Test(api_client, refusals_by_other_nodes_are_bounded)
+Test(api_client, rejections_by_other_nodes_are_bounded)
 {
     struct responses_fixture f;
     struct ms_ipc_message message;
@@ -84,8 +84,8 @@ Test(api_client, refusals_by_other_nodes_are_bounded)
 
     responses_init(&f, MS_RING_CAPACITY_MIN);
     for (uint64_t i = 0; i < 3 * API_CLIENT_RESPONSES_MAX; i++) {
-        api_clients_refuse(&f.clients, (struct ms_op_id){.origin = 77, .seq = i},
-                           MS_REFUSED_NO_SPACE);
+        api_clients_reject(&f.clients, (struct ms_op_id){.origin = 77, .seq = i},
+                           MS_REJECTED_NO_SPACE);
     }
     for (uint64_t i = 0; i < API_CLIENT_RESPONSES_MAX - API_CLIENT_FOREIGN_MAX; i++) {
         respond(&f, f.ref, i);

@@ -55,9 +55,9 @@ static inline bool responses_next(struct responses_fixture *f, struct ms_ipc_mes
 
 static inline void *fixture_alloc(void *ctx, size_t len_bytes)
 {
-    bool *refuse = ctx;
+    bool *fail = ctx;
 
-    return refuse != NULL && *refuse ? NULL : malloc(len_bytes);
+    return fail != NULL && *fail ? NULL : malloc(len_bytes);
 }
 
 static inline void fixture_free(void *ctx, void *memory)

@@ -29,21 +29,21 @@ static struct raft_slice make_entries(size_t count)
     return (struct raft_slice){.entries = entries, .count = count};
 }
 
-Test(proposals_refused, all_operations_are_named_in_as_many_notes_as_it_takes)
+Test(proposals_rejected, all_operations_are_named_in_as_many_notes_as_it_takes)
 {
     const struct raft_slice slice = make_entries(200);
-    struct proposals_refused note = {.reason = MS_REFUSED_NO_SPACE};
-    struct proposals_refused decoded;
-    uint8_t bytes[PROPOSALS_REFUSED_BYTES_MAX];
+    struct proposals_rejected note = {.reason = MS_REJECTED_NO_SPACE};
+    struct proposals_rejected decoded;
+    uint8_t bytes[PROPOSALS_REJECTED_BYTES_MAX];
     uint64_t seq = 0;
     size_t at = 0;
 
-    while (proposals_refused_fill(&note, &slice, &at)) {
-        size_t len_bytes = proposals_refused_encode(&note, bytes);
+    while (proposals_rejected_fill(&note, &slice, &at)) {
+        size_t len_bytes = proposals_rejected_encode(&note, bytes);
 
         cr_assert_leq(len_bytes, PEERS_NOTE_BYTES_MAX);
-        cr_assert_eq(proposals_refused_decode(bytes, len_bytes, &decoded), MS_OK);
-        cr_assert_eq(decoded.reason, MS_REFUSED_NO_SPACE);
+        cr_assert_eq(proposals_rejected_decode(bytes, len_bytes, &decoded), MS_OK);
+        cr_assert_eq(decoded.reason, MS_REJECTED_NO_SPACE);
         for (size_t i = 0; i < decoded.count; i++) {
             seq += seq % 5 == 4 ? 2 : 1;
             cr_assert_eq(decoded.ids[i].origin, 9);
@@ -54,19 +54,19 @@ Test(proposals_refused, all_operations_are_named_in_as_many_notes_as_it_takes)
     cr_assert_eq(at, 200);
 }
 
-Test(proposals_refused, entries_without_an_operation_make_no_note)
+Test(proposals_rejected, entries_without_an_operation_make_no_note)
 {
     struct raft_slice slice = make_entries(3);
-    struct proposals_refused note;
+    struct proposals_rejected note;
     size_t at = 0;
 
     entries[0].len_bytes = 0;
     entries[1].len_bytes = 7;
     entries[2].type = RAFT_ENTRY_CONF_CHANGE;
-    cr_assert_not(proposals_refused_fill(&note, &slice, &at));
+    cr_assert_not(proposals_rejected_fill(&note, &slice, &at));
 }
 
-Test(proposals_refused, anything_else_is_refused)
+Test(proposals_rejected, malformed_messages_are_rejected)
 {
     static const struct {
         size_t offset;
@@ -75,20 +75,20 @@ Test(proposals_refused, anything_else_is_refused)
     } cases[] = {{0, 2, "format"},  {1, 0, "no reason"},     {1, 9, "unknown reason"},
                  {2, 0, "nobody"},  {2, 2, "another count"}, {3, 1, "far too many"},
                  {4, 1, "padding"}, {8, 0, "no origin"}};
-    struct proposals_refused note = {
-        .reason = MS_REFUSED_NO_SPACE, .count = 1, .ids = {{.origin = 9, .seq = 3}}};
-    struct proposals_refused untouched = {.count = 77};
-    uint8_t bytes[PROPOSALS_REFUSED_BYTES_MAX];
+    struct proposals_rejected note = {
+        .reason = MS_REJECTED_NO_SPACE, .count = 1, .ids = {{.origin = 9, .seq = 3}}};
+    struct proposals_rejected untouched = {.count = 77};
+    uint8_t bytes[PROPOSALS_REJECTED_BYTES_MAX];
 
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-        size_t len_bytes = proposals_refused_encode(&note, bytes);
+        size_t len_bytes = proposals_rejected_encode(&note, bytes);
 
         bytes[cases[i].offset] = cases[i].byte;
-        cr_assert_eq(proposals_refused_decode(bytes, len_bytes, &untouched), MS_EPROTO, "%s",
+        cr_assert_eq(proposals_rejected_decode(bytes, len_bytes, &untouched), MS_EPROTO, "%s",
                      cases[i].what);
         cr_assert_eq(untouched.count, 77);
     }
-    for (size_t len_bytes = 0; len_bytes < proposals_refused_encode(&note, bytes); len_bytes++) {
-        cr_assert_eq(proposals_refused_decode(bytes, len_bytes, &untouched), MS_EPROTO);
+    for (size_t len_bytes = 0; len_bytes < proposals_rejected_encode(&note, bytes); len_bytes++) {
+        cr_assert_eq(proposals_rejected_decode(bytes, len_bytes, &untouched), MS_EPROTO);
     }
 }

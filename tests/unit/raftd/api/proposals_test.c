@@ -7,9 +7,9 @@
 
 #define COMMAND_BYTES 48
 
-static bool refuse_memory;
+static bool fail_allocations;
 static const struct raft_alloc alloc = {
-    .alloc = fixture_alloc, .free = fixture_free, .ctx = &refuse_memory};
+    .alloc = fixture_alloc, .free = fixture_free, .ctx = &fail_allocations};
 
 static int add(struct proposals *proposals, struct api_client_ref from, uint64_t seq,
                uint64_t deadline_ns, size_t len_bytes)
@@ -25,19 +25,19 @@ static int add(struct proposals *proposals, struct api_client_ref from, uint64_t
     return rc;
 }
 
-static void expect(struct responses_fixture *f, uint64_t seq, enum ms_refusal reason)
+static void expect(struct responses_fixture *f, uint64_t seq, enum ms_reject_reason reason)
 {
     struct ms_ipc_message message;
-    struct ms_propose_refused body;
+    struct ms_propose_rejected body;
 
     cr_assert(responses_next(f, &message));
-    cr_assert_eq(message.type, MS_IPC_PROPOSE_REFUSED);
+    cr_assert_eq(message.type, MS_IPC_PROPOSE_REJECTED);
     memcpy(&body, message.body, sizeof(body));
     cr_assert_eq(body.id.seq, seq);
     cr_assert_eq(body.reason, (uint32_t)reason);
 }
 
-Test(proposals, those_past_their_deadline_are_refused_and_the_others_stay)
+Test(proposals, only_expired_proposals_are_rejected)
 {
     static struct proposals proposals;
     struct responses_fixture f;
@@ -48,14 +48,14 @@ Test(proposals, those_past_their_deadline_are_refused_and_the_others_stay)
     cr_assert_eq(add(&proposals, f.ref, 1, 50, COMMAND_BYTES), MS_OK);
     cr_assert_eq(add(&proposals, f.ref, 2, 150, COMMAND_BYTES), MS_OK);
     cr_assert_eq(add(&proposals, f.ref, 3, 99, COMMAND_BYTES), MS_OK);
-    cr_assert_eq(proposals_refuse(&proposals, now, false, MS_REFUSED_NO_LEADER, &f.clients), 2);
-    expect(&f, 1, MS_REFUSED_NO_LEADER);
-    expect(&f, 3, MS_REFUSED_NO_LEADER);
+    cr_assert_eq(proposals_reject(&proposals, now, false, MS_REJECTED_NO_LEADER, &f.clients), 2);
+    expect(&f, 1, MS_REJECTED_NO_LEADER);
+    expect(&f, 3, MS_REJECTED_NO_LEADER);
     cr_assert_eq(proposals.count, 1);
     cr_assert_eq(proposals.infos[0].id.seq, 2);
     cr_assert_eq(((const uint8_t *)proposals.entries[0].data)[COMMAND_BYTES - 1], 2);
-    cr_assert_eq(proposals_refuse(&proposals, now, true, MS_REFUSED_BUSY, &f.clients), 1);
-    expect(&f, 2, MS_REFUSED_BUSY);
+    cr_assert_eq(proposals_reject(&proposals, now, true, MS_REJECTED_BUSY, &f.clients), 1);
+    expect(&f, 2, MS_REJECTED_BUSY);
     cr_assert(proposals_is_empty(&proposals));
     cr_assert_eq(proposals.batch_bytes, 0);
     proposals_fini(&proposals);
@@ -86,16 +86,16 @@ Test(proposals, batch_is_bounded_by_count_and_by_bytes)
     proposals_fini(&proposals);
 }
 
-Test(proposals, refused_memory_leaves_the_batch_as_it_was)
+Test(proposals, allocation_failure_leaves_batch_unchanged)
 {
     static struct proposals proposals;
     const struct api_client_ref from = {0};
 
     proposals_init(&proposals, &alloc);
-    refuse_memory = true;
+    fail_allocations = true;
     cr_assert_eq(add(&proposals, from, 1, 0, COMMAND_BYTES), MS_ENOMEM);
     cr_assert(proposals_is_empty(&proposals));
-    refuse_memory = false;
+    fail_allocations = false;
     cr_assert_eq(add(&proposals, from, 1, 0, COMMAND_BYTES), MS_OK);
     proposals_fini(&proposals);
 }

@@ -69,7 +69,7 @@ Test(read_queue, node_learns_where_the_cluster_stands)
 
     read_queue_forget_own(&queue);
     read_queue_add_own(&queue);
-    read_queue_refuse(&queue, (struct ms_instant){.ns = 1}, true, &f.clients);
+    read_queue_reject(&queue, (struct ms_instant){.ns = 1}, true, &f.clients);
     cr_assert_eq(queue.own_index, READ_QUEUE_UNKNOWN);
     read_queue_add_own(&queue);
     cr_assert_eq(queue.count, 1, "asked again");
@@ -85,8 +85,8 @@ Test(read_queue, unreachable_index_rejects_reads)
     responses_init(&f, 65536);
     read_queue_init(&queue, 5);
     add(&f, 1, 1);
-    read_queue_complete(&queue, &state, MS_REFUSED_NO_SPACE, &f.clients);
-    expect(&f, 1, 0, MS_REFUSED_NO_SPACE);
+    read_queue_complete(&queue, &state, MS_REJECTED_NO_SPACE, &f.clients);
+    expect(&f, 1, 0, MS_REJECTED_NO_SPACE);
     cr_assert_eq(queue.count, 0);
     responses_fini(&f);
 }
@@ -121,7 +121,7 @@ Test(read_queue, old_question_is_forgotten_when_asked_again)
     responses_fini(&f);
 }
 
-Test(read_queue, deadline_refuses)
+Test(read_queue, expired_reads_are_rejected)
 {
     struct responses_fixture f;
 
@@ -129,11 +129,11 @@ Test(read_queue, deadline_refuses)
     read_queue_init(&queue, 5);
     add(&f, 1, 1);
     add(&f, 2, 0);
-    read_queue_refuse(&queue, (struct ms_instant){.ns = 150}, false, &f.clients);
-    expect(&f, 1, 0, MS_REFUSED_NO_LEADER);
+    read_queue_reject(&queue, (struct ms_instant){.ns = 150}, false, &f.clients);
+    expect(&f, 1, 0, MS_REJECTED_NO_LEADER);
     cr_assert_eq(queue.count, 1);
-    read_queue_refuse(&queue, (struct ms_instant){.ns = 150}, true, &f.clients);
-    expect(&f, 2, 0, MS_REFUSED_NO_LEADER);
+    read_queue_reject(&queue, (struct ms_instant){.ns = 150}, true, &f.clients);
+    expect(&f, 2, 0, MS_REJECTED_NO_LEADER);
     cr_assert_eq(queue.count, 0);
     responses_fini(&f);
 }
@@ -165,9 +165,9 @@ Test(read_queue, administrators_have_a_way_of_their_own)
     cr_assert_eq(admin_ready.index, 40);
     cr_assert_eq(admin_ready.reason, 0);
     read_queue_add_admin(&queue, &question);
-    read_queue_refuse(&queue, (struct ms_instant){.ns = 901}, false, &f.clients);
+    read_queue_reject(&queue, (struct ms_instant){.ns = 901}, false, &f.clients);
     cr_assert_eq(admin_ready.index, 0);
-    cr_assert_eq(admin_ready.reason, MS_REFUSED_NO_LEADER);
+    cr_assert_eq(admin_ready.reason, MS_REJECTED_NO_LEADER);
     cr_assert_eq(queue.count, 0);
     responses_fini(&f);
 }

@@ -56,7 +56,7 @@ Test(member_context, nothing_says_nothing)
     cr_assert_str_empty(back.peer_url);
 }
 
-Test(member_context, every_cut_and_every_addition_is_refused)
+Test(member_context, truncated_or_extended_input_is_rejected)
 {
     const struct member_context context = sample();
     uint8_t bytes[MEMBER_CONTEXT_BYTES_MAX + 1] = {0};
@@ -70,7 +70,7 @@ Test(member_context, every_cut_and_every_addition_is_refused)
     cr_assert_eq(back.data_id, 5, "an error leaves *out alone");
 }
 
-Test(member_context, other_format_padding_and_url_bytes_are_refused)
+Test(member_context, invalid_fields_are_rejected)
 {
     const struct member_context context = sample();
     static const struct {

@@ -34,7 +34,7 @@ Test(snapshot_conf, snapshot_without_one_has_none)
     raft_snapshot_release(snapshot);
 }
 
-Test(snapshot_conf, longer_than_any_configuration_is_refused)
+Test(snapshot_conf, oversized_conf_is_rejected)
 {
     static const uint8_t bytes[MS_CONF_STATE_BYTES_MAX + 1];
     struct raft_buffer *data = NULL;

@@ -22,7 +22,7 @@
 struct fixture_memory {
     long live;
     long countdown;
-    bool refused;
+    bool failed;
 };
 
 static inline void *fixture_take(void *ctx, size_t len_bytes)
@@ -31,7 +31,7 @@ static inline void *fixture_take(void *ctx, size_t len_bytes)
     void *result;
 
     if (memory->countdown == 0) {
-        memory->refused = true;
+        memory->failed = true;
         return NULL;
     }
     memory->countdown -= memory->countdown > 0;

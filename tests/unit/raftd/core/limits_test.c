@@ -31,7 +31,7 @@ Test(raft_limits, uncommitted_payload_is_bounded_and_freed_by_applying)
     fixture_fini(&f);
 }
 
-Test(raft_limits, change_refused_with_its_batch_leaves_no_pending_change)
+Test(raft_limits, dropped_batch_leaves_no_pending_conf_change)
 {
     static const uint8_t add[] = {0x08, 0x00, 0x12, 0x04, 0x08, 0x00, 0x10, 0x09};
     struct raft_entry batch[] = {
@@ -309,7 +309,7 @@ Test(raft_limits, committed_entries_being_fetched_are_applied_when_they_are_ther
 
 /* ---- messages that should not exist ---- */
 
-Test(raft_limits, impossible_messages_are_refused_without_effect)
+Test(raft_limits, invalid_messages_are_rejected_without_effect)
 {
     struct raft_entry entries[] = {{.term = 1, .index = 1}, {.term = 1, .index = 3}};
     struct raft_message gap = {.type = RAFT_MSG_APP,
@@ -373,7 +373,7 @@ Test(raft_limits, 5_3_contradictions_of_what_is_committed_are_corrupt)
     fixture_fini(&f);
 }
 
-Test(raft_limits, malformed_changes_are_refused)
+Test(raft_limits, malformed_changes_are_rejected)
 {
     static const uint8_t bytes[][4] = {
         {0x08}, {0x08, 0x07}, {0x12, 0x05, 0x08}, {0xff, 0xff, 0xff, 0xff}};

@@ -55,7 +55,7 @@ static struct picture look(const struct raft *raft)
 static unsigned insist(int (*event)(void *arg), void *arg)
 {
     struct fixture_node *node = &f.nodes[0];
-    unsigned refusals = 0;
+    unsigned failures = 0;
 
     for (long n = 0;; n++) {
         struct picture before = look(node->raft);
@@ -63,17 +63,17 @@ static unsigned insist(int (*event)(void *arg), void *arg)
         int rc;
 
         node->memory.countdown = n;
-        node->memory.refused = false;
+        node->memory.failed = false;
         rc = event(arg);
         node->memory.countdown = -1;
         if (rc == MS_OK) {
-            return refusals;
+            return failures;
         }
         cr_assert_eq(rc, MS_ENOMEM);
-        cr_assert(node->memory.refused);
+        cr_assert(node->memory.failed);
         after = look(node->raft);
         cr_assert_eq(memcmp(&before, &after, sizeof(before)), 0, "allocation %ld left a trace", n);
-        refusals++;
+        failures++;
     }
 }
 
@@ -133,12 +133,12 @@ static int do_advance(void *arg)
 static unsigned insist_on_ready(void)
 {
     struct fixture_node *node = &f.nodes[0];
-    unsigned refusals = 0;
+    unsigned failures = 0;
 
     while (raft_has_ready(node->raft)) {
         struct raft_ready ready;
 
-        refusals += insist(do_ready, &ready);
+        failures += insist(do_ready, &ready);
         if (!node->options.async_storage) {
             fixture_write(node, &ready.hard_state, ready.snapshot, &ready.entries);
             fixture_apply(&f, node, &ready.committed);
@@ -155,21 +155,21 @@ static unsigned insist_on_ready(void)
         raft_ready_release(node->raft, &ready);
         if (!node->options.async_storage) {
             /* Steps one by one: a refusal in the middle keeps those that are done. */
-            refusals += insist(do_advance, NULL);
+            failures += insist(do_advance, NULL);
         }
     }
-    return refusals;
+    return failures;
 }
 
 /* Delivers everything; what goes to node 1 is refused on the way. */
 static unsigned insist_on_run(void)
 {
-    unsigned refusals = insist_on_ready();
+    unsigned failures = insist_on_ready();
 
     while (f.queued > 0 || fixture_work(&f, &f.nodes[0])) {
         struct raft_message message;
 
-        refusals += insist_on_ready();
+        failures += insist_on_ready();
         if (f.queued == 0) {
             continue;
         }
@@ -186,11 +186,11 @@ static unsigned insist_on_run(void)
         raft_message_take(&message, &f.queue[0]);
         f.queued--;
         memmove(&f.queue[0], &f.queue[1], f.queued * sizeof(f.queue[0]));
-        refusals += insist(do_step, &message);
+        failures += insist(do_step, &message);
         raft_message_release(&f.nodes[0].options.alloc, &message);
-        refusals += insist_on_ready();
+        failures += insist_on_ready();
     }
-    return refusals;
+    return failures;
 }
 
 /* A whole life under refusals: elected, writes, changes members, reads, is deposed. */
@@ -198,7 +198,7 @@ static void live(bool async_storage)
 {
     struct raft_conf_change change = {.count = 2,
                                       .changes = {{RAFT_ADD_LEARNER, 4}, {RAFT_ADD_LEARNER, 5}}};
-    unsigned refusals = 0;
+    unsigned failures = 0;
 
     fixture_prepare(&f, 3);
     for (size_t i = 0; i < 3; i++) {
@@ -206,37 +206,37 @@ static void live(bool async_storage)
         f.nodes[i].options.pre_vote = true;
     }
     fixture_start_all(&f);
-    refusals += insist(do_campaign, NULL);
-    refusals += insist_on_run();
+    failures += insist(do_campaign, NULL);
+    failures += insist_on_run();
     cr_assert_eq(fixture_status(&f, 1).state, RAFT_STATE_LEADER);
-    refusals += insist(do_propose, NULL);
-    refusals += insist_on_run();
-    refusals += insist(do_read, NULL);
-    refusals += insist(do_tick, NULL);
-    refusals += insist_on_run();
+    failures += insist(do_propose, NULL);
+    failures += insist_on_run();
+    failures += insist(do_read, NULL);
+    failures += insist(do_tick, NULL);
+    failures += insist_on_run();
     cr_assert_eq(raft_has_ready(f.nodes[0].raft), false);
-    refusals += insist(do_propose_change, &change);
-    refusals += insist_on_run();
+    failures += insist(do_propose_change, &change);
+    failures += insist_on_run();
     cr_assert_eq(f.nodes[0].conf.learners.count, 2);
     cr_assert_eq(f.nodes[0].conf.voters_outgoing.count, 0, "left the joint configuration");
     fixture_elect(&f, 2);
     cr_assert_eq(fixture_status(&f, 1).state, RAFT_STATE_FOLLOWER);
     cr_assert_eq(fixture_status(&f, 1).commit, fixture_status(&f, 2).commit);
-    cr_assert_gt(refusals, 20, "the loop must have met allocations");
+    cr_assert_gt(failures, 20, "the loop must have met allocations");
     fixture_fini(&f);
 }
 
-Test(raft_memory, refusals_leave_no_trace_with_asynchronous_storage)
+Test(raft_memory, allocation_failures_change_nothing_with_asynchronous_storage)
 {
     live(true);
 }
 
-Test(raft_memory, refusals_leave_no_trace_with_synchronous_storage)
+Test(raft_memory, allocation_failures_change_nothing_with_synchronous_storage)
 {
     live(false);
 }
 
-Test(raft_memory, refused_creation_leaves_nothing)
+Test(raft_memory, failed_creation_leaks_nothing)
 {
     fixture_prepare(&f, 3);
     for (long n = 0; f.nodes[0].raft == NULL; n++) {
@@ -250,7 +250,7 @@ Test(raft_memory, refused_creation_leaves_nothing)
     fixture_fini(&f);
 }
 
-Test(raft_memory, refused_conflict_resolution_leaves_the_old_entries)
+Test(raft_memory, failed_conflict_resolution_keeps_the_old_entries)
 {
     struct raft_entry old[] = {{.term = 1, .index = 1, .data = "a", .len_bytes = 1},
                                {.term = 1, .index = 2, .data = "b", .len_bytes = 1},
@@ -284,7 +284,7 @@ Test(raft_memory, refused_conflict_resolution_leaves_the_old_entries)
     fixture_fini(&f);
 }
 
-Test(raft_memory, refused_membership_leaves_the_old_one)
+Test(raft_memory, failed_conf_change_keeps_the_old_configuration)
 {
     struct raft_conf_change change = {
         .count = 3, .changes = {{RAFT_ADD_VOTER, 4}, {RAFT_ADD_VOTER, 5}, {RAFT_REMOVE_MEMBER, 3}}};
@@ -297,7 +297,7 @@ Test(raft_memory, refused_membership_leaves_the_old_one)
     fixture_fini(&f);
 }
 
-Test(raft_memory, message_is_shorter_if_joining_is_refused)
+Test(raft_memory, message_is_shorter_if_joining_entries_fails)
 {
     fixture_prepare(&f, 3);
     f.nodes[0].options.async_storage = true;
@@ -324,9 +324,9 @@ Test(raft_memory, message_is_shorter_if_joining_is_refused)
     cr_assert_eq(raft_report_unreachable(f.nodes[0].raft, 3), MS_OK);
     /* One allocation for what storage returns; none to put the unstable entry behind it. */
     f.nodes[0].memory.countdown = 1;
-    f.nodes[0].memory.refused = false;
+    f.nodes[0].memory.failed = false;
     cr_assert_eq(fixture_deliver(&f, f.queued - 1), MS_OK);
-    cr_assert(f.nodes[0].memory.refused);
+    cr_assert(f.nodes[0].memory.failed);
     f.nodes[0].memory.countdown = -1;
     fixture_flush(&f, 1);
     cr_assert_eq(f.queue[f.queued - 1].type, RAFT_MSG_APP);

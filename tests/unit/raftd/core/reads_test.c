@@ -117,7 +117,7 @@ Test(raft_reads, thesis_6_4_follower_asks_the_leader)
     fixture_fini(&f);
 }
 
-Test(raft_reads, without_a_leader_a_read_is_refused)
+Test(raft_reads, without_a_leader_a_read_is_rejected)
 {
     start(3);
     cr_assert_eq(read_on(1, 1), MS_EDROPPED);
@@ -224,7 +224,7 @@ Test(raft_reads, thesis_6_4_1_lease_ends_with_an_ordered_election)
     fixture_fini(&f);
 }
 
-Test(raft_reads, lease_without_check_quorum_is_refused)
+Test(raft_reads, lease_without_check_quorum_is_rejected)
 {
     struct raft *raft = NULL;
 

@@ -151,7 +151,7 @@ Test(raft_restart, 4_1_pending_change_forbids_to_campaign)
     fixture_fini(&f);
 }
 
-Test(raft_restart, contradictions_are_refused)
+Test(raft_restart, inconsistent_stored_state_is_rejected)
 {
     struct fixture_node *node = &f.nodes[0];
 

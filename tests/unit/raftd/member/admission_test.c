@@ -75,17 +75,17 @@ static struct peers_hello hello_to(const struct admission *admission, node_id to
     return hello;
 }
 
-static enum peers_refusal judge_at(struct admission *me, const struct peers_hello *theirs,
+static enum peers_rejection judge_at(struct admission *me, const struct peers_hello *theirs,
                                    uint64_t ms)
 {
     char text[200] = "";
-    enum peers_refusal verdict = admission_judge(me, theirs, after_ms(ms), text, sizeof(text));
+    enum peers_rejection verdict = admission_judge(me, theirs, after_ms(ms), text, sizeof(text));
 
     cr_assert_eq(verdict == PEERS_ADMITTED, text[0] == '\0', "a refusal says why: %s", text);
     return verdict;
 }
 
-static enum peers_refusal judge(struct admission *me, const struct admission *them)
+static enum peers_rejection judge(struct admission *me, const struct admission *them)
 {
     const struct peers_hello hello = hello_to(them, me->self);
 
@@ -93,15 +93,15 @@ static enum peers_refusal judge(struct admission *me, const struct admission *th
 }
 
 /* One tells the other that it is refused, if so. */
-static enum peers_refusal meet(struct admission *refuser, struct admission *dialler, uint64_t ms)
+static enum peers_rejection meet(struct admission *acceptor, struct admission *dialler, uint64_t ms)
 {
-    const struct peers_hello hello = hello_to(dialler, refuser->self);
-    const struct peers_hello response = hello_to(refuser, dialler->self);
+    const struct peers_hello hello = hello_to(dialler, acceptor->self);
+    const struct peers_hello response = hello_to(acceptor, dialler->self);
     char text[200] = "";
-    enum peers_refusal verdict = admission_judge(refuser, &hello, after_ms(ms), text, sizeof(text));
+    enum peers_rejection verdict = admission_judge(acceptor, &hello, after_ms(ms), text, sizeof(text));
 
     if (verdict != PEERS_ADMITTED) {
-        admission_refused(dialler, &response, verdict, text, after_ms(ms));
+        admission_handle_rejection(dialler, &response, verdict, text, after_ms(ms));
     }
     return verdict;
 }
@@ -140,7 +140,7 @@ Test(admission, same_list_same_cluster_and_no_other)
                  "a slash is no difference");
 }
 
-Test(admission, malformed_list_is_refused)
+Test(admission, malformed_list_is_rejected)
 {
     static struct ms_config config = {.id = 1, .cluster = "http://127.0.0.1:9021,nonsense"};
     static struct admission admission;
@@ -208,7 +208,7 @@ Test(admission, founder_does_not_wait_for_who_is_known_to_be_down)
     admission_absent(&a, 2);
     admission_absent(&a, 3);
     cr_assert(!admission_is_barred(&a, start));
-    cr_assert_eq(meet(&a, &b, 0), PEERS_REFUSED_CLUSTER);
+    cr_assert_eq(meet(&a, &b, 0), PEERS_REJECTED_CLUSTER);
     cr_assert(admission_is_barred(&a, start), "it has come and contradicts");
 }
 
@@ -244,8 +244,8 @@ Test(admission, different_lists_found_nothing_until_the_conflict_is_gone)
     admission_set_founding(&a, true);
     admission_set_founding(&b, true);
     admission_set_founding(&c, true);
-    cr_assert_eq(meet(&a, &b, 0), PEERS_REFUSED_CLUSTER);
-    cr_assert_eq(meet(&b, &a, 0), PEERS_REFUSED_CLUSTER);
+    cr_assert_eq(meet(&a, &b, 0), PEERS_REJECTED_CLUSTER);
+    cr_assert_eq(meet(&b, &a, 0), PEERS_REJECTED_CLUSTER);
     admission_connected(&a, 3);
     cr_assert(admission_is_barred(&a, after_ms(2 * ELECTION_MS)), "the refuser");
     cr_assert(admission_is_barred(&b, after_ms(2 * ELECTION_MS)), "the refused");
@@ -265,7 +265,7 @@ Test(admission, conflict_with_who_is_not_heard_of_any_more_is_forgotten)
     init(&a, 1, THREE, false);
     init(&b, 2, OTHER, false);
     admission_set_founding(&a, true);
-    cr_assert_eq(meet(&a, &b, 0), PEERS_REFUSED_CLUSTER);
+    cr_assert_eq(meet(&a, &b, 0), PEERS_REJECTED_CLUSTER);
     cr_assert(admission_is_barred(&a, after_ms(9000)));
     cr_assert(!admission_is_barred(&a, after_ms(60000)));
 }
@@ -278,10 +278,10 @@ Test(admission, running_cluster_does_not_care_about_other_founders)
     init_member(&a, 1, true, 7);
     init(&b, 2, OTHER, false);
     admission_set_founding(&b, true);
-    cr_assert_eq(meet(&a, &b, 0), PEERS_REFUSED_CLUSTER);
+    cr_assert_eq(meet(&a, &b, 0), PEERS_REJECTED_CLUSTER);
     cr_assert(!admission_is_barred(&a, start));
     cr_assert(admission_is_barred(&b, after_ms(2 * ELECTION_MS)));
-    cr_assert_eq(meet(&b, &a, 0), PEERS_REFUSED_CLUSTER);
+    cr_assert_eq(meet(&b, &a, 0), PEERS_REJECTED_CLUSTER);
     cr_assert_eq(admission_fate(&a, after_ms(60000)), ADMISSION_GOES_ON);
 }
 
@@ -298,7 +298,7 @@ Test(admission, members_are_admitted_and_others_are_strangers)
     cr_assert_eq(judge(&a, &b), PEERS_ADMITTED);
     hello = hello_to(&b, 1);
     hello.from = 9;
-    cr_assert_eq(judge_at(&a, &hello, 0), PEERS_REFUSED_STRANGER);
+    cr_assert_eq(judge_at(&a, &hello, 0), PEERS_REJECTED_UNKNOWN_PEER);
 }
 
 Test(admission, who_is_who_must_be_clear)
@@ -310,15 +310,15 @@ Test(admission, who_is_who_must_be_clear)
     init_member(&a, 1, true, 7);
     init_member(&b, 2, true, 7);
     hello = hello_to(&b, 3);
-    cr_assert_eq(judge_at(&a, &hello, 0), PEERS_REFUSED_IDENTITY, "it looks for another one");
+    cr_assert_eq(judge_at(&a, &hello, 0), PEERS_REJECTED_IDENTITY, "it looks for another one");
     hello = hello_to(&b, 1);
     hello.from = 1;
-    cr_assert_eq(judge_at(&a, &hello, 0), PEERS_REFUSED_IDENTITY, "it says that it is this node");
+    cr_assert_eq(judge_at(&a, &hello, 0), PEERS_REJECTED_IDENTITY, "it says that it is this node");
     hello.from = 0;
-    cr_assert_eq(judge_at(&a, &hello, 0), PEERS_REFUSED_IDENTITY);
+    cr_assert_eq(judge_at(&a, &hello, 0), PEERS_REJECTED_IDENTITY);
     hello = hello_to(&b, 1);
     hello.data_id = 0;
-    cr_assert_eq(judge_at(&a, &hello, 0), PEERS_REFUSED_IDENTITY);
+    cr_assert_eq(judge_at(&a, &hello, 0), PEERS_REJECTED_IDENTITY);
 }
 
 Test(admission, contacts_are_the_other_members)
@@ -348,12 +348,12 @@ Test(admission, removed_node_learns_it_when_it_comes_back)
     admission_connected(&a, 3);
     admission_set_membership(&a, &conf, 9);
     cr_assert_eq(meet(&a, &c, 0), PEERS_ADMITTED, "on the connection that it has");
-    cr_assert_eq(meet(&a, &c, 1000), PEERS_REFUSED_REMOVED);
+    cr_assert_eq(meet(&a, &c, 1000), PEERS_REJECTED_REMOVED);
     cr_assert_eq(admission_fate(&c, start), ADMISSION_REMOVED);
 }
 
 /* Admitted once, it would wait there for ever: nobody would judge that connection again. */
-Test(admission, member_that_was_away_when_it_was_removed_is_refused_at_once)
+Test(admission, member_removed_while_offline_gets_no_grace_period)
 {
     struct admission a;
     struct admission c;
@@ -366,7 +366,7 @@ Test(admission, member_that_was_away_when_it_was_removed_is_refused_at_once)
     admission_connected(&a, 3);
     admission_disconnected(&a, 3);
     admission_set_membership(&a, &conf, 9);
-    cr_assert_eq(meet(&a, &c, 0), PEERS_REFUSED_REMOVED);
+    cr_assert_eq(meet(&a, &c, 0), PEERS_REJECTED_REMOVED);
     cr_assert_eq(admission_fate(&c, start), ADMISSION_REMOVED);
 }
 
@@ -397,14 +397,14 @@ Test(admission, being_called_removed_by_one_that_knows_less_means_nothing)
     init_member(&a, 1, true, 7);
     init_member(&c, 3, true, 9);
     theirs = hello_to(&a, 3);
-    admission_refused(&c, &theirs, PEERS_REFUSED_REMOVED, "", start);
+    admission_handle_rejection(&c, &theirs, PEERS_REJECTED_REMOVED, "", start);
     cr_assert_eq(admission_fate(&c, start), ADMISSION_GOES_ON);
     theirs.conf_index = 12;
     theirs.cluster_id++;
-    admission_refused(&c, &theirs, PEERS_REFUSED_REMOVED, "", start);
+    admission_handle_rejection(&c, &theirs, PEERS_REJECTED_REMOVED, "", start);
     cr_assert_eq(admission_fate(&c, start), ADMISSION_GOES_ON, "another cluster's word");
     theirs.cluster_id--;
-    admission_refused(&c, &theirs, PEERS_REFUSED_REMOVED, "", start);
+    admission_handle_rejection(&c, &theirs, PEERS_REJECTED_REMOVED, "", start);
     cr_assert_eq(admission_fate(&c, start), ADMISSION_REMOVED);
 }
 
@@ -420,13 +420,13 @@ Test(admission, founder_that_never_started_is_a_stranger_after_its_removal)
     admission_set_membership(&a, &conf, 9);
     init(&c, 3, THREE, false);
     admission_set_founding(&c, true);
-    cr_assert_eq(meet(&a, &c, 0), PEERS_REFUSED_STRANGER);
+    cr_assert_eq(meet(&a, &c, 0), PEERS_REJECTED_UNKNOWN_PEER);
     cr_assert_eq(admission_fate(&c, after_ms(60000)), ADMISSION_GOES_ON);
 }
 
 /* ---- data dirs ---- */
 
-Test(admission, lost_data_dir_is_refused_and_the_node_stops)
+Test(admission, lost_data_dir_is_rejected_and_the_node_stops)
 {
     struct admission a;
     struct admission b;
@@ -437,10 +437,10 @@ Test(admission, lost_data_dir_is_refused_and_the_node_stops)
     init(&c, 3, THREE, false);
     c.data_id = 0xeeee;
     admission_set_founding(&c, true);
-    cr_assert_eq(meet(&a, &c, 0), PEERS_REFUSED_DATA);
+    cr_assert_eq(meet(&a, &c, 0), PEERS_REJECTED_DATA);
     cr_assert(admission_is_barred(&c, after_ms(2 * ELECTION_MS)));
     cr_assert_eq(admission_fate(&c, after_ms(ELECTION_MS)), ADMISSION_GOES_ON);
-    cr_assert_eq(meet(&b, &c, ELECTION_MS), PEERS_REFUSED_DATA);
+    cr_assert_eq(meet(&b, &c, ELECTION_MS), PEERS_REJECTED_DATA);
     cr_assert_eq(admission_fate(&c, after_ms(2 * ELECTION_MS)), ADMISSION_DATA_LOST);
 }
 
@@ -458,13 +458,13 @@ Test(admission, node_that_was_added_anew_outlives_a_member_that_lags)
     admission_set_membership(&b, &conf, 12);
     init(&c, 3, THREE, true);
     c.data_id = 0xeeee;
-    cr_assert_eq(meet(&a, &c, 0), PEERS_REFUSED_DATA);
+    cr_assert_eq(meet(&a, &c, 0), PEERS_REJECTED_DATA);
     cr_assert_eq(meet(&b, &c, 0), PEERS_ADMITTED);
     admission_connected(&c, 2);
     conf = three(&b, true);
     admission_set_membership(&c, &conf, 9); /* further than a, but that is still its predecessor */
     cr_assert_eq(meet(&b, &c, 100), PEERS_ADMITTED);
-    cr_assert_eq(meet(&a, &c, 100), PEERS_REFUSED_DATA);
+    cr_assert_eq(meet(&a, &c, 100), PEERS_REJECTED_DATA);
     cr_assert_eq(admission_fate(&c, after_ms(60000)), ADMISSION_GOES_ON);
     admission_disconnected(&c, 2);
     admission_connected(&c, 2);
@@ -486,7 +486,7 @@ Test(admission, first_data_id_is_pinned_until_one_is_registered)
     cr_assert_eq(admission_data_id(&a, 3), data_of(3));
     hello = hello_to(&c, 1);
     hello.data_id = 0xeeee;
-    cr_assert_eq(judge_at(&a, &hello, 0), PEERS_REFUSED_DATA);
+    cr_assert_eq(judge_at(&a, &hello, 0), PEERS_REJECTED_DATA);
 
     /* Another change keeps the pin; the member's removal and return do not. */
     conf = three(&a, false);
@@ -540,7 +540,7 @@ Test(admission, joining_node_must_have_been_added)
 
     init_member(&a, 1, true, 7);
     init(&d, 4, THREE ",http://127.0.0.1:9024", true);
-    cr_assert_eq(meet(&a, &d, 0), PEERS_REFUSED_STRANGER);
+    cr_assert_eq(meet(&a, &d, 0), PEERS_REJECTED_UNKNOWN_PEER);
     cr_assert_eq(admission_fate(&d, after_ms(60000)), ADMISSION_GOES_ON, "it waits");
     conf = three(&a, true);
     conf.members[3] = conf.members[2];
@@ -562,7 +562,7 @@ Test(admission, joining_node_stays_with_the_cluster_that_admitted_it_first)
     init(&d, 4, THREE ",http://127.0.0.1:9024", true);
     hello = hello_to(&a, 4);
     hello.from = 9;
-    cr_assert_eq(judge_at(&d, &hello, 0), PEERS_REFUSED_STRANGER, "not in its list");
+    cr_assert_eq(judge_at(&d, &hello, 0), PEERS_REJECTED_UNKNOWN_PEER, "not in its list");
     hello.from = 1;
     cr_assert_eq(judge_at(&d, &hello, 0), PEERS_ADMITTED);
     admission_connected(&d, 1);
@@ -570,9 +570,9 @@ Test(admission, joining_node_stays_with_the_cluster_that_admitted_it_first)
     cr_assert_eq(judge_at(&d, &hello, 0), PEERS_ADMITTED, "of the same cluster as member 1");
     hello.from = 2;
     hello.cluster_id++;
-    cr_assert_eq(judge_at(&d, &hello, 0), PEERS_REFUSED_CLUSTER);
+    cr_assert_eq(judge_at(&d, &hello, 0), PEERS_REJECTED_CLUSTER);
     hello.cluster_id = 0;
-    cr_assert_eq(judge_at(&d, &hello, 0), PEERS_REFUSED_STRANGER, "joins itself");
+    cr_assert_eq(judge_at(&d, &hello, 0), PEERS_REJECTED_UNKNOWN_PEER, "joins itself");
 }
 
 /* The log tells the joining node of the time before it was added. */
@@ -590,7 +590,7 @@ Test(admission, joining_node_that_replays_history_is_not_taken_for_a_removed_one
     admission_set_membership(&d, &conf, 3);
     hello = hello_to(&d, 1);
     cr_assert_eq(hello.cluster_id, 0, "it is no member by what it has applied");
-    cr_assert_eq(judge(&a, &d), PEERS_REFUSED_STRANGER);
+    cr_assert_eq(judge(&a, &d), PEERS_REJECTED_UNKNOWN_PEER);
     conf.member_count = 2; /* applied so far; the list knows more */
     admission_set_membership(&d, &conf, 2);
     cr_assert_eq(admission_contacts(&d, contacts), 3);
@@ -613,7 +613,7 @@ Test(admission, unknown_reasons_of_later_versions_are_ignored)
 
     init_member(&a, 1, true, 7);
     theirs = hello_to(&a, 2);
-    admission_refused(&a, &theirs, (enum peers_refusal)99, "", start);
-    admission_refused(&a, &theirs, PEERS_ADMITTED, "", start);
+    admission_handle_rejection(&a, &theirs, (enum peers_rejection)99, "", start);
+    admission_handle_rejection(&a, &theirs, PEERS_ADMITTED, "", start);
     cr_assert_eq(admission_fate(&a, after_ms(60000)), ADMISSION_GOES_ON);
 }

@@ -40,7 +40,7 @@ Test(member_leader, transfer_to_the_member_that_is_up_to_date)
     world_fini(&world);
 }
 
-Test(member_leader, transfer_that_fails_is_refused)
+Test(member_leader, transfer_that_fails_is_rejected)
 {
     struct world world;
 

@@ -55,7 +55,7 @@ Test(member_note, response_round_trips)
     cr_assert_str_eq(back.text, reply.text);
 }
 
-Test(member_note, every_cut_and_every_addition_is_refused)
+Test(member_note, truncated_or_extended_input_is_rejected)
 {
     const struct member_ask ask = sample_ask();
     const struct member_reply reply = sample_reply();
@@ -76,7 +76,7 @@ Test(member_note, every_cut_and_every_addition_is_refused)
     cr_assert_eq(member_note_get_reply(bytes, len + 1, &reply_back), MS_EPROTO);
 }
 
-Test(member_note, unknown_numbers_formats_and_bytes_are_refused)
+Test(member_note, invalid_fields_are_rejected)
 {
     static const struct {
         size_t at;

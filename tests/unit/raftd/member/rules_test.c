@@ -92,7 +92,7 @@ Test(member_rules, new_member_is_proposed)
     cr_assert_eq(world.decision.change.type, RAFT_ADD_LEARNER);
 }
 
-Test(member_rules, existing_id_and_existing_url_are_refused)
+Test(member_rules, existing_id_and_existing_url_are_rejected)
 {
     struct world world;
 
@@ -105,7 +105,7 @@ Test(member_rules, existing_id_and_existing_url_are_refused)
     expect_text(&world, "member 2 has the URL");
 }
 
-Test(member_rules, unusable_ids_and_urls_are_refused)
+Test(member_rules, unusable_ids_and_urls_are_rejected)
 {
     struct world world;
 
@@ -164,7 +164,7 @@ Test(member_rules, voter_that_would_cost_the_quorum_is_not_added)
 }
 
 /* A member that it has not heard of yet may be on its way: the answer is "ask again", not "no". */
-Test(member_rules, new_leader_refuses_nobody_for_silence)
+Test(member_rules, new_leader_returns_busy_for_unreachable_members)
 {
     struct world world;
 

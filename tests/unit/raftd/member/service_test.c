@@ -37,7 +37,7 @@ Test(member_service, follower_responds_after_applying_change_locally)
     world_fini(&world);
 }
 
-Test(member_service, refusal_comes_back_to_who_asked)
+Test(member_service, rejection_is_returned_to_requester)
 {
     struct world world;
 
@@ -50,7 +50,7 @@ Test(member_service, refusal_comes_back_to_who_asked)
     world_fini(&world);
 }
 
-Test(member_service, nonsense_is_refused_where_it_is_asked)
+Test(member_service, invalid_request_is_rejected_locally)
 {
     struct world world;
 
@@ -79,7 +79,7 @@ Test(member_service, no_op_request_succeeds_without_proposal)
     world_fini(&world);
 }
 
-Test(member_service, change_without_effect_is_refused_with_the_reason)
+Test(member_service, change_without_effect_is_rejected_with_the_reason)
 {
     struct world world;
 
@@ -119,7 +119,7 @@ Test(member_service, second_change_waits_for_the_first)
     world_fini(&world);
 }
 
-Test(member_service, change_that_stays_busy_is_refused_at_the_deadline)
+Test(member_service, change_that_stays_busy_is_rejected_at_the_deadline)
 {
     struct world world;
 
@@ -367,7 +367,7 @@ Test(member_service, node_that_is_told_of_its_removal_knows_that_it_worked)
 
 /* ---- notes ---- */
 
-Test(member_service, malformed_notes_are_refused)
+Test(member_service, malformed_controls_are_rejected)
 {
     struct world world;
     static const uint8_t bytes[64] = {9};

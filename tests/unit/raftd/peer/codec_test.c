@@ -195,7 +195,7 @@ static int get(const uint8_t *bytes, size_t len_bytes)
     return rc;
 }
 
-Test(peer_codec, impossible_fields_are_refused)
+Test(peer_codec, invalid_fields_are_rejected)
 {
     uint8_t bytes[PEER_CODEC_MESSAGE_BYTES + PEER_CODEC_ENTRY_BYTES + 1] = {RAFT_MSG_APP};
     const size_t with_entry = sizeof(bytes) - 1;
@@ -261,7 +261,7 @@ Test(peer_codec, only_requests_may_come_in_anothers_name)
     }
 }
 
-static void *refuse_nth(void *ctx, size_t len_bytes)
+static void *fail_nth_alloc(void *ctx, size_t len_bytes)
 {
     int *left = ctx;
 
@@ -274,7 +274,7 @@ static void give_back(void *ctx, void *memory)
     free(memory);
 }
 
-Test(peer_codec, refused_memory_is_a_status)
+Test(peer_codec, allocation_failure_returns_enomem)
 {
     uint64_t random = test_seed("peer_codec");
     struct raft_message message = {.type = RAFT_MSG_APP, .from = FROM, .to = TO};
@@ -288,7 +288,7 @@ Test(peer_codec, refused_memory_is_a_status)
     bytes = encode(&message, &len_bytes);
     do {
         int left = failures;
-        const struct raft_alloc alloc = {.alloc = refuse_nth, .free = give_back, .ctx = &left};
+        const struct raft_alloc alloc = {.alloc = fail_nth_alloc, .free = give_back, .ctx = &left};
 
         rc = peer_codec_get_message(&alloc, bytes, len_bytes, NULL, FROM, TO, &out);
         if (rc != MS_OK) {
@@ -360,7 +360,7 @@ Test(peer_codec, an_offer_comes_out_as_it_went_in)
     }
 }
 
-Test(peer_codec, impossible_offers_are_refused)
+Test(peer_codec, invalid_offers_are_rejected)
 {
     uint64_t random = 5;
     struct raft_message message = random_offer(&random);

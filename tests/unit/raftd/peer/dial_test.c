@@ -35,7 +35,7 @@ Test(peer_dial, addresses_and_names_are_understood)
     cr_assert_eq(target.url.port, 65535);
 }
 
-Test(peer_dial, everything_else_is_refused)
+Test(peer_dial, malformed_urls_are_rejected)
 {
     static const char *const urls[] = {
         "",

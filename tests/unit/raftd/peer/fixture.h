@@ -38,7 +38,7 @@ struct fixture_node {
     raft_index conf_index;
     struct peers_options options;
     struct peers_events events;
-    enum peers_refusal verdict[FIXTURE_IDS]; /* on each id */
+    enum peers_rejection verdict[FIXTURE_IDS]; /* on each id */
     /* what it was told */
     unsigned connected[FIXTURE_IDS];
     unsigned disconnected[FIXTURE_IDS];
@@ -46,10 +46,10 @@ struct fixture_node {
     unsigned judged[FIXTURE_IDS];
     unsigned judged_new[FIXTURE_IDS]; /* of them for the first time on a connection */
     struct peers_hello theirs[FIXTURE_IDS];
-    unsigned refusals;
-    enum peers_refusal refusal;
-    struct peers_hello refuser;
-    char refusal_text[256];
+    unsigned rejections;
+    enum peers_rejection rejection;
+    struct peers_hello rejected_by;
+    char rejection_text[256];
     struct raft_message messages[FIXTURE_MESSAGES_MAX];
     size_t message_count;
     unsigned notes;
@@ -79,7 +79,7 @@ static inline void fixture_say_hello(void *ctx, struct peers_hello *out)
     out->conf_index = node->conf_index;
 }
 
-static inline enum peers_refusal fixture_judge(void *ctx, const struct peers_hello *theirs,
+static inline enum peers_rejection fixture_judge(void *ctx, const struct peers_hello *theirs,
                                                char *text, size_t text_bytes)
 {
     struct fixture_node *node = ctx;
@@ -90,23 +90,23 @@ static inline enum peers_refusal fixture_judge(void *ctx, const struct peers_hel
     node->theirs[theirs->from] = *theirs;
     (void)snprintf(text, text_bytes, "verdict of node %d", (int)node->id);
     if (theirs->to != node->id) {
-        return PEERS_REFUSED_IDENTITY;
+        return PEERS_REJECTED_IDENTITY;
     }
     if (theirs->cluster_id != node->cluster_id) {
-        return PEERS_REFUSED_CLUSTER;
+        return PEERS_REJECTED_CLUSTER;
     }
     return node->verdict[theirs->from];
 }
 
-static inline void fixture_refused(void *ctx, const struct peers_hello *theirs,
-                                   enum peers_refusal reason, const char *text)
+static inline void fixture_rejected(void *ctx, const struct peers_hello *theirs,
+                                   enum peers_rejection reason, const char *text)
 {
     struct fixture_node *node = ctx;
 
-    node->refusals++;
-    node->refusal = reason;
-    node->refuser = *theirs;
-    (void)snprintf(node->refusal_text, sizeof(node->refusal_text), "%s", text);
+    node->rejections++;
+    node->rejection = reason;
+    node->rejected_by = *theirs;
+    (void)snprintf(node->rejection_text, sizeof(node->rejection_text), "%s", text);
 }
 
 static inline void fixture_connected(void *ctx, node_id peer)
@@ -290,7 +290,7 @@ static inline struct network *network_create_idle(bool has_key)
         node->events = (struct peers_events){
             .say_hello = fixture_say_hello,
             .judge = fixture_judge,
-            .refused = fixture_refused,
+            .rejected = fixture_rejected,
             .connected = fixture_connected,
             .disconnected = fixture_disconnected,
             .absent = fixture_absent,

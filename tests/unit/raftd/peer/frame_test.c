@@ -120,7 +120,7 @@ Test(peer_frame, many_frames_in_one_piece)
     peer_frame_reader_fini(&reader);
 }
 
-Test(peer_frame, a_length_beyond_the_limit_is_refused_before_it_is_allocated)
+Test(peer_frame, a_length_beyond_the_limit_is_rejected_before_it_is_allocated)
 {
     static const uint8_t head[] = {0xff, 0xff, 0xff, 0xff, 1, 0, 0, 0};
     struct peer_frame_reader reader;
@@ -133,7 +133,7 @@ Test(peer_frame, a_length_beyond_the_limit_is_refused_before_it_is_allocated)
     peer_frame_reader_fini(&reader);
 }
 
-Test(peer_frame, a_head_that_is_none_is_refused)
+Test(peer_frame, malformed_header_is_rejected)
 {
     for (size_t at = 5; at < 8; at++) {
         uint8_t head[] = {0, 0, 0, 0, 1, 0, 0, 0};

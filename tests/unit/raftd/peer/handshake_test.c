@@ -56,7 +56,7 @@ Test(peer_handshake, the_secret_is_wiped_after_use)
 }
 
 /* Public keys that make the shared secret zero whatever ours is. */
-Test(peer_handshake, a_key_of_small_order_is_refused)
+Test(peer_handshake, a_key_of_small_order_is_rejected)
 {
     struct peer_opening mine;
     struct peer_opening theirs;
@@ -119,7 +119,7 @@ Test(peer_handshake, a_hello_comes_out_as_it_went_in)
     cr_assert(out.founding);
 }
 
-Test(peer_handshake, impossible_hellos_are_refused)
+Test(peer_handshake, invalid_hellos_are_rejected)
 {
     const struct peers_hello hello = {.from = 5, .to = 6, .data_id = 7};
     /* channel, flags, zero */
@@ -147,13 +147,13 @@ Test(peer_handshake, impossible_hellos_are_refused)
 
 Test(peer_handshake, a_verdict_says_its_reason_in_words_that_can_be_logged)
 {
-    struct peer_verdict verdict = {.reason = PEERS_REFUSED_DATA, .text = "lost\nits data\x7f"};
+    struct peer_verdict verdict = {.reason = PEERS_REJECTED_DATA, .text = "lost\nits data\x7f"};
     struct peer_verdict out;
     uint8_t bytes[PEER_HANDSHAKE_VERDICT_MAX + 1] = {0};
     size_t len_bytes = peer_handshake_put_verdict(&verdict, bytes);
 
     cr_assert_eq(peer_handshake_get_verdict(bytes, len_bytes, &out), MS_OK);
-    cr_assert_eq(out.reason, PEERS_REFUSED_DATA);
+    cr_assert_eq(out.reason, PEERS_REJECTED_DATA);
     cr_assert_str_eq(out.text, "lost.its data.");
     memset(verdict.text, 'x', sizeof(verdict.text) - 1);
     verdict.text[sizeof(verdict.text) - 1] = '\0';

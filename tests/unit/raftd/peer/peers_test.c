@@ -188,7 +188,7 @@ Test(peers, member_that_is_elsewhere_is_found)
 
 /* ---- reading slowly ---- */
 
-Test(peers, a_full_queue_refuses_and_holds_up_nobody_else)
+Test(peers, full_queue_rejects_messages_without_blocking_other_peers)
 {
     struct network *network = network_create_idle(false);
     struct fixture_node *one = network_node(network, 1);
@@ -210,7 +210,7 @@ Test(peers, a_full_queue_refuses_and_holds_up_nobody_else)
     cr_assert_eq(rc, MS_EFULL);
     cr_assert_eq(sent, PEERS_QUEUE_BYTES_MAX / (1024 * 1024));
     peers_stats(one->peers, &stats);
-    cr_assert_eq(stats.messages_refused, 1);
+    cr_assert_eq(stats.messages_rejected, 1);
     cr_assert_eq(network_send_beat(network, 1, 3, 5), MS_OK);
     peers_flush(one->peers);
     network_until(network, network_node(network, 3)->message_count == 1);
@@ -370,7 +370,7 @@ Test(peers, closing_in_the_middle_of_everything_leaves_nothing_behind)
 
 /* ---- verdicts ---- */
 
-Test(peers, a_refused_node_learns_why)
+Test(peers, rejected_node_receives_the_reason)
 {
     struct network *network = network_create_idle(true);
     struct fixture_node *one = network_node(network, 1);
@@ -378,14 +378,14 @@ Test(peers, a_refused_node_learns_why)
 
     network_start(network, 1);
     network_start(network, 2);
-    two->verdict[1] = PEERS_REFUSED_REMOVED;
+    two->verdict[1] = PEERS_REJECTED_REMOVED;
     one->conf_index = 12;
     network_introduce(network, 1, 2);
-    network_until(network, one->refusals == 1);
-    cr_assert_eq(one->refusal, PEERS_REFUSED_REMOVED);
-    cr_assert_eq(one->refuser.from, 2);
-    cr_assert_eq(one->refuser.data_id, two->data_id);
-    cr_assert_str_eq(one->refusal_text, "verdict of node 2");
+    network_until(network, one->rejections == 1);
+    cr_assert_eq(one->rejection, PEERS_REJECTED_REMOVED);
+    cr_assert_eq(one->rejected_by.from, 2);
+    cr_assert_eq(one->rejected_by.data_id, two->data_id);
+    cr_assert_str_eq(one->rejection_text, "verdict of node 2");
     cr_assert_eq(two->theirs[1].conf_index, 12);
     cr_assert_eq(one->judged[2], 0, "a refused node has nothing to judge");
     cr_assert_eq(one->connected[2], 0);
@@ -403,17 +403,17 @@ Test(peers, the_dialling_side_judges_too)
 
     network_start(network, 1);
     network_start(network, 2);
-    one->verdict[2] = PEERS_REFUSED_DATA;
+    one->verdict[2] = PEERS_REJECTED_DATA;
     network_introduce(network, 1, 2);
-    network_until(network, two->refusals == 1);
-    cr_assert_eq(two->refusal, PEERS_REFUSED_DATA);
-    cr_assert_eq(two->refuser.from, 1);
+    network_until(network, two->rejections == 1);
+    cr_assert_eq(two->rejection, PEERS_REJECTED_DATA);
+    cr_assert_eq(two->rejected_by.from, 1);
     cr_assert_eq(one->connected[2], 0);
-    cr_assert_eq(one->refusals, 0);
+    cr_assert_eq(one->rejections, 0);
     network_destroy(network);
 }
 
-Test(peers, another_cluster_is_refused)
+Test(peers, another_cluster_is_rejected)
 {
     struct network *network = network_create_idle(false);
     struct fixture_node *one = network_node(network, 1);
@@ -422,13 +422,13 @@ Test(peers, another_cluster_is_refused)
     network_start(network, 2);
     one->cluster_id = 8;
     network_introduce(network, 1, 2);
-    network_until(network, one->refusals == 1);
-    cr_assert_eq(one->refusal, PEERS_REFUSED_CLUSTER);
+    network_until(network, one->rejections == 1);
+    cr_assert_eq(one->rejection, PEERS_REJECTED_CLUSTER);
     network_destroy(network);
 }
 
 /* A list of members with the URLs of two exchanged. */
-Test(peers, another_member_at_the_address_is_refused)
+Test(peers, another_member_at_the_address_is_rejected)
 {
     struct network *network = network_create_idle(false);
     struct fixture_node *one = network_node(network, 1);
@@ -441,9 +441,9 @@ Test(peers, another_member_at_the_address_is_refused)
     member = network_member(network, 3);
     member.id = 2;
     cr_assert_eq(peers_set_members(one->peers, &member, 1, &err), MS_OK);
-    network_until(network, one->refusals == 1);
-    cr_assert_eq(one->refusal, PEERS_REFUSED_IDENTITY);
-    cr_assert_eq(one->refuser.from, 3);
+    network_until(network, one->rejections == 1);
+    cr_assert_eq(one->rejection, PEERS_REJECTED_IDENTITY);
+    cr_assert_eq(one->rejected_by.from, 3);
     cr_assert_eq(one->connected[2], 0);
     cr_assert_eq(three->theirs[1].to, 2);
     network_destroy(network);
@@ -462,16 +462,16 @@ static struct network *create_with_copy(void)
     return network;
 }
 
-Test(peers, a_copy_of_a_member_is_refused_while_that_is_alive)
+Test(peers, copy_of_a_live_member_is_rejected)
 {
     struct network *network = create_with_copy();
     struct fixture_node *copy = network_node(network, 3);
 
     network_introduce(network, 3, 1);
-    network_until(network, copy->refusals > 0);
-    cr_assert_eq(copy->refusal, PEERS_REFUSED_TWICE);
-    cr_assert_not_null(strstr(copy->refusal_text, "member 2 is here already, at 127.0.0.1:"), "%s",
-                       copy->refusal_text);
+    network_until(network, copy->rejections > 0);
+    cr_assert_eq(copy->rejection, PEERS_REJECTED_DUPLICATE);
+    cr_assert_not_null(strstr(copy->rejection_text, "member 2 is here already, at 127.0.0.1:"), "%s",
+                       copy->rejection_text);
     cr_assert_eq(copy->connected[1], 0);
     cr_assert_eq(network_node(network, 1)->disconnected[2], 0);
     cr_assert_eq(network_node(network, 2)->disconnected[1], 0);
@@ -480,7 +480,7 @@ Test(peers, a_copy_of_a_member_is_refused_while_that_is_alive)
 }
 
 /* The node that was dialled is judged in the same way. */
-Test(peers, a_copy_at_a_members_address_is_refused_while_that_is_alive)
+Test(peers, dialed_copy_of_a_live_member_is_rejected)
 {
     struct network *network = create_with_copy();
     struct peers_member member = network_member(network, 3);
@@ -518,8 +518,8 @@ Test(peers, a_node_does_not_talk_to_itself)
     member = network_member(network, 1);
     member.id = 2;
     cr_assert_eq(peers_set_members(one->peers, &member, 1, &err), MS_OK);
-    network_until(network, one->refusals == 1);
-    cr_assert_eq(one->refusal, PEERS_REFUSED_IDENTITY);
+    network_until(network, one->rejections == 1);
+    cr_assert_eq(one->rejection, PEERS_REJECTED_IDENTITY);
     cr_assert_eq(one->judged[1], 0);
     network_destroy(network);
 }
@@ -530,12 +530,12 @@ Test(peers, judging_again_ends_what_is_no_longer_admitted)
     struct fixture_node *one = network_node(network, 1);
     struct fixture_node *two = network_node(network, 2);
 
-    one->verdict[2] = PEERS_REFUSED_REMOVED;
+    one->verdict[2] = PEERS_REJECTED_REMOVED;
     peers_judge_again(one->peers);
     cr_assert_eq(one->disconnected[2], 0, "not from within the call");
     network_until(network, one->disconnected[2] == 1 && two->disconnected[1] == 1);
-    cr_assert_geq(two->refusals, 1);
-    cr_assert_eq(two->refusal, PEERS_REFUSED_REMOVED);
+    cr_assert_geq(two->rejections, 1);
+    cr_assert_eq(two->rejection, PEERS_REJECTED_REMOVED);
 
     one->verdict[2] = PEERS_ADMITTED;
     peers_judge_again(one->peers);
@@ -567,7 +567,7 @@ Test(peers, what_a_node_says_of_itself_is_told_again_when_it_changes)
 
 /* ---- keys ---- */
 
-static bool refused_some(const struct fixture_node *node)
+static bool has_rejected_connections(const struct fixture_node *node)
 {
     struct peers_stats stats;
 
@@ -586,7 +586,7 @@ Test(peers, another_key_keeps_nodes_apart)
     network_start(network, 2);
     network_introduce(network, 1, 2);
     network_introduce(network, 2, 2);
-    network_until(network, refused_some(one) && refused_some(two));
+    network_until(network, has_rejected_connections(one) && has_rejected_connections(two));
     cr_assert_eq(one->connected[2] + two->connected[1], 0);
     cr_assert_eq(one->judged[2] + two->judged[1], 0, "nothing is said before the key is shown");
     network_destroy(network);
@@ -603,7 +603,7 @@ Test(peers, a_key_on_one_side_only_keeps_nodes_apart)
     network_start(network, 2);
     network_introduce(network, 1, 2);
     network_introduce(network, 2, 2);
-    network_until(network, refused_some(one) && refused_some(two));
+    network_until(network, has_rejected_connections(one) && has_rejected_connections(two));
     cr_assert_eq(one->connected[2] + two->connected[1], 0);
     cr_assert_eq(one->judged[2] + two->judged[1], 0);
     network_destroy(network);

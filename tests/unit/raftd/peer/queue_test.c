@@ -110,7 +110,7 @@ Test(peer_queue, keeps_the_order_of_everything)
     free(taken);
 }
 
-static void *refuse(void *ctx, size_t len_bytes)
+static void *maybe_fail_alloc(void *ctx, size_t len_bytes)
 {
     return *(bool *)ctx ? NULL : malloc(len_bytes);
 }
@@ -121,10 +121,10 @@ static void give_back(void *ctx, void *memory)
     free(memory);
 }
 
-Test(peer_queue, refused_memory_adds_nothing)
+Test(peer_queue, allocation_failure_leaves_the_queue_unchanged)
 {
     bool none_left = true;
-    const struct raft_alloc alloc = {.alloc = refuse, .free = give_back, .ctx = &none_left};
+    const struct raft_alloc alloc = {.alloc = maybe_fail_alloc, .free = give_back, .ctx = &none_left};
     struct raft_buffer owner = {.refs = 1};
     static const uint8_t bytes[100000];
     struct peer_queue queue;

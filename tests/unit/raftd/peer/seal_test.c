@@ -103,7 +103,7 @@ Test(peer_seal, a_changed_bit_does_not_open)
     }
 }
 
-Test(peer_seal, impossible_lengths_are_refused)
+Test(peer_seal, invalid_lengths_are_rejected)
 {
     static const uint8_t none[] = {PEER_SEAL_COST_BYTES, 0, 0, 0};
     static const uint8_t least[] = {PEER_SEAL_COST_BYTES + 1, 0, 0, 0};

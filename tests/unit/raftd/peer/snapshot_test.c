@@ -403,7 +403,7 @@ Test(peer_snapshot, only_members_are_offered_any)
     finish(network);
 }
 
-Test(peer_snapshot, a_refusal_is_told)
+Test(peer_snapshot, rejection_is_reported_to_the_sender)
 {
     struct network *network = prepare(false, 1000);
 

@@ -63,7 +63,7 @@ static int end(peers_transfer transfer)
                            &(struct peers_snapshot_frame){.type = PEER_FRAME_END});
 }
 
-static bool is_refused(peers_transfer transfer)
+static bool is_rejected(peers_transfer transfer)
 {
     return world.transfers[transfer].finished &&
            world.transfers[transfer].status == MS_EUNAVAILABLE;
@@ -220,7 +220,7 @@ Test(snapshot_receive, lost_peer_abandons_the_transfer)
     world_fini(&world);
 }
 
-Test(snapshot_receive, newer_leader_replaces_and_older_is_refused)
+Test(snapshot_receive, newer_leader_replaces_and_older_is_rejected)
 {
     peers_transfer first;
     peers_transfer second;
@@ -229,12 +229,12 @@ Test(snapshot_receive, newer_leader_replaces_and_older_is_refused)
     world_init(&world);
     first = offer(2, 3, 50);
     second = offer(3, 4, 55);
-    cr_assert(is_refused(first));
-    cr_assert(!is_refused(second));
+    cr_assert(is_rejected(first));
+    cr_assert(!is_rejected(second));
     third = offer(2, 3, 50);
-    cr_assert(is_refused(third));
+    cr_assert(is_rejected(third));
     third = offer(4, 2, 50);
-    cr_assert(is_refused(third), "of an earlier term");
+    cr_assert(is_rejected(third), "of an earlier term");
     world_fini(&world);
 }
 
@@ -244,13 +244,13 @@ Test(snapshot_receive, snapshot_that_is_not_needed_is_stepped_without_its_bytes)
 
     world_init(&world);
     transfer = offer(2, 3, 10);
-    cr_assert(is_refused(transfer));
+    cr_assert(is_rejected(transfer));
     cr_assert_eq(world.stepped, 1, "the core tells where it stands");
     cr_assert_eq(world.sent_count, 0);
     world_fini(&world);
 }
 
-Test(snapshot_receive, snapshot_without_a_true_configuration_is_refused)
+Test(snapshot_receive, snapshot_with_invalid_configuration_is_rejected)
 {
     struct raft_snapshot *snapshot;
     struct raft_message message = {.type = RAFT_MSG_SNAP, .to = 1, .from = 2, .term = 3};
@@ -261,16 +261,16 @@ Test(snapshot_receive, snapshot_without_a_true_configuration_is_refused)
     snapshot->conf = other;
     message.snapshot = snapshot;
     cr_assert_eq(snapshot_exchange_offered(world.exchange, 1, &message, FILE_BYTES), MS_OK);
-    cr_assert(is_refused(1));
+    cr_assert(is_rejected(1));
     raft_buffer_release(snapshot->data);
     snapshot->data = NULL;
     cr_assert_eq(snapshot_exchange_offered(world.exchange, 2, &message, FILE_BYTES), MS_OK);
-    cr_assert(is_refused(2));
+    cr_assert(is_rejected(2));
     raft_snapshot_release(snapshot);
     world_fini(&world);
 }
 
-Test(snapshot_receive, storaged_that_refuses_ends_the_transfer)
+Test(snapshot_receive, storaged_error_ends_transfer)
 {
     struct ms_snap_progress body = {.status = MS_ENOSPC};
     peers_transfer transfer;
@@ -335,7 +335,7 @@ Test(snapshot_receive, storaged_that_lost_more_makes_the_sender_start_again)
     world_replace_storaged(&world);
     number = world_take(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
     cr_assert_eq(progress(number, 10, false), MS_OK);
-    cr_assert(is_refused(transfer));
+    cr_assert(is_rejected(transfer));
     world_fini(&world);
 }
 

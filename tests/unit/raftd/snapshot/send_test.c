@@ -406,7 +406,7 @@ Test(snapshot_send, peer_that_fails_is_reported_and_may_come_again)
 }
 
 /* It is sent again as soon as the core hears of it, so the core hears of it later and later. */
-Test(snapshot_send, peer_that_refuses_again_and_again_is_asked_ever_less)
+Test(snapshot_send, repeated_rejections_back_off)
 {
     struct raft_snapshot *snapshot;
     uint64_t waited_ms = 0;

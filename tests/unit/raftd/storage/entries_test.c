@@ -62,7 +62,7 @@ Test(entries, fit_takes_one_entry_at_least_and_stops_at_the_limit)
     cr_assert_eq(entries_fit(sample, 0, 100), 0);
 }
 
-Test(entries, every_cut_tail_is_refused)
+Test(entries, truncated_payload_is_rejected)
 {
     uint8_t tail[512];
     size_t tail_bytes = pack_sample(tail);
@@ -73,7 +73,7 @@ Test(entries, every_cut_tail_is_refused)
     }
 }
 
-static void assert_refused(size_t offset, const void *bytes, size_t len_bytes, raft_index first,
+static void assert_rejected(size_t offset, const void *bytes, size_t len_bytes, raft_index first,
                            size_t count)
 {
     uint8_t tail[512];
@@ -84,7 +84,7 @@ static void assert_refused(size_t offset, const void *bytes, size_t len_bytes, r
     cr_assert_eq(entries_unpack(&heap, tail, tail_bytes, first, count, &slice), MS_EPROTO);
 }
 
-Test(entries, impossible_entries_are_refused)
+Test(entries, invalid_entries_are_rejected)
 {
     const uint64_t zero = 0;
     const uint64_t low_term = 2;
@@ -93,13 +93,13 @@ Test(entries, impossible_entries_are_refused)
     const uint32_t huge = UINT32_MAX;
     const size_t second = ms_entry_bytes(9);
 
-    assert_refused(0, &zero, sizeof(zero), 8, SAMPLE_COUNT);
-    assert_refused(second, &low_term, sizeof(low_term), 8, SAMPLE_COUNT);
-    assert_refused(second + 8, &far_index, sizeof(far_index), 8, SAMPLE_COUNT);
-    assert_refused(16, &bad_type, sizeof(bad_type), 8, SAMPLE_COUNT);
-    assert_refused(20, &huge, sizeof(huge), 8, SAMPLE_COUNT);
-    assert_refused(0, "", 0, 9, SAMPLE_COUNT);
-    assert_refused(0, "", 0, 8, SAMPLE_COUNT - 1);
-    assert_refused(0, "", 0, 8, 0);
-    assert_refused(0, "", 0, 8, SIZE_MAX);
+    assert_rejected(0, &zero, sizeof(zero), 8, SAMPLE_COUNT);
+    assert_rejected(second, &low_term, sizeof(low_term), 8, SAMPLE_COUNT);
+    assert_rejected(second + 8, &far_index, sizeof(far_index), 8, SAMPLE_COUNT);
+    assert_rejected(16, &bad_type, sizeof(bad_type), 8, SAMPLE_COUNT);
+    assert_rejected(20, &huge, sizeof(huge), 8, SAMPLE_COUNT);
+    assert_rejected(0, "", 0, 9, SAMPLE_COUNT);
+    assert_rejected(0, "", 0, 8, SAMPLE_COUNT - 1);
+    assert_rejected(0, "", 0, 8, 0);
+    assert_rejected(0, "", 0, 8, SIZE_MAX);
 }

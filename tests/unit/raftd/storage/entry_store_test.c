@@ -8,12 +8,12 @@
 #include <string.h>
 
 static long live;
-static bool refuse;
+static bool fail_allocations;
 
 static void *take(void *ctx, size_t len_bytes)
 {
     (void)ctx;
-    if (refuse) {
+    if (fail_allocations) {
         return NULL;
     }
     live++;
@@ -190,9 +190,9 @@ Test(entry_store, entries_outside_are_told_apart)
     cr_assert_eq(entry_store_entries(&store, 10, 12, 100, &slice), MS_ECOMPACTED);
     cr_assert_eq(entry_store_entries(&store, 12, 17, 100, &slice), MS_EUNAVAILABLE);
     cr_assert_eq(entry_store_entries(&store, 12, 12, 100, &slice), MS_EUNAVAILABLE);
-    refuse = true;
+    fail_allocations = true;
     cr_assert_eq(entry_store_entries(&store, 12, 16, 100, &slice), MS_ENOMEM);
-    refuse = false;
+    fail_allocations = false;
     entry_store_fini(&store);
 }
 

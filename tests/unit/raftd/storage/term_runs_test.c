@@ -83,7 +83,7 @@ Test(term_runs, older_runs_join_at_what_is_known)
     cr_assert_eq(terms.last_index, 16);
 }
 
-Test(term_runs, contradictions_are_refused_and_nothing_new_is_nothing_new)
+Test(term_runs, conflicting_runs_are_rejected_and_redundant_runs_ignored)
 {
     const struct ms_log_term_run other[] = {{.index = 1, .term = 1}, {.index = 11, .term = 4}};
     const struct ms_log_term_run falling[] = {{.index = 1, .term = 3}, {.index = 11, .term = 2}};

@@ -596,7 +596,7 @@ Test(api_reads, only_operations_that_read_are_taken)
     world_fini(&world);
 }
 
-Test(api_reads, impossible_requests_are_refused)
+Test(api_reads, invalid_requests_are_rejected)
 {
     static char tail[3 * MS_KEY_BYTES_MAX + 3];
     static const struct ms_store_list lists[] = {

@@ -202,7 +202,7 @@ Test(apply_op, changes_of_a_transaction_are_in_order)
 }
 
 /* Whatever is wrong with it: nothing changes, and the answer says what it is. */
-static void run_refused(struct machine *m)
+static void run_rejected(struct machine *m)
 {
     static struct ms_op many[MS_TXN_OPS_MAX + 1];
     struct ms_op deep[MS_TXN_DEPTH_MAX + 1];
@@ -241,9 +241,9 @@ static void run_refused(struct machine *m)
     cr_assert_neq(hash, after);
 }
 
-Test(apply_op, what_is_refused_changes_nothing)
+Test(apply_op, a_rejected_operation_changes_nothing)
 {
-    on_each(run_refused);
+    on_each(run_rejected);
 }
 
 /* ---- exactly once --------------------------------------------------------------------------- */
@@ -404,7 +404,7 @@ static void run_too_large(struct machine *m)
     EXPECT(m, "delete 10 n=8", DELETE("k", "l"));
 }
 
-Test(apply_op, too_large_results_are_refused)
+Test(apply_op, too_large_results_are_rejected)
 {
     on_each(run_too_large);
 }

@@ -180,7 +180,7 @@ static void run_gap(struct fixture *f)
     cr_assert_eq(fixture_put(f->store, 3, 1, "c"), MS_EINVAL);
 }
 
-Test(log_store, gaps_are_refused)
+Test(log_store, gaps_are_rejected)
 {
     on_each(run_gap);
 }
@@ -206,7 +206,7 @@ static void run_ranges(struct fixture *f)
     cr_assert_str_eq(text, "");
 }
 
-Test(log_store, ranges_are_cut_by_size_and_refused_beyond_the_end)
+Test(log_store, ranges_are_limited_by_size_and_rejected_beyond_the_end)
 {
     on_each(run_ranges);
 }

@@ -371,7 +371,7 @@ Test(memory, exhausted_file_system_is_a_status)
 }
 
 /* What is not a finished store is refused, each with its own status. */
-Test(memory, unfinished_and_foreign_files_are_refused)
+Test(memory, incomplete_and_corrupt_stores_are_rejected)
 {
     struct engine *engine = NULL;
     struct engine_sink sink;

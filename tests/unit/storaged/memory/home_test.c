@@ -199,7 +199,7 @@ Test(memory_home, leftovers_of_gone_nodes_are_removed)
 }
 
 /* A mistake in the option is told, not worked around. */
-Test(memory_home, what_is_no_directory_is_refused)
+Test(memory_home, a_memory_dir_that_is_not_a_directory_is_rejected)
 {
     struct state_home *home = NULL;
     struct ms_err err = {0};

@@ -88,7 +88,7 @@ Test(memory_image, comes_back_as_it_was)
 }
 
 /* Nothing syncs it, so a power cut after the stop leaves some blocks of it and not others. */
-Test(memory_image, one_that_is_not_whole_is_refused)
+Test(memory_image, a_corrupt_or_truncated_checkpoint_is_rejected)
 {
     static const off_t places[] = {0, 8, 16, 24, 39, 4096, 1 << 20, CONTENT_BYTES + 4095};
     struct place place;

@@ -217,7 +217,7 @@ Test(restore, clusters_are_told_apart)
     site_fini(&site);
 }
 
-Test(restore, a_backup_that_was_changed_since_it_was_read_is_refused)
+Test(restore, backup_modified_after_verification_is_rejected)
 {
     static struct site site;
     struct ms_err cause;

@@ -78,7 +78,7 @@ Test(rocks_rebuild, a_killed_process_is_continued_from_its_last_flush)
     site_fini(&site);
 }
 
-Test(rocks_rebuild, a_log_that_lacks_what_the_state_has_is_refused)
+Test(rocks_rebuild, a_log_that_does_not_match_the_state_is_rejected)
 {
     struct ms_err cause = {0};
     struct site site;

@@ -139,7 +139,7 @@ Test(rebuild, continues_from_the_newest_snapshot)
 }
 
 /* What it had acknowledged between the two is gone, and must not go without a word. */
-Test(rebuild, a_log_that_ends_before_a_snapshot_is_refused)
+Test(rebuild, a_log_that_ends_before_a_snapshot_is_rejected)
 {
     struct ms_err cause = {0};
     struct site site;

@@ -159,7 +159,7 @@ Test(rocks, removals_and_clearing)
     fixture_remove_dir(dir);
 }
 
-Test(rocks, other_families_are_refused)
+Test(rocks, different_column_families_are_rejected)
 {
     static const struct rocks_family others[] = {{.name = "marker"}};
     const struct rocks_options fewer = {

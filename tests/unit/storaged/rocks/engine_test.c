@@ -232,7 +232,7 @@ static void damage_tables(const char *dir)
     cr_assert_gt(damaged, 0);
 }
 
-Test(rocks_engine, what_is_no_finished_store_is_refused)
+Test(rocks_engine, missing_incomplete_and_corrupt_stores_are_rejected)
 {
     const struct rocks_engine_options other = {.directory = "/proc/none/here"};
     struct engine *engine = NULL;

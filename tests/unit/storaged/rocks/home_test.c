@@ -252,7 +252,7 @@ Test(rocks_home, damage_is_an_error_that_names_the_directory)
     fixture_remove_dir(dir);
 }
 
-Test(rocks_home, a_place_that_cannot_be_used_is_refused)
+Test(rocks_home, an_unusable_path_is_rejected)
 {
     const struct rocks_engine_options options = rocks_test_options(NULL);
     static char path[STATE_HOME_PATH_BYTES + 1];

@@ -83,7 +83,7 @@ Test(rocks_layout, written_order_is_key_order_and_newest_first)
     }
 }
 
-Test(rocks_layout, keys_come_back_and_others_are_refused)
+Test(rocks_layout, keys_round_trip_and_malformed_keys_are_rejected)
 {
     uint64_t state = test_seed("rocks_layout");
     static struct rocks_layout_key written;
@@ -120,7 +120,7 @@ Test(rocks_layout, keys_come_back_and_others_are_refused)
     cr_assert_eq(rocks_layout_stamp_of((const uint8_t *)"a", 1, &revision, &sub), MS_ECORRUPT);
 }
 
-Test(rocks_layout, records_come_back_and_others_are_refused)
+Test(rocks_layout, records_round_trip_and_malformed_records_are_rejected)
 {
     const struct rocks_layout_meta meta = {
         .meta = {.applied = 1, .applied_term = 2, .revision = 3, .compact_revision = 4, .keys = 5},

@@ -204,7 +204,7 @@ Test(rocks_log, full_disk_is_told_and_waited_for)
     fixture_remove_dir(path);
 }
 
-Test(rocks_log, second_opening_is_refused)
+Test(rocks_log, a_second_open_is_rejected)
 {
     char path[FIXTURE_PATH_BYTES];
     struct log_store *second;

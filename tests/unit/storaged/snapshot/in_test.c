@@ -297,7 +297,7 @@ Test(snapshot_in, damage_on_the_way_is_found_and_nothing_of_it_kept)
     world_fini(&world);
 }
 
-Test(snapshot_in, another_than_was_announced_is_refused)
+Test(snapshot_in, snapshot_that_differs_from_announcement_is_rejected)
 {
     struct snapshot_file truth;
     struct world world;

@@ -278,7 +278,7 @@ static struct engine *begin_install(struct world *world, struct engine_sink *sin
     return copy;
 }
 
-Test(snapshot, contradictory_content_is_refused)
+Test(snapshot, inconsistent_content_is_rejected)
 {
     const struct engine_stamp stamp = {.revision = 2};
     const struct engine_change change = {.kv = some_kv};

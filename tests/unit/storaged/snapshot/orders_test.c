@@ -208,7 +208,7 @@ Test(snapshot_orders, there_is_none_of_nothing)
     fixture_fini(&f);
 }
 
-Test(snapshot_orders, too_many_are_refused)
+Test(snapshot_orders, requests_over_the_limit_are_rejected)
 {
     struct node_fixture f;
 

@@ -325,7 +325,7 @@ Test(snapshot_reader, a_format_is_held_to_what_it_has)
 }
 
 /* A few bytes that would become more than a chunk are refused before they do. */
-Test(snapshot_reader, a_bomb_is_refused)
+Test(snapshot_reader, decompression_bomb_is_rejected)
 {
     static const size_t sizes[] = {SNAPSHOT_CHUNK_BYTES + 1, 64 << 20};
     struct ms_err cause;

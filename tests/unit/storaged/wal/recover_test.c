@@ -76,7 +76,7 @@ static uint64_t fingerprint(const char *path)
 }
 
 /* Opening must fail, name what, and change nothing. */
-static void expect_refused(const char *dir, int status, const char *named)
+static void expect_rejected(const char *dir, int status, const char *named)
 {
     for (int verify_all = 1; verify_all >= 0; verify_all--) {
         struct log_store *store = NULL;
@@ -232,7 +232,7 @@ Test(wal_recover, flipped_bits_are_noticed_and_named)
     (void)wal_fixture_make_log(f.dir, 22, 1000);
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         flip_bit(f.dir, cases[i].sequence, cases[i].offset);
-        expect_refused(f.dir, cases[i].status, cases[i].named);
+        expect_rejected(f.dir, cases[i].status, cases[i].named);
         flip_bit(f.dir, cases[i].sequence, cases[i].offset);
     }
     log_store_destroy(wal_fixture_open(f.dir, NULL));
@@ -283,7 +283,7 @@ Test(wal_recover, a_missing_segment_is_named)
         wal_segment_name(sequence, name);
         (void)snprintf(path, sizeof(path), "%s/%s", f.dir, name);
         cr_assert(unlink(path) == 0);
-        expect_refused(f.dir, MS_ECORRUPT, name);
+        expect_rejected(f.dir, MS_ECORRUPT, name);
         wal_fixture_fini(&f);
     }
 }
@@ -319,12 +319,12 @@ Test(wal_recover, a_truncated_segment_before_the_last_is_damage)
 
         cr_assert(ftruncate(fd, i == 0 ? SEGMENT - 1 : 100) == 0);
         (void)close(fd);
-        expect_refused(f.dir, MS_ECORRUPT, "0000000000000001.wal");
+        expect_rejected(f.dir, MS_ECORRUPT, "0000000000000001.wal");
     }
     wal_fixture_fini(&f);
 }
 
-Test(wal_recover, a_foreign_file_is_refused_by_name)
+Test(wal_recover, an_unexpected_file_is_reported_by_name)
 {
     struct wal_fixture f;
     char path[FIXTURE_PATH_BYTES + 64];
@@ -336,7 +336,7 @@ Test(wal_recover, a_foreign_file_is_refused_by_name)
     fd = open(path, O_WRONLY | O_CREAT, 0600);
     cr_assert(fd >= 0);
     (void)close(fd);
-    expect_refused(f.dir, MS_EINVAL, "notes.txt");
+    expect_rejected(f.dir, MS_EINVAL, "notes.txt");
     cr_assert(unlink(path) == 0);
 
     /* A segment's name alone does not make one. */
@@ -344,7 +344,7 @@ Test(wal_recover, a_foreign_file_is_refused_by_name)
     fd = open(path, O_WRONLY | O_CREAT | O_TRUNC, 0600);
     cr_assert(write(fd, "short", 5) == 5);
     (void)close(fd);
-    expect_refused(f.dir, MS_ECORRUPT, "0000000000000004.wal");
+    expect_rejected(f.dir, MS_ECORRUPT, "0000000000000004.wal");
     wal_fixture_fini(&f);
 }
 
@@ -360,7 +360,7 @@ Test(wal_recover, a_commit_index_beyond_the_log_is_damage)
     cr_assert_eq(log_store_append(store, NULL, 0, &hard_state, NULL), MS_OK);
     cr_assert_eq(fixture_sync(store, NULL), MS_OK);
     log_store_destroy(store);
-    expect_refused(f.dir, MS_ECORRUPT, "up to 9 were committed");
+    expect_rejected(f.dir, MS_ECORRUPT, "up to 9 were committed");
     wal_fixture_fini(&f);
 }
 

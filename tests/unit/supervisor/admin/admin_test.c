@@ -47,7 +47,7 @@ Test(admin_input, lines_come_out_one_by_one_however_they_arrive)
     }
 }
 
-Test(admin_input, a_line_that_is_too_long_is_refused)
+Test(admin_input, oversized_line_is_rejected)
 {
     struct admin_input input = {0};
     size_t room;
@@ -269,7 +269,7 @@ Test(admin_member, words_become_requests)
     cr_assert_str_eq(calls, "", "nothing happens before raftd was asked");
 }
 
-Test(admin_member, other_words_are_refused)
+Test(admin_member, invalid_arguments_are_rejected)
 {
     expect_error("member", "usage: member list | member add ID URL [--learner] | member promote");
     expect_error("member join", "usage: member list");
@@ -339,7 +339,7 @@ Test(admin_backup_words, words_become_requests)
     cr_assert_str_eq(calls, "", "nothing happens before storaged was asked");
 }
 
-Test(admin_backup_words, other_words_are_refused)
+Test(admin_backup_words, invalid_arguments_are_rejected)
 {
     char line[2 * MS_CONFIG_PATH_BYTES] = "backup /";
 

@@ -140,7 +140,7 @@ Test(admin_backup, a_storaged_that_dies_is_told)
     stop();
 }
 
-Test(admin_backup, a_storaged_that_refuses_says_why)
+Test(admin_backup, storaged_error_is_reported)
 {
     start_ready("FAKE_STORAGED=full");
     expect_response("snapshot", "error: no room?for it");

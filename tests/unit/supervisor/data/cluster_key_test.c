@@ -39,7 +39,7 @@ static void write_file(const void *bytes, size_t len, mode_t mode)
     cr_assert_eq(chmod(path, mode), 0);
 }
 
-static void expect_refusal(int status, const char *part)
+static void expect_error(int status, const char *part)
 {
     uint8_t key[MS_CLUSTER_KEY_BYTES] = {1, 2, 3};
     struct ms_err err = {0};
@@ -77,7 +77,7 @@ Test(cluster_key, is_bytes_or_hex_digits)
     }
 }
 
-Test(cluster_key, anything_else_is_refused)
+Test(cluster_key, other_contents_are_rejected)
 {
     static const size_t lengths[] = {0, 1, 31, 33, 63, 65, 67, 1000};
     char text[1000];
@@ -85,11 +85,11 @@ Test(cluster_key, anything_else_is_refused)
     memset(text, 'a', sizeof(text));
     for (size_t i = 0; i < sizeof(lengths) / sizeof(lengths[0]); i++) {
         write_file(text, lengths[i], 0600);
-        expect_refusal(MS_EINVAL, "neither 32 bytes nor 64 hex digits");
+        expect_error(MS_EINVAL, "neither 32 bytes nor 64 hex digits");
     }
     text[7] = 'g';
     write_file(text, 64, 0600);
-    expect_refusal(MS_EINVAL, "neither");
+    expect_error(MS_EINVAL, "neither");
 }
 
 Test(cluster_key, what_others_can_read_is_no_secret)
@@ -98,7 +98,7 @@ Test(cluster_key, what_others_can_read_is_no_secret)
 
     for (size_t i = 0; i < sizeof(modes) / sizeof(modes[0]); i++) {
         write_file("01234567890123456789012345678901", 32, modes[i]);
-        expect_refusal(MS_EPERM, "chmod 600");
+        expect_error(MS_EPERM, "chmod 600");
     }
 }
 
@@ -109,20 +109,20 @@ Test(cluster_key, the_group_may_read_what_belongs_to_root)
 
     write_file("01234567890123456789012345678901", 32, 0640);
     if (geteuid() != 0) {
-        expect_refusal(MS_EPERM, "chmod 600");
+        expect_error(MS_EPERM, "chmod 600");
         return;
     }
     cr_assert_eq(cluster_key_read(path, key, NULL), MS_OK);
     cr_assert_eq(chown(path, 12345, 12345), 0);
-    expect_refusal(MS_EPERM, "chmod 600");
+    expect_error(MS_EPERM, "chmod 600");
 }
 
 Test(cluster_key, no_file_is_no_key)
 {
-    expect_refusal(MS_ENOENT, "open");
+    expect_error(MS_ENOENT, "open");
     cr_assert_eq(mkdir(path, 0700), 0);
-    expect_refusal(MS_EINVAL, "regular");
+    expect_error(MS_EINVAL, "regular");
     cr_assert_eq(rmdir(path), 0);
     cr_assert_eq(mkfifo(path, 0600), 0);
-    expect_refusal(MS_EINVAL, "regular");
+    expect_error(MS_EINVAL, "regular");
 }

@@ -62,7 +62,7 @@ static void make(void)
     datadir_close(&d);
 }
 
-static void expect_refusal(int status, const char *part)
+static void expect_error(int status, const char *part)
 {
     struct datadir d;
     struct ms_err err = {0};
@@ -105,7 +105,7 @@ Test(datadir, has_a_name_of_its_own_for_life)
     datadir_close(&d);
 }
 
-Test(datadir, a_second_owner_is_refused_and_told_the_first)
+Test(datadir, second_open_fails_and_names_holder_pid)
 {
     struct datadir d;
     struct ms_err err = {0};
@@ -113,28 +113,28 @@ Test(datadir, a_second_owner_is_refused_and_told_the_first)
 
     cr_assert_eq(datadir_open(&config, &d, &err), MS_OK, "%s", err.text);
     (void)snprintf(part, sizeof(part), "is locked by pid %d", (int)getpid());
-    expect_refusal(MS_EBUSY, part);
-    expect_refusal(MS_EBUSY, config.node_dir);
+    expect_error(MS_EBUSY, part);
+    expect_error(MS_EBUSY, config.node_dir);
     datadir_close(&d);
     make();
 }
 
-Test(datadir, contradictions_are_refused_with_both_values)
+Test(datadir, config_mismatch_reports_both_values)
 {
     make();
     config.id = 4;
-    expect_refusal(MS_EINVAL, "belongs to --id 3, not to --id 4");
+    expect_error(MS_EINVAL, "belongs to --id 3, not to --id 4");
     config.id = 3;
     config.storage = MS_STORAGE_ROCKSDB;
-    expect_refusal(MS_EINVAL, "made with --storage memory, not rocksdb");
+    expect_error(MS_EINVAL, "made with --storage memory, not rocksdb");
     config.storage = MS_STORAGE_MEMORY;
     config.raft_log = MS_RAFT_LOG_ROCKSDB;
-    expect_refusal(MS_EINVAL, "made with --raft-log wal, not rocksdb");
+    expect_error(MS_EINVAL, "made with --raft-log wal, not rocksdb");
     config.raft_log = MS_RAFT_LOG_WAL;
     make();
 }
 
-Test(datadir, an_identity_that_is_not_understood_is_refused)
+Test(datadir, malformed_identity_is_rejected)
 {
     static const struct {
         const char *text;
@@ -160,12 +160,12 @@ Test(datadir, an_identity_that_is_not_understood_is_refused)
     make();
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         write_identity(cases[i].text);
-        expect_refusal(MS_ECORRUPT, cases[i].part);
-        expect_refusal(MS_ECORRUPT, "identity");
+        expect_error(MS_ECORRUPT, cases[i].part);
+        expect_error(MS_ECORRUPT, "identity");
     }
 }
 
-Test(datadir, an_identity_that_is_too_long_is_refused)
+Test(datadir, oversized_identity_is_rejected)
 {
     char text[2048];
 
@@ -173,7 +173,7 @@ Test(datadir, an_identity_that_is_too_long_is_refused)
     memset(text, 'x', sizeof(text) - 1);
     text[sizeof(text) - 1] = '\0';
     write_identity(text);
-    expect_refusal(MS_ECORRUPT, "not an identity file");
+    expect_error(MS_ECORRUPT, "not an identity file");
 }
 
 Test(datadir, something_else_in_its_place_is_named)
@@ -185,14 +185,14 @@ Test(datadir, something_else_in_its_place_is_named)
     fd = open(path, O_CREAT | O_WRONLY | O_CLOEXEC, 0600);
     cr_assert_geq(fd, 0);
     (void)close(fd);
-    expect_refusal(MS_EIO, path);
+    expect_error(MS_EIO, path);
 
     cr_assert_eq(unlink(path), 0);
     make();
     (void)snprintf(path, sizeof(path), "%s/lock", config.node_dir);
     cr_assert_eq(unlink(path), 0);
     cr_assert_eq(mkdir(path, 0700), 0);
-    expect_refusal(MS_EIO, config.node_dir);
+    expect_error(MS_EIO, config.node_dir);
 }
 
 /* Nobody writes to it: opening it as a file is opened would wait for ever. */
@@ -204,7 +204,7 @@ Test(datadir, a_fifo_in_the_place_of_the_identity_is_named, .timeout = 30)
     (void)snprintf(path, sizeof(path), "%s/identity", config.node_dir);
     cr_assert_eq(unlink(path), 0);
     cr_assert_eq(mkfifo(path, 0600), 0);
-    expect_refusal(MS_EIO, path);
+    expect_error(MS_EIO, path);
 }
 
 Test(datadir, a_node_dir_that_is_a_file_is_named)
@@ -215,7 +215,7 @@ Test(datadir, a_node_dir_that_is_a_file_is_named)
     fd = open(config.node_dir, O_CREAT | O_WRONLY | O_CLOEXEC, 0600);
     cr_assert_geq(fd, 0);
     (void)close(fd);
-    expect_refusal(MS_EIO, config.node_dir);
+    expect_error(MS_EIO, config.node_dir);
 }
 
 /* A crash between writing and renaming leaves the temporary file behind: it means nothing. */

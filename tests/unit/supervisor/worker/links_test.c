@@ -48,7 +48,7 @@ Test(links, results_need_no_room_for_requests_but_values_that_are_asked_for_do)
     cr_assert_geq(capacity, 2u * 67108864);
 }
 
-Test(links, requests_larger_than_any_ring_are_refused)
+Test(links, requests_larger_than_any_ring_are_rejected)
 {
     static const uint64_t requests[] = {MS_RING_CAPACITY_MAX, UINT64_MAX, UINT64_MAX / 2};
 

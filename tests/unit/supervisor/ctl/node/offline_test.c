@@ -127,7 +127,7 @@ Test(offline, one_that_dies_is_told)
     cr_assert_not_null(strstr(err.text, "has died"), "%s", err.text);
 }
 
-Test(offline, one_that_babbles_is_refused)
+Test(offline, malformed_message_is_rejected)
 {
     cr_assert_eq(run("babble"), MS_EPROTO);
 }
