@@ -14,9 +14,9 @@ static void unwatch(void *doorbell)
     http_watch_destroy(doorbell);
 }
 
-static bool streams_have_room(void *server, size_t more_bytes)
+static bool streams_have_space(void *server, size_t more_bytes)
 {
-    return http_streams_have_room(server, more_bytes);
+    return http_streams_have_space(server, more_bytes);
 }
 
 /* Each dialect has its paths. */
@@ -62,7 +62,7 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
     rc = watch_create(&(struct watch_options){.store = apid->store,
                                               .metrics = store->metrics,
                                               .progress_ms = progress_ms,
-                                              .has_room = streams_have_room,
+                                              .has_capacity = streams_have_space,
                                               .ctx = apid->http},
                       &apid->watches, err);
     if (rc != MS_OK) {

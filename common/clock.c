@@ -56,10 +56,10 @@ uint64_t ms_clock_elapsed_ms(struct ms_instant earlier, struct ms_instant later)
 
 struct ms_instant ms_clock_add_ms(struct ms_instant at, uint64_t delay_ms)
 {
-    uint64_t room_ns = UINT64_MAX - at.ns;
+    uint64_t max_delay_ns = UINT64_MAX - at.ns;
 
     /* A delay beyond the end of time means "never", not "long ago". */
-    if (delay_ms > room_ns / NS_PER_MS) {
+    if (delay_ms > max_delay_ns / NS_PER_MS) {
         return (struct ms_instant){UINT64_MAX};
     }
     return (struct ms_instant){at.ns + delay_ms * NS_PER_MS};

@@ -15,7 +15,7 @@ enum ms_exit {
     MS_EXIT_ORPHANED = 71, /* the supervisor is gone */
     MS_EXIT_DISK = 72,     /* a sync or write of the log failed: restarted to read back the truth */
     MS_EXIT_MEMORY = 73,   /* storaged: somebody removed the memory engine's files: made anew */
-    MS_EXIT_NO_ROOM = 74,  /* storaged: no room to start or go on: tried until there is some */
+    MS_EXIT_NO_SPACE = 74,  /* storaged: no room to start or go on: tried until there is some */
 };
 
 #endif

@@ -311,7 +311,7 @@ static void put_tail(struct line *line)
  * in between, and then the write waits for a moment. O_NONBLOCK would avoid that, but would also
  * change the standard error of all processes that share it, the user's shell among them.
  */
-static bool has_room(void)
+static bool stderr_is_writable(void)
 {
     struct pollfd out = {.fd = STDERR_FILENO, .events = POLLOUT};
 
@@ -325,7 +325,7 @@ static bool write_line(enum ms_log_level level, const char *msg, const struct ms
     struct line line;
     ssize_t written;
 
-    if (!has_room()) {
+    if (!stderr_is_writable()) {
         return false;
     }
     line.used_bytes = 0;

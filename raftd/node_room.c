@@ -19,25 +19,25 @@
 #define SHORT_BYTES_MAX (UINT64_C(12) << 20)
 
 /* Where a member is among those that lack room; their number if it is not. */
-static size_t find(const struct node_rooms *rooms, node_id id)
+static size_t find(const struct node_space *space, node_id id)
 {
     size_t at = 0;
 
-    while (at < rooms->count && rooms->lacking[at].id != id) {
+    while (at < space->count && space->lacking[at].id != id) {
         at++;
     }
     return at;
 }
 
-enum ms_log_room raftd_node_room_of(const struct raftd_node *node, node_id peer)
+enum ms_log_space_level raftd_node_peer_space(const struct raftd_node *node, node_id peer)
 {
-    const size_t at = find(&node->rooms, peer);
+    const size_t at = find(&node->space, peer);
 
-    return at < node->rooms.count ? node->rooms.lacking[at].room : MS_LOG_ROOM_ENOUGH;
+    return at < node->space.count ? node->space.lacking[at].level : MS_LOG_SPACE_OK;
 }
 
 /* Whether no majority is left without the voters that have so little room, or less. */
-static bool majority_needs(const struct raftd_node *node, enum ms_log_room room)
+static bool majority_needs(const struct raftd_node *node, enum ms_log_space_level level)
 {
     const struct peers_network *network = &node->options.network;
     struct raft_status status;
@@ -53,7 +53,7 @@ static bool majority_needs(const struct raftd_node *node, enum ms_log_room room)
             continue;
         }
         voters++;
-        if (raftd_node_room_of(node, id) >= room) {
+        if (raftd_node_peer_space(node, id) >= level) {
             lacking++;
         } else if (id == node->config.id || network->is_connected(network->peers, id)) {
             able++;
@@ -62,32 +62,32 @@ static bool majority_needs(const struct raftd_node *node, enum ms_log_room room)
     return lacking > 0 && able <= voters / 2;
 }
 
-static enum ms_log_room room_of_majority(const struct raftd_node *node)
+static enum ms_log_space_level quorum_space_level(const struct raftd_node *node)
 {
-    if (node->rooms.count == 0 || node->basic.state != RAFT_STATE_LEADER ||
-        !majority_needs(node, MS_LOG_ROOM_SHORT)) {
-        return MS_LOG_ROOM_ENOUGH;
+    if (node->space.count == 0 || node->basic.state != RAFT_STATE_LEADER ||
+        !majority_needs(node, MS_LOG_SPACE_LOW)) {
+        return MS_LOG_SPACE_OK;
     }
-    return majority_needs(node, MS_LOG_ROOM_NONE) ? MS_LOG_ROOM_NONE : MS_LOG_ROOM_SHORT;
+    return majority_needs(node, MS_LOG_SPACE_FULL) ? MS_LOG_SPACE_FULL : MS_LOG_SPACE_LOW;
 }
 
-bool raftd_node_has_room(const struct raftd_node *node, const uint8_t *command, size_t len_bytes)
+bool raftd_node_has_space(const struct raftd_node *node, const uint8_t *command, size_t len_bytes)
 {
-    const enum ms_log_room room = node->rooms.of_majority;
+    const enum ms_log_space_level level = node->space.of_majority;
 
-    return !node->rooms.declines && log_client_has_room(&node->log, command, len_bytes) &&
-           (room == MS_LOG_ROOM_ENOUGH ||
-            (room == MS_LOG_ROOM_SHORT && !ms_command_needs_room(command, len_bytes)));
+    return !node->space.declines && log_client_has_space(&node->log, command, len_bytes) &&
+           (level == MS_LOG_SPACE_OK ||
+            (level == MS_LOG_SPACE_LOW && !ms_command_grows_store(command, len_bytes)));
 }
 
 bool raftd_node_stalls(const struct raftd_node *node, const uint8_t *command, size_t len_bytes)
 {
-    return node->log.stalled && ms_command_needs_room(command, len_bytes);
+    return node->log.stalled && ms_command_grows_store(command, len_bytes);
 }
 
-enum ms_log_room raftd_node_own_room(const struct raftd_node *node)
+enum ms_log_space_level raftd_node_local_space(const struct raftd_node *node)
 {
-    return node->rooms.declines ? MS_LOG_ROOM_NONE : (enum ms_log_room)node->log.full;
+    return node->space.declines ? MS_LOG_SPACE_FULL : (enum ms_log_space_level)node->log.full;
 }
 
 /* Whether the other voters that have room are a majority, as far as a follower can tell. */
@@ -102,7 +102,7 @@ static bool others_suffice(const struct raftd_node *node)
         const node_id id = conf.voters.ids[i];
 
         if (id != node->config.id && network->is_connected(network->peers, id) &&
-            raftd_node_room_of(node, id) == MS_LOG_ROOM_ENOUGH) {
+            raftd_node_peer_space(node, id) == MS_LOG_SPACE_OK) {
             able++;
         }
     }
@@ -111,11 +111,11 @@ static bool others_suffice(const struct raftd_node *node)
 
 bool raftd_node_declines(struct raftd_node *node, const struct raft_message *append)
 {
-    struct node_rooms *rooms = &node->rooms;
+    struct node_space *space = &node->space;
     struct raft_basic_status basic;
     uint64_t bytes = 0;
 
-    if ((node->log.full == MS_LOG_ROOM_ENOUGH && !node->log.stalled) ||
+    if ((node->log.full == MS_LOG_SPACE_OK && !node->log.stalled) ||
         append->entries.count == 0) {
         return false;
     }
@@ -127,56 +127,56 @@ bool raftd_node_declines(struct raftd_node *node, const struct raft_message *app
         const struct raft_entry *entry = &append->entries.entries[i];
 
         if (entry->type == RAFT_ENTRY_NORMAL &&
-            ms_command_needs_room(entry->data, entry->len_bytes)) {
+            ms_command_grows_store(entry->data, entry->len_bytes)) {
             bytes += entry->len_bytes;
         }
     }
     if (node->log.stalled) {
         return bytes > 0;
     }
-    rooms->declines =
+    space->declines =
         bytes > 0 &&
-        (rooms->short_bytes >= SHORT_BYTES_MAX || node->log.full == MS_LOG_ROOM_NONE) &&
+        (space->short_bytes >= SHORT_BYTES_MAX || node->log.full == MS_LOG_SPACE_FULL) &&
         (append->commit > basic.last_index || others_suffice(node));
-    rooms->short_bytes += bytes;
-    return rooms->declines;
+    space->short_bytes += bytes;
+    return space->declines;
 }
 
 void raftd_node_tell_room(struct raftd_node *node, node_id peer)
 {
     const struct peers_network *network = &node->options.network;
-    const uint8_t note = (uint8_t)node->rooms.told;
+    const uint8_t note = (uint8_t)node->space.told;
 
-    if (network->send_note(network->peers, peer, PEERS_NOTE_ROOM, &note, sizeof(note)) != MS_OK &&
+    if (network->send_note(network->peers, peer, PEERS_CONTROL_DISK_SPACE, &note, sizeof(note)) != MS_OK &&
         network->is_connected(network->peers, peer)) {
-        node->rooms.tell_again = true;
+        node->space.tell_again = true;
     }
 }
 
-void raftd_node_review_room(struct raftd_node *node)
+void raftd_node_check_space(struct raftd_node *node)
 {
     const struct ms_conf_state *conf = &node->admission.conf;
-    const enum ms_log_room room = room_of_majority(node);
-    struct node_rooms *rooms = &node->rooms;
+    const enum ms_log_space_level level = quorum_space_level(node);
+    struct node_space *space = &node->space;
 
-    if (room != MS_LOG_ROOM_ENOUGH && rooms->of_majority == MS_LOG_ROOM_ENOUGH) {
+    if (level != MS_LOG_SPACE_OK && space->of_majority == MS_LOG_SPACE_OK) {
         ms_log(MS_LOG_ERROR, "no majority has room on its disks: writes are refused",
-               MS_F_U64("full_members", rooms->count));
+               MS_F_U64("full_members", space->count));
     }
-    rooms->of_majority = room;
-    if (rooms->has_put_off && !node->log.stalled) {
-        rooms->has_put_off = false;
+    space->of_majority = level;
+    if (space->has_put_off && !node->log.stalled) {
+        space->has_put_off = false;
         api_clients_proposals_lost(&node->api, node->basic.term);
     }
-    if (node->log.full == MS_LOG_ROOM_ENOUGH || node->basic.state == RAFT_STATE_LEADER) {
-        rooms->short_bytes = 0;
-        rooms->declines = false;
+    if (node->log.full == MS_LOG_SPACE_OK || node->basic.state == RAFT_STATE_LEADER) {
+        space->short_bytes = 0;
+        space->declines = false;
     }
-    if (rooms->told == raftd_node_own_room(node) && !rooms->tell_again) {
+    if (space->told == raftd_node_local_space(node) && !space->tell_again) {
         return;
     }
-    rooms->told = raftd_node_own_room(node);
-    rooms->tell_again = false;
+    space->told = raftd_node_local_space(node);
+    space->tell_again = false;
     for (size_t i = 0; i < conf->member_count; i++) {
         if (conf->members[i].id != node->config.id) {
             raftd_node_tell_room(node, conf->members[i].id);
@@ -184,28 +184,28 @@ void raftd_node_review_room(struct raftd_node *node)
     }
 }
 
-void raftd_node_forget_room(struct raftd_node *node, node_id peer)
+void raftd_node_clear_peer_space(struct raftd_node *node, node_id peer)
 {
-    struct node_rooms *rooms = &node->rooms;
-    const size_t at = find(rooms, peer);
+    struct node_space *space = &node->space;
+    const size_t at = find(space, peer);
 
-    if (at < rooms->count) {
-        rooms->lacking[at] = rooms->lacking[--rooms->count];
+    if (at < space->count) {
+        space->lacking[at] = space->lacking[--space->count];
     }
 }
 
-void raftd_node_take_room(struct raftd_node *node, node_id from, const uint8_t *data,
+void raftd_node_handle_space(struct raftd_node *node, node_id from, const uint8_t *data,
                           size_t len_bytes)
 {
-    struct node_rooms *rooms = &node->rooms;
+    struct node_space *space = &node->space;
 
-    if (len_bytes != 1 || data[0] > MS_LOG_ROOM_NONE) {
+    if (len_bytes != 1 || data[0] > MS_LOG_SPACE_FULL) {
         ms_log(MS_LOG_WARN, "malformed note", MS_F_U64("member", from));
         return;
     }
-    raftd_node_forget_room(node, from);
-    if (data[0] != MS_LOG_ROOM_ENOUGH && rooms->count < MS_STATUS_MEMBERS_MAX) {
-        rooms->lacking[rooms->count++] =
-            (struct node_room){.id = from, .room = (enum ms_log_room)data[0]};
+    raftd_node_clear_peer_space(node, from);
+    if (data[0] != MS_LOG_SPACE_OK && space->count < MS_STATUS_MEMBERS_MAX) {
+        space->lacking[space->count++] =
+            (struct node_peer_space){.id = from, .level = (enum ms_log_space_level)data[0]};
     }
 }

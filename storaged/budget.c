@@ -183,9 +183,9 @@ static void plan(struct budget *budget)
     uint64_t wanted =
         greatest(less(newest->content_bytes, budget->excess_in_newest) * BUDGET_LOG_FACTOR,
                  BUDGET_LOG_BYTES);
-    uint64_t room = less(snapshot_files_free_bytes(budget->options.files), newest->size_bytes) / 2;
+    uint64_t available = less(snapshot_files_free_bytes(budget->options.files), newest->size_bytes) / 2;
 
-    budget->growth_max = least(wanted, greatest(room, BUDGET_LOG_BYTES_MIN));
+    budget->growth_max = least(wanted, greatest(available, BUDGET_LOG_BYTES_MIN));
 }
 
 void budget_begin(struct budget *budget, const struct budget_options *options,

@@ -13,7 +13,7 @@
 #define REPLACED_BYTES_MIN (UINT64_C(4) << 20)
 
 /* Says where room is lacking. */
-static const char *no_room_text(const struct store_node *node, const struct engine_stats *stats)
+static const char *engine_full_message(const struct store_node *node, const struct engine_stats *stats)
 {
     if (node->parts.home->ops->durable) {
         return "the disk has no room left for the state: puts are refused";
@@ -32,7 +32,7 @@ static void set_engine_rejects(struct store_node *node, const struct engine_stat
     }
     node->api.memory_full = rejects;
     if (rejects) {
-        ms_log(MS_LOG_ERROR, no_room_text(node, stats), MS_F_U64("used_bytes", stats->used_bytes),
+        ms_log(MS_LOG_ERROR, engine_full_message(node, stats), MS_F_U64("used_bytes", stats->used_bytes),
                MS_F_U64("limit_bytes", stats->limit_bytes));
     } else {
         ms_log_plain(MS_LOG_INFO, node->parts.home->ops->durable ? "there is room on the disk again"
@@ -46,57 +46,57 @@ static void set_log_rejects(struct store_node *node, bool rejects)
     if (node->options.metrics != NULL) {
         ms_metrics_set(node->options.metrics, MS_METRIC_WAL_FULL, rejects ? 1 : 0);
     }
-    if (rejects && !node->room.log_rejects) {
-        ms_log_err(MS_LOG_ERROR, "no room for the log: writes are refused", &node->room.log_why);
-    } else if (!rejects && node->room.log_rejects) {
+    if (rejects && !node->write_stall.log_rejects) {
+        ms_log_err(MS_LOG_ERROR, "no room for the log: writes are refused", &node->write_stall.log_why);
+    } else if (!rejects && node->write_stall.log_rejects) {
         ms_log_plain(MS_LOG_INFO, "there is room for the log again");
     }
-    node->room.log_rejects = rejects;
+    node->write_stall.log_rejects = rejects;
 }
 
 /* Whether writers wait for a disk that is full, or gets full before the next call. */
-static bool awaits_room(struct store_node *node, bool is_full, struct ms_instant now)
+static bool should_wait_for_space(struct store_node *node, bool is_full, struct ms_instant now)
 {
     const uint64_t replaced = past_replaced_bytes(applier_past(node->applier));
-    struct node_room *room = &node->room;
+    struct write_stall *state = &node->write_stall;
 
     if (!is_full) {
-        room->had_room_at = now;
-        return replaced - room->replaced_at_rejection >= REPLACED_BYTES_MIN;
+        state->last_had_space_at = now;
+        return replaced - state->replaced_at_rejection >= REPLACED_BYTES_MIN;
     }
-    if (room->pace.awaits_room && ms_clock_elapsed_ms(room->had_room_at, now) <
+    if (state->pace.waits_for_space && ms_clock_elapsed_ms(state->last_had_space_at, now) <
                                       node->options.config->request_timeout_ms / 2) {
         return true;
     }
-    room->replaced_at_rejection = replaced;
+    state->replaced_at_rejection = replaced;
     return false;
 }
 
-void node_room_run(struct store_node *node, struct ms_instant now)
+void write_stall_update(struct store_node *node, struct ms_instant now)
 {
     const bool on_disk = engine_is_on_disk(node->parts.engine);
-    struct node_room *room = &node->room;
+    struct write_stall *state = &node->write_stall;
     struct log_thread_pace pace;
     struct engine_stats stats;
     bool is_full;
 
     engine_stats(node->parts.engine, &stats);
-    room->engine_full = stats.memory_full;
-    is_full = room->log_full || (on_disk && room->engine_full);
-    pace.awaits_room = awaits_room(node, is_full, now);
-    pace.stalls = is_full ? pace.awaits_room : checkpointer_lags(node->checkpointer, now);
-    if (pace.stalls != room->pace.stalls || pace.awaits_room != room->pace.awaits_room) {
-        if (pace.stalls && !room->pace.stalls && node->options.metrics != NULL) {
+    state->engine_full = stats.memory_full;
+    is_full = state->log_full || (on_disk && state->engine_full);
+    pace.waits_for_space = should_wait_for_space(node, is_full, now);
+    pace.stalls = is_full ? pace.waits_for_space : checkpointer_lags(node->checkpointer, now);
+    if (pace.stalls != state->pace.stalls || pace.waits_for_space != state->pace.waits_for_space) {
+        if (pace.stalls && !state->pace.stalls && node->options.metrics != NULL) {
             ms_metrics_add(node->options.metrics, MS_METRIC_WRITE_STALLS, 1);
         }
-        room->pace = pace;
+        state->pace = pace;
         log_thread_set_pace(node->log, pace);
     }
-    set_engine_rejects(node, &stats, room->engine_full && !(on_disk && pace.awaits_room));
-    set_log_rejects(node, room->log_full && !pace.awaits_room);
+    set_engine_rejects(node, &stats, state->engine_full && !(on_disk && pace.waits_for_space));
+    set_log_rejects(node, state->log_full && !pace.waits_for_space);
 }
 
 uint64_t store_node_tick_ms(const struct store_node *node)
 {
-    return node->room.pace.stalls ? STORE_NODE_STALL_TICK_MS : STORE_NODE_TICK_MS;
+    return node->write_stall.pace.stalls ? STORE_NODE_STALL_TICK_MS : STORE_NODE_TICK_MS;
 }

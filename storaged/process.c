@@ -187,7 +187,7 @@ static int exit_of_start(int rc, enum ms_worker_end previous_end)
     case MS_EUNAVAILABLE:
         return MS_EXIT_CANNOT_RUN;
     case MS_ENOSPC:
-        return previous_end == MS_END_NONE ? MS_EXIT_CANNOT_RUN : MS_EXIT_NO_ROOM;
+        return previous_end == MS_END_NONE ? MS_EXIT_CANNOT_RUN : MS_EXIT_NO_SPACE;
     case MS_EIO:
         return previous_end == MS_END_NONE ? MS_EXIT_CANNOT_RUN : MS_EXIT_DISK;
     default: /* any other status: another try may do */

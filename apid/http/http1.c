@@ -90,12 +90,12 @@ static void put_request_back(void *memory)
     socket->input = connection->aside;
     connection->aside = NULL;
     if (early->size > 0) {
-        char *room = h2o_buffer_reserve(&socket->input, early->size).base;
+        char *buf = h2o_buffer_reserve(&socket->input, early->size).base;
 
-        if (room == NULL) {
+        if (buf == NULL) {
             h2o_fatal("no memory"); /* as wherever else h2o finds none */
         }
-        memcpy(room, early->bytes, early->size);
+        memcpy(buf, early->bytes, early->size);
         socket->input->size += early->size;
     }
     h2o_buffer_dispose(&early);
@@ -168,10 +168,10 @@ static void on_body_gone(void *memory)
 static const void *keep_body(h2o_req_t *request, const struct response *response)
 {
     const size_t copy_bytes = response->body_stays ? 0 : response->body_bytes;
-    void *room;
+    void *buf;
 
     if (response->body_bytes <= HTTP_SMALL_RESPONSE_BYTES) {
-        room = h2o_mem_alloc_pool(&request->pool, copy_bytes);
+        buf = h2o_mem_alloc_pool(&request->pool, copy_bytes);
     } else {
         struct http_connection *connection = http1_connection_of(request);
         struct kept_body *kept =
@@ -182,9 +182,9 @@ static const void *keep_body(h2o_req_t *request, const struct response *response
         connection->server->response_bytes += kept->len_bytes;
         connection->response_bytes += kept->len_bytes;
         connection->taken_at = ms_clock_now();
-        room = kept->bytes;
+        buf = kept->bytes;
     }
-    return response->body_stays ? response->body : memcpy(room, response->body, copy_bytes);
+    return response->body_stays ? response->body : memcpy(buf, response->body, copy_bytes);
 }
 
 static void set_head(h2o_req_t *request, const struct response *response)

@@ -49,10 +49,10 @@ static uint8_t *reserve(struct http2_connection *connection, size_t frame_bytes)
 {
     size_t needed_bytes = connection->out_bytes + frame_bytes;
 
-    if (needed_bytes > connection->out_room_bytes) {
-        connection->out_room_bytes =
+    if (needed_bytes > connection->out_capacity_bytes) {
+        connection->out_capacity_bytes =
             needed_bytes > WRITE_BYTES_START ? WRITE_BYTES + needed_bytes : WRITE_BYTES_START;
-        connection->out = h2o_mem_realloc(connection->out, connection->out_room_bytes);
+        connection->out = h2o_mem_realloc(connection->out, connection->out_capacity_bytes);
     }
     return connection->out + connection->out_bytes;
 }
@@ -87,7 +87,7 @@ static void start_writing(struct http2_connection *connection)
     connection->write_at = ms_clock_now();
     connection->out = NULL;
     connection->out_bytes = 0;
-    connection->out_room_bytes = 0;
+    connection->out_capacity_bytes = 0;
     h2o_socket_write(connection->base->socket, &bytes, 1, on_written);
 }
 

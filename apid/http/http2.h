@@ -31,7 +31,7 @@ struct http2_connection {
 
     uint8_t *out; /* what to write next */
     size_t out_bytes;
-    size_t out_room_bytes;
+    size_t out_capacity_bytes;
     uint8_t *writing;           /* NULL, or what the socket is writing */
     struct ms_instant write_at; /* since when */
     bool is_paused;             /* nothing is read until the client reads */
@@ -64,7 +64,7 @@ struct http2_stream {
 
     char *body; /* NULL, or what has come of it and was not used */
     size_t body_bytes;
-    size_t body_room_bytes;
+    size_t body_capacity_bytes;
     uint64_t sent_bytes; /* all that has come of it */
     size_t owed_bytes;   /* by which the client's window is yet to be opened */
     size_t kept_bytes;   /* by the dialect: http_keep */

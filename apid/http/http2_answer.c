@@ -23,10 +23,10 @@ static nghttp2_nv field_of(const char *name, size_t name_bytes, const char *valu
 }
 
 /* The value is written to room, which must live until the fields are submitted. */
-static nghttp2_nv decimal_field_of(const char *name, size_t name_bytes, char room[DIGITS_MAX],
+static nghttp2_nv decimal_field_of(const char *name, size_t name_bytes, char buf[DIGITS_MAX],
                                    uint64_t number)
 {
-    char *end = room + DIGITS_MAX;
+    char *end = buf + DIGITS_MAX;
     const char *value = http_write_decimal(end, number);
 
     return field_of(name, name_bytes, value, (size_t)(end - value));
@@ -57,12 +57,12 @@ static void keep_trailers(struct http2_stream *stream, const struct response *re
 }
 
 /* nghttp2 asks for the next bytes of the body, as the windows allow. */
-static ssize_t on_body_wanted(nghttp2_session *session, int32_t id, uint8_t *room,
-                              size_t room_bytes, uint32_t *flags, nghttp2_data_source *source,
+static ssize_t on_body_wanted(nghttp2_session *session, int32_t id, uint8_t *buf,
+                              size_t capacity_bytes, uint32_t *flags, nghttp2_data_source *source,
                               void *ctx)
 {
     struct http2_stream *stream = source->ptr;
-    size_t taken_bytes = http_pieces_take(&stream->pieces, room, room_bytes);
+    size_t taken_bytes = http_pieces_take(&stream->pieces, buf, capacity_bytes);
 
     (void)ctx;
     if (taken_bytes > 0) {

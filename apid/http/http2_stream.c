@@ -24,7 +24,7 @@
 
 /* A body may be longer by this than options.body_max: who is asked says best what is wrong. */
 #define BODY_SLACK_BYTES (512 << 10)
-#define BODY_ROOM_START  1024
+#define BODY_CAPACITY_START  1024
 
 /* A call that streams gets no more from its client while so much of its answer is unread. */
 #define UNREAD_BYTES_MAX (64 << 10)
@@ -79,7 +79,7 @@ static void drop_body(struct http2_stream *stream)
     use_body(stream, stream->body_bytes);
     free(stream->body);
     stream->body = NULL;
-    stream->body_room_bytes = 0;
+    stream->body_capacity_bytes = 0;
 }
 
 void http2_stream_destroy(struct http2_stream *stream)
@@ -109,11 +109,11 @@ static void hold(struct http2_stream *stream, size_t more_bytes)
 static bool may_open(const struct http2_connection *connection)
 {
     const struct http_server *server = connection->server;
-    const size_t room_bytes = server->options.bodies_max;
+    const size_t limit_bytes = server->options.bodies_max;
 
     return connection->head_bytes < CONNECTION_BYTES_MAX &&
-           (server->head_bytes < room_bytes ||
-            connection->head_bytes <= room_bytes / 4 / server->connection_count);
+           (server->head_bytes < limit_bytes ||
+            connection->head_bytes <= limit_bytes / 4 / server->connection_count);
 }
 
 static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame, void *ctx)
@@ -297,8 +297,8 @@ static void offer_body(struct http2_stream *stream)
         stream->came_at = ms_clock_now();
         use_body(stream, used_bytes);
         /* The call may last for days, and one large message shall not cost its room for as long. */
-        stream->body_room_bytes = stream->body_bytes + 1;
-        stream->body = h2o_mem_realloc(stream->body, stream->body_room_bytes);
+        stream->body_capacity_bytes = stream->body_bytes + 1;
+        stream->body = h2o_mem_realloc(stream->body, stream->body_capacity_bytes);
     }
 }
 
@@ -362,12 +362,12 @@ static void add_to_body(struct http2_stream *stream, const uint8_t *data, size_t
 {
     size_t needed_bytes = stream->body_bytes + len_bytes;
 
-    if (needed_bytes > stream->body_room_bytes) {
-        size_t room_bytes = 2 * stream->body_room_bytes;
+    if (needed_bytes > stream->body_capacity_bytes) {
+        size_t capacity_bytes = 2 * stream->body_capacity_bytes;
 
-        room_bytes = room_bytes > BODY_ROOM_START ? room_bytes : BODY_ROOM_START;
-        stream->body_room_bytes = room_bytes > needed_bytes ? room_bytes : needed_bytes;
-        stream->body = h2o_mem_realloc(stream->body, stream->body_room_bytes);
+        capacity_bytes = capacity_bytes > BODY_CAPACITY_START ? capacity_bytes : BODY_CAPACITY_START;
+        stream->body_capacity_bytes = capacity_bytes > needed_bytes ? capacity_bytes : needed_bytes;
+        stream->body = h2o_mem_realloc(stream->body, stream->body_capacity_bytes);
     }
     memcpy(stream->body + stream->body_bytes, data, len_bytes);
     stream->body_bytes = needed_bytes;

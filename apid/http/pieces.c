@@ -7,11 +7,11 @@
 
 #include "apid/http/private.h"
 
-struct http_piece *http_piece_create(size_t room_bytes)
+struct http_piece *http_piece_create(size_t capacity_bytes)
 {
-    struct http_piece *piece = h2o_mem_alloc(sizeof(*piece) + room_bytes);
+    struct http_piece *piece = h2o_mem_alloc(sizeof(*piece) + capacity_bytes);
 
-    *piece = (struct http_piece){.bytes = piece->room, .counted_bytes = room_bytes};
+    *piece = (struct http_piece){.bytes = piece->buf, .counted_bytes = capacity_bytes};
     return piece;
 }
 
@@ -37,7 +37,7 @@ void http_pieces_add(struct http_pieces *pieces, const void *bytes, size_t len_b
         piece->bytes = bytes;
         piece->counted_bytes = len_bytes;
     } else {
-        memcpy(piece->room, bytes, len_bytes);
+        memcpy(piece->buf, bytes, len_bytes);
     }
     http_pieces_append(pieces, piece, len_bytes);
 }
@@ -53,16 +53,16 @@ void http_pieces_drop(struct http_pieces *pieces)
     free(piece);
 }
 
-size_t http_pieces_take(struct http_pieces *pieces, void *room, size_t room_bytes)
+size_t http_pieces_take(struct http_pieces *pieces, void *buf, size_t capacity_bytes)
 {
     size_t taken_bytes = 0;
 
-    while (pieces->first != NULL && taken_bytes < room_bytes) {
+    while (pieces->first != NULL && taken_bytes < capacity_bytes) {
         struct http_piece *piece = pieces->first;
-        size_t left_bytes = room_bytes - taken_bytes;
+        size_t left_bytes = capacity_bytes - taken_bytes;
         size_t part_bytes = piece->len_bytes < left_bytes ? piece->len_bytes : left_bytes;
 
-        memcpy((char *)room + taken_bytes, piece->bytes, part_bytes);
+        memcpy((char *)buf + taken_bytes, piece->bytes, part_bytes);
         taken_bytes += part_bytes;
         piece->bytes += part_bytes;
         piece->len_bytes -= part_bytes;

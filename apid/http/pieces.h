@@ -15,7 +15,7 @@ struct http_piece {
     const char *bytes; /* what is left of it */
     size_t len_bytes;
     size_t counted_bytes;
-    char room[];
+    char buf[];
 };
 
 /* Zeroed but for the two pointers: empty. */
@@ -28,7 +28,7 @@ struct http_pieces {
 };
 
 /* A piece whose room the caller fills, and hands to http_pieces_append. */
-struct http_piece *http_piece_create(size_t room_bytes);
+struct http_piece *http_piece_create(size_t capacity_bytes);
 
 /* Takes the piece over, of whose room len_bytes bytes are used. */
 void http_pieces_append(struct http_pieces *pieces, struct http_piece *piece, size_t len_bytes);
@@ -37,7 +37,7 @@ void http_pieces_append(struct http_pieces *pieces, struct http_piece *piece, si
 void http_pieces_add(struct http_pieces *pieces, const void *bytes, size_t len_bytes, bool stay);
 
 /* Moves up to room_bytes bytes off the front into room; returns how many. */
-size_t http_pieces_take(struct http_pieces *pieces, void *room, size_t room_bytes);
+size_t http_pieces_take(struct http_pieces *pieces, void *buf, size_t capacity_bytes);
 
 /* Frees the first piece. */
 void http_pieces_drop(struct http_pieces *pieces);

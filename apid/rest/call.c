@@ -41,7 +41,7 @@ void call_respond(const struct call *call, const struct response *found)
     const enum ms_route route = route_of(call->request.kind);
     struct response response = *found;
 
-    if (!http_has_room(call->exchange, response.body_bytes)) {
+    if (!http_has_space(call->exchange, response.body_bytes)) {
         /* Only reads have answers that large, so this hides no write that took effect. */
         response = response_error(API_ERROR_BUSY);
     }

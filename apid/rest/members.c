@@ -36,7 +36,7 @@ static int status_of(uint32_t code)
 static void on_changed(void *ctx, const struct store_result *result)
 {
     const struct call *call = ctx;
-    size_t room_bytes = RESPONSE_ERROR_TEXT_BYTES(result->body_bytes);
+    size_t buf_bytes = RESPONSE_ERROR_TEXT_BYTES(result->body_bytes);
     struct response response = {.status = 204, .type = RESPONSE_EMPTY};
 
     if (result->status != STORE_OK) {
@@ -45,7 +45,7 @@ static void on_changed(void *ctx, const struct store_result *result)
     }
     if (result->code != MS_MEMBER_OK) {
         response = response_error_with_text(status_of(result->code), result->body, result->body_bytes,
-                                 http_alloc(call->exchange, room_bytes), room_bytes);
+                                 http_alloc(call->exchange, buf_bytes), buf_bytes);
     }
     call_respond(call, &response);
 }

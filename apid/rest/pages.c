@@ -45,15 +45,15 @@ static struct health_state health_now(const struct rest *rest, struct ms_instant
 static struct response metrics_response(const struct rest *rest, struct http_exchange exchange)
 {
     const struct ms_metrics_page *page = ms_metrics_page_of(rest->metrics);
-    size_t room_bytes = METRICS_BYTES;
-    char *text = http_alloc(exchange, room_bytes);
-    size_t len_bytes = ms_metrics_render(page, text, room_bytes);
+    size_t capacity_bytes = METRICS_BYTES;
+    char *text = http_alloc(exchange, capacity_bytes);
+    size_t len_bytes = ms_metrics_render(page, text, capacity_bytes);
 
-    if (len_bytes >= room_bytes) {
-        room_bytes = len_bytes + METRICS_BYTES; /* numbers may have grown meanwhile */
-        text = http_alloc(exchange, room_bytes);
-        len_bytes = ms_metrics_render(page, text, room_bytes);
-        len_bytes = len_bytes < room_bytes ? len_bytes : room_bytes - 1;
+    if (len_bytes >= capacity_bytes) {
+        capacity_bytes = len_bytes + METRICS_BYTES; /* numbers may have grown meanwhile */
+        text = http_alloc(exchange, capacity_bytes);
+        len_bytes = ms_metrics_render(page, text, capacity_bytes);
+        len_bytes = len_bytes < capacity_bytes ? len_bytes : capacity_bytes - 1;
     }
     return (struct response){.status = 200,
                            .type = RESPONSE_PROMETHEUS,

@@ -49,7 +49,7 @@ static size_t count_names(const struct api_request *request)
     return count;
 }
 
-size_t patch_room_bytes(const struct api_request *request)
+size_t patch_buffer_bytes(const struct api_request *request)
 {
     size_t count = count_names(request);
 
@@ -256,11 +256,11 @@ static struct ms_op_list group(struct ms_op *ops, size_t count)
     return (struct ms_op_list){.ops = groups, .count = GROUPS_OF(count)};
 }
 
-int patch_read(const struct api_request *request, void *room, struct ms_op_list *out,
+int patch_read(const struct api_request *request, void *buf, struct ms_op_list *out,
                enum api_error *error)
 {
     const size_t count = count_names(request);
-    struct ms_op *ops = room;
+    struct ms_op *ops = buf;
     const char *text = (const char *)request->value;
     struct reader reader = {.at = text,
                             .end = text + request->value_bytes,

@@ -63,18 +63,18 @@ static void on_events(void *ctx, const struct watch_message *message)
 {
     struct follower *follower = ctx;
     struct list text = {.text = NULL};
-    bool has_room = true;
+    bool ok = true;
 
-    for (size_t i = 0; i < message->count && has_room; i++) {
+    for (size_t i = 0; i < message->count && ok; i++) {
         const struct ms_event *event = &message->events[i]->event;
         const bool is_last =
             i + 1 < message->count
                 ? message->events[i + 1]->event.kv.mod_revision != event->kv.mod_revision
                 : !message->is_fragment;
 
-        has_room = write_event(&text, event, is_last);
+        ok = write_event(&text, event, is_last);
     }
-    if (has_room) {
+    if (ok) {
         http_send(follower->call.exchange, &events_head, text.text, text.len_bytes);
     } else {
         finish(follower); /* the client comes again, and goes on where this has ended */
@@ -183,7 +183,7 @@ static const struct watch_calls watch_calls = {
 
 static void on_sent(void *memory)
 {
-    watch_stream_has_room(&((struct follower *)memory)->stream);
+    watch_stream_drained(&((struct follower *)memory)->stream);
 }
 
 static void on_stalled(void *memory)

@@ -154,11 +154,11 @@ static void prepare_op(const struct call *call, struct ms_key_range *range, stru
 static bool prepare_patch(struct txn_call *txn)
 {
     struct write_call *write = &txn->write;
-    size_t room_bytes = patch_room_bytes(&write->call.request);
+    size_t buf_bytes = patch_buffer_bytes(&write->call.request);
     enum api_error error = API_ERROR_PATCH_TWICE;
 
-    write->proposal.held_bytes = room_bytes;
-    if (patch_read(&write->call.request, http_alloc(write->call.exchange, room_bytes),
+    write->proposal.held_bytes = buf_bytes;
+    if (patch_read(&write->call.request, http_alloc(write->call.exchange, buf_bytes),
                    &txn->txn.txn.success, &error) == MS_OK &&
         ms_op_check(&txn->txn) == MS_RESULT_OK) {
         return true;

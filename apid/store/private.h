@@ -59,7 +59,7 @@ struct store {
     struct ms_queue paged_waiting;
     size_t paged_count;
     uint8_t *page; /* a private copy of the page at hand; owned */
-    size_t page_room;
+    size_t page_capacity;
     struct ms_result_parts read_parts; /* of a result of a reading that is still coming */
 
     struct ms_queue changes_unsent;

@@ -41,7 +41,7 @@ static bool list_has_put(const struct ms_op_list *list)
 }
 
 /* Whether it takes room in the engine for good. What makes room, or little use of it, goes on. */
-static bool needs_room(const struct store_proposal *proposal)
+static bool grows_store(const struct store_proposal *proposal)
 {
     enum ms_command_kind kind = proposal->command.kind;
 
@@ -54,7 +54,7 @@ void store_propose(struct store *store, struct store_proposal *proposal)
     struct ms_command *command = &proposal->command;
     struct store_call *call = &proposal->call;
 
-    if (store->is_full && needs_room(proposal)) {
+    if (store->is_full && grows_store(proposal)) {
         call->done(call->ctx,
                    &(struct store_result){.status = store->options.storage == MS_STORAGE_MEMORY
                                                         ? STORE_MEMORY_FULL

@@ -291,14 +291,14 @@ static bool on_value(struct store_reading *reading, const struct ms_store_value 
 /* The page at hand: a copy, for the far side could change it while it is being read. */
 static bool copy_page(struct store *store, const uint8_t *tail, size_t tail_bytes)
 {
-    if (tail_bytes > store->page_room) {
+    if (tail_bytes > store->page_capacity) {
         uint8_t *grown = realloc(store->page, tail_bytes); /* bounded by the ring's records */
 
         if (grown == NULL) {
             return false;
         }
         store->page = grown;
-        store->page_room = tail_bytes;
+        store->page_capacity = tail_bytes;
     }
     if (tail_bytes > 0) {
         memcpy(store->page, tail, tail_bytes);

@@ -87,7 +87,7 @@ bool remote_on_result(struct store *store, const struct ms_store_result *result,
 
     if (is_sound && body->used == result->body_bytes) {
         is_sound = on_whole_result(store, result);
-        if (body->room > MS_RESULT_BODY_MAX) { /* it is rarely needed, and much */
+        if (body->capacity > MS_RESULT_BODY_MAX) { /* it is rarely needed, and much */
             ms_result_parts_fini(&store->read_parts);
         }
     }

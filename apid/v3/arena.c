@@ -11,7 +11,7 @@
 #define FIRST_BLOCK_BYTES 992
 #define BLOCK_BYTES       4096
 
-#define LIST_ROOM_MIN 4
+#define LIST_CAPACITY_MIN 4
 
 struct v3_arena_block {
     struct v3_arena_block *next;
@@ -75,9 +75,9 @@ void *v3_list_add(struct v3_arena *arena, struct v3_list *list, size_t item_byte
     size_t count = list->count;
 
     /* There is room for the next power of two, so that it need not be noted. */
-    if (count == 0 || (count >= LIST_ROOM_MIN && (count & (count - 1)) == 0)) {
-        size_t room = count == 0 ? LIST_ROOM_MIN : count * 2;
-        void *items = v3_arena_take(arena, room * item_bytes);
+    if (count == 0 || (count >= LIST_CAPACITY_MIN && (count & (count - 1)) == 0)) {
+        size_t capacity = count == 0 ? LIST_CAPACITY_MIN : count * 2;
+        void *items = v3_arena_take(arena, capacity * item_bytes);
 
         if (items == NULL) {
             return NULL;

@@ -33,10 +33,10 @@ struct v3_codec {
                   void *message, struct ms_err *err);
 
     /* Bytes that encode may need for the message, and not many more. */
-    size_t (*room)(const struct v3_type *type, const void *message);
+    size_t (*max_encoded_bytes)(const struct v3_type *type, const void *message);
 
     /* Writes the message to dst. room is what that said; returns how long it has become. */
-    size_t (*encode)(const struct v3_type *type, const void *message, uint8_t *dst, size_t room);
+    size_t (*encode)(const struct v3_type *type, const void *message, uint8_t *dst, size_t capacity);
 };
 
 #endif

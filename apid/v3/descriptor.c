@@ -185,24 +185,24 @@ static bool describe_enumeration(const struct v3_enumeration *from, struct v3_ar
 static bool describe_enumerations(const char *scope, struct v3_arena *arena,
                                   struct v3_enum_descriptor **out, size_t *count)
 {
-    bool has_room = true;
+    bool ok = true;
 
     for (size_t i = 0; v3_enumerations[i] != NULL; i++) {
         *count += name_in(v3_enumerations[i]->name, scope) != NULL;
     }
     *out = v3_arena_take(arena, *count * sizeof(**out));
     *count = 0;
-    for (size_t i = 0; v3_enumerations[i] != NULL && *out != NULL && has_room; i++) {
+    for (size_t i = 0; v3_enumerations[i] != NULL && *out != NULL && ok; i++) {
         const char *name = name_in(v3_enumerations[i]->name, scope);
 
         if (name != NULL) {
             struct v3_enum_descriptor *enumeration = &(*out)[(*count)++];
 
             enumeration->name = v3_text(name);
-            has_room = describe_enumeration(v3_enumerations[i], arena, enumeration);
+            ok = describe_enumeration(v3_enumerations[i], arena, enumeration);
         }
     }
-    return *out != NULL && has_room;
+    return *out != NULL && ok;
 }
 
 static bool describe_field(const struct v3_field *from, struct v3_arena *arena,
@@ -229,22 +229,22 @@ static bool describe_message(const struct v3_type *from, struct v3_arena *arena,
                              struct v3_message_descriptor *out)
 {
     struct v3_field_descriptor *fields = v3_arena_take(arena, from->field_count * sizeof(*fields));
-    bool has_room = fields != NULL;
+    bool ok = fields != NULL;
 
-    for (size_t i = 0; i < from->field_count && has_room; i++) {
-        has_room = describe_field(&from->fields[i], arena, &fields[i]);
+    for (size_t i = 0; i < from->field_count && ok; i++) {
+        ok = describe_field(&from->fields[i], arena, &fields[i]);
     }
     out->field.items = fields;
     out->field.count = from->field_count;
-    if (has_room && from->one_of != NULL) {
+    if (ok && from->one_of != NULL) {
         out->oneof_decl.items = v3_arena_take(arena, sizeof(*out->oneof_decl.items));
-        has_room = out->oneof_decl.items != NULL;
-        out->oneof_decl.count = has_room;
+        ok = out->oneof_decl.items != NULL;
+        out->oneof_decl.count = ok;
     }
-    if (has_room && from->one_of != NULL) {
+    if (ok && from->one_of != NULL) {
         out->oneof_decl.items[0].name = v3_text(from->one_of);
     }
-    return has_room &&
+    return ok &&
            describe_enumerations(from->name, arena, &out->enum_type.items, &out->enum_type.count);
 }
 
@@ -252,7 +252,7 @@ static bool describe_messages(const char *package, struct v3_arena *arena,
                               struct v3_file_descriptor *out)
 {
     size_t count = 0;
-    bool has_room = true;
+    bool ok = true;
 
     for (size_t i = 0; v3_types[i] != NULL; i++) {
         count += name_in(v3_types[i]->name, package) != NULL;
@@ -261,7 +261,7 @@ static bool describe_messages(const char *package, struct v3_arena *arena,
     if (out->message_type.items == NULL) {
         return false;
     }
-    for (size_t i = 0; v3_types[i] != NULL && has_room; i++) {
+    for (size_t i = 0; v3_types[i] != NULL && ok; i++) {
         const char *name = name_in(v3_types[i]->name, package);
 
         if (name != NULL) {
@@ -269,10 +269,10 @@ static bool describe_messages(const char *package, struct v3_arena *arena,
                 &out->message_type.items[out->message_type.count++];
 
             message->name = v3_text(name);
-            has_room = describe_message(v3_types[i], arena, message);
+            ok = describe_message(v3_types[i], arena, message);
         }
     }
-    return has_room;
+    return ok;
 }
 
 static bool describe_method(const struct v3_call *call, struct v3_arena *arena,

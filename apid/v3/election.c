@@ -153,7 +153,7 @@ static void look(struct rpc *rpc)
 
 static void on_sent(struct rpc *rpc)
 {
-    watch_stream_has_room(&((struct observer *)rpc->state)->line.stream);
+    watch_stream_drained(&((struct observer *)rpc->state)->line.stream);
 }
 
 static void on_over(struct rpc *rpc)

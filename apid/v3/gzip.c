@@ -16,29 +16,29 @@
 
 /* Most messages do not become longer than that many times. */
 #define USUAL_RATIO 4
-#define ROOM_MIN    256
+#define CAPACITY_MIN    256
 
 struct unpacked {
     uint8_t *data; /* owned */
     size_t used;
-    size_t room;
+    size_t capacity;
     size_t max; /* of room: a byte more than the outcome may have */
 };
 
 static int grow(struct unpacked *unpacked, size_t wanted)
 {
-    const size_t room = wanted < unpacked->max ? wanted : unpacked->max;
+    const size_t capacity = wanted < unpacked->max ? wanted : unpacked->max;
     uint8_t *data;
 
     if (unpacked->used == unpacked->max) {
         return MS_EFULL;
     }
-    data = realloc(unpacked->data, room);
+    data = realloc(unpacked->data, capacity);
     if (data == NULL) {
         return MS_ENOMEM;
     }
     unpacked->data = data;
-    unpacked->room = room;
+    unpacked->capacity = capacity;
     return MS_OK;
 }
 
@@ -48,9 +48,9 @@ static int inflate_some(z_stream *stream, struct unpacked *unpacked, bool *is_wh
     int rc;
 
     stream->next_out = unpacked->data + unpacked->used;
-    stream->avail_out = (uInt)(unpacked->room - unpacked->used);
+    stream->avail_out = (uInt)(unpacked->capacity - unpacked->used);
     rc = inflate(stream, Z_NO_FLUSH);
-    unpacked->used = unpacked->room - stream->avail_out;
+    unpacked->used = unpacked->capacity - stream->avail_out;
     if (rc == Z_STREAM_END) {
         *is_whole = stream->avail_in == 0;
         return *is_whole || inflateReset(stream) == Z_OK ? MS_OK : MS_ECORRUPT;
@@ -72,10 +72,10 @@ int v3_gunzip(struct v3_span packed, size_t max_bytes, uint8_t **out, size_t *ou
     if (inflateInit2(&stream, WINDOW_BITS) != Z_OK) {
         return MS_ENOMEM;
     }
-    rc = grow(&unpacked, packed.len_bytes * USUAL_RATIO + ROOM_MIN);
+    rc = grow(&unpacked, packed.len_bytes * USUAL_RATIO + CAPACITY_MIN);
     while (rc == MS_OK && !is_whole) {
-        if (unpacked.used == unpacked.room) {
-            rc = grow(&unpacked, unpacked.room * 2);
+        if (unpacked.used == unpacked.capacity) {
+            rc = grow(&unpacked, unpacked.capacity * 2);
         }
         if (rc == MS_OK) {
             rc = inflate_some(&stream, &unpacked, &is_whole);

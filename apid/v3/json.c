@@ -14,16 +14,16 @@
 /* A number of 64 bits with its sign and quotes; the longest name of an enumeration is shorter. */
 #define NUMBER_BYTES_MAX 22
 
-static size_t message_room(const struct v3_type *type, const void *message);
+static size_t message_max_bytes(const struct v3_type *type, const void *message);
 
 /* One value and the comma behind it. */
-static size_t value_room(const struct v3_field *field, const void *value)
+static size_t value_max_bytes(const struct v3_field *field, const void *value)
 {
     const struct v3_span *span = value;
 
     switch ((enum v3_kind)field->kind) {
     case V3_SUB:
-        return message_room(field->type, v3_sub_get(field, value)) + 1;
+        return message_max_bytes(field->type, v3_sub_get(field, value)) + 1;
     case V3_BYTES:
         return MS_BASE64_ENCODED_BYTES(span->len_bytes) + 3;
     case V3_STRING:
@@ -38,18 +38,18 @@ static size_t value_room(const struct v3_field *field, const void *value)
     return NUMBER_BYTES_MAX + 1;
 }
 
-static size_t list_room(const struct v3_field *field, const struct v3_list *list)
+static size_t list_max_bytes(const struct v3_field *field, const struct v3_list *list)
 {
     const uint8_t *item = list->items;
     size_t total = 3;
 
     for (size_t i = 0; i < list->count; i++, item += field->item_bytes) {
-        total += value_room(field, item);
+        total += value_max_bytes(field, item);
     }
     return total;
 }
 
-static size_t message_room(const struct v3_type *type, const void *message)
+static size_t message_max_bytes(const struct v3_type *type, const void *message)
 {
     size_t total = 2;
 
@@ -59,7 +59,7 @@ static size_t message_room(const struct v3_type *type, const void *message)
 
         if (value != NULL) {
             total += field->name_bytes + 3U;
-            total += field->is_list ? list_room(field, value) : value_room(field, value);
+            total += field->is_list ? list_max_bytes(field, value) : value_max_bytes(field, value);
         }
     }
     return total;
@@ -213,13 +213,13 @@ static char *write_message(char *at, const struct v3_type *type, const void *mes
     return at;
 }
 
-static size_t encode(const struct v3_type *type, const void *message, uint8_t *dst, size_t room)
+static size_t encode(const struct v3_type *type, const void *message, uint8_t *dst, size_t capacity)
 {
     char *end = write_message((char *)dst, type, message);
     size_t length = (size_t)(end - (char *)dst);
 
-    assert(length <= room);
+    assert(length <= capacity);
     return length;
 }
 
-const struct v3_codec v3_json = {.decode = v3_json_decode, .room = message_room, .encode = encode};
+const struct v3_codec v3_json = {.decode = v3_json_decode, .max_encoded_bytes = message_max_bytes, .encode = encode};

@@ -24,7 +24,7 @@ struct candidate {
     /* The parts of the transaction that is under way. */
     struct ms_compare is_in_line;
     struct ms_op ops[2];
-    uint8_t key_room[];
+    uint8_t key_buf[];
 };
 
 static void get_in_line(struct rpc *rpc);
@@ -211,11 +211,11 @@ static void get_in_line(struct rpc *rpc)
     const bool is_negative = candidate->request.lease < 0;
     const size_t name_bytes = candidate->line.keys.key_bytes;
     const int lease_bytes =
-        snprintf((char *)candidate->key_room + name_bytes, LEASE_TEXT_BYTES, "%s%" PRIx64,
+        snprintf((char *)candidate->key_buf + name_bytes, LEASE_TEXT_BYTES, "%s%" PRIx64,
                  is_negative ? "-" : "", is_negative ? -lease : lease);
 
-    memcpy(candidate->key_room, candidate->line.keys.key, name_bytes);
-    candidate->key = (struct ms_key_range){.key = candidate->key_room,
+    memcpy(candidate->key_buf, candidate->line.keys.key, name_bytes);
+    candidate->key = (struct ms_key_range){.key = candidate->key_buf,
                                            .key_bytes = name_bytes + (size_t)lease_bytes};
     candidate->place = 0;
     candidate->is_in_line = (struct ms_compare){.target = MS_COMPARE_VALUE,

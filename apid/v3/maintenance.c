@@ -13,7 +13,7 @@
 /* ---- alarms ------------------------------------------------------------------------------ */
 
 /* What this member says by itself, as long as it holds. */
-static bool lacks_room(const struct store_health *health)
+static bool is_out_of_space(const struct store_health *health)
 {
     return health->is_full || (health->has_raft && health->raft.log_full != 0);
 }
@@ -38,20 +38,20 @@ static void on_alarms(struct rpc *rpc, const struct store_result *result)
     struct v3_alarm_response response = {0};
     struct v3_list alarms = {0};
     struct store_health health;
-    bool has_room = true;
+    bool ok = true;
     bool shows_own;
 
     store_look_at_health(rpc->v3->store, ms_clock_now(), &health);
     shows_own = request->action == V3_ALARM_GET && request->alarm != V3_ALARM_CORRUPT &&
-                lacks_room(&health);
-    for (size_t at = 0; has_room && result->body_bytes - at >= MS_ALARM_BYTES;
+                is_out_of_space(&health);
+    for (size_t at = 0; ok && result->body_bytes - at >= MS_ALARM_BYTES;
          at += MS_ALARM_BYTES) {
         const struct ms_alarm alarm = ms_alarm_decode(result->body + at);
 
         shows_own = shows_own && (alarm.member != own.member || alarm.kind != own.kind);
-        has_room = add_alarm(rpc, &alarms, &alarm);
+        ok = add_alarm(rpc, &alarms, &alarm);
     }
-    if (!has_room || (shows_own && !add_alarm(rpc, &alarms, &own))) {
+    if (!ok || (shows_own && !add_alarm(rpc, &alarms, &own))) {
         rpc_reject(rpc, V3_ERROR_BUSY);
         return;
     }
@@ -89,7 +89,7 @@ static bool show_errors(struct rpc *rpc, const struct store_health *health, stru
     static const struct v3_span texts[] = {[MS_ALARM_NO_SPACE] = V3_TEXT("alarm:NOSPACE "),
                                            [MS_ALARM_CORRUPT] = V3_TEXT("alarm:CORRUPT ")};
     const uint32_t alarms =
-        health->alarms | (lacks_room(health) ? MS_ALARM_BIT(MS_ALARM_NO_SPACE) : 0);
+        health->alarms | (is_out_of_space(health) ? MS_ALARM_BIT(MS_ALARM_NO_SPACE) : 0);
 
     for (unsigned kind = MS_ALARM_NO_SPACE; kind <= MS_ALARM_KIND_MAX; kind++) {
         if ((alarms & MS_ALARM_BIT(kind)) != 0) {

@@ -409,12 +409,12 @@ static uint8_t *write_message(uint8_t *end, const struct v3_type *type, const vo
     return end;
 }
 
-static size_t encode(const struct v3_type *type, const void *message, uint8_t *dst, size_t room)
+static size_t encode(const struct v3_type *type, const void *message, uint8_t *dst, size_t capacity)
 {
-    uint8_t *start = write_message(dst + room, type, message);
+    uint8_t *start = write_message(dst + capacity, type, message);
 
     assert(start == dst);
-    return room;
+    return capacity;
 }
 
-const struct v3_codec v3_proto = {.decode = decode, .room = message_bytes, .encode = encode};
+const struct v3_codec v3_proto = {.decode = decode, .max_encoded_bytes = message_bytes, .encode = encode};

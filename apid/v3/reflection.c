@@ -33,19 +33,19 @@ static bool add_file(const struct v3_file *file, struct v3_arena *arena,
 {
     struct v3_file_descriptor described;
     uint8_t *text;
-    size_t room;
+    size_t capacity;
 
     if (!v3_file_describe(file, arena, &described)) {
         return false;
     }
-    room = v3_proto.room(&v3_file_descriptor_type, &described);
-    text = v3_arena_take(arena, room);
+    capacity = v3_proto.max_encoded_bytes(&v3_file_descriptor_type, &described);
+    text = v3_arena_take(arena, capacity);
     if (text == NULL) {
         return false;
     }
     reflected->texts[reflected->files.file_descriptor_proto.count++] = (struct v3_span){
         .data = text,
-        .len_bytes = v3_proto.encode(&v3_file_descriptor_type, &described, text, room)};
+        .len_bytes = v3_proto.encode(&v3_file_descriptor_type, &described, text, capacity)};
     return true;
 }
 
@@ -53,7 +53,7 @@ static bool add_file(const struct v3_file *file, struct v3_arena *arena,
 static bool show_file(const struct v3_file *file, struct v3_arena *arena,
                       struct reflected *reflected)
 {
-    bool has_room;
+    bool ok;
 
     if (file == NULL) {
         show_error(reflected, V3_NOT_FOUND, "there is no such file or symbol");
@@ -62,23 +62,23 @@ static bool show_file(const struct v3_file *file, struct v3_arena *arena,
     reflected->files.file_descriptor_proto.items = reflected->texts;
     reflected->response.which = V3_REFLECTED_FILES;
     reflected->response.file_descriptor_response = &reflected->files;
-    has_room = add_file(file, arena, reflected);
-    for (size_t i = 0; has_room && file->dependencies[i] != NULL; i++) {
-        has_room = add_file(v3_file_by_name(v3_text(file->dependencies[i])), arena, reflected);
+    ok = add_file(file, arena, reflected);
+    for (size_t i = 0; ok && file->dependencies[i] != NULL; i++) {
+        ok = add_file(v3_file_by_name(v3_text(file->dependencies[i])), arena, reflected);
     }
-    return has_room;
+    return ok;
 }
 
 static bool show_services(struct v3_arena *arena, struct reflected *reflected)
 {
     struct v3_list services = {0};
-    const bool has_room = v3_services_list(arena, &services);
+    const bool ok = v3_services_list(arena, &services);
 
     reflected->services.service.items = services.items;
     reflected->services.service.count = services.count;
     reflected->response.which = V3_REFLECTED_SERVICES;
     reflected->response.list_services_response = &reflected->services;
-    return has_room;
+    return ok;
 }
 
 /* No message has extensions. */

@@ -35,16 +35,16 @@ static struct v3_span write_message(const struct reply *reply, const struct arou
                                     const struct v3_type *type, const void *message,
                                     take_memory *take)
 {
-    const size_t room = reply->codec->room(type, message);
+    const size_t capacity = reply->codec->max_encoded_bytes(type, message);
     const size_t before_bytes = reply_is_grpc(reply) ? REPLY_FRAME_BYTES : strlen(around->before);
     const size_t behind_bytes = reply_is_grpc(reply) ? 0 : strlen(around->behind);
-    uint8_t *text = take(reply->exchange, before_bytes + room + behind_bytes);
+    uint8_t *text = take(reply->exchange, before_bytes + capacity + behind_bytes);
     size_t len_bytes;
 
     if (text == NULL) {
         return (struct v3_span){0};
     }
-    len_bytes = reply->codec->encode(type, message, text + before_bytes, room);
+    len_bytes = reply->codec->encode(type, message, text + before_bytes, capacity);
     if (reply_is_grpc(reply)) {
         text[0] = 0; /* not compressed */
         ms_be_put_u32(text + 1, (uint32_t)len_bytes);
@@ -115,15 +115,15 @@ static void add_trailers(const struct reply *reply, enum v3_code code, const cha
 
 /* ---- answers ----------------------------------------------------------------------------- */
 
-static void *take_if_room(struct http_exchange exchange, size_t size_bytes)
+static void *alloc_within_limit(struct http_exchange exchange, size_t size_bytes)
 {
-    return http_has_room(exchange, size_bytes) ? http_alloc(exchange, size_bytes) : NULL;
+    return http_has_space(exchange, size_bytes) ? http_alloc(exchange, size_bytes) : NULL;
 }
 
 bool reply_message(const struct reply *reply, const void *message, struct response *out)
 {
     const struct v3_span body =
-        write_message(reply, &nothing, reply->call->response, message, take_if_room);
+        write_message(reply, &nothing, reply->call->response, message, alloc_within_limit);
 
     if (body.data == NULL) {
         return false;

@@ -14,7 +14,7 @@
 /*
  * What a request may take in memory beside its body: a list of empty messages takes many times it.
  */
-#define REQUEST_ROOM(body_bytes) ((body_bytes) + ((size_t)1 << 20))
+#define REQUEST_ARENA_BYTES(body_bytes) ((body_bytes) + ((size_t)1 << 20))
 /* And an answer, for the struct that stands for each key. */
 #define RESPONSE_ARENA_BYTES ((size_t)MS_READ_BODY_MAX)
 /* And a message beside its value. */
@@ -68,7 +68,7 @@ static void serve(struct rpc *rpc)
 static bool is_too_large(const struct rpc *rpc, size_t len_bytes)
 {
     return len_bytes > rpc->v3->request_max &&
-           v3_proto.room(rpc->reply.call->request, rpc->request) > rpc->v3->request_max;
+           v3_proto.max_encoded_bytes(rpc->reply.call->request, rpc->request) > rpc->v3->request_max;
 }
 
 /* Has the message at the front of *text handled, and moves that on. */
@@ -83,7 +83,7 @@ static void handle_message(struct rpc *rpc, struct v3_span *text)
     rpc->is_busy = true;
     rpc->has_taken = true;
     rpc->started = ms_clock_now();
-    v3_arena_init(&rpc->arena, REQUEST_ROOM(len_bytes));
+    v3_arena_init(&rpc->arena, REQUEST_ARENA_BYTES(len_bytes));
     request = v3_arena_take(&rpc->arena, type->struct_bytes);
     rpc->request = request;
     if (request != NULL) {

@@ -9,7 +9,7 @@
 #include "apid/watch/watch.h"
 
 /* What a message may take in memory beside the events themselves. */
-#define MESSAGE_ROOM ((size_t)256 << 20)
+#define MESSAGE_ARENA_BYTES ((size_t)256 << 20)
 
 /* The client's side of a stream; it lives as long as the call. */
 struct watcher {
@@ -57,16 +57,16 @@ static void on_events(void *ctx, const struct watch_message *message)
     struct watcher *watcher = ctx;
     struct v3_watch_response response = {.watch_id = message->id, .fragment = message->is_fragment};
     struct v3_arena arena;
-    bool has_room;
+    bool ok;
 
-    v3_arena_init(&arena, MESSAGE_ROOM);
+    v3_arena_init(&arena, MESSAGE_ARENA_BYTES);
     response.events.items = v3_arena_take(&arena, message->count * sizeof(struct v3_event));
     response.events.count = message->count;
-    has_room = response.events.items != NULL;
-    for (size_t i = 0; i < message->count && has_room; i++) {
-        has_room = show_event(&arena, message, i, &response.events.items[i]);
+    ok = response.events.items != NULL;
+    for (size_t i = 0; i < message->count && ok; i++) {
+        ok = show_event(&arena, message, i, &response.events.items[i]);
     }
-    if (has_room) {
+    if (ok) {
         response.header = rpc_header(watcher->rpc, message->revision);
         rpc_send(watcher->rpc, &response);
     } else {
@@ -220,7 +220,7 @@ static void serve(void *ctx)
 
 static void on_sent(struct rpc *rpc)
 {
-    watch_stream_has_room(&((struct watcher *)rpc->state)->stream);
+    watch_stream_drained(&((struct watcher *)rpc->state)->stream);
 }
 
 static void on_over(struct rpc *rpc)

@@ -41,7 +41,7 @@ static void put(struct behind *behind)
 {
     struct watch_stream *stream = behind->watch->stream;
 
-    ms_queue_append(stream_has_room(stream) ? &stream->hub->behind : &stream->parked,
+    ms_queue_append(stream_has_capacity(stream) ? &stream->hub->behind : &stream->parked,
                     &behind->node);
 }
 
@@ -96,7 +96,7 @@ void behind_remove(struct watch *watch)
     free(behind);
 }
 
-void watch_stream_has_room(struct watch_stream *stream)
+void watch_stream_drained(struct watch_stream *stream)
 {
     ms_queue_append_all(&stream->hub->behind, &stream->parked);
 }
@@ -283,7 +283,7 @@ static bool begin(struct reader *reader, struct behind *behind)
 
 static bool may_begin(const struct watch_hub *hub)
 {
-    return !ms_queue_is_empty(&hub->behind) && hub_has_room(hub);
+    return !ms_queue_is_empty(&hub->behind) && hub_has_capacity(hub);
 }
 
 /* Whether there is anything to read for. */
@@ -296,7 +296,7 @@ static bool has_turn(struct reader *reader)
         struct behind *behind = behind_of(ms_queue_first(&reader->hub->behind));
 
         ms_queue_remove(&behind->node);
-        if (stream_has_room(behind->watch->stream)) {
+        if (stream_has_capacity(behind->watch->stream)) {
             return begin(reader, behind);
         }
         put(behind); /* other watches of its stream have taken the room meanwhile */

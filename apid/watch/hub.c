@@ -104,7 +104,7 @@ static bool can_take(const struct watch *watch, const struct ms_event *event)
                             : watch->open->bytes > MESSAGE_BYTES_MAX) {
         return false;
     }
-    return held_bytes + event_bytes(event) <= STREAM_BYTES_OWN || hub_has_room(watch->stream->hub);
+    return held_bytes + event_bytes(event) <= STREAM_BYTES_OWN || hub_has_capacity(watch->stream->hub);
 }
 
 static void offer(struct round *round, struct watch *watch)

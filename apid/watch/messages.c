@@ -66,7 +66,7 @@ struct message *message_create(const struct watch *watch, enum message_kind kind
                                     .id = watch->id,
                                     .flags = watch->flags,
                                     .revision = revision,
-                                    .room = 1,
+                                    .capacity = 1,
                                     .events = &message->one};
     }
     return message;
@@ -92,7 +92,7 @@ void message_destroy(struct message *message)
         unqueue(message);
     }
     message_cut(message, 0);
-    if (message->room > 1) {
+    if (message->capacity > 1) {
         free(message->events);
     }
     free(message);
@@ -102,19 +102,19 @@ int message_add(struct message *message, struct watch_event *event)
 {
     const size_t bytes = sizeof(*event) + event_bytes(&event->event);
 
-    if (message->count == message->room) {
-        const size_t room = 2 * message->room;
-        struct watch_event **events = realloc(message->room > 1 ? message->events : NULL,
-                                              room * sizeof(struct watch_event *));
+    if (message->count == message->capacity) {
+        const size_t capacity = 2 * message->capacity;
+        struct watch_event **events = realloc(message->capacity > 1 ? message->events : NULL,
+                                              capacity * sizeof(struct watch_event *));
 
         if (events == NULL) {
             return MS_ENOMEM;
         }
-        if (message->room == 1) {
+        if (message->capacity == 1) {
             events[0] = message->one;
         }
         message->events = events;
-        message->room = room;
+        message->capacity = capacity;
     }
     event->holders++;
     message->events[message->count++] = event;
@@ -251,7 +251,7 @@ size_t stream_bytes(const struct watch_stream *stream)
     return stream->queued_bytes + stream->calls->unsent(stream->ctx);
 }
 
-bool stream_has_room(const struct watch_stream *stream)
+bool stream_has_capacity(const struct watch_stream *stream)
 {
     return stream_bytes(stream) < STREAM_BYTES_MAX;
 }

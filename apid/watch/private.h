@@ -57,7 +57,7 @@ struct message {
     bool is_cut;       /* the last event's revision goes on in the next message */
     size_t bytes;      /* of events */
     size_t count;
-    size_t room;
+    size_t capacity;
     struct watch_event **events; /* each held */
     struct watch_event *one;     /* where they lie while there is room for only one, as in most */
 };
@@ -168,9 +168,9 @@ static inline bool hub_has_passed(const struct watch_hub *hub, uint64_t from)
 }
 
 /* Whether more may be said, beside what all streams together have yet to send. */
-static inline bool hub_has_room(const struct watch_hub *hub)
+static inline bool hub_has_capacity(const struct watch_hub *hub)
 {
-    return hub->options.has_room(hub->options.ctx, hub->queued_bytes);
+    return hub->options.has_capacity(hub->options.ctx, hub->queued_bytes);
 }
 
 /* ---- streams.c ------------------------------------------------------------------------------- */
@@ -232,7 +232,7 @@ void stream_fail(struct watch_stream *stream);
 
 /* What the stream has yet to say, or to send. */
 size_t stream_bytes(const struct watch_stream *stream);
-bool stream_has_room(const struct watch_stream *stream);
+bool stream_has_capacity(const struct watch_stream *stream);
 
 /* ---- watches.c ------------------------------------------------------------------------------- */
 

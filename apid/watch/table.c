@@ -45,7 +45,7 @@ static int begin(struct table *table)
     if (table->buckets == NULL) {
         return MS_ENOMEM;
     }
-    table->room = BUCKETS_MIN;
+    table->capacity = BUCKETS_MIN;
     table->base = BUCKETS_MIN;
     return MS_OK;
 }
@@ -56,15 +56,15 @@ static void grow(struct table *table)
     const size_t fresh = table->base + table->split;
     struct table_node *node;
 
-    if (fresh == table->room) {
+    if (fresh == table->capacity) {
         struct table_node **buckets =
-            realloc(table->buckets, 2 * table->room * sizeof(struct table_node *));
+            realloc(table->buckets, 2 * table->capacity * sizeof(struct table_node *));
 
         if (buckets == NULL) {
             return;
         }
         table->buckets = buckets;
-        table->room *= 2;
+        table->capacity *= 2;
     }
     node = table->buckets[table->split];
     table->buckets[table->split] = NULL;

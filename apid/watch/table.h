@@ -18,7 +18,7 @@ struct table_node {
 struct table {
     uint64_t (*hash_of)(const struct table_node *node);
     struct table_node **buckets; /* owned */
-    size_t room;                 /* for buckets */
+    size_t capacity;                 /* for buckets */
     size_t base;                 /* a power of two; as many buckets there were before ... */
     size_t split;                /* ... as many of those were split in two: base + split now */
     size_t count;                /* nodes */

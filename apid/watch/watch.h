@@ -101,7 +101,7 @@ void watch_stream_init(struct watch_hub *hub, struct watch_stream *stream);
 void watch_stream_fini(struct watch_stream *stream);
 
 /* All that was sent has left: who fell behind may go on. */
-void watch_stream_has_room(struct watch_stream *stream);
+void watch_stream_drained(struct watch_stream *stream);
 
 /*
  * on_progress for WATCH_ALL follows, when every watch of the stream has been told everything; but
@@ -158,7 +158,7 @@ struct watch_options {
     struct ms_metrics *metrics;
     uint64_t progress_ms; /* for WATCH_AS_CONFIGURED */
     /* Whether all streams together may have so much more unsent. If not, they fall behind. */
-    bool (*has_room)(void *ctx, size_t more_bytes);
+    bool (*has_capacity)(void *ctx, size_t more_bytes);
     void *ctx;
 };
 

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define ROOM_BYTES_FIRST ((size_t)256 << 10)
+#define INITIAL_CAPACITY_BYTES ((size_t)256 << 10)
 
 void ms_parts_fini(struct ms_parts *parts)
 {
@@ -14,23 +14,23 @@ void ms_parts_fini(struct ms_parts *parts)
     *parts = (struct ms_parts){0};
 }
 
-static int make_room(struct ms_parts *parts, size_t needed_bytes)
+static int reserve(struct ms_parts *parts, size_t needed_bytes)
 {
-    size_t room_bytes = parts->room_bytes > 0 ? parts->room_bytes : ROOM_BYTES_FIRST;
+    size_t capacity_bytes = parts->capacity_bytes > 0 ? parts->capacity_bytes : INITIAL_CAPACITY_BYTES;
     uint8_t *grown;
 
-    while (room_bytes < needed_bytes) {
-        room_bytes *= 2;
+    while (capacity_bytes < needed_bytes) {
+        capacity_bytes *= 2;
     }
-    if (room_bytes == parts->room_bytes) {
+    if (capacity_bytes == parts->capacity_bytes) {
         return MS_OK;
     }
-    grown = realloc(parts->data, room_bytes);
+    grown = realloc(parts->data, capacity_bytes);
     if (grown == NULL) {
         return MS_ENOMEM;
     }
     parts->data = grown;
-    parts->room_bytes = room_bytes;
+    parts->capacity_bytes = capacity_bytes;
     return MS_OK;
 }
 
@@ -42,7 +42,7 @@ int ms_parts_add(struct ms_parts *parts, size_t offset, const uint8_t *bytes, si
         offset > MS_PARTS_BYTES_MAX || len_bytes > MS_PARTS_BYTES_MAX - offset) {
         return MS_EPROTO;
     }
-    rc = make_room(parts, offset + len_bytes);
+    rc = reserve(parts, offset + len_bytes);
     if (rc == MS_OK) {
         memcpy(parts->data + offset, bytes, len_bytes);
         parts->used_bytes = offset + len_bytes;

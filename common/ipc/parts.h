@@ -19,7 +19,7 @@
 struct ms_parts {
     uint8_t *data; /* owned */
     size_t used_bytes;
-    size_t room_bytes;
+    size_t capacity_bytes;
 };
 
 void ms_parts_fini(struct ms_parts *parts);

@@ -96,7 +96,7 @@ int ms_long_reads_step(struct ms_long_reads *line, struct ms_long_read *read,
         rc = MS_EAGAIN;
     }
     line->held_bytes -= read->held_bytes;
-    read->held_bytes = read->result.room + ms_range_reader_bytes(read->reader.range);
+    read->held_bytes = read->result.capacity + ms_range_reader_bytes(read->reader.range);
     line->held_bytes += read->held_bytes;
     return rc;
 }

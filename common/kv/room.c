@@ -18,7 +18,7 @@ static bool has_put(const struct ms_command *command)
     return puts;
 }
 
-bool ms_command_needs_room(const uint8_t *data, size_t len_bytes)
+bool ms_command_grows_store(const uint8_t *data, size_t len_bytes)
 {
     struct ms_command command;
 

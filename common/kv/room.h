@@ -10,6 +10,6 @@
 #include <stdint.h>
 
 /* Whether an encoded command may store something new; also true of what is no command. */
-bool ms_command_needs_room(const uint8_t *data, size_t len_bytes);
+bool ms_command_grows_store(const uint8_t *data, size_t len_bytes);
 
 #endif

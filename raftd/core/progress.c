@@ -22,8 +22,8 @@ static raft_index max_index(raft_index a, raft_index b)
 
 int inflights_reserve(const struct raft_alloc *alloc, struct inflights *inflights, size_t extra)
 {
-    size_t room = inflights->max_count - inflights->count;
-    size_t needed = inflights->count + (extra < room ? extra : room);
+    size_t free_slots = inflights->max_count - inflights->count;
+    size_t needed = inflights->count + (extra < free_slots ? extra : free_slots);
     size_t capacity = inflights->capacity;
     struct inflight *ring;
 

@@ -11,7 +11,7 @@
 /* The tail of a STORE_KEYS while it is filled. */
 struct page {
     uint8_t *dst;
-    size_t room_bytes; /* for entries */
+    size_t capacity_bytes; /* for entries */
     size_t used_bytes;
     uint32_t count;
     uint32_t limit;
@@ -26,7 +26,7 @@ static bool add_entry(void *ctx, const struct ms_kv *kv)
     struct page *page = ctx;
     uint64_t bytes = ms_store_entry_bytes(kv);
 
-    if (bytes > page->room_bytes - page->used_bytes) {
+    if (bytes > page->capacity_bytes - page->used_bytes) {
         page->is_full = true;
         if (page->count == 0) {
             page->needs_bytes = bytes;
@@ -73,7 +73,7 @@ static int fill_page(struct api_reads *reads, const struct ms_scan *range, struc
         return rc;
     }
     page->dst = tail;
-    page->room_bytes = tail_bytes - MS_KEY_BYTES_MAX; /* for the next key */
+    page->capacity_bytes = tail_bytes - MS_KEY_BYTES_MAX; /* for the next key */
     page->used_bytes = 0;
     page->count = 0;
     page->last_bytes = 0;

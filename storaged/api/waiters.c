@@ -14,15 +14,15 @@ int waiters_add(struct waiters *waiters, const struct waiter *waiter)
     if (waiters->count == WAITERS_MAX) {
         return MS_EFULL;
     }
-    if (waiters->count == waiters->room) {
-        size_t room = waiters->room == 0 ? 64 : waiters->room * 2;
-        struct waiter *grown = reallocarray(waiters->items, room, sizeof(*grown));
+    if (waiters->count == waiters->capacity) {
+        size_t capacity = waiters->capacity == 0 ? 64 : waiters->capacity * 2;
+        struct waiter *grown = reallocarray(waiters->items, capacity, sizeof(*grown));
 
         if (grown == NULL) {
             return MS_ENOMEM;
         }
         waiters->items = grown;
-        waiters->room = room;
+        waiters->capacity = capacity;
     }
     waiters->count++;
     while (at > 0 && waiters->items[(at - 1) / 2].index > waiter->index) {

@@ -22,7 +22,7 @@ struct waiter {
 struct waiters {
     struct waiter *items; /* owned */
     size_t count;
-    size_t room;
+    size_t capacity;
 };
 
 /* MS_EFULL: WAITERS_MAX wait already; MS_ENOMEM. */

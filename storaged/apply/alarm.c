@@ -177,17 +177,17 @@ int apply_alarm_command(struct apply_step *step)
 static enum ms_result_code rejection_code(const struct apply_step *step)
 {
     bool is_corrupt = (step->apply->alarms.kinds & MS_ALARM_BIT(MS_ALARM_CORRUPT)) != 0;
-    bool needs_room = false;
+    bool grows_store = false;
     bool changes = true;
 
     switch (step->command->kind) {
     case MS_COMMAND_PUT:
     case MS_COMMAND_LEASE_GRANT:
-        needs_room = true;
+        grows_store = true;
         break;
     case MS_COMMAND_OP:
         /* One that cannot be decoded is refused for that. */
-        needs_room = apply_op_decode(step->apply, step->command) == MS_RESULT_OK &&
+        grows_store = apply_op_decode(step->apply, step->command) == MS_RESULT_OK &&
                      ms_op_tree_has_put(&step->apply->tree);
         break;
     case MS_COMMAND_DELETE:
@@ -206,7 +206,7 @@ static enum ms_result_code rejection_code(const struct apply_step *step)
     if (is_corrupt) {
         return changes ? MS_RESULT_CORRUPT : MS_RESULT_OK;
     }
-    return needs_room ? MS_RESULT_NO_SPACE : MS_RESULT_OK; /* the only other alarm there is */
+    return grows_store ? MS_RESULT_NO_SPACE : MS_RESULT_OK; /* the only other alarm there is */
 }
 
 bool apply_alarms_reject(struct apply_step *step)

@@ -13,27 +13,27 @@
 /* Room for so many more changes, so that noting them cannot fail half-way. */
 static int reserve_changes(struct sessions *sessions, size_t more)
 {
-    size_t room = sessions->changed_room;
+    size_t capacity = sessions->changed_capacity;
     struct session_chunk_name *grown;
 
-    if (room - sessions->changed_count >= more) {
+    if (capacity - sessions->changed_count >= more) {
         return MS_OK;
     }
-    while (room - sessions->changed_count < more) {
-        room = room == 0 ? SESSIONS_CHUNKS_MAX : 2 * room;
+    while (capacity - sessions->changed_count < more) {
+        capacity = capacity == 0 ? SESSIONS_CHUNKS_MAX : 2 * capacity;
     }
-    grown = realloc(sessions->changed, room * sizeof(*grown));
+    grown = realloc(sessions->changed, capacity * sizeof(*grown));
     if (grown == NULL) {
         return MS_ENOMEM;
     }
     sessions->changed = grown;
-    sessions->changed_room = room;
+    sessions->changed_capacity = capacity;
     return MS_OK;
 }
 
 static void note_change(struct sessions *sessions, uint64_t origin, uint64_t number)
 {
-    assert(sessions->changed_count < sessions->changed_room);
+    assert(sessions->changed_count < sessions->changed_capacity);
     sessions->changed[sessions->changed_count++] = (struct session_chunk_name){origin, number};
 }
 

@@ -41,7 +41,7 @@ struct sessions {
     struct session *list[SESSIONS_MAX]; /* by origin, ascending */
     struct session_chunk_name *changed; /* to be written, or removed if they no longer exist */
     size_t changed_count;
-    size_t changed_room;
+    size_t changed_capacity;
 };
 
 /* ---- session_list ---- */

@@ -52,7 +52,7 @@ struct log_thread_mark {
 /* When raftd is to let writers wait. */
 struct log_thread_pace {
     bool stalls;      /* now, unless it refuses them */
-    bool awaits_room; /* when the log lacks room, instead of refusing them */
+    bool waits_for_space; /* when the log lacks room, instead of refusing them */
 };
 
 /* News for the owner. Fields hold what was said last; those whose flag is false are zero. */

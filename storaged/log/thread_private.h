@@ -39,7 +39,7 @@ struct log_thread {
     uint64_t staged_seq;  /* of the last message staged whole */
     uint64_t durable_seq; /* of the last one that is durable */
     uint64_t acked_seq;
-    enum ms_log_room room;
+    enum ms_log_space_level space_level;
     struct ms_log_space space;      /* what that and the pace mean for raftd */
     struct ms_log_space said_space; /* on the present link */
     struct log_store_stats counted;

@@ -126,7 +126,7 @@ out:
 /* ---- out ----------------------------------------------------------------------------------- */
 
 /* The disk is for the log: half of what is free stays free. */
-static int check_room(int fd, uint64_t len_bytes, struct ms_err *err)
+static int check_space(int fd, uint64_t len_bytes, struct ms_err *err)
 {
     struct statvfs fs;
 
@@ -156,7 +156,7 @@ int memory_image_write(const char *path, const struct memory_image_source *sourc
     if (copy.to < 0) {
         return ms_err_set(err, disk_io_status(errno), errno, "create %s", path);
     }
-    rc = check_room(copy.to, source->len_bytes, err);
+    rc = check_space(copy.to, source->len_bytes, err);
     if (rc == MS_OK) {
         rc = copy_all(&copy, &header.checksum, err);
     }

@@ -13,7 +13,7 @@
  */
 #define LEVEL 1
 
-_Static_assert(SNAPSHOT_PACK_ROOM >= ZSTD_COMPRESSBOUND(SNAPSHOT_CHUNK_BYTES), "room to pack");
+_Static_assert(SNAPSHOT_COMPRESS_BOUND >= ZSTD_COMPRESSBOUND(SNAPSHOT_CHUNK_BYTES), "room to pack");
 
 struct snapshot_packer {
     ZSTD_CCtx *context;
@@ -58,7 +58,7 @@ int snapshot_pack(struct snapshot_packer *packer, const uint8_t *payload, size_t
 
     assert(payload_bytes > 0 && payload_bytes <= SNAPSHOT_CHUNK_BYTES);
     done =
-        ZSTD_compressCCtx(packer->context, dst, SNAPSHOT_PACK_ROOM, payload, payload_bytes, LEVEL);
+        ZSTD_compressCCtx(packer->context, dst, SNAPSHOT_COMPRESS_BOUND, payload, payload_bytes, LEVEL);
     if (ZSTD_isError(done)) {
         return no_memory(err); /* there is room for the worst case: nothing else can fail */
     }

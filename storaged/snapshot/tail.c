@@ -20,7 +20,7 @@ struct writing {
     uint64_t made_ms;
     raft_index next;
     uint8_t *value; /* of the record at hand; grows */
-    size_t room;
+    size_t capacity;
     int status;
     struct ms_err *err;
 };
@@ -34,11 +34,11 @@ static void encode_name(raft_index index, uint8_t name[NAME_BYTES])
     }
 }
 
-static int make_room(struct writing *writing, size_t bytes)
+static int reserve_value(struct writing *writing, size_t bytes)
 {
     uint8_t *grown;
 
-    if (bytes <= writing->room) {
+    if (bytes <= writing->capacity) {
         return MS_OK;
     }
     grown = realloc(writing->value, bytes);
@@ -46,7 +46,7 @@ static int make_room(struct writing *writing, size_t bytes)
         return ms_err_set(writing->err, MS_ENOMEM, 0, "memory for an entry of the log");
     }
     writing->value = grown;
-    writing->room = bytes;
+    writing->capacity = bytes;
     return MS_OK;
 }
 
@@ -57,7 +57,7 @@ static bool write_entry(void *ctx, const struct log_entry *entry)
     size_t data_bytes = entry->type == MS_ENTRY_NORMAL ? entry->data_bytes : 0;
     uint8_t name[NAME_BYTES];
 
-    writing->status = make_room(writing, HEAD_BYTES + data_bytes);
+    writing->status = reserve_value(writing, HEAD_BYTES + data_bytes);
     if (writing->status != MS_OK) {
         return false;
     }

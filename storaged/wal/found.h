@@ -24,7 +24,7 @@ struct wal_found {
 struct wal_found_list {
     struct wal_found *files; /* owned; ascending in sequence */
     size_t count;
-    size_t room;
+    size_t capacity;
 };
 
 /* Opens the directory, which must be there. The caller owns *out_fd. MS_ENOENT, MS_EIO. */

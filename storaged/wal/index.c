@@ -134,12 +134,12 @@ int wal_batch_take(const struct wal_batch *batch, struct log_state *state,
     return MS_OK;
 }
 
-static int grow(void **array, size_t *room, size_t wanted, size_t element_bytes, struct ms_err *err)
+static int grow(void **array, size_t *capacity, size_t wanted, size_t element_bytes, struct ms_err *err)
 {
-    size_t more = *room == 0 ? 64 : *room * 2;
+    size_t more = *capacity == 0 ? 64 : *capacity * 2;
     void *grown;
 
-    if (wanted <= *room) {
+    if (wanted <= *capacity) {
         return MS_OK;
     }
     if (more < wanted) {
@@ -150,7 +150,7 @@ static int grow(void **array, size_t *room, size_t wanted, size_t element_bytes,
         return ms_err_set(err, MS_ENOMEM, 0, "memory for the index of a segment");
     }
     *array = grown;
-    *room = more;
+    *capacity = more;
     return MS_OK;
 }
 
@@ -158,12 +158,12 @@ int wal_directory_reserve(struct wal_directory *directory, struct ms_err *err)
 {
     void *places = directory->places;
     void *confs = directory->confs;
-    int rc = grow(&places, &directory->place_room, directory->place_count + 1,
+    int rc = grow(&places, &directory->location_capacity, directory->place_count + 1,
                   sizeof(*directory->places), err);
 
     directory->places = places;
     if (rc == MS_OK) {
-        rc = grow(&confs, &directory->conf_room, directory->conf_count + WAL_BATCH_CONFS_MAX,
+        rc = grow(&confs, &directory->conf_capacity, directory->conf_count + WAL_BATCH_CONFS_MAX,
                   sizeof(*directory->confs), err);
         directory->confs = confs;
     }
@@ -180,11 +180,11 @@ void wal_directory_add(struct wal_directory *directory, const struct wal_summary
                directory->places[directory->place_count - 1].lowest >= summary->lowest) {
             directory->place_count--;
         }
-        assert(directory->place_count < directory->place_room);
+        assert(directory->place_count < directory->location_capacity);
         directory->places[directory->place_count++] =
             (struct wal_place){.lowest = summary->lowest, .block = block};
     }
-    assert(directory->conf_count + summary->conf_count <= directory->conf_room);
+    assert(directory->conf_count + summary->conf_count <= directory->conf_capacity);
     for (size_t i = 0; i < summary->conf_count; i++) {
         directory->confs[directory->conf_count++] =
             (struct wal_conf_place){.index = summary->confs[i], .block = block};

@@ -38,10 +38,10 @@ struct wal_conf_place {
 struct wal_directory {
     struct wal_place *places;
     size_t place_count;
-    size_t place_room;
+    size_t location_capacity;
     struct wal_conf_place *confs; /* in the order of the log */
     size_t conf_count;
-    size_t conf_room;
+    size_t conf_capacity;
 };
 
 /* What one batch adds. */

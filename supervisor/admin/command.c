@@ -16,10 +16,10 @@ static void compact(struct admin_input *input)
     }
 }
 
-char *admin_input_space(struct admin_input *input, size_t *room)
+char *admin_input_space(struct admin_input *input, size_t *capacity)
 {
     compact(input);
-    *room = ADMIN_LINE_BYTES_MAX - input->used;
+    *capacity = ADMIN_LINE_BYTES_MAX - input->used;
     return input->bytes + input->used;
 }
 

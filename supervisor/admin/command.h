@@ -21,7 +21,7 @@ struct admin_input {
 };
 
 /* Where the next bytes belong; *room is 0 when a line is waiting that must be taken first. */
-char *admin_input_space(struct admin_input *input, size_t *room);
+char *admin_input_space(struct admin_input *input, size_t *capacity);
 void admin_input_added(struct admin_input *input, size_t len_bytes);
 
 /*

@@ -160,12 +160,12 @@ static bool send_first_byte(struct client *client, const char *response, int fd)
     union {
         struct cmsghdr align;
         uint8_t bytes[CMSG_SPACE(sizeof(int))];
-    } room = {.bytes = {0}};
+    } control = {.bytes = {0}};
     struct iovec byte = {.iov_base = (void *)(uintptr_t)response, .iov_len = 1};
     struct msghdr message = {.msg_iov = &byte,
                              .msg_iovlen = 1,
-                             .msg_control = room.bytes,
-                             .msg_controllen = sizeof(room.bytes)};
+                             .msg_control = control.bytes,
+                             .msg_controllen = sizeof(control.bytes)};
     struct cmsghdr *part = CMSG_FIRSTHDR(&message);
     uv_os_fd_t socket_fd;
 

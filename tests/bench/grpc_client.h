@@ -61,18 +61,18 @@ static inline void grpc_consume(struct grpc_bytes *bytes, size_t used_bytes)
     memmove(bytes->data, bytes->data + used_bytes, bytes->len_bytes);
 }
 
-static inline ssize_t grpc_on_wanted(nghttp2_session *session, int32_t id, uint8_t *room,
-                                     size_t room_bytes, uint32_t *flags,
+static inline ssize_t grpc_on_wanted(nghttp2_session *session, int32_t id, uint8_t *buf,
+                                     size_t capacity_bytes, uint32_t *flags,
                                      nghttp2_data_source *source, void *ctx)
 {
     struct grpc_call *call = source->ptr;
-    const size_t len_bytes = call->out.len_bytes < room_bytes ? call->out.len_bytes : room_bytes;
+    const size_t len_bytes = call->out.len_bytes < capacity_bytes ? call->out.len_bytes : capacity_bytes;
 
     (void)session, (void)id, (void)ctx;
     if (len_bytes == 0) {
         return NGHTTP2_ERR_DEFERRED;
     }
-    memcpy(room, call->out.data, len_bytes);
+    memcpy(buf, call->out.data, len_bytes);
     grpc_consume(&call->out, len_bytes);
     if (call->out.len_bytes == 0 && call->kind->streams != V3_STREAMS_BOTH) {
         *flags |= NGHTTP2_DATA_FLAG_EOF;
@@ -179,14 +179,14 @@ static inline struct grpc_call *grpc_begin(size_t connection, enum v3_call_id id
 
 static inline void grpc_send(struct grpc_call *call, const void *request)
 {
-    const size_t room_bytes = v3_proto.room(call->kind->request, request);
-    uint8_t *frame = grpc_grow(&call->out, GRPC_FRAME_BYTES + room_bytes);
+    const size_t capacity_bytes = v3_proto.max_encoded_bytes(call->kind->request, request);
+    uint8_t *frame = grpc_grow(&call->out, GRPC_FRAME_BYTES + capacity_bytes);
     const size_t len_bytes =
-        v3_proto.encode(call->kind->request, request, frame + GRPC_FRAME_BYTES, room_bytes);
+        v3_proto.encode(call->kind->request, request, frame + GRPC_FRAME_BYTES, capacity_bytes);
 
     frame[0] = 0;
     ms_be_put_u32(frame + 1, (uint32_t)len_bytes);
-    call->out.len_bytes -= room_bytes - len_bytes;
+    call->out.len_bytes -= capacity_bytes - len_bytes;
     (void)nghttp2_session_resume_data(call->session, call->id); /* it may not have begun */
 }
 

@@ -51,15 +51,15 @@ static uint64_t digest_of(const struct watcher_event *event)
 
 static struct chronicle_revision *revision_of(struct chronicle *chronicle, uint64_t number)
 {
-    const size_t had = chronicle->revision_room;
+    const size_t had = chronicle->revision_capacity;
 
     if (number >= had) {
-        chronicle->revision_room = 2 * number + 1;
-        chronicle->revisions = reallocarray(chronicle->revisions, chronicle->revision_room,
+        chronicle->revision_capacity = 2 * number + 1;
+        chronicle->revisions = reallocarray(chronicle->revisions, chronicle->revision_capacity,
                                             sizeof(*chronicle->revisions));
         check_that(chronicle->revisions != NULL, "no memory for the chronicle");
         memset(chronicle->revisions + had, 0,
-               (chronicle->revision_room - had) * sizeof(*chronicle->revisions));
+               (chronicle->revision_capacity - had) * sizeof(*chronicle->revisions));
     }
     return &chronicle->revisions[number];
 }
@@ -157,7 +157,7 @@ bool chronicle_judge(struct chronicle *chronicle)
         chronicle->watches = watch->next;
         free(watch);
     }
-    for (size_t i = 0; i < chronicle->revision_room; i++) {
+    for (size_t i = 0; i < chronicle->revision_capacity; i++) {
         free(chronicle->revisions[i].events);
     }
     free(chronicle->revisions);

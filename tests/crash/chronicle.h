@@ -14,7 +14,7 @@ struct watcher;
 /* Zeroed: empty. */
 struct chronicle {
     struct chronicle_revision *revisions; /* by their number */
-    size_t revision_room;
+    size_t revision_capacity;
     struct chronicle_watch *watches; /* the newest first */
 };
 

@@ -39,9 +39,9 @@ static const char last_key[] = "/watched/last";
 
 static void note_event(struct watcher *watcher, const struct watcher_event *event)
 {
-    if (watcher->count == watcher->room) {
-        watcher->room = watcher->room == 0 ? 64 : 2 * watcher->room;
-        watcher->events = realloc(watcher->events, watcher->room * sizeof(*watcher->events));
+    if (watcher->count == watcher->capacity) {
+        watcher->capacity = watcher->capacity == 0 ? 64 : 2 * watcher->capacity;
+        watcher->events = realloc(watcher->events, watcher->capacity * sizeof(*watcher->events));
         check_that(watcher->events != NULL, "no memory for events");
     }
     watcher->events[watcher->count++] = *event;

@@ -39,7 +39,7 @@ struct watcher {
     uint64_t through; /* it was told everything up to this one; 0: it has not begun */
     struct watcher_event *events;
     size_t count;
-    size_t room;
+    size_t capacity;
     int fd; /* -1: not connected */
     bool has_head;
     char *text; /* what has come and is not understood yet */

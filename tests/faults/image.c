@@ -30,7 +30,7 @@ struct entry {
 struct names {
     struct entry *list;
     size_t count;
-    size_t room;
+    size_t capacity;
 };
 
 struct waiting {
@@ -43,11 +43,11 @@ struct file {
     bool is_dir;
     uint8_t *data; /* durable */
     size_t bytes;
-    size_t room;
+    size_t capacity;
     struct names names; /* durable, of a directory */
     struct waiting *waiting;
     size_t waiting_count;
-    size_t waiting_room;
+    size_t pending_capacity;
 };
 
 struct image {
@@ -83,9 +83,9 @@ static void names_remove(struct names *names, const char *name)
 static void names_put(struct names *names, const char *name, uint32_t file)
 {
     names_remove(names, name);
-    if (names->count == names->room) {
-        names->room = names->room == 0 ? 16 : 2 * names->room;
-        names->list = grown(names->list, names->room, sizeof(*names->list));
+    if (names->count == names->capacity) {
+        names->capacity = names->capacity == 0 ? 16 : 2 * names->capacity;
+        names->list = grown(names->list, names->capacity, sizeof(*names->list));
     }
     (void)snprintf(names->list[names->count].name, JOURNAL_NAME_BYTES, "%s", name);
     names->list[names->count++].file = file;
@@ -130,14 +130,14 @@ static void names_apply(struct names *names, const struct op *op)
 struct content {
     uint8_t *data;
     size_t bytes;
-    size_t room;
+    size_t capacity;
 };
 
 static void content_resize(struct content *content, size_t bytes)
 {
-    if (bytes > content->room) {
-        content->room = bytes + PAGE_BYTES;
-        content->data = grown(content->data, content->room, 1);
+    if (bytes > content->capacity) {
+        content->capacity = bytes + PAGE_BYTES;
+        content->data = grown(content->data, content->capacity, 1);
     }
     if (bytes > content->bytes) {
         memset(content->data + content->bytes, 0, bytes - content->bytes);
@@ -165,9 +165,9 @@ static void content_apply(struct content *content, const struct op *op, const ui
 
 static void wait_for_sync(struct file *file, const struct op *op)
 {
-    if (file->waiting_count == file->waiting_room) {
-        file->waiting_room = file->waiting_room == 0 ? 16 : 2 * file->waiting_room;
-        file->waiting = grown(file->waiting, file->waiting_room, sizeof(*file->waiting));
+    if (file->waiting_count == file->pending_capacity) {
+        file->pending_capacity = file->pending_capacity == 0 ? 16 : 2 * file->pending_capacity;
+        file->waiting = grown(file->waiting, file->pending_capacity, sizeof(*file->waiting));
     }
     file->waiting[file->waiting_count++] = (struct waiting){.op = op, .failed = op->failed};
 }
@@ -186,7 +186,7 @@ static void forget_failed(struct file *file)
 
 static void make_durable(struct image *image, struct file *file)
 {
-    struct content content = {.data = file->data, .bytes = file->bytes, .room = file->room};
+    struct content content = {.data = file->data, .bytes = file->bytes, .capacity = file->capacity};
 
     for (size_t i = 0; i < file->waiting_count; i++) {
         const struct op *op = file->waiting[i].op;
@@ -199,7 +199,7 @@ static void make_durable(struct image *image, struct file *file)
     }
     file->data = content.data;
     file->bytes = content.bytes;
-    file->room = content.room;
+    file->capacity = content.capacity;
     file->waiting_count = 0;
 }
 
@@ -497,7 +497,7 @@ static void load_file(struct file *file, int dir_fd, const char *name, size_t by
     (void)close(fd);
     file->data = content.data;
     file->bytes = content.bytes;
-    file->room = content.room;
+    file->capacity = content.capacity;
 }
 
 static void load_dir(struct image *image, uint32_t number, const char *path)

@@ -354,9 +354,9 @@ int fclose(FILE *file)
 /* ---- reading --------------------------------------------------------------------------------- */
 
 /* How much of a read is to be tried; 0: not at all, errno is set. */
-static size_t read_room(int fd, size_t len_bytes)
+static size_t allowed_read_bytes(int fd, size_t len_bytes)
 {
-    size_t room = len_bytes;
+    size_t allowed = len_bytes;
 
     if (len_bytes == 0 || watched_fd(fd) == NULL) {
         return len_bytes;
@@ -364,24 +364,24 @@ static size_t read_room(int fd, size_t len_bytes)
     (void)pthread_mutex_lock(&layer_lock);
     if (watched_fd(fd) != NULL && strikes(CALL_READ, &open_files[fd])) {
         errno = layer_journal->fault.error;
-        room = errno != 0 ? 0 : (len_bytes + 1) / 2;
+        allowed = errno != 0 ? 0 : (len_bytes + 1) / 2;
     }
     (void)pthread_mutex_unlock(&layer_lock);
-    return room;
+    return allowed;
 }
 
 ssize_t read(int fd, void *dst, size_t len_bytes)
 {
-    size_t room = read_room(fd, len_bytes);
+    size_t allowed = allowed_read_bytes(fd, len_bytes);
 
-    return room == 0 && len_bytes > 0 ? -1 : syscall(SYS_read, fd, dst, room);
+    return allowed == 0 && len_bytes > 0 ? -1 : syscall(SYS_read, fd, dst, allowed);
 }
 
 static ssize_t do_pread(int fd, void *dst, size_t len_bytes, off_t offset)
 {
-    size_t room = read_room(fd, len_bytes);
+    size_t allowed = allowed_read_bytes(fd, len_bytes);
 
-    return room == 0 && len_bytes > 0 ? -1 : syscall(SYS_pread64, fd, dst, room, offset);
+    return allowed == 0 && len_bytes > 0 ? -1 : syscall(SYS_pread64, fd, dst, allowed, offset);
 }
 
 ssize_t pread(int fd, void *dst, size_t len_bytes, off_t offset)
@@ -421,7 +421,7 @@ static ssize_t do_write(int fd, const void *data, size_t len_bytes, off_t offset
 {
     struct open_file *file;
     struct op *op = NULL;
-    size_t room = len_bytes;
+    size_t allowed = len_bytes;
     ssize_t done = -1;
     off_t at = offset;
     int failed = 0;
@@ -437,20 +437,20 @@ static ssize_t do_write(int fd, const void *data, size_t len_bytes, off_t offset
     }
     if (file != NULL && len_bytes > 0 && strikes(CALL_WRITE, file)) {
         failed = layer_journal->fault.error;
-        room = len_bytes == 1 ? 1 : len_bytes / 2;
+        allowed = len_bytes == 1 ? 1 : len_bytes / 2;
     }
-    if (file != NULL && room > 0) {
+    if (file != NULL && allowed > 0) {
         /* Of one that fails, some may have come to the disk: the journal has it, the file not. */
-        op = layer_note(OP_WRITE, data, failed != 0 ? len_bytes : room);
+        op = layer_note(OP_WRITE, data, failed != 0 ? len_bytes : allowed);
         op->file = file->file;
         op->offset = (uint64_t)at;
         op->durable = failed == 0 && file->durable;
         op->failed = failed != 0;
     }
     if (failed == 0) {
-        done = offset < 0 ? syscall(SYS_write, fd, data, room)
-                          : syscall(SYS_pwrite64, fd, data, room, offset);
-        if (op != NULL && done != (ssize_t)room) {
+        done = offset < 0 ? syscall(SYS_write, fd, data, allowed)
+                          : syscall(SYS_pwrite64, fd, data, allowed, offset);
+        if (op != NULL && done != (ssize_t)allowed) {
             op->len_bytes = done > 0 ? (size_t)done : 0;
         }
     }

@@ -60,18 +60,18 @@ static void through_a_word(struct bytes input)
     struct bytes line;
     struct bytes back;
     char *text;
-    char *room;
+    char *buf;
     FILE *out = open_memstream(&text, &line.len_bytes);
 
     (void)word_print(out, input);
     (void)fclose(out);
     line.data = text;
-    room = malloc(line.len_bytes);
-    if (!word_is_text(line) || word_take(&line, room, &back) != MS_OK ||
+    buf = malloc(line.len_bytes);
+    if (!word_is_text(line) || word_take(&line, buf, &back) != MS_OK ||
         bytes_compare(input, back) != 0) {
         abort();
     }
-    free(room);
+    free(buf);
     free(text);
 }
 

@@ -26,11 +26,11 @@ static void require(int holds)
 static struct v3_span write_message(const struct v3_codec *codec, const struct v3_type *type,
                                     const void *message)
 {
-    size_t room = codec->room(type, message);
-    uint8_t *text = malloc(room);
-    size_t length = codec->encode(type, message, text, room);
+    size_t capacity = codec->max_encoded_bytes(type, message);
+    uint8_t *text = malloc(capacity);
+    size_t length = codec->encode(type, message, text, capacity);
 
-    require(length <= room);
+    require(length <= capacity);
     return (struct v3_span){.data = text, .len_bytes = length};
 }
 

@@ -137,7 +137,7 @@ static struct record *next_record(struct journal *journal, struct write *write, 
     return record;
 }
 
-size_t journal_send(struct journal *journal, struct record_list *records, size_t room, size_t piece)
+size_t journal_send(struct journal *journal, struct record_list *records, size_t max_records, size_t piece)
 {
     size_t added = 0;
 
@@ -145,14 +145,14 @@ size_t journal_send(struct journal *journal, struct record_list *records, size_t
         struct write *write = journal->unsent;
         struct record *record;
 
-        while (added < room && (record = next_record(journal, write, piece)) != NULL) {
+        while (added < max_records && (record = next_record(journal, write, piece)) != NULL) {
             journal->sent_seq++;
             record->seq = journal->sent_seq;
             write->last_seq = record->seq;
             STAILQ_INSERT_TAIL(records, record, next);
             added++;
         }
-        if (added >= room) {
+        if (added >= max_records) {
             break; /* whether this write is complete is found out next time */
         }
         write->last_seq = journal->sent_seq;

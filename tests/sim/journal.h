@@ -49,7 +49,7 @@ void journal_write_conf(struct journal *journal, raft_index index,
  * Adds records to the list while it has fewer than room; piece is how many entries go into one at
  * most. Tells how many were added.
  */
-size_t journal_send(struct journal *journal, struct record_list *records, size_t room,
+size_t journal_send(struct journal *journal, struct record_list *records, size_t max_records,
                     size_t piece);
 /* storaged is new: decides what it has to get again. */
 void journal_resume(struct journal *journal, const struct disk *disk);

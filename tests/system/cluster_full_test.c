@@ -58,7 +58,7 @@ static bool start_three_on_small_disks(void)
 }
 
 /* Takes all the room that is left on a node's disk, or gives it back. */
-static void take_room(unsigned i)
+static void fill_disk(unsigned i)
 {
     static const char block[65536];
     char path[FILES_PATH_BYTES];
@@ -72,7 +72,7 @@ static void take_room(unsigned i)
     (void)fclose(file); /* fails: that is the point */
 }
 
-static void give_room(unsigned i)
+static void free_disk(unsigned i)
 {
     char path[FILES_PATH_BYTES];
 
@@ -91,7 +91,7 @@ static void put_values(unsigned at)
 }
 
 /* The rest goes on without it; what it has can be read there, and what it lacks is not made up. */
-Test(cluster_full, follower_sends_readers_elsewhere_until_there_is_room)
+Test(cluster_full, full_follower_rejects_linearizable_reads_until_space_is_freed)
 {
     unsigned leader;
     unsigned full;
@@ -102,7 +102,7 @@ Test(cluster_full, follower_sends_readers_elsewhere_until_there_is_room)
     put(1, "/k", "v");
     leader = leader_at(1);
     full = leader % 3 + 1;
-    take_room(full);
+    fill_disk(full);
     put_values(leader);
     wait_log(full, "no room for the log");
 
@@ -113,7 +113,7 @@ Test(cluster_full, follower_sends_readers_elsewhere_until_there_is_room)
     ASSERT_STATUS(http_get(peers[full].client, "/livez", &response), 200);
     ASSERT_STATUS(http_get(peers[leader].client, "/fill/00399", &response), 200);
 
-    give_room(full);
+    free_disk(full);
     expect_value(full, "/fill/00399", value, false);
     put(full, "/k", "w");
     finish(1, 2, 3, 0);
@@ -153,7 +153,7 @@ Test(cluster_full, follower_that_the_data_has_outgrown_is_back_after_a_delete)
 }
 
 /* Clients of the others notice a hand-over at most; none is refused. */
-Test(cluster_full, leader_hands_over_to_who_has_room)
+Test(cluster_full, full_leader_transfers_leadership)
 {
     unsigned leader;
     unsigned other;
@@ -164,7 +164,7 @@ Test(cluster_full, leader_hands_over_to_who_has_room)
     put(1, "/k", "v");
     leader = leader_at(1);
     other = leader % 3 + 1;
-    take_room(leader);
+    fill_disk(leader);
     for (int i = 0; i < VALUES; i++) {
         char key[32];
 
@@ -172,7 +172,7 @@ Test(cluster_full, leader_hands_over_to_who_has_room)
         ASSERT_STATUS(http_put(peers[other].client, key, value, &response), 204);
     }
     cr_assert_neq(leader_at(other), leader);
-    give_room(leader);
+    free_disk(leader);
     expect_value(leader, "/fill/00399", value, false);
     finish(1, 2, 3, 0);
 }
@@ -192,16 +192,16 @@ Test(cluster_full, leader_rejects_writes_when_a_majority_is_full)
     }
     put(1, "/k", "v");
     leader = leader_at(1);
-    take_room(leader % 3 + 1);
-    take_room((leader + 1) % 3 + 1);
+    fill_disk(leader % 3 + 1);
+    fill_disk((leader + 1) % 3 + 1);
     for (int i = 0; i < VALUES && is_taken(leader); i++) {
     }
     ASSERT_STATUS(response.status, 507);
     ASSERT_STATUS(http_get(peers[leader].client, "/readyz", &response), 503);
     ASSERT_STATUS(http_delete(peers[leader].client, "/k", &response), 204);
-    give_room(leader % 3 + 1);
+    free_disk(leader % 3 + 1);
     put(leader, "/k", "w");
-    give_room((leader + 1) % 3 + 1);
+    free_disk((leader + 1) % 3 + 1);
     finish(1, 2, 3, 0);
 }
 
@@ -215,7 +215,7 @@ Test(cluster_full, full_cluster_rejects_writes_immediately_and_serves_reads)
     }
     put(1, "/k", "v");
     for (unsigned i = 1; i <= 3; i++) {
-        take_room(i);
+        fill_disk(i);
     }
     for (int i = 0; i < 2 * VALUES && is_taken(1); i++) {
     }
@@ -231,7 +231,7 @@ Test(cluster_full, full_cluster_rejects_writes_immediately_and_serves_reads)
     }
     ASSERT_STATUS(http_get(peers[leader_at(1)].client, "/k", &response), 200);
     for (unsigned i = 1; i <= 3; i++) {
-        give_room(i);
+        free_disk(i);
     }
     put(1, "/k", "w");
     expect_value(2, "/k", "w", false);

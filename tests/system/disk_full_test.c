@@ -28,9 +28,9 @@ enum {
     VALUE_BYTES = 100000,
     DISK_BYTES = 100 * 1024 * 1024,
     ROCKSDB_DISK_BYTES = 200 * 1024 * 1024,
-    TRIES_WITHOUT_ROOM = 7, /* more than the restart intensity allows for crashes */
+    TRIES_WITHOUT_SPACE = 7, /* more than the restart intensity allows for crashes */
     REWRITTEN_DISK_BYTES = 200 * 1024 * 1024,
-    ROOMY_DISK_BYTES = 1024 * 1024 * 1024,
+    LARGE_DISK_BYTES = 1024 * 1024 * 1024,
     BOUND_BYTES = 250 * 1000 * 1000, /* of deploy/README.md, for next to no data */
     LARGE_VALUE_BYTES = 1024 * 1024,
     THREADS_MAX = 32,
@@ -125,12 +125,12 @@ static bool mount_small_disk(void)
 }
 
 /* RocksDB needs room for what it has taken; the WAL has it already. */
-static uint64_t room_to_leave(void)
+static uint64_t space_to_leave(void)
 {
     return on_rocksdb() ? UINT64_C(20) << 20 : 0;
 }
 
-static uint64_t room_left(void)
+static uint64_t free_disk_bytes(void)
 {
     struct statvfs fs;
 
@@ -139,7 +139,7 @@ static uint64_t room_left(void)
 }
 
 /* Takes the room on the small disk but for so much. */
-static void take_room(uint64_t left_bytes, char *path, size_t path_bytes)
+static void fill_disk(uint64_t left_bytes, char *path, size_t path_bytes)
 {
     static const char block[65536];
     FILE *file;
@@ -147,7 +147,7 @@ static void take_room(uint64_t left_bytes, char *path, size_t path_bytes)
     files_path(path, path_bytes, "%s/ballast", node.data_dir);
     file = fopen(path, "w");
     cr_assert_not_null(file);
-    while (room_left() >= left_bytes && fwrite(block, 1, sizeof(block), file) == sizeof(block) &&
+    while (free_disk_bytes() >= left_bytes && fwrite(block, 1, sizeof(block), file) == sizeof(block) &&
            fflush(file) == 0) {
     }
     (void)fclose(file); /* fails: that is the point */
@@ -178,7 +178,7 @@ Test(disk_full, full_disk_rejects_writes_until_space_is_freed, .timeout = 200)
     /* No snapshots: they would free the log's segments and hide what is tested. */
     node_start(&node, "--snapshot-count", "100000000", NULL);
     ASSERT_STATUS(http_put(client, "/first", "1", &response), 204);
-    take_room(room_to_leave(), ballast, sizeof(ballast));
+    fill_disk(space_to_leave(), ballast, sizeof(ballast));
     taken = fill();
     for (int i = 0; i < 20; i++) {
         ASSERT_STATUS(http_put(client, "/more", value, &response), 507);
@@ -222,19 +222,19 @@ Test(disk_full, a_restart_on_a_full_disk_serves_reads, .timeout = 200)
 }
 
 /* However often a storage worker finds no room to start: that costs the node nothing but time. */
-Test(disk_full, a_worker_without_room_to_start_is_tried_until_there_is_some, .timeout = 200)
+Test(disk_full, worker_start_is_retried_until_space_is_freed, .timeout = 200)
 {
     char ballast[FILES_PATH_BYTES];
-    const bool needs_room = on_rocksdb();
+    const bool needs_space = on_rocksdb();
 
     if (!mount_small_disk()) {
         cr_skip("needs root and mount namespaces");
     }
     node_start(&node, "--request-timeout", "1000", "--restart-intensity", "3", NULL);
     ASSERT_STATUS(http_put(client, "/first", "1", &response), 204);
-    take_room(0, ballast, sizeof(ballast));
+    fill_disk(0, ballast, sizeof(ballast));
     (void)admin_kill_worker(&node, "storaged", SIGKILL);
-    while (needs_room && admin_worker(&node, "storaged").restarts < TRIES_WITHOUT_ROOM) {
+    while (needs_space && admin_worker(&node, "storaged").restarts < TRIES_WITHOUT_SPACE) {
         (void)usleep(50000); /* the supervisor announces no deaths: the test's limit ends this */
     }
     ASSERT_STATUS(http_get(client, "/livez", &response), 200);
@@ -252,15 +252,15 @@ Test(disk_full, a_worker_without_room_to_start_is_tried_until_there_is_some, .ti
 /* Little data, however often it is written: log, history and snapshots go in time. */
 Test(disk_full, what_is_written_again_and_again_never_keeps_the_disk_full, .timeout = 200)
 {
-    uint64_t room;
+    uint64_t space;
 
     if (!mount_disk(REWRITTEN_DISK_BYTES)) {
         cr_skip("needs root and mount namespaces");
     }
-    room = room_left();
+    space = free_disk_bytes();
     make_value();
     node_start(&node, "--request-timeout", PATIENT_TIMEOUT, NULL);
-    for (uint64_t written = 0; written < room * 3 / 2; written += VALUE_BYTES) {
+    for (uint64_t written = 0; written < space * 3 / 2; written += VALUE_BYTES) {
         ASSERT_STATUS(http_put(client, "/one", value, &response), 204);
     }
     assert_no_worker_down();
@@ -306,7 +306,7 @@ Test(disk_full_by_default, writers_wait_for_a_snapshot_before_the_bound_is_reach
     size_t frozen;
     int status;
 
-    if (!mount_disk(ROOMY_DISK_BYTES)) {
+    if (!mount_disk(LARGE_DISK_BYTES)) {
         cr_skip("needs root and mount namespaces");
     }
     cr_assert_eq(getrandom(large, sizeof(large), 0), sizeof(large));
@@ -319,7 +319,7 @@ Test(disk_full_by_default, writers_wait_for_a_snapshot_before_the_bound_is_reach
     do {
         status = http_send(client, &put, &response);
         cr_assert(status == 204 || status == 504, "status %d", status);
-        cr_assert_lt(ROOMY_DISK_BYTES - room_left(), BOUND_BYTES);
+        cr_assert_lt(LARGE_DISK_BYTES - free_disk_bytes(), BOUND_BYTES);
     } while (status == 204 || !has_stalled());
     ASSERT_STATUS(http_get(client, "/one", &response), 200);
 
@@ -386,11 +386,11 @@ static void allow_files(uint64_t count)
 }
 
 /* A flush that finds no room ends storaged, which is not its fault. */
-Test(disk_full_by_default, an_engine_in_rocksdb_without_room_does_not_end_the_node)
+Test(disk_full_by_default, rocksdb_out_of_space_does_not_stop_the_node)
 {
     char path[FILES_PATH_BYTES];
 
-    if (!mount_disk(ROOMY_DISK_BYTES)) {
+    if (!mount_disk(LARGE_DISK_BYTES)) {
         cr_skip("needs root and mount namespaces");
     }
     make_value();
@@ -429,7 +429,7 @@ Test(disk_full, what_is_deleted_leaves_the_disk)
     struct ms_instant since;
     char text[256];
 
-    if (!mount_disk(ROOMY_DISK_BYTES)) {
+    if (!mount_disk(LARGE_DISK_BYTES)) {
         cr_skip("needs root and mount namespaces");
     }
     node_start(&node, NULL);

@@ -132,8 +132,8 @@ static inline ssize_t grpc_on_send(nghttp2_session *session, const uint8_t *data
                                                     : NGHTTP2_ERR_CALLBACK_FAILURE;
 }
 
-static inline ssize_t grpc_on_request_wanted(nghttp2_session *session, int32_t id, uint8_t *room,
-                                             size_t room_bytes, uint32_t *flags,
+static inline ssize_t grpc_on_request_wanted(nghttp2_session *session, int32_t id, uint8_t *buf,
+                                             size_t buf_bytes, uint32_t *flags,
                                              nghttp2_data_source *source, void *ctx)
 {
     struct grpc_call *call = source->ptr;
@@ -142,8 +142,8 @@ static inline ssize_t grpc_on_request_wanted(nghttp2_session *session, int32_t i
     (void)session;
     (void)id;
     (void)ctx;
-    cr_assert_leq(len_bytes, room_bytes);
-    memcpy(room, call->request.bytes, len_bytes);
+    cr_assert_leq(len_bytes, buf_bytes);
+    memcpy(buf, call->request.bytes, len_bytes);
     call->request.len_bytes = 0;
     *flags |= call->is_last ? (uint32_t)NGHTTP2_DATA_FLAG_EOF : 0;
     return len_bytes == 0 && !call->is_last ? NGHTTP2_ERR_DEFERRED : (ssize_t)len_bytes;

@@ -40,18 +40,18 @@ static const char post[] = "\x83\x86\x01\x01x\x04";
 static const char window_closed[] = "\0\x04\0\0\0";
 
 /* Writes a frame to room, and returns its length. */
-static size_t write_frame(char *room, int type, int flags, uint32_t stream, const void *payload,
+static size_t write_frame(char *buf, int type, int flags, uint32_t stream, const void *payload,
                           size_t len_bytes)
 {
     const uint32_t id = htonl(stream);
 
-    room[0] = (char)(len_bytes >> 16);
-    room[1] = (char)(len_bytes >> 8);
-    room[2] = (char)len_bytes;
-    room[3] = (char)type;
-    room[4] = (char)flags;
-    memcpy(room + 5, &id, sizeof(id));
-    memcpy(room + 9, payload, len_bytes);
+    buf[0] = (char)(len_bytes >> 16);
+    buf[1] = (char)(len_bytes >> 8);
+    buf[2] = (char)len_bytes;
+    buf[3] = (char)type;
+    buf[4] = (char)flags;
+    memcpy(buf + 5, &id, sizeof(id));
+    memcpy(buf + 9, payload, len_bytes);
     return 9 + len_bytes;
 }
 

@@ -121,7 +121,7 @@ Test(restore, what_root_restores_is_the_directorys_owners)
 /* ---- no room --------------------------------------------------------------------------------- */
 
 /* A shell's command that may write files of so many blocks of 512 bytes. */
-static void expect_no_room(const char *blocks, const char *command)
+static void expect_no_space(const char *blocks, const char *command)
 {
     char script[4 * FILES_PATH_BYTES];
 
@@ -130,7 +130,7 @@ static void expect_no_room(const char *blocks, const char *command)
     cr_assert_not_null(strstr(out, "File too large"), "%s", out);
 }
 
-Test(restore, without_room_nothing_is_left_behind)
+Test(restore, out_of_space_leaves_no_files)
 {
     char command[3 * FILES_PATH_BYTES];
     char target[FILES_PATH_BYTES];
@@ -150,7 +150,7 @@ Test(restore, without_room_nothing_is_left_behind)
     files_path(backup_path, sizeof(backup_path), "%s/file", target);
     files_path(command, sizeof(command), "%s -S %s backup %s", node_ctl(), node.admin_path,
                backup_path);
-    expect_no_room("100", command);
+    expect_no_space("100", command);
     cr_assert_not_null(strstr(out, backup_path), "%s", out);
     cr_assert_eq(files_list(target, "", names, NAMES_MAX), 0);
     cr_assert_eq(back_up(&node), 0, "%s", out);
@@ -158,9 +158,9 @@ Test(restore, without_room_nothing_is_left_behind)
     files_path(data_dir, sizeof(data_dir), "%s/restored", node.dir);
     files_path(command, sizeof(command), "%s restore %s --data-dir %s", node_ctl(), backup_path,
                data_dir);
-    expect_no_room("100", command);
+    expect_no_space("100", command);
     cr_assert_not(files_exist(data_dir));
-    expect_no_room("2000", command);
+    expect_no_space("2000", command);
     cr_assert_not(files_exist(data_dir));
     cr_assert_eq(RUN(node_ctl(), "restore", backup_path, "--data-dir", data_dir), 0, "%s", out);
     node_finish(&node);

@@ -214,7 +214,7 @@ static void expect_whole_restore(void)
     node_finish(&node);
 }
 
-Test(survivor, a_replay_without_room_says_so_and_leaves_nothing)
+Test(survivor, replay_out_of_space_fails_and_leaves_no_files)
 {
     static const char *const too_small[] = {"size=1m", "size=16m"}; /* to begin, and to end */
 

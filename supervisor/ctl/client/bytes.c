@@ -36,15 +36,15 @@ int spool_add(struct spool *spool, struct bytes more, struct ms_err *err)
         return ms_err_set(err, MS_ERANGE, 0, "more than %zu bytes in one piece",
                           spool->limit_bytes);
     }
-    if (more.len_bytes >= spool->room_bytes - spool->end) {
-        const size_t room_bytes = 2 * (spool->end + more.len_bytes) + 1;
-        char *data = realloc(spool->data, room_bytes);
+    if (more.len_bytes >= spool->capacity_bytes - spool->end) {
+        const size_t capacity_bytes = 2 * (spool->end + more.len_bytes) + 1;
+        char *data = realloc(spool->data, capacity_bytes);
 
         if (data == NULL) {
             return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
         }
         spool->data = data;
-        spool->room_bytes = room_bytes;
+        spool->capacity_bytes = capacity_bytes;
     }
     memcpy(spool->data + spool->end, more.data, more.len_bytes);
     spool->end += more.len_bytes;

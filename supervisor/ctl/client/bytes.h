@@ -25,7 +25,7 @@ int bytes_compare(struct bytes left, struct bytes right);
 struct spool {
     size_t limit_bytes; /* of what is added and not taken */
     char *data;
-    size_t room_bytes;
+    size_t capacity_bytes;
     size_t end;      /* offsets into data: taken <= searched <= end */
     size_t searched; /* up to here there is no line end */
     size_t taken;

@@ -9,7 +9,7 @@
 /* Well within what etcd and metastore take by default. */
 #define BATCH_BYTES_MAX ((size_t)1 << 20)
 
-static bool has_room(const struct batch *batch, const struct record *changes, size_t count)
+static bool fits(const struct batch *batch, const struct record *changes, size_t count)
 {
     size_t size_bytes = batch->size_bytes;
 
@@ -48,7 +48,7 @@ int batch_add(struct batch *batch, const struct record *changes, size_t count, s
     int rc = MS_OK;
 
     for (size_t i = 0; rc == MS_OK && i < count; i++) {
-        if (!has_room(batch, &changes[i], i == 0 ? count : 1)) {
+        if (!fits(batch, &changes[i], i == 0 ? count : 1)) {
             rc = batch_flush(batch, err);
         }
         if (rc == MS_OK) {

@@ -132,16 +132,16 @@ static int parse_operation(const struct line *line, json_t **out, struct ms_err 
 }
 
 /* room is as long as text. A comment has no words. False: wrong quotes or escapes. */
-static bool split(struct bytes text, char *room, struct line *line)
+static bool split(struct bytes text, char *buf, struct line *line)
 {
     for (; line->count <= WORDS_MAX; line->count++) {
         struct bytes *word = &line->words[line->count];
-        const int rc = word_take(&text, room, word);
+        const int rc = word_take(&text, buf, word);
 
         if (rc != MS_OK || (line->count == 0 && word->len_bytes > 0 && word->data[0] == '#')) {
             return rc != MS_EINVAL;
         }
-        room += word->len_bytes;
+        buf += word->len_bytes;
     }
     return true;
 }
@@ -168,7 +168,7 @@ static int add_line(json_t *request, const struct line *line, struct ms_err *err
     return rc;
 }
 
-static int add_lines(json_t *request, struct bytes text, char *room, struct ms_err *err)
+static int add_lines(json_t *request, struct bytes text, char *buf, struct ms_err *err)
 {
     bool is_empty = true;
 
@@ -180,7 +180,7 @@ static int add_lines(json_t *request, struct bytes text, char *room, struct ms_e
         struct ms_err why;
         int rc = MS_OK;
 
-        if (!split(one, room, &line)) {
+        if (!split(one, buf, &line)) {
             rc = ms_err_set(&why, MS_EUSAGE, 0, "wrong quotes or escapes");
         } else if (line.count > 0) {
             rc = add_line(request, &line, &why);
@@ -197,14 +197,14 @@ static int add_lines(json_t *request, struct bytes text, char *room, struct ms_e
 int script_parse(struct bytes text, json_t **request, struct ms_err *err)
 {
     json_t *made = json_pack("{s[] s[] s[]}", "compare", "success", "failure");
-    char *room = malloc(text.len_bytes + 1);
-    const int rc = made != NULL && room != NULL ? add_lines(made, text, room, err)
+    char *buf = malloc(text.len_bytes + 1);
+    const int rc = made != NULL && buf != NULL ? add_lines(made, text, buf, err)
                                                 : ms_err_set(err, MS_ENOMEM, 0, "out of memory");
 
     if (rc == MS_OK) {
         *request = json_incref(made);
     }
-    free(room);
+    free(buf);
     json_decref(made);
     return rc;
 }

@@ -58,12 +58,12 @@ static int print_response(FILE *in, struct ms_err *err)
 {
     static const char error_mark[] = "error: ";
     char *line = NULL;
-    size_t room = 0;
+    size_t capacity = 0;
     int rc = MS_OK;
     bool first = true;
     ssize_t len;
 
-    while ((len = getline(&line, &room, in)) > 0 && strcmp(line, "\n") != 0) {
+    while ((len = getline(&line, &capacity, in)) > 0 && strcmp(line, "\n") != 0) {
         if (first && strncmp(line, error_mark, sizeof(error_mark) - 1) == 0) {
             line[strcspn(line, "\n")] = '\0';
             rc = ms_err_set(err, MS_EPERM, 0, "%s", line + sizeof(error_mark) - 1);

@@ -54,13 +54,13 @@ static int receive(int fd, struct response *response, struct ms_err *err)
     union {
         struct cmsghdr align;
         char bytes[CMSG_SPACE(sizeof(int))];
-    } room;
+    } control;
     struct iovec space = {.iov_base = response->text + response->used,
                           .iov_len = sizeof(response->text) - 1 - response->used};
     struct msghdr message = {.msg_iov = &space,
                              .msg_iovlen = 1,
-                             .msg_control = room.bytes,
-                             .msg_controllen = sizeof(room.bytes)};
+                             .msg_control = control.bytes,
+                             .msg_controllen = sizeof(control.bytes)};
     ssize_t got;
 
     if (space.iov_len == 0) {

@@ -198,7 +198,7 @@ Test(node_cluster, leader_with_a_stuck_disk_and_nobody_to_hand_over_to_stops_lea
 
 static void say_space(struct cluster *cluster, node_id id, bool full)
 {
-    const struct ms_log_space space = {.full = full ? MS_LOG_ROOM_NONE : MS_LOG_ROOM_ENOUGH};
+    const struct ms_log_space space = {.full = full ? MS_LOG_SPACE_FULL : MS_LOG_SPACE_OK};
 
     cr_assert_eq(ms_link_send(&cluster->worlds[id]->store.log, MS_IPC_LOG_SPACE, &space), MS_OK);
     ms_link_flush(&cluster->worlds[id]->store.log);
@@ -488,7 +488,7 @@ Test(node_cluster, apid_is_told_when_its_proposals_may_be_lost)
 
 Test(node_cluster, leader_that_cannot_take_a_proposal_says_so_and_the_apid_hears_of_it)
 {
-    const struct ms_log_space full = {.full = MS_LOG_ROOM_NONE};
+    const struct ms_log_space full = {.full = MS_LOG_SPACE_FULL};
     struct cluster *cluster = cluster_create(3);
 
     cr_assert_eq(cluster_await_leader(cluster), 1);

@@ -143,7 +143,7 @@ Test(node_peers, notes_that_make_no_sense_change_nothing)
     static const uint8_t garbage[PEERS_NOTE_BYTES_MAX] = {0xff, 1, 2, 3, 4, 5, 6, 7, 8};
     static const enum peers_note kinds[] = {PEERS_NOTE_MEMBER_REQUEST, PEERS_CONTROL_MEMBER_RESPONSE,
                                             PEERS_NOTE_ADDRESS,        PEERS_CONTROL_PROPOSALS_REJECTED,
-                                            PEERS_NOTE_ROOM,           PEERS_NOTE_HEARSAY};
+                                            PEERS_CONTROL_DISK_SPACE,           PEERS_NOTE_HEARSAY};
     struct cluster *cluster = led_by_one();
     const struct raft_basic_status before = core_of(cluster, 1);
     struct raft_basic_status after;

@@ -31,7 +31,7 @@ static void expect_call_to_propose_again(struct world *world)
     cr_assert_eq(message.type, MS_IPC_PROPOSALS_LOST);
 }
 
-Test(node_room, stalled_leader_puts_off_puts_and_goes_on_with_the_rest)
+Test(node_space, stalled_leader_puts_off_puts_and_goes_on_with_the_rest)
 {
     struct cluster *cluster = cluster_led_by_first();
     struct world *leader = cluster->worlds[1];
@@ -52,7 +52,7 @@ Test(node_room, stalled_leader_puts_off_puts_and_goes_on_with_the_rest)
     cluster_destroy(cluster);
 }
 
-Test(node_room, stalled_leader_puts_off_what_followers_pass_on)
+Test(node_space, stalled_leader_puts_off_what_followers_pass_on)
 {
     struct cluster *cluster = cluster_led_by_first();
     uint64_t op;
@@ -65,7 +65,7 @@ Test(node_room, stalled_leader_puts_off_what_followers_pass_on)
     cluster_destroy(cluster);
 }
 
-Test(node_room, stalled_follower_falls_behind_alone_and_catches_up)
+Test(node_space, stalled_follower_falls_behind_alone_and_catches_up)
 {
     struct cluster *cluster = cluster_led_by_first();
     uint64_t op;

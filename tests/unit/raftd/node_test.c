@@ -185,7 +185,7 @@ Test(node, both_apids_are_served)
 Test(node, full_disk_rejects_proposals_until_space_is_freed)
 {
     struct world *world = world_create_leader();
-    struct ms_log_space space = {.full = MS_LOG_ROOM_NONE};
+    struct ms_log_space space = {.full = MS_LOG_SPACE_FULL};
 
     cr_assert_eq(ms_link_send(&world->store.log, MS_IPC_LOG_SPACE, &space), MS_OK);
     world_run_ok(world);
@@ -208,10 +208,10 @@ Test(node, full_disk_rejects_proposals_until_space_is_freed)
 }
 
 /* What needs no room for good is what can end the shortage. */
-Test(node, log_that_is_short_of_room_takes_deletes)
+Test(node, low_disk_space_allows_deletes)
 {
     struct world *world = world_create_leader();
-    struct ms_log_space space = {.full = MS_LOG_ROOM_SHORT};
+    struct ms_log_space space = {.full = MS_LOG_SPACE_LOW};
     uint64_t rejected;
 
     cr_assert_eq(ms_link_send(&world->store.log, MS_IPC_LOG_SPACE, &space), MS_OK);
@@ -225,7 +225,7 @@ Test(node, log_that_is_short_of_room_takes_deletes)
     world_settle(world);
     api_expect_rejection(world, 0, rejected, MS_REJECTED_NO_SPACE);
 
-    space.full = MS_LOG_ROOM_NONE;
+    space.full = MS_LOG_SPACE_FULL;
     cr_assert_eq(ms_link_send(&world->store.log, MS_IPC_LOG_SPACE, &space), MS_OK);
     world_run_ok(world);
     rejected = api_propose_delete(world, 0);
@@ -313,7 +313,7 @@ Test(node, storaged_that_does_not_read_stops_the_apid_and_loses_nothing)
 Test(node, responses_are_queued_while_ring_is_full)
 {
     struct world *world = world_create_leader();
-    struct ms_log_space space = {.full = MS_LOG_ROOM_NONE};
+    struct ms_log_space space = {.full = MS_LOG_SPACE_FULL};
     unsigned proposed = 0;
     unsigned responded = 0;
     struct ms_ipc_message message;

@@ -92,7 +92,7 @@ Test(node_backup, pieces_are_a_snapshot_of_all_that_was_applied)
     fixture_fini(&f);
 }
 
-Test(node_backup, there_is_room_for_few_at_a_time)
+Test(node_backup, concurrent_backups_are_limited)
 {
     const struct ms_backup_end end = {.request = 1};
     static struct fixture_tail tail;

@@ -24,12 +24,12 @@ Test(response, errors_have_constant_json)
 
 static void expect_words(int status, const char *text, const char *body)
 {
-    char room[256];
-    struct response response = response_error_with_text(status, text, strlen(text), room, sizeof(room));
+    char buf[256];
+    struct response response = response_error_with_text(status, text, strlen(text), buf, sizeof(buf));
 
     cr_assert_eq(response.status, status);
     cr_assert_eq(response.retry_after, status == 503);
-    cr_assert_eq(response.body_bytes, strlen(body), "%.*s", (int)response.body_bytes, room);
+    cr_assert_eq(response.body_bytes, strlen(body), "%.*s", (int)response.body_bytes, buf);
     cr_assert_arr_eq(response.body, body, strlen(body));
 }
 
@@ -37,15 +37,15 @@ static void expect_words(int status, const char *text, const char *body)
 Test(response, words_of_others_become_json_whatever_they_hold)
 {
     char worst[40];
-    char room[RESPONSE_ERROR_TEXT_BYTES(sizeof(worst))];
+    char buf[RESPONSE_ERROR_TEXT_BYTES(sizeof(worst))];
 
     expect_words(404, "there is no member 7",
                  "{\"error\":\"there is no member 7\",\"code\":404}\n");
     expect_words(503, "", "{\"error\":\"Service Unavailable\",\"code\":503}\n");
     expect_words(409, "a\"b\\c\n\x7f\xc3", "{\"error\":\"a\\\"b\\\\c???\",\"code\":409}\n");
     memset(worst, '"', sizeof(worst));
-    cr_assert_leq(response_error_with_text(409, worst, sizeof(worst), room, sizeof(room)).body_bytes,
-                  sizeof(room));
+    cr_assert_leq(response_error_with_text(409, worst, sizeof(worst), buf, sizeof(buf)).body_bytes,
+                  sizeof(buf));
 }
 
 Test(response, every_error_has_a_reason_phrase)

@@ -121,17 +121,17 @@ static inline int http2_on_data(nghttp2_session *session, uint8_t flags, int32_t
     return 0;
 }
 
-static inline ssize_t http2_on_body_wanted(nghttp2_session *session, int32_t id, uint8_t *room,
-                                           size_t room_bytes, uint32_t *flags,
+static inline ssize_t http2_on_body_wanted(nghttp2_session *session, int32_t id, uint8_t *buf,
+                                           size_t buf_bytes, uint32_t *flags,
                                            nghttp2_data_source *source, void *ctx)
 {
     struct http2_client *client = ctx;
-    size_t part_bytes = client->body_bytes < room_bytes ? client->body_bytes : room_bytes;
+    size_t part_bytes = client->body_bytes < buf_bytes ? client->body_bytes : buf_bytes;
 
     (void)session;
     (void)id;
     (void)source;
-    memcpy(room, client->body, part_bytes);
+    memcpy(buf, client->body, part_bytes);
     client->body += part_bytes;
     client->body_bytes -= part_bytes;
     if (client->body_bytes == 0 && client->body_ends) {

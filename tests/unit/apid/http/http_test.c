@@ -402,7 +402,7 @@ Test(http, connections_over_the_limit_wait_in_the_backlog)
 }
 
 /* Connections that rest are what is easiest to do without. */
-Test(http, connections_that_pause_make_room_at_the_limit)
+Test(http, idle_connections_are_closed_at_the_limit)
 {
     int fds[65];
 
@@ -436,7 +436,7 @@ Test(http, a_storaged_that_never_gets_to_serve_is_bad_health)
     (void)close(fd);
 }
 
-Test(http, a_connection_with_unread_input_does_not_make_room)
+Test(http, connection_with_unread_input_is_not_closed_as_idle)
 {
     int fds[65];
 

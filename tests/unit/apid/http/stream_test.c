@@ -290,7 +290,7 @@ Test(stream, responses_are_sent_after_the_clock_is_set_back)
 }
 
 /* Connections that rest are what is easiest to do without. */
-Test(stream, idle_clients_of_http2_make_room_at_the_limit)
+Test(stream, idle_http2_connections_are_closed_at_the_limit)
 {
     struct http2_client client;
     int fds[CONNECTIONS_MAX];

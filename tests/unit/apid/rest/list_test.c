@@ -151,11 +151,11 @@ static void expect_range(const char *prefix, const uint8_t *after, size_t after_
                                         .key_bytes = strlen(prefix),
                                         .after = after,
                                         .after_bytes = after_bytes};
-    static uint8_t room[2 * MS_KEY_BYTES_MAX + 2];
+    static uint8_t buf[2 * MS_KEY_BYTES_MAX + 2];
     struct ms_op op = {.kind = MS_OP_RANGE};
 
-    cr_assert_leq(LIST_RANGE_BYTES(&request), sizeof(room));
-    list_range(&request, room, &op.range);
+    cr_assert_leq(LIST_RANGE_BYTES(&request), sizeof(buf));
+    list_range(&request, buf, &op.range);
     cr_assert_eq(ms_op_check(&op), MS_RESULT_OK);
     cr_assert_eq(op.range.key_bytes, key_bytes);
     cr_assert_arr_eq(op.range.key, key, key_bytes);

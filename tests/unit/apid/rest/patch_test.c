@@ -11,7 +11,7 @@
 struct patched {
     struct ms_op txn;
     enum api_error error;
-    void *room;
+    void *buf;
 };
 
 static int patch(const char *prefix, const char *body, struct patched *out)
@@ -22,8 +22,8 @@ static int patch(const char *prefix, const char *body, struct patched *out)
                                         .value = (const uint8_t *)body,
                                         .value_bytes = strlen(body)};
 
-    *out = (struct patched){.txn = {.kind = MS_OP_TXN}, .room = malloc(patch_room_bytes(&request))};
-    return patch_read(&request, out->room, &out->txn.txn.success, &out->error);
+    *out = (struct patched){.txn = {.kind = MS_OP_TXN}, .buf = malloc(patch_buffer_bytes(&request))};
+    return patch_read(&request, out->buf, &out->txn.txn.success, &out->error);
 }
 
 static void expect_key(const struct ms_op *op, enum ms_op_kind kind, const char *key)
@@ -49,13 +49,13 @@ Test(patch, names_are_below_the_prefix_and_null_deletes)
     expect_key(&ops[2], MS_OP_PUT, "/p/\u00e4");
     cr_assert_eq(ops[2].put.value_bytes, 6);
     cr_assert_arr_eq(ops[2].put.value, "\U0001f600\0\n", 6);
-    free(got.room);
+    free(got.buf);
     cr_assert_eq(patch("/p", "{\"/a\":\"\"}", &got), MS_OK);
     expect_key(&got.txn.txn.success.ops[0], MS_OP_PUT, "/p/a");
-    free(got.room);
+    free(got.buf);
     cr_assert_eq(patch("/p/", "{}", &got), MS_OK);
     cr_assert_eq(got.txn.txn.success.count, 0);
-    free(got.room);
+    free(got.buf);
 }
 
 Test(patch, invalid_patches_are_rejected)
@@ -90,7 +90,7 @@ Test(patch, invalid_patches_are_rejected)
 
         cr_assert_eq(patch(rows[i].prefix, rows[i].body, &got), MS_EINVAL, "%s", rows[i].body);
         cr_assert_eq(got.error, rows[i].error, "%s: %d", rows[i].body, (int)got.error);
-        free(got.room);
+        free(got.buf);
     }
 }
 
@@ -110,7 +110,7 @@ Test(patch, a_thousand_names_pass_the_check_of_operations)
         (void)sprintf(body + at, "}");
         cr_assert_eq(patch("/p/", body, &got), MS_OK);
         cr_assert_eq(ms_op_check(&got.txn), MS_RESULT_OK, "%zu names", counts[i]);
-        free(got.room);
+        free(got.buf);
         (void)sprintf(body + at, ",\"0\":\"v\"}");
         if (counts[i] < PATCH_NAMES_MAX) {
             cr_assert_eq(patch("/p/", body, &got), MS_OK);
@@ -119,6 +119,6 @@ Test(patch, a_thousand_names_pass_the_check_of_operations)
             cr_assert_eq(patch("/p/", body, &got), MS_EINVAL);
             cr_assert_eq(got.error, API_ERROR_PATCH_LENGTH);
         }
-        free(got.room);
+        free(got.buf);
     }
 }

@@ -185,7 +185,7 @@ Test(rest, a_state_on_disk_lacks_disk_and_not_memory)
 }
 
 /* What a dead storaged said holds until its successor says something else. */
-Test(rest, a_store_that_comes_back_with_room_takes_puts_again)
+Test(rest, puts_resume_when_a_new_storaged_reports_space)
 {
     struct ms_command command;
     int fd;

@@ -14,7 +14,7 @@ struct world {
     struct barrier barrier;
     struct ms_raft_status status;
     bool has_status;
-    bool has_room;
+    bool can_send;
     bool is_busy;
     uint64_t now_ns;
     raft_index applied;
@@ -53,23 +53,23 @@ static bool world_ask(void *ctx, uint64_t request)
 {
     struct world *world = ctx;
 
-    if (world->has_room) {
+    if (world->can_send) {
         world->asked = request;
         world->ask_count++;
     }
-    return world->has_room;
+    return world->can_send;
 }
 
 static bool world_wait(void *ctx, uint64_t request, raft_index index)
 {
     struct world *world = ctx;
 
-    if (world->has_room) {
+    if (world->can_send) {
         world->waited = request;
         world->waited_index = index;
         world->wait_count++;
     }
-    return world->has_room;
+    return world->can_send;
 }
 
 static bool world_has_time(void *ctx)
@@ -108,7 +108,7 @@ static void world_start(enum ms_read_mode mode)
                                       .serve = world_serve,
                                       .reject = world_reject};
 
-    world = (struct world){.has_status = true, .has_room = true, .applied = 10};
+    world = (struct world){.has_status = true, .can_send = true, .applied = 10};
     world.status = (struct ms_raft_status){.self = 1, .leader = 2, .role = MS_RAFT_FOLLOWER};
     barrier_init(&world.barrier, &port, mode);
 }
@@ -384,11 +384,11 @@ Test(barrier, full_links_are_tried_again)
 {
     world_start(MS_READ_SAFE);
     barrier_on_store_opened(&world.barrier, 0, true);
-    world.has_room = false;
+    world.can_send = false;
     arrive(0, false);
     barrier_pump(&world.barrier);
     cr_assert_eq(world.ask_count, 0);
-    world.has_room = true;
+    world.can_send = true;
     barrier_pump(&world.barrier);
     cr_assert_eq(world.ask_count, 1);
 }

@@ -42,7 +42,7 @@ Test(inflight, numbers_count_from_one_and_are_found)
     inflight_fini(&table);
 }
 
-Test(inflight, limit_is_kept_and_room_comes_back)
+Test(inflight, limit_is_enforced_and_removal_frees_a_slot)
 {
     struct inflight table;
     struct inflight_op ops[LIMIT + 1];

@@ -354,7 +354,7 @@ Test(remote, a_listing_whose_revision_is_gone_begins_anew)
     (void)close(fd);
 }
 
-Test(remote, a_value_that_no_page_has_room_for_is_asked_for_by_itself)
+Test(remote, value_too_large_for_a_page_is_fetched_separately)
 {
     struct ms_store_keys keys = {.revision = 33, .next_bytes = 2, .status = MS_ERANGE};
     struct ms_store_get get;

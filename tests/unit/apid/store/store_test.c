@@ -164,7 +164,7 @@ Test(store, malformed_result_is_rejected)
     store_cancel(&proposal.call);
 }
 
-Test(store, a_full_engine_takes_only_what_makes_room)
+Test(store, full_engine_rejects_puts_but_accepts_deletes)
 {
     static struct ms_op_tree tree;
     const struct ms_store_space space = {.memory_full = 1};

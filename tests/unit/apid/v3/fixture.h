@@ -30,9 +30,9 @@ static inline int read_span(const struct v3_codec *codec, const struct v3_type *
 static inline bool is_written(const struct v3_codec *codec, const struct v3_type *type,
                               const void *message, struct v3_span expected)
 {
-    size_t room = codec->room(type, message);
-    uint8_t *text = v3_arena_take(&arena, room);
-    size_t length = codec->encode(type, message, text, room);
+    size_t capacity = codec->max_encoded_bytes(type, message);
+    uint8_t *text = v3_arena_take(&arena, capacity);
+    size_t length = codec->encode(type, message, text, capacity);
     bool is_same =
         length == expected.len_bytes && memcmp(text, expected.data, expected.len_bytes) == 0;
 

@@ -10,9 +10,9 @@
 
 /* One member that has the text count times, written to dst; returns its length. */
 static inline size_t pack(const char *text, size_t text_bytes, size_t count, char *dst,
-                          size_t room_bytes)
+                          size_t capacity_bytes)
 {
-    z_stream stream = {.next_out = (uint8_t *)dst, .avail_out = (uInt)room_bytes};
+    z_stream stream = {.next_out = (uint8_t *)dst, .avail_out = (uInt)capacity_bytes};
 
     cr_assert_eq(deflateInit2(&stream, 9, Z_DEFLATED, 15 + 16, 8, Z_DEFAULT_STRATEGY), Z_OK);
     while (count-- > 0) {
@@ -22,7 +22,7 @@ static inline size_t pack(const char *text, size_t text_bytes, size_t count, cha
     }
     cr_assert_eq(deflate(&stream, Z_FINISH), Z_STREAM_END);
     cr_assert_eq(deflateEnd(&stream), Z_OK);
-    return room_bytes - stream.avail_out;
+    return capacity_bytes - stream.avail_out;
 }
 
 #endif

@@ -394,7 +394,7 @@ static void disturb(uint64_t *state)
         connect_client(client);
     } else if (client->unsent != 0 && test_random_below(state, 8) == 0) {
         client->unsent = 0;
-        watch_stream_has_room(&client->stream);
+        watch_stream_drained(&client->stream);
     }
 }
 
@@ -492,7 +492,7 @@ Test(hub, every_watch_is_told_exactly_its_history)
     for (size_t i = 0; i < STREAMS; i++) {
         if (clients[i].is_open) {
             clients[i].unsent = 0;
-            watch_stream_has_room(&clients[i].stream);
+            watch_stream_drained(&clients[i].stream);
         }
     }
     settle();

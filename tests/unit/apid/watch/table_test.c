@@ -55,7 +55,7 @@ Test(table, everything_is_found_until_it_is_removed)
         table_remove(&table, &items[i].node);
     }
     cr_assert_eq(table.count, 0);
-    cr_assert_eq(table.room, 0, "what very many needed is given back");
+    cr_assert_eq(table.capacity, 0, "what very many needed is given back");
     table_fini(&table);
     free(items);
 }

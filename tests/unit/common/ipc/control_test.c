@@ -53,13 +53,13 @@ static void forge(int fd, uint32_t type, size_t payload_bytes, size_t fd_count)
     uint8_t datagram[2 * MS_CONTROL_PAYLOAD_MAX] = {0};
     struct iovec part = {.iov_base = datagram, .iov_len = 8 + payload_bytes};
     struct msghdr message = {.msg_iov = &part, .msg_iovlen = 1};
-    _Alignas(struct cmsghdr) uint8_t room[CMSG_SPACE(sizeof(int) * FORGED_FDS_MAX)] = {0};
+    _Alignas(struct cmsghdr) uint8_t cmsg_buf[CMSG_SPACE(sizeof(int) * FORGED_FDS_MAX)] = {0};
 
     memcpy(datagram, &type, sizeof(type));
     if (fd_count > 0) {
         struct cmsghdr *rights;
 
-        message.msg_control = room;
+        message.msg_control = cmsg_buf;
         message.msg_controllen = CMSG_SPACE(sizeof(int) * fd_count);
         rights = CMSG_FIRSTHDR(&message);
         rights->cmsg_level = SOL_SOCKET;

@@ -358,7 +358,7 @@ Test(link, idle_ends_do_not_keep_each_other_awake)
     link_fixture_fini(&f);
 }
 
-Test(link, full_link_rings_when_there_is_room)
+Test(link, full_link_signals_when_space_is_freed)
 {
     struct link_fixture f;
     struct ms_ipc_message message;

@@ -154,6 +154,6 @@ Test(parts, oversized_payload_is_rejected)
         cr_assert_leq(offset, MS_PARTS_BYTES_MAX);
     }
     cr_assert_eq(offset, MS_PARTS_BYTES_MAX / part_bytes * part_bytes);
-    cr_assert_lt(f.raftd.coming.room_bytes, 2 * MS_PARTS_BYTES_MAX);
+    cr_assert_lt(f.raftd.coming.capacity_bytes, 2 * MS_PARTS_BYTES_MAX);
     fini(&f);
 }

@@ -264,7 +264,7 @@ Test(ring, behaves_like_a_queue)
 
 /* ---- waiting ------------------------------------------------------------------------------- */
 
-Test(ring, full_ring_asks_for_room_and_is_told_once)
+Test(ring, waiting_producer_is_woken_once)
 {
     struct ring_fixture f;
     void *record;
@@ -607,12 +607,12 @@ Test(ring, used_bytes_are_what_the_consumer_has_not_taken)
 {
     struct ring_fixture f;
     const void *record;
-    void *room;
+    void *reserved;
     size_t len_bytes;
 
     ring_fixture_init(&f);
     cr_assert_eq(ms_ring_used_bytes(&f.producer), 0);
-    cr_assert_eq(ms_ring_reserve(&f.producer, 24, &room), MS_OK);
+    cr_assert_eq(ms_ring_reserve(&f.producer, 24, &reserved), MS_OK);
     ms_ring_commit(&f.producer);
     cr_assert_eq(ms_ring_used_bytes(&f.producer), 32, "the record and its length");
     cr_assert_eq(ms_ring_peek(&f.consumer, &record, &len_bytes), MS_OK);

@@ -213,7 +213,7 @@ static int on_ordered(void *ctx, const struct ms_kv *kv)
     return MS_OK;
 }
 
-Test(range, a_small_key_does_not_pass_a_large_one_that_had_no_room)
+Test(range, small_value_does_not_overtake_an_evicted_large_value)
 {
     static uint8_t value[MS_RANGE_SORT_BYTES / 2];
     const struct ms_source source = fake_source(&fake);

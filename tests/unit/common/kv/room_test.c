@@ -8,14 +8,14 @@
 #include "common/kv/command.h"
 #include "common/kv/op.h"
 
-static bool needs_room(const struct ms_command *command)
+static bool grows_store(const struct ms_command *command)
 {
     uint8_t data[1024];
     size_t bytes = ms_command_encoded_bytes(command);
 
     cr_assert_leq(bytes, sizeof(data));
     ms_command_encode(command, data);
-    return ms_command_needs_room(data, bytes);
+    return ms_command_grows_store(data, bytes);
 }
 
 Test(room, is_needed_by_what_stores_something_new)
@@ -28,12 +28,12 @@ Test(room, is_needed_by_what_stores_something_new)
     const struct ms_command grant = {.kind = MS_COMMAND_LEASE_GRANT, .lease = {.ttl_s = 5}};
     const struct ms_command renew = {.kind = MS_COMMAND_LEASE_RENEW, .lease = {.lease = 5}};
 
-    cr_assert(needs_room(&put));
-    cr_assert(needs_room(&grant));
-    cr_assert_not(needs_room(&remove));
-    cr_assert_not(needs_room(&compact));
-    cr_assert_not(needs_room(&renew), "a full disk is no reason for leases to end");
-    cr_assert(ms_command_needs_room((const uint8_t *)"no command", 10));
+    cr_assert(grows_store(&put));
+    cr_assert(grows_store(&grant));
+    cr_assert_not(grows_store(&remove));
+    cr_assert_not(grows_store(&compact));
+    cr_assert_not(grows_store(&renew), "a full disk is no reason for leases to end");
+    cr_assert(ms_command_grows_store((const uint8_t *)"no command", 10));
 }
 
 Test(room, is_needed_by_a_transaction_that_may_put)
@@ -47,9 +47,9 @@ Test(room, is_needed_by_a_transaction_that_may_put)
 
     command.body_bytes = ms_op_encoded_bytes(&txn);
     ms_op_encode(&txn, body);
-    cr_assert_not(needs_room(&command));
+    cr_assert_not(grows_store(&command));
     txn.txn.failure = (struct ms_op_list){&put, 1};
     command.body_bytes = ms_op_encoded_bytes(&txn);
     ms_op_encode(&txn, body);
-    cr_assert(needs_room(&command));
+    cr_assert(grows_store(&command));
 }

@@ -82,12 +82,12 @@ Test(peer_frame, frames_come_out_of_pieces_of_any_size)
         count++;
         while (queue.bytes > 0) {
             uint8_t piece[70000];
-            size_t room_bytes = 0;
-            uint8_t *room = peer_frame_room(&reader, &room_bytes);
+            size_t direct_bytes = 0;
+            uint8_t *direct = peer_frame_read_buffer(&reader, &direct_bytes);
             size_t most = test_random_below(&random, sizeof(piece)) + 1;
 
-            if (room != NULL) { /* without a copy in between */
-                size_t got = peer_queue_take(&queue, room, most < room_bytes ? most : room_bytes);
+            if (direct != NULL) { /* without a copy in between */
+                size_t got = peer_queue_take(&queue, direct, most < direct_bytes ? most : direct_bytes);
 
                 cr_assert_eq(peer_frame_filled(&reader, got), MS_OK);
             } else {

@@ -84,7 +84,7 @@ Test(snapshot_backoff, same_members_failures_are_logged_now_and_then)
 }
 
 /* There may have been more members than there are at a time. */
-Test(snapshot_backoff, member_whose_failure_is_longest_ago_makes_room)
+Test(snapshot_backoff, slot_with_oldest_failure_is_reused)
 {
     struct snapshot_backoff backoff = {0};
 

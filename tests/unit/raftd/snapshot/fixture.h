@@ -54,7 +54,7 @@ struct world {
     uint8_t file[FILE_BYTES]; /* the snapshot, whichever way it goes */
     struct snapshot_exchange *exchange;
     bool link_up;
-    size_t room; /* messages that the ring takes; counts down */
+    size_t ring_slots; /* messages that the ring takes; counts down */
     size_t sent_count;
     struct sent sent[SENT_MAX];
     uint8_t stored[FILE_BYTES]; /* what SNAP_WRITE brought */
@@ -130,10 +130,10 @@ static inline int fixture_to_storaged(void *ctx, enum ms_ipc_type type, const vo
     struct world *world = ctx;
     struct sent *sent = &world->sent[world->sent_count];
 
-    if (!world->link_up || world->room == 0) {
+    if (!world->link_up || world->ring_slots == 0) {
         return MS_EAGAIN;
     }
-    world->room--;
+    world->ring_slots--;
     cr_assert_lt(world->sent_count, SENT_MAX);
     cr_assert_leq(body_bytes, sizeof(sent->body));
     *sent = (struct sent){.type = type, .tail_bytes = tail_bytes};
@@ -203,7 +203,7 @@ static inline void world_init_limited(struct world *world, uint64_t bytes_per_se
                                             .snapshot_abort = fixture_peer_abort,
                                             .peers = (struct peers *)world};
     world->link_up = true;
-    world->room = SIZE_MAX;
+    world->ring_slots = SIZE_MAX;
     world->basic = (struct raft_basic_status){.id = 1, .term = 3, .commit = 10};
     world->now.ns = UINT64_C(1000000000);
     for (size_t i = 0; i < FILE_BYTES; i++) {

@@ -151,12 +151,12 @@ Test(snapshot_receive, what_does_not_fit_into_the_ring_waits)
     transfer = offer(2, 3, 50);
     sent = world_take(&world, MS_IPC_SNAP_RECEIVE);
     cr_assert_eq(progress(sent.body.receive.transfer, 0, false), MS_OK);
-    world.room = 1;
+    world.ring_slots = 1;
     cr_assert_eq(bring(transfer, 0, 1000), MS_OK);
     cr_assert_eq(bring(transfer, 1000, 1000), MS_OK);
     cr_assert_eq(world.sent_count, 1);
     cr_assert_eq(world.transfers[transfer].consumed, 0);
-    world.room = SIZE_MAX;
+    world.ring_slots = SIZE_MAX;
     acknowledge_writes(sent.body.receive.transfer);
     cr_assert_eq(world.transfers[transfer].consumed, 2000);
     world_fini(&world);

@@ -369,10 +369,10 @@ Test(snapshot_send, full_ring_loses_nothing)
     world_init(&world);
     snapshot = open_snapshot(&world, 20);
     transfer = send_to(&world, 2, snapshot);
-    world.room = 0;
+    world.ring_slots = 0;
     accept_from(&world, transfer, 0);
     cr_assert_eq(world.sent_count, 0);
-    world.room = SIZE_MAX;
+    world.ring_slots = SIZE_MAX;
     world_pump(&world);
     send_rest(&world, transfer);
     raft_snapshot_release(snapshot);

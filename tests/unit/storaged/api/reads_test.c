@@ -24,11 +24,11 @@ Test(api_reads, nobody_may_ask_for_an_engine_that_is_read_directly)
 }
 
 static size_t one_lease(void *ctx, const struct ms_lease_read *read, struct ms_lease_info *info,
-                        uint8_t *dst, size_t room_bytes)
+                        uint8_t *dst, size_t capacity_bytes)
 {
     (void)ctx;
     (void)dst;
-    (void)room_bytes;
+    (void)capacity_bytes;
     *info = (struct ms_lease_info){.request = read->request, .ttl_s = 60};
     return 0;
 }

@@ -16,7 +16,7 @@ struct record {
 struct shelf {
     struct engine base;
     size_t count;
-    size_t room;
+    size_t capacity;
     struct record *records;
 };
 
@@ -40,9 +40,9 @@ static int shelf_put(struct engine *base, const uint8_t *name, size_t name_bytes
     (void)err;
     cr_assert_leq(value_bytes, sizeof(record->value));
     if (record == NULL) {
-        if (shelf->count == shelf->room) {
-            shelf->room = shelf->room == 0 ? 64 : 2 * shelf->room;
-            shelf->records = realloc(shelf->records, shelf->room * sizeof(*shelf->records));
+        if (shelf->count == shelf->capacity) {
+            shelf->capacity = shelf->capacity == 0 ? 64 : 2 * shelf->capacity;
+            shelf->records = realloc(shelf->records, shelf->capacity * sizeof(*shelf->records));
             cr_assert_not_null(shelf->records);
         }
         record = &shelf->records[shelf->count++];

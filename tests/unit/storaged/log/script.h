@@ -128,7 +128,7 @@ static inline bool log_script_wait(struct log_store *store, unsigned *waits)
         return false;
     }
     log_store_service(store);
-    return *waits < 4 || log_store_room(store, NULL) == MS_LOG_ROOM_ENOUGH;
+    return *waits < 4 || log_store_space(store, NULL) == MS_LOG_SPACE_OK;
 }
 
 static inline int log_script_install(struct log_store *store, const struct log_script *script,

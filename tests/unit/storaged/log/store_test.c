@@ -582,9 +582,9 @@ Test(log_store, random_operations_match_a_model)
 }
 
 /* Waits until the store says so; it looks at the disk by itself. */
-static void await_room(struct log_store *store, bool enough)
+static void await_space(struct log_store *store, bool enough)
 {
-    while ((log_store_room(store, NULL) == MS_LOG_ROOM_ENOUGH) != enough) {
+    while ((log_store_space(store, NULL) == MS_LOG_SPACE_OK) != enough) {
         struct pollfd wait = {.fd = log_store_event_fd(store), .events = POLLIN};
 
         cr_assert_eq(poll(&wait, 1, TEST_PATIENCE_MS), 1);
@@ -596,19 +596,19 @@ static void run_reserve(struct fixture *f)
 {
     cr_assert_eq(fixture_put(f->store, 1, 1, "a"), MS_OK);
     cr_assert_eq(fixture_sync(f->store, NULL), MS_OK);
-    await_room(f->store, true);
+    await_space(f->store, true);
     log_store_reserve(f->store, UINT64_MAX / 2);
-    await_room(f->store, false);
+    await_space(f->store, false);
     /* What makes room goes on. */
     cr_assert_eq(log_store_set_snapshot(f->store, 1, 1, NULL), MS_OK);
     cr_assert_eq(log_store_compact(f->store, 1, NULL), MS_OK);
     log_store_reserve(f->store, 0);
-    await_room(f->store, true);
+    await_space(f->store, true);
     cr_assert_eq(fixture_put(f->store, 2, 1, "b"), MS_OK);
     cr_assert_eq(fixture_sync(f->store, NULL), MS_OK);
 }
 
-Test(log_store, leaves_to_others_the_room_that_is_theirs)
+Test(log_store, reports_low_space_before_using_the_reserve)
 {
     on_each(run_reserve);
 }

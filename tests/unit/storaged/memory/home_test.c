@@ -353,7 +353,7 @@ Test(memory_home, a_state_without_its_mark_is_not_trusted)
     place_fini(&place);
 }
 
-Test(memory_home, too_little_room_is_no_room)
+Test(memory_home, insufficient_space_returns_enospc)
 {
     struct state_home *home = NULL;
     struct place place;
@@ -370,7 +370,7 @@ Test(memory_home, too_little_room_is_no_room)
 }
 
 /* What was there before the room went can be read, and emptied. */
-Test(memory_home, a_state_stays_when_there_is_no_room_any_more)
+Test(memory_home, existing_state_is_kept_when_space_is_insufficient)
 {
     struct state_home *home;
     struct place place;

@@ -116,7 +116,7 @@ Test(memory_image, a_corrupt_or_truncated_checkpoint_is_rejected)
 }
 
 /* A stop does not wait for it, and the disk's room is for the log. */
-Test(memory_image, gives_way_to_time_and_room)
+Test(memory_image, writing_respects_time_and_disk_space_limits)
 {
     struct place place;
 

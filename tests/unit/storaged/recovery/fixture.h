@@ -45,13 +45,13 @@ static inline int log_read(void *ctx, raft_index low, raft_index high, size_t ma
                            struct apply_entry *entries, size_t *count, struct ms_err *err)
 {
     const struct fake_log *fake = ctx;
-    size_t room = *count < 7 ? *count : 7; /* short answers are allowed */
+    size_t limit = *count < 7 ? *count : 7; /* short answers are allowed */
 
     (void)max_bytes;
     (void)err;
     cr_assert_geq(low, fake->log.first_index);
     cr_assert_leq(high, fake->log.last_index + 1);
-    for (*count = 0; *count < room && low + *count < high; ++*count) {
+    for (*count = 0; *count < limit && low + *count < high; ++*count) {
         entries[*count] = fake->entries[low + *count];
     }
     return MS_OK;

@@ -137,7 +137,7 @@ Test(installer, builds_a_state_beside_the_one_in_use_and_takes_the_old_one_away)
     world_fini(&world);
 }
 
-Test(installer, without_room_nothing_is_left_and_it_can_be_repeated)
+Test(installer, running_out_of_space_cleans_up_and_can_be_retried)
 {
     struct rlimit before;
     struct rlimit limit;

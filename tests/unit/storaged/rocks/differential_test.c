@@ -26,7 +26,7 @@ struct expected {
 };
 
 /* Larger buffers than other tests have: files are reached often enough with so many operations. */
-static struct rocks_engine_options roomy_options(const char *dir)
+static struct rocks_engine_options large_buffer_options(const char *dir)
 {
     struct rocks_engine_options options = rocks_test_options(dir);
 
@@ -34,21 +34,21 @@ static struct rocks_engine_options roomy_options(const char *dir)
     return options;
 }
 
-static int create_roomy(const char *dir, struct engine **out, struct ms_err *err)
+static int create_large_buffers(const char *dir, struct engine **out, struct ms_err *err)
 {
-    const struct rocks_engine_options options = roomy_options(dir);
+    const struct rocks_engine_options options = large_buffer_options(dir);
 
     return rocks_engine_create(&options, out, err);
 }
 
-static int open_roomy(const char *dir, struct engine **out, struct ms_err *err)
+static int open_large_buffers(const char *dir, struct engine **out, struct ms_err *err)
 {
-    const struct rocks_engine_options options = roomy_options(dir);
+    const struct rocks_engine_options options = large_buffer_options(dir);
 
     return rocks_engine_open(&options, out, err);
 }
 
-static const struct engine_kind roomy_kind = {"rocksdb", create_roomy, open_roomy};
+static const struct engine_kind large_buffer_kind = {"rocksdb", create_large_buffers, open_large_buffers};
 
 static void side_open(struct twins *twins, struct side *side, const struct engine_kind *kind,
                       bool fresh)
@@ -304,7 +304,7 @@ Test(rocks_differential, both_engines_give_the_same_results)
     fixture_make_dir(twins.dir);
     reference_init(&twins.reference);
     for (size_t i = 0; i < SIDES; i++) {
-        side_open(&twins, &twins.sides[i], i == 0 ? &memory_kind : &roomy_kind, true);
+        side_open(&twins, &twins.sides[i], i == 0 ? &memory_kind : &large_buffer_kind, true);
         MUST(apply_create(twins.sides[i].engine, &twins.sides[i].apply, err));
     }
     for (size_t i = 0; i < REFERENCE_ORIGINS; i++) {

@@ -279,7 +279,7 @@ Test(rocks_engine, missing_incomplete_and_corrupt_stores_are_rejected)
 }
 
 /* A file system with little room shows as memory_full, and later as a status. */
-Test(rocks_engine, lack_of_room_is_a_status)
+Test(rocks_engine, low_disk_space_returns_enospc)
 {
     const struct engine_volume volume = {.operations = 1, .bytes = 100};
     struct rocks_engine_options options;

@@ -181,11 +181,11 @@ Test(rocks_log, full_disk_is_told_and_waited_for)
         cr_assert_eq(fixture_put(store, i, 1, "text"), MS_OK);
     }
     cr_assert_eq(log_store_sync(store, NULL), MS_OK);
-    cr_assert_eq(log_store_room(store, NULL), MS_LOG_ROOM_ENOUGH);
+    cr_assert_eq(log_store_space(store, NULL), MS_LOG_SPACE_OK);
     log_store_destroy(store);
 
     cr_assert_eq(open_log(path, UINT64_MAX / 2, &store, &err), MS_OK, "%s", err.text);
-    cr_assert_neq(log_store_room(store, &err), MS_LOG_ROOM_ENOUGH);
+    cr_assert_neq(log_store_space(store, &err), MS_LOG_SPACE_OK);
     cr_assert_not_null(strstr(err.text, path), "%s", err.text);
     cr_assert_eq(fixture_put(store, 11, 1, "text"), MS_OK);
     cr_assert_eq(log_store_sync(store, NULL), MS_EAGAIN);

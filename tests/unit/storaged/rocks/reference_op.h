@@ -27,7 +27,7 @@ struct reference_version {
 struct reference_key {
     struct fixture_key name;
     size_t count;
-    size_t room;
+    size_t capacity;
     struct reference_version *versions; /* ascending */
 };
 
@@ -156,9 +156,9 @@ static inline void reference_add(struct reference *reference, struct reference_k
         version.version = current == NULL ? 1 : current->version + 1;
     }
     reference->live += (version.value != 0) - (current != NULL);
-    if (key->count == key->room) {
-        key->room = key->room == 0 ? 16 : 2 * key->room;
-        key->versions = realloc(key->versions, key->room * sizeof(key->versions[0]));
+    if (key->count == key->capacity) {
+        key->capacity = key->capacity == 0 ? 16 : 2 * key->capacity;
+        key->versions = realloc(key->versions, key->capacity * sizeof(key->versions[0]));
         cr_assert_not_null(key->versions);
     }
     key->versions[key->count++] = version;

@@ -202,7 +202,7 @@ static inline void sum_reference_events(struct twins *twins,
     struct reference *reference = &twins->reference;
     struct reference_found *found = NULL;
     size_t count = 0;
-    size_t room = 0;
+    size_t capacity = 0;
 
     for (size_t n = 0; n < KEYS_MAX; n++) {
         const struct reference_key *key = &reference->keys[n];
@@ -214,9 +214,9 @@ static inline void sum_reference_events(struct twins *twins,
                 !ms_key_range_has(&request->range, key->name.data, key->name.bytes)) {
                 break;
             }
-            if (count == room) {
-                room = room == 0 ? 1024 : 2 * room;
-                found = realloc(found, room * sizeof(found[0]));
+            if (count == capacity) {
+                capacity = capacity == 0 ? 1024 : 2 * capacity;
+                found = realloc(found, capacity * sizeof(found[0]));
                 cr_assert_not_null(found);
             }
             found[count++] = (struct reference_found){key, version};

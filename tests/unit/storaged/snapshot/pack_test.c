@@ -8,7 +8,7 @@
 #include <string.h>
 
 static uint8_t payload[SNAPSHOT_CHUNK_BYTES];
-static uint8_t packed[SNAPSHOT_PACK_ROOM];
+static uint8_t packed[SNAPSHOT_COMPRESS_BOUND];
 static uint8_t back[SNAPSHOT_CHUNK_BYTES];
 static struct snapshot_packer *packer;
 static struct snapshot_unpacker *unpacker;

@@ -142,7 +142,7 @@ static uint8_t *stream_of(const uint8_t *data, size_t len_bytes, size_t *stream_
 {
     struct snapshot_unpacker *unpacker;
     uint8_t *stream = NULL;
-    size_t room = 0;
+    size_t capacity = 0;
 
     *stream_bytes = 0;
     *packed_chunks = 0;
@@ -152,8 +152,8 @@ static uint8_t *stream_of(const uint8_t *data, size_t len_bytes, size_t *stream_
         const uint8_t *stored = data + at + SNAPSHOT_CHUNK_HEAD_BYTES;
         size_t payload_bytes = length;
 
-        room += SNAPSHOT_CHUNK_BYTES;
-        stream = realloc(stream, room);
+        capacity += SNAPSHOT_CHUNK_BYTES;
+        stream = realloc(stream, capacity);
         cr_assert_not_null(stream);
         if (snapshot_chunk_is_packed(data + at)) {
             cr_assert_eq(
@@ -291,7 +291,7 @@ Test(snapshot_reader, a_format_is_held_to_what_it_has)
     struct snapshot_packer *packer;
     struct world world;
     struct ms_err cause;
-    static uint8_t framed[SNAPSHOT_CHUNK_HEAD_BYTES + SNAPSHOT_PACK_ROOM];
+    static uint8_t framed[SNAPSHOT_CHUNK_HEAD_BYTES + SNAPSHOT_COMPRESS_BOUND];
     uint8_t *data;
     uint8_t *old;
     size_t old_bytes;

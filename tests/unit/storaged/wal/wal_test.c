@@ -197,7 +197,7 @@ Test(wal, after_a_failed_write_nothing_is_written_and_nothing_synced_is_lost)
             } else if (rc == MS_EIO) {
                 cr_assert_eq(log_store_sync(store, NULL), MS_EIO);
                 cr_assert_eq(fixture_put(store, i + 1, 1, "x"), MS_EIO);
-            } else if (rc == MS_EAGAIN && log_store_room(store, NULL) == MS_LOG_ROOM_ENOUGH) {
+            } else if (rc == MS_EAGAIN && log_store_space(store, NULL) == MS_LOG_SPACE_OK) {
                 struct pollfd wait = {.fd = log_store_event_fd(store), .events = POLLIN};
 
                 /* Staged again: the loop must not put it twice. */
@@ -275,7 +275,7 @@ Test(wal, a_full_disk_is_said_in_time_and_room_is_found_again)
     cr_assert_eq(fixture_sync(store, NULL), MS_OK);
     wait_for_segment(store, f.dir, 3); /* the stock is full then */
     __atomic_store_n(&disk.full, true, __ATOMIC_SEQ_CST);
-    while (log_store_room(store, NULL) == MS_LOG_ROOM_ENOUGH) {
+    while (log_store_space(store, NULL) == MS_LOG_SPACE_OK) {
         struct pollfd wait = {.fd = log_store_event_fd(store), .events = POLLIN};
 
         wal_fixture_put(store, ++last, 1000);

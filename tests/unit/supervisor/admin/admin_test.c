@@ -13,10 +13,10 @@
 
 static void feed(struct admin_input *input, const char *bytes, size_t len)
 {
-    size_t room;
-    char *space = admin_input_space(input, &room);
+    size_t capacity;
+    char *space = admin_input_space(input, &capacity);
 
-    cr_assert_leq(len, room);
+    cr_assert_leq(len, capacity);
     memcpy(space, bytes, len);
     admin_input_added(input, len);
 }
@@ -50,25 +50,25 @@ Test(admin_input, lines_come_out_one_by_one_however_they_arrive)
 Test(admin_input, oversized_line_is_rejected)
 {
     struct admin_input input = {0};
-    size_t room;
+    size_t capacity;
     size_t len;
     char *line;
 
-    memset(admin_input_space(&input, &room), 'x', ADMIN_LINE_BYTES_MAX);
-    cr_assert_eq(room, ADMIN_LINE_BYTES_MAX);
+    memset(admin_input_space(&input, &capacity), 'x', ADMIN_LINE_BYTES_MAX);
+    cr_assert_eq(capacity, ADMIN_LINE_BYTES_MAX);
     admin_input_added(&input, ADMIN_LINE_BYTES_MAX);
     cr_assert_eq(admin_input_line(&input, &line, &len), MS_ERANGE);
-    (void)admin_input_space(&input, &room);
-    cr_assert_eq(room, 0);
+    (void)admin_input_space(&input, &capacity);
+    cr_assert_eq(capacity, 0);
 }
 
 Test(admin_input, the_longest_line_fits)
 {
     struct admin_input input = {0};
-    size_t room;
+    size_t capacity;
     size_t len;
     char *line;
-    char *space = admin_input_space(&input, &room);
+    char *space = admin_input_space(&input, &capacity);
 
     memset(space, 'x', ADMIN_LINE_BYTES_MAX - 1);
     space[ADMIN_LINE_BYTES_MAX - 1] = '\n';

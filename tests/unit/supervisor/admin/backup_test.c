@@ -154,13 +154,13 @@ Test(admin_backup, metastorectl_gets_a_descriptor)
     union {
         struct cmsghdr align;
         char bytes[CMSG_SPACE(sizeof(int))];
-    } room;
+    } control;
     char text[4096];
     struct iovec space = {.iov_base = text, .iov_len = sizeof(text) - 1};
     struct msghdr message = {.msg_iov = &space,
                              .msg_iovlen = 1,
-                             .msg_control = room.bytes,
-                             .msg_controllen = sizeof(room.bytes)};
+                             .msg_control = control.bytes,
+                             .msg_controllen = sizeof(control.bytes)};
     static const char line[] = "--json backup --descriptor\n";
     const struct cmsghdr *part;
     char content[64] = "";

@@ -36,7 +36,7 @@ Test(links, rings_hold_two_of_the_largest_requests)
     }
 }
 
-Test(links, results_need_no_room_for_requests_but_values_that_are_asked_for_do)
+Test(links, store_link_grows_only_if_reads_use_storaged)
 {
     struct links_needs needs = {.max_request_bytes = 67108864};
     uint64_t capacity = 0;

@@ -94,7 +94,7 @@ Test(restart_policy, a_disk_failure_counts_but_leaves_memory_trusted)
 /* Somebody else removed its files: no fault of its own, however often. */
 Test(restart_policy, what_others_have_taken_is_no_fault)
 {
-    static const int statuses[] = {MS_EXIT_MEMORY, MS_EXIT_NO_ROOM};
+    static const int statuses[] = {MS_EXIT_MEMORY, MS_EXIT_NO_SPACE};
 
     for (size_t i = 0; i < sizeof(statuses) / sizeof(statuses[0]); i++) {
         struct death death = classify(exited(statuses[i]), true, false, KILL_NONE);
