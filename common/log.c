@@ -296,7 +296,7 @@ static void put_head(struct line *line, enum ms_log_level level, const char *msg
     put_quoted(line, msg);
 }
 
-static void put_tail(struct line *line)
+static void put_line_suffix(struct line *line)
 {
     bool json = line->format == MS_LOG_JSON;
 
@@ -335,7 +335,7 @@ static bool write_line(enum ms_log_level level, const char *msg, const struct ms
     for (size_t i = 0; i < field_count; i++) {
         put_field(&line, &fields[i]);
     }
-    put_tail(&line);
+    put_line_suffix(&line);
     do {
         written = write(STDERR_FILENO, line.bytes, line.used_bytes);
     } while (written < 0 && errno == EINTR);

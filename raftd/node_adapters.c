@@ -132,23 +132,23 @@ static void respond_to_member_request(void *ctx, const struct member_asker *aske
 /* ---- snapshots ---- */
 
 static int send_to_storaged(void *ctx, enum ms_ipc_type type, const void *body, size_t body_bytes,
-                            const void *tail, size_t tail_bytes)
+                            const void *payload, size_t payload_bytes)
 {
     struct raftd_node *node = ctx;
     void *dst_body = NULL;
-    void *dst_tail = NULL;
+    void *dst_payload = NULL;
     int rc;
 
     if (!ms_link_is_open(&node->apply.link) || !node->apply.have_state) {
         return MS_EAGAIN;
     }
-    rc = ms_link_begin(&node->apply.link, type, tail_bytes, &dst_body, &dst_tail);
+    rc = ms_link_begin(&node->apply.link, type, payload_bytes, &dst_body, &dst_payload);
     if (rc != MS_OK) {
         return rc;
     }
     memcpy(dst_body, body, body_bytes);
-    if (tail_bytes > 0) {
-        memcpy(dst_tail, tail, tail_bytes);
+    if (payload_bytes > 0) {
+        memcpy(dst_payload, payload, payload_bytes);
     }
     ms_link_commit(&node->apply.link);
     return MS_OK;

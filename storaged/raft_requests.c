@@ -34,7 +34,7 @@ int raft_requests_handle(struct raft_requests *requests, const struct ms_ipc_mes
         snapshot_in_receive(requests->in, body);
         return MS_OK;
     case MS_IPC_SNAP_WRITE:
-        snapshot_in_write(requests->in, body, message->tail, message->tail_bytes);
+        snapshot_in_write(requests->in, body, message->payload, message->payload_bytes);
         return MS_OK;
     case MS_IPC_SNAP_ABANDON:
         snapshot_in_abandon(requests->in, body);

@@ -73,30 +73,30 @@ static bool handle(struct store *store, const struct ms_ipc_message *message)
         proposals_send_again(store);
         return true;
     case MS_IPC_MEMBER_RESPONSE:
-        members_on_response(store, &body.member, message->tail, message->tail_bytes);
+        members_on_response(store, &body.member, message->payload, message->payload_bytes);
         return true;
     case MS_IPC_READ_READY:
         barrier_on_ready(&store->barrier, body.ready.request, body.ready.index, body.ready.reason);
         return true;
     case MS_IPC_STORE_OPENED:
-        if ((message->tail_bytes == 0) != (store->options.storage != MS_STORAGE_MEMORY) ||
-            message->tail_bytes >= sizeof(directory)) {
+        if ((message->payload_bytes == 0) != (store->options.storage != MS_STORAGE_MEMORY) ||
+            message->payload_bytes >= sizeof(directory)) {
             return false;
         }
-        if (message->tail_bytes == 0) {
+        if (message->payload_bytes == 0) {
             on_remote_store_opened(store, &body.opened);
             return true;
         }
-        memcpy(directory, message->tail, message->tail_bytes);
-        directory[message->tail_bytes] = '\0';
+        memcpy(directory, message->payload, message->payload_bytes);
+        directory[message->payload_bytes] = '\0';
         on_store_opened(store, &body.opened, directory);
         return true;
     case MS_IPC_RESULT_PART:
-        return ms_result_parts_add(&store->result_parts, &body.part, message->tail,
-                                   message->tail_bytes) == MS_OK;
+        return ms_result_parts_add(&store->result_parts, &body.part, message->payload,
+                                   message->payload_bytes) == MS_OK;
     case MS_IPC_APPLY_RESULT:
-        if (ms_result_parts_end(&store->result_parts, &body.result, message->tail,
-                                message->tail_bytes, &result_body) != MS_OK) {
+        if (ms_result_parts_end(&store->result_parts, &body.result, message->payload,
+                                message->payload_bytes, &result_body) != MS_OK) {
             return false;
         }
         store_learn_revision(store, body.result.revision);
@@ -110,17 +110,17 @@ static bool handle(struct store *store, const struct ms_ipc_message *message)
         return true;
     case MS_IPC_STORE_VALUE:
         store_learn_revision(store, body.value.store_revision);
-        return remote_on_value(store, &body.value, message->tail, message->tail_bytes);
+        return remote_on_value(store, &body.value, message->payload, message->payload_bytes);
     case MS_IPC_STORE_KEYS:
         store_learn_revision(store, body.keys.store_revision);
-        return remote_on_keys(store, &body.keys, message->tail, message->tail_bytes);
+        return remote_on_keys(store, &body.keys, message->payload, message->payload_bytes);
     case MS_IPC_STORE_RESULT:
-        return remote_on_result(store, &body.read, message->tail, message->tail_bytes);
+        return remote_on_result(store, &body.read, message->payload, message->payload_bytes);
     case MS_IPC_LEASE_INFO:
         store_learn_revision(store, body.leases.revision);
-        return remote_on_leases(store, &body.leases, message->tail, message->tail_bytes);
+        return remote_on_leases(store, &body.leases, message->payload, message->payload_bytes);
     case MS_IPC_BACKUP_PIECE:
-        return backups_on_piece(store, &body.backup, message->tail, message->tail_bytes);
+        return backups_on_piece(store, &body.backup, message->payload, message->payload_bytes);
     default: /* ms_link_receive lets only what may come to apid through */
         return false;
     }

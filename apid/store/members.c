@@ -40,7 +40,7 @@ static int send_one(struct store *store, struct store_member_change *change)
                                            .deadline_ns = change->call.deadline.ns,
                                            .id = change->id,
                                            .operation = change->operation};
-    int rc = ms_link_send_tail(&store->raftd.link, MS_IPC_MEMBER_REQUEST, &body, change->peer_url,
+    int rc = ms_link_send_payload(&store->raftd.link, MS_IPC_MEMBER_REQUEST, &body, change->peer_url,
                                change->peer_url_bytes);
 
     if (rc == MS_OK) {

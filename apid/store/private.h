@@ -201,15 +201,15 @@ void remote_leave(struct store *store, struct store_reading *reading);
  * storaged's answers; those that nobody waits for any more are ignored. False: not what the
  * catalogue promises.
  */
-bool remote_on_value(struct store *store, const struct ms_store_value *value, const uint8_t *tail,
-                     size_t tail_bytes);
-bool remote_on_keys(struct store *store, const struct ms_store_keys *keys, const uint8_t *tail,
-                    size_t tail_bytes);
+bool remote_on_value(struct store *store, const struct ms_store_value *value, const uint8_t *payload,
+                     size_t payload_bytes);
+bool remote_on_keys(struct store *store, const struct ms_store_keys *keys, const uint8_t *payload,
+                    size_t payload_bytes);
 
 bool remote_on_result(struct store *store, const struct ms_store_result *result,
-                      const uint8_t *tail, size_t tail_bytes);
-bool remote_on_leases(struct store *store, const struct ms_lease_info *info, const uint8_t *tail,
-                      size_t tail_bytes);
+                      const uint8_t *payload, size_t payload_bytes);
+bool remote_on_leases(struct store *store, const struct ms_lease_info *info, const uint8_t *payload,
+                      size_t payload_bytes);
 
 /* storaged is gone, or another one is there: everything unanswered waits for its store to open. */
 void remote_on_store_lost(struct store *store);

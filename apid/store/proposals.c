@@ -80,13 +80,13 @@ static int send_one(struct store *store, struct store_proposal *proposal)
     struct ms_command *command = &proposal->command;
     struct ms_propose *body;
     void *fixed;
-    void *tail;
+    void *payload;
     int rc;
 
     command->id = (struct ms_op_id){.origin = store->options.origin, .seq = proposal->turn.seq};
     command->ack_seq = inflight_ack(&store->proposals);
     rc = ms_link_begin(&store->raftd.link, MS_IPC_PROPOSE, ms_command_encoded_bytes(command),
-                       &fixed, &tail);
+                       &fixed, &payload);
     if (rc != MS_OK) {
         return rc;
     }
@@ -94,10 +94,10 @@ static int send_one(struct store *store, struct store_proposal *proposal)
     body->id = command->id;
     body->deadline_ns = proposal->call.deadline.ns;
     if (command->kind == MS_COMMAND_OP) {
-        ms_command_encode_header(command, tail);
-        ms_op_encode(proposal->op, (uint8_t *)tail + MS_COMMAND_HEADER_BYTES);
+        ms_command_encode_header(command, payload);
+        ms_op_encode(proposal->op, (uint8_t *)payload + MS_COMMAND_HEADER_BYTES);
     } else {
-        ms_command_encode(command, tail);
+        ms_command_encode(command, payload);
     }
     ms_link_commit(&store->raftd.link);
     return MS_OK;

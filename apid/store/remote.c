@@ -74,7 +74,7 @@ static int ask_key(struct store *store, const struct store_reading *reading, con
     const struct ms_store_get body = {
         .request = reading->turn.seq, .index = reading->gate.index, .revision = revision};
 
-    return ms_link_send_tail(&store->storaged.link, MS_IPC_STORE_GET, &body, key, key_bytes);
+    return ms_link_send_payload(&store->storaged.link, MS_IPC_STORE_GET, &body, key, key_bytes);
 }
 
 static int ask_page(struct store *store, const struct store_reading *reading)
@@ -83,7 +83,7 @@ static int ask_page(struct store *store, const struct store_reading *reading)
     struct ms_scan bounds;
     struct ms_store_list *body;
     void *fixed;
-    void *tail;
+    void *payload;
     int rc;
 
     (void)is_paged(reading, &bounds);
@@ -93,7 +93,7 @@ static int ask_page(struct store *store, const struct store_reading *reading)
         bounds.after = true;
     }
     rc = ms_link_begin(&store->storaged.link, MS_IPC_STORE_LIST,
-                       bounds.from_bytes + bounds.to_bytes, &fixed, &tail);
+                       bounds.from_bytes + bounds.to_bytes, &fixed, &payload);
     if (rc != MS_OK) {
         return rc;
     }
@@ -106,9 +106,9 @@ static int ask_page(struct store *store, const struct store_reading *reading)
     body->after = bounds.after;
     body->limit =
         reading->keys_max > pages->taken ? reading->keys_max - (uint32_t)pages->taken : UINT32_MAX;
-    memcpy(tail, bounds.from, bounds.from_bytes);
+    memcpy(payload, bounds.from, bounds.from_bytes);
     if (bounds.to_bytes > 0) {
-        memcpy((uint8_t *)tail + bounds.from_bytes, bounds.to, bounds.to_bytes);
+        memcpy((uint8_t *)payload + bounds.from_bytes, bounds.to, bounds.to_bytes);
     }
     ms_link_commit(&store->storaged.link);
     return MS_OK;
@@ -119,12 +119,12 @@ static int ask_op(struct store *store, const struct store_reading *reading)
     const struct ms_store_read body = {.request = reading->turn.seq,
                                        .index = reading->gate.index,
                                        .deadline_ns = reading->call.deadline.ns};
-    void *tail;
-    int rc = ms_link_begin_tail(&store->storaged.link, MS_IPC_STORE_READ, &body,
-                                ms_op_encoded_bytes(reading->op), &tail);
+    void *payload;
+    int rc = ms_link_begin_payload(&store->storaged.link, MS_IPC_STORE_READ, &body,
+                                ms_op_encoded_bytes(reading->op), &payload);
 
     if (rc == MS_OK) {
-        ms_op_encode(reading->op, tail);
+        ms_op_encode(reading->op, payload);
         ms_link_commit(&store->storaged.link);
     }
     return rc;
@@ -149,14 +149,14 @@ static int ask_history(struct store *store, const struct store_reading *reading)
                                          .from_sub = request->from.sub,
                                          .key_bytes = (uint32_t)range->key_bytes,
                                          .prev_kv = request->prev_kv};
-    void *tail;
-    int rc = ms_link_begin_tail(&store->storaged.link, MS_IPC_STORE_EVENTS, &body,
-                                range->key_bytes + range->end_bytes, &tail);
+    void *payload;
+    int rc = ms_link_begin_payload(&store->storaged.link, MS_IPC_STORE_EVENTS, &body,
+                                range->key_bytes + range->end_bytes, &payload);
 
     if (rc == MS_OK) {
-        memcpy(tail, range->key, range->key_bytes);
+        memcpy(payload, range->key, range->key_bytes);
         if (range->end_bytes > 0) {
-            memcpy((uint8_t *)tail + range->key_bytes, range->end, range->end_bytes);
+            memcpy((uint8_t *)payload + range->key_bytes, range->end, range->end_bytes);
         }
         ms_link_commit(&store->storaged.link);
     }
@@ -263,7 +263,7 @@ static bool is_of_revision(int status, uint64_t revision)
 }
 
 static bool on_value(struct store_reading *reading, const struct ms_store_value *value,
-                     const uint8_t *tail, size_t tail_bytes)
+                     const uint8_t *payload, size_t payload_bytes)
 {
     struct ms_kv kv;
 
@@ -274,8 +274,8 @@ static bool on_value(struct store_reading *reading, const struct ms_store_value 
     kv = (struct ms_kv){
         .key = reading->op->range.key,
         .key_bytes = reading->op->range.key_bytes,
-        .value = tail,
-        .value_bytes = tail_bytes,
+        .value = payload,
+        .value_bytes = payload_bytes,
         .create_revision = value->create_revision,
         .mod_revision = value->mod_revision,
         .version = value->version,
@@ -289,19 +289,19 @@ static bool on_value(struct store_reading *reading, const struct ms_store_value 
 /* ---- answers: pages -------------------------------------------------------------------------- */
 
 /* The page at hand: a copy, for the far side could change it while it is being read. */
-static bool copy_page(struct store *store, const uint8_t *tail, size_t tail_bytes)
+static bool copy_page(struct store *store, const uint8_t *payload, size_t payload_bytes)
 {
-    if (tail_bytes > store->page_capacity) {
-        uint8_t *grown = realloc(store->page, tail_bytes); /* bounded by the ring's records */
+    if (payload_bytes > store->page_capacity) {
+        uint8_t *grown = realloc(store->page, payload_bytes); /* bounded by the ring's records */
 
         if (grown == NULL) {
             return false;
         }
         store->page = grown;
-        store->page_capacity = tail_bytes;
+        store->page_capacity = payload_bytes;
     }
-    if (tail_bytes > 0) {
-        memcpy(store->page, tail, tail_bytes);
+    if (payload_bytes > 0) {
+        memcpy(store->page, payload, payload_bytes);
     }
     return true;
 }
@@ -399,11 +399,11 @@ static bool on_no_page(struct store *store, struct store_reading *reading, int s
 
 /* A page has no room for the next value: it is asked for by itself. */
 static bool ask_value(struct store *store, struct store_reading *reading,
-                      const struct ms_store_keys *keys, const uint8_t *tail, size_t tail_bytes)
+                      const struct ms_store_keys *keys, const uint8_t *payload, size_t payload_bytes)
 {
     struct store_pages *pages = reading->pages;
 
-    if (tail_bytes == 0 || tail_bytes > sizeof(pages->after) || keys->revision == 0) {
+    if (payload_bytes == 0 || payload_bytes > sizeof(pages->after) || keys->revision == 0) {
         return false;
     }
     if (pages->revision == 0) {
@@ -411,23 +411,23 @@ static bool ask_value(struct store *store, struct store_reading *reading,
     }
     pages->revision = keys->revision;
     pages->needs_value = true;
-    pages->after_bytes = tail_bytes;
-    memcpy(pages->after, tail, tail_bytes);
+    pages->after_bytes = payload_bytes;
+    memcpy(pages->after, payload, payload_bytes);
     ask_on(store, reading);
     return true;
 }
 
 /* The value that no page has room for. */
 static bool on_page_value(struct store *store, struct store_reading *reading,
-                          const struct ms_store_value *value, const uint8_t *tail,
-                          size_t tail_bytes)
+                          const struct ms_store_value *value, const uint8_t *payload,
+                          size_t payload_bytes)
 {
     struct store_pages *pages = reading->pages;
     const struct ms_kv kv = {
         .key = pages->after,
         .key_bytes = pages->after_bytes,
-        .value = tail,
-        .value_bytes = (reading->op->flags & MS_OP_KEYS_ONLY) != 0 ? 0 : tail_bytes,
+        .value = payload,
+        .value_bytes = (reading->op->flags & MS_OP_KEYS_ONLY) != 0 ? 0 : payload_bytes,
         .create_revision = value->create_revision,
         .mod_revision = value->mod_revision,
         .version = value->version,
@@ -447,8 +447,8 @@ static bool on_page_value(struct store *store, struct store_reading *reading,
     return true;
 }
 
-bool remote_on_value(struct store *store, const struct ms_store_value *value, const uint8_t *tail,
-                     size_t tail_bytes)
+bool remote_on_value(struct store *store, const struct ms_store_value *value, const uint8_t *payload,
+                     size_t payload_bytes)
 {
     struct store_reading *reading = remote_find(store, value->request);
 
@@ -456,13 +456,13 @@ bool remote_on_value(struct store *store, const struct ms_store_value *value, co
         return true; /* it was given up */
     }
     if (reading->pages != NULL && reading->pages->needs_value) {
-        return on_page_value(store, reading, value, tail, tail_bytes);
+        return on_page_value(store, reading, value, payload, payload_bytes);
     }
-    return reading_is_of_key(reading) && on_value(reading, value, tail, tail_bytes);
+    return reading_is_of_key(reading) && on_value(reading, value, payload, payload_bytes);
 }
 
-bool remote_on_keys(struct store *store, const struct ms_store_keys *keys, const uint8_t *tail,
-                    size_t tail_bytes)
+bool remote_on_keys(struct store *store, const struct ms_store_keys *keys, const uint8_t *payload,
+                    size_t payload_bytes)
 {
     struct store_reading *reading = remote_find(store, keys->request);
 
@@ -473,16 +473,16 @@ bool remote_on_keys(struct store *store, const struct ms_store_keys *keys, const
         return false;
     }
     if (keys->status == MS_ERANGE) {
-        return ask_value(store, reading, keys, tail, tail_bytes);
+        return ask_value(store, reading, keys, payload, payload_bytes);
     }
     if (keys->status != MS_OK) {
         return on_no_page(store, reading, keys->status);
     }
-    if (!copy_page(store, tail, tail_bytes)) {
+    if (!copy_page(store, payload, payload_bytes)) {
         call_fail(&reading->call, STORE_BUSY);
         return true;
     }
-    switch (show_page(store->page, tail_bytes, keys, reading)) {
+    switch (show_page(store->page, payload_bytes, keys, reading)) {
     case PAGE_FULL:
         finish_pages(reading, true);
         return true;

@@ -78,11 +78,11 @@ static bool on_whole_result(struct store *store, const struct ms_store_result *r
 }
 
 bool remote_on_result(struct store *store, const struct ms_store_result *result,
-                      const uint8_t *tail, size_t tail_bytes)
+                      const uint8_t *payload, size_t payload_bytes)
 {
     const struct ms_result_part part = {.id.seq = result->request, .offset = result->offset};
     const struct ms_result_writer *body = &store->read_parts.parts;
-    bool is_sound = ms_result_parts_add(&store->read_parts, &part, tail, tail_bytes) == MS_OK &&
+    bool is_sound = ms_result_parts_add(&store->read_parts, &part, payload, payload_bytes) == MS_OK &&
                     body->used <= result->body_bytes;
 
     if (is_sound && body->used == result->body_bytes) {
@@ -96,14 +96,14 @@ bool remote_on_result(struct store *store, const struct ms_store_result *result,
 
 /* ---- leases ---------------------------------------------------------------------------------- */
 
-bool remote_on_leases(struct store *store, const struct ms_lease_info *info, const uint8_t *tail,
-                      size_t tail_bytes)
+bool remote_on_leases(struct store *store, const struct ms_lease_info *info, const uint8_t *payload,
+                      size_t payload_bytes)
 {
     struct store_reading *reading = remote_find(store, info->request);
     struct store_result result = {.status = STORE_OK,
                                   .revision = info->revision,
-                                  .body = tail,
-                                  .body_bytes = tail_bytes,
+                                  .body = payload,
+                                  .body_bytes = payload_bytes,
                                   .leases = info};
 
     if (reading == NULL) {

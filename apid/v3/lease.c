@@ -70,11 +70,11 @@ static struct v3_span copy(struct rpc *rpc, const uint8_t *data, size_t len_byte
 /* Adds the keys of one answer of the store. False: no room. */
 static bool gather_keys(struct rpc *rpc, const struct store_result *result, struct v3_list *keys)
 {
-    struct ms_lease_tail tail = {.at = result->body, .left_bytes = result->body_bytes};
+    struct ms_lease_payload payload = {.at = result->body, .left_bytes = result->body_bytes};
     const uint8_t *key;
     size_t key_bytes;
 
-    while (ms_lease_tail_key(&tail, &key, &key_bytes)) {
+    while (ms_lease_payload_next_key(&payload, &key, &key_bytes)) {
         struct v3_span *kept = v3_list_add(&rpc->arena, keys, sizeof(*kept));
 
         if (kept == NULL) {
@@ -162,11 +162,11 @@ static void respond_with_leases(struct rpc *rpc, uint64_t revision, const struct
 
 static void on_leases(struct rpc *rpc, const struct store_result *result)
 {
-    struct ms_lease_tail tail = {.at = result->body, .left_bytes = result->body_bytes};
+    struct ms_lease_payload payload = {.at = result->body, .left_bytes = result->body_bytes};
     struct v3_list *leases = rpc->state;
     struct ms_lease_listed lease;
 
-    while (ms_lease_tail_listed(&tail, &lease)) {
+    while (ms_lease_payload_next_lease(&payload, &lease)) {
         struct ms_lease_listed *kept = v3_list_add(&rpc->arena, leases, sizeof(*kept));
 
         if (kept == NULL) {

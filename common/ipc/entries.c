@@ -27,23 +27,23 @@ size_t ms_entry_put(uint8_t *dst, const struct ms_ipc_entry *head, const void *d
 
 int ms_entries_next(struct ms_entries *entries, struct ms_ipc_entry *head, const uint8_t **data)
 {
-    size_t rest = entries->tail_bytes - entries->offset;
+    size_t rest = entries->payload_bytes - entries->offset;
     struct ms_ipc_entry copy;
 
-    assert(entries->offset <= entries->tail_bytes);
+    assert(entries->offset <= entries->payload_bytes);
     if (rest == 0) {
         return MS_ENOENT;
     }
     if (rest < sizeof(copy)) {
         return MS_EPROTO;
     }
-    memcpy(&copy, entries->tail + entries->offset, sizeof(copy));
+    memcpy(&copy, entries->payload + entries->offset, sizeof(copy));
     if (copy.index == 0 || copy.term == 0 || copy.type > MS_ENTRY_CONF_CHANGE_V2 ||
         ms_entry_bytes(copy.len_bytes) > rest) {
         return MS_EPROTO;
     }
     *head = copy;
-    *data = entries->tail + entries->offset + sizeof(copy);
+    *data = entries->payload + entries->offset + sizeof(copy);
     entries->offset += ms_entry_bytes(copy.len_bytes);
     return MS_OK;
 }

@@ -21,8 +21,8 @@ size_t ms_entry_put(uint8_t *dst, const struct ms_ipc_entry *head, const void *d
 
 /* A walk over a tail. */
 struct ms_entries {
-    const uint8_t *tail; /* borrowed */
-    size_t tail_bytes;
+    const uint8_t *payload; /* borrowed */
+    size_t payload_bytes;
     size_t offset;
 };
 

@@ -14,9 +14,9 @@ _Static_assert((int)RAFT_ENTRY_CONF_CHANGE == (int)MS_ENTRY_CONF_CHANGE, "entry 
 _Static_assert((int)RAFT_ENTRY_CONF_CHANGE_V2 == (int)MS_ENTRY_CONF_CHANGE_V2,
                "entry types differ");
 
-size_t entries_fit(const struct raft_entry *entries, size_t count, size_t tail_max)
+size_t entries_fit(const struct raft_entry *entries, size_t count, size_t payload_max)
 {
-    size_t limit = tail_max < ENTRIES_MESSAGE_BYTES ? tail_max : ENTRIES_MESSAGE_BYTES;
+    size_t limit = payload_max < ENTRIES_MESSAGE_BYTES ? payload_max : ENTRIES_MESSAGE_BYTES;
     size_t used = 0;
     size_t fit = 0;
 
@@ -50,31 +50,31 @@ static int send_one(struct ms_link *link, enum ms_ipc_type type, const void *bod
         {entry->data, entry->len_bytes},
         {zeros, ms_entry_bytes(entry->len_bytes) - sizeof(head) - entry->len_bytes}};
     /* The two name the entry, and all before it (Raft 5.3). */
-    const struct ms_link_tail tail = {
+    const struct ms_link_payload payload = {
         .pieces = pieces, .count = 3, .id = {entry->index, entry->term}};
 
-    return ms_link_send_long(link, type, body, &tail);
+    return ms_link_send_long(link, type, body, &payload);
 }
 
 int entries_send(struct ms_link *link, enum ms_ipc_type type, const void *body,
                  const struct raft_entry *entries, size_t count)
 {
-    size_t tail_bytes = 0;
+    size_t payload_bytes = 0;
     uint8_t *dst;
-    void *tail;
+    void *payload;
     int rc;
 
     if (count == 1) {
         return send_one(link, type, body, entries);
     }
     for (size_t i = 0; i < count; i++) {
-        tail_bytes += ms_entry_bytes(entries[i].len_bytes);
+        payload_bytes += ms_entry_bytes(entries[i].len_bytes);
     }
-    rc = ms_link_begin_tail(link, type, body, tail_bytes, &tail);
+    rc = ms_link_begin_payload(link, type, body, payload_bytes, &payload);
     if (rc != MS_OK) {
         return rc;
     }
-    dst = tail;
+    dst = payload;
     for (size_t i = 0; i < count; i++) {
         const struct ms_ipc_entry head = head_of(&entries[i]);
 
@@ -84,7 +84,7 @@ int entries_send(struct ms_link *link, enum ms_ipc_type type, const void *body,
     return MS_OK;
 }
 
-int entries_unpack(const struct raft_alloc *alloc, const uint8_t *tail, size_t tail_bytes,
+int entries_unpack(const struct raft_alloc *alloc, const uint8_t *payload, size_t payload_bytes,
                    raft_index first_index, size_t count, struct raft_slice *out)
 {
     struct raft_buffer *buffer = NULL;
@@ -94,22 +94,22 @@ int entries_unpack(const struct raft_alloc *alloc, const uint8_t *tail, size_t t
     int rc;
 
     /* Bounds count before anything is allocated for it. */
-    if (count > tail_bytes / sizeof(struct ms_ipc_entry)) {
+    if (count > payload_bytes / sizeof(struct ms_ipc_entry)) {
         return MS_EPROTO;
     }
     if (count == 0) {
-        if (tail_bytes != 0) {
+        if (payload_bytes != 0) {
             return MS_EPROTO;
         }
         *out = (struct raft_slice){0};
         return MS_OK;
     }
-    rc = raft_buffer_create(alloc, tail_bytes, &buffer, &copy);
+    rc = raft_buffer_create(alloc, payload_bytes, &buffer, &copy);
     if (rc != MS_OK) {
         goto out;
     }
-    memcpy(copy, tail, tail_bytes); /* first, because the far side could change it meanwhile */
-    walk = (struct ms_entries){.tail = copy, .tail_bytes = tail_bytes};
+    memcpy(copy, payload, payload_bytes); /* first, because the far side could change it meanwhile */
+    walk = (struct ms_entries){.payload = copy, .payload_bytes = payload_bytes};
     entries = calloc(count, sizeof(*entries));
     if (entries == NULL) {
         rc = MS_ENOMEM;
@@ -132,7 +132,7 @@ int entries_unpack(const struct raft_alloc *alloc, const uint8_t *tail, size_t t
                                          .owner = buffer,
                                          .type = (enum raft_entry_type)head.type};
     }
-    rc = walk.offset == tail_bytes ? raft_slice_create(alloc, entries, count, out) : MS_EPROTO;
+    rc = walk.offset == payload_bytes ? raft_slice_create(alloc, entries, count, out) : MS_EPROTO;
 
 out:
     free(entries);

@@ -21,7 +21,7 @@
  * How many of the count entries go into one message whose tail has up to tail_max bytes: at least
  * one if count > 0, however long it is.
  */
-size_t entries_fit(const struct raft_entry *entries, size_t count, size_t tail_max);
+size_t entries_fit(const struct raft_entry *entries, size_t count, size_t payload_max);
 
 /* Sends as many entries as entries_fit told in one message. As ms_link_send_long. */
 int entries_send(struct ms_link *link, enum ms_ipc_type type, const void *body,
@@ -32,7 +32,7 @@ int entries_send(struct ms_link *link, enum ms_ipc_type type, const void *body,
  * a gap and with terms that do not fall. *out gets a slice of its own, backed by one copy of the
  * tail. MS_EPROTO: anything else, or bytes left over; MS_ENOMEM.
  */
-int entries_unpack(const struct raft_alloc *alloc, const uint8_t *tail, size_t tail_bytes,
+int entries_unpack(const struct raft_alloc *alloc, const uint8_t *payload, size_t payload_bytes,
                    raft_index first_index, size_t count, struct raft_slice *out);
 
 #endif

@@ -137,20 +137,20 @@ static int send_error(struct ms_link *link, const struct ms_backup_read *read, i
 static int send_piece(struct api_backup *backup, struct ms_link *link)
 {
     const uint64_t size_bytes = snapshot_sealed_bytes(backup->file_bytes);
-    const size_t tail_max = ms_link_tail_max(link, MS_IPC_BACKUP_PIECE);
+    const size_t payload_max = ms_link_payload_max(link, MS_IPC_BACKUP_PIECE);
     const struct ms_backup_piece piece = {
         .request = backup->request, .offset = backup->offset, .size_bytes = size_bytes};
     const uint64_t rest = size_bytes - backup->offset;
-    size_t len_bytes = tail_max < MS_SNAP_PIECE_BYTES ? tail_max : MS_SNAP_PIECE_BYTES;
-    void *tail;
+    size_t len_bytes = payload_max < MS_SNAP_PIECE_BYTES ? payload_max : MS_SNAP_PIECE_BYTES;
+    void *payload;
     int rc;
 
     len_bytes = len_bytes < rest ? len_bytes : rest;
-    rc = ms_link_begin_tail(link, MS_IPC_BACKUP_PIECE, &piece, len_bytes, &tail);
+    rc = ms_link_begin_payload(link, MS_IPC_BACKUP_PIECE, &piece, len_bytes, &payload);
     if (rc != MS_OK) {
         return rc;
     }
-    backup->status = read_piece(backup, tail, len_bytes);
+    backup->status = read_piece(backup, payload, len_bytes);
     if (backup->status != MS_OK) {
         return MS_OK; /* nobody sees what was begun */
     }

@@ -53,27 +53,27 @@ struct bounds {
 static int copy_bounds(const struct ms_store_list *request, const struct ms_ipc_message *message,
                        struct bounds *out)
 {
-    if (message->tail_bytes > sizeof(out->data)) {
+    if (message->payload_bytes > sizeof(out->data)) {
         return MS_EPROTO;
     }
-    memcpy(out->data, message->tail, message->tail_bytes);
-    return ms_store_list_range(request, out->data, message->tail_bytes, &out->range);
+    memcpy(out->data, message->payload, message->payload_bytes);
+    return ms_store_list_range(request, out->data, message->payload_bytes, &out->range);
 }
 
 /* Fills one page in place, in a message of that size. Statuses of the engine come in *status. */
 static int fill_page(struct api_reads *reads, const struct ms_scan *range, struct ms_link *link,
-                     size_t tail_bytes, struct page *page, struct engine_page *looked, int *status)
+                     size_t payload_bytes, struct page *page, struct engine_page *looked, int *status)
 {
     struct ms_err err = {.status = MS_OK};
     void *body;
-    void *tail;
-    int rc = ms_link_begin(link, MS_IPC_STORE_KEYS, tail_bytes, &body, &tail);
+    void *payload;
+    int rc = ms_link_begin(link, MS_IPC_STORE_KEYS, payload_bytes, &body, &payload);
 
     if (rc != MS_OK) {
         return rc;
     }
-    page->dst = tail;
-    page->capacity_bytes = tail_bytes - MS_KEY_BYTES_MAX; /* for the next key */
+    page->dst = payload;
+    page->capacity_bytes = payload_bytes - MS_KEY_BYTES_MAX; /* for the next key */
     page->used_bytes = 0;
     page->count = 0;
     page->last_bytes = 0;
@@ -94,7 +94,7 @@ static void send_page(const struct api_reads *reads, struct ms_link *link,
     size_t next_bytes = 0;
     struct ms_store_keys *keys;
     void *body;
-    void *tail;
+    void *payload;
     int rc;
 
     engine_meta(reads->engine, &meta);
@@ -106,8 +106,8 @@ static void send_page(const struct api_reads *reads, struct ms_link *link,
         next_bytes = page->last_bytes;
     }
     /* The same place in the ring, and shorter: what is written there stays. */
-    rc = ms_link_begin(link, MS_IPC_STORE_KEYS, page->used_bytes + next_bytes, &body, &tail);
-    assert(rc == MS_OK && tail == page->dst);
+    rc = ms_link_begin(link, MS_IPC_STORE_KEYS, page->used_bytes + next_bytes, &body, &payload);
+    assert(rc == MS_OK && payload == page->dst);
     (void)rc;
     keys = body;
     *keys = (struct ms_store_keys){
@@ -121,7 +121,7 @@ static void send_page(const struct api_reads *reads, struct ms_link *link,
         .status = status,
     };
     if (next_bytes > 0) {
-        memcpy((uint8_t *)tail + page->used_bytes, next, next_bytes);
+        memcpy((uint8_t *)payload + page->used_bytes, next, next_bytes);
     }
     ms_link_commit(link);
 }
@@ -129,8 +129,8 @@ static void send_page(const struct api_reads *reads, struct ms_link *link,
 int api_reads_list(struct api_reads *reads, const struct ms_ipc_message *message,
                    struct ms_link *link, size_t *work)
 {
-    size_t tail_max = ms_link_tail_max(link, MS_IPC_STORE_KEYS);
-    size_t tail_bytes = API_READS_PAGE_BYTES < tail_max ? API_READS_PAGE_BYTES : tail_max;
+    size_t payload_max = ms_link_payload_max(link, MS_IPC_STORE_KEYS);
+    size_t payload_bytes = API_READS_PAGE_BYTES < payload_max ? API_READS_PAGE_BYTES : payload_max;
     struct engine_page looked = {.budget = 0};
     struct ms_store_list request;
     struct bounds bounds;
@@ -144,10 +144,10 @@ int api_reads_list(struct api_reads *reads, const struct ms_ipc_message *message
         return rc;
     }
     page.limit = request.limit;
-    rc = fill_page(reads, &bounds.range, link, tail_bytes, &page, &looked, &status);
+    rc = fill_page(reads, &bounds.range, link, payload_bytes, &page, &looked, &status);
     if (rc == MS_OK && page.needs_bytes > 0) {
         /* A long value: in a message of its own, if there can be one. */
-        if (page.needs_bytes + MS_KEY_BYTES_MAX > tail_max) {
+        if (page.needs_bytes + MS_KEY_BYTES_MAX > payload_max) {
             status = MS_ERANGE;
         } else {
             rc = fill_page(reads, &bounds.range, link, page.needs_bytes + MS_KEY_BYTES_MAX, &page,

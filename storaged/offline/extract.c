@@ -46,7 +46,7 @@ static int begin(void *ctx, const struct snapshot_facts *facts, struct engine_si
 
     snapshot_writer_sink(extract->writer, next);
     return rc == MS_OK
-               ? snapshot_tail_write(extract->check.log, facts->info.meta.applied, next, err)
+               ? snapshot_log_suffix_write(extract->check.log, facts->info.meta.applied, next, err)
                : rc;
 }
 
@@ -64,7 +64,7 @@ static int write_log_only(struct extract *extract, struct ms_err *err)
     rc = log_store_conf(extract->check.log, extract->check.state.last_index, facts->info.conf,
                         sizeof(facts->info.conf), &facts->info.conf_bytes, &index, err);
     if (rc == MS_OK || rc == MS_ENOENT) {
-        rc = snapshot_tail_base(extract->check.log, &facts->info, err);
+        rc = snapshot_log_suffix_base(extract->check.log, &facts->info, err);
     }
     if (rc == MS_OK) {
         rc = begin(extract, facts, &sink, err);

@@ -47,7 +47,7 @@ static int pass_record(void *ctx, const uint8_t *name, size_t name_bytes, const 
 {
     const struct engine_sink *next = &((const struct replay *)ctx)->next;
 
-    return snapshot_tail_has(name)
+    return snapshot_log_suffix_is_record(name)
                ? MS_OK
                : next->record(next->ctx, name, name_bytes, value, value_bytes, err);
 }
@@ -112,13 +112,13 @@ static int apply_record(void *ctx, const uint8_t *name, size_t name_bytes, const
                         size_t value_bytes, struct ms_err *err)
 {
     struct replay *replay = ctx;
-    struct snapshot_tail_entry of;
+    struct snapshot_log_suffix_entry of;
     int rc;
 
-    if (!snapshot_tail_has(name)) {
+    if (!snapshot_log_suffix_is_record(name)) {
         return MS_OK;
     }
-    rc = snapshot_tail_decode(name, name_bytes, value, value_bytes, &of, err);
+    rc = snapshot_log_suffix_decode(name, name_bytes, value, value_bytes, &of, err);
     if (rc != MS_OK) {
         return rc;
     }
@@ -159,8 +159,8 @@ int replay_create(const char *directory, struct replay **out, struct engine_sink
     return MS_OK;
 }
 
-int replay_begin_tail(struct replay *replay, const struct engine_snapshot_info *info,
-                      struct engine_sink *tail, struct ms_err *err)
+int replay_begin_suffix(struct replay *replay, const struct engine_snapshot_info *info,
+                      struct engine_sink *suffix, struct ms_err *err)
 {
     int rc = engine_install_finish(replay->engine, info, err);
 
@@ -169,7 +169,7 @@ int replay_begin_tail(struct replay *replay, const struct engine_snapshot_info *
     }
     if (rc == MS_OK) {
         replay->certain = info->meta.revision;
-        *tail = (struct engine_sink){.record = apply_record, .ctx = replay};
+        *suffix = (struct engine_sink){.record = apply_record, .ctx = replay};
     }
     return rc;
 }

@@ -27,8 +27,8 @@ int replay_create(const char *directory, struct replay **out, struct engine_sink
  * info is the backup's header. *tail takes the backup's records once more, and applies the entries
  * among them; it has no use for keys and changes.
  */
-int replay_begin_tail(struct replay *replay, const struct engine_snapshot_info *info,
-                      struct engine_sink *tail, struct ms_err *err);
+int replay_begin_suffix(struct replay *replay, const struct engine_snapshot_info *info,
+                      struct engine_sink *suffix, struct ms_err *err);
 
 /* Ends the tail; *out is the header of the state that it has led to. */
 int replay_finish(struct replay *replay, struct engine_snapshot_info *out, struct ms_err *err);

@@ -16,33 +16,33 @@
 #include "common/err.h"
 
 /* What the interrupted sync may have been for. */
-enum rocks_tail_rule {
+enum rocks_torn_write_rule {
     /* One write: if another one begins behind what is wrong, that is damage. */
-    ROCKS_TAIL_ONE_WRITE,
+    ROCKS_TORN_WRITE_SINGLE,
     /*
      * Several writes: all from what is wrong on is cut. For an owner that notices an older state.
      */
-    ROCKS_TAIL_SEVERAL_WRITES,
+    ROCKS_TORN_WRITE_MULTIPLE,
 };
 
 /* More than this is never cut by the second rule. */
-#define ROCKS_TAIL_BYTES_MAX (64u << 10)
+#define ROCKS_TORN_WRITE_BYTES_MAX (64u << 10)
 
 /*
  * Looks through the bytes of such a file: true if they end in what is torn by the rule, *at is
  * where that begins. False when all is well, or damaged, or no file that this version writes.
  */
-bool rocks_tail_find(const uint8_t *data, size_t len_bytes, enum rocks_tail_rule rule, size_t *at);
+bool rocks_torn_write_find(const uint8_t *data, size_t len_bytes, enum rocks_torn_write_rule rule, size_t *at);
 
 /*
  * Cuts torn ends off the newest log (by the first rule) and the current MANIFEST (by rule) of a
  * database that nobody has open, durably. *cut says whether there were any. MS_EIO, MS_ENOSPC,
  * MS_ENOMEM.
  */
-int rocks_tail_cut(const char *directory, enum rocks_tail_rule rule, bool *cut, struct ms_err *err);
+int rocks_torn_write_repair(const char *directory, enum rocks_torn_write_rule rule, bool *cut, struct ms_err *err);
 
 /* Whether rocks_tail_cut would find any; changes nothing. MS_EIO, MS_ENOMEM. */
-int rocks_tail_look(const char *directory, enum rocks_tail_rule rule, bool *torn,
+int rocks_torn_write_detect(const char *directory, enum rocks_torn_write_rule rule, bool *torn,
                     struct ms_err *err);
 
 #endif

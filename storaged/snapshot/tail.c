@@ -73,7 +73,7 @@ static bool write_entry(void *ctx, const struct log_entry *entry)
     return writing->status == MS_OK;
 }
 
-int snapshot_tail_write(struct log_store *log, raft_index applied, const struct engine_sink *sink,
+int snapshot_log_suffix_write(struct log_store *log, raft_index applied, const struct engine_sink *sink,
                         struct ms_err *err)
 {
     struct writing writing = {
@@ -104,7 +104,7 @@ static bool note_first(void *ctx, const struct log_entry *entry)
     return false;
 }
 
-int snapshot_tail_base(struct log_store *log, struct engine_snapshot_info *info, struct ms_err *err)
+int snapshot_log_suffix_base(struct log_store *log, struct engine_snapshot_info *info, struct ms_err *err)
 {
     const struct log_store_range range = {.low = 1, .high = 2, .max_bytes = 1};
     struct log_entry first = {.index = 0};
@@ -129,8 +129,8 @@ int snapshot_tail_base(struct log_store *log, struct engine_snapshot_info *info,
     return rc;
 }
 
-int snapshot_tail_decode(const uint8_t *name, size_t name_bytes, const uint8_t *value,
-                         size_t value_bytes, struct snapshot_tail_entry *out, struct ms_err *err)
+int snapshot_log_suffix_decode(const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                         size_t value_bytes, struct snapshot_log_suffix_entry *out, struct ms_err *err)
 {
     raft_index index = 0;
 
@@ -142,7 +142,7 @@ int snapshot_tail_decode(const uint8_t *name, size_t name_bytes, const uint8_t *
         index = index << 8 | name[i];
     }
     *out =
-        (struct snapshot_tail_entry){.entry = {.term = ms_le_get_u64(value),
+        (struct snapshot_log_suffix_entry){.entry = {.term = ms_le_get_u64(value),
                                                .index = index,
                                                .type = MS_ENTRY_NORMAL,
                                                .data_bytes = (uint32_t)(value_bytes - HEAD_BYTES),

@@ -28,30 +28,30 @@
  * after the log's first entry, which changes nothing, for it is a leader's first. MS_EUNAVAILABLE:
  * the log is empty as well.
  */
-int snapshot_tail_base(struct log_store *log, struct engine_snapshot_info *info,
+int snapshot_log_suffix_base(struct log_store *log, struct engine_snapshot_info *info,
                        struct ms_err *err);
 
 /*
  * Gives the sink what is durable of the log behind applied. Any thread. MS_EAGAIN: a leader
  * replaced the end of the log meanwhile; others are of the log and the sink.
  */
-int snapshot_tail_write(struct log_store *log, raft_index applied, const struct engine_sink *sink,
+int snapshot_log_suffix_write(struct log_store *log, raft_index applied, const struct engine_sink *sink,
                         struct ms_err *err);
 
 /* One record of a tail; data is the value's. */
-struct snapshot_tail_entry {
+struct snapshot_log_suffix_entry {
     struct log_entry entry;
     uint64_t made_ms;
 };
 
 /* Whether a record is of a tail. */
-static inline bool snapshot_tail_has(const uint8_t *name)
+static inline bool snapshot_log_suffix_is_record(const uint8_t *name)
 {
     return name[0] == ENGINE_RECORD_LOGGED;
 }
 
 /* Reads such a record. MS_ECORRUPT. */
-int snapshot_tail_decode(const uint8_t *name, size_t name_bytes, const uint8_t *value,
-                         size_t value_bytes, struct snapshot_tail_entry *out, struct ms_err *err);
+int snapshot_log_suffix_decode(const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                         size_t value_bytes, struct snapshot_log_suffix_entry *out, struct ms_err *err);
 
 #endif

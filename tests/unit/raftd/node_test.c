@@ -256,13 +256,13 @@ Test(node, suggestion_is_proposed)
     struct ms_suggest suggest = {0};
     struct ms_command command = {.kind = MS_COMMAND_COMPACT, .revision = 7};
     void *body = NULL;
-    void *tail = NULL;
+    void *payload = NULL;
 
     cr_assert_eq(ms_link_begin(&world->store.apply, MS_IPC_SUGGEST,
-                               ms_command_encoded_bytes(&command), &body, &tail),
+                               ms_command_encoded_bytes(&command), &body, &payload),
                  MS_OK);
     memcpy(body, &suggest, sizeof(suggest));
-    ms_command_encode(&command, tail);
+    ms_command_encode(&command, payload);
     ms_link_commit(&world->store.apply);
     world_settle(world);
     cr_assert_eq(world->store.applied, 3);

@@ -34,13 +34,13 @@ static void start(void)
 }
 
 static struct ms_backup_piece read_piece(uint64_t request, uint64_t offset,
-                                         struct fixture_tail *tail)
+                                         struct fixture_payload *payload)
 {
     const struct ms_backup_read read = {.request = request, .offset = offset};
     struct ms_backup_piece piece;
 
     fixture_send(&f.api, MS_IPC_BACKUP_READ, &read);
-    fixture_expect_tail(&f, &f.api, MS_IPC_BACKUP_PIECE, &piece, sizeof(piece), tail);
+    fixture_expect_payload(&f, &f.api, MS_IPC_BACKUP_PIECE, &piece, sizeof(piece), payload);
     cr_assert_eq(piece.request, request);
     cr_assert_eq(piece.offset, offset);
     return piece;
@@ -67,7 +67,7 @@ static int check(int fd, raft_index *applied)
 
 Test(node_backup, pieces_are_a_snapshot_of_all_that_was_applied)
 {
-    static struct fixture_tail tail;
+    static struct fixture_payload payload;
     struct ms_backup_piece piece = {.size_bytes = 1};
     FILE *file = tmpfile();
     raft_index applied = 0;
@@ -75,10 +75,10 @@ Test(node_backup, pieces_are_a_snapshot_of_all_that_was_applied)
 
     cr_assert_not_null(file);
     start();
-    for (uint64_t at = 0; at < piece.size_bytes; at += tail.len_bytes) {
-        piece = read_piece(1, at, &tail);
+    for (uint64_t at = 0; at < piece.size_bytes; at += payload.len_bytes) {
+        piece = read_piece(1, at, &payload);
         cr_assert_eq(piece.status, MS_OK);
-        cr_assert_eq(fwrite(tail.data, 1, tail.len_bytes, file), tail.len_bytes);
+        cr_assert_eq(fwrite(payload.data, 1, payload.len_bytes, file), payload.len_bytes);
         pieces++;
     }
     cr_assert_gt(pieces, 1);
@@ -87,7 +87,7 @@ Test(node_backup, pieces_are_a_snapshot_of_all_that_was_applied)
     rewind(file);
     cr_assert_eq(check(fileno(file), &applied), MS_OK);
     cr_assert_eq(applied, PUTS);
-    cr_assert_eq(read_piece(1, 100, &tail).status, MS_ENOENT, "it is over");
+    cr_assert_eq(read_piece(1, 100, &payload).status, MS_ENOENT, "it is over");
     (void)fclose(file);
     fixture_fini(&f);
 }
@@ -95,15 +95,15 @@ Test(node_backup, pieces_are_a_snapshot_of_all_that_was_applied)
 Test(node_backup, concurrent_backups_are_limited)
 {
     const struct ms_backup_end end = {.request = 1};
-    static struct fixture_tail tail;
+    static struct fixture_payload payload;
 
     start();
     for (uint64_t i = 1; i <= API_BACKUPS_MAX; i++) {
-        cr_assert_eq(read_piece(i, 0, &tail).status, MS_OK);
+        cr_assert_eq(read_piece(i, 0, &payload).status, MS_OK);
     }
-    cr_assert_eq(read_piece(9, 0, &tail).status, MS_EFULL);
+    cr_assert_eq(read_piece(9, 0, &payload).status, MS_EFULL);
     fixture_send(&f.api, MS_IPC_BACKUP_END, &end);
-    cr_assert_eq(read_piece(9, 0, &tail).status, MS_OK);
+    cr_assert_eq(read_piece(9, 0, &payload).status, MS_OK);
     fixture_fini(&f);
 }
 
@@ -111,7 +111,7 @@ Test(node_backup, concurrent_backups_are_limited)
 Test(node_backup, those_of_an_apid_that_died_end)
 {
     const struct ms_control_peer_down down = {.role = MS_ROLE_APID};
-    static struct fixture_tail tail;
+    static struct fixture_payload payload;
     struct ms_store_opened opened;
     int status;
 
@@ -125,7 +125,7 @@ Test(node_backup, those_of_an_apid_that_died_end)
     store_node_peer_down(f.node, &down);
     fixture_connect_apid(&f, &opened);
     do { /* the snapshot that was ordered may still be being written */
-        status = read_piece(1, 0, &tail).status;
+        status = read_piece(1, 0, &payload).status;
     } while (status == MS_EFULL);
     cr_assert_eq(status, MS_OK);
     fixture_fini(&f);

@@ -19,18 +19,18 @@ struct shipment {
 };
 
 static void open_session(struct node_fixture *f, uint64_t session, raft_index min_index,
-                         struct ms_snap_opened *opened, struct fixture_tail *tail)
+                         struct ms_snap_opened *opened, struct fixture_payload *payload)
 {
     const struct ms_snap_open open = {.session = session, .min_index = min_index};
 
     fixture_send(&f->apply, MS_IPC_SNAP_OPEN, &open);
-    fixture_expect_tail(f, &f->apply, MS_IPC_SNAP_OPENED, opened, sizeof(*opened), tail);
+    fixture_expect_payload(f, &f->apply, MS_IPC_SNAP_OPENED, opened, sizeof(*opened), payload);
     cr_assert_eq(opened->session, session);
 }
 
 static void read_session(struct node_fixture *f, uint64_t session, struct shipment *out)
 {
-    static struct fixture_tail tail;
+    static struct fixture_payload payload;
     uint64_t offset = 0;
 
     while (offset < out->size_bytes) {
@@ -39,14 +39,14 @@ static void read_session(struct node_fixture *f, uint64_t session, struct shipme
         struct ms_snap_data data;
 
         fixture_send(&f->apply, MS_IPC_SNAP_READ, &read);
-        fixture_expect_tail(f, &f->apply, MS_IPC_SNAP_DATA, &data, sizeof(data), &tail);
+        fixture_expect_payload(f, &f->apply, MS_IPC_SNAP_DATA, &data, sizeof(data), &payload);
         cr_assert_eq(data.status, MS_OK);
         cr_assert_eq(data.offset, offset);
-        cr_assert_eq(tail.len_bytes, out->size_bytes - offset < PIECE_BYTES
+        cr_assert_eq(payload.len_bytes, out->size_bytes - offset < PIECE_BYTES
                                          ? out->size_bytes - offset
                                          : PIECE_BYTES);
-        memcpy(out->data + offset, tail.data, tail.len_bytes);
-        offset += tail.len_bytes;
+        memcpy(out->data + offset, payload.data, payload.len_bytes);
+        offset += payload.len_bytes;
     }
 }
 
@@ -56,24 +56,24 @@ static void set_conf(struct node_fixture *f)
     const struct ms_apply_conf message = {.index = f->index + 1};
     struct ms_conf_state conf = {.cluster_id = 5, .member_count = 2};
     void *body;
-    void *tail;
+    void *payload;
 
     for (uint32_t i = 0; i < 2; i++) {
         conf.members[i].id = i + 1;
         conf.members[i].flags = MS_CONF_VOTER;
     }
     cr_assert_eq(ms_link_begin(&f->apply, MS_IPC_APPLY_CONF, ms_conf_state_encoded_bytes(&conf),
-                               &body, &tail),
+                               &body, &payload),
                  MS_OK);
     memcpy(body, &message, sizeof(message));
-    ms_conf_state_encode(&conf, tail);
+    ms_conf_state_encode(&conf, payload);
     ms_link_commit(&f->apply);
 }
 
 /* A leader with so many writes makes a snapshot of them. */
 static void make_shipment(uint64_t writes, struct shipment *out)
 {
-    static struct fixture_tail tail;
+    static struct fixture_payload payload;
     struct ms_snap_opened opened;
     struct ms_log_state log;
     struct ms_apply_state apply;
@@ -87,18 +87,18 @@ static void make_shipment(uint64_t writes, struct shipment *out)
     for (uint64_t i = 1; i <= writes; i++) {
         fixture_do_put(&f, i);
     }
-    open_session(&f, 7, 0, &opened, &tail);
+    open_session(&f, 7, 0, &opened, &payload);
     cr_assert_eq(opened.status, MS_OK);
     cr_assert_eq(opened.index, writes);
     cr_assert_leq(opened.size_bytes, SNAPSHOT_BYTES_MAX);
     *out = (struct shipment){.index = opened.index,
                              .term = opened.term,
-                             .conf_bytes = tail.len_bytes,
+                             .conf_bytes = payload.len_bytes,
                              .size_bytes = opened.size_bytes,
                              .data = malloc(opened.size_bytes)};
     cr_assert_not_null(out->data);
-    cr_assert_gt(tail.len_bytes, 0);
-    memcpy(out->conf, tail.data, tail.len_bytes);
+    cr_assert_gt(payload.len_bytes, 0);
+    memcpy(out->conf, payload.data, payload.len_bytes);
     read_session(&f, 7, out);
     fixture_fini(&f);
 }
@@ -133,11 +133,11 @@ static void send_piece(struct node_fixture *f, uint64_t transfer, const uint8_t 
 {
     const struct ms_snap_write message = {.transfer = transfer, .offset = offset};
     void *body;
-    void *tail;
+    void *payload;
 
-    cr_assert_eq(ms_link_begin(&f->apply, MS_IPC_SNAP_WRITE, len_bytes, &body, &tail), MS_OK);
+    cr_assert_eq(ms_link_begin(&f->apply, MS_IPC_SNAP_WRITE, len_bytes, &body, &payload), MS_OK);
     memcpy(body, &message, sizeof(message));
-    memcpy(tail, data, len_bytes);
+    memcpy(payload, data, len_bytes);
     ms_link_commit(&f->apply);
     ms_link_flush(&f->apply);
 }
@@ -181,12 +181,12 @@ static void send_log_snapshot(struct node_fixture *f, const struct shipment *shi
         .term = shipment->term,
         .hard_state = {.term = LEADER_TERM, .vote = 2, .commit = shipment->index}};
     void *body;
-    void *tail;
+    void *payload;
 
-    cr_assert_eq(ms_link_begin(&f->log, MS_IPC_LOG_SNAPSHOT, shipment->conf_bytes, &body, &tail),
+    cr_assert_eq(ms_link_begin(&f->log, MS_IPC_LOG_SNAPSHOT, shipment->conf_bytes, &body, &payload),
                  MS_OK);
     memcpy(body, &message, sizeof(message));
-    memcpy(tail, shipment->conf, shipment->conf_bytes);
+    memcpy(payload, shipment->conf, shipment->conf_bytes);
     ms_link_commit(&f->log);
     ms_link_flush(&f->log);
 }
@@ -242,7 +242,7 @@ static void expect_states(struct node_fixture *f, raft_index first, raft_index l
 
 Test(node_install, a_snapshot_from_another_node_replaces_log_and_state)
 {
-    static struct fixture_tail tail;
+    static struct fixture_payload payload;
     struct shipment shipment;
     struct node_fixture f;
     struct ms_log_state log;
@@ -264,10 +264,10 @@ Test(node_install, a_snapshot_from_another_node_replaces_log_and_state)
     expect_done(&f, 40);
     cr_assert_eq(fixture_metric(&f, MS_METRIC_SNAPSHOT_INDEX), 40);
     cr_assert_eq(fixture_metric(&f, MS_METRIC_LOG_FIRST_INDEX), 41);
-    fixture_expect_tail(&f, &f.api, MS_IPC_STORE_OPENED, &after, sizeof(after), &tail);
+    fixture_expect_payload(&f, &f.api, MS_IPC_STORE_OPENED, &after, sizeof(after), &payload);
     cr_assert_neq(after.epoch, before.epoch);
     cr_assert_eq(after.read_floor, 40);
-    cr_assert_eq(tail.len_bytes == 0, FIXTURE_ON_DISK);
+    cr_assert_eq(payload.len_bytes == 0, FIXTURE_ON_DISK);
     /* Its apid made these operations, as far as it is concerned, and hears what became of them. */
     for (uint64_t i = 1; i <= 40; i++) {
         struct ms_apply_result result;

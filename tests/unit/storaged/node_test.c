@@ -340,7 +340,7 @@ static void append_change(struct node_fixture *f, bool record)
     struct ms_log_conf conf = {.index = f->index};
     struct ms_log_durable durable;
     void *body;
-    void *tail;
+    void *payload;
 
     if (record) {
         append.hard_state.commit = 1; /* what it is without the last word of raftd */
@@ -354,10 +354,10 @@ static void append_change(struct node_fixture *f, bool record)
     }
     conf.seq = ++f->seq;
     cr_assert_eq(ms_link_begin(&f->log, MS_IPC_LOG_CONF, ms_conf_state_encoded_bytes(&members),
-                               &body, &tail),
+                               &body, &payload),
                  MS_OK);
     memcpy(body, &conf, sizeof(conf));
-    ms_conf_state_encode(&members, tail);
+    ms_conf_state_encode(&members, payload);
     ms_link_commit(&f->log);
     ms_link_flush(&f->log);
     link_fixture_expect(&f->log, MS_IPC_LOG_DURABLE, &durable, sizeof(durable));

@@ -24,9 +24,9 @@ static struct ms_member_request take_request(char *url, size_t url_bytes)
     struct ms_member_request request;
 
     memcpy(&request, message.body, sizeof(request));
-    cr_assert_lt(message.tail_bytes, url_bytes);
-    memcpy(url, message.tail, message.tail_bytes);
-    url[message.tail_bytes] = '\0';
+    cr_assert_lt(message.payload_bytes, url_bytes);
+    memcpy(url, message.payload, message.payload_bytes);
+    url[message.payload_bytes] = '\0';
     ms_link_release(&fixture.raftd);
     cr_assert_gt(request.deadline_ns, ms_clock_now().ns);
     return request;
@@ -36,14 +36,14 @@ static void respond(uint64_t request, uint32_t code, const char *text)
 {
     struct ms_member_response *body;
     void *fixed;
-    void *tail;
+    void *payload;
 
-    cr_assert_eq(ms_link_begin(&fixture.raftd, MS_IPC_MEMBER_RESPONSE, strlen(text), &fixed, &tail),
+    cr_assert_eq(ms_link_begin(&fixture.raftd, MS_IPC_MEMBER_RESPONSE, strlen(text), &fixed, &payload),
                  MS_OK);
     body = fixed;
     body->request = request;
     body->code = code;
-    memcpy(tail, text, strlen(text));
+    memcpy(payload, text, strlen(text));
     ms_link_commit(&fixture.raftd);
     ms_link_flush(&fixture.raftd);
 }

@@ -44,8 +44,8 @@ static void expect_get(const char *key, uint64_t revision, struct ms_store_get *
     struct ms_ipc_message message = fixture_message(&fixture.storaged, MS_IPC_STORE_GET);
 
     memcpy(out, message.body, sizeof(*out));
-    cr_assert_eq(message.tail_bytes, strlen(key));
-    cr_assert_arr_eq(message.tail, key, strlen(key));
+    cr_assert_eq(message.payload_bytes, strlen(key));
+    cr_assert_arr_eq(message.payload, key, strlen(key));
     cr_assert_eq(out->revision, revision);
     ms_link_release(&fixture.storaged);
 }
@@ -54,14 +54,14 @@ static void respond_get(uint64_t request, int status, const char *value, uint64_
 {
     struct ms_store_value *head;
     void *body;
-    void *tail;
+    void *payload;
 
-    cr_assert_eq(ms_link_begin(&fixture.storaged, MS_IPC_STORE_VALUE, strlen(value), &body, &tail),
+    cr_assert_eq(ms_link_begin(&fixture.storaged, MS_IPC_STORE_VALUE, strlen(value), &body, &payload),
                  MS_OK);
     head = body;
     *head = (struct ms_store_value){
         .request = request, .status = status, .mod_revision = revision, .version = 1};
-    memcpy(tail, value, strlen(value));
+    memcpy(payload, value, strlen(value));
     ms_link_commit(&fixture.storaged);
     ms_link_flush(&fixture.storaged);
 }
@@ -78,9 +78,9 @@ static void expect_list(struct bounds *out)
 
     memset(out, 0, sizeof(*out));
     memcpy(&out->list, message.body, sizeof(out->list));
-    cr_assert_eq(message.tail_bytes, out->list.from_bytes + out->list.to_bytes);
-    memcpy(out->from, message.tail, out->list.from_bytes);
-    memcpy(out->to, message.tail + out->list.from_bytes, out->list.to_bytes);
+    cr_assert_eq(message.payload_bytes, out->list.from_bytes + out->list.to_bytes);
+    memcpy(out->from, message.payload, out->list.from_bytes);
+    memcpy(out->to, message.payload + out->list.from_bytes, out->list.to_bytes);
     ms_link_release(&fixture.storaged);
 }
 
@@ -92,17 +92,17 @@ static void respond_list(uint64_t request, uint64_t revision, const char *letter
     struct ms_store_keys *head;
     uint8_t *dst;
     void *body;
-    void *tail;
+    void *payload;
 
     cr_assert_eq(ms_link_begin(&fixture.storaged, MS_IPC_STORE_KEYS,
-                               count * entry_bytes + strlen(next), &body, &tail),
+                               count * entry_bytes + strlen(next), &body, &payload),
                  MS_OK);
     head = body;
     *head = (struct ms_store_keys){.request = request,
                                    .revision = revision,
                                    .count = (uint32_t)count,
                                    .next_bytes = (uint32_t)strlen(next)};
-    dst = tail;
+    dst = payload;
     for (size_t i = 0; i < count; i++) {
         const struct ms_store_key key = {.key_bytes = 2, .mod_revision = revision, .version = 1};
 
@@ -121,9 +121,9 @@ static void reject_list(uint64_t request, int status)
 {
     const struct ms_store_keys keys = {.request = request, .status = status};
     void *body;
-    void *tail;
+    void *payload;
 
-    cr_assert_eq(ms_link_begin(&fixture.storaged, MS_IPC_STORE_KEYS, 0, &body, &tail), MS_OK);
+    cr_assert_eq(ms_link_begin(&fixture.storaged, MS_IPC_STORE_KEYS, 0, &body, &payload), MS_OK);
     memcpy(body, &keys, sizeof(keys));
     ms_link_commit(&fixture.storaged);
     ms_link_flush(&fixture.storaged);
@@ -369,7 +369,7 @@ Test(remote, value_too_large_for_a_page_is_fetched_separately)
     expect_list(&bounds);
     keys.request = bounds.list.request;
     cr_assert_eq(
-        ms_link_send_tail(&fixture.storaged, MS_IPC_STORE_KEYS, &keys, (const uint8_t *)"/c", 2),
+        ms_link_send_payload(&fixture.storaged, MS_IPC_STORE_KEYS, &keys, (const uint8_t *)"/c", 2),
         MS_OK);
     ms_link_flush(&fixture.storaged);
     expect_get("/c", 33, &get);
@@ -466,7 +466,7 @@ Test(remote, a_deadline_ends_the_wait)
 /* ---- what is not as the catalogue promises -------------------------------------------------- */
 
 /* Hands a page to the read of a listing that waits; whether it was taken. */
-static bool take_page(struct ms_store_keys keys, const void *tail, size_t tail_bytes)
+static bool take_page(struct ms_store_keys keys, const void *payload, size_t payload_bytes)
 {
     struct bounds bounds;
     bool taken;
@@ -476,7 +476,7 @@ static bool take_page(struct ms_store_keys keys, const void *tail, size_t tail_b
     fd = ask("/?prefix=true");
     expect_list(&bounds);
     keys.request = bounds.list.request;
-    taken = remote_on_keys(fixture.apid.store, &keys, tail, tail_bytes);
+    taken = remote_on_keys(fixture.apid.store, &keys, payload, payload_bytes);
     (void)close(fd);
     return taken;
 }

@@ -81,9 +81,9 @@ static struct ms_op_id expect_op(struct ms_op_tree *tree, uint8_t data[512])
     struct ms_ipc_message message = fixture_message(&fixture.raftd, MS_IPC_PROPOSE);
     struct ms_command command;
 
-    cr_assert_leq(message.tail_bytes, 512);
-    memcpy(data, message.tail, message.tail_bytes);
-    cr_assert_eq(ms_command_decode(data, message.tail_bytes, &command), MS_OK);
+    cr_assert_leq(message.payload_bytes, 512);
+    memcpy(data, message.payload, message.payload_bytes);
+    cr_assert_eq(ms_command_decode(data, message.payload_bytes, &command), MS_OK);
     cr_assert_eq(command.kind, MS_COMMAND_OP);
     cr_assert_eq(ms_op_decode(command.body, command.body_bytes, tree), MS_OK);
     ms_link_release(&fixture.raftd);
@@ -234,9 +234,9 @@ static uint64_t expect_read(struct ms_op_tree *tree, uint8_t data[512])
     struct ms_store_read read;
 
     memcpy(&read, message.body, sizeof(read));
-    cr_assert_leq(message.tail_bytes, 512);
-    memcpy(data, message.tail, message.tail_bytes);
-    cr_assert_eq(ms_op_decode(data, message.tail_bytes, tree), MS_OK);
+    cr_assert_leq(message.payload_bytes, 512);
+    memcpy(data, message.payload, message.payload_bytes);
+    cr_assert_eq(ms_op_decode(data, message.payload_bytes, tree), MS_OK);
     cr_assert_eq(read.index, 5);
     ms_link_release(&fixture.storaged);
     return read.request;

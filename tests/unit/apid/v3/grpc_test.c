@@ -52,7 +52,7 @@ static struct ms_op_id expect_command(struct ms_command *out)
     }
     cr_assert_eq(message.type, MS_IPC_PROPOSE);
     memcpy(&propose, message.body, sizeof(propose));
-    cr_assert_eq(ms_command_decode(message.tail, message.tail_bytes, out), MS_OK);
+    cr_assert_eq(ms_command_decode(message.payload, message.payload_bytes, out), MS_OK);
     ms_link_release(&fixture.raftd);
     return propose.id;
 }

@@ -46,7 +46,7 @@ static inline void respond(const struct ms_store_events *request, const uint8_t 
         const size_t left = writer.used - result.offset;
         const size_t piece = left < PIECE_MAX ? left : PIECE_MAX;
 
-        while (ms_link_send_tail(&fixture.storaged, MS_IPC_STORE_RESULT, &result,
+        while (ms_link_send_payload(&fixture.storaged, MS_IPC_STORE_RESULT, &result,
                                  writer.data + result.offset, piece) != MS_OK) {
             ms_link_flush(&fixture.storaged);
             fixture_turn();
@@ -72,10 +72,10 @@ static inline void serve(void)
     }
     while (ms_link_receive(&fixture.storaged, &message) == MS_OK) {
         cr_assert_eq(message.type, MS_IPC_STORE_EVENTS);
-        cr_assert(pending_count < PENDING && message.tail_bytes <= sizeof(pending[0].range));
+        cr_assert(pending_count < PENDING && message.payload_bytes <= sizeof(pending[0].range));
         memcpy(&pending[pending_count].request, message.body, sizeof(struct ms_store_events));
-        memcpy(pending[pending_count].range, message.tail, message.tail_bytes);
-        pending[pending_count++].range_bytes = message.tail_bytes;
+        memcpy(pending[pending_count].range, message.payload, message.payload_bytes);
+        pending[pending_count++].range_bytes = message.payload_bytes;
         ms_link_release(&fixture.storaged);
     }
 }

@@ -8,17 +8,17 @@
 
 Test(entries, what_was_put_comes_out)
 {
-    _Alignas(8) uint8_t tail[256];
+    _Alignas(8) uint8_t payload[256];
     const struct ms_ipc_entry first = {.term = 2, .index = 7, .type = 1, .len_bytes = 3};
     const struct ms_ipc_entry second = {.term = 3, .index = 8};
-    struct ms_entries walk = {.tail = tail};
+    struct ms_entries walk = {.payload = payload};
     struct ms_ipc_entry head;
     const uint8_t *data;
 
-    walk.tail_bytes = ms_entry_put(tail, &first, "abc");
-    cr_assert_eq(walk.tail_bytes % 8, 0);
-    cr_assert_eq(walk.tail_bytes, ms_entry_bytes(3));
-    walk.tail_bytes += ms_entry_put(tail + walk.tail_bytes, &second, NULL);
+    walk.payload_bytes = ms_entry_put(payload, &first, "abc");
+    cr_assert_eq(walk.payload_bytes % 8, 0);
+    cr_assert_eq(walk.payload_bytes, ms_entry_bytes(3));
+    walk.payload_bytes += ms_entry_put(payload + walk.payload_bytes, &second, NULL);
     cr_assert_eq(ms_entries_next(&walk, &head, &data), MS_OK);
     cr_assert_eq(head.index, 7);
     cr_assert_eq(head.type, 1);
@@ -29,14 +29,14 @@ Test(entries, what_was_put_comes_out)
     cr_assert_eq(ms_entries_next(&walk, &head, &data), MS_ENOENT);
 }
 
-static int read_one(const struct ms_ipc_entry *entry, size_t tail_bytes)
+static int read_one(const struct ms_ipc_entry *entry, size_t payload_bytes)
 {
-    _Alignas(8) uint8_t tail[64] = {0};
-    struct ms_entries walk = {.tail = tail, .tail_bytes = tail_bytes};
+    _Alignas(8) uint8_t payload[64] = {0};
+    struct ms_entries walk = {.payload = payload, .payload_bytes = payload_bytes};
     struct ms_ipc_entry head;
     const uint8_t *data;
 
-    memcpy(tail, entry, sizeof(*entry));
+    memcpy(payload, entry, sizeof(*entry));
     return ms_entries_next(&walk, &head, &data);
 }
 

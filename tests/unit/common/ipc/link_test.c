@@ -62,24 +62,24 @@ static bool is_rung(const struct ms_link *link)
     return poll(&wait, 1, 0) == 1;
 }
 
-static int propose(struct ms_link *link, uint64_t seq, size_t tail_bytes)
+static int propose(struct ms_link *link, uint64_t seq, size_t payload_bytes)
 {
     void *body;
-    void *tail;
-    int rc = ms_link_begin(link, MS_IPC_PROPOSE, tail_bytes, &body, &tail);
+    void *payload;
+    int rc = ms_link_begin(link, MS_IPC_PROPOSE, payload_bytes, &body, &payload);
 
     if (rc == MS_OK) {
         struct ms_propose propose = {.id = {.origin = 5, .seq = seq}, .deadline_ns = 9};
 
         memcpy(body, &propose, sizeof(propose));
-        memset(tail, (int)(seq & 0xff), tail_bytes);
+        memset(payload, (int)(seq & 0xff), payload_bytes);
         ms_link_commit(link);
     }
     return rc;
 }
 
 /* Puts one record into apid's ring as a corrupt apid could. */
-static void forge(struct link_fixture *f, uint32_t type, uint32_t tail_bytes, size_t record_bytes)
+static void forge(struct link_fixture *f, uint32_t type, uint32_t payload_bytes, size_t record_bytes)
 {
     void *record;
 
@@ -87,14 +87,14 @@ static void forge(struct link_fixture *f, uint32_t type, uint32_t tail_bytes, si
     memset(record, 0xee, record_bytes);
     memcpy(record, &type, sizeof(type) < record_bytes ? sizeof(type) : record_bytes);
     if (record_bytes >= 8) {
-        memcpy((uint8_t *)record + 4, &tail_bytes, sizeof(tail_bytes));
+        memcpy((uint8_t *)record + 4, &payload_bytes, sizeof(payload_bytes));
     }
     ms_ring_commit(&f->apid.out);
 }
 
 /* ---- messages ------------------------------------------------------------------------------ */
 
-Test(link, message_with_a_tail_arrives_whole)
+Test(link, message_with_a_payload_arrives_whole)
 {
     struct link_fixture f;
     struct ms_ipc_message message;
@@ -110,9 +110,9 @@ Test(link, message_with_a_tail_arrives_whole)
         cr_assert_eq(got.id.origin, 5);
         cr_assert_eq(got.id.seq, seq);
         cr_assert_eq(got.deadline_ns, 9);
-        cr_assert_eq(message.tail_bytes, seq == 1 ? 13 : 0);
-        for (uint32_t i = 0; i < message.tail_bytes; i++) {
-            cr_assert_eq(message.tail[i], 1);
+        cr_assert_eq(message.payload_bytes, seq == 1 ? 13 : 0);
+        for (uint32_t i = 0; i < message.payload_bytes; i++) {
+            cr_assert_eq(message.payload[i], 1);
         }
         ms_link_release(&f.raftd);
     }
@@ -165,16 +165,16 @@ Test(link, longest_payload_fits_and_one_byte_more_is_rejected)
 {
     struct link_fixture f;
     struct ms_ipc_message message;
-    size_t tail_bytes;
+    size_t payload_bytes;
 
     link_fixture_init(&f);
-    tail_bytes = ms_link_tail_max(&f.apid, MS_IPC_PROPOSE);
-    cr_assert_eq(propose(&f.apid, 1, tail_bytes + 1), MS_ERANGE);
+    payload_bytes = ms_link_payload_max(&f.apid, MS_IPC_PROPOSE);
+    cr_assert_eq(propose(&f.apid, 1, payload_bytes + 1), MS_ERANGE);
     cr_assert_eq(propose(&f.apid, 1, SIZE_MAX), MS_ERANGE);
-    cr_assert_eq(propose(&f.apid, 1, tail_bytes), MS_OK);
+    cr_assert_eq(propose(&f.apid, 1, payload_bytes), MS_OK);
     cr_assert_eq(ms_link_receive(&f.raftd, &message), MS_OK);
-    cr_assert_eq(message.tail_bytes, tail_bytes);
-    cr_assert_eq(ms_link_tail_max(&f.apid, MS_IPC_READ_INDEX), 0);
+    cr_assert_eq(message.payload_bytes, payload_bytes);
+    cr_assert_eq(ms_link_payload_max(&f.apid, MS_IPC_READ_INDEX), 0);
     link_fixture_fini(&f);
 }
 
@@ -194,13 +194,13 @@ Test(link, what_was_published_outlives_its_sender)
 
 /* ---- a corrupt far end --------------------------------------------------------------------- */
 
-static void assert_violation(uint32_t type, uint32_t tail_bytes, size_t record_bytes)
+static void assert_violation(uint32_t type, uint32_t payload_bytes, size_t record_bytes)
 {
     struct link_fixture f;
     struct ms_ipc_message message;
 
     link_fixture_init(&f);
-    forge(&f, type, tail_bytes, record_bytes);
+    forge(&f, type, payload_bytes, record_bytes);
     cr_assert_eq(ms_link_receive(&f.raftd, &message), MS_EPROTO, "type %x", type);
     link_fixture_fini(&f);
 }
@@ -241,7 +241,7 @@ Test(link, wrong_length_is_a_violation)
     assert_violation(MS_IPC_READ_INDEX, 0, 8 + sizeof(struct ms_read_index) + 8);
 }
 
-Test(link, tail_where_none_is_allowed_is_a_violation)
+Test(link, payload_where_none_is_allowed_is_a_violation)
 {
     assert_violation(MS_IPC_READ_INDEX, 8, 8 + sizeof(struct ms_read_index) + 8);
 }
@@ -395,7 +395,7 @@ Test(link, closed_link_rejects_everything)
     cr_assert_eq(ms_link_begin(&link, MS_IPC_PROPOSE, 8, &body, NULL), MS_EPEER);
     cr_assert_eq(ms_link_send(&link, MS_IPC_READ_INDEX, &ask), MS_EPEER);
     cr_assert_eq(ms_link_receive(&link, &message), MS_EPEER);
-    cr_assert_eq(ms_link_tail_max(&link, MS_IPC_PROPOSE), 0);
+    cr_assert_eq(ms_link_payload_max(&link, MS_IPC_PROPOSE), 0);
     cr_assert(ms_link_prepare_sleep(&link));
     ms_link_flush(&link);
     ms_link_clear_doorbell(&link);
@@ -487,7 +487,7 @@ Test(link, create_rejects_invalid_arguments)
 
 Test(link, every_message_has_its_name)
 {
-#define CHECK(id, name, link, from, to, body, tail) cr_assert_str_eq(ms_ipc_name(id), #name);
+#define CHECK(id, name, link, from, to, body, payload) cr_assert_str_eq(ms_ipc_name(id), #name);
     MS_IPC_CATALOGUE(CHECK)
 #undef CHECK
     cr_assert_str_eq(ms_ipc_name(0), "unknown");

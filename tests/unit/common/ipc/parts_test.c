@@ -41,9 +41,9 @@ static int send(struct fixture *f, uint64_t number, size_t len_bytes)
 {
     const struct ms_log_entries body = {.request = number};
     const struct ms_link_piece pieces[] = {{f->data, 5}, {f->data + 5, len_bytes - 5}};
-    const struct ms_link_tail tail = {.pieces = pieces, .count = 2, .id = {number}};
+    const struct ms_link_payload payload = {.pieces = pieces, .count = 2, .id = {number}};
 
-    return ms_link_send_long(&f->storaged, MS_IPC_LOG_ENTRIES, &body, &tail);
+    return ms_link_send_long(&f->storaged, MS_IPC_LOG_ENTRIES, &body, &payload);
 }
 
 static void expect_message(struct fixture *f, uint64_t number, size_t len_bytes)
@@ -54,8 +54,8 @@ static void expect_message(struct fixture *f, uint64_t number, size_t len_bytes)
     cr_assert_eq(ms_link_receive(&f->raftd, &message), MS_OK);
     memcpy(&body, message.body, sizeof(body));
     cr_assert_eq(body.request, number);
-    cr_assert_eq(message.tail_bytes, len_bytes);
-    cr_assert_eq(memcmp(message.tail, f->data, len_bytes), 0);
+    cr_assert_eq(message.payload_bytes, len_bytes);
+    cr_assert_eq(memcmp(message.payload, f->data, len_bytes), 0);
     ms_link_release(&f->raftd);
     cr_assert_null(f->raftd.coming.data, "memory for a long tail is given back");
 }
@@ -103,9 +103,9 @@ Test(parts, another_tail_takes_the_place_of_one_that_was_given_up)
 #define PART UINT32_C(0x80000000)
 
 /* A record as only a broken storaged sends it. */
-static int forge(struct fixture *f, uint32_t type, uint32_t tail_bytes, size_t content_bytes)
+static int forge(struct fixture *f, uint32_t type, uint32_t payload_bytes, size_t content_bytes)
 {
-    const uint32_t head[2] = {type, tail_bytes};
+    const uint32_t head[2] = {type, payload_bytes};
     struct ms_ipc_message message;
     void *record;
 
@@ -116,13 +116,13 @@ static int forge(struct fixture *f, uint32_t type, uint32_t tail_bytes, size_t c
     return ms_link_receive(&f->raftd, &message);
 }
 
-static void expect_rejected(uint32_t type, uint32_t tail_bytes, size_t content_bytes)
+static void expect_rejected(uint32_t type, uint32_t payload_bytes, size_t content_bytes)
 {
     struct fixture f;
 
     init(&f);
     cr_assert_eq(forge(&f, MS_IPC_LOG_ENTRIES | PART, 0, 100), MS_EAGAIN);
-    cr_assert_eq(forge(&f, type, tail_bytes, content_bytes), MS_EPROTO);
+    cr_assert_eq(forge(&f, type, payload_bytes, content_bytes), MS_EPROTO);
     fini(&f);
 }
 

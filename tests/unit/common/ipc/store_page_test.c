@@ -81,20 +81,20 @@ Test(store_page, invalid_entries_are_rejected)
 
 Test(store_page, bounds_are_taken_apart)
 {
-    const uint8_t *tail = (const uint8_t *)"fromto";
+    const uint8_t *payload = (const uint8_t *)"fromto";
     struct ms_store_list list = {
         .from_bytes = 4, .to_bytes = 2, .limit = 1, .after = 1, .revision = 8};
     struct ms_scan range;
 
-    cr_assert_eq(ms_store_list_range(&list, tail, 6, &range), MS_OK);
-    cr_assert_eq(range.from, tail);
+    cr_assert_eq(ms_store_list_range(&list, payload, 6, &range), MS_OK);
+    cr_assert_eq(range.from, payload);
     cr_assert_eq(range.from_bytes, 4);
     cr_assert(range.after);
-    cr_assert_eq(range.to, tail + 4);
+    cr_assert_eq(range.to, payload + 4);
     cr_assert_eq(range.to_bytes, 2);
     cr_assert_eq(range.revision, 8);
     list = (struct ms_store_list){.limit = 1, .after = 1};
-    cr_assert_eq(ms_store_list_range(&list, tail, 0, &range), MS_OK);
+    cr_assert_eq(ms_store_list_range(&list, payload, 0, &range), MS_OK);
     cr_assert_null(range.from);
     cr_assert_not(range.after, "behind nothing");
     cr_assert_null(range.to);
@@ -110,10 +110,10 @@ Test(store_page, invalid_bounds_are_rejected)
         {.limit = 1, .from_bytes = MS_KEY_BYTES_MAX + 1},
         {.limit = 1, .to_bytes = MS_RANGE_END_BYTES_MAX + 1},
     };
-    const uint8_t *tail = (const uint8_t *)"from and then";
+    const uint8_t *payload = (const uint8_t *)"from and then";
     struct ms_scan range;
 
     for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
-        cr_assert_eq(ms_store_list_range(&lists[i], tail, 12, &range), MS_EPROTO, "%zu", i);
+        cr_assert_eq(ms_store_list_range(&lists[i], payload, 12, &range), MS_EPROTO, "%zu", i);
     }
 }

@@ -116,10 +116,10 @@ Test(api_client, membership_responses_include_reason)
     memcpy(&head, message.body, sizeof(head));
     cr_assert_eq(head.request, 4);
     cr_assert_eq(head.code, MS_MEMBER_CONFLICT);
-    cr_assert_eq(message.tail_bytes, strlen("it exists"));
-    cr_assert_arr_eq(message.tail, "it exists", message.tail_bytes);
+    cr_assert_eq(message.payload_bytes, strlen("it exists"));
+    cr_assert_arr_eq(message.payload, "it exists", message.payload_bytes);
     cr_assert(responses_next(&f, &message));
-    cr_assert_eq(message.tail_bytes, MS_MEMBER_TEXT_BYTES - 1);
+    cr_assert_eq(message.payload_bytes, MS_MEMBER_TEXT_BYTES - 1);
     cr_assert(api_client_may_read(&f.clients.slots[3]));
     responses_fini(&f);
 }

@@ -40,7 +40,7 @@ static struct end ends[FIXTURE_NODES + 1]; /* [id] */
 
 /* One message at a time: the ring is full until it is answered. */
 static int to_storaged(void *ctx, enum ms_ipc_type type, const void *body, size_t body_bytes,
-                       const void *tail, size_t tail_bytes)
+                       const void *payload, size_t payload_bytes)
 {
     struct end *end = ctx;
 
@@ -53,9 +53,9 @@ static int to_storaged(void *ctx, enum ms_ipc_type type, const void *body, size_
         const struct ms_snap_write *write = body;
 
         cr_assert_eq(write->offset, end->have_bytes);
-        cr_assert_leq(write->offset + tail_bytes, end->size_bytes);
-        memcpy(end->bytes + write->offset, tail, tail_bytes);
-        end->have_bytes += tail_bytes;
+        cr_assert_leq(write->offset + payload_bytes, end->size_bytes);
+        memcpy(end->bytes + write->offset, payload, payload_bytes);
+        end->have_bytes += payload_bytes;
         if (end->first_offset == UINT64_MAX) {
             end->first_offset = write->offset;
         }
@@ -65,10 +65,10 @@ static int to_storaged(void *ctx, enum ms_ipc_type type, const void *body, size_
 }
 
 static void from_storaged(struct end *end, enum ms_ipc_type type, const void *body,
-                          size_t body_bytes, const void *tail, size_t tail_bytes)
+                          size_t body_bytes, const void *payload, size_t payload_bytes)
 {
     struct ms_ipc_message message = {
-        .type = type, .tail = tail, .tail_bytes = (uint32_t)tail_bytes};
+        .type = type, .payload = payload, .payload_bytes = (uint32_t)payload_bytes};
 
     memcpy(message.body, body, body_bytes);
     cr_assert_eq(snapshot_exchange_handle(end->exchange, &message), MS_OK);

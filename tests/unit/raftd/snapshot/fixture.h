@@ -32,7 +32,7 @@ struct sent {
         struct ms_snap_write write;
         struct ms_snap_abandon abandon;
     } body;
-    size_t tail_bytes;
+    size_t payload_bytes;
 };
 
 /* What peers were told about one transfer; its number is the index. */
@@ -125,7 +125,7 @@ static inline void fixture_peer_abort(struct peers *peers, peers_transfer transf
 }
 
 static inline int fixture_to_storaged(void *ctx, enum ms_ipc_type type, const void *body,
-                                      size_t body_bytes, const void *tail, size_t tail_bytes)
+                                      size_t body_bytes, const void *payload, size_t payload_bytes)
 {
     struct world *world = ctx;
     struct sent *sent = &world->sent[world->sent_count];
@@ -136,12 +136,12 @@ static inline int fixture_to_storaged(void *ctx, enum ms_ipc_type type, const vo
     world->ring_slots--;
     cr_assert_lt(world->sent_count, SENT_MAX);
     cr_assert_leq(body_bytes, sizeof(sent->body));
-    *sent = (struct sent){.type = type, .tail_bytes = tail_bytes};
+    *sent = (struct sent){.type = type, .payload_bytes = payload_bytes};
     memcpy(&sent->body, body, body_bytes);
     if (type == MS_IPC_SNAP_WRITE) {
-        cr_assert_leq(tail_bytes, MS_SNAP_PIECE_BYTES);
-        cr_assert_leq(sent->body.write.offset + tail_bytes, FILE_BYTES);
-        memcpy(world->stored + sent->body.write.offset, tail, tail_bytes);
+        cr_assert_leq(payload_bytes, MS_SNAP_PIECE_BYTES);
+        cr_assert_leq(sent->body.write.offset + payload_bytes, FILE_BYTES);
+        memcpy(world->stored + sent->body.write.offset, payload, payload_bytes);
     }
     world->sent_count++;
     return MS_OK;
@@ -249,10 +249,10 @@ static inline struct sent world_take(struct world *world, enum ms_ipc_type type)
 }
 
 static inline int world_from_storaged(struct world *world, enum ms_ipc_type type, const void *body,
-                                      size_t body_bytes, const void *tail, size_t tail_bytes)
+                                      size_t body_bytes, const void *payload, size_t payload_bytes)
 {
     struct ms_ipc_message message = {
-        .type = type, .tail = tail, .tail_bytes = (uint32_t)tail_bytes};
+        .type = type, .payload = payload, .payload_bytes = (uint32_t)payload_bytes};
     int rc;
 
     memcpy(message.body, body, body_bytes);

@@ -74,7 +74,7 @@ static void acknowledge_writes(uint64_t number)
 {
     while (world.sent_count > 0) {
         struct sent sent = world_take(&world, MS_IPC_SNAP_WRITE);
-        uint64_t end = sent.body.write.offset + sent.tail_bytes;
+        uint64_t end = sent.body.write.offset + sent.payload_bytes;
 
         cr_assert_eq(sent.body.write.transfer, number);
         cr_assert_eq(progress(number, end, end == FILE_BYTES), MS_OK);

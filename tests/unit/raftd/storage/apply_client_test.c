@@ -121,7 +121,7 @@ static void expect_conf(struct fixture *f, raft_index index)
     cr_assert_eq(message.type, MS_IPC_APPLY_CONF);
     memcpy(&body, message.body, sizeof(body));
     cr_assert_eq(body.index, index);
-    cr_assert_eq(message.tail_bytes, 8);
+    cr_assert_eq(message.payload_bytes, 8);
     ms_link_release(&f->store);
 }
 

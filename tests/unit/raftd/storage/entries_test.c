@@ -18,7 +18,7 @@ static const struct raft_entry sample[] = {
 
 static size_t pack_sample(uint8_t *dst)
 {
-    size_t tail_bytes = 0;
+    size_t payload_bytes = 0;
 
     for (size_t i = 0; i < SAMPLE_COUNT; i++) {
         const struct ms_ipc_entry head = {.term = sample[i].term,
@@ -26,19 +26,19 @@ static size_t pack_sample(uint8_t *dst)
                                           .type = (uint32_t)sample[i].type,
                                           .len_bytes = (uint32_t)sample[i].len_bytes};
 
-        tail_bytes += ms_entry_put(dst + tail_bytes, &head, sample[i].data);
+        payload_bytes += ms_entry_put(dst + payload_bytes, &head, sample[i].data);
     }
-    return tail_bytes;
+    return payload_bytes;
 }
 
 Test(entries, what_was_packed_is_unpacked)
 {
-    uint8_t tail[512];
-    size_t tail_bytes = pack_sample(tail);
+    uint8_t payload[512];
+    size_t payload_bytes = pack_sample(payload);
     struct raft_slice slice;
 
-    cr_assert_eq(tail_bytes, 3 * sizeof(struct ms_ipc_entry) + 16 + 8);
-    cr_assert_eq(entries_unpack(&heap, tail, tail_bytes, 8, SAMPLE_COUNT, &slice), MS_OK);
+    cr_assert_eq(payload_bytes, 3 * sizeof(struct ms_ipc_entry) + 16 + 8);
+    cr_assert_eq(entries_unpack(&heap, payload, payload_bytes, 8, SAMPLE_COUNT, &slice), MS_OK);
     cr_assert_eq(slice.count, SAMPLE_COUNT);
     for (size_t i = 0; i < SAMPLE_COUNT; i++) {
         cr_assert_eq(slice.entries[i].term, sample[i].term);
@@ -64,24 +64,24 @@ Test(entries, fit_takes_one_entry_at_least_and_stops_at_the_limit)
 
 Test(entries, truncated_payload_is_rejected)
 {
-    uint8_t tail[512];
-    size_t tail_bytes = pack_sample(tail);
+    uint8_t payload[512];
+    size_t payload_bytes = pack_sample(payload);
     struct raft_slice slice;
 
-    for (size_t cut = 0; cut < tail_bytes; cut++) {
-        cr_assert_eq(entries_unpack(&heap, tail, cut, 8, SAMPLE_COUNT, &slice), MS_EPROTO);
+    for (size_t cut = 0; cut < payload_bytes; cut++) {
+        cr_assert_eq(entries_unpack(&heap, payload, cut, 8, SAMPLE_COUNT, &slice), MS_EPROTO);
     }
 }
 
 static void assert_rejected(size_t offset, const void *bytes, size_t len_bytes, raft_index first,
                            size_t count)
 {
-    uint8_t tail[512];
-    size_t tail_bytes = pack_sample(tail);
+    uint8_t payload[512];
+    size_t payload_bytes = pack_sample(payload);
     struct raft_slice slice;
 
-    memcpy(tail + offset, bytes, len_bytes);
-    cr_assert_eq(entries_unpack(&heap, tail, tail_bytes, first, count, &slice), MS_EPROTO);
+    memcpy(payload + offset, bytes, len_bytes);
+    cr_assert_eq(entries_unpack(&heap, payload, payload_bytes, first, count, &slice), MS_EPROTO);
 }
 
 Test(entries, invalid_entries_are_rejected)

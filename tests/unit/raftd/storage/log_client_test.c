@@ -198,7 +198,7 @@ Test(log_client, storaged_that_dies_in_the_middle_of_a_long_entry_gets_it_whole)
     do {
         cr_assert_eq(log_client_pump(&f.client), MS_OK);
     } while (ms_link_receive(&f.store, &message) == MS_EAGAIN);
-    walk = (struct ms_entries){.tail = message.tail, .tail_bytes = message.tail_bytes};
+    walk = (struct ms_entries){.payload = message.payload, .payload_bytes = message.payload_bytes};
     cr_assert_eq(ms_entries_next(&walk, &head, &bytes), MS_OK);
     cr_assert_eq(head.index, 4);
     cr_assert_eq(head.len_bytes, sizeof(data));
@@ -291,7 +291,7 @@ Test(log_client, records_are_numbered_together)
     cr_assert(next(&f, &body));
     cr_assert_eq(ms_link_receive(&f.store, &message), MS_OK);
     cr_assert_eq(message.type, MS_IPC_LOG_CONF);
-    cr_assert_eq(message.tail_bytes, 8);
+    cr_assert_eq(message.payload_bytes, 8);
     memcpy(&conf, message.body, sizeof(conf));
     ms_link_release(&f.store);
     cr_assert_eq(conf.seq, 2);
@@ -378,7 +378,7 @@ static void expect_snapshot(struct fixture *f, uint64_t seq)
     cr_assert_eq(body.term, 4);
     cr_assert_eq(body.hard_state.term, 5);
     cr_assert_eq(body.hard_state.commit, 20, "the entries behind it are not there yet");
-    cr_assert_eq(ms_conf_state_decode(message.tail, message.tail_bytes, &conf), MS_OK);
+    cr_assert_eq(ms_conf_state_decode(message.payload, message.payload_bytes, &conf), MS_OK);
     cr_assert_eq(conf.member_count, 1);
     ms_link_release(&f->store);
 }

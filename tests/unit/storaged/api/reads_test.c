@@ -10,7 +10,7 @@
 Test(api_reads, nobody_may_ask_for_an_engine_that_is_read_directly)
 {
     struct ms_ipc_message message = {
-        .type = MS_IPC_STORE_GET, .tail = (const uint8_t *)"k", .tail_bytes = 1};
+        .type = MS_IPC_STORE_GET, .payload = (const uint8_t *)"k", .payload_bytes = 1};
     struct api_reads_aside aside = {.count = 0};
     struct api_reads reads = {.engine = NULL, .applied = 5};
     struct ms_link near;
@@ -115,17 +115,17 @@ static void put(struct world *world, const char *key, const char *value)
 
 /* Sends a request from apid's end and hands it over at ours; what that returned. */
 static int ask(struct world *world, enum ms_ipc_type type, const void *body, size_t body_bytes,
-               const char *tail, size_t tail_bytes)
+               const char *payload, size_t payload_bytes)
 {
     struct ms_ipc_message message;
     void *fixed;
     void *data;
     int rc;
 
-    cr_assert_eq(ms_link_begin(&world->far, type, tail_bytes, &fixed, &data), MS_OK);
+    cr_assert_eq(ms_link_begin(&world->far, type, payload_bytes, &fixed, &data), MS_OK);
     memcpy(fixed, body, body_bytes);
-    if (tail_bytes > 0) {
-        memcpy(data, tail, tail_bytes);
+    if (payload_bytes > 0) {
+        memcpy(data, payload, payload_bytes);
     }
     ms_link_commit(&world->far);
     cr_assert_eq(ms_link_receive(&world->near, &message), MS_OK);
@@ -152,8 +152,8 @@ static void expect_value(struct world *world, uint64_t request, int status, cons
     memcpy(&value, message.body, sizeof(value));
     cr_assert_eq(value.request, request);
     cr_assert_eq(value.status, status);
-    cr_assert_eq(message.tail_bytes, text == NULL ? 0 : strlen(text));
-    cr_assert(text == NULL || memcmp(message.tail, text, message.tail_bytes) == 0);
+    cr_assert_eq(message.payload_bytes, text == NULL ? 0 : strlen(text));
+    cr_assert(text == NULL || memcmp(message.payload, text, message.payload_bytes) == 0);
     cr_assert_eq(value.mod_revision != 0, status == MS_OK);
     ms_link_release(&world->far);
 }
@@ -197,8 +197,8 @@ Test(api_reads, a_value_longer_than_the_ring_comes_alone_and_in_parts)
         cr_assert_eq(ms_link_receive(&world.far, &message), MS_EAGAIN);
     }
     cr_assert_eq(ms_link_receive(&world.far, &message), MS_OK);
-    cr_assert_eq(message.tail_bytes, sizeof(value));
-    cr_assert_eq(memcmp(message.tail, value, sizeof(value)), 0);
+    cr_assert_eq(message.payload_bytes, sizeof(value));
+    cr_assert_eq(memcmp(message.payload, value, sizeof(value)), 0);
     ms_link_release(&world.far);
     cr_assert_eq(ask(&world, MS_IPC_STORE_LIST, &list, sizeof(list), "", 0), MS_OK);
     cr_assert_eq(ms_link_receive(&world.far, &message), MS_OK);
@@ -206,8 +206,8 @@ Test(api_reads, a_value_longer_than_the_ring_comes_alone_and_in_parts)
     cr_assert_eq(keys.status, MS_ERANGE);
     cr_assert_eq(keys.count, 0);
     cr_assert_eq(keys.revision, 2);
-    cr_assert_eq(message.tail_bytes, strlen("/long"), "to be asked for by itself");
-    cr_assert_arr_eq(message.tail, "/long", strlen("/long"));
+    cr_assert_eq(message.payload_bytes, strlen("/long"), "to be asked for by itself");
+    cr_assert_arr_eq(message.payload, "/long", strlen("/long"));
     ms_link_release(&world.far);
     world_fini(&world);
 }
@@ -289,7 +289,7 @@ Test(api_reads, a_full_ring_makes_them_wait)
     cr_assert_gt(sent, 10);
     for (uint64_t i = 0; i < sent; i++) {
         cr_assert_eq(ms_link_receive(&world.far, &message), MS_OK);
-        cr_assert_eq(message.tail_bytes, sizeof(value));
+        cr_assert_eq(message.payload_bytes, sizeof(value));
         ms_link_release(&world.far);
     }
     cr_assert_eq(ms_link_receive(&world.far, &message), MS_EAGAIN, "nothing half-sent");
@@ -326,18 +326,18 @@ static void list_all(struct world *world, const char *prefix, uint64_t revision,
                                            .to_bytes = (uint32_t)prefix_bytes,
                                            .limit = limit,
                                            .after = out->pages > 0};
-        char tail[2 * MS_KEY_BYTES_MAX];
+        char payload[2 * MS_KEY_BYTES_MAX];
         struct ms_ipc_message message;
         struct ms_store_keys keys;
         size_t at = 0;
 
-        memcpy(tail, from, from_bytes);
-        memcpy(tail + from_bytes, prefix, prefix_bytes);
+        memcpy(payload, from, from_bytes);
+        memcpy(payload + from_bytes, prefix, prefix_bytes);
         if (prefix_bytes > 0) {
-            tail[from_bytes + prefix_bytes - 1]++;
+            payload[from_bytes + prefix_bytes - 1]++;
         }
         cr_assert_eq(
-            ask(world, MS_IPC_STORE_LIST, &list, sizeof(list), tail, from_bytes + prefix_bytes),
+            ask(world, MS_IPC_STORE_LIST, &list, sizeof(list), payload, from_bytes + prefix_bytes),
             MS_OK);
         cr_assert_eq(ms_link_receive(&world->far, &message), MS_OK);
         cr_assert_eq(message.type, MS_IPC_STORE_KEYS);
@@ -350,14 +350,14 @@ static void list_all(struct world *world, const char *prefix, uint64_t revision,
         for (uint32_t i = 0; i < keys.count; i++) {
             struct ms_store_key head;
 
-            memcpy(&head, message.tail + at, sizeof(head));
-            (void)strncat(out->text, (const char *)message.tail + at + sizeof(head),
+            memcpy(&head, message.payload + at, sizeof(head));
+            (void)strncat(out->text, (const char *)message.payload + at + sizeof(head),
                           head.key_bytes);
             (void)strcat(out->text, " ");
             at += (sizeof(head) + head.key_bytes + head.value_bytes + 7) / 8 * 8;
         }
-        cr_assert_eq(at + keys.next_bytes, message.tail_bytes);
-        memcpy(from, message.tail + at, keys.next_bytes);
+        cr_assert_eq(at + keys.next_bytes, message.payload_bytes);
+        memcpy(from, message.payload + at, keys.next_bytes);
         from_bytes = keys.next_bytes;
         out->count += keys.count;
         out->pages++;
@@ -502,7 +502,7 @@ static bool take_parts(struct world *world, uint64_t request, struct ms_result_w
         memcpy(&head, message.body, sizeof(head));
         cr_assert_eq(head.request, request);
         cr_assert_eq(head.offset, body->used);
-        cr_assert_eq(ms_result_bytes(body, message.tail, message.tail_bytes), MS_OK);
+        cr_assert_eq(ms_result_bytes(body, message.payload, message.payload_bytes), MS_OK);
         ms_link_release(&world->far);
     }
     ms_link_flush(&world->far);
@@ -598,7 +598,7 @@ Test(api_reads, only_operations_that_read_are_taken)
 
 Test(api_reads, invalid_requests_are_rejected)
 {
-    static char tail[3 * MS_KEY_BYTES_MAX + 3];
+    static char payload[3 * MS_KEY_BYTES_MAX + 3];
     static const struct ms_store_list lists[] = {
         {.limit = 0},
         {.limit = 1, .from_bytes = 3, .to_bytes = 3},
@@ -610,13 +610,13 @@ Test(api_reads, invalid_requests_are_rejected)
     const struct ms_store_get get = {.request = 1};
     struct world world;
 
-    memset(tail, 'k', sizeof(tail));
+    memset(payload, 'k', sizeof(payload));
     world_init(&world);
-    cr_assert_eq(ask(&world, MS_IPC_STORE_GET, &get, sizeof(get), tail, 0), MS_EPROTO);
-    cr_assert_eq(ask(&world, MS_IPC_STORE_GET, &get, sizeof(get), tail, MS_KEY_BYTES_MAX + 1),
+    cr_assert_eq(ask(&world, MS_IPC_STORE_GET, &get, sizeof(get), payload, 0), MS_EPROTO);
+    cr_assert_eq(ask(&world, MS_IPC_STORE_GET, &get, sizeof(get), payload, MS_KEY_BYTES_MAX + 1),
                  MS_EPROTO);
     for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
-        cr_assert_eq(ask(&world, MS_IPC_STORE_LIST, &lists[i], sizeof(lists[i]), tail, tails[i]),
+        cr_assert_eq(ask(&world, MS_IPC_STORE_LIST, &lists[i], sizeof(lists[i]), payload, tails[i]),
                      MS_EPROTO, "%zu", i);
     }
     world_fini(&world);

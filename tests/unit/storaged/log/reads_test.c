@@ -57,9 +57,9 @@ static struct ms_log_terms read_terms(struct fixture *f, struct ms_log_term_run 
     cr_assert_eq(message.type, MS_IPC_LOG_TERMS);
     memcpy(&terms, message.body, sizeof(terms));
     cr_assert_eq(terms.request, 5);
-    cr_assert_eq(message.tail_bytes, terms.count * sizeof(*runs));
+    cr_assert_eq(message.payload_bytes, terms.count * sizeof(*runs));
     cr_assert_leq(terms.count, LOG_READS_RUNS_MAX);
-    memcpy(runs, message.tail, message.tail_bytes);
+    memcpy(runs, message.payload, message.payload_bytes);
     ms_link_release(&f->far_end);
     return terms;
 }
@@ -149,7 +149,7 @@ static struct ms_log_entries read_entries(struct fixture *f, raft_index low, raf
     cr_assert_eq(ms_link_receive(&f->far_end, &message), MS_OK);
     cr_assert_eq(message.type, MS_IPC_LOG_ENTRIES);
     memcpy(&response, message.body, sizeof(response));
-    walk = (struct ms_entries){.tail = message.tail, .tail_bytes = message.tail_bytes};
+    walk = (struct ms_entries){.payload = message.payload, .payload_bytes = message.payload_bytes};
     for (uint32_t i = 0; i < response.count; i++) {
         raft_term before = i > 0 ? last->term : 0;
 
@@ -204,7 +204,7 @@ static void run_large_entry(struct fixture *f)
         cr_assert_eq(ms_link_receive(&f->far_end, &message), MS_EAGAIN);
     }
     cr_assert_eq(ms_link_receive(&f->far_end, &message), MS_OK);
-    walk = (struct ms_entries){.tail = message.tail, .tail_bytes = message.tail_bytes};
+    walk = (struct ms_entries){.payload = message.payload, .payload_bytes = message.payload_bytes};
     cr_assert_eq(ms_entries_next(&walk, &last, &bytes), MS_OK);
     cr_assert_eq(last.len_bytes, strlen(data));
     cr_assert_eq(memcmp(bytes, data, last.len_bytes), 0);

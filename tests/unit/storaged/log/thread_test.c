@@ -134,13 +134,13 @@ static bool send_long(struct thread_fixture *f, const uint8_t *data, size_t len_
     const struct ms_ipc_entry head = {.term = 1, .index = 1, .len_bytes = (uint32_t)len_bytes};
     const struct ms_log_append append = {.seq = 1, .first_index = 1, .count = 1};
     const struct ms_link_piece pieces[] = {{&head, sizeof(head)}, {data, len_bytes}};
-    const struct ms_link_tail tail = {.pieces = pieces, .count = 2, .id = {1, 1}};
+    const struct ms_link_payload payload = {.pieces = pieces, .count = 2, .id = {1, 1}};
     int rc = MS_EAGAIN;
 
     for (unsigned i = 0; i < rings && rc == MS_EAGAIN; i++) {
         struct pollfd wait = {.fd = f->raftd.doorbell_fd, .events = POLLIN};
 
-        rc = ms_link_send_long(&f->raftd, MS_IPC_LOG_APPEND, &append, &tail);
+        rc = ms_link_send_long(&f->raftd, MS_IPC_LOG_APPEND, &append, &payload);
         ms_link_flush(&f->raftd);
         if (rc == MS_EAGAIN) {
             cr_assert_eq(poll(&wait, 1, TEST_PATIENCE_MS), 1, "no room came");
@@ -347,11 +347,11 @@ static void send_snapshot(struct thread_fixture *f, uint64_t seq, raft_index ind
                                              .term = 7,
                                              .hard_state = {.term = 8, .vote = 2, .commit = index}};
     void *body;
-    void *tail;
+    void *payload;
 
-    cr_assert_eq(ms_link_begin(&f->raftd, MS_IPC_LOG_SNAPSHOT, 5, &body, &tail), MS_OK);
+    cr_assert_eq(ms_link_begin(&f->raftd, MS_IPC_LOG_SNAPSHOT, 5, &body, &payload), MS_OK);
     memcpy(body, &snapshot, sizeof(snapshot));
-    memcpy(tail, "conf!", 5);
+    memcpy(payload, "conf!", 5);
     ms_link_commit(&f->raftd);
     ms_link_flush(&f->raftd);
 }

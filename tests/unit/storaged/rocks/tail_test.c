@@ -80,11 +80,11 @@ Test(rocks_tail, a_sound_log_and_one_that_ends_too_soon)
     size_t at = 7;
 
     write_log(&log);
-    cr_assert_not(rocks_tail_find(log.data, log.bytes, ROCKS_TAIL_ONE_WRITE, &at));
-    cr_assert_not(rocks_tail_find(log.data, 0, ROCKS_TAIL_ONE_WRITE, &at));
+    cr_assert_not(rocks_torn_write_find(log.data, log.bytes, ROCKS_TORN_WRITE_SINGLE, &at));
+    cr_assert_not(rocks_torn_write_find(log.data, 0, ROCKS_TORN_WRITE_SINGLE, &at));
     cr_assert_eq(at, 7, "without an end to cut *at is untouched");
     for (size_t bytes = log.ends[ENTRIES - 2] + 1; bytes < log.bytes; bytes += 997) {
-        cr_assert(rocks_tail_find(log.data, bytes, ROCKS_TAIL_ONE_WRITE, &at));
+        cr_assert(rocks_torn_write_find(log.data, bytes, ROCKS_TORN_WRITE_SINGLE, &at));
         cr_assert_geq(at, log.ends[ENTRIES - 2]);
     }
     fixture_remove_dir(log.root);
@@ -103,7 +103,7 @@ Test(rocks_tail, a_hole_is_an_end_in_the_last_write_only)
 
         kept = log.data[hole];
         log.data[hole] ^= 0x55;
-        cr_assert_eq(rocks_tail_find(log.data, log.bytes, ROCKS_TAIL_ONE_WRITE, &at), is_last,
+        cr_assert_eq(rocks_torn_write_find(log.data, log.bytes, ROCKS_TORN_WRITE_SINGLE, &at), is_last,
                      "a hole at %zu", hole);
         cr_assert(!is_last || (at <= hole && at >= log.ends[ENTRIES - 2]));
         log.data[hole] = kept;
@@ -123,13 +123,13 @@ Test(rocks_tail, all_behind_a_hole_is_an_end_of_several_writes)
         bool is_cut;
 
         log.data[hole] ^= 0x55;
-        is_cut = rocks_tail_find(log.data, log.bytes, ROCKS_TAIL_SEVERAL_WRITES, &at);
-        cr_assert(is_cut ? at <= hole && log.bytes - at <= ROCKS_TAIL_BYTES_MAX
-                         : log.bytes - hole > ROCKS_TAIL_BYTES_MAX - ENTRY_BYTES,
+        is_cut = rocks_torn_write_find(log.data, log.bytes, ROCKS_TORN_WRITE_MULTIPLE, &at);
+        cr_assert(is_cut ? at <= hole && log.bytes - at <= ROCKS_TORN_WRITE_BYTES_MAX
+                         : log.bytes - hole > ROCKS_TORN_WRITE_BYTES_MAX - ENTRY_BYTES,
                   "a hole at %zu", hole);
         log.data[hole] = kept;
     }
-    cr_assert_not(rocks_tail_find(log.data, log.bytes, ROCKS_TAIL_SEVERAL_WRITES, &at));
+    cr_assert_not(rocks_torn_write_find(log.data, log.bytes, ROCKS_TORN_WRITE_MULTIPLE, &at));
     fixture_remove_dir(log.root);
 }
 

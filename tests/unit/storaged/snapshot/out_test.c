@@ -112,7 +112,7 @@ static struct ms_snap_data read_piece(struct world *world, uint64_t session, uin
     cr_assert_eq(snapshot_out_read(world->out, &read, &world->near_end), MS_OK);
     cr_assert_eq(ms_link_receive(&world->far_end, &message), MS_OK);
     memcpy(&data, message.body, sizeof(data));
-    *got = message.tail_bytes;
+    *got = message.payload_bytes;
     ms_link_release(&world->far_end);
     return data;
 }

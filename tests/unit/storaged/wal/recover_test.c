@@ -157,17 +157,17 @@ static void tear_range(uint64_t from, uint64_t to, uint64_t step)
     wal_fixture_fini(&f);
 }
 
-Test(wal_recover, a_tail_torn_in_its_head_is_cut)
+Test(wal_recover, a_write_torn_in_its_header_is_truncated)
 {
     tear_range(0, 72, 1);
 }
 
-Test(wal_recover, a_tail_torn_in_its_data_is_cut)
+Test(wal_recover, a_write_torn_in_its_data_is_truncated)
 {
     tear_range(72, 5040, 97);
 }
 
-Test(wal_recover, a_tail_torn_at_the_end_of_its_data_is_cut)
+Test(wal_recover, a_write_torn_at_the_end_of_its_data_is_truncated)
 {
     tear_range(5040, WAL_BATCH_HEADER_BYTES + wal_record_bytes(WAL_ENTRY_BYTES + 5000), 1);
 }
