@@ -15,7 +15,7 @@
 /* Says where room is lacking. */
 static const char *engine_full_message(const struct store_node *node, const struct engine_stats *stats)
 {
-    if (node->parts.home->ops->durable) {
+    if (node->parts.state_dir->ops->durable) {
         return "the disk has no room left for the state: puts are refused";
     }
     return stats->used_bytes > stats->limit_bytes
@@ -35,7 +35,7 @@ static void set_engine_rejects(struct store_node *node, const struct engine_stat
         ms_log(MS_LOG_ERROR, engine_full_message(node, stats), MS_F_U64("used_bytes", stats->used_bytes),
                MS_F_U64("limit_bytes", stats->limit_bytes));
     } else {
-        ms_log_plain(MS_LOG_INFO, node->parts.home->ops->durable ? "there is room on the disk again"
+        ms_log_plain(MS_LOG_INFO, node->parts.state_dir->ops->durable ? "there is room on the disk again"
                                                                  : "there is room in memory again");
     }
 }

@@ -19,7 +19,7 @@
  * engine.directory is not used; the rest holds for every engine that is opened or made here.
  * MS_EINVAL: the path is too long; MS_ENOSPC, MS_EIO, MS_ENOMEM.
  */
-int rocks_home_open(const char *directory, const struct rocks_engine_options *engine,
-                    struct state_home **out, struct ms_err *err);
+int rocks_state_dir_open(const char *directory, const struct rocks_engine_options *engine,
+                    struct state_dir **out, struct ms_err *err);
 
 #endif

@@ -79,8 +79,8 @@ static struct rocks_tuning tuning_of(const struct ms_config *config)
     };
 }
 
-int rocks_setup_open_home(const struct ms_config *config, const char *directory,
-                          struct state_home **out, struct ms_err *err)
+int rocks_setup_open_state_dir(const struct ms_config *config, const char *directory,
+                          struct state_dir **out, struct ms_err *err)
 {
     struct rocks_engine_options options;
     uint64_t buffers = config->rocks_write_buffer_bytes * RESERVE_BUFFERS;
@@ -90,7 +90,7 @@ int rocks_setup_open_home(const struct ms_config *config, const char *directory,
     options.reserve_bytes = reserve_for(
         directory, buffers > ROCKS_ENGINE_RESERVE_BYTES ? buffers : ROCKS_ENGINE_RESERVE_BYTES);
     options.shadow_dir = disk_dir_is_read_only(directory) ? config->memory_dir : NULL;
-    return rocks_home_open(directory, &options, out, err);
+    return rocks_state_dir_open(directory, &options, out, err);
 }
 
 int rocks_setup_retune(struct engine *engine, const struct ms_config *config, struct ms_err *err)

@@ -30,8 +30,8 @@ int rocks_setup_open_log(const struct ms_config *config, const char *directory,
                          struct log_store **out, struct ms_err *err);
 
 /* The home of the engine's states below directory. Errors as rocks_home_open. */
-int rocks_setup_open_home(const struct ms_config *config, const char *directory,
-                          struct state_home **out, struct ms_err *err);
+int rocks_setup_open_state_dir(const struct ms_config *config, const char *directory,
+                          struct state_dir **out, struct ms_err *err);
 
 /* Lets the engine, which must be of RocksDB, follow those options that can change. */
 int rocks_setup_retune(struct engine *engine, const struct ms_config *config, struct ms_err *err);
@@ -53,8 +53,8 @@ static inline int rocks_setup_open_log(const struct ms_config *config, const cha
     return ms_err_set(err, MS_EUNAVAILABLE, 0, "%s: this build has no RocksDB", directory);
 }
 
-static inline int rocks_setup_open_home(const struct ms_config *config, const char *directory,
-                                        struct state_home **out, struct ms_err *err)
+static inline int rocks_setup_open_state_dir(const struct ms_config *config, const char *directory,
+                                        struct state_dir **out, struct ms_err *err)
 {
     (void)config;
     (void)out;

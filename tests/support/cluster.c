@@ -25,7 +25,7 @@ enum {
 
 bool cluster_can_cut(const struct cluster *cluster)
 {
-    return cluster->network.home_fd >= 0;
+    return cluster->network.test_ns_fd >= 0;
 }
 
 /* ---- preparation ----------------------------------------------------------------------------- */

@@ -77,7 +77,7 @@ void cluster_network_enter(const struct cluster_network *network, size_t positio
 
 void cluster_network_leave(const struct cluster_network *network)
 {
-    check_that(setns(network->home_fd, CLONE_NEWNET) == 0, "leave a network: %s", strerror(errno));
+    check_that(setns(network->test_ns_fd, CLONE_NEWNET) == 0, "leave a network: %s", strerror(errno));
 }
 
 /* Called at home. */
@@ -141,14 +141,14 @@ static bool introduce(const struct cluster_network *network, size_t position)
 
 bool cluster_network_create(struct cluster_network *network, size_t count, const char **reason)
 {
-    *network = (struct cluster_network){.home_fd = -1};
+    *network = (struct cluster_network){.test_ns_fd = -1};
     check_that(count <= CLUSTER_NETWORK_MAX, "too many nodes for a network: %zu", count);
     if (geteuid() != 0) {
         *reason = "not root";
         return false;
     }
-    network->home_fd = new_namespace();
-    if (network->home_fd < 0) {
+    network->test_ns_fd = new_namespace();
+    if (network->test_ns_fd < 0) {
         *reason = "network namespaces are not allowed here";
         return false;
     }
@@ -181,15 +181,15 @@ fail:
 
 void cluster_network_destroy(struct cluster_network *network)
 {
-    if (network->home_fd < 0) {
+    if (network->test_ns_fd < 0) {
         return;
     }
     /* A namespace, with all its links, goes with the last who knows it. */
     for (size_t i = 0; i < network->count; i++) {
         (void)close(network->node_fd[i]);
     }
-    (void)close(network->home_fd);
-    *network = (struct cluster_network){.home_fd = -1};
+    (void)close(network->test_ns_fd);
+    *network = (struct cluster_network){.test_ns_fd = -1};
 }
 
 void cluster_network_cut(const struct cluster_network *network, size_t position, bool cut)

@@ -19,7 +19,7 @@ enum {
 
 struct cluster_network {
     size_t count;
-    int home_fd;                      /* the namespace of the test, or -1: there is no network */
+    int test_ns_fd;                      /* the namespace of the test, or -1: there is no network */
     int node_fd[CLUSTER_NETWORK_MAX]; /* by position */
 };
 

@@ -23,12 +23,12 @@ struct site {
     char memory[280];
     char node[280];
     char snap[280];
-    struct state_home *home;
+    struct state_dir *state_dir;
     struct snapshot_files *files;
     struct fake_log *log;
     struct rebuild_result result;
     /* Opens the home of the states; NULL: that of the memory engine. */
-    int (*open_home)(const struct site *site, struct state_home **out, struct ms_err *err);
+    int (*open_state_dir)(const struct site *site, struct state_dir **out, struct ms_err *err);
 };
 
 static inline int log_term(void *ctx, raft_index index, raft_term *out)
@@ -110,7 +110,7 @@ static inline void log_extend(struct site *site, raft_index last, raft_index com
 
 static inline void site_init(struct site *site)
 {
-    *site = (struct site){.home = NULL};
+    *site = (struct site){.state_dir = NULL};
     fixture_make_dir(site->root);
     (void)snprintf(site->memory, sizeof(site->memory), "%s/memory", site->root);
     (void)snprintf(site->node, sizeof(site->node), "%s/node", site->root);
@@ -125,10 +125,10 @@ static inline void stop(struct site *site)
     apply_destroy(site->result.apply);
     engine_close(site->result.engine);
     snapshot_files_close(site->files);
-    state_home_close(site->home, false);
+    state_dir_close(site->state_dir, false);
     site->result = (struct rebuild_result){0};
     site->files = NULL;
-    site->home = NULL;
+    site->state_dir = NULL;
 }
 
 static inline void site_fini(struct site *site)
@@ -141,17 +141,17 @@ static inline void site_fini(struct site *site)
     fixture_remove_dir(site->root);
 }
 
-static inline int open_memory_home(const struct site *site, enum ms_worker_end previous_end,
-                                   struct state_home **out, struct ms_err *err)
+static inline int open_memory_state_dir(const struct site *site, enum ms_worker_end previous_end,
+                                   struct state_dir **out, struct ms_err *err)
 {
-    const struct memory_home_options options = {
+    const struct memory_state_dir_options options = {
         .memory_dir = site->memory,
         .node_dir = site->node,
         .limit_bytes = FIXTURE_LIMIT_BYTES,
         .previous_end = previous_end,
     };
 
-    return memory_home_open(&options, out, err);
+    return memory_state_dir_open(&options, out, err);
 }
 
 static inline int try_start(struct site *site, enum ms_worker_end previous_end,
@@ -159,14 +159,14 @@ static inline int try_start(struct site *site, enum ms_worker_end previous_end,
 {
     struct rebuild_options rebuild;
 
-    if (site->open_home != NULL) {
-        MUST(site->open_home(site, &site->home, err));
+    if (site->open_state_dir != NULL) {
+        MUST(site->open_state_dir(site, &site->state_dir, err));
     } else {
-        MUST(open_memory_home(site, previous_end, &site->home, err));
+        MUST(open_memory_state_dir(site, previous_end, &site->state_dir, err));
     }
     MUST(snapshot_files_open(site->snap, &site->files, err));
     rebuild = (struct rebuild_options){
-        .home = site->home, .snapshots = site->files, .log = &site->log->log};
+        .state_dir = site->state_dir, .snapshots = site->files, .log = &site->log->log};
     return rebuild_open(&rebuild, &site->result, cause);
 }
 

@@ -17,7 +17,7 @@ struct world {
     char memory[280];
     char theirs[280];
     char snap[280];
-    struct state_home *home;
+    struct state_dir *state_dir;
     struct received_files *received;
     struct snapshot_files *files;
     struct installer *installer;
@@ -65,7 +65,7 @@ static void receive_snapshot(struct world *world)
 
 static void world_init(struct world *world)
 {
-    struct memory_home_options memory = {
+    struct memory_state_dir_options memory = {
         .memory_dir = world->memory, .node_dir = world->dir, .limit_bytes = UINT64_C(64) << 20};
     struct installer_options options;
     struct engine *engine;
@@ -77,14 +77,14 @@ static void world_init(struct world *world)
     (void)snprintf(world->theirs, sizeof(world->theirs), "%s/theirs", world->dir);
     (void)snprintf(world->snap, sizeof(world->snap), "%s/snap", world->dir);
     cr_assert_eq(mkdir(world->memory, 0700), 0);
-    MUST(memory_home_open(&memory, &world->home, err));
-    MUST(state_home_renew(world->home, &engine, err));
+    MUST(memory_state_dir_open(&memory, &world->state_dir, err));
+    MUST(state_dir_reset(world->state_dir, &engine, err));
     engine_close(engine);
     MUST(received_files_open(world->snap, 0, 0, &world->received, err));
     MUST(snapshot_files_open(world->snap, &world->files, err));
     receive_snapshot(world);
     options = (struct installer_options){
-        .home = world->home, .files = world->files, .received = world->received};
+        .state_dir = world->state_dir, .files = world->files, .received = world->received};
     MUST(installer_create(&options, &world->installer, err));
 }
 
@@ -93,7 +93,7 @@ static void world_fini(struct world *world)
     installer_destroy(world->installer);
     snapshot_files_close(world->files);
     received_files_close(world->received);
-    state_home_close(world->home, false);
+    state_dir_close(world->state_dir, false);
     fixture_remove_dir(world->dir);
 }
 

@@ -9,19 +9,19 @@
 #include "tests/unit/storaged/engine_kinds.h"
 #include "tests/unit/storaged/recovery/fixture.h"
 
-static int open_rocks_home(const struct site *site, struct state_home **out, struct ms_err *err)
+static int open_rocks_state_dir(const struct site *site, struct state_dir **out, struct ms_err *err)
 {
     const struct rocks_engine_options options = rocks_test_options(NULL);
     char path[300];
 
     (void)snprintf(path, sizeof(path), "%s/state", site->node);
-    return rocks_home_open(path, &options, out, err);
+    return rocks_state_dir_open(path, &options, out, err);
 }
 
 static void rocks_site_init(struct site *site)
 {
     site_init(site);
-    site->open_home = open_rocks_home;
+    site->open_state_dir = open_rocks_state_dir;
 }
 
 /* What compaction leaves of a log whose state is safe up to index. */

@@ -10,15 +10,15 @@
 #include "tests/unit/storaged/engine_fixture.h"
 #include "tests/unit/storaged/engine_kinds.h"
 
-static struct state_home *open_home(const char *dir)
+static struct state_dir *open_state_dir(const char *dir)
 {
     const struct rocks_engine_options options = rocks_test_options(NULL);
-    struct state_home *home = NULL;
+    struct state_dir *state_dir = NULL;
     char path[300];
 
     (void)snprintf(path, sizeof(path), "%s/state", dir);
-    MUST(rocks_home_open(path, &options, &home, err));
-    return home;
+    MUST(rocks_state_dir_open(path, &options, &state_dir, err));
+    return state_dir;
 }
 
 static size_t count_states(const char *dir)
@@ -58,34 +58,34 @@ static bool has(struct engine *engine, const char *key)
     return engine_get(engine, (const uint8_t *)key, strlen(key), 0, &kv, NULL) == MS_OK;
 }
 
-Test(rocks_home, what_was_closed_in_order_is_found_again)
+Test(rocks_state_dir, what_was_closed_in_order_is_found_again)
 {
     const char *distrust = NULL;
-    struct state_home *home;
+    struct state_dir *state_dir;
     struct engine *engine = NULL;
     char dir[256];
     uint64_t epoch;
 
     fixture_make_dir(dir);
-    home = open_home(dir);
-    MUST(state_home_open_kept(home, &engine, &distrust, err));
+    state_dir = open_state_dir(dir);
+    MUST(state_dir_open_existing(state_dir, &engine, &distrust, err));
     cr_assert_null(engine);
     cr_assert_str_eq(distrust, "there was none");
-    MUST(state_home_renew(home, &engine, err));
-    epoch = state_home_epoch(home);
-    cr_assert_str_eq(state_home_path(home), "");
+    MUST(state_dir_reset(state_dir, &engine, err));
+    epoch = state_dir_epoch(state_dir);
+    cr_assert_str_eq(state_dir_path(state_dir), "");
     put(engine, "k");
     engine_close(engine);
-    state_home_close(home, true);
+    state_dir_close(state_dir, true);
 
-    home = open_home(dir);
-    MUST(state_home_open_kept(home, &engine, &distrust, err));
+    state_dir = open_state_dir(dir);
+    MUST(state_dir_open_existing(state_dir, &engine, &distrust, err));
     cr_assert_not_null(engine);
     cr_assert_null(distrust);
-    cr_assert_eq(state_home_epoch(home), epoch);
+    cr_assert_eq(state_dir_epoch(state_dir), epoch);
     cr_assert(has(engine, "k"));
     engine_close(engine);
-    state_home_close(home, false);
+    state_dir_close(state_dir, false);
     fixture_remove_dir(dir);
 }
 
@@ -106,72 +106,72 @@ static void in_killed_process(void (*part)(const char *dir), const char *dir)
 
 static void make_state_and_begin_another(const char *dir)
 {
-    struct state_home *home = open_home(dir);
+    struct state_dir *state_dir = open_state_dir(dir);
     struct engine *engine = NULL;
     struct engine *other = NULL;
     struct engine_sink sink;
     struct state_place aside;
 
-    MUST(state_home_renew(home, &engine, err));
+    MUST(state_dir_reset(state_dir, &engine, err));
     put(engine, "old");
     engine_close(engine); /* durable */
-    MUST(state_home_begin(home, &aside, err));
-    MUST(state_home_create(home, &aside, &other, err));
+    MUST(state_dir_new_epoch(state_dir, &aside, err));
+    MUST(state_dir_create_engine(state_dir, &aside, &other, err));
     MUST(engine_install_begin(other, &sink, err));
 }
 
-Test(rocks_home, a_state_that_was_never_completed_does_not_count)
+Test(rocks_state_dir, a_state_that_was_never_completed_does_not_count)
 {
     const char *distrust = NULL;
-    struct state_home *home;
+    struct state_dir *state_dir;
     struct engine *engine = NULL;
     char dir[256];
 
     fixture_make_dir(dir);
     in_killed_process(make_state_and_begin_another, dir);
     cr_assert_eq(count_states(dir), 2);
-    home = open_home(dir);
-    MUST(state_home_open_kept(home, &engine, &distrust, err));
+    state_dir = open_state_dir(dir);
+    MUST(state_dir_open_existing(state_dir, &engine, &distrust, err));
     cr_assert_not_null(engine);
     cr_assert(has(engine, "old"));
     cr_assert_eq(count_states(dir), 1);
     engine_close(engine);
-    state_home_close(home, false);
+    state_dir_close(state_dir, false);
     fixture_remove_dir(dir);
 }
 
 static void make_state_without_a_flush(const char *dir)
 {
-    struct state_home *home = open_home(dir);
+    struct state_dir *state_dir = open_state_dir(dir);
     struct engine *engine = NULL;
 
-    MUST(state_home_renew(home, &engine, err));
+    MUST(state_dir_reset(state_dir, &engine, err));
     put(engine, "k");
 }
 
-Test(rocks_home, a_state_that_was_never_flushed_is_none)
+Test(rocks_state_dir, a_state_that_was_never_flushed_is_none)
 {
     const char *distrust = NULL;
-    struct state_home *home;
+    struct state_dir *state_dir;
     struct engine *engine = NULL;
     char dir[256];
 
     fixture_make_dir(dir);
     in_killed_process(make_state_without_a_flush, dir);
-    home = open_home(dir);
-    MUST(state_home_open_kept(home, &engine, &distrust, err));
+    state_dir = open_state_dir(dir);
+    MUST(state_dir_open_existing(state_dir, &engine, &distrust, err));
     cr_assert_null(engine);
     cr_assert_str_eq(distrust, "it was never completed");
     cr_assert_eq(count_states(dir), 0);
-    state_home_close(home, false);
+    state_dir_close(state_dir, false);
     fixture_remove_dir(dir);
 }
 
 /* A crash between the last step of an installation and the removal of the state it replaces. */
-Test(rocks_home, the_newest_complete_one_counts_and_the_start_removes_the_others)
+Test(rocks_state_dir, the_newest_complete_one_counts_and_the_start_removes_the_others)
 {
     const char *distrust = NULL;
-    struct state_home *home;
+    struct state_dir *state_dir;
     struct state_place aside;
     struct engine *engine = NULL;
     struct engine *other = NULL;
@@ -179,31 +179,31 @@ Test(rocks_home, the_newest_complete_one_counts_and_the_start_removes_the_others
     uint64_t before;
 
     fixture_make_dir(dir);
-    home = open_home(dir);
-    MUST(state_home_renew(home, &engine, err));
-    before = state_home_epoch(home);
+    state_dir = open_state_dir(dir);
+    MUST(state_dir_reset(state_dir, &engine, err));
+    before = state_dir_epoch(state_dir);
     put(engine, "old");
-    MUST(state_home_begin(home, &aside, err));
+    MUST(state_dir_new_epoch(state_dir, &aside, err));
     cr_assert_gt(aside.epoch, before);
-    MUST(state_home_create(home, &aside, &other, err));
+    MUST(state_dir_create_engine(state_dir, &aside, &other, err));
     put(other, "new");
-    cr_assert_eq(state_home_switch(home, &aside), before);
-    cr_assert_eq(state_home_epoch(home), aside.epoch);
+    cr_assert_eq(state_dir_switch(state_dir, &aside), before);
+    cr_assert_eq(state_dir_epoch(state_dir), aside.epoch);
     engine_close(engine);
     engine_close(other);
-    state_home_close(home, false);
+    state_dir_close(state_dir, false);
     cr_assert_eq(count_states(dir), 2);
 
-    home = open_home(dir);
-    MUST(state_home_open_kept(home, &engine, &distrust, err));
+    state_dir = open_state_dir(dir);
+    MUST(state_dir_open_existing(state_dir, &engine, &distrust, err));
     cr_assert_not_null(engine);
-    cr_assert_eq(state_home_epoch(home), aside.epoch);
+    cr_assert_eq(state_dir_epoch(state_dir), aside.epoch);
     cr_assert(has(engine, "new"));
     cr_assert_not(has(engine, "old"));
-    MUST(state_home_settle(home, err));
+    MUST(state_dir_remove_unused(state_dir, err));
     cr_assert_eq(count_states(dir), 1);
     engine_close(engine);
-    state_home_close(home, false);
+    state_dir_close(state_dir, false);
     fixture_remove_dir(dir);
 }
 
@@ -224,44 +224,44 @@ static void remove_manifest(const char *path)
     cr_assert(removed);
 }
 
-Test(rocks_home, damage_is_an_error_that_names_the_directory)
+Test(rocks_state_dir, damage_is_an_error_that_names_the_directory)
 {
     const char *distrust = NULL;
     struct ms_err cause = {0};
-    struct state_home *home;
+    struct state_dir *state_dir;
     struct engine *engine = NULL;
     char dir[256];
     char path[400];
 
     fixture_make_dir(dir);
-    home = open_home(dir);
-    MUST(state_home_renew(home, &engine, err));
+    state_dir = open_state_dir(dir);
+    MUST(state_dir_reset(state_dir, &engine, err));
     put(engine, "k");
     engine_close(engine);
     (void)snprintf(path, sizeof(path), "%s/state/epoch-%llu", dir,
-                   (unsigned long long)state_home_epoch(home));
+                   (unsigned long long)state_dir_epoch(state_dir));
     remove_manifest(path);
-    state_home_close(home, false);
-    home = open_home(dir);
+    state_dir_close(state_dir, false);
+    state_dir = open_state_dir(dir);
     engine = NULL;
-    cr_assert_neq(state_home_open_kept(home, &engine, &distrust, &cause), MS_OK);
+    cr_assert_neq(state_dir_open_existing(state_dir, &engine, &distrust, &cause), MS_OK);
     cr_assert_null(engine);
     cr_assert_not_null(strstr(cause.text, dir), "%s", cause.text);
     cr_assert_eq(count_states(dir), 1, "it is not ours to throw away");
-    state_home_close(home, false);
+    state_dir_close(state_dir, false);
     fixture_remove_dir(dir);
 }
 
-Test(rocks_home, an_unusable_path_is_rejected)
+Test(rocks_state_dir, an_unusable_path_is_rejected)
 {
     const struct rocks_engine_options options = rocks_test_options(NULL);
-    static char path[STATE_HOME_PATH_BYTES + 1];
-    struct state_home *home = NULL;
+    static char path[STATE_DIR_PATH_BYTES + 1];
+    struct state_dir *state_dir = NULL;
     struct ms_err err = {0};
 
     memset(path, 'x', sizeof(path) - 1);
     path[0] = '/';
-    cr_assert_eq(rocks_home_open(path, &options, &home, &err), MS_EINVAL);
-    cr_assert_eq(rocks_home_open("/dev/null", &options, &home, &err), MS_EIO);
-    cr_assert_eq(rocks_home_open("/nowhere/state", &options, &home, &err), MS_EIO);
+    cr_assert_eq(rocks_state_dir_open(path, &options, &state_dir, &err), MS_EINVAL);
+    cr_assert_eq(rocks_state_dir_open("/dev/null", &options, &state_dir, &err), MS_EIO);
+    cr_assert_eq(rocks_state_dir_open("/nowhere/state", &options, &state_dir, &err), MS_EIO);
 }
