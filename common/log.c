@@ -266,7 +266,7 @@ static void put_field(struct line *line, const struct ms_log_field *field)
     }
 }
 
-static void put_head(struct line *line, enum ms_log_level level, const char *msg)
+static void put_line_prefix(struct line *line, enum ms_log_level level, const char *msg)
 {
     uint64_t now_ms = ms_clock_wall_ms();
     time_t now_s = (time_t)(now_ms / 1000);
@@ -331,7 +331,7 @@ static bool write_line(enum ms_log_level level, const char *msg, const struct ms
     line.used_bytes = 0;
     line.cut = false;
     line.format = log_state.format;
-    put_head(&line, level, msg);
+    put_line_prefix(&line, level, msg);
     for (size_t i = 0; i < field_count; i++) {
         put_field(&line, &fields[i]);
     }

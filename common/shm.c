@@ -20,13 +20,13 @@ static int status_of(int sys_errno)
     return sys_errno == ENOMEM || sys_errno == ENOSPC ? MS_ENOMEM : MS_EIO;
 }
 
-int ms_shm_create(const char *name, size_t size_bytes, const void *head, size_t head_bytes,
+int ms_shm_create(const char *name, size_t size_bytes, const void *header, size_t header_bytes,
                   int *out_fd, struct ms_err *err)
 {
     int rc = MS_OK;
     int fd;
 
-    assert(head_bytes <= size_bytes);
+    assert(header_bytes <= size_bytes);
 
     fd = memfd_create(name, MFD_CLOEXEC | MFD_ALLOW_SEALING);
     if (fd < 0) {
@@ -37,7 +37,7 @@ int ms_shm_create(const char *name, size_t size_bytes, const void *head, size_t 
                         name);
         goto out;
     }
-    if (pwrite(fd, head, head_bytes, 0) != (ssize_t)head_bytes) {
+    if (pwrite(fd, header, header_bytes, 0) != (ssize_t)header_bytes) {
         rc = ms_err_set(err, status_of(errno), errno, "write shared memory %s", name);
         goto out;
     }

@@ -14,7 +14,7 @@
  * longer be resized; the first head_bytes are copied from head. name is for /proc only.
  * MS_ENOMEM / MS_EIO: the kernel refused.
  */
-int ms_shm_create(const char *name, size_t size_bytes, const void *head, size_t head_bytes,
+int ms_shm_create(const char *name, size_t size_bytes, const void *header, size_t header_bytes,
                   int *out_fd, struct ms_err *err);
 
 /*

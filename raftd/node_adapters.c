@@ -117,7 +117,7 @@ static void respond_to_member_request(void *ctx, const struct member_asker *aske
     struct raftd_node *node = ctx;
 
     if (asker->supervisor) {
-        struct ms_control_member_response control = {.head = *response};
+        struct ms_control_member_response control = {.header = *response};
 
         (void)snprintf(control.text, sizeof(control.text), "%s", text);
         node->options.on_member_response(node->options.ctx, &control);

@@ -23,6 +23,6 @@ enum framing_defect {
  * Looks through a head that was parsed once already: the request line, header lines, an empty line.
  * What follows it in the len_bytes bytes is not looked at.
  */
-enum framing_defect framing_check(const char *head, size_t len_bytes, bool is_http_1_1);
+enum framing_defect framing_check(const char *headers, size_t len_bytes, bool is_http_1_1);
 
 #endif

@@ -64,7 +64,7 @@ static bool is_text(const uint8_t *value, size_t value_bytes, const char *text)
 }
 
 /* At most 18 digits, which any length has that could be meant. */
-static bool read_length(struct head *head, const uint8_t *value, size_t value_bytes)
+static bool read_length(struct h2_header_check *check, const uint8_t *value, size_t value_bytes)
 {
     uint64_t length_bytes = 0;
 
@@ -74,24 +74,24 @@ static bool read_length(struct head *head, const uint8_t *value, size_t value_by
         }
         length_bytes = 10 * length_bytes + (uint64_t)(value[i] - '0');
     }
-    head->length_bytes = length_bytes;
-    head->has_length = value_bytes > 0 && value_bytes <= 18;
-    return head->has_length;
+    check->length_bytes = length_bytes;
+    check->has_length = value_bytes > 0 && value_bytes <= 18;
+    return check->has_length;
 }
 
-static bool read_value(struct head *head, unsigned part, const uint8_t *value, size_t value_bytes)
+static bool read_value(struct h2_header_check *check, unsigned part, const uint8_t *value, size_t value_bytes)
 {
     switch (part) {
     case METHOD:
-        head->parts |= is_text(value, value_bytes, "CONNECT") ? CONNECT : 0;
-        head->parts |= is_text(value, value_bytes, "OPTIONS") ? OPTIONS : 0;
+        check->parts |= is_text(value, value_bytes, "CONNECT") ? CONNECT : 0;
+        check->parts |= is_text(value, value_bytes, "OPTIONS") ? OPTIONS : 0;
         return nghttp2_check_method(value, value_bytes) != 0;
     case PATH:
-        head->parts |= is_text(value, value_bytes, "*") ? ASTERISK : 0;
+        check->parts |= is_text(value, value_bytes, "*") ? ASTERISK : 0;
         return value_bytes > 0 && nghttp2_check_path(value, value_bytes) != 0 &&
-               (value[0] == '/' || (head->parts & ASTERISK) != 0);
+               (value[0] == '/' || (check->parts & ASTERISK) != 0);
     case LENGTH:
-        return read_length(head, value, value_bytes);
+        return read_length(check, value, value_bytes);
     case TE:
         return value_bytes == 8 && strncasecmp((const char *)value, "trailers", 8) == 0;
     case FORBIDDEN:
@@ -101,31 +101,31 @@ static bool read_value(struct head *head, unsigned part, const uint8_t *value, s
     }
 }
 
-static bool may_add(const struct head *head, unsigned part, bool is_pseudo)
+static bool may_add(const struct h2_header_check *check, unsigned part, bool is_pseudo)
 {
-    return (part & ONCE & head->parts) == 0 &&
-           (!is_pseudo || (part != 0 && (head->parts & REGULAR) == 0));
+    return (part & ONCE & check->parts) == 0 &&
+           (!is_pseudo || (part != 0 && (check->parts & REGULAR) == 0));
 }
 
-void head_add(struct head *head, const uint8_t *name, size_t name_bytes, const uint8_t *value,
+void h2_header_check_add(struct h2_header_check *check, const uint8_t *name, size_t name_bytes, const uint8_t *value,
               size_t value_bytes)
 {
     const unsigned part = part_of(name, name_bytes);
     const bool is_pseudo = name_bytes > 0 && name[0] == ':';
 
-    if (nghttp2_check_header_name(name, name_bytes) == 0 || !may_add(head, part, is_pseudo) ||
-        !read_value(head, part, value, value_bytes)) {
-        head->is_malformed = true;
+    if (nghttp2_check_header_name(name, name_bytes) == 0 || !may_add(check, part, is_pseudo) ||
+        !read_value(check, part, value, value_bytes)) {
+        check->is_malformed = true;
     }
-    head->parts |= part | (is_pseudo ? 0 : REGULAR);
+    check->parts |= part | (is_pseudo ? 0 : REGULAR);
 }
 
-bool head_end(struct head *head)
+bool h2_header_check_finish(struct h2_header_check *check)
 {
-    const unsigned parts = head->parts;
+    const unsigned parts = check->parts;
 
-    head->parts |= REGULAR;
-    if (head->is_malformed) {
+    check->parts |= REGULAR;
+    if (check->is_malformed) {
         return false;
     }
     if ((parts & CONNECT) != 0) {

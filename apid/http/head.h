@@ -13,7 +13,7 @@
 #include <stdint.h>
 
 /* Zeroed before the first header. */
-struct head {
+struct h2_header_check {
     unsigned parts; /* what there was */
     bool is_malformed;
     bool has_length;
@@ -21,10 +21,10 @@ struct head {
 };
 
 /* Looks at one header after the other. */
-void head_add(struct head *head, const uint8_t *name, size_t name_bytes, const uint8_t *value,
+void h2_header_check_add(struct h2_header_check *check, const uint8_t *name, size_t name_bytes, const uint8_t *value,
               size_t value_bytes);
 
 /* All headers have come: whether they make a request. Those that follow are trailers. */
-bool head_end(struct head *head);
+bool h2_header_check_finish(struct h2_header_check *check);
 
 #endif

@@ -187,7 +187,7 @@ static const void *keep_body(h2o_req_t *request, const struct response *response
     return response->body_stays ? response->body : memcpy(buf, response->body, copy_bytes);
 }
 
-static void set_head(h2o_req_t *request, const struct response *response)
+static void set_headers(h2o_req_t *request, const struct response *response)
 {
     request->res.status = response->status;
     request->res.reason = response_reason_phrase(response->status);
@@ -206,7 +206,7 @@ void http1_respond(struct http_exchange exchange, const struct response *respons
     if (attachment != NULL && attachment->http1 != NULL && attachment->http1->has_left) {
         return; /* the request is being ended */
     }
-    set_head(request, response);
+    set_headers(request, response);
     if (response->type != RESPONSE_EMPTY) {
         request->res.content_length = response->body_bytes;
         if (body.len > 0 && !http_is_head(exchange)) {
@@ -272,14 +272,14 @@ static void set_tcp_option(const struct http_connection *connection, int option,
                      sizeof(value));
 }
 
-static void begin(struct http1_stream *stream, const struct response *head)
+static void begin(struct http1_stream *stream, const struct response *headers)
 {
     stream->has_begun = true;
     if (stream->request->version < 0x101) {
         stream->request->http1_is_persistent = 0; /* no chunks: the connection's end tells */
     }
     set_tcp_option(stream->connection, TCP_NOTSENT_LOWAT, SOCKET_UNSENT_BYTES);
-    set_head(stream->request, head);
+    set_headers(stream->request, headers);
     h2o_start_response(stream->request, &stream->super);
 }
 
@@ -342,11 +342,11 @@ void http1_stream_look(struct http1_stream *stream, struct ms_instant now)
     }
 }
 
-void http1_send(struct http1_stream *stream, const struct response *head, struct http_piece *piece,
+void http1_send(struct http1_stream *stream, const struct response *headers, struct http_piece *piece,
                 size_t len_bytes)
 {
     if (!stream->has_begun) {
-        begin(stream, head);
+        begin(stream, headers);
         http1_mind_client(stream);
     }
     http_pieces_append(&stream->pieces, piece, len_bytes);
@@ -392,7 +392,7 @@ static void on_setup_ostream(h2o_filter_t *self, h2o_req_t *request, h2o_ostream
         response = response_error(response_error_of_status(request->res.status));
         response.status = request->res.status;
         request->res.headers = (h2o_headers_t){NULL};
-        set_head(request, &response);
+        set_headers(request, &response);
         request->res.content_length = response.body_bytes;
         replaced = (void *)h2o_add_ostream(request, sizeof(*replaced), slot);
         replaced->super.do_send = send_replaced;

@@ -36,7 +36,7 @@ struct http2_connection {
     struct ms_instant write_at; /* since when */
     bool is_paused;             /* nothing is read until the client reads */
     size_t body_bytes;          /* of requests, whole or not, that have no answer yet */
-    size_t head_bytes;          /* what its streams hold beside bodies and answers */
+    size_t header_bytes;          /* what its streams hold beside bodies and answers */
     int32_t credit;             /* below 0 the client costs too much: see http2_charge */
 };
 
@@ -57,10 +57,10 @@ struct http2_stream {
     h2o_headers_t headers;
     struct request_text method;
     struct request_text target;
-    struct head head;
-    size_t head_bytes;
+    struct h2_header_check header_check;
+    size_t header_bytes;
     size_t held_bytes; /* its part of the connection's head_bytes */
-    bool has_head;
+    bool has_headers;
 
     char *body; /* NULL, or what has come of it and was not used */
     size_t body_bytes;
@@ -136,7 +136,7 @@ void http2_unask(struct http2_stream *stream);
 
 /* The second halves of http_answer, http_send and http_end. */
 void http2_respond(struct http2_stream *stream, const struct response *response);
-void http2_send(struct http2_stream *stream, const struct response *head, struct http_piece *piece,
+void http2_send(struct http2_stream *stream, const struct response *headers, struct http_piece *piece,
                 size_t len_bytes);
 void http2_end(struct http2_stream *stream, const struct response *end);
 

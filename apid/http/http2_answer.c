@@ -96,7 +96,7 @@ static void start_send_timer(const struct http2_stream *stream)
     }
 }
 
-static size_t add_head(struct http2_stream *stream, const struct response *response, nghttp2_nv *fields)
+static size_t add_headers(struct http2_stream *stream, const struct response *response, nghttp2_nv *fields)
 {
     h2o_context_t *context = &stream->connection->server->context;
     h2o_headers_t headers = {NULL};
@@ -130,7 +130,7 @@ static void submit(struct http2_stream *stream, const struct response *response,
     char length[DIGITS_MAX];
 
     fields[count++] = decimal_field_of(H2O_STRLIT(":status"), status, (uint64_t)response->status);
-    count += add_head(stream, response, fields + count);
+    count += add_headers(stream, response, fields + count);
     if (length_bytes >= 0) {
         fields[count++] =
             decimal_field_of(H2O_STRLIT("content-length"), length, (uint64_t)length_bytes);
@@ -181,7 +181,7 @@ static void resume(struct http2_stream *stream)
     http2_wake(stream->connection);
 }
 
-void http2_send(struct http2_stream *stream, const struct response *head, struct http_piece *piece,
+void http2_send(struct http2_stream *stream, const struct response *headers, struct http_piece *piece,
                 size_t len_bytes)
 {
     bool was_empty = stream->pieces.first == NULL;
@@ -189,7 +189,7 @@ void http2_send(struct http2_stream *stream, const struct response *head, struct
     start_send_timer(stream);
     http_pieces_append(&stream->pieces, piece, len_bytes);
     if (!stream->has_begun) {
-        submit(stream, head, -1, true);
+        submit(stream, headers, -1, true);
     } else if (was_empty) {
         resume(stream);
     }

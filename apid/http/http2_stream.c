@@ -11,8 +11,8 @@
  * A head of more gets 431. Header compression lets a byte stand for thousands, so who goes on and
  * on loses the connection.
  */
-#define HEAD_BYTES_MAX   (64 << 10)
-#define HEAD_BYTES_GROSS (1 << 20)
+#define HEADER_LIST_BYTES_MAX   (64 << 10)
+#define HEADER_LIST_BYTES_FATAL (1 << 20)
 #define HEADER_BYTES     32 /* beside name and value: RFC 9113 6.5.2 */
 
 /* What a header takes in the pool, beside name and value. */
@@ -93,16 +93,16 @@ void http2_stream_destroy(struct http2_stream *stream)
     h2o_mem_clear_pool(&stream->pool); /* tells who waits for the answer, if somebody does */
     drop_body(stream);
     stream->connection->body_bytes -= stream->kept_bytes;
-    stream->connection->head_bytes -= stream->held_bytes;
-    stream->connection->server->head_bytes -= stream->held_bytes;
+    stream->connection->header_bytes -= stream->held_bytes;
+    stream->connection->server->header_bytes -= stream->held_bytes;
     free(stream);
 }
 
 static void hold(struct http2_stream *stream, size_t more_bytes)
 {
     stream->held_bytes += more_bytes;
-    stream->connection->head_bytes += more_bytes;
-    stream->connection->server->head_bytes += more_bytes;
+    stream->connection->header_bytes += more_bytes;
+    stream->connection->server->header_bytes += more_bytes;
 }
 
 /* When all streams together hold too much, a connection gets only a small share. */
@@ -111,9 +111,9 @@ static bool may_open(const struct http2_connection *connection)
     const struct http_server *server = connection->server;
     const size_t limit_bytes = server->options.bodies_max;
 
-    return connection->head_bytes < CONNECTION_BYTES_MAX &&
-           (server->head_bytes < limit_bytes ||
-            connection->head_bytes <= limit_bytes / 4 / server->connection_count);
+    return connection->header_bytes < CONNECTION_BYTES_MAX &&
+           (server->header_bytes < limit_bytes ||
+            connection->header_bytes <= limit_bytes / 4 / server->connection_count);
 }
 
 static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame, void *ctx)
@@ -188,12 +188,12 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, nghtt
     if (stream == NULL) {
         return 0;
     }
-    stream->head_bytes += name_text.len + value_text.len + HEADER_BYTES;
-    if (stream->head_bytes > HEAD_BYTES_GROSS) {
+    stream->header_bytes += name_text.len + value_text.len + HEADER_BYTES;
+    if (stream->header_bytes > HEADER_LIST_BYTES_FATAL) {
         return NGHTTP2_ERR_CALLBACK_FAILURE;
     }
-    head_add(&stream->head, name_text.base, name_text.len, value_text.base, value_text.len);
-    if (stream->head_bytes <= HEAD_BYTES_MAX && !stream->has_head) {
+    h2_header_check_add(&stream->header_check, name_text.base, name_text.len, value_text.base, value_text.len);
+    if (stream->header_bytes <= HEADER_LIST_BYTES_MAX && !stream->has_headers) {
         add_header(stream, name_text, value_text);
     }
     return 0;
@@ -264,7 +264,7 @@ static void await_body(struct http2_stream *stream)
     const struct http_options *options = &stream->connection->server->options;
     struct request_input input;
 
-    if (stream->head.length_bytes > body_max_of(stream)) {
+    if (stream->header_check.length_bytes > body_max_of(stream)) {
         hand_over_too_large(stream);
         return;
     }
@@ -341,12 +341,12 @@ static void on_end(struct http2_stream *stream)
     }
 }
 
-static void on_head(struct http2_stream *stream, bool is_whole)
+static void on_request_headers(struct http2_stream *stream, bool is_whole)
 {
     struct response response;
 
-    stream->has_head = true;
-    if (stream->head_bytes > HEAD_BYTES_MAX) {
+    stream->has_headers = true;
+    if (stream->header_bytes > HEADER_LIST_BYTES_MAX) {
         response = response_error(API_ERROR_HEADERS_TOO_LARGE);
         stream->is_handed_over = true;
         stream->is_whole = is_whole;
@@ -456,15 +456,15 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t id, const ui
 /* The head, the trailers, or the last of the body has come: whether it fits what came before. */
 static bool is_sound(struct http2_stream *stream, bool is_headers, bool is_end)
 {
-    const struct head *head = &stream->head;
+    const struct h2_header_check *check = &stream->header_check;
 
-    if (is_headers && stream->has_head && (head->is_malformed || !is_end)) {
+    if (is_headers && stream->has_headers && (check->is_malformed || !is_end)) {
         return false;
     }
-    if (is_headers && !stream->has_head && !head_end(&stream->head)) {
+    if (is_headers && !stream->has_headers && !h2_header_check_finish(&stream->header_check)) {
         return false;
     }
-    return !is_end || !head->has_length || head->length_bytes == stream->sent_bytes;
+    return !is_end || !check->has_length || check->length_bytes == stream->sent_bytes;
 }
 
 static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *ctx)
@@ -488,7 +488,7 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
         return 0;
     }
     if (frame->hd.type == NGHTTP2_HEADERS && frame->headers.cat == NGHTTP2_HCAT_REQUEST) {
-        on_head(stream, is_end);
+        on_request_headers(stream, is_end);
     } else if (is_end) {
         on_end(stream);
     }

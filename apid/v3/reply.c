@@ -143,21 +143,21 @@ static void *take_piece(struct http_exchange exchange, size_t size_bytes)
 void reply_send(const struct reply *reply, const void *message)
 {
     static const struct around result = {"{\"result\":", "}\n"};
-    const struct response head = reply_head(reply);
+    const struct response headers = reply_headers(reply);
     const struct v3_span piece =
         write_message(reply, &result, reply->call->response, message, take_piece);
 
-    http_send_piece(reply->exchange, &head, (void *)piece.data, piece.len_bytes);
+    http_send_piece(reply->exchange, &headers, (void *)piece.data, piece.len_bytes);
 }
 
-struct response reply_head(const struct reply *reply)
+struct response reply_headers(const struct reply *reply)
 {
     return response_of(200, reply_is_grpc(reply) ? RESPONSE_GRPC : RESPONSE_JSON, (struct v3_span){0});
 }
 
 struct response reply_end(const struct reply *reply, enum v3_code code, const char *text)
 {
-    struct response end = reply_head(reply);
+    struct response end = reply_headers(reply);
 
     if (reply_is_grpc(reply)) {
         add_trailers(reply, code, text, &end);

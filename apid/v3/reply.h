@@ -38,7 +38,7 @@ bool reply_message(const struct reply *reply, const void *message, struct respon
 void reply_send(const struct reply *reply, const void *message);
 
 /* What goes out in front of the first piece. */
-struct response reply_head(const struct reply *reply);
+struct response reply_headers(const struct reply *reply);
 
 /* The end of a stream behind the pieces. */
 struct response reply_end(const struct reply *reply, enum v3_code code, const char *text);

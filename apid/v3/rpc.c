@@ -111,7 +111,7 @@ void rpc_end(struct rpc *rpc, enum v3_code code, const char *text)
     if (code == V3_OK) {
         response = reply_end(reply, code, text);
     } else if (rpc->has_sent) {
-        const struct response head = reply_head(reply);
+        const struct response head = reply_headers(reply);
         const struct v3_span piece = reply_error_piece(reply, code, text);
 
         if (piece.len_bytes > 0) {

@@ -13,19 +13,19 @@ size_t ms_entry_bytes(size_t data_bytes)
     return sizeof(struct ms_ipc_entry) + (data_bytes + ENTRY_ALIGN - 1) / ENTRY_ALIGN * ENTRY_ALIGN;
 }
 
-size_t ms_entry_put(uint8_t *dst, const struct ms_ipc_entry *head, const void *data)
+size_t ms_entry_put(uint8_t *dst, const struct ms_ipc_entry *header, const void *data)
 {
-    size_t total = ms_entry_bytes(head->len_bytes);
+    size_t total = ms_entry_bytes(header->len_bytes);
 
     memset(dst + total - ENTRY_ALIGN, 0, ENTRY_ALIGN); /* the padding, and what is not */
-    memcpy(dst, head, sizeof(*head));
-    if (head->len_bytes > 0) {
-        memcpy(dst + sizeof(*head), data, head->len_bytes);
+    memcpy(dst, header, sizeof(*header));
+    if (header->len_bytes > 0) {
+        memcpy(dst + sizeof(*header), data, header->len_bytes);
     }
     return total;
 }
 
-int ms_entries_next(struct ms_entries *entries, struct ms_ipc_entry *head, const uint8_t **data)
+int ms_entries_next(struct ms_entries *entries, struct ms_ipc_entry *header, const uint8_t **data)
 {
     size_t rest = entries->payload_bytes - entries->offset;
     struct ms_ipc_entry copy;
@@ -42,7 +42,7 @@ int ms_entries_next(struct ms_entries *entries, struct ms_ipc_entry *head, const
         ms_entry_bytes(copy.len_bytes) > rest) {
         return MS_EPROTO;
     }
-    *head = copy;
+    *header = copy;
     *data = entries->payload + entries->offset + sizeof(copy);
     entries->offset += ms_entry_bytes(copy.len_bytes);
     return MS_OK;

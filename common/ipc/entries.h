@@ -17,7 +17,7 @@
 size_t ms_entry_bytes(size_t data_bytes);
 
 /* Writes an entry with head->len_bytes of data to dst; returns its ms_entry_bytes. */
-size_t ms_entry_put(uint8_t *dst, const struct ms_ipc_entry *head, const void *data);
+size_t ms_entry_put(uint8_t *dst, const struct ms_ipc_entry *header, const void *data);
 
 /* A walk over a tail. */
 struct ms_entries {
@@ -30,6 +30,6 @@ struct ms_entries {
  * The next entry: a checked copy of its head, and where its data begins. MS_ENOENT: the tail ends
  * here; MS_EPROTO: what follows is no entry.
  */
-int ms_entries_next(struct ms_entries *entries, struct ms_ipc_entry *head, const uint8_t **data);
+int ms_entries_next(struct ms_entries *entries, struct ms_ipc_entry *header, const uint8_t **data);
 
 #endif

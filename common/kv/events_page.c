@@ -29,7 +29,7 @@ static int write_event(void *ctx, const struct ms_event *event)
 int ms_events_page_write(const struct ms_source *source, const struct ms_events_request *request,
                          struct ms_result_writer *writer, struct ms_events_page *out)
 {
-    const struct ms_events_page_head empty = {.count = 0};
+    const struct ms_events_page_header empty = {.count = 0};
     const size_t begin = writer->used;
     struct writing writing = {.writer = writer};
     int rc = ms_result_bytes(writer, (const uint8_t *)&empty, sizeof(empty));
@@ -38,7 +38,7 @@ int ms_events_page_write(const struct ms_source *source, const struct ms_events_
         rc = ms_events_read(source, request, write_event, &writing, out);
     }
     if (rc == MS_OK || rc == MS_ECOMPACTED) {
-        const struct ms_events_page_head head = {
+        const struct ms_events_page_header header = {
             .next_revision = out->next.revision,
             .next_sub = out->next.sub,
             .more = out->more,
@@ -48,7 +48,7 @@ int ms_events_page_write(const struct ms_source *source, const struct ms_events_
             .count = writing.count,
         };
 
-        memcpy(writer->data + begin, &head, sizeof(head));
+        memcpy(writer->data + begin, &header, sizeof(header));
     }
     return rc;
 }
@@ -56,17 +56,17 @@ int ms_events_page_write(const struct ms_source *source, const struct ms_events_
 int ms_events_page_read(const uint8_t *body, size_t len_bytes, ms_event_emit *emit, void *ctx,
                         struct ms_events_page *out)
 {
-    struct ms_events_page_head head;
+    struct ms_events_page_header header;
     struct ms_kv_list list;
     struct ms_kv kv;
     bool has_kv;
 
-    if (len_bytes < sizeof(head)) {
+    if (len_bytes < sizeof(header)) {
         return MS_ECORRUPT;
     }
-    memcpy(&head, body, sizeof(head));
+    memcpy(&header, body, sizeof(header));
     list = (struct ms_kv_list){
-        .at = body + sizeof(head), .left_bytes = len_bytes - sizeof(head), .count = head.count};
+        .at = body + sizeof(header), .left_bytes = len_bytes - sizeof(header), .count = header.count};
     if (ms_kv_list_check(&list) != MS_OK) {
         return MS_ECORRUPT;
     }
@@ -87,11 +87,11 @@ int ms_events_page_read(const uint8_t *body, size_t len_bytes, ms_event_emit *em
         }
     }
     *out = (struct ms_events_page){
-        .next = {.revision = head.next_revision, .sub = head.next_sub},
-        .more = head.more != 0,
-        .revision = head.revision,
-        .compact_revision = head.compact_revision,
-        .applied = head.applied,
+        .next = {.revision = header.next_revision, .sub = header.next_sub},
+        .more = header.more != 0,
+        .revision = header.revision,
+        .compact_revision = header.compact_revision,
+        .applied = header.applied,
     };
     return MS_OK;
 }

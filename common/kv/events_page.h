@@ -20,7 +20,7 @@
  */
 #define MS_EVENTS_BODY_MAX (160u * 1024u * 1024u)
 
-struct ms_events_page_head {
+struct ms_events_page_header {
     uint64_t next_revision;
     uint32_t next_sub;
     uint32_t more;

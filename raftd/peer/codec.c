@@ -140,7 +140,7 @@ size_t peer_codec_message_bytes(const struct raft_message *message)
     return total;
 }
 
-static void put_head(const struct raft_message *message, uint8_t *dst)
+static void put_header(const struct raft_message *message, uint8_t *dst)
 {
     assert(message->entries.count <= UINT32_MAX && message->vote == 0);
 
@@ -176,14 +176,14 @@ static void put_entry(const struct raft_entry *entry, uint8_t *dst)
 int peer_codec_put_message(struct peer_queue *queue, const struct raft_message *message)
 {
     const struct raft_slice *entries = &message->entries;
-    uint8_t head[PEER_CODEC_MESSAGE_BYTES];
+    uint8_t header[PEER_CODEC_MESSAGE_BYTES];
     int rc;
 
     assert(peer_codec_travels(message->type) && message->snapshot == NULL &&
            message->response_count == 0);
 
-    put_head(message, head);
-    rc = peer_queue_copy(queue, head, sizeof(head));
+    put_header(message, header);
+    rc = peer_queue_copy(queue, header, sizeof(header));
     for (size_t i = 0; rc == MS_OK && i < entries->count; i++) {
         uint8_t row[PEER_CODEC_ENTRY_BYTES];
 
@@ -199,7 +199,7 @@ int peer_codec_put_message(struct peer_queue *queue, const struct raft_message *
 }
 
 /* Everything of a message but its entries; *count is how many of them it announces. */
-static int get_head(const uint8_t *bytes, node_id from, node_id to, struct raft_message *out,
+static int get_header(const uint8_t *bytes, node_id from, node_id to, struct raft_message *out,
                     uint32_t *count)
 {
     uint8_t type = bytes[OFFSET_TYPE];
@@ -318,7 +318,7 @@ int peer_codec_get_message(const struct raft_alloc *alloc, const uint8_t *bytes,
     if (len_bytes < PEER_CODEC_MESSAGE_BYTES) {
         return MS_EPROTO;
     }
-    rc = get_head(bytes, from, to, &message, &count);
+    rc = get_header(bytes, from, to, &message, &count);
     if (rc != MS_OK) {
         return rc;
     }
@@ -352,7 +352,7 @@ size_t peer_codec_put_offer(const struct raft_message *message, uint64_t size_by
     assert(message->type == RAFT_MSG_SNAP && message->entries.count == 0);
 
     ms_le_put_u64(dst + OFFSET_OFFER_SIZE, size_bytes);
-    put_head(message, dst + OFFSET_OFFER_MESSAGE);
+    put_header(message, dst + OFFSET_OFFER_MESSAGE);
     ms_le_put_u64(dst + OFFSET_OFFER_INDEX, snapshot->index);
     ms_le_put_u64(dst + OFFSET_OFFER_TERM, snapshot->term);
     dst[OFFSET_OFFER_AUTO_LEAVE] = snapshot->conf.auto_leave;
@@ -432,7 +432,7 @@ int peer_codec_get_offer(const struct raft_alloc *alloc, const uint8_t *bytes, s
     if (len_bytes < OFFSET_OFFER_IDS) {
         return MS_EPROTO;
     }
-    rc = get_head(bytes + OFFSET_OFFER_MESSAGE, from, to, &message, &count);
+    rc = get_header(bytes + OFFSET_OFFER_MESSAGE, from, to, &message, &count);
     if (rc == MS_OK && (message.type != RAFT_MSG_SNAP || count > 0)) {
         rc = MS_EPROTO;
     }

@@ -41,9 +41,9 @@ size_t peer_seal_close(struct peer_seal *seal, const uint8_t *plain, size_t len_
     return PEER_SEAL_HEAD_BYTES + sealed_bytes;
 }
 
-int peer_seal_record_bytes(const uint8_t *head, size_t *record_bytes)
+int peer_seal_record_bytes(const uint8_t *prefix, size_t *record_bytes)
 {
-    uint32_t sealed_bytes = ms_le_get_u32(head);
+    uint32_t sealed_bytes = ms_le_get_u32(prefix);
 
     if (sealed_bytes <= PEER_SEAL_COST_BYTES ||
         sealed_bytes > PEER_SEAL_PLAIN_MAX + PEER_SEAL_COST_BYTES) {

@@ -53,7 +53,7 @@ size_t peer_seal_close(struct peer_seal *seal, const uint8_t *plain, size_t len_
  * The length of a whole record, from its first PEER_SEAL_HEAD_BYTES; MS_EPROTO if there can be no
  * such record.
  */
-int peer_seal_record_bytes(const uint8_t *head, size_t *record_bytes);
+int peer_seal_record_bytes(const uint8_t *prefix, size_t *record_bytes);
 
 /*
  * Opens a whole record into dst (PEER_SEAL_PLAIN_MAX). MS_EPROTO: it was not made by the holder of

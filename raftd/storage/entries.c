@@ -30,7 +30,7 @@ size_t entries_fit(const struct raft_entry *entries, size_t count, size_t payloa
     return fit;
 }
 
-static struct ms_ipc_entry head_of(const struct raft_entry *entry)
+static struct ms_ipc_entry header_of(const struct raft_entry *entry)
 {
     assert(entry->len_bytes <= UINT32_MAX);
     return (struct ms_ipc_entry){.term = entry->term,
@@ -44,11 +44,11 @@ static int send_one(struct ms_link *link, enum ms_ipc_type type, const void *bod
                     const struct raft_entry *entry)
 {
     static const uint8_t zeros[sizeof(uint64_t)];
-    const struct ms_ipc_entry head = head_of(entry);
+    const struct ms_ipc_entry header = header_of(entry);
     const struct ms_link_piece pieces[] = {
-        {&head, sizeof(head)},
+        {&header, sizeof(header)},
         {entry->data, entry->len_bytes},
-        {zeros, ms_entry_bytes(entry->len_bytes) - sizeof(head) - entry->len_bytes}};
+        {zeros, ms_entry_bytes(entry->len_bytes) - sizeof(header) - entry->len_bytes}};
     /* The two name the entry, and all before it (Raft 5.3). */
     const struct ms_link_payload payload = {
         .pieces = pieces, .count = 3, .id = {entry->index, entry->term}};
@@ -76,9 +76,9 @@ int entries_send(struct ms_link *link, enum ms_ipc_type type, const void *body,
     }
     dst = payload;
     for (size_t i = 0; i < count; i++) {
-        const struct ms_ipc_entry head = head_of(&entries[i]);
+        const struct ms_ipc_entry header = header_of(&entries[i]);
 
-        dst += ms_entry_put(dst, &head, entries[i].data);
+        dst += ms_entry_put(dst, &header, entries[i].data);
     }
     ms_link_commit(link);
     return MS_OK;
@@ -116,21 +116,21 @@ int entries_unpack(const struct raft_alloc *alloc, const uint8_t *payload, size_
         goto out;
     }
     for (size_t i = 0; i < count; i++) {
-        struct ms_ipc_entry head = {0};
+        struct ms_ipc_entry header = {0};
         const uint8_t *data = NULL;
 
         /* What is no entry, or no further one, or not the next. */
-        if (ms_entries_next(&walk, &head, &data) != MS_OK || head.index != first_index + i ||
-            (i > 0 && head.term < entries[i - 1].term)) {
+        if (ms_entries_next(&walk, &header, &data) != MS_OK || header.index != first_index + i ||
+            (i > 0 && header.term < entries[i - 1].term)) {
             rc = MS_EPROTO;
             goto out;
         }
-        entries[i] = (struct raft_entry){.term = head.term,
-                                         .index = head.index,
-                                         .data = head.len_bytes > 0 ? data : NULL,
-                                         .len_bytes = head.len_bytes,
+        entries[i] = (struct raft_entry){.term = header.term,
+                                         .index = header.index,
+                                         .data = header.len_bytes > 0 ? data : NULL,
+                                         .len_bytes = header.len_bytes,
                                          .owner = buffer,
-                                         .type = (enum raft_entry_type)head.type};
+                                         .type = (enum raft_entry_type)header.type};
     }
     rc = walk.offset == payload_bytes ? raft_slice_create(alloc, entries, count, out) : MS_EPROTO;
 

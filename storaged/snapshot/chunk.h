@@ -14,21 +14,21 @@
 #include "storaged/snapshot/format.h"
 
 /* The length of what follows the head, according to it; 0: impossible. */
-static inline size_t snapshot_chunk_length(const uint8_t head[SNAPSHOT_CHUNK_HEAD_BYTES])
+static inline size_t snapshot_chunk_length(const uint8_t header[SNAPSHOT_CHUNK_HEADER_BYTES])
 {
-    uint32_t length = ms_le_get_u32(head) & ~SNAPSHOT_PACKED_BIT;
+    uint32_t length = ms_le_get_u32(header) & ~SNAPSHOT_PACKED_BIT;
 
     return length <= SNAPSHOT_CHUNK_BYTES ? length : 0;
 }
 
-static inline bool snapshot_chunk_is_packed(const uint8_t head[SNAPSHOT_CHUNK_HEAD_BYTES])
+static inline bool snapshot_chunk_is_packed(const uint8_t header[SNAPSHOT_CHUNK_HEADER_BYTES])
 {
-    return (ms_le_get_u32(head) & SNAPSHOT_PACKED_BIT) != 0;
+    return (ms_le_get_u32(header) & SNAPSHOT_PACKED_BIT) != 0;
 }
 
-static inline uint32_t snapshot_chunk_number(const uint8_t head[SNAPSHOT_CHUNK_HEAD_BYTES])
+static inline uint32_t snapshot_chunk_number(const uint8_t header[SNAPSHOT_CHUNK_HEADER_BYTES])
 {
-    return ms_le_get_u32(head + 4);
+    return ms_le_get_u32(header + 4);
 }
 
 /* Of the stored bytes, as they stand in the file. */
@@ -39,20 +39,20 @@ static inline uint64_t snapshot_chunk_checksum(uint32_t number, bool packed, con
 }
 
 /* Whether the stored bytes are those that the head was made for. */
-static inline bool snapshot_chunk_is_sound(const uint8_t head[SNAPSHOT_CHUNK_HEAD_BYTES],
+static inline bool snapshot_chunk_is_sound(const uint8_t header[SNAPSHOT_CHUNK_HEADER_BYTES],
                                            const uint8_t *stored, size_t length)
 {
-    return ms_le_get_u64(head + 8) == snapshot_chunk_checksum(snapshot_chunk_number(head),
-                                                              snapshot_chunk_is_packed(head),
+    return ms_le_get_u64(header + 8) == snapshot_chunk_checksum(snapshot_chunk_number(header),
+                                                              snapshot_chunk_is_packed(header),
                                                               stored, length);
 }
 
-static inline void snapshot_chunk_frame(uint8_t head[SNAPSHOT_CHUNK_HEAD_BYTES], uint32_t number,
+static inline void snapshot_chunk_frame(uint8_t header[SNAPSHOT_CHUNK_HEADER_BYTES], uint32_t number,
                                         bool packed, const uint8_t *stored, size_t length)
 {
-    ms_le_put_u32(head, (uint32_t)length | (packed ? SNAPSHOT_PACKED_BIT : 0));
-    ms_le_put_u32(head + 4, number);
-    ms_le_put_u64(head + 8, snapshot_chunk_checksum(number, packed, stored, length));
+    ms_le_put_u32(header, (uint32_t)length | (packed ? SNAPSHOT_PACKED_BIT : 0));
+    ms_le_put_u32(header + 4, number);
+    ms_le_put_u64(header + 8, snapshot_chunk_checksum(number, packed, stored, length));
 }
 
 #endif

@@ -45,7 +45,7 @@
 #define SNAPSHOT_FORMAT_UNPACKED 1
 
 #define SNAPSHOT_CHUNK_BYTES      (256 * 1024)
-#define SNAPSHOT_CHUNK_HEAD_BYTES 16
+#define SNAPSHOT_CHUNK_HEADER_BYTES 16
 #define SNAPSHOT_PACKED_BIT       UINT32_C(0x80000000)
 #define SNAPSHOT_HEADER_BYTES     64 /* of format 1; what came later follows it */
 #define SNAPSHOT_ORIGIN_BYTES     8

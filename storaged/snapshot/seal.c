@@ -26,16 +26,16 @@ uint64_t snapshot_sealed_bytes(uint64_t size_bytes)
 /* From head to head, to the zeros behind the last chunk; 0: there are none. */
 static uint64_t find_zeros(int fd)
 {
-    uint8_t head[SNAPSHOT_CHUNK_HEAD_BYTES];
+    uint8_t header[SNAPSHOT_CHUNK_HEADER_BYTES];
     uint64_t at = 0;
     size_t length;
 
-    while (ms_file_read_at(fd, head, sizeof(head), (off_t)at) == (ssize_t)sizeof(head)) {
-        length = snapshot_chunk_length(head);
+    while (ms_file_read_at(fd, header, sizeof(header), (off_t)at) == (ssize_t)sizeof(header)) {
+        length = snapshot_chunk_length(header);
         if (length == 0) {
-            return ms_le_get_u32(head) == 0 ? at : 0;
+            return ms_le_get_u32(header) == 0 ? at : 0;
         }
-        at += sizeof(head) + length;
+        at += sizeof(header) + length;
     }
     return 0;
 }

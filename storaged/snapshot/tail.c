@@ -10,7 +10,7 @@
 #include "common/le.h"
 
 #define NAME_BYTES 9
-#define HEAD_BYTES 16
+#define HEADER_BYTES 16
 
 /* Data of entries read at a time. */
 #define READ_BYTES (UINT64_C(1) << 20)
@@ -57,7 +57,7 @@ static bool write_entry(void *ctx, const struct log_entry *entry)
     size_t data_bytes = entry->type == MS_ENTRY_NORMAL ? entry->data_bytes : 0;
     uint8_t name[NAME_BYTES];
 
-    writing->status = reserve_value(writing, HEAD_BYTES + data_bytes);
+    writing->status = reserve_value(writing, HEADER_BYTES + data_bytes);
     if (writing->status != MS_OK) {
         return false;
     }
@@ -65,11 +65,11 @@ static bool write_entry(void *ctx, const struct log_entry *entry)
     ms_le_put_u64(writing->value, entry->term);
     ms_le_put_u64(writing->value + 8, writing->made_ms);
     if (data_bytes > 0) {
-        memcpy(writing->value + HEAD_BYTES, entry->data, data_bytes);
+        memcpy(writing->value + HEADER_BYTES, entry->data, data_bytes);
     }
     writing->next = entry->index + 1;
     writing->status = sink->record(sink->ctx, name, sizeof(name), writing->value,
-                                   HEAD_BYTES + data_bytes, writing->err);
+                                   HEADER_BYTES + data_bytes, writing->err);
     return writing->status == MS_OK;
 }
 
@@ -134,8 +134,8 @@ int snapshot_log_suffix_decode(const uint8_t *name, size_t name_bytes, const uin
 {
     raft_index index = 0;
 
-    if (name_bytes != NAME_BYTES || value_bytes < HEAD_BYTES ||
-        value_bytes - HEAD_BYTES > UINT32_MAX) {
+    if (name_bytes != NAME_BYTES || value_bytes < HEADER_BYTES ||
+        value_bytes - HEADER_BYTES > UINT32_MAX) {
         return ms_err_set(err, MS_ECORRUPT, 0, "an entry of the log cannot be decoded");
     }
     for (size_t i = 1; i < NAME_BYTES; i++) {
@@ -145,8 +145,8 @@ int snapshot_log_suffix_decode(const uint8_t *name, size_t name_bytes, const uin
         (struct snapshot_log_suffix_entry){.entry = {.term = ms_le_get_u64(value),
                                                .index = index,
                                                .type = MS_ENTRY_NORMAL,
-                                               .data_bytes = (uint32_t)(value_bytes - HEAD_BYTES),
-                                               .data = value + HEAD_BYTES},
+                                               .data_bytes = (uint32_t)(value_bytes - HEADER_BYTES),
+                                               .data = value + HEADER_BYTES},
                                      .made_ms = ms_le_get_u64(value + 8)};
     return MS_OK;
 }

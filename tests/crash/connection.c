@@ -78,9 +78,9 @@ static int ensure_connected(struct connection *connection)
 }
 
 /* The value of a header in the zero-terminated head, or NULL. */
-static const char *header_value(const char *head, const char *name)
+static const char *header_value(const char *header, const char *name)
 {
-    const char *at = strcasestr(head, name);
+    const char *at = strcasestr(header, name);
 
     return at != NULL ? at + strlen(name) + strspn(at + strlen(name), " ") : NULL;
 }
@@ -90,13 +90,13 @@ static int read_response(struct connection *connection, struct reply *reply)
 {
     char *buffer = connection->buffer;
     size_t have = 0;
-    size_t head_bytes = 0;
+    size_t header_bytes = 0;
     size_t body_bytes = 0;
 
     for (;;) {
         ssize_t got;
 
-        if (head_bytes == 0) {
+        if (header_bytes == 0) {
             char *end;
 
             buffer[have] = '\0';
@@ -105,16 +105,16 @@ static int read_response(struct connection *connection, struct reply *reply)
                 const char *value;
 
                 end[2] = '\0';
-                head_bytes = (size_t)(end - buffer) + 4;
+                header_bytes = (size_t)(end - buffer) + 4;
                 value = header_value(buffer, "\r\ncontent-length:");
                 body_bytes = value != NULL ? strtoull(value, NULL, 10) : 0;
-                check_that(value == NULL || head_bytes + body_bytes < CONNECTION_BUFFER_BYTES,
+                check_that(value == NULL || header_bytes + body_bytes < CONNECTION_BUFFER_BYTES,
                            "an answer of %zu bytes", body_bytes);
                 check_that(header_value(buffer, "\r\ntransfer-encoding:") == NULL,
                            "an answer without a length");
             }
         }
-        if (head_bytes != 0 && have >= head_bytes + body_bytes) {
+        if (header_bytes != 0 && have >= header_bytes + body_bytes) {
             break;
         }
         got = recv(connection->fd, buffer + have, CONNECTION_BUFFER_BYTES - 1 - have, 0);
@@ -126,9 +126,9 @@ static int read_response(struct connection *connection, struct reply *reply)
 
     reply->responded_ns = ms_clock_now().ns;
     check_that(sscanf(buffer, "HTTP/1.1 %d", &reply->status) == 1, "no HTTP answer: %.40s", buffer);
-    reply->body = buffer + head_bytes;
+    reply->body = buffer + header_bytes;
     reply->body_bytes = body_bytes;
-    buffer[head_bytes + body_bytes] = '\0';
+    buffer[header_bytes + body_bytes] = '\0';
     {
         const char *etag = header_value(buffer, "\r\netag:");
         const char *close_it = header_value(buffer, "\r\nconnection: close");

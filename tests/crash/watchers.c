@@ -182,12 +182,12 @@ static bool take_head(struct watchers *watchers, struct watcher *watcher)
     if (end == NULL || (is_gone && strstr(end, "}") == NULL)) {
         return false;
     }
-    watcher->has_head = strstr(watcher->text, " 200 ") != NULL;
+    watcher->has_header = strstr(watcher->text, " 200 ") != NULL;
     if (is_gone) {
         begin_at_oldest(watchers, watcher, end);
         return false;
     }
-    if (!watcher->has_head) {
+    if (!watcher->has_header) {
         disconnect(watcher);
         return false;
     }
@@ -202,7 +202,7 @@ static void take_text(struct watchers *watchers, struct watcher *watcher)
     char *at = watcher->text;
     char *end;
 
-    if (!watcher->has_head && !take_head(watchers, watcher)) {
+    if (!watcher->has_header && !take_head(watchers, watcher)) {
         return;
     }
     while ((end = strstr(at, mark)) != NULL) {
@@ -286,7 +286,7 @@ static void connect_to(struct watcher *watcher, const struct sockaddr_in *addres
     const size_t len_bytes = watcher->is_v3 ? write_v3(watcher, request, sizeof(request))
                                             : write_rest(watcher, request, sizeof(request));
 
-    watcher->has_head = false;
+    watcher->has_header = false;
     watcher->text_bytes = 0;
     watcher->fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     check_that(watcher->fd >= 0, "socket: %s", strerror(errno));

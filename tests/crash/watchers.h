@@ -41,7 +41,7 @@ struct watcher {
     size_t count;
     size_t capacity;
     int fd; /* -1: not connected */
-    bool has_head;
+    bool has_header;
     char *text; /* what has come and is not understood yet */
     size_t text_bytes;
     struct ms_instant retry_at;

@@ -15,7 +15,7 @@
 #include "apid/http/private.h"
 
 #define BODY_MAX   256
-#define FRAME_HEAD 9
+#define FRAME_HEADER_BYTES 9
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -27,7 +27,7 @@ struct call {
 };
 
 static const struct response_trailer trailer = {.name = "grpc-status", .value = "0"};
-static const struct response head = {.status = 200, .type = RESPONSE_GRPC};
+static const struct response ok_response = {.status = 200, .type = RESPONSE_GRPC};
 static struct http_server *server;
 static struct sockaddr_un address;
 static socklen_t address_bytes;
@@ -43,7 +43,7 @@ static void require(int holds)
 
 static void finish(struct call *call)
 {
-    struct response response = head;
+    struct response response = ok_response;
 
     response.trailers = &trailer;
     response.trailer_count = 1;
@@ -60,7 +60,7 @@ static void finish(struct call *call)
 static void send_piece(struct call *call, const void *piece, size_t len_bytes)
 {
     call->has_sent = true;
-    http_send(call->exchange, &head, piece, len_bytes);
+    http_send(call->exchange, &ok_response, piece, len_bytes);
 }
 
 /* Uses what it gets in pairs, and gives them back. */
@@ -181,7 +181,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     require(connect(fd, (struct sockaddr *)&address, address_bytes) == 0);
     (void)send(fd, greeting, sizeof(greeting), 0);
     while (end - data >= 4) {
-        uint8_t frame[FRAME_HEAD + UINT8_MAX] = {0};
+        uint8_t frame[FRAME_HEADER_BYTES + UINT8_MAX] = {0};
         size_t left_bytes = (size_t)(end - data) - 4;
         size_t len_bytes = data[3] < left_bytes ? data[3] : left_bytes;
 
@@ -189,8 +189,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         frame[3] = data[0];
         frame[4] = data[1];
         frame[8] = data[2];
-        memcpy(frame + FRAME_HEAD, data + 4, len_bytes);
-        (void)send(fd, frame, FRAME_HEAD + len_bytes, MSG_DONTWAIT | MSG_NOSIGNAL);
+        memcpy(frame + FRAME_HEADER_BYTES, data + 4, len_bytes);
+        (void)send(fd, frame, FRAME_HEADER_BYTES + len_bytes, MSG_DONTWAIT | MSG_NOSIGNAL);
         data += 4 + len_bytes;
         turn(fd, reads);
     }
@@ -202,6 +202,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     require(http_open_exchanges(server) == 0);
     require(ms_queue_is_empty(&calls));
     require(server->response_bytes == 0);
-    require(server->head_bytes == 0);
+    require(server->header_bytes == 0);
     return 0;
 }

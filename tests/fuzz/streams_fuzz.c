@@ -39,14 +39,14 @@ static int begin_call(const char *path)
     const struct linger no_time_wait = {.l_onoff = 1};
     const int fd = fixture_connect(fixture.port);
     const int on = 1;
-    char head[128];
-    const int head_bytes = snprintf(head, sizeof(head), "\x83\x86\x01\x01x\x04%c%s\x0f\x10\x10%s",
+    char header[128];
+    const int header_bytes = snprintf(header, sizeof(header), "\x83\x86\x01\x01x\x04%c%s\x0f\x10\x10%s",
                                     (int)strlen(path), path, "application/grpc");
 
     (void)setsockopt(fd, SOL_SOCKET, SO_LINGER, &no_time_wait, sizeof(no_time_wait));
     (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
     (void)send(fd, greeting, sizeof(greeting), MSG_NOSIGNAL);
-    send_frame(fd, 1, 4, head, (size_t)head_bytes);
+    send_frame(fd, 1, 4, header, (size_t)header_bytes);
     while (http_open_exchanges(fixture.apid.http) == 0) {
         turn();
     }

@@ -11,7 +11,7 @@
 #include "apid/v3/json.h"
 #include "apid/v3/proto.h"
 
-#define HEAD_BYTES 3
+#define HEADER_BYTES 3
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -75,12 +75,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct v3_span text;
     struct v3_span proto;
 
-    if (size < HEAD_BYTES) {
+    if (size < HEADER_BYTES) {
         return 0;
     }
     call = &v3_calls[data[0] % V3_CALL_COUNT];
     type = data[1] % 2 == 0 ? call->request : call->response;
-    text = (struct v3_span){.data = data + HEAD_BYTES, .len_bytes = size - HEAD_BYTES};
+    text = (struct v3_span){.data = data + HEADER_BYTES, .len_bytes = size - HEADER_BYTES};
     proto = to_proto(data[2] % 2 == 0 ? &v3_proto : &v3_json, type, text);
     if (proto.data != NULL) {
         struct v3_span json = to_json(type, proto);

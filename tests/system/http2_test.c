@@ -67,12 +67,12 @@ static bool send_frame(int fd, int type, int flags, uint32_t stream, const void 
 static bool send_request(int fd, const char *method, size_t method_bytes, const char *path,
                          int flags, uint32_t stream)
 {
-    char head[256];
+    char header[256];
 
-    memcpy(head, method, method_bytes);
-    head[method_bytes] = (char)strlen(path);
-    memcpy(head + method_bytes + 1, path, strlen(path));
-    return send_frame(fd, HEADERS, END_HEADERS | flags, stream, head,
+    memcpy(header, method, method_bytes);
+    header[method_bytes] = (char)strlen(path);
+    memcpy(header + method_bytes + 1, path, strlen(path));
+    return send_frame(fd, HEADERS, END_HEADERS | flags, stream, header,
                       method_bytes + 1 + strlen(path));
 }
 
@@ -267,15 +267,15 @@ Test(http2, idle_frames)
 static bool await_frame(int fd, int type)
 {
     static char payload[1 << 16];
-    uint8_t head[9];
+    uint8_t header[9];
 
-    while (recv(fd, head, sizeof(head), MSG_WAITALL) == sizeof(head)) {
-        const size_t len_bytes = (size_t)head[1] << 8 | head[2];
+    while (recv(fd, header, sizeof(header), MSG_WAITALL) == sizeof(header)) {
+        const size_t len_bytes = (size_t)header[1] << 8 | header[2];
 
         if (len_bytes > 0 && recv(fd, payload, len_bytes, MSG_WAITALL) <= 0) {
             break;
         }
-        if (head[3] == type) {
+        if (header[3] == type) {
             return true;
         }
     }
@@ -308,16 +308,16 @@ static void put_megabyte(void)
 Test(http2, heads_that_expand_on_all_streams)
 {
     static const char start[] = "\x83\x86\x01\x01x\x04\x02/k\x40\x01z";
-    char head[1800];
+    char header[1800];
     int fds[4];
 
-    memset(head, 0xbe, sizeof(head));
-    memcpy(head, start, sizeof(start));
+    memset(header, 0xbe, sizeof(header));
+    memcpy(header, start, sizeof(start));
     node_start(&node, NULL);
     for (size_t i = 0; i < sizeof(fds) / sizeof(fds[0]); i++) {
         fds[i] = greet("", 0);
         for (uint32_t id = 1; id < 2000; id += 2) {
-            (void)send_frame(fds[i], HEADERS, END_HEADERS, id, head, sizeof(head));
+            (void)send_frame(fds[i], HEADERS, END_HEADERS, id, header, sizeof(header));
         }
         await_seen(fds[i]);
     }

@@ -399,7 +399,7 @@ static inline void cluster_ask(struct cluster *cluster, node_id at,
 {
     struct world *world = cluster->worlds[at];
     struct ms_control_member_request request = {
-        .head = {.request = ++world->next_op,
+        .header = {.request = ++world->next_op,
                  .deadline_ns = world->now.ns + UINT64_C(10000000000),
                  .id = id,
                  .operation = (uint32_t)operation}};
@@ -421,10 +421,10 @@ static inline enum ms_member_code cluster_change(struct cluster *cluster, node_i
         cluster_tick(cluster, 1);
     }
     cr_assert_eq(world->admin_responses, before + 1, "no answer");
-    if (world->admin_response.head.code != MS_MEMBER_OK) {
+    if (world->admin_response.header.code != MS_MEMBER_OK) {
         fprintf(stderr, "answer: %s\n", world->admin_response.text);
     }
-    return (enum ms_member_code)world->admin_response.head.code;
+    return (enum ms_member_code)world->admin_response.header.code;
 }
 
 /* A node that was added comes up with an empty data dir; it knows the members in its list. */

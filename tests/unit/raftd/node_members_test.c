@@ -127,7 +127,7 @@ Test(node_members, learner_that_takes_nothing_more_gets_no_vote)
     cluster_ask(cluster, 1, MS_MEMBER_PROMOTE, 2);
     cluster_tick(cluster, 110);
     cr_assert_eq(voter->admin_responses, 2, "the deadline has passed");
-    cr_assert_eq(voter->admin_response.head.code, MS_MEMBER_BUSY);
+    cr_assert_eq(voter->admin_response.header.code, MS_MEMBER_BUSY);
     cr_assert_not_null(strstr(voter->admin_response.text, "has not caught up"));
     cluster->stalled[2] = false;
     cluster_tick(cluster, 10);
@@ -518,7 +518,7 @@ Test(node_members, node_that_nobody_can_connect_to_adds_nobody)
     cluster_ask(cluster, 1, MS_MEMBER_ADD_LEARNER, 2);
     world_settle(world);
     cr_assert_eq(world->admin_responses, 1, "no answer");
-    cr_assert_eq(world->admin_response.head.code, MS_MEMBER_NOT_READY);
+    cr_assert_eq(world->admin_response.header.code, MS_MEMBER_NOT_READY);
     cr_assert_not_null(strstr(world->admin_response.text, "no peer port"), "%s",
                        world->admin_response.text);
     cr_assert_eq(members_at(cluster, 1), 1);

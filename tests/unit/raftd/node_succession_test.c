@@ -116,7 +116,7 @@ Test(node_succession, transfer_that_was_asked_for_is_told_again)
     cluster_tick(cluster, 2);
     cr_assert_eq(cluster_leader(cluster), 3);
     cr_assert_eq(cluster->worlds[1]->admin_responses, 1);
-    cr_assert_eq(cluster->worlds[1]->admin_response.head.code, MS_MEMBER_OK);
+    cr_assert_eq(cluster->worlds[1]->admin_response.header.code, MS_MEMBER_OK);
     cluster_destroy(cluster);
 }
 
@@ -135,7 +135,7 @@ Test(node_succession, transfer_to_who_never_takes_over_ends_after_an_election_ti
     }
     cr_assert_eq(cluster_leader(cluster), 1);
     cr_assert_eq(cluster->worlds[1]->admin_responses, 1);
-    cr_assert_neq(cluster->worlds[1]->admin_response.head.code, MS_MEMBER_OK);
+    cr_assert_neq(cluster->worlds[1]->admin_response.header.code, MS_MEMBER_OK);
     cluster_destroy(cluster);
 }
 

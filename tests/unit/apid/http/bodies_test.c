@@ -169,11 +169,11 @@ Test(http_bodies, long_pauses_end_the_connection)
 static void send_frame(int fd, uint8_t type, uint8_t flags, uint8_t stream, const void *payload,
                        size_t len_bytes)
 {
-    const char head[9] = {
+    const char header[9] = {
         (char)(len_bytes >> 16), (char)(len_bytes >> 8), (char)len_bytes, (char)type, (char)flags,
         [8] = (char)stream};
 
-    send_bytes(fd, head, sizeof(head));
+    send_bytes(fd, header, sizeof(header));
     send_bytes(fd, payload, len_bytes);
 }
 

@@ -69,13 +69,13 @@ Test(framing, a_host_is_told_once)
 /* h2o has parsed the head before; here no byte past its end may be touched all the same. */
 Test(framing, a_cut_head_is_read_to_its_end_only)
 {
-    static const char head[] = "PUT /k HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n\r\n";
+    static const char request[] = "PUT /k HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n\r\n";
 
-    for (size_t cut = 0; cut < sizeof(head); cut++) {
+    for (size_t cut = 0; cut < sizeof(request); cut++) {
         char *copy = malloc(cut > 0 ? cut : 1);
 
         cr_assert_not_null(copy);
-        memcpy(copy, head, cut);
+        memcpy(copy, request, cut);
         (void)framing_check(copy, cut, true);
         free(copy);
     }

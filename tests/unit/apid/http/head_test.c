@@ -10,20 +10,20 @@
 #define POST ":method=POST|:scheme=http|:path=/k|:authority=h"
 
 /* Adds headers that are written as name=value|name=value. */
-static struct head *add(const char *text)
+static struct h2_header_check *add(const char *text)
 {
-    static struct head head;
+    static struct h2_header_check check;
 
-    head = (struct head){0};
+    check = (struct h2_header_check){0};
     while (text[0] != '\0') {
         const size_t name_bytes = strcspn(text, "=");
         const char *value = text + name_bytes + 1;
         const size_t value_bytes = strcspn(value, "|");
 
-        head_add(&head, (const uint8_t *)text, name_bytes, (const uint8_t *)value, value_bytes);
+        h2_header_check_add(&check, (const uint8_t *)text, name_bytes, (const uint8_t *)value, value_bytes);
         text = value + value_bytes + (value[value_bytes] == '|');
     }
-    return &head;
+    return &check;
 }
 
 Test(head, usual_requests_are_sound)
@@ -37,16 +37,16 @@ Test(head, usual_requests_are_sound)
     };
 
     for (size_t i = 0; i < sizeof(heads) / sizeof(heads[0]); i++) {
-        cr_assert(head_end(add(heads[i])), "%s", heads[i]);
+        cr_assert(h2_header_check_finish(add(heads[i])), "%s", heads[i]);
     }
 }
 
 /* What clients of etcd have there: a URL, or what their resolver made of several. */
 Test(head, an_authority_may_be_any_text)
 {
-    cr_assert(head_end(add(":method=POST|:scheme=http|:path=/k|:authority=http://127.0.0.1:1")));
-    cr_assert(head_end(add(":method=POST|:scheme=http|:path=/k|:authority=#initially=[h:1;h:2]")));
-    cr_assert_not(head_end(add(":method=POST|:scheme=http|:path=/k|:authority=h\r\nx: y")));
+    cr_assert(h2_header_check_finish(add(":method=POST|:scheme=http|:path=/k|:authority=http://127.0.0.1:1")));
+    cr_assert(h2_header_check_finish(add(":method=POST|:scheme=http|:path=/k|:authority=#initially=[h:1;h:2]")));
+    cr_assert_not(h2_header_check_finish(add(":method=POST|:scheme=http|:path=/k|:authority=h\r\nx: y")));
 }
 
 Test(head, others_are_malformed)
@@ -87,26 +87,26 @@ Test(head, others_are_malformed)
     };
 
     for (size_t i = 0; i < sizeof(heads) / sizeof(heads[0]); i++) {
-        cr_assert_not(head_end(add(heads[i])), "%s", heads[i]);
+        cr_assert_not(h2_header_check_finish(add(heads[i])), "%s", heads[i]);
     }
 }
 
 Test(head, tells_the_length_of_the_body)
 {
-    const struct head *head = add(POST "|content-length=1048577");
+    const struct h2_header_check *check = add(POST "|content-length=1048577");
 
-    cr_assert(head->has_length);
-    cr_assert_eq(head->length_bytes, 1048577);
+    cr_assert(check->has_length);
+    cr_assert_eq(check->length_bytes, 1048577);
     cr_assert_not(add(POST)->has_length);
 }
 
 Test(head, trailers_are_plain_headers)
 {
-    struct head *head = add(POST);
+    struct h2_header_check *check = add(POST);
 
-    cr_assert(head_end(head));
-    head_add(head, (const uint8_t *)"x-sum", 5, (const uint8_t *)"1", 1);
-    cr_assert_not(head->is_malformed);
-    head_add(head, (const uint8_t *)":path", 5, (const uint8_t *)"/", 1);
-    cr_assert(head->is_malformed);
+    cr_assert(h2_header_check_finish(check));
+    h2_header_check_add(check, (const uint8_t *)"x-sum", 5, (const uint8_t *)"1", 1);
+    cr_assert_not(check->is_malformed);
+    h2_header_check_add(check, (const uint8_t *)":path", 5, (const uint8_t *)"/", 1);
+    cr_assert(check->is_malformed);
 }

@@ -217,15 +217,15 @@ Test(http, large_bodies_get_413_that_arrives)
     const size_t body_bytes = 8 << 20; /* past what is read to its end */
     char *request = malloc(body_bytes + 256);
     const char *response;
-    int head_bytes;
+    int header_bytes;
     int fd;
 
     fixture_start(1000);
     fd = fixture_connect(fixture.port);
-    head_bytes =
+    header_bytes =
         sprintf(request, "PUT /a HTTP/1.1\r\nHost: x\r\nContent-Length: %zu\r\n\r\n", body_bytes);
-    memset(request + head_bytes, 'v', body_bytes);
-    request[(size_t)head_bytes + body_bytes] = '\0';
+    memset(request + header_bytes, 'v', body_bytes);
+    request[(size_t)header_bytes + body_bytes] = '\0';
     fixture_send(fd, request); /* all of it is taken, although nobody wants it */
     response = fixture_receive(fd, false);
     expect_start(response, "HTTP/1.1 413 Content Too Large\r\n");
@@ -247,12 +247,12 @@ Test(http, body_limit_is_exact)
     fixture_start(1000);
     fd = fixture_connect(fixture.port);
     for (size_t body_bytes = FIXTURE_BODY_MAX; body_bytes <= FIXTURE_BODY_MAX + 1; body_bytes++) {
-        int head_bytes =
+        int header_bytes =
             sprintf(request, "PUT /%s HTTP/1.1\r\nHost: x\r\nContent-Length: %zu\r\n\r\n",
                     body_bytes == FIXTURE_BODY_MAX ? "v3/x" : "a", body_bytes);
 
-        memset(request + head_bytes, 'v', body_bytes);
-        request[(size_t)head_bytes + body_bytes] = '\0';
+        memset(request + header_bytes, 'v', body_bytes);
+        request[(size_t)header_bytes + body_bytes] = '\0';
         response = fixture_ask(fd, request);
         expect_start(response, body_bytes == FIXTURE_BODY_MAX ? "HTTP/1.1 404" : "HTTP/1.1 413");
     }

@@ -15,7 +15,7 @@ struct call {
     unsigned count;
 };
 
-static const struct response head = {.status = 200, .type = RESPONSE_JSON};
+static const struct response headers = {.status = 200, .type = RESPONSE_JSON};
 static const struct response_trailer fine = {.name = "x-code", .value = "0"};
 static const struct response end = {.trailers = &fine, .trailer_count = 1};
 static struct call *last_call;
@@ -35,7 +35,7 @@ static size_t echo(void *memory, const uint8_t *body, size_t len_bytes, bool is_
     while ((line_end = memchr(body + used_bytes, '\n', len_bytes - used_bytes)) != NULL) {
         size_t line_bytes = (size_t)(line_end + 1 - body) - used_bytes;
 
-        http_send(call->exchange, &head, body + used_bytes, line_bytes);
+        http_send(call->exchange, &headers, body + used_bytes, line_bytes);
         used_bytes += line_bytes;
     }
     if (is_last) {
@@ -52,7 +52,7 @@ static void count_on(void *memory)
     if (call->count > COUNT_TO) {
         http_end(call->exchange, &end);
     } else {
-        http_send(call->exchange, &head, &digit, 1);
+        http_send(call->exchange, &headers, &digit, 1);
     }
 }
 
@@ -66,7 +66,7 @@ static void on_stalled(void *memory)
 {
     const struct call *call = memory;
 
-    http_send(call->exchange, &head, "stalled", 7);
+    http_send(call->exchange, &headers, "stalled", 7);
     http_end(call->exchange, &end);
 }
 
@@ -101,7 +101,7 @@ static bool wants_stream(void *ctx, const struct request_input *input)
 static void on_request(void *ctx, struct http_exchange exchange, const struct request_input *input)
 {
     static char large[LARGE_BYTES];
-    struct response response = head;
+    struct response response = headers;
 
     (void)ctx;
     if (is_for(input, "/echo")) {
@@ -284,7 +284,7 @@ Test(stream, responses_are_sent_after_the_clock_is_set_back)
         http2_turn(&client);
     }
     wall_step_s = -3600;
-    http_send(last_call->exchange, &head, "event", 5);
+    http_send(last_call->exchange, &headers, "event", 5);
     http2_expect(&client, "(event)");
     http2_client_end(&client);
 }
@@ -338,12 +338,12 @@ Test(stream, arrival_timeout_does_not_end_a_streaming_response)
     while (http_open_exchanges(server) == 0) {
         http_run(server, 1);
     }
-    http_send(last_call->exchange, &head, "one", 3);
+    http_send(last_call->exchange, &headers, "one", 3);
     await_text(fd, "one");
     slow = fixture_connect(fixture.port);
     fixture_send(slow, "GET /slow");
     await_text(slow, "408");
-    http_send(last_call->exchange, &head, "two", 3);
+    http_send(last_call->exchange, &headers, "two", 3);
     await_text(fd, "two");
     (void)close(slow);
     (void)close(fd);
@@ -361,7 +361,7 @@ Test(stream, clients_of_http1_that_leave_are_told)
     while (http_open_exchanges(server) == 0) {
         http_run(server, 1);
     }
-    http_send(last_call->exchange, &head, "event", 5);
+    http_send(last_call->exchange, &headers, "event", 5);
     while (recv(fd, text, sizeof(text), 0) <= 0) {
         http_run(server, 1);
     }
@@ -402,7 +402,7 @@ Test(stream, many_responses_can_start_between_two_iterations)
         calls[i] = last_call;
     }
     for (size_t i = 0; i < COUNT; i++) {
-        http_send(calls[i]->exchange, &head, "event", 5);
+        http_send(calls[i]->exchange, &headers, "event", 5);
     }
     http_run(server, 0);
     for (size_t i = 0; i < COUNT; i++) {
@@ -424,7 +424,7 @@ Test(stream, stalled_http1_stream_ends_with_a_final_message)
     start(NULL);
     fd = open_http1("GET /stall HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
     for (size_t sent = 0; sent < sizeof(text); sent += LARGE_BYTES) {
-        http_send(last_call->exchange, &head, text, LARGE_BYTES);
+        http_send(last_call->exchange, &headers, text, LARGE_BYTES);
     }
     while (http_open_exchanges(server) > 0) {
         http_run(server, 1);

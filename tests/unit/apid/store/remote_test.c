@@ -52,14 +52,14 @@ static void expect_get(const char *key, uint64_t revision, struct ms_store_get *
 
 static void respond_get(uint64_t request, int status, const char *value, uint64_t revision)
 {
-    struct ms_store_value *head;
+    struct ms_store_value *header;
     void *body;
     void *payload;
 
     cr_assert_eq(ms_link_begin(&fixture.storaged, MS_IPC_STORE_VALUE, strlen(value), &body, &payload),
                  MS_OK);
-    head = body;
-    *head = (struct ms_store_value){
+    header = body;
+    *header = (struct ms_store_value){
         .request = request, .status = status, .mod_revision = revision, .version = 1};
     memcpy(payload, value, strlen(value));
     ms_link_commit(&fixture.storaged);
@@ -89,7 +89,7 @@ static void respond_list(uint64_t request, uint64_t revision, const char *letter
 {
     const size_t entry_bytes = sizeof(struct ms_store_key) + 8;
     size_t count = strlen(letters);
-    struct ms_store_keys *head;
+    struct ms_store_keys *header;
     uint8_t *dst;
     void *body;
     void *payload;
@@ -97,8 +97,8 @@ static void respond_list(uint64_t request, uint64_t revision, const char *letter
     cr_assert_eq(ms_link_begin(&fixture.storaged, MS_IPC_STORE_KEYS,
                                count * entry_bytes + strlen(next), &body, &payload),
                  MS_OK);
-    head = body;
-    *head = (struct ms_store_keys){.request = request,
+    header = body;
+    *header = (struct ms_store_keys){.request = request,
                                    .revision = revision,
                                    .count = (uint32_t)count,
                                    .next_bytes = (uint32_t)strlen(next)};

@@ -246,12 +246,12 @@ static uint64_t expect_read(struct ms_op_tree *tree, uint8_t data[512])
 static void send_read_result(uint64_t request, const struct ms_result_writer *body, size_t offset,
                         size_t len_bytes)
 {
-    const struct ms_store_result head = {.request = request,
+    const struct ms_store_result header = {.request = request,
                                          .code = MS_RESULT_OK,
                                          .body_bytes = (uint32_t)body->used,
                                          .offset = (uint32_t)offset};
 
-    fixture_send_ipc(&fixture.storaged, MS_IPC_STORE_RESULT, &head, sizeof(head), body->data + offset,
+    fixture_send_ipc(&fixture.storaged, MS_IPC_STORE_RESULT, &header, sizeof(header), body->data + offset,
                    len_bytes);
 }
 

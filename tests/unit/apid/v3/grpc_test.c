@@ -456,10 +456,10 @@ static void expect_read(struct ms_backup_read *read, uint64_t offset)
 /* Answers with a piece of six bytes. */
 static void send_piece(const struct ms_backup_read *read, const char *piece)
 {
-    const struct ms_backup_piece head = {
+    const struct ms_backup_piece header = {
         .request = read->request, .offset = read->offset, .size_bytes = 6};
 
-    fixture_send_ipc(&fixture.storaged, MS_IPC_BACKUP_PIECE, &head, sizeof(head), piece,
+    fixture_send_ipc(&fixture.storaged, MS_IPC_BACKUP_PIECE, &header, sizeof(header), piece,
                    strlen(piece));
 }
 

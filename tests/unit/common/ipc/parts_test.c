@@ -105,13 +105,13 @@ Test(parts, another_tail_takes_the_place_of_one_that_was_given_up)
 /* A record as only a broken storaged sends it. */
 static int forge(struct fixture *f, uint32_t type, uint32_t payload_bytes, size_t content_bytes)
 {
-    const uint32_t head[2] = {type, payload_bytes};
+    const uint32_t header[2] = {type, payload_bytes};
     struct ms_ipc_message message;
     void *record;
 
-    cr_assert_eq(ms_ring_reserve(&f->storaged.out, sizeof(head) + content_bytes, &record), MS_OK);
-    memset(record, 0, sizeof(head) + content_bytes);
-    memcpy(record, head, sizeof(head));
+    cr_assert_eq(ms_ring_reserve(&f->storaged.out, sizeof(header) + content_bytes, &record), MS_OK);
+    memset(record, 0, sizeof(header) + content_bytes);
+    memcpy(record, header, sizeof(header));
     ms_ring_commit(&f->storaged.out);
     return ms_link_receive(&f->raftd, &message);
 }

@@ -47,24 +47,24 @@ Test(command, round_trip_keeps_every_field)
     cr_assert(out.key == data + MS_COMMAND_HEADER_BYTES, "the key is borrowed, not copied");
 }
 
-Test(command, head_of_a_put_ends_where_its_value_begins)
+Test(command, prefix_of_a_put_ends_before_the_value)
 {
     struct ms_command command = put_command();
     uint8_t data[128];
     size_t len_bytes = ms_command_encoded_bytes(&command);
 
     ms_command_encode(&command, data);
-    cr_assert_eq(ms_command_head_bytes(data, len_bytes), len_bytes - sizeof(value));
+    cr_assert_eq(ms_command_prefix_bytes(data, len_bytes), len_bytes - sizeof(value));
     /* What is no put is one piece, and so is what only claims to have such a key. */
-    cr_assert_eq(ms_command_head_bytes(data, MS_COMMAND_HEADER_BYTES + 1),
+    cr_assert_eq(ms_command_prefix_bytes(data, MS_COMMAND_HEADER_BYTES + 1),
                  MS_COMMAND_HEADER_BYTES + 1);
     memset(data + 4, 0xff, 4);
-    cr_assert_eq(ms_command_head_bytes(data, len_bytes), len_bytes);
+    cr_assert_eq(ms_command_prefix_bytes(data, len_bytes), len_bytes);
     command.kind = MS_COMMAND_DELETE;
     command.value_bytes = 0;
     ms_command_encode(&command, data);
     len_bytes = ms_command_encoded_bytes(&command);
-    cr_assert_eq(ms_command_head_bytes(data, len_bytes), len_bytes);
+    cr_assert_eq(ms_command_prefix_bytes(data, len_bytes), len_bytes);
 }
 
 Test(command, bytes_are_little_endian_as_drawn)

@@ -101,21 +101,21 @@ Test(api_client, membership_responses_include_reason)
 {
     struct responses_fixture f;
     struct ms_ipc_message message;
-    struct ms_member_response head = {.request = 4, .code = MS_MEMBER_CONFLICT};
+    struct ms_member_response header = {.request = 4, .code = MS_MEMBER_CONFLICT};
     char longest[2 * MS_MEMBER_TEXT_BYTES];
 
     memset(longest, 'x', sizeof(longest));
     longest[sizeof(longest) - 1] = '\0';
     responses_init(&f, MS_RING_CAPACITY_MIN);
-    api_clients_respond_member(&f.clients, f.ref, &head, "it exists");
-    head.request = 5;
-    api_clients_respond_member(&f.clients, f.ref, &head, longest);
+    api_clients_respond_member(&f.clients, f.ref, &header, "it exists");
+    header.request = 5;
+    api_clients_respond_member(&f.clients, f.ref, &header, longest);
     cr_assert_not(api_client_may_read(&f.clients.slots[3]));
     cr_assert(responses_next(&f, &message));
     cr_assert_eq(message.type, MS_IPC_MEMBER_RESPONSE);
-    memcpy(&head, message.body, sizeof(head));
-    cr_assert_eq(head.request, 4);
-    cr_assert_eq(head.code, MS_MEMBER_CONFLICT);
+    memcpy(&header, message.body, sizeof(header));
+    cr_assert_eq(header.request, 4);
+    cr_assert_eq(header.code, MS_MEMBER_CONFLICT);
     cr_assert_eq(message.payload_bytes, strlen("it exists"));
     cr_assert_arr_eq(message.payload, "it exists", message.payload_bytes);
     cr_assert(responses_next(&f, &message));

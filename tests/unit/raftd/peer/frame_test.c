@@ -122,13 +122,13 @@ Test(peer_frame, many_frames_in_one_piece)
 
 Test(peer_frame, a_length_beyond_the_limit_is_rejected_before_it_is_allocated)
 {
-    static const uint8_t head[] = {0xff, 0xff, 0xff, 0xff, 1, 0, 0, 0};
+    static const uint8_t header[] = {0xff, 0xff, 0xff, 0xff, 1, 0, 0, 0};
     struct peer_frame_reader reader;
     struct listener listener;
 
     begin(&reader, &listener);
-    cr_assert_eq(peer_frame_feed(&reader, head, sizeof(head) - 1), MS_OK);
-    cr_assert_eq(peer_frame_feed(&reader, head + sizeof(head) - 1, 1), MS_EPROTO);
+    cr_assert_eq(peer_frame_feed(&reader, header, sizeof(header) - 1), MS_OK);
+    cr_assert_eq(peer_frame_feed(&reader, header + sizeof(header) - 1, 1), MS_EPROTO);
     cr_assert_null(reader.buffer);
     peer_frame_reader_fini(&reader);
 }
@@ -136,13 +136,13 @@ Test(peer_frame, a_length_beyond_the_limit_is_rejected_before_it_is_allocated)
 Test(peer_frame, malformed_header_is_rejected)
 {
     for (size_t at = 5; at < 8; at++) {
-        uint8_t head[] = {0, 0, 0, 0, 1, 0, 0, 0};
+        uint8_t header[] = {0, 0, 0, 0, 1, 0, 0, 0};
         struct peer_frame_reader reader;
         struct listener listener;
 
-        head[at] = 1;
+        header[at] = 1;
         begin(&reader, &listener);
-        cr_assert_eq(peer_frame_feed(&reader, head, sizeof(head)), MS_EPROTO);
+        cr_assert_eq(peer_frame_feed(&reader, header, sizeof(header)), MS_EPROTO);
         peer_frame_reader_fini(&reader);
     }
 }

@@ -53,11 +53,11 @@ static void stranger_send_opening(int fd)
 
 static void stranger_send_head(int fd, uint8_t type, uint32_t len_bytes)
 {
-    uint8_t head[PEER_FRAME_HEAD_BYTES] = {0};
+    uint8_t header[PEER_FRAME_HEADER_BYTES] = {0};
 
-    ms_le_put_u32(head, len_bytes);
-    head[4] = type;
-    stranger_send(fd, head, sizeof(head));
+    ms_le_put_u32(header, len_bytes);
+    header[4] = type;
+    stranger_send(fd, header, sizeof(header));
 }
 
 /* Introduces itself as member id, on a node without a key. */
@@ -291,7 +291,7 @@ Test(peers_strangers, who_asks_without_listening_is_cut)
     fd = stranger_connect(one->port);
     (void)setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &small, sizeof(small));
     stranger_pose_as(fd, 2, PEER_CHANNEL_MESSAGES);
-    for (size_t i = 0; i < sizeof(pings); i += PEER_FRAME_HEAD_BYTES) {
+    for (size_t i = 0; i < sizeof(pings); i += PEER_FRAME_HEADER_BYTES) {
         pings[i + 4] = PEER_FRAME_PING;
     }
     while (stats_of(network, 1).garbage == 0) {

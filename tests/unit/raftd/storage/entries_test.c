@@ -21,12 +21,12 @@ static size_t pack_sample(uint8_t *dst)
     size_t payload_bytes = 0;
 
     for (size_t i = 0; i < SAMPLE_COUNT; i++) {
-        const struct ms_ipc_entry head = {.term = sample[i].term,
+        const struct ms_ipc_entry header = {.term = sample[i].term,
                                           .index = sample[i].index,
                                           .type = (uint32_t)sample[i].type,
                                           .len_bytes = (uint32_t)sample[i].len_bytes};
 
-        payload_bytes += ms_entry_put(dst + payload_bytes, &head, sample[i].data);
+        payload_bytes += ms_entry_put(dst + payload_bytes, &header, sample[i].data);
     }
     return payload_bytes;
 }

@@ -181,7 +181,7 @@ Test(log_client, storaged_that_dies_in_the_middle_of_a_long_entry_gets_it_whole)
     struct raft_message write = {.type = RAFT_MSG_STORAGE_APPEND, .term = 1};
     struct ms_ipc_message message;
     struct ms_entries walk;
-    struct ms_ipc_entry head;
+    struct ms_ipc_entry header;
     const uint8_t *bytes;
     struct fixture f;
 
@@ -199,9 +199,9 @@ Test(log_client, storaged_that_dies_in_the_middle_of_a_long_entry_gets_it_whole)
         cr_assert_eq(log_client_pump(&f.client), MS_OK);
     } while (ms_link_receive(&f.store, &message) == MS_EAGAIN);
     walk = (struct ms_entries){.payload = message.payload, .payload_bytes = message.payload_bytes};
-    cr_assert_eq(ms_entries_next(&walk, &head, &bytes), MS_OK);
-    cr_assert_eq(head.index, 4);
-    cr_assert_eq(head.len_bytes, sizeof(data));
+    cr_assert_eq(ms_entries_next(&walk, &header, &bytes), MS_OK);
+    cr_assert_eq(header.index, 4);
+    cr_assert_eq(header.len_bytes, sizeof(data));
     cr_assert_eq(memcmp(bytes, data, sizeof(data)), 0);
     ms_link_release(&f.store);
     say_durable(&f, 1);

@@ -348,13 +348,13 @@ static void list_all(struct world *world, const char *prefix, uint64_t revision,
         out->revision = keys.revision;
         cr_assert_leq(keys.count, limit);
         for (uint32_t i = 0; i < keys.count; i++) {
-            struct ms_store_key head;
+            struct ms_store_key header;
 
-            memcpy(&head, message.payload + at, sizeof(head));
-            (void)strncat(out->text, (const char *)message.payload + at + sizeof(head),
-                          head.key_bytes);
+            memcpy(&header, message.payload + at, sizeof(header));
+            (void)strncat(out->text, (const char *)message.payload + at + sizeof(header),
+                          header.key_bytes);
             (void)strcat(out->text, " ");
-            at += (sizeof(head) + head.key_bytes + head.value_bytes + 7) / 8 * 8;
+            at += (sizeof(header) + header.key_bytes + header.value_bytes + 7) / 8 * 8;
         }
         cr_assert_eq(at + keys.next_bytes, message.payload_bytes);
         memcpy(from, message.payload + at, keys.next_bytes);
@@ -494,20 +494,20 @@ static int ask_op(struct world *world, uint64_t request, raft_index index, const
 /* Takes the parts that are there; true when the body is complete. */
 static bool take_parts(struct world *world, uint64_t request, struct ms_result_writer *body)
 {
-    struct ms_store_result head = {.body_bytes = 1};
+    struct ms_store_result header = {.body_bytes = 1};
     struct ms_ipc_message message;
 
     while (ms_link_receive(&world->far, &message) == MS_OK) {
         cr_assert_eq(message.type, MS_IPC_STORE_RESULT);
-        memcpy(&head, message.body, sizeof(head));
-        cr_assert_eq(head.request, request);
-        cr_assert_eq(head.offset, body->used);
+        memcpy(&header, message.body, sizeof(header));
+        cr_assert_eq(header.request, request);
+        cr_assert_eq(header.offset, body->used);
         cr_assert_eq(ms_result_bytes(body, message.payload, message.payload_bytes), MS_OK);
         ms_link_release(&world->far);
     }
     ms_link_flush(&world->far);
-    cr_assert_eq(head.code, MS_RESULT_OK);
-    return body->used == head.body_bytes;
+    cr_assert_eq(header.code, MS_RESULT_OK);
+    return body->used == header.body_bytes;
 }
 
 static struct ms_op all_keys(void)
@@ -524,7 +524,7 @@ Test(api_reads, an_operation_is_carried_out_when_its_state_is_there)
     struct ms_result_writer body = {.limit = MS_RESULT_BODY_MAX};
     struct ms_op op = all_keys();
     struct ms_op_result result;
-    struct ms_store_result head;
+    struct ms_store_result header;
     struct world world;
     struct ms_kv kv;
 
@@ -545,8 +545,8 @@ Test(api_reads, an_operation_is_carried_out_when_its_state_is_there)
     cr_assert_arr_eq(kv.key, "/b", 2);
     op.get.revision = 99;
     cr_assert_eq(ask_op(&world, 2, 0, &op), MS_OK);
-    link_fixture_expect(&world.far, MS_IPC_STORE_RESULT, &head, sizeof(head));
-    cr_assert_eq(head.code, MS_RESULT_FUTURE_REVISION);
+    link_fixture_expect(&world.far, MS_IPC_STORE_RESULT, &header, sizeof(header));
+    cr_assert_eq(header.code, MS_RESULT_FUTURE_REVISION);
     ms_result_writer_fini(&body);
     world_fini(&world);
 }

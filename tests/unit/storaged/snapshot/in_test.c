@@ -269,7 +269,7 @@ Test(snapshot_in, damage_in_the_beginning_is_cut_off)
     (void)close(fd);
     open_ours(&world, 0, 0);
     progress = begin(&world, 2);
-    cr_assert_eq(progress.offset, 2 * (SNAPSHOT_CHUNK_BYTES + SNAPSHOT_CHUNK_HEAD_BYTES));
+    cr_assert_eq(progress.offset, 2 * (SNAPSHOT_CHUNK_BYTES + SNAPSHOT_CHUNK_HEADER_BYTES));
     progress = feed(&world, progress, world.file.size_bytes);
     cr_assert_eq(progress.complete, 1);
     world_fini(&world);

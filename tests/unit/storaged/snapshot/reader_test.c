@@ -149,7 +149,7 @@ static uint8_t *stream_of(const uint8_t *data, size_t len_bytes, size_t *stream_
     MUST(snapshot_unpacker_create(&unpacker, err));
     for (size_t at = 0; at < len_bytes;) {
         size_t length = snapshot_chunk_length(data + at);
-        const uint8_t *stored = data + at + SNAPSHOT_CHUNK_HEAD_BYTES;
+        const uint8_t *stored = data + at + SNAPSHOT_CHUNK_HEADER_BYTES;
         size_t payload_bytes = length;
 
         capacity += SNAPSHOT_CHUNK_BYTES;
@@ -164,7 +164,7 @@ static uint8_t *stream_of(const uint8_t *data, size_t len_bytes, size_t *stream_
             memcpy(stream + *stream_bytes, stored, length);
         }
         *stream_bytes += payload_bytes;
-        at += SNAPSHOT_CHUNK_HEAD_BYTES + length;
+        at += SNAPSHOT_CHUNK_HEADER_BYTES + length;
     }
     snapshot_unpacker_destroy(unpacker);
     return stream;
@@ -174,7 +174,7 @@ static uint8_t *stream_of(const uint8_t *data, size_t len_bytes, size_t *stream_
 static uint8_t *frame_stream(const uint8_t *stream, size_t stream_bytes, size_t *len_bytes)
 {
     uint8_t *framed = malloc(stream_bytes +
-                             (stream_bytes / SNAPSHOT_CHUNK_BYTES + 1) * SNAPSHOT_CHUNK_HEAD_BYTES);
+                             (stream_bytes / SNAPSHOT_CHUNK_BYTES + 1) * SNAPSHOT_CHUNK_HEADER_BYTES);
     size_t fill = 0;
 
     cr_assert_not_null(framed);
@@ -182,8 +182,8 @@ static uint8_t *frame_stream(const uint8_t *stream, size_t stream_bytes, size_t 
         size_t part = stream_bytes < SNAPSHOT_CHUNK_BYTES ? stream_bytes : SNAPSHOT_CHUNK_BYTES;
 
         snapshot_chunk_frame(framed + fill, number, false, stream, part);
-        memcpy(framed + fill + SNAPSHOT_CHUNK_HEAD_BYTES, stream, part);
-        fill += SNAPSHOT_CHUNK_HEAD_BYTES + part;
+        memcpy(framed + fill + SNAPSHOT_CHUNK_HEADER_BYTES, stream, part);
+        fill += SNAPSHOT_CHUNK_HEADER_BYTES + part;
         stream += part;
         stream_bytes -= part;
     }
@@ -291,7 +291,7 @@ Test(snapshot_reader, a_format_is_held_to_what_it_has)
     struct snapshot_packer *packer;
     struct world world;
     struct ms_err cause;
-    static uint8_t framed[SNAPSHOT_CHUNK_HEAD_BYTES + SNAPSHOT_COMPRESS_BOUND];
+    static uint8_t framed[SNAPSHOT_CHUNK_HEADER_BYTES + SNAPSHOT_COMPRESS_BOUND];
     uint8_t *data;
     uint8_t *old;
     size_t old_bytes;
@@ -305,17 +305,17 @@ Test(snapshot_reader, a_format_is_held_to_what_it_has)
     cr_assert_eq(read_through(old, old_bytes, &cause), MS_OK, "%s", cause.text);
 
     MUST(snapshot_packer_create(&packer, err));
-    MUST(snapshot_pack(packer, old + SNAPSHOT_CHUNK_HEAD_BYTES,
-                       old_bytes - SNAPSHOT_CHUNK_HEAD_BYTES, framed + SNAPSHOT_CHUNK_HEAD_BYTES,
+    MUST(snapshot_pack(packer, old + SNAPSHOT_CHUNK_HEADER_BYTES,
+                       old_bytes - SNAPSHOT_CHUNK_HEADER_BYTES, framed + SNAPSHOT_CHUNK_HEADER_BYTES,
                        &packed_bytes, err));
-    snapshot_chunk_frame(framed, 0, true, framed + SNAPSHOT_CHUNK_HEAD_BYTES, packed_bytes);
-    cr_assert_eq(read_through(framed, SNAPSHOT_CHUNK_HEAD_BYTES + packed_bytes, &cause),
+    snapshot_chunk_frame(framed, 0, true, framed + SNAPSHOT_CHUNK_HEADER_BYTES, packed_bytes);
+    cr_assert_eq(read_through(framed, SNAPSHOT_CHUNK_HEADER_BYTES + packed_bytes, &cause),
                  MS_ECORRUPT);
     cr_assert_not_null(strstr(cause.text, "a packed chunk"), "%s", cause.text);
 
-    ms_le_put_u32(old + SNAPSHOT_CHUNK_HEAD_BYTES + 8, SNAPSHOT_FORMAT + 1);
-    snapshot_chunk_frame(old, 0, false, old + SNAPSHOT_CHUNK_HEAD_BYTES,
-                         old_bytes - SNAPSHOT_CHUNK_HEAD_BYTES);
+    ms_le_put_u32(old + SNAPSHOT_CHUNK_HEADER_BYTES + 8, SNAPSHOT_FORMAT + 1);
+    snapshot_chunk_frame(old, 0, false, old + SNAPSHOT_CHUNK_HEADER_BYTES,
+                         old_bytes - SNAPSHOT_CHUNK_HEADER_BYTES);
     cr_assert_eq(read_through(old, old_bytes, &cause), MS_ECORRUPT);
     cr_assert_not_null(strstr(cause.text, "does not know"), "%s", cause.text);
     snapshot_packer_destroy(packer);
@@ -332,16 +332,16 @@ Test(snapshot_reader, decompression_bomb_is_rejected)
 
     for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
         uint8_t *zeros = calloc(1, sizes[i]);
-        uint8_t *bomb = malloc(SNAPSHOT_CHUNK_HEAD_BYTES + ZSTD_compressBound(sizes[i]));
+        uint8_t *bomb = malloc(SNAPSHOT_CHUNK_HEADER_BYTES + ZSTD_compressBound(sizes[i]));
         size_t packed_bytes;
 
         cr_assert(zeros != NULL && bomb != NULL);
-        packed_bytes = ZSTD_compress(bomb + SNAPSHOT_CHUNK_HEAD_BYTES, ZSTD_compressBound(sizes[i]),
+        packed_bytes = ZSTD_compress(bomb + SNAPSHOT_CHUNK_HEADER_BYTES, ZSTD_compressBound(sizes[i]),
                                      zeros, sizes[i], 1);
         cr_assert_not(ZSTD_isError(packed_bytes));
         cr_assert_leq(packed_bytes, SNAPSHOT_CHUNK_BYTES);
-        snapshot_chunk_frame(bomb, 0, true, bomb + SNAPSHOT_CHUNK_HEAD_BYTES, packed_bytes);
-        cr_assert_eq(read_through(bomb, SNAPSHOT_CHUNK_HEAD_BYTES + packed_bytes, &cause),
+        snapshot_chunk_frame(bomb, 0, true, bomb + SNAPSHOT_CHUNK_HEADER_BYTES, packed_bytes);
+        cr_assert_eq(read_through(bomb, SNAPSHOT_CHUNK_HEADER_BYTES + packed_bytes, &cause),
                      MS_ECORRUPT);
         cr_assert_not_null(strstr(cause.text, "cannot be unpacked"), "%s", cause.text);
         free(bomb);

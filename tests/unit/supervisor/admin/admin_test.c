@@ -262,8 +262,8 @@ Test(admin_member, words_become_requests)
 
         cr_assert_eq(execute(rows[i].line, &request), MS_EAGAIN, "%s", rows[i].line);
         cr_assert_not(request.json);
-        cr_assert_eq(request.member.head.operation, rows[i].operation, "%s", rows[i].line);
-        cr_assert_eq(request.member.head.id, rows[i].id, "%s", rows[i].line);
+        cr_assert_eq(request.member.header.operation, rows[i].operation, "%s", rows[i].line);
+        cr_assert_eq(request.member.header.id, rows[i].id, "%s", rows[i].line);
         cr_assert_str_eq(request.member.peer_url, rows[i].url);
     }
     cr_assert_str_eq(calls, "", "nothing happens before raftd was asked");
