@@ -103,12 +103,12 @@ static int transfer_leader(void *ctx, node_id target)
     return raft_transfer_leader(node->raft, target);
 }
 
-static int send_note(void *ctx, node_id to, enum peers_note kind, const uint8_t *data,
+static int send_control(void *ctx, node_id to, enum peers_control kind, const uint8_t *data,
                      size_t len_bytes)
 {
     const struct raftd_node *node = ctx;
 
-    return node->options.network.send_note(node->options.network.peers, to, kind, data, len_bytes);
+    return node->options.network.send_control(node->options.network.peers, to, kind, data, len_bytes);
 }
 
 static void respond_to_member_request(void *ctx, const struct member_asker *asker,
@@ -217,7 +217,7 @@ int raftd_node_create_modules(struct raftd_node *node)
                                                              .propose = propose_change,
                                                              .transfer = transfer_leader,
                                                              .propose_empty = propose_empty,
-                                                             .send_note = send_note,
+                                                             .send_control = send_control,
                                                              .respond = respond_to_member_request,
                                                              .ctx = node}};
     const struct snapshot_exchange_options snapshots = {.alloc = &node->alloc,

@@ -117,15 +117,15 @@ const char *raftd_node_client_urls(const struct raftd_node *node, node_id id)
 void raftd_node_tell_address(struct raftd_node *node, node_id peer)
 {
     const struct peers_network *network = &node->options.network;
-    uint8_t note[ADDRESS_URL_AT + MS_PEER_URL_BYTES + MS_CLIENT_URLS_BYTES];
+    uint8_t control[ADDRESS_URL_AT + MS_PEER_URL_BYTES + MS_CLIENT_URLS_BYTES];
     size_t url_bytes = strlen(node->admission.own_url) + 1;
     size_t urls_bytes = strlen(node->client_urls);
 
-    ms_le_put_u64(note, node->membership.index);
-    memcpy(note + ADDRESS_URL_AT, node->admission.own_url, url_bytes);
-    memcpy(note + ADDRESS_URL_AT + url_bytes, node->client_urls, urls_bytes);
+    ms_le_put_u64(control, node->membership.index);
+    memcpy(control + ADDRESS_URL_AT, node->admission.own_url, url_bytes);
+    memcpy(control + ADDRESS_URL_AT + url_bytes, node->client_urls, urls_bytes);
     /* If it has no room for this, it will not have any for messages either, and break. */
-    (void)network->send_note(network->peers, peer, PEERS_NOTE_ADDRESS, note,
+    (void)network->send_control(network->peers, peer, PEERS_CONTROL_ADDRESS, control,
                              ADDRESS_URL_AT + url_bytes + urls_bytes);
 }
 
@@ -174,15 +174,15 @@ static void tell_others(struct raftd_node *node, const struct node_address *addr
     const struct peers_network *network = &node->options.network;
     const struct ms_conf_state *conf = &node->admission.conf;
     const size_t url_bytes = strlen(address->url);
-    uint8_t note[ADDRESS_URL_AT + MS_PEER_URL_BYTES];
+    uint8_t control[ADDRESS_URL_AT + MS_PEER_URL_BYTES];
 
-    ms_le_put_u64(note, address->id);
-    memcpy(note + ADDRESS_URL_AT, address->url, url_bytes);
+    ms_le_put_u64(control, address->id);
+    memcpy(control + ADDRESS_URL_AT, address->url, url_bytes);
     for (uint32_t i = 0; i < conf->member_count; i++) {
         const node_id to = conf->members[i].id;
 
         if (to != node->config.id && to != address->id) {
-            (void)network->send_note(network->peers, to, PEERS_NOTE_HEARSAY, note,
+            (void)network->send_control(network->peers, to, PEERS_NOTE_HEARSAY, control,
                                      ADDRESS_URL_AT + url_bytes); /* or next time */
         }
     }

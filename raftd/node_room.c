@@ -145,9 +145,9 @@ bool raftd_node_declines(struct raftd_node *node, const struct raft_message *app
 void raftd_node_tell_room(struct raftd_node *node, node_id peer)
 {
     const struct peers_network *network = &node->options.network;
-    const uint8_t note = (uint8_t)node->space.told;
+    const uint8_t control = (uint8_t)node->space.told;
 
-    if (network->send_note(network->peers, peer, PEERS_CONTROL_DISK_SPACE, &note, sizeof(note)) != MS_OK &&
+    if (network->send_control(network->peers, peer, PEERS_CONTROL_DISK_SPACE, &control, sizeof(control)) != MS_OK &&
         network->is_connected(network->peers, peer)) {
         node->space.tell_again = true;
     }

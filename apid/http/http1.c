@@ -253,7 +253,7 @@ static void on_proceed(h2o_generator_t *self, h2o_req_t *request)
         return;
     }
     if (stream->pieces.first == NULL && !stream->has_ended) {
-        http_note_sent(stream->attachment);
+        http_queue_on_sent(stream->attachment);
     }
     send_next(stream);
 }

@@ -73,7 +73,7 @@ static ssize_t on_body_wanted(nghttp2_session *session, int32_t id, uint8_t *buf
         return (ssize_t)taken_bytes;
     }
     if (!stream->has_ended) {
-        http_note_sent(stream->attachment);
+        http_queue_on_sent(stream->attachment);
         return taken_bytes > 0 ? (ssize_t)taken_bytes : NGHTTP2_ERR_DEFERRED;
     }
     *flags |= NGHTTP2_DATA_FLAG_EOF;

@@ -40,7 +40,7 @@ static void end(struct rpc *rpc)
     }
 }
 
-static void note_deadline(const struct rpc *rpc)
+static void update_earliest_deadline(const struct rpc *rpc)
 {
     struct ms_instant *first = &rpc->v3->deadline;
 
@@ -57,7 +57,7 @@ static void end_if_late(struct rpc *rpc)
     if (rpc->deadline.ns <= ms_clock_now().ns) {
         rpc_reject(rpc, V3_ERROR_DEADLINE);
     } else {
-        note_deadline(rpc);
+        update_earliest_deadline(rpc);
     }
 }
 
@@ -66,7 +66,7 @@ void streams_add(struct rpc *rpc, uint64_t timeout_ms)
     ms_queue_append(&rpc->v3->streams, &rpc->stream);
     if (timeout_ms != 0) {
         rpc->deadline = ms_clock_add_ms(ms_clock_now(), timeout_ms);
-        note_deadline(rpc);
+        update_earliest_deadline(rpc);
     }
 }
 

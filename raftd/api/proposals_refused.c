@@ -24,37 +24,37 @@ enum id_offset {
     OFFSET_SEQ = 8,
 };
 
-bool proposals_rejected_fill(struct proposals_rejected *note, const struct raft_slice *entries,
+bool proposals_rejected_fill(struct proposals_rejected *rejected, const struct raft_slice *entries,
                             size_t *at)
 {
-    note->count = 0;
-    for (; *at < entries->count && note->count < PROPOSALS_REJECTED_IDS_MAX; (*at)++) {
+    rejected->count = 0;
+    for (; *at < entries->count && rejected->count < PROPOSALS_REJECTED_IDS_MAX; (*at)++) {
         const struct raft_entry *entry = &entries->entries[*at];
         struct ms_command command;
 
         if (entry->type == RAFT_ENTRY_NORMAL &&
             ms_command_decode(entry->data, entry->len_bytes, &command) == MS_OK &&
             command.id.origin != 0) {
-            note->ids[note->count++] = command.id;
+            rejected->ids[rejected->count++] = command.id;
         }
     }
-    return note->count > 0;
+    return rejected->count > 0;
 }
 
-size_t proposals_rejected_encode(const struct proposals_rejected *note, uint8_t *dst)
+size_t proposals_rejected_encode(const struct proposals_rejected *rejected, uint8_t *dst)
 {
-    assert(note->count > 0 && note->count <= PROPOSALS_REJECTED_IDS_MAX);
+    assert(rejected->count > 0 && rejected->count <= PROPOSALS_REJECTED_IDS_MAX);
     dst[OFFSET_FORMAT] = PROPOSALS_REJECTED_FORMAT;
-    dst[OFFSET_REASON] = (uint8_t)note->reason;
-    ms_le_put_u16(dst + OFFSET_COUNT, (uint16_t)note->count);
+    dst[OFFSET_REASON] = (uint8_t)rejected->reason;
+    ms_le_put_u16(dst + OFFSET_COUNT, (uint16_t)rejected->count);
     ms_le_put_u32(dst + OFFSET_ZERO, 0);
-    for (size_t i = 0; i < note->count; i++) {
+    for (size_t i = 0; i < rejected->count; i++) {
         uint8_t *id = dst + HEADER_BYTES + i * ID_BYTES;
 
-        ms_le_put_u64(id + OFFSET_ORIGIN, note->ids[i].origin);
-        ms_le_put_u64(id + OFFSET_SEQ, note->ids[i].seq);
+        ms_le_put_u64(id + OFFSET_ORIGIN, rejected->ids[i].origin);
+        ms_le_put_u64(id + OFFSET_SEQ, rejected->ids[i].seq);
     }
-    return HEADER_BYTES + note->count * ID_BYTES;
+    return HEADER_BYTES + rejected->count * ID_BYTES;
 }
 
 static bool is_reason(uint8_t number)
@@ -74,27 +74,27 @@ static bool is_reason(uint8_t number)
 
 int proposals_rejected_decode(const uint8_t *data, size_t len_bytes, struct proposals_rejected *out)
 {
-    struct proposals_rejected note = {0};
+    struct proposals_rejected rejected = {0};
 
     if (len_bytes < HEADER_BYTES || data[OFFSET_FORMAT] != PROPOSALS_REJECTED_FORMAT ||
         !is_reason(data[OFFSET_REASON]) || ms_le_get_u32(data + OFFSET_ZERO) != 0) {
         return MS_EPROTO;
     }
-    note.reason = (enum ms_reject_reason)data[OFFSET_REASON];
-    note.count = ms_le_get_u16(data + OFFSET_COUNT);
-    if (note.count == 0 || note.count > PROPOSALS_REJECTED_IDS_MAX ||
-        len_bytes != HEADER_BYTES + note.count * ID_BYTES) {
+    rejected.reason = (enum ms_reject_reason)data[OFFSET_REASON];
+    rejected.count = ms_le_get_u16(data + OFFSET_COUNT);
+    if (rejected.count == 0 || rejected.count > PROPOSALS_REJECTED_IDS_MAX ||
+        len_bytes != HEADER_BYTES + rejected.count * ID_BYTES) {
         return MS_EPROTO;
     }
-    for (size_t i = 0; i < note.count; i++) {
+    for (size_t i = 0; i < rejected.count; i++) {
         const uint8_t *id = data + HEADER_BYTES + i * ID_BYTES;
 
-        note.ids[i].origin = ms_le_get_u64(id + OFFSET_ORIGIN);
-        note.ids[i].seq = ms_le_get_u64(id + OFFSET_SEQ);
-        if (note.ids[i].origin == 0) {
+        rejected.ids[i].origin = ms_le_get_u64(id + OFFSET_ORIGIN);
+        rejected.ids[i].seq = ms_le_get_u64(id + OFFSET_SEQ);
+        if (rejected.ids[i].origin == 0) {
             return MS_EPROTO;
         }
     }
-    *out = note;
+    *out = rejected;
     return MS_OK;
 }

@@ -25,7 +25,7 @@
 #include "raftd/peer/peers.h"
 
 #define PROPOSALS_REJECTED_FORMAT    1
-#define PROPOSALS_REJECTED_IDS_MAX   ((PEERS_NOTE_BYTES_MAX - 8u) / 16u)
+#define PROPOSALS_REJECTED_IDS_MAX   ((PEERS_CONTROL_BYTES_MAX - 8u) / 16u)
 #define PROPOSALS_REJECTED_BYTES_MAX (8u + 16u * PROPOSALS_REJECTED_IDS_MAX)
 
 struct proposals_rejected {
@@ -38,11 +38,11 @@ struct proposals_rejected {
  * The operations of entries[*at ...], as many as fit; *at moves behind them. Entries that carry no
  * operation of a client are left out. False if there was none.
  */
-bool proposals_rejected_fill(struct proposals_rejected *note, const struct raft_slice *entries,
+bool proposals_rejected_fill(struct proposals_rejected *rejected, const struct raft_slice *entries,
                             size_t *at);
 
 /* dst has room for PROPOSALS_REFUSED_BYTES_MAX. Returns how many bytes were written. */
-size_t proposals_rejected_encode(const struct proposals_rejected *note, uint8_t *dst);
+size_t proposals_rejected_encode(const struct proposals_rejected *rejected, uint8_t *dst);
 
 /* MS_EPROTO for anything that encode would not have written. */
 int proposals_rejected_decode(const uint8_t *data, size_t len_bytes, struct proposals_rejected *out);

@@ -22,7 +22,7 @@ void ages_lead(struct ages *ages, raft_term term)
 /* Every second note goes to the first level, every second of the rest to the next, and so on. */
 static struct ages_mark *next_mark(struct ages *ages)
 {
-    uint64_t number = ages->notes++;
+    uint64_t number = ages->record_count++;
     size_t level = 0;
 
     while (number % 2 == 0 && level + 1 < AGES_LEVELS) {
@@ -35,7 +35,7 @@ static struct ages_mark *next_mark(struct ages *ages)
 void ages_note(struct ages *ages, raft_index applied, struct ms_instant now)
 {
     const uint64_t now_ms = now.ns / MS_CLOCK_NS_PER_MS;
-    const uint64_t gap_ms = now_ms - atomic_exchange(&ages->noted_ms, now_ms);
+    const uint64_t gap_ms = now_ms - atomic_exchange(&ages->last_recorded_ms, now_ms);
     struct ages_mark *mark = next_mark(ages);
 
     ages->clock_ms += gap_ms < AGES_GAP_MS ? gap_ms : AGES_GAP_MS;

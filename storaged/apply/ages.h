@@ -29,9 +29,9 @@ struct ages_mark {
 /* All zero at first. Atomic for the order of stores: it is true wherever its writer is killed. */
 struct ages {
     _Atomic raft_term term;    /* of all marks */
-    _Atomic uint64_t noted_ms; /* the time of the last note */
+    _Atomic uint64_t last_recorded_ms; /* the time of the last note */
     _Atomic uint64_t clock_ms; /* all the time that has counted */
-    uint64_t notes;
+    uint64_t record_count;
     struct ages_mark marks[AGES_LEVELS * AGES_LEVEL_MARKS];
 };
 

@@ -29,7 +29,7 @@ static size_t encode(const struct apply_alarms *alarms, uint64_t kind,
     return used;
 }
 
-static void note_kinds(struct apply_alarms *alarms)
+static void update_kinds(struct apply_alarms *alarms)
 {
     alarms->kinds = 0;
     for (size_t i = 0; i < alarms->count; i++) {
@@ -57,7 +57,7 @@ static int load(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t
         return ms_err_set(err, MS_ECORRUPT, 0, "the record of alarms cannot be decoded");
     }
     alarms->count = value_bytes / MS_ALARM_BYTES;
-    note_kinds(alarms);
+    update_kinds(alarms);
     return MS_OK;
 }
 
@@ -72,7 +72,7 @@ static int store(struct apply_step *step)
     struct apply_alarms *alarms = &step->apply->alarms;
     uint8_t encoded[MS_ALARMS_MAX * MS_ALARM_BYTES];
 
-    note_kinds(alarms);
+    update_kinds(alarms);
     return alarms->count == 0
                ? engine_record_remove(step->apply->engine, record_name, sizeof(record_name),
                                       step->err)

@@ -31,7 +31,7 @@ static int reserve_changes(struct sessions *sessions, size_t more)
     return MS_OK;
 }
 
-static void note_change(struct sessions *sessions, uint64_t origin, uint64_t number)
+static void add_change(struct sessions *sessions, uint64_t origin, uint64_t number)
 {
     assert(sessions->changed_count < sessions->changed_capacity);
     sessions->changed[sessions->changed_count++] = (struct session_chunk_name){origin, number};
@@ -48,7 +48,7 @@ static int drop_chunk(struct sessions *sessions, struct session *session, uint64
     if (chunk != NULL) {
         rc = session_bodies_remove(session, chunk, engine, err);
         if (!chunk->dirty) {
-            note_change(sessions, session->origin, number);
+            add_change(sessions, session->origin, number);
         }
         free(chunk);
         *session_place(session, number) = NULL;
@@ -266,7 +266,7 @@ int sessions_record(struct sessions *sessions, struct engine *engine,
     chunk->slots[entry->id.seq % SESSIONS_CHUNK] = session_slot_encode(outcome);
     if (!chunk->dirty) {
         chunk->dirty = true;
-        note_change(sessions, session->origin, number);
+        add_change(sessions, session->origin, number);
     }
     return rc;
 }

@@ -98,7 +98,7 @@ int snapshot_log_suffix_write(struct log_store *log, raft_index applied, const s
                             "a leader replaced the end of the log meanwhile: try again");
 }
 
-static bool note_first(void *ctx, const struct log_entry *entry)
+static bool copy_first_entry(void *ctx, const struct log_entry *entry)
 {
     *(struct log_entry *)ctx = *entry;
     return false;
@@ -118,7 +118,7 @@ int snapshot_log_suffix_base(struct log_store *log, struct engine_snapshot_info 
     if (state.last_index == 0) {
         return ms_err_set(err, MS_EUNAVAILABLE, 0, "nothing has been written yet");
     }
-    rc = log_store_entries(log, &range, note_first, &first, err);
+    rc = log_store_entries(log, &range, copy_first_entry, &first, err);
     if (rc == MS_OK && first.type == MS_ENTRY_NORMAL && first.data_bytes > 0) {
         rc = ms_err_set(err, MS_ECORRUPT, 0, "the log begins with an operation");
     }

@@ -37,7 +37,7 @@ static const char last_key[] = "/watched/last";
 
 /* ---- what was seen --------------------------------------------------------------------------- */
 
-static void note_event(struct watcher *watcher, const struct watcher_event *event)
+static void append_event(struct watcher *watcher, const struct watcher_event *event)
 {
     if (watcher->count == watcher->capacity) {
         watcher->capacity = watcher->capacity == 0 ? 64 : 2 * watcher->capacity;
@@ -48,14 +48,14 @@ static void note_event(struct watcher *watcher, const struct watcher_event *even
 }
 
 /* key is text; value is base64, or NULL for a delete. */
-static void note(struct watcher *watcher, const char *key, const char *value, uint64_t revision,
+static void record_change(struct watcher *watcher, const char *key, const char *value, uint64_t revision,
                  uint64_t version)
 {
     struct watcher_event event = {.revision = revision};
 
     (void)snprintf(event.key, sizeof(event.key), "%s", key);
     event.hash = value != NULL ? XXH3_64bits_withSeed(value, strlen(value), version) : 0;
-    note_event(watcher, &event);
+    append_event(watcher, &event);
 }
 
 /* The rest of a revision that was not told as a whole comes again. */
@@ -115,7 +115,7 @@ static void take_block(struct watcher *watcher, const char *block)
     if (data != NULL) {
         entry = json_loads(data + strlen("data: "), JSON_DISABLE_EOF_CHECK, NULL);
         check_that(entry != NULL, "event: %s", block);
-        note(watcher, json_string_value(json_object_get(entry, "key")),
+        record_change(watcher, json_string_value(json_object_get(entry, "key")),
              json_string_value(json_object_get(entry, "value")),
              (uint64_t)json_integer_value(json_object_get(entry, "mod_revision")),
              (uint64_t)json_integer_value(json_object_get(entry, "version")));
@@ -146,7 +146,7 @@ static void take_kv(struct watcher *watcher, const json_t *event)
                    ms_base64_decode(encoded, strlen(encoded), (uint8_t *)key, &key_bytes),
                "an event without a key");
     key[key_bytes] = '\0';
-    note(watcher, key,
+    record_change(watcher, key,
          type != NULL    ? NULL
          : value != NULL ? value
                          : "",

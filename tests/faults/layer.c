@@ -97,19 +97,19 @@ static void may_die(void)
     }
 }
 
-struct op *layer_note(enum op_kind kind, const void *data, size_t len_bytes)
+struct op *layer_record(enum op_kind kind, const void *data, size_t len_bytes)
 {
     may_die();
     return journal_add(layer_journal, kind, data, len_bytes);
 }
 
-static void note_step(enum op_kind kind, uint64_t step)
+static void record_step(enum op_kind kind, uint64_t step)
 {
     (void)pthread_mutex_lock(&layer_lock);
     /* Whoever goes on where another one ended says again what that one had said. */
     if (layer_journal != NULL &&
         step > *(kind == OP_TRY ? &layer_journal->tried : &layer_journal->acked)) {
-        layer_note(kind, NULL, 0)->offset = step;
+        layer_record(kind, NULL, 0)->offset = step;
         *(kind == OP_TRY ? &layer_journal->tried : &layer_journal->acked) = step;
     }
     (void)pthread_mutex_unlock(&layer_lock);
@@ -117,12 +117,12 @@ static void note_step(enum op_kind kind, uint64_t step)
 
 void layer_try(uint64_t step)
 {
-    note_step(OP_TRY, step);
+    record_step(OP_TRY, step);
 }
 
 void layer_ack(uint64_t step)
 {
-    note_step(OP_ACK, step);
+    record_step(OP_ACK, step);
 }
 
 bool layer_has_failed(void)
@@ -212,7 +212,7 @@ static bool ends_with(const char *name, const char *end)
 }
 
 /* A descriptor that was just opened; was_there: the file was before. */
-static void note_open(int fd, int flags, bool was_there, off_t old_bytes,
+static void record_open(int fd, int flags, bool was_there, off_t old_bytes,
                       const struct layer_place *place)
 {
     struct stat st;
@@ -222,7 +222,7 @@ static void note_open(int fd, int flags, bool was_there, off_t old_bytes,
         return;
     }
     if (!was_there && (flags & O_CREAT) != 0) {
-        struct op *op = layer_note(OP_CREATE, NULL, 0);
+        struct op *op = layer_record(OP_CREATE, NULL, 0);
 
         file.file = journal_number(layer_journal, st.st_dev, st.st_ino, false);
         op->file = file.file;
@@ -231,7 +231,7 @@ static void note_open(int fd, int flags, bool was_there, off_t old_bytes,
         return; /* the directory above the one that is watched */
     }
     if (was_there && (flags & O_TRUNC) != 0 && old_bytes > 0) {
-        struct op *op = layer_note(OP_RESIZE, NULL, 0);
+        struct op *op = layer_record(OP_RESIZE, NULL, 0);
 
         op->file = file.file;
         op->offset = 0;
@@ -266,7 +266,7 @@ static int do_open(int dir_fd, const char *path, int flags, mode_t mode)
         fd = (int)syscall(SYS_openat, dir_fd, path, flags & ~O_DIRECT, mode);
     }
     if (fd >= 0) {
-        note_open(fd, flags, was_there, st.st_size, &place);
+        record_open(fd, flags, was_there, st.st_size, &place);
     }
     (void)pthread_mutex_unlock(&layer_lock);
     return fd;
@@ -441,7 +441,7 @@ static ssize_t do_write(int fd, const void *data, size_t len_bytes, off_t offset
     }
     if (file != NULL && allowed > 0) {
         /* Of one that fails, some may have come to the disk: the journal has it, the file not. */
-        op = layer_note(OP_WRITE, data, failed != 0 ? len_bytes : allowed);
+        op = layer_record(OP_WRITE, data, failed != 0 ? len_bytes : allowed);
         op->file = file->file;
         op->offset = (uint64_t)at;
         op->durable = failed == 0 && file->durable;
@@ -505,7 +505,7 @@ static int do_resize(int fd, off_t size_bytes)
     }
     (void)pthread_mutex_lock(&layer_lock);
     if (!layer_should_fail(CALL_RESIZE)) {
-        struct op *op = layer_note(OP_RESIZE, NULL, 0);
+        struct op *op = layer_record(OP_RESIZE, NULL, 0);
 
         op->file = open_files[fd].file;
         op->offset = (uint64_t)size_bytes;
@@ -545,7 +545,7 @@ int fallocate(int fd, int mode, off_t offset, off_t len_bytes)
     (void)pthread_mutex_lock(&layer_lock);
     if (!layer_should_fail(CALL_RESERVE)) {
         if ((mode & FALLOC_FL_KEEP_SIZE) == 0) {
-            struct op *op = layer_note(OP_RESERVE, NULL, 0);
+            struct op *op = layer_record(OP_RESERVE, NULL, 0);
 
             op->file = open_files[fd].file;
             op->offset = (uint64_t)(offset + len_bytes);
@@ -577,12 +577,12 @@ static int do_sync(int fd, long number)
         if (layer_should_fail(layer_journal->files[file].is_dir ? CALL_SYNC_DIR : CALL_SYNC)) {
             int error = errno;
 
-            layer_note(OP_SYNC_FAILED, NULL, 0)->file = file;
+            layer_record(OP_SYNC_FAILED, NULL, 0)->file = file;
             layer_journal->files[file].failed = true;
             errno = error;
             result = -1;
         } else {
-            layer_note(OP_SYNC, NULL, 0)->file = file;
+            layer_record(OP_SYNC, NULL, 0)->file = file;
         }
     }
     (void)pthread_mutex_unlock(&layer_lock);
@@ -618,7 +618,7 @@ int posix_fadvise(int fd, off_t offset, off_t len_bytes, int advice)
             char path[64];
 
             (void)snprintf(path, sizeof(path), "/proc/self/fd/%d", fd);
-            layer_note(OP_REREAD, NULL, 0)->file = open_files[fd].file;
+            layer_record(OP_REREAD, NULL, 0)->file = open_files[fd].file;
             inside = true;
             image_reread(image, open_files[fd].file, path);
             inside = false;

@@ -28,7 +28,7 @@ static int do_rename(int from_fd, const char *from, int to_fd, const char *to)
     } else if (!layer_should_fail(CALL_RENAME)) {
         struct stat st;
         struct op *op = fstatat(from_fd, from, &st, AT_SYMLINK_NOFOLLOW) == 0
-                            ? layer_note(OP_RENAME, NULL, 0)
+                            ? layer_record(OP_RENAME, NULL, 0)
                             : NULL;
 
         result = (int)syscall(SYS_renameat2, from_fd, from, to_fd, to, 0);
@@ -68,7 +68,7 @@ static int do_remove(int dir_fd, const char *path, int flags)
         /* One that is refused by the kernel changes nothing and is no operation. */
         if (is_dir == ((flags & AT_REMOVEDIR) != 0) && st.st_ino != 0) {
             size_t before = layer_journal->op_count;
-            struct op *op = layer_note(OP_REMOVE, NULL, 0);
+            struct op *op = layer_record(OP_REMOVE, NULL, 0);
 
             layer_set_names(op, &place, NULL);
             result = (int)syscall(SYS_unlinkat, dir_fd, path, flags);
@@ -112,7 +112,7 @@ static int do_mkdir(int dir_fd, const char *path, mode_t mode)
         fstatat(dir_fd, path, &st, AT_SYMLINK_NOFOLLOW) == 0) {
         result = (int)syscall(SYS_mkdirat, dir_fd, path, mode);
     } else if (!layer_should_fail(CALL_MKDIR)) {
-        struct op *op = layer_note(OP_MKDIR, NULL, 0);
+        struct op *op = layer_record(OP_MKDIR, NULL, 0);
 
         layer_set_names(op, &place, NULL);
         result = (int)syscall(SYS_mkdirat, dir_fd, path, mode);

@@ -28,7 +28,7 @@ bool layer_find_place(int dir_fd, const char *path, struct layer_place *out);
 bool layer_should_fail(enum call call);
 
 /* A new operation in the journal; before it the process may end. */
-struct op *layer_note(enum op_kind kind, const void *data, size_t len_bytes);
+struct op *layer_record(enum op_kind kind, const void *data, size_t len_bytes);
 
 /* Of an operation on names; other may be NULL. */
 void layer_set_names(struct op *op, const struct layer_place *place, const char *other);

@@ -138,7 +138,7 @@ static void propose(struct sim *sim, struct sim_client *client)
     } else if (rc != MS_EDROPPED && rc != MS_EFULL && rc != MS_ENOMEM) {
         report_fail("propose", "node %lu: %s", node->id, ms_status_text(rc));
     }
-    node_note(sim, node);
+    node_refresh_status(sim, node);
     node_touch(sim, node);
 }
 
@@ -179,7 +179,7 @@ static void ask(struct sim *sim, struct sim_client *client)
         REPORT(node->id, "asks for a read index", "", "client seq floor", client->command.origin,
                client->read.seq, client->floor);
     }
-    node_note(sim, node);
+    node_refresh_status(sim, node);
     node_touch(sim, node);
 }
 
@@ -328,5 +328,5 @@ void clients_renew_lease(struct sim *sim, struct sim_node *node)
     node->renew_term = node->basic.term;
     (void)raft_read_index(node->raft,
                           (struct raft_read_id){node->read_origin, node->renew_seq}); /* a try */
-    node_note(sim, node);
+    node_refresh_status(sim, node);
 }

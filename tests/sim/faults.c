@@ -81,7 +81,7 @@ static void campaign(struct sim *sim, struct sim_node *node)
     }
     REPORT(node->id, "is told to campaign", "", "");
     (void)MEMORY_TRY(node, raft_campaign(node->raft)); /* nobody relies on it */
-    node_note(sim, node);
+    node_refresh_status(sim, node);
     node_touch(sim, node);
 }
 
@@ -149,7 +149,7 @@ void faults_inject(struct sim *sim)
             const node_id peer = sim_any_node(sim)->id;
 
             (void)MEMORY_TRY(node, raft_report_unreachable(node->raft, peer)); /* a hint */
-            node_note(sim, node);
+            node_refresh_status(sim, node);
             node_touch(sim, node);
         }
         break;
@@ -164,7 +164,7 @@ static void tell_of_snapshots(struct sim *sim, struct sim_node *node)
     for (node_id id = 1; id <= SIM_NODES_MAX; id++) {
         (void)raft_report_snapshot(node->raft, id, true); /* nothing is refused any more */
     }
-    node_note(sim, node);
+    node_refresh_status(sim, node);
     node_touch(sim, node);
 }
 

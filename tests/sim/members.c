@@ -139,7 +139,7 @@ static void propose(struct sim *sim, struct sim_node *node, const struct raft_co
     REPORT(node->id, rc == MS_OK ? "proposes members" : "refuses members", "",
            "changes transition type id", change->count, (uint64_t)change->transition,
            (uint64_t)change->changes[0].type, change->changes[0].id);
-    node_note(sim, node);
+    node_refresh_status(sim, node);
     node_touch(sim, node);
 }
 
@@ -247,7 +247,7 @@ static void transfer(struct sim *sim, struct sim_node *node)
 
     REPORT(node->id, "is asked to transfer leadership", "", "target", target);
     (void)MEMORY_TRY(node, raft_transfer_leader(node->raft, target)); /* nobody relies on it */
-    node_note(sim, node);
+    node_refresh_status(sim, node);
     node_touch(sim, node);
 }
 
@@ -263,12 +263,12 @@ void members_change(struct sim *sim)
     } else if (sim_chance(sim, 60) && !sim->profile.lease && !sim->profile.core_lease) {
         REPORT(node->id, "forgets its leader", "", "");
         (void)MEMORY_TRY(node, raft_forget_leader(node->raft)); /* likewise */
-        node_note(sim, node);
+        node_refresh_status(sim, node);
         node_touch(sim, node);
     } else if (sim_chance(sim, 100)) {
         REPORT(node->id, "is to lead no more", "", "term", node->basic.term);
         raft_step_down(node->raft);
-        node_note(sim, node);
+        node_refresh_status(sim, node);
         node_touch(sim, node);
     } else if (sim->profile.changes_members) {
         propose_change(sim, node);

@@ -67,7 +67,7 @@ void network_send(struct sim *sim, struct sim_node *from, const struct raft_mess
                     delay_us + sim_below(sim, 5 * SIM_MS));
     } else if (lost && sim_chance(sim, 100) && from->raft != NULL) {
         (void)raft_report_unreachable(from->raft, to->id); /* a hint that may come or not */
-        node_note(sim, from);
+        node_refresh_status(sim, from);
     }
     if (lost) {
         return;

@@ -257,7 +257,7 @@ void node_start(struct sim *sim, struct sim_node *node)
            node->machine.applied, entry_log_last(&node->store));
     if (node->page_leader && sim_chance(sim, 800)) {
         (void)MEMORY_TRY(node, raft_campaign(node->raft)); /* else the next tick campaigns */
-        node_note(sim, node);
+        node_refresh_status(sim, node);
     }
     node->page_leader = false;
     node_touch(sim, node);

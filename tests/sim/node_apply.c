@@ -67,7 +67,7 @@ static void meet_change(struct sim *sim, struct sim_node *node, const struct raf
     raft_status(node->raft, &before);
     MEMORY_INSIST(node, rc, raft_apply_conf_change(node->raft, &change, &conf->conf));
     node_review_candidacy(node);
-    node_note(sim, node);
+    node_refresh_status(sim, node);
     REPORT(node->id, rc == MS_OK ? "changes members" : "cannot change members", "",
            "index voters outgoing learners", entry->index, conf->conf.voters.count,
            conf->conf.voters_outgoing.count, conf->conf.learners.count);

@@ -60,7 +60,7 @@ static void review_leadership(struct sim *sim, struct sim_node *node, bool stuck
         REPORT(node->id, "gives up leadership", "", "term", node->basic.term);
         raft_step_down(node->raft);
     }
-    node_note(sim, node);
+    node_refresh_status(sim, node);
 }
 
 /* Who can write nothing must not keep the others from electing somebody who can. */
@@ -79,7 +79,7 @@ void node_tick(struct sim *sim, struct sim_node *node)
     }
     if (!stuck) {
         (void)MEMORY_TRY(node, raft_tick(node->raft)); /* time passes without it */
-        node_note(sim, node);
+        node_refresh_status(sim, node);
     }
     review_leadership(sim, node, stuck);
     if (!stuck) {

@@ -197,7 +197,7 @@ static void do_ready(struct sim *sim, struct sim_node *node)
     if (rc != MS_OK) {
         report_fail("ready", "node %lu: %s", node->id, ms_status_text(rc));
     }
-    node_note(sim, node);
+    node_refresh_status(sim, node);
     if (ready.has_soft_state) {
         REPORT(node->id, "is", raft_state_name(ready.soft_state.state), "term leader commit last",
                node->basic.term, ready.soft_state.lead, node->basic.commit, node->basic.last_index);
@@ -224,7 +224,7 @@ static void campaign_if_sole(struct sim *sim, struct sim_node *node)
         return;
     }
     (void)MEMORY_TRY(node, raft_campaign(node->raft)); /* tried again with the next work */
-    node_note(sim, node);
+    node_refresh_status(sim, node);
 }
 
 void node_work(struct sim *sim, struct sim_node *node)
@@ -262,7 +262,7 @@ void node_touch(struct sim *sim, struct sim_node *node)
 
 /* ---- into the core ---- */
 
-void node_note(struct sim *sim, struct sim_node *node)
+void node_refresh_status(struct sim *sim, struct sim_node *node)
 {
     struct raft_basic_status before = node->basic;
 
@@ -298,7 +298,7 @@ static void step(struct sim *sim, struct sim_node *node, const struct raft_messa
                     raft_message_name(message->type), message->from, message->term,
                     ms_status_text(rc));
     }
-    node_note(sim, node);
+    node_refresh_status(sim, node);
 }
 
 void node_receive(struct sim *sim, struct sim_node *node, const struct raft_message *message)

@@ -13,7 +13,7 @@
 
 #define EVENTS_KEPT 80
 
-struct note {
+struct trace_event {
     uint64_t at;
     uint64_t step;
     node_id node;
@@ -30,8 +30,8 @@ static struct {
     const uint64_t *step;
     bool follow;
     const char *command;
-    struct note notes[EVENTS_KEPT];
-    size_t noted;
+    struct trace_event events[EVENTS_KEPT];
+    size_t event_count;
 } run;
 
 void report_begin(uint64_t seed, const uint64_t *now, const uint64_t *step)
@@ -39,7 +39,7 @@ void report_begin(uint64_t seed, const uint64_t *now, const uint64_t *step)
     run.seed = seed;
     run.now = now;
     run.step = step;
-    run.noted = 0;
+    run.event_count = 0;
 }
 
 void report_follow(bool follow)
@@ -57,21 +57,21 @@ void report_set_command(const char *command)
     run.command = command;
 }
 
-static void print_note(const struct note *note)
+static void print_event(const struct trace_event *trace_event)
 {
-    const char *name = note->names;
+    const char *name = trace_event->names;
 
-    (void)printf("%10" PRIu64 " us %6" PRIu64 "  ", note->at, note->step);
-    if (note->node != 0) {
-        (void)printf("node %-2" PRIu64 " ", note->node);
+    (void)printf("%10" PRIu64 " us %6" PRIu64 "  ", trace_event->at, trace_event->step);
+    if (trace_event->node != 0) {
+        (void)printf("node %-2" PRIu64 " ", trace_event->node);
     } else {
         (void)printf("        ");
     }
-    (void)printf("%s%s%s", note->what, note->detail[0] != '\0' ? " " : "", note->detail);
+    (void)printf("%s%s%s", trace_event->what, trace_event->detail[0] != '\0' ? " " : "", trace_event->detail);
     for (size_t i = 0; i < 4 && *name != '\0'; i++) {
         size_t len = strcspn(name, " ");
 
-        (void)printf(" %.*s=%" PRIu64, (int)len, name, note->values[i]);
+        (void)printf(" %.*s=%" PRIu64, (int)len, name, trace_event->values[i]);
         name += len;
         name += *name == ' ';
     }
@@ -81,18 +81,18 @@ static void print_note(const struct note *note)
 void report_event(node_id node, const char *what, const char *detail, const char *names,
                   const uint64_t values[4])
 {
-    struct note *note = &run.notes[run.noted % EVENTS_KEPT];
+    struct trace_event *trace_event = &run.events[run.event_count % EVENTS_KEPT];
 
-    *note = (struct note){.at = *run.now,
+    *trace_event = (struct trace_event){.at = *run.now,
                           .step = *run.step,
                           .node = node,
                           .what = what,
                           .detail = detail,
                           .names = names};
-    memcpy(note->values, values, sizeof(note->values));
-    run.noted++;
+    memcpy(trace_event->values, values, sizeof(trace_event->values));
+    run.event_count++;
     if (run.follow) {
-        print_note(note);
+        print_event(trace_event);
     }
 }
 
@@ -105,14 +105,14 @@ void report_core_line(node_id node, const char *line)
 
 static void print_events(void)
 {
-    size_t first = run.noted > EVENTS_KEPT ? run.noted - EVENTS_KEPT : 0;
+    size_t first = run.event_count > EVENTS_KEPT ? run.event_count - EVENTS_KEPT : 0;
 
     if (run.follow) {
         return; /* they were printed */
     }
     (void)printf("the last events:\n");
-    for (size_t i = first; i < run.noted; i++) {
-        print_note(&run.notes[i % EVENTS_KEPT]);
+    for (size_t i = first; i < run.event_count; i++) {
+        print_event(&run.events[i % EVENTS_KEPT]);
     }
 }
 

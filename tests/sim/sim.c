@@ -121,7 +121,7 @@ static void report_snapshot(struct sim *sim, struct sim_node *node, const struct
     MEMORY_INSIST(node, rc,
                   raft_report_snapshot(node->raft, to->id, event->kind == EVENT_LOST_SNAPSHOT));
     (void)rc; /* of a member that is none any more */
-    node_note(sim, node);
+    node_refresh_status(sim, node);
     node_touch(sim, node);
 }
 
@@ -147,7 +147,7 @@ static void fetched(struct sim *sim, struct sim_node *node, const struct event *
     if (rc != MS_OK) {
         report_fail("fetch", "node %lu: %s", node->id, ms_status_text(rc));
     }
-    node_note(sim, node);
+    node_refresh_status(sim, node);
     node_touch(sim, node);
 }
 
@@ -288,7 +288,7 @@ static void probe(struct sim *sim, struct sim_node *node)
 
     (void)raft_propose(node->raft, copy.entries, 1); /* refused while there is no leader */
     raft_slice_release(&copy);
-    node_note(sim, node);
+    node_refresh_status(sim, node);
     node_touch(sim, node);
 }
 

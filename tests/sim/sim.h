@@ -280,7 +280,7 @@ void node_receive(struct sim *sim, struct sim_node *node, const struct raft_mess
 void node_touch(struct sim *sim, struct sim_node *node);
 void node_work(struct sim *sim, struct sim_node *node);
 /* After every call into the core. */
-void node_note(struct sim *sim, struct sim_node *node);
+void node_refresh_status(struct sim *sim, struct sim_node *node);
 /* What waits for the disk goes there, unless it is busy. */
 void node_write_more(struct sim *sim, struct sim_node *node);
 /* A batch is durable. */

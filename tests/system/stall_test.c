@@ -81,17 +81,17 @@ static void make_lead(size_t position)
  * Waits until the supervisor has noted that the data dir of a new node is in use. It is the last
  * thing that it writes, and it does nothing else until that is stored.
  */
-static void wait_noted(const struct node *node)
+static void wait_marked_in_use(const struct node *node)
 {
     const struct ms_instant since = ms_clock_now();
     char path[FILES_PATH_BYTES];
-    bool noted = false;
+    bool marked = false;
 
     files_path(path, sizeof(path), "%s/identity", node->node_dir);
-    while (!noted) {
+    while (!marked) {
         char *identity = files_read(path, NULL);
 
-        noted = strstr(identity, "used = yes") != NULL;
+        marked = strstr(identity, "used = yes") != NULL;
         free(identity);
         cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), PATIENCE_MS);
         wait_until(ms_clock_add_ms(ms_clock_now(), 1));
@@ -117,7 +117,7 @@ Test(stall, leader_whose_disk_stands_still_is_replaced_and_acknowledges_nothing)
     }
     (void)cluster_start();
     make_lead(old_leader);
-    wait_noted(node);
+    wait_marked_in_use(node);
     disk_freeze(&disk);
     since = ms_clock_now();
     (void)expect_take_over(old_leader, since);

@@ -29,7 +29,7 @@ void feed_fini(struct feed *feed)
     records_fini(&feed->changes);
 }
 
-static void note_life(struct feed *feed)
+static void schedule_check(struct feed *feed)
 {
     feed->check_at =
         ms_clock_add_ms(ms_clock_now(), MIN(feed->client->options.timeout_ms / 2, SILENCE_MS_MAX));
@@ -74,7 +74,7 @@ static int ensure_watch(struct feed *feed, struct ms_err *err)
         return MS_OK;
     }
     rc = client_find_node(feed->client, err);
-    note_life(feed);
+    schedule_check(feed);
     return rc == MS_OK && !is_at_current_node(feed) ? open_watch(feed, err) : rc;
 }
 
@@ -135,7 +135,7 @@ static int receive(struct feed *feed, struct ms_instant until, struct ms_err *er
     int rc = post_receive(feed->post, until, feed->client->interrupt_fd, &line, err);
 
     if (rc == MS_OK) {
-        note_life(feed);
+        schedule_check(feed);
         rc = line.len_bytes > 0 ? message_parse(line, &message, err) : MS_EAGAIN;
     }
     if (rc == MS_OK) {

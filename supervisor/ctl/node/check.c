@@ -47,7 +47,7 @@ static const char *state_name(uint32_t state)
     switch ((enum ms_offline_state)state) {
     case MS_OFFLINE_OK:
         return "ok";
-    case MS_OFFLINE_NOTE:
+    case MS_OFFLINE_NOTICE:
         return "note";
     case MS_OFFLINE_DAMAGED:
         break;

@@ -38,7 +38,7 @@ struct cluster {
     bool cut[CLUSTER_NODES_MAX + 1][CLUSTER_NODES_MAX + 1]; /* [from][to] */
     bool connected[CLUSTER_NODES_MAX + 1][CLUSTER_NODES_MAX + 1];
     struct cluster_transfer transfers[CLUSTER_TRANSFERS_MAX];
-    uint64_t lost_notes; /* PROPOSALS_LOST that nodes sent each other */
+    uint64_t proposals_lost_count; /* PROPOSALS_LOST that nodes sent each other */
     uint64_t snapshots;  /* transfers that were finished */
 };
 
@@ -271,15 +271,15 @@ static inline bool cluster_deliver_from(struct cluster *cluster, node_id from)
     struct fake_network *network = &cluster->worlds[from]->network;
 
     network->message_count = 0;
-    network->note_count = 0;
+    network->control_count = 0;
     network->transfer_count = 0;
-    for (size_t i = 0; i < sent.note_count; i++) {
-        const struct fake_note *note = &sent.notes[i];
-        const struct peers_events *events = &cluster->events[note->to];
+    for (size_t i = 0; i < sent.control_count; i++) {
+        const struct fake_control *control = &sent.controls[i];
+        const struct peers_events *events = &cluster->events[control->to];
 
-        if (cluster_is_open(cluster, from, note->to)) {
-            cluster->lost_notes += note->kind == PEERS_NOTE_PROPOSALS_LOST ? 1 : 0;
-            events->note(events->ctx, from, note->kind, note->data, note->len_bytes);
+        if (cluster_is_open(cluster, from, control->to)) {
+            cluster->proposals_lost_count += control->kind == PEERS_CONTROL_PROPOSALS_LOST ? 1 : 0;
+            events->control_message(events->ctx, from, control->kind, control->data, control->len_bytes);
         }
     }
     for (size_t i = 0; i < sent.message_count; i++) {
@@ -295,7 +295,7 @@ static inline bool cluster_deliver_from(struct cluster *cluster, node_id from)
         cluster_do_transfer(cluster, from, &sent.transfers[i]);
         raft_snapshot_release(sent.transfers[i].offer.snapshot);
     }
-    return sent.message_count + sent.note_count + sent.transfer_count > 0;
+    return sent.message_count + sent.control_count + sent.transfer_count > 0;
 }
 
 /* ---- time ---- */

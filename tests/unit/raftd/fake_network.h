@@ -16,11 +16,11 @@
 #define FIXTURE_MESSAGES_MAX 4096
 #define FIXTURE_MEMBERS_MAX  8
 
-struct fake_note {
+struct fake_control {
     node_id to;
-    enum peers_note kind;
+    enum peers_control kind;
     size_t len_bytes;
-    uint8_t data[PEERS_NOTE_BYTES_MAX];
+    uint8_t data[PEERS_CONTROL_BYTES_MAX];
 };
 
 /*
@@ -40,8 +40,8 @@ struct fake_network {
     node_id self;
     struct raft_message messages[FIXTURE_MESSAGES_MAX];
     size_t message_count;
-    struct fake_note notes[64];
-    size_t note_count;
+    struct fake_control controls[64];
+    size_t control_count;
     struct fake_transfer transfers[64];
     size_t transfer_count;
     peers_transfer last_transfer;
@@ -63,21 +63,21 @@ static inline int network_send(struct peers *peers, struct raft_message *message
     return MS_OK;
 }
 
-static inline int network_send_note(struct peers *peers, node_id to, enum peers_note kind,
+static inline int network_send_control(struct peers *peers, node_id to, enum peers_control kind,
                                     const uint8_t *data, size_t len_bytes)
 {
     struct fake_network *network = (struct fake_network *)peers;
-    struct fake_note *note = &network->notes[network->note_count];
+    struct fake_control *control = &network->controls[network->control_count];
 
     cr_assert(to < FIXTURE_MEMBERS_MAX);
     if (!network->connected[to]) {
         return MS_EPEER;
     }
-    cr_assert(network->note_count < sizeof(network->notes) / sizeof(network->notes[0]));
-    network->note_count++;
-    *note = (struct fake_note){.to = to, .kind = kind, .len_bytes = len_bytes};
+    cr_assert(network->control_count < sizeof(network->controls) / sizeof(network->controls[0]));
+    network->control_count++;
+    *control = (struct fake_control){.to = to, .kind = kind, .len_bytes = len_bytes};
     if (len_bytes > 0) {
-        memcpy(note->data, data, len_bytes);
+        memcpy(control->data, data, len_bytes);
     }
     return MS_OK;
 }
@@ -164,13 +164,13 @@ static inline void network_clear(struct fake_network *network)
         raft_message_release(&heap, &network->messages[i]);
     }
     network->message_count = 0;
-    network->note_count = 0;
+    network->control_count = 0;
 }
 
 static inline struct peers_network network_calls(struct fake_network *network)
 {
     return (struct peers_network){.send = network_send,
-                                  .send_note = network_send_note,
+                                  .send_control = network_send_control,
                                   .flush = network_flush,
                                   .is_connected = network_is_connected,
                                   .set_members = network_set_members,

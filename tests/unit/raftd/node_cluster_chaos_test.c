@@ -167,7 +167,7 @@ static void one_step(struct chaos *chaos)
         }
     } else if (cluster_is_up(cluster, id)) {
         world_run_ok(world);
-        while (world->network.transfer_count > 40 || world->network.note_count > 40 ||
+        while (world->network.transfer_count > 40 || world->network.control_count > 40 ||
                world->network.message_count > 2000) {
             (void)cluster_deliver_from(cluster, id);
         }

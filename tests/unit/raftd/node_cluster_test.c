@@ -496,7 +496,7 @@ Test(node_cluster, leader_that_cannot_take_a_proposal_says_so_and_the_apid_hears
     cr_assert_eq(ms_link_send(&cluster->worlds[1]->store.log, MS_IPC_LOG_SPACE, &full), MS_OK);
     (void)cluster_propose(cluster, 2);
     cluster_settle(cluster);
-    cr_assert_eq(cluster->lost_notes, 1);
+    cr_assert_eq(cluster->proposals_lost_count, 1);
     cr_assert_not(got_proposals_lost(cluster->worlds[2]), "not before a pause");
     cluster_tick(cluster, 2);
     cr_assert(got_proposals_lost(cluster->worlds[2]));

@@ -138,11 +138,11 @@ Test(node_peers, messages_that_make_no_sense_change_nothing)
     cluster_destroy(cluster);
 }
 
-Test(node_peers, notes_that_make_no_sense_change_nothing)
+Test(node_peers, malformed_control_messages_are_ignored)
 {
-    static const uint8_t garbage[PEERS_NOTE_BYTES_MAX] = {0xff, 1, 2, 3, 4, 5, 6, 7, 8};
-    static const enum peers_note kinds[] = {PEERS_NOTE_MEMBER_REQUEST, PEERS_CONTROL_MEMBER_RESPONSE,
-                                            PEERS_NOTE_ADDRESS,        PEERS_CONTROL_PROPOSALS_REJECTED,
+    static const uint8_t garbage[PEERS_CONTROL_BYTES_MAX] = {0xff, 1, 2, 3, 4, 5, 6, 7, 8};
+    static const enum peers_control kinds[] = {PEERS_CONTROL_MEMBER_REQUEST, PEERS_CONTROL_MEMBER_RESPONSE,
+                                            PEERS_CONTROL_ADDRESS,        PEERS_CONTROL_PROPOSALS_REJECTED,
                                             PEERS_CONTROL_DISK_SPACE,           PEERS_NOTE_HEARSAY};
     struct cluster *cluster = led_by_one();
     const struct raft_basic_status before = core_of(cluster, 1);
@@ -150,7 +150,7 @@ Test(node_peers, notes_that_make_no_sense_change_nothing)
 
     for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
         for (size_t len_bytes = 0; len_bytes <= sizeof(garbage); len_bytes++) {
-            cluster->events[1].note(cluster->events[1].ctx, 2, kinds[i], garbage, len_bytes);
+            cluster->events[1].control_message(cluster->events[1].ctx, 2, kinds[i], garbage, len_bytes);
         }
     }
     world_run_ok(cluster->worlds[1]);

@@ -45,7 +45,7 @@ static inline void http2_server_turn(void)
     http_run(server, 1);
 }
 
-static inline void http2_note(struct http2_client *client, const void *text, size_t len_bytes)
+static inline void http2_log_append(struct http2_client *client, const void *text, size_t len_bytes)
 {
     if (client->log_bytes + len_bytes < sizeof(client->log)) {
         memcpy(client->log + client->log_bytes, text, len_bytes);
@@ -68,7 +68,7 @@ static inline int http2_on_begin(nghttp2_session *session, const nghttp2_frame *
 {
     (void)session;
     (void)frame;
-    http2_note(ctx, "[", 1);
+    http2_log_append(ctx, "[", 1);
     return 0;
 }
 
@@ -80,10 +80,10 @@ static inline int http2_on_header(nghttp2_session *session, const nghttp2_frame 
     (void)frame;
     (void)flags;
     if (memcmp(name, ":s", 2) == 0 || memcmp(name, "x-", 2) == 0 || memcmp(name, "grpc-", 5) == 0) {
-        http2_note(ctx, name, name_bytes);
-        http2_note(ctx, "=", 1);
-        http2_note(ctx, value, value_bytes);
-        http2_note(ctx, " ", 1);
+        http2_log_append(ctx, name, name_bytes);
+        http2_log_append(ctx, "=", 1);
+        http2_log_append(ctx, value, value_bytes);
+        http2_log_append(ctx, " ", 1);
     }
     return 0;
 }
@@ -94,17 +94,17 @@ static inline int http2_on_frame(nghttp2_session *session, const nghttp2_frame *
 
     (void)session;
     if (frame->hd.type == NGHTTP2_HEADERS) {
-        http2_note(ctx, "]", 1);
+        http2_log_append(ctx, "]", 1);
     } else if (frame->hd.type == NGHTTP2_GOAWAY) {
         client->goaway_count++;
         client->goaway = frame->goaway.error_code;
     } else if (frame->hd.type == NGHTTP2_RST_STREAM) {
-        http2_note(ctx, "reset", 5);
+        http2_log_append(ctx, "reset", 5);
         return 0;
     }
     if ((frame->hd.type == NGHTTP2_HEADERS || frame->hd.type == NGHTTP2_DATA) &&
         (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0) {
-        http2_note(ctx, "end", 3);
+        http2_log_append(ctx, "end", 3);
     }
     return 0;
 }
@@ -115,9 +115,9 @@ static inline int http2_on_data(nghttp2_session *session, uint8_t flags, int32_t
     (void)session;
     (void)flags;
     (void)id;
-    http2_note(ctx, "(", 1);
-    http2_note(ctx, data, len_bytes);
-    http2_note(ctx, ")", 1);
+    http2_log_append(ctx, "(", 1);
+    http2_log_append(ctx, data, len_bytes);
+    http2_log_append(ctx, ")", 1);
     return 0;
 }
 

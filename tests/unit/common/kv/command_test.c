@@ -224,18 +224,18 @@ Test(command, checkpoints_come_several_at_a_time)
     static uint8_t body[(MS_COMMAND_CHECKPOINTS_MAX + 1) * MS_COMMAND_CHECKPOINT_BYTES];
     struct ms_command in = {.kind = MS_COMMAND_LEASE_CHECKPOINT, .body = body};
     static uint8_t data[sizeof(body) + MS_COMMAND_HEADER_BYTES];
-    struct ms_lease_checkpoint note = {.lease = 5, .stamp = 6, .remaining_s = 7};
+    struct ms_lease_checkpoint checkpoint = {.lease = 5, .stamp = 6, .remaining_s = 7};
     struct ms_command out;
 
     for (size_t i = 0; i < MS_COMMAND_CHECKPOINTS_MAX; i++) {
-        note.lease = i + 1;
-        ms_command_encode_checkpoint(&note, body + i * MS_COMMAND_CHECKPOINT_BYTES);
+        checkpoint.lease = i + 1;
+        ms_command_encode_checkpoint(&checkpoint, body + i * MS_COMMAND_CHECKPOINT_BYTES);
     }
     in.body_bytes = MS_COMMAND_CHECKPOINTS_MAX * MS_COMMAND_CHECKPOINT_BYTES;
     round_trip(&in, &out);
     cr_assert_eq(ms_command_checkpoint_count(&out), MS_COMMAND_CHECKPOINTS_MAX);
-    ms_command_checkpoint(&out, 99, &note);
-    cr_assert(note.lease == 100 && note.stamp == 6 && note.remaining_s == 7);
+    ms_command_checkpoint(&out, 99, &checkpoint);
+    cr_assert(checkpoint.lease == 100 && checkpoint.stamp == 6 && checkpoint.remaining_s == 7);
     /* One more than there may be, and not a whole one. */
     ms_command_encode(&in, data);
     for (unsigned i = 0; i < 2; i++) {

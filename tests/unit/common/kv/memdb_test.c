@@ -234,7 +234,7 @@ struct seen {
     size_t limit;
 };
 
-static bool note(void *ctx, const struct ms_kv *kv)
+static bool record_kv(void *ctx, const struct ms_kv *kv)
 {
     struct seen *seen = ctx;
     size_t length = strlen(seen->text);
@@ -249,7 +249,7 @@ static void expect_walk(struct fixture *f, struct ms_scan range, size_t limit, c
 {
     struct seen seen = {.limit = limit};
 
-    cr_assert_eq(ms_memdb_walk(f->read, &range, note, &seen), MS_OK);
+    cr_assert_eq(ms_memdb_walk(f->read, &range, record_kv, &seen), MS_OK);
     cr_assert_str_eq(seen.text, expected);
 }
 
@@ -299,12 +299,12 @@ Test(memdb, walks_in_byte_order_within_bounds)
     cr_assert_eq(
         ms_memdb_walk(f.read,
                       &(struct ms_scan){.prefix = long_prefix, .prefix_bytes = sizeof(long_prefix)},
-                      note, NULL),
+                      record_kv, NULL),
         MS_EINVAL);
     fixture_fini(&f);
 }
 
-static bool note_change(void *ctx, const struct ms_change *change)
+static bool record_change(void *ctx, const struct ms_change *change)
 {
     struct seen *seen = ctx;
     size_t length = strlen(seen->text);
@@ -319,7 +319,7 @@ static void expect_history(struct fixture *f, struct ms_place from, size_t limit
 {
     struct seen seen = {.limit = limit};
 
-    cr_assert_eq(ms_memdb_history(f->read, &from, note_change, &seen), MS_OK);
+    cr_assert_eq(ms_memdb_history(f->read, &from, record_change, &seen), MS_OK);
     cr_assert_str_eq(seen.text, text);
 }
 
@@ -338,12 +338,12 @@ Test(memdb, history_is_read_from_a_place_on)
     expect_history(&f, (struct ms_place){.revision = 3, .sub = 1}, 100, "-a4 +b5 ");
     expect_history(&f, (struct ms_place){.revision = 3}, 2, "+b3 -a4 ");
     expect_history(&f, (struct ms_place){.revision = 6}, 100, "");
-    cr_assert_eq(ms_memdb_history(f.read, &(struct ms_place){.revision = 2}, note_change, NULL),
+    cr_assert_eq(ms_memdb_history(f.read, &(struct ms_place){.revision = 2}, record_change, NULL),
                  MS_ECOMPACTED);
     fixture_fini(&f);
 }
 
-static bool note_bare(void *ctx, const struct ms_kv *kv)
+static bool record_revision(void *ctx, const struct ms_kv *kv)
 {
     uint64_t *sum = ctx;
 
@@ -363,7 +363,7 @@ Test(memdb, bare_walks_know_keys_and_revisions)
     change(&f, "b", 3, "2");
     change(&f, "a", 4, "3");
     open_for_reading(&f);
-    cr_assert_eq(ms_memdb_walk(f.read, &range, note_bare, &sum), MS_OK);
+    cr_assert_eq(ms_memdb_walk(f.read, &range, record_revision, &sum), MS_OK);
     cr_assert_eq(sum, 403);
     fixture_fini(&f);
 }
@@ -398,7 +398,7 @@ Test(memdb, long_keys_lie_in_branches)
     cr_assert_eq(ms_memdb_get(f.read, key, sizeof(key) - 1, 0, &kv), MS_ENOENT);
     cr_assert_eq(ms_memdb_get(f.read, key, 510, 0, &kv), MS_ENOENT);
     cr_assert_eq(
-        ms_memdb_walk(f.read, &(struct ms_scan){.from = key, .from_bytes = 599}, note, &seen),
+        ms_memdb_walk(f.read, &(struct ms_scan){.from = key, .from_bytes = 599}, record_kv, &seen),
         MS_OK);
     cr_assert_not_null(strstr(seen.text, "xxx=long y=behind"));
     fixture_fini(&f);
@@ -413,7 +413,7 @@ static void expect_corrupt(struct fixture *f, const char *key)
 
     open_for_reading(f);
     cr_assert_eq(get(f, key, 0, &kv), MS_ECORRUPT);
-    cr_assert_eq(ms_memdb_walk(f->read, &(struct ms_scan){0}, note, &seen), MS_ECORRUPT);
+    cr_assert_eq(ms_memdb_walk(f->read, &(struct ms_scan){0}, record_kv, &seen), MS_ECORRUPT);
     fixture_fini(f);
 }
 
@@ -481,7 +481,7 @@ Test(memdb, impossible_branches_are_found)
     put(&f, f.handles.index, part, 511, branch, sizeof(branch));
     open_for_reading(&f);
     cr_assert_eq(ms_memdb_get(f.read, key, sizeof(key), 0, &kv), MS_ENOENT);
-    cr_assert_eq(ms_memdb_walk(f.read, &(struct ms_scan){0}, note, &seen), MS_ECORRUPT);
+    cr_assert_eq(ms_memdb_walk(f.read, &(struct ms_scan){0}, record_kv, &seen), MS_ECORRUPT);
     begin_writing(&f);
     /* a branch inside itself */
     memcpy(part, branch, 8);
@@ -491,7 +491,7 @@ Test(memdb, impossible_branches_are_found)
     commit(&f);
     ms_memdb_read_end(f.read);
     cr_assert_eq(ms_memdb_read_begin(f.read), MS_OK);
-    cr_assert_eq(ms_memdb_walk(f.read, &(struct ms_scan){0}, note, &seen), MS_ECORRUPT);
+    cr_assert_eq(ms_memdb_walk(f.read, &(struct ms_scan){0}, record_kv, &seen), MS_ECORRUPT);
     cr_assert_eq(ms_memdb_get(f.read, key, sizeof(key), 0, &kv), MS_ENOENT);
     fixture_fini(&f);
 }

@@ -32,16 +32,16 @@ static struct raft_slice make_entries(size_t count)
 Test(proposals_rejected, all_operations_are_named_in_as_many_notes_as_it_takes)
 {
     const struct raft_slice slice = make_entries(200);
-    struct proposals_rejected note = {.reason = MS_REJECTED_NO_SPACE};
+    struct proposals_rejected rejected = {.reason = MS_REJECTED_NO_SPACE};
     struct proposals_rejected decoded;
     uint8_t bytes[PROPOSALS_REJECTED_BYTES_MAX];
     uint64_t seq = 0;
     size_t at = 0;
 
-    while (proposals_rejected_fill(&note, &slice, &at)) {
-        size_t len_bytes = proposals_rejected_encode(&note, bytes);
+    while (proposals_rejected_fill(&rejected, &slice, &at)) {
+        size_t len_bytes = proposals_rejected_encode(&rejected, bytes);
 
-        cr_assert_leq(len_bytes, PEERS_NOTE_BYTES_MAX);
+        cr_assert_leq(len_bytes, PEERS_CONTROL_BYTES_MAX);
         cr_assert_eq(proposals_rejected_decode(bytes, len_bytes, &decoded), MS_OK);
         cr_assert_eq(decoded.reason, MS_REJECTED_NO_SPACE);
         for (size_t i = 0; i < decoded.count; i++) {
@@ -57,13 +57,13 @@ Test(proposals_rejected, all_operations_are_named_in_as_many_notes_as_it_takes)
 Test(proposals_rejected, entries_without_an_operation_make_no_note)
 {
     struct raft_slice slice = make_entries(3);
-    struct proposals_rejected note;
+    struct proposals_rejected rejected;
     size_t at = 0;
 
     entries[0].len_bytes = 0;
     entries[1].len_bytes = 7;
     entries[2].type = RAFT_ENTRY_CONF_CHANGE;
-    cr_assert_not(proposals_rejected_fill(&note, &slice, &at));
+    cr_assert_not(proposals_rejected_fill(&rejected, &slice, &at));
 }
 
 Test(proposals_rejected, malformed_messages_are_rejected)
@@ -75,20 +75,20 @@ Test(proposals_rejected, malformed_messages_are_rejected)
     } cases[] = {{0, 2, "format"},  {1, 0, "no reason"},     {1, 9, "unknown reason"},
                  {2, 0, "nobody"},  {2, 2, "another count"}, {3, 1, "far too many"},
                  {4, 1, "padding"}, {8, 0, "no origin"}};
-    struct proposals_rejected note = {
+    struct proposals_rejected rejected = {
         .reason = MS_REJECTED_NO_SPACE, .count = 1, .ids = {{.origin = 9, .seq = 3}}};
     struct proposals_rejected untouched = {.count = 77};
     uint8_t bytes[PROPOSALS_REJECTED_BYTES_MAX];
 
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-        size_t len_bytes = proposals_rejected_encode(&note, bytes);
+        size_t len_bytes = proposals_rejected_encode(&rejected, bytes);
 
         bytes[cases[i].offset] = cases[i].byte;
         cr_assert_eq(proposals_rejected_decode(bytes, len_bytes, &untouched), MS_EPROTO, "%s",
                      cases[i].what);
         cr_assert_eq(untouched.count, 77);
     }
-    for (size_t len_bytes = 0; len_bytes < proposals_rejected_encode(&note, bytes); len_bytes++) {
+    for (size_t len_bytes = 0; len_bytes < proposals_rejected_encode(&rejected, bytes); len_bytes++) {
         cr_assert_eq(proposals_rejected_decode(bytes, len_bytes, &untouched), MS_EPROTO);
     }
 }

@@ -17,7 +17,7 @@
 
 #define NODES       3
 #define LOG_MAX     64
-#define NOTES_MAX   64
+#define CONTROLS_MAX   64
 #define ELECTION_MS 1000u
 #define DEADLINE_MS 5000u
 
@@ -28,12 +28,12 @@ struct entry {
     const char *objection; /* set by the test: the change will have no effect */
 };
 
-struct note {
+struct control {
     node_id from;
     node_id to;
-    enum peers_note kind;
+    enum peers_control kind;
     size_t len_bytes;
-    uint8_t bytes[PEERS_NOTE_BYTES_MAX];
+    uint8_t bytes[PEERS_CONTROL_BYTES_MAX];
 };
 
 struct world;
@@ -57,8 +57,8 @@ struct world {
     node_id transferee;
     size_t log_count;
     struct entry log[LOG_MAX];
-    size_t note_count;
-    struct note notes[NOTES_MAX];
+    size_t control_count;
+    struct control controls[CONTROLS_MAX];
     bool unreachable[NODES + 1];
     const char *client_urls[NODES + 1]; /* as each says; NULL: it does not */
     uint64_t now_ms;
@@ -153,20 +153,20 @@ static inline int fixture_transfer(void *ctx, node_id target)
     return MS_OK;
 }
 
-static inline int fixture_send_note(void *ctx, node_id to, enum peers_note kind,
+static inline int fixture_send_control(void *ctx, node_id to, enum peers_control kind,
                                     const uint8_t *data, size_t len_bytes)
 {
     struct node *node = ctx;
     struct world *world = node->world;
-    struct note *note = &world->notes[world->note_count];
+    struct control *control = &world->controls[world->control_count];
 
     if (world->unreachable[to]) {
         return MS_EPEER;
     }
-    cr_assert_lt(world->note_count, NOTES_MAX);
-    *note = (struct note){.from = node->id, .to = to, .kind = kind, .len_bytes = len_bytes};
-    memcpy(note->bytes, data, len_bytes);
-    world->note_count++;
+    cr_assert_lt(world->control_count, CONTROLS_MAX);
+    *control = (struct control){.from = node->id, .to = to, .kind = kind, .len_bytes = len_bytes};
+    memcpy(control->bytes, data, len_bytes);
+    world->control_count++;
     return MS_OK;
 }
 
@@ -208,7 +208,7 @@ static inline void world_init(struct world *world, bool registered)
                       .client_urls = fixture_client_urls,
                       .propose = fixture_propose,
                       .transfer = fixture_transfer,
-                      .send_note = fixture_send_note,
+                      .send_control = fixture_send_control,
                       .respond = fixture_respond,
                       .ctx = node}};
 
@@ -304,14 +304,14 @@ static inline void world_run_all(struct world *world)
 /* Delivers the notes that wait now. */
 static inline void world_deliver(struct world *world)
 {
-    struct note notes[NOTES_MAX];
-    size_t count = world->note_count;
+    struct control controls[CONTROLS_MAX];
+    size_t count = world->control_count;
 
-    memcpy(notes, world->notes, sizeof(notes));
-    world->note_count = 0;
+    memcpy(controls, world->controls, sizeof(controls));
+    world->control_count = 0;
     for (size_t i = 0; i < count; i++) {
-        cr_assert_eq(member_service_note(world_node(world, notes[i].to)->service, notes[i].from,
-                                         notes[i].kind, notes[i].bytes, notes[i].len_bytes,
+        cr_assert_eq(member_service_handle_control(world_node(world, controls[i].to)->service, controls[i].from,
+                                         controls[i].kind, controls[i].bytes, controls[i].len_bytes,
                                          world_now(world)),
                      MS_OK);
     }

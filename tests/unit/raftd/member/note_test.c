@@ -26,13 +26,13 @@ static struct member_reply sample_reply(void)
                                  .text = "learner 5 has not caught up"};
 }
 
-Test(member_note, request_comes_back_as_it_was)
+Test(member_codec, request_comes_back_as_it_was)
 {
     const struct member_ask ask = sample_ask();
-    uint8_t bytes[MEMBER_NOTE_BYTES_MAX];
+    uint8_t bytes[MEMBER_CODEC_BYTES_MAX];
     struct member_ask back;
 
-    cr_assert_eq(member_note_get_ask(bytes, member_note_put_ask(&ask, bytes), &back), MS_OK);
+    cr_assert_eq(member_codec_decode_request(bytes, member_codec_encode_request(&ask, bytes), &back), MS_OK);
     cr_assert_eq(back.goal.operation, ask.goal.operation);
     cr_assert_eq(back.goal.id, ask.goal.id);
     cr_assert_str_eq(back.goal.peer_url, ask.goal.peer_url);
@@ -42,41 +42,41 @@ Test(member_note, request_comes_back_as_it_was)
     cr_assert_eq(back.term, ask.term);
 }
 
-Test(member_note, response_round_trips)
+Test(member_codec, response_round_trips)
 {
     const struct member_reply reply = sample_reply();
-    uint8_t bytes[MEMBER_NOTE_BYTES_MAX];
+    uint8_t bytes[MEMBER_CODEC_BYTES_MAX];
     struct member_reply back;
 
-    cr_assert_eq(member_note_get_reply(bytes, member_note_put_reply(&reply, bytes), &back), MS_OK);
+    cr_assert_eq(member_codec_decode_response(bytes, member_codec_encode_response(&reply, bytes), &back), MS_OK);
     cr_assert_eq(back.code, reply.code);
     cr_assert_eq(back.index, reply.index);
     cr_assert_eq(back.attempt, reply.attempt);
     cr_assert_str_eq(back.text, reply.text);
 }
 
-Test(member_note, truncated_or_extended_input_is_rejected)
+Test(member_codec, truncated_or_extended_input_is_rejected)
 {
     const struct member_ask ask = sample_ask();
     const struct member_reply reply = sample_reply();
-    uint8_t bytes[MEMBER_NOTE_BYTES_MAX + 1] = {0};
-    size_t len = member_note_put_ask(&ask, bytes);
+    uint8_t bytes[MEMBER_CODEC_BYTES_MAX + 1] = {0};
+    size_t len = member_codec_encode_request(&ask, bytes);
     struct member_ask ask_back;
     struct member_reply reply_back;
 
     for (size_t cut = 0; cut < len; cut++) {
-        cr_assert_eq(member_note_get_ask(bytes, cut, &ask_back), MS_EPROTO);
+        cr_assert_eq(member_codec_decode_request(bytes, cut, &ask_back), MS_EPROTO);
     }
-    cr_assert_eq(member_note_get_ask(bytes, len + 1, &ask_back), MS_EPROTO);
+    cr_assert_eq(member_codec_decode_request(bytes, len + 1, &ask_back), MS_EPROTO);
     memset(bytes, 0, sizeof(bytes));
-    len = member_note_put_reply(&reply, bytes);
+    len = member_codec_encode_response(&reply, bytes);
     for (size_t cut = 0; cut < len; cut++) {
-        cr_assert_eq(member_note_get_reply(bytes, cut, &reply_back), MS_EPROTO);
+        cr_assert_eq(member_codec_decode_response(bytes, cut, &reply_back), MS_EPROTO);
     }
-    cr_assert_eq(member_note_get_reply(bytes, len + 1, &reply_back), MS_EPROTO);
+    cr_assert_eq(member_codec_decode_response(bytes, len + 1, &reply_back), MS_EPROTO);
 }
 
-Test(member_note, invalid_fields_are_rejected)
+Test(member_codec, invalid_fields_are_rejected)
 {
     static const struct {
         size_t at;
@@ -86,22 +86,22 @@ Test(member_note, invalid_fields_are_rejected)
         size_t at;
         uint8_t value;
     } reply_faults[] = {{0, 0}, {1, 8}, {3, 1}, {33, '\r'}, {33, 0xff}};
-    uint8_t bytes[MEMBER_NOTE_BYTES_MAX];
+    uint8_t bytes[MEMBER_CODEC_BYTES_MAX];
 
     for (size_t i = 0; i < sizeof(faults) / sizeof(faults[0]); i++) {
         const struct member_ask ask = sample_ask();
-        size_t len = member_note_put_ask(&ask, bytes);
+        size_t len = member_codec_encode_request(&ask, bytes);
         struct member_ask back;
 
         bytes[faults[i].at] = faults[i].value;
-        cr_assert_eq(member_note_get_ask(bytes, len, &back), MS_EPROTO, "fault %zu", i);
+        cr_assert_eq(member_codec_decode_request(bytes, len, &back), MS_EPROTO, "fault %zu", i);
     }
     for (size_t i = 0; i < sizeof(reply_faults) / sizeof(reply_faults[0]); i++) {
         const struct member_reply reply = sample_reply();
-        size_t len = member_note_put_reply(&reply, bytes);
+        size_t len = member_codec_encode_response(&reply, bytes);
         struct member_reply back;
 
         bytes[reply_faults[i].at] = reply_faults[i].value;
-        cr_assert_eq(member_note_get_reply(bytes, len, &back), MS_EPROTO, "fault %zu", i);
+        cr_assert_eq(member_codec_decode_response(bytes, len, &back), MS_EPROTO, "fault %zu", i);
     }
 }

@@ -61,7 +61,7 @@ Test(member_service, invalid_request_is_rejected_locally)
     world_expect(&world, 2, MS_MEMBER_INVALID);
     world_ask(&world, 2, (enum ms_member_operation)77, 4, "");
     world_expect(&world, 2, MS_MEMBER_INVALID);
-    cr_assert_eq(world.note_count, 0);
+    cr_assert_eq(world.control_count, 0);
     world_fini(&world);
 }
 
@@ -160,9 +160,9 @@ Test(member_service, lost_request_and_lost_response_are_repeated_and_done_once)
     world_init(&world, true);
     world_ask(&world, 2, MS_MEMBER_ADD_LEARNER, 4, "http://127.0.0.1:9024");
     world_run_all(&world);
-    world.note_count = 0; /* the request */
+    world.control_count = 0; /* the request */
     world_pass_ms(&world, ELECTION_MS);
-    cr_assert_eq(world.note_count, 1);
+    cr_assert_eq(world.control_count, 1);
     world_deliver(&world);
     cr_assert_eq(world_entries_about(&world, 4), 1);
     world_pass_ms(&world, ELECTION_MS); /* again, while it is pending */
@@ -182,20 +182,20 @@ Test(member_service, lost_request_and_lost_response_are_repeated_and_done_once)
 Test(member_service, response_to_earlier_attempt_is_ignored)
 {
     struct world world;
-    struct note late;
+    struct control late;
 
     world_init(&world, true);
     world.log_count = 1; /* busy */
     world_ask(&world, 2, MS_MEMBER_REMOVE, 3, "");
     world_run_all(&world);
     world_deliver(&world);
-    late = world.notes[0];
-    world.note_count = 0;
+    late = world.controls[0];
+    world.control_count = 0;
     world_apply_all(&world);
     world_pass_ms(&world, ELECTION_MS);
     world_deliver(&world);
     cr_assert_eq(world_entries_about(&world, 3), 1);
-    world.notes[world.note_count++] = late;
+    world.controls[world.control_count++] = late;
     world_deliver(&world);
     world_apply(&world, 2);
     world_expect(&world, 2, MS_MEMBER_OK);
@@ -215,7 +215,7 @@ Test(member_service, new_leader_is_asked_again_only_when_the_old_proposal_is_los
     memset(&world.log, 0, sizeof(world.log));
     world_elect(&world, 3);
     world_pass_ms(&world, 100);
-    cr_assert_eq(world.note_count, 0, "it might still come with the new leader's log");
+    cr_assert_eq(world.control_count, 0, "it might still come with the new leader's log");
     world_apply_all(&world);
     world_settle(&world);
     world_expect(&world, 2, MS_MEMBER_OK);
@@ -374,10 +374,10 @@ Test(member_service, malformed_controls_are_rejected)
 
     world_init(&world, true);
     for (size_t len = 0; len < sizeof(bytes); len++) {
-        cr_assert_eq(member_service_note(world.nodes[0].service, 2, PEERS_NOTE_MEMBER_REQUEST,
+        cr_assert_eq(member_service_handle_control(world.nodes[0].service, 2, PEERS_CONTROL_MEMBER_REQUEST,
                                          bytes, len, world_now(&world)),
                      MS_EPROTO);
-        cr_assert_eq(member_service_note(world.nodes[0].service, 2, PEERS_CONTROL_MEMBER_RESPONSE, bytes,
+        cr_assert_eq(member_service_handle_control(world.nodes[0].service, 2, PEERS_CONTROL_MEMBER_RESPONSE, bytes,
                                          len, world_now(&world)),
                      MS_EPROTO);
     }

@@ -9,20 +9,20 @@
 
 #define PATIENCE_MS 2
 
-static struct commit_notes notes;
+static struct commit_coalescer coalescer;
 static const struct ms_instant start = {.ns = UINT64_C(1000000000)};
 
 static void set_up(void)
 {
-    commit_notes_init(&notes, &heap, PATIENCE_MS);
+    commit_coalescer_init(&coalescer, &heap, PATIENCE_MS);
 }
 
 static void clean_up(void)
 {
-    commit_notes_fini(&notes);
+    commit_coalescer_fini(&coalescer);
 }
 
-TestSuite(commit_notes, .init = set_up, .fini = clean_up);
+TestSuite(commit_coalescer, .init = set_up, .fini = clean_up);
 
 static struct raft_message app(node_id to, raft_index index, raft_index commit)
 {
@@ -44,7 +44,7 @@ static void expect_held(struct raft_message message)
 {
     struct raft_message before;
 
-    cr_assert(commit_notes_hold(&notes, &message, start, &before));
+    cr_assert(commit_coalescer_hold(&coalescer, &message, start, &before));
     cr_assert_eq(message.to, RAFT_NONE, "a message that was taken is empty");
     cr_assert_eq(before.to, RAFT_NONE);
 }
@@ -54,7 +54,7 @@ static raft_index expect_sent(struct raft_message message)
 {
     struct raft_message before;
 
-    cr_assert_not(commit_notes_hold(&notes, &message, start, &before));
+    cr_assert_not(commit_coalescer_hold(&coalescer, &message, start, &before));
     cr_assert_neq(message.to, RAFT_NONE);
     return before.to == RAFT_NONE ? 0 : before.commit;
 }
@@ -64,52 +64,52 @@ static struct ms_instant after_ms(uint64_t ms)
     return ms_clock_add_ms(start, ms);
 }
 
-Test(commit_notes, waits_until_its_patience_is_over)
+Test(commit_coalescer, waits_until_its_patience_is_over)
 {
     struct raft_message out;
 
     expect_held(app(2, 10, 10));
-    cr_assert_not(commit_notes_next(&notes, after_ms(PATIENCE_MS - 1), false, &out));
-    cr_assert_gt(commit_notes_wait_ms(&notes, start), 0);
-    cr_assert_eq(commit_notes_wait_ms(&notes, after_ms(PATIENCE_MS)), 0);
-    cr_assert(commit_notes_next(&notes, after_ms(PATIENCE_MS), false, &out));
+    cr_assert_not(commit_coalescer_next(&coalescer, after_ms(PATIENCE_MS - 1), false, &out));
+    cr_assert_gt(commit_coalescer_wait_ms(&coalescer, start), 0);
+    cr_assert_eq(commit_coalescer_wait_ms(&coalescer, after_ms(PATIENCE_MS)), 0);
+    cr_assert(commit_coalescer_next(&coalescer, after_ms(PATIENCE_MS), false, &out));
     cr_assert_eq(out.to, 2);
     cr_assert_eq(out.commit, 10);
-    cr_assert_eq(commit_notes_wait_ms(&notes, start), -1);
-    cr_assert_not(commit_notes_next(&notes, after_ms(PATIENCE_MS), true, &out));
+    cr_assert_eq(commit_coalescer_wait_ms(&coalescer, start), -1);
+    cr_assert_not(commit_coalescer_next(&coalescer, after_ms(PATIENCE_MS), true, &out));
 }
 
-Test(commit_notes, next_entries_say_the_same)
+Test(commit_coalescer, next_entries_say_the_same)
 {
     expect_held(app(2, 10, 10));
     cr_assert_eq(expect_sent(app_with_entry(2, 10, 10)), 0);
-    cr_assert_eq(commit_notes_wait_ms(&notes, start), -1, "nothing is left to be told");
+    cr_assert_eq(commit_coalescer_wait_ms(&coalescer, start), -1, "nothing is left to be told");
 }
 
-Test(commit_notes, newer_note_takes_its_place_and_not_its_time)
+Test(commit_coalescer, newer_update_keeps_the_original_deadline)
 {
     struct raft_message newer = app(2, 12, 12);
     struct raft_message before;
     struct raft_message out;
 
     expect_held(app(2, 10, 10));
-    cr_assert(commit_notes_hold(&notes, &newer, after_ms(1), &before));
-    cr_assert(commit_notes_next(&notes, after_ms(PATIENCE_MS), false, &out));
+    cr_assert(commit_coalescer_hold(&coalescer, &newer, after_ms(1), &before));
+    cr_assert(commit_coalescer_next(&coalescer, after_ms(PATIENCE_MS), false, &out));
     cr_assert_eq(out.commit, 12);
-    cr_assert_not(commit_notes_next(&notes, after_ms(10), true, &out));
+    cr_assert_not(commit_coalescer_next(&coalescer, after_ms(10), true, &out));
 }
 
-Test(commit_notes, heartbeat_with_the_same_commit_says_the_same)
+Test(commit_coalescer, heartbeat_with_the_same_commit_says_the_same)
 {
     struct raft_message heartbeat = {
         .type = RAFT_MSG_HEARTBEAT, .to = 2, .from = 1, .term = 5, .commit = 10};
 
     expect_held(app(2, 10, 10));
     cr_assert_eq(expect_sent(heartbeat), 0);
-    cr_assert_eq(commit_notes_wait_ms(&notes, start), -1);
+    cr_assert_eq(commit_coalescer_wait_ms(&coalescer, start), -1);
 }
 
-Test(commit_notes, goes_before_what_does_not_contain_it)
+Test(commit_coalescer, goes_before_what_does_not_contain_it)
 {
     struct raft_message heartbeat = {
         .type = RAFT_MSG_HEARTBEAT, .to = 2, .from = 1, .term = 5, .commit = 9};
@@ -130,50 +130,50 @@ Test(commit_notes, goes_before_what_does_not_contain_it)
     cr_assert_eq(expect_sent(later_term), 13);
 }
 
-Test(commit_notes, others_notes_are_not_concerned)
+Test(commit_coalescer, others_notes_are_not_concerned)
 {
     struct raft_message out;
 
     expect_held(app(2, 10, 10));
     expect_held(app(3, 10, 10));
     cr_assert_eq(expect_sent(app_with_entry(3, 10, 10)), 0);
-    cr_assert(commit_notes_next(&notes, start, true, &out));
+    cr_assert(commit_coalescer_next(&coalescer, start, true, &out));
     cr_assert_eq(out.to, 2);
-    cr_assert_not(commit_notes_next(&notes, start, true, &out));
+    cr_assert_not(commit_coalescer_next(&coalescer, start, true, &out));
 }
 
 /* A client of that follower waits for its answer. */
-Test(commit_notes, who_proposed_hears_at_once)
+Test(commit_coalescer, who_proposed_hears_at_once)
 {
-    commit_notes_want(&notes, 2, 11);
+    commit_coalescer_expedite(&coalescer, 2, 11);
     cr_assert_eq(expect_sent(app(2, 10, 10)), 0, "part of what it proposed may be in it");
     expect_held(app(3, 10, 10));
     cr_assert_eq(expect_sent(app(2, 11, 11)), 0);
     expect_held(app(2, 12, 12));
 }
 
-Test(commit_notes, wish_frees_what_is_held_by_the_next_note)
+Test(commit_coalescer, wish_frees_what_is_held_by_the_next_note)
 {
     struct raft_message out;
 
     expect_held(app(2, 10, 10));
-    commit_notes_want(&notes, 2, 11);
+    commit_coalescer_expedite(&coalescer, 2, 11);
     cr_assert_eq(expect_sent(app(2, 11, 11)), 0);
-    cr_assert_not(commit_notes_next(&notes, start, true, &out), "the newer one contained it");
+    cr_assert_not(commit_coalescer_next(&coalescer, start, true, &out), "the newer one contained it");
 }
 
-Test(commit_notes, without_patience_nothing_is_held)
+Test(commit_coalescer, without_patience_nothing_is_held)
 {
     struct raft_message message = app(2, 10, 10);
     struct raft_message before;
 
-    commit_notes_init(&notes, &heap, 0);
-    commit_notes_want(&notes, 2, 11);
-    cr_assert_not(commit_notes_hold(&notes, &message, start, &before));
+    commit_coalescer_init(&coalescer, &heap, 0);
+    commit_coalescer_expedite(&coalescer, 2, 11);
+    cr_assert_not(commit_coalescer_hold(&coalescer, &message, start, &before));
     cr_assert_eq(message.to, 2);
 }
 
-Test(commit_notes, more_members_than_slots_are_told_at_once)
+Test(commit_coalescer, more_members_than_slots_are_told_at_once)
 {
     struct raft_message out;
     size_t count = 0;
@@ -182,7 +182,7 @@ Test(commit_notes, more_members_than_slots_are_told_at_once)
         expect_held(app(id, 10, 10));
     }
     cr_assert_eq(expect_sent(app(1000, 10, 10)), 0);
-    while (commit_notes_next(&notes, start, true, &out)) {
+    while (commit_coalescer_next(&coalescer, start, true, &out)) {
         count++;
     }
     cr_assert_eq(count, MS_STATUS_MEMBERS_MAX);

@@ -52,11 +52,11 @@ struct fixture_node {
     char rejection_text[256];
     struct raft_message messages[FIXTURE_MESSAGES_MAX];
     size_t message_count;
-    unsigned notes;
-    node_id note_from;
-    enum peers_note note_kind;
-    uint8_t note[PEERS_NOTE_BYTES_MAX];
-    size_t note_bytes;
+    unsigned control_count;
+    node_id control_from;
+    enum peers_control control_kind;
+    uint8_t control[PEERS_CONTROL_BYTES_MAX];
+    size_t control_bytes;
 };
 
 struct network {
@@ -145,16 +145,16 @@ static inline void fixture_message(void *ctx, const struct raft_message *message
     node->message_count++;
 }
 
-static inline void fixture_note(void *ctx, node_id from, enum peers_note kind, const uint8_t *data,
+static inline void fixture_control(void *ctx, node_id from, enum peers_control kind, const uint8_t *data,
                                 size_t len_bytes)
 {
     struct fixture_node *node = ctx;
 
-    node->notes++;
-    node->note_from = from;
-    node->note_kind = kind;
-    node->note_bytes = len_bytes;
-    memcpy(node->note, data, len_bytes);
+    node->control_count++;
+    node->control_from = from;
+    node->control_kind = kind;
+    node->control_bytes = len_bytes;
+    memcpy(node->control, data, len_bytes);
 }
 
 /* ---- time ---- */
@@ -295,7 +295,7 @@ static inline struct network *network_create_idle(bool has_key)
             .disconnected = fixture_disconnected,
             .absent = fixture_absent,
             .message = fixture_message,
-            .note = fixture_note,
+            .control_message = fixture_control,
             .ctx = node,
         };
         node->options = (struct peers_options){

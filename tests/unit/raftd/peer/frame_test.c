@@ -111,7 +111,7 @@ Test(peer_frame, many_frames_in_one_piece)
 
     for (size_t i = 0; i < 10; i++) {
         stream[i * 9] = 1;
-        stream[i * 9 + 4] = PEER_FRAME_NOTE;
+        stream[i * 9 + 4] = PEER_FRAME_CONTROL;
     }
     begin(&reader, &listener);
     cr_assert_eq(peer_frame_feed(&reader, stream, sizeof(stream)), MS_OK);

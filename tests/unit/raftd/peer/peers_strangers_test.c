@@ -192,7 +192,7 @@ Test(peers_strangers, an_oversized_message_is_cut)
 
 Test(peers_strangers, an_oversized_note_is_cut)
 {
-    check_oversized(PEER_CHANNEL_MESSAGES, PEER_FRAME_NOTE, 4 + PEERS_NOTE_BYTES_MAX + 1);
+    check_oversized(PEER_CHANNEL_MESSAGES, PEER_FRAME_CONTROL, 4 + PEERS_CONTROL_BYTES_MAX + 1);
 }
 
 Test(peers_strangers, an_oversized_offer_is_cut)

@@ -118,29 +118,29 @@ Test(peers, three_nodes_talk_to_each_other)
     network_destroy(network);
 }
 
-Test(peers, notes_arrive_between_messages)
+Test(peers, control_messages_arrive)
 {
     struct network *network = network_create(true, 2);
     struct fixture_node *one = network_node(network, 1);
-    uint8_t note[PEERS_NOTE_BYTES_MAX];
+    uint8_t control[PEERS_CONTROL_BYTES_MAX];
 
-    memset(note, 'n', sizeof(note));
-    cr_assert_eq(peers_send_note(network_node(network, 2)->peers, 1, PEERS_NOTE_MEMBER_REQUEST,
-                                 note, sizeof(note)),
+    memset(control, 'n', sizeof(control));
+    cr_assert_eq(peers_send_control(network_node(network, 2)->peers, 1, PEERS_CONTROL_MEMBER_REQUEST,
+                                 control, sizeof(control)),
                  MS_OK);
     peers_flush(network_node(network, 2)->peers);
-    network_until(network, one->notes == 1);
-    cr_assert_eq(one->note_from, 2);
-    cr_assert_eq(one->note_kind, PEERS_NOTE_MEMBER_REQUEST);
-    cr_assert_eq(one->note_bytes, sizeof(note));
-    cr_assert_arr_eq(one->note, note, sizeof(note));
+    network_until(network, one->control_count == 1);
+    cr_assert_eq(one->control_from, 2);
+    cr_assert_eq(one->control_kind, PEERS_CONTROL_MEMBER_REQUEST);
+    cr_assert_eq(one->control_bytes, sizeof(control));
+    cr_assert_arr_eq(one->control, control, sizeof(control));
 
     cr_assert_eq(
-        peers_send_note(network_node(network, 2)->peers, 1, PEERS_NOTE_PROPOSALS_LOST, NULL, 0),
+        peers_send_control(network_node(network, 2)->peers, 1, PEERS_CONTROL_PROPOSALS_LOST, NULL, 0),
         MS_OK);
     peers_flush(network_node(network, 2)->peers);
-    network_until(network, one->notes == 2);
-    cr_assert_eq(one->note_bytes, 0);
+    network_until(network, one->control_count == 2);
+    cr_assert_eq(one->control_bytes, 0);
     network_destroy(network);
 }
 

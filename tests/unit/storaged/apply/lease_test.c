@@ -244,7 +244,7 @@ Test(apply_lease, a_renewal_wins_over_an_expiry)
 
 static void run_checkpoint(struct machine *m)
 {
-    const struct ms_lease_checkpoint notes[] = {
+    const struct ms_lease_checkpoint checkpoints[] = {
         {.lease = 7, .stamp = 1, .remaining_s = 40},
         {.lease = 8, .stamp = 1, .remaining_s = 10}, /* another stamp */
         {.lease = 9, .stamp = 1, .remaining_s = 10}, /* no such lease */
@@ -258,7 +258,7 @@ static void run_checkpoint(struct machine *m)
     grant(m, 8, 60);
     cr_assert_eq(lease_of(m, 7)->stamp, 1);
     for (size_t i = 0; i < 4; i++) {
-        ms_command_encode_checkpoint(&notes[i], body + i * MS_COMMAND_CHECKPOINT_BYTES);
+        ms_command_encode_checkpoint(&checkpoints[i], body + i * MS_COMMAND_CHECKPOINT_BYTES);
     }
     (void)fixture_apply(m->engine, m->apply, &command);
     cr_assert_eq(lease_of(m, 7)->remaining_s, 40);

@@ -317,7 +317,7 @@ struct seen {
     size_t bytes;
 };
 
-static bool note_change(void *ctx, const struct ms_change *change)
+static bool append_change(void *ctx, const struct ms_change *change)
 {
     struct seen *seen = ctx;
 
@@ -333,7 +333,7 @@ static void expect_history(struct engine *engine, uint64_t revision, const char 
     const struct ms_place from = {.revision = revision};
     struct seen seen = {.bytes = 0};
 
-    MUST(engine_history(engine, &from, note_change, &seen, err));
+    MUST(engine_history(engine, &from, append_change, &seen, err));
     cr_assert_str_eq(seen.text, text);
 }
 
@@ -367,7 +367,7 @@ static void run_history_begins_at_the_compacted_revision(const struct engine_kin
     }
     expect_history(store.engine, 6, "6.0-a 7.0+c ");
     cr_assert_eq(history_length(store.engine), 3);
-    cr_assert_eq(engine_history(store.engine, &before, note_change, &seen, NULL), MS_ECOMPACTED);
+    cr_assert_eq(engine_history(store.engine, &before, append_change, &seen, NULL), MS_ECOMPACTED);
     compact_at(&store, 7);
     for (bool more = true; more;) {
         MUST(engine_compact_step(store.engine, 1, &more, err));
@@ -377,7 +377,7 @@ static void run_history_begins_at_the_compacted_revision(const struct engine_kin
     store_fini(&store);
 }
 
-static int note_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
+static int append_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
                        size_t value_bytes, struct ms_err *err)
 {
     struct seen *seen = ctx;
@@ -393,7 +393,7 @@ static void expect_records(struct engine *engine, const char *prefix, const char
 {
     struct seen seen = {.bytes = 0};
 
-    MUST(engine_records_under(engine, (const uint8_t *)prefix, strlen(prefix), note_record, &seen,
+    MUST(engine_records_under(engine, (const uint8_t *)prefix, strlen(prefix), append_record, &seen,
                               err));
     cr_assert_str_eq(seen.text, text);
 }

@@ -177,9 +177,9 @@ Test(rocks_check, half_states_are_noted)
     (void)snprintf(path, sizeof(path), "%s/" NODE_DIR_ROCKS_STATE "/gone-7", site.node_dir);
     cr_assert_eq(mkdir(path, 0700), 0);
     cr_assert(site_check(&site, true), "%s", site_story(&site));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTE, "left-over", "never completed"), "%s",
+    cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "left-over", "never completed"), "%s",
                        site_story(&site));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTE, "left-over", "the next start removes it"),
+    cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "left-over", "the next start removes it"),
                        "%s", site_story(&site));
 }
 

@@ -117,7 +117,7 @@ Test(check, a_torn_end_is_noted_and_left_alone)
     site_flip(path, block(last + 1) + 100);
     cr_assert_eq(stat(path, &before), 0);
     cr_assert(site_check(&site, true), "%s", site_story(&site));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTE, "log", "a torn batch at the end"), "%s",
+    cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "log", "a torn batch at the end"), "%s",
                        site_story(&site));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_OK, "log", "entries 502 to 520"), "%s",
                        site_story(&site));
@@ -238,11 +238,11 @@ Test(check, left_overs_are_noted_and_do_no_harm)
     }
     cr_assert(site_check(&site, true), "%s", site_story(&site));
     cr_assert_eq(site.finding_count, 3 + sizeof(names) / sizeof(names[0]), "%s", site_story(&site));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTE, "left-over", "not finished"));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTE, "left-over", "from another member"));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTE, "left-over", "of a start"));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTE, "left-over", "memory engine"));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTE, "left-over", "another --raft-log"));
+    cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "left-over", "not finished"));
+    cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "left-over", "from another member"));
+    cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "left-over", "of a start"));
+    cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "left-over", "memory engine"));
+    cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "left-over", "another --raft-log"));
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         (void)snprintf(path, sizeof(path), "%s/%s", site.node_dir, names[i]);
         cr_assert_eq(access(path, F_OK), 0, "%s is still there", names[i]);

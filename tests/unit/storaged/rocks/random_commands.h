@@ -19,7 +19,7 @@ struct random_commands {
     size_t value_bytes;
     uint8_t values[2 << 20]; /* each behind its seed */
     uint8_t ends[512][MS_RANGE_END_BYTES_MAX];
-    uint8_t notes[8 * MS_COMMAND_CHECKPOINT_BYTES];
+    uint8_t checkpoints[8 * MS_COMMAND_CHECKPOINT_BYTES];
 };
 
 static inline size_t below(struct random_commands *random, size_t bound)
@@ -236,13 +236,13 @@ static inline void random_lease(struct random_commands *random, struct ms_comman
         size_t count = 1 + below(random, 8);
 
         for (size_t i = 0; i < count; i++) {
-            const struct ms_lease_checkpoint note = {.lease = 1 + below(random, REFERENCE_LEASES),
+            const struct ms_lease_checkpoint checkpoint = {.lease = 1 + below(random, REFERENCE_LEASES),
                                                      .stamp = stamp,
                                                      .remaining_s = below(random, 120)};
 
-            ms_command_encode_checkpoint(&note, random->notes + i * MS_COMMAND_CHECKPOINT_BYTES);
+            ms_command_encode_checkpoint(&checkpoint, random->checkpoints + i * MS_COMMAND_CHECKPOINT_BYTES);
         }
-        command->body = random->notes;
+        command->body = random->checkpoints;
         command->body_bytes = count * MS_COMMAND_CHECKPOINT_BYTES;
         return;
     }

@@ -130,12 +130,12 @@ static inline enum ms_result_code reference_lease_command(struct reference *refe
     }
     if (command->kind == MS_COMMAND_LEASE_CHECKPOINT) {
         for (size_t i = 0; i < ms_command_checkpoint_count(command); i++) {
-            struct ms_lease_checkpoint note;
+            struct ms_lease_checkpoint checkpoint;
 
-            ms_command_checkpoint(command, i, &note);
-            lease = reference_lease(reference, note.lease);
-            if (lease != NULL && lease->stamp == note.stamp && note.remaining_s <= lease->ttl_s) {
-                lease->remaining_s = note.remaining_s;
+            ms_command_checkpoint(command, i, &checkpoint);
+            lease = reference_lease(reference, checkpoint.lease);
+            if (lease != NULL && lease->stamp == checkpoint.stamp && checkpoint.remaining_s <= lease->ttl_s) {
+                lease->remaining_s = checkpoint.remaining_s;
             }
         }
         return MS_RESULT_OK;
