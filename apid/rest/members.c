@@ -9,7 +9,7 @@
 struct change_call {
     struct call call;
     struct store_member_change change;
-    struct store_reading reading; /* of the key with that name */
+    struct store_read_request read_request; /* of the key with that name */
     struct ms_op op;
 };
 
@@ -67,7 +67,7 @@ static void on_changer_gone(void *memory)
 {
     struct change_call *change = memory;
 
-    store_cancel(&change->reading.call);
+    store_cancel(&change->read_request.call);
     store_cancel(&change->change.call);
 }
 
@@ -90,7 +90,7 @@ void members_start(const struct call *call)
     }
     change->op = (struct ms_op){.kind = MS_OP_RANGE,
                                 .range = {.key = request->key, .key_bytes = request->key_bytes}};
-    change->reading =
-        (struct store_reading){.call = call_of_store(call, on_key_read, change), .op = &change->op};
-    store_read(call->rest->store, &change->reading);
+    change->read_request =
+        (struct store_read_request){.call = call_of_store(call, on_key_read, change), .op = &change->op};
+    store_read(call->rest->store, &change->read_request);
 }

@@ -7,7 +7,7 @@
 
 struct read_call {
     struct call call;
-    struct store_reading reading;
+    struct store_read_request read_request;
     struct ms_op op;
     struct list list; /* of a listing */
 };
@@ -80,7 +80,7 @@ static void on_reader_gone(void *memory)
 {
     struct read_call *read = memory;
 
-    store_cancel(&read->reading.call);
+    store_cancel(&read->read_request.call);
     list_fini(&read->list);
 }
 
@@ -92,7 +92,7 @@ static void prepare_read(struct read_call *read, const struct ms_key_range *rang
 
     read->op =
         (struct ms_op){.kind = MS_OP_RANGE, .range = *range, .get.revision = request->at_revision};
-    read->reading = (struct store_reading){
+    read->read_request = (struct store_read_request){
         .call = call_of_store(&read->call, is_list ? on_list_read : on_key_read, read),
         .op = &read->op,
         .serializable = request->serializable,
@@ -114,10 +114,10 @@ void reads_start(const struct call *call)
     now.call = *call;
     now.list = (struct list){.text = NULL};
     prepare_read(&now, &range);
-    if (store_read_now(call->rest->store, &now.reading)) {
+    if (store_read_now(call->rest->store, &now.read_request)) {
         return;
     }
     later = call_keep(call, sizeof(*later), on_reader_gone);
     prepare_read(later, &range);
-    store_read(call->rest->store, &later->reading);
+    store_read(call->rest->store, &later->read_request);
 }

@@ -127,23 +127,23 @@ void neighbour_drop(struct neighbour *neighbour);
 /* ---- reading.c ------------------------------------------------------------------------------- */
 
 /* Whether it is of one key, as it is: found without a walk, answered without an encoding. */
-bool reading_is_of_key(const struct store_reading *reading);
+bool read_is_single_key(const struct store_read_request *req);
 
 /*
  * Calls done, of a reading that is in no queue. Of a key: found is MS_OK, MS_ENOENT, or, of the
  * revision, MS_ECOMPACTED or MS_EINVAL. op is NULL unless the code is MS_RESULT_OK.
  */
-void reading_finish_key(const struct store_reading *reading, int found, const struct ms_kv *kv,
+void read_result_finish_key(const struct store_read_request *req, int found, const struct ms_kv *kv,
                         uint64_t revision);
-void reading_finish(const struct store_reading *reading, enum ms_result_code code,
+void read_result_finish(const struct store_read_request *req, enum ms_result_code code,
                     const struct ms_op_result *op);
 
 /* The same with the body of a result. MS_ECORRUPT: it is none, and done was not called. */
-int reading_finish_body(const struct store_reading *reading, enum ms_result_code code,
+int read_result_finish_body(const struct store_read_request *req, enum ms_result_code code,
                         const struct ms_result_writer *body);
 
 /* The same of a page of history, of which rc is MS_OK or MS_ECOMPACTED. */
-void reading_finish_history(const struct store_reading *reading, int rc,
+void read_result_finish_history(const struct store_read_request *req, int rc,
                             const struct ms_events_page *page);
 
 /* ---- proposals.c ----------------------------------------------------------------------------- */
@@ -186,16 +186,16 @@ int remote_init(struct store *store);
 void remote_fini(struct store *store);
 
 /* Asks for a reading that may look at any state from reading->gate.index on. */
-void remote_start(struct store *store, struct store_reading *reading);
+void remote_start(struct store *store, struct store_read_request *req);
 
 /* Sends what waits to be sent, as far as there is room. */
 void remote_send(struct store *store);
 
 /* The reading that waits for the answer to this request, or NULL. */
-struct store_reading *remote_find(struct store *store, uint64_t request);
+struct store_read_request *remote_find(struct store *store, uint64_t request);
 
 /* The reading is over, or given up. */
-void remote_leave(struct store *store, struct store_reading *reading);
+void remote_leave(struct store *store, struct store_read_request *req);
 
 /*
  * storaged's answers; those that nobody waits for any more are ignored. False: not what the

@@ -3,24 +3,24 @@
  */
 #include "apid/store/private.h"
 
-bool reading_is_of_key(const struct store_reading *reading)
+bool read_is_single_key(const struct store_read_request *req)
 {
-    const struct ms_op *op = reading->op;
+    const struct ms_op *op = req->op;
 
     return op != NULL && op->kind == MS_OP_RANGE && ms_key_range_is_single(&op->range) &&
-           op->flags == 0 && reading->visitor == NULL && !ms_range_filter_is_set(&op->get.filter);
+           op->flags == 0 && req->visitor == NULL && !ms_range_filter_is_set(&op->get.filter);
 }
 
-void reading_finish(const struct store_reading *reading, enum ms_result_code code,
+void read_result_finish(const struct store_read_request *req, enum ms_result_code code,
                     const struct ms_op_result *op)
 {
-    reading->call.done(
-        reading->call.ctx,
+    req->call.done(
+        req->call.ctx,
         &(struct store_result){
             .status = STORE_OK, .code = code, .revision = op != NULL ? op->revision : 0, .op = op});
 }
 
-void reading_finish_key(const struct store_reading *reading, int found, const struct ms_kv *kv,
+void read_result_finish_key(const struct store_read_request *req, int found, const struct ms_kv *kv,
                         uint64_t revision)
 {
     const size_t count = found == MS_OK;
@@ -30,30 +30,30 @@ void reading_finish_key(const struct store_reading *reading, int found, const st
                                     .kvs = {.one = kv, .count = count}};
 
     if (found == MS_OK || found == MS_ENOENT) {
-        reading_finish(reading, MS_RESULT_OK, &op);
+        read_result_finish(req, MS_RESULT_OK, &op);
     } else {
-        reading_finish(reading,
+        read_result_finish(req,
                        found == MS_ECOMPACTED ? MS_RESULT_COMPACTED : MS_RESULT_FUTURE_REVISION,
                        NULL);
     }
 }
 
-int reading_finish_body(const struct store_reading *reading, enum ms_result_code code,
+int read_result_finish_body(const struct store_read_request *req, enum ms_result_code code,
                         const struct ms_result_writer *body)
 {
     struct ms_op_result op;
     int rc = code == MS_RESULT_OK ? ms_op_result_decode(body->data, body->used, &op) : MS_OK;
 
     if (rc == MS_OK) {
-        reading_finish(reading, code, code == MS_RESULT_OK ? &op : NULL);
+        read_result_finish(req, code, code == MS_RESULT_OK ? &op : NULL);
     }
     return rc;
 }
 
-void reading_finish_history(const struct store_reading *reading, int rc,
+void read_result_finish_history(const struct store_read_request *req, int rc,
                             const struct ms_events_page *page)
 {
-    reading->call.done(reading->call.ctx,
+    req->call.done(req->call.ctx,
                        &(struct store_result){
                            .status = STORE_OK,
                            .code = rc == MS_OK ? MS_RESULT_OK : MS_RESULT_COMPACTED,

@@ -10,13 +10,13 @@
 #include "common/log.h"
 
 struct store_steps {
-    struct store_reading *reading;
+    struct store_read_request *req;
     struct ms_long_read read;
 };
 
-static struct store_reading *reading_of(struct barrier_read *gate)
+static struct store_read_request *request_of(struct barrier_read *gate)
 {
-    return MS_QUEUE_OWNER(gate, struct store_reading, gate);
+    return MS_QUEUE_OWNER(gate, struct store_read_request, gate);
 }
 
 /* ---- the memory engine ----------------------------------------------------------------------- */
@@ -30,7 +30,7 @@ static void view_is_damaged(struct store *store)
 }
 
 /* Ends a reading that is in no queue with an error of the view. */
-static void fail(struct store *store, const struct store_reading *reading, int rc)
+static void fail(struct store *store, const struct store_read_request *req, int rc)
 {
     enum store_status status = STORE_FAILED;
 
@@ -41,27 +41,27 @@ static void fail(struct store *store, const struct store_reading *reading, int r
     } else {
         ms_log(MS_LOG_ERROR, "read failed", MS_F_STR("error", ms_status_text(rc)));
     }
-    reading->call.done(reading->call.ctx, &(struct store_result){.status = status});
+    req->call.done(req->call.ctx, &(struct store_result){.status = status});
     if (rc == MS_ECORRUPT) {
         view_is_damaged(store);
     }
 }
 
 /* False: it is too long for that, and nothing has happened. */
-static bool read_view(struct store *store, const struct store_reading *reading)
+static bool read_view(struct store *store, const struct store_read_request *req)
 {
-    int rc = view_read(&store->view, reading, &store->turn_bytes);
+    int rc = view_read(&store->view, req, &store->turn_bytes);
 
     if (rc != MS_OK && rc != MS_EAGAIN) {
-        fail(store, reading, rc);
+        fail(store, req, rc);
     }
     return rc != MS_EAGAIN;
 }
 
 /* Whether this process can carry it out by itself. */
-static bool is_for_view(const struct store *store, const struct store_reading *reading)
+static bool is_for_view(const struct store *store, const struct store_read_request *req)
 {
-    return store->options.storage == MS_STORAGE_MEMORY && reading->leases == NULL;
+    return store->options.storage == MS_STORAGE_MEMORY && req->leases == NULL;
 }
 
 /* RocksDB is read by storaged, which bounds its pages itself. */
@@ -73,37 +73,37 @@ static bool has_time(const struct store *store)
 
 /* ---- in steps -------------------------------------------------------------------------------- */
 
-static void begin_steps(struct store *store, struct store_reading *reading)
+static void begin_steps(struct store *store, struct store_read_request *req)
 {
-    reading->steps = malloc(sizeof(*reading->steps));
-    if (reading->steps == NULL) {
-        call_fail(&reading->call, STORE_BUSY);
+    req->steps = malloc(sizeof(*req->steps));
+    if (req->steps == NULL) {
+        call_fail(&req->call, STORE_BUSY);
         return;
     }
-    reading->steps->reading = reading;
-    ms_long_reads_add(&store->view.long_reads, &reading->steps->read, reading->op);
+    req->steps->req = req;
+    ms_long_reads_add(&store->view.long_reads, &req->steps->read, req->op);
 }
 
-static void end_steps(struct store *store, struct store_reading *reading)
+static void end_steps(struct store *store, struct store_read_request *req)
 {
-    if (reading->steps != NULL) {
-        ms_long_reads_remove(&store->view.long_reads, &reading->steps->read);
-        free(reading->steps);
-        reading->steps = NULL;
+    if (req->steps != NULL) {
+        ms_long_reads_remove(&store->view.long_reads, &req->steps->read);
+        free(req->steps);
+        req->steps = NULL;
     }
 }
 
 /* NULL: none is read in steps. */
-static struct store_reading *next_to_step(struct store *store)
+static struct store_read_request *next_to_step(struct store *store)
 {
     struct ms_long_read *read = ms_long_reads_next(&store->view.long_reads);
 
-    return read != NULL ? MS_QUEUE_OWNER(read, struct store_steps, read)->reading : NULL;
+    return read != NULL ? MS_QUEUE_OWNER(read, struct store_steps, read)->req : NULL;
 }
 
-static void step(struct store *store, struct store_reading *reading)
+static void step(struct store *store, struct store_read_request *req)
 {
-    struct ms_long_read *read = &reading->steps->read;
+    struct ms_long_read *read = &req->steps->read;
     int rc = view_step(&store->view, read);
     struct ms_result_writer body = read->result;
     const enum ms_result_code code = read->code;
@@ -112,25 +112,25 @@ static void step(struct store *store, struct store_reading *reading)
         return;
     }
     read->result = (struct ms_result_writer){0};
-    call_unlink(&reading->call);
+    call_unlink(&req->call);
     if (rc == MS_OK) {
-        rc = reading_finish_body(reading, code, &body);
+        rc = read_result_finish_body(req, code, &body);
     }
     if (rc != MS_OK) {
-        fail(store, reading, rc);
+        fail(store, req, rc);
     }
     ms_result_writer_fini(&body);
 }
 
 void reads_close_view(struct store *store)
 {
-    struct store_reading *reading;
+    struct store_read_request *req;
 
     view_close(&store->view);
     barrier_on_store_closed(&store->barrier);
-    while ((reading = next_to_step(store)) != NULL) {
-        end_steps(store, reading);
-        barrier_add(&store->barrier, &reading->gate, BARRIER_FOR_STORE, 0);
+    while ((req = next_to_step(store)) != NULL) {
+        end_steps(store, req);
+        barrier_add(&store->barrier, &req->gate, BARRIER_FOR_STORE, 0);
     }
 }
 
@@ -138,46 +138,46 @@ void reads_close_view(struct store *store)
 
 static void leave(struct store_call *call)
 {
-    struct store_reading *reading = (struct store_reading *)call;
+    struct store_read_request *req = (struct store_read_request *)call;
 
-    if (ms_queue_holds(&reading->gate.node)) {
-        barrier_remove(&reading->gate);
+    if (ms_queue_holds(&req->gate.node)) {
+        barrier_remove(&req->gate);
     }
-    end_steps(call->store, reading);
-    remote_leave(call->store, reading);
+    end_steps(call->store, req);
+    remote_leave(call->store, req);
 }
 
 static const struct store_call_kind reads_kind = {.late = STORE_READ_TIMEOUT, .leave = leave};
 
-static enum barrier_wait check(struct store *store, const struct store_reading *reading,
+static enum barrier_wait check(struct store *store, const struct store_read_request *req,
                                raft_index *index)
 {
-    return reading->history != NULL
-               ? barrier_check_from(&store->barrier, reading->history->index, index)
-               : barrier_check(&store->barrier, reading->serializable, index);
+    return req->history != NULL
+               ? barrier_check_from(&store->barrier, req->history->index, index)
+               : barrier_check(&store->barrier, req->serializable, index);
 }
 
 /* Whether it was carried out; if not, what it waits for. */
-static bool read_at_once(struct store *store, const struct store_reading *reading,
+static bool read_at_once(struct store *store, const struct store_read_request *req,
                          enum barrier_wait *gate, raft_index *index)
 {
-    *gate = check(store, reading, index);
-    if (*gate != BARRIER_NOW || !is_for_view(store, reading)) {
+    *gate = check(store, req, index);
+    if (*gate != BARRIER_NOW || !is_for_view(store, req)) {
         return false;
     }
     if (!has_time(store)) {
         *gate = BARRIER_FOR_APPLIED;
         return false;
     }
-    return read_view(store, reading);
+    return read_view(store, req);
 }
 
-bool store_read_now(struct store *store, const struct store_reading *reading)
+bool store_read_now(struct store *store, const struct store_read_request *req)
 {
     enum barrier_wait gate;
     raft_index index = 0;
 
-    return is_for_view(store, reading) && read_at_once(store, reading, &gate, &index);
+    return is_for_view(store, req) && read_at_once(store, req, &gate, &index);
 }
 
 uint64_t store_known_revision(struct store *store)
@@ -191,26 +191,26 @@ uint64_t store_known_revision(struct store *store)
     return store->known_revision;
 }
 
-void store_read(struct store *store, struct store_reading *reading)
+void store_read(struct store *store, struct store_read_request *req)
 {
     enum barrier_wait wait;
     raft_index index = 0;
 
-    if (read_at_once(store, reading, &wait, &index) ||
-        !call_begin(store, &reading->call, &reads_kind, 0)) {
+    if (read_at_once(store, req, &wait, &index) ||
+        !call_begin(store, &req->call, &reads_kind, 0)) {
         return;
     }
-    reading->gate.serializable = reading->serializable;
-    if (reading->history != NULL) {
-        reading->gate.from = reading->history->index != 0 ? reading->history->index : 1;
+    req->gate.serializable = req->serializable;
+    if (req->history != NULL) {
+        req->gate.from = req->history->index != 0 ? req->history->index : 1;
     }
-    if (wait == BARRIER_NOW && is_for_view(store, reading)) {
-        begin_steps(store, reading);
+    if (wait == BARRIER_NOW && is_for_view(store, req)) {
+        begin_steps(store, req);
     } else if (wait == BARRIER_NOW) {
-        reading->gate.index = index;
-        remote_start(store, reading);
+        req->gate.index = index;
+        remote_start(store, req);
     } else {
-        barrier_add(&store->barrier, &reading->gate, wait, index);
+        barrier_add(&store->barrier, &req->gate, wait, index);
     }
 }
 
@@ -265,23 +265,23 @@ static bool port_has_time(void *ctx)
 
 static void port_serve(void *ctx, struct barrier_read *gate)
 {
-    struct store_reading *reading = reading_of(gate);
+    struct store_read_request *req = request_of(gate);
     struct store *store = ctx;
 
-    if (!is_for_view(store, reading)) {
-        remote_start(store, reading);
+    if (!is_for_view(store, req)) {
+        remote_start(store, req);
         return;
     }
-    call_unlink(&reading->call);
-    if (!read_view(store, reading) && call_begin(store, &reading->call, &reads_kind, 0)) {
-        begin_steps(store, reading);
+    call_unlink(&req->call);
+    if (!read_view(store, req) && call_begin(store, &req->call, &reads_kind, 0)) {
+        begin_steps(store, req);
     }
 }
 
 static void port_reject(void *ctx, struct barrier_read *gate, uint32_t reason)
 {
     (void)ctx;
-    call_fail(&reading_of(gate)->call,
+    call_fail(&request_of(gate)->call,
               reason == MS_REJECTED_NO_SPACE ? STORE_LAGS_FULL : status_of_reject_reason(reason));
 }
 
@@ -317,10 +317,10 @@ void reads_fini(struct store *store)
 void reads_pump(struct store *store)
 {
     size_t half = store->options.turn_bytes_max / 2;
-    struct store_reading *reading = next_to_step(store);
+    struct store_read_request *req = next_to_step(store);
 
-    if (reading != NULL) {
-        step(store, reading);
+    if (req != NULL) {
+        step(store, req);
     }
     store->turn_bytes = 0;
     barrier_pump(&store->barrier);

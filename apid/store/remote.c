@@ -26,14 +26,14 @@ struct store_pages {
     uint8_t after[MS_KEY_BYTES_MAX]; /* the next page begins behind it */
 };
 
-static struct store_reading *reading_of(struct inflight_op *turn)
+static struct store_read_request *request_of(struct inflight_op *turn)
 {
-    return turn == NULL ? NULL : MS_QUEUE_OWNER(turn, struct store_reading, turn);
+    return turn == NULL ? NULL : MS_QUEUE_OWNER(turn, struct store_read_request, turn);
 }
 
-struct store_reading *remote_find(struct store *store, uint64_t request)
+struct store_read_request *remote_find(struct store *store, uint64_t request)
 {
-    return reading_of(inflight_find(&store->remote, request));
+    return request_of(inflight_find(&store->remote, request));
 }
 
 int remote_init(struct store *store)
@@ -53,11 +53,11 @@ void remote_fini(struct store *store)
 }
 
 /* Whether a page after the other gives the same answer; *bounds are those of the range then. */
-static bool is_paged(const struct store_reading *reading, struct ms_scan *bounds)
+static bool is_paged(const struct store_read_request *req, struct ms_scan *bounds)
 {
-    const struct ms_op *op = reading->op;
+    const struct ms_op *op = req->op;
 
-    if (reading->visitor == NULL) { /* leases have no operation, either */
+    if (req->visitor == NULL) { /* leases have no operation, either */
         return false;
     }
     return op->kind == MS_OP_RANGE && !ms_key_range_is_single(&op->range) &&
@@ -68,25 +68,25 @@ static bool is_paged(const struct store_reading *reading, struct ms_scan *bounds
 
 /* ---- asking ---------------------------------------------------------------------------------- */
 
-static int ask_key(struct store *store, const struct store_reading *reading, const uint8_t *key,
+static int ask_key(struct store *store, const struct store_read_request *req, const uint8_t *key,
                    size_t key_bytes, uint64_t revision)
 {
     const struct ms_store_get body = {
-        .request = reading->turn.seq, .index = reading->gate.index, .revision = revision};
+        .request = req->turn.seq, .index = req->gate.index, .revision = revision};
 
     return ms_link_send_payload(&store->storaged.link, MS_IPC_STORE_GET, &body, key, key_bytes);
 }
 
-static int ask_page(struct store *store, const struct store_reading *reading)
+static int ask_page(struct store *store, const struct store_read_request *req)
 {
-    const struct store_pages *pages = reading->pages;
+    const struct store_pages *pages = req->pages;
     struct ms_scan bounds;
     struct ms_store_list *body;
     void *fixed;
     void *payload;
     int rc;
 
-    (void)is_paged(reading, &bounds);
+    (void)is_paged(req, &bounds);
     if (pages->revision != 0) {
         bounds.from = pages->after;
         bounds.from_bytes = pages->after_bytes;
@@ -98,14 +98,14 @@ static int ask_page(struct store *store, const struct store_reading *reading)
         return rc;
     }
     body = fixed;
-    body->request = reading->turn.seq;
-    body->index = reading->gate.index;
-    body->revision = pages->revision != 0 ? pages->revision : reading->op->get.revision;
+    body->request = req->turn.seq;
+    body->index = req->gate.index;
+    body->revision = pages->revision != 0 ? pages->revision : req->op->get.revision;
     body->from_bytes = (uint32_t)bounds.from_bytes;
     body->to_bytes = (uint32_t)bounds.to_bytes;
     body->after = bounds.after;
     body->limit =
-        reading->keys_max > pages->taken ? reading->keys_max - (uint32_t)pages->taken : UINT32_MAX;
+        req->keys_max > pages->taken ? req->keys_max - (uint32_t)pages->taken : UINT32_MAX;
     memcpy(payload, bounds.from, bounds.from_bytes);
     if (bounds.to_bytes > 0) {
         memcpy((uint8_t *)payload + bounds.from_bytes, bounds.to, bounds.to_bytes);
@@ -114,37 +114,37 @@ static int ask_page(struct store *store, const struct store_reading *reading)
     return MS_OK;
 }
 
-static int ask_op(struct store *store, const struct store_reading *reading)
+static int ask_op(struct store *store, const struct store_read_request *req)
 {
-    const struct ms_store_read body = {.request = reading->turn.seq,
-                                       .index = reading->gate.index,
-                                       .deadline_ns = reading->call.deadline.ns};
+    const struct ms_store_read body = {.request = req->turn.seq,
+                                       .index = req->gate.index,
+                                       .deadline_ns = req->call.deadline.ns};
     void *payload;
     int rc = ms_link_begin_payload(&store->storaged.link, MS_IPC_STORE_READ, &body,
-                                ms_op_encoded_bytes(reading->op), &payload);
+                                ms_op_encoded_bytes(req->op), &payload);
 
     if (rc == MS_OK) {
-        ms_op_encode(reading->op, payload);
+        ms_op_encode(req->op, payload);
         ms_link_commit(&store->storaged.link);
     }
     return rc;
 }
 
-static int ask_leases(struct store *store, const struct store_reading *reading)
+static int ask_leases(struct store *store, const struct store_read_request *req)
 {
-    struct ms_lease_read body = *reading->leases;
+    struct ms_lease_read body = *req->leases;
 
-    body.request = reading->turn.seq;
-    body.index = reading->gate.index;
+    body.request = req->turn.seq;
+    body.index = req->gate.index;
     return ms_link_send(&store->storaged.link, MS_IPC_LEASE_READ, &body);
 }
 
-static int ask_history(struct store *store, const struct store_reading *reading)
+static int ask_history(struct store *store, const struct store_read_request *req)
 {
-    const struct ms_events_request *request = &reading->history->request;
+    const struct ms_events_request *request = &req->history->request;
     const struct ms_key_range *range = &request->range;
-    const struct ms_store_events body = {.request = reading->turn.seq,
-                                         .index = reading->gate.index,
+    const struct ms_store_events body = {.request = req->turn.seq,
+                                         .index = req->gate.index,
                                          .from_revision = request->from.revision,
                                          .from_sub = request->from.sub,
                                          .key_bytes = (uint32_t)range->key_bytes,
@@ -163,25 +163,25 @@ static int ask_history(struct store *store, const struct store_reading *reading)
     return rc;
 }
 
-static int ask(struct store *store, const struct store_reading *reading)
+static int ask(struct store *store, const struct store_read_request *req)
 {
-    const struct store_pages *pages = reading->pages;
-    const struct ms_op *op = reading->op;
+    const struct store_pages *pages = req->pages;
+    const struct ms_op *op = req->op;
 
-    if (reading->leases != NULL) {
-        return ask_leases(store, reading);
+    if (req->leases != NULL) {
+        return ask_leases(store, req);
     }
-    if (reading->history != NULL) {
-        return ask_history(store, reading);
+    if (req->history != NULL) {
+        return ask_history(store, req);
     }
     if (pages != NULL) {
         return pages->needs_value
-                   ? ask_key(store, reading, pages->after, pages->after_bytes, pages->revision)
-                   : ask_page(store, reading);
+                   ? ask_key(store, req, pages->after, pages->after_bytes, pages->revision)
+                   : ask_page(store, req);
     }
-    return reading_is_of_key(reading)
-               ? ask_key(store, reading, op->range.key, op->range.key_bytes, op->get.revision)
-               : ask_op(store, reading);
+    return read_is_single_key(req)
+               ? ask_key(store, req, op->range.key, op->range.key_bytes, op->get.revision)
+               : ask_op(store, req);
 }
 
 /* Readings in pages that had to wait begin, as far as others have ended. */
@@ -192,22 +192,22 @@ static void start_waiting(struct store *store)
     while (store->paged_count < STORE_PAGED_MAX &&
            (node = ms_queue_first(&store->paged_waiting)) != NULL) {
         ms_queue_remove(node);
-        remote_start(store, MS_QUEUE_OWNER(node, struct store_reading, node));
+        remote_start(store, MS_QUEUE_OWNER(node, struct store_read_request, node));
     }
 }
 
 void remote_send(struct store *store)
 {
-    struct store_reading *reading;
+    struct store_read_request *req;
 
     start_waiting(store);
-    while ((reading = reading_of(inflight_next_unsent(&store->remote))) != NULL) {
-        int rc = ask(store, reading);
+    while ((req = request_of(inflight_next_unsent(&store->remote))) != NULL) {
+        int rc = ask(store, req);
 
         if (rc == MS_OK) {
-            inflight_mark_sent(&store->remote, &reading->turn, (struct ms_instant){0});
+            inflight_mark_sent(&store->remote, &req->turn, (struct ms_instant){0});
         } else if (rc == MS_ERANGE) {
-            call_fail(&reading->call, STORE_TOO_LARGE);
+            call_fail(&req->call, STORE_TOO_LARGE);
         } else {
             neighbour_cannot_take(&store->storaged, rc);
             return;
@@ -215,41 +215,41 @@ void remote_send(struct store *store)
     }
 }
 
-void remote_start(struct store *store, struct store_reading *reading)
+void remote_start(struct store *store, struct store_read_request *req)
 {
     struct ms_scan bounds;
 
-    if (is_paged(reading, &bounds)) {
+    if (is_paged(req, &bounds)) {
         if (store->paged_count == STORE_PAGED_MAX) {
-            ms_queue_append(&store->paged_waiting, &reading->node);
+            ms_queue_append(&store->paged_waiting, &req->node);
             return;
         }
-        reading->pages = malloc(sizeof(*reading->pages));
-        if (reading->pages == NULL) {
-            call_fail(&reading->call, STORE_BUSY);
+        req->pages = malloc(sizeof(*req->pages));
+        if (req->pages == NULL) {
+            call_fail(&req->call, STORE_BUSY);
             return;
         }
         store->paged_count++;
-        reading->pages->revision = 0;
-        reading->pages->taken = 0;
-        reading->pages->needs_value = false;
-        reading->visitor->begin(reading->call.ctx);
+        req->pages->revision = 0;
+        req->pages->taken = 0;
+        req->pages->needs_value = false;
+        req->visitor->begin(req->call.ctx);
     }
-    (void)inflight_add(&store->remote, &reading->turn); /* it has room for all calls */
+    (void)inflight_add(&store->remote, &req->turn); /* it has room for all calls */
     remote_send(store);
 }
 
-void remote_leave(struct store *store, struct store_reading *reading)
+void remote_leave(struct store *store, struct store_read_request *req)
 {
-    if (ms_queue_holds(&reading->node)) {
-        ms_queue_remove(&reading->node);
+    if (ms_queue_holds(&req->node)) {
+        ms_queue_remove(&req->node);
     }
-    if (reading->turn.seq != 0) {
-        inflight_remove(&store->remote, &reading->turn);
+    if (req->turn.seq != 0) {
+        inflight_remove(&store->remote, &req->turn);
     }
-    if (reading->pages != NULL) {
-        free(reading->pages);
-        reading->pages = NULL;
+    if (req->pages != NULL) {
+        free(req->pages);
+        req->pages = NULL;
         store->paged_count--;
     }
 }
@@ -262,18 +262,18 @@ static bool is_of_revision(int status, uint64_t revision)
     return revision != 0 && (status == MS_ECOMPACTED || status == MS_EINVAL);
 }
 
-static bool on_value(struct store_reading *reading, const struct ms_store_value *value,
+static bool on_value(struct store_read_request *req, const struct ms_store_value *value,
                      const uint8_t *payload, size_t payload_bytes)
 {
     struct ms_kv kv;
 
     if (value->status != MS_OK && value->status != MS_ENOENT &&
-        !is_of_revision(value->status, reading->op->get.revision)) {
+        !is_of_revision(value->status, req->op->get.revision)) {
         return false;
     }
     kv = (struct ms_kv){
-        .key = reading->op->range.key,
-        .key_bytes = reading->op->range.key_bytes,
+        .key = req->op->range.key,
+        .key_bytes = req->op->range.key_bytes,
         .value = payload,
         .value_bytes = payload_bytes,
         .create_revision = value->create_revision,
@@ -281,8 +281,8 @@ static bool on_value(struct store_reading *reading, const struct ms_store_value 
         .version = value->version,
         .lease = value->lease,
     };
-    call_unlink(&reading->call);
-    reading_finish_key(reading, value->status, &kv, value->store_revision);
+    call_unlink(&req->call);
+    read_result_finish_key(req, value->status, &kv, value->store_revision);
     return true;
 }
 
@@ -316,9 +316,9 @@ enum page_end {
 /* Shows the entries of the page at hand, which is page_bytes long. */
 static enum page_end show_page(const uint8_t *page, size_t page_bytes,
                                const struct ms_store_keys *keys,
-                               const struct store_reading *reading)
+                               const struct store_read_request *req)
 {
-    struct store_pages *pages = reading->pages;
+    struct store_pages *pages = req->pages;
     bool wants_more = true;
     size_t at = 0;
 
@@ -328,10 +328,10 @@ static enum page_end show_page(const uint8_t *page, size_t page_bytes,
         if (ms_store_entry_next(page, page_bytes, &at, &kv) != MS_OK) {
             return PAGE_WRONG;
         }
-        if ((reading->op->flags & MS_OP_KEYS_ONLY) != 0) {
+        if ((req->op->flags & MS_OP_KEYS_ONLY) != 0) {
             kv.value_bytes = 0;
         }
-        wants_more = wants_more && reading->visitor->take(reading->call.ctx, &kv);
+        wants_more = wants_more && req->visitor->take(req->call.ctx, &kv);
         pages->taken += wants_more;
     }
     if (keys->next_bytes != page_bytes - at || keys->next_bytes > MS_KEY_BYTES_MAX ||
@@ -353,44 +353,44 @@ static enum page_end show_page(const uint8_t *page, size_t page_bytes,
 }
 
 /* The next page is a request of its own: its answer has another number. */
-static void ask_on(struct store *store, struct store_reading *reading)
+static void ask_on(struct store *store, struct store_read_request *req)
 {
-    inflight_remove(&store->remote, &reading->turn);
-    (void)inflight_add(&store->remote, &reading->turn);
+    inflight_remove(&store->remote, &req->turn);
+    (void)inflight_add(&store->remote, &req->turn);
     remote_send(store);
 }
 
 /* The newest revision was read, and has been compacted meanwhile: another one is as good. */
-static void begin_anew(struct store *store, struct store_reading *reading)
+static void begin_anew(struct store *store, struct store_read_request *req)
 {
-    reading->pages->revision = 0;
-    reading->pages->taken = 0;
-    reading->pages->needs_value = false;
-    reading->visitor->begin(reading->call.ctx);
-    ask_on(store, reading);
+    req->pages->revision = 0;
+    req->pages->taken = 0;
+    req->pages->needs_value = false;
+    req->visitor->begin(req->call.ctx);
+    ask_on(store, req);
 }
 
-static void finish_pages(struct store_reading *reading, bool is_cut)
+static void finish_pages(struct store_read_request *req, bool is_cut)
 {
     const struct ms_op_result op = {.kind = MS_OP_RANGE,
                                     .flags = is_cut ? MS_OP_RESULT_MORE : 0,
-                                    .revision = reading->pages->store_revision,
-                                    .keys = is_cut ? 0 : reading->pages->taken};
+                                    .revision = req->pages->store_revision,
+                                    .keys = is_cut ? 0 : req->pages->taken};
 
-    call_unlink(&reading->call);
-    reading_finish(reading, MS_RESULT_OK, &op);
+    call_unlink(&req->call);
+    read_result_finish(req, MS_RESULT_OK, &op);
 }
 
 /* No page came. False: for no reason that there can be. */
-static bool on_no_page(struct store *store, struct store_reading *reading, int status)
+static bool on_no_page(struct store *store, struct store_read_request *req, int status)
 {
-    uint64_t wanted = reading->op->get.revision;
+    uint64_t wanted = req->op->get.revision;
 
     if (is_of_revision(status, wanted)) {
-        call_unlink(&reading->call);
-        reading_finish_key(reading, status, NULL, 0);
-    } else if (is_of_revision(status, reading->pages->revision)) {
-        begin_anew(store, reading);
+        call_unlink(&req->call);
+        read_result_finish_key(req, status, NULL, 0);
+    } else if (is_of_revision(status, req->pages->revision)) {
+        begin_anew(store, req);
     } else {
         return false;
     }
@@ -398,10 +398,10 @@ static bool on_no_page(struct store *store, struct store_reading *reading, int s
 }
 
 /* A page has no room for the next value: it is asked for by itself. */
-static bool ask_value(struct store *store, struct store_reading *reading,
+static bool ask_value(struct store *store, struct store_read_request *req,
                       const struct ms_store_keys *keys, const uint8_t *payload, size_t payload_bytes)
 {
-    struct store_pages *pages = reading->pages;
+    struct store_pages *pages = req->pages;
 
     if (payload_bytes == 0 || payload_bytes > sizeof(pages->after) || keys->revision == 0) {
         return false;
@@ -413,21 +413,21 @@ static bool ask_value(struct store *store, struct store_reading *reading,
     pages->needs_value = true;
     pages->after_bytes = payload_bytes;
     memcpy(pages->after, payload, payload_bytes);
-    ask_on(store, reading);
+    ask_on(store, req);
     return true;
 }
 
 /* The value that no page has room for. */
-static bool on_page_value(struct store *store, struct store_reading *reading,
+static bool on_page_value(struct store *store, struct store_read_request *req,
                           const struct ms_store_value *value, const uint8_t *payload,
                           size_t payload_bytes)
 {
-    struct store_pages *pages = reading->pages;
+    struct store_pages *pages = req->pages;
     const struct ms_kv kv = {
         .key = pages->after,
         .key_bytes = pages->after_bytes,
         .value = payload,
-        .value_bytes = (reading->op->flags & MS_OP_KEYS_ONLY) != 0 ? 0 : payload_bytes,
+        .value_bytes = (req->op->flags & MS_OP_KEYS_ONLY) != 0 ? 0 : payload_bytes,
         .create_revision = value->create_revision,
         .mod_revision = value->mod_revision,
         .version = value->version,
@@ -435,14 +435,14 @@ static bool on_page_value(struct store *store, struct store_reading *reading,
     };
 
     if (value->status != MS_OK) {
-        return on_no_page(store, reading, value->status);
+        return on_no_page(store, req, value->status);
     }
     pages->needs_value = false;
-    if (reading->visitor->take(reading->call.ctx, &kv)) {
+    if (req->visitor->take(req->call.ctx, &kv)) {
         pages->taken++;
-        ask_on(store, reading);
+        ask_on(store, req);
     } else {
-        finish_pages(reading, true);
+        finish_pages(req, true);
     }
     return true;
 }
@@ -450,47 +450,47 @@ static bool on_page_value(struct store *store, struct store_reading *reading,
 bool remote_on_value(struct store *store, const struct ms_store_value *value, const uint8_t *payload,
                      size_t payload_bytes)
 {
-    struct store_reading *reading = remote_find(store, value->request);
+    struct store_read_request *req = remote_find(store, value->request);
 
-    if (reading == NULL) {
+    if (req == NULL) {
         return true; /* it was given up */
     }
-    if (reading->pages != NULL && reading->pages->needs_value) {
-        return on_page_value(store, reading, value, payload, payload_bytes);
+    if (req->pages != NULL && req->pages->needs_value) {
+        return on_page_value(store, req, value, payload, payload_bytes);
     }
-    return reading_is_of_key(reading) && on_value(reading, value, payload, payload_bytes);
+    return read_is_single_key(req) && on_value(req, value, payload, payload_bytes);
 }
 
 bool remote_on_keys(struct store *store, const struct ms_store_keys *keys, const uint8_t *payload,
                     size_t payload_bytes)
 {
-    struct store_reading *reading = remote_find(store, keys->request);
+    struct store_read_request *req = remote_find(store, keys->request);
 
-    if (reading == NULL) {
+    if (req == NULL) {
         return true; /* it was given up */
     }
-    if (reading->pages == NULL || reading->pages->needs_value) {
+    if (req->pages == NULL || req->pages->needs_value) {
         return false;
     }
     if (keys->status == MS_ERANGE) {
-        return ask_value(store, reading, keys, payload, payload_bytes);
+        return ask_value(store, req, keys, payload, payload_bytes);
     }
     if (keys->status != MS_OK) {
-        return on_no_page(store, reading, keys->status);
+        return on_no_page(store, req, keys->status);
     }
     if (!copy_page(store, payload, payload_bytes)) {
-        call_fail(&reading->call, STORE_BUSY);
+        call_fail(&req->call, STORE_BUSY);
         return true;
     }
-    switch (show_page(store->page, payload_bytes, keys, reading)) {
+    switch (show_page(store->page, payload_bytes, keys, req)) {
     case PAGE_FULL:
-        finish_pages(reading, true);
+        finish_pages(req, true);
         return true;
     case PAGE_DONE:
-        finish_pages(reading, false);
+        finish_pages(req, false);
         return true;
     case PAGE_NEXT:
-        ask_on(store, reading);
+        ask_on(store, req);
         return true;
     case PAGE_WRONG:
         break;
@@ -500,10 +500,10 @@ bool remote_on_keys(struct store *store, const struct ms_store_keys *keys, const
 
 /* ---- another storaged ------------------------------------------------------------------------ */
 
-static void wait_for_store(struct store *store, struct store_reading *reading)
+static void wait_for_store(struct store *store, struct store_read_request *req)
 {
-    remote_leave(store, reading);
-    barrier_add(&store->barrier, &reading->gate, BARRIER_FOR_STORE, 0);
+    remote_leave(store, req);
+    barrier_add(&store->barrier, &req->gate, BARRIER_FOR_STORE, 0);
 }
 
 void remote_on_store_lost(struct store *store)
@@ -514,9 +514,9 @@ void remote_on_store_lost(struct store *store)
         barrier_on_store_closed(&store->barrier);
     }
     while ((node = ms_queue_first(&store->remote.order)) != NULL) {
-        wait_for_store(store, reading_of(MS_QUEUE_OWNER(node, struct inflight_op, order)));
+        wait_for_store(store, request_of(MS_QUEUE_OWNER(node, struct inflight_op, order)));
     }
     while ((node = ms_queue_first(&store->paged_waiting)) != NULL) {
-        wait_for_store(store, MS_QUEUE_OWNER(node, struct store_reading, node));
+        wait_for_store(store, MS_QUEUE_OWNER(node, struct store_read_request, node));
     }
 }

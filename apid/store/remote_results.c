@@ -8,13 +8,13 @@
 /* ---- operations and history ------------------------------------------------------------------ */
 
 /* Hands the keys of a result to the visitor, and leaves what there is to say besides. */
-static void show_result(const struct store_reading *reading, struct ms_op_result *op)
+static void show_result(const struct store_read_request *req, struct ms_op_result *op)
 {
     struct ms_kv kv;
 
-    reading->visitor->begin(reading->call.ctx);
+    req->visitor->begin(req->call.ctx);
     while (ms_kv_list_next(&op->kvs, &kv)) {
-        if (!reading->visitor->take(reading->call.ctx, &kv)) {
+        if (!req->visitor->take(req->call.ctx, &kv)) {
             op->flags |= MS_OP_RESULT_MORE;
             break;
         }
@@ -23,44 +23,44 @@ static void show_result(const struct store_reading *reading, struct ms_op_result
 }
 
 /* False: it is no page of history. */
-static bool show_history(struct store *store, struct store_reading *reading, uint32_t code)
+static bool show_history(struct store *store, struct store_read_request *req, uint32_t code)
 {
     const struct ms_result_writer *body = &store->read_parts.parts;
-    const struct store_history *history = reading->history;
+    const struct store_history *history = req->history;
     struct ms_events_page page;
-    int rc = ms_events_page_read(body->data, body->used, history->take, reading->call.ctx, &page);
+    int rc = ms_events_page_read(body->data, body->used, history->take, req->call.ctx, &page);
 
     if (rc == MS_ECORRUPT || (code != MS_RESULT_OK && code != MS_RESULT_COMPACTED)) {
         return false;
     }
     if (rc != MS_OK) {
-        call_fail(&reading->call, STORE_FAILED);
+        call_fail(&req->call, STORE_FAILED);
         return true;
     }
     store_learn_revision(store, page.revision);
-    call_unlink(&reading->call);
-    reading_finish_history(reading, code == MS_RESULT_OK ? MS_OK : MS_ECOMPACTED, &page);
+    call_unlink(&req->call);
+    read_result_finish_history(req, code == MS_RESULT_OK ? MS_OK : MS_ECOMPACTED, &page);
     return true;
 }
 
 /* All parts have come. */
 static bool on_whole_result(struct store *store, const struct ms_store_result *result)
 {
-    struct store_reading *reading = remote_find(store, result->request);
+    struct store_read_request *req = remote_find(store, result->request);
     const struct ms_result_writer *body = &store->read_parts.parts;
     struct ms_op_result op;
 
-    if (reading == NULL) {
+    if (req == NULL) {
         return true; /* it was given up */
     }
-    if (reading->history != NULL) {
-        return show_history(store, reading, result->code);
+    if (req->history != NULL) {
+        return show_history(store, req, result->code);
     }
-    if (reading->leases != NULL || reading->pages != NULL || reading_is_of_key(reading)) {
+    if (req->leases != NULL || req->pages != NULL || read_is_single_key(req)) {
         return false;
     }
     if (result->is_busy != 0) {
-        call_fail(&reading->call, STORE_BUSY);
+        call_fail(&req->call, STORE_BUSY);
         return true;
     }
     if (result->code == MS_RESULT_OK) {
@@ -68,12 +68,12 @@ static bool on_whole_result(struct store *store, const struct ms_store_result *r
             return false;
         }
         store_learn_revision(store, op.revision);
-        if (reading->visitor != NULL) {
-            show_result(reading, &op);
+        if (req->visitor != NULL) {
+            show_result(req, &op);
         }
     }
-    call_unlink(&reading->call);
-    reading_finish(reading, result->code, result->code == MS_RESULT_OK ? &op : NULL);
+    call_unlink(&req->call);
+    read_result_finish(req, result->code, result->code == MS_RESULT_OK ? &op : NULL);
     return true;
 }
 
@@ -99,25 +99,25 @@ bool remote_on_result(struct store *store, const struct ms_store_result *result,
 bool remote_on_leases(struct store *store, const struct ms_lease_info *info, const uint8_t *payload,
                       size_t payload_bytes)
 {
-    struct store_reading *reading = remote_find(store, info->request);
+    struct store_read_request *req = remote_find(store, info->request);
     struct store_result result = {.status = STORE_OK,
                                   .revision = info->revision,
                                   .body = payload,
                                   .body_bytes = payload_bytes,
                                   .leases = info};
 
-    if (reading == NULL) {
+    if (req == NULL) {
         return true; /* it was given up */
     }
-    if (reading->leases == NULL) {
+    if (req->leases == NULL) {
         return false;
     }
     if (info->status == MS_ENOENT) {
         result.code = MS_RESULT_LEASE_NOT_FOUND;
     } else if (info->status != MS_OK) {
-        call_fail(&reading->call, info->status == MS_ENOMEM ? STORE_BUSY : STORE_FAILED);
+        call_fail(&req->call, info->status == MS_ENOMEM ? STORE_BUSY : STORE_FAILED);
         return true;
     }
-    call_finish(&reading->call, &result);
+    call_finish(&req->call, &result);
     return true;
 }

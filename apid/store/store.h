@@ -140,7 +140,7 @@ struct store_pages;
 /* How far one has come that this process carries out in steps. */
 struct store_steps;
 
-struct store_reading {
+struct store_read_request {
     struct store_call call;
     const struct ms_op *op; /* without puts and deletes (ms_op_is_read); it passed ms_op_check */
     /*
@@ -165,13 +165,13 @@ struct store_reading {
     struct store_steps *steps;
 };
 
-void store_read(struct store *store, struct store_reading *reading);
+void store_read(struct store *store, struct store_read_request *req);
 
 /*
  * The same, if it can be answered at once: true, and done was called. False: nothing happened. For
  * those who would have to allocate the memory of a call that waits: reading may be on the stack.
  */
-bool store_read_now(struct store *store, const struct store_reading *reading);
+bool store_read_now(struct store *store, const struct store_read_request *req);
 
 /* The newest revision that anybody was told here; 0: none yet. */
 uint64_t store_known_revision(struct store *store);

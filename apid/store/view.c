@@ -70,20 +70,20 @@ int view_meta(struct view *view, struct ms_store_meta *out)
 
 /* ---- one key --------------------------------------------------------------------------------- */
 
-static int read_key(struct view *view, const struct store_reading *reading, size_t *read_bytes)
+static int read_key(struct view *view, const struct store_read_request *req, size_t *read_bytes)
 {
-    const struct ms_op *op = reading->op;
+    const struct ms_op *op = req->op;
     struct ms_store_meta meta = {.revision = 0};
     struct ms_kv kv;
     int rc = ms_memdb_get(view->read, op->range.key, op->range.key_bytes, op->get.revision, &kv);
     int found = rc;
 
     if (rc == MS_OK || rc == MS_ENOENT || rc == MS_ECOMPACTED || rc == MS_EINVAL) {
-        rc = reading->wants_revision ? ms_memdb_read_meta(view->read, &meta) : MS_OK;
+        rc = req->wants_revision ? ms_memdb_read_meta(view->read, &meta) : MS_OK;
     }
     if (rc == MS_OK) {
         *read_bytes += MS_KEY_COST_BYTES + (found == MS_OK ? kv.value_bytes : 0);
-        reading_finish_key(reading, found, &kv, meta.revision);
+        read_result_finish_key(req, found, &kv, meta.revision);
     }
     return rc;
 }
@@ -92,13 +92,13 @@ static int read_key(struct view *view, const struct store_reading *reading, size
 
 static int on_key(void *ctx, const struct ms_kv *kv)
 {
-    const struct store_reading *reading = *(const struct store_reading **)ctx;
+    const struct store_read_request *req = *(const struct store_read_request **)ctx;
 
-    return reading->visitor->take(reading->call.ctx, kv) ? MS_OK : MS_EFULL;
+    return req->visitor->take(req->call.ctx, kv) ? MS_OK : MS_EFULL;
 }
 
 /* The visitor says how much is enough. */
-static int visit_range(struct view *view, const struct store_reading *reading, size_t *read_bytes)
+static int visit_range(struct view *view, const struct store_read_request *req, size_t *read_bytes)
 {
     const struct ms_source source = ms_source_of_memdb(view->read);
     struct ms_range_summary found = {.more = true};
@@ -111,25 +111,25 @@ static int visit_range(struct view *view, const struct store_reading *reading, s
     if (rc != MS_OK) {
         return rc;
     }
-    reading->visitor->begin(reading->call.ctx);
-    rc = ms_range_read(&counted, reading->op, on_key, &reading, &found);
+    req->visitor->begin(req->call.ctx);
+    rc = ms_range_read(&counted, req->op, on_key, &req, &found);
     *read_bytes += stride.cost_bytes;
     switch (rc) {
     case MS_EFULL: /* take had enough: nobody counted */
         found.revision = stride.revision;
         break;
     case MS_ECOMPACTED:
-        reading_finish(reading, MS_RESULT_COMPACTED, NULL);
+        read_result_finish(req, MS_RESULT_COMPACTED, NULL);
         return MS_OK;
     case MS_EUNAVAILABLE:
-        reading_finish(reading, MS_RESULT_FUTURE_REVISION, NULL);
+        read_result_finish(req, MS_RESULT_FUTURE_REVISION, NULL);
         return MS_OK;
     case MS_OK:
         break;
     default:
         return rc;
     }
-    reading_finish(reading, MS_RESULT_OK,
+    read_result_finish(req, MS_RESULT_OK,
                    &(struct ms_op_result){.kind = MS_OP_RANGE,
                                           .flags = found.more ? MS_OP_RESULT_MORE : 0,
                                           .revision = found.revision,
@@ -139,16 +139,16 @@ static int visit_range(struct view *view, const struct store_reading *reading, s
 
 /* ---- what happened --------------------------------------------------------------------------- */
 
-static int read_history(struct view *view, const struct store_reading *reading, size_t *read_bytes)
+static int read_history(struct view *view, const struct store_read_request *req, size_t *read_bytes)
 {
     const struct ms_source source = ms_source_of_memdb(view->read);
-    const struct store_history *history = reading->history;
+    const struct store_history *history = req->history;
     struct ms_events_page page;
-    int rc = ms_events_read(&source, &history->request, history->take, reading->call.ctx, &page);
+    int rc = ms_events_read(&source, &history->request, history->take, req->call.ctx, &page);
 
     if (rc == MS_OK || rc == MS_ECOMPACTED) {
         *read_bytes += MS_KEY_COST_BYTES * (size_t)page.looked;
-        reading_finish_history(reading, rc, &page);
+        read_result_finish_history(req, rc, &page);
         rc = MS_OK;
     }
     return rc;
@@ -156,14 +156,14 @@ static int read_history(struct view *view, const struct store_reading *reading, 
 
 /* ---- everything else ------------------------------------------------------------------------- */
 
-static int read_op(struct view *view, const struct store_reading *reading, size_t *read_bytes)
+static int read_op(struct view *view, const struct store_read_request *req, size_t *read_bytes)
 {
     const struct ms_source source = ms_source_of_memdb(view->read);
     enum ms_result_code code;
-    int rc = ms_long_reads_try(&view->long_reads, &source, reading->op, &view->result, &code,
+    int rc = ms_long_reads_try(&view->long_reads, &source, req->op, &view->result, &code,
                                read_bytes);
 
-    return rc == MS_OK ? reading_finish_body(reading, code, &view->result) : rc;
+    return rc == MS_OK ? read_result_finish_body(req, code, &view->result) : rc;
 }
 
 int view_step(struct view *view, struct ms_long_read *read)
@@ -178,7 +178,7 @@ int view_step(struct view *view, struct ms_long_read *read)
     return rc;
 }
 
-int view_read(struct view *view, const struct store_reading *reading, size_t *read_bytes)
+int view_read(struct view *view, const struct store_read_request *req, size_t *read_bytes)
 {
     int rc;
 
@@ -190,14 +190,14 @@ int view_read(struct view *view, const struct store_reading *reading, size_t *re
         return rc;
     }
     view->is_reading = true;
-    if (reading->history != NULL) {
-        rc = read_history(view, reading, read_bytes);
-    } else if (reading_is_of_key(reading)) {
-        rc = read_key(view, reading, read_bytes);
-    } else if (reading->visitor != NULL) {
-        rc = visit_range(view, reading, read_bytes);
+    if (req->history != NULL) {
+        rc = read_history(view, req, read_bytes);
+    } else if (read_is_single_key(req)) {
+        rc = read_key(view, req, read_bytes);
+    } else if (req->visitor != NULL) {
+        rc = visit_range(view, req, read_bytes);
     } else {
-        rc = read_op(view, reading, read_bytes);
+        rc = read_op(view, req, read_bytes);
     }
     view->is_reading = false;
     ms_memdb_read_end(view->read);

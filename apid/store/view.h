@@ -48,7 +48,7 @@ int view_meta(struct view *view, struct ms_store_meta *out);
  * MS_EAGAIN: it is one for long_reads. *read_bytes grows by what was looked at, before done is
  * called.
  */
-int view_read(struct view *view, const struct store_reading *reading, size_t *read_bytes);
+int view_read(struct view *view, const struct store_read_request *req, size_t *read_bytes);
 
 /* One step of a reading in long_reads: as ms_long_reads_step, and errors as above. */
 int view_step(struct view *view, struct ms_long_read *read);

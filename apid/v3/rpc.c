@@ -186,10 +186,10 @@ void rpc_propose(struct rpc *rpc, const struct ms_command *command, rpc_next *ne
     propose(rpc, command, NULL, next);
 }
 
-static void read(struct rpc *rpc, const struct store_reading *reading)
+static void read(struct rpc *rpc, const struct store_read_request *reading)
 {
-    rpc->reading = *reading;
-    store_read(rpc->v3->store, &rpc->reading);
+    rpc->read_request = *reading;
+    store_read(rpc->v3->store, &rpc->read_request);
 }
 
 void rpc_operate(struct rpc *rpc, bool serializable, rpc_next *next)
@@ -199,8 +199,8 @@ void rpc_operate(struct rpc *rpc, bool serializable, rpc_next *next)
     if (code != MS_RESULT_OK) {
         rpc_reject(rpc, v3_error_of_result(code));
     } else if (ms_op_is_read(&rpc->op)) {
-        read(rpc, &(struct store_reading){
-                      .call = ask(rpc, &rpc->reading.call, on_store, next),
+        read(rpc, &(struct store_read_request){
+                      .call = ask(rpc, &rpc->read_request.call, on_store, next),
                       .op = &rpc->op,
                       .serializable = serializable,
                       .wants_revision = true,
@@ -221,7 +221,7 @@ void rpc_confirm(struct rpc *rpc, rpc_next *next)
 
 void rpc_visit(struct rpc *rpc, const struct store_visitor *visitor, rpc_next *next)
 {
-    read(rpc, &(struct store_reading){.call = ask(rpc, &rpc->reading.call, on_store, next),
+    read(rpc, &(struct store_read_request){.call = ask(rpc, &rpc->read_request.call, on_store, next),
                                       .op = &rpc->op,
                                       .serializable = true,
                                       .visitor = visitor});
@@ -229,7 +229,7 @@ void rpc_visit(struct rpc *rpc, const struct store_visitor *visitor, rpc_next *n
 
 void rpc_read_leases(struct rpc *rpc, rpc_next *next)
 {
-    read(rpc, &(struct store_reading){.call = ask(rpc, &rpc->reading.call, on_store, next),
+    read(rpc, &(struct store_read_request){.call = ask(rpc, &rpc->read_request.call, on_store, next),
                                       .leases = &rpc->lease_read});
 }
 

@@ -68,7 +68,7 @@ struct rpc {
     struct store_call *asked; /* under way; NULL: nothing */
     union {
         struct store_proposal proposal;
-        struct store_reading reading;
+        struct store_read_request read_request;
         struct store_member_change change;
         struct store_backup backup;
     };

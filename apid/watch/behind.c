@@ -67,7 +67,7 @@ void behind_add(struct watch *watch, uint64_t from)
 static void leave_reader(struct reader *reader)
 {
     if (reader->is_reading) {
-        store_cancel(&reader->reading.call);
+        store_cancel(&reader->read_request.call);
         reader->is_reading = false;
     }
     if (reader->message != NULL) {
@@ -251,10 +251,10 @@ static void on_page(void *ctx, const struct store_result *result)
 static void read_on(struct reader *reader)
 {
     reader->is_reading = true;
-    reader->reading = (struct store_reading){
+    reader->read_request = (struct store_read_request){
         .call = {.done = on_page, .ctx = reader, .deadline = {.ns = UINT64_MAX}},
         .history = &reader->history};
-    store_read(reader->hub->options.store, &reader->reading);
+    store_read(reader->hub->options.store, &reader->read_request);
 }
 
 /* False: no memory. */

@@ -249,10 +249,10 @@ static void read_on(struct watch_hub *hub)
         .index = hub->applied + 1,
         .take = take,
     };
-    hub->reading = (struct store_reading){
+    hub->read_request = (struct store_read_request){
         .call = {.done = on_page, .ctx = hub, .deadline = {.ns = UINT64_MAX}},
         .history = &hub->history};
-    store_read(hub->options.store, &hub->reading);
+    store_read(hub->options.store, &hub->read_request);
 }
 
 /* ---- the turn of the loop -------------------------------------------------------------------- */
@@ -273,7 +273,7 @@ void watch_wait(struct watch_stream *stream)
 static void ask_anew(struct watch_hub *hub)
 {
     if (hub->is_reading) {
-        store_cancel(&hub->reading.call);
+        store_cancel(&hub->read_request.call);
         hub->is_reading = false;
     }
 }

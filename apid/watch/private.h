@@ -102,7 +102,7 @@ struct reader {
     struct watch_hub *hub;
     struct behind *behind; /* NULL: it rests */
     struct store_history history;
-    struct store_reading reading;
+    struct store_read_request read_request;
     bool is_reading;
     struct message *message; /* what it has found, or NULL */
     size_t whole;            /* events of revisions that are there as a whole ... */
@@ -121,7 +121,7 @@ struct watch_hub {
 
     /* What is new. */
     struct store_history history;
-    struct store_reading reading;
+    struct store_read_request read_request;
     bool is_reading;
     bool is_ready;               /* next is known */
     struct ms_place next;        /* all before it was given out */

@@ -11,7 +11,7 @@
 #include "supervisor/ctl/node/commands.h"
 
 #define ANY        ARGUMENTS_WORDS_MAX
-#define READING    (OPTIONS_DATA | OPTION(REVISION) | OPTION(LOCAL))
+#define READ_OPTIONS    (OPTIONS_DATA | OPTION(REVISION) | OPTION(LOCAL))
 #define CONTENDING (OPTIONS_DATA | OPTION(TTL) | OPTION(WAIT))
 
 /* The node judges the words of its commands itself. */
@@ -21,7 +21,7 @@
      .run = ctl_admin},
 
 const struct ctl_command ctl_commands[] = {
-    {{"get", NULL, 1, 1, "get KEY", .options = READING},
+    {{"get", NULL, 1, 1, "get KEY", .options = READ_OPTIONS},
      "print the value of a key",
      "With -o raw its bytes and nothing else, with -o json also its revisions.\n",
      .task = ctl_get},
@@ -37,7 +37,7 @@ const struct ctl_command ctl_commands[] = {
      "delete a key, or all with a prefix",
      .task = ctl_del},
     {{"list", NULL, 0, 1, "list [PREFIX]",
-      .options = READING | OPTION(LIMIT) | OPTION(KEYS_ONLY) | OPTION(COUNT)},
+      .options = READ_OPTIONS | OPTION(LIMIT) | OPTION(KEYS_ONLY) | OPTION(COUNT)},
      "list keys in their order, all as of one revision",
      "The table shows the beginning of each value, -o json all of it, -o raw none.\n",
      .task = ctl_list},

@@ -293,15 +293,15 @@ Test(store, any_operation_that_reads_can_be_asked_of_storaged)
     struct ms_op op = range_of("/", "0");
     struct ms_result_writer body = {.limit = 0};
     struct outcome outcome = {.count = 0};
-    struct store_reading reading = {.op = &op};
+    struct store_read_request req = {.op = &op};
     uint8_t data[512];
     uint64_t request;
 
     start_asking();
     op.get.order = MS_ORDER_DESCEND;
-    reading.call = call_for(&outcome, 5000);
-    cr_assert_not(store_read_now(fixture.apid.store, &reading));
-    store_read(fixture.apid.store, &reading);
+    req.call = call_for(&outcome, 5000);
+    cr_assert_not(store_read_now(fixture.apid.store, &req));
+    store_read(fixture.apid.store, &req);
     request = expect_read(&tree, data);
     cr_assert_eq(tree.ops[0].get.order, MS_ORDER_DESCEND);
     write_range(&body);
@@ -312,9 +312,9 @@ Test(store, any_operation_that_reads_can_be_asked_of_storaged)
     cr_assert_eq(outcome.revision, 7);
     cr_assert_str_eq(outcome.first, "value");
 
-    reading =
-        (struct store_reading){.call = call_for(&outcome, 5000), .op = &op, .visitor = &visitor};
-    store_read(fixture.apid.store, &reading);
+    req =
+        (struct store_read_request){.call = call_for(&outcome, 5000), .op = &op, .visitor = &visitor};
+    store_read(fixture.apid.store, &req);
     send_read_result(expect_read(&tree, data), &body, 0, body.used);
     wait_for(&outcome, 2);
     cr_assert_eq(outcome.begun, 1);
@@ -322,7 +322,7 @@ Test(store, any_operation_that_reads_can_be_asked_of_storaged)
     ms_result_writer_fini(&body);
 }
 
-Test(store, a_reading_outlives_storaged_in_the_middle_of_its_result)
+Test(store, read_survives_a_storaged_restart_mid_result)
 {
     const struct ms_control_peer_down down = {.role = MS_ROLE_STORAGED, .end = MS_END_KILLED};
     const struct ms_store_opened opened = {.epoch = 2, .read_floor = 5};
@@ -330,12 +330,12 @@ Test(store, a_reading_outlives_storaged_in_the_middle_of_its_result)
     const struct ms_op op = range_of("/", "0");
     struct ms_result_writer body = {.limit = 0};
     struct outcome outcome = {.count = 0};
-    struct store_reading reading = {.op = &op};
+    struct store_read_request req = {.op = &op};
     uint8_t data[512];
 
     start_asking();
-    reading.call = call_for(&outcome, 5000);
-    store_read(fixture.apid.store, &reading);
+    req.call = call_for(&outcome, 5000);
+    store_read(fixture.apid.store, &req);
     write_range(&body);
     send_read_result(expect_read(&tree, data), &body, 0, 50);
     fixture_turn();
@@ -357,14 +357,14 @@ Test(store, a_named_revision_that_is_compacted_is_said)
     struct ms_store_value value = {.status = MS_ECOMPACTED};
     struct ms_store_keys keys = {.status = MS_ECOMPACTED};
     struct outcome outcome = {.count = 0};
-    struct store_reading reading = {.op = &ops[0]};
+    struct store_read_request req = {.op = &ops[0]};
     struct ms_ipc_message message;
 
     start_asking();
     ops[0].get.revision = 3;
     ops[1].get.revision = 3;
-    reading.call = call_for(&outcome, 5000);
-    store_read(fixture.apid.store, &reading);
+    req.call = call_for(&outcome, 5000);
+    store_read(fixture.apid.store, &req);
     message = fixture_message(&fixture.storaged, MS_IPC_STORE_GET);
     cr_assert_eq(((const struct ms_store_get *)(const void *)message.body)->revision, 3);
     memcpy(&value.request, message.body, sizeof(value.request));
@@ -374,9 +374,9 @@ Test(store, a_named_revision_that_is_compacted_is_said)
     cr_assert_eq(outcome.status, STORE_OK);
     cr_assert_eq(outcome.code, MS_RESULT_COMPACTED);
 
-    reading.op = &ops[1];
-    reading.visitor = &visitor;
-    store_read(fixture.apid.store, &reading);
+    req.op = &ops[1];
+    req.visitor = &visitor;
+    store_read(fixture.apid.store, &req);
     message = fixture_message(&fixture.storaged, MS_IPC_STORE_LIST);
     cr_assert_eq(((const struct ms_store_list *)(const void *)message.body)->revision, 3);
     memcpy(&keys.request, message.body, sizeof(keys.request));
@@ -397,7 +397,7 @@ Test(store, leases_are_read_behind_the_barrier)
     const struct ms_lease_read leases = {.lease = 9, .kind = MS_LEASE_READ_TIME};
     struct ms_lease_info info = {.lease = 9, .ttl_s = 60, .revision = 4};
     struct outcome outcome = {.count = 0};
-    struct store_reading reading = {.leases = &leases};
+    struct store_read_request req = {.leases = &leases};
     struct ms_read_ready ready = {.index = MEMORY_APPLIED};
     struct ms_lease_read asked;
 
@@ -406,9 +406,9 @@ Test(store, leases_are_read_behind_the_barrier)
     fixture_start(1000);
     fixture_status(2, MEMORY_APPLIED);
     fixture_open_store(1, 0);
-    reading.call = call_for(&outcome, 5000);
-    cr_assert_not(store_read_now(fixture.apid.store, &reading));
-    store_read(fixture.apid.store, &reading);
+    req.call = call_for(&outcome, 5000);
+    cr_assert_not(store_read_now(fixture.apid.store, &req));
+    store_read(fixture.apid.store, &req);
     for (int i = 0; i < 2; i++) {
         struct ms_ipc_message message = fixture_message(&fixture.raftd, MS_IPC_READ_INDEX);
 
@@ -433,8 +433,8 @@ Test(store, leases_are_read_behind_the_barrier)
     cr_assert_eq(outcome.status, STORE_OK);
     cr_assert_eq(outcome.revision, 4);
     cr_assert_eq(outcome.ttl_s, 60);
-    store_read(fixture.apid.store, &reading);
-    store_cancel(&reading.call);
+    store_read(fixture.apid.store, &req);
+    store_cancel(&req.call);
     memory_remove();
 }
 
@@ -446,7 +446,7 @@ Test(store, done_may_cancel_what_is_released_with_it)
     const struct ms_op op = range_of("/a", "");
     struct ms_read_ready ready = {.index = MEMORY_APPLIED};
     struct outcome outcomes[2] = {{.count = 0}};
-    struct store_reading readings[2];
+    struct store_read_request readings[2];
     struct ms_ipc_message message;
 
     memory_create();
@@ -455,7 +455,7 @@ Test(store, done_may_cancel_what_is_released_with_it)
     fixture_status(2, MEMORY_APPLIED);
     fixture_open_store(1, 0);
     for (size_t i = 0; i < 2; i++) {
-        readings[i] = (struct store_reading){.call = call_for(&outcomes[i], 5000), .op = &op};
+        readings[i] = (struct store_read_request){.call = call_for(&outcomes[i], 5000), .op = &op};
         store_read(fixture.apid.store, &readings[i]);
     }
     outcomes[0].cancels = &readings[1].call;
@@ -477,11 +477,11 @@ Test(store, done_may_cancel_the_call_that_is_next)
 {
     const struct ms_op op = range_of("/a", "");
     struct outcome outcomes[2] = {{.count = 0}};
-    struct store_reading readings[2];
+    struct store_read_request readings[2];
 
     fixture_start(1000);
     for (size_t i = 0; i < 2; i++) {
-        readings[i] = (struct store_reading){
+        readings[i] = (struct store_read_request){
             .call = call_for(&outcomes[i], 20), .op = &op, .serializable = true};
         store_read(fixture.apid.store, &readings[i]);
     }

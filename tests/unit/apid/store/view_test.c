@@ -35,12 +35,12 @@ static void on_done(void *ctx, const struct store_result *result)
 
 static void read_op(struct view *view, const struct ms_op *op, const struct store_visitor *visitor)
 {
-    const struct store_reading reading = {
+    const struct store_read_request req = {
         .call.done = on_done, .op = op, .wants_revision = true, .visitor = visitor};
     size_t read_bytes = 0;
 
     got.count = 0;
-    cr_assert_eq(view_read(view, &reading, &read_bytes), MS_OK);
+    cr_assert_eq(view_read(view, &req, &read_bytes), MS_OK);
     cr_assert_eq(got.count, 1);
     cr_assert(read_bytes > 0 || got.code != MS_RESULT_OK);
 }
@@ -65,12 +65,12 @@ static void open_view(struct view *view)
 Test(view, closed_view_says_so)
 {
     const struct ms_op op = range_of("/a", "");
-    const struct store_reading reading = {.call.done = on_done, .op = &op};
+    const struct store_read_request req = {.call.done = on_done, .op = &op};
     struct view view = {0};
     size_t read_bytes = 0;
     struct ms_store_meta meta;
 
-    cr_assert_eq(view_read(&view, &reading, &read_bytes), MS_EUNAVAILABLE);
+    cr_assert_eq(view_read(&view, &req, &read_bytes), MS_EUNAVAILABLE);
     cr_assert_eq(view_meta(&view, &meta), MS_EUNAVAILABLE);
     cr_assert_eq(got.count, 0);
     view_close(&view);

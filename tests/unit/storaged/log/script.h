@@ -211,22 +211,22 @@ static inline void log_script_seek(struct log_script *script, const struct log_s
     }
 }
 
-struct log_script_reading {
+struct log_script_reader {
     const struct log_script *script;
     raft_index wrong; /* 0: nothing is */
 };
 
 static inline bool log_script_read(void *ctx, const struct log_entry *entry)
 {
-    struct log_script_reading *reading = ctx;
+    struct log_script_reader *reader = ctx;
 
-    if (entry->term != reading->script->terms[entry->index] ||
+    if (entry->term != reader->script->terms[entry->index] ||
         entry->data_bytes != log_script_bytes(entry->index, entry->term) ||
         (entry->data_bytes > 0 &&
          memcmp(entry->data, log_script_data(entry->index), entry->data_bytes) != 0)) {
-        reading->wrong = entry->index;
+        reader->wrong = entry->index;
     }
-    return reading->wrong == 0;
+    return reader->wrong == 0;
 }
 
 static inline const char *log_script_check_conf(struct log_store *store,
@@ -262,7 +262,7 @@ static inline const char *log_script_check(struct log_store *store, struct log_s
                                            bool *marked)
 {
     static char why[LOG_SCRIPT_WHY_BYTES];
-    struct log_script_reading reading = {.script = script};
+    struct log_script_reader reader = {.script = script};
     struct log_store_range range = {.max_bytes = UINT64_MAX};
     struct ms_err err = {.status = MS_OK};
     struct log_state state;
@@ -291,12 +291,12 @@ static inline const char *log_script_check(struct log_store *store, struct log_s
     range.low = state.first_index;
     range.high = state.last_index + 1;
     if (range.low < range.high &&
-        log_store_entries(store, &range, log_script_read, &reading, &err) != MS_OK) {
+        log_store_entries(store, &range, log_script_read, &reader, &err) != MS_OK) {
         (void)snprintf(why, sizeof(why), "reading entries: %.150s", err.text);
         return why;
     }
-    if (reading.wrong != 0) {
-        (void)snprintf(why, sizeof(why), "entry %" PRIu64 " is another one", reading.wrong);
+    if (reader.wrong != 0) {
+        (void)snprintf(why, sizeof(why), "entry %" PRIu64 " is another one", reader.wrong);
         return why;
     }
     wrong = log_script_check_conf(store, script, state.first_index);
