@@ -7,7 +7,7 @@
 
 static struct store_call *call_of(const struct deadline *deadline)
 {
-    return MS_QUEUE_OWNER(deadline->place, struct store_call, place);
+    return MS_QUEUE_OWNER(deadline->heap_index, struct store_call, heap_index);
 }
 
 bool call_begin(struct store *store, struct store_call *call, const struct store_call_kind *kind,
@@ -15,7 +15,7 @@ bool call_begin(struct store *store, struct store_call *call, const struct store
 {
     assert(call->store == NULL);
     if (bytes > store->options.calls_bytes_max - store->calls_bytes ||
-        deadlines_add(&store->deadlines, call->deadline, &call->place) != MS_OK) {
+        deadlines_add(&store->deadlines, call->deadline, &call->heap_index) != MS_OK) {
         call->done(call->ctx, &(struct store_result){.status = STORE_BUSY});
         return false;
     }
@@ -31,7 +31,7 @@ void call_unlink(struct store_call *call)
     struct store *store = call->store;
 
     call->kind->leave(call);
-    deadlines_remove(&store->deadlines, call->place);
+    deadlines_remove(&store->deadlines, call->heap_index);
     store->calls_bytes -= call->bytes;
     call->store = NULL;
 }

@@ -19,62 +19,62 @@ void deadlines_fini(struct deadlines *deadlines)
     *deadlines = (struct deadlines){.limit = 0};
 }
 
-static void put(struct deadlines *deadlines, size_t place, struct deadline item)
+static void put(struct deadlines *deadlines, size_t heap_index, struct deadline item)
 {
-    deadlines->items[place] = item;
-    *item.place = place;
+    deadlines->items[heap_index] = item;
+    *item.heap_index = heap_index;
 }
 
 /* Puts the item where it belongs between a free place and the root. */
-static void rise(struct deadlines *deadlines, size_t place, struct deadline item)
+static void rise(struct deadlines *deadlines, size_t heap_index, struct deadline item)
 {
-    while (place > 0 && item.at.ns < deadlines->items[(place - 1) / 2].at.ns) {
-        put(deadlines, place, deadlines->items[(place - 1) / 2]);
-        place = (place - 1) / 2;
+    while (heap_index > 0 && item.at.ns < deadlines->items[(heap_index - 1) / 2].at.ns) {
+        put(deadlines, heap_index, deadlines->items[(heap_index - 1) / 2]);
+        heap_index = (heap_index - 1) / 2;
     }
-    put(deadlines, place, item);
+    put(deadlines, heap_index, item);
 }
 
 /* The same between a free place and the leaves. */
-static void sink(struct deadlines *deadlines, size_t place, struct deadline item)
+static void sink(struct deadlines *deadlines, size_t heap_index, struct deadline item)
 {
     const struct deadline *items = deadlines->items;
 
-    for (size_t child = 2 * place + 1; child < deadlines->count; child = 2 * place + 1) {
+    for (size_t child = 2 * heap_index + 1; child < deadlines->count; child = 2 * heap_index + 1) {
         if (child + 1 < deadlines->count && items[child + 1].at.ns < items[child].at.ns) {
             child++;
         }
         if (item.at.ns <= items[child].at.ns) {
             break;
         }
-        put(deadlines, place, items[child]);
-        place = child;
+        put(deadlines, heap_index, items[child]);
+        heap_index = child;
     }
-    put(deadlines, place, item);
+    put(deadlines, heap_index, item);
 }
 
-int deadlines_add(struct deadlines *deadlines, struct ms_instant at, size_t *place)
+int deadlines_add(struct deadlines *deadlines, struct ms_instant at, size_t *heap_index)
 {
     if (deadlines->count == deadlines->limit) {
         return MS_EFULL;
     }
-    rise(deadlines, deadlines->count++, (struct deadline){.at = at, .place = place});
+    rise(deadlines, deadlines->count++, (struct deadline){.at = at, .heap_index = heap_index});
     return MS_OK;
 }
 
-void deadlines_remove(struct deadlines *deadlines, size_t place)
+void deadlines_remove(struct deadlines *deadlines, size_t heap_index)
 {
     struct deadline last;
 
-    assert(place < deadlines->count);
+    assert(heap_index < deadlines->count);
     last = deadlines->items[--deadlines->count];
-    if (place == deadlines->count) {
+    if (heap_index == deadlines->count) {
         return;
     }
-    if (place > 0 && last.at.ns < deadlines->items[(place - 1) / 2].at.ns) {
-        rise(deadlines, place, last);
+    if (heap_index > 0 && last.at.ns < deadlines->items[(heap_index - 1) / 2].at.ns) {
+        rise(deadlines, heap_index, last);
     } else {
-        sink(deadlines, place, last);
+        sink(deadlines, heap_index, last);
     }
 }
 

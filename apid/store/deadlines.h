@@ -14,7 +14,7 @@
 /* One item; place is the item's own. */
 struct deadline {
     struct ms_instant at;
-    size_t *place;
+    size_t *heap_index;
 };
 
 /* No item is nearer than its parent. */
@@ -29,8 +29,8 @@ int deadlines_init(struct deadlines *deadlines, size_t limit);
 void deadlines_fini(struct deadlines *deadlines);
 
 /* *place (borrowed until the item is removed) is kept up to date. MS_EFULL: the limit. */
-int deadlines_add(struct deadlines *deadlines, struct ms_instant at, size_t *place);
-void deadlines_remove(struct deadlines *deadlines, size_t place);
+int deadlines_add(struct deadlines *deadlines, struct ms_instant at, size_t *heap_index);
+void deadlines_remove(struct deadlines *deadlines, size_t heap_index);
 
 /* The nearest; NULL: there is none. */
 const struct deadline *deadlines_first(const struct deadlines *deadlines);

@@ -90,7 +90,7 @@ struct store_call {
     /* ---- the store's ---- */
     struct store *store; /* NULL: not under way */
     const struct store_call_kind *kind;
-    size_t place; /* among the deadlines */
+    size_t heap_index; /* among the deadlines */
     size_t bytes; /* that it holds */
 };
 

@@ -37,7 +37,7 @@ void view_close(struct view *view);
 bool view_is_open(const struct view *view);
 
 /* Whether the next storaged can find the file that is open here, and go on with it. */
-bool view_is_in_place(const struct view *view);
+bool view_is_in_heap_index(const struct view *view);
 
 /* Where the store stands. MS_EUNAVAILABLE: closed; MS_EBUSY, MS_ECORRUPT as of ms_memdb. */
 int view_meta(struct view *view, struct ms_store_meta *out);

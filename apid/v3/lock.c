@@ -20,7 +20,7 @@ struct candidate {
     struct line line;
     struct v3_campaign_request request; /* of a lock too, without a value */
     struct ms_key_range key;
-    uint64_t place; /* the key's create revision while it waits; else 0 */
+    uint64_t create_revision; /* the key's create revision while it waits; else 0 */
     /* The parts of the transaction that is under way. */
     struct ms_compare is_in_line;
     struct ms_op ops[2];
@@ -60,7 +60,7 @@ static void propose(struct withdrawal *w, const struct ms_op *op, store_done *do
     store_propose(w->v3->store, &w->proposal);
 }
 
-static void on_place_found(void *ctx, const struct store_result *result)
+static void on_own_key_read(void *ctx, const struct store_result *result)
 {
     struct ms_kv_list found = result->op != NULL ? result->op->kvs : (struct ms_kv_list){0};
     struct withdrawal *w = ctx;
@@ -92,7 +92,7 @@ static void withdraw(const struct v3 *v3, const struct candidate *candidate)
     w->is_first = (struct ms_compare){.target = MS_COMPARE_CREATE,
                                       .relation = MS_RELATION_GREATER,
                                       .range = line,
-                                      .number = candidate->place - 1};
+                                      .number = candidate->create_revision - 1};
     w->delete = (struct ms_op){.kind = MS_OP_DELETE_RANGE,
                                .range = {.key = w->keys, .key_bytes = key_bytes}};
     w->txn = (struct ms_op){
@@ -101,10 +101,10 @@ static void withdraw(const struct v3 *v3, const struct candidate *candidate)
     w->find =
         (struct ms_op){.kind = MS_OP_RANGE, .flags = MS_OP_KEYS_ONLY, .range = w->delete.range};
     w->v3 = v3;
-    if (candidate->place != 0) {
+    if (candidate->create_revision != 0) {
         propose(w, &w->txn, on_withdrawn);
     } else {
-        propose(w, &w->find, on_place_found); /* through the log: behind what writes the key */
+        propose(w, &w->find, on_own_key_read); /* through the log: behind what writes the key */
     }
 }
 
@@ -114,7 +114,7 @@ static void on_over(struct rpc *rpc)
     const bool is_getting_in = rpc->asked != NULL && candidate->key.key != NULL;
 
     line_fini(&candidate->line);
-    if (candidate->place != 0 || is_getting_in) {
+    if (candidate->create_revision != 0 || is_getting_in) {
         withdraw(rpc->v3, candidate);
     }
 }
@@ -128,10 +128,10 @@ static void win(struct rpc *rpc, uint64_t revision)
     struct v3_leader_key leader = {
         .name = candidate->request.name,
         .key = {.data = candidate->key.key, .len_bytes = candidate->key.key_bytes},
-        .rev = (int64_t)candidate->place,
+        .rev = (int64_t)candidate->create_revision,
         .lease = candidate->request.lease};
 
-    candidate->place = 0;
+    candidate->create_revision = 0;
     if (rpc->reply.call->id == V3_CALL_LOCK) {
         rpc_respond(rpc, &(struct v3_lock_response){.header = header, .key = leader.key});
     } else {
@@ -176,11 +176,11 @@ static void look(struct rpc *rpc)
     struct ms_op *before = &candidate->ops[0];
 
     candidate->is_in_line = (struct ms_compare){
-        .target = MS_COMPARE_CREATE, .range = candidate->key, .number = candidate->place};
+        .target = MS_COMPARE_CREATE, .range = candidate->key, .number = candidate->create_revision};
     *before = line_first(&candidate->line.keys);
     before->flags = MS_OP_KEYS_ONLY;
     before->get.order = MS_ORDER_DESCEND;
-    before->get.filter.max_create_revision = candidate->place - 1;
+    before->get.filter.max_create_revision = candidate->create_revision - 1;
     rpc->op = (struct ms_op){
         .kind = MS_OP_TXN,
         .txn = {.compares = &candidate->is_in_line, .compare_count = 1, .success = {before, 1}}};
@@ -198,7 +198,7 @@ static void on_in_line(struct rpc *rpc, const struct store_result *result)
         rpc_reject(rpc, V3_ERROR_FAILED);
         return;
     }
-    candidate->place = own.create_revision;
+    candidate->create_revision = own.create_revision;
     line_look(&candidate->line);
 }
 
@@ -217,7 +217,7 @@ static void get_in_line(struct rpc *rpc)
     memcpy(candidate->key_buf, candidate->line.keys.key, name_bytes);
     candidate->key = (struct ms_key_range){.key = candidate->key_buf,
                                            .key_bytes = name_bytes + (size_t)lease_bytes};
-    candidate->place = 0;
+    candidate->create_revision = 0;
     candidate->is_in_line = (struct ms_compare){.target = MS_COMPARE_VALUE,
                                                 .range = candidate->key,
                                                 .value = value.data,

@@ -215,7 +215,7 @@ static void on_page(void *ctx, const struct store_result *result)
         if (hub->is_ready) {
             lose_touch(hub);
         }
-        hub->next = (struct ms_place){.revision = page->revision + 1};
+        hub->next = (struct ms_history_pos){.revision = page->revision + 1};
         hub->is_ready = true;
         return;
     }
@@ -236,7 +236,7 @@ static void on_page(void *ctx, const struct store_result *result)
 /* Only where the store stands is wanted as long as nobody watches anything. */
 static void read_on(struct watch_hub *hub)
 {
-    const struct ms_place nowhere = {.revision = UINT64_MAX};
+    const struct ms_history_pos nowhere = {.revision = UINT64_MAX};
 
     hub->is_reading = true;
     hub->history = (struct store_history){

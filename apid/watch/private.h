@@ -124,7 +124,7 @@ struct watch_hub {
     struct store_read_request read_request;
     bool is_reading;
     bool is_ready;               /* next is known */
-    struct ms_place next;        /* all before it was given out */
+    struct ms_history_pos next;        /* all before it was given out */
     uint64_t oldest;             /* revision that history still has */
     struct ms_instant commit_at; /* of the newest events that are ready; 0: there are none */
     raft_index applied;          /* by the store that was read last; 0: read at once */

@@ -21,7 +21,7 @@ static int memdb_walk(void *ctx, const struct ms_scan *range, ms_kv_visit *visit
     return ms_memdb_walk(ctx, range, visit, visit_ctx);
 }
 
-static int memdb_history(void *ctx, const struct ms_place *from, ms_change_visit *visit,
+static int memdb_history(void *ctx, const struct ms_history_pos *from, ms_change_visit *visit,
                          void *visit_ctx)
 {
     return ms_memdb_history(ctx, from, visit, visit_ctx);

@@ -202,11 +202,11 @@ static int load_chunk(struct sessions *sessions, struct session_chunk_name name,
         session->origin = name.origin;
         sessions_insert(sessions, session);
     }
-    if (*session_place(session, name.number) != NULL) {
+    if (*session_chunk_ref(session, name.number) != NULL) {
         free(chunk);
         return corrupt(err, name.origin, "too far apart");
     }
-    *session_place(session, name.number) = chunk;
+    *session_chunk_ref(session, name.number) = chunk;
     if (chunk->number > session->newest) {
         session->newest = chunk->number;
     }

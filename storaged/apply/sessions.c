@@ -51,7 +51,7 @@ static int drop_chunk(struct sessions *sessions, struct session *session, uint64
             add_change(sessions, session->origin, number);
         }
         free(chunk);
-        *session_place(session, number) = NULL;
+        *session_chunk_ref(session, number) = NULL;
     }
     return rc;
 }
@@ -256,7 +256,7 @@ int sessions_record(struct sessions *sessions, struct engine *engine,
     if (number > session->newest) {
         session->newest = number;
     }
-    *session_place(session, number) = chunk;
+    *session_chunk_ref(session, number) = chunk;
     session->last_index = entry->log_index;
     chunk->last_index = entry->log_index;
     chunk->watermark = session->watermark;

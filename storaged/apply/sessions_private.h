@@ -53,7 +53,7 @@ struct session *sessions_of(const struct sessions *sessions, uint64_t origin);
 void sessions_insert(struct sessions *sessions, struct session *session);
 
 /* Where a chunk of that number is, or belongs. */
-static inline struct session_chunk **session_place(struct session *session, uint64_t number)
+static inline struct session_chunk **session_chunk_ref(struct session *session, uint64_t number)
 {
     return &session->chunks[number % SESSIONS_CHUNKS_MAX];
 }

@@ -7,7 +7,7 @@
 
 #include "storaged/engine/state_epochs.h"
 
-static void place_of(const struct state_dir *state_dir, uint64_t epoch, struct state_place *out)
+static void epoch_location(const struct state_dir *state_dir, uint64_t epoch, struct state_location *out)
 {
     out->epoch = epoch;
     (void)snprintf(out->path, sizeof(out->path), "%s/" STATE_EPOCH_FORMAT, state_dir->directory, epoch);
@@ -32,28 +32,28 @@ int state_dir_open_existing(struct state_dir *state_dir, struct engine **out, co
     return state_dir->ops->open_kept(state_dir, out, distrust, err);
 }
 
-int state_dir_new_epoch(struct state_dir *state_dir, struct state_place *out, struct ms_err *err)
+int state_dir_new_epoch(struct state_dir *state_dir, struct state_location *out, struct ms_err *err)
 {
     uint64_t epoch;
     int rc = state_epochs_make(state_dir->dir_fd, state_dir->in_use.epoch, &epoch, err);
 
     if (rc == MS_OK) {
-        place_of(state_dir, epoch, out);
+        epoch_location(state_dir, epoch, out);
     }
     return rc;
 }
 
-int state_dir_create_engine(const struct state_dir *state_dir, const struct state_place *place,
+int state_dir_create_engine(const struct state_dir *state_dir, const struct state_location *location,
                       struct engine **out, struct ms_err *err)
 {
-    return state_dir->ops->create(state_dir, place->path, out, err);
+    return state_dir->ops->create(state_dir, location->path, out, err);
 }
 
-uint64_t state_dir_switch(struct state_dir *state_dir, const struct state_place *place)
+uint64_t state_dir_switch(struct state_dir *state_dir, const struct state_location *location)
 {
     uint64_t before = state_dir->in_use.epoch;
 
-    state_dir->in_use = *place;
+    state_dir->in_use = *location;
     return before;
 }
 
@@ -66,17 +66,17 @@ int state_dir_remove_unused(struct state_dir *state_dir, struct ms_err *err)
 
 int state_dir_reset(struct state_dir *state_dir, struct engine **out, struct ms_err *err)
 {
-    struct state_place place;
-    int rc = state_dir_new_epoch(state_dir, &place, err);
+    struct state_location location;
+    int rc = state_dir_new_epoch(state_dir, &location, err);
 
     if (rc != MS_OK) {
         return rc;
     }
-    (void)state_dir_switch(state_dir, &place);
+    (void)state_dir_switch(state_dir, &location);
     if (!state_dir->ops->durable) {
         rc = state_dir_remove_unused(state_dir, err); /* nobody goes back to the old one, which takes memory */
     }
-    return rc == MS_OK ? state_dir_create_engine(state_dir, &place, out, err) : rc;
+    return rc == MS_OK ? state_dir_create_engine(state_dir, &location, out, err) : rc;
 }
 
 int state_dir_remove(const struct state_dir *state_dir, uint64_t epoch, struct ms_err *err)
@@ -96,5 +96,5 @@ const char *state_dir_path(const struct state_dir *state_dir)
 
 void state_dir_use(struct state_dir *state_dir, uint64_t epoch)
 {
-    place_of(state_dir, epoch, &state_dir->in_use);
+    epoch_location(state_dir, epoch, &state_dir->in_use);
 }

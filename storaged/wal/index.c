@@ -158,7 +158,7 @@ int wal_directory_reserve(struct wal_directory *directory, struct ms_err *err)
 {
     void *places = directory->places;
     void *confs = directory->confs;
-    int rc = grow(&places, &directory->location_capacity, directory->place_count + 1,
+    int rc = grow(&places, &directory->location_capacity, directory->location_count + 1,
                   sizeof(*directory->places), err);
 
     directory->places = places;
@@ -176,18 +176,18 @@ void wal_directory_add(struct wal_directory *directory, const struct wal_summary
     uint32_t block = (uint32_t)(offset / WAL_BLOCK_BYTES);
 
     if (summary->lowest != 0) {
-        while (directory->place_count > 0 &&
-               directory->places[directory->place_count - 1].lowest >= summary->lowest) {
-            directory->place_count--;
+        while (directory->location_count > 0 &&
+               directory->places[directory->location_count - 1].lowest >= summary->lowest) {
+            directory->location_count--;
         }
-        assert(directory->place_count < directory->location_capacity);
-        directory->places[directory->place_count++] =
-            (struct wal_place){.lowest = summary->lowest, .block = block};
+        assert(directory->location_count < directory->location_capacity);
+        directory->places[directory->location_count++] =
+            (struct wal_batch_location){.lowest = summary->lowest, .block = block};
     }
     assert(directory->conf_count + summary->conf_count <= directory->conf_capacity);
     for (size_t i = 0; i < summary->conf_count; i++) {
         directory->confs[directory->conf_count++] =
-            (struct wal_conf_place){.index = summary->confs[i], .block = block};
+            (struct wal_conf_location){.index = summary->confs[i], .block = block};
     }
 }
 
@@ -201,7 +201,7 @@ void wal_directory_fini(struct wal_directory *directory)
 bool wal_directory_find(const struct wal_directory *directory, raft_index index, uint64_t *offset)
 {
     size_t low = 0;
-    size_t high = directory->place_count;
+    size_t high = directory->location_count;
 
     while (low < high) {
         size_t middle = low + (high - low) / 2;
@@ -223,7 +223,7 @@ bool wal_directory_find(const struct wal_directory *directory, raft_index index,
 static raft_index lowest_behind(const struct wal_directory *directory, uint32_t block)
 {
     size_t low = 0;
-    size_t high = directory->place_count;
+    size_t high = directory->location_count;
 
     while (low < high) {
         size_t middle = low + (high - low) / 2;
@@ -235,7 +235,7 @@ static raft_index lowest_behind(const struct wal_directory *directory, uint32_t 
         }
     }
     /* What was left out of the places was replaced by one that starts no higher. */
-    return low < directory->place_count ? directory->places[low].lowest : UINT64_MAX;
+    return low < directory->location_count ? directory->places[low].lowest : UINT64_MAX;
 }
 
 bool wal_directory_find_conf(const struct wal_directory *directory, raft_index low, raft_index high,
@@ -244,12 +244,12 @@ bool wal_directory_find_conf(const struct wal_directory *directory, raft_index l
     bool any = false;
 
     for (size_t i = 0; i < directory->conf_count; i++) {
-        const struct wal_conf_place *place = &directory->confs[i];
+        const struct wal_conf_location *location = &directory->confs[i];
 
-        if (place->index >= low && place->index <= high && (!any || place->index >= *index) &&
-            lowest_behind(directory, place->block) > place->index) {
-            *index = place->index;
-            *offset = (uint64_t)place->block * WAL_BLOCK_BYTES;
+        if (location->index >= low && location->index <= high && (!any || location->index >= *index) &&
+            lowest_behind(directory, location->block) > location->index) {
+            *index = location->index;
+            *offset = (uint64_t)location->block * WAL_BLOCK_BYTES;
             any = true;
         }
     }

@@ -19,13 +19,13 @@
 #define WAL_BATCH_CONFS_MAX 16
 
 /* A batch with entries. */
-struct wal_place {
+struct wal_batch_location {
     raft_index lowest;
     uint32_t block; /* where it starts, in blocks */
 };
 
 /* A batch with a configuration. */
-struct wal_conf_place {
+struct wal_conf_location {
     raft_index index;
     uint32_t block;
 };
@@ -36,10 +36,10 @@ struct wal_conf_place {
  * segment's to answer, is in the last place whose lowest is not above it.
  */
 struct wal_directory {
-    struct wal_place *places;
-    size_t place_count;
+    struct wal_batch_location *places;
+    size_t location_count;
     size_t location_capacity;
-    struct wal_conf_place *confs; /* in the order of the log */
+    struct wal_conf_location *confs; /* in the order of the log */
     size_t conf_count;
     size_t conf_capacity;
 };

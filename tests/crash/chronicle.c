@@ -103,7 +103,7 @@ void chronicle_add(struct chronicle *chronicle, const struct watcher *watcher)
 }
 
 /* The watch's event at that place should have been a change of key at the revision. */
-static enum verdict object(const struct chronicle_watch *watch, size_t place, const char *key,
+static enum verdict object(const struct chronicle_watch *watch, size_t position, const char *key,
                            uint64_t revision)
 {
     const struct watcher *watcher = &watch->watcher;
@@ -112,21 +112,21 @@ static enum verdict object(const struct chronicle_watch *watch, size_t place, co
                  " (%s): event %zu of %zu is of revision %" PRIu64 ", where %s changed at %" PRIu64
                  "\n",
                  watcher->key, watcher->from, watcher->through,
-                 watcher->is_v3 ? "etcd's API" : "events", place + 1, watcher->count,
-                 place < watcher->count ? watch->seen[place].revision : 0, key, revision);
+                 watcher->is_v3 ? "etcd's API" : "events", position + 1, watcher->count,
+                 position < watcher->count ? watch->seen[position].revision : 0, key, revision);
     return WRONG;
 }
 
 static enum verdict judge_one(struct chronicle *chronicle, const struct chronicle_watch *watch)
 {
     const struct watcher *watcher = &watch->watcher;
-    size_t place = 0;
+    size_t position = 0;
 
     for (uint64_t at = watcher->from; at <= watcher->through; at++) {
         const struct chronicle_revision *revision = revision_of(chronicle, at);
 
         if (revision->events == NULL && at >= FIRST_WRITE) {
-            return sees_all(watcher) ? object(watch, place, "something", at) : UNKNOWN;
+            return sees_all(watcher) ? object(watch, position, "something", at) : UNKNOWN;
         }
         for (size_t i = 0; i < revision->count; i++) {
             const struct watcher_event *event = &revision->events[i];
@@ -134,13 +134,13 @@ static enum verdict judge_one(struct chronicle *chronicle, const struct chronicl
             if (!watcher_wants(watcher, event)) {
                 continue;
             }
-            if (place == watcher->count || watch->seen[place].digest != digest_of(event)) {
-                return object(watch, place, event->key, at);
+            if (position == watcher->count || watch->seen[position].digest != digest_of(event)) {
+                return object(watch, position, event->key, at);
             }
-            place++;
+            position++;
         }
     }
-    return place == watcher->count ? RIGHT : object(watch, place, "nothing more", watcher->through);
+    return position == watcher->count ? RIGHT : object(watch, position, "nothing more", watcher->through);
 }
 
 bool chronicle_judge(struct chronicle *chronicle)

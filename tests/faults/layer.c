@@ -166,7 +166,7 @@ static struct open_file *watched_fd(int fd)
                : NULL;
 }
 
-bool layer_find_place(int dir_fd, const char *path, struct layer_place *out)
+bool layer_find_place(int dir_fd, const char *path, struct layer_location *out)
 {
     const char *slash = strrchr(path, '/');
     char parent[JOURNAL_PATH_BYTES];
@@ -176,7 +176,7 @@ bool layer_find_place(int dir_fd, const char *path, struct layer_place *out)
         return false;
     }
     if (strcmp(path, layer_journal->root) == 0) {
-        *out = (struct layer_place){.dir = 0, .name = "."};
+        *out = (struct layer_location){.dir = 0, .name = "."};
         return true;
     }
     out->name = slash == NULL ? path : slash + 1;
@@ -193,7 +193,7 @@ bool layer_find_place(int dir_fd, const char *path, struct layer_place *out)
            journal_find(layer_journal, st.st_dev, st.st_ino, &out->dir);
 }
 
-void layer_set_names(struct op *op, const struct layer_place *place, const char *other)
+void layer_set_names(struct op *op, const struct layer_location *place, const char *other)
 {
     op->dir = place->dir;
     (void)strncpy(op->name, place->name, sizeof(op->name) - 1);
@@ -213,7 +213,7 @@ static bool ends_with(const char *name, const char *end)
 
 /* A descriptor that was just opened; was_there: the file was before. */
 static void record_open(int fd, int flags, bool was_there, off_t old_bytes,
-                      const struct layer_place *place)
+                      const struct layer_location *place)
 {
     struct stat st;
     struct open_file file = {.watched = true, .durable = (flags & O_DSYNC) != 0};
@@ -243,7 +243,7 @@ static void record_open(int fd, int flags, bool was_there, off_t old_bytes,
 
 static int do_open(int dir_fd, const char *path, int flags, mode_t mode)
 {
-    struct layer_place place;
+    struct layer_location place;
     struct stat st = {.st_size = 0};
     bool was_there;
     int fd = -1;

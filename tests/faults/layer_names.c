@@ -14,8 +14,8 @@
 
 static int do_rename(int from_fd, const char *from, int to_fd, const char *to)
 {
-    struct layer_place old;
-    struct layer_place new;
+    struct layer_location old;
+    struct layer_location new;
     int result = -1;
 
     if (layer_journal == NULL) {
@@ -52,7 +52,7 @@ int renameat(int from_fd, const char *from, int to_fd, const char *to)
 
 static int do_remove(int dir_fd, const char *path, int flags)
 {
-    struct layer_place place;
+    struct layer_location place;
     int result = -1;
 
     if (layer_journal == NULL) {
@@ -100,7 +100,7 @@ int rmdir(const char *path)
 
 static int do_mkdir(int dir_fd, const char *path, mode_t mode)
 {
-    struct layer_place place;
+    struct layer_location place;
     struct stat st;
     int result = -1;
 

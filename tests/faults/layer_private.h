@@ -16,13 +16,13 @@ extern struct journal *layer_journal; /* NULL: off */
 extern pthread_mutex_t layer_lock;
 
 /* Where a name lies: the number of its directory, and the last part of it. */
-struct layer_place {
+struct layer_location {
     uint32_t dir;
     const char *name;
 };
 
 /* False: what the path names is not watched. */
-bool layer_find_place(int dir_fd, const char *path, struct layer_place *out);
+bool layer_find_place(int dir_fd, const char *path, struct layer_location *out);
 
 /* True if this call is to fail; errno is set. */
 bool layer_should_fail(enum call call);
@@ -31,6 +31,6 @@ bool layer_should_fail(enum call call);
 struct op *layer_record(enum op_kind kind, const void *data, size_t len_bytes);
 
 /* Of an operation on names; other may be NULL. */
-void layer_set_names(struct op *op, const struct layer_place *place, const char *other);
+void layer_set_names(struct op *op, const struct layer_location *place, const char *other);
 
 #endif

@@ -58,7 +58,7 @@ int claim_enter(struct claim *claim, struct bytes value, struct ms_err *err)
 }
 
 /* Reads the own key and the one before it, and watches the older of them from then on. */
-static int find_place(struct claim *claim, struct ms_err *err)
+static int find_position(struct claim *claim, struct ms_err *err)
 {
     json_t *request = message_with(by_age(bytes_of(claim->prefix), "DESCEND", 2),
                                    "max_create_revision", message_number(claim->revision));
@@ -87,7 +87,7 @@ static int do_next(struct claim *claim, struct ms_instant until, struct ms_err *
         return tenure_renew(&claim->lease, claim->client, err);
     }
     if (!claim->knows_place) {
-        return find_place(claim, err);
+        return find_position(claim, err);
     }
     rc = feed_next(&claim->feed, client_earlier(until, claim->lease.renew_at), err);
     claim->knows_place = rc != MS_OK && rc != MS_ECOMPACTED;

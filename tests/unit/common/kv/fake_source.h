@@ -138,7 +138,7 @@ static inline int fake_walk(void *ctx, const struct ms_scan *range, ms_kv_visit 
     return MS_OK;
 }
 
-static inline int fake_history(void *ctx, const struct ms_place *from, ms_change_visit *visit,
+static inline int fake_history(void *ctx, const struct ms_history_pos *from, ms_change_visit *visit,
                                void *visit_ctx)
 {
     const struct fake_source *fake = ctx;

@@ -315,7 +315,7 @@ static bool record_change(void *ctx, const struct ms_change *change)
     return --seen->limit > 0;
 }
 
-static void expect_history(struct fixture *f, struct ms_place from, size_t limit, const char *text)
+static void expect_history(struct fixture *f, struct ms_history_pos from, size_t limit, const char *text)
 {
     struct seen seen = {.limit = limit};
 
@@ -323,7 +323,7 @@ static void expect_history(struct fixture *f, struct ms_place from, size_t limit
     cr_assert_str_eq(seen.text, text);
 }
 
-Test(memdb, history_is_read_from_a_place_on)
+Test(memdb, history_is_read_from_a_position)
 {
     struct fixture f;
 
@@ -334,11 +334,11 @@ Test(memdb, history_is_read_from_a_place_on)
     change(&f, "b", 5, "3");
     f.meta.compact_revision = 3;
     open_for_reading(&f);
-    expect_history(&f, (struct ms_place){.revision = 3}, 100, "+b3 -a4 +b5 ");
-    expect_history(&f, (struct ms_place){.revision = 3, .sub = 1}, 100, "-a4 +b5 ");
-    expect_history(&f, (struct ms_place){.revision = 3}, 2, "+b3 -a4 ");
-    expect_history(&f, (struct ms_place){.revision = 6}, 100, "");
-    cr_assert_eq(ms_memdb_history(f.read, &(struct ms_place){.revision = 2}, record_change, NULL),
+    expect_history(&f, (struct ms_history_pos){.revision = 3}, 100, "+b3 -a4 +b5 ");
+    expect_history(&f, (struct ms_history_pos){.revision = 3, .sub = 1}, 100, "-a4 +b5 ");
+    expect_history(&f, (struct ms_history_pos){.revision = 3}, 2, "+b3 -a4 ");
+    expect_history(&f, (struct ms_history_pos){.revision = 6}, 100, "");
+    cr_assert_eq(ms_memdb_history(f.read, &(struct ms_history_pos){.revision = 2}, record_change, NULL),
                  MS_ECOMPACTED);
     fixture_fini(&f);
 }

@@ -57,7 +57,7 @@ static bool on_key(void *ctx, const struct ms_kv *kv)
 /* What is attached, in the order in which it was. */
 static void expect_keys(struct machine *m, uint64_t id, const char *keys)
 {
-    const struct ms_place from = {0};
+    const struct ms_history_pos from = {0};
     struct text text = {.bytes = 0};
 
     MUST(leases_keys(m->engine, id, &from, on_key, &text, err));
@@ -111,7 +111,7 @@ Test(apply_lease, results_match_etcd)
 /* One revision, in the order of the keys, however they were attached. */
 static void run_order(struct machine *m)
 {
-    const struct ms_place from = {.revision = 4};
+    const struct ms_history_pos from = {.revision = 4};
     struct order order = {.bytes = 0};
 
     grant(m, 7, 60);

@@ -186,7 +186,7 @@ static bool count_change(void *ctx, const struct ms_change *change)
  */
 static void run_order(struct machine *m)
 {
-    const struct ms_place from = {.revision = 3};
+    const struct ms_history_pos from = {.revision = 3};
     struct order order = {.bytes = 0};
 
     EXPECT_TXN(m, "txn 2 yes {put 2; put 2; put 2}", PUT("b", ""), PUT("a", ""), PUT("c", ""));
@@ -550,7 +550,7 @@ static int empty_full_store(size_t key_bytes)
     cr_assert(!stats.memory_full);
     cr_assert_eq(stats.compacted_to, meta.revision);
     /* All of these events are there, or none. */
-    rc = engine_history(m.engine, &(struct ms_place){.revision = meta.revision}, count_change,
+    rc = engine_history(m.engine, &(struct ms_history_pos){.revision = meta.revision}, count_change,
                         &events, NULL);
     cr_assert(rc == MS_OK || rc == MS_ECOMPACTED);
     cr_assert_eq(events, rc == MS_OK ? meta.revision - 2 : 0);

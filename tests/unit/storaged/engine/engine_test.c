@@ -330,7 +330,7 @@ static bool append_change(void *ctx, const struct ms_change *change)
 
 static void expect_history(struct engine *engine, uint64_t revision, const char *text)
 {
-    const struct ms_place from = {.revision = revision};
+    const struct ms_history_pos from = {.revision = revision};
     struct seen seen = {.bytes = 0};
 
     MUST(engine_history(engine, &from, append_change, &seen, err));
@@ -347,7 +347,7 @@ static void command_on(struct store *store, enum ms_command_kind kind, const cha
 /* A tombstone of the compacted revision is an event until the next compaction; older ones go. */
 static void run_history_begins_at_the_compacted_revision(const struct engine_kind *kind)
 {
-    const struct ms_place before = {.revision = 5};
+    const struct ms_history_pos before = {.revision = 5};
     struct store store = {0};
     struct seen seen = {.bytes = 0};
 

@@ -7,122 +7,122 @@
 
 #include "tests/unit/storaged/engine_fixture.h"
 
-struct place {
+struct test_dir {
     char path[256];
     int fd;
 };
 
-static void place_init(struct place *place)
+static void test_dir_init(struct test_dir *test_dir)
 {
-    fixture_make_dir(place->path);
-    place->fd = open(place->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    cr_assert_geq(place->fd, 0);
+    fixture_make_dir(test_dir->path);
+    test_dir->fd = open(test_dir->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    cr_assert_geq(test_dir->fd, 0);
 }
 
-static void place_fini(struct place *place)
+static void test_dir_fini(struct test_dir *test_dir)
 {
-    (void)close(place->fd);
-    fixture_remove_dir(place->path);
+    (void)close(test_dir->fd);
+    fixture_remove_dir(test_dir->path);
 }
 
-static void make_file(const struct place *place, const char *dir, uint64_t epoch, const char *name)
+static void make_file(const struct test_dir *test_dir, const char *dir, uint64_t epoch, const char *name)
 {
     char path[400];
     int fd;
 
     (void)snprintf(path, sizeof(path), "%s-%llu/%s", dir, (unsigned long long)epoch, name);
-    fd = openat(place->fd, path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    fd = openat(test_dir->fd, path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     cr_assert_geq(fd, 0, "%s", path);
     (void)close(fd);
 }
 
-static bool is_there(const struct place *place, const char *dir, uint64_t epoch)
+static bool is_there(const struct test_dir *test_dir, const char *dir, uint64_t epoch)
 {
     char path[400];
 
     (void)snprintf(path, sizeof(path), "%s-%llu", dir, (unsigned long long)epoch);
-    return faccessat(place->fd, path, F_OK, 0) == 0;
+    return faccessat(test_dir->fd, path, F_OK, 0) == 0;
 }
 
 Test(state_epochs, each_is_newer_than_all_before)
 {
-    struct place place;
+    struct test_dir test_dir;
     uint64_t first = 0;
     uint64_t second = 0;
     uint64_t third = 0;
     uint64_t newest = 0;
 
-    place_init(&place);
-    MUST(state_epochs_scan(place.fd, false, 0, &newest, err));
+    test_dir_init(&test_dir);
+    MUST(state_epochs_scan(test_dir.fd, false, 0, &newest, err));
     cr_assert_eq(newest, 0);
-    MUST(state_epochs_make(place.fd, 0, &first, err));
-    MUST(state_epochs_make(place.fd, UINT64_MAX / 2, &second, err));
+    MUST(state_epochs_make(test_dir.fd, 0, &first, err));
+    MUST(state_epochs_make(test_dir.fd, UINT64_MAX / 2, &second, err));
     cr_assert_gt(first, 0);
     cr_assert_gt(second, UINT64_MAX / 2, "above the floor");
-    MUST(state_epochs_make(place.fd, 0, &third, err));
+    MUST(state_epochs_make(test_dir.fd, 0, &third, err));
     cr_assert_gt(third, second);
-    MUST(state_epochs_scan(place.fd, false, 0, &newest, err));
+    MUST(state_epochs_scan(test_dir.fd, false, 0, &newest, err));
     cr_assert_eq(newest, third);
-    cr_assert(is_there(&place, "epoch", first));
-    place_fini(&place);
+    cr_assert(is_there(&test_dir, "epoch", first));
+    test_dir_fini(&test_dir);
 }
 
 Test(state_epochs, a_scan_can_remove_all_but_one)
 {
-    struct place place;
+    struct test_dir test_dir;
     uint64_t epochs[3] = {0};
     uint64_t newest = 0;
 
-    place_init(&place);
+    test_dir_init(&test_dir);
     for (size_t i = 0; i < 3; i++) {
-        MUST(state_epochs_make(place.fd, 0, &epochs[i], err));
-        make_file(&place, "epoch", epochs[i], "data");
-        make_file(&place, "epoch", epochs[i], "other");
+        MUST(state_epochs_make(test_dir.fd, 0, &epochs[i], err));
+        make_file(&test_dir, "epoch", epochs[i], "data");
+        make_file(&test_dir, "epoch", epochs[i], "other");
     }
-    cr_assert_eq(mkdirat(place.fd, "epoch-07", 0700), 0, "not how we write numbers");
-    MUST(state_epochs_scan(place.fd, true, epochs[1], &newest, err));
-    cr_assert_not(is_there(&place, "epoch", epochs[0]));
-    cr_assert(is_there(&place, "epoch", epochs[1]));
-    cr_assert_not(is_there(&place, "epoch", epochs[2]));
-    cr_assert_eq(faccessat(place.fd, "epoch-07", F_OK, 0), 0, "somebody else's");
-    MUST(state_epochs_remove(place.fd, epochs[1], err));
-    MUST(state_epochs_remove(place.fd, epochs[1], err)); /* it is not there: that is all right */
-    cr_assert_not(is_there(&place, "epoch", epochs[1]));
-    place_fini(&place);
+    cr_assert_eq(mkdirat(test_dir.fd, "epoch-07", 0700), 0, "not how we write numbers");
+    MUST(state_epochs_scan(test_dir.fd, true, epochs[1], &newest, err));
+    cr_assert_not(is_there(&test_dir, "epoch", epochs[0]));
+    cr_assert(is_there(&test_dir, "epoch", epochs[1]));
+    cr_assert_not(is_there(&test_dir, "epoch", epochs[2]));
+    cr_assert_eq(faccessat(test_dir.fd, "epoch-07", F_OK, 0), 0, "somebody else's");
+    MUST(state_epochs_remove(test_dir.fd, epochs[1], err));
+    MUST(state_epochs_remove(test_dir.fd, epochs[1], err)); /* it is not there: that is all right */
+    cr_assert_not(is_there(&test_dir, "epoch", epochs[1]));
+    test_dir_fini(&test_dir);
 }
 
 /* As a crash in the middle of a removal leaves it: renamed, and some of its files gone. */
 Test(state_epochs, an_interrupted_removal_is_no_state_and_is_finished_later)
 {
-    struct place place;
+    struct test_dir test_dir;
     uint64_t epoch = 0;
     uint64_t newest = 0;
 
-    place_init(&place);
-    MUST(state_epochs_make(place.fd, 0, &epoch, err));
-    cr_assert_eq(mkdirat(place.fd, "gone-5", 0700), 0);
-    make_file(&place, "gone", 5, "data");
-    MUST(state_epochs_scan(place.fd, false, 0, &newest, err));
+    test_dir_init(&test_dir);
+    MUST(state_epochs_make(test_dir.fd, 0, &epoch, err));
+    cr_assert_eq(mkdirat(test_dir.fd, "gone-5", 0700), 0);
+    make_file(&test_dir, "gone", 5, "data");
+    MUST(state_epochs_scan(test_dir.fd, false, 0, &newest, err));
     cr_assert_eq(newest, epoch);
-    cr_assert(is_there(&place, "gone", 5));
-    MUST(state_epochs_scan(place.fd, true, epoch, &newest, err));
-    cr_assert_not(is_there(&place, "gone", 5));
-    cr_assert(is_there(&place, "epoch", epoch));
-    place_fini(&place);
+    cr_assert(is_there(&test_dir, "gone", 5));
+    MUST(state_epochs_scan(test_dir.fd, true, epoch, &newest, err));
+    cr_assert_not(is_there(&test_dir, "gone", 5));
+    cr_assert(is_there(&test_dir, "epoch", epoch));
+    test_dir_fini(&test_dir);
 }
 
 Test(state_epochs, what_cannot_be_removed_is_said)
 {
     struct ms_err cause = {0};
-    struct place place;
+    struct test_dir test_dir;
     uint64_t epoch = 0;
     char path[300];
 
-    place_init(&place);
-    MUST(state_epochs_make(place.fd, 0, &epoch, err));
+    test_dir_init(&test_dir);
+    MUST(state_epochs_make(test_dir.fd, 0, &epoch, err));
     (void)snprintf(path, sizeof(path), "epoch-%llu/dir", (unsigned long long)epoch);
-    cr_assert_eq(mkdirat(place.fd, path, 0700), 0);
-    cr_assert_eq(state_epochs_remove(place.fd, epoch, &cause), MS_EIO);
+    cr_assert_eq(mkdirat(test_dir.fd, path, 0700), 0);
+    cr_assert_eq(state_epochs_remove(test_dir.fd, epoch, &cause), MS_EIO);
     cr_assert_not_null(strstr(cause.text, "dir"), "%s", cause.text);
-    place_fini(&place);
+    test_dir_fini(&test_dir);
 }

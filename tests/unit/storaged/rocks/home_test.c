@@ -110,7 +110,7 @@ static void make_state_and_begin_another(const char *dir)
     struct engine *engine = NULL;
     struct engine *other = NULL;
     struct engine_sink sink;
-    struct state_place aside;
+    struct state_location aside;
 
     MUST(state_dir_reset(state_dir, &engine, err));
     put(engine, "old");
@@ -172,7 +172,7 @@ Test(rocks_state_dir, the_newest_complete_one_counts_and_the_start_removes_the_o
 {
     const char *distrust = NULL;
     struct state_dir *state_dir;
-    struct state_place aside;
+    struct state_location aside;
     struct engine *engine = NULL;
     struct engine *other = NULL;
     char dir[256];

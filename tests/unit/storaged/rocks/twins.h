@@ -307,7 +307,7 @@ static inline bool count_attached(void *ctx, const struct ms_kv *kv)
 
 static inline void compare_lease(struct twins *twins)
 {
-    static const struct ms_place first;
+    static const struct ms_history_pos first;
     const struct reference_lease *want =
         &twins->reference.leases[below(&twins->random, REFERENCE_LEASES)];
     size_t attached = 0;
