@@ -128,19 +128,19 @@ ssize_t phr_decode_chunked(struct phr_chunked_decoder *decoder, char *buffer, si
     size_t at = 0;
 
     while (at < end && decoder->_state != WHOLE && decoder->_state != BROKEN) {
-        size_t piece_bytes = end - at;
+        size_t copy_bytes = end - at;
 
         if (decoder->_state != IN_DATA) {
             decoder->_state = (char)take(decoder, buffer[at++]);
             continue;
         }
-        if (piece_bytes > decoder->bytes_left_in_chunk) {
-            piece_bytes = decoder->bytes_left_in_chunk;
+        if (copy_bytes > decoder->bytes_left_in_chunk) {
+            copy_bytes = decoder->bytes_left_in_chunk;
         }
-        memmove(buffer + data_bytes, buffer + at, piece_bytes);
-        data_bytes += piece_bytes;
-        at += piece_bytes;
-        decoder->bytes_left_in_chunk -= piece_bytes;
+        memmove(buffer + data_bytes, buffer + at, copy_bytes);
+        data_bytes += copy_bytes;
+        at += copy_bytes;
+        decoder->bytes_left_in_chunk -= copy_bytes;
         decoder->_state = decoder->bytes_left_in_chunk > 0 ? IN_DATA : DATA_ENDS;
     }
     if (decoder->_state == BROKEN) {

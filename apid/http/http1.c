@@ -40,7 +40,7 @@ struct http1_stream {
     h2o_req_t *request;
     struct http_connection *connection;
     struct http_attachment *attachment;
-    struct http_pieces pieces;
+    struct http_send_queue send_queue;
     bool has_begun;
     bool is_sending; /* the first piece */
     bool has_ended;
@@ -223,21 +223,21 @@ void http1_respond(struct http_exchange exchange, const struct response *respons
 /* Sends the next piece, if there is one and the last one is out. */
 static void send_next(struct http1_stream *stream)
 {
-    const struct http_piece *piece = stream->pieces.first;
+    const struct http_chunk *chunk = stream->send_queue.first;
     h2o_iovec_t bytes;
 
-    if (stream->is_sending || stream->has_left || (piece == NULL && !stream->has_ended)) {
+    if (stream->is_sending || stream->has_left || (chunk == NULL && !stream->has_ended)) {
         return;
     }
-    if (piece == NULL) {
+    if (chunk == NULL) {
         h2o_send(stream->request, NULL, 0, H2O_SEND_STATE_FINAL);
         return;
     }
     stream->is_sending = true;
     stream->connection->taken_at = ms_clock_now();
-    bytes = h2o_iovec_init(piece->bytes, piece->len_bytes);
+    bytes = h2o_iovec_init(chunk->bytes, chunk->len_bytes);
     h2o_send(stream->request, &bytes, 1,
-             stream->has_ended && piece->next == NULL ? H2O_SEND_STATE_FINAL
+             stream->has_ended && chunk->next == NULL ? H2O_SEND_STATE_FINAL
                                                       : H2O_SEND_STATE_IN_PROGRESS);
 }
 
@@ -247,12 +247,12 @@ static void on_proceed(h2o_generator_t *self, h2o_req_t *request)
 
     http_poll_anew(stream->connection->socket);
     stream->is_sending = false;
-    http_pieces_drop(&stream->pieces);
+    http_send_queue_drop_first(&stream->send_queue);
     if (stream->has_left) {
         h2o_send(request, NULL, 0, H2O_SEND_STATE_ERROR);
         return;
     }
-    if (stream->pieces.first == NULL && !stream->has_ended) {
+    if (stream->send_queue.first == NULL && !stream->has_ended) {
         http_queue_on_sent(stream->attachment);
     }
     send_next(stream);
@@ -313,15 +313,15 @@ void http1_stream_create(h2o_req_t *request, struct http_attachment *attachment)
         .request = request,
         .connection = http1_connection_of(request),
         .attachment = attachment,
-        .pieces.total_bytes = &attachment->server->response_bytes,
-        .pieces.connection_bytes = &http1_connection_of(request)->response_bytes,
+        .send_queue.total_bytes = &attachment->server->response_bytes,
+        .send_queue.connection_bytes = &http1_connection_of(request)->response_bytes,
     };
     attachment->http1 = stream;
 }
 
 void http1_stream_destroy(struct http1_stream *stream)
 {
-    http_pieces_clear(&stream->pieces);
+    http_send_queue_clear(&stream->send_queue);
     stream->connection->http1 = NULL;
 }
 
@@ -335,27 +335,27 @@ void http1_mind_client(struct http1_stream *stream)
 
 void http1_stream_look(struct http1_stream *stream, struct ms_instant now)
 {
-    if (http_end_stalled(stream->attachment, &stream->pieces,
+    if (http_end_stalled(stream->attachment, &stream->send_queue,
                          ms_clock_elapsed_ms(stream->connection->taken_at, now))) {
         /* The kernel counts from when the client stopped; it gets time to read why this ends. */
         set_tcp_option(stream->connection, TCP_USER_TIMEOUT, 2 * HTTP_SEND_TIMEOUT_MS);
     }
 }
 
-void http1_send(struct http1_stream *stream, const struct response *headers, struct http_piece *piece,
+void http1_send(struct http1_stream *stream, const struct response *headers, struct http_chunk *chunk,
                 size_t len_bytes)
 {
     if (!stream->has_begun) {
         begin(stream, headers);
         http1_mind_client(stream);
     }
-    http_pieces_append(&stream->pieces, piece, len_bytes);
+    http_send_queue_append(&stream->send_queue, chunk, len_bytes);
     send_next(stream);
 }
 
 size_t http1_unsent(const struct http1_stream *stream)
 {
-    return stream->pieces.len_bytes;
+    return stream->send_queue.len_bytes;
 }
 
 void http1_end(struct http1_stream *stream)

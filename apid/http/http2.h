@@ -73,7 +73,7 @@ struct http2_stream {
     bool is_asked; /* counted in asked_count */
     bool is_whole; /* the client has sent all */
 
-    struct http_pieces pieces;
+    struct http_send_queue send_queue;
     bool has_begun; /* the answer */
     bool has_ended;
     nghttp2_nv trailers[RESPONSE_TRAILERS_MAX];
@@ -136,7 +136,7 @@ void http2_unask(struct http2_stream *stream);
 
 /* The second halves of http_answer, http_send and http_end. */
 void http2_respond(struct http2_stream *stream, const struct response *response);
-void http2_send(struct http2_stream *stream, const struct response *headers, struct http_piece *piece,
+void http2_send(struct http2_stream *stream, const struct response *headers, struct http_chunk *chunk,
                 size_t len_bytes);
 void http2_end(struct http2_stream *stream, const struct response *end);
 

@@ -62,14 +62,14 @@ static ssize_t on_body_wanted(nghttp2_session *session, int32_t id, uint8_t *buf
                               void *ctx)
 {
     struct http2_stream *stream = source->ptr;
-    size_t taken_bytes = http_pieces_take(&stream->pieces, buf, capacity_bytes);
+    size_t taken_bytes = http_send_queue_read(&stream->send_queue, buf, capacity_bytes);
 
     (void)ctx;
     if (taken_bytes > 0) {
         stream->left_at = ms_clock_now();
         stream->connection->base->taken_at = stream->left_at;
     }
-    if (stream->pieces.first != NULL) {
+    if (stream->send_queue.first != NULL) {
         return (ssize_t)taken_bytes;
     }
     if (!stream->has_ended) {
@@ -164,7 +164,7 @@ void http2_respond(struct http2_stream *stream, const struct response *response)
 
     if (has_body) {
         start_send_timer(stream);
-        http_pieces_add(&stream->pieces, response->body, response->body_bytes, response->body_stays);
+        http_send_queue_add(&stream->send_queue, response->body, response->body_bytes, response->body_stays);
         keep_trailers(stream, response);
     }
     http2_unask(stream);
@@ -181,13 +181,13 @@ static void resume(struct http2_stream *stream)
     http2_wake(stream->connection);
 }
 
-void http2_send(struct http2_stream *stream, const struct response *headers, struct http_piece *piece,
+void http2_send(struct http2_stream *stream, const struct response *headers, struct http_chunk *chunk,
                 size_t len_bytes)
 {
-    bool was_empty = stream->pieces.first == NULL;
+    bool was_empty = stream->send_queue.first == NULL;
 
     start_send_timer(stream);
-    http_pieces_append(&stream->pieces, piece, len_bytes);
+    http_send_queue_append(&stream->send_queue, chunk, len_bytes);
     if (!stream->has_begun) {
         submit(stream, headers, -1, true);
     } else if (was_empty) {

@@ -89,7 +89,7 @@ void http2_stream_destroy(struct http2_stream *stream)
         ms_queue_remove(&stream->waiting);
     }
     http2_unask(stream);
-    http_pieces_clear(&stream->pieces);
+    http_send_queue_clear(&stream->send_queue);
     h2o_mem_clear_pool(&stream->pool); /* tells who waits for the answer, if somebody does */
     drop_body(stream);
     stream->connection->body_bytes -= stream->kept_bytes;
@@ -134,8 +134,8 @@ static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame
     stream->connection = connection;
     stream->id = frame->hd.stream_id;
     stream->came_at = ms_clock_now();
-    stream->pieces.total_bytes = &connection->server->response_bytes;
-    stream->pieces.connection_bytes = &connection->base->response_bytes;
+    stream->send_queue.total_bytes = &connection->server->response_bytes;
+    stream->send_queue.connection_bytes = &connection->base->response_bytes;
     h2o_mem_init_pool(&stream->pool);
     hold(stream, STREAM_BYTES);
     ms_queue_append(&connection->streams, &stream->node);
@@ -392,7 +392,7 @@ static bool is_oldest_body(const struct http2_stream *stream)
 
 static bool may_send(const struct http2_stream *stream)
 {
-    return stream->kept_bytes == 0 && stream->pieces.len_bytes <= UNREAD_BYTES_MAX &&
+    return stream->kept_bytes == 0 && stream->send_queue.len_bytes <= UNREAD_BYTES_MAX &&
            (stream->connection->body_bytes <= BODIES_BYTES_MAX || is_oldest_body(stream));
 }
 
@@ -535,13 +535,13 @@ void http2_stream_look(struct http2_stream *stream, struct ms_instant now)
     bool is_coming = !stream->is_whole && stream->owed_bytes == 0 &&
                      (!stream->is_handed_over || stream->body_bytes > 0);
 
-    if (http_end_stalled(stream->attachment, &stream->pieces, left_ms)) {
+    if (http_end_stalled(stream->attachment, &stream->send_queue, left_ms)) {
         return;
     }
     if ((is_coming && came_ms > stream->connection->server->options.arrival_ms) ||
-        (stream->pieces.first != NULL && left_ms > HTTP_SEND_TIMEOUT_MS)) {
+        (stream->send_queue.first != NULL && left_ms > HTTP_SEND_TIMEOUT_MS)) {
         http2_reset(stream, NGHTTP2_CANCEL);
-    } else if (stream->has_ended && !stream->is_whole && stream->pieces.first == NULL &&
+    } else if (stream->has_ended && !stream->is_whole && stream->send_queue.first == NULL &&
                left_ms > UNHEARD_MS) {
         /*
          * It has its answer and goes on sending, which need not be heard: RFC 9113 8.1. Not at

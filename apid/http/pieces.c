@@ -7,88 +7,88 @@
 
 #include "apid/http/private.h"
 
-struct http_piece *http_piece_create(size_t capacity_bytes)
+struct http_chunk *http_chunk_create(size_t capacity_bytes)
 {
-    struct http_piece *piece = h2o_mem_alloc(sizeof(*piece) + capacity_bytes);
+    struct http_chunk *chunk = h2o_mem_alloc(sizeof(*chunk) + capacity_bytes);
 
-    *piece = (struct http_piece){.bytes = piece->buf, .counted_bytes = capacity_bytes};
-    return piece;
+    *chunk = (struct http_chunk){.bytes = chunk->buf, .counted_bytes = capacity_bytes};
+    return chunk;
 }
 
-void http_pieces_append(struct http_pieces *pieces, struct http_piece *piece, size_t len_bytes)
+void http_send_queue_append(struct http_send_queue *queue, struct http_chunk *chunk, size_t len_bytes)
 {
-    piece->len_bytes = len_bytes;
-    if (pieces->first == NULL) {
-        pieces->first = piece;
+    chunk->len_bytes = len_bytes;
+    if (queue->first == NULL) {
+        queue->first = chunk;
     } else {
-        pieces->last->next = piece;
+        queue->last->next = chunk;
     }
-    pieces->last = piece;
-    pieces->len_bytes += len_bytes;
-    *pieces->total_bytes += piece->counted_bytes;
-    *pieces->connection_bytes += len_bytes;
+    queue->last = chunk;
+    queue->len_bytes += len_bytes;
+    *queue->total_bytes += chunk->counted_bytes;
+    *queue->connection_bytes += len_bytes;
 }
 
-void http_pieces_add(struct http_pieces *pieces, const void *bytes, size_t len_bytes, bool stay)
+void http_send_queue_add(struct http_send_queue *queue, const void *bytes, size_t len_bytes, bool stay)
 {
-    struct http_piece *piece = http_piece_create(stay ? 0 : len_bytes);
+    struct http_chunk *chunk = http_chunk_create(stay ? 0 : len_bytes);
 
     if (stay) {
-        piece->bytes = bytes;
-        piece->counted_bytes = len_bytes;
+        chunk->bytes = bytes;
+        chunk->counted_bytes = len_bytes;
     } else {
-        memcpy(piece->buf, bytes, len_bytes);
+        memcpy(chunk->buf, bytes, len_bytes);
     }
-    http_pieces_append(pieces, piece, len_bytes);
+    http_send_queue_append(queue, chunk, len_bytes);
 }
 
-void http_pieces_drop(struct http_pieces *pieces)
+void http_send_queue_drop_first(struct http_send_queue *queue)
 {
-    struct http_piece *piece = pieces->first;
+    struct http_chunk *chunk = queue->first;
 
-    pieces->first = piece->next;
-    pieces->len_bytes -= piece->len_bytes;
-    *pieces->total_bytes -= piece->counted_bytes;
-    *pieces->connection_bytes -= piece->len_bytes;
-    free(piece);
+    queue->first = chunk->next;
+    queue->len_bytes -= chunk->len_bytes;
+    *queue->total_bytes -= chunk->counted_bytes;
+    *queue->connection_bytes -= chunk->len_bytes;
+    free(chunk);
 }
 
-size_t http_pieces_take(struct http_pieces *pieces, void *buf, size_t capacity_bytes)
+size_t http_send_queue_read(struct http_send_queue *queue, void *buf, size_t capacity_bytes)
 {
     size_t taken_bytes = 0;
 
-    while (pieces->first != NULL && taken_bytes < capacity_bytes) {
-        struct http_piece *piece = pieces->first;
+    while (queue->first != NULL && taken_bytes < capacity_bytes) {
+        struct http_chunk *chunk = queue->first;
         size_t left_bytes = capacity_bytes - taken_bytes;
-        size_t part_bytes = piece->len_bytes < left_bytes ? piece->len_bytes : left_bytes;
+        size_t part_bytes = chunk->len_bytes < left_bytes ? chunk->len_bytes : left_bytes;
 
-        memcpy((char *)buf + taken_bytes, piece->bytes, part_bytes);
+        memcpy((char *)buf + taken_bytes, chunk->bytes, part_bytes);
         taken_bytes += part_bytes;
-        piece->bytes += part_bytes;
-        piece->len_bytes -= part_bytes;
-        pieces->len_bytes -= part_bytes;
-        *pieces->connection_bytes -= part_bytes;
-        if (piece->len_bytes == 0) {
-            http_pieces_drop(pieces);
+        chunk->bytes += part_bytes;
+        chunk->len_bytes -= part_bytes;
+        queue->len_bytes -= part_bytes;
+        *queue->connection_bytes -= part_bytes;
+        if (chunk->len_bytes == 0) {
+            http_send_queue_drop_first(queue);
         }
     }
     return taken_bytes;
 }
 
-void http_pieces_cut(struct http_pieces *pieces)
+void http_send_queue_keep_first(struct http_send_queue *queue)
 {
-    struct http_piece *first = pieces->first;
+    struct http_chunk *first = queue->first;
 
-    pieces->first = first->next;
-    http_pieces_clear(pieces);
+    queue->first = first->next;
+    http_send_queue_clear(queue);
     first->next = NULL;
-    pieces->first = first;
-    pieces->last = first;
+    queue->first = first;
+    queue->last = first;
 }
 
-void http_pieces_clear(struct http_pieces *pieces)
+void http_send_queue_clear(struct http_send_queue *queue)
 {
-    while (pieces->first != NULL) {
-        http_pieces_drop(pieces);
+    while (queue->first != NULL) {
+        http_send_queue_drop_first(queue);
     }
 }

@@ -10,8 +10,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-struct http_piece {
-    struct http_piece *next;
+struct http_chunk {
+    struct http_chunk *next;
     const char *bytes; /* what is left of it */
     size_t len_bytes;
     size_t counted_bytes;
@@ -19,32 +19,32 @@ struct http_piece {
 };
 
 /* Zeroed but for the two pointers: empty. */
-struct http_pieces {
-    struct http_piece *first;
-    struct http_piece *last;
+struct http_send_queue {
+    struct http_chunk *first;
+    struct http_chunk *last;
     size_t len_bytes;
     size_t *total_bytes;      /* of all answers */
     size_t *connection_bytes; /* of the connection's */
 };
 
 /* A piece whose room the caller fills, and hands to http_pieces_append. */
-struct http_piece *http_piece_create(size_t capacity_bytes);
+struct http_chunk *http_chunk_create(size_t capacity_bytes);
 
 /* Takes the piece over, of whose room len_bytes bytes are used. */
-void http_pieces_append(struct http_pieces *pieces, struct http_piece *piece, size_t len_bytes);
+void http_send_queue_append(struct http_send_queue *queue, struct http_chunk *chunk, size_t len_bytes);
 
 /* Appends len_bytes bytes: copies them, unless bytes stay where they are until they are sent. */
-void http_pieces_add(struct http_pieces *pieces, const void *bytes, size_t len_bytes, bool stay);
+void http_send_queue_add(struct http_send_queue *queue, const void *bytes, size_t len_bytes, bool stay);
 
 /* Moves up to room_bytes bytes off the front into room; returns how many. */
-size_t http_pieces_take(struct http_pieces *pieces, void *buf, size_t capacity_bytes);
+size_t http_send_queue_read(struct http_send_queue *queue, void *buf, size_t capacity_bytes);
 
 /* Frees the first piece. */
-void http_pieces_drop(struct http_pieces *pieces);
+void http_send_queue_drop_first(struct http_send_queue *queue);
 
 /* Frees all but the first, which may have begun to leave. */
-void http_pieces_cut(struct http_pieces *pieces);
+void http_send_queue_keep_first(struct http_send_queue *queue);
 
-void http_pieces_clear(struct http_pieces *pieces);
+void http_send_queue_clear(struct http_send_queue *queue);
 
 #endif

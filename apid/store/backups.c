@@ -110,20 +110,20 @@ static enum store_status status_of(int32_t status)
     }
 }
 
-bool backups_on_piece(struct store *store, const struct ms_backup_piece *piece,
+bool backups_on_chunk(struct store *store, const struct ms_backup_chunk *chunk,
                       const uint8_t *bytes, size_t len_bytes)
 {
-    struct store_backup *backup = find_sent(store, piece->request);
+    struct store_backup *backup = find_sent(store, chunk->request);
 
     if (backup == NULL) {
         return true; /* it was given up */
     }
-    if (piece->status != MS_OK) {
-        call_fail(&backup->call, status_of(piece->status));
+    if (chunk->status != MS_OK) {
+        call_fail(&backup->call, status_of(chunk->status));
         return true;
     }
-    if (piece->offset != backup->offset || len_bytes == 0 || piece->size_bytes < piece->offset ||
-        len_bytes > piece->size_bytes - piece->offset) {
+    if (chunk->offset != backup->offset || len_bytes == 0 || chunk->size_bytes < chunk->offset ||
+        len_bytes > chunk->size_bytes - chunk->offset) {
         return false;
     }
     backup->offset += len_bytes;
@@ -131,7 +131,7 @@ bool backups_on_piece(struct store *store, const struct ms_backup_piece *piece,
                 &(struct store_result){.status = STORE_OK,
                                        .body = bytes,
                                        .body_bytes = len_bytes,
-                                       .left_bytes = piece->size_bytes - backup->offset});
+                                       .left_bytes = chunk->size_bytes - backup->offset});
     return true;
 }
 

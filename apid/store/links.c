@@ -59,7 +59,7 @@ static bool handle(struct store *store, const struct ms_ipc_message *message)
         struct ms_store_keys keys;
         struct ms_store_result read;
         struct ms_lease_info leases;
-        struct ms_backup_piece backup;
+        struct ms_backup_chunk backup;
     } body;
     char directory[MS_CONFIG_PATH_BYTES];
     const uint8_t *result_body;
@@ -119,8 +119,8 @@ static bool handle(struct store *store, const struct ms_ipc_message *message)
     case MS_IPC_LEASE_INFO:
         store_learn_revision(store, body.leases.revision);
         return remote_on_leases(store, &body.leases, message->payload, message->payload_bytes);
-    case MS_IPC_BACKUP_PIECE:
-        return backups_on_piece(store, &body.backup, message->payload, message->payload_bytes);
+    case MS_IPC_BACKUP_CHUNK:
+        return backups_on_chunk(store, &body.backup, message->payload, message->payload_bytes);
     default: /* ms_link_receive lets only what may come to apid through */
         return false;
     }

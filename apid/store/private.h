@@ -232,7 +232,7 @@ void members_on_raft_lost(struct store *store);
 void backups_send(struct store *store);
 
 /* The next piece. False: not what the catalogue promises. */
-bool backups_on_piece(struct store *store, const struct ms_backup_piece *piece,
+bool backups_on_chunk(struct store *store, const struct ms_backup_chunk *chunk,
                       const uint8_t *bytes, size_t len_bytes);
 
 /* storaged is gone, or another one is there: what was begun is lost, all else begins with it. */

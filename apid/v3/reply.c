@@ -137,17 +137,17 @@ bool reply_message(const struct reply *reply, const void *message, struct respon
 static void *take_piece(struct http_exchange exchange, size_t size_bytes)
 {
     (void)exchange;
-    return http_piece(size_bytes);
+    return http_chunk_alloc(size_bytes);
 }
 
 void reply_send(const struct reply *reply, const void *message)
 {
     static const struct around result = {"{\"result\":", "}\n"};
     const struct response headers = reply_headers(reply);
-    const struct v3_span piece =
+    const struct v3_span chunk =
         write_message(reply, &result, reply->call->response, message, take_piece);
 
-    http_send_piece(reply->exchange, &headers, (void *)piece.data, piece.len_bytes);
+    http_send_chunk(reply->exchange, &headers, (void *)chunk.data, chunk.len_bytes);
 }
 
 struct response reply_headers(const struct reply *reply)
@@ -165,7 +165,7 @@ struct response reply_end(const struct reply *reply, enum v3_code code, const ch
     return end;
 }
 
-struct v3_span reply_error_piece(const struct reply *reply, enum v3_code code, const char *text)
+struct v3_span reply_error_chunk(const struct reply *reply, enum v3_code code, const char *text)
 {
     static const struct around around = {"{\"error\":", "}\n"};
     const int status = v3_http_status(code);
@@ -190,7 +190,7 @@ struct response reply_error(const struct reply *reply, enum v3_code code, const 
         return reply_end(reply, code, text);
     }
     if (reply->call->streams != V3_STREAMS_NOTHING) {
-        return response_of(v3_http_status(code), RESPONSE_JSON, reply_error_piece(reply, code, text));
+        return response_of(v3_http_status(code), RESPONSE_JSON, reply_error_chunk(reply, code, text));
     }
     return response_of(v3_http_status(code), RESPONSE_JSON,
                      write_message(reply, &nothing, &v3_gateway_error_type, &error, http_alloc));

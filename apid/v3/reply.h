@@ -44,7 +44,7 @@ struct response reply_headers(const struct reply *reply);
 struct response reply_end(const struct reply *reply, enum v3_code code, const char *text);
 
 /* JSON has no trailers: an error behind pieces is another one. Empty with gRPC. */
-struct v3_span reply_error_piece(const struct reply *reply, enum v3_code code, const char *text);
+struct v3_span reply_error_chunk(const struct reply *reply, enum v3_code code, const char *text);
 
 /* An error before anything else was said. */
 struct response reply_error(const struct reply *reply, enum v3_code code, const char *text);

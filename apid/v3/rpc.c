@@ -11,7 +11,7 @@
 #include "common/kv/read_txn.h"
 
 /* For a snapshot to be made: as long as it takes, but not for ever. */
-#define BACKUP_PIECE_MS 3600000
+#define BACKUP_CHUNK_TIMEOUT_MS 3600000
 
 bool rpc_may_last(const struct v3_call *call)
 {
@@ -112,10 +112,10 @@ void rpc_end(struct rpc *rpc, enum v3_code code, const char *text)
         response = reply_end(reply, code, text);
     } else if (rpc->has_sent) {
         const struct response head = reply_headers(reply);
-        const struct v3_span piece = reply_error_piece(reply, code, text);
+        const struct v3_span chunk = reply_error_chunk(reply, code, text);
 
-        if (piece.len_bytes > 0) {
-            http_send(reply->exchange, &head, piece.data, piece.len_bytes);
+        if (chunk.len_bytes > 0) {
+            http_send(reply->exchange, &head, chunk.data, chunk.len_bytes);
         }
         response = reply_end(reply, code, text);
     } else {
@@ -250,7 +250,7 @@ void rpc_read_backup(struct rpc *rpc, rpc_next *next)
 {
     rpc->backup.call = ask(rpc, &rpc->backup.call, on_store, next);
     if (!rpc->hurries) {
-        rpc->backup.call.deadline = ms_clock_add_ms(ms_clock_now(), BACKUP_PIECE_MS);
+        rpc->backup.call.deadline = ms_clock_add_ms(ms_clock_now(), BACKUP_CHUNK_TIMEOUT_MS);
     }
     store_read_backup(rpc->v3->store, &rpc->backup);
 }

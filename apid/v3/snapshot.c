@@ -23,7 +23,7 @@ static void end(struct rpc *rpc)
     store_end_backup(rpc->v3->store, &rpc->backup);
 }
 
-static void on_piece(struct rpc *rpc, const struct store_result *result)
+static void on_chunk(struct rpc *rpc, const struct store_result *result)
 {
     const struct v3_snapshot_response response = {
         .remaining_bytes = result->left_bytes,
@@ -62,7 +62,7 @@ static void go_on(struct rpc *rpc)
     if (download->is_whole) {
         send_sum(rpc);
     } else {
-        rpc_read_backup(rpc, on_piece);
+        rpc_read_backup(rpc, on_chunk);
     }
 }
 

@@ -19,15 +19,15 @@ int ms_long_reads_try(const struct ms_long_reads *line, const struct ms_source *
 {
     const size_t allowed_bytes = line->count < CROWD_COUNT ? TRY_BYTES : CROWD_TRY_BYTES;
     struct ms_stride stride;
-    struct ms_source piece;
+    struct ms_source step_reader;
     int rc;
 
     writer->used = 0;
     writer->limit = MS_READ_BODY_MAX;
     ms_stride_init(&stride);
-    rc = ms_stride_begin(&stride, source, allowed_bytes, &piece);
+    rc = ms_stride_begin(&stride, source, allowed_bytes, &step_reader);
     if (rc == MS_OK) {
-        rc = ms_op_read(&piece, op, writer, code);
+        rc = ms_op_read(&step_reader, op, writer, code);
     }
     *cost_bytes += stride.cost_bytes;
     return rc == MS_EAGAIN && line->count >= MS_LONG_READS_MAX ? MS_EBUSY : rc;
@@ -85,11 +85,11 @@ struct ms_long_read *ms_long_reads_next(struct ms_long_reads *line)
 int ms_long_reads_step(struct ms_long_reads *line, struct ms_long_read *read,
                        const struct ms_source *source)
 {
-    struct ms_source piece;
-    int rc = ms_stride_begin(&read->stride, source, STEP_BYTES, &piece);
+    struct ms_source step_reader;
+    int rc = ms_stride_begin(&read->stride, source, STEP_BYTES, &step_reader);
 
     if (rc == MS_OK) {
-        rc = ms_op_reader_run(&read->reader, &piece, &read->code);
+        rc = ms_op_reader_run(&read->reader, &step_reader, &read->code);
     } else if (rc == MS_ECOMPACTED) {
         ms_op_reader_fini(&read->reader);
         begin(read, read->reader.op);

@@ -45,13 +45,13 @@ static int send_one(struct ms_link *link, enum ms_ipc_type type, const void *bod
 {
     static const uint8_t zeros[sizeof(uint64_t)];
     const struct ms_ipc_entry header = header_of(entry);
-    const struct ms_link_piece pieces[] = {
+    const struct ms_link_chunk chunks[] = {
         {&header, sizeof(header)},
         {entry->data, entry->len_bytes},
         {zeros, ms_entry_bytes(entry->len_bytes) - sizeof(header) - entry->len_bytes}};
     /* The two name the entry, and all before it (Raft 5.3). */
     const struct ms_link_payload payload = {
-        .pieces = pieces, .count = 3, .id = {entry->index, entry->term}};
+        .chunks = chunks, .count = 3, .id = {entry->index, entry->term}};
 
     return ms_link_send_long(link, type, body, &payload);
 }

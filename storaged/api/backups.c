@@ -110,7 +110,7 @@ void api_backups_failed(struct api_backups *backups, uint64_t order)
 /* ---- pieces ---------------------------------------------------------------------------------- */
 
 /* Fills in what the file has from there on, and zeros behind it. */
-static int read_piece(const struct api_backup *backup, uint8_t *dst, size_t len_bytes)
+static int read_chunk(const struct api_backup *backup, uint8_t *dst, size_t len_bytes)
 {
     const uint64_t rest =
         backup->offset < backup->file_bytes ? backup->file_bytes - backup->offset : 0;
@@ -128,29 +128,29 @@ static int read_piece(const struct api_backup *backup, uint8_t *dst, size_t len_
 
 static int send_error(struct ms_link *link, const struct ms_backup_read *read, int status)
 {
-    const struct ms_backup_piece piece = {
+    const struct ms_backup_chunk chunk = {
         .request = read->request, .offset = read->offset, .status = status};
 
-    return ms_link_send(link, MS_IPC_BACKUP_PIECE, &piece);
+    return ms_link_send(link, MS_IPC_BACKUP_CHUNK, &chunk);
 }
 
-static int send_piece(struct api_backup *backup, struct ms_link *link)
+static int send_chunk(struct api_backup *backup, struct ms_link *link)
 {
     const uint64_t size_bytes = snapshot_sealed_bytes(backup->file_bytes);
-    const size_t payload_max = ms_link_payload_max(link, MS_IPC_BACKUP_PIECE);
-    const struct ms_backup_piece piece = {
+    const size_t payload_max = ms_link_payload_max(link, MS_IPC_BACKUP_CHUNK);
+    const struct ms_backup_chunk chunk = {
         .request = backup->request, .offset = backup->offset, .size_bytes = size_bytes};
     const uint64_t rest = size_bytes - backup->offset;
-    size_t len_bytes = payload_max < MS_SNAP_PIECE_BYTES ? payload_max : MS_SNAP_PIECE_BYTES;
+    size_t len_bytes = payload_max < MS_SNAP_CHUNK_BYTES ? payload_max : MS_SNAP_CHUNK_BYTES;
     void *payload;
     int rc;
 
     len_bytes = len_bytes < rest ? len_bytes : rest;
-    rc = ms_link_begin_payload(link, MS_IPC_BACKUP_PIECE, &piece, len_bytes, &payload);
+    rc = ms_link_begin_payload(link, MS_IPC_BACKUP_CHUNK, &chunk, len_bytes, &payload);
     if (rc != MS_OK) {
         return rc;
     }
-    backup->status = read_piece(backup, payload, len_bytes);
+    backup->status = read_chunk(backup, payload, len_bytes);
     if (backup->status != MS_OK) {
         return MS_OK; /* nobody sees what was begun */
     }
@@ -169,7 +169,7 @@ static int respond(struct api_backup *backup, struct ms_link *link)
     int rc = MS_OK;
 
     if (backup->status == MS_OK && backup->fd >= 0) {
-        rc = send_piece(backup, link);
+        rc = send_chunk(backup, link);
     }
     if (rc == MS_OK && backup->is_due && backup->status != MS_OK) {
         rc = send_error(link, &read, backup->status);

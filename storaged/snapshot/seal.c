@@ -16,7 +16,7 @@
 /* etcd's tools take a file for whole when its length is a multiple of this, and the sum. */
 #define UNIT_BYTES 512
 
-#define PIECE_BYTES 65536
+#define CHUNK_BYTES 65536
 
 uint64_t snapshot_sealed_bytes(uint64_t size_bytes)
 {
@@ -63,13 +63,13 @@ void snapshot_seal_skip(struct snapshot_source *source)
 /* Adds up what the source has, to its end. */
 static int add_up(struct snapshot_source *source, EVP_MD_CTX *sum, struct ms_err *err)
 {
-    uint8_t piece[PIECE_BYTES];
+    uint8_t chunk[CHUNK_BYTES];
     size_t got = 0;
     int rc;
 
     do {
-        rc = snapshot_source_read(source, piece, sizeof(piece), &got, err);
-        if (rc == MS_OK && EVP_DigestUpdate(sum, piece, got) != 1) {
+        rc = snapshot_source_read(source, chunk, sizeof(chunk), &got, err);
+        if (rc == MS_OK && EVP_DigestUpdate(sum, chunk, got) != 1) {
             rc = ms_err_set(err, MS_ENOMEM, 0, "memory for a checksum");
         }
     } while (rc == MS_OK && got > 0);

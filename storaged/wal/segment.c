@@ -72,10 +72,10 @@ static int segment_fill(const struct wal_disk *disk, int fd, uint64_t from, uint
     }
     memset(zeros, 0, WAL_ZEROS_BYTES);
     while (rc == MS_OK && from < to) {
-        uint64_t piece = to - from < WAL_ZEROS_BYTES ? to - from : WAL_ZEROS_BYTES;
+        uint64_t chunk = to - from < WAL_ZEROS_BYTES ? to - from : WAL_ZEROS_BYTES;
 
-        rc = disk_io_write(disk->io, fd, zeros, piece, (off_t)from, name, err);
-        from += piece;
+        rc = disk_io_write(disk->io, fd, zeros, chunk, (off_t)from, name, err);
+        from += chunk;
     }
     if (rc == MS_OK && disk->io->sync(disk->io->ctx, fd) != 0) {
         rc = segment_sys_error(err, "sync", name);

@@ -475,21 +475,21 @@ ssize_t pwrite64(int fd, const void *data, size_t len_bytes, off64_t offset)
 }
 
 /* A watched file gets the pieces one by one, which a power cut in between allows anyway. */
-ssize_t writev(int fd, const struct iovec *pieces, int count)
+ssize_t writev(int fd, const struct iovec *chunks, int count)
 {
     ssize_t total = 0;
 
     if (watched_fd(fd) == NULL) {
-        return syscall(SYS_writev, fd, pieces, count);
+        return syscall(SYS_writev, fd, chunks, count);
     }
     for (int i = 0; i < count; i++) {
-        ssize_t done = do_write(fd, pieces[i].iov_base, pieces[i].iov_len, -1);
+        ssize_t done = do_write(fd, chunks[i].iov_base, chunks[i].iov_len, -1);
 
         if (done < 0) {
             return total > 0 ? total : -1;
         }
         total += done;
-        if ((size_t)done < pieces[i].iov_len) {
+        if ((size_t)done < chunks[i].iov_len) {
             break;
         }
     }

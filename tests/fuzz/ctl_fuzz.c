@@ -11,7 +11,7 @@
 #include "supervisor/ctl/keys/word.h"
 
 #define LINE_BYTES_MAX 2048
-#define PIECE_BYTES    7
+#define CHUNK_BYTES    7
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -36,17 +36,17 @@ static void read_line(struct bytes line)
     }
 }
 
-static void read_in_pieces(struct bytes input)
+static void read_in_chunks(struct bytes input)
 {
     struct spool spool = {.limit_bytes = LINE_BYTES_MAX};
     int rc = MS_OK;
 
-    for (size_t at = 0; rc == MS_OK && at < input.len_bytes; at += PIECE_BYTES) {
+    for (size_t at = 0; rc == MS_OK && at < input.len_bytes; at += CHUNK_BYTES) {
         const size_t left = input.len_bytes - at;
         struct bytes line;
 
         rc = spool_add(
-            &spool, (struct bytes){input.data + at, left < PIECE_BYTES ? left : PIECE_BYTES}, NULL);
+            &spool, (struct bytes){input.data + at, left < CHUNK_BYTES ? left : CHUNK_BYTES}, NULL);
         while (spool_take_line(&spool, &line)) {
             read_line(line);
         }
@@ -96,7 +96,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const struct bytes input = {(const char *)data, size};
     json_t *request;
 
-    read_in_pieces(input);
+    read_in_chunks(input);
     through_a_word(input);
     through_an_export(input);
     if (script_parse(input, &request, NULL) == MS_OK) {

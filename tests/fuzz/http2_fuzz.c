@@ -57,10 +57,10 @@ static void finish(struct call *call)
     }
 }
 
-static void send_piece(struct call *call, const void *piece, size_t len_bytes)
+static void send_chunk(struct call *call, const void *chunk, size_t len_bytes)
 {
     call->has_sent = true;
-    http_send(call->exchange, &ok_response, piece, len_bytes);
+    http_send(call->exchange, &ok_response, chunk, len_bytes);
 }
 
 /* Uses what it gets in pairs, and gives them back. */
@@ -70,7 +70,7 @@ static size_t on_body(void *memory, const uint8_t *body, size_t len_bytes, bool 
     size_t used_bytes = len_bytes / 2 * 2;
 
     if (used_bytes > 0) {
-        send_piece(call, body, used_bytes);
+        send_chunk(call, body, used_bytes);
     }
     if (is_last) {
         finish(call);
@@ -114,7 +114,7 @@ static void on_request(void *ctx, struct http_exchange exchange, const struct re
     call->streams = streams;
     ms_queue_append(&calls, &call->node);
     if (streams && !input->is_partial) {
-        send_piece(call, "piece", 5);
+        send_chunk(call, "piece", 5);
     } else if (!streams && request_count % 4 == 0) {
         finish(call);
     }

@@ -95,7 +95,7 @@ static void attach_hard(struct journal *journal, struct record *record)
 }
 
 /* The next record of a write; NULL if there is nothing more to it. */
-static struct record *next_record(struct journal *journal, struct write *write, size_t piece)
+static struct record *next_record(struct journal *journal, struct write *write, size_t max_entries)
 {
     const struct raft_slice *entries = &write->message.entries;
     struct record *record;
@@ -127,7 +127,7 @@ static struct record *next_record(struct journal *journal, struct write *write, 
         return NULL;
     }
     record = report_calloc(1, sizeof(*record));
-    count = count < piece ? count : piece;
+    count = count < max_entries ? count : max_entries;
     if (count > 0) {
         record->entries = wire_copy_entries(entries->entries + write->sent, count);
         journal->sent_last = entries->entries[write->sent + count - 1].index;
@@ -137,7 +137,7 @@ static struct record *next_record(struct journal *journal, struct write *write, 
     return record;
 }
 
-size_t journal_send(struct journal *journal, struct record_list *records, size_t max_records, size_t piece)
+size_t journal_send(struct journal *journal, struct record_list *records, size_t max_records, size_t max_entries)
 {
     size_t added = 0;
 
@@ -145,7 +145,7 @@ size_t journal_send(struct journal *journal, struct record_list *records, size_t
         struct write *write = journal->unsent;
         struct record *record;
 
-        while (added < max_records && (record = next_record(journal, write, piece)) != NULL) {
+        while (added < max_records && (record = next_record(journal, write, max_entries)) != NULL) {
             journal->sent_seq++;
             record->seq = journal->sent_seq;
             write->last_seq = record->seq;

@@ -50,7 +50,7 @@ void journal_write_conf(struct journal *journal, raft_index index,
  * most. Tells how many were added.
  */
 size_t journal_send(struct journal *journal, struct record_list *records, size_t max_records,
-                    size_t piece);
+                    size_t max_entries);
 /* storaged is new: decides what it has to get again. */
 void journal_resume(struct journal *journal, const struct disk *disk);
 /*

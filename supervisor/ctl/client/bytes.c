@@ -53,14 +53,14 @@ int spool_add(struct spool *spool, struct bytes more, struct ms_err *err)
 
 int spool_read(struct spool *spool, int fd, bool *is_at_end, struct ms_err *err)
 {
-    char piece[READ_BYTES];
-    const ssize_t got = TEMP_FAILURE_RETRY(read(fd, piece, sizeof(piece)));
+    char chunk[READ_BYTES];
+    const ssize_t got = TEMP_FAILURE_RETRY(read(fd, chunk, sizeof(chunk)));
 
     if (got < 0) {
         return ms_err_set(err, MS_EIO, errno, "read the input");
     }
     *is_at_end = got == 0;
-    return spool_add(spool, (struct bytes){piece, (size_t)got}, err);
+    return spool_add(spool, (struct bytes){chunk, (size_t)got}, err);
 }
 
 bool spool_take_line(struct spool *spool, struct bytes *line)

@@ -33,10 +33,10 @@ struct post {
 static size_t on_body(char *data, size_t size, size_t count, void *ctx)
 {
     struct post *post = ctx;
-    const struct bytes piece = {data, size * count};
+    const struct bytes chunk = {data, size * count};
 
     post->got_response = true;
-    return spool_add(&post->response, piece, &post->aborted) == MS_OK ? piece.len_bytes : 0;
+    return spool_add(&post->response, chunk, &post->aborted) == MS_OK ? chunk.len_bytes : 0;
 }
 
 /*

@@ -164,7 +164,7 @@ static inline void cluster_offer(struct cluster *cluster, node_id id,
 static inline void cluster_do_transfer(struct cluster *cluster, node_id id,
                                        const struct fake_transfer *one)
 {
-    static uint8_t piece[PEERS_SNAPSHOT_PIECE_BYTES];
+    static uint8_t chunk[PEERS_SNAPSHOT_CHUNK_BYTES];
     struct cluster_transfer *way;
     struct peers_snapshot_frame frame = one->frame;
     const struct peers_events *events;
@@ -184,8 +184,8 @@ static inline void cluster_do_transfer(struct cluster *cluster, node_id id,
         cluster_lose(cluster, one->transfer, other);
         return;
     }
-    memset(piece, one->fill, frame.len_bytes);
-    frame.data = piece;
+    memset(chunk, one->fill, frame.len_bytes);
+    frame.data = chunk;
     events = &cluster->events[other];
     if (events->snapshot_frame(events->ctx, one->transfer, &frame) != MS_OK) {
         cluster_break(cluster, way);

@@ -33,17 +33,17 @@ static void start(void)
     }
 }
 
-static struct ms_backup_piece read_piece(uint64_t request, uint64_t offset,
+static struct ms_backup_chunk read_chunk(uint64_t request, uint64_t offset,
                                          struct fixture_payload *payload)
 {
     const struct ms_backup_read read = {.request = request, .offset = offset};
-    struct ms_backup_piece piece;
+    struct ms_backup_chunk chunk;
 
     fixture_send(&f.api, MS_IPC_BACKUP_READ, &read);
-    fixture_expect_payload(&f, &f.api, MS_IPC_BACKUP_PIECE, &piece, sizeof(piece), payload);
-    cr_assert_eq(piece.request, request);
-    cr_assert_eq(piece.offset, offset);
-    return piece;
+    fixture_expect_payload(&f, &f.api, MS_IPC_BACKUP_CHUNK, &chunk, sizeof(chunk), payload);
+    cr_assert_eq(chunk.request, request);
+    cr_assert_eq(chunk.offset, offset);
+    return chunk;
 }
 
 static void no_progress(void *ctx, const char *part, uint64_t done_bytes, uint64_t total_bytes)
@@ -65,29 +65,29 @@ static int check(int fd, raft_index *applied)
     return rc;
 }
 
-Test(node_backup, pieces_are_a_snapshot_of_all_that_was_applied)
+Test(node_backup, chunks_form_a_snapshot_of_all_applied_entries)
 {
     static struct fixture_payload payload;
-    struct ms_backup_piece piece = {.size_bytes = 1};
+    struct ms_backup_chunk chunk = {.size_bytes = 1};
     FILE *file = tmpfile();
     raft_index applied = 0;
-    unsigned pieces = 0;
+    unsigned chunks = 0;
 
     cr_assert_not_null(file);
     start();
-    for (uint64_t at = 0; at < piece.size_bytes; at += payload.len_bytes) {
-        piece = read_piece(1, at, &payload);
-        cr_assert_eq(piece.status, MS_OK);
+    for (uint64_t at = 0; at < chunk.size_bytes; at += payload.len_bytes) {
+        chunk = read_chunk(1, at, &payload);
+        cr_assert_eq(chunk.status, MS_OK);
         cr_assert_eq(fwrite(payload.data, 1, payload.len_bytes, file), payload.len_bytes);
-        pieces++;
+        chunks++;
     }
-    cr_assert_gt(pieces, 1);
-    cr_assert_eq(piece.size_bytes % 512, 0, "etcd's tools want it so");
+    cr_assert_gt(chunks, 1);
+    cr_assert_eq(chunk.size_bytes % 512, 0, "etcd's tools want it so");
     cr_assert_eq(fflush(file), 0);
     rewind(file);
     cr_assert_eq(check(fileno(file), &applied), MS_OK);
     cr_assert_eq(applied, PUTS);
-    cr_assert_eq(read_piece(1, 100, &payload).status, MS_ENOENT, "it is over");
+    cr_assert_eq(read_chunk(1, 100, &payload).status, MS_ENOENT, "it is over");
     (void)fclose(file);
     fixture_fini(&f);
 }
@@ -99,11 +99,11 @@ Test(node_backup, concurrent_backups_are_limited)
 
     start();
     for (uint64_t i = 1; i <= API_BACKUPS_MAX; i++) {
-        cr_assert_eq(read_piece(i, 0, &payload).status, MS_OK);
+        cr_assert_eq(read_chunk(i, 0, &payload).status, MS_OK);
     }
-    cr_assert_eq(read_piece(9, 0, &payload).status, MS_EFULL);
+    cr_assert_eq(read_chunk(9, 0, &payload).status, MS_EFULL);
     fixture_send(&f.api, MS_IPC_BACKUP_END, &end);
-    cr_assert_eq(read_piece(9, 0, &payload).status, MS_OK);
+    cr_assert_eq(read_chunk(9, 0, &payload).status, MS_OK);
     fixture_fini(&f);
 }
 
@@ -125,7 +125,7 @@ Test(node_backup, those_of_an_apid_that_died_end)
     store_node_peer_down(f.node, &down);
     fixture_connect_apid(&f, &opened);
     do { /* the snapshot that was ordered may still be being written */
-        status = read_piece(1, 0, &payload).status;
+        status = read_chunk(1, 0, &payload).status;
     } while (status == MS_EFULL);
     cr_assert_eq(status, MS_OK);
     fixture_fini(&f);

@@ -5,7 +5,7 @@
 #include "tests/unit/storaged/node_fixture.h"
 
 #define SNAPSHOT_BYTES_MAX (4u << 20)
-#define PIECE_BYTES        20000u
+#define CHUNK_BYTES        20000u
 #define LEADER_TERM        3
 
 /* A snapshot as raftd would have it from a peer. */
@@ -35,16 +35,16 @@ static void read_session(struct node_fixture *f, uint64_t session, struct shipme
 
     while (offset < out->size_bytes) {
         const struct ms_snap_read read = {
-            .session = session, .offset = offset, .len_bytes = PIECE_BYTES};
+            .session = session, .offset = offset, .len_bytes = CHUNK_BYTES};
         struct ms_snap_data data;
 
         fixture_send(&f->apply, MS_IPC_SNAP_READ, &read);
         fixture_expect_payload(f, &f->apply, MS_IPC_SNAP_DATA, &data, sizeof(data), &payload);
         cr_assert_eq(data.status, MS_OK);
         cr_assert_eq(data.offset, offset);
-        cr_assert_eq(payload.len_bytes, out->size_bytes - offset < PIECE_BYTES
+        cr_assert_eq(payload.len_bytes, out->size_bytes - offset < CHUNK_BYTES
                                          ? out->size_bytes - offset
-                                         : PIECE_BYTES);
+                                         : CHUNK_BYTES);
         memcpy(out->data + offset, payload.data, payload.len_bytes);
         offset += payload.len_bytes;
     }
@@ -128,7 +128,7 @@ static void begin_transfer(struct node_fixture *f, uint64_t transfer,
     expect_progress(f, transfer, progress);
 }
 
-static void send_piece(struct node_fixture *f, uint64_t transfer, const uint8_t *data,
+static void send_chunk(struct node_fixture *f, uint64_t transfer, const uint8_t *data,
                        size_t len_bytes, uint64_t offset)
 {
     const struct ms_snap_write message = {.transfer = transfer, .offset = offset};
@@ -150,9 +150,9 @@ static void send_up_to(struct node_fixture *f, uint64_t transfer, const struct s
 
     while (progress->offset < end) {
         if (sent < end) {
-            size_t len_bytes = end - sent < PIECE_BYTES ? end - sent : PIECE_BYTES;
+            size_t len_bytes = end - sent < CHUNK_BYTES ? end - sent : CHUNK_BYTES;
 
-            send_piece(f, transfer, shipment->data + sent, len_bytes, sent);
+            send_chunk(f, transfer, shipment->data + sent, len_bytes, sent);
             sent += len_bytes;
         }
         expect_progress(f, transfer, progress);

@@ -216,7 +216,7 @@ Test(stream, both_directions_stream)
     http2_client_end(&client);
 }
 
-Test(stream, pieces_follow_one_another)
+Test(stream, chunks_are_sent_in_order)
 {
     struct http2_client client;
 
@@ -248,7 +248,7 @@ Test(stream, cancelled_calls_and_lost_connections_are_told)
     cr_assert_eq(http_open_exchanges(server), 0);
 }
 
-Test(stream, one_piece_is_one_chunk)
+Test(stream, each_send_is_one_http1_chunk)
 {
     int fd;
     const char *response;

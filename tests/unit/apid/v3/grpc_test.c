@@ -454,13 +454,13 @@ static void expect_read(struct ms_backup_read *read, uint64_t offset)
 }
 
 /* Answers with a piece of six bytes. */
-static void send_piece(const struct ms_backup_read *read, const char *piece)
+static void send_chunk(const struct ms_backup_read *read, const char *chunk)
 {
-    const struct ms_backup_piece header = {
+    const struct ms_backup_chunk header = {
         .request = read->request, .offset = read->offset, .size_bytes = 6};
 
-    fixture_send_ipc(&fixture.storaged, MS_IPC_BACKUP_PIECE, &header, sizeof(header), piece,
-                   strlen(piece));
+    fixture_send_ipc(&fixture.storaged, MS_IPC_BACKUP_CHUNK, &header, sizeof(header), chunk,
+                   strlen(chunk));
 }
 
 static void start_snapshot(void)
@@ -477,10 +477,10 @@ Test(grpc, a_snapshot_comes_in_pieces_and_with_their_sum)
 
     start_snapshot();
     expect_read(&read, 0);
-    send_piece(&read, "abcd");
+    send_chunk(&read, "abcd");
     EXPECT("\x10\2\x1a\4abcd\"\0053.6.0)"); /* 2 bytes remain */
     expect_read(&read, 4);
-    send_piece(&read, "ef");
+    send_chunk(&read, "ef");
     EXPECT("\x1a\2ef\"\0053.6.0)");
     EXPECT("\x1a\x20\xbe\xf5\x7e\xc7\xf5\x3a\x6d\x40\xbe\xb6\x40\xa7\x80\xa6\x39\xc8\x3b"
            "\xc2\x9a\xc8\xa9\x81\x6f\x1f\xc6\xc5\xc6\xdc\xd9\x3c\x47\x21"); /* SHA-256 */
@@ -496,7 +496,7 @@ Test(grpc, a_snapshot_that_storaged_cannot_finish_ends_with_an_error)
     expect_read(&read, 0);
     fixture_link_storaged(); /* it died before it had begun: the next one begins */
     expect_read(&read, 0);
-    send_piece(&read, "abcd");
+    send_chunk(&read, "abcd");
     expect_read(&read, 4);
     fixture_link_storaged();
     EXPECT("[grpc-status=14 grpc-message=etcdserver: server stopped ]end");

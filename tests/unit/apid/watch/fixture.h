@@ -9,7 +9,7 @@
 #include "tests/unit/common/kv/fake_source.h"
 
 #define PENDING   256
-#define PIECE_MAX 2048
+#define CHUNK_MAX 2048
 
 static struct fake_source fake;
 
@@ -44,14 +44,14 @@ static inline void respond(const struct ms_store_events *request, const uint8_t 
     cr_assert(rc == MS_OK || rc == MS_ECOMPACTED);
     while (result.offset < writer.used) {
         const size_t left = writer.used - result.offset;
-        const size_t piece = left < PIECE_MAX ? left : PIECE_MAX;
+        const size_t chunk = left < CHUNK_MAX ? left : CHUNK_MAX;
 
         while (ms_link_send_payload(&fixture.storaged, MS_IPC_STORE_RESULT, &result,
-                                 writer.data + result.offset, piece) != MS_OK) {
+                                 writer.data + result.offset, chunk) != MS_OK) {
             ms_link_flush(&fixture.storaged);
             fixture_turn();
         }
-        result.offset += (uint32_t)piece;
+        result.offset += (uint32_t)chunk;
     }
     ms_link_flush(&fixture.storaged);
     ms_result_writer_fini(&writer);

@@ -40,8 +40,8 @@ static void fini(struct fixture *f)
 static int send(struct fixture *f, uint64_t number, size_t len_bytes)
 {
     const struct ms_log_entries body = {.request = number};
-    const struct ms_link_piece pieces[] = {{f->data, 5}, {f->data + 5, len_bytes - 5}};
-    const struct ms_link_payload payload = {.pieces = pieces, .count = 2, .id = {number}};
+    const struct ms_link_chunk chunks[] = {{f->data, 5}, {f->data + 5, len_bytes - 5}};
+    const struct ms_link_payload payload = {.chunks = chunks, .count = 2, .id = {number}};
 
     return ms_link_send_long(&f->storaged, MS_IPC_LOG_ENTRIES, &body, &payload);
 }

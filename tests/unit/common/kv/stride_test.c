@@ -14,12 +14,12 @@ static void expect_the_same(const struct ms_op *op, size_t allowed_bytes)
     static const char *const keys[] = {"c", "a", "e", "b", "d", "a", "f"};
     const struct ms_source source = fake_source(&fake);
     struct ms_result_writer whole = {.limit = MS_READ_BODY_MAX};
-    struct ms_result_writer pieced = whole;
+    struct ms_result_writer incremental = whole;
     struct ms_op_reader reader;
     enum ms_result_code code;
     struct ms_stride stride;
-    struct ms_source piece;
-    size_t pieces = 0;
+    struct ms_source step_reader;
+    size_t steps = 0;
     int rc;
 
     fake = (struct fake_source){.revision = 1};
@@ -28,19 +28,19 @@ static void expect_the_same(const struct ms_op *op, size_t allowed_bytes)
     }
     cr_assert_eq(ms_op_read(&source, op, &whole, &code), MS_OK);
     ms_stride_init(&stride);
-    ms_op_reader_init(&reader, op, &pieced);
+    ms_op_reader_init(&reader, op, &incremental);
     do {
-        cr_assert_eq(ms_stride_begin(&stride, &source, allowed_bytes, &piece), MS_OK);
-        rc = ms_op_reader_run(&reader, &piece, &code);
-        fake_delete(&fake, keys[pieces++ % 7]);
-        fake_put(&fake, keys[pieces % 7], "new");
+        cr_assert_eq(ms_stride_begin(&stride, &source, allowed_bytes, &step_reader), MS_OK);
+        rc = ms_op_reader_run(&reader, &step_reader, &code);
+        fake_delete(&fake, keys[steps++ % 7]);
+        fake_put(&fake, keys[steps % 7], "new");
     } while (rc == MS_EAGAIN);
     cr_assert_eq(rc, MS_OK);
-    cr_assert_gt(pieces, 1);
-    cr_assert_eq(pieced.used, whole.used);
-    cr_assert_arr_eq(pieced.data, whole.data, whole.used);
+    cr_assert_gt(steps, 1);
+    cr_assert_eq(incremental.used, whole.used);
+    cr_assert_arr_eq(incremental.data, whole.data, whole.used);
     ms_op_reader_fini(&reader);
-    ms_result_writer_fini(&pieced);
+    ms_result_writer_fini(&incremental);
     ms_result_writer_fini(&whole);
 }
 

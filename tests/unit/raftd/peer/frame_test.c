@@ -53,7 +53,7 @@ static void begin(struct peer_frame_reader *reader, struct listener *listener)
     peer_frame_reader_init(reader, &heap, &handlers);
 }
 
-Test(peer_frame, frames_come_out_of_pieces_of_any_size)
+Test(peer_frame, frames_come_out_of_chunks_of_any_size)
 {
     uint64_t random = test_seed("peer_frame");
     static uint8_t payload[LIMIT];
@@ -81,19 +81,19 @@ Test(peer_frame, frames_come_out_of_pieces_of_any_size)
         sum = add_up(sum, type, payload, len);
         count++;
         while (queue.bytes > 0) {
-            uint8_t piece[70000];
+            uint8_t chunk[70000];
             size_t direct_bytes = 0;
             uint8_t *direct = peer_frame_read_buffer(&reader, &direct_bytes);
-            size_t most = test_random_below(&random, sizeof(piece)) + 1;
+            size_t most = test_random_below(&random, sizeof(chunk)) + 1;
 
             if (direct != NULL) { /* without a copy in between */
                 size_t got = peer_queue_take(&queue, direct, most < direct_bytes ? most : direct_bytes);
 
                 cr_assert_eq(peer_frame_filled(&reader, got), MS_OK);
             } else {
-                size_t got = peer_queue_take(&queue, piece, most);
+                size_t got = peer_queue_take(&queue, chunk, most);
 
-                cr_assert_eq(peer_frame_feed(&reader, piece, got), MS_OK);
+                cr_assert_eq(peer_frame_feed(&reader, chunk, got), MS_OK);
             }
         }
     }
@@ -103,7 +103,7 @@ Test(peer_frame, frames_come_out_of_pieces_of_any_size)
     peer_frame_reader_fini(&reader);
 }
 
-Test(peer_frame, many_frames_in_one_piece)
+Test(peer_frame, many_frames_in_one_chunk)
 {
     struct peer_frame_reader reader;
     struct listener listener;

@@ -9,7 +9,7 @@
 #include "tests/seed.h"
 #include "tests/unit/raftd/heap_fixture.h"
 
-Test(peer_queue, small_pieces_come_out_as_one)
+Test(peer_queue, small_appends_are_coalesced)
 {
     struct peer_queue queue;
     uv_buf_t bufs[4];
@@ -27,7 +27,7 @@ Test(peer_queue, small_pieces_come_out_as_one)
     peer_queue_fini(&queue);
 }
 
-Test(peer_queue, large_pieces_are_not_copied)
+Test(peer_queue, large_appends_are_not_copied)
 {
     struct peer_queue queue;
     struct raft_buffer *owner;

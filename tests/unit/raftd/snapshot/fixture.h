@@ -16,7 +16,7 @@
 #include "tests/unit/raftd/conf_fixture.h"
 #include "tests/unit/raftd/heap_fixture.h"
 
-#define FILE_BYTES (SNAPSHOT_WINDOW_BYTES + 3 * MS_SNAP_PIECE_BYTES + 777)
+#define FILE_BYTES (SNAPSHOT_WINDOW_BYTES + 3 * MS_SNAP_CHUNK_BYTES + 777)
 #define SENT_MAX   64
 #define PEERS      4
 
@@ -139,7 +139,7 @@ static inline int fixture_to_storaged(void *ctx, enum ms_ipc_type type, const vo
     *sent = (struct sent){.type = type, .payload_bytes = payload_bytes};
     memcpy(&sent->body, body, body_bytes);
     if (type == MS_IPC_SNAP_WRITE) {
-        cr_assert_leq(payload_bytes, MS_SNAP_PIECE_BYTES);
+        cr_assert_leq(payload_bytes, MS_SNAP_CHUNK_BYTES);
         cr_assert_leq(sent->body.write.offset + payload_bytes, FILE_BYTES);
         memcpy(world->stored + sent->body.write.offset, payload, payload_bytes);
     }

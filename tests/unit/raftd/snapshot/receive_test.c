@@ -177,7 +177,7 @@ Test(snapshot_receive, sender_beyond_the_window_is_cut_off)
     peers_transfer transfer;
     uint64_t offset = 0;
     uint64_t number;
-    const size_t len = MS_SNAP_PIECE_BYTES;
+    const size_t len = MS_SNAP_CHUNK_BYTES;
 
     world_init(&world);
     transfer = begin();

@@ -197,9 +197,9 @@ Test(snapshot_send, no_more_than_the_window_is_under_way)
     cr_assert_eq(world.sent_count, 1, "one piece at a time");
     serve_reads(&world);
     cr_assert_eq(world.transfers[transfer].written, SNAPSHOT_WINDOW_BYTES);
-    cr_assert_eq(say(&world, transfer, PEER_FRAME_CONSUMED, MS_SNAP_PIECE_BYTES - 1), MS_OK);
+    cr_assert_eq(say(&world, transfer, PEER_FRAME_CONSUMED, MS_SNAP_CHUNK_BYTES - 1), MS_OK);
     cr_assert_eq(world.sent_count, 0, "no room for a piece");
-    cr_assert_eq(say(&world, transfer, PEER_FRAME_CONSUMED, MS_SNAP_PIECE_BYTES), MS_OK);
+    cr_assert_eq(say(&world, transfer, PEER_FRAME_CONSUMED, MS_SNAP_CHUNK_BYTES), MS_OK);
     cr_assert_eq(world_take(&world, MS_IPC_SNAP_READ).body.read.offset, SNAPSHOT_WINDOW_BYTES);
     raft_snapshot_release(snapshot);
     world_fini(&world);
@@ -225,8 +225,8 @@ Test(snapshot_send, transfers_share_the_rate_limit)
     /* Less a burst and the last pieces, which are not waited for. */
     cr_assert_geq(took_ms, full_ms - 150);
     cr_assert_leq(took_ms, full_ms);
-    cr_assert_geq(world.transfers[to_2].written + MS_SNAP_PIECE_BYTES, FILE_BYTES);
-    cr_assert_geq(world.transfers[to_3].written + MS_SNAP_PIECE_BYTES, FILE_BYTES);
+    cr_assert_geq(world.transfers[to_2].written + MS_SNAP_CHUNK_BYTES, FILE_BYTES);
+    cr_assert_geq(world.transfers[to_3].written + MS_SNAP_CHUNK_BYTES, FILE_BYTES);
     raft_snapshot_release(snapshot);
     world_fini(&world);
 }
@@ -241,7 +241,7 @@ Test(snapshot_send, nothing_waits_for_the_rate_limit_while_storaged_is_away)
     transfer = send_to(&world, 2, snapshot);
     accept_from(&world, transfer, 0);
     serve_reads(&world);
-    cr_assert_eq(world.transfers[transfer].written, MS_SNAP_PIECE_BYTES);
+    cr_assert_eq(world.transfers[transfer].written, MS_SNAP_CHUNK_BYTES);
     cr_assert_gt(snapshot_exchange_wait_ms(world.exchange, world.now), 0);
     snapshot_exchange_link_down(world.exchange);
     cr_assert_eq(snapshot_exchange_wait_ms(world.exchange, world.now), -1);

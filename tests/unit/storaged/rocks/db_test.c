@@ -32,12 +32,12 @@ static int open_db(const char *dir, enum rocks_durability durability, struct roc
 
 static void put(struct rocks *db, size_t family, const char *key, const char *value)
 {
-    const struct rocks_piece pieces[] = {{value, strlen(value)}, {"!", 1}};
+    const struct rocks_slice slices[] = {{value, strlen(value)}, {"!", 1}};
     struct rocks_batch *batch;
 
     MUST(rocks_batch_create(db, &batch, err));
     cr_assert_eq(rocks_batch_bytes(batch), 0);
-    rocks_batch_put(batch, family, (const uint8_t *)key, strlen(key), pieces, 2);
+    rocks_batch_put(batch, family, (const uint8_t *)key, strlen(key), slices, 2);
     cr_assert_gt(rocks_batch_bytes(batch), strlen(key) + strlen(value));
     MUST(rocks_write(db, batch, err));
     rocks_batch_destroy(batch);

@@ -159,11 +159,11 @@ static struct ms_snap_progress feed(struct world *world, struct ms_snap_progress
            (progress.offset < end || end == world->file.size_bytes)) {
         if (sent < end && sent - progress.offset < MS_SNAP_WINDOW_BYTES / 2) {
             const struct ms_snap_write write = {.transfer = progress.transfer, .offset = sent};
-            size_t piece = 1 + fixture_below(&world->random, 200000);
+            size_t chunk = 1 + fixture_below(&world->random, 200000);
 
-            piece = end - sent < piece ? end - sent : piece;
-            snapshot_in_write(world->in, &write, world->data + sent, piece);
-            sent += piece;
+            chunk = end - sent < chunk ? end - sent : chunk;
+            snapshot_in_write(world->in, &write, world->data + sent, chunk);
+            sent += chunk;
             continue;
         }
         progress = next_progress(world);

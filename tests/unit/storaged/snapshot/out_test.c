@@ -102,7 +102,7 @@ static struct ms_snap_opened expect_opened(struct world *world, uint64_t session
     return opened;
 }
 
-static struct ms_snap_data read_piece(struct world *world, uint64_t session, uint64_t offset,
+static struct ms_snap_data read_chunk(struct world *world, uint64_t session, uint64_t offset,
                                       uint32_t len_bytes, size_t *got)
 {
     const struct ms_snap_read read = {.session = session, .offset = offset, .len_bytes = len_bytes};
@@ -137,18 +137,18 @@ Test(snapshot_out, a_session_outlives_its_file)
     MUST(snapshot_files_trim(world.files, UINT64_MAX, false, err));
     cr_assert_eq(snapshot_out_lowest(world.out, &store), file.index,
                  "the log is wanted from there on");
-    cr_assert_eq(read_piece(&world, 1, 0, 100, &got).status, MS_OK);
+    cr_assert_eq(read_chunk(&world, 1, 0, 100, &got).status, MS_OK);
     cr_assert_eq(got, 100);
-    cr_assert_eq(read_piece(&world, 1, file.size_bytes - 10, 100, &got).status, MS_OK);
+    cr_assert_eq(read_chunk(&world, 1, file.size_bytes - 10, 100, &got).status, MS_OK);
     cr_assert_eq(got, 10, "the end");
-    cr_assert_eq(read_piece(&world, 1, file.size_bytes, 100, &got).status, MS_OK);
+    cr_assert_eq(read_chunk(&world, 1, file.size_bytes, 100, &got).status, MS_OK);
     cr_assert_eq(got, 0);
-    cr_assert_eq(read_piece(&world, 1, file.size_bytes + 1, 100, &got).status, MS_ERANGE);
-    cr_assert_eq(read_piece(&world, 1, 0, 0, &got).status, MS_ERANGE);
-    cr_assert_eq(read_piece(&world, 1, 0, MS_SNAP_PIECE_BYTES + 1, &got).status, MS_ERANGE);
-    cr_assert_eq(read_piece(&world, 2, 0, 100, &got).status, MS_ENOENT);
+    cr_assert_eq(read_chunk(&world, 1, file.size_bytes + 1, 100, &got).status, MS_ERANGE);
+    cr_assert_eq(read_chunk(&world, 1, 0, 0, &got).status, MS_ERANGE);
+    cr_assert_eq(read_chunk(&world, 1, 0, MS_SNAP_CHUNK_BYTES + 1, &got).status, MS_ERANGE);
+    cr_assert_eq(read_chunk(&world, 2, 0, 100, &got).status, MS_ENOENT);
     snapshot_out_close(world.out, &(struct ms_snap_close){.session = 1});
-    cr_assert_eq(read_piece(&world, 1, 0, 100, &got).status, MS_ENOENT);
+    cr_assert_eq(read_chunk(&world, 1, 0, 100, &got).status, MS_ENOENT);
     cr_assert_eq(snapshot_out_lowest(world.out, &store), 0);
     world_fini(&world);
 }
@@ -285,8 +285,8 @@ Test(snapshot_out, damaged_snapshot_is_given_to_nobody_any_more)
     complain(&world, 2);
     cr_assert(snapshot_out_has_lost(world.out));
     cr_assert(!snapshot_out_has_lost(world.out), "said once");
-    cr_assert_eq(read_piece(&world, 2, 0, 100, &got).status, MS_ECORRUPT);
-    cr_assert_eq(read_piece(&world, 1, 0, 100, &got).status, MS_OK);
+    cr_assert_eq(read_chunk(&world, 2, 0, 100, &got).status, MS_ECORRUPT);
+    cr_assert_eq(read_chunk(&world, 1, 0, 100, &got).status, MS_OK);
     cr_assert_eq(open_session(&world, 3, file.index), MS_OK);
     cr_assert(!snapshot_out_is_due(world.out), "it waits for another one");
     file = make_snapshot(&world);
