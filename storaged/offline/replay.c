@@ -32,7 +32,7 @@ struct replay {
     uint64_t made_ms;        /* of the backup */
     uint64_t certain;        /* revisions up to here stay ... */
     uint64_t shift;          /* ... and later ones move by so much; 0 until the tail has ended */
-    struct engine_stamp stamps[ENGINE_STAMPS_MAX];
+    struct engine_rev revs[ENGINE_REVS_MAX];
 };
 
 /* ---- content, on its way into the engine and out of it --------------------------------------- */
@@ -53,16 +53,16 @@ static int pass_record(void *ctx, const uint8_t *name, size_t name_bytes, const 
 }
 
 static int pass_key(void *ctx, const uint8_t *key, size_t key_bytes,
-                    const struct engine_stamp *stamps, size_t count, struct ms_err *err)
+                    const struct engine_rev *revs, size_t count, struct ms_err *err)
 {
     struct replay *replay = ctx;
 
-    assert(count <= ENGINE_STAMPS_MAX);
+    assert(count <= ENGINE_REVS_MAX);
     for (size_t i = 0; i < count; i++) {
-        replay->stamps[i] = stamps[i];
-        replay->stamps[i].revision = moved(replay, stamps[i].revision);
+        replay->revs[i] = revs[i];
+        replay->revs[i].revision = moved(replay, revs[i].revision);
     }
-    return replay->next.key(replay->next.ctx, key, key_bytes, replay->stamps, count, err);
+    return replay->next.key(replay->next.ctx, key, key_bytes, replay->revs, count, err);
 }
 
 static int pass_change(void *ctx, const struct engine_change *change, struct ms_err *err)

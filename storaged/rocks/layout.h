@@ -63,11 +63,11 @@ enum rocks_layout_family {
 #define ROCKS_LAYOUT_CONF_KEY   "conf"
 #define ROCKS_LAYOUT_META_BYTES 56
 
-#define ROCKS_LAYOUT_STAMP_BYTES  12
+#define ROCKS_LAYOUT_REV_BYTES  12
 #define ROCKS_LAYOUT_END_BYTES    2
 #define ROCKS_LAYOUT_HEADER_BYTES 25
 #define ROCKS_LAYOUT_KEY_BYTES_MAX \
-    (2 * MS_KEY_BYTES_MAX + ROCKS_LAYOUT_END_BYTES + ROCKS_LAYOUT_STAMP_BYTES)
+    (2 * MS_KEY_BYTES_MAX + ROCKS_LAYOUT_END_BYTES + ROCKS_LAYOUT_REV_BYTES)
 
 struct rocks_layout_meta {
     struct ms_store_meta meta;
@@ -90,7 +90,7 @@ void rocks_layout_open_key(struct rocks_layout_key *dst, const uint8_t *key, siz
 
 /* The whole prefix; then a stamp, as often as wanted. Lengths up to MS_KEY_BYTES_MAX. */
 void rocks_layout_set_key(struct rocks_layout_key *dst, const uint8_t *key, size_t key_bytes);
-void rocks_layout_set_stamp(struct rocks_layout_key *dst, uint64_t revision, uint32_t sub);
+void rocks_layout_set_rev(struct rocks_layout_key *dst, uint64_t revision, uint32_t sub);
 
 /* Makes a prefix one that is behind every version of its key and before every other later key. */
 void rocks_layout_pass_key(struct rocks_layout_key *dst);
@@ -98,12 +98,12 @@ void rocks_layout_pass_key(struct rocks_layout_key *dst);
 /* Bytes of a key with its stamp. */
 static inline size_t rocks_layout_bytes(const struct rocks_layout_key *key)
 {
-    return key->prefix_bytes + ROCKS_LAYOUT_STAMP_BYTES;
+    return key->prefix_bytes + ROCKS_LAYOUT_REV_BYTES;
 }
 
 /* Takes a key of versions apart; dst has room for MS_KEY_BYTES_MAX. MS_ECORRUPT. */
 int rocks_layout_split(const uint8_t *src, size_t bytes, uint8_t *dst, size_t *key_bytes);
-int rocks_layout_stamp_of(const uint8_t *src, size_t bytes, uint64_t *revision, uint32_t *sub);
+int rocks_layout_rev_of(const uint8_t *src, size_t bytes, uint64_t *revision, uint32_t *sub);
 
 /* The header of a version, and its value taken apart: *out without key and mod revision. */
 size_t rocks_layout_encode_header(const struct ms_kv *kv, bool tombstone,
@@ -127,7 +127,7 @@ int rocks_layout_decode_past(const uint8_t *src, size_t bytes, struct rocks_layo
                              const uint8_t **key, size_t *key_bytes);
 
 void rocks_layout_history_key(uint64_t revision, uint32_t sub,
-                              uint8_t dst[ROCKS_LAYOUT_STAMP_BYTES]);
+                              uint8_t dst[ROCKS_LAYOUT_REV_BYTES]);
 int rocks_layout_decode_history_key(const uint8_t *src, size_t bytes, uint64_t *revision,
                                     uint32_t *sub);
 

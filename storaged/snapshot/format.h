@@ -58,7 +58,7 @@
 /* Fixed parts behind the tag. */
 #define SNAPSHOT_RECORD_BYTES 5
 #define SNAPSHOT_KEY_BYTES    6
-#define SNAPSHOT_STAMP_BYTES  12
+#define SNAPSHOT_REV_BYTES  12
 #define SNAPSHOT_CHANGE_BYTES 43
 #define SNAPSHOT_END_BYTES    32
 

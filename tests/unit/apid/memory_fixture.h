@@ -69,11 +69,11 @@ static inline void memory_create(void)
 /* One PUT of a short key; returns its revision. */
 static inline uint64_t memory_put(const char *key, const void *data, size_t len_bytes)
 {
-    struct ms_memdb_stamp stamp = {.revision = ++memory.revision};
+    struct ms_memdb_rev rev = {.revision = ++memory.revision};
     struct ms_memdb_change_header header = {
-        .create_revision = stamp.revision, .version = 1, .key_bytes = (uint32_t)strlen(key)};
-    uint8_t encoded[MS_MEMDB_STAMP_BYTES];
-    uint8_t history_key[MS_MEMDB_STAMP_BYTES];
+        .create_revision = rev.revision, .version = 1, .key_bytes = (uint32_t)strlen(key)};
+    uint8_t encoded[MS_MEMDB_REV_BYTES];
+    uint8_t history_key[MS_MEMDB_REV_BYTES];
     uint8_t change[1024];
     MDB_val at;
     MDB_val value;
@@ -83,16 +83,16 @@ static inline uint64_t memory_put(const char *key, const void *data, size_t len_
     memcpy(change + sizeof(header), key, strlen(key));
     memcpy(change + sizeof(header) + strlen(key), data, len_bytes);
     cr_assert_eq(mdb_txn_begin(memory.env, NULL, 0, &txn), 0);
-    at = val(history_key, ms_memdb_history_key(&stamp, history_key));
+    at = val(history_key, ms_memdb_history_key(&rev, history_key));
     value = val(change, sizeof(header) + strlen(key) + len_bytes);
     cr_assert_eq(mdb_put(txn, memory.db.history, &at, &value, 0), 0);
-    ms_memdb_encode_stamp(&stamp, encoded);
+    ms_memdb_encode_rev(&rev, encoded);
     at = val(key, strlen(key));
     value = val(encoded, sizeof(encoded));
     cr_assert_eq(mdb_put(txn, memory.db.index, &at, &value, 0), 0);
     put_meta(txn, 1);
     cr_assert_eq(mdb_txn_commit(txn), 0);
-    return stamp.revision;
+    return rev.revision;
 }
 
 static inline int remove_one(const char *path, const struct stat *info, int type, struct FTW *ftw)

@@ -207,7 +207,7 @@ Test(command, lease_commands_survive_their_encoding)
     static const enum ms_command_kind kinds[] = {MS_COMMAND_LEASE_GRANT, MS_COMMAND_LEASE_REVOKE,
                                                  MS_COMMAND_LEASE_RENEW, MS_COMMAND_LEASE_EXPIRE};
     struct ms_command in = {
-        .id = {1, 2}, .ack_seq = 3, .lease = {.lease = UINT64_MAX, .ttl_s = 60, .stamp = 77}};
+        .id = {1, 2}, .ack_seq = 3, .lease = {.lease = UINT64_MAX, .ttl_s = 60, .renewal_index = 77}};
     struct ms_command out;
 
     for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
@@ -215,7 +215,7 @@ Test(command, lease_commands_survive_their_encoding)
         round_trip(&in, &out);
         cr_assert_eq(out.lease.lease, UINT64_MAX);
         cr_assert_eq(out.lease.ttl_s, in.kind == MS_COMMAND_LEASE_GRANT ? 60 : 0);
-        cr_assert_eq(out.lease.stamp, in.kind == MS_COMMAND_LEASE_EXPIRE ? 77 : 0);
+        cr_assert_eq(out.lease.renewal_index, in.kind == MS_COMMAND_LEASE_EXPIRE ? 77 : 0);
     }
 }
 
@@ -224,7 +224,7 @@ Test(command, checkpoints_come_several_at_a_time)
     static uint8_t body[(MS_COMMAND_CHECKPOINTS_MAX + 1) * MS_COMMAND_CHECKPOINT_BYTES];
     struct ms_command in = {.kind = MS_COMMAND_LEASE_CHECKPOINT, .body = body};
     static uint8_t data[sizeof(body) + MS_COMMAND_HEADER_BYTES];
-    struct ms_lease_checkpoint checkpoint = {.lease = 5, .stamp = 6, .remaining_s = 7};
+    struct ms_lease_checkpoint checkpoint = {.lease = 5, .renewal_index = 6, .remaining_s = 7};
     struct ms_command out;
 
     for (size_t i = 0; i < MS_COMMAND_CHECKPOINTS_MAX; i++) {
@@ -235,7 +235,7 @@ Test(command, checkpoints_come_several_at_a_time)
     round_trip(&in, &out);
     cr_assert_eq(ms_command_checkpoint_count(&out), MS_COMMAND_CHECKPOINTS_MAX);
     ms_command_checkpoint(&out, 99, &checkpoint);
-    cr_assert(checkpoint.lease == 100 && checkpoint.stamp == 6 && checkpoint.remaining_s == 7);
+    cr_assert(checkpoint.lease == 100 && checkpoint.renewal_index == 6 && checkpoint.remaining_s == 7);
     /* One more than there may be, and not a whole one. */
     ms_command_encode(&in, data);
     for (unsigned i = 0; i < 2; i++) {

@@ -98,7 +98,7 @@ static void fixture_fini(struct fixture *f)
     (void)nftw(f->dir, remove_entry, 16, FTW_DEPTH | FTW_PHYS);
 }
 
-static void stamp_bytes(uint64_t revision, uint32_t sub, uint8_t dst[12])
+static void rev_bytes(uint64_t revision, uint32_t sub, uint8_t dst[12])
 {
     for (int i = 0; i < 8; i++) {
         dst[i] = (uint8_t)(revision >> (56 - 8 * i));
@@ -125,23 +125,23 @@ static void put_history(struct fixture *f, const uint8_t *key, size_t key_bytes,
     memcpy(record, &header, sizeof(header));
     memcpy(record + sizeof(header), key, key_bytes);
     memcpy(record + sizeof(header) + key_bytes, value == NULL ? "" : value, value_bytes);
-    stamp_bytes(revision, 0, name);
+    rev_bytes(revision, 0, name);
     put(f, f->handles.history, name, 8, record, sizeof(header) + key_bytes + value_bytes);
 }
 
-static void put_stamp(struct fixture *f, MDB_dbi dbi, const uint8_t *key, size_t key_bytes,
+static void put_rev(struct fixture *f, MDB_dbi dbi, const uint8_t *key, size_t key_bytes,
                       uint64_t revision, bool tombstone)
 {
-    uint8_t stamp[12];
+    uint8_t rev[12];
 
-    stamp_bytes(revision, tombstone ? UINT32_C(0x80000000) : 0, stamp);
-    put(f, dbi, key, key_bytes, stamp, sizeof(stamp));
+    rev_bytes(revision, tombstone ? UINT32_C(0x80000000) : 0, rev);
+    put(f, dbi, key, key_bytes, rev, sizeof(rev));
 }
 
 /* A change of a short key; value NULL is a tombstone. */
 static void change(struct fixture *f, const char *key, uint64_t revision, const char *value)
 {
-    put_stamp(f, f->handles.index, (const uint8_t *)key, strlen(key), revision, value == NULL);
+    put_rev(f, f->handles.index, (const uint8_t *)key, strlen(key), revision, value == NULL);
     put_history(f, (const uint8_t *)key, strlen(key), revision, value);
     f->meta.revision = revision;
 }
@@ -384,12 +384,12 @@ Test(memdb, long_keys_lie_in_branches)
     /* index: 510 bytes and a zero byte -> branch 7 */
     memcpy(part, key, 510);
     part[510] = 0;
-    stamp_bytes(7, 0, branch);
+    rev_bytes(7, 0, branch);
     put(&f, f.handles.index, part, 511, branch, sizeof(branch));
     /* branches: the number, and the remaining 90 bytes */
     memcpy(part, branch, 8);
     memcpy(part + 8, key + 510, 90);
-    put_stamp(&f, f.handles.branches, part, 98, 3, false);
+    put_rev(&f, f.handles.branches, part, 98, 3, false);
     put_history(&f, key, sizeof(key), 3, "long");
     change(&f, "y", 4, "behind");
     open_for_reading(&f);
@@ -426,35 +426,35 @@ Test(memdb, contradictions_are_found)
     struct fixture f;
 
     fixture_init(&f); /* a stamp without a change */
-    put_stamp(&f, f.handles.index, TEXT("k"), 2, false);
+    put_rev(&f, f.handles.index, TEXT("k"), 2, false);
     expect_corrupt(&f, "k");
 
     fixture_init(&f); /* the change of another key */
-    put_stamp(&f, f.handles.index, TEXT("k"), 2, false);
+    put_rev(&f, f.handles.index, TEXT("k"), 2, false);
     put_history(&f, (const uint8_t *)"other", 5, 2, "v");
     expect_corrupt(&f, "k");
 
     fixture_init(&f); /* a tombstone by the index only */
-    put_stamp(&f, f.handles.index, TEXT("k"), 2, false);
+    put_rev(&f, f.handles.index, TEXT("k"), 2, false);
     put_history(&f, (const uint8_t *)"k", 1, 2, NULL);
     expect_corrupt(&f, "k");
 
-    stamp_bytes(2, 0, name);
+    rev_bytes(2, 0, name);
     fixture_init(&f); /* a change that is longer than its record */
-    put_stamp(&f, f.handles.index, TEXT("k"), 2, false);
+    put_rev(&f, f.handles.index, TEXT("k"), 2, false);
     memcpy(record, &huge, sizeof(huge));
     record[sizeof(huge)] = 'k';
     put(&f, f.handles.history, name, 8, record, sizeof(record));
     expect_corrupt(&f, "k");
 
     fixture_init(&f); /* an unknown kind of change */
-    put_stamp(&f, f.handles.index, TEXT("k"), 2, false);
+    put_rev(&f, f.handles.index, TEXT("k"), 2, false);
     memcpy(record, &strange, sizeof(strange));
     put(&f, f.handles.history, name, 8, record, sizeof(record));
     expect_corrupt(&f, "k");
 
     fixture_init(&f); /* a record too short to be one */
-    put_stamp(&f, f.handles.index, TEXT("k"), 2, false);
+    put_rev(&f, f.handles.index, TEXT("k"), 2, false);
     put(&f, f.handles.history, name, 8, "short", 5);
     expect_corrupt(&f, "k");
 
@@ -477,7 +477,7 @@ Test(memdb, impossible_branches_are_found)
     fixture_init(&f); /* an empty branch */
     memcpy(part, key, 510);
     part[510] = 0;
-    stamp_bytes(7, 0, branch);
+    rev_bytes(7, 0, branch);
     put(&f, f.handles.index, part, 511, branch, sizeof(branch));
     open_for_reading(&f);
     cr_assert_eq(ms_memdb_get(f.read, key, sizeof(key), 0, &kv), MS_ENOENT);

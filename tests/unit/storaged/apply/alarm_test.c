@@ -114,7 +114,7 @@ Test(apply_alarm, without_space_only_what_needs_none_is_done)
 static void run_corrupt(struct machine *m)
 {
     const struct ms_command expire = {.kind = MS_COMMAND_LEASE_EXPIRE,
-                                      .lease = {.lease = 7, .stamp = next_index(m)}};
+                                      .lease = {.lease = 7, .renewal_index = next_index(m)}};
     const struct ms_command compact = {.kind = MS_COMMAND_COMPACT, .revision = 2};
 
     cr_assert_eq(CODE_OF(m, .kind = MS_COMMAND_LEASE_GRANT), MS_RESULT_OK);

@@ -202,7 +202,7 @@ static void run_own(struct machine *m)
     MUST(leases_list(apply_leases(m->apply), 0, ids, 2, &count));
     cr_assert_eq(count, 1);
     expect_code(m, MS_COMMAND_LEASE_EXPIRE,
-                (struct ms_lease_command){.lease = ids[0], .stamp = lease_of(m, ids[0])->stamp},
+                (struct ms_lease_command){.lease = ids[0], .renewal_index = lease_of(m, ids[0])->renewal_index},
                 MS_RESULT_OK);
     EXPECT(m, "range 9 n=1 k=5@2/6/5", RANGE("\0", "\0"));
     cr_assert_eq(leases_count(apply_leases(m->apply)), 0);
@@ -217,23 +217,23 @@ Test(apply_lease, a_lease_of_a_keys_own_ends_with_it)
 /* What expires is what had that stamp; a renewal that came in between wins. */
 static void run_expire(struct machine *m)
 {
-    raft_index stamp;
+    raft_index renewal_index;
 
     grant(m, 7, 60);
-    stamp = lease_of(m, 7)->stamp;
-    cr_assert_eq(stamp, next_index(m) - 1);
+    renewal_index = lease_of(m, 7)->renewal_index;
+    cr_assert_eq(renewal_index, next_index(m) - 1);
     EXPECT(m, "put 2", PUT_WITH("k", "", 0, 7));
     (void)expect_lease(m, MS_COMMAND_LEASE_RENEW, (struct ms_lease_command){.lease = 7}, 60);
-    cr_assert_gt(lease_of(m, 7)->stamp, stamp);
-    expect_code(m, MS_COMMAND_LEASE_EXPIRE, (struct ms_lease_command){.lease = 7, .stamp = stamp},
+    cr_assert_gt(lease_of(m, 7)->renewal_index, renewal_index);
+    expect_code(m, MS_COMMAND_LEASE_EXPIRE, (struct ms_lease_command){.lease = 7, .renewal_index = renewal_index},
                 MS_RESULT_LEASE_RENEWED);
     EXPECT(m, "range 2 n=1 k=@2/2/1&7", RANGE("k", ""));
-    stamp = lease_of(m, 7)->stamp;
-    expect_code(m, MS_COMMAND_LEASE_EXPIRE, (struct ms_lease_command){.lease = 7, .stamp = stamp},
+    renewal_index = lease_of(m, 7)->renewal_index;
+    expect_code(m, MS_COMMAND_LEASE_EXPIRE, (struct ms_lease_command){.lease = 7, .renewal_index = renewal_index},
                 MS_RESULT_OK);
     EXPECT(m, "range 3 n=0", RANGE("k", ""));
     cr_assert_null(lease_of(m, 7));
-    expect_code(m, MS_COMMAND_LEASE_EXPIRE, (struct ms_lease_command){.lease = 7, .stamp = stamp},
+    expect_code(m, MS_COMMAND_LEASE_EXPIRE, (struct ms_lease_command){.lease = 7, .renewal_index = renewal_index},
                 MS_RESULT_LEASE_NOT_FOUND);
 }
 
@@ -245,10 +245,10 @@ Test(apply_lease, a_renewal_wins_over_an_expiry)
 static void run_checkpoint(struct machine *m)
 {
     const struct ms_lease_checkpoint checkpoints[] = {
-        {.lease = 7, .stamp = 1, .remaining_s = 40},
-        {.lease = 8, .stamp = 1, .remaining_s = 10}, /* another stamp */
-        {.lease = 9, .stamp = 1, .remaining_s = 10}, /* no such lease */
-        {.lease = 7, .stamp = 1, .remaining_s = 61}, /* more than there ever was */
+        {.lease = 7, .renewal_index = 1, .remaining_s = 40},
+        {.lease = 8, .renewal_index = 1, .remaining_s = 10}, /* another stamp */
+        {.lease = 9, .renewal_index = 1, .remaining_s = 10}, /* no such lease */
+        {.lease = 7, .renewal_index = 1, .remaining_s = 61}, /* more than there ever was */
     };
     uint8_t body[4 * MS_COMMAND_CHECKPOINT_BYTES];
     const struct ms_command command = {
@@ -256,7 +256,7 @@ static void run_checkpoint(struct machine *m)
 
     grant(m, 7, 60);
     grant(m, 8, 60);
-    cr_assert_eq(lease_of(m, 7)->stamp, 1);
+    cr_assert_eq(lease_of(m, 7)->renewal_index, 1);
     for (size_t i = 0; i < 4; i++) {
         ms_command_encode_checkpoint(&checkpoints[i], body + i * MS_COMMAND_CHECKPOINT_BYTES);
     }
@@ -266,7 +266,7 @@ static void run_checkpoint(struct machine *m)
     machine_reopen(m);
     cr_assert_eq(lease_of(m, 7)->remaining_s, 40);
     cr_assert_eq(lease_of(m, 7)->ttl_s, 60);
-    cr_assert_eq(lease_of(m, 7)->stamp, 1);
+    cr_assert_eq(lease_of(m, 7)->renewal_index, 1);
     (void)expect_lease(m, MS_COMMAND_LEASE_RENEW, (struct ms_lease_command){.lease = 7}, 60);
     cr_assert_eq(lease_of(m, 7)->remaining_s, 0);
     cr_assert_eq(leases_count(apply_leases(m->apply)), 2);

@@ -19,9 +19,9 @@ static void update(struct lessor *lessor, struct lease lease, uint64_t now_ms)
     cr_assert_eq(lessor_update(lessor, &lease, at_ms(now_ms)), MS_OK);
 }
 
-static struct lease lease_of(uint64_t id, uint64_t ttl_s, raft_index stamp)
+static struct lease lease_of(uint64_t id, uint64_t ttl_s, raft_index renewal_index)
 {
-    return (struct lease){.node = {.id = id}, .ttl_s = ttl_s, .stamp = stamp};
+    return (struct lease){.node = {.id = id}, .ttl_s = ttl_s, .renewal_index = renewal_index};
 }
 
 static struct lessor *create_primary(uint64_t now_ms)
@@ -41,13 +41,13 @@ static void expect_nothing(struct lessor *lessor, uint64_t now_ms)
                  (unsigned long long)now_ms);
 }
 
-static void expect_expired(struct lessor *lessor, uint64_t now_ms, uint64_t id, raft_index stamp)
+static void expect_expired(struct lessor *lessor, uint64_t now_ms, uint64_t id, raft_index renewal_index)
 {
     struct lessor_due due[MAX];
 
     cr_assert_eq(lessor_take_due(lessor, at_ms(now_ms), due, MAX), 1);
     cr_assert_eq(due[0].id, id);
-    cr_assert_eq(due[0].stamp, stamp);
+    cr_assert_eq(due[0].renewal_index, renewal_index);
     cr_assert(due[0].expired);
 }
 
@@ -126,7 +126,7 @@ Test(lessor, what_is_left_of_long_leases_is_noted)
     cr_assert_eq(lessor_take_due(lessor, at_ms(interval_ms), due, MAX), 1);
     cr_assert(!due[0].expired);
     cr_assert_eq(due[0].remaining_s, 700);
-    cr_assert_eq(due[0].stamp, 5);
+    cr_assert_eq(due[0].renewal_index, 5);
     /* The note comes back through the log; the leader's clock knows better already. */
     lease.remaining_s = 700;
     update(lessor, lease, interval_ms + 5000);
@@ -190,7 +190,7 @@ Test(lessor, random_leases_expire_when_a_model_says)
     struct lessor *lessor = create_primary(0);
     struct {
         uint64_t end_ms; /* 0: there is none */
-        raft_index stamp;
+        raft_index renewal_index;
     } model[50] = {{0}};
     uint64_t now_ms = 0;
 
@@ -208,7 +208,7 @@ Test(lessor, random_leases_expire_when_a_model_says)
             now_ms += test_random_below(&random, 700);
             break;
         default:
-            model[id].stamp = index;
+            model[id].renewal_index = index;
             model[id].end_ms = now_ms + 1000 * (1 + index % 20);
             update(lessor, lease_of(id, 1 + index % 20, index), now_ms);
             break;
@@ -217,7 +217,7 @@ Test(lessor, random_leases_expire_when_a_model_says)
         for (size_t i = 0; i < count; i++) {
             cr_assert(due[i].expired);
             cr_assert(model[due[i].id].end_ms != 0 && model[due[i].id].end_ms <= now_ms);
-            cr_assert_eq(model[due[i].id].stamp, due[i].stamp);
+            cr_assert_eq(model[due[i].id].renewal_index, due[i].renewal_index);
             lessor_remove(lessor, due[i].id);
             model[due[i].id].end_ms = 0;
         }

@@ -17,10 +17,10 @@ static void begin(void)
 
 static int key(const char *name, uint64_t revision, bool tombstone)
 {
-    const struct engine_stamp stamp = {.revision = revision, .tombstone = tombstone};
+    const struct engine_rev rev = {.revision = revision, .tombstone = tombstone};
     bool is_new;
 
-    return content_check_key(&check, (const uint8_t *)name, strlen(name), &stamp, 1, &is_new, NULL);
+    return content_check_key(&check, (const uint8_t *)name, strlen(name), &rev, 1, &is_new, NULL);
 }
 
 static int change(const char *name, uint64_t revision, bool tombstone)
@@ -45,7 +45,7 @@ Test(content_check, nothing_at_all_is_a_store)
     cr_assert_eq(finish(1), MS_ECORRUPT);
 }
 
-Test(content_check, stamps_and_changes_that_belong_together_are_a_store)
+Test(content_check, matching_revisions_and_changes_are_valid)
 {
     begin();
     cr_assert_eq(key("a", 2, false), MS_OK);
@@ -75,20 +75,20 @@ Test(content_check, order_counts)
 Test(content_check, lengths_count)
 {
     static uint8_t name[MS_KEY_BYTES_MAX + 1];
-    const struct engine_stamp stamp = {.revision = 2};
+    const struct engine_rev rev = {.revision = 2};
     bool is_new;
 
     begin();
-    cr_assert_eq(content_check_key(&check, name, 0, &stamp, 1, &is_new, NULL), MS_ECORRUPT);
-    cr_assert_eq(content_check_key(&check, name, sizeof(name), &stamp, 1, &is_new, NULL),
+    cr_assert_eq(content_check_key(&check, name, 0, &rev, 1, &is_new, NULL), MS_ECORRUPT);
+    cr_assert_eq(content_check_key(&check, name, sizeof(name), &rev, 1, &is_new, NULL),
                  MS_ECORRUPT);
-    cr_assert_eq(content_check_key(&check, name, 5, &stamp, 0, &is_new, NULL), MS_ECORRUPT);
+    cr_assert_eq(content_check_key(&check, name, 5, &rev, 0, &is_new, NULL), MS_ECORRUPT);
     cr_assert_eq(content_check_record(name, 0, NULL), MS_ECORRUPT);
     cr_assert_eq(content_check_record(name, ENGINE_RECORD_NAME_MAX + 1, NULL), MS_ECORRUPT);
     cr_assert_eq(content_check_record(name, 1, NULL), MS_OK);
 }
 
-Test(content_check, each_stamp_has_its_own_change)
+Test(content_check, each_revision_needs_a_matching_change)
 {
     begin();
     cr_assert_eq(key("a", 2, false), MS_OK);

@@ -8,7 +8,7 @@
 #include "storaged/rocks/layout.h"
 #include "tests/seed.h"
 
-struct stamped {
+struct versioned_key {
     uint8_t key[24];
     size_t key_bytes;
     uint64_t revision;
@@ -16,7 +16,7 @@ struct stamped {
 };
 
 /* Short keys of few different bytes: many begin alike, or begin each other. */
-static void random_stamped(uint64_t *state, struct stamped *out)
+static void random_versioned_key(uint64_t *state, struct versioned_key *out)
 {
     static const uint8_t bytes[] = {0, 1, 2, 0xfe, 0xff, 'a'};
 
@@ -29,7 +29,7 @@ static void random_stamped(uint64_t *state, struct stamped *out)
 }
 
 /* Keys in byte order; of one key, the newest first. */
-static int order(const struct stamped *a, const struct stamped *b)
+static int order(const struct versioned_key *a, const struct versioned_key *b)
 {
     size_t common = a->key_bytes < b->key_bytes ? a->key_bytes : b->key_bytes;
     int difference = memcmp(a->key, b->key, common);
@@ -43,10 +43,10 @@ static int order(const struct stamped *a, const struct stamped *b)
     return difference != 0 ? difference : (a->sub < b->sub) - (a->sub > b->sub);
 }
 
-static void encode(const struct stamped *stamped, struct rocks_layout_key *out)
+static void encode(const struct versioned_key *versioned_key, struct rocks_layout_key *out)
 {
-    rocks_layout_set_key(out, stamped->key, stamped->key_bytes);
-    rocks_layout_set_stamp(out, stamped->revision, stamped->sub);
+    rocks_layout_set_key(out, versioned_key->key, versioned_key->key_bytes);
+    rocks_layout_set_rev(out, versioned_key->revision, versioned_key->sub);
 }
 
 static int sign(int number)
@@ -61,13 +61,13 @@ Test(rocks_layout, written_order_is_key_order_and_newest_first)
     static struct rocks_layout_key y;
 
     for (int i = 0; i < 200000; i++) {
-        struct stamped a;
-        struct stamped b;
+        struct versioned_key a;
+        struct versioned_key b;
         size_t common;
         int written;
 
-        random_stamped(&state, &a);
-        random_stamped(&state, &b);
+        random_versioned_key(&state, &a);
+        random_versioned_key(&state, &b);
         encode(&a, &x);
         encode(&b, &y);
         common = rocks_layout_bytes(&x) < rocks_layout_bytes(&y) ? rocks_layout_bytes(&x)
@@ -100,14 +100,14 @@ Test(rocks_layout, keys_round_trip_and_malformed_keys_are_rejected)
             key[k] = (uint8_t)(test_random_below(&state, 3) * 0x80);
         }
         rocks_layout_set_key(&written, key, key_bytes);
-        rocks_layout_set_stamp(&written, UINT64_C(1) << 40, 77);
+        rocks_layout_set_rev(&written, UINT64_C(1) << 40, 77);
         cr_assert_eq(
             rocks_layout_split(written.data, rocks_layout_bytes(&written), back, &back_bytes),
             MS_OK);
         cr_assert_eq(back_bytes, key_bytes);
         cr_assert_eq(memcmp(back, key, key_bytes), 0);
         cr_assert_eq(
-            rocks_layout_stamp_of(written.data, rocks_layout_bytes(&written), &revision, &sub),
+            rocks_layout_rev_of(written.data, rocks_layout_bytes(&written), &revision, &sub),
             MS_OK);
         cr_assert_eq(revision, UINT64_C(1) << 40);
         cr_assert_eq(sub, 77);
@@ -117,7 +117,7 @@ Test(rocks_layout, keys_round_trip_and_malformed_keys_are_rejected)
             MS_ECORRUPT);
     }
     cr_assert_eq(rocks_layout_split((const uint8_t *)"a", 1, back, &back_bytes), MS_ECORRUPT);
-    cr_assert_eq(rocks_layout_stamp_of((const uint8_t *)"a", 1, &revision, &sub), MS_ECORRUPT);
+    cr_assert_eq(rocks_layout_rev_of((const uint8_t *)"a", 1, &revision, &sub), MS_ECORRUPT);
 }
 
 Test(rocks_layout, records_round_trip_and_malformed_records_are_rejected)

@@ -229,7 +229,7 @@ static inline void random_lease(struct random_commands *random, struct ms_comman
         MS_COMMAND_LEASE_REVOKE,     MS_COMMAND_LEASE_EXPIRE, MS_COMMAND_LEASE_EXPIRE};
     const struct reference_lease *lease =
         &random->reference->leases[below(random, REFERENCE_LEASES)];
-    uint64_t stamp = lease->stamp - one_in(random, 4);
+    uint64_t renewal_index = lease->renewal_index - one_in(random, 4);
 
     command->kind = kinds[below(random, sizeof(kinds) / sizeof(kinds[0]))];
     if (command->kind == MS_COMMAND_LEASE_CHECKPOINT) {
@@ -237,7 +237,7 @@ static inline void random_lease(struct random_commands *random, struct ms_comman
 
         for (size_t i = 0; i < count; i++) {
             const struct ms_lease_checkpoint checkpoint = {.lease = 1 + below(random, REFERENCE_LEASES),
-                                                     .stamp = stamp,
+                                                     .renewal_index = renewal_index,
                                                      .remaining_s = below(random, 120)};
 
             ms_command_encode_checkpoint(&checkpoint, random->checkpoints + i * MS_COMMAND_CHECKPOINT_BYTES);
@@ -254,7 +254,7 @@ static inline void random_lease(struct random_commands *random, struct ms_comman
         }
     } else if (command->kind == MS_COMMAND_LEASE_EXPIRE) {
         command->lease.lease = lease->id == 0 ? command->lease.lease : lease->id;
-        command->lease.stamp = stamp;
+        command->lease.renewal_index = renewal_index;
     }
 }
 

@@ -112,7 +112,7 @@ static inline enum ms_result_code reference_grant(struct reference *reference,
         cr_assert_lt(i, REFERENCE_LEASES);
         if (lease->id == 0) {
             *lease = (struct reference_lease){
-                .id = command->lease, .ttl_s = command->ttl_s, .stamp = index};
+                .id = command->lease, .ttl_s = command->ttl_s, .renewal_index = index};
             reference_lease_body(reference, lease);
             return MS_RESULT_OK;
         }
@@ -134,7 +134,7 @@ static inline enum ms_result_code reference_lease_command(struct reference *refe
 
             ms_command_checkpoint(command, i, &checkpoint);
             lease = reference_lease(reference, checkpoint.lease);
-            if (lease != NULL && lease->stamp == checkpoint.stamp && checkpoint.remaining_s <= lease->ttl_s) {
+            if (lease != NULL && lease->renewal_index == checkpoint.renewal_index && checkpoint.remaining_s <= lease->ttl_s) {
                 lease->remaining_s = checkpoint.remaining_s;
             }
         }
@@ -145,11 +145,11 @@ static inline enum ms_result_code reference_lease_command(struct reference *refe
     }
     if (command->kind == MS_COMMAND_LEASE_RENEW) {
         lease->remaining_s = 0;
-        lease->stamp = index;
+        lease->renewal_index = index;
         reference_lease_body(reference, lease);
         return MS_RESULT_OK;
     }
-    if (command->kind == MS_COMMAND_LEASE_EXPIRE && lease->stamp != command->lease.stamp) {
+    if (command->kind == MS_COMMAND_LEASE_EXPIRE && lease->renewal_index != command->lease.renewal_index) {
         return MS_RESULT_LEASE_RENEWED;
     }
     return reference_revoke(reference, lease);

@@ -35,7 +35,7 @@ struct reference_lease {
     uint64_t id; /* 0: there is none */
     uint64_t ttl_s;
     uint64_t remaining_s;
-    raft_index stamp;
+    raft_index renewal_index;
 };
 
 struct reference_saved_result {

@@ -328,7 +328,7 @@ static inline void compare_lease(struct twins *twins)
         cr_assert_not_null(lease);
         cr_assert_eq(lease->ttl_s, want->ttl_s);
         cr_assert_eq(lease->remaining_s, want->remaining_s);
-        cr_assert_eq(lease->stamp, want->stamp);
+        cr_assert_eq(lease->renewal_index, want->renewal_index);
         MUST(leases_keys(side->engine, want->id, &first, count_attached, &count, err));
         cr_assert_eq(count.count, attached);
     }

@@ -280,7 +280,7 @@ static struct engine *begin_install(struct world *world, struct engine_sink *sin
 
 Test(snapshot, inconsistent_content_is_rejected)
 {
-    const struct engine_stamp stamp = {.revision = 2};
+    const struct engine_rev rev = {.revision = 2};
     const struct engine_change change = {.kv = some_kv};
     static struct engine_snapshot_info info;
     struct world world;
@@ -291,18 +291,18 @@ Test(snapshot, inconsistent_content_is_rejected)
     info.meta = (struct ms_store_meta){.applied = 1, .revision = 2, .keys = 1};
 
     copy = begin_install(&world, &sink); /* a stamp without its change */
-    MUST(sink.key(sink.ctx, (const uint8_t *)"k", 1, &stamp, 1, err));
+    MUST(sink.key(sink.ctx, (const uint8_t *)"k", 1, &rev, 1, err));
     cr_assert_eq(engine_install_finish(copy, &info, NULL), MS_ECORRUPT);
     engine_close(copy);
 
     copy = begin_install(&world, &sink); /* keys that go backwards */
-    MUST(sink.key(sink.ctx, (const uint8_t *)"k", 1, &stamp, 1, err));
-    cr_assert_eq(sink.key(sink.ctx, (const uint8_t *)"a", 1, &stamp, 1, NULL), MS_ECORRUPT);
+    MUST(sink.key(sink.ctx, (const uint8_t *)"k", 1, &rev, 1, err));
+    cr_assert_eq(sink.key(sink.ctx, (const uint8_t *)"a", 1, &rev, 1, NULL), MS_ECORRUPT);
     engine_close(copy);
 
     copy = begin_install(&world, &sink); /* the same stamp twice */
-    MUST(sink.key(sink.ctx, (const uint8_t *)"k", 1, &stamp, 1, err));
-    cr_assert_eq(sink.key(sink.ctx, (const uint8_t *)"k", 1, &stamp, 1, NULL), MS_ECORRUPT);
+    MUST(sink.key(sink.ctx, (const uint8_t *)"k", 1, &rev, 1, err));
+    cr_assert_eq(sink.key(sink.ctx, (const uint8_t *)"k", 1, &rev, 1, NULL), MS_ECORRUPT);
     engine_close(copy);
 
     copy = begin_install(&world, &sink); /* a change twice */
@@ -311,7 +311,7 @@ Test(snapshot, inconsistent_content_is_rejected)
     engine_close(copy);
 
     copy = begin_install(&world, &sink); /* newer than the whole */
-    MUST(sink.key(sink.ctx, (const uint8_t *)"k", 1, &stamp, 1, err));
+    MUST(sink.key(sink.ctx, (const uint8_t *)"k", 1, &rev, 1, err));
     MUST(sink.change(sink.ctx, &change, err));
     info.meta.revision = 1;
     cr_assert_eq(engine_install_finish(copy, &info, NULL), MS_ECORRUPT);

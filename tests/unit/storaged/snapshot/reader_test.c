@@ -28,12 +28,12 @@ static int ignore_record(void *ctx, const uint8_t *name, size_t name_bytes, cons
 }
 
 static int ignore_key(void *ctx, const uint8_t *key, size_t key_bytes,
-                      const struct engine_stamp *stamps, size_t count, struct ms_err *err)
+                      const struct engine_rev *revs, size_t count, struct ms_err *err)
 {
     (void)ctx;
     (void)key;
     (void)key_bytes;
-    (void)stamps;
+    (void)revs;
     (void)count;
     (void)err;
     return MS_OK;
