@@ -147,9 +147,9 @@ static bool is_stopped(void *ctx)
     return ms_worker_is_told_to_stop(((struct process *)ctx)->worker);
 }
 
-static void on_take_snapshot(void *ctx, const struct ms_control_take_snapshot *order)
+static void on_take_snapshot(void *ctx, const struct ms_control_take_snapshot *request)
 {
-    store_node_take_snapshot(((struct process *)ctx)->node, order);
+    store_node_take_snapshot(((struct process *)ctx)->node, request);
 }
 
 static void on_taken(void *ctx, const struct ms_control_snapshot_taken *taken, int fd)
@@ -225,7 +225,7 @@ static int create_node(struct process *process, struct ms_err *err)
         .ages = process->ages,
         .report_peer = on_bad_peer,
         .is_stopped = is_stopped,
-        .orders = {.taken = on_taken, .failed = on_not_taken, .ctx = process},
+        .snapshot_events = {.taken = on_taken, .failed = on_not_taken, .ctx = process},
         .ctx = process,
     };
 

@@ -32,10 +32,10 @@ static struct api_backup *find(struct api_backups *backups, uint32_t instance, u
     return NULL;
 }
 
-static struct api_backup *find_order(struct api_backups *backups, uint64_t order)
+static struct api_backup *find_by_snapshot_request(struct api_backups *backups, uint64_t snapshot_request_id)
 {
     for (size_t i = 0; i < API_BACKUPS_MAX; i++) {
-        if (backups->list[i].order == order) {
+        if (backups->list[i].snapshot_request_id == snapshot_request_id) {
             return &backups->list[i];
         }
     }
@@ -48,7 +48,7 @@ static void end(struct api_backup *backup)
     backup->is_wanted = false;
     if (backup->fd >= 0 || backup->status != MS_OK) {
         ms_file_close(backup->fd);
-        backup->order = 0;
+        backup->snapshot_request_id = 0;
     }
 }
 
@@ -64,15 +64,15 @@ void api_backups_drop(struct api_backups *backups, uint32_t instance)
 /* NULL: there are too many. */
 static struct api_backup *begin(struct api_backups *backups, uint32_t instance, uint64_t request)
 {
-    struct api_backup *backup = find_order(backups, 0);
+    struct api_backup *backup = find_by_snapshot_request(backups, 0);
 
     if (backup != NULL) {
-        *backup = (struct api_backup){.order = ++backups->last_order | API_BACKUPS_ORDER,
+        *backup = (struct api_backup){.snapshot_request_id = ++backups->last_request_id | API_BACKUPS_ID_FLAG,
                                       .instance = instance,
                                       .is_wanted = true,
                                       .request = request,
                                       .fd = -1};
-        backups->order(backups->ctx, backup->order);
+        backups->request_snapshot(backups->ctx, backup->snapshot_request_id);
     }
     return backup;
 }
@@ -82,7 +82,7 @@ static struct api_backup *begin(struct api_backups *backups, uint32_t instance, 
 void api_backups_taken(struct api_backups *backups, const struct ms_control_snapshot_taken *taken,
                        int fd)
 {
-    struct api_backup *backup = find_order(backups, taken->request);
+    struct api_backup *backup = find_by_snapshot_request(backups, taken->request);
 
     if (backup == NULL) {
         return;
@@ -95,9 +95,9 @@ void api_backups_taken(struct api_backups *backups, const struct ms_control_snap
     }
 }
 
-void api_backups_failed(struct api_backups *backups, uint64_t order)
+void api_backups_failed(struct api_backups *backups, uint64_t snapshot_request_id)
 {
-    struct api_backup *backup = find_order(backups, order);
+    struct api_backup *backup = find_by_snapshot_request(backups, snapshot_request_id);
 
     if (backup != NULL) {
         backup->status = MS_EUNAVAILABLE;

@@ -17,10 +17,10 @@
 #define API_BACKUPS_MAX 4
 
 /* Set in the numbers of our orders, and never in those of the supervisor. */
-#define API_BACKUPS_ORDER (UINT64_C(1) << 63)
+#define API_BACKUPS_ID_FLAG (UINT64_C(1) << 63)
 
 struct api_backup {
-    uint64_t order; /* 0: there is none here */
+    uint64_t snapshot_request_id; /* 0: there is none here */
     uint32_t instance;
     bool is_wanted; /* else it only waits for its order to be answered */
     bool is_due;    /* the apid waits for the piece at offset */
@@ -33,9 +33,9 @@ struct api_backup {
 
 struct api_backups {
     struct api_backup list[API_BACKUPS_MAX];
-    uint64_t last_order;
+    uint64_t last_request_id;
     /* Orders a snapshot; answered by api_backups_taken or _failed, perhaps before it returns. */
-    void (*order)(void *ctx, uint64_t order);
+    void (*request_snapshot)(void *ctx, uint64_t snapshot_request_id);
     void *ctx;
 };
 
@@ -57,6 +57,6 @@ void api_backups_drop(struct api_backups *backups, uint32_t instance);
 /* What became of an order; fd is borrowed. */
 void api_backups_taken(struct api_backups *backups, const struct ms_control_snapshot_taken *taken,
                        int fd);
-void api_backups_failed(struct api_backups *backups, uint64_t order);
+void api_backups_failed(struct api_backups *backups, uint64_t snapshot_request_id);
 
 #endif

@@ -47,12 +47,12 @@ int log_thread_take_link(struct log_thread *thread, const struct log_thread_link
     }
     *copy = *link;
     (void)pthread_mutex_lock(&thread->lock);
-    older = thread->orders.link;
-    thread->orders.link = copy;
-    thread->orders.drop_link = true;
+    older = thread->requests.link;
+    thread->requests.link = copy;
+    thread->requests.drop_link = true;
     (void)pthread_mutex_unlock(&thread->lock);
     log_thread_free_link(older);
-    log_thread_ring(thread->order_fd);
+    log_thread_ring(thread->request_fd);
     return MS_OK;
 }
 
@@ -61,23 +61,23 @@ uint64_t log_thread_drop_link(struct log_thread *thread)
     struct log_thread_link *older;
 
     (void)pthread_mutex_lock(&thread->lock);
-    older = thread->orders.link;
-    thread->orders.link = NULL;
-    thread->orders.drop_link = true;
-    thread->orders.drop_number = ++thread->drops;
+    older = thread->requests.link;
+    thread->requests.link = NULL;
+    thread->requests.drop_link = true;
+    thread->requests.drop_number = ++thread->drops;
     (void)pthread_mutex_unlock(&thread->lock);
     log_thread_free_link(older);
-    log_thread_ring(thread->order_fd);
+    log_thread_ring(thread->request_fd);
     return thread->drops;
 }
 
 void log_thread_mark(struct log_thread *thread, const struct log_thread_mark *mark)
 {
     (void)pthread_mutex_lock(&thread->lock);
-    thread->orders.has_mark = true;
-    thread->orders.mark = *mark;
+    thread->requests.has_mark = true;
+    thread->requests.mark = *mark;
     (void)pthread_mutex_unlock(&thread->lock);
-    log_thread_ring(thread->order_fd);
+    log_thread_ring(thread->request_fd);
 }
 
 bool log_thread_shed(struct log_thread *thread, const struct ms_err *why)
@@ -87,18 +87,18 @@ bool log_thread_shed(struct log_thread *thread, const struct ms_err *why)
     }
     ms_log_err(MS_LOG_ERROR, "the log is damaged in applied entries: check the disk", why);
     (void)pthread_mutex_lock(&thread->lock);
-    thread->orders.seal = true;
+    thread->requests.seal = true;
     (void)pthread_mutex_unlock(&thread->lock);
-    log_thread_ring(thread->order_fd);
+    log_thread_ring(thread->request_fd);
     return true;
 }
 
 void log_thread_set_pace(struct log_thread *thread, struct log_thread_pace pace)
 {
     (void)pthread_mutex_lock(&thread->lock);
-    thread->orders.pace = pace;
+    thread->requests.pace = pace;
     (void)pthread_mutex_unlock(&thread->lock);
-    log_thread_ring(thread->order_fd);
+    log_thread_ring(thread->request_fd);
 }
 
 int log_thread_fd(const struct log_thread *thread)
@@ -115,30 +115,30 @@ void log_thread_collect(struct log_thread *thread, struct log_thread_news *out)
     (void)pthread_mutex_unlock(&thread->lock);
 }
 
-void log_thread_take_orders(struct log_thread *thread)
+void log_thread_take_requests(struct log_thread *thread)
 {
-    struct log_thread_orders *pending = &thread->pending;
-    struct log_thread_orders *orders = &thread->orders;
+    struct log_thread_requests *pending = &thread->pending;
+    struct log_thread_requests *requests = &thread->requests;
     struct log_thread_link *older = NULL;
 
     (void)pthread_mutex_lock(&thread->lock);
-    pending->stop = pending->stop || orders->stop;
-    pending->seal = pending->seal || orders->seal;
-    if (orders->drop_link) {
+    pending->stop = pending->stop || requests->stop;
+    pending->seal = pending->seal || requests->seal;
+    if (requests->drop_link) {
         /* What waited to be taken up is replaced, or its far end is dead too. */
         older = pending->link;
-        pending->link = orders->link;
-        if (orders->drop_number != 0) {
-            pending->drop_number = orders->drop_number;
+        pending->link = requests->link;
+        if (requests->drop_number != 0) {
+            pending->drop_number = requests->drop_number;
         }
         thread->draining = true;
     }
-    if (orders->has_mark) {
+    if (requests->has_mark) {
         pending->has_mark = true;
-        pending->mark = orders->mark;
+        pending->mark = requests->mark;
     }
-    pending->pace = orders->pace;
-    *orders = (struct log_thread_orders){.pace = pending->pace};
+    pending->pace = requests->pace;
+    *requests = (struct log_thread_requests){.pace = pending->pace};
     (void)pthread_mutex_unlock(&thread->lock);
     log_thread_free_link(older);
 }

@@ -8,7 +8,7 @@
 
 #include "storaged/log/thread.h"
 
-struct log_thread_orders {
+struct log_thread_requests {
     bool stop;
     bool drop_link;
     uint64_t drop_number;         /* of the last order to drop the link */
@@ -23,17 +23,17 @@ struct log_thread {
     struct log_store *store;
     struct ms_metrics *metrics;
     pthread_t thread;
-    int order_fd;
+    int request_fd;
     int news_fd;
     pthread_mutex_t lock; /* of the two boxes */
     uint64_t drops;       /* orders to drop a link, so far; the owner's */
-    struct log_thread_orders orders;
+    struct log_thread_requests requests;
     struct log_thread_news news;
 
     /* The thread's own. */
     struct ms_link link;
     bool draining; /* the far end is dead */
-    struct log_thread_orders pending;
+    struct log_thread_requests pending;
     struct log_intake intake;
     size_t staged_bytes;
     uint64_t staged_seq;  /* of the last message staged whole */
@@ -53,6 +53,6 @@ void log_thread_hush(int fd);
 void log_thread_free_link(struct log_thread_link *link);
 
 /* Moves orders into the thread's own hands. */
-void log_thread_take_orders(struct log_thread *thread);
+void log_thread_take_requests(struct log_thread *thread);
 
 #endif

@@ -56,7 +56,7 @@ static void reconnect(void)
     client = http_client_create(node.url);
 }
 
-Test(recovery, an_orderly_stop_keeps_everything_and_leaves_no_memory)
+Test(recovery, an_graceful_stop_keeps_everything_and_leaves_no_memory)
 {
     char names[NAMES_MAX][256];
     uint64_t revision;

@@ -342,7 +342,7 @@ Test(supervise, signals_up_to_the_end_leave_the_exit_status)
     node_finish(&node);
 }
 
-Test(supervise, sigint_is_an_orderly_stop)
+Test(supervise, sigint_is_an_graceful_stop)
 {
     node_start(&node, NULL);
     ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);

@@ -33,7 +33,7 @@ struct checking {
     int signal_fd;
     struct offline offline;
     struct progress progress;
-    struct ms_offline_order order;
+    struct ms_offline_request request;
     struct ms_offline_news news;
     json_t *nodes;    /* of all, with --json */
     json_t *findings; /* of the node at hand */
@@ -101,7 +101,7 @@ static void on_finding(void *ctx, const struct ms_offline_news *news)
     show(ctx, news->state, news->part, news->name, news->text);
 }
 
-static int order(struct checking *checking, enum ms_offline_work work, int file_fd,
+static int run_request(struct checking *checking, enum ms_offline_work work, int file_fd,
                  struct ms_err *err)
 {
     const struct offline_events events = {.progress = on_progress,
@@ -110,9 +110,9 @@ static int order(struct checking *checking, enum ms_offline_work work, int file_
                                           .signal_fd = checking->signal_fd};
     int rc;
 
-    checking->order.work = (uint32_t)work;
+    checking->request.work = (uint32_t)work;
     progress_begin(&checking->progress);
-    rc = offline_run(&checking->offline, &checking->order, file_fd, &events, &checking->news, err);
+    rc = offline_run(&checking->offline, &checking->request, file_fd, &events, &checking->news, err);
     progress_end(&checking->progress);
     return rc;
 }
@@ -121,7 +121,7 @@ static int order(struct checking *checking, enum ms_offline_work work, int file_
 
 static int check_node_dir(struct checking *checking, const char *path, struct ms_err *err)
 {
-    struct ms_config *config = &checking->order.config;
+    struct ms_config *config = &checking->request.config;
     struct datadir_facts facts;
     struct ms_err fault = {0};
     char text[128];
@@ -145,8 +145,8 @@ static int check_node_dir(struct checking *checking, const char *path, struct ms
     (void)snprintf(config->node_dir, sizeof(config->node_dir), "%s", path);
     config->storage = facts.storage;
     config->raft_log = facts.raft_log;
-    checking->order.data_was_used = facts.was_used;
-    rc = order(checking, MS_OFFLINE_CHECK_NODE, -1, err);
+    checking->request.data_was_used = facts.was_used;
+    rc = run_request(checking, MS_OFFLINE_CHECK_NODE, -1, err);
     ms_file_close(facts.lock_fd);
     return rc;
 }
@@ -163,9 +163,9 @@ static int check_backup(struct checking *checking, const char *path, struct ms_e
     if (fd < 0) {
         return ms_err_set(err, MS_EIO, errno, "open %s", path);
     }
-    (void)snprintf(checking->order.file, sizeof(checking->order.file), "%s", path);
+    (void)snprintf(checking->request.file, sizeof(checking->request.file), "%s", path);
     begin_rows(checking, path);
-    rc = order(checking, MS_OFFLINE_CHECK_FILE, fd, &fault);
+    rc = run_request(checking, MS_OFFLINE_CHECK_FILE, fd, &fault);
     (void)close(fd);
     if (rc == MS_ECORRUPT) {
         show(checking, MS_OFFLINE_DAMAGED, "backup", ".", fault.text);

@@ -69,11 +69,11 @@ static int next_news(const struct offline *offline, const struct offline_events 
                           : rc;
 }
 
-int offline_run(struct offline *offline, const struct ms_offline_order *order, int file_fd,
+int offline_run(struct offline *offline, const struct ms_offline_request *request, int file_fd,
                 const struct offline_events *events, struct ms_offline_news *done,
                 struct ms_err *err)
 {
-    int rc = ms_offline_send_order(offline->fd, order, file_fd, err);
+    int rc = ms_offline_send_request(offline->fd, request, file_fd, err);
 
     while (rc == MS_OK) {
         rc = next_news(offline, events, done, err);

@@ -32,7 +32,7 @@ struct offline_events {
  * Has an order carried out; file_fd (borrowed) is -1 or what goes with it. *done is the last news.
  * Errors are those of the work, MS_EAGAIN when interrupted, MS_EPEER when the process died.
  */
-int offline_run(struct offline *offline, const struct ms_offline_order *order, int file_fd,
+int offline_run(struct offline *offline, const struct ms_offline_request *request, int file_fd,
                 const struct offline_events *events, struct ms_offline_news *done,
                 struct ms_err *err);
 

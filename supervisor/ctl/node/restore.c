@@ -46,7 +46,7 @@ struct restore {
     int signal_fd;
     struct offline offline;
     struct progress progress;
-    struct ms_offline_order order;
+    struct ms_offline_request request;
     struct ms_offline_news news;
     char work_dir[MS_CONFIG_PATH_BYTES]; /* where it is made */
     char parent[MS_CONFIG_PATH_BYTES];   /* --data-dir, absolute */
@@ -199,7 +199,7 @@ static void on_finding(void *ctx, const struct ms_offline_news *news)
     }
 }
 
-static int run_order(void *ctx, const struct ms_offline_order *order, int fd,
+static int run_request(void *ctx, const struct ms_offline_request *request, int fd,
                      struct ms_offline_news *done, struct ms_err *err)
 {
     struct restore *restore = ctx;
@@ -210,7 +210,7 @@ static int run_order(void *ctx, const struct ms_offline_order *order, int fd,
     int rc;
 
     progress_begin(&restore->progress);
-    rc = offline_run(&restore->offline, order, fd, &events, done, err);
+    rc = offline_run(&restore->offline, request, fd, &events, done, err);
     progress_end(&restore->progress);
     return rc;
 }
@@ -232,14 +232,14 @@ static void warn_of_clock(const struct source *source)
 static int open_source(struct restore *restore, struct ms_err *err)
 {
     char scratch_dir[MS_CONFIG_PATH_BYTES];
-    const struct source_work work = {.run = run_order, .ctx = restore, .scratch_dir = scratch_dir};
+    const struct source_work work = {.run = run_request, .ctx = restore, .scratch_dir = scratch_dir};
     int rc;
 
     (void)snprintf(scratch_dir, sizeof(scratch_dir), "%.*s", (int)restore->present_bytes,
                    restore->parent);
     rc = source_open_best(&work, restore->arguments->operands,
                           (int)restore->arguments->operand_count, &restore->source, err);
-    if (rc == MS_OK && restore->source.is_dir && restore->order.conf.member_count > 1) {
+    if (rc == MS_OK && restore->source.is_dir && restore->request.conf.member_count > 1) {
         rc = ms_err_set(err, MS_EUSAGE, 0,
                         "--cluster: out of %s comes a cluster of one, which others can join",
                         restore->source.name);
@@ -310,7 +310,7 @@ static int rename_into_place(const struct restore *restore, struct ms_err *err)
 /* Makes the directory, with all that is in it. */
 static int make(struct restore *restore, struct ms_err *err)
 {
-    struct ms_config *config = &restore->order.config;
+    struct ms_config *config = &restore->request.config;
     struct datadir datadir = {.dir_fd = -1, .lock_fd = -1};
     int rc = remove_left_over(restore->work_dir, err);
 
@@ -324,8 +324,8 @@ static int make(struct restore *restore, struct ms_err *err)
         rc = datadir_write_used(&datadir, config, err);
     }
     if (rc == MS_OK) {
-        restore->order.work = MS_OFFLINE_RESTORE;
-        rc = run_order(restore, &restore->order, restore->source.fd, &restore->news, err);
+        restore->request.work = MS_OFFLINE_RESTORE;
+        rc = run_request(restore, &restore->request, restore->source.fd, &restore->news, err);
     }
     if (rc == MS_OK) {
         rc = owner_give(restore->work_dir, restore->present_bytes, &restore->owner, err);
@@ -391,7 +391,7 @@ static int run(struct restore *restore, struct ms_err *err)
     int rc = load_config(restore, err);
 
     if (rc == MS_OK) {
-        rc = list_members(&restore->config, &restore->order.conf, err);
+        rc = list_members(&restore->config, &restore->request.conf, err);
     }
     if (rc == MS_OK) {
         rc = check_build(&restore->config, err);
@@ -413,10 +413,10 @@ static int run(struct restore *restore, struct ms_err *err)
     }
     rc = open_source(restore, err);
     if (rc == MS_OK) {
-        (void)snprintf(restore->order.file, sizeof(restore->order.file), "%s",
+        (void)snprintf(restore->request.file, sizeof(restore->request.file), "%s",
                        restore->source.name);
-        (void)snprintf(restore->order.token, sizeof(restore->order.token), "%s", restore->token);
-        restore->order.digest = restore->source.facts.digest;
+        (void)snprintf(restore->request.token, sizeof(restore->request.token), "%s", restore->token);
+        restore->request.digest = restore->source.facts.digest;
         rc = make(restore, err);
     }
     return rc == MS_OK ? report(restore, err) : rc;

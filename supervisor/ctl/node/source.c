@@ -31,7 +31,7 @@ static int open_scratch(const char *dir, int *out, struct ms_err *err)
 }
 
 /* Has a backup made of a data dir, and keeps nodes away from it meanwhile. */
-static int extract(const struct source_work *work, struct ms_offline_order *order,
+static int extract(const struct source_work *work, struct ms_offline_request *request,
                    struct source *source, struct ms_err *err)
 {
     struct datadir_facts facts = {.lock_fd = -1};
@@ -45,12 +45,12 @@ static int extract(const struct source_work *work, struct ms_offline_order *orde
         rc = open_scratch(work->scratch_dir, &source->fd, err);
     }
     if (rc == MS_OK) {
-        order->work = MS_OFFLINE_EXTRACT;
-        order->data_was_used = facts.was_used;
-        order->config.storage = facts.storage;
-        order->config.raft_log = facts.raft_log;
-        (void)snprintf(order->config.node_dir, sizeof(order->config.node_dir), "%s", source->name);
-        rc = work->run(work->ctx, order, source->fd, &source->facts, err);
+        request->work = MS_OFFLINE_EXTRACT;
+        request->data_was_used = facts.was_used;
+        request->config.storage = facts.storage;
+        request->config.raft_log = facts.raft_log;
+        (void)snprintf(request->config.node_dir, sizeof(request->config.node_dir), "%s", source->name);
+        rc = work->run(work->ctx, request, source->fd, &source->facts, err);
     }
     ms_file_close(facts.lock_fd);
     return rc;
@@ -60,17 +60,17 @@ static int extract(const struct source_work *work, struct ms_offline_order *orde
 static int open_source(const struct source_work *work, const char *name, struct source *out,
                        struct ms_err *err)
 {
-    struct ms_offline_order *order = calloc(1, sizeof(*order));
+    struct ms_offline_request *request = calloc(1, sizeof(*request));
     struct stat found;
     int rc = MS_OK;
 
     *out = (struct source){.name = name, .fd = -1};
-    if (order == NULL) {
+    if (request == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
     out->is_dir = stat(name, &found) == 0 && S_ISDIR(found.st_mode);
     if (out->is_dir) {
-        rc = extract(work, order, out, err);
+        rc = extract(work, request, out, err);
     } else {
         out->fd = ms_file_open(AT_FDCWD, name, O_RDONLY);
         if (out->fd < 0) {
@@ -82,11 +82,11 @@ static int open_source(const struct source_work *work, const char *name, struct 
         rc = ms_err_set(err, MS_EIO, errno, "read %s", name);
     }
     if (rc == MS_OK) {
-        order->work = MS_OFFLINE_CHECK_FILE;
-        (void)snprintf(order->file, sizeof(order->file), "%s", name);
-        rc = work->run(work->ctx, order, out->fd, &out->facts, err);
+        request->work = MS_OFFLINE_CHECK_FILE;
+        (void)snprintf(request->file, sizeof(request->file), "%s", name);
+        rc = work->run(work->ctx, request, out->fd, &out->facts, err);
     }
-    free(order);
+    free(request);
     if (rc != MS_OK) {
         ms_file_close(out->fd);
         out->fd = -1;

@@ -23,7 +23,7 @@ struct source {
 /* How orders about a source are carried out. */
 struct source_work {
     /* Carries out *order, with a descriptor; *done is the last news. */
-    int (*run)(void *ctx, const struct ms_offline_order *order, int fd,
+    int (*run)(void *ctx, const struct ms_offline_request *request, int fd,
                struct ms_offline_news *done, struct ms_err *err);
     void *ctx;
     const char *scratch_dir; /* has room for a backup */

@@ -102,14 +102,14 @@ Test(node_damage, a_read_for_a_member_sheds_it)
 
 Test(node_damage, entries_behind_it_stay_until_they_are_applied)
 {
-    const struct ms_control_take_snapshot order = {.request = 1};
+    const struct ms_control_take_snapshot request = {.request = 1};
     struct node_fixture f;
 
     begin(&f, 10);
     fixture_append(&f, 11);
     rot(&f, 10);
     expect_gone(&f);
-    store_node_take_snapshot(f.node, &order); /* of the damaged entry itself */
+    store_node_take_snapshot(f.node, &request); /* of the damaged entry itself */
     await_cut(&f, 10);
     cr_assert_eq(fixture_metric(&f, MS_METRIC_LOG_FIRST_INDEX), 11);
     fixture_send_apply(&f, 11, 11);

@@ -10,8 +10,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-static struct ms_offline_order sent;
-static struct ms_offline_order got;
+static struct ms_offline_request sent;
+static struct ms_offline_request got;
 static struct ms_offline_news news;
 static int pair[2];
 static int file_fd;
@@ -41,16 +41,16 @@ Test(offline, an_order_comes_with_its_file)
     sent.digest = 7;
     (void)strcpy(sent.file, "/b");
     memset(sent.token, 'x', sizeof(sent.token)); /* no end */
-    cr_assert_eq(ms_offline_send_order(pair[0], &sent, file_fd, &err), MS_OK);
-    cr_assert_eq(ms_offline_receive_order(pair[1], &got, &fd, &err), MS_OK, "%s", err.text);
+    cr_assert_eq(ms_offline_send_request(pair[0], &sent, file_fd, &err), MS_OK);
+    cr_assert_eq(ms_offline_receive_request(pair[1], &got, &fd, &err), MS_OK, "%s", err.text);
     cr_assert_geq(fd, 0);
     cr_assert_eq(got.digest, 7);
     cr_assert_str_eq(got.file, "/b");
     cr_assert_eq(strlen(got.token), sizeof(got.token) - 1);
     (void)close(fd);
     sent.work = MS_OFFLINE_CHECK_NODE;
-    cr_assert_eq(ms_offline_send_order(pair[0], &sent, -1, &err), MS_OK);
-    cr_assert_eq(ms_offline_receive_order(pair[1], &got, &fd, &err), MS_OK, "%s", err.text);
+    cr_assert_eq(ms_offline_send_request(pair[0], &sent, -1, &err), MS_OK);
+    cr_assert_eq(ms_offline_receive_request(pair[1], &got, &fd, &err), MS_OK, "%s", err.text);
     cr_assert_eq(fd, -1);
 }
 
@@ -61,21 +61,21 @@ Test(offline, invalid_request_is_rejected)
 
     for (size_t i = 0; i < sizeof(works) / sizeof(works[0]); i++) {
         sent.work = works[i];
-        cr_assert_eq(ms_offline_send_order(pair[0], &sent, file_fd, &err), MS_OK);
-        cr_assert_eq(ms_offline_receive_order(pair[1], &got, &fd, &err), MS_EPROTO);
+        cr_assert_eq(ms_offline_send_request(pair[0], &sent, file_fd, &err), MS_OK);
+        cr_assert_eq(ms_offline_receive_request(pair[1], &got, &fd, &err), MS_EPROTO);
         cr_assert_eq(fd, -1);
     }
     sent.work = MS_OFFLINE_RESTORE;
-    cr_assert_eq(ms_offline_send_order(pair[0], &sent, -1, &err), MS_OK);
-    cr_assert_eq(ms_offline_receive_order(pair[1], &got, &fd, &err), MS_EPROTO, "without a file");
+    cr_assert_eq(ms_offline_send_request(pair[0], &sent, -1, &err), MS_OK);
+    cr_assert_eq(ms_offline_receive_request(pair[1], &got, &fd, &err), MS_EPROTO, "without a file");
     sent.work = MS_OFFLINE_CHECK_NODE;
-    cr_assert_eq(ms_offline_send_order(pair[0], &sent, file_fd, &err), MS_OK);
-    cr_assert_eq(ms_offline_receive_order(pair[1], &got, &fd, &err), MS_EPROTO, "with one");
+    cr_assert_eq(ms_offline_send_request(pair[0], &sent, file_fd, &err), MS_OK);
+    cr_assert_eq(ms_offline_receive_request(pair[1], &got, &fd, &err), MS_EPROTO, "with one");
     sent.conf.member_count = MS_STATUS_MEMBERS_MAX + 1;
-    cr_assert_eq(ms_offline_send_order(pair[0], &sent, -1, &err), MS_OK);
-    cr_assert_eq(ms_offline_receive_order(pair[1], &got, &fd, &err), MS_EPROTO);
+    cr_assert_eq(ms_offline_send_request(pair[0], &sent, -1, &err), MS_OK);
+    cr_assert_eq(ms_offline_receive_request(pair[1], &got, &fd, &err), MS_EPROTO);
     cr_assert_eq(send(pair[0], "order", 5, 0), 5);
-    cr_assert_eq(ms_offline_receive_order(pair[1], &got, &fd, &err), MS_EPROTO);
+    cr_assert_eq(ms_offline_receive_request(pair[1], &got, &fd, &err), MS_EPROTO);
 }
 
 Test(offline, news_come_in_order_and_end_with_the_channel)
@@ -98,5 +98,5 @@ Test(offline, news_come_in_order_and_end_with_the_channel)
     (void)close(pair[1]);
     pair[1] = -1;
     cr_assert_eq(ms_offline_receive_news(pair[0], &news, &err), MS_EPEER);
-    cr_assert_eq(ms_offline_send_order(pair[0], &sent, -1, &err), MS_EPEER);
+    cr_assert_eq(ms_offline_send_request(pair[0], &sent, -1, &err), MS_EPEER);
 }

@@ -487,7 +487,7 @@ Test(worker, responds_to_every_ping)
     assert_exits(&f, MS_EXIT_OK);
 }
 
-static void check_orders(void)
+static void check_requests(void)
 {
     struct seen seen;
 
@@ -498,7 +498,7 @@ static void check_orders(void)
     expect(ms_log_get_level() == MS_LOG_DEBUG);
 }
 
-Test(worker, every_order_reaches_its_handler)
+Test(worker, every_request_reaches_its_handler)
 {
     struct ms_control_reload reload = {
         .number = 1, .config = {.request_timeout_ms = 4321, .log_level = MS_LOG_ERROR}};
@@ -507,7 +507,7 @@ Test(worker, every_order_reaches_its_handler)
     const struct ms_control_reloaded *reloaded;
     struct worker_fixture f;
 
-    fork_worker(&f, check_orders);
+    fork_worker(&f, check_requests);
     send_start(&f);
     (void)await(&f, MS_CONTROL_READY);
     send_link(&f);
@@ -532,7 +532,7 @@ Test(worker, every_order_reaches_its_handler)
 Test(worker, snapshots_travel_as_descriptors)
 {
     const struct ms_read_index question = {.request = 3, .deadline_ns = 77};
-    const struct ms_control_take_snapshot order = {.request = 4, .min_index = 5};
+    const struct ms_control_take_snapshot snapshot_request = {.request = 4, .min_index = 5};
     const struct ms_control_snapshot_failed *failed;
     const struct ms_read_ready *ready;
     struct ms_control_message message;
@@ -545,7 +545,7 @@ Test(worker, snapshots_travel_as_descriptors)
     send_message(&f, MS_CONTROL_READ_INDEX, &question, NULL);
     ready = await(&f, MS_CONTROL_READ_READY);
     cr_assert(ready->request == 3 && ready->index == 12);
-    send_message(&f, MS_CONTROL_TAKE_SNAPSHOT, &order, NULL);
+    send_message(&f, MS_CONTROL_TAKE_SNAPSHOT, &snapshot_request, NULL);
     await_message(&f, &message);
     cr_assert_eq(message.type, MS_CONTROL_SNAPSHOT_TAKEN);
     cr_assert_eq(((const struct ms_control_snapshot_taken *)(const void *)message.payload)->request,

@@ -95,7 +95,7 @@ Test(range, limit_leaves_the_count_alone)
     (void)expect(&op, "", 1, false);
 }
 
-Test(range, order_comes_before_the_limit)
+Test(range, sorting_is_applied_before_the_limit)
 {
     struct ms_op op = prefix();
 

@@ -112,7 +112,7 @@ Test(apply_lease, results_match_etcd)
 static void run_order(struct machine *m)
 {
     const struct ms_history_pos from = {.revision = 4};
-    struct order order = {.bytes = 0};
+    struct change_log changes = {.bytes = 0};
 
     grant(m, 7, 60);
     EXPECT_TXN(m, "txn 2 yes {put 2; put 2; put 2}", PUT_WITH("c", "", 0, 7), PUT("x", ""),
@@ -120,8 +120,8 @@ static void run_order(struct machine *m)
     EXPECT(m, "put 3", PUT_WITH("b", "", 0, 7));
     expect_keys(m, 7, "c a b ");
     expect_code(m, MS_COMMAND_LEASE_REVOKE, (struct ms_lease_command){.lease = 7}, MS_RESULT_OK);
-    MUST(engine_history(m->engine, &from, on_change, &order, err));
-    cr_assert_str_eq(order.text, "4.0-a 4.1-b 4.2-c ");
+    MUST(engine_history(m->engine, &from, on_change, &changes, err));
+    cr_assert_str_eq(changes.text, "4.0-a 4.1-b 4.2-c ");
     expect_keys(m, 7, "");
 }
 

@@ -187,13 +187,13 @@ static bool count_change(void *ctx, const struct ms_change *change)
 static void run_order(struct machine *m)
 {
     const struct ms_history_pos from = {.revision = 3};
-    struct order order = {.bytes = 0};
+    struct change_log changes = {.bytes = 0};
 
     EXPECT_TXN(m, "txn 2 yes {put 2; put 2; put 2}", PUT("b", ""), PUT("a", ""), PUT("c", ""));
     EXPECT_TXN(m, "txn 3 yes {put 3; delete 3 n=1; delete 3 n=2; put 3}", PUT("z", ""),
                DELETE("c", ""), DELETE("a", "d"), PUT("y", ""));
-    MUST(engine_history(m->engine, &from, on_change, &order, err));
-    cr_assert_str_eq(order.text, "3.0+z 3.1-c 3.2-a 3.3-b 3.4+y ");
+    MUST(engine_history(m->engine, &from, on_change, &changes, err));
+    cr_assert_str_eq(changes.text, "3.0+z 3.1-c 3.2-a 3.3-b 3.4+y ");
 }
 
 Test(apply_op, changes_of_a_transaction_are_in_order)

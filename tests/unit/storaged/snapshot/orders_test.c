@@ -10,7 +10,7 @@
 
 #define PATIENCE_MS 20000
 
-static void order(struct node_fixture *f, uint64_t request, raft_index min_index)
+static void request_snapshot(struct node_fixture *f, uint64_t request, raft_index min_index)
 {
     const struct ms_control_take_snapshot message = {
         .request = request,
@@ -108,36 +108,36 @@ Test(snapshot_orders, an_order_gets_a_snapshot_of_now)
     for (uint64_t i = 1; i <= 7; i++) {
         put(&f, i);
     }
-    order(&f, 1, 0);
+    request_snapshot(&f, 1, 0);
     await_responses(&f, 1);
     cr_assert_eq(f.taken, 1, "%s", f.why.text);
     cr_assert_eq(f.last_taken.request, 1);
     expect_snapshot(&f, 7);
-    order(&f, 2, 3);
+    request_snapshot(&f, 2, 3);
     await_responses(&f, 2);
     cr_assert_eq(f.last_taken.request, 2);
     expect_snapshot(&f, 7);
     cr_assert_eq(fixture_metric(&f, MS_METRIC_SNAPSHOTS), 1, "the one that is there will do");
     put(&f, 8);
-    order(&f, 3, 0);
+    request_snapshot(&f, 3, 0);
     await_responses(&f, 3);
     expect_snapshot(&f, 8);
     fixture_fini(&f);
 }
 
 /* One that is being written when the order comes may be older than the order. */
-Test(snapshot_orders, orders_at_once_get_what_is_new_enough_for_each)
+Test(snapshot_orders, concurrent_requests_each_get_a_recent_enough_snapshot)
 {
     struct node_fixture f;
 
     fixture_init(&f);
     connect(&f);
     put(&f, 1);
-    order(&f, 1, 0);
+    request_snapshot(&f, 1, 0);
     fixture_settle(&f); /* begins it */
     put(&f, 2);
     for (uint64_t request = 2; request <= 5; request++) {
-        order(&f, request, 0);
+        request_snapshot(&f, request, 0);
     }
     await_responses(&f, 5);
     cr_assert_eq(f.taken, 5);
@@ -154,7 +154,7 @@ Test(snapshot_orders, an_order_waits_for_what_is_committed_and_not_for_ever)
     fixture_init(&f);
     connect(&f);
     put(&f, 1);
-    order(&f, 1, 3);
+    request_snapshot(&f, 1, 3);
     fixture_settle(&f);
     put(&f, 2);
     cr_assert_eq(f.taken + f.not_taken, 0, "entry 3 is not applied yet");
@@ -182,7 +182,7 @@ Test(snapshot_orders, with_the_log_it_is_a_file_of_its_own)
     connect(&f);
     put(&f, 1);
     put(&f, 2);
-    order(&f, 1, 0);
+    request_snapshot(&f, 1, 0);
     await_responses(&f, 1);
     fixture_append(&f, 3);
     store_node_take_snapshot(f.node, &message);
@@ -202,7 +202,7 @@ Test(snapshot_orders, there_is_none_of_nothing)
     struct node_fixture f;
 
     fixture_init(&f);
-    order(&f, 1, 0);
+    request_snapshot(&f, 1, 0);
     await_responses(&f, 1);
     cr_assert_eq(f.why.status, MS_EUNAVAILABLE);
     fixture_fini(&f);
@@ -215,14 +215,14 @@ Test(snapshot_orders, requests_over_the_limit_are_rejected)
     fixture_init(&f);
     connect(&f);
     put(&f, 1);
-    for (uint64_t request = 1; request <= SNAPSHOT_ORDERS_MAX + 1; request++) {
-        order(&f, request, 2);
+    for (uint64_t request = 1; request <= SNAPSHOT_REQUESTS_MAX + 1; request++) {
+        request_snapshot(&f, request, 2);
     }
     cr_assert_eq(f.not_taken, 1);
     cr_assert_eq(f.why.status, MS_EFULL);
     put(&f, 2);
-    await_responses(&f, SNAPSHOT_ORDERS_MAX + 1);
-    cr_assert_eq(f.taken, SNAPSHOT_ORDERS_MAX);
+    await_responses(&f, SNAPSHOT_REQUESTS_MAX + 1);
+    cr_assert_eq(f.taken, SNAPSHOT_REQUESTS_MAX);
     fixture_fini(&f);
 }
 
@@ -258,11 +258,11 @@ Test(snapshot_orders, a_full_disk_is_told)
     small = old;
     small.rlim_cur = 20;
     cr_assert_eq(setrlimit(RLIMIT_FSIZE, &small), 0);
-    order(&f, 1, 0);
+    request_snapshot(&f, 1, 0);
     await_responses(&f, 1);
     cr_assert_eq(f.why.status, MS_ENOSPC, "%s", f.why.text);
     cr_assert_eq(setrlimit(RLIMIT_FSIZE, &old), 0);
-    order(&f, 2, 0);
+    request_snapshot(&f, 2, 0);
     await_responses(&f, 2);
     cr_assert_eq(f.taken, 1);
     expect_snapshot(&f, 1);

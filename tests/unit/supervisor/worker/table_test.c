@@ -71,10 +71,10 @@ Test(worker_table, requests_stop_before_proposals_before_storage)
     unsigned api, raft, store;
 
     make(1);
-    api = worker_table_by_name(&table, "apid")->role->stop_order;
-    raft = worker_table_by_name(&table, "raftd")->role->stop_order;
-    store = worker_table_by_name(&table, "storaged")->role->stop_order;
+    api = worker_table_by_name(&table, "apid")->role->stop_phase;
+    raft = worker_table_by_name(&table, "raftd")->role->stop_phase;
+    store = worker_table_by_name(&table, "storaged")->role->stop_phase;
     cr_assert_lt(api, raft);
     cr_assert_lt(raft, store);
-    cr_assert_lt(store, worker_table_stop_orders());
+    cr_assert_lt(store, worker_table_stop_phases());
 }

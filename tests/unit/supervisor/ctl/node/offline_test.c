@@ -18,7 +18,7 @@
 
 /* ---- the far side: this binary again --------------------------------------------------------- */
 
-static struct ms_offline_order order;
+static struct ms_offline_request request;
 static struct ms_offline_news news;
 
 static void say(enum ms_offline_kind kind, int status, const char *text)
@@ -36,15 +36,15 @@ static int work(void)
     struct ms_err err;
     int fd;
 
-    while (ms_offline_receive_order(MS_FD_CONTROL, &order, &fd, &err) == MS_OK) {
+    while (ms_offline_receive_request(MS_FD_CONTROL, &request, &fd, &err) == MS_OK) {
         say(MS_OFFLINE_PROGRESS, MS_OK, "working");
-        if (strcmp(order.file, "die") == 0) {
+        if (strcmp(request.file, "die") == 0) {
             (void)raise(SIGKILL);
-        } else if (strcmp(order.file, "hang") == 0) {
+        } else if (strcmp(request.file, "hang") == 0) {
             (void)pause();
-        } else if (strcmp(order.file, "babble") == 0) {
+        } else if (strcmp(request.file, "babble") == 0) {
             (void)send(MS_FD_CONTROL, "babble", 6, 0);
-        } else if (strcmp(order.file, "fail") == 0) {
+        } else if (strcmp(request.file, "fail") == 0) {
             say(MS_OFFLINE_DONE, MS_ENOSPC, "no room");
         } else {
             say(MS_OFFLINE_FINDING, MS_OK, "one");
@@ -101,16 +101,16 @@ static int run(const char *what)
     const struct offline_events events = {
         .progress = on_progress, .finding = on_finding, .ctx = &heard, .signal_fd = signal_fd};
 
-    memset(&order, 0, sizeof(order));
-    order.work = MS_OFFLINE_CHECK_NODE;
-    (void)strcpy(order.file, what);
+    memset(&request, 0, sizeof(request));
+    request.work = MS_OFFLINE_CHECK_NODE;
+    (void)strcpy(request.file, what);
     heard = (struct heard){0};
-    return offline_run(&offline, &order, -1, &events, &news, &err);
+    return offline_run(&offline, &request, -1, &events, &news, &err);
 }
 
 TestSuite(offline, .init = set_up, .fini = clean_up, .timeout = 60);
 
-Test(offline, orders_are_carried_out_one_after_the_other)
+Test(offline, requests_run_sequentially)
 {
     cr_assert_eq(run("work"), MS_OK, "%s", err.text);
     cr_assert_eq(heard.progress, 1);
