@@ -43,7 +43,7 @@ int lease_ask(struct lease *lease, struct raft *raft, const struct raft_basic_st
     return rc;
 }
 
-void lease_take_promise(struct lease *lease, uint64_t promise_ms)
+void read_lease_limit_guarantee(struct lease *lease, uint64_t promise_ms)
 {
     for (size_t i = 0; i < LEASE_QUESTIONS_MAX; i++) {
         if (promise_ms < lease->asked[i].promise_ms) {

@@ -147,7 +147,7 @@ static int parse_address(const uint8_t *data, size_t len_bytes, struct node_addr
     return MS_OK;
 }
 
-void raftd_node_take_address(struct raftd_node *node, node_id from, const uint8_t *data,
+void raftd_node_handle_address(struct raftd_node *node, node_id from, const uint8_t *data,
                              size_t len_bytes)
 {
     struct node_address *address;

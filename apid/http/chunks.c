@@ -49,7 +49,7 @@ static enum state skip(char byte, enum state same, enum state end)
 }
 
 /* Behind the digits. Spaces are let through, as RFC 9112 7.1.1 asks, and nothing after them. */
-static enum state take_size_end(char byte)
+static enum state parse_size_end(char byte)
 {
     if (byte == ';') {
         return IN_EXTENSION;
@@ -57,28 +57,28 @@ static enum state take_size_end(char byte)
     return byte == ' ' || byte == '\t' ? BEHIND_SIZE : expect(byte, '\r', SIZE_ENDS);
 }
 
-static enum state take_size(struct phr_chunked_decoder *decoder, char byte)
+static enum state parse_size(struct phr_chunked_decoder *decoder, char byte)
 {
     const int digit = digit_of(byte);
 
     if (digit < 0) {
-        return decoder->_hex_count > 0 ? take_size_end(byte) : BROKEN;
+        return decoder->_hex_count > 0 ? parse_size_end(byte) : BROKEN;
     }
     decoder->bytes_left_in_chunk = decoder->bytes_left_in_chunk * 16 + (size_t)digit;
     return decoder->_hex_count < SIZE_DIGITS_MAX ? IN_SIZE : BROKEN;
 }
 
 /* A byte of the line that begins a chunk. */
-static enum state take_size_line(struct phr_chunked_decoder *decoder, char byte)
+static enum state parse_size_line(struct phr_chunked_decoder *decoder, char byte)
 {
     enum state next = BROKEN;
 
     switch ((enum state)decoder->_state) {
     case IN_SIZE:
-        next = take_size(decoder, byte);
+        next = parse_size(decoder, byte);
         break;
     case BEHIND_SIZE:
-        next = take_size_end(byte);
+        next = parse_size_end(byte);
         break;
     case IN_EXTENSION:
         next = skip(byte, IN_EXTENSION, SIZE_ENDS);
@@ -91,7 +91,7 @@ static enum state take_size_line(struct phr_chunked_decoder *decoder, char byte)
 }
 
 /* A byte of the lines behind the last chunk. */
-static enum state take_trailer(struct phr_chunked_decoder *decoder, char byte)
+static enum state parse_trailer(struct phr_chunked_decoder *decoder, char byte)
 {
     if (++decoder->bytes_left_in_chunk > TRAILER_BYTES_MAX) {
         return BROKEN;
@@ -108,7 +108,7 @@ static enum state take_trailer(struct phr_chunked_decoder *decoder, char byte)
     }
 }
 
-static enum state take(struct phr_chunked_decoder *decoder, char byte)
+static enum state parse_byte(struct phr_chunked_decoder *decoder, char byte)
 {
     const enum state state = (enum state)decoder->_state;
 
@@ -118,7 +118,7 @@ static enum state take(struct phr_chunked_decoder *decoder, char byte)
     if (state == DATA_ENDED) {
         return expect(byte, '\n', IN_SIZE);
     }
-    return state < IN_DATA ? take_size_line(decoder, byte) : take_trailer(decoder, byte);
+    return state < IN_DATA ? parse_size_line(decoder, byte) : parse_trailer(decoder, byte);
 }
 
 ssize_t phr_decode_chunked(struct phr_chunked_decoder *decoder, char *buffer, size_t *len_bytes)
@@ -131,7 +131,7 @@ ssize_t phr_decode_chunked(struct phr_chunked_decoder *decoder, char *buffer, si
         size_t copy_bytes = end - at;
 
         if (decoder->_state != IN_DATA) {
-            decoder->_state = (char)take(decoder, buffer[at++]);
+            decoder->_state = (char)parse_byte(decoder, buffer[at++]);
             continue;
         }
         if (copy_bytes > decoder->bytes_left_in_chunk) {

@@ -70,7 +70,7 @@ static void skip_blanks(struct reader *reader)
 }
 
 /* Takes the byte if it is there, behind blanks or none. */
-static bool take(struct reader *reader, char byte)
+static bool accept_char(struct reader *reader, char byte)
 {
     skip_blanks(reader);
     if (reader->at == reader->end || *reader->at != byte) {
@@ -80,7 +80,7 @@ static bool take(struct reader *reader, char byte)
     return true;
 }
 
-static bool take_word(struct reader *reader, const char *word)
+static bool accept_literal(struct reader *reader, const char *word)
 {
     size_t len_bytes = strlen(word);
 
@@ -92,7 +92,7 @@ static bool take_word(struct reader *reader, const char *word)
     return true;
 }
 
-static bool take_unit(struct reader *reader, uint32_t *out)
+static bool parse_code_unit(struct reader *reader, uint32_t *out)
 {
     uint8_t bytes[2];
 
@@ -105,16 +105,16 @@ static bool take_unit(struct reader *reader, uint32_t *out)
 }
 
 /* What follows \u: one code unit of UTF-16, or the two of a surrogate pair (RFC 8259 7). */
-static bool take_code_point(struct reader *reader)
+static bool parse_code_point(struct reader *reader)
 {
     uint32_t point;
     uint32_t low;
 
-    if (!take_unit(reader, &point) || (point >= 0xdc00 && point < 0xe000)) {
+    if (!parse_code_unit(reader, &point) || (point >= 0xdc00 && point < 0xe000)) {
         return false;
     }
     if (point >= 0xd800 && point < 0xdc00) {
-        if (!take_word(reader, "\\u") || !take_unit(reader, &low) || low < 0xdc00 ||
+        if (!accept_literal(reader, "\\u") || !parse_code_unit(reader, &low) || low < 0xdc00 ||
             low >= 0xe000) {
             return false;
         }
@@ -124,7 +124,7 @@ static bool take_code_point(struct reader *reader)
     return true;
 }
 
-static bool take_escaped(struct reader *reader)
+static bool parse_escaped(struct reader *reader)
 {
     static const char names[] = "\"\\/bfnrt";
     static const char bytes[] = "\"\\/\b\f\n\r\t";
@@ -135,7 +135,7 @@ static bool take_escaped(struct reader *reader)
     }
     if (*reader->at == 'u') {
         reader->at++;
-        return take_code_point(reader);
+        return parse_code_point(reader);
     }
     found = memchr(names, *reader->at++, sizeof(names) - 1);
     if (found == NULL) {
@@ -146,7 +146,7 @@ static bool take_escaped(struct reader *reader)
 }
 
 /* The inside of a string and its end, decoded to reader->dst. */
-static bool take_string(struct reader *reader)
+static bool parse_string(struct reader *reader)
 {
     while (reader->at < reader->end) {
         const uint8_t *at = (const uint8_t *)reader->at;
@@ -160,7 +160,7 @@ static bool take_string(struct reader *reader)
             return true;
         }
         if (*at == '\\') {
-            if (!take_escaped(reader)) {
+            if (!parse_escaped(reader)) {
                 return false;
             }
             continue;
@@ -191,26 +191,26 @@ static bool check_key(const struct api_request *request, const struct ms_key_ran
 }
 
 /* One name and its value. */
-static bool take_member(const struct api_request *request, struct reader *reader, struct ms_op *op)
+static bool parse_member(const struct api_request *request, struct reader *reader, struct ms_op *op)
 {
     struct ms_key_range key = {.key = reader->dst};
     const uint8_t *value;
 
     memcpy(reader->dst, request->key, request->key_bytes);
     reader->dst += request->key_bytes;
-    if (!take(reader, '"') || !take_string(reader) || !take(reader, ':')) {
+    if (!accept_char(reader, '"') || !parse_string(reader) || !accept_char(reader, ':')) {
         return false;
     }
     key.key_bytes = (size_t)(reader->dst - key.key);
     if (!check_key(request, &key, reader)) {
         return false;
     }
-    if (!take(reader, '"')) {
+    if (!accept_char(reader, '"')) {
         *op = (struct ms_op){.kind = MS_OP_DELETE_RANGE, .range = key};
-        return take_word(reader, "null");
+        return accept_literal(reader, "null");
     }
     value = reader->dst;
-    if (!take_string(reader)) {
+    if (!parse_string(reader)) {
         return false;
     }
     *op = (struct ms_op){.kind = MS_OP_PUT,
@@ -219,18 +219,18 @@ static bool take_member(const struct api_request *request, struct reader *reader
     return true;
 }
 
-static bool take_object(const struct api_request *request, struct reader *reader, struct ms_op *ops,
+static bool parse_object(const struct api_request *request, struct reader *reader, struct ms_op *ops,
                         size_t count)
 {
-    if (!take(reader, '{')) {
+    if (!accept_char(reader, '{')) {
         return false;
     }
     for (size_t i = 0; i < count; i++) {
-        if ((i > 0 && !take(reader, ',')) || !take_member(request, reader, &ops[i])) {
+        if ((i > 0 && !accept_char(reader, ',')) || !parse_member(request, reader, &ops[i])) {
             return false;
         }
     }
-    if (!take(reader, '}')) {
+    if (!accept_char(reader, '}')) {
         return false;
     }
     skip_blanks(reader);
@@ -271,7 +271,7 @@ int patch_read(const struct api_request *request, void *buf, struct ms_op_list *
         *error = API_ERROR_PATCH_LENGTH;
         return MS_EINVAL;
     }
-    if (!take_object(request, &reader, ops, count)) {
+    if (!parse_object(request, &reader, ops, count)) {
         *error = reader.error;
         return MS_EINVAL;
     }

@@ -99,7 +99,7 @@ static bool parse_value(enum query_parameter parameter, const struct request_tex
     return false;
 }
 
-static int take_parameter(const struct request_text *name, const struct request_text *value,
+static int set_parameter(const struct request_text *name, const struct request_text *value,
                           struct query *out, enum api_error *error)
 {
     static const struct {
@@ -154,7 +154,7 @@ static int parse_part(struct request_text part, char **scratch, struct query *ou
         *error = API_ERROR_BAD_PERCENT;
         return MS_EINVAL;
     }
-    return take_parameter(&name, &value, out, error);
+    return set_parameter(&name, &value, out, error);
 }
 
 int query_parse(struct request_text text, char **scratch, struct query *out, enum api_error *error)

@@ -51,12 +51,12 @@ static void begin_list(void *ctx)
     list_init(&read->list, read->call.request.limit);
 }
 
-static bool take_entry(void *ctx, const struct ms_kv *kv)
+static bool add_entry(void *ctx, const struct ms_kv *kv)
 {
     return list_add(&((struct read_call *)ctx)->list, kv);
 }
 
-static const struct store_visitor list_visitor = {.begin = begin_list, .take = take_entry};
+static const struct store_visitor list_visitor = {.begin = begin_list, .visit = add_entry};
 
 static void on_list_read(void *ctx, const struct store_result *result)
 {

@@ -198,7 +198,7 @@ static void on_gone(void *memory)
 }
 
 /* The last event that the client has got counts more than where it wanted to begin. */
-static bool take_event_id(const struct call *call, uint64_t *from)
+static bool apply_last_event_id(const struct call *call, uint64_t *from)
 {
     const struct request_text id = http_header(call->exchange, "last-event-id");
     uint64_t revision;
@@ -222,7 +222,7 @@ void watch_start(const struct call *call)
     struct call known = *call;
     struct follower *follower;
 
-    if (!take_event_id(call, &known.request.from)) {
+    if (!apply_last_event_id(call, &known.request.from)) {
         call_reject(call, API_ERROR_BAD_EVENT_ID);
         return;
     }

@@ -109,7 +109,7 @@ void inflight_mark_sent(struct inflight *table, struct inflight_op *op, struct m
 }
 
 /* Moves those sent at limit or before to queue. */
-static size_t take_sent(struct inflight *table, struct ms_instant limit, struct ms_queue *queue)
+static size_t move_sent(struct inflight *table, struct ms_instant limit, struct ms_queue *queue)
 {
     size_t count = 0;
     struct inflight_op *op;
@@ -129,7 +129,7 @@ size_t inflight_resend_all(struct inflight *table)
     size_t count;
 
     ms_queue_init(&all);
-    count = take_sent(table, (struct ms_instant){.ns = UINT64_MAX}, &all);
+    count = move_sent(table, (struct ms_instant){.ns = UINT64_MAX}, &all);
     ms_queue_append_all(&all, &table->unsent);
     ms_queue_append_all(&table->unsent, &all);
     return count;
@@ -137,7 +137,7 @@ size_t inflight_resend_all(struct inflight *table)
 
 size_t inflight_resend_older(struct inflight *table, struct ms_instant limit)
 {
-    return take_sent(table, limit, &table->unsent);
+    return move_sent(table, limit, &table->unsent);
 }
 
 bool inflight_oldest_sent(const struct inflight *table, struct ms_instant *out)

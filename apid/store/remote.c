@@ -331,7 +331,7 @@ static enum page_end show_page(const uint8_t *page, size_t page_bytes,
         if ((req->op->flags & MS_OP_KEYS_ONLY) != 0) {
             kv.value_bytes = 0;
         }
-        wants_more = wants_more && req->visitor->take(req->call.ctx, &kv);
+        wants_more = wants_more && req->visitor->visit(req->call.ctx, &kv);
         pages->taken += wants_more;
     }
     if (keys->next_bytes != page_bytes - at || keys->next_bytes > MS_KEY_BYTES_MAX ||
@@ -438,7 +438,7 @@ static bool on_page_value(struct store *store, struct store_read_request *req,
         return on_no_page(store, req, value->status);
     }
     pages->needs_value = false;
-    if (req->visitor->take(req->call.ctx, &kv)) {
+    if (req->visitor->visit(req->call.ctx, &kv)) {
         pages->taken++;
         ask_on(store, req);
     } else {

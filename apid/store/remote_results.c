@@ -14,7 +14,7 @@ static void show_result(const struct store_read_request *req, struct ms_op_resul
 
     req->visitor->begin(req->call.ctx);
     while (ms_kv_list_next(&op->kvs, &kv)) {
-        if (!req->visitor->take(req->call.ctx, &kv)) {
+        if (!req->visitor->visit(req->call.ctx, &kv)) {
             op->flags |= MS_OP_RESULT_MORE;
             break;
         }
@@ -28,7 +28,7 @@ static bool show_history(struct store *store, struct store_read_request *req, ui
     const struct ms_result_writer *body = &store->read_parts.parts;
     const struct store_history *history = req->history;
     struct ms_events_page page;
-    int rc = ms_events_page_read(body->data, body->used, history->take, req->call.ctx, &page);
+    int rc = ms_events_page_read(body->data, body->used, history->emit, req->call.ctx, &page);
 
     if (rc == MS_ECORRUPT || (code != MS_RESULT_OK && code != MS_RESULT_COMPACTED)) {
         return false;

@@ -119,7 +119,7 @@ struct store_visitor {
     /* Before the first key; and again if the reading begins anew: what was shown is void. */
     void (*begin)(void *ctx);
     /* Borrows kv during the call, and must not call the store. False: that was enough. */
-    bool (*take)(void *ctx, const struct ms_kv *kv);
+    bool (*visit)(void *ctx, const struct ms_kv *kv);
 };
 
 /* A page of what happened to a range of keys. */
@@ -131,7 +131,7 @@ struct store_history {
      * call the store. Anything but MS_OK ends the reading with STORE_FAILED. One that begins anew
      * has not called it yet.
      */
-    ms_event_emit *take;
+    ms_event_emit *emit;
 };
 
 /* The pages of a reading that storaged serves piece by piece. */

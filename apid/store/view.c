@@ -94,7 +94,7 @@ static int on_key(void *ctx, const struct ms_kv *kv)
 {
     const struct store_read_request *req = *(const struct store_read_request **)ctx;
 
-    return req->visitor->take(req->call.ctx, kv) ? MS_OK : MS_EFULL;
+    return req->visitor->visit(req->call.ctx, kv) ? MS_OK : MS_EFULL;
 }
 
 /* The visitor says how much is enough. */
@@ -144,7 +144,7 @@ static int read_history(struct view *view, const struct store_read_request *req,
     const struct ms_source source = ms_source_of_memdb(view->read);
     const struct store_history *history = req->history;
     struct ms_events_page page;
-    int rc = ms_events_read(&source, &history->request, history->take, req->call.ctx, &page);
+    int rc = ms_events_read(&source, &history->request, history->emit, req->call.ctx, &page);
 
     if (rc == MS_OK || rc == MS_ECOMPACTED) {
         *read_bytes += MS_KEY_COST_BYTES * (size_t)page.looked;

@@ -50,7 +50,7 @@ static int add_block(struct v3_arena *arena, size_t size_bytes)
     return 0;
 }
 
-void *v3_arena_take(struct v3_arena *arena, size_t size_bytes)
+void *v3_arena_alloc(struct v3_arena *arena, size_t size_bytes)
 {
     void *memory;
 
@@ -77,7 +77,7 @@ void *v3_list_add(struct v3_arena *arena, struct v3_list *list, size_t item_byte
     /* There is room for the next power of two, so that it need not be noted. */
     if (count == 0 || (count >= LIST_CAPACITY_MIN && (count & (count - 1)) == 0)) {
         size_t capacity = count == 0 ? LIST_CAPACITY_MIN : count * 2;
-        void *items = v3_arena_take(arena, capacity * item_bytes);
+        void *items = v3_arena_alloc(arena, capacity * item_bytes);
 
         if (items == NULL) {
             return NULL;

@@ -23,7 +23,7 @@ void v3_arena_init(struct v3_arena *arena, size_t limit_bytes);
 void v3_arena_fini(struct v3_arena *arena);
 
 /* Zeroed memory for any type; valid until v3_arena_fini. NULL: the limit, or no memory. */
-void *v3_arena_take(struct v3_arena *arena, size_t size_bytes);
+void *v3_arena_alloc(struct v3_arena *arena, size_t size_bytes);
 
 /* How every list of a message lies in memory. */
 struct v3_list {

@@ -20,7 +20,7 @@ static bool show_started(struct rpc *rpc, const struct ms_status_member *member,
 {
     const bool is_self = member->id == rpc->v3->raft.self;
     const char *text = is_self ? rpc->v3->client_urls : member->client_urls;
-    char *name = v3_arena_take(&rpc->arena, NAME_BYTES);
+    char *name = v3_arena_alloc(&rpc->arena, NAME_BYTES);
     struct v3_list urls = {0};
 
     if (name == NULL) {
@@ -48,7 +48,7 @@ static bool show_started(struct rpc *rpc, const struct ms_status_member *member,
 static bool show_member(struct rpc *rpc, const struct ms_status_member *member,
                         struct v3_member *out)
 {
-    struct v3_span *url = v3_arena_take(&rpc->arena, sizeof(*url));
+    struct v3_span *url = v3_arena_alloc(&rpc->arena, sizeof(*url));
 
     if (url == NULL) {
         return false;
@@ -63,13 +63,13 @@ static bool show_member(struct rpc *rpc, const struct ms_status_member *member,
 /* The membership as this member has applied it, in the arena. False: no room, or no answer now. */
 static bool show_members(struct rpc *rpc, struct v3_member **out, size_t *count)
 {
-    struct ms_raft_status *raft = v3_arena_take(&rpc->arena, sizeof(*raft));
+    struct ms_raft_status *raft = v3_arena_alloc(&rpc->arena, sizeof(*raft));
     struct v3_member *members;
 
     if (raft == NULL || ms_status_page_read(rpc->v3->page, true, raft) != MS_OK) {
         return false;
     }
-    members = v3_arena_take(&rpc->arena, raft->member_count * sizeof(*members));
+    members = v3_arena_alloc(&rpc->arena, raft->member_count * sizeof(*members));
     for (uint32_t i = 0; members != NULL && i < raft->member_count; i++) {
         if (!show_member(rpc, &raft->members[i], &members[i])) {
             return false;

@@ -57,7 +57,7 @@ static bool is_text(struct v3_span text, const char *wanted)
 static bool refer_to(const char *name, struct v3_arena *arena, struct v3_span *out)
 {
     const size_t name_bytes = strlen(name);
-    char *text = v3_arena_take(arena, name_bytes + 1);
+    char *text = v3_arena_alloc(arena, name_bytes + 1);
 
     if (text != NULL) {
         text[0] = '.';
@@ -168,7 +168,7 @@ const struct v3_file *v3_file_by_symbol(struct v3_span symbol)
 static bool describe_enumeration(const struct v3_enumeration *from, struct v3_arena *arena,
                                  struct v3_enum_descriptor *out)
 {
-    struct v3_enum_value_descriptor *values = v3_arena_take(arena, from->count * sizeof(*values));
+    struct v3_enum_value_descriptor *values = v3_arena_alloc(arena, from->count * sizeof(*values));
 
     if (values == NULL) {
         return false;
@@ -190,7 +190,7 @@ static bool describe_enumerations(const char *scope, struct v3_arena *arena,
     for (size_t i = 0; v3_enumerations[i] != NULL; i++) {
         *count += name_in(v3_enumerations[i]->name, scope) != NULL;
     }
-    *out = v3_arena_take(arena, *count * sizeof(**out));
+    *out = v3_arena_alloc(arena, *count * sizeof(**out));
     *count = 0;
     for (size_t i = 0; v3_enumerations[i] != NULL && *out != NULL && ok; i++) {
         const char *name = name_in(v3_enumerations[i]->name, scope);
@@ -228,7 +228,7 @@ static bool describe_field(const struct v3_field *from, struct v3_arena *arena,
 static bool describe_message(const struct v3_type *from, struct v3_arena *arena,
                              struct v3_message_descriptor *out)
 {
-    struct v3_field_descriptor *fields = v3_arena_take(arena, from->field_count * sizeof(*fields));
+    struct v3_field_descriptor *fields = v3_arena_alloc(arena, from->field_count * sizeof(*fields));
     bool ok = fields != NULL;
 
     for (size_t i = 0; i < from->field_count && ok; i++) {
@@ -237,7 +237,7 @@ static bool describe_message(const struct v3_type *from, struct v3_arena *arena,
     out->field.items = fields;
     out->field.count = from->field_count;
     if (ok && from->one_of != NULL) {
-        out->oneof_decl.items = v3_arena_take(arena, sizeof(*out->oneof_decl.items));
+        out->oneof_decl.items = v3_arena_alloc(arena, sizeof(*out->oneof_decl.items));
         ok = out->oneof_decl.items != NULL;
         out->oneof_decl.count = ok;
     }
@@ -257,7 +257,7 @@ static bool describe_messages(const char *package, struct v3_arena *arena,
     for (size_t i = 0; v3_types[i] != NULL; i++) {
         count += name_in(v3_types[i]->name, package) != NULL;
     }
-    out->message_type.items = v3_arena_take(arena, count * sizeof(*out->message_type.items));
+    out->message_type.items = v3_arena_alloc(arena, count * sizeof(*out->message_type.items));
     if (out->message_type.items == NULL) {
         return false;
     }

@@ -45,7 +45,7 @@ void *v3_value_add(struct v3_arena *arena, const struct v3_field *field, void *v
         return value;
     }
     if (*sub == NULL) {
-        *sub = v3_arena_take(arena, field->type->struct_bytes);
+        *sub = v3_arena_alloc(arena, field->type->struct_bytes);
     }
     return *sub;
 }

@@ -40,7 +40,7 @@ static void tell(struct rpc *rpc)
 /* Also of a service that there is not: it might come, as the protocol has it. */
 void v3_health_watch(struct rpc *rpc)
 {
-    rpc->state = v3_arena_take(&rpc->arena, sizeof(int32_t)); /* 0: unknown */
+    rpc->state = v3_arena_alloc(&rpc->arena, sizeof(int32_t)); /* 0: unknown */
     if (rpc->state == NULL) {
         rpc_reject(rpc, V3_ERROR_BUSY);
         return;

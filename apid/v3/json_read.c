@@ -45,7 +45,7 @@ static uint8_t peek(struct reader *reader)
     return reader->at < reader->end ? *reader->at : 0;
 }
 
-static bool take(struct reader *reader, uint8_t wanted)
+static bool accept_char(struct reader *reader, uint8_t wanted)
 {
     if (peek(reader) != wanted || reader->at == reader->end) {
         return false;
@@ -55,7 +55,7 @@ static bool take(struct reader *reader, uint8_t wanted)
 }
 
 /* A number, true, false or null; empty if there is none of them. */
-static struct v3_span take_word(struct reader *reader)
+static struct v3_span scan_token(struct reader *reader)
 {
     struct v3_span word = {.data = reader->at};
 
@@ -156,7 +156,7 @@ static int scan_string(struct reader *reader, struct v3_span *out, bool *has_esc
     uint8_t all = 0;
 
     *has_escapes = false;
-    if (!take(reader, '"')) {
+    if (!accept_char(reader, '"')) {
         return reject(reader, reader->at, "a string is expected");
     }
     for (at = reader->at; at < reader->end && *at != '"'; at++) {
@@ -193,7 +193,7 @@ static int read_string(struct reader *reader, struct v3_span *out, uint8_t **own
         return rc;
     }
     if (has_escapes) {
-        text = v3_arena_take(reader->arena, out->len_bytes);
+        text = v3_arena_alloc(reader->arena, out->len_bytes);
         if (text == NULL) {
             return reject_size(reader);
         }
@@ -218,7 +218,7 @@ static int read_bytes(struct reader *reader, struct v3_span *out)
         return rc;
     }
     if (bytes == NULL) {
-        bytes = v3_arena_take(reader->arena, MS_BASE64_DECODED_BYTES(text.len_bytes));
+        bytes = v3_arena_alloc(reader->arena, MS_BASE64_DECODED_BYTES(text.len_bytes));
     }
     if (bytes == NULL) {
         return reject_size(reader);
@@ -257,7 +257,7 @@ static int read_number(struct reader *reader, const struct v3_field *field, void
             return rc;
         }
     } else {
-        text = take_word(reader);
+        text = scan_token(reader);
     }
     if (field->kind == V3_BOOL) {
         number = is_word(text, "true");
@@ -305,10 +305,10 @@ static int read_value(struct reader *reader, const struct v3_field *field, void 
 /* An array; without a field, one that nobody wants to know. */
 static int read_list(struct reader *reader, const struct v3_field *field, void *list)
 {
-    if (!take(reader, '[')) {
+    if (!accept_char(reader, '[')) {
         return reject(reader, reader->at, "an array is expected");
     }
-    if (take(reader, ']')) {
+    if (accept_char(reader, ']')) {
         return MS_OK;
     }
     do {
@@ -317,8 +317,8 @@ static int read_list(struct reader *reader, const struct v3_field *field, void *
         if (rc != MS_OK) {
             return rc;
         }
-    } while (take(reader, ','));
-    return take(reader, ']') ? MS_OK : reject(reader, reader->at, "a comma or ] is expected");
+    } while (accept_char(reader, ','));
+    return accept_char(reader, ']') ? MS_OK : reject(reader, reader->at, "a comma or ] is expected");
 }
 
 /* seen has a bit for each field, and one for all cases. */
@@ -334,7 +334,7 @@ static int read_member(struct reader *reader, const struct v3_type *type, void *
     if (rc != MS_OK) {
         return rc;
     }
-    if (!take(reader, ':')) {
+    if (!accept_char(reader, ':')) {
         return reject(reader, reader->at, "a colon is expected");
     }
     if (type != NULL) {
@@ -358,13 +358,13 @@ static int read_object(struct reader *reader, const struct v3_type *type, void *
 {
     uint32_t seen = 0;
 
-    if (!take(reader, '{')) {
+    if (!accept_char(reader, '{')) {
         return reject(reader, reader->at, "an object is expected");
     }
     if (++reader->depth > V3_DEPTH_MAX) {
         return reject_size(reader);
     }
-    if (take(reader, '}')) {
+    if (accept_char(reader, '}')) {
         reader->depth--;
         return MS_OK;
     }
@@ -374,9 +374,9 @@ static int read_object(struct reader *reader, const struct v3_type *type, void *
         if (rc != MS_OK) {
             return rc;
         }
-    } while (take(reader, ','));
+    } while (accept_char(reader, ','));
     reader->depth--;
-    return take(reader, '}') ? MS_OK : reject(reader, reader->at, "a comma or } is expected");
+    return accept_char(reader, '}') ? MS_OK : reject(reader, reader->at, "a comma or } is expected");
 }
 
 static int skip_value(struct reader *reader)
@@ -400,7 +400,7 @@ static int skip_value(struct reader *reader)
         reader->depth--;
         return rc;
     }
-    text = take_word(reader);
+    text = scan_token(reader);
     return is_word(text, "null") || is_word(text, "true") || is_word(text, "false") ||
                    v3_json_is_number(text)
                ? MS_OK

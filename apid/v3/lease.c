@@ -59,7 +59,7 @@ void v3_lease_revoke(struct rpc *rpc)
 
 static struct v3_span copy(struct rpc *rpc, const uint8_t *data, size_t len_bytes)
 {
-    uint8_t *kept = v3_arena_take(&rpc->arena, len_bytes);
+    uint8_t *kept = v3_arena_alloc(&rpc->arena, len_bytes);
 
     if (kept != NULL && len_bytes > 0) {
         memcpy(kept, data, len_bytes);
@@ -119,7 +119,7 @@ void v3_lease_time_to_live(struct rpc *rpc)
 {
     const struct v3_lease_time_to_live_request *request = rpc->request;
 
-    rpc->state = v3_arena_take(&rpc->arena, sizeof(struct v3_list));
+    rpc->state = v3_arena_alloc(&rpc->arena, sizeof(struct v3_list));
     if (rpc->state == NULL) {
         rpc_reject(rpc, V3_ERROR_BUSY);
         return;
@@ -143,7 +143,7 @@ static int by_deadline(const void *left, const void *right)
 static void respond_with_leases(struct rpc *rpc, uint64_t revision, const struct v3_list *listed)
 {
     struct ms_lease_listed *sorted = listed->items;
-    struct v3_lease_status *leases = v3_arena_take(&rpc->arena, listed->count * sizeof(*leases));
+    struct v3_lease_status *leases = v3_arena_alloc(&rpc->arena, listed->count * sizeof(*leases));
     struct v3_lease_leases_response response = {.header = rpc_header(rpc, revision),
                                               .leases = {.items = leases, .count = listed->count}};
 
@@ -185,7 +185,7 @@ static void on_leases(struct rpc *rpc, const struct store_result *result)
 
 void v3_lease_leases(struct rpc *rpc)
 {
-    rpc->state = v3_arena_take(&rpc->arena, sizeof(struct v3_list));
+    rpc->state = v3_arena_alloc(&rpc->arena, sizeof(struct v3_list));
     if (rpc->state == NULL) {
         rpc_reject(rpc, V3_ERROR_BUSY);
         return;

@@ -8,7 +8,7 @@
 bool line_keys(struct rpc *rpc, struct v3_span name, struct ms_key_range *out)
 {
     const size_t len_bytes = name.len_bytes + 1;
-    uint8_t *key = v3_arena_take(&rpc->arena, 2 * len_bytes);
+    uint8_t *key = v3_arena_alloc(&rpc->arena, 2 * len_bytes);
 
     if (key == NULL || name.len_bytes == 0) {
         rpc_reject(rpc, key == NULL ? V3_ERROR_BUSY : V3_ERROR_EMPTY_KEY);

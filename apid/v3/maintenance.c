@@ -175,7 +175,7 @@ static void begin_hash_page(void *ctx)
     hashing->page_bytes = 0;
 }
 
-static bool take_to_hash(void *ctx, const struct ms_kv *kv)
+static bool hash_key(void *ctx, const struct ms_kv *kv)
 {
     struct hashing *hashing = ((struct rpc *)ctx)->state;
 
@@ -193,7 +193,7 @@ static void on_hash_page(struct rpc *rpc, const struct store_result *result);
 static void read_hash_page(struct rpc *rpc)
 {
     static const uint8_t open_end;
-    static const struct store_visitor visitor = {.begin = begin_hash_page, .take = take_to_hash};
+    static const struct store_visitor visitor = {.begin = begin_hash_page, .visit = hash_key};
     struct hashing *hashing = rpc->state;
 
     if (!rpc->hurries) {
@@ -235,7 +235,7 @@ static void on_hash_page(struct rpc *rpc, const struct store_result *result)
 void v3_maintenance_hash(struct rpc *rpc)
 {
     const struct v3_hash_kv_request *request = rpc->request;
-    struct hashing *hashing = v3_arena_take(&rpc->arena, sizeof(*hashing));
+    struct hashing *hashing = v3_arena_alloc(&rpc->arena, sizeof(*hashing));
 
     if (hashing == NULL) {
         rpc_reject(rpc, V3_ERROR_BUSY);

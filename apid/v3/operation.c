@@ -99,7 +99,7 @@ static uint64_t operand_of(const struct v3_compare *compare, enum v3_which wante
     }
 }
 
-static enum v3_error take_compare(const struct v3_compare *compare, struct ms_compare *out)
+static enum v3_error convert_compare(const struct v3_compare *compare, struct ms_compare *out)
 {
     static const enum v3_which operands[] = {
         [V3_COMPARE_VERSION] = V3_OPERAND_VERSION, [V3_COMPARE_CREATE] = V3_OPERAND_CREATE,
@@ -124,7 +124,7 @@ static enum v3_error take_compare(const struct v3_compare *compare, struct ms_co
     return V3_ERROR_NONE;
 }
 
-static enum v3_error take_operation(const struct v3_request_op *request, struct v3_arena *arena,
+static enum v3_error convert_operation(const struct v3_request_op *request, struct v3_arena *arena,
                                     struct ms_op *out)
 {
     switch (request->which) {
@@ -143,10 +143,10 @@ static enum v3_error take_operation(const struct v3_request_op *request, struct 
     }
 }
 
-static enum v3_error take_branch(const struct v3_request_op *requests, size_t count,
+static enum v3_error convert_branch(const struct v3_request_op *requests, size_t count,
                                  struct v3_arena *arena, struct ms_op_list *out)
 {
-    struct ms_op *ops = v3_arena_take(arena, count * sizeof(*ops));
+    struct ms_op *ops = v3_arena_alloc(arena, count * sizeof(*ops));
     enum v3_error error = V3_ERROR_NONE;
 
     if (ops == NULL) {
@@ -154,7 +154,7 @@ static enum v3_error take_branch(const struct v3_request_op *requests, size_t co
     }
     *out = (struct ms_op_list){.ops = ops, .count = count};
     for (size_t i = 0; i < count && error == V3_ERROR_NONE; i++) {
-        error = take_operation(&requests[i], arena, &ops[i]);
+        error = convert_operation(&requests[i], arena, &ops[i]);
     }
     return error;
 }
@@ -171,21 +171,21 @@ enum v3_error v3_txn_operation(const struct v3_txn_request *request, struct v3_a
         request->failure.count > MS_TXN_OPS_MAX) {
         return V3_ERROR_TOO_MANY_OPS;
     }
-    compares = v3_arena_take(arena, count * sizeof(*compares));
+    compares = v3_arena_alloc(arena, count * sizeof(*compares));
     if (compares == NULL) {
         return V3_ERROR_TOO_LARGE;
     }
     *out = (struct ms_op){.kind = MS_OP_TXN, .txn = {.compares = compares, .compare_count = count}};
     for (size_t i = 0; i < count && error == V3_ERROR_NONE; i++) {
-        error = take_compare(&request->compare.items[i], &compares[i]);
+        error = convert_compare(&request->compare.items[i], &compares[i]);
     }
     if (error == V3_ERROR_NONE) {
         error =
-            take_branch(request->success.items, request->success.count, arena, &out->txn.success);
+            convert_branch(request->success.items, request->success.count, arena, &out->txn.success);
     }
     if (error == V3_ERROR_NONE) {
         error =
-            take_branch(request->failure.items, request->failure.count, arena, &out->txn.failure);
+            convert_branch(request->failure.items, request->failure.count, arena, &out->txn.failure);
     }
     return error;
 }
@@ -208,7 +208,7 @@ void v3_show_kv(const struct ms_kv *kv, struct v3_key_value *out)
 static struct v3_key_value *show_kvs(const struct ms_kv_list *kvs, struct v3_arena *arena)
 {
     struct ms_kv_list rest = *kvs;
-    struct v3_key_value *shown = v3_arena_take(arena, kvs->count * sizeof(*shown));
+    struct v3_key_value *shown = v3_arena_alloc(arena, kvs->count * sizeof(*shown));
     struct ms_kv kv;
 
     for (size_t i = 0; shown != NULL && ms_kv_list_next(&rest, &kv); i++) {
@@ -219,7 +219,7 @@ static struct v3_key_value *show_kvs(const struct ms_kv_list *kvs, struct v3_are
 
 static struct v3_response_header *revision_header(uint64_t revision, struct v3_arena *arena)
 {
-    struct v3_response_header *header = v3_arena_take(arena, sizeof(*header));
+    struct v3_response_header *header = v3_arena_alloc(arena, sizeof(*header));
 
     if (header != NULL) {
         header->revision = (int64_t)revision;
@@ -268,20 +268,20 @@ static bool show_result(const struct ms_op_result *result, struct v3_arena *aren
     switch (result->kind) {
     case MS_OP_RANGE:
         out->which = V3_RESPONSE_RANGE;
-        out->response_range = v3_arena_take(arena, sizeof(*out->response_range));
+        out->response_range = v3_arena_alloc(arena, sizeof(*out->response_range));
         return out->response_range != NULL && v3_range_build_response(result, arena, out->response_range);
     case MS_OP_PUT:
         out->which = V3_RESPONSE_PUT;
-        out->response_put = v3_arena_take(arena, sizeof(*out->response_put));
+        out->response_put = v3_arena_alloc(arena, sizeof(*out->response_put));
         return out->response_put != NULL && v3_put_build_response(result, arena, out->response_put);
     case MS_OP_DELETE_RANGE:
         out->which = V3_RESPONSE_DELETE_RANGE;
-        out->response_delete_range = v3_arena_take(arena, sizeof(*out->response_delete_range));
+        out->response_delete_range = v3_arena_alloc(arena, sizeof(*out->response_delete_range));
         return out->response_delete_range != NULL &&
                v3_delete_range_build_response(result, arena, out->response_delete_range);
     case MS_OP_TXN:
         out->which = V3_RESPONSE_TXN;
-        out->response_txn = v3_arena_take(arena, sizeof(*out->response_txn));
+        out->response_txn = v3_arena_alloc(arena, sizeof(*out->response_txn));
         if (out->response_txn == NULL || !v3_txn_build_response(result, arena, out->response_txn)) {
             return false;
         }
@@ -295,7 +295,7 @@ bool v3_txn_build_response(const struct ms_op_result *result, struct v3_arena *a
                    struct v3_txn_response *out)
 {
     struct ms_result_list rest = result->list;
-    struct v3_response_op *shown = v3_arena_take(arena, rest.count * sizeof(*shown));
+    struct v3_response_op *shown = v3_arena_alloc(arena, rest.count * sizeof(*shown));
     struct ms_op_result one;
     size_t count = 0;
 

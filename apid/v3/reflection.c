@@ -39,7 +39,7 @@ static bool add_file(const struct v3_file *file, struct v3_arena *arena,
         return false;
     }
     capacity = v3_proto.max_encoded_bytes(&v3_file_descriptor_type, &described);
-    text = v3_arena_take(arena, capacity);
+    text = v3_arena_alloc(arena, capacity);
     if (text == NULL) {
         return false;
     }

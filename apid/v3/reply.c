@@ -28,17 +28,17 @@ struct around {
 static const struct around nothing = {"", ""};
 
 /* Memory for a message, or NULL. */
-typedef void *take_memory(struct http_exchange exchange, size_t size_bytes);
+typedef void *alloc_fn(struct http_exchange exchange, size_t size_bytes);
 
 /* Empty if there is no memory. */
 static struct v3_span write_message(const struct reply *reply, const struct around *around,
                                     const struct v3_type *type, const void *message,
-                                    take_memory *take)
+                                    alloc_fn *alloc)
 {
     const size_t capacity = reply->codec->max_encoded_bytes(type, message);
     const size_t before_bytes = reply_is_grpc(reply) ? REPLY_FRAME_BYTES : strlen(around->before);
     const size_t behind_bytes = reply_is_grpc(reply) ? 0 : strlen(around->behind);
-    uint8_t *text = take(reply->exchange, before_bytes + capacity + behind_bytes);
+    uint8_t *text = alloc(reply->exchange, before_bytes + capacity + behind_bytes);
     size_t len_bytes;
 
     if (text == NULL) {
@@ -134,7 +134,7 @@ bool reply_message(const struct reply *reply, const void *message, struct respon
     return true;
 }
 
-static void *take_piece(struct http_exchange exchange, size_t size_bytes)
+static void *alloc_chunk(struct http_exchange exchange, size_t size_bytes)
 {
     (void)exchange;
     return http_chunk_alloc(size_bytes);
@@ -145,7 +145,7 @@ void reply_send(const struct reply *reply, const void *message)
     static const struct around result = {"{\"result\":", "}\n"};
     const struct response headers = reply_headers(reply);
     const struct v3_span chunk =
-        write_message(reply, &result, reply->call->response, message, take_piece);
+        write_message(reply, &result, reply->call->response, message, alloc_chunk);
 
     http_send_chunk(reply->exchange, &headers, (void *)chunk.data, chunk.len_bytes);
 }

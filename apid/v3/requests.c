@@ -84,7 +84,7 @@ static void handle_message(struct rpc *rpc, struct v3_span *text)
     rpc->has_taken = true;
     rpc->started = ms_clock_now();
     v3_arena_init(&rpc->arena, REQUEST_ARENA_BYTES(len_bytes));
-    request = v3_arena_take(&rpc->arena, type->struct_bytes);
+    request = v3_arena_alloc(&rpc->arena, type->struct_bytes);
     rpc->request = request;
     if (request != NULL) {
         rc = rpc->reply.codec->decode(type, text, &rpc->arena, request, &err);
@@ -107,7 +107,7 @@ static size_t message_bytes_max(const struct rpc *rpc)
 }
 
 /* Takes the next request. False: there is none now. */
-static bool take_framed(struct rpc *rpc)
+static bool process_grpc_message(struct rpc *rpc)
 {
     const size_t len_max = message_bytes_max(rpc);
     struct v3_span *requests = &rpc->requests;
@@ -142,10 +142,10 @@ static bool take_framed(struct rpc *rpc)
     return true;
 }
 
-static bool take_request(struct rpc *rpc)
+static bool process_next_request(struct rpc *rpc)
 {
     if (reply_is_grpc(&rpc->reply)) {
-        return take_framed(rpc);
+        return process_grpc_message(rpc);
     }
     if (rpc->requests.len_bytes == 0 && rpc->has_taken) {
         return false; /* no text at all is an empty request */
@@ -174,7 +174,7 @@ static void rest(struct rpc *rpc)
     }
 }
 
-static bool may_take(const struct rpc *rpc)
+static bool may_process(const struct rpc *rpc)
 {
     return !rpc->is_busy && !ms_queue_holds(&rpc->yielded) &&
            (!rpc->has_sent || http_unsent(rpc->reply.exchange) <= UNREAD_BYTES_MAX);
@@ -189,10 +189,10 @@ void rpc_go_on(struct rpc *rpc)
         return; /* the loop that took the last request goes on, further up on the stack */
     }
     v3->turn = &turn;
-    for (unsigned taken = 0; turn.rpc != NULL && may_take(rpc); taken++) {
+    for (unsigned taken = 0; turn.rpc != NULL && may_process(rpc); taken++) {
         if (taken == ROW_REQUESTS_MAX) {
             ms_queue_append(&v3->yielded, &rpc->yielded);
-        } else if (!take_request(rpc)) {
+        } else if (!process_next_request(rpc)) {
             rest(rpc);
             break;
         }

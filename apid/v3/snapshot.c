@@ -68,7 +68,7 @@ static void go_on(struct rpc *rpc)
 
 void v3_maintenance_snapshot(struct rpc *rpc)
 {
-    struct download *download = v3_arena_take(&rpc->arena, sizeof(*download));
+    struct download *download = v3_arena_alloc(&rpc->arena, sizeof(*download));
 
     if (download == NULL) {
         rpc_reject(rpc, V3_ERROR_BUSY);

@@ -26,7 +26,7 @@ static struct v3_span span(const uint8_t *data, size_t len_bytes)
 
 static struct v3_key_value *show_kv(struct v3_arena *arena, const struct ms_kv *kv)
 {
-    struct v3_key_value *out = v3_arena_take(arena, sizeof(*out));
+    struct v3_key_value *out = v3_arena_alloc(arena, sizeof(*out));
 
     if (out != NULL) {
         v3_show_kv(kv, out);
@@ -60,7 +60,7 @@ static void on_events(void *ctx, const struct watch_message *message)
     bool ok;
 
     v3_arena_init(&arena, MESSAGE_ARENA_BYTES);
-    response.events.items = v3_arena_take(&arena, message->count * sizeof(struct v3_event));
+    response.events.items = v3_arena_alloc(&arena, message->count * sizeof(struct v3_event));
     response.events.count = message->count;
     ok = response.events.items != NULL;
     for (size_t i = 0; i < message->count && ok; i++) {

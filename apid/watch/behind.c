@@ -115,7 +115,7 @@ static void say(struct reader *reader, size_t count, uint64_t revision)
     reader->behind->watch->was_told = true;
 }
 
-static int take(void *ctx, const struct ms_event *event)
+static int collect_event(void *ctx, const struct ms_event *event)
 {
     struct reader *reader = ctx;
     struct watch_event *copy;
@@ -276,7 +276,7 @@ static bool begin(struct reader *reader, struct behind *behind)
         .request = {.range = watch_range(watch),
                     .from = {.revision = watch->from},
                     .prev_kv = (watch->flags & WATCH_PREV_KV) != 0},
-        .take = take,
+        .emit = collect_event,
     };
     return true;
 }

@@ -96,7 +96,7 @@ static bool give(struct round *round, struct watch *watch)
            message_add(watch->open, round->copy) == MS_OK;
 }
 
-static bool can_take(const struct watch *watch, const struct ms_event *event)
+static bool can_queue_event(const struct watch *watch, const struct ms_event *event)
 {
     const size_t held_bytes = stream_bytes(watch->stream);
 
@@ -114,7 +114,7 @@ static void offer(struct round *round, struct watch *watch)
     if (watch->is_behind || revision < watch->from || watch_ignores(watch, round->event)) {
         return;
     }
-    if (!can_take(watch, round->event)) {
+    if (!can_queue_event(watch, round->event)) {
         fall_behind(watch, revision);
     } else if (!give(round, watch)) {
         stream_fail(watch->stream);
@@ -142,7 +142,7 @@ static void close_revision(struct watch_hub *hub)
     }
 }
 
-static int take(void *ctx, const struct ms_event *event)
+static int dispatch_event(void *ctx, const struct ms_event *event)
 {
     struct watch_hub *hub = ctx;
     struct round round = {.hub = hub, .event = event};
@@ -247,7 +247,7 @@ static void read_on(struct watch_hub *hub)
                     .prev_kv = hub->prev_count > 0,
                     .wants = is_wanted},
         .index = hub->applied + 1,
-        .take = take,
+        .emit = dispatch_event,
     };
     hub->read_request = (struct store_read_request){
         .call = {.done = on_page, .ctx = hub, .deadline = {.ns = UINT64_MAX}},

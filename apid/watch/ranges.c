@@ -99,15 +99,15 @@ static struct ranges_node *add(struct ranges_node *tree, struct ranges_node *nod
     return tree;
 }
 
-static struct ranges_node *take_out(struct ranges_node *tree, const struct ranges_node *node)
+static struct ranges_node *remove_node(struct ranges_node *tree, const struct ranges_node *node)
 {
     if (tree == node) {
         return join(tree->left, tree->right);
     }
     if (is_before(node, tree)) {
-        tree->left = take_out(tree->left, node);
+        tree->left = remove_node(tree->left, node);
     } else {
-        tree->right = take_out(tree->right, node);
+        tree->right = remove_node(tree->right, node);
     }
     update(tree);
     return tree;
@@ -121,7 +121,7 @@ void ranges_add(struct ranges *ranges, struct ranges_node *node)
 
 void ranges_remove(struct ranges *ranges, struct ranges_node *node)
 {
-    ranges->root = take_out(ranges->root, node);
+    ranges->root = remove_node(ranges->root, node);
 }
 
 struct search {

@@ -131,7 +131,7 @@ static bool ends_fit(const struct ms_link_info *info, enum ms_role self_role)
            (self_role == right && info->peer_role == (uint32_t)left);
 }
 
-int ms_link_take(struct ms_link *link, const struct ms_link_info *info, enum ms_role self_role,
+int ms_link_attach(struct ms_link *link, const struct ms_link_info *info, enum ms_role self_role,
                  int fds[MS_LINK_FD_COUNT], struct ms_err *err)
 {
     struct ms_link taken;

@@ -45,7 +45,7 @@ static int state_take_opening(const struct log_state *state, const struct log_st
     return MS_OK;
 }
 
-int wal_state_take(struct log_state *state, const struct wal_item *item, struct ms_err *err)
+int wal_state_apply(struct log_state *state, const struct wal_item *item, struct ms_err *err)
 {
     switch (item->type) {
     case WAL_RECORD_OPENING:
@@ -106,7 +106,7 @@ void wal_summary_add_entries(struct wal_summary *summary, raft_index first, uint
     summary->conf_count = kept;
 }
 
-int wal_batch_take(const struct wal_batch *batch, struct log_state *state,
+int wal_batch_apply(const struct wal_batch *batch, struct log_state *state,
                    struct wal_summary *summary, struct ms_err *err)
 {
     struct wal_item item;
@@ -115,7 +115,7 @@ int wal_batch_take(const struct wal_batch *batch, struct log_state *state,
 
     memset(summary, 0, sizeof(*summary));
     while ((rc = wal_item_next(batch->payload, batch->payload_bytes, &offset, &item)) == MS_OK) {
-        rc = state != NULL ? wal_state_take(state, &item, err) : MS_OK;
+        rc = state != NULL ? wal_state_apply(state, &item, err) : MS_OK;
         if (rc != MS_OK) {
             return rc;
         }

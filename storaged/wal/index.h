@@ -65,13 +65,13 @@ void wal_state_init(struct log_state *state);
  * Takes one record into the state. MS_ECORRUPT: it cannot follow what the state says (err names the
  * numbers, not the place). An OPENING must repeat the state exactly.
  */
-int wal_state_take(struct log_state *state, const struct wal_item *item, struct ms_err *err);
+int wal_state_apply(struct log_state *state, const struct wal_item *item, struct ms_err *err);
 
 /*
  * Takes all records of a batch into the state (NULL: they are not checked against one) and sums the
  * batch up. MS_ECORRUPT as above, or a record that cannot be decoded.
  */
-int wal_batch_take(const struct wal_batch *batch, struct log_state *state,
+int wal_batch_apply(const struct wal_batch *batch, struct log_state *state,
                    struct wal_summary *summary, struct ms_err *err);
 
 /* Makes room for one more batch, so that the add that follows cannot fail. */

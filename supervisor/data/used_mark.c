@@ -25,7 +25,7 @@ static void write_mark(uv_work_t *work)
     ms_handover_give(&mark->handover);
 }
 
-static void take_outcome(struct used_mark *mark)
+static void handle_result(struct used_mark *mark)
 {
     if (mark->status == MS_OK) {
         mark->datadir->was_used = true;
@@ -42,7 +42,7 @@ static void on_written(uv_work_t *work, int status)
     (void)status; /* it is never cancelled */
     ms_handover_take(&mark->handover);
     mark->running = false;
-    take_outcome(mark);
+    handle_result(mark);
 }
 
 void used_mark_write(struct used_mark *mark)
@@ -62,6 +62,6 @@ void used_mark_finish(struct used_mark *mark, bool due)
     }
     if (due && !mark->datadir->was_used) {
         write_mark(&mark->work);
-        take_outcome(mark);
+        handle_result(mark);
     }
 }

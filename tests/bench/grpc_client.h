@@ -87,7 +87,7 @@ static inline void grpc_handle_response(struct grpc_call *call, struct v3_span t
     void *response;
 
     v3_arena_init(&arena, SIZE_MAX / 2);
-    response = v3_arena_take(&arena, type->struct_bytes);
+    response = v3_arena_alloc(&arena, type->struct_bytes);
     grpc_require(response != NULL && v3_proto.decode(type, &text, &arena, response, NULL) == MS_OK,
                  "decoding an answer");
     call->on_response(call, response);

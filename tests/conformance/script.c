@@ -28,7 +28,7 @@ struct parser {
     char *error;
 };
 
-static void *take(struct parser *parser, size_t len_bytes)
+static void *parser_alloc(struct parser *parser, size_t len_bytes)
 {
     struct memory *memory = buffer_alloc(sizeof(*memory) + len_bytes);
 
@@ -40,7 +40,7 @@ static void *take(struct parser *parser, size_t len_bytes)
 
 static char *copy(struct parser *parser, const char *text, size_t len)
 {
-    char *result = take(parser, len + 1);
+    char *result = parser_alloc(parser, len + 1);
 
     memcpy(result, text, len);
     return result;
@@ -112,7 +112,7 @@ static char *list_end(char *at)
 
 static void add_value(struct parser *parser, struct script_arg *arg, const char *text, size_t len)
 {
-    char **grown = take(parser, (arg->value_count + 1) * sizeof(*grown));
+    char **grown = parser_alloc(parser, (arg->value_count + 1) * sizeof(*grown));
 
     if (arg->value_count > 0) {
         memcpy(grown, arg->values, arg->value_count * sizeof(*grown));
@@ -198,7 +198,7 @@ static int parse_directive(struct parser *parser, struct script_step *step)
         if (*at == '\0') {
             return MS_OK;
         }
-        grown = take(parser, (step->arg_count + 1) * sizeof(*grown));
+        grown = parser_alloc(parser, (step->arg_count + 1) * sizeof(*grown));
         if (step->arg_count > 0) {
             memcpy(grown, step->args, step->arg_count * sizeof(*grown));
         }
@@ -310,7 +310,7 @@ static int parse(struct parser *parser, struct script *script)
             struct script_step *grown;
 
             capacity = capacity == 0 ? 64 : 2 * capacity;
-            grown = take(parser, capacity * sizeof(*grown));
+            grown = parser_alloc(parser, capacity * sizeof(*grown));
             if (script->count > 0) {
                 memcpy(grown, script->steps, script->count * sizeof(*grown));
             }

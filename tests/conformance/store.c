@@ -9,7 +9,7 @@
 
 #include "tests/conformance/buffer.h"
 
-static void *take_memory(void *ctx, size_t len_bytes)
+static void *alloc_memory(void *ctx, size_t len_bytes)
 {
     (void)ctx;
     return buffer_alloc(len_bytes);
@@ -21,7 +21,7 @@ static void free_memory(void *ctx, void *memory)
     free(memory);
 }
 
-const struct raft_alloc store_alloc = {.alloc = take_memory, .free = free_memory};
+const struct raft_alloc store_alloc = {.alloc = alloc_memory, .free = free_memory};
 
 static void push_history(struct store *store, raft_index index, raft_term term,
                          const struct raft_conf_state *conf)

@@ -103,7 +103,7 @@ static void begin_at_oldest(struct watchers *watchers, struct watcher *watcher, 
 }
 
 /* An event as the text between two empty lines. */
-static void take_block(struct watcher *watcher, const char *block)
+static void parse_sse_event(struct watcher *watcher, const char *block)
 {
     const char *data = strstr(block, "data: ");
     const uint64_t id = number_behind(block, "id: ");
@@ -133,7 +133,7 @@ static uint64_t number_in(const json_t *object, const char *name)
     return text != NULL ? strtoull(text, NULL, 10) : 0;
 }
 
-static void take_kv(struct watcher *watcher, const json_t *event)
+static void parse_v3_event(struct watcher *watcher, const json_t *event)
 {
     const json_t *kv = json_object_get(event, "kv");
     const char *type = json_string_value(json_object_get(event, "type"));
@@ -154,7 +154,7 @@ static void take_kv(struct watcher *watcher, const json_t *event)
 }
 
 /* A message of etcd's API. */
-static void take_line(struct watcher *watcher, const char *line)
+static void parse_v3_message(struct watcher *watcher, const char *line)
 {
     json_t *message = json_loads(line, 0, NULL);
     const json_t *result = json_object_get(message, "result");
@@ -165,7 +165,7 @@ static void take_line(struct watcher *watcher, const char *line)
         begin_anew(watcher, number_in(json_object_get(result, "header"), "revision") + 1);
     }
     for (size_t i = 0; i < json_array_size(events); i++) {
-        take_kv(watcher, json_array_get(events, i));
+        parse_v3_event(watcher, json_array_get(events, i));
     }
     if (json_array_size(events) > 0 && !json_is_true(json_object_get(result, "fragment"))) {
         watcher->through = watcher->events[watcher->count - 1].revision;
@@ -174,7 +174,7 @@ static void take_line(struct watcher *watcher, const char *line)
 }
 
 /* 410 tells from where on there is history. */
-static bool take_head(struct watchers *watchers, struct watcher *watcher)
+static bool parse_http_header(struct watchers *watchers, struct watcher *watcher)
 {
     char *end = strstr(watcher->text, "\r\n\r\n");
     const bool is_gone = strstr(watcher->text, " 410 ") != NULL;
@@ -196,13 +196,13 @@ static bool take_head(struct watchers *watchers, struct watcher *watcher)
     return true;
 }
 
-static void take_text(struct watchers *watchers, struct watcher *watcher)
+static void parse_received(struct watchers *watchers, struct watcher *watcher)
 {
     const char *mark = watcher->is_v3 ? "\n" : "\n\n";
     char *at = watcher->text;
     char *end;
 
-    if (!watcher->has_header && !take_head(watchers, watcher)) {
+    if (!watcher->has_header && !parse_http_header(watchers, watcher)) {
         return;
     }
     while ((end = strstr(at, mark)) != NULL) {
@@ -212,9 +212,9 @@ static void take_text(struct watchers *watchers, struct watcher *watcher)
             return;
         }
         if (watcher->is_v3) {
-            take_line(watcher, at);
+            parse_v3_message(watcher, at);
         } else {
-            take_block(watcher, at);
+            parse_sse_event(watcher, at);
         }
         at = end + strlen(mark);
     }
@@ -240,7 +240,7 @@ static void receive(struct watchers *watchers, struct watcher *watcher)
     watcher->text_bytes += (size_t)got;
     check_that(watcher->text_bytes < TEXT_BYTES - 1, "a message without an end");
     watcher->text[watcher->text_bytes] = '\0';
-    take_text(watchers, watcher);
+    parse_received(watchers, watcher);
 }
 
 /* ---- asking ---------------------------------------------------------------------------------- */

@@ -60,7 +60,7 @@ static const char *const part_names[SWEEP_PARTS] = {
     [SWEEP_CUTS] = "cuts", [SWEEP_KILLS] = "kills", [SWEEP_FAILURES] = "failures"};
 
 /* False: there is no such part. */
-static bool take_part(struct arguments *arguments, const char *name)
+static bool parse_part(struct arguments *arguments, const char *name)
 {
     for (size_t i = 0; i < SWEEP_PARTS; i++) {
         if (strcmp(part_names[i], name) == 0) {
@@ -72,7 +72,7 @@ static bool take_part(struct arguments *arguments, const char *name)
 }
 
 /* False: none is called so. */
-static bool take_call(struct arguments *arguments, const char *name)
+static bool parse_call(struct arguments *arguments, const char *name)
 {
     for (enum call call = 0; call < CALL_COUNT; call++) {
         if (strcmp(call_name(call), name) == 0) {
@@ -132,9 +132,9 @@ static struct arguments parse(int argc, char **argv)
             out.seed = strtoull(value, NULL, 10);
         } else if (strcmp(argv[i - 1], "--jobs") == 0) {
             out.jobs = strtoull(value, NULL, 10);
-        } else if (strcmp(argv[i - 1], "--part") == 0 && take_part(&out, value)) {
+        } else if (strcmp(argv[i - 1], "--part") == 0 && parse_part(&out, value)) {
             continue;
-        } else if (strcmp(argv[i - 1], "--call") == 0 && take_call(&out, value)) {
+        } else if (strcmp(argv[i - 1], "--call") == 0 && parse_call(&out, value)) {
             continue;
         } else if (strcmp(argv[i - 1], "--only") == 0 && out.only_count < WORKLOADS_MAX &&
                    is_workload(value)) {

@@ -54,7 +54,7 @@ static void scan(int fd)
         if (batch.end <= offset || batch.end > FILE_BYTES) {
             abort();
         }
-        if (wal_batch_take(&batch, &state, &summary, &err) != MS_OK ||
+        if (wal_batch_apply(&batch, &state, &summary, &err) != MS_OK ||
             wal_directory_reserve(&directory, &err) != MS_OK) {
             break;
         }

@@ -25,7 +25,7 @@ void memory_draw(struct sim *sim)
     }
 }
 
-static void *take(void *ctx, size_t len_bytes)
+static void *failing_alloc(void *ctx, size_t len_bytes)
 {
     struct sim_node *node = ctx;
     struct sim *sim = node->sim;
@@ -47,7 +47,7 @@ static void give(void *ctx, void *memory)
 
 struct raft_alloc memory_of(struct sim_node *node)
 {
-    return (struct raft_alloc){.alloc = take, .free = give, .ctx = node};
+    return (struct raft_alloc){.alloc = failing_alloc, .free = give, .ctx = node};
 }
 
 void memory_before(struct sim_node *node)

@@ -11,7 +11,7 @@
 
 static long live;
 
-static void *take(void *ctx, size_t len_bytes)
+static void *counting_alloc(void *ctx, size_t len_bytes)
 {
     (void)ctx;
     live++;
@@ -25,7 +25,7 @@ static void give(void *ctx, void *memory)
     free(memory);
 }
 
-const struct raft_alloc wire_alloc = {.alloc = take, .free = give};
+const struct raft_alloc wire_alloc = {.alloc = counting_alloc, .free = give};
 
 long wire_live(void)
 {

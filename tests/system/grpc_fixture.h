@@ -62,7 +62,7 @@ static inline void grpc_add_text(struct grpc_message *message, unsigned field, c
     grpc_add_bytes(message, field, text, strlen(text));
 }
 
-static inline uint64_t grpc_take_varint(const uint8_t **at, const uint8_t *end)
+static inline uint64_t grpc_read_varint(const uint8_t **at, const uint8_t *end)
 {
     uint64_t value = 0;
 
@@ -85,8 +85,8 @@ static inline struct grpc_field grpc_field(struct grpc_field outer, unsigned wan
     const uint8_t *end = at + outer.len_bytes;
 
     while (at < end) {
-        const uint64_t key = grpc_take_varint(&at, end);
-        struct grpc_field field = {.number = grpc_take_varint(&at, end)};
+        const uint64_t key = grpc_read_varint(&at, end);
+        struct grpc_field field = {.number = grpc_read_varint(&at, end)};
 
         if ((key & 7) == 2) {
             field.data = at;

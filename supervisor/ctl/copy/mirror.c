@@ -240,7 +240,7 @@ static int check_equal(struct mirror *mirror, struct ms_err *err)
 
 /* Changes are gathered for as long as more are there at once, so that a busy source is kept up
  * with. */
-static int take_turn(struct mirror *mirror, struct feed *feed, struct ms_err *err)
+static int follow_once(struct mirror *mirror, struct feed *feed, struct ms_err *err)
 {
     const bool has_gathered = mirror->batch.operations != NULL;
     int rc = feed_next(feed, ms_clock_add_ms(ms_clock_now(), has_gathered ? 0 : QUIET_MS), err);
@@ -265,7 +265,7 @@ static int catch_up(struct mirror *mirror, struct feed *feed, struct ms_err *err
 
     mirror->is_equal = false;
     while (rc == MS_OK && mirror->revision < now.revision) {
-        rc = take_turn(mirror, feed, err);
+        rc = follow_once(mirror, feed, err);
         if (feed->changes.count > 0) {
             moved = ms_clock_now();
         } else if (client_has_passed(ms_clock_add_ms(moved, timeout_ms))) {
@@ -286,13 +286,13 @@ static int follow(struct mirror *mirror, struct ms_err *err)
         rc = report(mirror, "copied", err);
     }
     while (rc == MS_OK && !ctl_signals_came(mirror->signal_fd)) {
-        rc = take_turn(mirror, &feed, err);
+        rc = follow_once(mirror, &feed, err);
     }
     if (rc == MS_OK) {
         rc = catch_up(mirror, &feed, err);
     }
     if (rc == MS_OK) {
-        (void)ctl_signals_take(mirror->signal_fd);
+        (void)ctl_signals_read(mirror->signal_fd);
         mirror->source.interrupt_fd = mirror->signal_fd; /* a second one ends verify */
     }
     feed_fini(&feed);

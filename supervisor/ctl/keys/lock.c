@@ -48,7 +48,7 @@ static int hold_until_signal(struct claim *claim, int *number, struct ms_err *er
     do {
         rc = claim_tend(claim, CLIENT_NEVER, err);
     } while (rc == MS_OK);
-    *number = ctl_signals_take(claim->client->interrupt_fd);
+    *number = ctl_signals_read(claim->client->interrupt_fd);
     return rc == MS_EINTR ? MS_OK : rc;
 }
 
@@ -73,7 +73,7 @@ static void stop_program(const struct claim *claim, const struct child *child)
     child_signal(child, SIGTERM);
     while (!child_has_ended(child) &&
            client_pause(claim->client, claim->lease.ends_at, NULL) == MS_EINTR) {
-        (void)ctl_signals_take(claim->client->interrupt_fd);
+        (void)ctl_signals_read(claim->client->interrupt_fd);
     }
     child_signal(child, SIGKILL); /* also for what is left of its group */
 }
@@ -133,7 +133,7 @@ static int contend(struct task *task, const char *prefix, struct ms_err *err)
         rc = wait_for_turn(task, &claim, err);
     }
     if (rc == MS_EINTR) {
-        task->exit_status = EXIT_OF_SIGNAL(ctl_signals_take(client->interrupt_fd));
+        task->exit_status = EXIT_OF_SIGNAL(ctl_signals_read(client->interrupt_fd));
         rc = MS_OK;
     } else if (rc == MS_OK) {
         rc = arguments->program != NULL ? hold_for_program(task, &claim, err)

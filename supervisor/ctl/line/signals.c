@@ -47,7 +47,7 @@ int ctl_signals_add_child(int fd, struct ms_err *err)
     return redirect(fd, true) >= 0 ? MS_OK : ms_err_set(err, MS_EIO, errno, "watch signals");
 }
 
-int ctl_signals_take(int fd)
+int ctl_signals_read(int fd)
 {
     struct signalfd_siginfo info;
 

@@ -21,6 +21,6 @@ int ctl_signals_add_child(int fd, struct ms_err *err);
 bool ctl_signals_came(int fd);
 
 /* Consumes a pending signal and returns its number; 0 if there is none. Never blocks. */
-int ctl_signals_take(int fd);
+int ctl_signals_read(int fd);
 
 #endif

@@ -8,7 +8,7 @@
 
 #include "raftd/core/raft.h"
 
-static inline void *heap_take(void *ctx, size_t len_bytes)
+static inline void *heap_alloc(void *ctx, size_t len_bytes)
 {
     (void)ctx;
     return malloc(len_bytes);
@@ -20,6 +20,6 @@ static inline void heap_give(void *ctx, void *memory)
     free(memory);
 }
 
-static const struct raft_alloc heap = {.alloc = heap_take, .free = heap_give};
+static const struct raft_alloc heap = {.alloc = heap_alloc, .free = heap_give};
 
 #endif

@@ -404,6 +404,6 @@ Test(node_restart, unexpected_link_is_rejected)
     ms_link_init_closed(&link);
     link.info.kind = MS_LINK_API_RAFT;
     link.info.peer_instance = MS_API_WORKERS_MAX;
-    cr_assert_eq(raftd_node_take_link(world->node, &link, world->now, &world->err), MS_EPROTO);
+    cr_assert_eq(raftd_node_attach_link(world->node, &link, world->now, &world->err), MS_EPROTO);
     world_destroy(world);
 }

@@ -18,7 +18,7 @@ static void start_add(int fd, const char *id, const char *url)
 }
 
 /* Takes the next request off the link; url gets the tail. */
-static struct ms_member_request take_request(char *url, size_t url_bytes)
+static struct ms_member_request receive_request(char *url, size_t url_bytes)
 {
     struct ms_ipc_message message = fixture_message(&fixture.raftd, MS_IPC_MEMBER_REQUEST);
     struct ms_member_request request;
@@ -63,7 +63,7 @@ Test(members, requests_reach_raftd_and_complete)
     fixture_open_store(1, 0);
     fd = fixture_connect(fixture.port);
     start_add(fd, "4", "http://127.0.0.1:42379\n");
-    request = take_request(url, sizeof(url));
+    request = receive_request(url, sizeof(url));
     cr_assert_eq(request.operation, MS_MEMBER_ADD_VOTER);
     cr_assert_eq(request.id, 4);
     cr_assert_str_eq(url, "http://127.0.0.1:42379");
@@ -71,7 +71,7 @@ Test(members, requests_reach_raftd_and_complete)
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 204");
 
     fixture_send(fd, "DELETE /4 HTTP/1.1\r\nHost: x\r\n\r\n");
-    request = take_request(url, sizeof(url));
+    request = receive_request(url, sizeof(url));
     cr_assert_eq(request.operation, MS_MEMBER_REMOVE);
     cr_assert_eq(request.id, 4);
     cr_assert_str_eq(url, "");
@@ -107,7 +107,7 @@ Test(members, rejections_map_to_http_status_with_reason)
         const char *response;
 
         start_add(fd, "7", "http://h:1");
-        respond(take_request(url, sizeof(url)).request, rows[i].code, "because of \"this\"");
+        respond(receive_request(url, sizeof(url)).request, rows[i].code, "because of \"this\"");
         response = fixture_receive(fd, false);
         fixture_expect_start(response, rows[i].start);
         cr_assert_not_null(strstr(response, "{\"error\":\"because of \\\"this\\\"\",\"code\":"),
@@ -145,7 +145,7 @@ Test(members, a_raftd_that_dies_leaves_the_outcome_unknown)
     fixture_start(2000);
     fd = fixture_connect(fixture.port);
     start_add(fd, "3", "http://h:1");
-    (void)take_request(url, sizeof(url));
+    (void)receive_request(url, sizeof(url));
     store_on_peer_down(fixture.apid.store, &down);
     response = fixture_receive(fd, false);
     fixture_expect_start(response, "HTTP/1.1 504");
@@ -168,7 +168,7 @@ Test(members, what_was_not_sent_waits_for_the_next_raftd)
     start_add(fd, "3", "http://h:1");
     fixture_wait_for(1);
     fixture_link_raftd();
-    respond(take_request(url, sizeof(url)).request, MS_MEMBER_OK, "");
+    respond(receive_request(url, sizeof(url)).request, MS_MEMBER_OK, "");
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 204");
     (void)close(fd);
 }
@@ -183,7 +183,7 @@ Test(members, a_deadline_leaves_the_outcome_unknown)
     fixture_start(100);
     fd = fixture_connect(fixture.port);
     start_add(fd, "4", "http://h:1");
-    request = take_request(url, sizeof(url));
+    request = receive_request(url, sizeof(url));
     response = fixture_receive(fd, false);
     fixture_expect_start(response, "HTTP/1.1 504");
     cr_assert_not_null(strstr(response, "the outcome is unknown"), "%s", response);
@@ -209,7 +209,7 @@ Test(members, only_so_many_wait_at_a_time)
     fd = fixture_connect(fixture.port);
     start_add(fd, "3", "http://h:1");
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 503");
-    respond(take_request(url, sizeof(url)).request, MS_MEMBER_NOT_FOUND, "");
+    respond(receive_request(url, sizeof(url)).request, MS_MEMBER_NOT_FOUND, "");
     fixture_expect_start(fixture_receive(fds[0], false), "HTTP/1.1 404");
     start_add(fd, "3", "http://h:1");
     fixture_wait_for(STORE_MEMBER_CHANGES_MAX);

@@ -466,7 +466,7 @@ Test(remote, a_deadline_ends_the_wait)
 /* ---- what is not as the catalogue promises -------------------------------------------------- */
 
 /* Hands a page to the read of a listing that waits; whether it was taken. */
-static bool take_page(struct ms_store_keys keys, const void *payload, size_t payload_bytes)
+static bool page_is_accepted(struct ms_store_keys keys, const void *payload, size_t payload_bytes)
 {
     struct bounds bounds;
     bool taken;
@@ -485,12 +485,12 @@ Test(remote, truncated_page_is_rejected)
 {
     const struct ms_store_key key = {.key_bytes = 2, .value_bytes = 2};
 
-    cr_assert_not(take_page((struct ms_store_keys){.count = 1}, &key, sizeof(key)));
+    cr_assert_not(page_is_accepted((struct ms_store_keys){.count = 1}, &key, sizeof(key)));
 }
 
 Test(remote, a_page_of_fewer_entries_than_it_says_is_refused)
 {
-    cr_assert_not(take_page((struct ms_store_keys){.count = UINT32_MAX}, "", 0));
+    cr_assert_not(page_is_accepted((struct ms_store_keys){.count = UINT32_MAX}, "", 0));
 }
 
 Test(remote, an_entry_with_an_invalid_key_is_rejected)
@@ -500,29 +500,29 @@ Test(remote, an_entry_with_an_invalid_key_is_rejected)
         uint8_t data[16384];
     } entry = {.key = {.key_bytes = MS_KEY_BYTES_MAX + 1}};
 
-    cr_assert_not(take_page((struct ms_store_keys){.count = 1}, &entry, sizeof(entry)));
+    cr_assert_not(page_is_accepted((struct ms_store_keys){.count = 1}, &entry, sizeof(entry)));
 }
 
 Test(remote, an_entry_of_invalid_length_is_rejected)
 {
     const struct ms_store_key key = {.key_bytes = 1, .value_bytes = UINT32_MAX};
 
-    cr_assert_not(take_page((struct ms_store_keys){.count = 1}, &key, sizeof(key)));
+    cr_assert_not(page_is_accepted((struct ms_store_keys){.count = 1}, &key, sizeof(key)));
 }
 
 Test(remote, page_with_trailing_bytes_is_rejected)
 {
-    cr_assert_not(take_page((struct ms_store_keys){.revision = 4, .next_bytes = 1}, "ab", 2));
+    cr_assert_not(page_is_accepted((struct ms_store_keys){.revision = 4, .next_bytes = 1}, "ab", 2));
 }
 
 Test(remote, an_invalid_status_is_rejected)
 {
-    cr_assert_not(take_page((struct ms_store_keys){.status = MS_ENOENT}, "", 0));
+    cr_assert_not(page_is_accepted((struct ms_store_keys){.status = MS_ENOENT}, "", 0));
 }
 
 Test(remote, a_revision_that_was_not_asked_for_cannot_be_gone)
 {
-    cr_assert_not(take_page((struct ms_store_keys){.status = MS_ECOMPACTED}, "", 0));
+    cr_assert_not(page_is_accepted((struct ms_store_keys){.status = MS_ECOMPACTED}, "", 0));
 }
 
 Test(remote, response_of_the_wrong_type_is_rejected)

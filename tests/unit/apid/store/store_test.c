@@ -278,7 +278,7 @@ static void begin(void *ctx)
     memset(outcome->letters, 0, sizeof(outcome->letters));
 }
 
-static bool take(void *ctx, const struct ms_kv *kv)
+static bool visit(void *ctx, const struct ms_kv *kv)
 {
     char *letters = ((struct outcome *)ctx)->letters;
 
@@ -288,7 +288,7 @@ static bool take(void *ctx, const struct ms_kv *kv)
 
 Test(store, any_operation_that_reads_can_be_asked_of_storaged)
 {
-    static const struct store_visitor visitor = {.begin = begin, .take = take};
+    static const struct store_visitor visitor = {.begin = begin, .visit = visit};
     static struct ms_op_tree tree;
     struct ms_op op = range_of("/", "0");
     struct ms_result_writer body = {.limit = 0};
@@ -352,7 +352,7 @@ Test(store, read_survives_a_storaged_restart_mid_result)
 /* Who names a revision gets that one, or hears that it is gone; no other one is as good. */
 Test(store, a_named_revision_that_is_compacted_is_said)
 {
-    static const struct store_visitor visitor = {.begin = begin, .take = take};
+    static const struct store_visitor visitor = {.begin = begin, .visit = visit};
     struct ms_op ops[] = {range_of("/a", ""), range_of("/", "0")};
     struct ms_store_value value = {.status = MS_ECOMPACTED};
     struct ms_store_keys keys = {.status = MS_ECOMPACTED};

@@ -154,7 +154,7 @@ static void begin(void *ctx)
     got.visited[0] = '\0';
 }
 
-static bool take_two(void *ctx, const struct ms_kv *kv)
+static bool visit_two(void *ctx, const struct ms_kv *kv)
 {
     size_t count = strlen(got.visited);
 
@@ -169,7 +169,7 @@ static bool take_two(void *ctx, const struct ms_kv *kv)
 
 Test(view, a_visitor_takes_as_many_keys_as_it_likes)
 {
-    static const struct store_visitor visitor = {.begin = begin, .take = take_two};
+    static const struct store_visitor visitor = {.begin = begin, .visit = visit_two};
     struct ms_op op = range_of("/a", "/z");
     struct view view;
     uint64_t revision = 0;

@@ -12,17 +12,17 @@ Test(v3_arena, no_more_than_the_limit_can_be_taken)
     struct v3_arena arena;
 
     v3_arena_init(&arena, 10000);
-    cr_assert_null(v3_arena_take(&arena, 10001));
-    cr_assert_null(v3_arena_take(&arena, SIZE_MAX));
-    cr_assert_not_null(v3_arena_take(&arena, 0));
+    cr_assert_null(v3_arena_alloc(&arena, 10001));
+    cr_assert_null(v3_arena_alloc(&arena, SIZE_MAX));
+    cr_assert_not_null(v3_arena_alloc(&arena, 0));
     for (int i = 0; i < 9; i++) {
-        uint8_t *memory = v3_arena_take(&arena, 1001);
+        uint8_t *memory = v3_arena_alloc(&arena, 1001);
 
         cr_assert(memory != NULL && memory[0] == 0 && memory[1000] == 0);
         cr_assert_eq((uintptr_t)memory % _Alignof(max_align_t), 0);
         memset(memory, 1, 1001);
     }
-    cr_assert_null(v3_arena_take(&arena, 1001));
+    cr_assert_null(v3_arena_alloc(&arena, 1001));
     v3_arena_fini(&arena);
 }
 

@@ -17,7 +17,7 @@ static struct v3_arena arena = {.limit_bytes = 1 << 20};
 static inline int read_span(const struct v3_codec *codec, const struct v3_type *type,
                             struct v3_span text, void *message)
 {
-    uint8_t *copy = v3_arena_take(&arena, text.len_bytes);
+    uint8_t *copy = v3_arena_alloc(&arena, text.len_bytes);
 
     memcpy(copy, text.data, text.len_bytes);
     text.data = copy;
@@ -31,7 +31,7 @@ static inline bool is_written(const struct v3_codec *codec, const struct v3_type
                               const void *message, struct v3_span expected)
 {
     size_t capacity = codec->max_encoded_bytes(type, message);
-    uint8_t *text = v3_arena_take(&arena, capacity);
+    uint8_t *text = v3_arena_alloc(&arena, capacity);
     size_t length = codec->encode(type, message, text, capacity);
     bool is_same =
         length == expected.len_bytes && memcmp(text, expected.data, expected.len_bytes) == 0;

@@ -30,9 +30,9 @@ static void link_fixture_init(struct link_fixture *f)
     struct ms_err err;
 
     cr_assert_eq(ms_link_create(&to_raftd, CAPACITY, left, right, &err), MS_OK, "%s", err.text);
-    cr_assert_eq(ms_link_take(&f->apid, &to_raftd, MS_ROLE_APID, left, &err), MS_OK, "%s",
+    cr_assert_eq(ms_link_attach(&f->apid, &to_raftd, MS_ROLE_APID, left, &err), MS_OK, "%s",
                  err.text);
-    cr_assert_eq(ms_link_take(&f->raftd, &to_apid, MS_ROLE_RAFTD, right, &err), MS_OK, "%s",
+    cr_assert_eq(ms_link_attach(&f->raftd, &to_apid, MS_ROLE_RAFTD, right, &err), MS_OK, "%s",
                  err.text);
 }
 
@@ -428,12 +428,12 @@ Test(link, each_end_can_be_closed_on_its_own)
     for (size_t i = 0; i < MS_LINK_FD_COUNT; i++) {
         (void)close(left[i]);
     }
-    cr_assert_eq(ms_link_take(&link, &to_apid, MS_ROLE_RAFTD, right, NULL), MS_OK);
+    cr_assert_eq(ms_link_attach(&link, &to_apid, MS_ROLE_RAFTD, right, NULL), MS_OK);
     ms_link_fini(&link);
     cr_assert_eq(open_descriptors(), before);
 }
 
-static void assert_take_fails(const struct ms_link_info *info, enum ms_role self_role, int status)
+static void assert_attach_fails(const struct ms_link_info *info, enum ms_role self_role, int status)
 {
     size_t before = open_descriptors();
     int left[MS_LINK_FD_COUNT];
@@ -442,7 +442,7 @@ static void assert_take_fails(const struct ms_link_info *info, enum ms_role self
     struct ms_err err;
 
     cr_assert_eq(ms_link_create(&to_raftd, CAPACITY, left, right, NULL), MS_OK);
-    cr_assert_eq(ms_link_take(&link, info, self_role, left, &err), status);
+    cr_assert_eq(ms_link_attach(&link, info, self_role, left, &err), status);
     cr_assert_eq(err.status, status);
     cr_assert_eq(link.doorbell_fd, -77, "an error must leave *link alone");
     for (size_t i = 0; i < MS_LINK_FD_COUNT; i++) {
@@ -455,12 +455,12 @@ Test(link, attach_rejects_mismatched_roles)
 {
     struct ms_link_info info = to_raftd;
 
-    assert_take_fails(&info, MS_ROLE_STORAGED, MS_EINVAL);
-    assert_take_fails(&info, MS_ROLE_RAFTD, MS_EINVAL);
+    assert_attach_fails(&info, MS_ROLE_STORAGED, MS_EINVAL);
+    assert_attach_fails(&info, MS_ROLE_RAFTD, MS_EINVAL);
     info.kind = 0;
-    assert_take_fails(&info, MS_ROLE_APID, MS_EINVAL);
+    assert_attach_fails(&info, MS_ROLE_APID, MS_EINVAL);
     info.kind = MS_LINK_KIND_COUNT;
-    assert_take_fails(&info, MS_ROLE_APID, MS_EINVAL);
+    assert_attach_fails(&info, MS_ROLE_APID, MS_EINVAL);
 }
 
 Test(link, attach_rejects_wrong_generation)
@@ -468,7 +468,7 @@ Test(link, attach_rejects_wrong_generation)
     struct ms_link_info info = to_raftd;
 
     info.generation++;
-    assert_take_fails(&info, MS_ROLE_APID, MS_ECORRUPT);
+    assert_attach_fails(&info, MS_ROLE_APID, MS_ECORRUPT);
 }
 
 Test(link, create_rejects_invalid_arguments)

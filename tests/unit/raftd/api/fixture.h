@@ -30,10 +30,10 @@ static inline void responses_init(struct responses_fixture *f, uint64_t ring_byt
     api_clients_init(&f->clients);
     f->ref = (struct api_client_ref){.instance = 3, .generation = 8};
     cr_assert_eq(ms_link_create(&info, ring_bytes, left, right, NULL), MS_OK);
-    cr_assert_eq(ms_link_take(&link, &info, MS_ROLE_RAFTD, right, NULL), MS_OK);
+    cr_assert_eq(ms_link_attach(&link, &info, MS_ROLE_RAFTD, right, NULL), MS_OK);
     info.peer_role = MS_ROLE_RAFTD;
-    cr_assert_eq(ms_link_take(&f->api, &info, MS_ROLE_APID, left, NULL), MS_OK);
-    cr_assert_eq(api_client_take_link(&f->clients.slots[3], &link), MS_OK);
+    cr_assert_eq(ms_link_attach(&f->api, &info, MS_ROLE_APID, left, NULL), MS_OK);
+    cr_assert_eq(api_client_attach_link(&f->clients.slots[3], &link), MS_OK);
 }
 
 static inline void responses_fini(struct responses_fixture *f)

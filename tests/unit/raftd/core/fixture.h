@@ -25,7 +25,7 @@ struct fixture_memory {
     bool failed;
 };
 
-static inline void *fixture_take(void *ctx, size_t len_bytes)
+static inline void *fixture_alloc(void *ctx, size_t len_bytes)
 {
     struct fixture_memory *memory = ctx;
     void *result;
@@ -208,7 +208,7 @@ static inline void fixture_prepare(struct fixture *f, size_t count)
             .heartbeat_ticks = 1,
             .max_message_bytes = RAFT_NO_LIMIT,
             .max_inflight_messages = 256,
-            .alloc = {.alloc = fixture_take, .free = fixture_give, .ctx = &node->memory},
+            .alloc = {.alloc = fixture_alloc, .free = fixture_give, .ctx = &node->memory},
             .storage = {.initial_state = fixture_initial,
                         .entries = fixture_entries,
                         .term = fixture_term,

@@ -221,7 +221,7 @@ static inline void network_start(struct network *network, node_id id)
 
     cr_assert_null(node->peers);
     cr_assert_eq(peers_create(&node->options, &node->peers, &err), MS_OK, "%s", err.text);
-    cr_assert_eq(peers_take_listener(node->peers, fixture_listen(&node->port), &err), MS_OK, "%s",
+    cr_assert_eq(peers_add_listener(node->peers, fixture_listen(&node->port), &err), MS_OK, "%s",
                  err.text);
 }
 

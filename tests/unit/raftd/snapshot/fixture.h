@@ -236,7 +236,7 @@ static inline int world_from_peer(struct world *world, peers_transfer transfer,
 }
 
 /* The oldest message that storaged has not looked at. */
-static inline struct sent world_take(struct world *world, enum ms_ipc_type type)
+static inline struct sent world_next_sent(struct world *world, enum ms_ipc_type type)
 {
     struct sent sent;
 

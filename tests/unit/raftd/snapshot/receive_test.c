@@ -73,7 +73,7 @@ static bool is_rejected(peers_transfer transfer)
 static void acknowledge_writes(uint64_t number)
 {
     while (world.sent_count > 0) {
-        struct sent sent = world_take(&world, MS_IPC_SNAP_WRITE);
+        struct sent sent = world_next_sent(&world, MS_IPC_SNAP_WRITE);
         uint64_t end = sent.body.write.offset + sent.payload_bytes;
 
         cr_assert_eq(sent.body.write.transfer, number);
@@ -102,7 +102,7 @@ Test(snapshot_receive, incoming_snapshot_is_stored_and_stepped)
 
     world_init(&world);
     transfer = offer(2, 3, 50);
-    sent = world_take(&world, MS_IPC_SNAP_RECEIVE);
+    sent = world_next_sent(&world, MS_IPC_SNAP_RECEIVE);
     cr_assert_eq(sent.body.receive.index, 50);
     cr_assert_eq(sent.body.receive.size_bytes, FILE_BYTES);
     cr_assert(!world.transfers[transfer].accepted);
@@ -127,14 +127,14 @@ Test(snapshot_receive, transfer_goes_on_where_the_file_ends)
 
     world_init(&world);
     transfer = offer(2, 3, 50);
-    sent = world_take(&world, MS_IPC_SNAP_RECEIVE);
+    sent = world_next_sent(&world, MS_IPC_SNAP_RECEIVE);
     cr_assert_eq(progress(sent.body.receive.transfer, 4096, false), MS_OK);
     cr_assert_eq(world.transfers[transfer].offset, 4096);
     bring_rest(transfer, sent.body.receive.transfer, 4096);
     cr_assert_eq(world.stepped, 1);
 
     transfer = offer(2, 3, 60);
-    sent = world_take(&world, MS_IPC_SNAP_RECEIVE);
+    sent = world_next_sent(&world, MS_IPC_SNAP_RECEIVE);
     cr_assert_eq(progress(sent.body.receive.transfer, FILE_BYTES, true), MS_OK);
     cr_assert_eq(world.transfers[transfer].offset, FILE_BYTES, "all of it is there");
     cr_assert_eq(end(transfer), MS_OK);
@@ -149,7 +149,7 @@ Test(snapshot_receive, what_does_not_fit_into_the_ring_waits)
 
     world_init(&world);
     transfer = offer(2, 3, 50);
-    sent = world_take(&world, MS_IPC_SNAP_RECEIVE);
+    sent = world_next_sent(&world, MS_IPC_SNAP_RECEIVE);
     cr_assert_eq(progress(sent.body.receive.transfer, 0, false), MS_OK);
     world.ring_slots = 1;
     cr_assert_eq(bring(transfer, 0, 1000), MS_OK);
@@ -167,7 +167,7 @@ static peers_transfer begin(void)
 {
     peers_transfer transfer = offer(2, 3, 50);
 
-    cr_assert_eq(progress(world_take(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer, 0, false),
+    cr_assert_eq(progress(world_next_sent(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer, 0, false),
                  MS_OK);
     return transfer;
 }
@@ -182,10 +182,10 @@ Test(snapshot_receive, sender_beyond_the_window_is_cut_off)
     world_init(&world);
     transfer = begin();
     cr_assert_eq(bring(transfer, 5, 10), MS_EPROTO, "a gap");
-    (void)world_take(&world, MS_IPC_SNAP_ABANDON);
+    (void)world_next_sent(&world, MS_IPC_SNAP_ABANDON);
     transfer = begin();
     cr_assert_eq(end(transfer), MS_EPROTO, "nothing has come");
-    (void)world_take(&world, MS_IPC_SNAP_ABANDON);
+    (void)world_next_sent(&world, MS_IPC_SNAP_ABANDON);
 
     transfer = begin();
     for (; offset + len <= SNAPSHOT_WINDOW_BYTES; offset += len) {
@@ -195,7 +195,7 @@ Test(snapshot_receive, sender_beyond_the_window_is_cut_off)
     world.sent_count = 0;
 
     transfer = offer(2, 3, 50);
-    number = world_take(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
+    number = world_next_sent(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
     cr_assert_eq(progress(number, FILE_BYTES - 10, false), MS_OK);
     cr_assert_eq(bring(transfer, FILE_BYTES - 10, 11), MS_EPROTO, "beyond the size");
     world_fini(&world);
@@ -208,13 +208,13 @@ Test(snapshot_receive, lost_peer_abandons_the_transfer)
 
     world_init(&world);
     transfer = offer(2, 3, 50);
-    number = world_take(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
+    number = world_next_sent(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
     cr_assert_eq(progress(number, 0, false), MS_OK);
     cr_assert_eq(bring(transfer, 0, 1000), MS_OK);
-    (void)world_take(&world, MS_IPC_SNAP_WRITE);
+    (void)world_next_sent(&world, MS_IPC_SNAP_WRITE);
     snapshot_exchange_lost(world.exchange, transfer, MS_EPEER);
     world_pump(&world);
-    cr_assert_eq(world_take(&world, MS_IPC_SNAP_ABANDON).body.abandon.transfer, number);
+    cr_assert_eq(world_next_sent(&world, MS_IPC_SNAP_ABANDON).body.abandon.transfer, number);
     cr_assert_eq(progress(number, 1000, false), MS_OK, "late, of no more use");
     cr_assert(!snapshot_exchange_is_receiving(world.exchange));
     world_fini(&world);
@@ -277,12 +277,12 @@ Test(snapshot_receive, storaged_error_ends_transfer)
 
     world_init(&world);
     transfer = offer(2, 3, 50);
-    body.transfer = world_take(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
+    body.transfer = world_next_sent(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
     cr_assert_eq(world_from_storaged(&world, MS_IPC_SNAP_PROGRESS, &body, sizeof(body), NULL, 0),
                  MS_OK);
     cr_assert_eq(world.transfers[transfer].status, MS_ENOSPC, "the sender hears why");
     transfer = offer(2, 3, 50);
-    body.transfer = world_take(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
+    body.transfer = world_next_sent(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
     cr_assert_eq(progress(body.transfer, 0, false), MS_OK);
     body.status = MS_ECORRUPT;
     cr_assert_eq(world_from_storaged(&world, MS_IPC_SNAP_PROGRESS, &body, sizeof(body), NULL, 0),
@@ -300,7 +300,7 @@ Test(snapshot_receive, storaged_that_is_replaced_gets_what_it_has_not_acknowledg
 
     world_init(&world);
     transfer = offer(2, 3, 50);
-    number = world_take(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
+    number = world_next_sent(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
     cr_assert_eq(progress(number, 0, false), MS_OK);
     cr_assert_eq(bring(transfer, 0, 1000), MS_OK);
     acknowledge_writes(number);
@@ -308,7 +308,7 @@ Test(snapshot_receive, storaged_that_is_replaced_gets_what_it_has_not_acknowledg
     cr_assert_eq(bring(transfer, 2000, 1000), MS_OK);
     memset(world.stored + 1000, 0, 2000);
     world_replace_storaged(&world);
-    number = world_take(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
+    number = world_next_sent(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
     cr_assert_eq(bring(transfer, 3000, 1000), MS_OK);
     cr_assert_eq(world.sent_count, 0, "where to go on is not known yet");
     cr_assert_eq(progress(number, 1500, false), MS_OK);
@@ -328,12 +328,12 @@ Test(snapshot_receive, storaged_that_lost_more_makes_the_sender_start_again)
 
     world_init(&world);
     transfer = offer(2, 3, 50);
-    number = world_take(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
+    number = world_next_sent(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
     cr_assert_eq(progress(number, 0, false), MS_OK);
     cr_assert_eq(bring(transfer, 0, 1000), MS_OK);
     acknowledge_writes(number);
     world_replace_storaged(&world);
-    number = world_take(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
+    number = world_next_sent(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
     cr_assert_eq(progress(number, 10, false), MS_OK);
     cr_assert(is_rejected(transfer));
     world_fini(&world);
@@ -347,7 +347,7 @@ Test(snapshot_receive, core_without_memory_is_asked_again)
     world_init(&world);
     world.step_status = MS_ENOMEM;
     transfer = offer(2, 3, 50);
-    number = world_take(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
+    number = world_next_sent(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
     cr_assert_eq(progress(number, 0, false), MS_OK);
     bring_rest(transfer, number, 0);
     cr_assert(!world.transfers[transfer].finished);
@@ -365,7 +365,7 @@ Test(snapshot_receive, progress_beyond_what_was_sent_is_reported)
 
     world_init(&world);
     transfer = offer(2, 3, 50);
-    number = world_take(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
+    number = world_next_sent(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
     cr_assert_eq(progress(number, FILE_BYTES + 1, false), MS_EPROTO);
     cr_assert_eq(progress(number, 0, true), MS_EPROTO);
     cr_assert_eq(progress(number, 0, false), MS_OK);

@@ -23,7 +23,7 @@ static struct raft_snapshot *open_snapshot(struct world *world, raft_index index
 
     cr_assert_eq(snapshot_exchange_newest(world->exchange, 1, &snapshot), MS_EAGAIN);
     world_pump(world);
-    cr_assert_eq(opened(world, world_take(world, MS_IPC_SNAP_OPEN).body.open.session, index, MS_OK),
+    cr_assert_eq(opened(world, world_next_sent(world, MS_IPC_SNAP_OPEN).body.open.session, index, MS_OK),
                  MS_OK);
     cr_assert_eq(snapshot_exchange_newest(world->exchange, 1, &snapshot), MS_OK);
     cr_assert_eq(snapshot->index, index);
@@ -74,7 +74,7 @@ static int serve_read(struct world *world, const struct sent *sent)
 static void serve_reads(struct world *world)
 {
     while (world->sent_count > 0) {
-        struct sent sent = world_take(world, MS_IPC_SNAP_READ);
+        struct sent sent = world_next_sent(world, MS_IPC_SNAP_READ);
 
         cr_assert_eq(serve_read(world, &sent), MS_OK);
     }
@@ -153,7 +153,7 @@ Test(snapshot_send, snapshot_is_opened_sent_and_closed)
     world.gone_on = true;
     tick_ms(&world, 100);
     tick_ms(&world, 9000);
-    cr_assert_eq(world_take(&world, MS_IPC_SNAP_CLOSE).body.close.session, 1);
+    cr_assert_eq(world_next_sent(&world, MS_IPC_SNAP_CLOSE).body.close.session, 1);
     raft_snapshot_release(snapshot);
     world_fini(&world);
 }
@@ -200,7 +200,7 @@ Test(snapshot_send, no_more_than_the_window_is_under_way)
     cr_assert_eq(say(&world, transfer, PEER_FRAME_CONSUMED, MS_SNAP_CHUNK_BYTES - 1), MS_OK);
     cr_assert_eq(world.sent_count, 0, "no room for a piece");
     cr_assert_eq(say(&world, transfer, PEER_FRAME_CONSUMED, MS_SNAP_CHUNK_BYTES), MS_OK);
-    cr_assert_eq(world_take(&world, MS_IPC_SNAP_READ).body.read.offset, SNAPSHOT_WINDOW_BYTES);
+    cr_assert_eq(world_next_sent(&world, MS_IPC_SNAP_READ).body.read.offset, SNAPSHOT_WINDOW_BYTES);
     raft_snapshot_release(snapshot);
     world_fini(&world);
 }
@@ -319,7 +319,7 @@ Test(snapshot_send, snapshot_that_the_log_does_not_continue_is_no_use)
     (void)send_to(&world, 2, snapshot);
     cr_assert_eq(snapshot_exchange_newest(world.exchange, 22, &newer), MS_EAGAIN);
     world_pump(&world);
-    sent = world_take(&world, MS_IPC_SNAP_OPEN);
+    sent = world_next_sent(&world, MS_IPC_SNAP_OPEN);
     cr_assert_eq(sent.body.open.min_index, 21);
     cr_assert_eq(opened(&world, sent.body.open.session, 40, MS_OK), MS_OK);
     cr_assert_eq(snapshot_exchange_newest(world.exchange, 22, &newer), MS_OK);
@@ -338,8 +338,8 @@ Test(snapshot_send, stale_session_that_nobody_uses_is_closed_for_a_newer_one)
     raft_snapshot_release(snapshot);
     cr_assert_eq(snapshot_exchange_newest(world.exchange, 30, &snapshot), MS_EAGAIN);
     world_pump(&world);
-    (void)world_take(&world, MS_IPC_SNAP_CLOSE);
-    cr_assert_eq(world_take(&world, MS_IPC_SNAP_OPEN).body.open.session, 2);
+    (void)world_next_sent(&world, MS_IPC_SNAP_CLOSE);
+    cr_assert_eq(world_next_sent(&world, MS_IPC_SNAP_OPEN).body.open.session, 2);
     world_fini(&world);
 }
 
@@ -353,11 +353,11 @@ Test(snapshot_send, no_snapshot_yet_is_asked_for_again)
     world_pump(&world);
     cr_assert_eq(world.sent_count, 1, "asked once");
     cr_assert_eq(
-        opened(&world, world_take(&world, MS_IPC_SNAP_OPEN).body.open.session, 0, MS_ENOENT),
+        opened(&world, world_next_sent(&world, MS_IPC_SNAP_OPEN).body.open.session, 0, MS_ENOENT),
         MS_OK);
     cr_assert_eq(snapshot_exchange_newest(world.exchange, 1, &snapshot), MS_EAGAIN);
     world_pump(&world);
-    cr_assert_eq(world_take(&world, MS_IPC_SNAP_OPEN).body.open.session, 2);
+    cr_assert_eq(world_next_sent(&world, MS_IPC_SNAP_OPEN).body.open.session, 2);
     world_fini(&world);
 }
 
@@ -483,7 +483,7 @@ Test(snapshot_send, read_error_fails_the_transfer)
     snapshot = open_snapshot(&world, 20);
     transfer = send_to(&world, 2, snapshot);
     accept_from(&world, transfer, 0);
-    sent = world_take(&world, MS_IPC_SNAP_READ);
+    sent = world_next_sent(&world, MS_IPC_SNAP_READ);
     body.session = sent.body.read.session;
     cr_assert_eq(world_from_storaged(&world, MS_IPC_SNAP_DATA, &body, sizeof(body), NULL, 0),
                  MS_OK);
@@ -509,16 +509,16 @@ Test(snapshot_send, snapshot_that_a_peer_finds_damaged_is_doubted_and_replaced)
     transfer = send_to(&world, 2, snapshot);
     cr_assert_eq(finish(&world, transfer, MS_ECORRUPT), MS_OK);
     world_pump(&world);
-    body.session = world_take(&world, MS_IPC_SNAP_DOUBT).body.doubt.session;
+    body.session = world_next_sent(&world, MS_IPC_SNAP_DOUBT).body.doubt.session;
 
     transfer = send_to(&world, 2, snapshot);
     accept_from(&world, transfer, 0);
-    (void)world_take(&world, MS_IPC_SNAP_READ);
+    (void)world_next_sent(&world, MS_IPC_SNAP_READ);
     cr_assert_eq(world_from_storaged(&world, MS_IPC_SNAP_DATA, &body, sizeof(body), NULL, 0),
                  MS_OK);
     raft_snapshot_release(snapshot);
     world_pump(&world);
-    (void)world_take(&world, MS_IPC_SNAP_CLOSE);
+    (void)world_next_sent(&world, MS_IPC_SNAP_CLOSE);
     raft_snapshot_release(open_snapshot(&world, 30));
     world_fini(&world);
 }
@@ -532,9 +532,9 @@ Test(snapshot_send, storaged_that_is_replaced_goes_on_with_the_same_snapshot)
     snapshot = open_snapshot(&world, 20);
     transfer = send_to(&world, 2, snapshot);
     accept_from(&world, transfer, 0);
-    (void)world_take(&world, MS_IPC_SNAP_READ);
+    (void)world_next_sent(&world, MS_IPC_SNAP_READ);
     world_replace_storaged(&world);
-    cr_assert_eq(opened(&world, world_take(&world, MS_IPC_SNAP_OPEN).body.open.session, 20, MS_OK),
+    cr_assert_eq(opened(&world, world_next_sent(&world, MS_IPC_SNAP_OPEN).body.open.session, 20, MS_OK),
                  MS_OK);
     send_rest(&world, transfer);
     cr_assert(!world.transfers[transfer].aborted);
@@ -552,7 +552,7 @@ Test(snapshot_send, transfer_of_a_snapshot_that_is_gone_fails)
     transfer = send_to(&world, 2, snapshot);
     accept_from(&world, transfer, 0);
     world_replace_storaged(&world);
-    cr_assert_eq(opened(&world, world_take(&world, MS_IPC_SNAP_OPEN).body.open.session, 30, MS_OK),
+    cr_assert_eq(opened(&world, world_next_sent(&world, MS_IPC_SNAP_OPEN).body.open.session, 30, MS_OK),
                  MS_OK);
     cr_assert(world.transfers[transfer].aborted);
     cr_assert_eq(world.reports[2][1], 1);
@@ -562,7 +562,7 @@ Test(snapshot_send, transfer_of_a_snapshot_that_is_gone_fails)
     transfer = send_to(&world, 2, snapshot);
     world_replace_storaged(&world);
     cr_assert_eq(
-        opened(&world, world_take(&world, MS_IPC_SNAP_OPEN).body.open.session, 0, MS_ENOENT),
+        opened(&world, world_next_sent(&world, MS_IPC_SNAP_OPEN).body.open.session, 0, MS_ENOENT),
         MS_OK);
     cr_assert(world.transfers[transfer].aborted);
     raft_snapshot_release(snapshot);

@@ -61,12 +61,12 @@ static void connect(struct fixture *f, raft_index applied)
     int right[MS_LINK_FD_COUNT];
 
     cr_assert_eq(ms_link_create(&info, 65536, left, right, NULL), MS_OK);
-    cr_assert_eq(ms_link_take(&link, &info, MS_ROLE_RAFTD, left, NULL), MS_OK);
+    cr_assert_eq(ms_link_attach(&link, &info, MS_ROLE_RAFTD, left, NULL), MS_OK);
     info.peer_role = MS_ROLE_RAFTD;
     ms_link_fini(&f->store);
-    cr_assert_eq(ms_link_take(&f->store, &info, MS_ROLE_STORAGED, right, NULL), MS_OK);
+    cr_assert_eq(ms_link_attach(&f->store, &info, MS_ROLE_STORAGED, right, NULL), MS_OK);
     apply_client_close(&f->client);
-    apply_client_take_link(&f->client, &link);
+    apply_client_attach_link(&f->client, &link);
     handle(f, MS_IPC_APPLY_STATE, &state);
 }
 

@@ -10,7 +10,7 @@
 static long live;
 static bool fail_allocations;
 
-static void *take(void *ctx, size_t len_bytes)
+static void *counting_alloc(void *ctx, size_t len_bytes)
 {
     (void)ctx;
     if (fail_allocations) {
@@ -27,7 +27,7 @@ static void give(void *ctx, void *memory)
     free(memory);
 }
 
-static const struct raft_alloc alloc = {.alloc = take, .free = give};
+static const struct raft_alloc alloc = {.alloc = counting_alloc, .free = give};
 
 /* Appends count entries of the term, each with its own data. */
 static void append(struct entry_store *store, raft_index first, size_t count, raft_term term)

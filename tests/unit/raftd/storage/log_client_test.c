@@ -47,12 +47,12 @@ static void connect(struct fixture *f, struct ms_log_state state)
     int right[MS_LINK_FD_COUNT];
 
     cr_assert_eq(ms_link_create(&info, 65536, left, right, NULL), MS_OK);
-    cr_assert_eq(ms_link_take(&link, &info, MS_ROLE_RAFTD, left, NULL), MS_OK);
+    cr_assert_eq(ms_link_attach(&link, &info, MS_ROLE_RAFTD, left, NULL), MS_OK);
     info.peer_role = MS_ROLE_RAFTD;
     ms_link_fini(&f->store);
-    cr_assert_eq(ms_link_take(&f->store, &info, MS_ROLE_STORAGED, right, NULL), MS_OK);
+    cr_assert_eq(ms_link_attach(&f->store, &info, MS_ROLE_STORAGED, right, NULL), MS_OK);
     log_client_close(&f->client);
-    log_client_take_link(&f->client, &link);
+    log_client_attach_link(&f->client, &link);
     cr_assert_eq(ms_link_send(&f->store, MS_IPC_LOG_STATE, &state), MS_OK);
     cr_assert_eq(ms_link_receive(&f->client.link, &message), MS_OK);
     cr_assert_eq(log_client_handle(&f->client, &message), MS_OK);

@@ -25,9 +25,9 @@ static void init(struct fixture *f)
     memset(f, 0, sizeof(*f));
     log_reader_init(&f->reader, &heap);
     cr_assert_eq(ms_link_create(&info, 1u << 20, left, right, NULL), MS_OK);
-    cr_assert_eq(ms_link_take(&f->link, &info, MS_ROLE_RAFTD, left, NULL), MS_OK);
+    cr_assert_eq(ms_link_attach(&f->link, &info, MS_ROLE_RAFTD, left, NULL), MS_OK);
     info.peer_role = MS_ROLE_RAFTD;
-    cr_assert_eq(ms_link_take(&f->store, &info, MS_ROLE_STORAGED, right, NULL), MS_OK);
+    cr_assert_eq(ms_link_attach(&f->store, &info, MS_ROLE_STORAGED, right, NULL), MS_OK);
 }
 
 static void fini(struct fixture *f)

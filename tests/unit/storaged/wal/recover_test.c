@@ -373,9 +373,9 @@ Test(wal_recover, a_log_cannot_begin_behind_the_last_index_there_can_be)
 
     wal_state_init(&state);
     before = state;
-    cr_assert_eq(wal_state_take(&state, &reset, NULL), MS_ECORRUPT);
+    cr_assert_eq(wal_state_apply(&state, &reset, NULL), MS_ECORRUPT);
     cr_assert_eq(memcmp(&state, &before, sizeof(state)), 0);
     reset.mark.index--;
-    cr_assert_eq(wal_state_take(&state, &reset, NULL), MS_OK);
+    cr_assert_eq(wal_state_apply(&state, &reset, NULL), MS_OK);
     cr_assert_eq(state.first_index, UINT64_MAX);
 }
