@@ -13,10 +13,10 @@
 
 #define NS_PER_MS 1000000u
 
-void lease_init(struct lease *lease, uint64_t origin, uint64_t tick_ms, uint64_t election_ticks)
+void lease_init(struct lease *lease, uint64_t requester_id, uint64_t tick_ms, uint64_t election_ticks)
 {
     memset(lease, 0, sizeof(*lease));
-    lease->origin = origin;
+    lease->requester_id = requester_id;
     /* The first tick may come right after the heartbeat, and timers count in milliseconds. */
     lease->promise_ms = (election_ticks - 1) * tick_ms - 1;
 }
@@ -24,7 +24,7 @@ void lease_init(struct lease *lease, uint64_t origin, uint64_t tick_ms, uint64_t
 int lease_ask(struct lease *lease, struct raft *raft, const struct raft_basic_status *basic,
               struct ms_instant now)
 {
-    const struct raft_read_id id = {.origin = lease->origin, .seq = lease->last_seq + 1};
+    const struct raft_read_id id = {.client_id = lease->requester_id, .seq = lease->last_seq + 1};
     int rc;
 
     if (basic->state != RAFT_STATE_LEADER || basic->sole_voter || !basic->term_committed ||
@@ -57,7 +57,7 @@ bool read_lease_handle_read_state(struct lease *lease, const struct raft_read_st
     const struct lease_question *question = &lease->asked[state->id.seq % LEASE_QUESTIONS_MAX];
     uint64_t end_ns;
 
-    if (state->id.origin != lease->origin) {
+    if (state->id.client_id != lease->requester_id) {
         return false;
     }
     if (state->id.seq <= lease->void_seq || state->id.seq > lease->last_seq ||

@@ -204,7 +204,7 @@ static bool has_gone_on(void *ctx, node_id peer, raft_index index)
 int raftd_node_create_modules(struct raftd_node *node)
 {
     const struct member_service_options members = {.self = node->config.id,
-                                                   .origin = node->options.origin,
+                                                   .incarnation_id = node->options.incarnation_id,
                                                    .election_timeout_ms =
                                                        node->config.election_timeout_ms,
                                                    .has_key = node->options.has_cluster_key,

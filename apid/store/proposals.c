@@ -83,7 +83,7 @@ static int send_one(struct store *store, struct store_proposal *proposal)
     void *payload;
     int rc;
 
-    command->id = (struct ms_op_id){.origin = store->options.origin, .seq = proposal->turn.seq};
+    command->id = (struct ms_op_id){.client_id = store->options.client_id, .seq = proposal->turn.seq};
     command->ack_seq = inflight_ack(&store->proposals);
     rc = ms_link_begin(&store->raftd.link, MS_IPC_PROPOSE, ms_command_encoded_bytes(command),
                        &fixed, &payload);
@@ -181,7 +181,7 @@ void proposals_repeat(struct store *store, struct ms_instant now)
 
 static struct store_proposal *find(const struct store *store, const struct ms_op_id *id)
 {
-    return id->origin == store->options.origin
+    return id->client_id == store->options.client_id
                ? proposal_of(inflight_find(&store->proposals, id->seq))
                : NULL;
 }

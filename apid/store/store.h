@@ -243,7 +243,7 @@ struct store_options {
     struct ms_metrics *metrics;
     struct ms_status_page *status_page;
     struct store_loop loop;
-    uint64_t origin; /* of the operation ids */
+    uint64_t client_id; /* of the operation ids */
     uint64_t election_timeout_ms;
     uint64_t index_timeout_ms; /* for raftd to find out from when on reads are safe */
     size_t calls_bytes_max;    /* of all that waits to be carried out */

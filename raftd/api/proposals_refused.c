@@ -20,7 +20,7 @@ enum header_offset {
 };
 
 enum id_offset {
-    OFFSET_ORIGIN = 0,
+    OFFSET_CLIENT_ID = 0,
     OFFSET_SEQ = 8,
 };
 
@@ -34,7 +34,7 @@ bool proposals_rejected_fill(struct proposals_rejected *rejected, const struct r
 
         if (entry->type == RAFT_ENTRY_NORMAL &&
             ms_command_decode(entry->data, entry->len_bytes, &command) == MS_OK &&
-            command.id.origin != 0) {
+            command.id.client_id != 0) {
             rejected->ids[rejected->count++] = command.id;
         }
     }
@@ -51,7 +51,7 @@ size_t proposals_rejected_encode(const struct proposals_rejected *rejected, uint
     for (size_t i = 0; i < rejected->count; i++) {
         uint8_t *id = dst + HEADER_BYTES + i * ID_BYTES;
 
-        ms_le_put_u64(id + OFFSET_ORIGIN, rejected->ids[i].origin);
+        ms_le_put_u64(id + OFFSET_CLIENT_ID, rejected->ids[i].client_id);
         ms_le_put_u64(id + OFFSET_SEQ, rejected->ids[i].seq);
     }
     return HEADER_BYTES + rejected->count * ID_BYTES;
@@ -89,9 +89,9 @@ int proposals_rejected_decode(const uint8_t *data, size_t len_bytes, struct prop
     for (size_t i = 0; i < rejected.count; i++) {
         const uint8_t *id = data + HEADER_BYTES + i * ID_BYTES;
 
-        rejected.ids[i].origin = ms_le_get_u64(id + OFFSET_ORIGIN);
+        rejected.ids[i].client_id = ms_le_get_u64(id + OFFSET_CLIENT_ID);
         rejected.ids[i].seq = ms_le_get_u64(id + OFFSET_SEQ);
-        if (rejected.ids[i].origin == 0) {
+        if (rejected.ids[i].client_id == 0) {
             return MS_EPROTO;
         }
     }

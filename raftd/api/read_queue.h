@@ -34,7 +34,7 @@ struct read_waiter {
 struct read_queue {
     struct read_waiter waiters[READ_QUEUE_MAX];
     size_t count;
-    uint64_t origin; /* names this raftd's questions in the cluster */
+    uint64_t requester_id; /* names this raftd's questions in the cluster */
     uint64_t last_seq;
     struct ms_instant asked_at;
     /* What this node asked for itself: where the cluster stood. READ_QUEUE_UNKNOWN: no answer yet.
@@ -47,7 +47,7 @@ struct read_queue {
 };
 
 /* origin is this incarnation's random name. */
-void read_queue_init(struct read_queue *queue, uint64_t origin);
+void read_queue_init(struct read_queue *queue, uint64_t requester_id);
 
 bool read_queue_is_full(const struct read_queue *queue);
 /* The queue must not be full (assert). */

@@ -202,7 +202,7 @@ const char *raft_message_name(enum raft_message_type type);
 
 /* Names one read request; unique among all that its asker ever makes, also across restarts. */
 struct raft_read_id {
-    uint64_t origin; /* drawn at random by each incarnation of the asker */
+    uint64_t client_id; /* drawn at random by each incarnation of the asker */
     uint64_t seq;
 };
 

@@ -59,7 +59,7 @@ enum message_offset {
     OFFSET_COMMIT_TERM = 48,
     OFFSET_REJECT_HINT = 56,
     OFFSET_READ_ROUND = 64,
-    OFFSET_READ_ORIGIN = 72,
+    OFFSET_READ_CLIENT_ID = 72,
     OFFSET_READ_SEQ = 80,
 };
 
@@ -157,7 +157,7 @@ static void put_header(const struct raft_message *message, uint8_t *dst)
     ms_le_put_u64(dst + OFFSET_COMMIT_TERM, message->commit_term);
     ms_le_put_u64(dst + OFFSET_REJECT_HINT, message->reject_hint);
     ms_le_put_u64(dst + OFFSET_READ_ROUND, message->read_round);
-    ms_le_put_u64(dst + OFFSET_READ_ORIGIN, message->read_id.origin);
+    ms_le_put_u64(dst + OFFSET_READ_CLIENT_ID, message->read_id.client_id);
     ms_le_put_u64(dst + OFFSET_READ_SEQ, message->read_id.seq);
 }
 
@@ -222,7 +222,7 @@ static int get_header(const uint8_t *bytes, node_id from, node_id to, struct raf
         .commit_term = ms_le_get_u64(bytes + OFFSET_COMMIT_TERM),
         .reject_hint = ms_le_get_u64(bytes + OFFSET_REJECT_HINT),
         .read_round = ms_le_get_u64(bytes + OFFSET_READ_ROUND),
-        .read_id.origin = ms_le_get_u64(bytes + OFFSET_READ_ORIGIN),
+        .read_id.client_id = ms_le_get_u64(bytes + OFFSET_READ_CLIENT_ID),
         .read_id.seq = ms_le_get_u64(bytes + OFFSET_READ_SEQ),
     };
     *count = ms_le_get_u32(bytes + OFFSET_ENTRY_COUNT);

@@ -194,7 +194,7 @@ static enum ms_result_code rejection_code(const struct apply_step *step)
     case MS_COMMAND_LEASE_REVOKE:
         break;
     case MS_COMMAND_COMPACT:
-        changes = step->command->id.origin != 0; /* else no client has asked */
+        changes = step->command->id.client_id != 0; /* else no client has asked */
         break;
     case MS_COMMAND_LEASE_RENEW:
     case MS_COMMAND_LEASE_EXPIRE:

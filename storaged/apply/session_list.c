@@ -6,7 +6,7 @@
 #include "storaged/apply/sessions_private.h"
 
 /* Where the origin's session is, or belongs. */
-static size_t position_of(const struct sessions *sessions, uint64_t origin)
+static size_t position_of(const struct sessions *sessions, uint64_t client_id)
 {
     size_t low = 0;
     size_t high = sessions->count;
@@ -14,7 +14,7 @@ static size_t position_of(const struct sessions *sessions, uint64_t origin)
     while (low < high) {
         size_t middle = (low + high) / 2;
 
-        if (sessions->list[middle]->origin < origin) {
+        if (sessions->list[middle]->client_id < client_id) {
             low = middle + 1;
         } else {
             high = middle;
@@ -23,11 +23,11 @@ static size_t position_of(const struct sessions *sessions, uint64_t origin)
     return low;
 }
 
-struct session *sessions_of(const struct sessions *sessions, uint64_t origin)
+struct session *sessions_of(const struct sessions *sessions, uint64_t client_id)
 {
-    size_t position = position_of(sessions, origin);
+    size_t position = position_of(sessions, client_id);
 
-    if (position == sessions->count || sessions->list[position]->origin != origin) {
+    if (position == sessions->count || sessions->list[position]->client_id != client_id) {
         return NULL;
     }
     return sessions->list[position];
@@ -35,7 +35,7 @@ struct session *sessions_of(const struct sessions *sessions, uint64_t origin)
 
 void sessions_insert(struct sessions *sessions, struct session *session)
 {
-    size_t position = position_of(sessions, session->origin);
+    size_t position = position_of(sessions, session->client_id);
 
     assert(sessions->count < SESSIONS_MAX);
     for (size_t i = sessions->count; i > position; i--) {

@@ -44,11 +44,11 @@ static bool has_body(uint64_t slot)
 
 /* ---- names --------------------------------------------------------------------------------- */
 
-static void encode_name(enum engine_record_tag tag, uint64_t origin, uint64_t number,
+static void encode_name(enum engine_record_tag tag, uint64_t client_id, uint64_t number,
                         uint8_t dst[SESSIONS_NAME_BYTES])
 {
     dst[0] = (uint8_t)tag;
-    ms_be_put_u64(dst + 1, origin);
+    ms_be_put_u64(dst + 1, client_id);
     ms_be_put_u64(dst + 9, number);
 }
 
@@ -68,7 +68,7 @@ int session_bodies_remove(struct session *session, struct session_chunk *chunk,
         uint8_t name[SESSIONS_NAME_BYTES];
 
         if (has_body(chunk->slots[i])) {
-            encode_name(ENGINE_RECORD_BODY, session->origin, chunk->number * SESSIONS_CHUNK + i,
+            encode_name(ENGINE_RECORD_BODY, session->client_id, chunk->number * SESSIONS_CHUNK + i,
                         name);
             rc = engine_record_remove(engine, name, sizeof(name), err);
         }
@@ -103,7 +103,7 @@ int sessions_body(struct engine *engine, struct ms_op_id id, struct ms_result_wr
     uint8_t name[SESSIONS_NAME_BYTES];
     int rc;
 
-    encode_name(ENGINE_RECORD_BODY, id.origin, id.seq, name);
+    encode_name(ENGINE_RECORD_BODY, id.client_id, id.seq, name);
     rc = engine_records_under(engine, name, sizeof(name), copy_body, &copy, err);
     return rc == MS_OK && !copy.found ? MS_ENOENT : rc;
 }
@@ -124,7 +124,7 @@ int session_body_keep(struct session *session, struct session_chunk *chunk, stru
     *flags |= OUTCOME_BODY_STORED;
     session->body_bytes += entry->body_bytes;
     chunk->body_bytes += entry->body_bytes;
-    encode_name(ENGINE_RECORD_BODY, entry->id.origin, entry->id.seq, name);
+    encode_name(ENGINE_RECORD_BODY, entry->id.client_id, entry->id.seq, name);
     return engine_record_put(engine, name, sizeof(name), entry->body, entry->body_bytes, err);
 }
 
@@ -143,14 +143,14 @@ int sessions_flush(struct sessions *sessions, struct engine *engine, struct ms_e
 {
     for (size_t i = 0; i < sessions->changed_count; i++) {
         struct session_chunk_name changed = sessions->changed[i];
-        struct session *session = sessions_of(sessions, changed.origin);
+        struct session *session = sessions_of(sessions, changed.client_id);
         struct session_chunk *chunk =
             session == NULL ? NULL : session_chunk(session, changed.number);
         uint8_t name[SESSIONS_NAME_BYTES];
         uint8_t value[SESSIONS_VALUE_BYTES];
         int rc;
 
-        encode_name(ENGINE_RECORD_SESSION, changed.origin, changed.number, name);
+        encode_name(ENGINE_RECORD_SESSION, changed.client_id, changed.number, name);
         if (chunk != NULL) {
             encode_chunk(chunk, value);
             chunk->dirty = false;
@@ -166,16 +166,16 @@ int sessions_flush(struct sessions *sessions, struct engine *engine, struct ms_e
     return MS_OK;
 }
 
-static int corrupt(struct ms_err *err, uint64_t origin, const char *what)
+static int corrupt(struct ms_err *err, uint64_t client_id, const char *what)
 {
     return ms_err_set(err, MS_ECORRUPT, 0, "sessions of origin %016llx: %s",
-                      (unsigned long long)origin, what);
+                      (unsigned long long)client_id, what);
 }
 
 static int load_chunk(struct sessions *sessions, struct session_chunk_name name,
                       const uint8_t *value, struct ms_err *err)
 {
-    struct session *session = sessions_of(sessions, name.origin);
+    struct session *session = sessions_of(sessions, name.client_id);
     struct session_chunk *chunk = calloc(1, sizeof(*chunk));
 
     if (chunk == NULL) {
@@ -188,7 +188,7 @@ static int load_chunk(struct sessions *sessions, struct session_chunk_name name,
         chunk->slots[i] = ms_le_get_u64(value + SLOTS_OFFSET + 8 * i);
         if (!slot_is_valid(chunk->slots[i])) {
             free(chunk);
-            return corrupt(err, name.origin, "unknown result code");
+            return corrupt(err, name.client_id, "unknown result code");
         }
     }
     if (session == NULL) {
@@ -196,15 +196,15 @@ static int load_chunk(struct sessions *sessions, struct session_chunk_name name,
         if (session == NULL) {
             free(chunk);
             return sessions->count == SESSIONS_MAX
-                       ? corrupt(err, name.origin, "too many origins")
+                       ? corrupt(err, name.client_id, "too many origins")
                        : ms_err_set(err, MS_ENOMEM, 0, "sessions: out of memory");
         }
-        session->origin = name.origin;
+        session->client_id = name.client_id;
         sessions_insert(sessions, session);
     }
     if (*session_chunk_ref(session, name.number) != NULL) {
         free(chunk);
-        return corrupt(err, name.origin, "too far apart");
+        return corrupt(err, name.client_id, "too far apart");
     }
     *session_chunk_ref(session, name.number) = chunk;
     if (chunk->number > session->newest) {
@@ -244,12 +244,12 @@ static int load_body(void *ctx, const uint8_t *name, size_t name_bytes, const ui
         return ms_err_set(err, MS_ECORRUPT, 0, "sessions: a body of an impossible length");
     }
     at = decode_name(name);
-    session = sessions_of(sessions, at.origin);
+    session = sessions_of(sessions, at.client_id);
     if (session != NULL) {
         chunk = session_chunk(session, at.number / SESSIONS_CHUNK);
     }
     if (chunk == NULL || !has_body(chunk->slots[at.number % SESSIONS_CHUNK])) {
-        return corrupt(err, at.origin, "a body without its answer");
+        return corrupt(err, at.client_id, "a body without its answer");
     }
     chunk->body_bytes += value_bytes;
     session->body_bytes += value_bytes;
@@ -278,7 +278,7 @@ int sessions_load(struct sessions *sessions, struct engine *engine, struct ms_er
 
             if (chunk != NULL &&
                 (chunk->number < first || chunk->number - first >= SESSIONS_CHUNKS_MAX)) {
-                return corrupt(err, session->origin, "outside of what is kept");
+                return corrupt(err, session->client_id, "outside of what is kept");
             }
         }
     }

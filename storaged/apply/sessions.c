@@ -31,10 +31,10 @@ static int reserve_changes(struct sessions *sessions, size_t more)
     return MS_OK;
 }
 
-static void add_change(struct sessions *sessions, uint64_t origin, uint64_t number)
+static void add_change(struct sessions *sessions, uint64_t client_id, uint64_t number)
 {
     assert(sessions->changed_count < sessions->changed_capacity);
-    sessions->changed[sessions->changed_count++] = (struct session_chunk_name){origin, number};
+    sessions->changed[sessions->changed_count++] = (struct session_chunk_name){client_id, number};
 }
 
 /* ---- chunks -------------------------------------------------------------------------------- */
@@ -48,7 +48,7 @@ static int drop_chunk(struct sessions *sessions, struct session *session, uint64
     if (chunk != NULL) {
         rc = session_bodies_remove(session, chunk, engine, err);
         if (!chunk->dirty) {
-            add_change(sessions, session->origin, number);
+            add_change(sessions, session->client_id, number);
         }
         free(chunk);
         *session_chunk_ref(session, number) = NULL;
@@ -144,7 +144,7 @@ void sessions_destroy(struct sessions *sessions)
 enum sessions_verdict sessions_find(const struct sessions *sessions, struct ms_op_id id,
                                     struct op_outcome *out)
 {
-    const struct session *session = sessions_of(sessions, id.origin);
+    const struct session *session = sessions_of(sessions, id.client_id);
     const struct session_chunk *chunk;
     uint64_t slot;
 
@@ -163,10 +163,10 @@ enum sessions_verdict sessions_find(const struct sessions *sessions, struct ms_o
     return SESSIONS_KNOWN;
 }
 
-bool sessions_next(const struct sessions *sessions, uint64_t origin, uint64_t from_seq,
+bool sessions_next(const struct sessions *sessions, uint64_t client_id, uint64_t from_seq,
                    uint64_t *seq, struct op_outcome *out)
 {
-    const struct session *session = sessions_of(sessions, origin);
+    const struct session *session = sessions_of(sessions, client_id);
     uint64_t at = from_seq;
 
     if (session == NULL) {
@@ -199,7 +199,7 @@ static int make_place(struct sessions *sessions, const struct sessions_entry *en
                       struct session **session, struct session_chunk **chunk, struct ms_err *err)
 {
     uint64_t number = entry->id.seq / SESSIONS_CHUNK;
-    struct session *known = sessions_of(sessions, entry->id.origin);
+    struct session *known = sessions_of(sessions, entry->id.client_id);
     struct session_chunk *found = known == NULL ? NULL : session_chunk(known, number);
 
     /* An eviction and a raised watermark may each touch all chunks of one session. */
@@ -219,7 +219,7 @@ static int make_place(struct sessions *sessions, const struct sessions_entry *en
             free(found);
             return ms_err_set(err, MS_ENOMEM, 0, "sessions: out of memory");
         }
-        known->origin = entry->id.origin;
+        known->client_id = entry->id.client_id;
     }
     *session = known;
     *chunk = found;
@@ -240,7 +240,7 @@ int sessions_record(struct sessions *sessions, struct engine *engine,
         return rc;
     }
     assert(entry->id.seq >= session->watermark);
-    if (sessions_of(sessions, session->origin) == NULL) {
+    if (sessions_of(sessions, session->client_id) == NULL) {
         if (sessions->count == SESSIONS_MAX) {
             rc = evict_session(sessions, engine, err);
         }
@@ -266,7 +266,7 @@ int sessions_record(struct sessions *sessions, struct engine *engine,
     chunk->slots[entry->id.seq % SESSIONS_CHUNK] = session_slot_encode(outcome);
     if (!chunk->dirty) {
         chunk->dirty = true;
-        add_change(sessions, session->origin, number);
+        add_change(sessions, session->client_id, number);
     }
     return rc;
 }

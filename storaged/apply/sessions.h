@@ -109,7 +109,7 @@ enum sessions_verdict sessions_find(const struct sessions *sessions, struct ms_o
 /*
  * The first answer of the origin for a seq of at least from_seq that is kept. False: there is none.
  */
-bool sessions_next(const struct sessions *sessions, uint64_t origin, uint64_t from_seq,
+bool sessions_next(const struct sessions *sessions, uint64_t client_id, uint64_t from_seq,
                    uint64_t *seq, struct op_outcome *out);
 
 /*

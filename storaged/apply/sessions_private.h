@@ -23,7 +23,7 @@ struct session_chunk {
  * watermark and last_index: that is how loading finds them.
  */
 struct session {
-    uint64_t origin;
+    uint64_t client_id;
     uint64_t watermark;
     raft_index last_index;
     uint64_t newest;                                   /* highest chunk number there is */
@@ -32,7 +32,7 @@ struct session {
 };
 
 struct session_chunk_name {
-    uint64_t origin;
+    uint64_t client_id;
     uint64_t number;
 };
 
@@ -47,7 +47,7 @@ struct sessions {
 /* ---- session_list ---- */
 
 /* NULL: the origin has none. */
-struct session *sessions_of(const struct sessions *sessions, uint64_t origin);
+struct session *sessions_of(const struct sessions *sessions, uint64_t client_id);
 
 /* Takes in the session of an origin that has none; there must be room for it. */
 void sessions_insert(struct sessions *sessions, struct session *session);

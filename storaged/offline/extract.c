@@ -42,7 +42,7 @@ static int begin(void *ctx, const struct snapshot_facts *facts, struct engine_si
                  struct ms_err *err)
 {
     struct extract *extract = ctx;
-    int rc = snapshot_writer_begin(extract->writer, &facts->info, facts->origin, err);
+    int rc = snapshot_writer_begin(extract->writer, &facts->info, facts->engine_name, err);
 
     snapshot_writer_sink(extract->writer, next);
     return rc == MS_OK

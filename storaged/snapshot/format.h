@@ -48,7 +48,7 @@
 #define SNAPSHOT_CHUNK_HEADER_BYTES 16
 #define SNAPSHOT_PACKED_BIT       UINT32_C(0x80000000)
 #define SNAPSHOT_HEADER_BYTES     64 /* of format 1; what came later follows it */
-#define SNAPSHOT_ORIGIN_BYTES     8
+#define SNAPSHOT_ENGINE_NAME_BYTES     8
 
 #define SNAPSHOT_TAG_RECORD 'R'
 #define SNAPSHOT_TAG_KEY    'K'

@@ -38,7 +38,7 @@ int snapshot_reader_run(struct snapshot_reader *reader, const struct engine_sink
 
 /* After the header: its format, and the engine that the content came from; "" in format 1. */
 uint32_t snapshot_reader_format(const struct snapshot_reader *reader);
-const char *snapshot_reader_origin(const struct snapshot_reader *reader);
+const char *snapshot_reader_engine_name(const struct snapshot_reader *reader);
 
 /* After everything: the XXH3-64 of the content and its header, as the end of the stream says. */
 uint64_t snapshot_reader_digest(const struct snapshot_reader *reader);

@@ -31,7 +31,7 @@ struct sim_client {
 };
 
 struct cluster_clients {
-    struct sim_client clients[MACHINE_ORIGINS_MAX];
+    struct sim_client clients[MACHINE_SESSIONS_MAX];
     struct lin_operation *history;
     size_t count;
     size_t capacity;
@@ -50,7 +50,7 @@ void clients_create(struct sim *sim)
 {
     sim->clients = report_calloc(1, sizeof(*sim->clients));
     for (size_t i = 0; i < sim->profile.clients; i++) {
-        sim->clients->clients[i].command.origin = i;
+        sim->clients->clients[i].command.client_id = i;
         wake_after(sim, i, sim_below(sim, sim->profile.think_us + 1));
     }
 }
@@ -81,12 +81,12 @@ static void record(struct sim *sim, struct sim_client *client, enum lin_outcome 
 static void finish(struct sim *sim, struct sim_client *client)
 {
     client->state = CLIENT_THINKS;
-    wake_after(sim, client->command.origin, sim_below(sim, sim->profile.think_us + 1));
+    wake_after(sim, client->command.client_id, sim_below(sim, sim->profile.think_us + 1));
 }
 
 static void give_up(struct sim *sim, struct sim_client *client)
 {
-    REPORT(client->node, "client gives up", "", "client seq", client->command.origin,
+    REPORT(client->node, "client gives up", "", "client seq", client->command.client_id,
            client->command.seq);
     if (client->state == CLIENT_WRITES && client->taken) {
         record(sim, client, LIN_UNKNOWN);
@@ -132,7 +132,7 @@ static void propose(struct sim *sim, struct sim_client *client)
     rc = MEMORY_TRY(node, raft_propose(node->raft, copy.entries, copy.count));
     raft_slice_release(&copy);
     REPORT(node->id, rc == MS_OK ? "proposes" : "refuses", "", "client seq key kind",
-           client->command.origin, client->command.seq, client->command.key, client->command.kind);
+           client->command.client_id, client->command.seq, client->command.key, client->command.kind);
     if (rc == MS_OK) {
         client->taken = true;
     } else if (rc != MS_EDROPPED && rc != MS_EFULL && rc != MS_ENOMEM) {
@@ -151,7 +151,7 @@ static void complete_read(struct sim *sim, struct sim_client *client)
         client->state = CLIENT_WAITS;
         return;
     }
-    REPORT(node->id, "reads", "", "client key value applied", client->command.origin,
+    REPORT(node->id, "reads", "", "client key value applied", client->command.client_id,
            client->operation.key, cell->value, node->machine.applied);
     client->operation.value = cell->value;
     client->operation.revision = cell->revision;
@@ -174,9 +174,9 @@ static void ask(struct sim *sim, struct sim_client *client)
         complete_read(sim, client);
         return;
     }
-    client->read = (struct raft_read_id){.origin = node->read_origin, .seq = ++node->read_seq};
+    client->read = (struct raft_read_id){.client_id = node->read_client_id, .seq = ++node->read_seq};
     if (MEMORY_TRY(node, raft_read_index(node->raft, client->read)) == MS_OK) {
-        REPORT(node->id, "asks for a read index", "", "client seq floor", client->command.origin,
+        REPORT(node->id, "asks for a read index", "", "client seq floor", client->command.client_id,
                client->read.seq, client->floor);
     }
     node_refresh_status(sim, node);
@@ -225,7 +225,7 @@ static void choose(struct sim *sim, struct sim_client *client)
         choose_write(sim, client);
     }
     client->operation.invoked = sim->now;
-    client->operation.client = client->command.origin;
+    client->operation.client = client->command.client_id;
     client->operation.tag = sim->step;
 }
 
@@ -272,7 +272,7 @@ void clients_applied(struct sim *sim, struct sim_node *node, const struct machin
         }
         if (client->state == CLIENT_WAITS) {
             complete_read(sim, client);
-        } else if (client->state == CLIENT_WRITES && command->seq != 0 && command->origin == i &&
+        } else if (client->state == CLIENT_WRITES && command->seq != 0 && command->client_id == i &&
                    command->seq == client->command.seq && result->seq != 0) {
             REPORT(node->id, "answers", "", "client seq outcome revision", i, result->seq,
                    (uint64_t)result->outcome, result->revision);
@@ -289,7 +289,7 @@ void clients_applied(struct sim *sim, struct sim_node *node, const struct machin
 void clients_reads_ready(struct sim *sim, struct sim_node *node,
                          const struct raft_read_state *state)
 {
-    if (state->id.origin != node->read_origin) {
+    if (state->id.client_id != node->read_client_id) {
         return; /* asked for by this node before it was restarted */
     }
     if (state->id.seq == node->renew_seq) {
@@ -305,7 +305,7 @@ void clients_reads_ready(struct sim *sim, struct sim_node *node,
         struct sim_client *client = &sim->clients->clients[i];
 
         if (client->state == CLIENT_ASKS && client->node == node->id &&
-            client->read.origin == state->id.origin && client->read.seq == state->id.seq) {
+            client->read.client_id == state->id.client_id && client->read.seq == state->id.seq) {
             check_read(node, state->index, client->floor, false);
             sim->totals->index_reads++;
             client->read_index = state->index;
@@ -327,6 +327,6 @@ void clients_renew_lease(struct sim *sim, struct sim_node *node)
     node->renew_asked_at = clock;
     node->renew_term = node->basic.term;
     (void)raft_read_index(node->raft,
-                          (struct raft_read_id){node->read_origin, node->renew_seq}); /* a try */
+                          (struct raft_read_id){node->read_client_id, node->renew_seq}); /* a try */
     node_refresh_status(sim, node);
 }

@@ -59,18 +59,18 @@ void machine_apply(struct machine *machine, const struct raft_entry *entry,
                     entry->len_bytes);
     }
     memcpy(command, entry->data, sizeof(*command));
-    if (command->seq < machine->origins[command->origin].ack) {
+    if (command->seq < machine->sessions[command->client_id].ack) {
         return; /* its answer was given, or it was given up: forgotten */
     }
-    if (command->seq == machine->origins[command->origin].result.seq) {
-        *result = machine->origins[command->origin].result;
+    if (command->seq == machine->sessions[command->client_id].result.seq) {
+        *result = machine->sessions[command->client_id].result;
         return;
     }
-    if (command->ack > machine->origins[command->origin].ack) {
-        machine->origins[command->origin].ack = command->ack;
+    if (command->ack > machine->sessions[command->client_id].ack) {
+        machine->sessions[command->client_id].ack = command->ack;
     }
     *result = execute(machine, command);
-    machine->origins[command->origin].result = *result;
+    machine->sessions[command->client_id].result = *result;
 }
 
 uint64_t machine_hash(const struct machine *machine)
@@ -84,11 +84,11 @@ uint64_t machine_hash(const struct machine *machine)
         MIX(machine->cells[i].value);
         MIX(machine->cells[i].revision);
     }
-    for (size_t i = 0; i < MACHINE_ORIGINS_MAX; i++) {
-        MIX(machine->origins[i].ack);
-        MIX(machine->origins[i].result.seq);
-        MIX(machine->origins[i].result.revision);
-        MIX((uint64_t)machine->origins[i].result.outcome);
+    for (size_t i = 0; i < MACHINE_SESSIONS_MAX; i++) {
+        MIX(machine->sessions[i].ack);
+        MIX(machine->sessions[i].result.seq);
+        MIX(machine->sessions[i].result.revision);
+        MIX((uint64_t)machine->sessions[i].result.outcome);
     }
 #undef MIX
     return hash == 0 ? 1 : hash;

@@ -11,11 +11,11 @@
 #include "tests/sim/linearizability.h"
 
 #define MACHINE_KEYS_MAX    6
-#define MACHINE_ORIGINS_MAX 10
+#define MACHINE_SESSIONS_MAX 10
 
 /* What the data of an entry is. */
 struct machine_command {
-    uint64_t origin; /* below MACHINE_ORIGINS_MAX */
+    uint64_t client_id; /* below MACHINE_ORIGINS_MAX */
     uint64_t seq;    /* 1 and up */
     uint64_t ack;    /* the origin knows the answers to all before this one */
     uint64_t key;
@@ -45,7 +45,7 @@ struct machine {
     struct {
         uint64_t ack;
         struct machine_result result; /* an origin waits for one at a time */
-    } origins[MACHINE_ORIGINS_MAX];
+    } sessions[MACHINE_SESSIONS_MAX];
     struct raft_conf_state conf; /* as of applied */
 };
 

@@ -237,7 +237,7 @@ void node_start(struct sim *sim, struct sim_node *node)
     journal_begin(&node->journal, &node->disk);
     node->conf_seen = node->machine.applied;
     node->cold_index = sim_chance(sim, 200) ? node->machine.applied : 0;
-    node->read_origin = test_random(&sim->random);
+    node->read_client_id = test_random(&sim->random);
     node->read_seq = 0;
     node->no_lease_term = 0;
     node->led_term = 0;

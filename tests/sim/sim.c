@@ -278,7 +278,7 @@ static bool all_applied(struct sim *sim, const struct raft_ids *ids, raft_index 
 /* A command of an origin that no client has; everybody is up by now. */
 static void probe(struct sim *sim, struct sim_node *node)
 {
-    struct machine_command command = {.origin = MACHINE_ORIGINS_MAX - 1,
+    struct machine_command command = {.client_id = MACHINE_SESSIONS_MAX - 1,
                                       .seq = ++sim->probe_seq,
                                       .ack = sim->probe_seq,
                                       .kind = LIN_PUT,
@@ -299,7 +299,7 @@ static bool recovered(struct sim *sim, raft_index after)
     struct raft_status status;
 
     if (node == NULL || node->machine.applied <= after ||
-        node->machine.origins[MACHINE_ORIGINS_MAX - 1].result.seq == 0) {
+        node->machine.sessions[MACHINE_SESSIONS_MAX - 1].result.seq == 0) {
         return false;
     }
     raft_status(node->raft, &status);

@@ -112,7 +112,7 @@ struct sim_node {
     struct raft_basic_status basic; /* as of the last call into the core */
     raft_index checked_commit;      /* compared with what others have committed */
     raft_term led_term;             /* last term in which it was seen leading */
-    uint64_t read_origin;
+    uint64_t read_client_id;
     uint64_t read_seq;
     uint64_t silent_until; /* lease mode: no votes so soon after a start */
     uint64_t renew_seq;    /* the read that will renew the lease; 0: none */

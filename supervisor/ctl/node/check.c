@@ -181,7 +181,7 @@ static int check_backup(struct checking *checking, const char *path, struct ms_e
                    "index %" PRIu64 ", term %" PRIu64 ", revision %" PRIu64 ", %" PRIu64
                    " keys%s, format %" PRIu32 "%s%s, cluster %016" PRIx64,
                    news->index, news->term, news->revision, news->keys, log, news->format,
-                   news->origin[0] != '\0' ? ", from " : "", news->origin, news->cluster_id);
+                   news->engine[0] != '\0' ? ", from " : "", news->engine, news->cluster_id);
     show(checking, MS_OFFLINE_OK, "backup", ".", text);
     return MS_OK;
 }

@@ -5,7 +5,7 @@
 
 #include <criterion/criterion.h>
 
-#define ORIGIN  9
+#define REQUESTER_ID  9
 #define MS      UINT64_C(1000000)
 #define TICK_MS 100
 #define TICKS   10
@@ -25,14 +25,14 @@ static void asked(struct lease *lease, uint64_t at_ms)
 
 static void deliver_result(struct lease *lease, uint64_t seq)
 {
-    const struct raft_read_state state = {.id = {.origin = ORIGIN, .seq = seq}};
+    const struct raft_read_state state = {.id = {.client_id = REQUESTER_ID, .seq = seq}};
 
     cr_assert(read_lease_handle_read_state(lease, &state));
 }
 
 static void start(struct lease *lease)
 {
-    lease_init(lease, ORIGIN, TICK_MS, TICKS);
+    lease_init(lease, REQUESTER_ID, TICK_MS, TICKS);
     lease_follow(lease, &leading);
 }
 
@@ -62,7 +62,7 @@ Test(lease, late_response_does_not_shorten_lease)
 
 Test(lease, ignores_results_of_other_requesters)
 {
-    const struct raft_read_state state = {.id = {.origin = ORIGIN + 1, .seq = 1}};
+    const struct raft_read_state state = {.id = {.client_id = REQUESTER_ID + 1, .seq = 1}};
     struct lease lease;
 
     start(&lease);

@@ -124,7 +124,7 @@ Test(node_health, leader_that_has_committed_less_is_not_followed)
     world_run_ok(cluster->worlds[2]); /* and asks where the cluster stands */
     response.type = RAFT_MSG_READ_INDEX_RESP;
     response.index = status.commit - 1;
-    response.read_id = (struct raft_read_id){.origin = reads->origin, .seq = reads->last_seq};
+    response.read_id = (struct raft_read_id){.client_id = reads->requester_id, .seq = reads->last_seq};
     events->message(events->ctx, &response);
     world_run_ok(cluster->worlds[2]);
     cluster_cut_off(cluster, 2, true);

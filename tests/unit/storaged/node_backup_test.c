@@ -24,7 +24,7 @@ static void start(void)
 
     fixture_init(&f);
     fixture_connect_raftd(&f, &log, &apply);
-    link_fixture_make_sized(MS_LINK_API_STORE, MS_ROLE_APID, ORIGIN, RING_BYTES, &near_end, &f.api);
+    link_fixture_make_sized(MS_LINK_API_STORE, MS_ROLE_APID, CLIENT_ID, RING_BYTES, &near_end, &f.api);
     cr_assert_eq(store_node_take_link(f.node, &near_end, &err), MS_OK, "%s", err.text);
     fixture_expect(&f, &f.api, MS_IPC_STORE_OPENED, &opened, sizeof(opened));
     fixture_expect(&f, &f.api, MS_IPC_STORE_SPACE, &space, sizeof(space));

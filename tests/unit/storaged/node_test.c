@@ -48,7 +48,7 @@ static void send_long_put(struct node_fixture *f, raft_index index, uint64_t num
     static uint8_t value[20000];
     static uint8_t data[sizeof(value) + 256];
     const struct ms_command command = {.kind = MS_COMMAND_PUT,
-                                       .id = {.origin = ORIGIN, .seq = number},
+                                       .id = {.client_id = CLIENT_ID, .seq = number},
                                        .key = (const uint8_t *)"long",
                                        .key_bytes = 4,
                                        .value = value,

@@ -19,9 +19,9 @@ struct link_fixture {
 };
 
 static const struct ms_link_info to_raftd = {
-    .kind = MS_LINK_API_RAFT, .peer_role = MS_ROLE_RAFTD, .generation = 3, .peer_origin = 11};
+    .kind = MS_LINK_API_RAFT, .peer_role = MS_ROLE_RAFTD, .generation = 3, .peer_incarnation_id = 11};
 static const struct ms_link_info to_apid = {
-    .kind = MS_LINK_API_RAFT, .peer_role = MS_ROLE_APID, .generation = 3, .peer_origin = 12};
+    .kind = MS_LINK_API_RAFT, .peer_role = MS_ROLE_APID, .generation = 3, .peer_incarnation_id = 12};
 
 static void link_fixture_init(struct link_fixture *f)
 {
@@ -69,7 +69,7 @@ static int propose(struct ms_link *link, uint64_t seq, size_t payload_bytes)
     int rc = ms_link_begin(link, MS_IPC_PROPOSE, payload_bytes, &body, &payload);
 
     if (rc == MS_OK) {
-        struct ms_propose propose = {.id = {.origin = 5, .seq = seq}, .deadline_ns = 9};
+        struct ms_propose propose = {.id = {.client_id = 5, .seq = seq}, .deadline_ns = 9};
 
         memcpy(body, &propose, sizeof(propose));
         memset(payload, (int)(seq & 0xff), payload_bytes);
@@ -107,7 +107,7 @@ Test(link, message_with_a_payload_arrives_whole)
         cr_assert_eq(ms_link_receive(&f.raftd, &message), MS_OK);
         cr_assert_eq(message.type, MS_IPC_PROPOSE);
         memcpy(&got, message.body, sizeof(got));
-        cr_assert_eq(got.id.origin, 5);
+        cr_assert_eq(got.id.client_id, 5);
         cr_assert_eq(got.id.seq, seq);
         cr_assert_eq(got.deadline_ns, 9);
         cr_assert_eq(message.payload_bytes, seq == 1 ? 13 : 0);

@@ -254,7 +254,7 @@ static void send_welcome(struct worker_fixture *f)
         .role = MS_ROLE_RAFTD,
         .previous_end = MS_END_KILLED,
         .generation = 8,
-        .origin = 0x1234,
+        .incarnation_id = 0x1234,
         .data_id = 0xda7a,
         .data_was_used = 1,
         .config = {.log_level = MS_LOG_WARN, .request_timeout_ms = 1234},
@@ -321,7 +321,7 @@ static void check_identity(void)
     create_worker(&seen);
     identity = ms_worker_identity(seen.worker);
     expect(identity->role == MS_ROLE_RAFTD && identity->instance == 0);
-    expect(identity->generation == 8 && identity->origin == 0x1234);
+    expect(identity->generation == 8 && identity->incarnation_id == 0x1234);
     expect(identity->previous_end == MS_END_KILLED && identity->data_was_used);
     expect(ms_worker_config(seen.worker)->request_timeout_ms == 1234);
     expect(ms_log_get_level() == MS_LOG_WARN);
@@ -426,7 +426,7 @@ Test(worker, create_rejects_early_go)
 Test(worker, create_rejects_a_wrong_or_second_welcome)
 {
     struct ms_control_welcome welcome = {
-        .protocol = MS_CONTROL_PROTOCOL + 1, .role = MS_ROLE_RAFTD, .origin = 1, .data_id = 2};
+        .protocol = MS_CONTROL_PROTOCOL + 1, .role = MS_ROLE_RAFTD, .incarnation_id = 1, .data_id = 2};
     struct worker_fixture f;
 
     fork_worker(&f, expect_violation);

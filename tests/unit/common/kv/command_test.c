@@ -12,7 +12,7 @@ static const uint8_t value[] = {0, 1, 2, 255};
 static struct ms_command put_command(void)
 {
     return (struct ms_command){
-        .id = {.origin = 0x1122334455667788, .seq = 9},
+        .id = {.client_id = 0x1122334455667788, .seq = 9},
         .ack_seq = 7,
         .revision = 42,
         .kind = MS_COMMAND_PUT,
@@ -34,7 +34,7 @@ Test(command, round_trip_keeps_every_field)
     cr_assert_eq(len_bytes, MS_COMMAND_HEADER_BYTES + in.key_bytes + in.value_bytes);
     ms_command_encode(&in, data);
     cr_assert_eq(ms_command_decode(data, len_bytes, &out), MS_OK);
-    cr_assert_eq(out.id.origin, in.id.origin);
+    cr_assert_eq(out.id.client_id, in.id.client_id);
     cr_assert_eq(out.id.seq, in.id.seq);
     cr_assert_eq(out.ack_seq, in.ack_seq);
     cr_assert_eq(out.revision, in.revision);
@@ -188,7 +188,7 @@ static void round_trip(const struct ms_command *in, struct ms_command *out)
     ms_command_encode(in, first);
     cr_assert_eq(first[0], MS_COMMAND_FORMAT_BODY);
     cr_assert_eq(ms_command_decode(first, bytes, out), MS_OK);
-    cr_assert_eq(out->id.origin, in->id.origin);
+    cr_assert_eq(out->id.client_id, in->id.client_id);
     cr_assert_eq(out->id.seq, in->id.seq);
     cr_assert_eq(out->ack_seq, in->ack_seq);
     cr_assert_eq(out->kind, in->kind);

@@ -64,8 +64,8 @@ Test(api_client, remote_rejection_is_routed_by_client_id)
     struct ms_propose_rejected rejected;
 
     responses_init(&f, MS_RING_CAPACITY_MIN);
-    api_clients_reject(&f.clients, (struct ms_op_id){.origin = 76, .seq = 1}, MS_REJECTED_NO_SPACE);
-    api_clients_reject(&f.clients, (struct ms_op_id){.origin = 77, .seq = 2}, MS_REJECTED_NO_SPACE);
+    api_clients_reject(&f.clients, (struct ms_op_id){.client_id = 76, .seq = 1}, MS_REJECTED_NO_SPACE);
+    api_clients_reject(&f.clients, (struct ms_op_id){.client_id = 77, .seq = 2}, MS_REJECTED_NO_SPACE);
     cr_assert(responses_next(&f, &message));
     cr_assert_eq(message.type, MS_IPC_PROPOSE_REJECTED);
     memcpy(&rejected, message.body, sizeof(rejected));
@@ -84,7 +84,7 @@ Test(api_client, rejections_by_other_nodes_are_bounded)
 
     responses_init(&f, MS_RING_CAPACITY_MIN);
     for (uint64_t i = 0; i < 3 * API_CLIENT_RESPONSES_MAX; i++) {
-        api_clients_reject(&f.clients, (struct ms_op_id){.origin = 77, .seq = i},
+        api_clients_reject(&f.clients, (struct ms_op_id){.client_id = 77, .seq = i},
                            MS_REJECTED_NO_SPACE);
     }
     for (uint64_t i = 0; i < API_CLIENT_RESPONSES_MAX - API_CLIENT_FOREIGN_MAX; i++) {

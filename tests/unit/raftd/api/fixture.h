@@ -22,7 +22,7 @@ static inline void responses_init(struct responses_fixture *f, uint64_t ring_byt
                                 .peer_role = MS_ROLE_APID,
                                 .peer_instance = 3,
                                 .generation = 8,
-                                .peer_origin = 77};
+                                .peer_incarnation_id = 77};
     struct ms_link link;
     int left[MS_LINK_FD_COUNT];
     int right[MS_LINK_FD_COUNT];

@@ -16,7 +16,7 @@ static struct raft_entry entries[200];
 static struct raft_slice make_entries(size_t count)
 {
     for (size_t i = 0; i < count; i++) {
-        const struct ms_command command = {.id = {.origin = i % 5 == 4 ? 0 : 9, .seq = i + 1},
+        const struct ms_command command = {.id = {.client_id = i % 5 == 4 ? 0 : 9, .seq = i + 1},
                                            .kind = MS_COMMAND_DELETE,
                                            .key = (const uint8_t *)"k",
                                            .key_bytes = 1};
@@ -46,7 +46,7 @@ Test(proposals_rejected, all_operations_are_named_in_as_many_notes_as_it_takes)
         cr_assert_eq(decoded.reason, MS_REJECTED_NO_SPACE);
         for (size_t i = 0; i < decoded.count; i++) {
             seq += seq % 5 == 4 ? 2 : 1;
-            cr_assert_eq(decoded.ids[i].origin, 9);
+            cr_assert_eq(decoded.ids[i].client_id, 9);
             cr_assert_eq(decoded.ids[i].seq, seq);
         }
     }
@@ -76,7 +76,7 @@ Test(proposals_rejected, malformed_messages_are_rejected)
                  {2, 0, "nobody"},  {2, 2, "another count"}, {3, 1, "far too many"},
                  {4, 1, "padding"}, {8, 0, "no origin"}};
     struct proposals_rejected rejected = {
-        .reason = MS_REJECTED_NO_SPACE, .count = 1, .ids = {{.origin = 9, .seq = 3}}};
+        .reason = MS_REJECTED_NO_SPACE, .count = 1, .ids = {{.client_id = 9, .seq = 3}}};
     struct proposals_rejected untouched = {.count = 77};
     uint8_t bytes[PROPOSALS_REJECTED_BYTES_MAX];
 

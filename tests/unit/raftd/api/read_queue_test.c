@@ -33,7 +33,7 @@ static void expect(struct responses_fixture *f, uint64_t request, raft_index ind
 Test(read_queue, later_result_completes_earlier_requests)
 {
     struct responses_fixture f;
-    struct raft_read_state state = {.id = {.origin = 5, .seq = 2}, .index = 40};
+    struct raft_read_state state = {.id = {.client_id = 5, .seq = 2}, .index = 40};
 
     responses_init(&f, 65536);
     read_queue_init(&queue, 5);
@@ -52,7 +52,7 @@ Test(read_queue, later_result_completes_earlier_requests)
 Test(read_queue, node_learns_where_the_cluster_stands)
 {
     struct responses_fixture f;
-    struct raft_read_state state = {.id = {.origin = 5, .seq = 1}, .index = 40};
+    struct raft_read_state state = {.id = {.client_id = 5, .seq = 1}, .index = 40};
     struct ms_ipc_message message;
 
     responses_init(&f, 65536);
@@ -80,7 +80,7 @@ Test(read_queue, node_learns_where_the_cluster_stands)
 Test(read_queue, unreachable_index_rejects_reads)
 {
     struct responses_fixture f;
-    struct raft_read_state state = {.id = {.origin = 5, .seq = 1}, .index = 40};
+    struct raft_read_state state = {.id = {.client_id = 5, .seq = 1}, .index = 40};
 
     responses_init(&f, 65536);
     read_queue_init(&queue, 5);
@@ -94,7 +94,7 @@ Test(read_queue, unreachable_index_rejects_reads)
 Test(read_queue, result_for_other_incarnation_is_ignored)
 {
     struct responses_fixture f;
-    struct raft_read_state state = {.id = {.origin = 4, .seq = 2}, .index = 40};
+    struct raft_read_state state = {.id = {.client_id = 4, .seq = 2}, .index = 40};
 
     responses_init(&f, 65536);
     read_queue_init(&queue, 5);
@@ -107,7 +107,7 @@ Test(read_queue, result_for_other_incarnation_is_ignored)
 Test(read_queue, old_question_is_forgotten_when_asked_again)
 {
     struct responses_fixture f;
-    struct raft_read_state state = {.id = {.origin = 5, .seq = 1}, .index = 40};
+    struct raft_read_state state = {.id = {.client_id = 5, .seq = 1}, .index = 40};
 
     responses_init(&f, 65536);
     read_queue_init(&queue, 5);
@@ -149,7 +149,7 @@ static void on_admin(void *ctx, const struct ms_read_ready *response)
 Test(read_queue, administrators_have_a_way_of_their_own)
 {
     const struct ms_read_index question = {.request = 9, .deadline_ns = 900};
-    struct raft_read_state state = {.id = {.origin = 5, .seq = 1}, .index = 40};
+    struct raft_read_state state = {.id = {.client_id = 5, .seq = 1}, .index = 40};
     struct responses_fixture f;
 
     responses_init(&f, 65536);

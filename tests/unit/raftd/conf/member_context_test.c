@@ -12,7 +12,7 @@
 static struct member_context sample(void)
 {
     return (struct member_context){.cluster_id = UINT64_C(0x1122334455667788),
-                                   .request = {.origin = 7, .seq = 9},
+                                   .request = {.client_id = 7, .seq = 9},
                                    .data_id = UINT64_C(0xfedcba9876543210),
                                    .votes_soon = true,
                                    .peer_url = "http://127.0.0.1:9022",
@@ -51,7 +51,7 @@ Test(member_context, nothing_says_nothing)
 
     cr_assert_eq(member_context_decode(NULL, 0, &back), MS_OK);
     cr_assert_eq(back.cluster_id, 0);
-    cr_assert_eq(back.request.origin, 0);
+    cr_assert_eq(back.request.client_id, 0);
     cr_assert_eq(back.data_id, 0);
     cr_assert_str_empty(back.peer_url);
 }

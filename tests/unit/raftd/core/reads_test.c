@@ -14,7 +14,7 @@ static void start(size_t count)
 static int read_on(node_id id, uint64_t seq)
 {
     return raft_read_index(fixture_node(&f, id)->raft,
-                           (struct raft_read_id){.origin = 77, .seq = seq});
+                           (struct raft_read_id){.client_id = 77, .seq = seq});
 }
 
 Test(raft_reads, thesis_6_4_leader_responds_after_a_quorum_confirms)
@@ -34,7 +34,7 @@ Test(raft_reads, thesis_6_4_leader_responds_after_a_quorum_confirms)
     fixture_run(&f);
     cr_assert_eq(leader->read_count, 1);
     cr_assert_eq(leader->reads[0].index, 2);
-    cr_assert_eq(leader->reads[0].id.origin, 77);
+    cr_assert_eq(leader->reads[0].id.client_id, 77);
     cr_assert_eq(leader->reads[0].id.seq, 5);
     fixture_fini(&f);
 }

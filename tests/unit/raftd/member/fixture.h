@@ -198,7 +198,7 @@ static inline void world_init(struct world *world, bool registered)
         struct node *node = world_node(world, id);
         const struct member_service_options options = {
             .self = id,
-            .origin = 0xa000 + id,
+            .incarnation_id = 0xa000 + id,
             .election_timeout_ms = ELECTION_MS,
             .calls = {.status = fixture_status,
                       .membership = fixture_membership,

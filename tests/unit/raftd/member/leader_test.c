@@ -90,7 +90,7 @@ Test(member_leader, leader_registers_data_dirs_one_by_one_itself_first)
     cr_assert_eq(world.log[0].change.type, RAFT_UPDATE_MEMBER);
     cr_assert_eq(world.log[0].change.id, 1);
     cr_assert_eq(world.log[0].context.data_id, 0xd001);
-    cr_assert_eq(world.log[0].context.request.origin, 0);
+    cr_assert_eq(world.log[0].context.request.client_id, 0);
     world_pass_ms(&world, ELECTION_MS);
     cr_assert_eq(world.log_count, 1, "one at a time");
     world_settle(&world);

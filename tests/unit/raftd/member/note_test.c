@@ -11,7 +11,7 @@
 static struct member_ask sample_ask(void)
 {
     return (struct member_ask){
-        .id = {.origin = 3, .seq = 4},
+        .id = {.client_id = 3, .seq = 4},
         .attempt = 2,
         .term = 9,
         .goal = {.operation = MS_MEMBER_ADD_LEARNER, .id = 5, .peer_url = "http://127.0.0.1:9025"}};
@@ -19,7 +19,7 @@ static struct member_ask sample_ask(void)
 
 static struct member_reply sample_reply(void)
 {
-    return (struct member_reply){.id = {.origin = 3, .seq = 4},
+    return (struct member_reply){.id = {.client_id = 3, .seq = 4},
                                  .attempt = 2,
                                  .code = MS_MEMBER_NOT_READY,
                                  .index = 17,
@@ -36,7 +36,7 @@ Test(member_codec, request_comes_back_as_it_was)
     cr_assert_eq(back.goal.operation, ask.goal.operation);
     cr_assert_eq(back.goal.id, ask.goal.id);
     cr_assert_str_eq(back.goal.peer_url, ask.goal.peer_url);
-    cr_assert_eq(back.id.origin, ask.id.origin);
+    cr_assert_eq(back.id.client_id, ask.id.client_id);
     cr_assert_eq(back.id.seq, ask.id.seq);
     cr_assert_eq(back.attempt, ask.attempt);
     cr_assert_eq(back.term, ask.term);

@@ -59,7 +59,7 @@ static void check_same(const struct raft_message *a, const struct raft_message *
     cr_assert_eq(a->commit_term, b->commit_term);
     cr_assert_eq(a->reject_hint, b->reject_hint);
     cr_assert_eq(a->read_round, b->read_round);
-    cr_assert_eq(a->read_id.origin, b->read_id.origin);
+    cr_assert_eq(a->read_id.client_id, b->read_id.client_id);
     cr_assert_eq(a->read_id.seq, b->read_id.seq);
     cr_assert_eq(a->entries.count, b->entries.count);
     for (size_t i = 0; i < a->entries.count; i++) {
@@ -121,7 +121,7 @@ static struct raft_message random_message(uint64_t *random)
         .commit_term = test_random(random),
         .reject_hint = test_random(random),
         .read_round = test_random(random),
-        .read_id = {.origin = test_random(random), .seq = test_random(random)},
+        .read_id = {.client_id = test_random(random), .seq = test_random(random)},
     };
 
     add_entries(&message, test_random_below(random, 40), random);

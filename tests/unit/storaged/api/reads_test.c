@@ -96,7 +96,7 @@ static void change(struct world *world, enum ms_command_kind kind, const char *k
                    const uint8_t *value, size_t value_bytes)
 {
     const struct ms_command command = {.kind = kind,
-                                       .id = {.origin = 1, .seq = ++world->seq},
+                                       .id = {.client_id = 1, .seq = ++world->seq},
                                        .ack_seq = world->seq,
                                        .key = (const uint8_t *)key,
                                        .key_bytes = strlen(key),

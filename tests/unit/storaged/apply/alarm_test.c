@@ -8,7 +8,7 @@
 static struct apply_result apply_alarm(struct machine *m, enum ms_alarm_action action,
                                        struct ms_alarm alarm)
 {
-    const struct ms_command command = {.id = {ORIGIN, ++m->seq},
+    const struct ms_command command = {.id = {CLIENT_ID, ++m->seq},
                                        .ack_seq = 1,
                                        .kind = MS_COMMAND_ALARM,
                                        .alarm_action = action,
@@ -37,7 +37,7 @@ static void expect_alarms(struct machine *m, enum ms_alarm_action action, struct
 
 static enum ms_result_code code_of(struct machine *m, struct ms_command command)
 {
-    command.id = (struct ms_op_id){ORIGIN, ++m->seq};
+    command.id = (struct ms_op_id){CLIENT_ID, ++m->seq};
     command.ack_seq = 1;
     command.lease = (struct ms_lease_command){.lease = 7, .ttl_s = 60};
     return fixture_apply(m->engine, m->apply, &command).code;

@@ -3,7 +3,7 @@
  */
 #include "tests/unit/storaged/engine_fixture.h"
 
-#define ORIGIN 77
+#define CLIENT_ID 77
 
 struct machine {
     char dir[256];
@@ -40,7 +40,7 @@ static struct ms_command command_of(struct machine *machine, enum ms_command_kin
 {
     machine->seq++;
     return (struct ms_command){
-        .id = {.origin = ORIGIN, .seq = machine->seq},
+        .id = {.client_id = CLIENT_ID, .seq = machine->seq},
         .ack_seq = 1,
         .kind = kind,
         .key = (const uint8_t *)key,
@@ -170,7 +170,7 @@ Test(apply, compaction_moves_forward_only)
     machine_init(&m);
     (void)do_put(&m, "a", "1");
     (void)do_put(&m, "a", "2");
-    command = (struct ms_command){.id = {ORIGIN, 100}, .ack_seq = 1, .kind = MS_COMMAND_COMPACT};
+    command = (struct ms_command){.id = {CLIENT_ID, 100}, .ack_seq = 1, .kind = MS_COMMAND_COMPACT};
     command.revision = 4;
     expect_result(fixture_apply(m.engine, m.apply, &command), MS_RESULT_FUTURE_REVISION, 3);
     command.id.seq++;
@@ -404,7 +404,7 @@ Test(apply, batches_do_not_matter)
     for (size_t i = 0; i < TOTAL; i++) {
         static struct fixture_key key;
         struct ms_command command = {
-            .id = {.origin = 1 + fixture_below(&random, 3), .seq = 1 + fixture_below(&random, 400)},
+            .id = {.client_id = 1 + fixture_below(&random, 3), .seq = 1 + fixture_below(&random, 400)},
             .ack_seq = fixture_below(&random, 100),
             .kind = fixture_below(&random, 3) == 0 ? MS_COMMAND_DELETE : MS_COMMAND_PUT,
             .condition = (enum ms_command_condition)fixture_below(&random, 4),

@@ -8,7 +8,7 @@ static struct apply_result apply_lease(struct machine *m, enum ms_command_kind k
                                        struct ms_lease_command lease)
 {
     const struct ms_command command = {
-        .id = {ORIGIN, ++m->seq}, .ack_seq = 1, .kind = kind, .lease = lease};
+        .id = {CLIENT_ID, ++m->seq}, .ack_seq = 1, .kind = kind, .lease = lease};
 
     return fixture_apply(m->engine, m->apply, &command);
 }
@@ -133,7 +133,7 @@ Test(apply_lease, a_revoke_deletes_in_key_order)
 /* Whoever changes a key takes it from its lease: the plain commands, transactions, deletes. */
 static void run_detach(struct machine *m)
 {
-    const struct ms_command put = {.id = {ORIGIN, 500},
+    const struct ms_command put = {.id = {CLIENT_ID, 500},
                                    .ack_seq = 1,
                                    .kind = MS_COMMAND_PUT,
                                    .key = (const uint8_t *)"a",
@@ -281,7 +281,7 @@ Test(apply_lease, what_is_left_is_noted_and_survives)
 static void run_repeated(struct machine *m)
 {
     const struct ms_command command = {
-        .id = {ORIGIN, 500}, .ack_seq = 1, .kind = MS_COMMAND_LEASE_GRANT, .lease = {.ttl_s = 5}};
+        .id = {CLIENT_ID, 500}, .ack_seq = 1, .kind = MS_COMMAND_LEASE_GRANT, .lease = {.ttl_s = 5}};
     struct ms_lease_result first;
     struct ms_lease_result again;
     struct apply_result result = fixture_apply(m->engine, m->apply, &command);
@@ -317,7 +317,7 @@ static void run_many_keys(struct machine *m)
         op.range.key = key.data;
         op.range.key_bytes = key.bytes;
         entries[i] =
-            fixture_op_entry(next_index(m) + i, (struct ms_op_id){ORIGIN, ++m->seq}, m->seq, &op);
+            fixture_op_entry(next_index(m) + i, (struct ms_op_id){CLIENT_ID, ++m->seq}, m->seq, &op);
     }
     MUST(apply_entries(m->apply, entries, 1000, results, &count, err));
     for (size_t i = 0; i < 1000; i++) {

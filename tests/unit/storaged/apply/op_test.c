@@ -206,7 +206,7 @@ static void run_rejected(struct machine *m)
 {
     static struct ms_op many[MS_TXN_OPS_MAX + 1];
     struct ms_op deep[MS_TXN_DEPTH_MAX + 1];
-    struct ms_command command = {.id = {ORIGIN, 1000}, .ack_seq = 1, .kind = MS_COMMAND_OP};
+    struct ms_command command = {.id = {CLIENT_ID, 1000}, .ack_seq = 1, .kind = MS_COMMAND_OP};
     struct apply_result result;
     uint64_t hash = 0;
     uint64_t after = 0;
@@ -301,7 +301,7 @@ static void run_repeated_in_a_batch(struct machine *m)
 
     EXPECT(m, "put 2", PUT("a", "1"));
     for (size_t i = 0; i < 6; i++) {
-        const struct ms_op_id id = {ORIGIN, 100 + (i < 3 ? i / 2 : i / 3 + 1)};
+        const struct ms_op_id id = {CLIENT_ID, 100 + (i < 3 ? i / 2 : i / 3 + 1)};
 
         entries[i] = fixture_op_entry(next_index(m) + i, id, 1, i < 3 ? &txn : &wide);
     }
@@ -367,7 +367,7 @@ static void run_long_results(struct machine *m)
     expect_again(m, &op, 50, &first, body);
     expect_again(m, &read_only, 51, &second, second_body);
     /* What is not kept is not offered either. */
-    cr_assert_eq(apply_next_result(m->apply, ORIGIN, 50, &first, NULL), MS_OK);
+    cr_assert_eq(apply_next_result(m->apply, CLIENT_ID, 50, &first, NULL), MS_OK);
     cr_assert_eq(first.id.seq, 52);
     fixture_apply(m->engine, m->apply,
                   &(struct ms_command){.kind = MS_COMMAND_COMPACT, .revision = 10});
@@ -426,7 +426,7 @@ static void run_much_to_tell(struct machine *m)
     (void)apply_as(m, &put, ++m->seq);
     for (size_t i = 0; i < 8; i++) {
         entries[i] =
-            fixture_op_entry(next_index(m) + i, (struct ms_op_id){ORIGIN, 100 + i}, 1, &get);
+            fixture_op_entry(next_index(m) + i, (struct ms_op_id){CLIENT_ID, 100 + i}, 1, &get);
     }
     do {
         size_t count = 0;
@@ -473,7 +473,7 @@ static void run_many_deleted(struct machine *m)
             put.range.key = (const uint8_t *)key;
             put.range.key_bytes =
                 (size_t)snprintf(key, sizeof(key), "key-%zu-%032zu", (done + i) * 7919 % keys, i);
-            entries[i] = fixture_op_entry(next_index(m) + i, (struct ms_op_id){ORIGIN, ++m->seq},
+            entries[i] = fixture_op_entry(next_index(m) + i, (struct ms_op_id){CLIENT_ID, ++m->seq},
                                           m->seq, &put);
         }
         MUST(apply_entries(m->apply, entries, 1000, results, &count, err));
@@ -528,7 +528,7 @@ static int empty_full_store(size_t key_bytes)
             put.range.key_bytes = (size_t)snprintf(key, sizeof(key), "%0*llu", (int)key_bytes,
                                                    (unsigned long long)++m.seq * 7919);
             entries[i] =
-                fixture_op_entry(next_index(&m) + i, (struct ms_op_id){ORIGIN, m.seq}, m.seq, &put);
+                fixture_op_entry(next_index(&m) + i, (struct ms_op_id){CLIENT_ID, m.seq}, m.seq, &put);
         }
         MUST(apply_entries(m.apply, entries, 100, results, &count, err));
         for (size_t i = 0; i < 100; i++) {

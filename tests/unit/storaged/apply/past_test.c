@@ -5,7 +5,7 @@
 
 #include "tests/unit/storaged/engine_fixture.h"
 
-#define ORIGIN 77
+#define CLIENT_ID 77
 
 Test(past, marks_add_up_and_are_dropped_by_revision)
 {
@@ -50,7 +50,7 @@ static void command(struct engine *engine, struct apply *apply, enum ms_command_
 {
     static uint8_t value[PAST_MARK_BYTES];
     static uint64_t seq;
-    const struct ms_command command = {.id = {.origin = ORIGIN, .seq = ++seq},
+    const struct ms_command command = {.id = {.client_id = CLIENT_ID, .seq = ++seq},
                                        .ack_seq = 1,
                                        .kind = kind,
                                        .revision = revision,

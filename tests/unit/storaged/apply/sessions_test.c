@@ -137,21 +137,21 @@ static void record_in(struct sessions *sessions, struct shelf *shelf, struct ses
 }
 
 /* One without a body: nothing goes to the engine before the flush. */
-static void record(struct sessions *sessions, uint64_t origin, uint64_t seq, uint64_t ack_seq,
+static void record(struct sessions *sessions, uint64_t client_id, uint64_t seq, uint64_t ack_seq,
                    raft_index index)
 {
     record_in(sessions, NULL,
-              (struct sessions_entry){.id = {origin, seq}, .ack_seq = ack_seq, .log_index = index},
+              (struct sessions_entry){.id = {client_id, seq}, .ack_seq = ack_seq, .log_index = index},
               false);
 }
 
-static void expect(const struct sessions *sessions, uint64_t origin, uint64_t seq,
+static void expect(const struct sessions *sessions, uint64_t client_id, uint64_t seq,
                    enum sessions_verdict verdict)
 {
     struct op_outcome outcome = {0};
 
-    cr_assert_eq(sessions_find(sessions, (struct ms_op_id){origin, seq}, &outcome), verdict,
-                 "origin %llu seq %llu", (unsigned long long)origin, (unsigned long long)seq);
+    cr_assert_eq(sessions_find(sessions, (struct ms_op_id){client_id, seq}, &outcome), verdict,
+                 "origin %llu seq %llu", (unsigned long long)client_id, (unsigned long long)seq);
     if (verdict == SESSIONS_KNOWN) {
         cr_assert_eq(outcome.revision, 1000 + seq);
         cr_assert_eq(outcome.code, seq % 3);
@@ -232,7 +232,7 @@ Test(sessions, of_one_origin_are_bounded)
 }
 
 /* One origin too many: the one that was silent longest goes, also after a reload. */
-Test(sessions, origins_are_bounded)
+Test(sessions, the_number_of_clients_is_limited)
 {
     struct sessions *sessions = NULL;
     struct shelf shelf;
@@ -240,8 +240,8 @@ Test(sessions, origins_are_bounded)
 
     shelf_init(&shelf);
     cr_assert_eq(sessions_create(&sessions), MS_OK);
-    for (uint64_t origin = 1; origin <= SESSIONS_MAX; origin++) {
-        record(sessions, origin, 1, 1, ++index);
+    for (uint64_t client_id = 1; client_id <= SESSIONS_MAX; client_id++) {
+        record(sessions, client_id, 1, 1, ++index);
     }
     record(sessions, 1, 2, 1, ++index); /* 2 is the silent one now */
     reload(&sessions, &shelf);
@@ -273,12 +273,12 @@ Test(sessions, records_say_everything)
     cr_assert_eq(sessions_create(&living), MS_OK);
     cr_assert_eq(sessions_create(&reloaded), MS_OK);
     for (raft_index index = 1; index <= 4000; index++) {
-        uint64_t origin = 1 + fixture_below(&random, SESSIONS_MAX + 20);
+        uint64_t client_id = 1 + fixture_below(&random, SESSIONS_MAX + 20);
         uint64_t seq = 1 + fixture_below(&random, 1 + index / 8);
         uint64_t ack = fixture_below(&random, seq + 2);
         struct op_outcome a = {0};
         struct op_outcome b = {0};
-        struct ms_op_id id = {origin, seq};
+        struct ms_op_id id = {client_id, seq};
         enum sessions_verdict verdict = sessions_find(living, id, &a);
 
         cr_assert_eq(sessions_find(reloaded, id, &b), verdict);
@@ -347,11 +347,11 @@ Test(sessions, damaged_records_are_refused)
     shelf_fini(&shelf);
 }
 
-static void expect_body(struct sessions *sessions, struct shelf *shelf, uint64_t origin,
+static void expect_body(struct sessions *sessions, struct shelf *shelf, uint64_t client_id,
                         uint64_t seq)
 {
     struct ms_result_writer out = {.limit = SESSIONS_BODY_MAX};
-    const struct ms_op_id id = {origin, seq};
+    const struct ms_op_id id = {client_id, seq};
     struct op_outcome outcome;
     uint8_t body[512];
     size_t bytes = body_of(seq, body);
@@ -441,7 +441,7 @@ Test(sessions, long_bodies_are_not_kept)
     MUST(sessions_record(sessions, engine, &entry, err));
     cr_assert_eq(sessions_find(sessions, entry.id, &outcome), SESSIONS_KNOWN);
     cr_assert_eq(outcome.flags, OUTCOME_BODY_OMITTED);
-    entry.id.origin++;
+    entry.id.client_id++;
     MUST(sessions_record(sessions, engine, &entry, err));
     cr_assert_eq(sessions_find(sessions, entry.id, &outcome), SESSIONS_KNOWN);
     cr_assert_eq(outcome.flags, OUTCOME_BODY_STORED);

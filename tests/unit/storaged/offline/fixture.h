@@ -65,7 +65,7 @@ static inline void site_fill(struct site *site)
         static uint8_t value[16384];
         static struct fixture_key key;
         struct ms_command command = {
-            .id = {.origin = 5, .seq = i},
+            .id = {.client_id = 5, .seq = i},
             .ack_seq = i > 10 ? i - 10 : 1,
             .kind = i % 7 == 0 ? MS_COMMAND_DELETE : MS_COMMAND_PUT,
             .value = value,

@@ -99,7 +99,7 @@ static uint64_t begin_term(struct engine *engine, struct apply *apply, raft_term
 /* An operation that was answered before the backup gets the same answer after the restore. */
 static void expect_results(struct site *site, const struct engine_kind *kind)
 {
-    const struct ms_command again = {.id = {.origin = 5, .seq = SITE_OPERATIONS},
+    const struct ms_command again = {.id = {.client_id = 5, .seq = SITE_OPERATIONS},
                                      .kind = MS_COMMAND_PUT,
                                      .key = (const uint8_t *)"x",
                                      .key_bytes = 1};

@@ -80,7 +80,7 @@ static inline struct fake_log *log_make(void)
     for (raft_index index = 1; index <= ENTRIES_MAX; index++) {
         char key[32];
         const struct ms_command command = {
-            .id = {.origin = 3, .seq = index},
+            .id = {.client_id = 3, .seq = index},
             .ack_seq = index > 10 ? index - 10 : 1,
             .kind = MS_COMMAND_PUT,
             .key = (const uint8_t *)key,

@@ -40,7 +40,7 @@ static void receive_snapshot(struct world *world)
     MUST(memory_engine_create(world->theirs, FIXTURE_LIMIT_BYTES, &engine, err));
     MUST(apply_create(engine, &apply, err));
     for (uint64_t i = 1; i <= 50; i++) {
-        const struct ms_command command = {.id = {.origin = 8, .seq = i},
+        const struct ms_command command = {.id = {.client_id = 8, .seq = i},
                                            .kind = MS_COMMAND_PUT,
                                            .key = (const uint8_t *)&i,
                                            .key_bytes = sizeof(i),

@@ -97,9 +97,9 @@ static void encode(struct reference_command *wanted, struct sent *sent)
 static bool next_entry(struct twins *twins, raft_index index, struct apply_entry *entry,
                        struct expected *expected)
 {
-    size_t origin =
-        twins->repeat_next ? twins->last_origin : below(&twins->random, REFERENCE_ORIGINS);
-    uint64_t seq = twins->next_seq[origin];
+    size_t client =
+        twins->repeat_next ? twins->last_client : below(&twins->random, REFERENCE_CLIENTS);
+    uint64_t seq = twins->next_seq[client];
     struct reference_command wanted;
     struct reference_result result;
     struct sent *sent;
@@ -107,14 +107,14 @@ static bool next_entry(struct twins *twins, raft_index index, struct apply_entry
     if (seq > 1 && (twins->repeat_next || one_in(&twins->random, 20))) {
         /* A long answer is asked for again at once more often than chance would have it. */
         seq -= 1 + (twins->repeat_next ? 0 : below(&twins->random, seq - 1 < 40 ? seq - 1 : 40));
-        sent = &twins->sent[origin][seq % REFERENCE_KEPT];
+        sent = &twins->sent[client][seq % REFERENCE_KEPT];
         cr_assert_eq(ms_command_decode(sent->data, sent->len_bytes, &wanted.command), MS_OK);
         wanted.op = NULL; /* it is known, or forgotten */
     } else {
-        sent = &twins->sent[origin][seq % REFERENCE_KEPT];
-        twins->next_seq[origin]++;
+        sent = &twins->sent[client][seq % REFERENCE_KEPT];
+        twins->next_seq[client]++;
         random_command(&twins->random, &wanted);
-        wanted.command.id = (struct ms_op_id){origin + 1, seq};
+        wanted.command.id = (struct ms_op_id){client + 1, seq};
         wanted.command.ack_seq = seq > 30 ? seq - 30 : 1;
         encode(&wanted, sent);
     }
@@ -134,7 +134,7 @@ static bool next_entry(struct twins *twins, raft_index index, struct apply_entry
     twins->long_again += result.duplicate && result.body_bytes > SESSIONS_BODY_MAX;
     twins->repeat_next =
         !result.duplicate && result.body_bytes > SESSIONS_BODY_MAX && one_in(&twins->random, 3);
-    twins->last_origin = origin;
+    twins->last_client = client;
     return result.has_result;
 }
 
@@ -147,7 +147,7 @@ static void expect_results(const struct side *side, const struct apply_result *r
         const struct apply_result *got = &results[i];
         const struct expected *want = &expected[i];
 
-        cr_assert_eq(got->id.origin, want->id.origin);
+        cr_assert_eq(got->id.client_id, want->id.client_id);
         cr_assert_eq(got->id.seq, want->id.seq);
         cr_assert_eq(got->code, want->code, "%s: code %d instead of %d", side->kind->name,
                      (int)got->code, (int)want->code);
@@ -282,7 +282,7 @@ static void expect_variety(const struct twins *twins)
 
 static void twins_fini(struct twins *twins)
 {
-    for (size_t i = 0; i < REFERENCE_ORIGINS; i++) {
+    for (size_t i = 0; i < REFERENCE_CLIENTS; i++) {
         for (size_t k = 0; k < REFERENCE_KEPT; k++) {
             free(twins->sent[i][k].data);
         }
@@ -307,7 +307,7 @@ Test(rocks_differential, both_engines_give_the_same_results)
         side_open(&twins, &twins.sides[i], i == 0 ? &memory_kind : &large_buffer_kind, true);
         MUST(apply_create(twins.sides[i].engine, &twins.sides[i].apply, err));
     }
-    for (size_t i = 0; i < REFERENCE_ORIGINS; i++) {
+    for (size_t i = 0; i < REFERENCE_CLIENTS; i++) {
         twins.next_seq[i] = 1;
     }
     while (twins.operations < wanted) {

@@ -41,7 +41,7 @@ static size_t count_states(const char *dir)
 static void put(struct engine *engine, const char *key)
 {
     const struct ms_command command = {.kind = MS_COMMAND_PUT,
-                                       .id = {.origin = 1, .seq = 1},
+                                       .id = {.client_id = 1, .seq = 1},
                                        .key = (const uint8_t *)key,
                                        .key_bytes = strlen(key)};
     struct apply *apply;

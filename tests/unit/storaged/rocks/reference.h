@@ -214,7 +214,7 @@ static inline enum ms_result_code reference_alarmed(const struct reference *refe
                 (op != NULL && ms_op_check(op) == MS_RESULT_OK && reference_has_put(op));
     bool changes = puts || command->kind == MS_COMMAND_OP || command->kind == MS_COMMAND_DELETE ||
                    command->kind == MS_COMMAND_LEASE_REVOKE ||
-                   (command->kind == MS_COMMAND_COMPACT && command->id.origin != 0);
+                   (command->kind == MS_COMMAND_COMPACT && command->id.client_id != 0);
     enum ms_result_code code = MS_RESULT_OK;
 
     for (size_t i = 0; i < reference->alarm_count; i++) {
@@ -286,11 +286,11 @@ static inline void reference_apply(struct reference *reference,
                                    struct reference_result *out)
 {
     const struct ms_command *command = &wanted->command;
-    struct reference_origin *origin = &reference->origins[(command->id.origin + 2) % 3];
-    struct reference_saved_result *saved = &origin->results[command->id.seq % REFERENCE_KEPT];
+    struct reference_client *client = &reference->clients[(command->id.client_id + 2) % 3];
+    struct reference_saved_result *saved = &client->results[command->id.seq % REFERENCE_KEPT];
     uint64_t watermark = command->ack_seq < command->id.seq ? command->ack_seq : command->id.seq;
 
-    *out = (struct reference_result){.has_result = command->id.origin != 0, .code = MS_RESULT_OK};
+    *out = (struct reference_result){.has_result = command->id.client_id != 0, .code = MS_RESULT_OK};
     reference->body.used = 0;
     reference->body.limit = MS_RESULT_BODY_MAX;
     reference->needs = reference->revision;
@@ -298,14 +298,14 @@ static inline void reference_apply(struct reference *reference,
         (void)reference_carry_out(reference, wanted, index, seed_of);
         return;
     }
-    if (command->id.seq < origin->watermark) {
+    if (command->id.seq < client->watermark) {
         out->duplicate = true;
         out->code = MS_RESULT_FORGOTTEN;
         out->revision = reference->revision;
         return;
     }
-    if (watermark > origin->watermark) {
-        origin->watermark = watermark;
+    if (watermark > client->watermark) {
+        client->watermark = watermark;
     }
     out->duplicate = saved->seq == command->id.seq;
     if (!out->duplicate) {

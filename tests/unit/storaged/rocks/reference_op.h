@@ -11,7 +11,7 @@
 
 #define REFERENCE_KEYS    200
 #define REFERENCE_LEASES  12
-#define REFERENCE_ORIGINS 3
+#define REFERENCE_CLIENTS 3
 #define REFERENCE_KEPT    128 /* answers of an origin that are remembered */
 #define REFERENCE_TOUCHED 512 /* changes of one operation */
 
@@ -47,7 +47,7 @@ struct reference_saved_result {
     size_t body_bytes;
 };
 
-struct reference_origin {
+struct reference_client {
     uint64_t watermark;
     struct reference_saved_result results[REFERENCE_KEPT]; /* by seq */
 };
@@ -55,7 +55,7 @@ struct reference_origin {
 struct reference {
     struct reference_key keys[REFERENCE_KEYS]; /* in byte order */
     struct reference_lease leases[REFERENCE_LEASES];
-    struct reference_origin origins[REFERENCE_ORIGINS]; /* origin n is n + 1 */
+    struct reference_client clients[REFERENCE_CLIENTS]; /* origin n is n + 1 */
     struct ms_alarm alarms[MS_ALARMS_MAX];              /* as they came */
     size_t alarm_count;
     uint64_t revision;
@@ -95,9 +95,9 @@ static inline void reference_fini(struct reference *reference)
     for (size_t n = 0; n < REFERENCE_KEYS; n++) {
         free(reference->keys[n].versions);
     }
-    for (size_t i = 0; i < REFERENCE_ORIGINS; i++) {
+    for (size_t i = 0; i < REFERENCE_CLIENTS; i++) {
         for (size_t k = 0; k < REFERENCE_KEPT; k++) {
-            free(reference->origins[i].results[k].body);
+            free(reference->clients[i].results[k].body);
         }
     }
     ms_result_writer_fini(&reference->body);

@@ -34,10 +34,10 @@ struct twins {
     struct side sides[SIDES];
     struct random_commands random;
     struct reference reference;
-    uint64_t next_seq[REFERENCE_ORIGINS];
+    uint64_t next_seq[REFERENCE_CLIENTS];
     bool repeat_next; /* the last one of */
-    size_t last_origin;
-    struct sent sent[REFERENCE_ORIGINS][REFERENCE_KEPT]; /* by seq */
+    size_t last_client;
+    struct sent sent[REFERENCE_CLIENTS][REFERENCE_KEPT]; /* by seq */
     uint64_t operations;
     uint64_t batches;
     uint64_t codes[MS_RESULT_CODE_MAX + 1]; /* how often each was answered */

@@ -54,7 +54,7 @@ static inline void write_some(struct world *world, size_t count)
         engine_meta(world->engine, &meta);
         fixture_key_of(fixture_below(&world->random, SNAPSHOT_FIXTURE_KEYS), &key);
         command = (struct ms_command){
-            .id = {.origin = 1 + seed % 5, .seq = meta.applied + 1},
+            .id = {.client_id = 1 + seed % 5, .seq = meta.applied + 1},
             .ack_seq = meta.applied / 2,
             .kind = seed % 5 == 0 ? MS_COMMAND_DELETE : MS_COMMAND_PUT,
             .key = key.data,

@@ -36,7 +36,7 @@ static void write_values(struct engine *engine, struct apply *apply, size_t coun
 
     for (size_t i = 1; i <= count; i++) {
         char key[32];
-        struct ms_command command = {.id = {.origin = 1, .seq = i},
+        struct ms_command command = {.id = {.client_id = 1, .seq = i},
                                      .kind = MS_COMMAND_PUT,
                                      .key = (const uint8_t *)key,
                                      .value = value,

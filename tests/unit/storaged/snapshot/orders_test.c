@@ -94,7 +94,7 @@ static void expect_snapshot(struct node_fixture *f, raft_index index)
     cr_assert_eq(info->meta.applied, index);
     cr_assert_eq(info->meta.applied_term, f->last_taken.term);
     cr_assert_eq(info->meta.revision, f->last_taken.revision);
-    cr_assert_str_eq(snapshot_reader_origin(reader), "memory");
+    cr_assert_str_eq(snapshot_reader_engine_name(reader), "memory");
     snapshot_reader_destroy(reader);
     free(info);
 }

@@ -194,7 +194,7 @@ static uint8_t *frame_stream(const uint8_t *stream, size_t stream_bytes, size_t 
 /* What the format before had: no name of an engine, chunks as they are. */
 static uint8_t *make_unpacked(const uint8_t *data, size_t len_bytes, size_t *out_bytes)
 {
-    const size_t origin_end = SNAPSHOT_HEADER_BYTES + SNAPSHOT_ORIGIN_BYTES;
+    const size_t engine_name_end = SNAPSHOT_HEADER_BYTES + SNAPSHOT_ENGINE_NAME_BYTES;
     size_t stream_bytes;
     size_t packed_chunks;
     uint8_t *stream = stream_of(data, len_bytes, &stream_bytes, &packed_chunks);
@@ -202,8 +202,8 @@ static uint8_t *make_unpacked(const uint8_t *data, size_t len_bytes, size_t *out
     uint8_t *digest;
 
     ms_le_put_u32(stream + 8, SNAPSHOT_FORMAT_UNPACKED);
-    memmove(stream + SNAPSHOT_HEADER_BYTES, stream + origin_end, stream_bytes - origin_end);
-    stream_bytes -= SNAPSHOT_ORIGIN_BYTES;
+    memmove(stream + SNAPSHOT_HEADER_BYTES, stream + engine_name_end, stream_bytes - engine_name_end);
+    stream_bytes -= SNAPSHOT_ENGINE_NAME_BYTES;
     digest = stream + stream_bytes - sizeof(uint64_t);
     ms_le_put_u64(digest, XXH3_64bits(stream, stream_bytes - SNAPSHOT_END_BYTES - 1));
     framed = frame_stream(stream, stream_bytes, out_bytes);
