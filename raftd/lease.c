@@ -21,7 +21,7 @@ void lease_init(struct lease *lease, uint64_t requester_id, uint64_t tick_ms, ui
     lease->promise_ms = (election_ticks - 1) * tick_ms - 1;
 }
 
-int lease_ask(struct lease *lease, struct raft *raft, const struct raft_basic_status *basic,
+int read_lease_renew(struct lease *lease, struct raft *raft, const struct raft_basic_status *basic,
               struct ms_instant now)
 {
     const struct raft_read_id id = {.client_id = lease->requester_id, .seq = lease->last_seq + 1};

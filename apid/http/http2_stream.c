@@ -312,7 +312,7 @@ void http2_keep(struct http2_stream *stream, size_t kept_bytes)
 }
 
 /* Whether there is room for one more answer, beside those that are unread or yet to come. */
-static bool may_ask(const struct http2_connection *connection)
+static bool may_dispatch(const struct http2_connection *connection)
 {
     return connection->base->response_bytes + connection->asked_count * connection->guess_bytes <=
            UNREAD_RESPONSES_MAX;
@@ -323,7 +323,7 @@ static void serve_waiting(struct http2_connection *connection)
 {
     struct ms_queue_node *node;
 
-    while (may_ask(connection) && (node = ms_queue_first(&connection->waiting)) != NULL) {
+    while (may_dispatch(connection) && (node = ms_queue_first(&connection->waiting)) != NULL) {
         ms_queue_remove(node);
         hand_over_whole(MS_QUEUE_OWNER(node, struct http2_stream, waiting));
     }

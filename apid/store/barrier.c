@@ -177,7 +177,7 @@ void barrier_pump(struct barrier *barrier)
         serve_applied(barrier, applied);
     }
     if (barrier->question == 0 && !ms_queue_is_empty(&barrier->for_question) &&
-        barrier->port.ask_index(barrier->port.ctx, barrier->last_request + 1)) {
+        barrier->port.request_index(barrier->port.ctx, barrier->last_request + 1)) {
         barrier->question = ++barrier->last_request;
         ms_queue_append_all(&barrier->for_index_response, &barrier->for_question);
     }

@@ -38,7 +38,7 @@ struct barrier_port {
     /* Where the store stands; false: it cannot be read. Not asked of one that waits. */
     bool (*applied)(void *ctx, raft_index *out);
     /* Send READ_INDEX / WAIT_APPLIED. False: not now; asked again at the next barrier_pump. */
-    bool (*ask_index)(void *ctx, uint64_t request);
+    bool (*request_index)(void *ctx, uint64_t request);
     bool (*wait_applied)(void *ctx, uint64_t request, raft_index index);
     /* False: enough was read in this turn of the loop; the rest waits for the next barrier_pump. */
     bool (*has_time)(void *ctx);

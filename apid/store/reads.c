@@ -239,7 +239,7 @@ static bool port_applied(void *ctx, raft_index *out)
     return true;
 }
 
-static bool port_ask_index(void *ctx, uint64_t request)
+static bool port_request_index(void *ctx, uint64_t request)
 {
     struct store *store = ctx;
     const struct ms_read_index body = {
@@ -293,7 +293,7 @@ void reads_init(struct store *store)
         .status = port_status,
         .now = port_now,
         .applied = port_applied,
-        .ask_index = port_ask_index,
+        .request_index = port_request_index,
         .wait_applied = port_wait_applied,
         .has_time = port_has_time,
         .serve = port_serve,

@@ -68,7 +68,7 @@ static bool is_paged(const struct store_read_request *req, struct ms_scan *bound
 
 /* ---- asking ---------------------------------------------------------------------------------- */
 
-static int ask_key(struct store *store, const struct store_read_request *req, const uint8_t *key,
+static int send_get(struct store *store, const struct store_read_request *req, const uint8_t *key,
                    size_t key_bytes, uint64_t revision)
 {
     const struct ms_store_get body = {
@@ -77,7 +77,7 @@ static int ask_key(struct store *store, const struct store_read_request *req, co
     return ms_link_send_payload(&store->storaged.link, MS_IPC_STORE_GET, &body, key, key_bytes);
 }
 
-static int ask_page(struct store *store, const struct store_read_request *req)
+static int send_list(struct store *store, const struct store_read_request *req)
 {
     const struct store_pages *pages = req->pages;
     struct ms_scan bounds;
@@ -114,7 +114,7 @@ static int ask_page(struct store *store, const struct store_read_request *req)
     return MS_OK;
 }
 
-static int ask_op(struct store *store, const struct store_read_request *req)
+static int send_op(struct store *store, const struct store_read_request *req)
 {
     const struct ms_store_read body = {.request = req->turn.seq,
                                        .index = req->gate.index,
@@ -130,7 +130,7 @@ static int ask_op(struct store *store, const struct store_read_request *req)
     return rc;
 }
 
-static int ask_leases(struct store *store, const struct store_read_request *req)
+static int send_lease_read(struct store *store, const struct store_read_request *req)
 {
     struct ms_lease_read body = *req->leases;
 
@@ -139,7 +139,7 @@ static int ask_leases(struct store *store, const struct store_read_request *req)
     return ms_link_send(&store->storaged.link, MS_IPC_LEASE_READ, &body);
 }
 
-static int ask_history(struct store *store, const struct store_read_request *req)
+static int send_history_read(struct store *store, const struct store_read_request *req)
 {
     const struct ms_events_request *request = &req->history->request;
     const struct ms_key_range *range = &request->range;
@@ -163,25 +163,25 @@ static int ask_history(struct store *store, const struct store_read_request *req
     return rc;
 }
 
-static int ask(struct store *store, const struct store_read_request *req)
+static int send_request(struct store *store, const struct store_read_request *req)
 {
     const struct store_pages *pages = req->pages;
     const struct ms_op *op = req->op;
 
     if (req->leases != NULL) {
-        return ask_leases(store, req);
+        return send_lease_read(store, req);
     }
     if (req->history != NULL) {
-        return ask_history(store, req);
+        return send_history_read(store, req);
     }
     if (pages != NULL) {
         return pages->needs_value
-                   ? ask_key(store, req, pages->after, pages->after_bytes, pages->revision)
-                   : ask_page(store, req);
+                   ? send_get(store, req, pages->after, pages->after_bytes, pages->revision)
+                   : send_list(store, req);
     }
     return read_is_single_key(req)
-               ? ask_key(store, req, op->range.key, op->range.key_bytes, op->get.revision)
-               : ask_op(store, req);
+               ? send_get(store, req, op->range.key, op->range.key_bytes, op->get.revision)
+               : send_op(store, req);
 }
 
 /* Readings in pages that had to wait begin, as far as others have ended. */
@@ -202,7 +202,7 @@ void remote_send(struct store *store)
 
     start_waiting(store);
     while ((req = request_of(inflight_next_unsent(&store->remote))) != NULL) {
-        int rc = ask(store, req);
+        int rc = send_request(store, req);
 
         if (rc == MS_OK) {
             inflight_mark_sent(&store->remote, &req->turn, (struct ms_instant){0});
@@ -353,7 +353,7 @@ static enum page_end show_page(const uint8_t *page, size_t page_bytes,
 }
 
 /* The next page is a request of its own: its answer has another number. */
-static void ask_on(struct store *store, struct store_read_request *req)
+static void request_next_page(struct store *store, struct store_read_request *req)
 {
     inflight_remove(&store->remote, &req->turn);
     (void)inflight_add(&store->remote, &req->turn);
@@ -367,7 +367,7 @@ static void begin_anew(struct store *store, struct store_read_request *req)
     req->pages->taken = 0;
     req->pages->needs_value = false;
     req->visitor->begin(req->call.ctx);
-    ask_on(store, req);
+    request_next_page(store, req);
 }
 
 static void finish_pages(struct store_read_request *req, bool is_cut)
@@ -398,7 +398,7 @@ static bool on_no_page(struct store *store, struct store_read_request *req, int 
 }
 
 /* A page has no room for the next value: it is asked for by itself. */
-static bool ask_value(struct store *store, struct store_read_request *req,
+static bool request_large_value(struct store *store, struct store_read_request *req,
                       const struct ms_store_keys *keys, const uint8_t *payload, size_t payload_bytes)
 {
     struct store_pages *pages = req->pages;
@@ -413,7 +413,7 @@ static bool ask_value(struct store *store, struct store_read_request *req,
     pages->needs_value = true;
     pages->after_bytes = payload_bytes;
     memcpy(pages->after, payload, payload_bytes);
-    ask_on(store, req);
+    request_next_page(store, req);
     return true;
 }
 
@@ -440,7 +440,7 @@ static bool on_page_value(struct store *store, struct store_read_request *req,
     pages->needs_value = false;
     if (req->visitor->visit(req->call.ctx, &kv)) {
         pages->taken++;
-        ask_on(store, req);
+        request_next_page(store, req);
     } else {
         finish_pages(req, true);
     }
@@ -473,7 +473,7 @@ bool remote_on_keys(struct store *store, const struct ms_store_keys *keys, const
         return false;
     }
     if (keys->status == MS_ERANGE) {
-        return ask_value(store, req, keys, payload, payload_bytes);
+        return request_large_value(store, req, keys, payload, payload_bytes);
     }
     if (keys->status != MS_OK) {
         return on_no_page(store, req, keys->status);
@@ -490,7 +490,7 @@ bool remote_on_keys(struct store *store, const struct ms_store_keys *keys, const
         finish_pages(req, false);
         return true;
     case PAGE_NEXT:
-        ask_on(store, req);
+        request_next_page(store, req);
         return true;
     case PAGE_WRONG:
         break;

@@ -163,7 +163,7 @@ static void on_member_changed(void *ctx, const struct store_result *result)
     }
 }
 
-static struct store_call ask(struct rpc *rpc, struct store_call *asked, store_done *done,
+static struct store_call begin_store_call(struct rpc *rpc, struct store_call *asked, store_done *done,
                              rpc_next *next)
 {
     rpc->asked = asked;
@@ -177,7 +177,7 @@ static void propose(struct rpc *rpc, const struct ms_command *command, const str
                     rpc_next *next)
 {
     rpc->proposal = (struct store_proposal){
-        .call = ask(rpc, &rpc->proposal.call, on_store, next), .command = *command, .op = op};
+        .call = begin_store_call(rpc, &rpc->proposal.call, on_store, next), .command = *command, .op = op};
     store_propose(rpc->v3->store, &rpc->proposal);
 }
 
@@ -200,7 +200,7 @@ void rpc_operate(struct rpc *rpc, bool serializable, rpc_next *next)
         rpc_reject(rpc, v3_error_of_result(code));
     } else if (ms_op_is_read(&rpc->op)) {
         read(rpc, &(struct store_read_request){
-                      .call = ask(rpc, &rpc->read_request.call, on_store, next),
+                      .call = begin_store_call(rpc, &rpc->read_request.call, on_store, next),
                       .op = &rpc->op,
                       .serializable = serializable,
                       .wants_revision = true,
@@ -221,7 +221,7 @@ void rpc_confirm(struct rpc *rpc, rpc_next *next)
 
 void rpc_visit(struct rpc *rpc, const struct store_visitor *visitor, rpc_next *next)
 {
-    read(rpc, &(struct store_read_request){.call = ask(rpc, &rpc->read_request.call, on_store, next),
+    read(rpc, &(struct store_read_request){.call = begin_store_call(rpc, &rpc->read_request.call, on_store, next),
                                       .op = &rpc->op,
                                       .serializable = true,
                                       .visitor = visitor});
@@ -229,7 +229,7 @@ void rpc_visit(struct rpc *rpc, const struct store_visitor *visitor, rpc_next *n
 
 void rpc_read_leases(struct rpc *rpc, rpc_next *next)
 {
-    read(rpc, &(struct store_read_request){.call = ask(rpc, &rpc->read_request.call, on_store, next),
+    read(rpc, &(struct store_read_request){.call = begin_store_call(rpc, &rpc->read_request.call, on_store, next),
                                       .leases = &rpc->lease_read});
 }
 
@@ -237,7 +237,7 @@ void rpc_change_member(struct rpc *rpc, enum ms_member_operation operation, node
                        struct v3_span peer_url, rpc_next *next)
 {
     rpc->change = (struct store_member_change){
-        .call = ask(rpc, &rpc->change.call, on_member_changed, next),
+        .call = begin_store_call(rpc, &rpc->change.call, on_member_changed, next),
         .operation = operation,
         .id = id,
         .peer_url = (const char *)peer_url.data,
@@ -248,7 +248,7 @@ void rpc_change_member(struct rpc *rpc, enum ms_member_operation operation, node
 
 void rpc_read_backup(struct rpc *rpc, rpc_next *next)
 {
-    rpc->backup.call = ask(rpc, &rpc->backup.call, on_store, next);
+    rpc->backup.call = begin_store_call(rpc, &rpc->backup.call, on_store, next);
     if (!rpc->hurries) {
         rpc->backup.call.deadline = ms_clock_add_ms(ms_clock_now(), BACKUP_CHUNK_TIMEOUT_MS);
     }

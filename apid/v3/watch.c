@@ -212,7 +212,7 @@ static void serve(void *ctx)
         cancel(watcher, request->cancel_request->watch_id);
     } else {
         if (request->which == V3_WATCH_PROGRESS) {
-            watch_stream_ask_progress(&watcher->stream);
+            watch_stream_request_progress(&watcher->stream);
         }
         rpc_done(rpc);
     }

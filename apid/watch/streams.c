@@ -101,7 +101,7 @@ uint64_t watch_revision(const struct watch_hub *hub)
     return known >= hub->next.revision ? known : hub->next.revision - 1;
 }
 
-void watch_stream_ask_progress(struct watch_stream *stream)
+void watch_stream_request_progress(struct watch_stream *stream)
 {
     if (!ms_queue_holds(&stream->asking)) {
         ms_queue_append(&stream->hub->asking, &stream->asking);

@@ -107,7 +107,7 @@ void watch_stream_drained(struct watch_stream *stream);
  * on_progress for WATCH_ALL follows, when every watch of the stream has been told everything; but
  * not if one of them then begins beyond the next revision.
  */
-void watch_stream_ask_progress(struct watch_stream *stream);
+void watch_stream_request_progress(struct watch_stream *stream);
 
 /* ---- watches --------------------------------------------------------------------------------- */
 

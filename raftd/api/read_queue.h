@@ -68,12 +68,12 @@ void read_queue_forget_own(struct read_queue *queue);
  * Puts one question to the core for all that have not been asked for. No leader is no failure:
  * they stay. MS_ENOMEM.
  */
-int read_queue_ask(struct read_queue *queue, struct raft *raft, struct ms_instant now);
+int read_queue_submit(struct read_queue *queue, struct raft *raft, struct ms_instant now);
 
 /* The questions under way will not be answered: to be called when the leader changed. */
-void read_queue_ask_again(struct read_queue *queue);
+void read_queue_retry(struct read_queue *queue);
 /* The same if the newest question is older than limit_ms. */
-void read_queue_ask_again_after(struct read_queue *queue, struct ms_instant now, uint64_t limit_ms);
+void read_queue_retry_after(struct read_queue *queue, struct ms_instant now, uint64_t limit_ms);
 
 /*
  * The core's answer; goes to all that it covers: the index, or reason if that is not 0, because

@@ -50,13 +50,13 @@ static void take_snapshot(struct client *client, raft_index min_index)
     admin_set_deadline(client, 0);
 }
 
-static void ask_index(struct client *client)
+static void request_read_index(struct client *client)
 {
     struct admin *admin = client->admin;
     struct ms_read_index question = {.request = ++admin->last_request};
     struct ms_err err = {0};
 
-    if (admin->actions.ask_read_index(admin->ctx, &question, &err) != MS_OK) {
+    if (admin->actions.request_read_index(admin->ctx, &question, &err) != MS_OK) {
         admin_reply_error(client, err.text);
         return;
     }
@@ -74,7 +74,7 @@ void admin_snapshot_begin(struct client *client)
         backup_file_check_absent(client->request.backup_file, &err) != MS_OK) {
         admin_reply_error(client, err.text);
     } else if (client->request.kind == ADMIN_REQUEST_BACKUP && !client->request.local) {
-        ask_index(client);
+        request_read_index(client);
     } else {
         take_snapshot(client, 0);
     }

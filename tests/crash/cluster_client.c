@@ -134,7 +134,7 @@ static void *run(void *ctx)
         }
         request = draw_request(&session);
         cluster_client_path(request.key, path, sizeof(path));
-        (void)history_ask(&client->history, &session.connection, path, &request, &reply);
+        (void)history_send(&client->history, &session.connection, path, &request, &reply);
         handle_response(&session, &request, &reply);
         if (test_random_below(&client->random, 100) < WANDER_PERCENT) {
             go_elsewhere(&session);

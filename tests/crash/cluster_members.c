@@ -18,7 +18,7 @@ enum {
 };
 
 /* One request to one node. Returns the status. */
-static int ask(const struct cluster_clients *clients, size_t at, const char *method,
+static int send_request(const struct cluster_clients *clients, size_t at, const char *method,
                const char *path, const char *body, char *text, size_t text_bytes)
 {
     struct connection connection;
@@ -53,7 +53,7 @@ static void change(const struct cluster_clients *clients, size_t position, const
             if (at == position || !atomic_load(&clients->serves[at])) {
                 continue;
             }
-            status = ask(clients, at, method, path, body, text, sizeof(text));
+            status = send_request(clients, at, method, path, body, text, sizeof(text));
             if (status == 204 ||
                 (status == rejection_status && strstr(text, rejection_text) != NULL)) {
                 return;
@@ -72,7 +72,7 @@ bool cluster_members_try(const struct cluster_clients *clients, size_t at, size_
     char text[256];
 
     (void)snprintf(path, sizeof(path), "/%" PRIu64, node->id);
-    return ask(clients, at, add ? "POST" : "DELETE", path, add ? node->peer_url : "", text,
+    return send_request(clients, at, add ? "POST" : "DELETE", path, add ? node->peer_url : "", text,
                sizeof(text)) == 204;
 }
 

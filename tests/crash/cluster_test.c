@@ -95,7 +95,7 @@ static void read_key(struct history *history, size_t position, uint64_t key)
     while (status != 200 && status != 404) {
         check_that(ms_clock_now().ns < end.ns, "node %zu does not answer reads: status %d",
                    position + 1, status);
-        status = history_ask(history, &connection, path, &request, &reply);
+        status = history_send(history, &connection, path, &request, &reply);
         if (status != 200 && status != 404) {
             pause_a_little();
         }

@@ -103,7 +103,7 @@ static enum lin_outcome outcome_of(const struct history_request *request, const 
     return LIN_UNKNOWN;
 }
 
-int history_ask(struct history *history, struct connection *connection, const char *path,
+int history_send(struct history *history, struct connection *connection, const char *path,
                 const struct history_request *request, struct reply *reply)
 {
     char header[HEADER_BYTES];

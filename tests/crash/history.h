@@ -37,7 +37,7 @@ void history_fini(struct history *history);
  * if there was no answer. What certainly had no effect is not kept: a request that never left, a
  * read without an answer.
  */
-int history_ask(struct history *history, struct connection *connection, const char *path,
+int history_send(struct history *history, struct connection *connection, const char *path,
                 const struct history_request *request, struct reply *reply);
 
 void history_append(struct history *history, const struct history *other);

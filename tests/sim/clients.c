@@ -160,7 +160,7 @@ static void complete_read(struct sim *sim, struct sim_client *client)
     finish(sim, client);
 }
 
-static void ask(struct sim *sim, struct sim_client *client)
+static void start_read(struct sim *sim, struct sim_client *client)
 {
     struct sim_node *node = sim_node(sim, client->node);
 
@@ -255,7 +255,7 @@ void clients_wake(struct sim *sim, const struct event *event)
         propose(sim, client);
     } else {
         client->state = CLIENT_ASKS;
-        ask(sim, client);
+        start_read(sim, client);
     }
 }
 

@@ -26,7 +26,7 @@ static node_id find_successor(struct sim *sim, const struct sim_node *node)
 }
 
 /* Nobody relies on a transfer: the next tick asks again, and in the end the leader steps down. */
-static void ask_successor(struct sim *sim, struct sim_node *node)
+static void request_transfer(struct sim *sim, struct sim_node *node)
 {
     node_id to = find_successor(sim, node);
 
@@ -53,9 +53,9 @@ static void review_leadership(struct sim *sim, struct sim_node *node, bool stuck
         }
     } else if (node->hand_over_since == 0) {
         node->hand_over_since = clock;
-        ask_successor(sim, node);
+        request_transfer(sim, node);
     } else if (clock - node->hand_over_since < patience_us) {
-        ask_successor(sim, node);
+        request_transfer(sim, node);
     } else {
         REPORT(node->id, "gives up leadership", "", "term", node->basic.term);
         raft_step_down(node->raft);

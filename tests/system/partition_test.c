@@ -39,7 +39,7 @@ static void cut(size_t leader, enum direction direction, bool cut_now)
     }
 }
 
-static int ask(size_t at, const char *path)
+static int get_status(size_t at, const char *path)
 {
     struct http_client *client = http_client_create(cluster.nodes[at].node.url);
     struct http_response response = {0};
@@ -58,9 +58,9 @@ static void assert_alone(size_t leader, struct traffic *reader, struct ms_instan
     cr_assert_eq(traffic_count_done(&writers[leader], since, until), 0,
                  "acknowledged without the others");
     cr_assert_eq(traffic_count_done(reader, since, until), 0, "read without the others");
-    cr_assert_eq(ask(leader, "/traffic/at-1/00000001?consistency=serializable"), 200);
-    cr_assert_eq(ask(leader, "/health"), 503);
-    cr_assert_eq(ask(leader, "/livez"), 200);
+    cr_assert_eq(get_status(leader, "/traffic/at-1/00000001?consistency=serializable"), 200);
+    cr_assert_eq(get_status(leader, "/health"), 503);
+    cr_assert_eq(get_status(leader, "/livez"), 200);
 }
 
 static void run(enum direction direction)

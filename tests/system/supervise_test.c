@@ -256,7 +256,7 @@ Test(supervise, the_processes_have_their_names)
 /* Busy clients of a node that stops. False: they were too slow to be busy, which shows nothing. */
 static bool stop_among_busy_clients(void)
 {
-    static const char ask[] = "GET /livez HTTP/1.1\r\nHost: h\r\n\r\n";
+    static const char request[] = "GET /livez HTTP/1.1\r\nHost: h\r\n\r\n";
     struct pollfd polls[8];
     const size_t count = sizeof(polls) / sizeof(polls[0]);
     struct ms_instant began;
@@ -267,7 +267,7 @@ static bool stop_among_busy_clients(void)
 
     for (size_t i = 0; i < count; i++) {
         polls[i] = (struct pollfd){.fd = http_raw_connect(node.port), .events = POLLIN};
-        cr_assert(http_raw_send(polls[i].fd, ask, sizeof(ask) - 1));
+        cr_assert(http_raw_send(polls[i].fd, request, sizeof(request) - 1));
         cr_assert_gt(read(polls[i].fd, reply, sizeof(reply)), 0);
     }
     began = ms_clock_now();
@@ -275,7 +275,7 @@ static bool stop_among_busy_clients(void)
     cr_assert(node_wait_notify(&node, "STOPPING=1", NODE_DEADLINE_MS, NULL, 0));
     (void)poll(polls, count, 20); /* that is what they were busy with */
     for (size_t i = 0; i < count; i++) {
-        is_sent = http_raw_send(polls[i].fd, ask, sizeof(ask) - 1) && is_sent;
+        is_sent = http_raw_send(polls[i].fd, request, sizeof(request) - 1) && is_sent;
     }
     in_time = ms_clock_elapsed_ms(began, ms_clock_now()) < 100;
     cr_assert(is_sent || !in_time, "a connection was closed at once");

@@ -203,7 +203,7 @@ static int log_in(struct client *client, struct ms_instant until, struct ms_err 
 }
 
 /* Logs in only when the node asks for it: at first, and when the token has expired. */
-static int ask_node(struct client *client, const struct call *call, struct ms_instant until,
+static int call_node(struct client *client, const struct call *call, struct ms_instant until,
                     json_t **response, struct ms_err *err)
 {
     int rc = exchange(client, call, until, response, err);
@@ -223,7 +223,7 @@ static const struct call probe = {.kind = CLIENT_REPEATABLE, .path = "kv/range",
 static int prove_node(struct client *client, struct ms_instant until, struct ms_err *err)
 {
     json_t *response = NULL;
-    int rc = client->is_proven ? MS_OK : ask_node(client, &probe, until, &response, err);
+    int rc = client->is_proven ? MS_OK : call_node(client, &probe, until, &response, err);
 
     json_decref(response);
     return rc == MS_EPERM ? MS_OK : rc; /* a user need not have a right to that key */
@@ -251,7 +251,7 @@ static int go_round(struct client *client, const struct call *call, uint64_t pat
         int rc = is_once ? prove_node(client, soon, &why) : MS_OK;
 
         if (rc == MS_OK) {
-            rc = ask_node(client, call, is_once ? deadline : soon, response, &why);
+            rc = call_node(client, call, is_once ? deadline : soon, response, &why);
         }
         if (rc != MS_EUNAVAILABLE && rc != MS_ETIMEDOUT) {
             return rc == MS_OK ? MS_OK : ms_err_set(err, rc, 0, "%s", why.text);
@@ -267,7 +267,7 @@ static int go_round(struct client *client, const struct call *call, uint64_t pat
     return MS_EUNAVAILABLE;
 }
 
-static int ask_cluster(struct client *client, const struct call *call, json_t **response,
+static int call_cluster(struct client *client, const struct call *call, json_t **response,
                        struct ms_err *err)
 {
     const struct ms_instant deadline = within(client->options.timeout_ms, client->not_after);
@@ -303,7 +303,7 @@ int client_call(struct client *client, enum client_call kind, const char *path, 
     if (body == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
-    rc = ask_cluster(client, &call, response != NULL ? response : &unwanted, err);
+    rc = call_cluster(client, &call, response != NULL ? response : &unwanted, err);
     json_decref(unwanted);
     free(body);
     return rc;
@@ -312,7 +312,7 @@ int client_call(struct client *client, enum client_call kind, const char *path, 
 int client_find_node(struct client *client, struct ms_err *err)
 {
     json_t *response = NULL;
-    int rc = ask_cluster(client, &probe, &response, err);
+    int rc = call_cluster(client, &probe, &response, err);
 
     json_decref(response);
     return rc == MS_EPERM ? MS_OK : rc;

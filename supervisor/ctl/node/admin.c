@@ -94,7 +94,7 @@ static pid_t node_pid(int fd)
 }
 
 /* Sends a line and prints the answer. *node is the pid of the node, or 0. */
-static int ask(const char *socket_path, const char *line, pid_t *node, struct ms_err *err)
+static int send_command(const char *socket_path, const char *line, pid_t *node, struct ms_err *err)
 {
     struct ms_err why;
     FILE *in = NULL;
@@ -136,7 +136,7 @@ int ctl_admin(const struct arguments *arguments)
         return arguments_usage_error(
             arguments, "a command's words are not empty, without blanks, and not too long");
     }
-    if (ask(local_socket(arguments), line, &node, &err) != MS_OK) {
+    if (send_command(local_socket(arguments), line, &node, &err) != MS_OK) {
         return ctl_failure(&err);
     }
     /* The next command may need its data dir or its ports. The node has deadlines for its stop. */

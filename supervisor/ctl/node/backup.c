@@ -80,7 +80,7 @@ static int receive(int fd, struct response *response, struct ms_err *err)
 }
 
 /* Sends the line and waits for the whole answer, however long that takes, or for a signal. */
-static int ask(const char *socket_path, int signal_fd, const char *line, struct response *response,
+static int send_command(const char *socket_path, int signal_fd, const char *line, struct response *response,
                struct ms_err *err)
 {
     static const char error_mark[] = "error: ";
@@ -182,7 +182,7 @@ static int back_up(const struct arguments *arguments, int signal_fd, struct ms_e
     }
     (void)snprintf(line, sizeof(line), "--json backup --descriptor%s\n",
                    arguments_has(arguments, OPTION_LOCAL) ? " --local" : "");
-    rc = ask(local_socket(arguments), signal_fd, line, &response, err);
+    rc = send_command(local_socket(arguments), signal_fd, line, &response, err);
     if (rc != MS_OK) {
         goto out;
     }
@@ -211,7 +211,7 @@ int ctl_snapshot(const struct arguments *arguments)
     int signal_fd = -1;
 
     if (ctl_signals_open(&signal_fd, &err) != MS_OK ||
-        ask(local_socket(arguments), signal_fd,
+        send_command(local_socket(arguments), signal_fd,
             arguments_has(arguments, OPTION_JSON) ? "--json snapshot\n" : "snapshot\n", &response,
             &err) != MS_OK) {
         return ctl_failure(&err);

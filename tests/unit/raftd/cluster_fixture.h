@@ -394,7 +394,7 @@ static inline void cluster_tick(struct cluster *cluster, unsigned count)
 /* ---- members ---- */
 
 /* An administrator asks a node; the answer comes later. */
-static inline void cluster_ask(struct cluster *cluster, node_id at,
+static inline void cluster_request_change(struct cluster *cluster, node_id at,
                                enum ms_member_operation operation, node_id id)
 {
     struct world *world = cluster->worlds[at];
@@ -406,7 +406,7 @@ static inline void cluster_ask(struct cluster *cluster, node_id at,
 
     (void)snprintf(request.peer_url, sizeof(request.peer_url), "http://127.0.0.1:%ju",
                    (uintmax_t)(9020 + id));
-    raftd_node_ask_member(world->node, &request, world->now);
+    raftd_node_request_member_change(world->node, &request, world->now);
 }
 
 /* The same, and waits for the answer. */
@@ -416,7 +416,7 @@ static inline enum ms_member_code cluster_change(struct cluster *cluster, node_i
     struct world *world = cluster->worlds[at];
     unsigned before = world->admin_responses;
 
-    cluster_ask(cluster, at, operation, id);
+    cluster_request_change(cluster, at, operation, id);
     for (unsigned i = 0; i < 100 && world->admin_responses == before; i++) {
         cluster_tick(cluster, 1);
     }

@@ -106,7 +106,7 @@ Test(lease, transfer_ends_it_for_the_rest_of_the_term)
     lease_follow(&lease, &basic);
     cr_assert_eq(lease.end.ns, 0);
     lease_follow(&lease, &leading);
-    cr_assert_eq(lease_ask(&lease, NULL, &leading, (struct ms_instant){0}), 0, "it must not ask");
+    cr_assert_eq(read_lease_renew(&lease, NULL, &leading, (struct ms_instant){0}), 0, "it must not ask");
     asked(&lease, 1200);
     deliver_result(&lease, 2);
     lease_follow(&lease, &leading);
@@ -120,13 +120,13 @@ Test(lease, is_not_asked_for_where_it_cannot_hold)
 
     start(&lease);
     basic.term_committed = false;
-    cr_assert_eq(lease_ask(&lease, NULL, &basic, (struct ms_instant){0}), 0);
+    cr_assert_eq(read_lease_renew(&lease, NULL, &basic, (struct ms_instant){0}), 0);
     basic = leading;
     basic.sole_voter = true;
-    cr_assert_eq(lease_ask(&lease, NULL, &basic, (struct ms_instant){0}), 0);
+    cr_assert_eq(read_lease_renew(&lease, NULL, &basic, (struct ms_instant){0}), 0);
     basic = leading;
     basic.state = RAFT_STATE_FOLLOWER;
-    cr_assert_eq(lease_ask(&lease, NULL, &basic, (struct ms_instant){0}), 0);
+    cr_assert_eq(read_lease_renew(&lease, NULL, &basic, (struct ms_instant){0}), 0);
     cr_assert_eq(lease.last_seq, 0);
 }
 

@@ -59,8 +59,8 @@ Test(node_members, leader_that_was_just_elected_waits_to_hear_of_the_others)
     const struct world *leader;
 
     cluster_cut_off(cluster, 3, true);
-    cluster_ask(cluster, 1, MS_MEMBER_ADD_VOTER, 4);
-    cluster_ask(cluster, 2, MS_MEMBER_ADD_VOTER, 4);
+    cluster_request_change(cluster, 1, MS_MEMBER_ADD_VOTER, 4);
+    cluster_request_change(cluster, 2, MS_MEMBER_ADD_VOTER, 4);
     leader = cluster->worlds[cluster_await_leader(cluster)];
     cr_assert_eq(leader->admin_responses, 0, "%s", leader->admin_response.text);
     cluster_cut_off(cluster, 3, false);
@@ -124,7 +124,7 @@ Test(node_members, learner_that_takes_nothing_more_gets_no_vote)
     cluster->stalled[2] = true;
     (void)cluster_propose(cluster, 1);
     cluster_tick(cluster, 1);
-    cluster_ask(cluster, 1, MS_MEMBER_PROMOTE, 2);
+    cluster_request_change(cluster, 1, MS_MEMBER_PROMOTE, 2);
     cluster_tick(cluster, 110);
     cr_assert_eq(voter->admin_responses, 2, "the deadline has passed");
     cr_assert_eq(voter->admin_response.header.code, MS_MEMBER_BUSY);
@@ -150,7 +150,7 @@ Test(node_members, learner_whose_disk_froze_in_an_idle_cluster_gets_no_vote)
     cr_assert_eq(cluster_status(cluster, 1).last_index, last + 1, "one entry serves all rounds");
     cluster->stalled[2] = false;
     cluster_tick(cluster, 20);
-    cluster_ask(cluster, 1, MS_MEMBER_PROMOTE, 2);
+    cluster_request_change(cluster, 1, MS_MEMBER_PROMOTE, 2);
     cluster_tick(cluster, 2);
     cr_assert_eq(cluster_status(cluster, 1).members[1].role, MS_MEMBER_VOTER);
     cluster_destroy(cluster);
@@ -320,7 +320,7 @@ Test(node_members, last_voter_that_forgot_a_removal_is_told_by_the_removed)
     cr_assert_eq(cluster_await_leader(cluster), 1);
     cluster_tick(cluster, 15);
     cluster->stalled[2] = true;
-    cluster_ask(cluster, 1, MS_MEMBER_REMOVE, 2);
+    cluster_request_change(cluster, 1, MS_MEMBER_REMOVE, 2);
     cluster_tick(cluster, 1);
     cluster->stalled[1] = true; /* it has the entry, and never records that it is committed */
     cluster->stalled[2] = false;
@@ -387,7 +387,7 @@ Test(node_members, removed_joiner_whose_raftd_dies_still_ends_in_order)
     cr_assert_eq(cluster_change(cluster, 1, MS_MEMBER_ADD_VOTER, 4), MS_MEMBER_OK);
     cluster_join(cluster, 4);
     cluster_tick(cluster, 10);
-    cluster_ask(cluster, 1, MS_MEMBER_REMOVE, 4);
+    cluster_request_change(cluster, 1, MS_MEMBER_REMOVE, 4);
     cluster_settle(cluster);
     cr_assert_eq(members_at(cluster, 4), 3);
     cr_assert_eq(cluster->worlds[4]->removed_calls, 0);
@@ -408,7 +408,7 @@ Test(node_members, member_whose_raftd_dies_before_it_knows_of_its_removal_learns
     (void)cluster_await_leader(cluster);
     cluster_tick(cluster, 5);
     cluster->stalled[3] = true;
-    cluster_ask(cluster, 1, MS_MEMBER_REMOVE, 3);
+    cluster_request_change(cluster, 1, MS_MEMBER_REMOVE, 3);
     cluster_settle(cluster);
     cr_assert_eq(members_at(cluster, 1), 2);
     cr_assert_eq(members_at(cluster, 3), 3);
@@ -515,7 +515,7 @@ Test(node_members, node_that_nobody_can_connect_to_adds_nobody)
     cr_assert_eq(world_try_create_node(world), MS_OK);
     world_start_store(world);
     cluster_tick(cluster, 1);
-    cluster_ask(cluster, 1, MS_MEMBER_ADD_LEARNER, 2);
+    cluster_request_change(cluster, 1, MS_MEMBER_ADD_LEARNER, 2);
     world_settle(world);
     cr_assert_eq(world->admin_responses, 1, "no answer");
     cr_assert_eq(world->admin_response.header.code, MS_MEMBER_NOT_READY);

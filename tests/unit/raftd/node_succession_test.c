@@ -108,7 +108,7 @@ Test(node_succession, transfer_that_was_asked_for_is_told_again)
 
     cr_assert_eq(cluster_await_leader(cluster), 1);
     cluster_tick(cluster, 3);
-    cluster_ask(cluster, 1, MS_MEMBER_TRANSFER, 3);
+    cluster_request_change(cluster, 1, MS_MEMBER_TRANSFER, 3);
     world_run_ok(cluster->worlds[1]);
     cr_assert_eq(lose_orders(cluster, 1, 3), 1);
     cluster_settle(cluster);
@@ -127,7 +127,7 @@ Test(node_succession, transfer_to_who_never_takes_over_ends_after_an_election_ti
 
     cr_assert_eq(cluster_await_leader(cluster), 1);
     cluster_tick(cluster, 3);
-    cluster_ask(cluster, 1, MS_MEMBER_TRANSFER, 3);
+    cluster_request_change(cluster, 1, MS_MEMBER_TRANSFER, 3);
     for (unsigned i = 0; i < 12; i++) {
         world_tick(cluster->worlds[1], CLUSTER_TICK_MS);
         (void)lose_orders(cluster, 1, 3);
@@ -168,7 +168,7 @@ Test(node_succession, leader_that_stops_waits_for_a_successor_with_a_change_to_a
     cluster_tick(cluster, 3);
     cluster->slow_apply[2] = true;
     cluster->slow_apply[3] = true;
-    cluster_ask(cluster, 1, MS_MEMBER_ADD_LEARNER, 4);
+    cluster_request_change(cluster, 1, MS_MEMBER_ADD_LEARNER, 4);
     cluster_tick(cluster, 2);
     cr_assert_lt(cluster->worlds[2]->store.applied, cluster_status(cluster, 2).commit);
     raftd_node_leave(cluster->worlds[1]->node, cluster->worlds[1]->now);

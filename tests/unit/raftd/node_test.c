@@ -401,7 +401,7 @@ Test(node, administrator_is_told_what_is_committed)
     struct ms_read_index question = {.request = 8, .deadline_ns = UINT64_MAX};
     struct world *world = world_create_leader();
 
-    raftd_node_ask_read_index(world->node, &question, world->now);
+    raftd_node_request_read_index(world->node, &question, world->now);
     cr_assert(raftd_node_has_news(world->node));
     world_run_ok(world);
     cr_assert_eq(world->admin_reads, 1);
@@ -411,7 +411,7 @@ Test(node, administrator_is_told_what_is_committed)
     raftd_node_destroy(world->node);
     world_create_node(world);
     question.request = 9;
-    raftd_node_ask_read_index(world->node, &question, world->now);
+    raftd_node_request_read_index(world->node, &question, world->now);
     cr_assert_eq(world->admin_reads, 2, "its core is not there yet");
     cr_assert_eq(world->admin_read.request, 9);
     cr_assert_eq(world->admin_read.reason, MS_REJECTED_NO_LEADER);

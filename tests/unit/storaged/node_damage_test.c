@@ -42,7 +42,7 @@ static void rot(const struct node_fixture *f, raft_index index)
     (void)close(fd);
 }
 
-static void ask_for_all(struct node_fixture *f)
+static void request_all_entries(struct node_fixture *f)
 {
     const struct ms_log_read read = {
         .request = 1, .low = 1, .high = f->index + 1, .max_bytes = UINT64_MAX};
@@ -54,7 +54,7 @@ static void expect_gone(struct node_fixture *f)
 {
     struct ms_log_entries entries;
 
-    ask_for_all(f);
+    request_all_entries(f);
     fixture_expect(f, &f->apply, MS_IPC_LOG_ENTRIES, &entries, sizeof(entries));
     cr_assert_eq(entries.status, MS_ECOMPACTED);
 }
@@ -166,7 +166,7 @@ Test(node_damage, in_an_entry_that_is_not_applied_it_ends_the_node)
     begin(&f, 2);
     fixture_append(&f, 3);
     rot(&f, 3);
-    ask_for_all(&f);
+    request_all_entries(&f);
     cr_assert_eq(store_node_run(f.node, ms_clock_now(), &err), MS_ECORRUPT);
     cr_assert_eq(store_node_exit(f.node), MS_EXIT_CANNOT_RUN);
     cr_assert_not_null(strstr(err.text, FIRST_SEGMENT ", offset 16384"), "%s", err.text);

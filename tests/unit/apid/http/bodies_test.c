@@ -78,7 +78,7 @@ static void expect_stalled_are_rejected(const char *framing)
         (void)close(fds[i]);
     }
     /* Who asks for little is not disturbed. */
-    fixture_expect_start(fixture_ask(small, "56789"), "HTTP/1.1 405");
+    fixture_expect_start(fixture_request(small, "56789"), "HTTP/1.1 405");
     (void)close(small);
 }
 
@@ -139,7 +139,7 @@ Test(http_bodies, slow_requests_get_408_whatever_the_wall_clock_says)
     fixture.arrival_ms = 50;
     fixture_start(1000);
     pausing = fixture_connect(fixture.port);
-    fixture_expect_start(fixture_ask(pausing, request), "HTTP/1.1 200");
+    fixture_expect_start(fixture_request(pausing, request), "HTTP/1.1 200");
     for (size_t i = 0; i < sizeof(steps_s) / sizeof(steps_s[0]); i++) {
         slow = fixture_connect(fixture.port);
         fixture_send(slow, "PUT /a HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\nv");
@@ -149,7 +149,7 @@ Test(http_bodies, slow_requests_get_408_whatever_the_wall_clock_says)
         fixture_expect_start(response, "HTTP/1.1 408 Request Timeout\r\n");
         fixture_expect_part(response, "connection: close\r\n");
         (void)close(slow);
-        fixture_expect_start(fixture_ask(pausing, request), "HTTP/1.1 200");
+        fixture_expect_start(fixture_request(pausing, request), "HTTP/1.1 200");
     }
     (void)close(pausing);
 }
@@ -161,7 +161,7 @@ Test(http_bodies, long_pauses_end_the_connection)
     fixture.pause_ms = 50;
     fixture_start(1000);
     fd = fixture_connect(fixture.port);
-    fixture_expect_start(fixture_ask(fd, "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
+    fixture_expect_start(fixture_request(fd, "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
     cr_assert(fixture_is_closed(fd));
     (void)close(fd);
 }
@@ -212,6 +212,6 @@ Test(http_bodies, stalled_streams_get_503)
     send_frame(fd, 0, 1, 1, stalled_body, frame_bytes);
     (void)close(fd);
     fd = fixture_connect(fixture.port);
-    fixture_expect_start(fixture_ask(fd, "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
+    fixture_expect_start(fixture_request(fd, "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
     (void)close(fd);
 }

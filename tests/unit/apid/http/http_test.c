@@ -24,20 +24,20 @@ Test(http, pages_and_keep_alive)
     fixture_start(1000);
     fixture_status(1, 0);
     fd = fixture_connect(fixture.port);
-    response = fixture_ask(fd, "GET /version HTTP/1.1\r\nHost: x\r\n\r\n");
+    response = fixture_request(fd, "GET /version HTTP/1.1\r\nHost: x\r\n\r\n");
     expect_start(response, "HTTP/1.1 200 OK\r\n");
     expect_part(response, "content-type: application/json\r\n");
     expect_part(response, "\r\nServer: metastore\r\n");
     expect_part(response, "{\"metastore\":\"" MS_VERSION "\"");
-    response = fixture_ask(fd, "GET /health HTTP/1.1\r\nHost: x\r\n\r\n");
+    response = fixture_request(fd, "GET /health HTTP/1.1\r\nHost: x\r\n\r\n");
     expect_start(response, "HTTP/1.1 200 OK\r\n");
     expect_part(response, "\r\n\r\n{\"health\":\"true\"}");
-    response = fixture_ask(fd, "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n");
+    response = fixture_request(fd, "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n");
     expect_part(response, "\r\n\r\nok\n");
-    response = fixture_ask(fd, "GET /readyz HTTP/1.1\r\nHost: x\r\n\r\n");
+    response = fixture_request(fd, "GET /readyz HTTP/1.1\r\nHost: x\r\n\r\n");
     expect_start(response, "HTTP/1.1 503 Service Unavailable\r\n");
     expect_part(response, "retry-after: 1\r\n");
-    response = fixture_ask(fd, "GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n");
+    response = fixture_request(fd, "GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n");
     expect_part(response, "content-type: text/plain; version=0.0.4");
     expect_part(response, "metastore_http_requests_total{route=\"health\",code=\"503\"} 1\n");
     (void)close(fd);
@@ -50,10 +50,10 @@ Test(http, head_tells_the_length_and_sends_no_body)
 
     fixture_start(1000);
     fd = fixture_connect(fixture.port);
-    response = fixture_ask(fd, "HEAD /livez HTTP/1.1\r\nHost: x\r\n\r\n");
+    response = fixture_request(fd, "HEAD /livez HTTP/1.1\r\nHost: x\r\n\r\n");
     expect_part(response, "content-length: 3\r\n");
     cr_assert_str_eq(strstr(response, "\r\n\r\n"), "\r\n\r\n");
-    response = fixture_ask(fd, "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n");
+    response = fixture_request(fd, "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n");
     expect_start(response, "HTTP/1.1 200");
     (void)close(fd);
 }
@@ -153,7 +153,7 @@ Test(http, an_encoded_value_is_rejected)
 
     fixture_start(FIXTURE_PATIENCE_MS);
     fd = fixture_connect(fixture.port);
-    expect_start(fixture_ask(fd, "PUT /a HTTP/1.1\r\nHost: x\r\nContent-Encoding: gzip\r\n\r\n"),
+    expect_start(fixture_request(fd, "PUT /a HTTP/1.1\r\nHost: x\r\nContent-Encoding: gzip\r\n\r\n"),
                  "HTTP/1.1 400");
     fixture_send(fd, "PUT /b HTTP/1.1\r\nHost: x\r\nContent-Encoding: Identity\r\n\r\n");
     (void)fixture_expect_proposal("/b", &command);
@@ -169,7 +169,7 @@ Test(http, an_upgrade_to_http2_is_not_made)
     fixture_start(1000);
     fd = fixture_connect(fixture.port);
     response =
-        fixture_ask(fd, "GET /livez HTTP/1.1\r\nHost: x\r\nConnection: Upgrade, HTTP2-Settings\r\n"
+        fixture_request(fd, "GET /livez HTTP/1.1\r\nHost: x\r\nConnection: Upgrade, HTTP2-Settings\r\n"
                         "Upgrade: h2c\r\nHTTP2-Settings: AAMAAABkAAQAAP__\r\n\r\n");
     expect_start(response, "HTTP/1.1 200 OK\r\n");
     (void)close(fd);
@@ -182,14 +182,14 @@ Test(http, errors_are_json)
 
     fixture_start(1000);
     fd = fixture_connect(fixture.port);
-    response = fixture_ask(fd, "GET /a%zz HTTP/1.1\r\nHost: x\r\n\r\n");
+    response = fixture_request(fd, "GET /a%zz HTTP/1.1\r\nHost: x\r\n\r\n");
     expect_start(response, "HTTP/1.1 400 Bad Request\r\n");
     expect_part(response, "content-type: application/json\r\n");
     expect_part(response, "\"code\":400}");
-    response = fixture_ask(fd, "POST /a HTTP/1.1\r\nHost: x\r\n\r\n");
+    response = fixture_request(fd, "POST /a HTTP/1.1\r\nHost: x\r\n\r\n");
     expect_start(response, "HTTP/1.1 405 Method Not Allowed\r\n");
     expect_part(response, "allow: GET, HEAD, PUT, PATCH, DELETE\r\n");
-    response = fixture_ask(fd, "GET /ui/x HTTP/1.1\r\nHost: x\r\n\r\n");
+    response = fixture_request(fd, "GET /ui/x HTTP/1.1\r\nHost: x\r\n\r\n");
     expect_start(response, "HTTP/1.1 404 Not Found\r\n");
     (void)close(fd);
 }
@@ -205,7 +205,7 @@ Test(http, long_keys_get_414)
     strcpy(request, "PUT /");
     memset(request + 5, 'k', 60000);
     strcpy(request + 60005, " HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nv");
-    response = fixture_ask(fd, request);
+    response = fixture_request(fd, request);
     expect_start(response, "HTTP/1.1 414 URI Too Long\r\n");
     expect_part(response, "\"code\":414}");
     free(request);
@@ -253,7 +253,7 @@ Test(http, body_limit_is_exact)
 
         memset(request + header_bytes, 'v', body_bytes);
         request[(size_t)header_bytes + body_bytes] = '\0';
-        response = fixture_ask(fd, request);
+        response = fixture_request(fd, request);
         expect_start(response, body_bytes == FIXTURE_BODY_MAX ? "HTTP/1.1 404" : "HTTP/1.1 413");
     }
     (void)close(fd);
@@ -266,7 +266,7 @@ Test(http, broken_chunks_get_400)
 
     fixture_start(1000);
     fd = fixture_connect(fixture.port);
-    response = fixture_ask(fd, "PUT /a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"
+    response = fixture_request(fd, "PUT /a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"
                                "zz\r\n");
     expect_start(response, "HTTP/1.1 400 Bad Request\r\n");
     expect_part(response, "\"code\":400}");
@@ -292,7 +292,7 @@ Test(http, doubtful_framing_gets_400_and_the_connection_ends)
     fixture_start(1000);
     for (size_t i = 0; i < sizeof(requests) / sizeof(requests[0]); i++) {
         int fd = fixture_connect(fixture.port);
-        const char *response = fixture_ask(fd, requests[i]);
+        const char *response = fixture_request(fd, requests[i]);
 
         expect_start(response, "HTTP/1.1 400 Bad Request\r\n");
         expect_part(response, "connection: close\r\n");
@@ -311,15 +311,15 @@ Test(http, framing_is_looked_at_in_each_request)
 
     fixture_start(1000);
     fd = fixture_connect(fixture.port);
-    expect_start(fixture_ask(fd, "\r\nGET /livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
-    expect_start(fixture_ask(fd, "GET /livez HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n"
+    expect_start(fixture_request(fd, "\r\nGET /livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
+    expect_start(fixture_request(fd, "GET /livez HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n"
                                  "Host: y\r\n"),
                  "HTTP/1.1 200");
-    expect_start(fixture_ask(fd, "POST /a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n"
+    expect_start(fixture_request(fd, "POST /a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n"
                                  "\r\n3\r\nabc\r\n0\r\n\r\n"),
                  "HTTP/1.1 405");
-    expect_start(fixture_ask(fd, "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
-    expect_start(fixture_ask(fd, "GET /livez HTTP/1.1\r\nHost: x\r\nHost: x\r\n\r\n"),
+    expect_start(fixture_request(fd, "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
+    expect_start(fixture_request(fd, "GET /livez HTTP/1.1\r\nHost: x\r\nHost: x\r\n\r\n"),
                  "HTTP/1.1 400");
     (void)close(fd);
 }
@@ -355,7 +355,7 @@ Test(http, requests_written_by_hand)
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         int fd = fixture_connect(fixture.port);
 
-        expect_start(fixture_ask(fd, rows[i].request), rows[i].start);
+        expect_start(fixture_request(fd, rows[i].request), rows[i].start);
         (void)close(fd);
     }
 }
@@ -375,7 +375,7 @@ Test(http, garbage_costs_one_connection_and_nothing_else)
         (void)close(fd);
     }
     fd = fixture_connect(fixture.port);
-    expect_start(fixture_ask(fd, "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
+    expect_start(fixture_request(fd, "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
     (void)close(fd);
 }
 
@@ -388,7 +388,7 @@ Test(http, connections_over_the_limit_wait_in_the_backlog)
         fds[i] = fixture_connect(fixture.port);
         fixture_send(fds[i], "GET /livez HTTP/1.1\r\nHo"); /* busy */
     }
-    expect_start(fixture_ask(fds[63], "st: x\r\n\r\nG"), "HTTP/1.1 200");
+    expect_start(fixture_request(fds[63], "st: x\r\n\r\nG"), "HTTP/1.1 200");
     fixture_send(fds[64], "st: x\r\n\r\n");
     for (int i = 0; i < 20; i++) {
         fixture_turn();
@@ -409,10 +409,10 @@ Test(http, idle_connections_are_closed_at_the_limit)
     fixture_start(1000);
     for (size_t i = 0; i < 65; i++) {
         fds[i] = fixture_connect(fixture.port);
-        expect_start(fixture_ask(fds[i], "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
+        expect_start(fixture_request(fds[i], "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
     }
     cr_assert(fixture_is_closed(fds[0]), "its last request is longest ago");
-    expect_start(fixture_ask(fds[63], "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
+    expect_start(fixture_request(fds[63], "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
     for (size_t i = 0; i < 65; i++) {
         (void)close(fds[i]);
     }
@@ -431,7 +431,7 @@ Test(http, a_storaged_that_never_gets_to_serve_is_bad_health)
     do {
         cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_PATIENCE_MS);
         fixture_link_storaged();
-    } while (strstr(fixture_ask(fd, question), "{\"health\":\"false\"}") == NULL);
+    } while (strstr(fixture_request(fd, question), "{\"health\":\"false\"}") == NULL);
     cr_assert_geq(ms_clock_elapsed_ms(start, ms_clock_now()), 100, "a restart is none");
     (void)close(fd);
 }
@@ -443,7 +443,7 @@ Test(http, connection_with_unread_input_is_not_closed_as_idle)
     fixture_start(1000);
     for (size_t i = 0; i < 63; i++) {
         fds[i] = fixture_connect(fixture.port);
-        expect_start(fixture_ask(fds[i], "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
+        expect_start(fixture_request(fds[i], "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
     }
     http_bodies_watch(fixture.apid.http, fixture.apid.http->look_at); /* notes that they pause */
     /* One turn finds all of this, and serves the listener first. */
@@ -451,7 +451,7 @@ Test(http, connection_with_unread_input_is_not_closed_as_idle)
     fds[64] = fixture_connect(fixture.port);
     cr_assert_eq(send(fds[0], "GET ", 4, 0), 4);
     cr_assert(fixture_is_closed(fds[1]));
-    expect_start(fixture_ask(fds[0], "/livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
+    expect_start(fixture_request(fds[0], "/livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
     for (size_t i = 0; i < 65; i++) {
         (void)close(fds[i]);
     }
@@ -468,10 +468,10 @@ Test(http, drain_closes_idle_connections_and_listeners)
     fixture_start(1000);
     idle = fixture_connect(fixture.port);
     busy = fixture_connect(fixture.port);
-    (void)fixture_ask(idle, "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n");
-    (void)fixture_ask(busy, "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n");
+    (void)fixture_request(idle, "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n");
+    (void)fixture_request(busy, "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n");
     http_drain(fixture.apid.http);
-    response = fixture_ask(busy, "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n");
+    response = fixture_request(busy, "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n");
     expect_part(response, "connection: close\r\n");
     cr_assert(fixture_is_closed(busy));
     http_close_idle(fixture.apid.http);

@@ -119,7 +119,7 @@ static bool handshake(struct client *client)
 }
 
 /* The status line of GET /livez over the connection; "" if the server ends it. */
-static const char *ask(struct client *client)
+static const char *get_livez(struct client *client)
 {
     static const char request[] = "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n";
     static char text[4096];
@@ -254,7 +254,7 @@ Test(tls, http_over_tls_with_alpn)
     fixture_start_tls(1000, &files);
     client_create(&client);
     cr_assert(handshake(&client));
-    cr_assert_eq(strncmp(ask(&client), "HTTP/1.1 200", 12), 0);
+    cr_assert_eq(strncmp(get_livez(&client), "HTTP/1.1 200", 12), 0);
     client_destroy(&client);
 
     client_create(&client);
@@ -285,7 +285,7 @@ Test(tls, old_versions_are_rejected)
     client_create(&client);
     SSL_set_max_proto_version(client.ssl, TLS1_2_VERSION);
     cr_assert(handshake(&client));
-    cr_assert_eq(strncmp(ask(&client), "HTTP/1.1 200", 12), 0);
+    cr_assert_eq(strncmp(get_livez(&client), "HTTP/1.1 200", 12), 0);
     client_destroy(&client);
     directory_remove();
 }
@@ -312,7 +312,7 @@ Test(tls, certificate_changes_for_new_connections_only)
     client_create(&new);
     cr_assert(handshake(&new));
     cr_assert_str_eq(server_name(&new), "b");
-    cr_assert_eq(strncmp(ask(&old), "HTTP/1.1 200", 12), 0, "its connection goes on");
+    cr_assert_eq(strncmp(get_livez(&old), "HTTP/1.1 200", 12), 0, "its connection goes on");
     cr_assert(handshake(&early));
     cr_assert_str_eq(server_name(&early), "a");
     client_destroy(&new);
@@ -347,12 +347,12 @@ Test(tls, client_certificates_are_required)
     cr_assert_eq(SSL_use_PrivateKey_file(client.ssl, path_of("friend", ".key"), SSL_FILETYPE_PEM),
                  1);
     cr_assert(handshake(&client));
-    cr_assert_eq(strncmp(ask(&client), "HTTP/1.1 200", 12), 0);
+    cr_assert_eq(strncmp(get_livez(&client), "HTTP/1.1 200", 12), 0);
     client_destroy(&client);
 
     client_create(&client);
     /* In TLS 1.3 the client's side of the handshake ends before the server has judged it. */
-    cr_assert(!handshake(&client) || ask(&client)[0] == '\0');
+    cr_assert(!handshake(&client) || get_livez(&client)[0] == '\0');
     client_destroy(&client);
 
     client_create(&client);
@@ -360,7 +360,7 @@ Test(tls, client_certificates_are_required)
         SSL_use_certificate_file(client.ssl, path_of("stranger", ".crt"), SSL_FILETYPE_PEM), 1);
     cr_assert_eq(SSL_use_PrivateKey_file(client.ssl, path_of("stranger", ".key"), SSL_FILETYPE_PEM),
                  1);
-    cr_assert(!handshake(&client) || ask(&client)[0] == '\0');
+    cr_assert(!handshake(&client) || get_livez(&client)[0] == '\0');
     client_destroy(&client);
     directory_remove();
 }
@@ -389,7 +389,7 @@ Test(tls, a_broken_record_behind_a_request_that_waits_hurts_nobody_else)
     client_destroy(&client);
     client_create(&client);
     cr_assert(handshake(&client));
-    fixture_expect_start(ask(&client), "HTTP/1.1 200");
+    fixture_expect_start(get_livez(&client), "HTTP/1.1 200");
     client_destroy(&client);
     directory_remove();
 }

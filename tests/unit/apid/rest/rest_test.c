@@ -137,7 +137,7 @@ Test(rest, proposals_larger_than_the_link_takes_are_too_large)
     (void)sprintf(request + at, " HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s",
                   FIXTURE_BODY_MAX, value);
     fd = fixture_connect(fixture.port);
-    fixture_expect_start(fixture_ask(fd, request), "HTTP/1.1 413");
+    fixture_expect_start(fixture_request(fd, request), "HTTP/1.1 413");
     cr_assert_eq(fixture.apid.store->deadlines.count, 0);
     free(request);
     (void)close(fd);
@@ -180,7 +180,7 @@ Test(rest, a_state_on_disk_lacks_disk_and_not_memory)
     fd = fixture_connect(fixture.port);
     fixture_start_put(fd, "/a", "v");
     fixture_expect_part(fixture_receive(fd, false), "the disk is full");
-    fixture_expect_part(fixture_ask(fd, "GET /health HTTP/1.1\r\nHost: x\r\n\r\n"), "false");
+    fixture_expect_part(fixture_request(fd, "GET /health HTTP/1.1\r\nHost: x\r\n\r\n"), "false");
     (void)close(fd);
 }
 
@@ -210,7 +210,7 @@ Test(rest, reads_without_a_store_wait_until_their_deadline)
 
     fixture_start(50);
     fd = fixture_connect(fixture.port);
-    response = fixture_ask(fd, "GET /a HTTP/1.1\r\nHost: x\r\n\r\n");
+    response = fixture_request(fd, "GET /a HTTP/1.1\r\nHost: x\r\n\r\n");
     fixture_expect_start(response, "HTTP/1.1 504");
     fixture_expect_part(response, "nothing was read");
     cr_assert_eq(fixture.apid.store->deadlines.count, 0);
@@ -234,7 +234,7 @@ static const char *get(int fd, const char *target, const char *header)
 
     (void)snprintf(request, sizeof(request), "GET %s HTTP/1.1\r\nHost: x\r\n%s\r\n", target,
                    header);
-    return fixture_ask(fd, request);
+    return fixture_request(fd, request);
 }
 
 /* Whoever sends HEAD reads the next answer right behind the head of this one. */
@@ -250,7 +250,7 @@ Test(rest, nothing_follows_the_head_that_was_asked_for)
         const char *response;
 
         (void)snprintf(request, sizeof(request), "HEAD %s HTTP/1.1\r\nHost: x\r\n\r\n", targets[i]);
-        response = fixture_ask(fd, request);
+        response = fixture_request(fd, request);
         fixture_expect_part(response, "content-length: ");
         fixture_expect_part(response, "cache-control: no-cache\r\n");
         cr_assert_str_eq(strstr(response, "\r\n\r\n"), "\r\n\r\n", "%s", targets[i]);
@@ -348,7 +348,7 @@ Test(rest, linearizable_read_asks_for_an_index)
     fixture_status(2, MEMORY_APPLIED); /* another node leads */
     fixture_open_store(1, 0);
     fd = fixture_connect(fixture.port);
-    response = fixture_ask(fd, "GET /a?consistency=serializable HTTP/1.1\r\nHost: x\r\n\r\n");
+    response = fixture_request(fd, "GET /a?consistency=serializable HTTP/1.1\r\nHost: x\r\n\r\n");
     fixture_expect_start(response, "HTTP/1.1 200");
     fixture_expect_part(response, "\r\netag: \"2\"\r\n");
     fixture_expect_part(response, "\r\n\r\nvalue");
@@ -405,7 +405,7 @@ Test(rest, reads_go_on_without_storaged_unless_it_died_of_its_own_fault)
     fixture_open_store(1, 0);
     fd = fixture_connect(fixture.port);
     store_on_peer_down(fixture.apid.store, &down);
-    fixture_expect_start(fixture_ask(fd, request), "HTTP/1.1 200");
+    fixture_expect_start(fixture_request(fd, request), "HTTP/1.1 200");
     fixture_link_storaged();
     down.end = MS_END_OWN_FAULT;
     store_on_peer_down(fixture.apid.store, &down);
@@ -435,7 +435,7 @@ Test(rest, one_turn_reads_only_so_much)
     fixture_open_store(1, 0);
     for (size_t i = 0; i < CLIENTS; i++) {
         fds[i] = fixture_connect(fixture.port);
-        fixture_expect_start(fixture_ask(fds[i], "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"),
+        fixture_expect_start(fixture_request(fds[i], "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"),
                              "HTTP/1.1");
     }
     for (size_t i = 0; i < CLIENTS; i++) {
@@ -465,14 +465,14 @@ Test(rest, reads_move_over_when_the_store_becomes_another_one)
     fixture_status_of(MS_RAFT_FOLLOWER, 2, MEMORY_APPLIED);
     fixture_open_store(1, 0);
     fd = fixture_connect(fixture.port);
-    fixture_expect_start(fixture_ask(fd, request), "HTTP/1.1 200");
+    fixture_expect_start(fixture_request(fd, request), "HTTP/1.1 200");
     fixture_send(fd, "GET /a HTTP/1.1\r\nHost: x\r\n\r\n");
     fixture_wait_for(1);
     fixture_open_store(2, 0); /* while a read waits for its index */
     respond_to_read_index(MEMORY_APPLIED);
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 200");
     cr_assert_eq(fixture.apid.store->view.epoch, 2);
-    fixture_expect_start(fixture_ask(fd, request), "HTTP/1.1 200");
+    fixture_expect_start(fixture_request(fd, request), "HTTP/1.1 200");
     view_close(&fixture.apid.store->view);
     memory_remove();
     (void)close(fd);
@@ -520,7 +520,7 @@ Test(rest, unread_responses_are_bounded)
     }
     /* Others wait for a moment, until it is clear that this client takes nothing. */
     other = fixture_connect(fixture.port);
-    while (strncmp(fixture_ask(other, list_by_http1), "HTTP/1.1 200", 12) != 0) {
+    while (strncmp(fixture_request(other, list_by_http1), "HTTP/1.1 200", 12) != 0) {
         cr_assert_lt(ms_clock_elapsed_ms(begun, ms_clock_now()), FIXTURE_PATIENCE_MS);
     }
     cr_assert(fixture_is_closed(fd));

@@ -21,7 +21,7 @@ struct world {
     uint64_t asked;  /* the last READ_INDEX */
     uint64_t waited; /* the last WAIT_APPLIED, and its index */
     raft_index waited_index;
-    unsigned ask_count;
+    unsigned index_request_count;
     unsigned wait_count;
     struct barrier_read ops[READS_MAX];
     bool served[READS_MAX];
@@ -49,13 +49,13 @@ static bool world_applied(void *ctx, raft_index *out)
     return world->barrier.store_open;
 }
 
-static bool world_ask(void *ctx, uint64_t request)
+static bool world_request_index(void *ctx, uint64_t request)
 {
     struct world *world = ctx;
 
     if (world->can_send) {
         world->asked = request;
-        world->ask_count++;
+        world->index_request_count++;
     }
     return world->can_send;
 }
@@ -102,7 +102,7 @@ static void world_start(enum ms_read_mode mode)
                                       .status = world_status,
                                       .now = world_now,
                                       .applied = world_applied,
-                                      .ask_index = world_ask,
+                                      .request_index = world_request_index,
                                       .wait_applied = world_wait,
                                       .has_time = world_has_time,
                                       .serve = world_serve,
@@ -149,12 +149,12 @@ Test(barrier, wait_until_a_store_is_open)
     arrive(0, true);
     arrive(1, false);
     barrier_pump(&world.barrier);
-    cr_assert_eq(world.ask_count, 0);
+    cr_assert_eq(world.index_request_count, 0);
     barrier_on_store_opened(&world.barrier, 0, true);
     cr_assert(world.served[0], "serializable: any state is good");
     cr_assert_not(world.served[1]);
     barrier_pump(&world.barrier);
-    cr_assert_eq(world.ask_count, 1);
+    cr_assert_eq(world.index_request_count, 1);
 }
 
 Test(barrier, sole_voter_reads_at_once)
@@ -203,7 +203,7 @@ Test(barrier, sole_voter_with_a_learner_waits_for_what_is_committed)
     arrive(0, false);
     cr_assert_not(world.served[0]);
     barrier_pump(&world.barrier);
-    cr_assert_eq(world.ask_count, 0, "nobody has to be asked");
+    cr_assert_eq(world.index_request_count, 0, "nobody has to be asked");
     cr_assert_eq(world.waited_index, 11);
     world.applied = 11;
     barrier_on_wait_done(&world.barrier, world.waited, 11);
@@ -241,11 +241,11 @@ Test(barrier, lease_serves_what_is_applied_up_to_commit)
     cr_assert_not(world.served[1]);
     barrier_pump(&world.barrier);
     cr_assert_eq(world.waited_index, 11);
-    cr_assert_eq(world.ask_count, 0);
+    cr_assert_eq(world.index_request_count, 0);
     world.now_ns = 100;
     arrive(2, false);
     barrier_pump(&world.barrier);
-    cr_assert_eq(world.ask_count, 1, "the lease is over");
+    cr_assert_eq(world.index_request_count, 1, "the lease is over");
 }
 
 Test(barrier, lease_is_not_used_in_safe_mode)
@@ -267,12 +267,12 @@ Test(barrier, one_question_serves_all_that_waited_when_it_was_asked)
     barrier_pump(&world.barrier);
     arrive(2, false); /* after the question: its answer may be too old for it */
     barrier_pump(&world.barrier);
-    cr_assert_eq(world.ask_count, 1);
+    cr_assert_eq(world.index_request_count, 1);
     barrier_on_ready(&world.barrier, world.asked, 10, 0);
     cr_assert(world.served[0] && world.served[1]);
     cr_assert_not(world.served[2]);
     barrier_pump(&world.barrier);
-    cr_assert_eq(world.ask_count, 2);
+    cr_assert_eq(world.index_request_count, 2);
     barrier_on_ready(&world.barrier, world.asked, 10, 0);
     cr_assert(world.served[2]);
 }
@@ -387,10 +387,10 @@ Test(barrier, full_links_are_tried_again)
     world.can_send = false;
     arrive(0, false);
     barrier_pump(&world.barrier);
-    cr_assert_eq(world.ask_count, 0);
+    cr_assert_eq(world.index_request_count, 0);
     world.can_send = true;
     barrier_pump(&world.barrier);
-    cr_assert_eq(world.ask_count, 1);
+    cr_assert_eq(world.index_request_count, 1);
 }
 
 Test(barrier, no_status_means_asking)
@@ -404,7 +404,7 @@ Test(barrier, no_status_means_asking)
     cr_assert_not(world.served[0]);
     barrier_remove(&world.ops[0]); /* its deadline passed */
     barrier_pump(&world.barrier);
-    cr_assert_eq(world.ask_count, 0);
+    cr_assert_eq(world.index_request_count, 0);
 }
 
 /* ---- a store that waits by itself ---- */
@@ -438,7 +438,7 @@ Test(barrier, a_store_that_waits_is_told_the_index)
     world.status.sole_voter = 0;
     arrive(0, false);
     barrier_pump(&world.barrier);
-    cr_assert_eq(world.ask_count, 1);
+    cr_assert_eq(world.index_request_count, 1);
     barrier_on_ready(&world.barrier, world.asked, 70, 0);
     cr_assert(world.served[0]);
     cr_assert_eq(world.ops[0].index, 70);

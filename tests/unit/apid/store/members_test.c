@@ -81,7 +81,7 @@ Test(members, requests_reach_raftd_and_complete)
     cr_assert_eq(fixture.apid.store->changes_count, 0);
 
     /* That is a key as well: it may be meant. */
-    fixture_expect_start(fixture_ask(fd, "DELETE /5 HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 409");
+    fixture_expect_start(fixture_request(fd, "DELETE /5 HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 409");
     view_close(&fixture.apid.store->view);
     memory_remove();
     (void)close(fd);

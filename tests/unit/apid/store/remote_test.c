@@ -28,7 +28,7 @@ static void start(uint64_t timeout_ms)
 }
 
 /* A new connection, over which a GET of the target was sent. */
-static int ask(const char *target)
+static int start_get(const char *target)
 {
     int fd = fixture_connect(fixture.port);
     char request[9000];
@@ -136,7 +136,7 @@ Test(remote, a_get_is_one_message_and_one_back)
     int fd;
 
     start(1000);
-    fd = ask("/a");
+    fd = start_get("/a");
     expect_get("/a", 0, &get);
     cr_assert_eq(get.index, FLOOR, "what was answered before must be seen");
     respond_get(get.request, MS_OK, "value", 17);
@@ -188,7 +188,7 @@ Test(remote, serializable_reads_need_no_index)
     int fd;
 
     start(1000);
-    fd = ask("/a?consistency=serializable");
+    fd = start_get("/a?consistency=serializable");
     expect_get("/a", 0, &get);
     cr_assert_eq(get.index, 0);
     respond_get(get.request, MS_OK, "v", 2);
@@ -206,7 +206,7 @@ Test(remote, the_read_index_goes_with_the_request)
 
     start(1000);
     fixture_status(2, 300);
-    fd = ask("/a");
+    fd = start_get("/a");
     message = fixture_message(&fixture.raftd, MS_IPC_READ_INDEX);
     memcpy(&ready.request, message.body, sizeof(ready.request));
     ms_link_release(&fixture.raftd);
@@ -227,7 +227,7 @@ Test(remote, responses_may_arrive_in_any_order)
 
     start(1000);
     for (size_t i = 0; i < 3; i++) {
-        fds[i] = ask(keys[i]);
+        fds[i] = start_get(keys[i]);
         expect_get(keys[i], 0, &gets[i]);
     }
     for (size_t i = 3; i-- > 0;) {
@@ -251,14 +251,14 @@ Test(remote, requests_outlive_storaged)
     int third;
 
     start(2000);
-    first = ask("/a");
+    first = start_get("/a");
     expect_get("/a", 0, &get);
-    second = ask("/?prefix=true");
+    second = start_get("/?prefix=true");
     expect_list(&bounds);
     respond_list(bounds.list.request, 9, "ab", "/b");
     expect_list(&bounds);
     store_on_peer_down(fixture.apid.store, &down);
-    third = ask("/c");
+    third = start_get("/c");
     fixture_wait_for(3);
     fixture_link_storaged();
     for (int i = 0; i < 3; i++) {
@@ -293,7 +293,7 @@ Test(remote, a_listing_is_put_together_from_pages_of_one_revision)
     int fd;
 
     start(1000);
-    fd = ask("/?prefix=true&limit=5&after=/A");
+    fd = start_get("/?prefix=true&limit=5&after=/A");
     expect_list(&bounds);
     cr_assert_eq(bounds.list.from_bytes, 3);
     cr_assert_arr_eq(bounds.from, "/A", 3, "the first key behind it");
@@ -325,7 +325,7 @@ Test(remote, a_listing_may_be_empty)
     int fd;
 
     start(1000);
-    fd = ask("/?prefix=true");
+    fd = start_get("/?prefix=true");
     expect_list(&bounds);
     respond_list(bounds.list.request, 33, "", "");
     fixture_expect_part(fixture_receive(fd, false), "\r\n\r\n[]\n");
@@ -339,7 +339,7 @@ Test(remote, a_listing_whose_revision_is_gone_begins_anew)
     int fd;
 
     start(1000);
-    fd = ask("/?prefix=true");
+    fd = start_get("/?prefix=true");
     expect_list(&bounds);
     respond_list(bounds.list.request, 33, "bc", "/c");
     expect_list(&bounds);
@@ -363,7 +363,7 @@ Test(remote, value_too_large_for_a_page_is_fetched_separately)
     int fd;
 
     start(1000);
-    fd = ask("/?prefix=true");
+    fd = start_get("/?prefix=true");
     expect_list(&bounds);
     respond_list(bounds.list.request, 33, "b", "/b");
     expect_list(&bounds);
@@ -395,13 +395,13 @@ Test(remote, only_so_many_listings_are_put_together_at_a_time)
 
     start(5000);
     for (size_t i = 0; i < STORE_PAGED_MAX + 2; i++) {
-        fds[i] = ask("/?prefix=true");
+        fds[i] = start_get("/?prefix=true");
         if (i < STORE_PAGED_MAX) {
             expect_list(&bounds[i]);
         }
         fixture_wait_for(i + 1);
     }
-    other = ask("/a");
+    other = start_get("/a");
     expect_get("/a", 0, &get); /* nothing else came before it */
     respond_get(get.request, MS_OK, "v", 2);
     fixture_expect_start(fixture_receive(other, false), "HTTP/1.1 200");
@@ -426,7 +426,7 @@ Test(remote, a_full_ring_is_waited_for)
     key[sizeof(key) - 1] = '\0';
     start(5000);
     for (size_t i = 0; i < 8; i++) {
-        fds[i] = ask(key);
+        fds[i] = start_get(key);
     }
     fixture_wait_for(8);
     for (size_t i = 0; i < 8; i++) {
@@ -447,7 +447,7 @@ Test(remote, a_deadline_ends_the_wait)
     int fd;
 
     start(50);
-    fd = ask("/a");
+    fd = start_get("/a");
     expect_get("/a", 0, &get);
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 504");
     respond_get(get.request, MS_OK, "late", 2);
@@ -473,7 +473,7 @@ static bool page_is_accepted(struct ms_store_keys keys, const void *payload, siz
     int fd;
 
     start(1000);
-    fd = ask("/?prefix=true");
+    fd = start_get("/?prefix=true");
     expect_list(&bounds);
     keys.request = bounds.list.request;
     taken = remote_on_keys(fixture.apid.store, &keys, payload, payload_bytes);
@@ -534,7 +534,7 @@ Test(remote, response_of_the_wrong_type_is_rejected)
     int fd;
 
     start(1000);
-    fd = ask("/a");
+    fd = start_get("/a");
     expect_get("/a", 0, &get);
     keys.request = get.request;
     cr_assert_not(remote_on_keys(fixture.apid.store, &keys, NULL, 0));

@@ -286,7 +286,7 @@ Test(hub, progress_is_told_when_nothing_is_missing)
     fake_put(&fake, "a", "2");
     settle();
     watch(&watches[0], &clients[0], "a", "", 2, 0);
-    watch_stream_ask_progress(&clients[0].stream);
+    watch_stream_request_progress(&clients[0].stream);
     settle();
     cr_assert_eq(clients[0].progress, 3);
     disconnect(&clients[0]);
@@ -316,13 +316,13 @@ Test(hub, progress_never_leads_back_before_the_start_of_a_watch)
 {
     begin();
     watch(&watches[0], &clients[0], "a", "", 3, WATCH_PROGRESS);
-    watch_stream_ask_progress(&clients[0].stream);
+    watch_stream_request_progress(&clients[0].stream);
     clients[0].stream.look_at = ms_clock_now();
     settle();
     cr_assert_eq(news, 0);
     fake_put(&fake, "b", "2");
     settle();
-    watch_stream_ask_progress(&clients[0].stream);
+    watch_stream_request_progress(&clients[0].stream);
     settle();
     cr_assert_eq(clients[0].progress, 2);
     disconnect(&clients[0]);

@@ -144,14 +144,14 @@ Test(link, send_goes_both_ways)
 {
     struct link_fixture f;
     struct ms_ipc_message message;
-    struct ms_read_index ask = {.request = 4, .deadline_ns = 5};
+    struct ms_read_index request = {.request = 4, .deadline_ns = 5};
     struct ms_read_ready response = {.request = 4, .index = 6};
 
     link_fixture_init(&f);
-    cr_assert_eq(ms_link_send(&f.apid, MS_IPC_READ_INDEX, &ask), MS_OK);
+    cr_assert_eq(ms_link_send(&f.apid, MS_IPC_READ_INDEX, &request), MS_OK);
     cr_assert_eq(ms_link_receive(&f.raftd, &message), MS_OK);
     cr_assert_eq(message.type, MS_IPC_READ_INDEX);
-    cr_assert_eq(memcmp(message.body, &ask, sizeof(ask)), 0);
+    cr_assert_eq(memcmp(message.body, &request, sizeof(request)), 0);
     ms_link_release(&f.raftd);
     cr_assert_eq(ms_link_send(&f.raftd, MS_IPC_READ_READY, &response), MS_OK);
     cr_assert_eq(ms_link_receive(&f.apid, &message), MS_OK);
@@ -387,13 +387,13 @@ Test(link, closed_link_rejects_everything)
 {
     struct ms_link link;
     struct ms_ipc_message message;
-    struct ms_read_index ask = {0};
+    struct ms_read_index request = {0};
     void *body;
 
     ms_link_init_closed(&link);
     cr_assert_not(ms_link_is_open(&link));
     cr_assert_eq(ms_link_begin(&link, MS_IPC_PROPOSE, 8, &body, NULL), MS_EPEER);
-    cr_assert_eq(ms_link_send(&link, MS_IPC_READ_INDEX, &ask), MS_EPEER);
+    cr_assert_eq(ms_link_send(&link, MS_IPC_READ_INDEX, &request), MS_EPEER);
     cr_assert_eq(ms_link_receive(&link, &message), MS_EPEER);
     cr_assert_eq(ms_link_payload_max(&link, MS_IPC_PROPOSE), 0);
     cr_assert(ms_link_prepare_sleep(&link));

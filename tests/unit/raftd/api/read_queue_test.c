@@ -112,9 +112,9 @@ Test(read_queue, old_question_is_forgotten_when_asked_again)
     responses_init(&f, 65536);
     read_queue_init(&queue, 5);
     add(&f, 1, 1);
-    read_queue_ask_again_after(&queue, (struct ms_instant){.ns = 1000000}, 10);
+    read_queue_retry_after(&queue, (struct ms_instant){.ns = 1000000}, 10);
     cr_assert_eq(queue.waiters[0].asked_seq, 1, "too early");
-    read_queue_ask_again_after(&queue, (struct ms_instant){.ns = 50000000}, 10);
+    read_queue_retry_after(&queue, (struct ms_instant){.ns = 50000000}, 10);
     cr_assert_eq(queue.waiters[0].asked_seq, 0);
     read_queue_complete(&queue, &state, 0, &f.clients);
     cr_assert_eq(queue.count, 1);

@@ -342,7 +342,7 @@ static inline void world_elect(struct world *world, node_id leader)
     world->log[world->log_count++] = (struct entry){.term = world->term};
 }
 
-static inline void world_ask(struct world *world, node_id at, enum ms_member_operation operation,
+static inline void world_submit(struct world *world, node_id at, enum ms_member_operation operation,
                              node_id id, const char *url)
 {
     static uint64_t requests = 100;
@@ -353,7 +353,7 @@ static inline void world_ask(struct world *world, node_id at, enum ms_member_ope
                                               .id = id,
                                               .operation = operation};
 
-    member_service_ask(world_node(world, at)->service, &asker, 0xbeef, &request, url, strlen(url),
+    member_service_submit(world_node(world, at)->service, &asker, 0xbeef, &request, url, strlen(url),
                        world_now(world));
 }
 

@@ -10,8 +10,8 @@ Test(member_leader, transfer_completes_when_leader_changes)
     struct world world;
 
     world_init(&world, true);
-    world_ask(&world, 1, MS_MEMBER_TRANSFER, 2, "");
-    world_ask(&world, 3, MS_MEMBER_TRANSFER, 2, "");
+    world_submit(&world, 1, MS_MEMBER_TRANSFER, 2, "");
+    world_submit(&world, 3, MS_MEMBER_TRANSFER, 2, "");
     world_run_all(&world);
     cr_assert_eq(world.transferee, 2);
     world_elect(&world, 2);
@@ -30,7 +30,7 @@ Test(member_leader, transfer_to_the_member_that_is_up_to_date)
     struct world world;
 
     world_init(&world, true);
-    world_ask(&world, 3, MS_MEMBER_TRANSFER, 0, "");
+    world_submit(&world, 3, MS_MEMBER_TRANSFER, 0, "");
     world_run_all(&world);
     world_deliver(&world);
     cr_assert_neq(world.transferee, 0);
@@ -45,14 +45,14 @@ Test(member_leader, transfer_that_fails_is_rejected)
     struct world world;
 
     world_init(&world, true);
-    world_ask(&world, 1, MS_MEMBER_TRANSFER, 2, "");
+    world_submit(&world, 1, MS_MEMBER_TRANSFER, 2, "");
     world_run_all(&world);
     world_expect_none(&world, 1);
     world.transferee = 0; /* the core gives up after an election timeout */
     world_pass_ms(&world, ELECTION_MS);
     world_expect(&world, 1, MS_MEMBER_NOT_READY);
 
-    world_ask(&world, 3, MS_MEMBER_TRANSFER, 2, "");
+    world_submit(&world, 3, MS_MEMBER_TRANSFER, 2, "");
     world_run_all(&world);
     world_deliver(&world);
     cr_assert_eq(world.transferee, 2);
@@ -68,7 +68,7 @@ Test(member_leader, lead_that_goes_elsewhere_is_no_success)
     struct world world;
 
     world_init(&world, true);
-    world_ask(&world, 1, MS_MEMBER_TRANSFER, 2, "");
+    world_submit(&world, 1, MS_MEMBER_TRANSFER, 2, "");
     world_run_all(&world);
     world_elect(&world, 3);
     world_settle(&world);

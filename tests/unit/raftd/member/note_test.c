@@ -8,9 +8,9 @@
 
 #include "common/err.h"
 
-static struct member_ask sample_ask(void)
+static struct member_peer_request sample_request(void)
 {
-    return (struct member_ask){
+    return (struct member_peer_request){
         .id = {.client_id = 3, .seq = 4},
         .attempt = 2,
         .term = 9,
@@ -28,18 +28,18 @@ static struct member_reply sample_reply(void)
 
 Test(member_codec, request_comes_back_as_it_was)
 {
-    const struct member_ask ask = sample_ask();
+    const struct member_peer_request request = sample_request();
     uint8_t bytes[MEMBER_CODEC_BYTES_MAX];
-    struct member_ask back;
+    struct member_peer_request back;
 
-    cr_assert_eq(member_codec_decode_request(bytes, member_codec_encode_request(&ask, bytes), &back), MS_OK);
-    cr_assert_eq(back.goal.operation, ask.goal.operation);
-    cr_assert_eq(back.goal.id, ask.goal.id);
-    cr_assert_str_eq(back.goal.peer_url, ask.goal.peer_url);
-    cr_assert_eq(back.id.client_id, ask.id.client_id);
-    cr_assert_eq(back.id.seq, ask.id.seq);
-    cr_assert_eq(back.attempt, ask.attempt);
-    cr_assert_eq(back.term, ask.term);
+    cr_assert_eq(member_codec_decode_request(bytes, member_codec_encode_request(&request, bytes), &back), MS_OK);
+    cr_assert_eq(back.goal.operation, request.goal.operation);
+    cr_assert_eq(back.goal.id, request.goal.id);
+    cr_assert_str_eq(back.goal.peer_url, request.goal.peer_url);
+    cr_assert_eq(back.id.client_id, request.id.client_id);
+    cr_assert_eq(back.id.seq, request.id.seq);
+    cr_assert_eq(back.attempt, request.attempt);
+    cr_assert_eq(back.term, request.term);
 }
 
 Test(member_codec, response_round_trips)
@@ -57,17 +57,17 @@ Test(member_codec, response_round_trips)
 
 Test(member_codec, truncated_or_extended_input_is_rejected)
 {
-    const struct member_ask ask = sample_ask();
+    const struct member_peer_request request = sample_request();
     const struct member_reply reply = sample_reply();
     uint8_t bytes[MEMBER_CODEC_BYTES_MAX + 1] = {0};
-    size_t len = member_codec_encode_request(&ask, bytes);
-    struct member_ask ask_back;
+    size_t len = member_codec_encode_request(&request, bytes);
+    struct member_peer_request decoded_request;
     struct member_reply reply_back;
 
     for (size_t cut = 0; cut < len; cut++) {
-        cr_assert_eq(member_codec_decode_request(bytes, cut, &ask_back), MS_EPROTO);
+        cr_assert_eq(member_codec_decode_request(bytes, cut, &decoded_request), MS_EPROTO);
     }
-    cr_assert_eq(member_codec_decode_request(bytes, len + 1, &ask_back), MS_EPROTO);
+    cr_assert_eq(member_codec_decode_request(bytes, len + 1, &decoded_request), MS_EPROTO);
     memset(bytes, 0, sizeof(bytes));
     len = member_codec_encode_response(&reply, bytes);
     for (size_t cut = 0; cut < len; cut++) {
@@ -89,9 +89,9 @@ Test(member_codec, invalid_fields_are_rejected)
     uint8_t bytes[MEMBER_CODEC_BYTES_MAX];
 
     for (size_t i = 0; i < sizeof(faults) / sizeof(faults[0]); i++) {
-        const struct member_ask ask = sample_ask();
-        size_t len = member_codec_encode_request(&ask, bytes);
-        struct member_ask back;
+        const struct member_peer_request request = sample_request();
+        size_t len = member_codec_encode_request(&request, bytes);
+        struct member_peer_request back;
 
         bytes[faults[i].at] = faults[i].value;
         cr_assert_eq(member_codec_decode_request(bytes, len, &back), MS_EPROTO, "fault %zu", i);

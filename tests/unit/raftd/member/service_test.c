@@ -10,7 +10,7 @@ Test(member_service, leader_responds_after_change_is_applied)
     struct world world;
 
     world_init(&world, true);
-    world_ask(&world, 1, MS_MEMBER_ADD_VOTER, 4, "http://127.0.0.1:9024");
+    world_submit(&world, 1, MS_MEMBER_ADD_VOTER, 4, "http://127.0.0.1:9024");
     world_run_all(&world);
     world_expect_none(&world, 1);
     cr_assert_eq(world.log_count, 1);
@@ -26,7 +26,7 @@ Test(member_service, follower_responds_after_applying_change_locally)
     struct world world;
 
     world_init(&world, true);
-    world_ask(&world, 2, MS_MEMBER_REMOVE, 3, "");
+    world_submit(&world, 2, MS_MEMBER_REMOVE, 3, "");
     world_run_all(&world);
     world_deliver(&world);
     cr_assert_eq(world.log_count, 1);
@@ -42,7 +42,7 @@ Test(member_service, rejection_is_returned_to_requester)
     struct world world;
 
     world_init(&world, true);
-    world_ask(&world, 2, MS_MEMBER_ADD_VOTER, 3, "http://127.0.0.1:9033");
+    world_submit(&world, 2, MS_MEMBER_ADD_VOTER, 3, "http://127.0.0.1:9033");
     world_settle(&world);
     world_expect(&world, 2, MS_MEMBER_CONFLICT);
     cr_assert_not_null(strstr(world.nodes[1].text, "member 3 exists already"));
@@ -55,11 +55,11 @@ Test(member_service, invalid_request_is_rejected_locally)
     struct world world;
 
     world_init(&world, true);
-    world_ask(&world, 2, MS_MEMBER_ADD_VOTER, 4, "nonsense");
+    world_submit(&world, 2, MS_MEMBER_ADD_VOTER, 4, "nonsense");
     world_expect(&world, 2, MS_MEMBER_INVALID);
-    world_ask(&world, 2, MS_MEMBER_ADD_VOTER, 4, "http://127.0.0.1:90\n24");
+    world_submit(&world, 2, MS_MEMBER_ADD_VOTER, 4, "http://127.0.0.1:90\n24");
     world_expect(&world, 2, MS_MEMBER_INVALID);
-    world_ask(&world, 2, (enum ms_member_operation)77, 4, "");
+    world_submit(&world, 2, (enum ms_member_operation)77, 4, "");
     world_expect(&world, 2, MS_MEMBER_INVALID);
     cr_assert_eq(world.control_count, 0);
     world_fini(&world);
@@ -72,7 +72,7 @@ Test(member_service, no_op_request_succeeds_without_proposal)
     world_init(&world, true);
     world_elect(&world, 1);
     world_apply_all(&world);
-    world_ask(&world, 2, MS_MEMBER_UPDATE_URL, 3, "http://127.0.0.1:9023");
+    world_submit(&world, 2, MS_MEMBER_UPDATE_URL, 3, "http://127.0.0.1:9023");
     world_settle(&world);
     world_expect(&world, 2, MS_MEMBER_OK);
     cr_assert_eq(world_entries_about(&world, 3), 0);
@@ -84,7 +84,7 @@ Test(member_service, change_without_effect_is_rejected_with_the_reason)
     struct world world;
 
     world_init(&world, true);
-    world_ask(&world, 2, MS_MEMBER_REMOVE, 3, "");
+    world_submit(&world, 2, MS_MEMBER_REMOVE, 3, "");
     world_run_all(&world);
     world_deliver(&world);
     world.log[0].objection = "removed all voters";
@@ -101,8 +101,8 @@ Test(member_service, second_change_waits_for_the_first)
     struct world world;
 
     world_init(&world, true);
-    world_ask(&world, 2, MS_MEMBER_ADD_LEARNER, 4, "http://127.0.0.1:9024");
-    world_ask(&world, 3, MS_MEMBER_ADD_LEARNER, 5, "http://127.0.0.1:9025");
+    world_submit(&world, 2, MS_MEMBER_ADD_LEARNER, 4, "http://127.0.0.1:9024");
+    world_submit(&world, 3, MS_MEMBER_ADD_LEARNER, 5, "http://127.0.0.1:9025");
     world_run_all(&world);
     world_deliver(&world);
     world_deliver(&world);
@@ -125,7 +125,7 @@ Test(member_service, change_that_stays_busy_is_rejected_at_the_deadline)
 
     world_init(&world, true);
     world.log_count = 1; /* pending for ever */
-    world_ask(&world, 2, MS_MEMBER_REMOVE, 3, "");
+    world_submit(&world, 2, MS_MEMBER_REMOVE, 3, "");
     for (uint64_t ms = 0; ms <= DEADLINE_MS; ms += 100) {
         world_pass_ms(&world, 100);
         world_deliver(&world);
@@ -142,10 +142,10 @@ Test(member_service, table_is_bounded)
     world_init(&world, true);
     world.leader = 0;
     for (size_t i = 0; i < MEMBER_SERVICE_REQUESTS_MAX; i++) {
-        world_ask(&world, 2, MS_MEMBER_REMOVE, 3, "");
+        world_submit(&world, 2, MS_MEMBER_REMOVE, 3, "");
     }
     world_expect_none(&world, 2);
-    world_ask(&world, 2, MS_MEMBER_REMOVE, 3, "");
+    world_submit(&world, 2, MS_MEMBER_REMOVE, 3, "");
     cr_assert_eq(world.nodes[1].responses, 1);
     cr_assert_eq(world.nodes[1].response.code, MS_MEMBER_BUSY);
     world_fini(&world);
@@ -158,7 +158,7 @@ Test(member_service, lost_request_and_lost_response_are_repeated_and_done_once)
     struct world world;
 
     world_init(&world, true);
-    world_ask(&world, 2, MS_MEMBER_ADD_LEARNER, 4, "http://127.0.0.1:9024");
+    world_submit(&world, 2, MS_MEMBER_ADD_LEARNER, 4, "http://127.0.0.1:9024");
     world_run_all(&world);
     world.control_count = 0; /* the request */
     world_pass_ms(&world, ELECTION_MS);
@@ -186,7 +186,7 @@ Test(member_service, response_to_earlier_attempt_is_ignored)
 
     world_init(&world, true);
     world.log_count = 1; /* busy */
-    world_ask(&world, 2, MS_MEMBER_REMOVE, 3, "");
+    world_submit(&world, 2, MS_MEMBER_REMOVE, 3, "");
     world_run_all(&world);
     world_deliver(&world);
     late = world.controls[0];
@@ -207,7 +207,7 @@ Test(member_service, new_leader_is_asked_again_only_when_the_old_proposal_is_los
     struct world world;
 
     world_init(&world, true);
-    world_ask(&world, 2, MS_MEMBER_REMOVE, 3, "");
+    world_submit(&world, 2, MS_MEMBER_REMOVE, 3, "");
     world_run_all(&world);
     world_deliver(&world);
     cr_assert_eq(world_entries_about(&world, 3), 1);
@@ -228,7 +228,7 @@ Test(member_service, change_that_survived_the_leader_is_not_made_twice)
     struct world world;
 
     world_init(&world, true);
-    world_ask(&world, 2, MS_MEMBER_REMOVE, 3, "");
+    world_submit(&world, 2, MS_MEMBER_REMOVE, 3, "");
     world_run_all(&world);
     world_deliver(&world);
     world_elect(&world, 2);
@@ -243,7 +243,7 @@ Test(member_service, outcome_is_unknown_if_the_leader_is_lost_and_none_comes)
     struct world world;
 
     world_init(&world, true);
-    world_ask(&world, 2, MS_MEMBER_REMOVE, 3, "");
+    world_submit(&world, 2, MS_MEMBER_REMOVE, 3, "");
     world_run_all(&world);
     world_deliver(&world);
     world.leader = 0;
@@ -260,7 +260,7 @@ Test(member_service, without_a_leader_it_waits_an_election_timeout)
 
     world_init(&world, true);
     world.leader = 0;
-    world_ask(&world, 2, MS_MEMBER_REMOVE, 3, "");
+    world_submit(&world, 2, MS_MEMBER_REMOVE, 3, "");
     world_run_all(&world);
     world_pass_ms(&world, ELECTION_MS - 1);
     world_expect_none(&world, 2);
@@ -270,7 +270,7 @@ Test(member_service, without_a_leader_it_waits_an_election_timeout)
     world_elect(&world, 3);
     world_pass_ms(&world, ELECTION_MS);
     world.leader = 0;
-    world_ask(&world, 2, MS_MEMBER_REMOVE, 3, "");
+    world_submit(&world, 2, MS_MEMBER_REMOVE, 3, "");
     world_pass_ms(&world, ELECTION_MS / 2);
     world_elect(&world, 1);
     world_apply_all(&world);
@@ -285,7 +285,7 @@ Test(member_service, leader_out_of_reach_is_no_leader)
 
     world_init(&world, true);
     world.unreachable[1] = true;
-    world_ask(&world, 2, MS_MEMBER_REMOVE, 3, "");
+    world_submit(&world, 2, MS_MEMBER_REMOVE, 3, "");
     for (uint64_t ms = 0; ms <= DEADLINE_MS; ms += 100) {
         world_pass_ms(&world, 100);
     }
@@ -299,7 +299,7 @@ Test(member_service, node_that_asks_one_that_leads_no_more_asks_again)
     struct world world;
 
     world_init(&world, true);
-    world_ask(&world, 2, MS_MEMBER_REMOVE, 2, "");
+    world_submit(&world, 2, MS_MEMBER_REMOVE, 2, "");
     world_run_all(&world);
     world_elect(&world, 3); /* while the note is on its way */
     world_apply_all(&world);
@@ -319,8 +319,8 @@ Test(member_service, repeated_request_of_an_apid_is_one_request)
         .request = 1, .deadline_ns = UINT64_MAX, .id = 3, .operation = MS_MEMBER_REMOVE};
 
     world_init(&world, true);
-    member_service_ask(world.nodes[0].service, &asker, 0xbeef, &request, "", 0, world_now(&world));
-    member_service_ask(world.nodes[0].service, &asker, 0xbeef, &request, "", 0, world_now(&world));
+    member_service_submit(world.nodes[0].service, &asker, 0xbeef, &request, "", 0, world_now(&world));
+    member_service_submit(world.nodes[0].service, &asker, 0xbeef, &request, "", 0, world_now(&world));
     world_settle(&world);
     world_expect(&world, 1, MS_MEMBER_OK);
     world_fini(&world);
@@ -333,7 +333,7 @@ Test(member_service, snapshot_in_between_tells_by_the_membership)
     struct world world;
 
     world_init(&world, true);
-    world_ask(&world, 2, MS_MEMBER_REMOVE, 3, "");
+    world_submit(&world, 2, MS_MEMBER_REMOVE, 3, "");
     world_run_all(&world);
     world_deliver(&world);
     world_apply(&world, 1);
@@ -342,7 +342,7 @@ Test(member_service, snapshot_in_between_tells_by_the_membership)
     member_service_restored(world.nodes[1].service, 1, world.term);
     world_expect(&world, 2, MS_MEMBER_OK);
 
-    world_ask(&world, 2, MS_MEMBER_ADD_LEARNER, 4, "http://127.0.0.1:9024");
+    world_submit(&world, 2, MS_MEMBER_ADD_LEARNER, 4, "http://127.0.0.1:9024");
     world_run_all(&world);
     world_deliver(&world);
     member_service_restored(world.nodes[1].service, 9, world.term);
@@ -355,11 +355,11 @@ Test(member_service, node_that_is_told_of_its_removal_knows_that_it_worked)
     struct world world;
 
     world_init(&world, true);
-    world_ask(&world, 3, MS_MEMBER_REMOVE, 3, "");
+    world_submit(&world, 3, MS_MEMBER_REMOVE, 3, "");
     world_run_all(&world);
     member_service_removed(world.nodes[2].service);
     world_expect(&world, 3, MS_MEMBER_OK);
-    world_ask(&world, 3, MS_MEMBER_REMOVE, 2, "");
+    world_submit(&world, 3, MS_MEMBER_REMOVE, 2, "");
     member_service_removed(world.nodes[2].service);
     world_expect(&world, 3, MS_MEMBER_NO_LEADER);
     world_fini(&world);

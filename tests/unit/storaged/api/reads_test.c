@@ -114,7 +114,7 @@ static void put(struct world *world, const char *key, const char *value)
 }
 
 /* Sends a request from apid's end and hands it over at ours; what that returned. */
-static int ask(struct world *world, enum ms_ipc_type type, const void *body, size_t body_bytes,
+static int send_request(struct world *world, enum ms_ipc_type type, const void *body, size_t body_bytes,
                const char *payload, size_t payload_bytes)
 {
     struct ms_ipc_message message;
@@ -135,11 +135,11 @@ static int ask(struct world *world, enum ms_ipc_type type, const void *body, siz
     return rc;
 }
 
-static int ask_get(struct world *world, uint64_t request, raft_index index, const char *key)
+static int request_get(struct world *world, uint64_t request, raft_index index, const char *key)
 {
     const struct ms_store_get get = {.request = request, .index = index};
 
-    return ask(world, MS_IPC_STORE_GET, &get, sizeof(get), key, strlen(key));
+    return send_request(world, MS_IPC_STORE_GET, &get, sizeof(get), key, strlen(key));
 }
 
 static void expect_value(struct world *world, uint64_t request, int status, const char *text)
@@ -167,16 +167,16 @@ Test(api_reads, a_key_is_read_at_any_revision)
     put(&world, "/k", "one");  /* revision 2 */
     put(&world, "/k", "two");  /* revision 3 */
     put(&world, "/other", ""); /* revision 4 */
-    cr_assert_eq(ask_get(&world, 1, 0, "/k"), MS_OK);
+    cr_assert_eq(request_get(&world, 1, 0, "/k"), MS_OK);
     expect_value(&world, 1, MS_OK, "two");
-    cr_assert_eq(ask_get(&world, 2, 0, "/nothing"), MS_OK);
+    cr_assert_eq(request_get(&world, 2, 0, "/nothing"), MS_OK);
     expect_value(&world, 2, MS_ENOENT, NULL);
-    cr_assert_eq(ask_get(&world, 3, 0, "/other"), MS_OK);
+    cr_assert_eq(request_get(&world, 3, 0, "/other"), MS_OK);
     expect_value(&world, 3, MS_OK, "");
-    cr_assert_eq(ask(&world, MS_IPC_STORE_GET, &get, sizeof(get), "/k", 2), MS_OK);
+    cr_assert_eq(send_request(&world, MS_IPC_STORE_GET, &get, sizeof(get), "/k", 2), MS_OK);
     expect_value(&world, 4, MS_OK, "one");
     get.revision = 99;
-    cr_assert_eq(ask(&world, MS_IPC_STORE_GET, &get, sizeof(get), "/k", 2), MS_OK);
+    cr_assert_eq(send_request(&world, MS_IPC_STORE_GET, &get, sizeof(get), "/k", 2), MS_OK);
     expect_value(&world, 4, MS_EINVAL, NULL);
     world_fini(&world);
 }
@@ -193,14 +193,14 @@ Test(api_reads, a_value_longer_than_the_ring_comes_alone_and_in_parts)
     memset(value, 'v', sizeof(value));
     world_init(&world);
     change(&world, MS_COMMAND_PUT, "/long", value, sizeof(value));
-    while (ask_get(&world, 1, 0, "/long") == MS_EAGAIN) {
+    while (request_get(&world, 1, 0, "/long") == MS_EAGAIN) {
         cr_assert_eq(ms_link_receive(&world.far, &message), MS_EAGAIN);
     }
     cr_assert_eq(ms_link_receive(&world.far, &message), MS_OK);
     cr_assert_eq(message.payload_bytes, sizeof(value));
     cr_assert_eq(memcmp(message.payload, value, sizeof(value)), 0);
     ms_link_release(&world.far);
-    cr_assert_eq(ask(&world, MS_IPC_STORE_LIST, &list, sizeof(list), "", 0), MS_OK);
+    cr_assert_eq(send_request(&world, MS_IPC_STORE_LIST, &list, sizeof(list), "", 0), MS_OK);
     cr_assert_eq(ms_link_receive(&world.far, &message), MS_OK);
     memcpy(&keys, message.body, sizeof(keys));
     cr_assert_eq(keys.status, MS_ERANGE);
@@ -218,9 +218,9 @@ Test(api_reads, requests_for_a_later_state_do_not_hold_up_others)
 
     world_init(&world);
     put(&world, "/k", "one");
-    cr_assert_eq(ask_get(&world, 1, 3, "/k"), MS_OK);
-    cr_assert_eq(ask_get(&world, 2, 2, "/k"), MS_OK);
-    cr_assert_eq(ask_get(&world, 3, 1, "/k"), MS_OK);
+    cr_assert_eq(request_get(&world, 1, 3, "/k"), MS_OK);
+    cr_assert_eq(request_get(&world, 2, 2, "/k"), MS_OK);
+    cr_assert_eq(request_get(&world, 3, 1, "/k"), MS_OK);
     expect_value(&world, 3, MS_OK, "one");
     cr_assert_eq(world.aside.count, 2);
     cr_assert_eq(api_reads_run_deferred(&world.reads, &world.aside, &world.near, 100, &world.work),
@@ -238,7 +238,7 @@ Test(api_reads, requests_for_a_later_state_do_not_hold_up_others)
     cr_assert_eq(world.aside.count, 0);
     cr_assert_eq(world.aside.bytes, 0);
     /* And it takes more. */
-    cr_assert_eq(ask_get(&world, 4, 4, "/k"), MS_OK);
+    cr_assert_eq(request_get(&world, 4, 4, "/k"), MS_OK);
     cr_assert_eq(world.aside.count, 1);
     world_fini(&world);
 }
@@ -251,9 +251,9 @@ Test(api_reads, deferred_requests_are_limited_and_served_incrementally)
     world_init(&world);
     put(&world, "/k", "one");
     for (uint64_t i = 0; i < API_READS_ASIDE_MAX; i++) {
-        cr_assert_eq(ask_get(&world, i, 2, "/k"), MS_OK);
+        cr_assert_eq(request_get(&world, i, 2, "/k"), MS_OK);
     }
-    cr_assert_eq(ask_get(&world, API_READS_ASIDE_MAX, 2, "/k"), MS_EAGAIN);
+    cr_assert_eq(request_get(&world, API_READS_ASIDE_MAX, 2, "/k"), MS_EAGAIN);
     put(&world, "/k", "two");
     for (uint64_t i = 0; i < API_READS_ASIDE_MAX;) {
         struct ms_ipc_message message;
@@ -282,7 +282,7 @@ Test(api_reads, a_full_ring_makes_them_wait)
 
     world_init(&world);
     change(&world, MS_COMMAND_PUT, "/k", value, sizeof(value));
-    while (sent < 1000 && (rc = ask_get(&world, sent, 0, "/k")) == MS_OK) {
+    while (sent < 1000 && (rc = request_get(&world, sent, 0, "/k")) == MS_OK) {
         sent++;
     }
     cr_assert_eq(rc, MS_EAGAIN);
@@ -337,7 +337,7 @@ static void list_all(struct world *world, const char *prefix, uint64_t revision,
             payload[from_bytes + prefix_bytes - 1]++;
         }
         cr_assert_eq(
-            ask(world, MS_IPC_STORE_LIST, &list, sizeof(list), payload, from_bytes + prefix_bytes),
+            send_request(world, MS_IPC_STORE_LIST, &list, sizeof(list), payload, from_bytes + prefix_bytes),
             MS_OK);
         cr_assert_eq(ms_link_receive(&world->far, &message), MS_OK);
         cr_assert_eq(message.type, MS_IPC_STORE_KEYS);
@@ -451,11 +451,11 @@ Test(api_reads, bounds_are_kept)
     put(&world, "/b", "");
     put(&world, "/c", "");
     put(&world, "/d", "");
-    cr_assert_eq(ask(&world, MS_IPC_STORE_LIST, &list, sizeof(list), "/b/d", 4), MS_OK);
+    cr_assert_eq(send_request(&world, MS_IPC_STORE_LIST, &list, sizeof(list), "/b/d", 4), MS_OK);
     link_fixture_expect(&world.far, MS_IPC_STORE_KEYS, &keys, sizeof(keys));
     cr_assert_eq(keys.count, 2);
     list.after = 1;
-    cr_assert_eq(ask(&world, MS_IPC_STORE_LIST, &list, sizeof(list), "/b/d", 4), MS_OK);
+    cr_assert_eq(send_request(&world, MS_IPC_STORE_LIST, &list, sizeof(list), "/b/d", 4), MS_OK);
     link_fixture_expect(&world.far, MS_IPC_STORE_KEYS, &keys, sizeof(keys));
     cr_assert_eq(keys.count, 1);
     world_fini(&world);
@@ -472,7 +472,7 @@ Test(api_reads, a_compacted_revision_is_said)
     put(&world, "/a", "");
     put(&world, "/b", "");
     (void)fixture_apply(world.engine, world.apply, &compact);
-    cr_assert_eq(ask(&world, MS_IPC_STORE_LIST, &list, sizeof(list), "", 0), MS_OK);
+    cr_assert_eq(send_request(&world, MS_IPC_STORE_LIST, &list, sizeof(list), "", 0), MS_OK);
     link_fixture_expect(&world.far, MS_IPC_STORE_KEYS, &keys, sizeof(keys));
     cr_assert_eq(keys.status, MS_ECOMPACTED);
     cr_assert_eq(keys.count, 0);
@@ -480,14 +480,14 @@ Test(api_reads, a_compacted_revision_is_said)
 }
 
 /* Sends a STORE_READ of the operation; what its handling returned. */
-static int ask_op(struct world *world, uint64_t request, raft_index index, const struct ms_op *op)
+static int request_op(struct world *world, uint64_t request, raft_index index, const struct ms_op *op)
 {
     const struct ms_store_read read = {.request = request, .index = index};
     uint8_t encoded[256];
 
     cr_assert_leq(ms_op_encoded_bytes(op), sizeof(encoded));
     ms_op_encode(op, encoded);
-    return ask(world, MS_IPC_STORE_READ, &read, sizeof(read), (const char *)encoded,
+    return send_request(world, MS_IPC_STORE_READ, &read, sizeof(read), (const char *)encoded,
                ms_op_encoded_bytes(op));
 }
 
@@ -532,7 +532,7 @@ Test(api_reads, an_operation_is_carried_out_when_its_state_is_there)
     put(&world, "/a", "one");
     op.get.order = MS_ORDER_DESCEND;
     op.get.limit = 1;
-    cr_assert_eq(ask_op(&world, 1, 2, &op), MS_OK);
+    cr_assert_eq(request_op(&world, 1, 2, &op), MS_OK);
     cr_assert_eq(world.aside.count, 1);
     put(&world, "/b", "two");
     cr_assert_eq(api_reads_run_deferred(&world.reads, &world.aside, &world.near, 100, &world.work),
@@ -544,7 +544,7 @@ Test(api_reads, an_operation_is_carried_out_when_its_state_is_there)
     cr_assert(ms_kv_list_next(&result.kvs, &kv));
     cr_assert_arr_eq(kv.key, "/b", 2);
     op.get.revision = 99;
-    cr_assert_eq(ask_op(&world, 2, 0, &op), MS_OK);
+    cr_assert_eq(request_op(&world, 2, 0, &op), MS_OK);
     link_fixture_expect(&world.far, MS_IPC_STORE_RESULT, &header, sizeof(header));
     cr_assert_eq(header.code, MS_RESULT_FUTURE_REVISION);
     ms_result_writer_fini(&body);
@@ -565,18 +565,18 @@ Test(api_reads, a_long_result_comes_in_parts)
     for (char key[] = "/a"; key[1] <= 'j'; key[1]++) {
         change(&world, MS_COMMAND_PUT, key, value, sizeof(value));
     }
-    cr_assert_eq(ask_op(&world, 1, 0, &op), MS_OK);
+    cr_assert_eq(request_op(&world, 1, 0, &op), MS_OK);
     while (world.aside.long_reads.count > 0) {
         cr_assert_eq(api_reads_step(&world.reads, &world.aside, &world.near), MS_OK);
     }
-    cr_assert_eq(ask_get(&world, 2, 0, "/none"), MS_EAGAIN);
+    cr_assert_eq(request_get(&world, 2, 0, "/none"), MS_EAGAIN);
     while (!take_parts(&world, 1, &body)) {
         (void)api_reads_run_deferred(&world.reads, &world.aside, &world.near, 100, &world.work);
         cr_assert_lt(++rounds, 100);
     }
     cr_assert_eq(ms_op_result_decode(body.data, body.used, &result), MS_OK);
     cr_assert_eq(result.kvs.count, 10);
-    cr_assert_eq(ask_get(&world, 2, 0, "/none"), MS_OK);
+    cr_assert_eq(request_get(&world, 2, 0, "/none"), MS_OK);
     expect_value(&world, 2, MS_ENOENT, NULL);
     ms_result_writer_fini(&body);
     world_fini(&world);
@@ -590,9 +590,9 @@ Test(api_reads, only_operations_that_read_are_taken)
     struct world world;
 
     world_init(&world);
-    cr_assert_eq(ask_op(&world, 1, 0, &put_op), MS_EPROTO);
-    cr_assert_eq(ask(&world, MS_IPC_STORE_READ, &read, sizeof(read), "nonsense", 8), MS_EPROTO);
-    cr_assert_eq(ask(&world, MS_IPC_STORE_READ, &read, sizeof(read), "", 0), MS_EPROTO);
+    cr_assert_eq(request_op(&world, 1, 0, &put_op), MS_EPROTO);
+    cr_assert_eq(send_request(&world, MS_IPC_STORE_READ, &read, sizeof(read), "nonsense", 8), MS_EPROTO);
+    cr_assert_eq(send_request(&world, MS_IPC_STORE_READ, &read, sizeof(read), "", 0), MS_EPROTO);
     world_fini(&world);
 }
 
@@ -612,11 +612,11 @@ Test(api_reads, invalid_requests_are_rejected)
 
     memset(payload, 'k', sizeof(payload));
     world_init(&world);
-    cr_assert_eq(ask(&world, MS_IPC_STORE_GET, &get, sizeof(get), payload, 0), MS_EPROTO);
-    cr_assert_eq(ask(&world, MS_IPC_STORE_GET, &get, sizeof(get), payload, MS_KEY_BYTES_MAX + 1),
+    cr_assert_eq(send_request(&world, MS_IPC_STORE_GET, &get, sizeof(get), payload, 0), MS_EPROTO);
+    cr_assert_eq(send_request(&world, MS_IPC_STORE_GET, &get, sizeof(get), payload, MS_KEY_BYTES_MAX + 1),
                  MS_EPROTO);
     for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
-        cr_assert_eq(ask(&world, MS_IPC_STORE_LIST, &lists[i], sizeof(lists[i]), payload, tails[i]),
+        cr_assert_eq(send_request(&world, MS_IPC_STORE_LIST, &lists[i], sizeof(lists[i]), payload, tails[i]),
                      MS_EPROTO, "%zu", i);
     }
     world_fini(&world);
