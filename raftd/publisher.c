@@ -55,13 +55,13 @@ static enum ms_raft_role role_of(enum raft_state state)
  * leader has replaced, so there only what is durable here counts. A leader never replaces entries.
  */
 static raft_index commit_to_publish(const struct raft_basic_status *basic,
-                                    const struct publisher_facts *facts, raft_index published)
+                                    const struct publisher_facts *inputs, raft_index published)
 {
-    if (basic->state == RAFT_STATE_LEADER || basic->commit <= facts->durable_index) {
+    if (basic->state == RAFT_STATE_LEADER || basic->commit <= inputs->durable_index) {
         return basic->commit;
     }
     /* A snapshot replaces everything, but what was committed stays so. */
-    return facts->durable_index > published ? facts->durable_index : published;
+    return inputs->durable_index > published ? inputs->durable_index : published;
 }
 
 /* A term has one leader, so the time holds for all of it, also for the next raftd. */
@@ -98,13 +98,13 @@ static void update_metrics(struct publisher *publisher, const struct raft_basic_
     } while (0)
 
 void publisher_update(struct publisher *publisher, const struct raft_basic_status *basic,
-                      const struct publisher_facts *facts)
+                      const struct publisher_facts *inputs)
 {
     struct ms_raft_status *status = &publisher->status;
     bool changed = publisher->members_changed || !publisher->written;
-    raft_index commit = commit_to_publish(basic, facts, status->commit);
+    raft_index commit = commit_to_publish(basic, inputs, status->commit);
     uint32_t role = (uint32_t)role_of(basic->state);
-    uint64_t leaderless_since_ns = basic->lead != 0 ? 0 : facts->leaderless_since.ns;
+    uint64_t leaderless_since_ns = basic->lead != 0 ? 0 : inputs->leaderless_since.ns;
     /*
      * The only voter answers reads without asking anybody, but not before an entry of its own term
      * is committed: until then what it acknowledged in an earlier life may lie above its commit.
@@ -112,24 +112,24 @@ void publisher_update(struct publisher *publisher, const struct raft_basic_statu
      * have answered writes that are not applied here yet.
      */
     bool sole_voter = basic->sole_voter && basic->state == RAFT_STATE_LEADER &&
-                      basic->term_committed && facts->conf_applied;
+                      basic->term_committed && inputs->conf_applied;
 
     REPLACE(status->self, basic->id, changed);
     REPLACE(status->leader, basic->lead, changed);
     REPLACE(status->term, basic->term, changed);
     REPLACE(status->commit, commit, changed);
-    REPLACE(status->first_index, facts->log_first_index, changed);
+    REPLACE(status->first_index, inputs->log_first_index, changed);
     REPLACE(status->last_index, basic->last_index, changed);
-    REPLACE(status->catch_up_index, facts->catch_up_index, changed);
-    REPLACE(status->lease_end_ns, facts->lease_end.ns, changed);
+    REPLACE(status->catch_up_index, inputs->catch_up_index, changed);
+    REPLACE(status->lease_end_ns, inputs->lease_end.ns, changed);
     REPLACE(status->leaderless_since_ns, leaderless_since_ns, changed);
     REPLACE(status->role, role, changed);
     REPLACE(status->is_learner, basic->is_learner ? 1u : 0u, changed);
     REPLACE(status->sole_voter, sole_voter ? 1u : 0u, changed);
-    REPLACE(status->log_full, facts->log_full ? 1u : 0u, changed);
-    REPLACE(status->log_stuck, facts->log_stuck ? 1u : 0u, changed);
-    REPLACE(status->quorum_stuck, facts->quorum_stuck ? 1u : 0u, changed);
-    REPLACE(status->removed, facts->removed ? 1u : 0u, changed);
+    REPLACE(status->log_full, inputs->log_full ? 1u : 0u, changed);
+    REPLACE(status->log_stuck, inputs->log_stuck ? 1u : 0u, changed);
+    REPLACE(status->quorum_stuck, inputs->quorum_stuck ? 1u : 0u, changed);
+    REPLACE(status->removed, inputs->removed ? 1u : 0u, changed);
     if (!changed) {
         return;
     }

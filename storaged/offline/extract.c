@@ -38,43 +38,43 @@ static int write_out(void *ctx, const uint8_t *data, size_t len_bytes, struct ms
 }
 
 /* The header, the end of the log, and where the state's content goes. */
-static int begin(void *ctx, const struct snapshot_facts *facts, struct engine_sink *next,
+static int begin(void *ctx, const struct snapshot_summary *summary, struct engine_sink *next,
                  struct ms_err *err)
 {
     struct extract *extract = ctx;
-    int rc = snapshot_writer_begin(extract->writer, &facts->info, facts->engine_name, err);
+    int rc = snapshot_writer_begin(extract->writer, &summary->info, summary->engine_name, err);
 
     snapshot_writer_sink(extract->writer, next);
     return rc == MS_OK
-               ? snapshot_log_suffix_write(extract->check.log, facts->info.meta.applied, next, err)
+               ? snapshot_log_suffix_write(extract->check.log, summary->info.meta.applied, next, err)
                : rc;
 }
 
 /* Where the log has everything from the beginning. */
 static int write_log_only(struct extract *extract, struct ms_err *err)
 {
-    struct snapshot_facts *facts = calloc(1, sizeof(*facts));
+    struct snapshot_summary *summary = calloc(1, sizeof(*summary));
     struct engine_sink sink;
     raft_index index;
     int rc;
 
-    if (facts == NULL) {
+    if (summary == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "memory to copy a log");
     }
-    rc = log_store_conf(extract->check.log, extract->check.state.last_index, facts->info.conf,
-                        sizeof(facts->info.conf), &facts->info.conf_bytes, &index, err);
+    rc = log_store_conf(extract->check.log, extract->check.state.last_index, summary->info.conf,
+                        sizeof(summary->info.conf), &summary->info.conf_bytes, &index, err);
     if (rc == MS_OK || rc == MS_ENOENT) {
-        rc = snapshot_log_suffix_base(extract->check.log, &facts->info, err);
+        rc = snapshot_log_suffix_base(extract->check.log, &summary->info, err);
     }
     if (rc == MS_OK) {
-        rc = begin(extract, facts, &sink, err);
+        rc = begin(extract, summary, &sink, err);
     }
-    free(facts);
+    free(summary);
     return rc;
 }
 
 static int read_file(const char *path, const struct snapshot_verify_options *options,
-                     struct snapshot_source *source, struct snapshot_facts *facts,
+                     struct snapshot_source *source, struct snapshot_summary *summary,
                      struct ms_err *err)
 {
     int rc;
@@ -83,7 +83,7 @@ static int read_file(const char *path, const struct snapshot_verify_options *opt
     if (source->fd < 0) {
         return ms_err_set(err, MS_EIO, errno, "open %s", path);
     }
-    rc = snapshot_verify(options, facts, err);
+    rc = snapshot_verify(options, summary, err);
     (void)close(source->fd);
     return rc;
 }
@@ -96,22 +96,22 @@ static int write_state(struct extract *extract, const char *path, struct ms_err 
         .read = snapshot_source_read, .ctx = &source, .name = path};
     const struct snapshot_verify_options options = {
         .input = &input, .on_header = begin, .ctx = extract};
-    struct snapshot_facts *facts = calloc(1, sizeof(*facts));
+    struct snapshot_summary *summary = calloc(1, sizeof(*summary));
     int rc;
 
-    if (facts == NULL) {
+    if (summary == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "memory to copy a state");
     }
 #if MS_ROCKSDB
     if (strncmp(extract->check.base_name, NODE_DIR_ROCKS_STATE, strlen(NODE_DIR_ROCKS_STATE)) ==
         0) {
-        rc = check_read_rocks_state(path, &options, facts, err);
-        free(facts);
+        rc = check_read_rocks_state(path, &options, summary, err);
+        free(summary);
         return rc;
     }
 #endif
-    rc = read_file(path, &options, &source, facts, err);
-    free(facts);
+    rc = read_file(path, &options, &source, summary, err);
+    free(summary);
     return rc;
 }
 

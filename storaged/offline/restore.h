@@ -46,7 +46,7 @@ uint64_t restore_cluster_id(const struct ms_conf_state *conf, uint64_t digest, c
  *   MS_EUNAVAILABLE  --raft-log rocksdb, and there is no RocksDB
  *   MS_ENOSPC, MS_EIO, MS_ENOMEM, MS_EAGAIN
  */
-int restore_run(const struct restore_options *options, struct snapshot_facts *facts,
+int restore_run(const struct restore_options *options, struct snapshot_summary *summary,
                 uint64_t *cluster_id, struct ms_err *err);
 
 #endif

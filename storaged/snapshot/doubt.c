@@ -21,7 +21,7 @@ struct snapshot_doubt {
     int fd;
     int status;
     struct ms_err err;
-    struct snapshot_facts facts;
+    struct snapshot_summary summary;
 };
 
 static bool goes_on(void *ctx, uint64_t read_bytes)
@@ -42,7 +42,7 @@ static void run(void *ctx)
     const struct snapshot_verify_options options = {.input = &input};
 
     snapshot_files_name(&doubt->file, name);
-    doubt->status = snapshot_verify(&options, &doubt->facts, &doubt->err);
+    doubt->status = snapshot_verify(&options, &doubt->summary, &doubt->err);
 }
 
 int snapshot_doubt_create(struct snapshot_doubt **out, struct ms_err *err)

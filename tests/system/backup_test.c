@@ -132,7 +132,7 @@ Test(backup, a_new_node_has_what_the_old_one_had)
     long before;
     long after;
     uint64_t revision;
-    json_t *facts;
+    json_t *summary;
 
     name_backup();
     node_start(&node, NULL);
@@ -144,13 +144,13 @@ Test(backup, a_new_node_has_what_the_old_one_had)
                  out);
     after = atomic_load(&pairs.acked);
     pairs_stop(&pairs);
-    facts = json_loads(out, 0, NULL);
-    cr_assert_str_eq(json_string_value(json_object_get(facts, "file")), backup_path);
-    revision = (uint64_t)json_integer_value(json_object_get(facts, "revision"));
+    summary = json_loads(out, 0, NULL);
+    cr_assert_str_eq(json_string_value(json_object_get(summary, "file")), backup_path);
+    revision = (uint64_t)json_integer_value(json_object_get(summary, "revision"));
     cr_assert_eq(stat(backup_path, &found), 0);
-    cr_assert_eq(found.st_size, json_integer_value(json_object_get(facts, "bytes")));
+    cr_assert_eq(found.st_size, json_integer_value(json_object_get(summary, "bytes")));
     cr_assert_eq(found.st_mode & 07777, 0600);
-    json_decref(facts);
+    json_decref(summary);
 
     cr_assert_eq(back_up(&node), 1, "%s", out);
     cr_assert_not_null(strstr(out, "is there already"), "%s", out);

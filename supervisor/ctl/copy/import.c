@@ -78,7 +78,7 @@ static int import_from(struct task *task, int fd, struct ms_err *err)
                           count);
     }
     progress_end(&task->progress);
-    output_facts(&task->output, json_pack("{so}", "imported", message_number(count)));
+    output_fields(&task->output, json_pack("{so}", "imported", message_number(count)));
     return MS_OK;
 }
 

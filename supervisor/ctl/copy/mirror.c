@@ -47,7 +47,7 @@ struct mirror {
 static int report(struct mirror *mirror, const char *state, struct ms_err *err)
 {
     progress_end(&mirror->task->progress);
-    output_facts(&mirror->task->output,
+    output_fields(&mirror->task->output,
                  json_pack("{ss so so}", "state", state, "keys", message_number(mirror->keys),
                            "revision", message_number(mirror->revision)));
     return output_flush(&mirror->task->output, err);

@@ -11,7 +11,7 @@
 #include "supervisor/ctl/keys/commands.h"
 #include "supervisor/ctl/keys/word.h"
 
-static json_t *facts_of(const struct tenure *lease)
+static json_t *fields_of(const struct tenure *lease)
 {
     return json_pack("{so so}", "lease", record_lease_to_json(lease->id), "ttl",
                      message_number(lease->ttl_s));
@@ -30,7 +30,7 @@ int ctl_lease_grant(struct task *task, struct ms_err *err)
     }
     rc = tenure_grant(&lease, &task->client, err);
     if (rc == MS_OK) {
-        output_facts(&task->output, facts_of(&lease));
+        output_fields(&task->output, fields_of(&lease));
     }
     return rc;
 }
@@ -44,7 +44,7 @@ int ctl_lease_keep_alive(struct task *task, struct ms_err *err)
         rc = tenure_renew(&lease, &task->client, err);
     }
     if (rc == MS_OK) {
-        output_facts(&task->output, facts_of(&lease));
+        output_fields(&task->output, fields_of(&lease));
         rc = output_flush(&task->output, err);
     }
     if (arguments_has(task->arguments, OPTION_ONCE)) {
@@ -72,7 +72,7 @@ static int show_lease(struct task *task, uint64_t id, bool with_keys, struct ms_
         rc = ms_err_set(err, MS_ENOENT, 0, "no lease %016" PRIx64, id);
     }
     if (rc == MS_OK) {
-        output_facts(&task->output, message_with(facts_of(&lease), "remaining",
+        output_fields(&task->output, message_with(fields_of(&lease), "remaining",
                                                  message_number(message_get(response, "TTL"))));
         rc = records_decode(&keys, response, err);
     }
@@ -121,7 +121,7 @@ int ctl_lease_revoke(struct task *task, struct ms_err *err)
         rc = client_call(&task->client, CLIENT_ONCE, "lease/revoke", tenure_request(id), NULL, err);
     }
     if (rc == MS_OK) {
-        output_facts(&task->output, json_pack("{so}", "revoked", record_lease_to_json(id)));
+        output_fields(&task->output, json_pack("{so}", "revoked", record_lease_to_json(id)));
     }
     return rc;
 }

@@ -73,15 +73,15 @@ void output_json(struct output *output, json_t *value)
     json_decref(value);
 }
 
-void output_facts(struct output *output, json_t *facts)
+void output_fields(struct output *output, json_t *fields)
 {
     const char *separator = "";
 
-    if (output->format == OUTPUT_JSON || facts == NULL) {
-        output_json(output, facts);
+    if (output->format == OUTPUT_JSON || fields == NULL) {
+        output_json(output, fields);
         return;
     }
-    for (void *at = json_object_iter(facts); at != NULL; at = json_object_iter_next(facts, at)) {
+    for (void *at = json_object_iter(fields); at != NULL; at = json_object_iter_next(fields, at)) {
         const json_t *fact = json_object_iter_value(at);
 
         if (output->format == OUTPUT_TABLE) {
@@ -98,7 +98,7 @@ void output_facts(struct output *output, json_t *facts)
         separator = ", ";
     }
     (void)putchar('\n');
-    json_decref(facts);
+    json_decref(fields);
 }
 
 void output_value(struct output *output, const struct record *record)

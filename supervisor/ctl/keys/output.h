@@ -32,7 +32,7 @@ void output_init(struct output *output, enum output_format format);
 void output_json(struct output *output, json_t *value);
 
 /* An object of numbers and harmless strings; raw is the first of them alone. Takes facts. */
-void output_facts(struct output *output, json_t *facts);
+void output_fields(struct output *output, json_t *fields);
 
 /* The value of a key; raw is its bytes and nothing else. */
 void output_value(struct output *output, const struct record *record);

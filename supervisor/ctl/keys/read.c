@@ -26,7 +26,7 @@ static int count_keys(struct task *task, struct ms_err *err)
     int rc = scan_page(&task->client, request, &page, err);
 
     if (rc == MS_OK) {
-        output_facts(&task->output, json_pack("{so}", "count", message_number(page.total)));
+        output_fields(&task->output, json_pack("{so}", "count", message_number(page.total)));
     }
     records_fini(&page.records);
     return rc;

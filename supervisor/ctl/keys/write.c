@@ -8,9 +8,9 @@
 #include "supervisor/ctl/keys/commands.h"
 #include "supervisor/ctl/keys/script.h"
 
-static json_t *with_revision(json_t *facts, const json_t *response)
+static json_t *with_revision(json_t *fields, const json_t *response)
 {
-    return message_with(facts, "revision", message_number(message_revision(response)));
+    return message_with(fields, "revision", message_number(message_revision(response)));
 }
 
 /* ---- put ------------------------------------------------------------------------------------- */
@@ -22,11 +22,11 @@ static int put(struct task *task, struct bytes value, uint64_t lease, struct ms_
     int rc = task_write(task, json_pack("{so}", "request_put", request), &response, err);
 
     if (rc == MS_OK) {
-        json_t *facts = with_revision(json_object(), response);
+        json_t *fields = with_revision(json_object(), response);
 
-        output_facts(&task->output, lease != 0
-                                        ? message_with(facts, "lease", record_lease_to_json(lease))
-                                        : facts);
+        output_fields(&task->output, lease != 0
+                                        ? message_with(fields, "lease", record_lease_to_json(lease))
+                                        : fields);
     }
     json_decref(response);
     return rc;
@@ -91,7 +91,7 @@ int ctl_del(struct task *task, struct ms_err *err)
         rc = ms_err_set(err, MS_ENOENT, 0, "no key %s", key);
     }
     if (rc == MS_OK) {
-        output_facts(&task->output,
+        output_fields(&task->output,
                      with_revision(json_pack("{so}", "deleted", message_number(deleted)), response));
     }
     json_decref(response);
@@ -133,7 +133,7 @@ int ctl_txn(struct task *task, struct ms_err *err)
     if (rc == MS_OK) {
         const char *branch = message_is(response, "succeeded") ? "then" : "else";
 
-        output_facts(&task->output, with_revision(json_pack("{ss}", "branch", branch), response));
+        output_fields(&task->output, with_revision(json_pack("{ss}", "branch", branch), response));
         rc = print_reads(task, response, err);
     }
     if (rc == MS_OK && !message_is(response, "succeeded")) {

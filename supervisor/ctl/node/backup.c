@@ -127,11 +127,11 @@ static bool go_on(void *ctx, uint64_t done_bytes)
 }
 
 static int write_backup(const struct arguments *arguments, int signal_fd,
-                        const struct response *response, const json_t *facts, struct ms_err *err)
+                        const struct response *response, const json_t *info, struct ms_err *err)
 {
     struct writing writing = {.signal_fd = signal_fd};
     const struct backup_file_progress progress = {.go_on = go_on, .ctx = &writing};
-    const json_t *bytes = json_object_get(facts, "bytes");
+    const json_t *bytes = json_object_get(info, "bytes");
     int rc;
 
     if (!json_is_integer(bytes) || json_integer_value(bytes) <= 0 || response->fd < 0) {
@@ -144,24 +144,24 @@ static int write_backup(const struct arguments *arguments, int signal_fd,
     return rc;
 }
 
-static json_int_t fact(const json_t *facts, const char *name)
+static json_int_t fact(const json_t *info, const char *name)
 {
-    return json_integer_value(json_object_get(facts, name));
+    return json_integer_value(json_object_get(info, name));
 }
 
-static int report(const struct arguments *arguments, json_t *facts, struct ms_err *err)
+static int report(const struct arguments *arguments, json_t *info, struct ms_err *err)
 {
     int done;
 
     if (arguments_has(arguments, OPTION_JSON)) {
-        done = json_object_set_new(facts, "file", ctl_json_name(arguments->operands[0])) == 0
-                   ? ctl_json_print(facts)
+        done = json_object_set_new(info, "file", ctl_json_name(arguments->operands[0])) == 0
+                   ? ctl_json_print(info)
                    : -1;
     } else {
         done = printf("%s: index %" JSON_INTEGER_FORMAT ", term %" JSON_INTEGER_FORMAT
                       ", revision %" JSON_INTEGER_FORMAT ", %" JSON_INTEGER_FORMAT " bytes\n",
-                      arguments->operands[0], fact(facts, "index"), fact(facts, "term"),
-                      fact(facts, "revision"), fact(facts, "bytes"));
+                      arguments->operands[0], fact(info, "index"), fact(info, "term"),
+                      fact(info, "revision"), fact(info, "bytes"));
     }
     if (done < 0 || fflush(stdout) != 0) {
         return ms_err_set(err, MS_EIO, errno, "the backup is written, but not the answer");
@@ -172,7 +172,7 @@ static int report(const struct arguments *arguments, json_t *facts, struct ms_er
 static int back_up(const struct arguments *arguments, int signal_fd, struct ms_err *err)
 {
     struct response response = {.fd = -1};
-    json_t *facts = NULL;
+    json_t *info = NULL;
     char line[64];
     int rc =
         backup_file_check_absent(arguments->operands[0], err); /* before the node goes to work */
@@ -186,18 +186,18 @@ static int back_up(const struct arguments *arguments, int signal_fd, struct ms_e
     if (rc != MS_OK) {
         goto out;
     }
-    facts = json_loads(response.text, 0, NULL);
-    if (facts == NULL) {
+    info = json_loads(response.text, 0, NULL);
+    if (info == NULL) {
         rc = ms_err_set(err, MS_EPROTO, 0, "the node's answer is not understood");
         goto out;
     }
-    rc = write_backup(arguments, signal_fd, &response, facts, err);
+    rc = write_backup(arguments, signal_fd, &response, info, err);
     if (rc == MS_OK) {
-        rc = report(arguments, facts, err);
+        rc = report(arguments, info, err);
     }
 
 out:
-    json_decref(facts);
+    json_decref(info);
     ms_file_close(response.fd);
     return rc;
 }

@@ -122,10 +122,10 @@ static int run_request(struct checking *checking, enum ms_offline_work work, int
 static int check_node_dir(struct checking *checking, const char *path, struct ms_err *err)
 {
     struct ms_config *config = &checking->request.config;
-    struct datadir_facts facts;
+    struct datadir_info info;
     struct ms_err fault = {0};
     char text[128];
-    int rc = datadir_inspect(path, &facts, &fault);
+    int rc = datadir_inspect(path, &info, &fault);
 
     if (rc == MS_EBUSY || rc == MS_EIO) {
         return ms_err_set(err, rc, fault.sys_errno, "%s", fault.text);
@@ -137,17 +137,17 @@ static int check_node_dir(struct checking *checking, const char *path, struct ms
         return MS_OK;
     }
     (void)snprintf(text, sizeof(text),
-                   "node %" PRIu64 ", data id %016" PRIx64 ", storage %s, raft-log %s%s", facts.id,
-                   facts.data_id, facts.storage == MS_STORAGE_ROCKSDB ? "rocksdb" : "memory",
-                   facts.raft_log == MS_RAFT_LOG_ROCKSDB ? "rocksdb" : "wal",
-                   facts.was_used ? ", with data" : ", new");
+                   "node %" PRIu64 ", data id %016" PRIx64 ", storage %s, raft-log %s%s", info.id,
+                   info.data_id, info.storage == MS_STORAGE_ROCKSDB ? "rocksdb" : "memory",
+                   info.raft_log == MS_RAFT_LOG_ROCKSDB ? "rocksdb" : "wal",
+                   info.was_used ? ", with data" : ", new");
     show(checking, MS_OFFLINE_OK, "identity", "identity", text);
     (void)snprintf(config->node_dir, sizeof(config->node_dir), "%s", path);
-    config->storage = facts.storage;
-    config->raft_log = facts.raft_log;
-    checking->request.data_was_used = facts.was_used;
+    config->storage = info.storage;
+    config->raft_log = info.raft_log;
+    checking->request.data_was_used = info.was_used;
     rc = run_request(checking, MS_OFFLINE_CHECK_NODE, -1, err);
-    ms_file_close(facts.lock_fd);
+    ms_file_close(info.lock_fd);
     return rc;
 }
 

@@ -266,10 +266,10 @@ static int remove_tree(const char *path)
 /* What an earlier restore left when it was killed goes, unless that restore still works. */
 static int remove_left_over(const char *work_dir, struct ms_err *err)
 {
-    struct datadir_facts facts = {.lock_fd = -1};
-    int rc = datadir_inspect(work_dir, &facts, err);
+    struct datadir_info info = {.lock_fd = -1};
+    int rc = datadir_inspect(work_dir, &info, err);
 
-    ms_file_close(facts.lock_fd);
+    ms_file_close(info.lock_fd);
     if (rc == MS_EBUSY) {
         return ms_err_set(err, MS_EBUSY, 0, "another restore works in %s", work_dir);
     }
@@ -346,37 +346,37 @@ static int make(struct restore *restore, struct ms_err *err)
 /* Of entries that no leader committed before the survivor's eyes. */
 static int say_what_is_certain(const struct restore *restore)
 {
-    const struct ms_offline_news *facts = &restore->source.facts;
+    const struct ms_offline_news *info = &restore->source.info;
 
     return printf("entries %" PRIu64 " to %" PRIu64 " come from the log of %s: they may have been "
                   "acknowledged, and count now\n"
                   "later writes, if there were any, are lost, unless another survivor has them\n",
-                  facts->index + 1, facts->last_index, restore->source.name);
+                  info->index + 1, info->last_index, restore->source.name);
 }
 
 static int report(const struct restore *restore, struct ms_err *err)
 {
     const struct ms_offline_news *news = &restore->news;
     char cluster[32];
-    json_t *facts;
+    json_t *info;
     int done;
 
     (void)snprintf(cluster, sizeof(cluster), "%016" PRIx64, news->cluster_id);
     if (arguments_has(restore->arguments, OPTION_JSON)) {
-        facts = json_pack(
+        info = json_pack(
             "{s:I, s:o, s:o, s:I, s:I, s:I, s:I, s:I, s:s}", "id", (json_int_t)restore->config.id,
             "dir", ctl_json_name(restore->config.node_dir), "source",
             ctl_json_name(restore->source.name), "index", (json_int_t)news->index, "last_index",
             (json_int_t)news->last_index, "term", (json_int_t)news->term, "revision",
             (json_int_t)news->revision, "keys", (json_int_t)news->keys, "cluster_id", cluster);
-        done = ctl_json_print(facts);
-        json_decref(facts);
+        done = ctl_json_print(info);
+        json_decref(info);
     } else {
         done = printf("node %" PRIu64 " is restored in %s: index %" PRIu64 ", term %" PRIu64
                       ", revision %" PRIu64 ", %" PRIu64 " keys, of the new cluster %s\n",
                       restore->config.id, restore->config.node_dir, news->index, news->term,
                       news->revision, news->keys, cluster);
-        if (done >= 0 && restore->source.facts.last_index > news->index) {
+        if (done >= 0 && restore->source.info.last_index > news->index) {
             done = say_what_is_certain(restore);
         }
     }
@@ -416,7 +416,7 @@ static int run(struct restore *restore, struct ms_err *err)
         (void)snprintf(restore->request.file, sizeof(restore->request.file), "%s",
                        restore->source.name);
         (void)snprintf(restore->request.token, sizeof(restore->request.token), "%s", restore->token);
-        restore->request.digest = restore->source.facts.digest;
+        restore->request.digest = restore->source.info.digest;
         rc = make(restore, err);
     }
     return rc == MS_OK ? report(restore, err) : rc;

@@ -34,8 +34,8 @@ static int open_scratch(const char *dir, int *out, struct ms_err *err)
 static int extract(const struct source_work *work, struct ms_offline_request *request,
                    struct source *source, struct ms_err *err)
 {
-    struct datadir_facts facts = {.lock_fd = -1};
-    int rc = datadir_inspect(source->name, &facts, err);
+    struct datadir_info info = {.lock_fd = -1};
+    int rc = datadir_inspect(source->name, &info, err);
 
     if (rc == MS_ENOENT) {
         return ms_err_set(err, MS_EINVAL, 0, "%s is no node's own directory, as data/1 would be",
@@ -46,13 +46,13 @@ static int extract(const struct source_work *work, struct ms_offline_request *re
     }
     if (rc == MS_OK) {
         request->work = MS_OFFLINE_EXTRACT;
-        request->data_was_used = facts.was_used;
-        request->config.storage = facts.storage;
-        request->config.raft_log = facts.raft_log;
+        request->data_was_used = info.was_used;
+        request->config.storage = info.storage;
+        request->config.raft_log = info.raft_log;
         (void)snprintf(request->config.node_dir, sizeof(request->config.node_dir), "%s", source->name);
-        rc = work->run(work->ctx, request, source->fd, &source->facts, err);
+        rc = work->run(work->ctx, request, source->fd, &source->info, err);
     }
-    ms_file_close(facts.lock_fd);
+    ms_file_close(info.lock_fd);
     return rc;
 }
 
@@ -84,7 +84,7 @@ static int open_source(const struct source_work *work, const char *name, struct 
     if (rc == MS_OK) {
         request->work = MS_OFFLINE_CHECK_FILE;
         (void)snprintf(request->file, sizeof(request->file), "%s", name);
-        rc = work->run(work->ctx, request, out->fd, &out->facts, err);
+        rc = work->run(work->ctx, request, out->fd, &out->info, err);
     }
     free(request);
     if (rc != MS_OK) {
@@ -96,8 +96,8 @@ static int open_source(const struct source_work *work, const char *name, struct 
 
 static bool knows_more(const struct source *source, const struct source *than)
 {
-    const struct ms_offline_news *a = &source->facts;
-    const struct ms_offline_news *b = &than->facts;
+    const struct ms_offline_news *a = &source->info;
+    const struct ms_offline_news *b = &than->info;
 
     return a->last_term > b->last_term ||
            (a->last_term == b->last_term && a->last_index > b->last_index);
@@ -109,8 +109,8 @@ static int compare(struct source *next, struct source *best, struct ms_err *err)
     int rc = MS_OK;
 
     (void)fprintf(stderr, "%s ends with index %" PRIu64 ", term %" PRIu64 "\n", next->name,
-                  next->facts.last_index, next->facts.last_term);
-    if (best->fd >= 0 && next->facts.cluster_id != best->facts.cluster_id) {
+                  next->info.last_index, next->info.last_term);
+    if (best->fd >= 0 && next->info.cluster_id != best->info.cluster_id) {
         rc = ms_err_set(err, MS_EINVAL, 0, "%s and %s are of different clusters", best->name,
                         next->name);
     } else if (best->fd < 0 || knows_more(next, best)) {

@@ -17,7 +17,7 @@ struct source {
     const char *name; /* borrowed */
     int fd;           /* owned; reads a sound backup */
     bool is_dir;
-    struct ms_offline_news facts;
+    struct ms_offline_news info;
 };
 
 /* How orders about a source are carried out. */

@@ -11,7 +11,7 @@ struct fixture {
     struct ms_status_page *page;
     struct publisher publisher;
     struct raft_basic_status basic;
-    struct publisher_facts facts;
+    struct publisher_facts inputs;
 };
 
 static void init(struct fixture *f)
@@ -25,14 +25,14 @@ static void init(struct fixture *f)
     publisher_init(&f->publisher, f->page, NULL);
     f->basic.id = 1;
     f->basic.is_voter = true;
-    f->facts.leaderless_since.ns = 5;
+    f->inputs.leaderless_since.ns = 5;
 }
 
 static struct ms_raft_status published(struct fixture *f)
 {
     struct ms_raft_status status;
 
-    publisher_update(&f->publisher, &f->basic, &f->facts);
+    publisher_update(&f->publisher, &f->basic, &f->inputs);
     cr_assert_eq(ms_status_page_read(f->page, true, &status), MS_OK);
     return status;
 }
@@ -45,7 +45,7 @@ Test(publisher, leader_publishes_what_a_quorum_has)
     f.basic.state = RAFT_STATE_LEADER;
     f.basic.lead = 1;
     f.basic.commit = 10;
-    f.facts.durable_index = 7;
+    f.inputs.durable_index = 7;
     cr_assert_eq(published(&f).commit, 10);
     cr_assert_eq(published(&f).role, MS_RAFT_LEADER);
     cr_assert_eq(published(&f).leaderless_since_ns, 0);
@@ -61,9 +61,9 @@ Test(publisher, follower_publishes_only_what_is_durable_here)
     f.basic.state = RAFT_STATE_FOLLOWER;
     f.basic.lead = 2;
     f.basic.commit = 10;
-    f.facts.durable_index = 7;
+    f.inputs.durable_index = 7;
     cr_assert_eq(published(&f).commit, 7);
-    f.facts.durable_index = 12;
+    f.inputs.durable_index = 12;
     cr_assert_eq(published(&f).commit, 10);
     ms_status_page_unmap(f.page);
 }
@@ -79,7 +79,7 @@ Test(publisher, sole_voter_is_alone_once_that_is_applied)
     f.basic.lead = 1;
     f.basic.term_committed = true;
     cr_assert_eq(published(&f).sole_voter, 0);
-    f.facts.conf_applied = true;
+    f.inputs.conf_applied = true;
     cr_assert_eq(published(&f).sole_voter, 1);
     ms_status_page_unmap(f.page);
 }
@@ -95,7 +95,7 @@ Test(publisher, sole_voter_needs_role_and_first_commit)
     f.basic.state = RAFT_STATE_LEADER;
     f.basic.lead = 1;
     cr_assert_eq(published(&f).sole_voter, 0);
-    f.facts.conf_applied = true;
+    f.inputs.conf_applied = true;
     cr_assert_eq(published(&f).sole_voter, 0);
     f.basic.term_committed = true;
     cr_assert_eq(published(&f).sole_voter, 1);

@@ -56,7 +56,7 @@ static void no_progress(void *ctx, const char *part, uint64_t done_bytes, uint64
 /* Whether the file, which is a client's, is sound; *applied is what it is of. */
 static int check(int fd, raft_index *applied)
 {
-    static struct snapshot_facts facts;
+    static struct snapshot_summary facts;
     const struct check_events events = {.progress = no_progress};
     struct ms_err err;
     int rc = check_file(fd, "backup", &events, &facts, &err);

@@ -55,7 +55,7 @@ static void init(struct world *world, node_id voters)
 static enum ms_member_code goal(struct world *world, enum ms_member_operation operation, node_id id,
                                 const char *url)
 {
-    const struct member_facts facts = {.status = &world->status,
+    const struct member_rules_inputs inputs = {.status = &world->status,
                                        .conf = &world->conf,
                                        .has_settled = !world->is_new,
                                        .round_index = world->round_index,
@@ -65,7 +65,7 @@ static enum ms_member_code goal(struct world *world, enum ms_member_operation op
     enum ms_member_code code;
 
     (void)snprintf(wanted.peer_url, sizeof(wanted.peer_url), "%s", url);
-    code = member_rules_decide(&facts, &wanted, &world->decision);
+    code = member_rules_decide(&inputs, &wanted, &world->decision);
     cr_assert_eq(code == MS_MEMBER_OK, world->decision.text[0] == '\0',
                  "a refusal has a reason: %s", world->decision.text);
     return code;

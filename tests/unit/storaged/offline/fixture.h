@@ -125,15 +125,15 @@ static inline void site_on_progress(void *ctx, const char *part, uint64_t done_b
 /* Whether the backup is sound, and its digest. */
 static inline int site_check_backup(struct site *site, struct ms_err *cause)
 {
-    static struct snapshot_facts facts;
+    static struct snapshot_summary summary;
     const struct check_events events = {site_on_finding, site_on_progress, site};
     int fd = open(site->backup, O_RDONLY | O_CLOEXEC);
     int rc;
 
     cr_assert_geq(fd, 0);
-    rc = check_file(fd, site->backup, &events, &facts, cause);
+    rc = check_file(fd, site->backup, &events, &summary, cause);
     (void)close(fd);
-    site->digest = facts.digest;
+    site->digest = summary.digest;
     return rc;
 }
 
@@ -172,7 +172,7 @@ static inline void site_fini(struct site *site)
 /* Restores into a new, empty node directory. */
 static inline int site_restore(struct site *site, uint64_t *cluster_id, struct ms_err *cause)
 {
-    static struct snapshot_facts facts;
+    static struct snapshot_summary summary;
     struct restore_options options = {.name = site->backup,
                                       .digest = site->digest,
                                       .config = &site->config,
@@ -184,7 +184,7 @@ static inline int site_restore(struct site *site, uint64_t *cluster_id, struct m
     cr_assert_eq(mkdir(site->node_dir, 0700), 0);
     options.fd = open(site->backup, O_RDONLY | O_CLOEXEC);
     cr_assert_geq(options.fd, 0);
-    rc = restore_run(&options, &facts, cluster_id, cause);
+    rc = restore_run(&options, &summary, cluster_id, cause);
     (void)close(options.fd);
     return rc;
 }

@@ -173,7 +173,7 @@ Test(snapshot_orders, an_order_waits_for_what_is_committed_and_not_for_ever)
 Test(snapshot_orders, with_the_log_it_is_a_file_of_its_own)
 {
     const struct ms_control_take_snapshot message = {.request = 2, .with_log = 1};
-    static struct snapshot_facts facts;
+    static struct snapshot_summary summary;
     struct node_fixture f;
     const struct snapshot_input input = {.read = read_fd, .ctx = &f.taken_fd, .name = "test"};
     struct ms_err err;
@@ -190,9 +190,9 @@ Test(snapshot_orders, with_the_log_it_is_a_file_of_its_own)
     cr_assert_eq(f.taken, 2, "%s", f.why.text);
     expect_snapshot(&f, 2);
     cr_assert_eq(lseek(f.taken_fd, 0, SEEK_SET), 0);
-    cr_assert_eq(snapshot_verify(&(struct snapshot_verify_options){.input = &input}, &facts, &err),
+    cr_assert_eq(snapshot_verify(&(struct snapshot_verify_options){.input = &input}, &summary, &err),
                  MS_OK, "%s", err.text);
-    cr_assert_eq(facts.last_index, 3);
+    cr_assert_eq(summary.last_index, 3);
     cr_assert_eq(fixture_metric(&f, MS_METRIC_SNAPSHOTS), 1, "none that a start could use");
     fixture_fini(&f);
 }

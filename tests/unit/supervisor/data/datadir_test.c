@@ -287,47 +287,47 @@ Test(datadir, remembers_that_it_is_in_use)
 
 Test(datadir, a_look_tells_what_is_there_and_changes_nothing)
 {
-    struct datadir_facts facts;
+    struct datadir_info info;
     struct stat before;
     struct stat after;
     struct datadir d;
     struct ms_err err;
     uint64_t data_id;
 
-    cr_assert_eq(datadir_inspect(config.node_dir, &facts, &err), MS_ENOENT);
+    cr_assert_eq(datadir_inspect(config.node_dir, &info, &err), MS_ENOENT);
     cr_assert_neq(access(config.node_dir, F_OK), 0, "nothing is made");
     config.raft_log = MS_RAFT_LOG_ROCKSDB;
     cr_assert_eq(datadir_open(&config, &d, &err), MS_OK, "%s", err.text);
     data_id = d.data_id;
     cr_assert_eq(datadir_write_used(&d, &config, &err), MS_OK);
-    cr_assert_eq(datadir_inspect(config.node_dir, &facts, &err), MS_EBUSY);
+    cr_assert_eq(datadir_inspect(config.node_dir, &info, &err), MS_EBUSY);
     cr_assert_not_null(strstr(err.text, "in use by a running node, pid "), "%s", err.text);
     datadir_close(&d);
     cr_assert_eq(stat(config.node_dir, &before), 0);
-    cr_assert_eq(datadir_inspect(config.node_dir, &facts, &err), MS_OK, "%s", err.text);
+    cr_assert_eq(datadir_inspect(config.node_dir, &info, &err), MS_OK, "%s", err.text);
     cr_assert_eq(stat(config.node_dir, &after), 0);
     cr_assert_eq(before.st_mtim.tv_nsec, after.st_mtim.tv_nsec);
-    cr_assert_eq(facts.id, 3);
-    cr_assert_eq(facts.data_id, data_id);
-    cr_assert_eq(facts.storage, MS_STORAGE_MEMORY);
-    cr_assert_eq(facts.raft_log, MS_RAFT_LOG_ROCKSDB);
-    cr_assert(facts.was_used);
-    cr_assert_geq(facts.lock_fd, 0);
-    (void)close(facts.lock_fd);
+    cr_assert_eq(info.id, 3);
+    cr_assert_eq(info.data_id, data_id);
+    cr_assert_eq(info.storage, MS_STORAGE_MEMORY);
+    cr_assert_eq(info.raft_log, MS_RAFT_LOG_ROCKSDB);
+    cr_assert(info.was_used);
+    cr_assert_geq(info.lock_fd, 0);
+    (void)close(info.lock_fd);
     make();
 }
 
 Test(datadir, what_a_look_does_not_understand_is_told)
 {
-    struct datadir_facts facts;
+    struct datadir_info info;
     struct ms_err err;
 
     make();
     write_identity("format = 1\nid = 3\ndata-id = 0000000000000001\nstorage = paper\n"
                    "raft-log = wal\n");
-    cr_assert_eq(datadir_inspect(config.node_dir, &facts, &err), MS_ECORRUPT);
+    cr_assert_eq(datadir_inspect(config.node_dir, &info, &err), MS_ECORRUPT);
     cr_assert_not_null(strstr(err.text, "storage paper"), "%s", err.text);
     write_identity("format = 1\nid = three\n");
-    cr_assert_eq(datadir_inspect(config.node_dir, &facts, &err), MS_ECORRUPT);
+    cr_assert_eq(datadir_inspect(config.node_dir, &info, &err), MS_ECORRUPT);
     cr_assert_not_null(strstr(err.text, "line 2"), "%s", err.text);
 }

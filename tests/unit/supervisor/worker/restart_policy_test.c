@@ -13,13 +13,13 @@
 
 static struct death classify(int wait_status, bool was_ready, bool asked, enum kill_reason reason)
 {
-    const struct death_facts facts = {.wait_status = wait_status,
+    const struct death_inputs inputs = {.wait_status = wait_status,
                                       .was_ready = was_ready,
                                       .asked_to_stop = asked,
                                       .kill_reason = reason};
     struct death death;
 
-    restart_policy_classify(&facts, &death);
+    restart_policy_classify(&inputs, &death);
     return death;
 }
 
@@ -137,7 +137,7 @@ static struct restart_decision after(struct policy_fixture *f, enum death_class 
     const struct death death = {.class = class};
 
     return restart_policy_decide(&f->window, &f->backoff, &death,
-                                 &(struct restart_facts){.was_ready = was_ready,
+                                 &(struct restart_inputs){.was_ready = was_ready,
                                                          .ready_for_ms = ready_for_ms,
                                                          .now = f->now});
 }
@@ -242,7 +242,7 @@ Test(restart_policy, cannot_run_is_tried_again_where_it_may_recover)
     for (int i = 0; i < 100; i++) {
         struct restart_decision decision =
             restart_policy_decide(&f.window, &f.backoff, &death,
-                                  &(struct restart_facts){.may_recover = true, .now = f.now});
+                                  &(struct restart_inputs){.may_recover = true, .now = f.now});
 
         cr_assert_eq(decision.action, RESTART_UNABLE);
         cr_assert_eq(decision.delay_ms, RESTART_DELAY_MAX_MS);
