@@ -347,11 +347,11 @@ void watch_pump(struct watch_hub *hub, struct ms_instant now)
 
 void watch_send(struct watch_hub *hub)
 {
-    const bool has_news = hub->commit_at.ns != 0 && !ms_queue_is_empty(&hub->ready);
+    const bool has_new_events = hub->commit_at.ns != 0 && !ms_queue_is_empty(&hub->ready);
 
     while (messages_send_next(hub)) {
     }
-    if (has_news) {
+    if (has_new_events) {
         ms_metrics_observe(hub->options.metrics, MS_HISTOGRAM_WATCH_DELAY,
                            ms_clock_elapsed_ns(hub->commit_at, ms_clock_now()));
     }

@@ -56,7 +56,7 @@ struct log_thread_pace {
 };
 
 /* News for the owner. Fields hold what was said last; those whose flag is false are zero. */
-struct log_thread_news {
+struct log_thread_events {
     bool failed; /* the thread has ended: the process must, too */
     struct ms_err failure;
     bool peer_corrupt; /* raftd broke the protocol; its link was dropped */
@@ -101,7 +101,7 @@ void log_thread_set_pace(struct log_thread *thread, struct log_thread_pace pace)
 int log_thread_fd(const struct log_thread *thread);
 
 /* Takes the news and resets the descriptor. */
-void log_thread_collect(struct log_thread *thread, struct log_thread_news *out);
+void log_thread_collect(struct log_thread *thread, struct log_thread_events *out);
 
 /*
  * Makes durable what waits in the link (unless the disk is full), ends the thread and frees it.

@@ -103,15 +103,15 @@ void log_thread_set_pace(struct log_thread *thread, struct log_thread_pace pace)
 
 int log_thread_fd(const struct log_thread *thread)
 {
-    return thread->news_fd;
+    return thread->event_fd;
 }
 
-void log_thread_collect(struct log_thread *thread, struct log_thread_news *out)
+void log_thread_collect(struct log_thread *thread, struct log_thread_events *out)
 {
-    log_thread_hush(thread->news_fd);
+    log_thread_hush(thread->event_fd);
     (void)pthread_mutex_lock(&thread->lock);
-    *out = thread->news;
-    memset(&thread->news, 0, sizeof(thread->news));
+    *out = thread->events;
+    memset(&thread->events, 0, sizeof(thread->events));
     (void)pthread_mutex_unlock(&thread->lock);
 }
 

@@ -24,11 +24,11 @@ struct log_thread {
     struct ms_metrics *metrics;
     pthread_t thread;
     int request_fd;
-    int news_fd;
+    int event_fd;
     pthread_mutex_t lock; /* of the two boxes */
     uint64_t drops;       /* orders to drop a link, so far; the owner's */
     struct log_thread_requests requests;
-    struct log_thread_news news;
+    struct log_thread_events events;
 
     /* The thread's own. */
     struct ms_link link;

@@ -103,29 +103,29 @@ static void let_end(struct snapshot_in *in)
 
 void snapshot_in_collect(struct snapshot_in *in)
 {
-    struct snapshot_receiver_news news;
+    struct snapshot_receiver_progress state;
     uint64_t count;
 
     (void)!read(in->event_fd, &count, sizeof(count)); /* EAGAIN: it was silent */
     if (in->receiver == NULL) {
         return;
     }
-    snapshot_receiver_look(in->receiver, &news);
-    if (!in->ending && news.begun && (!in->begun || news.offset != in->progress.offset)) {
+    snapshot_receiver_look(in->receiver, &state);
+    if (!in->ending && state.begun && (!in->begun || state.offset != in->progress.offset)) {
         if (!in->begun) {
-            in->put = news.offset;
+            in->put = state.offset;
         }
         in->begun = true;
-        in->progress.offset = news.offset;
+        in->progress.offset = state.offset;
         in->due = true;
     }
-    if (!news.ended) {
+    if (!state.ended) {
         return;
     }
     snapshot_receiver_destroy(in->receiver);
     in->receiver = NULL;
     if (!in->ending) {
-        finish(in, news.status, &news.err);
+        finish(in, state.status, &state.err);
         return;
     }
     in->ending = false;

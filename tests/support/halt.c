@@ -60,10 +60,10 @@ static bool step_until(halt_is_reached *is_reached, const void *ctx)
 
 static bool hears_tracer(const struct halt *halt)
 {
-    struct pollfd news = {.fd = halt->fd, .events = POLLIN};
+    struct pollfd wait = {.fd = halt->fd, .events = POLLIN};
     char byte;
 
-    return poll(&news, 1, NODE_DEADLINE_MS) == 1 && read(halt->fd, &byte, 1) == 1;
+    return poll(&wait, 1, NODE_DEADLINE_MS) == 1 && read(halt->fd, &byte, 1) == 1;
 }
 
 bool halt_init(struct halt *halt, pid_t pid, halt_is_reached *is_reached, const void *ctx)

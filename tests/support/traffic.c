@@ -57,7 +57,7 @@ static bool record(struct traffic *traffic, const struct traffic_request *reques
         traffic->stale++;
     }
     more = !traffic->stopping && traffic->count < TRAFFIC_REQUESTS_MAX;
-    (void)pthread_cond_broadcast(&traffic->news);
+    (void)pthread_cond_broadcast(&traffic->changed);
     (void)pthread_mutex_unlock(&traffic->lock);
     return more;
 }
@@ -94,7 +94,7 @@ static void *run(void *ctx)
 static void start(struct traffic *traffic, const char *url)
 {
     (void)pthread_mutex_init(&traffic->lock, NULL);
-    (void)pthread_cond_init(&traffic->news, NULL);
+    (void)pthread_cond_init(&traffic->changed, NULL);
     traffic->client = http_client_create(url);
     traffic->requests = calloc(TRAFFIC_REQUESTS_MAX, sizeof(*traffic->requests));
     check_that(traffic->requests != NULL, "no memory for traffic");
@@ -128,7 +128,7 @@ void traffic_fini(struct traffic *traffic)
 {
     http_client_destroy(traffic->client);
     free(traffic->requests);
-    (void)pthread_cond_destroy(&traffic->news);
+    (void)pthread_cond_destroy(&traffic->changed);
     (void)pthread_mutex_destroy(&traffic->lock);
     memset(traffic, 0, sizeof(*traffic));
 }
@@ -166,7 +166,7 @@ int traffic_wait_done(struct traffic *traffic, struct ms_instant since, unsigned
         if (found != NULL || rc != 0) {
             break;
         }
-        rc = pthread_cond_clockwait(&traffic->news, &traffic->lock, CLOCK_MONOTONIC, &deadline);
+        rc = pthread_cond_clockwait(&traffic->changed, &traffic->lock, CLOCK_MONOTONIC, &deadline);
     }
     if (found != NULL) {
         after_ms = (int)ms_clock_elapsed_ms(since, found->responded);

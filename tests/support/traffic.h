@@ -30,7 +30,7 @@ struct traffic_request {
 struct traffic {
     pthread_t thread;
     pthread_mutex_t lock;
-    pthread_cond_t news;
+    pthread_cond_t changed;
     struct http_client *client;
     struct traffic *writer; /* whose keys are read; NULL: this is a writer */
     char name[TRAFFIC_NAME_BYTES];

@@ -151,7 +151,7 @@ static int advance(struct post *post, uint64_t wait_ms, int interrupt_fd, struct
     struct curl_waitfd interrupt = {.fd = interrupt_fd, .events = CURL_WAIT_POLLIN};
     CURLMcode code = post->curl.multi_poll(post->multi, &interrupt, interrupt_fd >= 0,
                                            (int)MIN(wait_ms, INT_MAX), NULL);
-    const CURLMsg *news;
+    const CURLMsg *msg;
     int count;
 
     if (interrupt.revents != 0) {
@@ -163,10 +163,10 @@ static int advance(struct post *post, uint64_t wait_ms, int interrupt_fd, struct
     if (code != CURLM_OK) {
         return ms_err_set(err, MS_EIO, 0, "libcurl: %s", post->curl.multi_strerror(code));
     }
-    news = post->curl.multi_info_read(post->multi, &count);
-    if (news != NULL && news->msg == CURLMSG_DONE) {
+    msg = post->curl.multi_info_read(post->multi, &count);
+    if (msg != NULL && msg->msg == CURLMSG_DONE) {
         post->is_over = true;
-        post->result = news->data.result;
+        post->result = msg->data.result;
     }
     return MS_OK;
 }

@@ -34,7 +34,7 @@ struct checking {
     struct offline offline;
     struct progress progress;
     struct ms_offline_request request;
-    struct ms_offline_news news;
+    struct ms_offline_response event;
     json_t *nodes;    /* of all, with --json */
     json_t *findings; /* of the node at hand */
     bool incomplete;  /* there was no memory for some of that */
@@ -89,16 +89,16 @@ static void begin_rows(struct checking *checking, const char *path)
     }
 }
 
-static void on_progress(void *ctx, const struct ms_offline_news *news)
+static void on_progress(void *ctx, const struct ms_offline_response *event)
 {
     struct checking *checking = ctx;
 
-    progress_show(&checking->progress, news->text, news->done_bytes, news->total_bytes);
+    progress_show(&checking->progress, event->text, event->done_bytes, event->total_bytes);
 }
 
-static void on_finding(void *ctx, const struct ms_offline_news *news)
+static void on_finding(void *ctx, const struct ms_offline_response *event)
 {
-    show(ctx, news->state, news->part, news->name, news->text);
+    show(ctx, event->state, event->part, event->name, event->text);
 }
 
 static int run_request(struct checking *checking, enum ms_offline_work work, int file_fd,
@@ -112,7 +112,7 @@ static int run_request(struct checking *checking, enum ms_offline_work work, int
 
     checking->request.work = (uint32_t)work;
     progress_begin(&checking->progress);
-    rc = offline_run(&checking->offline, &checking->request, file_fd, &events, &checking->news, err);
+    rc = offline_run(&checking->offline, &checking->request, file_fd, &events, &checking->event, err);
     progress_end(&checking->progress);
     return rc;
 }
@@ -153,7 +153,7 @@ static int check_node_dir(struct checking *checking, const char *path, struct ms
 
 static int check_backup(struct checking *checking, const char *path, struct ms_err *err)
 {
-    const struct ms_offline_news *news = &checking->news;
+    const struct ms_offline_response *event = &checking->event;
     struct ms_err fault = {0};
     char log[64] = "";
     char text[320];
@@ -174,14 +174,14 @@ static int check_backup(struct checking *checking, const char *path, struct ms_e
     if (rc != MS_OK) {
         return ms_err_set(err, rc, 0, "%s", fault.text);
     }
-    if (news->last_index > news->index) {
-        (void)snprintf(log, sizeof(log), ", and the log to index %" PRIu64, news->last_index);
+    if (event->last_index > event->index) {
+        (void)snprintf(log, sizeof(log), ", and the log to index %" PRIu64, event->last_index);
     }
     (void)snprintf(text, sizeof(text),
                    "index %" PRIu64 ", term %" PRIu64 ", revision %" PRIu64 ", %" PRIu64
                    " keys%s, format %" PRIu32 "%s%s, cluster %016" PRIx64,
-                   news->index, news->term, news->revision, news->keys, log, news->format,
-                   news->engine[0] != '\0' ? ", from " : "", news->engine, news->cluster_id);
+                   event->index, event->term, event->revision, event->keys, log, event->format,
+                   event->engine[0] != '\0' ? ", from " : "", event->engine, event->cluster_id);
     show(checking, MS_OFFLINE_OK, "backup", ".", text);
     return MS_OK;
 }

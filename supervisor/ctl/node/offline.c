@@ -49,8 +49,8 @@ void offline_stop(struct offline *offline)
 }
 
 /* Waits for the next news. MS_EAGAIN: interrupted. */
-static int next_news(const struct offline *offline, const struct offline_events *events,
-                     struct ms_offline_news *out, struct ms_err *err)
+static int next_event(const struct offline *offline, const struct offline_events *events,
+                     struct ms_offline_response *out, struct ms_err *err)
 {
     struct pollfd wait[2] = {{.fd = offline->fd, .events = POLLIN},
                              {.fd = events->signal_fd, .events = POLLIN}};
@@ -64,19 +64,19 @@ static int next_news(const struct offline *offline, const struct offline_events 
     if (wait[1].revents != 0) {
         return ms_err_set(err, MS_EAGAIN, 0, "interrupted");
     }
-    rc = ms_offline_receive_news(offline->fd, out, err);
+    rc = ms_offline_receive_response(offline->fd, out, err);
     return rc == MS_EPEER ? ms_err_set(err, MS_EPEER, 0, "the process that does the work has died")
                           : rc;
 }
 
 int offline_run(struct offline *offline, const struct ms_offline_request *request, int file_fd,
-                const struct offline_events *events, struct ms_offline_news *done,
+                const struct offline_events *events, struct ms_offline_response *done,
                 struct ms_err *err)
 {
     int rc = ms_offline_send_request(offline->fd, request, file_fd, err);
 
     while (rc == MS_OK) {
-        rc = next_news(offline, events, done, err);
+        rc = next_event(offline, events, done, err);
         if (rc != MS_OK) {
             break;
         }

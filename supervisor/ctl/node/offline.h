@@ -22,8 +22,8 @@ int offline_start(struct offline *out, struct ms_err *err);
 void offline_stop(struct offline *offline);
 
 struct offline_events {
-    void (*progress)(void *ctx, const struct ms_offline_news *news);
-    void (*finding)(void *ctx, const struct ms_offline_news *news);
+    void (*progress)(void *ctx, const struct ms_offline_response *event);
+    void (*finding)(void *ctx, const struct ms_offline_response *event);
     void *ctx;
     int signal_fd; /* borrowed; the work is given up when it is readable */
 };
@@ -33,7 +33,7 @@ struct offline_events {
  * Errors are those of the work, MS_EAGAIN when interrupted, MS_EPEER when the process died.
  */
 int offline_run(struct offline *offline, const struct ms_offline_request *request, int file_fd,
-                const struct offline_events *events, struct ms_offline_news *done,
+                const struct offline_events *events, struct ms_offline_response *done,
                 struct ms_err *err);
 
 #endif

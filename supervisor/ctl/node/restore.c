@@ -47,7 +47,7 @@ struct restore {
     struct offline offline;
     struct progress progress;
     struct ms_offline_request request;
-    struct ms_offline_news news;
+    struct ms_offline_response event;
     char work_dir[MS_CONFIG_PATH_BYTES]; /* where it is made */
     char parent[MS_CONFIG_PATH_BYTES];   /* --data-dir, absolute */
     size_t present_bytes;                /* of parent: so much of it was there before */
@@ -181,26 +181,26 @@ static int name_directories(struct restore *restore, struct ms_err *err)
 
 /* ---- the work -------------------------------------------------------------------------------- */
 
-static void on_progress(void *ctx, const struct ms_offline_news *news)
+static void on_progress(void *ctx, const struct ms_offline_response *event)
 {
     struct restore *restore = ctx;
 
-    progress_show(&restore->progress, news->text, news->done_bytes, news->total_bytes);
+    progress_show(&restore->progress, event->text, event->done_bytes, event->total_bytes);
 }
 
 /* What is damaged in a survivor's data dir, and is done without. */
-static void on_finding(void *ctx, const struct ms_offline_news *news)
+static void on_finding(void *ctx, const struct ms_offline_response *event)
 {
     struct restore *restore = ctx;
 
-    if (news->state == MS_OFFLINE_DAMAGED) {
+    if (event->state == MS_OFFLINE_DAMAGED) {
         progress_end(&restore->progress);
-        (void)fprintf(stderr, "damaged: %s: %s\n", news->name, news->text);
+        (void)fprintf(stderr, "damaged: %s: %s\n", event->name, event->text);
     }
 }
 
 static int run_request(void *ctx, const struct ms_offline_request *request, int fd,
-                     struct ms_offline_news *done, struct ms_err *err)
+                     struct ms_offline_response *done, struct ms_err *err)
 {
     struct restore *restore = ctx;
     const struct offline_events events = {.progress = on_progress,
@@ -325,7 +325,7 @@ static int make(struct restore *restore, struct ms_err *err)
     }
     if (rc == MS_OK) {
         restore->request.work = MS_OFFLINE_RESTORE;
-        rc = run_request(restore, &restore->request, restore->source.fd, &restore->news, err);
+        rc = run_request(restore, &restore->request, restore->source.fd, &restore->event, err);
     }
     if (rc == MS_OK) {
         rc = owner_give(restore->work_dir, restore->present_bytes, &restore->owner, err);
@@ -346,7 +346,7 @@ static int make(struct restore *restore, struct ms_err *err)
 /* Of entries that no leader committed before the survivor's eyes. */
 static int say_what_is_certain(const struct restore *restore)
 {
-    const struct ms_offline_news *info = &restore->source.info;
+    const struct ms_offline_response *info = &restore->source.info;
 
     return printf("entries %" PRIu64 " to %" PRIu64 " come from the log of %s: they may have been "
                   "acknowledged, and count now\n"
@@ -356,27 +356,27 @@ static int say_what_is_certain(const struct restore *restore)
 
 static int report(const struct restore *restore, struct ms_err *err)
 {
-    const struct ms_offline_news *news = &restore->news;
+    const struct ms_offline_response *event = &restore->event;
     char cluster[32];
     json_t *info;
     int done;
 
-    (void)snprintf(cluster, sizeof(cluster), "%016" PRIx64, news->cluster_id);
+    (void)snprintf(cluster, sizeof(cluster), "%016" PRIx64, event->cluster_id);
     if (arguments_has(restore->arguments, OPTION_JSON)) {
         info = json_pack(
             "{s:I, s:o, s:o, s:I, s:I, s:I, s:I, s:I, s:s}", "id", (json_int_t)restore->config.id,
             "dir", ctl_json_name(restore->config.node_dir), "source",
-            ctl_json_name(restore->source.name), "index", (json_int_t)news->index, "last_index",
-            (json_int_t)news->last_index, "term", (json_int_t)news->term, "revision",
-            (json_int_t)news->revision, "keys", (json_int_t)news->keys, "cluster_id", cluster);
+            ctl_json_name(restore->source.name), "index", (json_int_t)event->index, "last_index",
+            (json_int_t)event->last_index, "term", (json_int_t)event->term, "revision",
+            (json_int_t)event->revision, "keys", (json_int_t)event->keys, "cluster_id", cluster);
         done = ctl_json_print(info);
         json_decref(info);
     } else {
         done = printf("node %" PRIu64 " is restored in %s: index %" PRIu64 ", term %" PRIu64
                       ", revision %" PRIu64 ", %" PRIu64 " keys, of the new cluster %s\n",
-                      restore->config.id, restore->config.node_dir, news->index, news->term,
-                      news->revision, news->keys, cluster);
-        if (done >= 0 && restore->source.info.last_index > news->index) {
+                      restore->config.id, restore->config.node_dir, event->index, event->term,
+                      event->revision, event->keys, cluster);
+        if (done >= 0 && restore->source.info.last_index > event->index) {
             done = say_what_is_certain(restore);
         }
     }

@@ -96,8 +96,8 @@ static int open_source(const struct source_work *work, const char *name, struct 
 
 static bool knows_more(const struct source *source, const struct source *than)
 {
-    const struct ms_offline_news *a = &source->info;
-    const struct ms_offline_news *b = &than->info;
+    const struct ms_offline_response *a = &source->info;
+    const struct ms_offline_response *b = &than->info;
 
     return a->last_term > b->last_term ||
            (a->last_term == b->last_term && a->last_index > b->last_index);

@@ -17,14 +17,14 @@ struct source {
     const char *name; /* borrowed */
     int fd;           /* owned; reads a sound backup */
     bool is_dir;
-    struct ms_offline_news info;
+    struct ms_offline_response info;
 };
 
 /* How orders about a source are carried out. */
 struct source_work {
     /* Carries out *order, with a descriptor; *done is the last news. */
     int (*run)(void *ctx, const struct ms_offline_request *request, int fd,
-               struct ms_offline_news *done, struct ms_err *err);
+               struct ms_offline_response *done, struct ms_err *err);
     void *ctx;
     const char *scratch_dir; /* has room for a backup */
 };

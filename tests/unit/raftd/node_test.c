@@ -402,7 +402,7 @@ Test(node, administrator_is_told_what_is_committed)
     struct world *world = world_create_leader();
 
     raftd_node_request_read_index(world->node, &question, world->now);
-    cr_assert(raftd_node_has_news(world->node));
+    cr_assert(raftd_node_has_events(world->node));
     world_run_ok(world);
     cr_assert_eq(world->admin_reads, 1);
     cr_assert_eq(world->admin_read.request, 8);

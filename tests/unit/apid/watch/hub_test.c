@@ -38,7 +38,7 @@ struct told {
 
 static struct client clients[STREAMS];
 static struct told watches[WATCHES];
-static unsigned news; /* messages */
+static unsigned message_count; /* messages */
 
 static struct told *told_of(const struct client *client, int64_t id)
 {
@@ -71,7 +71,7 @@ static void on_events(void *ctx, const struct watch_message *message)
 {
     struct told *told = told_of(ctx, message->id);
 
-    news++;
+    message_count++;
     cr_assert_gt(message->count, 0);
     cr_assert(!message->is_fragment || told->takes_parts);
     told->parts += message->is_fragment;
@@ -108,7 +108,7 @@ static void on_compacted(void *ctx, int64_t id, uint64_t compact_revision)
 {
     struct told *told = told_of(ctx, id);
 
-    news++;
+    message_count++;
     cr_assert_eq(compact_revision, fake.compact_revision);
     told->client = NULL;
     told->compacted = compact_revision;
@@ -118,7 +118,7 @@ static void on_progress(void *ctx, int64_t id, uint64_t revision)
 {
     struct client *client = ctx;
 
-    news++;
+    message_count++;
     cr_assert_eq(id, WATCH_ALL);
     client->progress = revision;
     for (size_t i = 0; i < WATCHES; i++) {
@@ -190,10 +190,10 @@ static void watch(struct told *told, struct client *client, const char *key, con
 static void settle(void)
 {
     for (unsigned quiet = 0; quiet < QUIET; quiet++) {
-        const unsigned before = news;
+        const unsigned before = message_count;
 
         turn();
-        quiet = news != before ? 0 : quiet;
+        quiet = message_count != before ? 0 : quiet;
     }
 }
 
@@ -319,7 +319,7 @@ Test(hub, progress_never_leads_back_before_the_start_of_a_watch)
     watch_stream_request_progress(&clients[0].stream);
     clients[0].stream.look_at = ms_clock_now();
     settle();
-    cr_assert_eq(news, 0);
+    cr_assert_eq(message_count, 0);
     fake_put(&fake, "b", "2");
     settle();
     watch_stream_request_progress(&clients[0].stream);

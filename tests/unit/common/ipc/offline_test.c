@@ -12,7 +12,7 @@
 
 static struct ms_offline_request sent;
 static struct ms_offline_request got;
-static struct ms_offline_news news;
+static struct ms_offline_response response;
 static int pair[2];
 static int file_fd;
 static struct ms_err err;
@@ -78,25 +78,25 @@ Test(offline, invalid_request_is_rejected)
     cr_assert_eq(ms_offline_receive_request(pair[1], &got, &fd, &err), MS_EPROTO);
 }
 
-Test(offline, news_come_in_order_and_end_with_the_channel)
+Test(offline, responses_arrive_in_order_until_the_socket_closes)
 {
-    struct ms_offline_news said = {.kind = MS_OFFLINE_FINDING, .state = MS_OFFLINE_DAMAGED};
+    struct ms_offline_response said = {.kind = MS_OFFLINE_FINDING, .state = MS_OFFLINE_DAMAGED};
 
     memset(said.text, 'x', sizeof(said.text));
-    cr_assert_eq(ms_offline_send_news(pair[1], &said, &err), MS_OK);
+    cr_assert_eq(ms_offline_send_response(pair[1], &said, &err), MS_OK);
     said.kind = MS_OFFLINE_DONE;
     said.state = 3;
-    cr_assert_eq(ms_offline_send_news(pair[1], &said, &err), MS_OK);
+    cr_assert_eq(ms_offline_send_response(pair[1], &said, &err), MS_OK);
     said.kind = 9;
     said.state = 0;
-    cr_assert_eq(ms_offline_send_news(pair[1], &said, &err), MS_OK);
-    cr_assert_eq(ms_offline_receive_news(pair[0], &news, &err), MS_OK);
-    cr_assert_eq(news.kind, MS_OFFLINE_FINDING);
-    cr_assert_eq(strlen(news.text), sizeof(news.text) - 1);
-    cr_assert_eq(ms_offline_receive_news(pair[0], &news, &err), MS_EPROTO, "no such state");
-    cr_assert_eq(ms_offline_receive_news(pair[0], &news, &err), MS_EPROTO, "no such kind");
+    cr_assert_eq(ms_offline_send_response(pair[1], &said, &err), MS_OK);
+    cr_assert_eq(ms_offline_receive_response(pair[0], &response, &err), MS_OK);
+    cr_assert_eq(response.kind, MS_OFFLINE_FINDING);
+    cr_assert_eq(strlen(response.text), sizeof(response.text) - 1);
+    cr_assert_eq(ms_offline_receive_response(pair[0], &response, &err), MS_EPROTO, "no such state");
+    cr_assert_eq(ms_offline_receive_response(pair[0], &response, &err), MS_EPROTO, "no such kind");
     (void)close(pair[1]);
     pair[1] = -1;
-    cr_assert_eq(ms_offline_receive_news(pair[0], &news, &err), MS_EPEER);
+    cr_assert_eq(ms_offline_receive_response(pair[0], &response, &err), MS_EPEER);
     cr_assert_eq(ms_offline_send_request(pair[0], &sent, -1, &err), MS_EPEER);
 }

@@ -93,12 +93,12 @@ static void connect_raftd(struct thread_fixture *f, struct ms_log_state *state)
     link_fixture_expect(&f->raftd, MS_IPC_LOG_STATE, state, sizeof(*state));
 }
 
-static void collect(struct thread_fixture *f, struct log_thread_news *news)
+static void collect(struct thread_fixture *f, struct log_thread_events *events)
 {
     struct pollfd wait = {.fd = log_thread_fd(f->thread), .events = POLLIN};
 
     cr_assert(poll(&wait, 1, TEST_PATIENCE_MS) == 1, "no news");
-    log_thread_collect(f->thread, news);
+    log_thread_collect(f->thread, events);
 }
 
 Test(log_thread, appends_are_acknowledged_once_durable)
@@ -219,14 +219,14 @@ Test(log_thread, what_a_dead_raftd_published_is_kept_and_told_to_the_next)
 
 static void expect_fault(struct thread_fixture *f)
 {
-    struct log_thread_news news;
+    struct log_thread_events events;
     struct ms_log_state state;
 
     do {
-        collect(f, &news);
-    } while (!news.peer_corrupt);
-    cr_assert_eq(news.peer.kind, MS_LINK_RAFT_LOG);
-    cr_assert_not_null(news.peer_fault);
+        collect(f, &events);
+    } while (!events.peer_corrupt);
+    cr_assert_eq(events.peer.kind, MS_LINK_RAFT_LOG);
+    cr_assert_not_null(events.peer_fault);
     connect_raftd(f, &state); /* and life goes on */
 }
 
@@ -275,7 +275,7 @@ Test(log_thread, a_full_disk_is_told_and_nothing_accepted_is_lost)
     struct ms_log_space space = {0};
     struct ms_ipc_message message;
     struct log_thread_mark mark;
-    struct log_thread_news news;
+    struct log_thread_events events;
     uint64_t sent = 1;
     uint64_t durable = 0;
 
@@ -300,9 +300,9 @@ Test(log_thread, a_full_disk_is_told_and_nothing_accepted_is_lost)
     }
     cr_assert_eq(link_fixture_append(&f.raftd, sent + 1, sent * 50 + 1, 50), MS_OK);
     sent++;
-    collect(&f, &news);
-    cr_assert(news.space_changed && news.full);
-    cr_assert_eq(news.full_why.status, MS_ENOSPC, "%s", news.full_why.text);
+    collect(&f, &events);
+    cr_assert(events.space_changed && events.full);
+    cr_assert_eq(events.full_why.status, MS_ENOSPC, "%s", events.full_why.text);
 
     /* A snapshot makes room without a byte more of disk. */
     mark = (struct log_thread_mark){
@@ -325,7 +325,7 @@ Test(log_thread, a_failing_disk_ends_it)
 {
     struct thread_fixture f;
     struct ms_log_state state;
-    struct log_thread_news news;
+    struct log_thread_events events;
 
     fixture_init(&f);
     connect_raftd(&f, &state);
@@ -333,9 +333,9 @@ Test(log_thread, a_failing_disk_ends_it)
     __atomic_store_n(&f.disk_fails, true, __ATOMIC_SEQ_CST);
     do {
         (void)link_fixture_append(&f.raftd, 2, 2, 1);
-        collect(&f, &news);
-    } while (!news.failed);
-    cr_assert_eq(news.failure.status, MS_EIO, "%s", news.failure.text);
+        collect(&f, &events);
+    } while (!events.failed);
+    cr_assert_eq(events.failure.status, MS_EIO, "%s", events.failure.text);
     fixture_fini(&f);
 }
 
@@ -436,7 +436,7 @@ Test(log_thread, the_owner_hears_when_a_dropped_link_is_done_with)
 {
     struct thread_fixture f;
     struct ms_log_state state;
-    struct log_thread_news news;
+    struct log_thread_events events;
     struct log_state now;
     uint64_t number;
 
@@ -445,16 +445,16 @@ Test(log_thread, the_owner_hears_when_a_dropped_link_is_done_with)
     cr_assert_eq(link_fixture_append(&f.raftd, 1, 1, 5), MS_OK);
     number = log_thread_drop_link(f.thread);
     do {
-        collect(&f, &news);
-    } while (news.dropped == 0);
-    cr_assert_eq(news.dropped, number);
+        collect(&f, &events);
+    } while (events.dropped == 0);
+    cr_assert_eq(events.dropped, number);
     log_store_state(f.store, &now);
     cr_assert_eq(now.last_index, 5, "what it had published is durable by then");
     /* Also when there is none any more. */
     number = log_thread_drop_link(f.thread);
     do {
-        collect(&f, &news);
-    } while (news.dropped == 0);
-    cr_assert_eq(news.dropped, number);
+        collect(&f, &events);
+    } while (events.dropped == 0);
+    cr_assert_eq(events.dropped, number);
     fixture_fini(&f);
 }

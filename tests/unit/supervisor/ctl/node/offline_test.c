@@ -19,15 +19,15 @@
 /* ---- the far side: this binary again --------------------------------------------------------- */
 
 static struct ms_offline_request request;
-static struct ms_offline_news news;
+static struct ms_offline_response event;
 
 static void say(enum ms_offline_kind kind, int status, const char *text)
 {
-    memset(&news, 0, sizeof(news));
-    news.kind = (uint32_t)kind;
-    news.status = status;
-    (void)strcpy(news.text, text);
-    (void)ms_offline_send_news(MS_FD_CONTROL, &news, NULL);
+    memset(&event, 0, sizeof(event));
+    event.kind = (uint32_t)kind;
+    event.status = status;
+    (void)strcpy(event.text, text);
+    (void)ms_offline_send_response(MS_FD_CONTROL, &event, NULL);
 }
 
 /* Does what the order's file name says. */
@@ -63,13 +63,13 @@ struct heard {
     char last[MS_ERR_TEXT_BYTES];
 };
 
-static void on_progress(void *ctx, const struct ms_offline_news *said)
+static void on_progress(void *ctx, const struct ms_offline_response *said)
 {
     ((struct heard *)ctx)->progress++;
     cr_assert_str_eq(said->text, "working");
 }
 
-static void on_finding(void *ctx, const struct ms_offline_news *said)
+static void on_finding(void *ctx, const struct ms_offline_response *said)
 {
     struct heard *heard = ctx;
 
@@ -105,7 +105,7 @@ static int run(const char *what)
     request.work = MS_OFFLINE_CHECK_NODE;
     (void)strcpy(request.file, what);
     heard = (struct heard){0};
-    return offline_run(&offline, &request, -1, &events, &news, &err);
+    return offline_run(&offline, &request, -1, &events, &event, &err);
 }
 
 TestSuite(offline, .init = set_up, .fini = clean_up, .timeout = 60);
