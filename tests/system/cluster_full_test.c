@@ -28,7 +28,7 @@ static void wait_stocked(unsigned i)
     glob_t found;
 
     files_path(pattern, sizeof(pattern), "%s/%u/wal/*%d.wal", peers[i].node.data_dir, i,
-               1 + WAL_STOCK_READY);
+               1 + WAL_PREALLOC_READY);
     while (glob(pattern, 0, NULL, &found) != 0) {
         cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), PATIENCE_MS);
         pause_briefly();

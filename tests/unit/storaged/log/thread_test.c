@@ -257,7 +257,7 @@ Test(log_thread, violations_cost_the_link_and_nothing_else)
 
 /* Until one segment is in use and the stock behind it full: it works on its own, and tells only the
  * log thread. */
-static void wait_for_stock(const struct thread_fixture *f)
+static void wait_for_prealloc(const struct thread_fixture *f)
 {
     char path[FIXTURE_PATH_BYTES + 64];
 
@@ -282,7 +282,7 @@ Test(log_thread, a_full_disk_is_told_and_nothing_accepted_is_lost)
     fixture_init(&f);
     connect_raftd(&f, &state);
     cr_assert_eq(link_fixture_append(&f.raftd, 1, 1, 50), MS_OK);
-    wait_for_stock(&f);
+    wait_for_prealloc(&f);
     __atomic_store_n(&f.disk_full, true, __ATOMIC_SEQ_CST);
     while (space.full == 0) {
         if (link_fixture_append(&f.raftd, sent + 1, sent * 50 + 1, 50) == MS_OK) {

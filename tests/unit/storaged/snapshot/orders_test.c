@@ -233,7 +233,7 @@ static void await_spare_segments(const struct node_fixture *f)
     char name[WAL_NAME_BYTES];
     char path[2 * FIXTURE_PATH_BYTES];
 
-    wal_segment_name(1 + WAL_STOCK_READY, name);
+    wal_segment_name(1 + WAL_PREALLOC_READY, name);
     (void)snprintf(path, sizeof(path), "%s/node/wal/%s", f->root, name);
     while (access(path, F_OK) != 0) {
         cr_assert_lt(ms_clock_now().ns, deadline.ns, "no %s", path);
