@@ -14,8 +14,8 @@
 #define ROOT "/ui/"
 
 /* Stands in the page wherever the version belongs. */
-#define VERSION_MARK "VERSION-OF-FILES"
-_Static_assert(sizeof(VERSION_MARK) - 1 == CONSOLE_VERSION_DIGITS, "replaced in place");
+#define VERSION_PLACEHOLDER "VERSION-OF-FILES"
+_Static_assert(sizeof(VERSION_PLACEHOLDER) - 1 == CONSOLE_VERSION_DIGITS, "replaced in place");
 
 /*
  * Keys and values are written by strangers. With Trusted Types required and none permitted, the
@@ -83,11 +83,11 @@ static struct response page_response(const struct console *console, struct http_
 {
     struct response response = response_of(&console_page);
     char *page = http_alloc(exchange, response.body_bytes);
-    char *mark;
+    char *placeholder;
 
     memcpy(page, response.body, response.body_bytes);
-    while ((mark = memmem(page, response.body_bytes, VERSION_MARK, CONSOLE_VERSION_DIGITS)) != NULL) {
-        memcpy(mark, console->version, CONSOLE_VERSION_DIGITS);
+    while ((placeholder = memmem(page, response.body_bytes, VERSION_PLACEHOLDER, CONSOLE_VERSION_DIGITS)) != NULL) {
+        memcpy(placeholder, console->version, CONSOLE_VERSION_DIGITS);
     }
     response.body = page;
     return response;

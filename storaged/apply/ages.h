@@ -32,7 +32,7 @@ struct ages {
     _Atomic uint64_t last_recorded_ms; /* the time of the last note */
     _Atomic uint64_t clock_ms; /* all the time that has counted */
     uint64_t record_count;
-    struct ages_mark marks[AGES_LEVELS * AGES_LEVEL_MARKS];
+    struct ages_mark samples[AGES_LEVELS * AGES_LEVEL_MARKS];
 };
 
 /* This node leads in a term. Forgets what it knows of another: a new leader begins anew. */

@@ -10,40 +10,40 @@
 
 #include "common/le.h"
 
-#define MARK_BYTES 16
+#define BUCKET_BYTES 16
 
-static const uint8_t marks_name[] = {ENGINE_RECORD_PAST, 'm'};
+static const uint8_t buckets_name[] = {ENGINE_RECORD_PAST, 'm'};
 static const uint8_t open_name[] = {ENGINE_RECORD_PAST, 'o'};
 
 /* ---- records ------------------------------------------------------------------------------- */
 
-static struct past_mark get_mark(const uint8_t *src)
+static struct past_mark get_bucket(const uint8_t *src)
 {
     return (struct past_mark){.revision = ms_le_get_u64(src), .bytes = ms_le_get_u64(src + 8)};
 }
 
-static void put_mark(uint8_t *dst, const struct past_mark *mark)
+static void put_bucket(uint8_t *dst, const struct past_mark *bucket)
 {
-    ms_le_put_u64(dst, mark->revision);
-    ms_le_put_u64(dst + 8, mark->bytes);
+    ms_le_put_u64(dst, bucket->revision);
+    ms_le_put_u64(dst + 8, bucket->bytes);
 }
 
 static int on_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
                      size_t value_bytes, struct ms_err *err)
 {
     bool is_open = name_bytes == sizeof(open_name) && name[1] == open_name[1];
-    size_t count = value_bytes / MARK_BYTES;
+    size_t count = value_bytes / BUCKET_BYTES;
     struct past *past = ctx;
 
-    if (name_bytes != sizeof(marks_name) || value_bytes % MARK_BYTES != 0 ||
+    if (name_bytes != sizeof(buckets_name) || value_bytes % BUCKET_BYTES != 0 ||
         count > (is_open ? 1 : PAST_MARKS_MAX)) {
         return ms_err_set(err, MS_ECORRUPT, 0, "a record of the past with %zu bytes", value_bytes);
     }
     for (size_t i = 0; i < count; i++) {
-        struct past_mark mark = get_mark(value + i * MARK_BYTES);
+        struct past_mark bucket = get_bucket(value + i * BUCKET_BYTES);
 
-        *(is_open ? &past->open : &past->marks[past->count++]) = mark;
-        past->bytes += mark.bytes;
+        *(is_open ? &past->open : &past->buckets[past->count++]) = bucket;
+        past->bytes += bucket.bytes;
     }
     return MS_OK;
 }
@@ -51,27 +51,27 @@ static int on_record(void *ctx, const uint8_t *name, size_t name_bytes, const ui
 int past_load(struct past *past, struct engine *engine, struct ms_err *err)
 {
     *past = (struct past){.count = 0};
-    return engine_records_under(engine, marks_name, 1, on_record, past, err);
+    return engine_records_under(engine, buckets_name, 1, on_record, past, err);
 }
 
 int past_store(struct past *past, struct engine *engine, struct ms_err *err)
 {
-    uint8_t value[PAST_MARKS_MAX * MARK_BYTES];
+    uint8_t value[PAST_MARKS_MAX * BUCKET_BYTES];
     int rc = MS_OK;
 
     if (past->open_changed) {
-        put_mark(value, &past->open);
-        rc = engine_record_put(engine, open_name, sizeof(open_name), value, MARK_BYTES, err);
+        put_bucket(value, &past->open);
+        rc = engine_record_put(engine, open_name, sizeof(open_name), value, BUCKET_BYTES, err);
     }
-    if (rc == MS_OK && past->marks_changed) {
+    if (rc == MS_OK && past->buckets_changed) {
         for (size_t i = 0; i < past->count; i++) {
-            put_mark(value + i * MARK_BYTES, &past->marks[i]);
+            put_bucket(value + i * BUCKET_BYTES, &past->buckets[i]);
         }
-        rc = engine_record_put(engine, marks_name, sizeof(marks_name), value,
-                               past->count * MARK_BYTES, err);
+        rc = engine_record_put(engine, buckets_name, sizeof(buckets_name), value,
+                               past->count * BUCKET_BYTES, err);
     }
     past->open_changed = false;
-    past->marks_changed = false;
+    past->buckets_changed = false;
     return rc;
 }
 
@@ -83,14 +83,14 @@ static void merge(struct past *past)
     size_t at = 0;
 
     for (size_t i = 1; i + 1 < past->count; i++) {
-        if (past->marks[i].bytes + past->marks[i + 1].bytes <
-            past->marks[at].bytes + past->marks[at + 1].bytes) {
+        if (past->buckets[i].bytes + past->buckets[i + 1].bytes <
+            past->buckets[at].bytes + past->buckets[at + 1].bytes) {
             at = i;
         }
     }
-    past->marks[at + 1].bytes += past->marks[at].bytes;
+    past->buckets[at + 1].bytes += past->buckets[at].bytes;
     past->count--;
-    memmove(&past->marks[at], &past->marks[at + 1], (past->count - at) * sizeof(past->marks[0]));
+    memmove(&past->buckets[at], &past->buckets[at + 1], (past->count - at) * sizeof(past->buckets[0]));
 }
 
 void past_add(struct past *past, uint64_t revision, uint64_t bytes)
@@ -100,8 +100,8 @@ void past_add(struct past *past, uint64_t revision, uint64_t bytes)
         if (past->count == PAST_MARKS_MAX) {
             merge(past);
         }
-        past->marks[past->count++] = past->open;
-        past->marks_changed = true;
+        past->buckets[past->count++] = past->open;
+        past->buckets_changed = true;
         past->open.bytes = 0;
     }
     past->open.revision = revision;
@@ -115,13 +115,13 @@ void past_drop(struct past *past, uint64_t revision)
     uint64_t before = past->bytes;
     size_t gone = 0;
 
-    while (gone < past->count && past->marks[gone].revision <= revision) {
-        past->bytes -= past->marks[gone++].bytes;
+    while (gone < past->count && past->buckets[gone].revision <= revision) {
+        past->bytes -= past->buckets[gone++].bytes;
     }
     if (gone > 0) {
         past->count -= gone;
-        memmove(past->marks, past->marks + gone, past->count * sizeof(past->marks[0]));
-        past->marks_changed = true;
+        memmove(past->buckets, past->buckets + gone, past->count * sizeof(past->buckets[0]));
+        past->buckets_changed = true;
     }
     if (past->open.bytes > 0 && past->open.revision <= revision) {
         past->bytes -= past->open.bytes;
@@ -137,8 +137,8 @@ uint64_t past_revision_for(const struct past *past, uint64_t bytes_max)
     uint64_t revision = 0;
 
     for (size_t i = 0; i < past->count && left > bytes_max; i++) {
-        left -= past->marks[i].bytes;
-        revision = past->marks[i].revision;
+        left -= past->buckets[i].bytes;
+        revision = past->buckets[i].revision;
     }
     return left > bytes_max ? past->open.revision : revision;
 }

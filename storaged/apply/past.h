@@ -29,12 +29,12 @@ struct past_mark {
 
 struct past {
     size_t count;
-    struct past_mark marks[PAST_MARKS_MAX]; /* complete, ascending */
+    struct past_mark buckets[PAST_MARKS_MAX]; /* complete, ascending */
     struct past_mark open;                  /* the newest, which still grows */
     uint64_t bytes;                         /* of all marks */
     uint64_t dropped_bytes;                 /* of all that were dropped since the start */
     uint64_t stored_bytes;                  /* of all versions that were written since the start */
-    bool marks_changed;                     /* since they were written last */
+    bool buckets_changed;                     /* since they were written last */
     bool open_changed;
 };
 

@@ -43,7 +43,7 @@ struct log_thread_link {
  * A snapshot became durable: record it and compact up to an index. One that the log has left behind
  * meanwhile is not recorded.
  */
-struct log_thread_mark {
+struct log_thread_snapshot_done {
     raft_index snapshot_index;
     raft_term snapshot_term;
     raft_index compact_index; /* 0: leave the log as it is */
@@ -66,7 +66,7 @@ struct log_thread_events {
     bool full;
     struct ms_err full_why;
     raft_index sealed_to; /* not 0: a compaction up to here rids the log of damage */
-    bool marked;          /* an order to mark was carried out */
+    bool snapshot_recorded;          /* an order to mark was carried out */
     uint64_t dropped;     /* log_thread_drop_link was carried out, up to the one with this number */
 };
 
@@ -85,7 +85,7 @@ int log_thread_take_link(struct log_thread *thread, const struct log_thread_link
  */
 uint64_t log_thread_drop_link(struct log_thread *thread);
 
-void log_thread_mark(struct log_thread *thread, const struct log_thread_mark *mark);
+void log_thread_snapshot_done(struct log_thread *thread, const struct log_thread_snapshot_done *snapshot);
 
 /*
  * Any thread: an entry that the state has applied does not read back. Logs why and has the store

@@ -71,11 +71,11 @@ uint64_t log_thread_drop_link(struct log_thread *thread)
     return thread->drops;
 }
 
-void log_thread_mark(struct log_thread *thread, const struct log_thread_mark *mark)
+void log_thread_snapshot_done(struct log_thread *thread, const struct log_thread_snapshot_done *snapshot)
 {
     (void)pthread_mutex_lock(&thread->lock);
-    thread->requests.has_mark = true;
-    thread->requests.mark = *mark;
+    thread->requests.has_snapshot = true;
+    thread->requests.snapshot = *snapshot;
     (void)pthread_mutex_unlock(&thread->lock);
     log_thread_ring(thread->request_fd);
 }
@@ -133,9 +133,9 @@ void log_thread_take_requests(struct log_thread *thread)
         }
         thread->draining = true;
     }
-    if (requests->has_mark) {
-        pending->has_mark = true;
-        pending->mark = requests->mark;
+    if (requests->has_snapshot) {
+        pending->has_snapshot = true;
+        pending->snapshot = requests->snapshot;
     }
     pending->pace = requests->pace;
     *requests = (struct log_thread_requests){.pace = pending->pace};

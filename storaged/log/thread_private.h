@@ -14,8 +14,8 @@ struct log_thread_requests {
     uint64_t drop_number;         /* of the last order to drop the link */
     struct log_thread_link *link; /* owned; NULL: none */
     bool seal;
-    bool has_mark;
-    struct log_thread_mark mark;
+    bool has_snapshot;
+    struct log_thread_snapshot_done snapshot;
     struct log_thread_pace pace; /* stays when the orders are taken */
 };
 

@@ -15,7 +15,7 @@
 #define WAL_BATCH_MAGIC_AT   8u
 #define WAL_HARD_STATE_BYTES 24u
 #define WAL_CONF_BYTES       8u
-#define WAL_MARK_BYTES       16u
+#define WAL_POSITION_BYTES       16u
 #define WAL_OPENING_NUMBERS  (WAL_OPENING_BYTES / 8)
 
 static const uint8_t wal_magic[8] = {'M', 'S', 'W', 'A', 'L', 'S', 'E', 'G'};
@@ -128,9 +128,9 @@ size_t wal_put_conf(uint8_t *dst, raft_index index, const uint8_t *conf, size_t 
     return total;
 }
 
-size_t wal_put_mark(uint8_t *dst, enum wal_record_type type, raft_index index, raft_term term)
+size_t wal_put_position(uint8_t *dst, enum wal_record_type type, raft_index index, raft_term term)
 {
-    size_t total = wal_put_record(dst, type, WAL_MARK_BYTES);
+    size_t total = wal_put_record(dst, type, WAL_POSITION_BYTES);
 
     assert(type == WAL_RECORD_SNAPSHOT || type == WAL_RECORD_COMPACT || type == WAL_RECORD_RESET);
     ms_le_put_u64(dst + WAL_RECORD_BYTES, index);
@@ -247,11 +247,11 @@ static int wal_decode_body(uint32_t type, const uint8_t *body, size_t body_bytes
     case WAL_RECORD_SNAPSHOT:
     case WAL_RECORD_COMPACT:
     case WAL_RECORD_RESET:
-        if (body_bytes != WAL_MARK_BYTES) {
+        if (body_bytes != WAL_POSITION_BYTES) {
             return MS_ECORRUPT;
         }
-        out->mark.index = ms_le_get_u64(body);
-        out->mark.term = ms_le_get_u64(body + 8);
+        out->position.index = ms_le_get_u64(body);
+        out->position.term = ms_le_get_u64(body + 8);
         return MS_OK;
     }
     return MS_ECORRUPT;

@@ -92,7 +92,7 @@ struct wal_item {
         struct {
             raft_index index;
             raft_term term;
-        } mark; /* SNAPSHOT, COMPACT and RESET */
+        } position; /* SNAPSHOT, COMPACT and RESET */
     };
 };
 
@@ -125,7 +125,7 @@ size_t wal_put_opening(uint8_t *dst, const struct wal_opening *opening);
 size_t wal_put_entry(uint8_t *dst, const struct log_entry *entry);
 size_t wal_put_hard_state(uint8_t *dst, const struct ms_hard_state *hard_state);
 size_t wal_put_conf(uint8_t *dst, raft_index index, const uint8_t *conf, size_t conf_bytes);
-size_t wal_put_mark(uint8_t *dst, enum wal_record_type type, raft_index index, raft_term term);
+size_t wal_put_position(uint8_t *dst, enum wal_record_type type, raft_index index, raft_term term);
 
 /*
  * Completes a batch whose payload stands at batch + WAL_BATCH_HEADER_BYTES: fills the header, zeros

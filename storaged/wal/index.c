@@ -58,36 +58,36 @@ int wal_state_apply(struct log_state *state, const struct wal_item *item, struct
     case WAL_RECORD_CONF:
         return MS_OK;
     case WAL_RECORD_SNAPSHOT:
-        if (item->mark.index < state->snapshot_index || item->mark.index > state->last_index) {
+        if (item->position.index < state->snapshot_index || item->position.index > state->last_index) {
             break;
         }
-        state->snapshot_index = item->mark.index;
-        state->snapshot_term = item->mark.term;
+        state->snapshot_index = item->position.index;
+        state->snapshot_term = item->position.term;
         return MS_OK;
     case WAL_RECORD_COMPACT:
-        if (item->mark.index < state->first_index || item->mark.index > state->last_index) {
+        if (item->position.index < state->first_index || item->position.index > state->last_index) {
             break;
         }
-        state->first_index = item->mark.index + 1;
-        state->compacted_term = item->mark.term;
+        state->first_index = item->position.index + 1;
+        state->compacted_term = item->position.term;
         return MS_OK;
     case WAL_RECORD_RESET:
         /* The last index there can be leaves none for what comes next. */
-        if (item->mark.index < state->snapshot_index || item->mark.index == UINT64_MAX) {
+        if (item->position.index < state->snapshot_index || item->position.index == UINT64_MAX) {
             break;
         }
         state->cuts++;
-        state->first_index = item->mark.index + 1;
-        state->last_index = item->mark.index;
-        state->last_term = item->mark.term;
-        state->compacted_term = item->mark.term;
-        state->snapshot_index = item->mark.index;
-        state->snapshot_term = item->mark.term;
+        state->first_index = item->position.index + 1;
+        state->last_index = item->position.index;
+        state->last_term = item->position.term;
+        state->compacted_term = item->position.term;
+        state->snapshot_index = item->position.index;
+        state->snapshot_term = item->position.term;
         return MS_OK;
     }
     return ms_err_set(err, MS_ECORRUPT, 0,
                       "mark %d at entry %" PRIu64 " does not fit a log of %" PRIu64 " to %" PRIu64,
-                      (int)item->type, item->mark.index, state->first_index, state->last_index);
+                      (int)item->type, item->position.index, state->first_index, state->last_index);
 }
 
 void wal_summary_add_entries(struct wal_summary *summary, raft_index first, uint64_t count)

@@ -7,61 +7,61 @@
 
 #include "common/log.h"
 
-void used_mark_init(struct used_mark *mark, uv_loop_t *loop, struct datadir *datadir,
+void used_mark_init(struct used_mark *marker, uv_loop_t *loop, struct datadir *datadir,
                     const struct ms_config *config)
 {
-    memset(mark, 0, sizeof(*mark));
-    mark->loop = loop;
-    mark->datadir = datadir;
-    mark->config = *config;
+    memset(marker, 0, sizeof(*marker));
+    marker->loop = loop;
+    marker->datadir = datadir;
+    marker->config = *config;
 }
 
-static void write_mark(uv_work_t *work)
+static void write_marker(uv_work_t *work)
 {
-    struct used_mark *mark = (struct used_mark *)work;
+    struct used_mark *marker = (struct used_mark *)work;
 
-    ms_handover_take(&mark->handover);
-    mark->status = datadir_write_used(mark->datadir, &mark->config, &mark->err);
-    ms_handover_give(&mark->handover);
+    ms_handover_take(&marker->handover);
+    marker->status = datadir_write_used(marker->datadir, &marker->config, &marker->err);
+    ms_handover_give(&marker->handover);
 }
 
-static void handle_result(struct used_mark *mark)
+static void handle_result(struct used_mark *marker)
 {
-    if (mark->status == MS_OK) {
-        mark->datadir->was_used = true;
-    } else if (!mark->complained) {
-        ms_log_err(MS_LOG_ERROR, "data dir not marked as used", &mark->err);
+    if (marker->status == MS_OK) {
+        marker->datadir->was_used = true;
+    } else if (!marker->complained) {
+        ms_log_err(MS_LOG_ERROR, "data dir not marked as used", &marker->err);
     }
-    mark->complained = mark->status != MS_OK;
+    marker->complained = marker->status != MS_OK;
 }
 
 static void on_written(uv_work_t *work, int status)
 {
-    struct used_mark *mark = (struct used_mark *)work;
+    struct used_mark *marker = (struct used_mark *)work;
 
     (void)status; /* it is never cancelled */
-    ms_handover_take(&mark->handover);
-    mark->running = false;
-    handle_result(mark);
+    ms_handover_take(&marker->handover);
+    marker->running = false;
+    handle_result(marker);
 }
 
-void used_mark_write(struct used_mark *mark)
+void used_mark_write(struct used_mark *marker)
 {
-    if (mark->datadir->was_used || mark->running || mark->ending) {
+    if (marker->datadir->was_used || marker->running || marker->ending) {
         return;
     }
-    ms_handover_give(&mark->handover);
-    mark->running = uv_queue_work(mark->loop, &mark->work, write_mark, on_written) == 0;
+    ms_handover_give(&marker->handover);
+    marker->running = uv_queue_work(marker->loop, &marker->work, write_marker, on_written) == 0;
 }
 
-void used_mark_finish(struct used_mark *mark, bool due)
+void used_mark_finish(struct used_mark *marker, bool due)
 {
-    mark->ending = true;
-    while (mark->running) {
-        (void)uv_run(mark->loop, UV_RUN_ONCE);
+    marker->ending = true;
+    while (marker->running) {
+        (void)uv_run(marker->loop, UV_RUN_ONCE);
     }
-    if (due && !mark->datadir->was_used) {
-        write_mark(&mark->work);
-        handle_result(mark);
+    if (due && !marker->datadir->was_used) {
+        write_marker(&marker->work);
+        handle_result(marker);
     }
 }

@@ -32,7 +32,7 @@ struct used_mark {
 };
 
 /* loop and datadir must outlive the last call; config is copied. */
-void used_mark_init(struct used_mark *mark, uv_loop_t *loop, struct datadir *datadir,
+void used_mark_init(struct used_mark *marker, uv_loop_t *loop, struct datadir *datadir,
                     const struct ms_config *config);
 
 /*
@@ -40,12 +40,12 @@ void used_mark_init(struct used_mark *mark, uv_loop_t *loop, struct datadir *dat
  * applied. Never waits. datadir->was_used becomes true when the mark is durable. A failure is
  * logged once, and the next call tries again.
  */
-void used_mark_write(struct used_mark *mark);
+void used_mark_write(struct used_mark *marker);
 
 /*
  * For the end, when the loop is not run any more: waits for a thread that is at work. With due, the
  * mark is there when this returns, or a line in the log says why not.
  */
-void used_mark_finish(struct used_mark *mark, bool due);
+void used_mark_finish(struct used_mark *marker, bool due);
 
 #endif

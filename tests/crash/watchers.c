@@ -198,14 +198,14 @@ static bool parse_http_header(struct watchers *watchers, struct watcher *watcher
 
 static void parse_received(struct watchers *watchers, struct watcher *watcher)
 {
-    const char *mark = watcher->is_v3 ? "\n" : "\n\n";
+    const char *delimiter = watcher->is_v3 ? "\n" : "\n\n";
     char *at = watcher->text;
     char *end;
 
     if (!watcher->has_header && !parse_http_header(watchers, watcher)) {
         return;
     }
-    while ((end = strstr(at, mark)) != NULL) {
+    while ((end = strstr(at, delimiter)) != NULL) {
         *end = '\0';
         if (strstr(at, "compact_revision") != NULL) {
             begin_at_oldest(watchers, watcher, at);
@@ -216,7 +216,7 @@ static void parse_received(struct watchers *watchers, struct watcher *watcher)
         } else {
             parse_sse_event(watcher, at);
         }
-        at = end + strlen(mark);
+        at = end + strlen(delimiter);
     }
     if (watcher->through > watchers->newest) {
         watchers->newest = watcher->through;

@@ -37,7 +37,7 @@ static void schedule_check(struct feed *feed)
 
 static int open_watch(struct feed *feed, struct ms_err *err)
 {
-    const char *more = feed->marks_present ? "{\"progress_request\":{}}" : "";
+    const char *more = feed->request_progress ? "{\"progress_request\":{}}" : "";
     char *create;
     char *body;
     int rc;

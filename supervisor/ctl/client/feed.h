@@ -14,7 +14,7 @@ struct feed {
     struct records changes;    /* of the last feed_next: whole revisions */
     uint64_t next_revision;    /* all before it has been told */
     uint64_t compact_revision; /* after MS_ECOMPACTED: where history begins */
-    bool marks_present;        /* the owner's wish: no changes, once, when the past has been told */
+    bool request_progress;        /* the owner's wish: no changes, once, when the past has been told */
 
     struct client *client;
     json_t *keys;

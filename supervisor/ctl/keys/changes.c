@@ -117,7 +117,7 @@ static int show_since_floor(struct history *history, struct ms_err *err)
     int rc;
 
     feed_init(&feed, &history->task->client, task_keys(history->task, false), history->floor);
-    feed.marks_present = true;
+    feed.request_progress = true;
     do {
         rc = feed_next(&feed, CLIENT_NEVER, err);
         show(history, &feed.changes);

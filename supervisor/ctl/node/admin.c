@@ -56,7 +56,7 @@ static int make_line(const struct arguments *arguments, char *line, size_t line_
 /* Prints the lines up to the empty one. MS_EPERM: the node answered with an error, in err. */
 static int print_response(FILE *in, struct ms_err *err)
 {
-    static const char error_mark[] = "error: ";
+    static const char error_prefix[] = "error: ";
     char *line = NULL;
     size_t capacity = 0;
     int rc = MS_OK;
@@ -64,9 +64,9 @@ static int print_response(FILE *in, struct ms_err *err)
     ssize_t len;
 
     while ((len = getline(&line, &capacity, in)) > 0 && strcmp(line, "\n") != 0) {
-        if (first && strncmp(line, error_mark, sizeof(error_mark) - 1) == 0) {
+        if (first && strncmp(line, error_prefix, sizeof(error_prefix) - 1) == 0) {
             line[strcspn(line, "\n")] = '\0';
-            rc = ms_err_set(err, MS_EPERM, 0, "%s", line + sizeof(error_mark) - 1);
+            rc = ms_err_set(err, MS_EPERM, 0, "%s", line + sizeof(error_prefix) - 1);
             goto out;
         }
         first = false;

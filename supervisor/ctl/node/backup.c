@@ -83,7 +83,7 @@ static int receive(int fd, struct response *response, struct ms_err *err)
 static int send_command(const char *socket_path, int signal_fd, const char *line, struct response *response,
                struct ms_err *err)
 {
-    static const char error_mark[] = "error: ";
+    static const char error_prefix[] = "error: ";
     struct progress progress;
     struct pollfd wait[2] = {{.events = POLLIN}, {.fd = signal_fd, .events = POLLIN}};
     int rc = ctl_connect(socket_path, 0, &wait[0].fd, err);
@@ -103,9 +103,9 @@ static int send_command(const char *socket_path, int signal_fd, const char *line
     }
     progress_end(&progress);
     (void)close(wait[0].fd);
-    if (rc == MS_OK && strncmp(response->text, error_mark, sizeof(error_mark) - 1) == 0) {
+    if (rc == MS_OK && strncmp(response->text, error_prefix, sizeof(error_prefix) - 1) == 0) {
         response->text[strcspn(response->text, "\n")] = '\0';
-        rc = ms_err_set(err, MS_EPERM, 0, "%s", response->text + sizeof(error_mark) - 1);
+        rc = ms_err_set(err, MS_EPERM, 0, "%s", response->text + sizeof(error_prefix) - 1);
     }
     return rc;
 }

@@ -35,8 +35,8 @@ Test(past, many_marks_become_coarser)
     }
     cr_assert_leq(past.count, PAST_MARKS_MAX);
     for (size_t i = 0; i < past.count; i++) {
-        cr_assert(i == 0 || past.marks[i].revision > past.marks[i - 1].revision);
-        cr_assert_lt(past.marks[i].bytes, past.bytes / 8);
+        cr_assert(i == 0 || past.buckets[i].revision > past.buckets[i - 1].revision);
+        cr_assert_lt(past.buckets[i].bytes, past.bytes / 8);
     }
     cr_assert_eq(past.open.revision, changes);
     past_drop(&past, past_revision_for(&past, past.bytes / 2));

@@ -93,7 +93,7 @@ static void run_terms(struct fixture *f)
     expect_run(&runs[3], 102, 5);
 
     put_term(f, 200, 210, 6);
-    cr_assert_eq(fixture_mark(f->store, 100, 1, 50), MS_OK);
+    cr_assert_eq(fixture_snapshot_and_compact(f->store, 100, 1, 50), MS_OK);
     terms = read_terms(f, runs);
     cr_assert_eq(terms.count, 4);
     cr_assert_eq(terms.first_index, 51);
@@ -172,7 +172,7 @@ static void run_entries(struct fixture *f)
     cr_assert_eq(read_entries(f, 95, 105, 0, &last).count, 1, "at least one");
     cr_assert_eq(read_entries(f, 95, 105, 11, &last).count, 2, "as many as fit");
     cr_assert_eq(read_entries(f, 190, 202, 1 << 20, &last).status, MS_EUNAVAILABLE);
-    cr_assert_eq(fixture_mark(f->store, 150, 2, 99), MS_OK);
+    cr_assert_eq(fixture_snapshot_and_compact(f->store, 150, 2, 99), MS_OK);
     cr_assert_eq(read_entries(f, 99, 110, 1 << 20, &last).status, MS_ECOMPACTED);
     cr_assert_eq(read_entries(f, 100, 110, 1 << 20, &last).count, 10);
 }

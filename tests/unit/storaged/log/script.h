@@ -26,7 +26,7 @@ struct log_script {
     raft_term term;
     raft_index last_index;
     raft_index snapshot_index; /* before the marks of this step */
-    raft_index marked_index;   /* after them; the same in most steps */
+    raft_index next_snapshot_index;   /* after them; the same in most steps */
     raft_index first_index;    /* before the marks; they may bring it up to compacted_first */
     raft_index compacted_first;
     raft_term terms[LOG_SCRIPT_ENTRIES_MAX];
@@ -74,7 +74,7 @@ static inline void log_script_next(struct log_script *script)
 {
     script->step++;
     script->first = script->last_index + 1;
-    script->snapshot_index = script->marked_index;
+    script->snapshot_index = script->next_snapshot_index;
     script->first_index = script->compacted_first;
     script->conf = false;
     script->count = 0;
@@ -83,7 +83,7 @@ static inline void log_script_next(struct log_script *script)
         script->last_index += 5;
         script->terms[script->last_index] = script->term;
         script->snapshot_index = script->last_index;
-        script->marked_index = script->last_index;
+        script->next_snapshot_index = script->last_index;
         script->first_index = script->last_index + 1;
         script->compacted_first = script->first_index;
         memset(script->has_conf, 0, sizeof(script->has_conf));
@@ -106,9 +106,9 @@ static inline void log_script_next(struct log_script *script)
         script->has_conf[script->last_index] = true;
     }
     if (script->step % 7 == 0) {
-        script->marked_index = script->last_index - 1;
-        if (script->marked_index > 10 && script->marked_index - 10 >= script->first_index) {
-            script->compacted_first = script->marked_index - 10 + 1;
+        script->next_snapshot_index = script->last_index - 1;
+        if (script->next_snapshot_index > 10 && script->next_snapshot_index - 10 >= script->first_index) {
+            script->compacted_first = script->next_snapshot_index - 10 + 1;
         }
     }
 }
@@ -183,10 +183,10 @@ static inline int log_script_do(struct log_store *store, const struct log_script
 }
 
 /* The marks of the step, if it has any. */
-static inline int log_script_mark(struct log_store *store, const struct log_script *script,
+static inline int log_script_snapshot(struct log_store *store, const struct log_script *script,
                                   struct ms_err *err)
 {
-    raft_index at = script->marked_index;
+    raft_index at = script->next_snapshot_index;
     unsigned waits = 0;
     int rc;
 
@@ -259,7 +259,7 @@ static inline const char *log_script_check_conf(struct log_store *store,
  * step are there (also if it has none). NULL, or what contradicts (valid until the next call).
  */
 static inline const char *log_script_check(struct log_store *store, struct log_script *script,
-                                           bool *marked)
+                                           bool *snapshot_recorded)
 {
     static char why[LOG_SCRIPT_WHY_BYTES];
     struct log_script_reader reader = {.script = script};
@@ -270,12 +270,12 @@ static inline const char *log_script_check(struct log_store *store, struct log_s
 
     log_store_state(store, &state);
     log_script_seek(script, &state);
-    *marked = state.snapshot_index == script->marked_index &&
+    *snapshot_recorded = state.snapshot_index == script->next_snapshot_index &&
               state.first_index == script->compacted_first;
     if (script->step != state.hard_state.commit || state.last_index != script->last_index ||
-        (!*marked && state.first_index != script->first_index) ||
+        (!*snapshot_recorded && state.first_index != script->first_index) ||
         (state.snapshot_index != script->snapshot_index &&
-         state.snapshot_index != script->marked_index) ||
+         state.snapshot_index != script->next_snapshot_index) ||
         (state.last_index > 0 &&
          (state.hard_state.term != script->term || state.last_term != script->term))) {
         (void)snprintf(why, sizeof(why),

@@ -22,7 +22,7 @@ static void write_on(const struct implementation *implementation, const char *pa
     log_store_state(store, &state);
     log_script_seek(&script, &state);
     while (log_script_has(&script)) {
-        cr_assert_eq(log_script_mark(store, &script, NULL), MS_OK);
+        cr_assert_eq(log_script_snapshot(store, &script, NULL), MS_OK);
         log_script_next(&script);
         cr_assert_eq(log_script_do(store, &script, NULL), MS_OK);
         cr_assert_eq(write(acks_fd, "s", 1), 1);
@@ -36,10 +36,10 @@ static void check_store(const struct implementation *implementation, const char 
     struct ms_err err = {.status = MS_OK};
     struct log_store *store;
     const char *wrong;
-    bool marked;
+    bool snapshot_recorded;
 
     cr_assert_eq(implementation->open(path, &store, &err), MS_OK, "%s", err.text);
-    wrong = log_script_check(store, &script, &marked);
+    wrong = log_script_check(store, &script, &snapshot_recorded);
     cr_assert_null(wrong, "%s", wrong);
     cr_assert_eq(write(steps_fd, &script.step, sizeof(script.step)), sizeof(script.step));
     log_store_destroy(store);

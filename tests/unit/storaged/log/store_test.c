@@ -220,7 +220,7 @@ static void run_compact(struct fixture *f)
     }
     cr_assert_eq(fixture_sync(f->store, NULL), MS_OK);
     cr_assert_eq(log_store_compact(f->store, 3, NULL), MS_EINVAL, "no snapshot covers that");
-    cr_assert_eq(fixture_mark(f->store, 6, 6, 4), MS_OK);
+    cr_assert_eq(fixture_snapshot_and_compact(f->store, 6, 6, 4), MS_OK);
     for (int i = 0; i < 2; i++) {
         struct log_store_range range = {.low = 4, .high = 6, .max_bytes = 100};
         struct log_state state = state_of(f->store);
@@ -239,7 +239,7 @@ static void run_compact(struct fixture *f)
     cr_assert_eq(fixture_put(f->store, 6, 9, "late"), MS_OK, "covered by the snapshot: skipped");
     cr_assert_eq(log_store_set_snapshot(f->store, 5, 5, NULL), MS_EINVAL, "older");
     /* To the very end. */
-    cr_assert_eq(fixture_mark(f->store, 10, 10, 10), MS_OK);
+    cr_assert_eq(fixture_snapshot_and_compact(f->store, 10, 10, 10), MS_OK);
     fixture_reopen(f);
     cr_assert_eq(state_of(f->store).first_index, 11);
     cr_assert_eq(state_of(f->store).last_index, 10);
@@ -275,7 +275,7 @@ static void run_install(struct fixture *f)
     cr_assert_eq(fixture_put(f->store, 2, 1, "b"), MS_OK);
     cr_assert_eq(fixture_install(f->store, &install), MS_EBUSY, "something is staged");
     cr_assert_eq(fixture_sync(f->store, NULL), MS_OK);
-    cr_assert_eq(fixture_mark(f->store, 100, 7, 0), MS_EINVAL, "the log has no such entry");
+    cr_assert_eq(fixture_snapshot_and_compact(f->store, 100, 7, 0), MS_EINVAL, "the log has no such entry");
     cr_assert_eq(fixture_install(f->store, &install), MS_OK);
     for (int i = 0; i < 2; i++) {
         struct log_state state = state_of(f->store);
@@ -562,7 +562,7 @@ static void run_model(struct fixture *f)
             raft_index at = state->snapshot_index + 1 +
                             fixture_random((unsigned)(state->last_index - state->snapshot_index));
 
-            cr_assert_eq(fixture_mark(f->store, at, model.entries[at].term, at > 20 ? at - 20 : 0),
+            cr_assert_eq(fixture_snapshot_and_compact(f->store, at, model.entries[at].term, at > 20 ? at - 20 : 0),
                          MS_OK);
             state->snapshot_index = at;
             if (at > 20 && at - 20 >= state->first_index) {

@@ -274,7 +274,7 @@ Test(log_thread, a_full_disk_is_told_and_nothing_accepted_is_lost)
     struct ms_log_state state;
     struct ms_log_space space = {0};
     struct ms_ipc_message message;
-    struct log_thread_mark mark;
+    struct log_thread_snapshot_done request;
     struct log_thread_events events;
     uint64_t sent = 1;
     uint64_t durable = 0;
@@ -305,9 +305,9 @@ Test(log_thread, a_full_disk_is_told_and_nothing_accepted_is_lost)
     cr_assert_eq(events.full_why.status, MS_ENOSPC, "%s", events.full_why.text);
 
     /* A snapshot makes room without a byte more of disk. */
-    mark = (struct log_thread_mark){
+    request = (struct log_thread_snapshot_done){
         .snapshot_index = durable * 50, .snapshot_term = 1, .compact_index = durable * 50};
-    log_thread_mark(f.thread, &mark);
+    log_thread_snapshot_done(f.thread, &request);
     while (space.full != 0 || durable < sent) {
         cr_assert(link_fixture_receive(&f.raftd, &message, TEST_PATIENCE_MS));
         if (message.type == MS_IPC_LOG_SPACE) {
@@ -394,9 +394,9 @@ Test(log_thread, a_snapshot_takes_its_place_between_appends)
 }
 
 /* A mark that was ordered before the log got another beginning is of no interest any more. */
-Test(log_thread, an_outdated_mark_is_passed_over)
+Test(log_thread, an_outdated_snapshot_request_is_ignored)
 {
-    const struct log_thread_mark mark = {
+    const struct log_thread_snapshot_done request = {
         .snapshot_index = 3, .snapshot_term = 1, .compact_index = 2};
     struct thread_fixture f;
     struct ms_log_state state;
@@ -408,7 +408,7 @@ Test(log_thread, an_outdated_mark_is_passed_over)
     cr_assert_eq(link_fixture_append(&f.raftd, 1, 1, 5), MS_OK);
     send_snapshot(&f, 2, 50);
     expect_durable(&f, 2, 50);
-    log_thread_mark(f.thread, &mark);
+    log_thread_snapshot_done(f.thread, &request);
     cr_assert_eq(link_fixture_append(&f.raftd, 3, 51, 1), MS_OK);
     expect_durable(&f, 3, 51);
     log_store_state(f.store, &now);

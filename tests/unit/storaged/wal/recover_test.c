@@ -367,7 +367,7 @@ Test(wal_recover, a_commit_index_beyond_the_log_is_damage)
 /* An entry could not come after it, and what begins behind it would begin at 0. */
 Test(wal_recover, a_log_cannot_begin_behind_the_last_index_there_can_be)
 {
-    struct wal_item reset = {.type = WAL_RECORD_RESET, .mark = {.index = UINT64_MAX, .term = 1}};
+    struct wal_item reset = {.type = WAL_RECORD_RESET, .position = {.index = UINT64_MAX, .term = 1}};
     struct log_state state;
     struct log_state before;
 
@@ -375,7 +375,7 @@ Test(wal_recover, a_log_cannot_begin_behind_the_last_index_there_can_be)
     before = state;
     cr_assert_eq(wal_state_apply(&state, &reset, NULL), MS_ECORRUPT);
     cr_assert_eq(memcmp(&state, &before, sizeof(state)), 0);
-    reset.mark.index--;
+    reset.position.index--;
     cr_assert_eq(wal_state_apply(&state, &reset, NULL), MS_OK);
     cr_assert_eq(state.first_index, UINT64_MAX);
 }

@@ -27,7 +27,7 @@ Test(wal, segments_are_used_again_and_what_was_in_them_is_never_seen)
             wal_fixture_put(store, ++last, 1000 + 400 * (size_t)(round % 3));
             cr_assert_eq(fixture_sync(store, NULL), MS_OK);
         }
-        cr_assert_eq(fixture_mark(store, last - 2, 1, last - 5), MS_OK);
+        cr_assert_eq(fixture_snapshot_and_compact(store, last - 2, 1, last - 5), MS_OK);
         log_store_destroy(store);
         store = wal_fixture_open(f.dir, &report);
         cr_assert_leq(report.segments, 4, "compaction gives segments back");

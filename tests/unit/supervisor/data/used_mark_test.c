@@ -70,7 +70,7 @@ struct use_fixture {
     uv_loop_t loop;
     uv_timer_t timer;
     int ticks;
-    struct used_mark mark;
+    struct used_mark marker;
 };
 
 static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *where)
@@ -91,7 +91,7 @@ static void fixture_init(struct use_fixture *f)
     (void)snprintf(f->config.node_dir, sizeof(f->config.node_dir), "%s/1", f->root);
     cr_assert_eq(datadir_open(&f->config, &f->datadir, NULL), MS_OK);
     cr_assert_eq(uv_loop_init(&f->loop), 0);
-    used_mark_init(&f->mark, &f->loop, &f->datadir, &f->config);
+    used_mark_init(&f->marker, &f->loop, &f->datadir, &f->config);
 }
 
 static void fixture_fini(struct use_fixture *f)
@@ -122,7 +122,7 @@ static void on_tick(uv_timer_t *timer)
 {
     struct use_fixture *f = timer->data;
 
-    used_mark_write(&f->mark); /* as often as the supervisor says so */
+    used_mark_write(&f->marker); /* as often as the supervisor says so */
     if (++f->ticks == 5) {
         (void)uv_close((uv_handle_t *)timer, NULL);
         set_still(false);
@@ -135,7 +135,7 @@ Test(used_mark, the_loop_goes_on_while_the_disk_stands_still)
 
     fixture_init(&f);
     set_still(true);
-    used_mark_write(&f.mark);
+    used_mark_write(&f.marker);
     await_waiter();
     cr_assert_eq(uv_timer_init(&f.loop, &f.timer), 0);
     f.timer.data = &f;
@@ -154,15 +154,15 @@ Test(used_mark, a_failure_is_tried_again)
 
     fixture_init(&f);
     disk_failures = 1;
-    used_mark_write(&f.mark);
+    used_mark_write(&f.marker);
     cr_assert_eq(uv_run(&f.loop, UV_RUN_DEFAULT), 0);
     cr_assert_not(f.datadir.was_used);
-    used_mark_write(&f.mark);
+    used_mark_write(&f.marker);
     cr_assert_eq(uv_run(&f.loop, UV_RUN_DEFAULT), 0);
     cr_assert(f.datadir.was_used);
     cr_assert(is_marked(&f));
-    used_mark_write(&f.mark);
-    cr_assert_not(f.mark.running, "once is enough");
+    used_mark_write(&f.marker);
+    cr_assert_not(f.marker.running, "once is enough");
     fixture_fini(&f);
 }
 
@@ -171,8 +171,8 @@ Test(used_mark, the_end_waits_for_the_mark)
     struct use_fixture f;
 
     fixture_init(&f);
-    used_mark_write(&f.mark);
-    used_mark_finish(&f.mark, false);
+    used_mark_write(&f.marker);
+    used_mark_finish(&f.marker, false);
     cr_assert(f.datadir.was_used);
     cr_assert(is_marked(&f));
     fixture_fini(&f);
@@ -183,7 +183,7 @@ Test(used_mark, without_entries_there_is_nothing_to_mark)
     struct use_fixture f;
 
     fixture_init(&f);
-    used_mark_finish(&f.mark, false);
+    used_mark_finish(&f.marker, false);
     cr_assert_not(f.datadir.was_used);
     cr_assert_not(is_marked(&f));
     fixture_fini(&f);
@@ -194,7 +194,7 @@ Test(used_mark, a_life_too_short_for_a_tick_is_marked_at_its_end)
     struct use_fixture f;
 
     fixture_init(&f);
-    used_mark_finish(&f.mark, true);
+    used_mark_finish(&f.marker, true);
     cr_assert(f.datadir.was_used);
     cr_assert(is_marked(&f));
     fixture_fini(&f);

@@ -146,7 +146,7 @@ int main(int argc, char *argv[])
     struct criterion_test_set *tests;
     int result = 0;
 
-    if (argc == 2 && strcmp(argv[1], PROCESS_WORKER_MARK) == 0) {
+    if (argc == 2 && strcmp(argv[1], PROCESS_WORKER_FLAG) == 0) {
         return work();
     }
     tests = criterion_initialize();
