@@ -22,7 +22,7 @@ int ctl_manual_end(void)
 
 static const char *group_of(const struct ctl_command *command)
 {
-    if (command->task != NULL) {
+    if (command->run_data != NULL) {
         return "Data, over HTTP(S) to any node";
     }
     return (command->syntax.options & OPTION(SOCKET)) != 0 ? "A running node, over its admin socket"

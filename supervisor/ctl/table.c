@@ -24,7 +24,7 @@ const struct ctl_command ctl_commands[] = {
     {{"get", NULL, 1, 1, "get KEY", .options = READ_OPTIONS},
      "print the value of a key",
      "With -o raw its bytes and nothing else, with -o json also its revisions.\n",
-     .task = ctl_get},
+     .run_data = ctl_get},
     {{"put", NULL, 1, 2, "put KEY [VALUE]",
       .options =
           OPTIONS_DATA | OPTION(TTL) | OPTION(LEASE) | OPTION(IF_REVISION) | OPTION(IF_ABSENT)},
@@ -32,15 +32,15 @@ const struct ctl_command ctl_commands[] = {
      "Without VALUE it is standard input. What begins with a dash goes behind --.\n"
      "  metastorectl put /config/app <app.json\n"
      "  metastorectl put /config/offset -- -5\n",
-     .task = ctl_put},
+     .run_data = ctl_put},
     {{"del", NULL, 1, 1, "del KEY", .options = OPTIONS_DATA | OPTION(PREFIX) | OPTION(IF_REVISION)},
      "delete a key, or all with a prefix",
-     .task = ctl_del},
+     .run_data = ctl_del},
     {{"list", NULL, 0, 1, "list [PREFIX]",
       .options = READ_OPTIONS | OPTION(LIMIT) | OPTION(KEYS_ONLY) | OPTION(COUNT)},
      "list keys in their order, all as of one revision",
      "The table shows the beginning of each value, -o json all of it, -o raw none.\n",
-     .task = ctl_list},
+     .run_data = ctl_list},
     {{"watch", NULL, 1, 1, "watch PREFIX [-- COMMAND]",
       OPTIONS_DATA | OPTION(EXACT) | OPTION(SINCE) | OPTION(LIMIT), .takes_program = true},
      "print each change, or run a command for it",
@@ -48,12 +48,12 @@ const struct ctl_command ctl_commands[] = {
      "standard input, and METASTORECTL_EVENT (put or delete), METASTORECTL_KEY and\n"
      "METASTORECTL_REVISION. If it fails, the watch ends with its exit status.\n"
      "  metastorectl watch /config/nginx/ -- systemctl reload nginx\n",
-     .task = ctl_watch},
+     .run_data = ctl_watch},
     {{"history", NULL, 1, 1, "history KEY", .options = OPTIONS_DATA},
      "the versions and deletions of a key, oldest first",
      "As far as they are not compacted. To bring one back:\n"
      "  metastorectl get /a --revision 7 -o raw >old && metastorectl put /a <old\n",
-     .task = ctl_history},
+     .run_data = ctl_history},
     {{"txn", NULL, 0, 0, "txn", .options = OPTIONS_DATA},
      "carry out the transaction on standard input",
      "If all conditions hold, the operations marked then are carried out; if not,\n"
@@ -63,22 +63,22 @@ const struct ctl_command ctl_commands[] = {
      "  then|else get|del KEY\n"
      "  then|else list|del-prefix PREFIX\n"
      "A word in double quotes may have blanks, and \\\\ \\\" \\n \\t \\xNN.\n",
-     .task = ctl_txn},
+     .run_data = ctl_txn},
     {{"lease", "grant", 1, 1, "lease grant SECONDS", .options = OPTIONS_DATA},
      "make a lease; its keys end with it",
-     .task = ctl_lease_grant},
+     .run_data = ctl_lease_grant},
     {{"lease", "keep-alive", 1, 1, "lease keep-alive ID", .options = OPTIONS_DATA | OPTION(ONCE)},
      "renew a lease until this is stopped",
-     .task = ctl_lease_keep_alive},
+     .run_data = ctl_lease_keep_alive},
     {{"lease", "show", 1, 1, "lease show ID", .options = OPTIONS_DATA},
      "the time that a lease has left, and its keys",
-     .task = ctl_lease_show},
+     .run_data = ctl_lease_show},
     {{"lease", "list", 0, 0, "lease list", .options = OPTIONS_DATA},
      "all leases",
-     .task = ctl_lease_list},
+     .run_data = ctl_lease_list},
     {{"lease", "revoke", 1, 1, "lease revoke ID", .options = OPTIONS_DATA},
      "end a lease and delete its keys",
-     .task = ctl_lease_revoke},
+     .run_data = ctl_lease_revoke},
     {{"lock", NULL, 1, 1, "lock NAME [-- COMMAND]", CONTENDING, .takes_program = true},
      "hold a lock while a command runs",
      "The exit status is that of COMMAND. Without one the lock's key is printed, and\n"
@@ -87,7 +87,7 @@ const struct ctl_command ctl_commands[] = {
      "METASTORECTL_KEY, and METASTORECTL_REVISION, which grows from holder to holder.\n"
      "It is the same lock as that of etcdctl.\n"
      "  metastorectl lock /locks/backup --wait 0 -- ./backup.sh\n",
-     .task = ctl_lock},
+     .run_data = ctl_lock},
     {{"elect", NULL, 1, 2, "elect NAME [VALUE [-- COMMAND]]", CONTENDING | OPTION(FOLLOW),
       .takes_program = true},
      "stand for election, or print the leader's value",
@@ -95,10 +95,10 @@ const struct ctl_command ctl_commands[] = {
      "election as that of etcdctl.\n"
      "  metastorectl elect /scheduler \"$(hostname)\" -- ./scheduler\n"
      "  metastorectl elect /scheduler --follow\n",
-     .task = ctl_elect},
+     .run_data = ctl_elect},
     {{"export", NULL, 0, 1, "export [PREFIX]", .options = OPTIONS_DATA | OPTION(REVISION)},
      "print keys, values and leases as lines of JSON",
-     .task = ctl_export},
+     .run_data = ctl_export},
     {{"import", NULL, 0, 1, "import [FILE | --from URLS]",
       .options = OPTIONS_DATA | OPTIONS_MIRROR},
      "read an export, or take over from a running etcd",
@@ -106,7 +106,7 @@ const struct ctl_command ctl_commands[] = {
      "\"equal\" whenever none is outstanding. On SIGINT or SIGTERM it catches up,\n"
      "compares every key, and says \"verified\". Revisions are not copied.\n"
      "  metastorectl import --from http://etcd1:2379,http://etcd2:2379\n",
-     .task = ctl_import},
+     .run_data = ctl_import},
 
 #include "supervisor/admin/commands.def"
 

@@ -12,7 +12,7 @@ struct ctl_command {
     struct syntax syntax;
     const char *summary;
     const char *details; /* whole lines, indented where they are examples; or NULL */
-    task_fn *task;       /* a command for data, or */
+    data_command_fn *run_data;       /* a command for data, or */
     int (*run)(const struct arguments *arguments); /* another, which returns the exit status */
 };
 

@@ -6,10 +6,10 @@
 
 #include "supervisor/ctl/keys/task.h"
 
-task_fn ctl_export;
-task_fn ctl_import;
+data_command_fn ctl_export;
+data_command_fn ctl_import;
 
 /* import --from. */
-task_fn ctl_mirror;
+data_command_fn ctl_mirror;
 
 #endif

@@ -9,13 +9,13 @@
 #include "supervisor/ctl/copy/commands.h"
 
 /* last: the lease of the key before, which is often this one's. */
-static int export_record(struct task *task, const struct record *record, struct tenure *last,
+static int export_record(struct command_context *ctx, const struct record *record, struct tenure *last,
                          struct ms_err *err)
 {
     json_t *line;
 
     if (record->lease != 0 && record->lease != last->id) {
-        int rc = tenure_look_up(&task->client, record->lease, &last->ttl_s, err);
+        int rc = tenure_look_up(&ctx->client, record->lease, &last->ttl_s, err);
 
         if (rc != MS_OK) {
             return rc;
@@ -27,17 +27,17 @@ static int export_record(struct task *task, const struct record *record, struct 
         /* One that has ended since that revision gets the least there is. */
         line = message_with(line, "ttl", message_number(MAX(last->ttl_s, 1)));
     }
-    output_json(&task->output, line);
-    return output_check(&task->output, err);
+    output_json(&ctx->output, line);
+    return output_check(&ctx->output, err);
 }
 
-int ctl_export(struct task *task, struct ms_err *err)
+int ctl_export(struct command_context *ctx, struct ms_err *err)
 {
     struct tenure last = {0};
     struct scan scan;
     int rc = MS_OK;
 
-    scan_init(&scan, &task->client, task_keys(task, true));
+    scan_init(&scan, &ctx->client, command_context_range(ctx, true));
     for (uint64_t count = 1; rc == MS_OK; count++) {
         const struct record *record = NULL;
 
@@ -45,9 +45,9 @@ int ctl_export(struct task *task, struct ms_err *err)
         if (record == NULL) {
             break;
         }
-        rc = export_record(task, record, &last, err);
-        if (!task->output.is_terminal) {
-            progress_show_keys(&task->progress, "exporting", count, scan.total);
+        rc = export_record(ctx, record, &last, err);
+        if (!ctx->output.is_terminal) {
+            progress_show_keys(&ctx->progress, "exporting", count, scan.total);
         }
     }
     scan_fini(&scan);

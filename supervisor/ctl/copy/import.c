@@ -14,7 +14,7 @@
 #include "supervisor/ctl/copy/twins.h"
 
 struct import {
-    struct task *task;
+    struct command_context *ctx;
     struct batch batch;
     struct twins twins;
     uint64_t line_number;
@@ -40,13 +40,13 @@ static int import_line(struct import *import, struct bytes line, struct ms_err *
         rc = batch_add(&import->batch, &record, 1, err);
     }
     record_fini(&record);
-    progress_show_keys(&import->task->progress, "importing", import->batch.written, 0);
+    progress_show_keys(&import->ctx->progress, "importing", import->batch.written, 0);
     return rc == MS_OK ? twins_tend(&import->twins, err) : rc;
 }
 
 static int import_lines(struct import *import, int fd, struct ms_err *err)
 {
-    struct spool input = {.limit_bytes = TASK_INPUT_BYTES_MAX};
+    struct spool input = {.limit_bytes = COMMAND_INPUT_BYTES_MAX};
     bool is_at_end = false;
     int rc = MS_OK;
 
@@ -63,10 +63,10 @@ static int import_lines(struct import *import, int fd, struct ms_err *err)
     return rc == MS_OK ? batch_flush(&import->batch, err) : rc;
 }
 
-static int import_from(struct task *task, int fd, struct ms_err *err)
+static int import_from(struct command_context *ctx, int fd, struct ms_err *err)
 {
     struct import import = {
-        .task = task, .batch.client = &task->client, .twins.target = &task->client};
+        .ctx = ctx, .batch.client = &ctx->client, .twins.target = &ctx->client};
     struct ms_err why;
     const int rc = import_lines(&import, fd, &why);
     const uint64_t count = import.batch.written;
@@ -77,32 +77,32 @@ static int import_from(struct task *task, int fd, struct ms_err *err)
         return ms_err_set(err, rc, 0, "%s (%" PRIu64 " keys were imported before)", why.text,
                           count);
     }
-    progress_end(&task->progress);
-    output_fields(&task->output, json_pack("{so}", "imported", message_number(count)));
+    progress_end(&ctx->progress);
+    output_fields(&ctx->output, json_pack("{so}", "imported", message_number(count)));
     return MS_OK;
 }
 
-int ctl_import(struct task *task, struct ms_err *err)
+int ctl_import(struct command_context *ctx, struct ms_err *err)
 {
-    const char *path = task->arguments->operands[0];
+    const char *path = ctx->arguments->operands[0];
     int fd;
     int rc;
 
-    if (path == NULL && arguments_has(task->arguments, OPTION_FROM)) {
-        return ctl_mirror(task, err);
+    if (path == NULL && arguments_has(ctx->arguments, OPTION_FROM)) {
+        return ctl_mirror(ctx, err);
     }
-    rc = arguments_forbid(task->arguments, OPTIONS_MIRROR, "the import of a file", err);
+    rc = arguments_forbid(ctx->arguments, OPTIONS_MIRROR, "the import of a file", err);
     if (rc != MS_OK) {
         return rc;
     }
     if (path == NULL || strcmp(path, "-") == 0) {
-        return import_from(task, STDIN_FILENO, err);
+        return import_from(ctx, STDIN_FILENO, err);
     }
     fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0) {
         return ms_err_set(err, MS_EIO, errno, "open %s", path);
     }
-    rc = import_from(task, fd, err);
+    rc = import_from(ctx, fd, err);
     (void)close(fd);
     return rc;
 }

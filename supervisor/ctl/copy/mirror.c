@@ -32,7 +32,7 @@
 #define DIFFERENCES_NAMED_MAX 10
 
 struct mirror {
-    struct task *task; /* its client is the target's */
+    struct command_context *ctx; /* its client is the target's */
     struct client source;
     struct bytes prefix;
     struct batch batch;
@@ -46,11 +46,11 @@ struct mirror {
 
 static int report(struct mirror *mirror, const char *state, struct ms_err *err)
 {
-    progress_end(&mirror->task->progress);
-    output_fields(&mirror->task->output,
+    progress_end(&mirror->ctx->progress);
+    output_fields(&mirror->ctx->output,
                  json_pack("{ss so so}", "state", state, "keys", message_number(mirror->keys),
                            "revision", message_number(mirror->revision)));
-    return output_flush(&mirror->task->output, err);
+    return output_flush(&mirror->ctx->output, err);
 }
 
 /* Changes that belong together go to the target, their leases first. */
@@ -127,7 +127,7 @@ static int compare(struct mirror *mirror, const char *what, difference_fn *on_di
     scan_init(
         &walk.source, &mirror->source,
         message_with(message_prefix(mirror->prefix), "revision", message_number(mirror->revision)));
-    scan_init(&walk.target, &mirror->task->client, message_prefix(mirror->prefix));
+    scan_init(&walk.target, &mirror->ctx->client, message_prefix(mirror->prefix));
     mirror->keys = 0;
     rc = scan_next(&walk.source, &walk.wanted, err);
     if (rc == MS_OK) {
@@ -135,7 +135,7 @@ static int compare(struct mirror *mirror, const char *what, difference_fn *on_di
     }
     while (rc == MS_OK && (walk.wanted != NULL || walk.found != NULL)) {
         rc = step(mirror, &walk, err);
-        progress_show_keys(&mirror->task->progress, what, mirror->keys, walk.source.total);
+        progress_show_keys(&mirror->ctx->progress, what, mirror->keys, walk.source.total);
     }
     mirror->revision = walk.source.revision;
     scan_fini(&walk.target);
@@ -163,7 +163,7 @@ static int complain(struct mirror *mirror, const struct record *change, struct m
 {
     (void)err;
     if (++mirror->differences <= DIFFERENCES_NAMED_MAX) {
-        progress_end(&mirror->task->progress);
+        progress_end(&mirror->ctx->progress);
         (void)fputs("differs: ", stderr);
         (void)word_print(stderr, change->key);
         (void)fputc('\n', stderr);
@@ -199,7 +199,7 @@ static int apply_revisions(struct mirror *mirror, const struct feed *feed, struc
     }
     mirror->revision = feed->next_revision - 1;
     mirror->is_equal &= changes->count == 0;
-    progress_show_keys(&mirror->task->progress, "following", mirror->batch.written, 0);
+    progress_show_keys(&mirror->ctx->progress, "following", mirror->batch.written, 0);
     return rc;
 }
 
@@ -221,7 +221,7 @@ static int check_equal(struct mirror *mirror, struct ms_err *err)
                        err);
     }
     if (rc == MS_OK) {
-        rc = count_keys(mirror, &mirror->task->client, &target, err);
+        rc = count_keys(mirror, &mirror->ctx->client, &target, err);
     }
     if (rc == MS_OK && source.records.count == 0 && source.total == target.total) {
         mirror->is_equal = true;
@@ -308,7 +308,7 @@ static int check_target(struct mirror *mirror, struct ms_err *err)
     int rc = count_keys(mirror, &mirror->source, &source, err);
 
     if (rc == MS_OK) {
-        rc = count_keys(mirror, &mirror->task->client, &target, err);
+        rc = count_keys(mirror, &mirror->ctx->client, &target, err);
     }
     if (rc != MS_OK) {
         return rc;
@@ -317,7 +317,7 @@ static int check_target(struct mirror *mirror, struct ms_err *err)
     if (source.cluster_id == target.cluster_id) {
         return ms_err_set(err, MS_EUSAGE, 0, "source and target have the same cluster id");
     }
-    if (target.total > 0 && !arguments_has(mirror->task->arguments, OPTION_REPLACE)) {
+    if (target.total > 0 && !arguments_has(mirror->ctx->arguments, OPTION_REPLACE)) {
         return ms_err_set(err, MS_EBUSY, 0,
                           "the target has %" PRIu64
                           " keys there; --replace overwrites and deletes them",
@@ -331,34 +331,34 @@ static int copy_and_follow(struct mirror *mirror, struct ms_err *err)
     for (unsigned copies = 1;; copies++) {
         int rc = copy(mirror, err);
 
-        if (rc == MS_OK && !arguments_has(mirror->task->arguments, OPTION_ONCE)) {
+        if (rc == MS_OK && !arguments_has(mirror->ctx->arguments, OPTION_ONCE)) {
             copies = 0;
             rc = follow(mirror, err);
         }
         if ((rc != MS_ETIMEDOUT && rc != MS_ECOMPACTED) || copies == COPIES_MAX) {
             return rc;
         }
-        progress_end(&mirror->task->progress);
+        progress_end(&mirror->ctx->progress);
         (void)fprintf(stderr, "warning: comparing all keys anew: %s\n", err->text);
     }
 }
 
-int ctl_mirror(struct task *task, struct ms_err *err)
+int ctl_mirror(struct command_context *ctx, struct ms_err *err)
 {
-    const char *const *text = task->arguments->text;
+    const char *const *text = ctx->arguments->text;
     const struct client_options options = {
         .endpoints = text[OPTION_FROM],
         .tls = {.cacert = text[OPTION_FROM_CACERT],
                 .cert = text[OPTION_FROM_CERT],
                 .key = text[OPTION_FROM_KEY]},
         .user = text[OPTION_FROM_USER],
-        .timeout_ms = task->client.options.timeout_ms,
+        .timeout_ms = ctx->client.options.timeout_ms,
     };
     struct mirror mirror = {
-        .task = task,
+        .ctx = ctx,
         .prefix = bytes_of(text[OPTION_FROM_PREFIX]),
-        .batch.client = &task->client,
-        .twins = {.target = &task->client, .source = &mirror.source},
+        .batch.client = &ctx->client,
+        .twins = {.target = &ctx->client, .source = &mirror.source},
         .signal_fd = -1,
     };
     int rc = client_init(&mirror.source, &options, err);

@@ -13,10 +13,10 @@
 
 /* ---- watch ----------------------------------------------------------------------------------- */
 
-static int run_program(struct task *task, const struct record *change, struct ms_err *err)
+static int run_program(struct command_context *ctx, const struct record *change, struct ms_err *err)
 {
     const struct child_options options = {
-        .argv = task->arguments->program,
+        .argv = ctx->arguments->program,
         .event = change->is_deletion ? "delete" : "put",
         .key = change->key.data,
         .revision = change->mod_revision,
@@ -36,33 +36,33 @@ static int run_program(struct task *task, const struct record *change, struct ms
     if (rc == MS_OK) {
         rc = child_reap(&child, err);
     }
-    task->exit_status = child.status;
+    ctx->exit_status = child.status;
     return rc;
 }
 
-static int tell_change(struct task *task, const struct record *change, struct ms_err *err)
+static int tell_change(struct command_context *ctx, const struct record *change, struct ms_err *err)
 {
-    if (task->arguments->program != NULL) {
-        return run_program(task, change, err);
+    if (ctx->arguments->program != NULL) {
+        return run_program(ctx, change, err);
     }
-    output_change(&task->output, change);
-    return output_flush(&task->output, err);
+    output_change(&ctx->output, change);
+    return output_flush(&ctx->output, err);
 }
 
-int ctl_watch(struct task *task, struct ms_err *err)
+int ctl_watch(struct command_context *ctx, struct ms_err *err)
 {
-    const struct arguments *arguments = task->arguments;
+    const struct arguments *arguments = ctx->arguments;
     uint64_t left =
         arguments_has(arguments, OPTION_LIMIT) ? arguments->number[OPTION_LIMIT] : UINT64_MAX;
     size_t position = 0;
     struct feed feed;
     int rc = MS_OK;
 
-    feed_init(&feed, &task->client, task_keys(task, !arguments_has(arguments, OPTION_EXACT)),
+    feed_init(&feed, &ctx->client, command_context_range(ctx, !arguments_has(arguments, OPTION_EXACT)),
               arguments->number[OPTION_SINCE]);
-    while (rc == MS_OK && left > 0 && task->exit_status == 0) {
+    while (rc == MS_OK && left > 0 && ctx->exit_status == 0) {
         if (position < feed.changes.count) {
-            rc = tell_change(task, &feed.changes.at[position++], err);
+            rc = tell_change(ctx, &feed.changes.at[position++], err);
             left--;
         } else {
             rc = feed_next(&feed, CLIENT_NEVER, err);
@@ -83,7 +83,7 @@ int ctl_watch(struct task *task, struct ms_err *err)
  * version that was valid at that point is still there, but only for a read.
  */
 struct history {
-    struct task *task;
+    struct command_context *ctx;
     uint64_t floor; /* as far as is known, the revision at which history begins */
     uint64_t shown; /* the revision of the last line */
 };
@@ -93,7 +93,7 @@ static void show(struct history *history, const struct records *changes)
     for (size_t i = 0; i < changes->count; i++) {
         if (changes->at[i].mod_revision > history->shown) {
             history->shown = changes->at[i].mod_revision;
-            output_change(&history->task->output, &changes->at[i]);
+            output_change(&history->ctx->output, &changes->at[i]);
         }
     }
 }
@@ -101,9 +101,9 @@ static void show(struct history *history, const struct records *changes)
 static int show_floor(struct history *history, struct ms_err *err)
 {
     json_t *request =
-        message_with(task_keys(history->task, false), "revision", message_number(history->floor));
+        message_with(command_context_range(history->ctx, false), "revision", message_number(history->floor));
     struct page page = {0};
-    int rc = scan_page(&history->task->client, request, &page, err);
+    int rc = scan_page(&history->ctx->client, request, &page, err);
 
     show(history, &page.records);
     records_fini(&page.records);
@@ -116,7 +116,7 @@ static int show_since_floor(struct history *history, struct ms_err *err)
     struct feed feed;
     int rc;
 
-    feed_init(&feed, &history->task->client, task_keys(history->task, false), history->floor);
+    feed_init(&feed, &history->ctx->client, command_context_range(history->ctx, false), history->floor);
     feed.request_progress = true;
     do {
         rc = feed_next(&feed, CLIENT_NEVER, err);
@@ -130,9 +130,9 @@ static int show_since_floor(struct history *history, struct ms_err *err)
     return rc;
 }
 
-int ctl_history(struct task *task, struct ms_err *err)
+int ctl_history(struct command_context *ctx, struct ms_err *err)
 {
-    struct history history = {.task = task, .floor = 1};
+    struct history history = {.ctx = ctx, .floor = 1};
     int rc;
 
     do {
@@ -143,7 +143,7 @@ int ctl_history(struct task *task, struct ms_err *err)
     } while (rc == MS_EAGAIN);
     if (rc == MS_OK && history.shown == 0) {
         rc = ms_err_set(err, MS_ENOENT, 0, "no key %s since revision %" PRIu64,
-                        task->arguments->operands[0], history.floor);
+                        ctx->arguments->operands[0], history.floor);
     }
     return rc;
 }

@@ -6,19 +6,19 @@
 
 #include "supervisor/ctl/keys/task.h"
 
-task_fn ctl_get;
-task_fn ctl_list;
-task_fn ctl_put;
-task_fn ctl_del;
-task_fn ctl_txn;
-task_fn ctl_watch;
-task_fn ctl_history;
-task_fn ctl_lease_grant;
-task_fn ctl_lease_keep_alive;
-task_fn ctl_lease_show;
-task_fn ctl_lease_list;
-task_fn ctl_lease_revoke;
-task_fn ctl_lock;
-task_fn ctl_elect;
+data_command_fn ctl_get;
+data_command_fn ctl_list;
+data_command_fn ctl_put;
+data_command_fn ctl_del;
+data_command_fn ctl_txn;
+data_command_fn ctl_watch;
+data_command_fn ctl_history;
+data_command_fn ctl_lease_grant;
+data_command_fn ctl_lease_keep_alive;
+data_command_fn ctl_lease_show;
+data_command_fn ctl_lease_list;
+data_command_fn ctl_lease_revoke;
+data_command_fn ctl_lock;
+data_command_fn ctl_elect;
 
 #endif

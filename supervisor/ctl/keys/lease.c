@@ -17,9 +17,9 @@ static json_t *fields_of(const struct tenure *lease)
                      message_number(lease->ttl_s));
 }
 
-int ctl_lease_grant(struct task *task, struct ms_err *err)
+int ctl_lease_grant(struct command_context *ctx, struct ms_err *err)
 {
-    const char *text = task->arguments->operands[0];
+    const char *text = ctx->arguments->operands[0];
     struct tenure lease = {0};
     int rc;
 
@@ -28,43 +28,43 @@ int ctl_lease_grant(struct task *task, struct ms_err *err)
         return ms_err_set(err, MS_EUSAGE, 0, "SECONDS is a number from 1 to %" PRIu64,
                           OPTION_SECONDS_MAX);
     }
-    rc = tenure_grant(&lease, &task->client, err);
+    rc = tenure_grant(&lease, &ctx->client, err);
     if (rc == MS_OK) {
-        output_fields(&task->output, fields_of(&lease));
+        output_fields(&ctx->output, fields_of(&lease));
     }
     return rc;
 }
 
-int ctl_lease_keep_alive(struct task *task, struct ms_err *err)
+int ctl_lease_keep_alive(struct command_context *ctx, struct ms_err *err)
 {
     struct tenure lease = {0};
-    int rc = task_parse_lease(task->arguments->operands[0], &lease.id, err);
+    int rc = command_context_parse_lease(ctx->arguments->operands[0], &lease.id, err);
 
     if (rc == MS_OK) {
-        rc = tenure_renew(&lease, &task->client, err);
+        rc = tenure_renew(&lease, &ctx->client, err);
     }
     if (rc == MS_OK) {
-        output_fields(&task->output, fields_of(&lease));
-        rc = output_flush(&task->output, err);
+        output_fields(&ctx->output, fields_of(&lease));
+        rc = output_flush(&ctx->output, err);
     }
-    if (arguments_has(task->arguments, OPTION_ONCE)) {
+    if (arguments_has(ctx->arguments, OPTION_ONCE)) {
         return rc;
     }
     while (rc == MS_OK || (rc == MS_EUNAVAILABLE && !client_has_passed(lease.ends_at))) {
-        rc = client_pause(&task->client, lease.renew_at, err);
+        rc = client_pause(&ctx->client, lease.renew_at, err);
         if (rc == MS_OK) {
-            rc = tenure_renew(&lease, &task->client, err);
+            rc = tenure_renew(&lease, &ctx->client, err);
         }
     }
     return rc;
 }
 
-static int show_lease(struct task *task, uint64_t id, bool with_keys, struct ms_err *err)
+static int show_lease(struct command_context *ctx, uint64_t id, bool with_keys, struct ms_err *err)
 {
     json_t *request = message_with(tenure_request(id), "keys", json_boolean(with_keys));
     json_t *response = NULL;
     int rc =
-        client_call(&task->client, CLIENT_REPEATABLE, "lease/timetolive", request, &response, err);
+        client_call(&ctx->client, CLIENT_REPEATABLE, "lease/timetolive", request, &response, err);
     const struct tenure lease = {.id = id, .ttl_s = message_get(response, "grantedTTL")};
     struct records keys = {0};
 
@@ -72,16 +72,16 @@ static int show_lease(struct task *task, uint64_t id, bool with_keys, struct ms_
         rc = ms_err_set(err, MS_ENOENT, 0, "no lease %016" PRIx64, id);
     }
     if (rc == MS_OK) {
-        output_fields(&task->output, message_with(fields_of(&lease), "remaining",
+        output_fields(&ctx->output, message_with(fields_of(&lease), "remaining",
                                                  message_number(message_get(response, "TTL"))));
         rc = records_decode(&keys, response, err);
     }
     for (size_t i = 0; i < keys.count; i++) {
-        if (task->output.format == OUTPUT_TABLE) {
+        if (ctx->output.format == OUTPUT_TABLE) {
             (void)word_print(stdout, keys.at[i].key);
             (void)putchar('\n');
         } else {
-            output_row(&task->output, &keys.at[i], false);
+            output_row(&ctx->output, &keys.at[i], false);
         }
     }
     records_fini(&keys);
@@ -89,39 +89,39 @@ static int show_lease(struct task *task, uint64_t id, bool with_keys, struct ms_
     return rc;
 }
 
-int ctl_lease_show(struct task *task, struct ms_err *err)
+int ctl_lease_show(struct command_context *ctx, struct ms_err *err)
 {
     uint64_t id;
-    int rc = task_parse_lease(task->arguments->operands[0], &id, err);
+    int rc = command_context_parse_lease(ctx->arguments->operands[0], &id, err);
 
-    return rc == MS_OK ? show_lease(task, id, true, err) : rc;
+    return rc == MS_OK ? show_lease(ctx, id, true, err) : rc;
 }
 
-int ctl_lease_list(struct task *task, struct ms_err *err)
+int ctl_lease_list(struct command_context *ctx, struct ms_err *err)
 {
     json_t *response = NULL;
     int rc =
-        client_call(&task->client, CLIENT_REPEATABLE, "lease/leases", json_object(), &response, err);
+        client_call(&ctx->client, CLIENT_REPEATABLE, "lease/leases", json_object(), &response, err);
     const json_t *leases = json_object_get(response, "leases");
 
     for (size_t i = 0; rc == MS_OK && i < json_array_size(leases); i++) {
-        rc = show_lease(task, message_get(json_array_get(leases, i), "ID"), false, err);
+        rc = show_lease(ctx, message_get(json_array_get(leases, i), "ID"), false, err);
         rc = rc == MS_ENOENT ? MS_OK : rc; /* it has ended meanwhile */
     }
     json_decref(response);
     return rc;
 }
 
-int ctl_lease_revoke(struct task *task, struct ms_err *err)
+int ctl_lease_revoke(struct command_context *ctx, struct ms_err *err)
 {
     uint64_t id;
-    int rc = task_parse_lease(task->arguments->operands[0], &id, err);
+    int rc = command_context_parse_lease(ctx->arguments->operands[0], &id, err);
 
     if (rc == MS_OK) {
-        rc = client_call(&task->client, CLIENT_ONCE, "lease/revoke", tenure_request(id), NULL, err);
+        rc = client_call(&ctx->client, CLIENT_ONCE, "lease/revoke", tenure_request(id), NULL, err);
     }
     if (rc == MS_OK) {
-        output_fields(&task->output, json_pack("{so}", "revoked", record_lease_to_json(id)));
+        output_fields(&ctx->output, json_pack("{so}", "revoked", record_lease_to_json(id)));
     }
     return rc;
 }

@@ -22,9 +22,9 @@
 
 /* ---- holding --------------------------------------------------------------------------------- */
 
-static int wait_for_turn(struct task *task, struct claim *claim, struct ms_err *err)
+static int wait_for_turn(struct command_context *ctx, struct claim *claim, struct ms_err *err)
 {
-    const struct arguments *arguments = task->arguments;
+    const struct arguments *arguments = ctx->arguments;
     const struct ms_instant until =
         arguments_has(arguments, OPTION_WAIT)
             ? ms_clock_add_ms(ms_clock_now(), arguments->number[OPTION_WAIT] * 1000)
@@ -33,9 +33,9 @@ static int wait_for_turn(struct task *task, struct claim *claim, struct ms_err *
 
     while (rc == MS_OK && !claim->is_first) {
         rc = claim_tend(claim, until, err);
-        progress_show(&task->progress, "waiting for the holder", 0, 0);
+        progress_show(&ctx->progress, "waiting for the holder", 0, 0);
     }
-    progress_end(&task->progress);
+    progress_end(&ctx->progress);
     return rc == MS_EAGAIN ? ms_err_set(err, MS_EBUSY, 0, "%s is taken", arguments->operands[0])
                            : rc;
 }
@@ -52,19 +52,19 @@ static int hold_until_signal(struct claim *claim, int *number, struct ms_err *er
     return rc == MS_EINTR ? MS_OK : rc;
 }
 
-static int hold_alone(struct task *task, struct claim *claim, struct ms_err *err)
+static int hold_alone(struct command_context *ctx, struct claim *claim, struct ms_err *err)
 {
     const struct record own = {
         .key = bytes_of(claim->key), .mod_revision = claim->revision, .lease = claim->lease.id};
     int number;
     int rc;
 
-    if (task->output.format == OUTPUT_JSON) {
-        output_row(&task->output, &own, false);
+    if (ctx->output.format == OUTPUT_JSON) {
+        output_row(&ctx->output, &own, false);
     } else {
         (void)puts(claim->key);
     }
-    rc = output_flush(&task->output, err);
+    rc = output_flush(&ctx->output, err);
     return rc == MS_OK ? hold_until_signal(claim, &number, err) : rc;
 }
 
@@ -78,18 +78,18 @@ static void stop_program(const struct claim *claim, const struct child *child)
     child_signal(child, SIGKILL); /* also for what is left of its group */
 }
 
-static int hold_for_program(struct task *task, struct claim *claim, struct ms_err *err)
+static int hold_for_program(struct command_context *ctx, struct claim *claim, struct ms_err *err)
 {
     const struct child_options options = {
-        .argv = task->arguments->program,
-        .event = task->arguments->syntax->name,
+        .argv = ctx->arguments->program,
+        .event = ctx->arguments->syntax->name,
         .key = claim->key,
         .revision = claim->revision,
         .leads_group = isatty(STDIN_FILENO) != 1, /* only our group may read the terminal */
     };
     struct child child;
     int reaped;
-    int rc = ctl_signals_add_child(task->client.interrupt_fd, err);
+    int rc = ctl_signals_add_child(ctx->client.interrupt_fd, err);
 
     if (rc == MS_OK) {
         rc = child_start(&child, &options, err);
@@ -112,14 +112,14 @@ static int hold_for_program(struct task *task, struct claim *claim, struct ms_er
         rc = ms_err_set(err, MS_EPEER, 0, "lost %s: its lease has run out", claim->key);
     }
     reaped = child_reap(&child, rc == MS_OK ? err : NULL);
-    task->exit_status = child.status;
+    ctx->exit_status = child.status;
     return rc == MS_OK ? reaped : rc;
 }
 
-static int contend(struct task *task, const char *prefix, struct ms_err *err)
+static int contend(struct command_context *ctx, const char *prefix, struct ms_err *err)
 {
-    const struct arguments *arguments = task->arguments;
-    struct client *client = &task->client;
+    const struct arguments *arguments = ctx->arguments;
+    struct client *client = &ctx->client;
     struct claim claim = {
         .client = client,
         .prefix = prefix,
@@ -130,14 +130,14 @@ static int contend(struct task *task, const char *prefix, struct ms_err *err)
     int rc = ctl_signals_open(&client->interrupt_fd, err);
 
     if (rc == MS_OK) {
-        rc = wait_for_turn(task, &claim, err);
+        rc = wait_for_turn(ctx, &claim, err);
     }
     if (rc == MS_EINTR) {
-        task->exit_status = EXIT_OF_SIGNAL(ctl_signals_read(client->interrupt_fd));
+        ctx->exit_status = EXIT_OF_SIGNAL(ctl_signals_read(client->interrupt_fd));
         rc = MS_OK;
     } else if (rc == MS_OK) {
-        rc = arguments->program != NULL ? hold_for_program(task, &claim, err)
-                                        : hold_alone(task, &claim, err);
+        rc = arguments->program != NULL ? hold_for_program(ctx, &claim, err)
+                                        : hold_alone(ctx, &claim, err);
     }
     ms_file_close(client->interrupt_fd);
     client->interrupt_fd = -1;
@@ -149,53 +149,53 @@ static int contend(struct task *task, const char *prefix, struct ms_err *err)
 
 /* ---- looking on ------------------------------------------------------------------------------ */
 
-static int wait_for_change(struct task *task, const char *prefix, uint64_t revision,
+static int wait_for_change(struct command_context *ctx, const char *prefix, uint64_t revision,
                            struct ms_err *err)
 {
     struct feed feed;
     int rc;
 
-    feed_init(&feed, &task->client, message_prefix(bytes_of(prefix)), revision + 1);
+    feed_init(&feed, &ctx->client, message_prefix(bytes_of(prefix)), revision + 1);
     rc = feed_next(&feed, CLIENT_NEVER, err);
     feed_fini(&feed);
     return rc == MS_ECOMPACTED ? MS_OK : rc;
 }
 
-static int observe(struct task *task, const char *prefix, struct ms_err *err)
+static int observe(struct command_context *ctx, const char *prefix, struct ms_err *err)
 {
-    const bool follows = arguments_has(task->arguments, OPTION_FOLLOW);
+    const bool follows = arguments_has(ctx->arguments, OPTION_FOLLOW);
     struct page page = {0};
     uint64_t shown = 0;
     int rc;
 
     do {
-        rc = claim_read_holder(&task->client, prefix, &page, err);
+        rc = claim_read_holder(&ctx->client, prefix, &page, err);
         if (rc == MS_OK && page.records.count > 0 && page.records.at[0].mod_revision != shown) {
             shown = page.records.at[0].mod_revision;
-            output_value(&task->output, &page.records.at[0]);
-            if (follows && task->output.format == OUTPUT_RAW) {
+            output_value(&ctx->output, &page.records.at[0]);
+            if (follows && ctx->output.format == OUTPUT_RAW) {
                 (void)putchar('\n');
             }
-            rc = output_flush(&task->output, err);
+            rc = output_flush(&ctx->output, err);
         }
         if (rc == MS_OK && follows) {
-            rc = wait_for_change(task, prefix, page.revision, err);
+            rc = wait_for_change(ctx, prefix, page.revision, err);
         }
     } while (rc == MS_OK && follows);
     records_fini(&page.records);
     if (rc == MS_OK && shown == 0) {
-        rc = ms_err_set(err, MS_ENOENT, 0, "%s has no leader", task->arguments->operands[0]);
+        rc = ms_err_set(err, MS_ENOENT, 0, "%s has no leader", ctx->arguments->operands[0]);
     }
     return rc;
 }
 
 /* ---- the commands ---------------------------------------------------------------------------- */
 
-typedef int queue_fn(struct task *task, const char *prefix, struct ms_err *err);
+typedef int queue_fn(struct command_context *ctx, const char *prefix, struct ms_err *err);
 
-static int with_prefix(struct task *task, queue_fn *run, struct ms_err *err)
+static int with_prefix(struct command_context *ctx, queue_fn *run, struct ms_err *err)
 {
-    const char *name = task->arguments->operands[0];
+    const char *name = ctx->arguments->operands[0];
     char *prefix;
     int rc;
 
@@ -205,27 +205,27 @@ static int with_prefix(struct task *task, queue_fn *run, struct ms_err *err)
     if (asprintf(&prefix, "%s/", name) < 0) {
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
-    rc = run(task, prefix, err);
+    rc = run(ctx, prefix, err);
     free(prefix);
     return rc;
 }
 
-int ctl_lock(struct task *task, struct ms_err *err)
+int ctl_lock(struct command_context *ctx, struct ms_err *err)
 {
-    return with_prefix(task, contend, err);
+    return with_prefix(ctx, contend, err);
 }
 
-int ctl_elect(struct task *task, struct ms_err *err)
+int ctl_elect(struct command_context *ctx, struct ms_err *err)
 {
-    const struct arguments *arguments = task->arguments;
+    const struct arguments *arguments = ctx->arguments;
     int rc;
 
     if (arguments->operands[1] != NULL) {
         rc = arguments_forbid(arguments, OPTION(FOLLOW), "a VALUE", err);
-        return rc == MS_OK ? with_prefix(task, contend, err) : rc;
+        return rc == MS_OK ? with_prefix(ctx, contend, err) : rc;
     }
     if (arguments->program != NULL || (arguments->given & (OPTION(TTL) | OPTION(WAIT))) != 0) {
         return ms_err_set(err, MS_EUSAGE, 0, "a candidate needs a VALUE");
     }
-    return with_prefix(task, observe, err);
+    return with_prefix(ctx, observe, err);
 }

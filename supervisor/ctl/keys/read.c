@@ -5,46 +5,46 @@
 #include "supervisor/ctl/client/scan.h"
 #include "supervisor/ctl/keys/commands.h"
 
-int ctl_get(struct task *task, struct ms_err *err)
+int ctl_get(struct command_context *ctx, struct ms_err *err)
 {
     struct page page = {0};
-    int rc = scan_page(&task->client, task_keys(task, false), &page, err);
+    int rc = scan_page(&ctx->client, command_context_range(ctx, false), &page, err);
 
     if (page.records.count > 0) {
-        output_value(&task->output, &page.records.at[0]);
+        output_value(&ctx->output, &page.records.at[0]);
     } else if (rc == MS_OK) {
-        rc = ms_err_set(err, MS_ENOENT, 0, "no key %s", task->arguments->operands[0]);
+        rc = ms_err_set(err, MS_ENOENT, 0, "no key %s", ctx->arguments->operands[0]);
     }
     records_fini(&page.records);
     return rc;
 }
 
-static int count_keys(struct task *task, struct ms_err *err)
+static int count_keys(struct command_context *ctx, struct ms_err *err)
 {
-    json_t *request = message_with(task_keys(task, true), "count_only", json_true());
+    json_t *request = message_with(command_context_range(ctx, true), "count_only", json_true());
     struct page page = {0};
-    int rc = scan_page(&task->client, request, &page, err);
+    int rc = scan_page(&ctx->client, request, &page, err);
 
     if (rc == MS_OK) {
-        output_fields(&task->output, json_pack("{so}", "count", message_number(page.total)));
+        output_fields(&ctx->output, json_pack("{so}", "count", message_number(page.total)));
     }
     records_fini(&page.records);
     return rc;
 }
 
-int ctl_list(struct task *task, struct ms_err *err)
+int ctl_list(struct command_context *ctx, struct ms_err *err)
 {
-    const uint64_t limit = task->arguments->number[OPTION_LIMIT];
+    const uint64_t limit = ctx->arguments->number[OPTION_LIMIT];
     const bool keys_only =
-        arguments_has(task->arguments, OPTION_KEYS_ONLY) || task->output.format == OUTPUT_RAW;
+        arguments_has(ctx->arguments, OPTION_KEYS_ONLY) || ctx->output.format == OUTPUT_RAW;
     struct scan scan;
     int rc = MS_OK;
 
-    if (arguments_has(task->arguments, OPTION_COUNT)) {
-        return count_keys(task, err);
+    if (arguments_has(ctx->arguments, OPTION_COUNT)) {
+        return count_keys(ctx, err);
     }
-    scan_init(&scan, &task->client,
-              message_with(task_keys(task, true), "keys_only", json_boolean(keys_only)));
+    scan_init(&scan, &ctx->client,
+              message_with(command_context_range(ctx, true), "keys_only", json_boolean(keys_only)));
     for (uint64_t count = 0; rc == MS_OK && (limit == 0 || count < limit); count++) {
         const struct record *record = NULL;
 
@@ -53,10 +53,10 @@ int ctl_list(struct task *task, struct ms_err *err)
             break;
         }
         if (record == scan.page.records.at) {
-            output_fit(&task->output, &scan.page.records);
+            output_fit(&ctx->output, &scan.page.records);
         }
-        output_row(&task->output, record, !keys_only);
-        rc = output_check(&task->output, err);
+        output_row(&ctx->output, record, !keys_only);
+        rc = output_check(&ctx->output, err);
     }
     scan_fini(&scan);
     return rc;

@@ -41,7 +41,7 @@ static void print_error(const char *text)
     (void)fputc('\n', stderr);
 }
 
-int task_run(task_fn *command, const struct arguments *arguments)
+int command_context_run(data_command_fn *command, const struct arguments *arguments)
 {
     const char *const *text = arguments->text;
     char local[LOCAL_ENDPOINTS_BYTES] = "";
@@ -51,27 +51,27 @@ int task_run(task_fn *command, const struct arguments *arguments)
         .user = text[OPTION_USER],
         .timeout_ms = arguments->number[OPTION_TIMEOUT] * 1000,
     };
-    struct task task = {.arguments = arguments};
+    struct command_context ctx = {.arguments = arguments};
     struct ms_err err = {0};
     int rc = options.endpoints == local ? local_endpoints(local, &err) : MS_OK;
 
-    output_init(&task.output, arguments_has(arguments, OPTION_JSON)
+    output_init(&ctx.output, arguments_has(arguments, OPTION_JSON)
                                   ? OUTPUT_JSON
                                   : (enum output_format)arguments->number[OPTION_OUTPUT]);
-    progress_begin(&task.progress);
+    progress_begin(&ctx.progress);
     if (rc == MS_OK) {
-        rc = client_init(&task.client, &options, &err);
+        rc = client_init(&ctx.client, &options, &err);
     }
     if (rc == MS_OK) {
-        rc = command(&task, &err);
+        rc = command(&ctx, &err);
     }
-    progress_end(&task.progress);
-    if (output_flush(&task.output, rc == MS_OK ? &err : NULL) != MS_OK && rc == MS_OK) {
+    progress_end(&ctx.progress);
+    if (output_flush(&ctx.output, rc == MS_OK ? &err : NULL) != MS_OK && rc == MS_OK) {
         rc = MS_EIO;
     }
-    client_fini(&task.client);
+    client_fini(&ctx.client);
     if (rc == MS_OK) {
-        return task.exit_status;
+        return ctx.exit_status;
     }
     if (rc == MS_EUSAGE) {
         return arguments_usage_error(arguments, err.text);
@@ -80,9 +80,9 @@ int task_run(task_fn *command, const struct arguments *arguments)
     return exit_status_of(rc);
 }
 
-json_t *task_keys(const struct task *task, bool is_prefix)
+json_t *command_context_range(const struct command_context *ctx, bool is_prefix)
 {
-    const struct arguments *arguments = task->arguments;
+    const struct arguments *arguments = ctx->arguments;
     const struct bytes key = bytes_of(arguments->operands[0]);
     json_t *request = is_prefix || arguments_has(arguments, OPTION_PREFIX) ? message_prefix(key)
                                                                            : message_key(key);
@@ -97,12 +97,12 @@ json_t *task_keys(const struct task *task, bool is_prefix)
     return request;
 }
 
-int task_read_input(struct spool *input, struct ms_err *err)
+int command_context_read_input(struct spool *input, struct ms_err *err)
 {
     bool is_at_end = false;
     int rc = MS_OK;
 
-    *input = (struct spool){.limit_bytes = TASK_INPUT_BYTES_MAX};
+    *input = (struct spool){.limit_bytes = COMMAND_INPUT_BYTES_MAX};
     if (isatty(STDIN_FILENO) == 1) {
         (void)fputs("reading standard input; end it with Ctrl-D\n", stderr);
     }
@@ -112,7 +112,7 @@ int task_read_input(struct spool *input, struct ms_err *err)
     return rc;
 }
 
-int task_parse_lease(const char *text, uint64_t *out, struct ms_err *err)
+int command_context_parse_lease(const char *text, uint64_t *out, struct ms_err *err)
 {
     if (!record_lease_parse(bytes_of(text), out)) {
         return ms_err_set(err, MS_EUSAGE, 0, "\"%.64s\" is not the hexadecimal id of a lease",
@@ -121,9 +121,9 @@ int task_parse_lease(const char *text, uint64_t *out, struct ms_err *err)
     return MS_OK;
 }
 
-int task_write(struct task *task, json_t *operation, json_t **response, struct ms_err *err)
+int command_context_write(struct command_context *ctx, json_t *operation, json_t **response, struct ms_err *err)
 {
-    const struct arguments *arguments = task->arguments;
+    const struct arguments *arguments = ctx->arguments;
     const char *key = arguments->operands[0];
     const uint64_t revision = arguments->number[OPTION_IF_REVISION];
     json_t *request = json_pack("{s[o]}", "success", operation);
@@ -133,7 +133,7 @@ int task_write(struct task *task, json_t *operation, json_t **response, struct m
         request = message_with(request, "compare",
                                json_pack("[o]", message_is_at(bytes_of(key), revision)));
     }
-    rc = client_call(&task->client, CLIENT_ONCE, "kv/txn", request, response, err);
+    rc = client_call(&ctx->client, CLIENT_ONCE, "kv/txn", request, response, err);
     if (rc != MS_OK || message_is(*response, "succeeded")) {
         return rc;
     }

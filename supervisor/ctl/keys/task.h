@@ -10,9 +10,9 @@
 #include "supervisor/ctl/line/progress.h"
 
 /* Of a value, a transaction, or one line of an import: more than any node takes. */
-#define TASK_INPUT_BYTES_MAX ((size_t)128 << 20)
+#define COMMAND_INPUT_BYTES_MAX ((size_t)128 << 20)
 
-struct task {
+struct command_context {
     const struct arguments *arguments;
     struct client client;
     struct output output;
@@ -21,24 +21,24 @@ struct task {
 };
 
 /* A command. Its status decides the exit status (exits.h); err is never NULL. */
-typedef int task_fn(struct task *task, struct ms_err *err);
+typedef int data_command_fn(struct command_context *ctx, struct ms_err *err);
 
 /* Runs it, prints its error, and returns the exit status. */
-int task_run(task_fn *command, const struct arguments *arguments);
+int command_context_run(data_command_fn *command, const struct arguments *arguments);
 
 /* The first operand as a request, with --prefix, --revision and --local. */
-json_t *task_keys(const struct task *task, bool is_prefix);
+json_t *command_context_range(const struct command_context *ctx, bool is_prefix);
 
 /* Reads standard input to its end into *input, which is the caller's also after an error. */
-int task_read_input(struct spool *input, struct ms_err *err);
+int command_context_read_input(struct spool *input, struct ms_err *err);
 
 /* A lease's id from the command line. MS_EUSAGE. */
-int task_parse_lease(const char *text, uint64_t *out, struct ms_err *err);
+int command_context_parse_lease(const char *text, uint64_t *out, struct ms_err *err);
 
 /*
  * Carries out one operation of a transaction, which it takes, if --if-revision or --if-absent hold
  * of the first operand. MS_EBUSY if not; else as client_call. *answer is the caller's in any case.
  */
-int task_write(struct task *task, json_t *operation, json_t **response, struct ms_err *err);
+int command_context_write(struct command_context *ctx, json_t *operation, json_t **response, struct ms_err *err);
 
 #endif

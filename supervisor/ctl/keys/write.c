@@ -15,16 +15,16 @@ static json_t *with_revision(json_t *fields, const json_t *response)
 
 /* ---- put ------------------------------------------------------------------------------------- */
 
-static int put(struct task *task, struct bytes value, uint64_t lease, struct ms_err *err)
+static int put(struct command_context *ctx, struct bytes value, uint64_t lease, struct ms_err *err)
 {
-    json_t *request = message_put(bytes_of(task->arguments->operands[0]), value, lease);
+    json_t *request = message_put(bytes_of(ctx->arguments->operands[0]), value, lease);
     json_t *response = NULL;
-    int rc = task_write(task, json_pack("{so}", "request_put", request), &response, err);
+    int rc = command_context_write(ctx, json_pack("{so}", "request_put", request), &response, err);
 
     if (rc == MS_OK) {
         json_t *fields = with_revision(json_object(), response);
 
-        output_fields(&task->output, lease != 0
+        output_fields(&ctx->output, lease != 0
                                         ? message_with(fields, "lease", record_lease_to_json(lease))
                                         : fields);
     }
@@ -32,40 +32,40 @@ static int put(struct task *task, struct bytes value, uint64_t lease, struct ms_
     return rc;
 }
 
-static int put_with_new_lease(struct task *task, struct bytes value, struct ms_err *err)
+static int put_with_new_lease(struct command_context *ctx, struct bytes value, struct ms_err *err)
 {
-    struct tenure lease = {.ttl_s = task->arguments->number[OPTION_TTL]};
+    struct tenure lease = {.ttl_s = ctx->arguments->number[OPTION_TTL]};
     struct ms_err why;
-    int rc = tenure_grant(&lease, &task->client, err);
+    int rc = tenure_grant(&lease, &ctx->client, err);
 
     if (rc != MS_OK) {
         return rc;
     }
-    rc = put(task, value, lease.id, err);
-    if ((rc == MS_EBUSY || rc == MS_EINVAL) && tenure_end(&lease, &task->client, &why) != MS_OK) {
+    rc = put(ctx, value, lease.id, err);
+    if ((rc == MS_EBUSY || rc == MS_EINVAL) && tenure_end(&lease, &ctx->client, &why) != MS_OK) {
         (void)fprintf(stderr, "warning: an unused lease is left to run out: %s\n", why.text);
     }
     return rc;
 }
 
-int ctl_put(struct task *task, struct ms_err *err)
+int ctl_put(struct command_context *ctx, struct ms_err *err)
 {
-    const struct arguments *arguments = task->arguments;
+    const struct arguments *arguments = ctx->arguments;
     struct bytes value = bytes_of(arguments->operands[1]);
     struct spool input = {0};
     uint64_t lease = 0;
     int rc = MS_OK;
 
     if (arguments_has(arguments, OPTION_LEASE)) {
-        rc = task_parse_lease(arguments->text[OPTION_LEASE], &lease, err);
+        rc = command_context_parse_lease(arguments->text[OPTION_LEASE], &lease, err);
     }
     if (rc == MS_OK && arguments->operands[1] == NULL) {
-        rc = task_read_input(&input, err);
+        rc = command_context_read_input(&input, err);
         value = spool_take_rest(&input);
     }
     if (rc == MS_OK) {
-        rc = arguments_has(arguments, OPTION_TTL) ? put_with_new_lease(task, value, err)
-                                                  : put(task, value, lease, err);
+        rc = arguments_has(arguments, OPTION_TTL) ? put_with_new_lease(ctx, value, err)
+                                                  : put(ctx, value, lease, err);
     }
     spool_fini(&input);
     return rc;
@@ -73,9 +73,9 @@ int ctl_put(struct task *task, struct ms_err *err)
 
 /* ---- del ------------------------------------------------------------------------------------- */
 
-int ctl_del(struct task *task, struct ms_err *err)
+int ctl_del(struct command_context *ctx, struct ms_err *err)
 {
-    const char *key = task->arguments->operands[0];
+    const char *key = ctx->arguments->operands[0];
     json_t *response = NULL;
     uint64_t deleted;
     int rc;
@@ -84,14 +84,14 @@ int ctl_del(struct task *task, struct ms_err *err)
     if (key[0] == '\0') {
         return ms_err_set(err, MS_EUSAGE, 0, "the key is empty");
     }
-    rc = task_write(task, json_pack("{so}", "request_delete_range", task_keys(task, false)),
+    rc = command_context_write(ctx, json_pack("{so}", "request_delete_range", command_context_range(ctx, false)),
                     &response, err);
     deleted = message_get(message_response(response, 0, "response_delete_range"), "deleted");
-    if (rc == MS_OK && deleted == 0 && !arguments_has(task->arguments, OPTION_PREFIX)) {
+    if (rc == MS_OK && deleted == 0 && !arguments_has(ctx->arguments, OPTION_PREFIX)) {
         rc = ms_err_set(err, MS_ENOENT, 0, "no key %s", key);
     }
     if (rc == MS_OK) {
-        output_fields(&task->output,
+        output_fields(&ctx->output,
                      with_revision(json_pack("{so}", "deleted", message_number(deleted)), response));
     }
     json_decref(response);
@@ -100,7 +100,7 @@ int ctl_del(struct task *task, struct ms_err *err)
 
 /* ---- txn ------------------------------------------------------------------------------------- */
 
-static int print_reads(struct task *task, const json_t *response, struct ms_err *err)
+static int print_reads(struct command_context *ctx, const json_t *response, struct ms_err *err)
 {
     const size_t count = json_array_size(json_object_get(response, "responses"));
     struct records found = {0};
@@ -108,33 +108,33 @@ static int print_reads(struct task *task, const json_t *response, struct ms_err 
 
     for (size_t i = 0; rc == MS_OK && i < count; i++) {
         rc = records_decode(&found, message_response(response, i, "response_range"), err);
-        output_fit(&task->output, &found);
+        output_fit(&ctx->output, &found);
         for (size_t j = 0; j < found.count; j++) {
-            output_row(&task->output, &found.at[j], true);
+            output_row(&ctx->output, &found.at[j], true);
         }
     }
     records_fini(&found);
     return rc;
 }
 
-int ctl_txn(struct task *task, struct ms_err *err)
+int ctl_txn(struct command_context *ctx, struct ms_err *err)
 {
     json_t *request = NULL;
     json_t *response = NULL;
     struct spool input;
-    int rc = task_read_input(&input, err);
+    int rc = command_context_read_input(&input, err);
 
     if (rc == MS_OK) {
         rc = script_parse(spool_take_rest(&input), &request, err);
     }
     if (rc == MS_OK) {
-        rc = client_call(&task->client, CLIENT_ONCE, "kv/txn", request, &response, err);
+        rc = client_call(&ctx->client, CLIENT_ONCE, "kv/txn", request, &response, err);
     }
     if (rc == MS_OK) {
         const char *branch = message_is(response, "succeeded") ? "then" : "else";
 
-        output_fields(&task->output, with_revision(json_pack("{ss}", "branch", branch), response));
-        rc = print_reads(task, response, err);
+        output_fields(&ctx->output, with_revision(json_pack("{ss}", "branch", branch), response));
+        rc = print_reads(ctx, response, err);
     }
     if (rc == MS_OK && !message_is(response, "succeeded")) {
         rc = ms_err_set(err, MS_EBUSY, 0, "a condition does not hold");
