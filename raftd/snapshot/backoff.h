@@ -36,7 +36,7 @@ struct snapshot_backoff {
 };
 
 /* What a failure comes to. */
-struct snapshot_verdict {
+struct snapshot_backoff_decision {
     uint64_t pause_ms; /* 0: the core is to hear of it now; else snapshot_backoff_due tells when */
     uint32_t in_row;   /* failures without one that worked */
     bool log;          /* it is time to say so in the log: once per interval for each member */
@@ -47,7 +47,7 @@ struct snapshot_verdict {
  * began). One that begins further on than the one before tells that something arrives there, and
  * begins the row anew.
  */
-struct snapshot_verdict snapshot_backoff_failed(struct snapshot_backoff *backoff, node_id peer,
+struct snapshot_backoff_decision snapshot_backoff_failed(struct snapshot_backoff *backoff, node_id peer,
                                                 uint64_t from, struct ms_instant now);
 
 /* A transfer to the member begins: whatever was put off is not to be told any more. */

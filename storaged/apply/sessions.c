@@ -141,7 +141,7 @@ void sessions_destroy(struct sessions *sessions)
     free(sessions);
 }
 
-enum sessions_verdict sessions_find(const struct sessions *sessions, struct ms_op_id id,
+enum sessions_lookup sessions_find(const struct sessions *sessions, struct ms_op_id id,
                                     struct op_outcome *out)
 {
     const struct session *session = sessions_of(sessions, id.client_id);

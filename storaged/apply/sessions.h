@@ -89,7 +89,7 @@ struct sessions_entry {
     size_t body_bytes;
 };
 
-enum sessions_verdict {
+enum sessions_lookup {
     SESSIONS_NEW,       /* never seen: do it */
     SESSIONS_KNOWN,     /* done before: this is the answer */
     SESSIONS_FORGOTTEN, /* below the watermark: done and acknowledged, or given up */
@@ -103,7 +103,7 @@ void sessions_destroy(struct sessions *sessions);
 int sessions_load(struct sessions *sessions, struct engine *engine, struct ms_err *err);
 
 /* Changes nothing. *out is set for SESSIONS_KNOWN only. */
-enum sessions_verdict sessions_find(const struct sessions *sessions, struct ms_op_id id,
+enum sessions_lookup sessions_find(const struct sessions *sessions, struct ms_op_id id,
                                     struct op_outcome *out);
 
 /*

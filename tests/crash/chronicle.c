@@ -32,7 +32,7 @@ struct chronicle_watch {
     struct sighting seen[]; /* watcher.count of them */
 };
 
-enum verdict {
+enum result {
     RIGHT,
     WRONG,
     UNKNOWN,
@@ -103,7 +103,7 @@ void chronicle_add(struct chronicle *chronicle, const struct watcher *watcher)
 }
 
 /* The watch's event at that place should have been a change of key at the revision. */
-static enum verdict object(const struct chronicle_watch *watch, size_t position, const char *key,
+static enum result object(const struct chronicle_watch *watch, size_t position, const char *key,
                            uint64_t revision)
 {
     const struct watcher *watcher = &watch->watcher;
@@ -117,7 +117,7 @@ static enum verdict object(const struct chronicle_watch *watch, size_t position,
     return WRONG;
 }
 
-static enum verdict judge_one(struct chronicle *chronicle, const struct chronicle_watch *watch)
+static enum result judge_one(struct chronicle *chronicle, const struct chronicle_watch *watch)
 {
     const struct watcher *watcher = &watch->watcher;
     size_t position = 0;
@@ -150,10 +150,10 @@ bool chronicle_judge(struct chronicle *chronicle)
 
     while (chronicle->watches != NULL) {
         struct chronicle_watch *watch = chronicle->watches;
-        const enum verdict verdict = judge_one(chronicle, watch);
+        const enum result result = judge_one(chronicle, watch);
 
-        verdicts[verdict]++;
-        events += verdict == RIGHT ? watch->watcher.count : 0;
+        verdicts[result]++;
+        events += result == RIGHT ? watch->watcher.count : 0;
         chronicle->watches = watch->next;
         free(watch);
     }

@@ -168,13 +168,13 @@ bool history_judge(const struct history *history)
 
     check_that(rc == MS_OK, "the history could not be judged: %s %s", ms_status_text(rc),
                report.text);
-    if (report.verdict == LIN_OK) {
+    if (report.result == LIN_OK) {
         (void)printf("history of %zu operations on %zu keys: linearizable\n", history->count,
                      report.keys);
         return true;
     }
     (void)printf("history of %zu operations: %s\n%s", history->count,
-                 report.verdict == LIN_VIOLATED ? "NOT LINEARIZABLE" : "UNDECIDED", report.text);
+                 report.result == LIN_VIOLATED ? "NOT LINEARIZABLE" : "UNDECIDED", report.text);
     write_all(history);
     return false;
 }

@@ -47,7 +47,7 @@ static int count_descriptors(void)
 }
 
 /* Waits for the child; what it did not say itself is said for it. */
-static enum child_end await(pid_t child, struct verdict *verdict)
+static enum child_end await(pid_t child, struct run_result *result)
 {
     int status;
 
@@ -57,18 +57,18 @@ static enum child_end await(pid_t child, struct verdict *verdict)
     if (WIFEXITED(status) && WEXITSTATUS(status) == LAYER_KILLED) {
         return CHILD_KILLED;
     }
-    if (WIFEXITED(status) && WEXITSTATUS(status) == 0 && verdict->finished) {
+    if (WIFEXITED(status) && WEXITSTATUS(status) == 0 && result->finished) {
         return CHILD_ENDED;
     }
     if (WIFSIGNALED(status) && WTERMSIG(status) == SIGALRM) {
-        (void)snprintf(verdict->text, sizeof(verdict->text), "it hangs");
+        (void)snprintf(result->text, sizeof(result->text), "it hangs");
         return CHILD_HUNG;
     }
     if (WIFSIGNALED(status)) {
-        (void)snprintf(verdict->text, sizeof(verdict->text), "it died of signal %d: %s",
+        (void)snprintf(result->text, sizeof(result->text), "it died of signal %d: %s",
                        WTERMSIG(status), strsignal(WTERMSIG(status)));
     } else {
-        (void)snprintf(verdict->text, sizeof(verdict->text), "it exited with status %d",
+        (void)snprintf(result->text, sizeof(result->text), "it exited with status %d",
                        WEXITSTATUS(status));
     }
     return CHILD_CRASHED;
@@ -89,18 +89,18 @@ static void be_quiet(void)
 static void run(const struct workload *workload, const struct place *place, struct journal *journal,
                 struct image *image)
 {
-    struct verdict *verdict = &journal->verdict;
+    struct run_result *result = &journal->result;
     struct ms_err err = {.status = MS_OK};
     int descriptors = count_descriptors();
     long long live = heap_live();
 
     layer_start(journal, image);
-    verdict->status = workload->run(place, &err);
+    result->status = workload->run(place, &err);
     layer_stop();
-    (void)snprintf(verdict->text, sizeof(verdict->text), "%.390s", err.text);
-    verdict->memory_left = heap_live() - live;
-    verdict->descriptors_left = count_descriptors() - descriptors;
-    verdict->finished = true;
+    (void)snprintf(result->text, sizeof(result->text), "%.390s", err.text);
+    result->memory_left = heap_live() - live;
+    result->descriptors_left = count_descriptors() - descriptors;
+    result->finished = true;
 }
 
 enum child_end child_run(const struct workload *workload, const struct place *place,
@@ -108,7 +108,7 @@ enum child_end child_run(const struct workload *workload, const struct place *pl
 {
     pid_t child;
 
-    journal->verdict = (struct verdict){.finished = false};
+    journal->result = (struct run_result){.finished = false};
     child = fork();
     if (child == 0) {
         (void)alarm(LIMIT_S);
@@ -116,29 +116,29 @@ enum child_end child_run(const struct workload *workload, const struct place *pl
         run(workload, place, journal, image);
         _exit(0);
     }
-    return await(child, &journal->verdict);
+    return await(child, &journal->result);
 }
 
 static void check(const struct workload *workload, const struct place *place,
-                  struct verdict *verdict, uint64_t acked, uint64_t tried)
+                  struct run_result *result, uint64_t acked, uint64_t tried)
 {
     uint64_t step = 0;
 
-    verdict->status = MS_ECORRUPT;
-    if (workload->check(place, acked, &step, verdict->text)) {
+    result->status = MS_ECORRUPT;
+    if (workload->check(place, acked, &step, result->text)) {
         if (step < acked) {
-            (void)contradiction(verdict->text,
+            (void)contradiction(result->text,
                                 "step %" PRIu64 " was acknowledged, %" PRIu64 " is there", acked,
                                 step);
         } else if (step > tried) {
-            (void)contradiction(verdict->text,
+            (void)contradiction(result->text,
                                 "step %" PRIu64 " is there, only %" PRIu64 " was begun", step,
                                 tried);
         } else {
-            verdict->status = MS_OK;
+            result->status = MS_OK;
         }
     }
-    verdict->finished = true;
+    result->finished = true;
 }
 
 bool child_check(const struct workload *workload, const struct place *place,
@@ -146,13 +146,13 @@ bool child_check(const struct workload *workload, const struct place *place,
 {
     pid_t child;
 
-    journal->verdict = (struct verdict){.finished = false};
+    journal->result = (struct run_result){.finished = false};
     child = fork();
     if (child == 0) {
         (void)alarm(LIMIT_S);
         be_quiet();
-        check(workload, place, &journal->verdict, acked, tried);
+        check(workload, place, &journal->result, acked, tried);
         _exit(0);
     }
-    return await(child, &journal->verdict) == CHILD_ENDED && journal->verdict.status == MS_OK;
+    return await(child, &journal->result) == CHILD_ENDED && journal->result.status == MS_OK;
 }

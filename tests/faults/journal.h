@@ -85,7 +85,7 @@ struct fault {
 };
 
 /* How a process under test ended, in its own words. */
-struct verdict {
+struct run_result {
     bool finished; /* it came to the end of what it had to do, with this status */
     int status;
     char text[JOURNAL_TEXT_BYTES];
@@ -104,7 +104,7 @@ struct journal {
     struct fault fault;
     uint64_t calls[CALL_COUNT];
     uint64_t fired; /* how often the fault struck */
-    struct verdict verdict;
+    struct run_result result;
     struct journal_file files[JOURNAL_FILES_MAX]; /* by number; 0 is root */
     struct op ops[JOURNAL_OPS_MAX];
     uint8_t data[];

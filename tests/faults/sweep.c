@@ -196,27 +196,27 @@ static bool cut_here(struct run *run, struct journal *journal, struct image *ima
     return found(run, &run->cut, "power cut (%s) at operation %zu, %s: %s", cut_text(cut),
                  image_position(image),
                  op_text(&journal->ops[image_position(image) - 1], text, sizeof(text)),
-                 journal->verdict.text);
+                 journal->result.text);
 }
 
 /* A run that nothing disturbs comes to its end and gives everything back. */
 static bool run_to_end(struct run *run, const struct place *place, struct journal *journal,
                        struct image *image)
 {
-    const struct verdict *verdict = &journal->verdict;
+    const struct run_result *result = &journal->result;
     enum child_end end;
 
     journal->fault.armed = false;
     journal->fault.no_direct_io = run->workload->no_direct_io;
     end = child_run(run->workload, place, journal, image);
-    if (end != CHILD_ENDED || verdict->status != MS_OK) {
+    if (end != CHILD_ENDED || result->status != MS_OK) {
         return found(
             run, place, "a run without faults from step %" PRIu64 " of %" PRIu64 ": %s: %s",
-            journal->acked, journal->tried, ms_status_text(verdict->status), verdict->text);
+            journal->acked, journal->tried, ms_status_text(result->status), result->text);
     }
-    if (verdict->memory_left > 0 || verdict->descriptors_left != 0) {
+    if (result->memory_left > 0 || result->descriptors_left != 0) {
         return found(run, place, "a run leaves %" PRId64 " allocations and %d descriptors",
-                     verdict->memory_left, verdict->descriptors_left);
+                     result->memory_left, result->descriptors_left);
     }
     if (journal->acked != run->workload->done) {
         return found(run, place, "a run came to step %" PRIu64 " of %u", journal->acked,
@@ -298,10 +298,10 @@ static bool kill_at(struct run *run, uint64_t nth)
         .armed = true, .kill = true, .nth = nth, .no_direct_io = run->workload->no_direct_io};
     if (child_run(run->workload, &run->live, journal, image) != CHILD_KILLED) {
         /* Threads take turns differently each time: this run was shorter, or went wrong. */
-        good = journal->verdict.finished && journal->verdict.status == MS_OK;
+        good = journal->result.finished && journal->result.status == MS_OK;
         image_destroy(image);
         return good || found(run, &run->live, "to be killed at %" PRIu64 ": %s", nth,
-                             journal->verdict.text);
+                             journal->result.text);
     }
     run->tally->kills++;
     first = journal->op_count;
@@ -316,7 +316,7 @@ static bool kill_at(struct run *run, uint64_t nth)
     return good && (child_check(run->workload, &run->live, journal, run->workload->done,
                                 run->workload->done) ||
                     found(run, &run->live, "killed at %" PRIu64 ", gone on with: %s", nth,
-                          journal->verdict.text));
+                          journal->result.text));
 }
 
 static bool sweep_kills(struct run *run)
@@ -374,18 +374,18 @@ static const char *failure_text(const struct failure *failure, uint64_t nth, cha
  * What a run may say of a failure: nothing, if it does without the call; else something that is
  * neither damage nor the caller's fault, and in words.
  */
-static bool is_proper(const struct failure *failure, const struct verdict *verdict)
+static bool is_proper(const struct failure *failure, const struct run_result *result)
 {
-    switch (verdict->status) {
+    switch (result->status) {
     case MS_OK:
         return true;
     case MS_EIO:
-        return verdict->text[0] != '\0';
+        return result->text[0] != '\0';
     case MS_ENOSPC:
     case MS_EAGAIN:
-        return failure->error == ENOSPC && verdict->text[0] != '\0';
+        return failure->error == ENOSPC && result->text[0] != '\0';
     case MS_ENOMEM:
-        return failure->error == ENOMEM && verdict->text[0] != '\0';
+        return failure->error == ENOMEM && result->text[0] != '\0';
     default: /* the others are no answer to a disk that fails */
         return false;
     }
@@ -413,7 +413,7 @@ static bool after_failure(struct run *run, struct image *image, const char *text
     }
     if (good && !child_check(run->workload, &run->live, journal, run->workload->done,
                              run->workload->done)) {
-        good = found(run, &run->live, "gone on with: %s", journal->verdict.text);
+        good = found(run, &run->live, "gone on with: %s", journal->result.text);
     }
     if (!good) {
         (void)printf("    that was after %s\n", text);
@@ -450,7 +450,7 @@ static struct image *begin_failing(struct run *run)
 static bool fail_at(struct run *run, const struct failure *failure, uint64_t nth, bool *struck)
 {
     struct journal *journal = run->journal;
-    const struct verdict *verdict = &journal->verdict;
+    const struct run_result *result = &journal->result;
     struct image *image = begin_failing(run);
     enum child_end end;
     char text[128];
@@ -464,21 +464,21 @@ static bool fail_at(struct run *run, const struct failure *failure, uint64_t nth
                                     .no_direct_io = run->workload->no_direct_io};
     end = child_run(run->workload, &run->live, journal, image);
     /* After a failing disk the supervisor says that the memory is sound. */
-    run->live.failed = verdict->status != MS_OK && verdict->status != MS_EIO;
+    run->live.failed = result->status != MS_OK && result->status != MS_EIO;
     *struck = journal->fired > 0;
     (void)failure_text(failure, nth, text, sizeof(text));
-    if (end == CHILD_HUNG && verdict->closes_rocksdb && failure->error == ENOSPC && *struck) {
+    if (end == CHILD_HUNG && result->closes_rocksdb && failure->error == ENOSPC && *struck) {
         (void)dprintf(STDOUT_FILENO, "  %s: %s: RocksDB did not close, and was killed\n",
                       run->workload->name, text);
         good = after_failure(run, image, text);
     } else if (end != CHILD_ENDED) {
-        good = found(run, &run->live, "%s: %s", text, verdict->text);
-    } else if (failure->is_handled ? verdict->status != MS_OK : !is_proper(failure, verdict)) {
-        good = found(run, &run->live, "%s: %s: %s", text, ms_status_text(verdict->status),
-                     verdict->text);
-    } else if (verdict->memory_left > 0 || verdict->descriptors_left != 0) {
+        good = found(run, &run->live, "%s: %s", text, result->text);
+    } else if (failure->is_handled ? result->status != MS_OK : !is_proper(failure, result)) {
+        good = found(run, &run->live, "%s: %s: %s", text, ms_status_text(result->status),
+                     result->text);
+    } else if (result->memory_left > 0 || result->descriptors_left != 0) {
         good = found(run, &run->live, "%s: %" PRId64 " allocations and %d descriptors are left",
-                     text, verdict->memory_left, verdict->descriptors_left);
+                     text, result->memory_left, result->descriptors_left);
     } else {
         good = !*struck || after_failure(run, image, text);
     }

@@ -107,11 +107,11 @@ void clients_judge(struct sim *sim)
         }
     }
     rc = linearizability_check(sim->clients->history, sim->clients->count, NULL, report);
-    if (rc != MS_OK || report->verdict == LIN_VIOLATED) {
+    if (rc != MS_OK || report->result == LIN_VIOLATED) {
         report_fail("linearizability", "%s\n%s", ms_status_text(rc), report->text);
     }
     sim->totals->operations += sim->clients->count;
-    sim->totals->undecided += report->verdict == LIN_UNDECIDED;
+    sim->totals->undecided += report->result == LIN_UNDECIDED;
     free(report);
 }
 

@@ -183,7 +183,7 @@ static bool same_write(const struct lin_operation *a, const struct lin_operation
 static void contradict(struct lin_report *report, const char *what, const struct lin_operation *a,
                        const struct lin_operation *b)
 {
-    report->verdict = LIN_VIOLATED;
+    report->result = LIN_VIOLATED;
     report->key = b->key;
     say(report, "%s (keys %" PRIu64 " and %" PRIu64 "):\n", what, a->key, b->key);
     say_operation(report, a);
@@ -260,13 +260,13 @@ struct shrink {
 static bool still_violated(struct shrink *shrink, size_t count)
 {
     const struct lin_limits limits = {.states_max = SHRINK_STATES, .steps_max = SHRINK_STEPS};
-    enum lin_verdict verdict = LIN_UNDECIDED;
+    enum lin_result result = LIN_UNDECIDED;
 
     if (shrink->steps > SHRINK_STEPS_TOTAL) {
         return false;
     }
-    return lin_search(shrink->attempt, count, &limits, &verdict, &shrink->steps) == MS_OK &&
-           verdict == LIN_VIOLATED;
+    return lin_search(shrink->attempt, count, &limits, &result, &shrink->steps) == MS_OK &&
+           result == LIN_VIOLATED;
 }
 
 static void accept(struct shrink *shrink, size_t count)
@@ -457,22 +457,22 @@ static void explain(struct lin_report *report, struct shrink *shrink)
 static int check_key(const struct lin_operation *operations, size_t count,
                      const struct lin_limits *limits, struct lin_report *report)
 {
-    enum lin_verdict verdict = LIN_UNDECIDED;
+    enum lin_result result = LIN_UNDECIDED;
     struct shrink shrink = {.count = count};
-    int rc = lin_search(operations, count, limits, &verdict, &report->steps);
+    int rc = lin_search(operations, count, limits, &result, &report->steps);
 
-    if (rc != MS_OK || verdict == LIN_OK) {
+    if (rc != MS_OK || result == LIN_OK) {
         return rc;
     }
-    if (verdict == LIN_UNDECIDED) {
-        if (report->verdict == LIN_OK) {
-            report->verdict = LIN_UNDECIDED;
+    if (result == LIN_UNDECIDED) {
+        if (report->result == LIN_OK) {
+            report->result = LIN_UNDECIDED;
             report->key = operations[0].key;
             say(report, "key %" PRIu64 ": gave up on its %zu operations\n", report->key, count);
         }
         return MS_OK;
     }
-    report->verdict = LIN_VIOLATED;
+    report->result = LIN_VIOLATED;
     report->key = operations[0].key;
     report->text[0] = '\0';
     shrink.operations = malloc(count * sizeof(*shrink.operations));
@@ -494,7 +494,7 @@ static int check_keys(const struct lin_operation *sorted, size_t count,
     size_t next;
     int rc = MS_OK;
 
-    for (size_t i = 0; i < count && rc == MS_OK && report->verdict != LIN_VIOLATED; i = next) {
+    for (size_t i = 0; i < count && rc == MS_OK && report->result != LIN_VIOLATED; i = next) {
         next = i;
         while (next < count && sorted[next].key == sorted[i].key) {
             next++;
@@ -512,7 +512,7 @@ int linearizability_check(const struct lin_operation *operations, size_t count,
     struct lin_operation *sorted;
     int rc;
 
-    report->verdict = LIN_OK;
+    report->result = LIN_OK;
     report->key = 0;
     report->keys = 0;
     report->steps = 0;
@@ -536,7 +536,7 @@ int linearizability_check(const struct lin_operation *operations, size_t count,
     }
     /* Keys first: their explanations say more. */
     rc = check_keys(sorted, count, &bounds, report);
-    if (rc == MS_OK && report->verdict != LIN_VIOLATED) {
+    if (rc == MS_OK && report->result != LIN_VIOLATED) {
         rc = check_all_revisions(sorted, count, report);
     }
     free(sorted);

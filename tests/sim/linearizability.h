@@ -58,7 +58,7 @@ struct lin_operation {
     uint64_t tag;      /* whatever helps to find the operation elsewhere: node, line, index */
 };
 
-enum lin_verdict {
+enum lin_result {
     LIN_OK = 0,        /* an order exists */
     LIN_VIOLATED = 1,  /* none exists */
     LIN_UNDECIDED = 2, /* a limit was reached before one of the two was certain */
@@ -75,7 +75,7 @@ enum {
 };
 
 struct lin_report {
-    enum lin_verdict verdict;
+    enum lin_result result;
     uint64_t key;              /* where it was violated or undecided */
     size_t keys;               /* how many there were */
     uint64_t steps;            /* tried, all keys together */

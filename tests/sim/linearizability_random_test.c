@@ -279,7 +279,7 @@ static void compare_with_brute_force(uint64_t seed, const struct shape *shape, s
     for (size_t round = 0; round < rounds; round++) {
         uint64_t random = seed + round;
         const struct lin_limits tight = {.states_max = 1 + round % 4};
-        enum lin_verdict expected;
+        enum lin_result expected;
 
         make_history(&random, shape);
         for (size_t i = test_random_below(&random, 3); i > 0; i--) {
@@ -289,11 +289,11 @@ static void compare_with_brute_force(uint64_t seed, const struct shape *shape, s
         bad += expected == LIN_VIOLATED;
         cr_assert_eq(linearizability_check(history, shape->operations, NULL, &report), MS_OK, "%s",
                      report.text);
-        cr_assert_eq(report.verdict, expected,
+        cr_assert_eq(report.result, expected,
                      "MS_SEED=%" PRIu64 ": verdict %d, all orders: %d\n%s", seed + round,
-                     (int)report.verdict, (int)expected, report.text);
+                     (int)report.result, (int)expected, report.text);
         cr_assert_eq(linearizability_check(history, shape->operations, &tight, &report), MS_OK);
-        cr_assert(report.verdict == expected || report.verdict == LIN_UNDECIDED,
+        cr_assert(report.result == expected || report.result == LIN_UNDECIDED,
                   "MS_SEED=%" PRIu64 ": a wrong verdict under tight limits", seed + round);
     }
     cr_assert_gt(bad, rounds / 20, "hardly any history was spoiled");
@@ -354,9 +354,9 @@ Test(linearizability_random, accepts_what_a_register_did)
 
         make_history(&random, &shape);
         cr_assert_eq(linearizability_check(history, shape.operations, NULL, &report), MS_OK);
-        cr_assert_neq(report.verdict, LIN_VIOLATED, "MS_SEED=%" PRIu64 "\n%s", seed + round,
+        cr_assert_neq(report.result, LIN_VIOLATED, "MS_SEED=%" PRIu64 "\n%s", seed + round,
                       report.text);
-        undecided += report.verdict == LIN_UNDECIDED;
+        undecided += report.result == LIN_UNDECIDED;
     }
     cr_assert_leq(undecided, 1, "it gives up too often");
 }
@@ -386,7 +386,7 @@ Test(linearizability_random, explains_with_few_operations)
     history[shape.operations].invoked = 900002;
     history[shape.operations].returned = 900003;
     cr_assert_eq(linearizability_check(history, shape.operations + 2, NULL, &report), MS_OK);
-    cr_assert_eq(report.verdict, LIN_VIOLATED);
+    cr_assert_eq(report.result, LIN_VIOLATED);
     for (const char *c = report.text; *c != '\0'; c++) {
         lines += *c == '\n';
     }

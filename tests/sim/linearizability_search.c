@@ -427,7 +427,7 @@ static void ascend(struct search *search)
     }
 }
 
-static int run(struct search *search, enum lin_verdict *verdict)
+static int run(struct search *search, enum lin_result *result)
 {
     const struct lin_state nothing = {0};
 
@@ -436,12 +436,12 @@ static int run(struct search *search, enum lin_verdict *verdict)
         int rc;
 
         if (search->completed_left == 0) {
-            *verdict = LIN_OK;
+            *result = LIN_OK;
             return MS_OK;
         }
         rc = visited_add(search, &search->nodes[search->depth - 1].state);
         if (rc == MS_EFULL || search->steps > search->limits->steps_max) {
-            *verdict = LIN_UNDECIDED;
+            *result = LIN_UNDECIDED;
             return MS_OK;
         }
         if (rc == MS_EEXIST) {
@@ -453,14 +453,14 @@ static int run(struct search *search, enum lin_verdict *verdict)
             ascend(search);
         }
         if (search->depth == 0) {
-            *verdict = LIN_VIOLATED;
+            *result = LIN_VIOLATED;
             return MS_OK;
         }
     }
 }
 
 int lin_search(const struct lin_operation *operations, size_t count,
-               const struct lin_limits *limits, enum lin_verdict *verdict, uint64_t *steps)
+               const struct lin_limits *limits, enum lin_result *result, uint64_t *steps)
 {
     struct search search = {.limits = limits};
     int rc;
@@ -477,7 +477,7 @@ int lin_search(const struct lin_operation *operations, size_t count,
         rc = MS_ENOMEM;
         goto out;
     }
-    rc = run(&search, verdict);
+    rc = run(&search, result);
 
 out:
     *steps += search.steps;

@@ -18,6 +18,6 @@
  * MS_OK with *verdict; MS_ENOMEM.
  */
 int lin_search(const struct lin_operation *operations, size_t count,
-               const struct lin_limits *limits, enum lin_verdict *verdict, uint64_t *steps);
+               const struct lin_limits *limits, enum lin_result *result, uint64_t *steps);
 
 #endif

@@ -8,8 +8,8 @@
 
 #include "common/err.h"
 
-#define CHECK(history, verdict_expected) \
-    check_verdict((history), sizeof(history) / sizeof((history)[0]), (verdict_expected))
+#define CHECK(history, result_expected) \
+    check_result((history), sizeof(history) / sizeof((history)[0]), (result_expected))
 
 #define CALL(c, from, to) .client = (c), .invoked = (from), .returned = (to)
 #define PUT(c, from, to, v)                                                   \
@@ -49,11 +49,11 @@
 
 static struct lin_report report; /* too large for a stack frame of each test */
 
-static void check_verdict(const struct lin_operation *history, size_t count,
-                          enum lin_verdict expected)
+static void check_result(const struct lin_operation *history, size_t count,
+                          enum lin_result expected)
 {
     cr_assert_eq(linearizability_check(history, count, NULL, &report), MS_OK, "%s", report.text);
-    cr_assert_eq(report.verdict, expected, "verdict %d, expected %d\n%s", (int)report.verdict,
+    cr_assert_eq(report.result, expected, "verdict %d, expected %d\n%s", (int)report.result,
                  (int)expected, report.text);
     cr_assert_eq(report.text[0] == '\0', expected == LIN_OK);
 }
@@ -63,7 +63,7 @@ static void check_verdict(const struct lin_operation *history, size_t count,
 Test(linearizability, nothing_is_fine)
 {
     cr_assert_eq(linearizability_check(NULL, 0, NULL, &report), MS_OK);
-    cr_assert_eq(report.verdict, LIN_OK);
+    cr_assert_eq(report.result, LIN_OK);
 }
 
 Test(linearizability, sequential_history_is_fine)
@@ -344,7 +344,7 @@ Test(linearizability, gives_up_at_its_limit_and_says_so)
         history[WRITES + i] = (struct lin_operation)GET(i, 101 + 2 * i, 102 + 2 * i, i + 1);
     }
     cr_assert_eq(linearizability_check(history, 2 * WRITES, &limits, &report), MS_OK);
-    cr_assert_eq(report.verdict, LIN_UNDECIDED);
+    cr_assert_eq(report.result, LIN_UNDECIDED);
     cr_assert(strstr(report.text, "gave up") != NULL);
-    check_verdict(history, 2 * WRITES, LIN_VIOLATED);
+    check_result(history, 2 * WRITES, LIN_VIOLATED);
 }

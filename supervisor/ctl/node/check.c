@@ -255,7 +255,7 @@ static int check_path(struct checking *checking, const char *path, struct ms_err
                                  : check_data_dir(checking, absolute, err);
 }
 
-static int print_verdict(struct checking *checking, struct ms_err *err)
+static int print_result(struct checking *checking, struct ms_err *err)
 {
     int done;
 
@@ -289,7 +289,7 @@ static int run(struct checking *checking, const char *path, struct ms_err *err)
     }
     rc = check_path(checking, path, err);
     offline_stop(&checking->offline);
-    return rc == MS_OK ? print_verdict(checking, err) : rc;
+    return rc == MS_OK ? print_result(checking, err) : rc;
 }
 
 int ctl_check(const struct arguments *arguments)

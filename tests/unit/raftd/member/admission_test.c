@@ -79,10 +79,10 @@ static enum peers_rejection judge_at(struct admission *me, const struct peers_he
                                    uint64_t ms)
 {
     char text[200] = "";
-    enum peers_rejection verdict = admission_judge(me, theirs, after_ms(ms), text, sizeof(text));
+    enum peers_rejection result = admission_judge(me, theirs, after_ms(ms), text, sizeof(text));
 
-    cr_assert_eq(verdict == PEERS_ADMITTED, text[0] == '\0', "a refusal says why: %s", text);
-    return verdict;
+    cr_assert_eq(result == PEERS_ADMITTED, text[0] == '\0', "a refusal says why: %s", text);
+    return result;
 }
 
 static enum peers_rejection judge(struct admission *me, const struct admission *them)
@@ -98,12 +98,12 @@ static enum peers_rejection meet(struct admission *acceptor, struct admission *d
     const struct peers_hello hello = hello_to(dialler, acceptor->self);
     const struct peers_hello response = hello_to(acceptor, dialler->self);
     char text[200] = "";
-    enum peers_rejection verdict = admission_judge(acceptor, &hello, after_ms(ms), text, sizeof(text));
+    enum peers_rejection result = admission_judge(acceptor, &hello, after_ms(ms), text, sizeof(text));
 
-    if (verdict != PEERS_ADMITTED) {
-        admission_handle_rejection(dialler, &response, verdict, text, after_ms(ms));
+    if (result != PEERS_ADMITTED) {
+        admission_handle_rejection(dialler, &response, result, text, after_ms(ms));
     }
-    return verdict;
+    return result;
 }
 
 static void remove_member(struct ms_conf_state *conf, node_id id)

@@ -38,7 +38,7 @@ struct fixture_node {
     raft_index conf_index;
     struct peers_options options;
     struct peers_events events;
-    enum peers_rejection verdict[FIXTURE_IDS]; /* on each id */
+    enum peers_rejection admission[FIXTURE_IDS]; /* on each id */
     /* what it was told */
     unsigned connected[FIXTURE_IDS];
     unsigned disconnected[FIXTURE_IDS];
@@ -95,7 +95,7 @@ static inline enum peers_rejection fixture_judge(void *ctx, const struct peers_h
     if (theirs->cluster_id != node->cluster_id) {
         return PEERS_REJECTED_CLUSTER;
     }
-    return node->verdict[theirs->from];
+    return node->admission[theirs->from];
 }
 
 static inline void fixture_rejected(void *ctx, const struct peers_hello *theirs,

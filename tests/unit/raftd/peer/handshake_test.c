@@ -145,24 +145,24 @@ Test(peer_handshake, invalid_hellos_are_rejected)
                  "from the log's writer");
 }
 
-Test(peer_handshake, a_verdict_says_its_reason_in_words_that_can_be_logged)
+Test(peer_handshake, result_text_is_sanitized_and_bounded)
 {
-    struct peer_verdict verdict = {.reason = PEERS_REJECTED_DATA, .text = "lost\nits data\x7f"};
-    struct peer_verdict out;
-    uint8_t bytes[PEER_HANDSHAKE_VERDICT_MAX + 1] = {0};
-    size_t len_bytes = peer_handshake_put_verdict(&verdict, bytes);
+    struct peer_handshake_result result = {.reason = PEERS_REJECTED_DATA, .text = "lost\nits data\x7f"};
+    struct peer_handshake_result out;
+    uint8_t bytes[PEER_HANDSHAKE_RESULT_MAX + 1] = {0};
+    size_t len_bytes = peer_handshake_codec_put_result(&result, bytes);
 
-    cr_assert_eq(peer_handshake_get_verdict(bytes, len_bytes, &out), MS_OK);
+    cr_assert_eq(peer_handshake_codec_get_result(bytes, len_bytes, &out), MS_OK);
     cr_assert_eq(out.reason, PEERS_REJECTED_DATA);
     cr_assert_str_eq(out.text, "lost.its data.");
-    memset(verdict.text, 'x', sizeof(verdict.text) - 1);
-    verdict.text[sizeof(verdict.text) - 1] = '\0';
-    len_bytes = peer_handshake_put_verdict(&verdict, bytes);
-    cr_assert_eq(len_bytes, PEER_HANDSHAKE_VERDICT_MAX);
-    cr_assert_eq(peer_handshake_get_verdict(bytes, len_bytes, &out), MS_OK);
+    memset(result.text, 'x', sizeof(result.text) - 1);
+    result.text[sizeof(result.text) - 1] = '\0';
+    len_bytes = peer_handshake_codec_put_result(&result, bytes);
+    cr_assert_eq(len_bytes, PEER_HANDSHAKE_RESULT_MAX);
+    cr_assert_eq(peer_handshake_codec_get_result(bytes, len_bytes, &out), MS_OK);
     cr_assert_eq(strlen(out.text), PEER_HANDSHAKE_TEXT_MAX);
-    cr_assert_eq(peer_handshake_get_verdict(bytes, len_bytes + 1, &out), MS_EPROTO);
-    cr_assert_eq(peer_handshake_get_verdict(bytes, 3, &out), MS_EPROTO);
+    cr_assert_eq(peer_handshake_codec_get_result(bytes, len_bytes + 1, &out), MS_EPROTO);
+    cr_assert_eq(peer_handshake_codec_get_result(bytes, 3, &out), MS_EPROTO);
     bytes[0] = 99;
-    cr_assert_eq(peer_handshake_get_verdict(bytes, len_bytes, &out), MS_EPROTO);
+    cr_assert_eq(peer_handshake_codec_get_result(bytes, len_bytes, &out), MS_EPROTO);
 }

@@ -378,7 +378,7 @@ Test(peers, rejected_node_receives_the_reason)
 
     network_start(network, 1);
     network_start(network, 2);
-    two->verdict[1] = PEERS_REJECTED_REMOVED;
+    two->admission[1] = PEERS_REJECTED_REMOVED;
     one->conf_index = 12;
     network_introduce(network, 1, 2);
     network_until(network, one->rejections == 1);
@@ -390,7 +390,7 @@ Test(peers, rejected_node_receives_the_reason)
     cr_assert_eq(one->judged[2], 0, "a refused node has nothing to judge");
     cr_assert_eq(one->connected[2], 0);
 
-    two->verdict[1] = PEERS_ADMITTED;
+    two->admission[1] = PEERS_ADMITTED;
     network_until(network, one->connected[2] == 1);
     network_destroy(network);
 }
@@ -403,7 +403,7 @@ Test(peers, the_dialling_side_judges_too)
 
     network_start(network, 1);
     network_start(network, 2);
-    one->verdict[2] = PEERS_REJECTED_DATA;
+    one->admission[2] = PEERS_REJECTED_DATA;
     network_introduce(network, 1, 2);
     network_until(network, two->rejections == 1);
     cr_assert_eq(two->rejection, PEERS_REJECTED_DATA);
@@ -530,14 +530,14 @@ Test(peers, judging_again_ends_what_is_no_longer_admitted)
     struct fixture_node *one = network_node(network, 1);
     struct fixture_node *two = network_node(network, 2);
 
-    one->verdict[2] = PEERS_REJECTED_REMOVED;
+    one->admission[2] = PEERS_REJECTED_REMOVED;
     peers_judge_again(one->peers);
     cr_assert_eq(one->disconnected[2], 0, "not from within the call");
     network_until(network, one->disconnected[2] == 1 && two->disconnected[1] == 1);
     cr_assert_geq(two->rejections, 1);
     cr_assert_eq(two->rejection, PEERS_REJECTED_REMOVED);
 
-    one->verdict[2] = PEERS_ADMITTED;
+    one->admission[2] = PEERS_ADMITTED;
     peers_judge_again(one->peers);
     network_until(network, network_linked(network, 1, 2));
     network_destroy(network);

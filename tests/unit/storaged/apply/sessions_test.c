@@ -146,13 +146,13 @@ static void record(struct sessions *sessions, uint64_t client_id, uint64_t seq, 
 }
 
 static void expect(const struct sessions *sessions, uint64_t client_id, uint64_t seq,
-                   enum sessions_verdict verdict)
+                   enum sessions_lookup lookup)
 {
     struct op_outcome outcome = {0};
 
-    cr_assert_eq(sessions_find(sessions, (struct ms_op_id){client_id, seq}, &outcome), verdict,
+    cr_assert_eq(sessions_find(sessions, (struct ms_op_id){client_id, seq}, &outcome), lookup,
                  "origin %llu seq %llu", (unsigned long long)client_id, (unsigned long long)seq);
-    if (verdict == SESSIONS_KNOWN) {
+    if (lookup == SESSIONS_KNOWN) {
         cr_assert_eq(outcome.revision, 1000 + seq);
         cr_assert_eq(outcome.code, seq % 3);
     }
@@ -279,13 +279,13 @@ Test(sessions, records_say_everything)
         struct op_outcome a = {0};
         struct op_outcome b = {0};
         struct ms_op_id id = {client_id, seq};
-        enum sessions_verdict verdict = sessions_find(living, id, &a);
+        enum sessions_lookup lookup = sessions_find(living, id, &a);
 
-        cr_assert_eq(sessions_find(reloaded, id, &b), verdict);
+        cr_assert_eq(sessions_find(reloaded, id, &b), lookup);
         cr_assert_eq(a.revision, b.revision);
         cr_assert_eq(a.code, b.code);
         cr_assert_eq(a.flags, b.flags);
-        if (verdict != SESSIONS_FORGOTTEN) {
+        if (lookup != SESSIONS_FORGOTTEN) {
             const struct sessions_entry entry = {.id = id, .ack_seq = ack, .log_index = index};
 
             record_in(living, &other, entry, true);
