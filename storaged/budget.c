@@ -57,9 +57,9 @@ static uint64_t history_bytes_max(const struct budget *budget)
 /* What keys and values have gained since the start, without history; modulo 2^64. */
 static uint64_t live_bytes(const struct budget *budget)
 {
-    const struct past *past = applier_past(budget->options.applier);
+    const struct history_size *history_size = applier_history_size(budget->options.applier);
 
-    return past->stored_bytes - past_replaced_bytes(past);
+    return history_size->stored_bytes - history_size_replaced_bytes(history_size);
 }
 
 /* ---- waste in an engine on disk ------------------------------------------------------------- */
@@ -67,7 +67,7 @@ static uint64_t live_bytes(const struct budget *budget)
 /* The engine drops dead history by itself, too: only what it has grown by counts as waste. */
 static void review_needed(struct budget *budget)
 {
-    const uint64_t dropped = applier_past(budget->options.applier)->dropped_bytes;
+    const uint64_t dropped = applier_history_size(budget->options.applier)->dropped_bytes;
     struct engine_stats stats;
 
     engine_stats(budget->options.engine, &stats);
@@ -103,7 +103,7 @@ static bool is_far_larger(uint64_t old_bytes, uint64_t new_bytes)
 static uint64_t gained_bytes(const struct budget *budget)
 {
     return applier_bytes(budget->options.applier) -
-           applier_past(budget->options.applier)->dropped_bytes;
+           applier_history_size(budget->options.applier)->dropped_bytes;
 }
 
 /* By how much the state is smaller than it has been since the last sweep. */
@@ -192,7 +192,7 @@ void budget_begin(struct budget *budget, const struct budget_options *options,
                   const struct snapshot_file *newest, raft_index safe)
 {
     *budget = (struct budget){.options = *options,
-                              .dropped_at_sweep = applier_past(options->applier)->dropped_bytes};
+                              .dropped_at_sweep = applier_history_size(options->applier)->dropped_bytes};
     if (!is_on_disk(budget)) {
         budget->newest = *newest;
     }
@@ -265,7 +265,7 @@ void budget_snapshot_begun(struct budget *budget)
         .log_bytes = budget->growth.bytes,
         .live = live_bytes(budget),
         .excess_bytes =
-            less(applier_past(budget->options.applier)->bytes, history_bytes_max(budget)),
+            less(applier_history_size(budget->options.applier)->bytes, history_bytes_max(budget)),
         .applied_bytes = applier_bytes(budget->options.applier),
     };
     measure_from(budget, meta->applied, behind);
@@ -345,7 +345,7 @@ bool budget_has_stale_snapshot(const struct budget *budget, const struct snapsho
 
 uint64_t budget_dead_bytes(const struct budget *budget)
 {
-    return applier_past(budget->options.applier)->dropped_bytes - budget->dropped_at_sweep;
+    return applier_history_size(budget->options.applier)->dropped_bytes - budget->dropped_at_sweep;
 }
 
 bool budget_wants_sweep(const struct budget *budget, bool is_full)
@@ -384,13 +384,13 @@ void budget_sweep_begun(struct budget *budget)
     budget->swept = true;
     budget->sweeping = true;
     budget->gained_most = gained_bytes(budget);
-    budget->dropped_at_sweep = applier_past(budget->options.applier)->dropped_bytes;
+    budget->dropped_at_sweep = applier_history_size(budget->options.applier)->dropped_bytes;
 }
 
 uint64_t budget_history_end(const struct budget *budget)
 {
-    const struct past *past = applier_past(budget->options.applier);
+    const struct history_size *history_size = applier_history_size(budget->options.applier);
     uint64_t bytes_max = history_bytes_max(budget);
 
-    return past->bytes > bytes_max ? past_revision_for(past, bytes_max / 2) : 0;
+    return history_size->bytes > bytes_max ? history_size_compaction_target(history_size, bytes_max / 2) : 0;
 }

@@ -57,7 +57,7 @@ static void set_log_rejects(struct store_node *node, bool rejects)
 /* Whether writers wait for a disk that is full, or gets full before the next call. */
 static bool should_wait_for_space(struct store_node *node, bool is_full, struct ms_instant now)
 {
-    const uint64_t replaced = past_replaced_bytes(applier_past(node->applier));
+    const uint64_t replaced = history_size_replaced_bytes(applier_history_size(node->applier));
     struct write_stall *state = &node->write_stall;
 
     if (!is_full) {

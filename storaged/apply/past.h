@@ -16,21 +16,21 @@
 #include "common/err.h"
 #include "storaged/engine/engine.h"
 
-#define PAST_MARKS_MAX 64
+#define HISTORY_SIZE_BUCKETS_MAX 64
 /* A mark is complete with so many bytes. */
-#define PAST_MARK_BYTES (UINT64_C(256) << 10)
+#define HISTORY_SIZE_BUCKET_BYTES (UINT64_C(256) << 10)
 /* What a version takes in a snapshot besides its key and value. */
-#define PAST_VERSION_BYTES 56
+#define HISTORY_SIZE_VERSION_BYTES 56
 
-struct past_mark {
+struct history_size_bucket {
     uint64_t revision; /* changes up to here, from the mark before on, ... */
     uint64_t bytes;    /* ... have replaced so much */
 };
 
-struct past {
+struct history_size {
     size_t count;
-    struct past_mark buckets[PAST_MARKS_MAX]; /* complete, ascending */
-    struct past_mark open;                  /* the newest, which still grows */
+    struct history_size_bucket buckets[HISTORY_SIZE_BUCKETS_MAX]; /* complete, ascending */
+    struct history_size_bucket open;                  /* the newest, which still grows */
     uint64_t bytes;                         /* of all marks */
     uint64_t dropped_bytes;                 /* of all that were dropped since the start */
     uint64_t stored_bytes;                  /* of all versions that were written since the start */
@@ -39,26 +39,26 @@ struct past {
 };
 
 /* Reads the records, if there are any. MS_ECORRUPT, or as the engine says. */
-int past_load(struct past *past, struct engine *engine, struct ms_err *err);
+int history_size_load(struct history_size *history_size, struct engine *engine, struct ms_err *err);
 
 /* Writes what has changed, in the engine's open batch. */
-int past_store(struct past *past, struct engine *engine, struct ms_err *err);
+int history_size_store(struct history_size *history_size, struct engine *engine, struct ms_err *err);
 
 /* A change of that revision, the newest, has turned so many bytes into history. */
-void past_add(struct past *past, uint64_t revision, uint64_t bytes);
+void history_size_add(struct history_size *history_size, uint64_t revision, uint64_t bytes);
 
 /* All that has become history, whether it is still there or was dropped since the start. */
-static inline uint64_t past_replaced_bytes(const struct past *past)
+static inline uint64_t history_size_replaced_bytes(const struct history_size *history_size)
 {
-    return past->bytes + past->dropped_bytes;
+    return history_size->bytes + history_size->dropped_bytes;
 }
 
 /* The store was compacted to a revision. */
-void past_drop(struct past *past, uint64_t revision);
+void history_size_drop(struct history_size *history_size, uint64_t revision);
 
 /*
  * The lowest revision to compact to for no more than so many bytes to be left; 0: none is needed.
  */
-uint64_t past_revision_for(const struct past *past, uint64_t bytes_max);
+uint64_t history_size_compaction_target(const struct history_size *history_size, uint64_t bytes_max);
 
 #endif

@@ -112,18 +112,18 @@ int rocks_layout_decode_version(const uint8_t *src, size_t bytes, struct ms_kv *
                                 bool *tombstone);
 
 /* What the history says of a change besides its place and its key. */
-struct rocks_layout_past {
+struct rocks_layout_prev {
     bool tombstone;
     bool is_known;     /* else the next two are 0 */
     uint64_t revision; /* of the version before; 0: none */
     uint32_t sub;
 };
-#define ROCKS_LAYOUT_PAST_BYTES 13
+#define ROCKS_LAYOUT_PREV_BYTES 13
 
-void rocks_layout_encode_past(const struct rocks_layout_past *past,
-                              uint8_t dst[ROCKS_LAYOUT_PAST_BYTES]);
+void rocks_layout_encode_prev(const struct rocks_layout_prev *prev,
+                              uint8_t dst[ROCKS_LAYOUT_PREV_BYTES]);
 /* Takes a value of the history apart; *key points into it. MS_ECORRUPT. */
-int rocks_layout_decode_past(const uint8_t *src, size_t bytes, struct rocks_layout_past *out,
+int rocks_layout_decode_prev(const uint8_t *src, size_t bytes, struct rocks_layout_prev *out,
                              const uint8_t **key, size_t *key_bytes);
 
 void rocks_layout_history_key(uint64_t revision, uint32_t sub,

@@ -154,24 +154,24 @@ Test(rocks_layout, records_round_trip_and_malformed_records_are_rejected)
     cr_assert(tombstone);
 }
 
-Test(rocks_layout, past_comes_back_as_it_was)
+Test(rocks_layout, history_values_round_trip)
 {
-    static const struct rocks_layout_past pasts[] = {
+    static const struct rocks_layout_prev pasts[] = {
         {.is_known = true},
         {.is_known = true, .revision = 5, .sub = 7},
         {.is_known = true, .tombstone = true, .revision = UINT64_MAX, .sub = UINT32_MAX},
         {.tombstone = true},
         {.is_known = false},
     };
-    uint8_t data[ROCKS_LAYOUT_PAST_BYTES + 3] = {0};
-    struct rocks_layout_past found;
+    uint8_t data[ROCKS_LAYOUT_PREV_BYTES + 3] = {0};
+    struct rocks_layout_prev found;
     const uint8_t *key = NULL;
     size_t key_bytes = 0;
 
     for (size_t i = 0; i < sizeof(pasts) / sizeof(pasts[0]); i++) {
-        rocks_layout_encode_past(&pasts[i], data);
-        memcpy(data + ROCKS_LAYOUT_PAST_BYTES, "key", 3);
-        cr_assert_eq(rocks_layout_decode_past(data, sizeof(data), &found, &key, &key_bytes), MS_OK);
+        rocks_layout_encode_prev(&pasts[i], data);
+        memcpy(data + ROCKS_LAYOUT_PREV_BYTES, "key", 3);
+        cr_assert_eq(rocks_layout_decode_prev(data, sizeof(data), &found, &key, &key_bytes), MS_OK);
         cr_assert_eq(found.tombstone, pasts[i].tombstone);
         cr_assert_eq(found.is_known, pasts[i].is_known);
         cr_assert_eq(found.revision, pasts[i].revision);
@@ -179,9 +179,9 @@ Test(rocks_layout, past_comes_back_as_it_was)
         cr_assert_eq(key_bytes, 3);
         cr_assert_eq(memcmp(key, "key", 3), 0);
     }
-    cr_assert_eq(rocks_layout_decode_past(data, ROCKS_LAYOUT_PAST_BYTES, &found, &key, &key_bytes),
+    cr_assert_eq(rocks_layout_decode_prev(data, ROCKS_LAYOUT_PREV_BYTES, &found, &key, &key_bytes),
                  MS_ECORRUPT, "no key");
     data[0] = 4;
-    cr_assert_eq(rocks_layout_decode_past(data, sizeof(data), &found, &key, &key_bytes),
+    cr_assert_eq(rocks_layout_decode_prev(data, sizeof(data), &found, &key, &key_bytes),
                  MS_ECORRUPT);
 }
