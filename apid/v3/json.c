@@ -86,9 +86,9 @@ static char *write_signed(char *at, int64_t number)
     return write_digits(at, number < 0 ? 0 - (uint64_t)number : (uint64_t)number);
 }
 
-static char *write_word(char *at, const char *word)
+static char *write_literal(char *at, const char *literal)
 {
-    return stpcpy(at, word);
+    return stpcpy(at, literal);
 }
 
 static char *write_enumeration(char *at, const struct v3_enumeration *enumeration, int32_t value)
@@ -97,7 +97,7 @@ static char *write_enumeration(char *at, const struct v3_enumeration *enumeratio
         return write_signed(at, value);
     }
     *at++ = '"';
-    at = write_word(at, enumeration->names[value]);
+    at = write_literal(at, enumeration->names[value]);
     *at++ = '"';
     return at;
 }
@@ -111,7 +111,7 @@ static char *write_escaped(char *at, uint8_t byte)
         *at++ = (char)byte;
         return at;
     }
-    at = write_word(at, "u00");
+    at = write_literal(at, "u00");
     *at++ = hex[byte >> 4];
     *at++ = hex[byte & 15];
     return at;
@@ -128,7 +128,7 @@ static char *write_string(char *at, struct v3_span text)
 
         length = ms_utf8_sequence(text.data + i, text.len_bytes - i);
         if (length == 0) {
-            at = write_word(at, "\xef\xbf\xbd");
+            at = write_literal(at, "\xef\xbf\xbd");
             length = 1;
         } else if (byte < ' ' || byte == '"' || byte == '\\') {
             at = write_escaped(at, byte);
@@ -159,7 +159,7 @@ static char *write_value(char *at, const struct v3_field *field, const void *val
     case V3_UINT32:
         return write_digits(at, *(const uint32_t *)value);
     case V3_BOOL:
-        return write_word(at, *(const bool *)value ? "true" : "false");
+        return write_literal(at, *(const bool *)value ? "true" : "false");
     case V3_ENUM:
         return write_enumeration(at, field->enumeration, *(const int32_t *)value);
     case V3_BYTES:

@@ -57,7 +57,7 @@ static bool accept_char(struct reader *reader, uint8_t wanted)
 /* A number, true, false or null; empty if there is none of them. */
 static struct v3_span scan_token(struct reader *reader)
 {
-    struct v3_span word = {.data = reader->at};
+    struct v3_span token = {.data = reader->at};
 
     while (reader->at < reader->end &&
            ((*reader->at >= '0' && *reader->at <= '9') ||
@@ -65,21 +65,21 @@ static struct v3_span scan_token(struct reader *reader)
             *reader->at == '+' || *reader->at == '.' || *reader->at == 'E')) {
         reader->at++;
     }
-    word.len_bytes = (size_t)(reader->at - word.data);
-    return word;
+    token.len_bytes = (size_t)(reader->at - token.data);
+    return token;
 }
 
 /* Of a word at the end, the rest may be missing. */
-static int reject_token(const struct reader *reader, struct v3_span word, const char *why)
+static int reject_token(const struct reader *reader, struct v3_span token, const char *why)
 {
-    const uint8_t *end = word.data + word.len_bytes;
+    const uint8_t *end = token.data + token.len_bytes;
 
-    return reject(reader, end == reader->end ? end : word.data, why);
+    return reject(reader, end == reader->end ? end : token.data, why);
 }
 
-static bool is_word(struct v3_span span, const char *word)
+static bool is_word(struct v3_span span, const char *text)
 {
-    return span.len_bytes == strlen(word) && memcmp(span.data, word, span.len_bytes) == 0;
+    return span.len_bytes == strlen(text) && memcmp(span.data, text, span.len_bytes) == 0;
 }
 
 static bool read_hex4(const uint8_t *at, const uint8_t *end, uint32_t *out)

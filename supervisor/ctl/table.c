@@ -10,7 +10,7 @@
 #include "supervisor/ctl/manual.h"
 #include "supervisor/ctl/node/commands.h"
 
-#define ANY        ARGUMENTS_WORDS_MAX
+#define ANY        ARGUMENTS_MAX
 #define READ_OPTIONS    (OPTIONS_DATA | OPTION(REVISION) | OPTION(LOCAL))
 #define CONTENDING (OPTIONS_DATA | OPTION(TTL) | OPTION(WAIT))
 

@@ -29,7 +29,7 @@ static void read_line(struct bytes line)
         records_fini(&records);
         json_decref(response);
     } else {
-        assert(word_is_text(bytes_of(err.text)));
+        assert(quote_is_text(bytes_of(err.text)));
     }
     if (record_parse(line, &record, &ttl_s, &err) == MS_OK) {
         record_fini(&record);
@@ -63,11 +63,11 @@ static void through_a_word(struct bytes input)
     char *buf;
     FILE *out = open_memstream(&text, &line.len_bytes);
 
-    (void)word_print(out, input);
+    (void)quote_print(out, input);
     (void)fclose(out);
     line.data = text;
     buf = malloc(line.len_bytes);
-    if (!word_is_text(line) || word_take(&line, buf, &back) != MS_OK ||
+    if (!quote_is_text(line) || quote_next_token(&line, buf, &back) != MS_OK ||
         bytes_compare(input, back) != 0) {
         abort();
     }

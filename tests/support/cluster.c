@@ -127,39 +127,39 @@ static void add_own_url(const struct cluster *cluster, const struct cluster_node
     }
 }
 
-static void add_words(const char **words, size_t *count, const char *const *more)
+static void add_args(const char **args, size_t *count, const char *const *more)
 {
     for (size_t i = 0; more != NULL && more[i] != NULL; i++) {
         check_that(*count + 1 < ARGUMENTS_MAX, "too many arguments");
-        words[(*count)++] = more[i];
+        args[(*count)++] = more[i];
     }
 }
 
 void cluster_spawn(struct cluster *cluster, size_t position)
 {
     struct cluster_node *member = &cluster->nodes[position];
-    const char *words[ARGUMENTS_MAX] = {NULL};
-    const struct node_launch launch = {.arguments = words};
+    const char *args[ARGUMENTS_MAX] = {NULL};
+    const struct node_launch launch = {.arguments = args};
     char urls[URLS_BYTES];
     char id[24];
     size_t count = 0;
 
     (void)snprintf(id, sizeof(id), "%llu", (unsigned long long)member->id);
     founders_list(cluster, urls, sizeof(urls));
-    words[count++] = "--id";
-    words[count++] = id;
-    words[count++] = "--listen";
-    words[count++] = member->api_host;
-    words[count++] = "--cluster-key-file";
-    words[count++] = cluster->key_path;
-    words[count++] = "--cluster";
-    words[count++] = urls;
+    args[count++] = "--id";
+    args[count++] = id;
+    args[count++] = "--listen";
+    args[count++] = member->api_host;
+    args[count++] = "--cluster-key-file";
+    args[count++] = cluster->key_path;
+    args[count++] = "--cluster";
+    args[count++] = urls;
     if (!member->founder) {
         add_own_url(cluster, member, urls, sizeof(urls));
-        words[count++] = "--join";
+        args[count++] = "--join";
     }
-    add_words(words, &count, cluster->arguments);
-    add_words(words, &count, cluster->own_arguments[position]);
+    add_args(args, &count, cluster->arguments);
+    add_args(args, &count, cluster->own_arguments[position]);
     if (cluster_can_cut(cluster)) {
         cluster_network_enter(&cluster->network, position);
     }

@@ -17,7 +17,7 @@
 #include "tests/support/node.h"
 
 enum {
-    WORDS_MAX = 24,
+    ARGS_MAX = 24,
     COMMAND_BYTES = 256
 };
 
@@ -32,7 +32,7 @@ __attribute__((format(printf, 1, 2))) static bool ip(const char *format, ...)
 {
     char command[COMMAND_BYTES];
     char output[512];
-    const char *words[WORDS_MAX] = {"ip"};
+    const char *argv[ARGS_MAX] = {"ip"};
     size_t count = 1;
     char *rest = NULL;
     va_list args;
@@ -40,11 +40,11 @@ __attribute__((format(printf, 1, 2))) static bool ip(const char *format, ...)
     va_start(args, format);
     (void)vsnprintf(command, sizeof(command), format, args);
     va_end(args);
-    for (char *word = strtok_r(command, " ", &rest); word != NULL && count + 1 < WORDS_MAX;
+    for (char *word = strtok_r(command, " ", &rest); word != NULL && count + 1 < ARGS_MAX;
          word = strtok_r(NULL, " ", &rest)) {
-        words[count++] = word;
+        argv[count++] = word;
     }
-    return node_command(words, output, sizeof(output)) == 0;
+    return node_command(argv, output, sizeof(output)) == 0;
 }
 
 /* A new namespace for the calling thread, as a descriptor; -1 if that is not allowed. */

@@ -75,7 +75,7 @@ static void start_keeper(struct disk *disk)
 bool disk_create(struct disk *disk, const char *image_path, const char *directory,
                  const char **reason)
 {
-    const char *const mount_words[] = {"mount",    "-o",      "loop,errors=remount-ro",
+    const char *const mount_args[] = {"mount",    "-o",      "loop,errors=remount-ro",
                                        image_path, directory, NULL};
 
     if (geteuid() != 0 || unshare(CLONE_NEWNS) != 0 ||
@@ -88,7 +88,7 @@ bool disk_create(struct disk *disk, const char *image_path, const char *director
         return false;
     }
     check_that(mkdir(directory, 0700) == 0, "mkdir %s: %s", directory, strerror(errno));
-    if (!run(mount_words)) {
+    if (!run(mount_args)) {
         *reason = "no loop device";
         (void)rmdir(directory);
         return false;

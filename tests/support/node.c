@@ -137,11 +137,11 @@ struct command_line {
     char listen_pid[32];
 };
 
-static void add_words(const char **dst, size_t *count, size_t max, const char *const *words)
+static void add_args(const char **dst, size_t *count, size_t max, const char *const *args)
 {
-    for (size_t i = 0; words != NULL && words[i] != NULL; i++) {
+    for (size_t i = 0; args != NULL && args[i] != NULL; i++) {
         check_that(*count + 1 < max, "too many words");
-        dst[(*count)++] = words[i];
+        dst[(*count)++] = args[i];
     }
 }
 
@@ -151,8 +151,8 @@ static void add_storage(const char **dst, size_t *count)
     const char *const storage[] = {"--storage", getenv("MS_TEST_STORAGE"), NULL};
     const char *const raft_log[] = {"--raft-log", getenv("MS_TEST_RAFT_LOG"), NULL};
 
-    add_words(dst, count, ARGUMENTS_MAX, storage[1] != NULL ? storage : NULL);
-    add_words(dst, count, ARGUMENTS_MAX, raft_log[1] != NULL ? raft_log : NULL);
+    add_args(dst, count, ARGUMENTS_MAX, storage[1] != NULL ? storage : NULL);
+    add_args(dst, count, ARGUMENTS_MAX, raft_log[1] != NULL ? raft_log : NULL);
 }
 
 static void build_command_line(const struct node *node, const struct node_launch *launch,
@@ -166,11 +166,11 @@ static void build_command_line(const struct node *node, const struct node_launch
     (void)snprintf(line->notify, sizeof(line->notify), "NOTIFY_SOCKET=%s", node->ready_path);
     memset(line->argv, 0, sizeof(line->argv));
     line->argv[count++] = "metastore";
-    add_words(line->argv, &count, ARGUMENTS_MAX, launch->bare ? NULL : usual);
+    add_args(line->argv, &count, ARGUMENTS_MAX, launch->bare ? NULL : usual);
     if (!launch->bare) {
         add_storage(line->argv, &count);
     }
-    add_words(line->argv, &count, ARGUMENTS_MAX, launch->arguments);
+    add_args(line->argv, &count, ARGUMENTS_MAX, launch->arguments);
 
     count = 0;
     memset(line->environment, 0, sizeof(line->environment));
@@ -182,7 +182,7 @@ static void build_command_line(const struct node *node, const struct node_launch
         }
     }
     line->environment[count++] = line->notify;
-    add_words(line->environment, &count, ENVIRONMENT_MAX, launch->environment);
+    add_args(line->environment, &count, ENVIRONMENT_MAX, launch->environment);
     if (launch->keep_port_closed) {
         line->environment[count++] = "LISTEN_FDS=1";
         line->environment[count++] = line->listen_pid;

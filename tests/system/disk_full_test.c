@@ -416,11 +416,11 @@ Test(disk_full_by_default, rocksdb_out_of_space_does_not_stop_the_node)
 /* Of snapshots and of an engine on disk. */
 static long state_megabytes(void)
 {
-    const char *const words[] = {"du",          "-sm", "--exclude=wal", "--exclude=raft-rocksdb",
+    const char *const argv[] = {"du",          "-sm", "--exclude=wal", "--exclude=raft-rocksdb",
                                  node.data_dir, NULL};
     char output[FILES_PATH_BYTES];
 
-    return node_command(words, output, sizeof(output)) == 0 ? strtol(output, NULL, 10) : LONG_MAX;
+    return node_command(argv, output, sizeof(output)) == 0 ? strtol(output, NULL, 10) : LONG_MAX;
 }
 
 /* With room to spare, and though nothing is written afterwards that would push it out. */

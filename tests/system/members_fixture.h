@@ -251,13 +251,13 @@ static inline int ctl(unsigned at, const char *format, ...) __attribute__((forma
 static inline int ctl(unsigned at, const char *format, ...)
 {
     const char *argv[12] = {node_ctl(), "-S", peers[at].node.admin_path};
-    char words[256];
-    char *rest = words;
+    char line[256];
+    char *rest = line;
     size_t count = 3;
     va_list arguments;
 
     va_start(arguments, format);
-    (void)vsnprintf(words, sizeof(words), format, arguments);
+    (void)vsnprintf(line, sizeof(line), format, arguments);
     va_end(arguments);
     while (rest != NULL && count < 11) {
         argv[count++] = strsep(&rest, " ");

@@ -68,12 +68,12 @@ Test(stall, leader_whose_storage_stands_still_is_replaced_and_acknowledges_nothi
 /* Makes the first node lead: it is the one with the disk. */
 static void make_lead(size_t position)
 {
-    char words[64];
+    char command[64];
     char text[512];
 
-    (void)snprintf(words, sizeof(words), "leader transfer %zu", position + 1);
+    (void)snprintf(command, sizeof(command), "leader transfer %zu", position + 1);
     while (cluster_state_wait_leader(&cluster) != position) {
-        admin_command(&cluster.nodes[position].node, words, text, sizeof(text));
+        admin_command(&cluster.nodes[position].node, command, text, sizeof(text));
     }
 }
 

@@ -27,7 +27,7 @@ enum code {
 
 /* The first row that fits counts. An error without a row leaves the outcome open. */
 static const struct {
-    const char *words;
+    const char *server_text;
     enum code code;
     int status;
 } rejections[] = {
@@ -121,13 +121,13 @@ json_t *message_is_at(struct bytes key, uint64_t revision)
                      message_number(revision));
 }
 
-int message_quote(struct bytes words, int status, struct ms_err *err)
+int message_quote(struct bytes server_text, int status, struct ms_err *err)
 {
     static const char sender[] = "etcdserver: ";
     char text[QUOTE_BYTES_MAX + 1] = "";
 
-    for (size_t i = 0; i < MIN(words.len_bytes, QUOTE_BYTES_MAX); i++) {
-        text[i] = isprint((unsigned char)words.data[i]) ? words.data[i] : ' ';
+    for (size_t i = 0; i < MIN(server_text.len_bytes, QUOTE_BYTES_MAX); i++) {
+        text[i] = isprint((unsigned char)server_text.data[i]) ? server_text.data[i] : ' ';
     }
     return ms_err_set(err, status, 0, "%s",
                       strncmp(text, sender, strlen(sender)) == 0 ? text + strlen(sender) : text);
@@ -138,21 +138,21 @@ static int parse_error(const json_t *response, struct bytes text, struct ms_err 
 {
     const json_t *inner = json_object_get(response, "error");
     const json_t *error = json_is_object(inner) ? inner : response;
-    const char *words = json_string_value(json_object_get(error, "message"));
+    const char *server_text = json_string_value(json_object_get(error, "message"));
     const uint64_t code = MAX(message_get(error, "code"), message_get(error, "grpc_code"));
 
-    if (words == NULL) {
+    if (server_text == NULL) {
         struct ms_err quoted;
 
         (void)message_quote(text, MS_EPROTO, &quoted);
         return ms_err_set(err, MS_EUNAVAILABLE, 0, "not an answer of the v3 API: %s", quoted.text);
     }
     for (size_t i = 0; i < sizeof(rejections) / sizeof(rejections[0]); i++) {
-        if (rejections[i].code == code && strstr(words, rejections[i].words) != NULL) {
-            return message_quote(bytes_of(words), rejections[i].status, err);
+        if (rejections[i].code == code && strstr(server_text, rejections[i].server_text) != NULL) {
+            return message_quote(bytes_of(server_text), rejections[i].status, err);
         }
     }
-    return message_quote(bytes_of(words), MS_EUNAVAILABLE, err);
+    return message_quote(bytes_of(server_text), MS_EUNAVAILABLE, err);
 }
 
 int message_parse(struct bytes text, json_t **out, struct ms_err *err)

@@ -44,7 +44,7 @@ json_t *message_is_at(struct bytes key, uint64_t revision);
 int message_parse(struct bytes text, json_t **out, struct ms_err *err);
 
 /* Puts a server's words into err, as harmless text. Returns status. */
-int message_quote(struct bytes words, int status, struct ms_err *err);
+int message_quote(struct bytes server_text, int status, struct ms_err *err);
 
 /*
  * A 64-bit member, a negative one in two's complement. 0 if there is none, as the API leaves 0 out.

@@ -165,7 +165,7 @@ static int complain(struct mirror *mirror, const struct record *change, struct m
     if (++mirror->differences <= DIFFERENCES_NAMED_MAX) {
         progress_end(&mirror->ctx->progress);
         (void)fputs("differs: ", stderr);
-        (void)word_print(stderr, change->key);
+        (void)quote_print(stderr, change->key);
         (void)fputc('\n', stderr);
     }
     return MS_OK;

@@ -78,7 +78,7 @@ static int show_lease(struct command_context *ctx, uint64_t id, bool with_keys, 
     }
     for (size_t i = 0; i < keys.count; i++) {
         if (ctx->output.format == OUTPUT_TABLE) {
-            (void)word_print(stdout, keys.at[i].key);
+            (void)quote_print(stdout, keys.at[i].key);
             (void)putchar('\n');
         } else {
             output_row(&ctx->output, &keys.at[i], false);

@@ -53,13 +53,13 @@ static void print_cell(const struct output *output, struct bytes value)
 {
     struct bytes shown = {value.data, MIN(value.len_bytes, CELL_BYTES_MAX)};
 
-    if (shown.len_bytes < value.len_bytes && word_is_text(value)) {
-        while (!word_is_text(shown)) {
+    if (shown.len_bytes < value.len_bytes && quote_is_text(value)) {
+        while (!quote_is_text(shown)) {
             shown.len_bytes--; /* not in the middle of a character */
         }
     }
     (void)fputs("  ", stdout);
-    (void)word_print(stdout, shown);
+    (void)quote_print(stdout, shown);
     if (shown.len_bytes < value.len_bytes) {
         (void)printf("%s ... (%zu bytes)%s", colour(output, FAINT), value.len_bytes,
                      colour(output, PLAIN));
@@ -114,8 +114,8 @@ void output_value(struct output *output, const struct record *record)
         print_bytes(value, "");
         break;
     case OUTPUT_TABLE:
-        if (output->is_terminal && !word_is_text(value)) {
-            (void)word_print(stdout, value);
+        if (output->is_terminal && !quote_is_text(value)) {
+            (void)quote_print(stdout, value);
             (void)putchar('\n');
         } else {
             print_bytes(value, ends_line ? "" : "\n");
@@ -127,7 +127,7 @@ void output_value(struct output *output, const struct record *record)
 void output_fit(struct output *output, const struct records *rows)
 {
     for (size_t i = 0; output->format == OUTPUT_TABLE && i < rows->count; i++) {
-        const size_t width = word_print(NULL, rows->at[i].key);
+        const size_t width = quote_print(NULL, rows->at[i].key);
 
         if (width <= KEY_WIDTH_MAX) {
             output->key_width = MAX(output->key_width, width);
@@ -144,7 +144,7 @@ static void print_table_row(struct output *output, const struct record *record, 
                      with_value ? "  VALUE" : "", colour(output, PLAIN));
         output->has_heading = true;
     }
-    width = word_print(stdout, record->key);
+    width = quote_print(stdout, record->key);
     (void)printf("%*s  %8" PRIu64, (int)(output->key_width - MIN(width, output->key_width)), "",
                  record->mod_revision);
     if (with_value) {
@@ -184,7 +184,7 @@ void output_change(struct output *output, const struct record *change)
     case OUTPUT_TABLE:
         (void)printf("%8" PRIu64 "  %s%-6s%s  ", change->mod_revision,
                      colour(output, is_put ? GREEN : RED), event, colour(output, PLAIN));
-        (void)word_print(stdout, change->key);
+        (void)quote_print(stdout, change->key);
         if (is_put) {
             print_cell(output, change->value);
         }

@@ -12,16 +12,16 @@
 #include "supervisor/ctl/client/record.h"
 #include "supervisor/ctl/keys/word.h"
 
-#define WORDS_MAX 5
+#define TOKENS_MAX 5
 
 struct line {
-    struct bytes words[WORDS_MAX + 1];
+    struct bytes tokens[TOKENS_MAX + 1];
     size_t count;
 };
 
 /* A word of the script and the API's for it. A table ends in a row without one. */
 struct term {
-    const char *word;
+    const char *token;
     const char *name;
     const char *operand; /* of a target: the member that it is compared with */
     bool is_prefix;      /* of an operation */
@@ -59,33 +59,33 @@ static const struct term operations[] = {
     {0},
 };
 
-static bool says(const struct line *line, size_t position, const char *word)
+static bool says(const struct line *line, size_t position, const char *token)
 {
-    return position < line->count && bytes_compare(line->words[position], bytes_of(word)) == 0;
+    return position < line->count && bytes_compare(line->tokens[position], bytes_of(token)) == 0;
 }
 
 static const struct term *find(const struct line *line, size_t position, const struct term *table)
 {
-    while (table->word != NULL && !says(line, position, table->word)) {
+    while (table->token != NULL && !says(line, position, table->token)) {
         table++;
     }
-    return table->word != NULL ? table : NULL;
+    return table->token != NULL ? table : NULL;
 }
 
 static bool parse_operand(const struct line *line, json_t **out)
 {
-    const struct bytes word = line->words[4];
+    const struct bytes token = line->tokens[4];
     uint64_t number = 0;
     bool is_sound;
 
     if (says(line, 1, "value")) {
-        *out = message_bytes(word);
+        *out = message_bytes(token);
         return true;
     }
     if (says(line, 1, "lease")) {
-        is_sound = says(line, 4, "0") || record_lease_parse(word, &number);
+        is_sound = says(line, 4, "0") || record_lease_parse(token, &number);
     } else {
-        is_sound = ms_decimal_parse(word.data, word.len_bytes, &number) && number <= INT64_MAX;
+        is_sound = ms_decimal_parse(token.data, token.len_bytes, &number) && number <= INT64_MAX;
     }
     if (is_sound) {
         *out = message_number(number);
@@ -103,7 +103,7 @@ static int parse_condition(const struct line *line, json_t **out, struct ms_err 
         return ms_err_set(err, MS_EUSAGE, 0,
                           "a condition is value|version|create|mod|lease KEY =|!=|<|> OPERAND");
     }
-    *out = json_pack("{so ss ss so}", "key", message_bytes(line->words[2]), "target", target->name,
+    *out = json_pack("{so ss ss so}", "key", message_bytes(line->tokens[2]), "target", target->name,
                      "result", relation->name, target->operand, operand);
     return MS_OK;
 }
@@ -111,7 +111,7 @@ static int parse_condition(const struct line *line, json_t **out, struct ms_err 
 static int parse_operation(const struct line *line, json_t **out, struct ms_err *err)
 {
     const struct term *operation = find(line, 1, operations);
-    const struct bytes key = line->words[2];
+    const struct bytes key = line->tokens[2];
     uint64_t lease = 0;
 
     if (says(line, 2, "")) {
@@ -123,8 +123,8 @@ static int parse_operation(const struct line *line, json_t **out, struct ms_err 
         return MS_OK;
     }
     if (says(line, 1, "put") &&
-        (line->count == 4 || (line->count == 5 && record_lease_parse(line->words[4], &lease)))) {
-        *out = json_pack("{so}", "request_put", message_put(key, line->words[3], lease));
+        (line->count == 4 || (line->count == 5 && record_lease_parse(line->tokens[4], &lease)))) {
+        *out = json_pack("{so}", "request_put", message_put(key, line->tokens[3], lease));
         return MS_OK;
     }
     return ms_err_set(err, MS_EUSAGE, 0,
@@ -134,14 +134,14 @@ static int parse_operation(const struct line *line, json_t **out, struct ms_err 
 /* room is as long as text. A comment has no words. False: wrong quotes or escapes. */
 static bool split(struct bytes text, char *buf, struct line *line)
 {
-    for (; line->count <= WORDS_MAX; line->count++) {
-        struct bytes *word = &line->words[line->count];
-        const int rc = word_take(&text, buf, word);
+    for (; line->count <= TOKENS_MAX; line->count++) {
+        struct bytes *token = &line->tokens[line->count];
+        const int rc = quote_next_token(&text, buf, token);
 
-        if (rc != MS_OK || (line->count == 0 && word->len_bytes > 0 && word->data[0] == '#')) {
+        if (rc != MS_OK || (line->count == 0 && token->len_bytes > 0 && token->data[0] == '#')) {
             return rc != MS_EINVAL;
         }
-        buf += word->len_bytes;
+        buf += token->len_bytes;
     }
     return true;
 }
@@ -158,7 +158,7 @@ static int add_line(json_t *request, const struct line *line, struct ms_err *err
     }
     list = json_object_get(request, part->name);
     if (json_array_size(list) == MS_TXN_OPS_MAX) {
-        return ms_err_set(err, MS_EUSAGE, 0, "more than %d times %s", MS_TXN_OPS_MAX, part->word);
+        return ms_err_set(err, MS_EUSAGE, 0, "more than %d times %s", MS_TXN_OPS_MAX, part->token);
     }
     rc =
         says(line, 0, "if") ? parse_condition(line, &item, err) : parse_operation(line, &item, err);

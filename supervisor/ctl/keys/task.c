@@ -32,12 +32,12 @@ static int exit_status_of(int status)
 /* It may name a key, or repeat what a server has said. */
 static void print_error(const char *text)
 {
-    if (word_is_text(bytes_of(text))) {
+    if (quote_is_text(bytes_of(text))) {
         (void)fprintf(stderr, "error: %s\n", text);
         return;
     }
     (void)fputs("error: ", stderr);
-    (void)word_print(stderr, bytes_of(text));
+    (void)quote_print(stderr, bytes_of(text));
     (void)fputc('\n', stderr);
 }
 

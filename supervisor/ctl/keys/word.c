@@ -25,7 +25,7 @@ static size_t printable_bytes(struct bytes bytes, size_t at)
     return iscntrl(data[0]) || is_c1 ? 0 : len_bytes;
 }
 
-bool word_is_text(struct bytes bytes)
+bool quote_is_text(struct bytes bytes)
 {
     for (size_t at = 0, step; at < bytes.len_bytes; at += step) {
         step = bytes.data[at] == '\n' || bytes.data[at] == '\t' ? 1 : printable_bytes(bytes, at);
@@ -65,7 +65,7 @@ static size_t columns_of(const char *text, size_t len_bytes)
     return columns < 0 ? 1 : (size_t)columns;
 }
 
-size_t word_print(FILE *out, struct bytes bytes)
+size_t quote_print(FILE *out, struct bytes bytes)
 {
     const bool is_quoted = needs_quotes(bytes);
     size_t width = emit(out, is_quoted ? "\"" : "");
@@ -119,7 +119,7 @@ static const char *unquote(const char *at, const char *end, char *dst, size_t *l
     return NULL;
 }
 
-int word_take(struct bytes *line, char *dst, struct bytes *out)
+int quote_next_token(struct bytes *line, char *dst, struct bytes *out)
 {
     const char *end = line->data + line->len_bytes;
     const char *at = line->data;

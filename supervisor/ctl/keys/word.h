@@ -13,15 +13,15 @@
 #include "supervisor/ctl/client/bytes.h"
 
 /* Prints to out (NULL: nowhere) and returns how many columns that takes, by LC_CTYPE. */
-size_t word_print(FILE *out, struct bytes bytes);
+size_t quote_print(FILE *out, struct bytes bytes);
 
 /* Whether a terminal shows them as they are: UTF-8 without controls other than tab and line end. */
-bool word_is_text(struct bytes bytes);
+bool quote_is_text(struct bytes bytes);
 
 /*
  * Takes the first word off *line and decodes it into dst, which is as long as the line.
  * MS_ENOENT: only blanks are left. MS_EINVAL: wrong quotes or escapes.
  */
-int word_take(struct bytes *line, char *dst, struct bytes *out);
+int quote_next_token(struct bytes *line, char *dst, struct bytes *out);
 
 #endif

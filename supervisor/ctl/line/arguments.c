@@ -11,12 +11,12 @@
 #include "common/decimal.h"
 #include "common/exit_codes.h"
 
-static int add_word(struct arguments *arguments, char *word, struct ms_err *err)
+static int add_positional(struct arguments *arguments, char *arg, struct ms_err *err)
 {
-    if (arguments->word_count == ARGUMENTS_WORDS_MAX) {
-        return ms_err_set(err, MS_EUSAGE, 0, "more than %d arguments", ARGUMENTS_WORDS_MAX);
+    if (arguments->positional_count == ARGUMENTS_MAX) {
+        return ms_err_set(err, MS_EUSAGE, 0, "more than %d arguments", ARGUMENTS_MAX);
     }
-    arguments->words[arguments->word_count++] = word;
+    arguments->positional[arguments->positional_count++] = arg;
     return MS_OK;
 }
 
@@ -24,19 +24,19 @@ static int add_word(struct arguments *arguments, char *word, struct ms_err *err)
  * The option that word names, or OPTION_END; *value is what is attached to it, or NULL. Unlike
  * getopt_long this takes no abbreviations: the next new option would break a script that has one.
  */
-static enum option_id find_option(const char *word, const char **value)
+static enum option_id find_option(const char *arg, const char **value)
 {
-    const size_t name_bytes = strcspn(word, "=");
+    const size_t name_bytes = strcspn(arg, "=");
 
     for (enum option_id id = 0; id < OPTION_END; id++) {
         const struct option_row *row = options_row(id);
 
-        if (word[1] == row->letter) {
-            *value = word[2] != '\0' ? word + 2 : NULL;
+        if (arg[1] == row->letter) {
+            *value = arg[2] != '\0' ? arg + 2 : NULL;
             return id;
         }
-        if (strncmp(word, row->flag, name_bytes) == 0 && row->flag[name_bytes] == '\0') {
-            *value = word[name_bytes] == '=' ? word + name_bytes + 1 : NULL;
+        if (strncmp(arg, row->flag, name_bytes) == 0 && row->flag[name_bytes] == '\0') {
+            *value = arg[name_bytes] == '=' ? arg + name_bytes + 1 : NULL;
             return id;
         }
     }
@@ -70,14 +70,14 @@ int arguments_read(struct arguments *arguments, int argc, char *const argv[], st
 {
     int rc = MS_OK;
 
-    *arguments = (struct arguments){.word_count = 0};
+    *arguments = (struct arguments){.positional_count = 0};
     for (int at = 1; rc == MS_OK && at < argc && arguments->program == NULL; at++) {
         if (strcmp(argv[at], "--") == 0) {
             arguments->program = argv + at + 1;
         } else if (argv[at][0] == '-' && argv[at][1] != '\0') {
             rc = add_option(arguments, argv, &at, err);
         } else {
-            rc = add_word(arguments, argv[at], err);
+            rc = add_positional(arguments, argv[at], err);
         }
     }
     return rc;
@@ -85,15 +85,15 @@ int arguments_read(struct arguments *arguments, int argc, char *const argv[], st
 
 static bool find_choice(const struct option_row *row, const char *text, uint64_t *position)
 {
-    const char *word = row->shape;
+    const char *choice = row->shape;
 
-    for (*position = 0; *word != '\0'; ++*position) {
-        const size_t word_bytes = strcspn(word, "|");
+    for (*position = 0; *choice != '\0'; ++*position) {
+        const size_t choice_bytes = strcspn(choice, "|");
 
-        if (strncmp(word, text, word_bytes) == 0 && text[word_bytes] == '\0') {
+        if (strncmp(choice, text, choice_bytes) == 0 && text[choice_bytes] == '\0') {
             return true;
         }
-        word += word_bytes + (word[word_bytes] == '|');
+        choice += choice_bytes + (choice[choice_bytes] == '|');
     }
     return false;
 }
@@ -131,11 +131,11 @@ static int bind_option(struct arguments *arguments, enum option_id id, struct ms
 static int bind_operands(struct arguments *arguments, struct ms_err *err)
 {
     const struct syntax *syntax = arguments->syntax;
-    const size_t own_words = syntax->verb != NULL && arguments->word_count > 1 ? 2 : 1;
+    const size_t own_words = syntax->verb != NULL && arguments->positional_count > 1 ? 2 : 1;
 
     if (arguments->program != NULL && !syntax->takes_program) {
-        for (char *const *word = arguments->program; *word != NULL; word++) {
-            int rc = add_word(arguments, *word, err);
+        for (char *const *arg = arguments->program; *arg != NULL; arg++) {
+            int rc = add_positional(arguments, *arg, err);
 
             if (rc != MS_OK) {
                 return rc;
@@ -143,8 +143,8 @@ static int bind_operands(struct arguments *arguments, struct ms_err *err)
         }
         arguments->program = NULL;
     }
-    arguments->operands = arguments->words + own_words;
-    arguments->operand_count = arguments->word_count - own_words;
+    arguments->operands = arguments->positional + own_words;
+    arguments->operand_count = arguments->positional_count - own_words;
     if (arguments->operand_count < syntax->operands_min ||
         arguments->operand_count > syntax->operands_max ||
         (arguments->program != NULL && arguments->program[0] == NULL)) {

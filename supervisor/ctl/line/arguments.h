@@ -12,7 +12,7 @@
 #include "common/err.h"
 #include "supervisor/ctl/line/options.h"
 
-#define ARGUMENTS_WORDS_MAX 128
+#define ARGUMENTS_MAX 128
 
 /* How a command is written. */
 struct syntax {
@@ -27,8 +27,8 @@ struct syntax {
 
 /* All texts are borrowed from argv, the environment or the table of options. */
 struct arguments {
-    char *words[ARGUMENTS_WORDS_MAX + 1]; /* what is no option; ends in NULL */
-    size_t word_count;
+    char *positional[ARGUMENTS_MAX + 1]; /* what is no option; ends in NULL */
+    size_t positional_count;
     char *const *program;         /* behind "--"; ends in NULL. NULL: there is none */
     uint64_t given;               /* the options on the command line itself */
     const char *text[OPTION_END]; /* NULL: no value from anywhere */

@@ -22,19 +22,19 @@
 /* The words as one line. MS_EINVAL: a word that the line could not carry; MS_ERANGE: too long. */
 static int make_line(const struct arguments *arguments, char *line, size_t line_bytes)
 {
-    char *const *words = arguments->words;
+    char *const *args = arguments->positional;
     size_t used = 0;
 
     if (arguments_has(arguments, OPTION_JSON)) {
         used = (size_t)snprintf(line, line_bytes, "--json");
     }
-    for (size_t i = 0; i < arguments->word_count; i++) {
+    for (size_t i = 0; i < arguments->positional_count; i++) {
         int len;
 
-        if (words[i][0] == '\0' || strpbrk(words[i], " \t\r\n") != NULL) {
+        if (args[i][0] == '\0' || strpbrk(args[i], " \t\r\n") != NULL) {
             return MS_EINVAL;
         }
-        len = snprintf(line + used, line_bytes - used, "%s%s", used > 0 ? " " : "", words[i]);
+        len = snprintf(line + used, line_bytes - used, "%s%s", used > 0 ? " " : "", args[i]);
         if ((size_t)len + 1 >= line_bytes - used) {
             return MS_ERANGE;
         }
@@ -140,7 +140,7 @@ int ctl_admin(const struct arguments *arguments)
         return ctl_failure(&err);
     }
     /* The next command may need its data dir or its ports. The node has deadlines for its stop. */
-    if (strcmp(arguments->words[0], "stop") == 0 && node != 0) {
+    if (strcmp(arguments->positional[0], "stop") == 0 && node != 0) {
         (void)process_ends_within(node, -1);
     }
     return MS_EXIT_OK;

@@ -166,7 +166,7 @@ Test(node_restart, proposals_are_taken_while_storaged_is_away)
     world_destroy(world);
 }
 
-Test(node_restart, new_link_without_word_of_the_death_is_as_good)
+Test(node_restart, new_link_works_without_peer_down)
 {
     struct world *world = world_create_leader();
 

@@ -22,7 +22,7 @@ Test(response, errors_have_constant_json)
     cr_assert_not(response_error(API_ERROR_WRITE_TIMEOUT).retry_after);
 }
 
-static void expect_words(int status, const char *text, const char *body)
+static void expect_error_body(int status, const char *text, const char *body)
 {
     char buf[256];
     struct response response = response_error_with_text(status, text, strlen(text), buf, sizeof(buf));
@@ -34,15 +34,15 @@ static void expect_words(int status, const char *text, const char *body)
 }
 
 /* The text may come from another node. */
-Test(response, words_of_others_become_json_whatever_they_hold)
+Test(response, arbitrary_error_text_is_escaped_as_json)
 {
     char worst[40];
     char buf[RESPONSE_ERROR_TEXT_BYTES(sizeof(worst))];
 
-    expect_words(404, "there is no member 7",
+    expect_error_body(404, "there is no member 7",
                  "{\"error\":\"there is no member 7\",\"code\":404}\n");
-    expect_words(503, "", "{\"error\":\"Service Unavailable\",\"code\":503}\n");
-    expect_words(409, "a\"b\\c\n\x7f\xc3", "{\"error\":\"a\\\"b\\\\c???\",\"code\":409}\n");
+    expect_error_body(503, "", "{\"error\":\"Service Unavailable\",\"code\":503}\n");
+    expect_error_body(409, "a\"b\\c\n\x7f\xc3", "{\"error\":\"a\\\"b\\\\c???\",\"code\":409}\n");
     memset(worst, '"', sizeof(worst));
     cr_assert_leq(response_error_with_text(409, worst, sizeof(worst), buf, sizeof(buf)).body_bytes,
                   sizeof(buf));

@@ -69,12 +69,12 @@ static void leave_store(struct fixture *fixture)
     state_dir_close(dir, false);
 }
 
-static void expect_distrust(struct fixture *fixture, const char *word)
+static void expect_distrust(struct fixture *fixture, const char *expected_text)
 {
     struct state_dir *dir = open_fixture(fixture);
 
     cr_assert_not_null(memory_home_distrust(dir));
-    cr_assert_not_null(strstr(memory_home_distrust(dir), word), "%s", memory_home_distrust(dir));
+    cr_assert_not_null(strstr(memory_home_distrust(dir), expected_text), "%s", memory_home_distrust(dir));
     state_dir_close(dir, false);
 }
 
@@ -246,13 +246,13 @@ Test(memory_state_dir, falls_back_below_the_data_directory)
     fixture_fini(&fixture);
 }
 
-static void expect_fallback(struct fixture *fixture, const char *word)
+static void expect_fallback(struct fixture *fixture, const char *expected_text)
 {
     struct state_dir *dir = open_fixture(fixture);
     const char *reason = memory_state_dir_fallback_reason(dir);
 
     cr_assert_not_null(reason);
-    cr_assert_not_null(strstr(reason, word), "%s", reason);
+    cr_assert_not_null(strstr(reason, expected_text), "%s", reason);
     state_dir_close(dir, true);
     cr_assert_eq(entries_of(fixture->node), 0);
 }

@@ -238,7 +238,7 @@ Test(admin_execute, help_lists_the_commands)
 
 /* ---- members --------------------------------------------------------------------------------- */
 
-Test(admin_member, words_become_requests)
+Test(admin_member, arguments_are_parsed_into_requests)
 {
     static const struct {
         const char *line;
@@ -320,7 +320,7 @@ Test(admin_member, results_are_formatted)
 
 /* ---- snapshots and backups ------------------------------------------------------------------- */
 
-Test(admin_backup_words, words_become_requests)
+Test(admin_backup_words, arguments_are_parsed_into_requests)
 {
     struct admin_request request;
 

@@ -103,7 +103,7 @@ Test(ctl, an_error_goes_to_standard_error_and_is_1)
     cr_assert_stderr_eq_str("error: no such thing\n");
 }
 
-Test(ctl, words_of_a_command_that_look_like_options_reach_the_node)
+Test(ctl, learner_option_is_forwarded_to_node)
 {
     respond_with("added as a learner\n\n");
     cr_assert_eq(RUN((char[]){"-S"}, far.path, (char[]){"member"}, (char[]){"add"},
