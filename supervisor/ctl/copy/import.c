@@ -16,7 +16,7 @@
 struct import {
     struct command_context *ctx;
     struct batch batch;
-    struct twins twins;
+    struct lease_mirror leases;
     uint64_t line_number;
 };
 
@@ -35,13 +35,13 @@ static int import_line(struct import *import, struct bytes line, struct ms_err *
         return ms_err_set(err, why.status, 0, "line %" PRIu64 ": %s", import->line_number,
                           why.text);
     }
-    rc = twins_need(&import->twins, record.lease, &ttl_s, err);
+    rc = lease_mirror_ensure(&import->leases, record.lease, &ttl_s, err);
     if (rc == MS_OK) {
         rc = batch_add(&import->batch, &record, 1, err);
     }
     record_fini(&record);
     progress_show_keys(&import->ctx->progress, "importing", import->batch.written, 0);
-    return rc == MS_OK ? twins_tend(&import->twins, err) : rc;
+    return rc == MS_OK ? lease_mirror_renew(&import->leases, err) : rc;
 }
 
 static int import_lines(struct import *import, int fd, struct ms_err *err)
@@ -66,12 +66,12 @@ static int import_lines(struct import *import, int fd, struct ms_err *err)
 static int import_from(struct command_context *ctx, int fd, struct ms_err *err)
 {
     struct import import = {
-        .ctx = ctx, .batch.client = &ctx->client, .twins.target = &ctx->client};
+        .ctx = ctx, .batch.client = &ctx->client, .leases.target = &ctx->client};
     struct ms_err why;
     const int rc = import_lines(&import, fd, &why);
     const uint64_t count = import.batch.written;
 
-    twins_fini(&import.twins);
+    lease_mirror_fini(&import.leases);
     batch_fini(&import.batch);
     if (rc != MS_OK) {
         return ms_err_set(err, rc, 0, "%s (%" PRIu64 " keys were imported before)", why.text,

@@ -36,7 +36,7 @@ struct mirror {
     struct client source;
     struct bytes prefix;
     struct batch batch;
-    struct twins twins;
+    struct lease_mirror leases;
     int signal_fd;     /* from the end of the first copy on */
     uint64_t revision; /* of the source, as far as the target or the batch has it */
     uint64_t keys;     /* in the source, when they were last counted */
@@ -57,10 +57,10 @@ static int report(struct mirror *mirror, const char *state, struct ms_err *err)
 static int apply(struct mirror *mirror, const struct record *changes, size_t count,
                  struct ms_err *err)
 {
-    int rc = twins_tend(&mirror->twins, err);
+    int rc = lease_mirror_renew(&mirror->leases, err);
 
     for (size_t i = 0; rc == MS_OK && i < count; i++) {
-        rc = twins_need(&mirror->twins, changes[i].lease, NULL, err);
+        rc = lease_mirror_ensure(&mirror->leases, changes[i].lease, NULL, err);
     }
     return rc == MS_OK ? batch_add(&mirror->batch, changes, count, err) : rc;
 }
@@ -105,7 +105,7 @@ static int step(struct mirror *mirror, struct walk *walk, struct ms_err *err)
                bytes_compare(wanted->value, found->value) != 0) {
         rc = walk->on_difference(mirror, wanted, err);
     } else {
-        rc = twins_need(&mirror->twins, wanted->lease, NULL, err);
+        rc = lease_mirror_ensure(&mirror->leases, wanted->lease, NULL, err);
     }
     if (rc == MS_OK && order <= 0) {
         mirror->keys++;
@@ -114,7 +114,7 @@ static int step(struct mirror *mirror, struct walk *walk, struct ms_err *err)
     if (rc == MS_OK && order >= 0) {
         rc = scan_next(&walk->target, &walk->found, err);
     }
-    return rc == MS_OK ? twins_tend(&mirror->twins, err) : rc;
+    return rc == MS_OK ? lease_mirror_renew(&mirror->leases, err) : rc;
 }
 
 /* The target against the source at mirror->revision; 0 becomes its newest. */
@@ -252,7 +252,7 @@ static int follow_once(struct mirror *mirror, struct feed *feed, struct ms_err *
     } else if (rc == MS_EAGAIN) {
         rc = mirror->is_equal ? MS_OK : check_equal(mirror, err);
     }
-    return rc == MS_OK ? twins_tend(&mirror->twins, err) : rc;
+    return rc == MS_OK ? lease_mirror_renew(&mirror->leases, err) : rc;
 }
 
 /* Applies what the source has had until now, and is yet to tell. */
@@ -358,7 +358,7 @@ int ctl_mirror(struct command_context *ctx, struct ms_err *err)
         .ctx = ctx,
         .prefix = bytes_of(text[OPTION_FROM_PREFIX]),
         .batch.client = &ctx->client,
-        .twins = {.target = &ctx->client, .source = &mirror.source},
+        .leases = {.target = &ctx->client, .source = &mirror.source},
         .signal_fd = -1,
     };
     int rc = client_init(&mirror.source, &options, err);
@@ -373,7 +373,7 @@ int ctl_mirror(struct command_context *ctx, struct ms_err *err)
         rc = verify(&mirror, err);
     }
     ms_file_close(mirror.signal_fd);
-    twins_fini(&mirror.twins);
+    lease_mirror_fini(&mirror.leases);
     batch_fini(&mirror.batch);
     client_fini(&mirror.source);
     return rc;

@@ -8,7 +8,7 @@
 #include "supervisor/ctl/client/client.h"
 
 /* Begins as all zero but for the clients. */
-struct twins {
+struct lease_mirror {
     struct client *target;
     struct client *source; /* NULL: the keys come from a file */
     json_t *due;           /* by the bytes of an id: the instant of its next renewal */
@@ -19,14 +19,14 @@ struct twins {
  * Sees to it that the target has this lease (0: none). *ttl_s is its time to live; with NULL the
  * source is asked. Errors as client_call.
  */
-int twins_need(struct twins *twins, uint64_t id, const uint64_t *ttl_s, struct ms_err *err);
+int lease_mirror_ensure(struct lease_mirror *leases, uint64_t id, const uint64_t *ttl_s, struct ms_err *err);
 
 /*
  * Renews those that are due, for the last time if the original is gone. Cheap when none is.
  * MS_ENOENT: one has ended in the target, and its keys with it.
  */
-int twins_tend(struct twins *twins, struct ms_err *err);
+int lease_mirror_renew(struct lease_mirror *leases, struct ms_err *err);
 
-void twins_fini(struct twins *twins);
+void lease_mirror_fini(struct lease_mirror *leases);
 
 #endif

@@ -50,12 +50,12 @@ static int open_large_buffers(const char *dir, struct engine **out, struct ms_er
 
 static const struct engine_kind large_buffer_kind = {"rocksdb", create_large_buffers, open_large_buffers};
 
-static void side_open(struct twins *twins, struct side *side, const struct engine_kind *kind,
+static void side_open(struct pair *pair, struct side *side, const struct engine_kind *kind,
                       bool fresh)
 {
     side->kind = kind;
     if (fresh) {
-        (void)snprintf(side->dir, sizeof(side->dir), "%s/%u", twins->dir, twins->generation++);
+        (void)snprintf(side->dir, sizeof(side->dir), "%s/%u", pair->dir, pair->generation++);
         cr_assert_eq(mkdir(side->dir, 0700), 0);
         MUST(kind->create(side->dir, &side->engine, err));
     } else {
@@ -94,26 +94,26 @@ static void encode(struct reference_command *wanted, struct sent *sent)
 }
 
 /* The next entry, and what the reference makes of it. False: nobody is to be answered. */
-static bool next_entry(struct twins *twins, raft_index index, struct apply_entry *entry,
+static bool next_entry(struct pair *pair, raft_index index, struct apply_entry *entry,
                        struct expected *expected)
 {
     size_t client =
-        twins->repeat_next ? twins->last_client : below(&twins->random, REFERENCE_CLIENTS);
-    uint64_t seq = twins->next_seq[client];
+        pair->repeat_next ? pair->last_client : below(&pair->random, REFERENCE_CLIENTS);
+    uint64_t seq = pair->next_seq[client];
     struct reference_command wanted;
     struct reference_result result;
     struct sent *sent;
 
-    if (seq > 1 && (twins->repeat_next || one_in(&twins->random, 20))) {
+    if (seq > 1 && (pair->repeat_next || one_in(&pair->random, 20))) {
         /* A long answer is asked for again at once more often than chance would have it. */
-        seq -= 1 + (twins->repeat_next ? 0 : below(&twins->random, seq - 1 < 40 ? seq - 1 : 40));
-        sent = &twins->sent[client][seq % REFERENCE_KEPT];
+        seq -= 1 + (pair->repeat_next ? 0 : below(&pair->random, seq - 1 < 40 ? seq - 1 : 40));
+        sent = &pair->sent[client][seq % REFERENCE_KEPT];
         cr_assert_eq(ms_command_decode(sent->data, sent->len_bytes, &wanted.command), MS_OK);
         wanted.op = NULL; /* it is known, or forgotten */
     } else {
-        sent = &twins->sent[client][seq % REFERENCE_KEPT];
-        twins->next_seq[client]++;
-        random_command(&twins->random, &wanted);
+        sent = &pair->sent[client][seq % REFERENCE_KEPT];
+        pair->next_seq[client]++;
+        random_command(&pair->random, &wanted);
         wanted.command.id = (struct ms_op_id){client + 1, seq};
         wanted.command.ack_seq = seq > 30 ? seq - 30 : 1;
         encode(&wanted, sent);
@@ -123,18 +123,18 @@ static bool next_entry(struct twins *twins, raft_index index, struct apply_entry
                                   .type = MS_ENTRY_NORMAL,
                                   .data = sent->data,
                                   .len_bytes = sent->len_bytes};
-    reference_apply(&twins->reference, &wanted, index, seed_of, &result);
+    reference_apply(&pair->reference, &wanted, index, seed_of, &result);
     *expected = (struct expected){.duplicate = result.duplicate,
                                   .id = wanted.command.id,
                                   .code = result.code,
                                   .revision = result.revision,
                                   .body_bytes = result.body_bytes,
                                   .body_hash = XXH3_64bits(result.body, result.body_bytes)};
-    twins->codes[result.code]++;
-    twins->long_again += result.duplicate && result.body_bytes > SESSIONS_BODY_MAX;
-    twins->repeat_next =
-        !result.duplicate && result.body_bytes > SESSIONS_BODY_MAX && one_in(&twins->random, 3);
-    twins->last_client = client;
+    pair->codes[result.code]++;
+    pair->long_again += result.duplicate && result.body_bytes > SESSIONS_BODY_MAX;
+    pair->repeat_next =
+        !result.duplicate && result.body_bytes > SESSIONS_BODY_MAX && one_in(&pair->random, 3);
+    pair->last_client = client;
     return result.has_result;
 }
 
@@ -179,36 +179,36 @@ static void apply_on_side(struct side *side, const struct apply_entry *entries, 
     cr_assert_eq(result_count, expected_count);
 }
 
-static void apply_on_both(struct twins *twins)
+static void apply_on_both(struct pair *pair)
 {
     struct apply_entry entries[BATCH_MAX];
     struct expected expected[BATCH_MAX];
-    size_t count = 1 + below(&twins->random, BATCH_MAX);
+    size_t count = 1 + below(&pair->random, BATCH_MAX);
     size_t expected_count = 0;
     struct ms_store_meta meta;
 
-    engine_meta(twins->sides[0].engine, &meta);
+    engine_meta(pair->sides[0].engine, &meta);
     for (size_t i = 0; i < count; i++) {
-        expected_count += next_entry(twins, meta.applied + 1 + i, &entries[i], &expected[expected_count]);
+        expected_count += next_entry(pair, meta.applied + 1 + i, &entries[i], &expected[expected_count]);
     }
     for (size_t i = 0; i < SIDES; i++) {
-        apply_on_side(&twins->sides[i], entries, count, expected, expected_count);
+        apply_on_side(&pair->sides[i], entries, count, expected, expected_count);
     }
-    twins->operations += count;
-    twins->batches++;
+    pair->operations += count;
+    pair->batches++;
 }
 
 /* ---- moving ---- */
 
 /* Replaces a side by an engine of another kind that took its state in. */
-static void move(struct twins *twins, struct side *side, const struct engine_kind *kind)
+static void move(struct pair *pair, struct side *side, const struct engine_kind *kind)
 {
     static struct engine_snapshot_info info;
     struct engine_snapshot *snapshot;
     struct engine_sink sink;
     struct side moved;
 
-    side_open(twins, &moved, kind, true);
+    side_open(pair, &moved, kind, true);
     MUST(engine_snapshot_begin(side->engine, &snapshot, err));
     engine_snapshot_info(side->engine, snapshot, &info);
     MUST(engine_install_begin(moved.engine, &sink, err));
@@ -221,34 +221,34 @@ static void move(struct twins *twins, struct side *side, const struct engine_kin
     MUST(apply_create(side->engine, &side->apply, err));
 }
 
-static void swap_kinds(struct twins *twins)
+static void swap_kinds(struct pair *pair)
 {
-    const struct engine_kind *first = twins->sides[0].kind;
+    const struct engine_kind *first = pair->sides[0].kind;
 
-    move(twins, &twins->sides[0], twins->sides[1].kind);
-    move(twins, &twins->sides[1], first);
+    move(pair, &pair->sides[0], pair->sides[1].kind);
+    move(pair, &pair->sides[1], first);
 }
 
-static void restart(struct twins *twins)
+static void restart(struct pair *pair)
 {
     for (size_t i = 0; i < SIDES; i++) {
-        side_close(&twins->sides[i]);
-        side_open(twins, &twins->sides[i], twins->sides[i].kind, false);
-        MUST(apply_create(twins->sides[i].engine, &twins->sides[i].apply, err));
+        side_close(&pair->sides[i]);
+        side_open(pair, &pair->sides[i], pair->sides[i].kind, false);
+        MUST(apply_create(pair->sides[i].engine, &pair->sides[i].apply, err));
     }
 }
 
-static void keep_house(struct twins *twins)
+static void keep_house(struct pair *pair)
 {
     for (size_t i = 0; i < SIDES; i++) {
-        struct engine *engine = twins->sides[i].engine;
+        struct engine *engine = pair->sides[i].engine;
         bool more;
 
-        if (one_in(&twins->random, 3)) {
+        if (one_in(&pair->random, 3)) {
             /* On the whole more than what is written needs. */
-            MUST(engine_compact_step(engine, 1 + below(&twins->random, 600), &more, err));
+            MUST(engine_compact_step(engine, 1 + below(&pair->random, 600), &more, err));
         }
-        if (one_in(&twins->random, 50)) {
+        if (one_in(&pair->random, 50)) {
             MUST(engine_tick(engine, err));
             MUST(engine_flush(engine, err));
         }
@@ -256,7 +256,7 @@ static void keep_house(struct twins *twins)
 }
 
 /* Every answer that there is must have been given, else the test looks away from something. */
-static void expect_variety(const struct twins *twins)
+static void expect_variety(const struct pair *pair)
 {
     static const enum ms_result_code wanted[] = {MS_RESULT_OK,
                                                  MS_RESULT_NOT_FOUND,
@@ -275,57 +275,57 @@ static void expect_variety(const struct twins *twins)
                                                  MS_RESULT_CORRUPT};
 
     for (size_t i = 0; i < sizeof(wanted) / sizeof(wanted[0]); i++) {
-        cr_assert_gt(twins->codes[wanted[i]], 0, "code %d was never answered", (int)wanted[i]);
+        cr_assert_gt(pair->codes[wanted[i]], 0, "code %d was never answered", (int)wanted[i]);
     }
-    cr_assert_gt(twins->long_again, 0);
+    cr_assert_gt(pair->long_again, 0);
 }
 
-static void twins_fini(struct twins *twins)
+static void pair_fini(struct pair *pair)
 {
     for (size_t i = 0; i < REFERENCE_CLIENTS; i++) {
         for (size_t k = 0; k < REFERENCE_KEPT; k++) {
-            free(twins->sent[i][k].data);
+            free(pair->sent[i][k].data);
         }
     }
-    side_close(&twins->sides[0]);
-    side_close(&twins->sides[1]);
-    reference_fini(&twins->reference);
-    fixture_remove_dir(twins->dir);
+    side_close(&pair->sides[0]);
+    side_close(&pair->sides[1]);
+    reference_fini(&pair->reference);
+    fixture_remove_dir(pair->dir);
 }
 
 Test(rocks_differential, both_engines_give_the_same_results)
 {
     const char *given = getenv("MS_OPERATIONS");
     uint64_t wanted = given != NULL ? strtoull(given, NULL, 10) : OPERATIONS_DEFAULT;
-    static struct twins twins;
+    static struct pair pair;
 
-    twins.random.numbers = fixture_random_init("both_engines_give_the_same_answers");
-    twins.random.reference = &twins.reference;
-    fixture_make_dir(twins.dir);
-    reference_init(&twins.reference);
+    pair.random.numbers = fixture_random_init("both_engines_give_the_same_answers");
+    pair.random.reference = &pair.reference;
+    fixture_make_dir(pair.dir);
+    reference_init(&pair.reference);
     for (size_t i = 0; i < SIDES; i++) {
-        side_open(&twins, &twins.sides[i], i == 0 ? &memory_kind : &large_buffer_kind, true);
-        MUST(apply_create(twins.sides[i].engine, &twins.sides[i].apply, err));
+        side_open(&pair, &pair.sides[i], i == 0 ? &memory_kind : &large_buffer_kind, true);
+        MUST(apply_create(pair.sides[i].engine, &pair.sides[i].apply, err));
     }
     for (size_t i = 0; i < REFERENCE_CLIENTS; i++) {
-        twins.next_seq[i] = 1;
+        pair.next_seq[i] = 1;
     }
-    while (twins.operations < wanted) {
-        apply_on_both(&twins);
-        compare(&twins);
-        keep_house(&twins);
-        if (one_in(&twins.random, 500)) {
-            swap_kinds(&twins);
-            compare_thoroughly(&twins);
+    while (pair.operations < wanted) {
+        apply_on_both(&pair);
+        compare(&pair);
+        keep_house(&pair);
+        if (one_in(&pair.random, 500)) {
+            swap_kinds(&pair);
+            compare_thoroughly(&pair);
         }
-        if (one_in(&twins.random, 500)) {
-            restart(&twins);
-            compare_thoroughly(&twins);
+        if (one_in(&pair.random, 500)) {
+            restart(&pair);
+            compare_thoroughly(&pair);
         }
     }
-    compare_thoroughly(&twins);
+    compare_thoroughly(&pair);
     if (wanted >= 500000) {
-        expect_variety(&twins);
+        expect_variety(&pair);
     }
-    twins_fini(&twins);
+    pair_fini(&pair);
 }

@@ -28,7 +28,7 @@ struct sent {
     size_t len_bytes;
 };
 
-struct twins {
+struct pair {
     char dir[256];
     unsigned generation; /* of directories */
     struct side sides[SIDES];
@@ -47,11 +47,11 @@ struct twins {
 /* ---- comparing ---- */
 
 /* One key as the reference has it. */
-static inline void compare_key(struct twins *twins)
+static inline void compare_key(struct pair *pair)
 {
-    struct reference *reference = &twins->reference;
-    const struct reference_key *key = &reference->keys[below(&twins->random, KEYS_MAX)];
-    uint64_t revision = random_revision(&twins->random);
+    struct reference *reference = &pair->reference;
+    const struct reference_key *key = &reference->keys[below(&pair->random, KEYS_MAX)];
+    uint64_t revision = random_revision(&pair->random);
     const struct reference_version *version = reference_at(key, revision);
     int want = version == NULL ? MS_ENOENT : MS_OK;
 
@@ -62,7 +62,7 @@ static inline void compare_key(struct twins *twins)
     }
     for (size_t i = 0; i < SIDES; i++) {
         struct ms_kv got;
-        int rc = engine_get(twins->sides[i].engine, key->name.data, key->name.bytes, revision, &got,
+        int rc = engine_get(pair->sides[i].engine, key->name.data, key->name.bytes, revision, &got,
                             NULL);
 
         cr_assert_eq(rc, want, "%s", ms_status_text(rc));
@@ -110,50 +110,50 @@ static inline int sum_record(void *ctx, const uint8_t *name, size_t name_bytes,
 }
 
 /* A range that may begin, end and continue anywhere, and may be empty or impossible. */
-static inline void compare_range(struct twins *twins)
+static inline void compare_range(struct pair *pair)
 {
     static struct fixture_key from;
     static struct fixture_key to;
-    struct ms_scan range = {.revision = random_revision(&twins->random)};
-    size_t limit = 1 + below(&twins->random, 2 * KEYS_MAX);
+    struct ms_scan range = {.revision = random_revision(&pair->random)};
+    size_t limit = 1 + below(&pair->random, 2 * KEYS_MAX);
     struct sum sums[SIDES];
     int rc[SIDES];
 
-    from = *random_key(&twins->random);
-    to = *random_key(&twins->random);
-    from.bytes -= below(&twins->random, from.bytes);
-    if (from.bytes < sizeof(from.data) && one_in(&twins->random, 3)) {
-        from.data[from.bytes++] = (uint8_t)(one_in(&twins->random, 3) ? 0 : 0xff);
+    from = *random_key(&pair->random);
+    to = *random_key(&pair->random);
+    from.bytes -= below(&pair->random, from.bytes);
+    if (from.bytes < sizeof(from.data) && one_in(&pair->random, 3)) {
+        from.data[from.bytes++] = (uint8_t)(one_in(&pair->random, 3) ? 0 : 0xff);
     }
-    if (one_in(&twins->random, 2)) {
+    if (one_in(&pair->random, 2)) {
         range.from = from.data;
         range.from_bytes = from.bytes;
-        range.after = one_in(&twins->random, 2);
+        range.after = one_in(&pair->random, 2);
     }
-    if (one_in(&twins->random, 2)) {
+    if (one_in(&pair->random, 2)) {
         range.to = to.data;
-        range.to_bytes = to.bytes - below(&twins->random, to.bytes);
+        range.to_bytes = to.bytes - below(&pair->random, to.bytes);
     }
-    if (one_in(&twins->random, 3)) {
+    if (one_in(&pair->random, 3)) {
         range.prefix = to.data;
-        range.prefix_bytes = below(&twins->random, to.bytes + 1);
+        range.prefix_bytes = below(&pair->random, to.bytes + 1);
     }
     for (size_t i = 0; i < SIDES; i++) {
         sums[i] = (struct sum){.left = limit};
-        rc[i] = engine_range(twins->sides[i].engine, &range, sum_kv, &sums[i], NULL);
+        rc[i] = engine_range(pair->sides[i].engine, &range, sum_kv, &sums[i], NULL);
     }
     cr_assert_eq(rc[0], rc[1]);
     cr_assert_eq(sums[0].left, sums[1].left);
     cr_assert_eq(sums[0].hash, sums[1].hash);
 }
 
-static inline void compare_hashes(struct twins *twins, uint64_t revision)
+static inline void compare_hashes(struct pair *pair, uint64_t revision)
 {
     uint64_t hashes[SIDES] = {0};
     int rc[SIDES];
 
     for (size_t i = 0; i < SIDES; i++) {
-        rc[i] = engine_hash(twins->sides[i].engine, revision, &hashes[i], NULL);
+        rc[i] = engine_hash(pair->sides[i].engine, revision, &hashes[i], NULL);
     }
     cr_assert_eq(rc[0], rc[1]);
     cr_assert_eq(hashes[0], hashes[1], "at revision %llu", (unsigned long long)revision);
@@ -194,12 +194,12 @@ static inline int compare_changes(const void *a, const void *b)
 }
 
 /* The same from the reference, which has no order over all keys. */
-static inline void sum_reference_events(struct twins *twins,
+static inline void sum_reference_events(struct pair *pair,
                                         const struct ms_events_request *request,
                                         struct event_sum *sum)
 {
     static uint8_t prev_value[16384];
-    struct reference *reference = &twins->reference;
+    struct reference *reference = &pair->reference;
     struct reference_found *found = NULL;
     size_t count = 0;
     size_t capacity = 0;
@@ -245,25 +245,25 @@ static inline void sum_reference_events(struct twins *twins,
     free(found);
 }
 
-static inline void compare_events(struct twins *twins)
+static inline void compare_events(struct pair *pair)
 {
-    struct reference *reference = &twins->reference;
+    struct reference *reference = &pair->reference;
     struct ms_events_request request = {.prev_kv = true};
     struct event_sum sums[SIDES + 1] = {{.count = 0}};
-    uint64_t back = below(&twins->random, 600);
+    uint64_t back = below(&pair->random, 600);
 
-    twins->random.op_count = 0;
-    twins->random.compare_count = 0;
-    random_range(&twins->random, one_in(&twins->random, 2), &request.range);
+    pair->random.op_count = 0;
+    pair->random.compare_count = 0;
+    random_range(&pair->random, one_in(&pair->random, 2), &request.range);
     request.from.revision = reference->revision > back ? reference->revision - back : 1;
-    if (request.from.revision < reference->compact_revision || one_in(&twins->random, 2)) {
+    if (request.from.revision < reference->compact_revision || one_in(&pair->random, 2)) {
         request.from.revision = reference->compact_revision;
     }
     if (reference->revision - request.from.revision > 3000) {
         return;
     }
     for (size_t i = 0; i < SIDES; i++) {
-        struct engine_source of = {.engine = twins->sides[i].engine};
+        struct engine_source of = {.engine = pair->sides[i].engine};
         const struct ms_source source = engine_source(&of);
         struct ms_events_request page_request = request;
         struct ms_events_page page = {.more = true};
@@ -274,10 +274,10 @@ static inline void compare_events(struct twins *twins)
         }
         cr_assert_eq(page.revision, reference->revision);
     }
-    sum_reference_events(twins, &request, &sums[SIDES]);
+    sum_reference_events(pair, &request, &sums[SIDES]);
     for (size_t i = 0; i < SIDES; i++) {
         cr_assert_eq(sums[i].count, sums[SIDES].count, "%s: %zu events instead of %zu",
-                     twins->sides[i].kind->name, sums[i].count, sums[SIDES].count);
+                     pair->sides[i].kind->name, sums[i].count, sums[SIDES].count);
         cr_assert_eq(sums[i].sum.hash, sums[SIDES].sum.hash);
     }
 }
@@ -285,7 +285,7 @@ static inline void compare_events(struct twins *twins)
 /* ---- leases ---- */
 
 struct key_count {
-    struct twins *twins;
+    struct pair *pair;
     uint64_t lease;
     size_t count;
 };
@@ -294,7 +294,7 @@ static inline bool count_attached(void *ctx, const struct ms_kv *kv)
 {
     struct key_count *count = ctx;
     const struct reference_key *key =
-        reference_find(&count->twins->reference, kv->key, kv->key_bytes);
+        reference_find(&count->pair->reference, kv->key, kv->key_bytes);
     const struct reference_version *version = reference_at(key, 0);
 
     cr_assert_not_null(version);
@@ -305,25 +305,25 @@ static inline bool count_attached(void *ctx, const struct ms_kv *kv)
     return true;
 }
 
-static inline void compare_lease(struct twins *twins)
+static inline void compare_lease(struct pair *pair)
 {
     static const struct ms_history_pos first;
     const struct reference_lease *want =
-        &twins->reference.leases[below(&twins->random, REFERENCE_LEASES)];
+        &pair->reference.leases[below(&pair->random, REFERENCE_LEASES)];
     size_t attached = 0;
 
     if (want->id == 0) {
         return;
     }
     for (size_t n = 0; n < KEYS_MAX; n++) {
-        const struct reference_version *version = reference_at(&twins->reference.keys[n], 0);
+        const struct reference_version *version = reference_at(&pair->reference.keys[n], 0);
 
         attached += version != NULL && version->lease == want->id;
     }
     for (size_t i = 0; i < SIDES; i++) {
-        const struct side *side = &twins->sides[i];
+        const struct side *side = &pair->sides[i];
         const struct lease *lease = leases_find(apply_leases(side->apply), want->id);
-        struct key_count count = {twins, want->id, 0};
+        struct key_count count = {pair, want->id, 0};
 
         cr_assert_not_null(lease);
         cr_assert_eq(lease->ttl_s, want->ttl_s);
@@ -336,49 +336,49 @@ static inline void compare_lease(struct twins *twins)
 
 /* ---- all of it ---- */
 
-static inline void compare_metas(struct twins *twins)
+static inline void compare_metas(struct pair *pair)
 {
     struct ms_store_meta metas[SIDES];
 
     for (size_t i = 0; i < SIDES; i++) {
-        engine_meta(twins->sides[i].engine, &metas[i]);
-        cr_assert_eq(metas[i].revision, twins->reference.revision);
-        cr_assert_eq(metas[i].compact_revision, twins->reference.compact_revision);
-        cr_assert_eq(metas[i].keys, twins->reference.live);
+        engine_meta(pair->sides[i].engine, &metas[i]);
+        cr_assert_eq(metas[i].revision, pair->reference.revision);
+        cr_assert_eq(metas[i].compact_revision, pair->reference.compact_revision);
+        cr_assert_eq(metas[i].keys, pair->reference.live);
     }
     cr_assert_eq(memcmp(&metas[0], &metas[1], sizeof(metas[0])), 0);
 }
 
-static inline void compare_thoroughly(struct twins *twins)
+static inline void compare_thoroughly(struct pair *pair)
 {
     struct sum records[SIDES] = {{0}};
 
     for (size_t i = 0; i < SIDES; i++) {
-        MUST(engine_records(twins->sides[i].engine, sum_record, &records[i], err));
+        MUST(engine_records(pair->sides[i].engine, sum_record, &records[i], err));
     }
     cr_assert_eq(records[0].hash, records[1].hash);
     for (int i = 0; i < 10; i++) {
-        compare_key(twins);
+        compare_key(pair);
     }
-    compare_range(twins);
-    compare_events(twins);
-    compare_lease(twins);
-    compare_hashes(twins, 0);
-    if (one_in(&twins->random, 5)) {
-        compare_hashes(twins, random_revision(&twins->random));
+    compare_range(pair);
+    compare_events(pair);
+    compare_lease(pair);
+    compare_hashes(pair, 0);
+    if (one_in(&pair->random, 5)) {
+        compare_hashes(pair, random_revision(&pair->random));
     }
 }
 
 /* Something after every batch, all of it now and then. */
-static inline void compare(struct twins *twins)
+static inline void compare(struct pair *pair)
 {
-    compare_metas(twins);
-    compare_key(twins);
-    if (one_in(&twins->random, 20)) {
-        compare_events(twins);
+    compare_metas(pair);
+    compare_key(pair);
+    if (one_in(&pair->random, 20)) {
+        compare_events(pair);
     }
-    if (one_in(&twins->random, 50)) {
-        compare_thoroughly(twins);
+    if (one_in(&pair->random, 50)) {
+        compare_thoroughly(pair);
     }
 }
 
