@@ -9,7 +9,7 @@
 #define LEADER_TERM        3
 
 /* A snapshot as raftd would have it from a peer. */
-struct shipment {
+struct shipped_snapshot {
     raft_index index;
     raft_term term;
     size_t conf_bytes;
@@ -28,7 +28,7 @@ static void open_session(struct node_fixture *f, uint64_t session, raft_index mi
     cr_assert_eq(opened->session, session);
 }
 
-static void read_session(struct node_fixture *f, uint64_t session, struct shipment *out)
+static void read_session(struct node_fixture *f, uint64_t session, struct shipped_snapshot *out)
 {
     static struct fixture_payload payload;
     uint64_t offset = 0;
@@ -71,7 +71,7 @@ static void set_conf(struct node_fixture *f)
 }
 
 /* A leader with so many writes makes a snapshot of them. */
-static void make_shipment(uint64_t writes, struct shipment *out)
+static void make_shipped_snapshot(uint64_t writes, struct shipped_snapshot *out)
 {
     static struct fixture_payload payload;
     struct ms_snap_opened opened;
@@ -91,7 +91,7 @@ static void make_shipment(uint64_t writes, struct shipment *out)
     cr_assert_eq(opened.status, MS_OK);
     cr_assert_eq(opened.index, writes);
     cr_assert_leq(opened.size_bytes, SNAPSHOT_BYTES_MAX);
-    *out = (struct shipment){.index = opened.index,
+    *out = (struct shipped_snapshot){.index = opened.index,
                              .term = opened.term,
                              .conf_bytes = payload.len_bytes,
                              .size_bytes = opened.size_bytes,
@@ -103,9 +103,9 @@ static void make_shipment(uint64_t writes, struct shipment *out)
     fixture_fini(&f);
 }
 
-static void free_shipment(struct shipment *shipment)
+static void free_shipped_snapshot(struct shipped_snapshot *shipped_snapshot)
 {
-    free(shipment->data);
+    free(shipped_snapshot->data);
 }
 
 /* ---- the receiving side --------------------------------------------------------------------- */
@@ -117,12 +117,12 @@ static void expect_progress(struct node_fixture *f, uint64_t transfer, struct ms
 }
 
 static void begin_transfer(struct node_fixture *f, uint64_t transfer,
-                           const struct shipment *shipment, struct ms_snap_progress *progress)
+                           const struct shipped_snapshot *shipped_snapshot, struct ms_snap_progress *progress)
 {
     const struct ms_snap_receive receive = {.transfer = transfer,
-                                            .index = shipment->index,
-                                            .term = shipment->term,
-                                            .size_bytes = shipment->size_bytes};
+                                            .index = shipped_snapshot->index,
+                                            .term = shipped_snapshot->term,
+                                            .size_bytes = shipped_snapshot->size_bytes};
 
     fixture_send(&f->apply, MS_IPC_SNAP_RECEIVE, &receive);
     expect_progress(f, transfer, progress);
@@ -143,7 +143,7 @@ static void send_chunk(struct node_fixture *f, uint64_t transfer, const uint8_t 
 }
 
 /* Sends what is missing up to end; returns once that much is taken. */
-static void send_up_to(struct node_fixture *f, uint64_t transfer, const struct shipment *shipment,
+static void send_up_to(struct node_fixture *f, uint64_t transfer, const struct shipped_snapshot *shipped_snapshot,
                        uint64_t end, struct ms_snap_progress *progress)
 {
     uint64_t sent = progress->offset;
@@ -152,7 +152,7 @@ static void send_up_to(struct node_fixture *f, uint64_t transfer, const struct s
         if (sent < end) {
             size_t len_bytes = end - sent < CHUNK_BYTES ? end - sent : CHUNK_BYTES;
 
-            send_chunk(f, transfer, shipment->data + sent, len_bytes, sent);
+            send_chunk(f, transfer, shipped_snapshot->data + sent, len_bytes, sent);
             sent += len_bytes;
         }
         expect_progress(f, transfer, progress);
@@ -161,51 +161,51 @@ static void send_up_to(struct node_fixture *f, uint64_t transfer, const struct s
     }
 }
 
-static void transfer_all(struct node_fixture *f, uint64_t transfer, const struct shipment *shipment)
+static void transfer_all(struct node_fixture *f, uint64_t transfer, const struct shipped_snapshot *shipped_snapshot)
 {
     struct ms_snap_progress progress;
 
-    begin_transfer(f, transfer, shipment, &progress);
-    send_up_to(f, transfer, shipment, shipment->size_bytes, &progress);
+    begin_transfer(f, transfer, shipped_snapshot, &progress);
+    send_up_to(f, transfer, shipped_snapshot, shipped_snapshot->size_bytes, &progress);
     while (progress.complete == 0) {
         expect_progress(f, transfer, &progress);
         cr_assert_eq(progress.status, MS_OK);
     }
 }
 
-static void send_log_snapshot(struct node_fixture *f, const struct shipment *shipment)
+static void send_log_snapshot(struct node_fixture *f, const struct shipped_snapshot *shipped_snapshot)
 {
     const struct ms_log_snapshot message = {
         .seq = ++f->seq,
-        .index = shipment->index,
-        .term = shipment->term,
-        .hard_state = {.term = LEADER_TERM, .vote = 2, .commit = shipment->index}};
+        .index = shipped_snapshot->index,
+        .term = shipped_snapshot->term,
+        .hard_state = {.term = LEADER_TERM, .vote = 2, .commit = shipped_snapshot->index}};
     void *body;
     void *payload;
 
-    cr_assert_eq(ms_link_begin(&f->log, MS_IPC_LOG_SNAPSHOT, shipment->conf_bytes, &body, &payload),
+    cr_assert_eq(ms_link_begin(&f->log, MS_IPC_LOG_SNAPSHOT, shipped_snapshot->conf_bytes, &body, &payload),
                  MS_OK);
     memcpy(body, &message, sizeof(message));
-    memcpy(payload, shipment->conf, shipment->conf_bytes);
+    memcpy(payload, shipped_snapshot->conf, shipped_snapshot->conf_bytes);
     ms_link_commit(&f->log);
     ms_link_flush(&f->log);
 }
 
-static void begin_log(struct node_fixture *f, const struct shipment *shipment)
+static void begin_log(struct node_fixture *f, const struct shipped_snapshot *shipped_snapshot)
 {
     struct ms_log_durable durable;
 
-    send_log_snapshot(f, shipment);
+    send_log_snapshot(f, shipped_snapshot);
     link_fixture_expect(&f->log, MS_IPC_LOG_DURABLE, &durable, sizeof(durable));
     cr_assert_eq(durable.seq, f->seq);
-    cr_assert_eq(durable.last_index, shipment->index);
-    cr_assert_eq(durable.last_term, shipment->term);
-    f->index = shipment->index;
+    cr_assert_eq(durable.last_index, shipped_snapshot->index);
+    cr_assert_eq(durable.last_term, shipped_snapshot->term);
+    f->index = shipped_snapshot->index;
 }
 
-static void send_apply_snapshot(struct node_fixture *f, const struct shipment *shipment)
+static void send_apply_snapshot(struct node_fixture *f, const struct shipped_snapshot *shipped_snapshot)
 {
-    const struct ms_apply_snapshot message = {.index = shipment->index, .term = shipment->term};
+    const struct ms_apply_snapshot message = {.index = shipped_snapshot->index, .term = shipped_snapshot->term};
 
     fixture_send(&f->apply, MS_IPC_APPLY_SNAPSHOT, &message);
 }
@@ -243,14 +243,14 @@ static void expect_states(struct node_fixture *f, raft_index first, raft_index l
 Test(node_install, a_snapshot_from_another_node_replaces_log_and_state)
 {
     static struct fixture_payload payload;
-    struct shipment shipment;
+    struct shipped_snapshot shipped_snapshot;
     struct node_fixture f;
     struct ms_log_state log;
     struct ms_apply_state apply;
     struct ms_store_opened before;
     struct ms_store_opened after;
 
-    make_shipment(40, &shipment);
+    make_shipped_snapshot(40, &shipped_snapshot);
     fixture_init(&f);
     f.config.id = 2;
     fixture_connect_raftd(&f, &log, &apply);
@@ -258,9 +258,9 @@ Test(node_install, a_snapshot_from_another_node_replaces_log_and_state)
     /* What it has so far will not do: entries of a leader that nobody followed. */
     fixture_append(&f, 1);
     fixture_append(&f, 2);
-    transfer_all(&f, 1, &shipment);
-    begin_log(&f, &shipment);
-    send_apply_snapshot(&f, &shipment);
+    transfer_all(&f, 1, &shipped_snapshot);
+    begin_log(&f, &shipped_snapshot);
+    send_apply_snapshot(&f, &shipped_snapshot);
     expect_done(&f, 40);
     cr_assert_eq(fixture_metric(&f, MS_METRIC_SNAPSHOT_INDEX), 40);
     cr_assert_eq(fixture_metric(&f, MS_METRIC_LOG_FIRST_INDEX), 41);
@@ -283,13 +283,13 @@ Test(node_install, a_snapshot_from_another_node_replaces_log_and_state)
     fixture_restart(&f, MS_END_OWN_FAULT);
     expect_states(&f, 41, 41, FIXTURE_ON_DISK ? 41 : 40);
     fixture_fini(&f);
-    free_shipment(&shipment);
+    free_shipped_snapshot(&shipped_snapshot);
 }
 
 /* raftd must not hear that it is done before every apid has been told of the new file. */
 Test(node_install, apids_know_the_new_state_before_raftd_does)
 {
-    struct shipment shipment;
+    struct shipped_snapshot shipped_snapshot;
     struct node_fixture f;
     struct ms_log_state log;
     struct ms_apply_state apply;
@@ -297,7 +297,7 @@ Test(node_install, apids_know_the_new_state_before_raftd_does)
     struct ms_wait_applied wait = {.index = 1};
     uint64_t requests = 0;
 
-    make_shipment(10, &shipment);
+    make_shipped_snapshot(10, &shipped_snapshot);
     fixture_init(&f);
     fixture_connect_raftd(&f, &log, &apply);
     fixture_connect_apid(&f, &opened);
@@ -313,9 +313,9 @@ Test(node_install, apids_know_the_new_state_before_raftd_does)
         fixture_settle(&f);
         wait.request = ++requests;
     }
-    transfer_all(&f, 1, &shipment);
-    begin_log(&f, &shipment);
-    send_apply_snapshot(&f, &shipment);
+    transfer_all(&f, 1, &shipped_snapshot);
+    begin_log(&f, &shipped_snapshot);
+    send_apply_snapshot(&f, &shipped_snapshot);
     for (int i = 0; i < 50; i++) {
         struct pollfd node = {.fd = store_node_fd(f.node), .events = POLLIN};
 
@@ -335,7 +335,7 @@ Test(node_install, apids_know_the_new_state_before_raftd_does)
     }
     expect_done(&f, 10);
     fixture_fini(&f);
-    free_shipment(&shipment);
+    free_shipped_snapshot(&shipped_snapshot);
 }
 
 /* Where storaged or raftd dies, and what must be there afterwards. */
@@ -348,54 +348,54 @@ enum death {
     DEATHS,
 };
 
-static void get_to(struct node_fixture *f, enum death death, const struct shipment *shipment)
+static void get_to(struct node_fixture *f, enum death death, const struct shipped_snapshot *shipped_snapshot)
 {
     struct ms_snap_progress progress;
 
     if (death == DEATH_IN_TRANSFER) {
-        begin_transfer(f, 1, shipment, &progress);
-        send_up_to(f, 1, shipment, shipment->size_bytes / 2, &progress);
+        begin_transfer(f, 1, shipped_snapshot, &progress);
+        send_up_to(f, 1, shipped_snapshot, shipped_snapshot->size_bytes / 2, &progress);
         return;
     }
-    transfer_all(f, 1, shipment);
+    transfer_all(f, 1, shipped_snapshot);
     if (death >= DEATH_LOG_BEGUN) {
-        begin_log(f, shipment);
+        begin_log(f, shipped_snapshot);
     }
     if (death >= DEATH_IN_INSTALL) {
-        send_apply_snapshot(f, shipment);
+        send_apply_snapshot(f, shipped_snapshot);
         fixture_settle(f);
     }
     if (death >= DEATH_INSTALLED) {
-        expect_done(f, shipment->index);
+        expect_done(f, shipped_snapshot->index);
     }
 }
 
 /* What raftd does after it has connected: the rest of what it was at. */
-static void go_on(struct node_fixture *f, enum death death, const struct shipment *shipment)
+static void go_on(struct node_fixture *f, enum death death, const struct shipped_snapshot *shipped_snapshot)
 {
     struct ms_snap_progress progress;
 
     if (death <= DEATH_COMPLETE) {
-        begin_transfer(f, 2, shipment, &progress);
+        begin_transfer(f, 2, shipped_snapshot, &progress);
         if (death == DEATH_COMPLETE) {
             while (progress.complete == 0) {
-                cr_assert_eq(progress.offset, shipment->size_bytes);
+                cr_assert_eq(progress.offset, shipped_snapshot->size_bytes);
                 expect_progress(f, 2, &progress);
             }
         } else {
-            send_up_to(f, 2, shipment, shipment->size_bytes, &progress);
+            send_up_to(f, 2, shipped_snapshot, shipped_snapshot->size_bytes, &progress);
             while (progress.complete == 0) {
                 expect_progress(f, 2, &progress);
             }
         }
-        begin_log(f, shipment);
-        send_apply_snapshot(f, shipment);
-        expect_done(f, shipment->index);
+        begin_log(f, shipped_snapshot);
+        send_apply_snapshot(f, shipped_snapshot);
+        expect_done(f, shipped_snapshot->index);
     }
-    follow(f, shipment->index + 1);
+    follow(f, shipped_snapshot->index + 1);
 }
 
-static void die_at(enum death death, enum ms_worker_end end, const struct shipment *shipment)
+static void die_at(enum death death, enum ms_worker_end end, const struct shipped_snapshot *shipped_snapshot)
 {
     bool begun = death >= DEATH_LOG_BEGUN;
     struct node_fixture f;
@@ -405,40 +405,40 @@ static void die_at(enum death death, enum ms_worker_end end, const struct shipme
     fixture_init(&f);
     fixture_connect_raftd(&f, &log, &apply);
     fixture_append(&f, 1);
-    get_to(&f, death, shipment);
+    get_to(&f, death, shipped_snapshot);
     fixture_restart(&f, end);
-    expect_states(&f, begun ? shipment->index + 1 : 1, begun ? shipment->index : 1,
-                  begun ? shipment->index : 0);
-    go_on(&f, death, shipment);
+    expect_states(&f, begun ? shipped_snapshot->index + 1 : 1, begun ? shipped_snapshot->index : 1,
+                  begun ? shipped_snapshot->index : 0);
+    go_on(&f, death, shipped_snapshot);
     fixture_restart(&f, MS_END_OWN_FAULT);
-    expect_states(&f, shipment->index + 1, shipment->index + 1,
-                  shipment->index + (FIXTURE_ON_DISK ? 1 : 0));
+    expect_states(&f, shipped_snapshot->index + 1, shipped_snapshot->index + 1,
+                  shipped_snapshot->index + (FIXTURE_ON_DISK ? 1 : 0));
     fixture_fini(&f);
 }
 
 Test(node_install, a_storaged_that_dies_anywhere_ends_in_a_consistent_state)
 {
-    struct shipment shipment;
+    struct shipped_snapshot shipped_snapshot;
 
-    make_shipment(40, &shipment);
+    make_shipped_snapshot(40, &shipped_snapshot);
     for (int death = 0; death < DEATHS; death++) {
-        die_at((enum death)death, MS_END_KILLED, &shipment);
-        die_at((enum death)death, MS_END_OWN_FAULT, &shipment);
+        die_at((enum death)death, MS_END_KILLED, &shipped_snapshot);
+        die_at((enum death)death, MS_END_OWN_FAULT, &shipped_snapshot);
     }
-    free_shipment(&shipment);
+    free_shipped_snapshot(&shipped_snapshot);
 }
 
 Test(node_install, an_orderly_stop_in_the_middle_leaves_what_the_next_start_needs)
 {
-    struct shipment shipment;
+    struct shipped_snapshot shipped_snapshot;
     struct node_fixture f;
     struct ms_log_state log;
     struct ms_apply_state apply;
 
-    make_shipment(40, &shipment);
+    make_shipped_snapshot(40, &shipped_snapshot);
     fixture_init(&f);
     fixture_connect_raftd(&f, &log, &apply);
-    get_to(&f, DEATH_IN_INSTALL, &shipment);
+    get_to(&f, DEATH_IN_INSTALL, &shipped_snapshot);
     store_node_stop(f.node);
     f.node = NULL;
     cr_assert(rmdir(f.config.memory_dir) == 0, "the memory directory is not empty");
@@ -447,16 +447,16 @@ Test(node_install, an_orderly_stop_in_the_middle_leaves_what_the_next_start_need
     expect_states(&f, 41, 40, 40);
     follow(&f, 41);
     fixture_fini(&f);
-    free_shipment(&shipment);
+    free_shipped_snapshot(&shipped_snapshot);
 }
 
 /* The new raftd hears nothing before what the old one began is done. */
 Test(node_install, a_raftd_that_dies_anywhere_finds_log_and_state_together)
 {
     const struct ms_control_peer_down down = {.role = MS_ROLE_RAFTD};
-    struct shipment shipment;
+    struct shipped_snapshot shipped_snapshot;
 
-    make_shipment(40, &shipment);
+    make_shipped_snapshot(40, &shipped_snapshot);
     for (int death = 0; death < DEATHS; death++) {
         bool begun = death >= DEATH_LOG_BEGUN;
         struct node_fixture f;
@@ -468,31 +468,31 @@ Test(node_install, a_raftd_that_dies_anywhere_finds_log_and_state_together)
         fixture_append(&f, 1);
         if (death == DEATH_LOG_BEGUN) {
             /* It dies right after it said so: the log thread has not even seen it. */
-            transfer_all(&f, 1, &shipment);
-            send_log_snapshot(&f, &shipment);
+            transfer_all(&f, 1, &shipped_snapshot);
+            send_log_snapshot(&f, &shipped_snapshot);
         } else {
-            get_to(&f, (enum death)death, &shipment);
+            get_to(&f, (enum death)death, &shipped_snapshot);
         }
         store_node_peer_down(f.node, &down);
-        expect_states(&f, begun ? shipment.index + 1 : 1, begun ? shipment.index : 1,
-                      begun ? shipment.index : 0);
-        go_on(&f, (enum death)death, &shipment);
+        expect_states(&f, begun ? shipped_snapshot.index + 1 : 1, begun ? shipped_snapshot.index : 1,
+                      begun ? shipped_snapshot.index : 0);
+        go_on(&f, (enum death)death, &shipped_snapshot);
         fixture_fini(&f);
     }
-    free_shipment(&shipment);
+    free_shipped_snapshot(&shipped_snapshot);
 }
 
 Test(node_install, a_missing_snapshot_is_rejected)
 {
     const struct ms_control_peer_down down = {.role = MS_ROLE_RAFTD};
-    struct shipment shipment = {.index = 100, .term = 4};
+    struct shipped_snapshot shipped_snapshot = {.index = 100, .term = 4};
     struct node_fixture f;
     struct ms_log_state log;
     struct ms_apply_state apply;
 
     fixture_init(&f);
     fixture_connect_raftd(&f, &log, &apply);
-    send_log_snapshot(&f, &shipment);
+    send_log_snapshot(&f, &shipped_snapshot);
     for (int i = 0; i < TEST_PATIENCE_MS / 50 && f.reports == 0; i++) {
         struct pollfd node = {.fd = store_node_fd(f.node), .events = POLLIN};
 
@@ -503,7 +503,7 @@ Test(node_install, a_missing_snapshot_is_rejected)
     cr_assert_eq(f.reported, MS_LINK_RAFT_LOG);
     store_node_peer_down(f.node, &down);
     expect_states(&f, 1, 0, 0);
-    send_apply_snapshot(&f, &shipment);
+    send_apply_snapshot(&f, &shipped_snapshot);
     fixture_settle(&f);
     cr_assert_eq(f.reports, 2);
     cr_assert_eq(f.reported, MS_LINK_RAFT_APPLY);
@@ -514,20 +514,20 @@ Test(node_install, a_missing_snapshot_is_rejected)
 
 Test(node_install, a_snapshot_that_is_being_written_gives_way)
 {
-    struct shipment shipment;
+    struct shipped_snapshot shipped_snapshot;
     struct node_fixture f;
     struct ms_log_state log;
     struct ms_apply_state apply;
     const struct ms_snap_open open = {.session = 3};
 
-    make_shipment(40, &shipment);
+    make_shipped_snapshot(40, &shipped_snapshot);
     fixture_init(&f);
     fixture_connect_raftd(&f, &log, &apply);
     follow(&f, 1);
-    transfer_all(&f, 1, &shipment);
-    begin_log(&f, &shipment);
+    transfer_all(&f, 1, &shipped_snapshot);
+    begin_log(&f, &shipped_snapshot);
     fixture_send(&f.apply, MS_IPC_SNAP_OPEN, &open);
-    send_apply_snapshot(&f, &shipment);
+    send_apply_snapshot(&f, &shipped_snapshot);
     for (int i = 0; i < 2; i++) {
         struct ms_ipc_message message;
         struct pollfd node = {.fd = store_node_fd(f.node), .events = POLLIN};
@@ -544,5 +544,5 @@ Test(node_install, a_snapshot_that_is_being_written_gives_way)
     }
     follow(&f, 41);
     fixture_fini(&f);
-    free_shipment(&shipment);
+    free_shipped_snapshot(&shipped_snapshot);
 }
