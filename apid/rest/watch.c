@@ -36,7 +36,7 @@ static void finish(struct follower *follower)
     http_end(call->exchange, &events_head);
 }
 
-static void say(struct follower *follower, const char *text)
+static void send_text(struct follower *follower, const char *text)
 {
     follower->has_begun = true;
     http_send(follower->call.exchange, &events_head, text, strlen(text));
@@ -88,7 +88,7 @@ static void on_progress(void *ctx, int64_t id, uint64_t revision)
 
     (void)id;
     (void)snprintf(text, sizeof(text), ":\nid: %" PRIu64 "\n\n", revision);
-    say(ctx, text);
+    send_text(ctx, text);
 }
 
 /* A client that asks again from there gets 410. */
@@ -101,7 +101,7 @@ static void on_compacted(void *ctx, int64_t id, uint64_t compact_revision)
     (void)snprintf(text, sizeof(text),
                    "event: compacted\ndata: {\"compact_revision\":%" PRIu64 "}\n\n",
                    compact_revision);
-    say(follower, text);
+    send_text(follower, text);
     finish(follower);
 }
 
@@ -169,7 +169,7 @@ static void begin(void *ctx)
     }
     (void)snprintf(text, sizeof(text), ": watching from %" PRIu64 "\nid: %" PRIu64 "\n\n", from,
                    from - 1);
-    say(follower, text);
+    send_text(follower, text);
 }
 
 static const struct watch_calls watch_calls = {
@@ -188,7 +188,7 @@ static void on_sent(void *memory)
 
 static void on_stalled(void *memory)
 {
-    say(memory, "event: error\ndata: {\"error\":\"the stream was not read for too long\"}\n\n");
+    send_text(memory, "event: error\ndata: {\"error\":\"the stream was not read for too long\"}\n\n");
     finish(memory);
 }
 

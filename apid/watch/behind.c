@@ -104,7 +104,7 @@ void watch_stream_drained(struct watch_stream *stream)
 /* ---- reading --------------------------------------------------------------------------------- */
 
 /* Gives what was found to the client, but for the events behind the first ones. */
-static void say(struct reader *reader, size_t count, uint64_t revision)
+static void queue_events(struct reader *reader, size_t count, uint64_t revision)
 {
     struct message *message = reader->message;
 
@@ -175,7 +175,7 @@ static void give_up(struct reader *reader)
 }
 
 /* Of a very long revision a part goes out, marked as such. One event stays for the last part. */
-static void say_part(struct reader *reader, uint64_t revision)
+static void queue_fragment(struct reader *reader, uint64_t revision)
 {
     struct message *part = reader->message;
     struct message *rest = message_create(reader->behind->watch, MESSAGE_EVENTS, 0);
@@ -187,7 +187,7 @@ static void say_part(struct reader *reader, uint64_t revision)
     (void)message_add(rest, part->events[part->count - 1]); /* the first needs no memory */
     part->flags |= WATCH_FRAGMENTS;
     part->is_cut = true;
-    say(reader, part->count - 1, revision);
+    queue_events(reader, part->count - 1, revision);
     reader->message = rest;
     reader->has_said_part = true;
 }
@@ -206,10 +206,10 @@ static void on_more(struct reader *reader, const struct ms_events_page *page)
         return;
     }
     if (count > 0) {
-        say(reader, count, page->revision);
+        queue_events(reader, count, page->revision);
         stand_back(reader, is_whole ? page->next.revision : reader->last);
     } else if (reader->message->bytes > REVISION_BYTES_MAX) {
-        say_part(reader, page->revision);
+        queue_fragment(reader, page->revision);
     }
 }
 
@@ -239,7 +239,7 @@ static void on_page(void *ctx, const struct store_result *result)
         return;
     }
     if (reader->message->count > 0) {
-        say(reader, reader->message->count, page->revision);
+        queue_events(reader, reader->message->count, page->revision);
     }
     if (hub_has_passed(hub, page->next.revision)) {
         stand_back(reader, page->next.revision);

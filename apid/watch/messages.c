@@ -169,7 +169,7 @@ static size_t part_of(const struct message *message, size_t first)
     return count;
 }
 
-static void say_events(struct watch_hub *hub, const struct message *message)
+static void send_events(struct watch_hub *hub, const struct message *message)
 {
     struct watch_stream *stream = message->stream;
 
@@ -190,13 +190,13 @@ static void say_events(struct watch_hub *hub, const struct message *message)
     ms_metrics_add(hub->options.metrics, MS_METRIC_WATCH_EVENTS, message->count);
 }
 
-static void say(struct watch_hub *hub, const struct message *message)
+static void send_message(struct watch_hub *hub, const struct message *message)
 {
     struct watch_stream *stream = message->stream;
 
     switch (message->kind) {
     case MESSAGE_EVENTS:
-        say_events(hub, message);
+        send_events(hub, message);
         break;
     case MESSAGE_COMPACTED:
         stream->calls->on_compacted(stream->ctx, message->id, message->revision);
@@ -218,7 +218,7 @@ bool messages_send_next(struct watch_hub *hub)
     message = MS_QUEUE_OWNER(node, struct message, node);
     unqueue(message);
     hub->speaking = message->stream;
-    say(hub, message);
+    send_message(hub, message);
     hub->speaking = NULL;
     message_destroy(message);
     return true;

@@ -26,7 +26,7 @@ enum {
 
 /* ---- text ------------------------------------------------------------------------------------ */
 
-__attribute__((format(printf, 2, 3))) static void say(struct lin_report *report, const char *format,
+__attribute__((format(printf, 2, 3))) static void append_text(struct lin_report *report, const char *format,
                                                       ...)
 {
     size_t used = strlen(report->text);
@@ -110,11 +110,11 @@ const char *linearizability_describe(const struct lin_operation *operation, char
     return dst;
 }
 
-static void say_operation(struct lin_report *report, const struct lin_operation *operation)
+static void append_operation(struct lin_report *report, const struct lin_operation *operation)
 {
     char line[LINE_BYTES * 2];
 
-    say(report, "  %s\n", linearizability_describe(operation, line, sizeof(line)));
+    append_text(report, "  %s\n", linearizability_describe(operation, line, sizeof(line)));
 }
 
 /* ---- what can be at all ---------------------------------------------------------------------- */
@@ -185,9 +185,9 @@ static void contradict(struct lin_report *report, const char *what, const struct
 {
     report->result = LIN_VIOLATED;
     report->key = b->key;
-    say(report, "%s (keys %" PRIu64 " and %" PRIu64 "):\n", what, a->key, b->key);
-    say_operation(report, a);
-    say_operation(report, b);
+    append_text(report, "%s (keys %" PRIu64 " and %" PRIu64 "):\n", what, a->key, b->key);
+    append_operation(report, a);
+    append_operation(report, b);
 }
 
 /*
@@ -430,7 +430,7 @@ static void explain(struct lin_report *report, struct shrink *shrink)
         before = shrink->count;
         shrink_responses(shrink);
     } while (shrink->count < before);
-    say(report, "key %" PRIu64 ": no order of its %zu operations explains these answers:\n",
+    append_text(report, "key %" PRIu64 ": no order of its %zu operations explains these answers:\n",
         report->key, total);
     for (size_t i = 0; i < shrink->count; i++) {
         const struct lin_operation *operation = &shrink->operations[i];
@@ -438,17 +438,17 @@ static void explain(struct lin_report *report, struct shrink *shrink)
         if (operation->outcome == LIN_UNKNOWN && !is_shown(shrink, operation)) {
             hidden += operation->kind != LIN_GET;
         } else if (lines < LINES_MAX) {
-            say_operation(report, operation);
+            append_operation(report, operation);
             lines++;
         } else {
             lines++;
         }
     }
     if (lines > LINES_MAX) {
-        say(report, "  ... and %zu more\n", lines - LINES_MAX);
+        append_text(report, "  ... and %zu more\n", lines - LINES_MAX);
     }
     if (hidden > 0) {
-        say(report, "  (whenever, if at all, %zu further writes had their effect)\n", hidden);
+        append_text(report, "  (whenever, if at all, %zu further writes had their effect)\n", hidden);
     }
 }
 
@@ -468,7 +468,7 @@ static int check_key(const struct lin_operation *operations, size_t count,
         if (report->result == LIN_OK) {
             report->result = LIN_UNDECIDED;
             report->key = operations[0].key;
-            say(report, "key %" PRIu64 ": gave up on its %zu operations\n", report->key, count);
+            append_text(report, "key %" PRIu64 ": gave up on its %zu operations\n", report->key, count);
         }
         return MS_OK;
     }
@@ -521,8 +521,8 @@ int linearizability_check(const struct lin_operation *operations, size_t count,
     bounds.steps_max = bounds.steps_max != 0 ? bounds.steps_max : STEPS_DEFAULT;
     for (size_t i = 0; i < count; i++) {
         if (!is_possible(&operations[i])) {
-            say(report, "operation %zu cannot be:\n", i);
-            say_operation(report, &operations[i]);
+            append_text(report, "operation %zu cannot be:\n", i);
+            append_operation(report, &operations[i]);
             return MS_EINVAL;
         }
     }

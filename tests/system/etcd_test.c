@@ -272,7 +272,7 @@ Test(etcd, a_candidate_whose_lease_ends_stops_waiting)
     node_finish(&node);
 }
 
-Test(etcd, observers_hear_what_leaders_say)
+Test(etcd, observers_receive_leader_values)
 {
     static const char first[] = "{\"leader\":{\"key\":\"L2wvMQ==\",\"rev\":2},\"value\":\"bbbb\"}";
     const int events = start_line();

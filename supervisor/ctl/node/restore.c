@@ -344,7 +344,7 @@ static int make(struct restore *restore, struct ms_err *err)
 }
 
 /* Of entries that no leader committed before the survivor's eyes. */
-static int say_what_is_certain(const struct restore *restore)
+static int print_recovered_entries(const struct restore *restore)
 {
     const struct ms_offline_response *info = &restore->source.info;
 
@@ -377,7 +377,7 @@ static int report(const struct restore *restore, struct ms_err *err)
                       restore->config.id, restore->config.node_dir, event->index, event->term,
                       event->revision, event->keys, cluster);
         if (done >= 0 && restore->source.info.last_index > event->index) {
-            done = say_what_is_certain(restore);
+            done = print_recovered_entries(restore);
         }
     }
     if (done < 0 || fflush(stdout) != 0) {

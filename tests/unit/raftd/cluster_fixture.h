@@ -213,8 +213,8 @@ static inline bool cluster_admits(struct cluster *cluster, node_id from, node_id
     enum peers_rejection rejection;
     char text[128] = "";
 
-    caller->say_hello(caller->ctx, &hello);
-    called->say_hello(called->ctx, &response);
+    caller->fill_hello(caller->ctx, &hello);
+    called->fill_hello(called->ctx, &response);
     hello.to = to;
     hello.is_new = !cluster->connected[from][to];
     response.to = from;
@@ -338,7 +338,7 @@ static inline bool cluster_work(struct cluster *cluster, node_id id)
         return true;
     }
     if (written > 0) {
-        store_say_durable(&world->store);
+        store_send_durable(&world->store);
     }
     applied = ms_link_is_open(&world->store.apply) && !cluster->slow_apply[id]
                   ? store_apply(&world->store, cluster_limit(cluster, id))
@@ -347,7 +347,7 @@ static inline bool cluster_work(struct cluster *cluster, node_id id)
         return true;
     }
     if (applied > 0) {
-        store_say_done(&world->store);
+        store_send_done(&world->store);
     }
     ms_link_flush(&world->store.log);
     ms_link_flush(&world->store.apply);

@@ -90,7 +90,7 @@ static void step(struct world *world, bool raftd_dies)
         break;
     case 5:
         if (store_lives(world) && store->received_seq > 0) {
-            store_say_durable(store);
+            store_send_durable(store);
         }
         break;
     case 6:
@@ -101,7 +101,7 @@ static void step(struct world *world, bool raftd_dies)
         break;
     case 8:
         if (store_lives(world)) {
-            store_say_done(store);
+            store_send_done(store);
         }
         break;
     case 9:
@@ -137,9 +137,9 @@ static uint64_t finish(struct world *world)
         world_start_store(world);
     }
     if (store->received_seq > 0) {
-        store_say_durable(store);
+        store_send_durable(store);
     }
-    store_say_done(store);
+    store_send_done(store);
     world_settle(world);
     cr_assert_eq(world->reports, 0);
     cr_assert_eq(world_status(world).role, MS_RAFT_LEADER);

@@ -63,24 +63,24 @@ static void store_works(struct chaos *chaos, node_id id)
     }
     (void)store_write(&world->store, 1 + (unsigned)choose(chaos, 4));
     if (choose(chaos, 4) > 0) {
-        store_say_durable(&world->store);
+        store_send_durable(&world->store);
     }
     if (cluster_is_up(chaos->cluster, id)) {
         (void)store_apply(&world->store, 1 + (unsigned)choose(chaos, 8));
         check_applied(chaos, id);
         if (choose(chaos, 4) > 0) {
-            store_say_done(&world->store);
+            store_send_done(&world->store);
         }
     }
     ms_link_flush(&world->store.log);
     ms_link_flush(&world->store.apply);
 }
 
-static void say_all(struct world *world)
+static void send_acks(struct world *world)
 {
     if (store_lives(world)) {
-        store_say_durable(&world->store);
-        store_say_done(&world->store);
+        store_send_durable(&world->store);
+        store_send_done(&world->store);
     }
 }
 
@@ -187,7 +187,7 @@ static void heal(struct chaos *chaos)
         } else if (!store_lives(cluster->worlds[id])) {
             world_start_store(cluster->worlds[id]);
         }
-        say_all(cluster->worlds[id]);
+        send_acks(cluster->worlds[id]);
     }
     cluster_tick(cluster, 60);
 }

@@ -33,7 +33,7 @@ static void write_one_each(struct cluster *cluster)
 
         world_run_ok(world);
         (void)store_write(&world->store, 1);
-        store_say_durable(&world->store);
+        store_send_durable(&world->store);
         ms_link_flush(&world->store.log);
     }
     for (node_id id = 1; id <= cluster->size; id++) {
@@ -196,7 +196,7 @@ Test(node_cluster, leader_with_a_stuck_disk_and_nobody_to_hand_over_to_stops_lea
     cluster_destroy(cluster);
 }
 
-static void say_space(struct cluster *cluster, node_id id, bool full)
+static void report_space(struct cluster *cluster, node_id id, bool full)
 {
     const struct ms_log_space space = {.full = full ? MS_LOG_SPACE_FULL : MS_LOG_SPACE_OK};
 
@@ -204,14 +204,14 @@ static void say_space(struct cluster *cluster, node_id id, bool full)
     ms_link_flush(&cluster->worlds[id]->store.log);
 }
 
-static void say_full(struct cluster *cluster, node_id id)
+static void report_disk_full(struct cluster *cluster, node_id id)
 {
-    say_space(cluster, id, true);
+    report_space(cluster, id, true);
 }
 
-static void say_room(struct cluster *cluster, node_id id)
+static void report_disk_ok(struct cluster *cluster, node_id id)
 {
-    say_space(cluster, id, false);
+    report_space(cluster, id, false);
 }
 
 static void drain_api(struct world *world)
@@ -256,7 +256,7 @@ Test(node_cluster, leader_with_a_full_disk_hands_over)
 
     cr_assert_eq(cluster_await_leader(cluster), 1);
     cluster_tick(cluster, 5);
-    say_full(cluster, 1);
+    report_disk_full(cluster, 1);
     cluster_tick(cluster, 3);
     leader = cluster_leader(cluster);
     cr_assert_neq(leader, 1);
@@ -272,7 +272,7 @@ Test(node_cluster, full_leader_rejects_forwarded_proposals)
 
     cr_assert_eq(cluster_await_leader(cluster), 1);
     cluster_tick(cluster, 5);
-    say_full(cluster, 1);
+    report_disk_full(cluster, 1);
     for (unsigned i = 0; i < 8; i++) {
         world_tick(cluster->worlds[1], CLUSTER_TICK_MS);
         (void)lose_orders(cluster, 1, 2); /* nobody takes over */
@@ -297,7 +297,7 @@ Test(node_cluster, proposals_passed_on_before_a_hand_over_find_the_next_leader)
     cr_assert_eq(cluster_await_leader(cluster), 1);
     cluster_tick(cluster, 5);
     drain_api(cluster->worlds[2]);
-    say_full(cluster, 1);
+    report_disk_full(cluster, 1);
     world_run_ok(cluster->worlds[1]);
     seq = api_propose_delete(cluster->worlds[2], 0);
     cluster_tick(cluster, 3);
@@ -316,7 +316,7 @@ Test(node_cluster, follower_with_a_full_disk_serves_what_it_has)
     (void)cluster_propose(cluster, 1);
     cluster_tick(cluster, 5);
     cluster->stalled[3] = true;
-    say_full(cluster, 3);
+    report_disk_full(cluster, 3);
     api_read(cluster->worlds[3], 0, 5);
     cluster_settle(cluster);
     cr_assert_eq(api_expect_read(cluster->worlds[3], 0, 5).index,
@@ -333,7 +333,7 @@ Test(node_cluster, follower_with_a_full_disk_sends_readers_elsewhere_when_it_lag
     cr_assert_eq(cluster_await_leader(cluster), 1);
     cluster_tick(cluster, 5);
     cluster->stalled[3] = true;
-    say_full(cluster, 3);
+    report_disk_full(cluster, 3);
     world_run_ok(cluster->worlds[3]);
     (void)cluster_propose(cluster, 1);
     cluster_settle(cluster);
@@ -343,7 +343,7 @@ Test(node_cluster, follower_with_a_full_disk_sends_readers_elsewhere_when_it_lag
     cr_assert_eq(ready.reason, (uint32_t)MS_REJECTED_NO_SPACE);
     cr_assert_eq(ready.index, 0);
     cluster->stalled[3] = false;
-    say_room(cluster, 3);
+    report_disk_ok(cluster, 3);
     cluster_tick(cluster, 1);
     api_read(cluster->worlds[3], 0, 6);
     cluster_settle(cluster);
@@ -365,7 +365,7 @@ Test(node_cluster, reads_at_a_full_disk_are_not_held_back)
         cr_assert(api_propose_sized(cluster->worlds[1], 0, 1u << 20));
         cluster_settle(cluster);
     }
-    say_full(cluster, 3);
+    report_disk_full(cluster, 3);
     api_read(cluster->worlds[3], 0, 5);
     cluster_settle(cluster);
     cr_assert_eq(api_expect_read(cluster->worlds[3], 0, 5).reason, (uint32_t)MS_REJECTED_NO_SPACE);
@@ -381,7 +381,7 @@ Test(node_cluster, leadership_does_not_circle_where_all_disks_are_full)
     cr_assert_eq(cluster_await_leader(cluster), 1);
     cluster_tick(cluster, 5);
     for (node_id id = 1; id <= 3; id++) {
-        say_full(cluster, id);
+        report_disk_full(cluster, id);
     }
     cluster_tick(cluster, 20);
     term = cluster_status(cluster, cluster_leader(cluster)).term;

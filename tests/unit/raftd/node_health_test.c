@@ -35,7 +35,7 @@ Test(node_health, nodes_that_cannot_campaign_give_up_a_silent_leader)
     cluster_destroy(cluster);
 }
 
-Test(node_health, healthy_nodes_say_that_no_majority_stores_writes)
+Test(node_health, healthy_nodes_report_stalled_quorum)
 {
     struct cluster *cluster = with_learner();
 

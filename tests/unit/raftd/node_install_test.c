@@ -109,7 +109,7 @@ Test(node_install, entries_are_taken_while_the_snapshot_is_being_installed)
     cr_assert_eq(laggard->last, cluster->worlds[1]->store.last);
     cr_assert_gt(laggard->compacted, laggard->applied);
     store_install(laggard);
-    store_say_done(laggard);
+    store_send_done(laggard);
     cluster_tick(cluster, 3);
     cluster_assert_equal(cluster);
     cluster_destroy(cluster);

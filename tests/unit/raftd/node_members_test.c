@@ -496,8 +496,8 @@ Test(node_members, member_that_was_added_again_outlives_the_removal_of_its_prede
         happened = cluster->fuse[3] == 0;
         cluster->fuse[3] = 0;
         cluster->stalled[3] = false;
-        store_say_durable(&cluster->worlds[3]->store);
-        store_say_done(&cluster->worlds[3]->store);
+        store_send_durable(&cluster->worlds[3]->store);
+        store_send_done(&cluster->worlds[3]->store);
         cluster_tick(cluster, 20);
         cr_assert_eq(cluster->worlds[3]->removed_calls, 0, "stalled after %u messages", fuse);
         cluster_assert_equal(cluster);
@@ -546,10 +546,10 @@ Test(node_members, node_that_nobody_can_connect_to_is_no_part_of_a_cluster)
     world_start_store(world);
     do {
         if (store_write(&world->store, 100) > 0) {
-            store_say_durable(&world->store);
+            store_send_durable(&world->store);
         }
         if (store_apply(&world->store, 100) > 0) {
-            store_say_done(&world->store);
+            store_send_done(&world->store);
         }
     } while (raftd_node_run(world->node, world->now, &world->err) != MS_EINVAL);
     cr_assert_not_null(strstr(world->err.text, "peer URL"), "%s", world->err.text);

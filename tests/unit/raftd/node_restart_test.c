@@ -97,7 +97,7 @@ Test(node_restart, ack_sent_before_crash_is_processed)
     api_propose(world, 1);
     world_run_ok(world);
     cr_assert_eq(store_write(&world->store, 10), 1);
-    store_say_durable(&world->store);
+    store_send_durable(&world->store);
     world_kill_store(world); /* drained first */
     world_run_ok(world);
     cr_assert_eq(ms_status_page_commit(world->page), 3);
@@ -112,7 +112,7 @@ Test(node_restart, committed_entries_that_were_not_applied_are_sent_again)
         api_propose(world, 2);
         world_run_ok(world);
         cr_assert_eq(store_write(&world->store, 10), 1);
-        store_say_durable(&world->store);
+        store_send_durable(&world->store);
         world_run_ok(world);
     }
     cr_assert_eq(store_apply(&world->store, 2), 2); /* two of four applied, none of them said */
@@ -132,7 +132,7 @@ Test(node_restart, storaged_may_come_back_further_than_it_was_told_to)
     api_propose(world, 3);
     world_run_ok(world);
     cr_assert_eq(store_write(&world->store, 10), 1);
-    store_say_durable(&world->store);
+    store_send_durable(&world->store);
     world_run_ok(world);
     world_kill_store(world);
     world->store.applied = 5;
@@ -173,7 +173,7 @@ Test(node_restart, new_link_works_without_peer_down)
     api_propose(world, 3);
     world_run_ok(world);
     cr_assert_eq(store_write(&world->store, 10), 1);
-    store_say_durable(&world->store);
+    store_send_durable(&world->store);
     world_start_store(world);
     world_settle(world);
     cr_assert_eq(world->store.applied, 5);
@@ -372,7 +372,7 @@ Test(node_restart, second_log_state_is_reported)
 {
     struct world *world = world_create_leader();
 
-    store_say_log_state(&world->store);
+    store_send_log_state(&world->store);
     assert_reported(world, MS_ROLE_STORAGED, MS_LINK_RAFT_LOG);
     assert_recovers(world);
 }

@@ -15,7 +15,7 @@ static struct cluster *cluster_led_by_first(void)
     return cluster;
 }
 
-static void say_stalled(struct cluster *cluster, node_id id, bool stalled)
+static void set_write_stall(struct cluster *cluster, node_id id, bool stalled)
 {
     const struct ms_log_space space = {.stalled = stalled};
 
@@ -38,7 +38,7 @@ Test(node_space, stalled_leader_puts_off_puts_and_goes_on_with_the_rest)
     const raft_index before = cluster_status(cluster, 1).commit;
     uint64_t seq = leader->next_op;
 
-    say_stalled(cluster, 1, true);
+    set_write_stall(cluster, 1, true);
     api_propose(leader, 1);
     (void)api_propose_delete(leader, 0);
     cluster_tick(cluster, LONG_TICKS);
@@ -47,7 +47,7 @@ Test(node_space, stalled_leader_puts_off_puts_and_goes_on_with_the_rest)
     api_read(leader, 0, 5);
     cluster_settle(cluster);
     cr_assert_eq(api_expect_read(leader, 0, 5).index, before + 1);
-    say_stalled(cluster, 1, false);
+    set_write_stall(cluster, 1, false);
     expect_call_to_propose_again(leader);
     cluster_destroy(cluster);
 }
@@ -57,7 +57,7 @@ Test(node_space, stalled_leader_puts_off_what_followers_pass_on)
     struct cluster *cluster = cluster_led_by_first();
     uint64_t op;
 
-    say_stalled(cluster, 1, true);
+    set_write_stall(cluster, 1, true);
     op = cluster_propose(cluster, 2);
     cluster_tick(cluster, 3);
     cr_assert_eq(cluster_count_op(cluster, 1, op), 0);
@@ -70,13 +70,13 @@ Test(node_space, stalled_follower_falls_behind_alone_and_catches_up)
     struct cluster *cluster = cluster_led_by_first();
     uint64_t op;
 
-    say_stalled(cluster, 3, true);
+    set_write_stall(cluster, 3, true);
     op = cluster_propose(cluster, 1);
     cluster_tick(cluster, LONG_TICKS);
     cr_assert_eq(cluster_leader(cluster), 1);
     cr_assert_eq(cluster_count_op(cluster, 1, op), 1);
     cr_assert_lt(cluster_status(cluster, 3).last_index, cluster_status(cluster, 1).last_index);
-    say_stalled(cluster, 3, false);
+    set_write_stall(cluster, 3, false);
     cluster_tick(cluster, 3);
     cluster_assert_equal(cluster);
     cluster_destroy(cluster);

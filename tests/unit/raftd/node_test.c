@@ -21,14 +21,14 @@ Test(node, first_start_writes_the_membership_before_it_does_anything_else)
     cr_assert_eq(store->hard.commit, 1);
     cr_assert_eq(ms_status_page_commit(world->page), 0);
 
-    store_say_durable(store);
+    store_send_durable(store);
     world_run_ok(world);
     cr_assert_eq(world->ready_calls, 1);
     cr_assert_eq(store_apply(&world->store, 10), 0, "applied before its configuration is recorded");
     cr_assert_eq(store_write(store, 10), 1);
     cr_assert_eq(store->recorded[1].index, 1);
 
-    store_say_durable(store);
+    store_send_durable(store);
     world_settle(world);
     cr_assert_eq(store->conf.index, 1);
     world_destroy(world);
@@ -82,13 +82,13 @@ Test(node, sole_voter_is_not_claimed_before_an_entry_of_the_term_is_committed)
     do {
         world_run_ok(world);
         if (store_write(store, 100) > 0 && store->hard.term < 2) {
-            store_say_durable(store);
+            store_send_durable(store);
         }
         if (store_apply(&world->store, 100) > 0) {
-            store_say_done(store);
+            store_send_done(store);
         }
     } while (store->hard.term < 2);
-    store_say_durable(store); /* its vote */
+    store_send_durable(store); /* its vote */
     world_run_ok(world);
     cr_assert_eq(world_status(world).role, MS_RAFT_LEADER);
     cr_assert_eq(world_status(world).sole_voter, 0);
@@ -125,7 +125,7 @@ Test(node, nothing_is_applied_before_it_is_durable)
     cr_assert_eq(store_apply(&world->store, 10), 0);
     cr_assert_eq(ms_status_page_commit(world->page), before);
 
-    store_say_durable(&world->store);
+    store_send_durable(&world->store);
     world_run_ok(world);
     cr_assert_eq(ms_status_page_commit(world->page), before + 1);
     cr_assert_eq(store_apply(&world->store, 10), 1);
@@ -143,7 +143,7 @@ Test(node, what_waits_in_the_ring_becomes_one_record)
     world_run_ok(world);
     cr_assert_eq(store_write(&world->store, 1000), 1);
     cr_assert_eq(world->store.appends, before + 1);
-    store_say_durable(&world->store);
+    store_send_durable(&world->store);
     world_settle(world);
     cr_assert_eq(world->store.applied, 102);
     cr_assert_eq(world_metric(world, MS_METRIC_RAFT_PROPOSALS), 100);
@@ -294,10 +294,10 @@ Test(node, storaged_that_does_not_read_stops_the_apid_and_loses_nothing)
               (uintmax_t)accepted);
     while (taken < accepted) {
         cr_assert(store_write(&world->store, 3) > 0);
-        store_say_durable(&world->store);
+        store_send_durable(&world->store);
         world_run_ok(world);
         if (store_apply(&world->store, 3) > 0) {
-            store_say_done(&world->store);
+            store_send_done(&world->store);
         }
         world_run_ok(world);
         taken = world->store.last - 2;

@@ -20,7 +20,7 @@ static struct cluster *led_by_one(enum ms_read_mode read_mode)
 }
 
 /* The host of the peer says that nobody listens there. */
-static void say_absent(struct cluster *cluster, node_id to, node_id peer)
+static void report_absent(struct cluster *cluster, node_id to, node_id peer)
 {
     cluster->events[to].absent(cluster->events[to].ctx, peer);
 }
@@ -31,8 +31,8 @@ Test(node_time, absent_leader_is_replaced_without_timeout)
 
     cluster_kill_store(cluster, 1);
     cluster_kill_raftd(cluster, 1);
-    say_absent(cluster, 2, 1);
-    say_absent(cluster, 3, 1);
+    report_absent(cluster, 2, 1);
+    report_absent(cluster, 3, 1);
     cluster_settle(cluster);
     cluster_tick(cluster, 1);
     cr_assert_eq(cluster_leader(cluster), 2, "the first in turn");
@@ -52,7 +52,7 @@ Test(node_time, next_in_turn_campaigns_when_the_first_is_gone_too)
         cluster_kill_raftd(cluster, id);
     }
     for (node_id id = 3; id <= 5; id++) {
-        say_absent(cluster, id, 1);
+        report_absent(cluster, id, 1);
     }
     cluster_tick(cluster, 3);
     cr_assert_eq(cluster_leader(cluster), 3);
@@ -65,7 +65,7 @@ Test(node_time, false_alarm_costs_no_election)
     struct cluster *cluster = led_by_one(MS_READ_SAFE);
     const raft_term term = cluster_status(cluster, 1).term;
 
-    say_absent(cluster, 2, 1);
+    report_absent(cluster, 2, 1);
     cluster_settle(cluster);
     cluster_tick(cluster, 5);
     cr_assert_eq(cluster_leader(cluster), 1);
@@ -81,8 +81,8 @@ Test(node_time, lease_reads_keep_the_timeout)
 
     cluster_kill_store(cluster, 1);
     cluster_kill_raftd(cluster, 1);
-    say_absent(cluster, 2, 1);
-    say_absent(cluster, 3, 1);
+    report_absent(cluster, 2, 1);
+    report_absent(cluster, 3, 1);
     cluster_tick(cluster, 5);
     cr_assert_eq(cluster_leader(cluster), 0);
     cr_assert_eq(cluster_status(cluster, 2).leader, 1);

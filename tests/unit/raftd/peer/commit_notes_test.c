@@ -79,7 +79,7 @@ Test(commit_coalescer, waits_until_its_patience_is_over)
     cr_assert_not(commit_coalescer_next(&coalescer, after_ms(PATIENCE_MS), true, &out));
 }
 
-Test(commit_coalescer, next_entries_say_the_same)
+Test(commit_coalescer, new_entries_supersede_the_update)
 {
     expect_held(app(2, 10, 10));
     cr_assert_eq(expect_sent(app_with_entry(2, 10, 10)), 0);

@@ -69,7 +69,7 @@ struct network {
 
 /* ---- events ---- */
 
-static inline void fixture_say_hello(void *ctx, struct peers_hello *out)
+static inline void fixture_fill_hello(void *ctx, struct peers_hello *out)
 {
     struct fixture_node *node = ctx;
 
@@ -288,7 +288,7 @@ static inline struct network *network_create_idle(bool has_key)
         node->data_id = 100 + id;
         node->cluster_id = 7;
         node->events = (struct peers_events){
-            .say_hello = fixture_say_hello,
+            .fill_hello = fixture_fill_hello,
             .judge = fixture_judge,
             .rejected = fixture_rejected,
             .connected = fixture_connected,

@@ -74,7 +74,7 @@ static void from_storaged(struct end *end, enum ms_ipc_type type, const void *bo
     cr_assert_eq(snapshot_exchange_handle(end->exchange, &message), MS_OK);
 }
 
-static void say_progress(struct end *end)
+static void send_progress(struct end *end)
 {
     const struct ms_snap_progress body = {.transfer = end->transfer,
                                           .offset = end->have_bytes,
@@ -110,9 +110,9 @@ static void respond(struct end *end)
         if (end->bytes == NULL) {
             end->bytes = calloc(1, receive->size_bytes);
         }
-        say_progress(end);
+        send_progress(end);
     } else if (end->type == MS_IPC_SNAP_WRITE) {
-        say_progress(end);
+        send_progress(end);
     }
 }
 
@@ -387,7 +387,7 @@ Test(peer_snapshot, no_more_than_the_window_is_under_way)
     cr_assert_eq(ends[2].have_bytes, SNAPSHOT_WINDOW_BYTES);
     cr_assert_eq(ends[1].delivered, 0);
     ends[2].hold = false;
-    say_progress(&ends[2]);
+    send_progress(&ends[2]);
     network_until(network, work() && ends[1].delivered == 1);
     check_arrived();
     finish(network);
@@ -424,7 +424,7 @@ Test(peer_snapshot, a_failure_to_store_is_told)
     network_until(network, work() && ends[2].have_bytes == ends[1].size_bytes);
     cr_assert_eq(ends[1].delivered, 0, "sent is not stored");
     ends[2].store_status = MS_ENOSPC;
-    say_progress(&ends[2]);
+    send_progress(&ends[2]);
     network_until(network, work() && ends[1].failed == 1);
     cr_assert_eq(ends[1].status, MS_ENOSPC);
     finish(network);

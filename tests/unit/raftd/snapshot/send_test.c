@@ -40,7 +40,7 @@ static peers_transfer send_to(struct world *world, node_id peer, struct raft_sna
 }
 
 /* The peer has stored all before offset; first: that is where it begins. */
-static int say(struct world *world, peers_transfer transfer, enum peer_frame_type type,
+static int peer_sends(struct world *world, peers_transfer transfer, enum peer_frame_type type,
                uint64_t offset)
 {
     return world_from_peer(world, transfer,
@@ -51,7 +51,7 @@ static void accept_from(struct world *world, peers_transfer transfer, uint64_t o
 {
     memcpy(world->transfers[transfer].bytes, world->file, offset);
     world->transfers[transfer].written = offset;
-    cr_assert_eq(say(world, transfer, PEER_FRAME_ACCEPT, offset), MS_OK);
+    cr_assert_eq(peer_sends(world, transfer, PEER_FRAME_ACCEPT, offset), MS_OK);
 }
 
 static int finish(struct world *world, peers_transfer transfer, int status)
@@ -90,7 +90,7 @@ static void send_rest(struct world *world, peers_transfer transfer)
 
         serve_reads(world);
         cr_assert_gt(one->written, before);
-        cr_assert_eq(say(world, transfer, PEER_FRAME_CONSUMED, one->written), MS_OK);
+        cr_assert_eq(peer_sends(world, transfer, PEER_FRAME_CONSUMED, one->written), MS_OK);
     }
     cr_assert(one->ended);
     cr_assert_arr_eq(one->bytes, world->file, FILE_BYTES);
@@ -115,8 +115,8 @@ static uint64_t send_both_ms(struct world *world, peers_transfer a, peers_transf
         if (world->transfers[a].ended || world->transfers[b].ended) {
             return ms_clock_elapsed_ms(begin, world->now);
         }
-        (void)say(world, a, PEER_FRAME_CONSUMED, world->transfers[a].written);
-        (void)say(world, b, PEER_FRAME_CONSUMED, world->transfers[b].written);
+        (void)peer_sends(world, a, PEER_FRAME_CONSUMED, world->transfers[a].written);
+        (void)peer_sends(world, b, PEER_FRAME_CONSUMED, world->transfers[b].written);
         wait_ms = snapshot_exchange_wait_ms(world->exchange, world->now);
         cr_assert_gt(wait_ms, 0, "only the rate keeps them waiting");
         world->now = ms_clock_add_ms(world->now, (uint64_t)wait_ms);
@@ -197,9 +197,9 @@ Test(snapshot_send, no_more_than_the_window_is_under_way)
     cr_assert_eq(world.sent_count, 1, "one piece at a time");
     serve_reads(&world);
     cr_assert_eq(world.transfers[transfer].written, SNAPSHOT_WINDOW_BYTES);
-    cr_assert_eq(say(&world, transfer, PEER_FRAME_CONSUMED, MS_SNAP_CHUNK_BYTES - 1), MS_OK);
+    cr_assert_eq(peer_sends(&world, transfer, PEER_FRAME_CONSUMED, MS_SNAP_CHUNK_BYTES - 1), MS_OK);
     cr_assert_eq(world.sent_count, 0, "no room for a piece");
-    cr_assert_eq(say(&world, transfer, PEER_FRAME_CONSUMED, MS_SNAP_CHUNK_BYTES), MS_OK);
+    cr_assert_eq(peer_sends(&world, transfer, PEER_FRAME_CONSUMED, MS_SNAP_CHUNK_BYTES), MS_OK);
     cr_assert_eq(world_next_sent(&world, MS_IPC_SNAP_READ).body.read.offset, SNAPSHOT_WINDOW_BYTES);
     raft_snapshot_release(snapshot);
     world_fini(&world);
@@ -266,13 +266,13 @@ Test(snapshot_send, peer_that_makes_things_up_ends_the_transfer)
 
         cr_assert_eq(world_from_peer(&world, transfer, &bad[i]), MS_EPROTO, "%zu", i);
         cr_assert_eq(snapshot_exchange_sending(world.exchange), 0);
-        cr_assert_eq(say(&world, transfer, PEER_FRAME_CONSUMED, 0), MS_EPROTO, "it is over");
+        cr_assert_eq(peer_sends(&world, transfer, PEER_FRAME_CONSUMED, 0), MS_EPROTO, "it is over");
     }
     {
         peers_transfer transfer = send_to(&world, 2, snapshot);
 
         accept_from(&world, transfer, 1000);
-        cr_assert_eq(say(&world, transfer, PEER_FRAME_ACCEPT, 1000), MS_EPROTO, "twice");
+        cr_assert_eq(peer_sends(&world, transfer, PEER_FRAME_ACCEPT, 1000), MS_EPROTO, "twice");
     }
     raft_snapshot_release(snapshot);
     world_fini(&world);
@@ -293,9 +293,9 @@ Test(snapshot_send, peers_share_a_session)
     serve_reads(&world);
     cr_assert_eq(world.transfers[to_2].written, 500 + SNAPSHOT_WINDOW_BYTES);
     cr_assert_eq(world.transfers[to_3].written, 500 + SNAPSHOT_WINDOW_BYTES);
-    (void)say(&world, to_2, PEER_FRAME_CONSUMED, world.transfers[to_2].written);
+    (void)peer_sends(&world, to_2, PEER_FRAME_CONSUMED, world.transfers[to_2].written);
     send_rest(&world, to_2);
-    (void)say(&world, to_3, PEER_FRAME_CONSUMED, world.transfers[to_3].written);
+    (void)peer_sends(&world, to_3, PEER_FRAME_CONSUMED, world.transfers[to_3].written);
     send_rest(&world, to_3);
     cr_assert_eq(finish(&world, to_2, MS_OK), MS_OK);
     world.gone_on = true;

@@ -113,7 +113,7 @@ static bool next(struct fixture *f, struct ms_log_append *out)
     return true;
 }
 
-static void say_durable(struct fixture *f, uint64_t seq)
+static void send_durable(struct fixture *f, uint64_t seq)
 {
     const struct ms_log_durable body = {.seq = seq};
     struct ms_ipc_message message;
@@ -148,7 +148,7 @@ Test(log_client, replaced_entries_are_recognised_by_their_term)
     cr_assert_eq(body.hard_state.commit, 4);
     cr_assert_not(next(&f, &body));
     cr_assert_eq(f.written, 1, "the first is done without being sent again");
-    say_durable(&f, 2);
+    send_durable(&f, 2);
     cr_assert_eq(f.written, 3);
     fini(&f);
 }
@@ -204,7 +204,7 @@ Test(log_client, storaged_that_dies_in_the_middle_of_a_long_entry_gets_it_whole)
     cr_assert_eq(header.len_bytes, sizeof(data));
     cr_assert_eq(memcmp(bytes, data, sizeof(data)), 0);
     ms_link_release(&f.store);
-    say_durable(&f, 1);
+    send_durable(&f, 1);
     cr_assert_eq(f.written, 1);
     fini(&f);
 }
@@ -242,7 +242,7 @@ Test(log_client, vote_is_written_without_entries)
     cr_assert_eq(body.has_hard_state, 1);
     cr_assert_eq(body.hard_state.vote, 2);
     cr_assert_eq(f.written, 0, "a vote counts when it is durable");
-    say_durable(&f, 1);
+    send_durable(&f, 1);
     cr_assert_eq(f.written, 1);
     fini(&f);
 }
@@ -296,9 +296,9 @@ Test(log_client, records_are_numbered_together)
     ms_link_release(&f.store);
     cr_assert_eq(conf.seq, 2);
     cr_assert_eq(conf.index, 4);
-    say_durable(&f, 1);
+    send_durable(&f, 1);
     cr_assert_eq(f.conf_durable, 0);
-    say_durable(&f, 2);
+    send_durable(&f, 2);
     cr_assert_eq(f.conf_durable, 4);
     fini(&f);
 }
@@ -315,11 +315,11 @@ Test(log_client, log_is_certain_up_to_what_an_unanswered_write_replaces)
     append(&f, 4, 5, 3, 0);
     cr_assert_eq(log_client_certain_index(&f.client), 3);
     append(&f, 6, 9, 3, 0);
-    say_durable(&f, 1);
+    send_durable(&f, 1);
     cr_assert_eq(log_client_certain_index(&f.client), 3, "8 entries are durable, 3 will stay");
-    say_durable(&f, 2);
+    send_durable(&f, 2);
     cr_assert_eq(log_client_certain_index(&f.client), 5);
-    say_durable(&f, 3);
+    send_durable(&f, 3);
     cr_assert_eq(log_client_certain_index(&f.client), 9);
     fini(&f);
 }
@@ -396,9 +396,9 @@ Test(log_client, snapshot_comes_before_the_entries_behind_it)
     cr_assert_eq(body.seq, 2);
     cr_assert_eq(body.first_index, 21);
     cr_assert_eq(body.hard_state.commit, 22);
-    say_durable(&f, 1);
+    send_durable(&f, 1);
     cr_assert_eq(f.written, 0);
-    say_durable(&f, 2);
+    send_durable(&f, 2);
     cr_assert_eq(f.written, 1);
     cr_assert_eq(log_client_certain_index(&f.client), 22);
     fini(&f);
@@ -425,7 +425,7 @@ Test(log_client, returned_storaged_gets_the_snapshot_again_unless_it_has_it)
     cr_assert_eq(body.seq, 1);
     cr_assert_eq(body.first_index, 21);
     cr_assert_eq(body.count, 2);
-    say_durable(&f, 1);
+    send_durable(&f, 1);
     cr_assert_eq(f.written, 1);
     fini(&f);
 }

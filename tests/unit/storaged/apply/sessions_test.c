@@ -260,7 +260,7 @@ Test(sessions, the_number_of_clients_is_limited)
 }
 
 /* One table lives on, the other goes through its records all the time: they never differ. */
-Test(sessions, records_say_everything)
+Test(sessions, reloading_preserves_the_table)
 {
     struct fixture_random random = fixture_random_init("records_say_everything");
     struct sessions *living = NULL;

@@ -199,7 +199,7 @@ Test(admin_execute, a_long_unknown_word_is_cut)
     cr_assert_lt(strlen(run(line)), 200);
 }
 
-Test(admin_execute, commands_do_what_they_say)
+Test(admin_execute, commands_invoke_their_actions)
 {
     cr_assert_str_eq(run("restart raftd"), "restarting\n\n");
     cr_assert_str_eq(run("--json log-level debug"), "{\"ok\":true}\n\n");

@@ -21,7 +21,7 @@
 static struct ms_offline_request request;
 static struct ms_offline_response event;
 
-static void say(enum ms_offline_kind kind, int status, const char *text)
+static void send_event(enum ms_offline_kind kind, int status, const char *text)
 {
     memset(&event, 0, sizeof(event));
     event.kind = (uint32_t)kind;
@@ -37,7 +37,7 @@ static int work(void)
     int fd;
 
     while (ms_offline_receive_request(MS_FD_CONTROL, &request, &fd, &err) == MS_OK) {
-        say(MS_OFFLINE_PROGRESS, MS_OK, "working");
+        send_event(MS_OFFLINE_PROGRESS, MS_OK, "working");
         if (strcmp(request.file, "die") == 0) {
             (void)raise(SIGKILL);
         } else if (strcmp(request.file, "hang") == 0) {
@@ -45,11 +45,11 @@ static int work(void)
         } else if (strcmp(request.file, "babble") == 0) {
             (void)send(MS_FD_CONTROL, "babble", 6, 0);
         } else if (strcmp(request.file, "fail") == 0) {
-            say(MS_OFFLINE_DONE, MS_ENOSPC, "no room");
+            send_event(MS_OFFLINE_DONE, MS_ENOSPC, "no room");
         } else {
-            say(MS_OFFLINE_FINDING, MS_OK, "one");
-            say(MS_OFFLINE_FINDING, MS_OK, "two");
-            say(MS_OFFLINE_DONE, MS_OK, "");
+            send_event(MS_OFFLINE_FINDING, MS_OK, "one");
+            send_event(MS_OFFLINE_FINDING, MS_OK, "two");
+            send_event(MS_OFFLINE_DONE, MS_OK, "");
         }
     }
     return 0;
