@@ -19,47 +19,47 @@
 
 #include "common/err.h"
 
-#define PEER_SEAL_HEADER_BYTES crypto_secretstream_xchacha20poly1305_HEADERBYTES
-#define PEER_SEAL_KEY_BYTES    crypto_secretstream_xchacha20poly1305_KEYBYTES
-#define PEER_SEAL_COST_BYTES   crypto_secretstream_xchacha20poly1305_ABYTES
-#define PEER_SEAL_HEAD_BYTES   4u
-#define PEER_SEAL_PLAIN_MAX    (64u * 1024u)
-#define PEER_SEAL_RECORD_MAX   (PEER_SEAL_HEAD_BYTES + PEER_SEAL_PLAIN_MAX + PEER_SEAL_COST_BYTES)
+#define PEER_ENCRYPTION_HEADER_BYTES crypto_secretstream_xchacha20poly1305_HEADERBYTES
+#define PEER_ENCRYPTION_KEY_BYTES    crypto_secretstream_xchacha20poly1305_KEYBYTES
+#define PEER_ENCRYPTION_OVERHEAD_BYTES   crypto_secretstream_xchacha20poly1305_ABYTES
+#define PEER_ENCRYPTION_PREFIX_BYTES   4u
+#define PEER_ENCRYPTION_PLAIN_MAX    (64u * 1024u)
+#define PEER_ENCRYPTION_RECORD_MAX   (PEER_ENCRYPTION_PREFIX_BYTES + PEER_ENCRYPTION_PLAIN_MAX + PEER_ENCRYPTION_OVERHEAD_BYTES)
 
 /* One key for each direction. */
-struct peer_seal_keys {
-    uint8_t tx[PEER_SEAL_KEY_BYTES];
-    uint8_t rx[PEER_SEAL_KEY_BYTES];
+struct peer_encryption_keys {
+    uint8_t tx[PEER_ENCRYPTION_KEY_BYTES];
+    uint8_t rx[PEER_ENCRYPTION_KEY_BYTES];
 };
 
-struct peer_seal {
+struct peer_encryption {
     crypto_secretstream_xchacha20poly1305_state tx;
     crypto_secretstream_xchacha20poly1305_state rx;
-    uint8_t rx_key[PEER_SEAL_KEY_BYTES]; /* wiped once the far side's header has come */
+    uint8_t rx_key[PEER_ENCRYPTION_KEY_BYTES]; /* wiped once the far side's header has come */
 };
 
 /* Begins both directions; header (PEER_SEAL_HEADER_BYTES) is to be sent first. */
-void peer_seal_init(struct peer_seal *seal, const struct peer_seal_keys *keys, uint8_t *header);
-void peer_seal_fini(struct peer_seal *seal);
+void peer_encryption_init(struct peer_encryption *state, const struct peer_encryption_keys *keys, uint8_t *header);
+void peer_encryption_fini(struct peer_encryption *state);
 
 /* The far side's header. MS_EPROTO: it is none. */
-int peer_seal_take_header(struct peer_seal *seal, const uint8_t *header);
+int peer_encryption_read_header(struct peer_encryption *state, const uint8_t *header);
 
 /* Makes a record of len_bytes (1 .. PEER_SEAL_PLAIN_MAX) at dst; returns its length. */
-size_t peer_seal_close(struct peer_seal *seal, const uint8_t *plain, size_t len_bytes,
+size_t peer_encryption_encrypt(struct peer_encryption *state, const uint8_t *plain, size_t len_bytes,
                        uint8_t *dst);
 
 /*
  * The length of a whole record, from its first PEER_SEAL_HEAD_BYTES; MS_EPROTO if there can be no
  * such record.
  */
-int peer_seal_record_bytes(const uint8_t *prefix, size_t *record_bytes);
+int peer_encryption_record_bytes(const uint8_t *prefix, size_t *record_bytes);
 
 /*
  * Opens a whole record into dst (PEER_SEAL_PLAIN_MAX). MS_EPROTO: it was not made by the holder of
  * the key at this place of the stream; nothing more can be opened.
  */
-int peer_seal_open(struct peer_seal *seal, const uint8_t *record, size_t record_bytes, uint8_t *dst,
+int peer_encryption_decrypt(struct peer_encryption *state, const uint8_t *record, size_t record_bytes, uint8_t *dst,
                    size_t *len_bytes);
 
 #endif

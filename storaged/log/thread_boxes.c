@@ -87,7 +87,7 @@ bool log_thread_shed(struct log_thread *thread, const struct ms_err *why)
     }
     ms_log_err(MS_LOG_ERROR, "the log is damaged in applied entries: check the disk", why);
     (void)pthread_mutex_lock(&thread->lock);
-    thread->requests.seal = true;
+    thread->requests.rotate = true;
     (void)pthread_mutex_unlock(&thread->lock);
     log_thread_ring(thread->request_fd);
     return true;
@@ -123,7 +123,7 @@ void log_thread_take_requests(struct log_thread *thread)
 
     (void)pthread_mutex_lock(&thread->lock);
     pending->stop = pending->stop || requests->stop;
-    pending->seal = pending->seal || requests->seal;
+    pending->rotate = pending->rotate || requests->rotate;
     if (requests->drop_link) {
         /* What waited to be taken up is replaced, or its far end is dead too. */
         older = pending->link;

@@ -13,7 +13,7 @@ struct log_thread_requests {
     bool drop_link;
     uint64_t drop_number;         /* of the last order to drop the link */
     struct log_thread_link *link; /* owned; NULL: none */
-    bool seal;
+    bool rotate;
     bool has_snapshot;
     struct log_thread_snapshot_done snapshot;
     struct log_thread_pace pace; /* stays when the orders are taken */

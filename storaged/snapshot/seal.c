@@ -49,11 +49,11 @@ static uint64_t find_end(int fd, bool *has_sum)
     if (end == 0 || fstat(fd, &found) != 0) {
         return 0;
     }
-    *has_sum = (uint64_t)found.st_size == snapshot_sealed_bytes(end) + SNAPSHOT_SEAL_SUM_BYTES;
+    *has_sum = (uint64_t)found.st_size == snapshot_sealed_bytes(end) + SNAPSHOT_SHA256_BYTES;
     return *has_sum || (uint64_t)found.st_size == snapshot_sealed_bytes(end) ? end : 0;
 }
 
-void snapshot_seal_skip(struct snapshot_source *source)
+void snapshot_sha256_trailer_skip(struct snapshot_source *source)
 {
     bool has_sum;
 
@@ -80,7 +80,7 @@ static int add_up(struct snapshot_source *source, EVP_MD_CTX *sum, struct ms_err
 static int compare_sum(struct snapshot_source *source, uint64_t at, const char *name,
                        struct ms_err *err)
 {
-    uint8_t expected[SNAPSHOT_SEAL_SUM_BYTES];
+    uint8_t expected[SNAPSHOT_SHA256_BYTES];
     uint8_t found[EVP_MAX_MD_SIZE];
     EVP_MD_CTX *sum = EVP_MD_CTX_new();
     int rc = sum != NULL && EVP_DigestInit_ex(sum, EVP_sha256(), NULL) == 1
@@ -105,7 +105,7 @@ static int compare_sum(struct snapshot_source *source, uint64_t at, const char *
     return rc;
 }
 
-int snapshot_seal_check(struct snapshot_source *source, const char *name, struct ms_err *err)
+int snapshot_sha256_trailer_check(struct snapshot_source *source, const char *name, struct ms_err *err)
 {
     bool has_sum = false;
     const uint64_t end = find_end(source->fd, &has_sum);

@@ -13,7 +13,7 @@
 #include "common/err.h"
 #include "storaged/snapshot/verify.h"
 
-#define SNAPSHOT_SEAL_SUM_BYTES 32
+#define SNAPSHOT_SHA256_BYTES 32
 
 /* How long a snapshot of that size is with its zeros. */
 uint64_t snapshot_sealed_bytes(uint64_t size_bytes);
@@ -22,12 +22,12 @@ uint64_t snapshot_sealed_bytes(uint64_t size_bytes);
  * Lets the source, which stands at the beginning of a file, end where the snapshot does, if it is
  * one of these. Any other file is left alone.
  */
-void snapshot_seal_skip(struct snapshot_source *source);
+void snapshot_sha256_trailer_skip(struct snapshot_source *source);
 
 /*
  * The same, and compares the SHA-256, if it is there; the source stands at the beginning again.
  * MS_ECORRUPT: it is another one. Others as snapshot_source_read.
  */
-int snapshot_seal_check(struct snapshot_source *source, const char *name, struct ms_err *err);
+int snapshot_sha256_trailer_check(struct snapshot_source *source, const char *name, struct ms_err *err);
 
 #endif

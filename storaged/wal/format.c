@@ -138,7 +138,7 @@ size_t wal_put_position(uint8_t *dst, enum wal_record_type type, raft_index inde
     return total;
 }
 
-size_t wal_batch_seal(uint8_t *batch, size_t payload_bytes, const struct wal_header *segment,
+size_t wal_batch_finish(uint8_t *batch, size_t payload_bytes, const struct wal_header *segment,
                       uint64_t number)
 {
     size_t len_bytes = WAL_BATCH_HEADER_BYTES + payload_bytes;

@@ -131,7 +131,7 @@ size_t wal_put_position(uint8_t *dst, enum wal_record_type type, raft_index inde
  * Completes a batch whose payload stands at batch + WAL_BATCH_HEADER_BYTES: fills the header, zeros
  * the rest of the last block. Returns the length in whole blocks; batch has that much room.
  */
-size_t wal_batch_seal(uint8_t *batch, size_t payload_bytes, const struct wal_header *segment,
+size_t wal_batch_finish(uint8_t *batch, size_t payload_bytes, const struct wal_header *segment,
                       uint64_t number);
 
 /*

@@ -93,7 +93,7 @@ static void fuzz_segment(const uint8_t *data, size_t size)
         payload = payload > size ? size / 8 * 8 : payload;
         payload = payload > WAL_BLOCK_BYTES ? WAL_BLOCK_BYTES : payload;
         memcpy(file + at + WAL_BATCH_HEADER_BYTES, data, payload);
-        at += wal_batch_seal(file + at, payload, &header, number++);
+        at += wal_batch_finish(file + at, payload, &header, number++);
         data += payload;
         size -= payload;
     }

@@ -112,7 +112,7 @@ static inline void memory_remove(void)
  * LMDB wants a file opened once per process: the writer's environment is closed before the view
  * opens it.
  */
-static inline void memory_seal(void)
+static inline void memory_close_writer(void)
 {
     mdb_env_close(memory.env);
     memory.env = NULL;

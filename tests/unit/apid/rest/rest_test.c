@@ -276,7 +276,7 @@ Test(rest, conditions_of_a_get)
 
     memory_create();
     cr_assert_eq(memory_put("/a", "v", 1), 2);
-    memory_seal();
+    memory_close_writer();
     fd = start_alone();
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         response = get(fd, rows[i].target, rows[i].header);
@@ -301,7 +301,7 @@ Test(rest, listing_keeps_prefix_order_and_limit)
     (void)memory_put("/a/1", "1", 1);
     (void)memory_put("/b", "b", 1);
     (void)memory_put("/a/2", "2", 1);
-    memory_seal();
+    memory_close_writer();
     fd = start_alone();
     response = get(fd, "/a/?prefix=true&limit=2", "");
     fixture_expect_start(response, "HTTP/1.1 200");
@@ -343,7 +343,7 @@ Test(rest, linearizable_read_asks_for_an_index)
 
     memory_create();
     (void)memory_put("/a", "value", 5);
-    memory_seal();
+    memory_close_writer();
     fixture_start(2000);
     fixture_status(2, MEMORY_APPLIED); /* another node leads */
     fixture_open_store(1, 0);
@@ -372,7 +372,7 @@ Test(rest, read_waits_for_the_store_to_catch_up)
 
     memory_create();
     (void)memory_put("/a", "value", 5);
-    memory_seal();
+    memory_close_writer();
     fixture_start(2000);
     fixture_status(2, MEMORY_APPLIED);
     fixture_open_store(1, 0);
@@ -400,7 +400,7 @@ Test(rest, reads_go_on_without_storaged_unless_it_died_of_its_own_fault)
 
     memory_create();
     (void)memory_put("/a", "value", 5);
-    memory_seal();
+    memory_close_writer();
     fixture_start(2000);
     fixture_open_store(1, 0);
     fd = fixture_connect(fixture.port);
@@ -430,7 +430,7 @@ Test(rest, one_turn_reads_only_so_much)
 
     memory_create();
     (void)memory_put("/a", value, sizeof(value));
-    memory_seal();
+    memory_close_writer();
     fixture_start(2000);
     fixture_open_store(1, 0);
     for (size_t i = 0; i < CLIENTS; i++) {
@@ -460,7 +460,7 @@ Test(rest, reads_move_over_when_the_store_becomes_another_one)
 
     memory_create();
     (void)memory_put("/a", "value", 5);
-    memory_seal();
+    memory_close_writer();
     fixture_start(2000);
     fixture_status_of(MS_RAFT_FOLLOWER, 2, MEMORY_APPLIED);
     fixture_open_store(1, 0);
@@ -501,7 +501,7 @@ Test(rest, unread_responses_are_bounded)
     for (char key[] = "/a"; key[1] <= 't'; key[1]++) {
         (void)memory_put(key, value, sizeof(value));
     }
-    memory_seal();
+    memory_close_writer();
     fixture_start(2000);
     fixture_open_store(1, 0);
     fd = fixture_connect(fixture.port);

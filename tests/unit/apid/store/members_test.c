@@ -57,7 +57,7 @@ Test(members, requests_reach_raftd_and_complete)
 
     memory_create();
     (void)memory_put("/5", "v", 1);
-    memory_seal();
+    memory_close_writer();
     fixture_start(1000);
     ms_status_page_write(fixture.status_page, &status, true);
     fixture_open_store(1, 0);

@@ -402,7 +402,7 @@ Test(store, leases_are_read_behind_the_barrier)
     struct ms_lease_read asked;
 
     memory_create();
-    memory_seal();
+    memory_close_writer();
     fixture_start(1000);
     fixture_status(2, MEMORY_APPLIED);
     fixture_open_store(1, 0);
@@ -450,7 +450,7 @@ Test(store, done_may_cancel_what_is_released_with_it)
     struct ms_ipc_message message;
 
     memory_create();
-    memory_seal();
+    memory_close_writer();
     fixture_start(1000);
     fixture_status(2, MEMORY_APPLIED);
     fixture_open_store(1, 0);

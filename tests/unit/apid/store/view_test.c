@@ -95,7 +95,7 @@ Test(view, a_key_comes_with_value_and_revisions)
     memory_create();
     revision = memory_put("/a", "va\0lue", 6);
     (void)memory_put("/b", "", 0);
-    memory_seal();
+    memory_close_writer();
     open_view(&view);
     cr_assert_eq(view_meta(&view, &meta), MS_OK);
     cr_assert_eq(meta.applied, MEMORY_APPLIED);
@@ -127,7 +127,7 @@ Test(view, a_range_comes_as_the_operation_wants_it)
     (void)memory_put("/a", "1", 1);
     (void)memory_put("/b", "2", 1);
     (void)memory_put("/c", "3", 1);
-    memory_seal();
+    memory_close_writer();
     open_view(&view);
     op.get.order = MS_ORDER_DESCEND;
     op.get.limit = 1;
@@ -178,7 +178,7 @@ Test(view, a_visitor_takes_as_many_keys_as_it_likes)
     for (char key[] = "/a"; key[1] <= 'd'; key[1]++) {
         revision = memory_put(key, "v", 1);
     }
-    memory_seal();
+    memory_close_writer();
     open_view(&view);
     read_op(&view, &op, &visitor);
     cr_assert_str_eq(got.visited, "ab");
@@ -203,7 +203,7 @@ Test(view, same_epoch_stays_open_and_another_is_opened)
 
     memory_create();
     (void)memory_put("/a", "first", 5);
-    memory_seal();
+    memory_close_writer();
     open_view(&view);
     before = view.db;
     cr_assert_eq(view_open(&view, memory.directory, 1, &err), MS_OK);
@@ -212,7 +212,7 @@ Test(view, same_epoch_stays_open_and_another_is_opened)
     memcpy(first, memory.directory, sizeof(first));
     memory_create();
     (void)memory_put("/a", "second", 6);
-    memory_seal();
+    memory_close_writer();
     cr_assert_eq(view_open(&view, memory.directory, 2, &err), MS_OK);
     read_op(&view, &op, NULL);
     cr_assert_str_eq(got.text, "second");

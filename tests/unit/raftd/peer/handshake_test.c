@@ -14,8 +14,8 @@ static const uint8_t cluster_key[MS_CLUSTER_KEY_BYTES] = {1, 2, 3};
 static bool keys_agree(struct peer_opening a, struct peer_opening b, const uint8_t *seen_by_a,
                        const uint8_t *seen_by_b, const uint8_t *key_b)
 {
-    struct peer_seal_keys keys_a;
-    struct peer_seal_keys keys_b;
+    struct peer_encryption_keys keys_a;
+    struct peer_encryption_keys keys_b;
 
     cr_assert_eq(peer_handshake_keys(cluster_key, &a, seen_by_a, true, &keys_a), MS_OK);
     cr_assert_eq(peer_handshake_keys(key_b, &b, seen_by_b, false, &keys_b), MS_OK);
@@ -46,7 +46,7 @@ Test(peer_handshake, the_secret_is_wiped_after_use)
     static const uint8_t zero[32];
     struct peer_opening a;
     struct peer_opening b;
-    struct peer_seal_keys keys;
+    struct peer_encryption_keys keys;
 
     cr_assert_geq(sodium_init(), 0);
     peer_handshake_open(true, &a);
@@ -60,7 +60,7 @@ Test(peer_handshake, a_key_of_small_order_is_rejected)
 {
     struct peer_opening mine;
     struct peer_opening theirs;
-    struct peer_seal_keys keys;
+    struct peer_encryption_keys keys;
 
     cr_assert_geq(sodium_init(), 0);
     for (uint8_t low = 0; low < 2; low++) {

@@ -235,9 +235,9 @@ Test(restore, backup_modified_after_verification_is_rejected)
 }
 
 /* Makes of the backup what a client of etcd's API saves; returns its length without the sum. */
-static off_t seal(const struct site *site)
+static off_t add_sha256_trailer(const struct site *site)
 {
-    uint8_t sum[SNAPSHOT_SEAL_SUM_BYTES];
+    uint8_t sum[SNAPSHOT_SHA256_BYTES];
     int fd = open(site->backup, O_RDWR | O_CLOEXEC);
     const off_t sealed_bytes = (off_t)snapshot_sealed_bytes((uint64_t)lseek(fd, 0, SEEK_END));
     uint8_t *bytes = malloc((size_t)sealed_bytes);
@@ -261,7 +261,7 @@ Test(restore, what_clients_of_etcd_save_is_a_backup)
 
     site_init(&site, &memory_kind);
     MUST(site_restore(&site, &plain_id, err));
-    sealed_bytes = seal(&site);
+    sealed_bytes = add_sha256_trailer(&site);
     MUST(site_check_backup(&site, err));
     MUST(site_restore(&site, &cluster_id, err));
     cr_assert_eq(cluster_id, plain_id, "it is the same content");
