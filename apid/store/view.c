@@ -100,14 +100,14 @@ static int on_key(void *ctx, const struct ms_kv *kv)
 /* The visitor says how much is enough. */
 static int visit_range(struct view *view, const struct store_read_request *req, size_t *read_bytes)
 {
-    const struct ms_source source = ms_source_of_memdb(view->read);
+    const struct ms_kv_reader reader = ms_kv_reader_from_memdb(view->read);
     struct ms_range_summary found = {.more = true};
-    struct ms_source counted;
+    struct ms_kv_reader counted;
     struct ms_stride stride;
     int rc;
 
     ms_stride_init(&stride);
-    rc = ms_stride_begin(&stride, &source, SIZE_MAX, &counted);
+    rc = ms_stride_begin(&stride, &reader, SIZE_MAX, &counted);
     if (rc != MS_OK) {
         return rc;
     }
@@ -141,10 +141,10 @@ static int visit_range(struct view *view, const struct store_read_request *req, 
 
 static int read_history(struct view *view, const struct store_read_request *req, size_t *read_bytes)
 {
-    const struct ms_source source = ms_source_of_memdb(view->read);
+    const struct ms_kv_reader reader = ms_kv_reader_from_memdb(view->read);
     const struct store_history *history = req->history;
     struct ms_events_page page;
-    int rc = ms_events_read(&source, &history->request, history->emit, req->call.ctx, &page);
+    int rc = ms_events_read(&reader, &history->request, history->emit, req->call.ctx, &page);
 
     if (rc == MS_OK || rc == MS_ECOMPACTED) {
         *read_bytes += MS_KEY_COST_BYTES * (size_t)page.looked;
@@ -158,9 +158,9 @@ static int read_history(struct view *view, const struct store_read_request *req,
 
 static int read_op(struct view *view, const struct store_read_request *req, size_t *read_bytes)
 {
-    const struct ms_source source = ms_source_of_memdb(view->read);
+    const struct ms_kv_reader reader = ms_kv_reader_from_memdb(view->read);
     enum ms_result_code code;
-    int rc = ms_long_reads_try(&view->long_reads, &source, req->op, &view->result, &code,
+    int rc = ms_long_reads_try(&view->long_reads, &reader, req->op, &view->result, &code,
                                read_bytes);
 
     return rc == MS_OK ? read_result_finish_body(req, code, &view->result) : rc;
@@ -168,11 +168,11 @@ static int read_op(struct view *view, const struct store_read_request *req, size
 
 int view_step(struct view *view, struct ms_long_read *read)
 {
-    const struct ms_source source = ms_source_of_memdb(view->read);
+    const struct ms_kv_reader reader = ms_kv_reader_from_memdb(view->read);
     int rc = view_is_open(view) ? ms_memdb_read_begin(view->read) : MS_EUNAVAILABLE;
 
     if (rc == MS_OK) {
-        rc = ms_long_reads_step(&view->long_reads, read, &source);
+        rc = ms_long_reads_step(&view->long_reads, read, &reader);
         ms_memdb_read_end(view->read);
     }
     return rc;

@@ -26,7 +26,7 @@ static int write_event(void *ctx, const struct ms_event *event)
     return rc;
 }
 
-int ms_events_page_write(const struct ms_source *source, const struct ms_events_request *request,
+int ms_events_page_write(const struct ms_kv_reader *reader, const struct ms_events_request *request,
                          struct ms_result_writer *writer, struct ms_events_page *out)
 {
     const struct ms_events_page_header empty = {.count = 0};
@@ -35,7 +35,7 @@ int ms_events_page_write(const struct ms_source *source, const struct ms_events_
     int rc = ms_result_bytes(writer, (const uint8_t *)&empty, sizeof(empty));
 
     if (rc == MS_OK) {
-        rc = ms_events_read(source, request, write_event, &writing, out);
+        rc = ms_events_read(reader, request, write_event, &writing, out);
     }
     if (rc == MS_OK || rc == MS_ECOMPACTED) {
         const struct ms_events_page_header header = {

@@ -34,7 +34,7 @@ struct ms_events_page_header {
  * Reads a page from the source and appends it to the writer. MS_ECOMPACTED: a page without entries,
  * which says from where on events can be read; others, and *out, as ms_events_read.
  */
-int ms_events_page_write(const struct ms_source *source, const struct ms_events_request *request,
+int ms_events_page_write(const struct ms_kv_reader *reader, const struct ms_events_request *request,
                          struct ms_result_writer *writer, struct ms_events_page *out);
 
 /*

@@ -13,19 +13,19 @@
 /* While all but the oldest hold so much together, they wait. */
 #define HELD_BYTES_MAX ((size_t)64 << 20)
 
-int ms_long_reads_try(const struct ms_long_reads *line, const struct ms_source *source,
+int ms_long_reads_try(const struct ms_long_reads *line, const struct ms_kv_reader *reader,
                       const struct ms_op *op, struct ms_result_writer *writer,
                       enum ms_result_code *code, size_t *cost_bytes)
 {
     const size_t allowed_bytes = line->count < CROWD_COUNT ? TRY_BYTES : CROWD_TRY_BYTES;
     struct ms_stride stride;
-    struct ms_source step_reader;
+    struct ms_kv_reader step_reader;
     int rc;
 
     writer->used = 0;
     writer->limit = MS_READ_BODY_MAX;
     ms_stride_init(&stride);
-    rc = ms_stride_begin(&stride, source, allowed_bytes, &step_reader);
+    rc = ms_stride_begin(&stride, reader, allowed_bytes, &step_reader);
     if (rc == MS_OK) {
         rc = ms_op_read(&step_reader, op, writer, code);
     }
@@ -83,10 +83,10 @@ struct ms_long_read *ms_long_reads_next(struct ms_long_reads *line)
 }
 
 int ms_long_reads_step(struct ms_long_reads *line, struct ms_long_read *read,
-                       const struct ms_source *source)
+                       const struct ms_kv_reader *reader)
 {
-    struct ms_source step_reader;
-    int rc = ms_stride_begin(&read->stride, source, STEP_BYTES, &step_reader);
+    struct ms_kv_reader step_reader;
+    int rc = ms_stride_begin(&read->stride, reader, STEP_BYTES, &step_reader);
 
     if (rc == MS_OK) {
         rc = ms_op_reader_run(&read->reader, &step_reader, &read->code);

@@ -41,7 +41,7 @@ struct ms_long_reads {
  * As ms_op_read, into a writer that is emptied first; *cost_bytes grows by what was looked at.
  * MS_EAGAIN: it is a long one. MS_EBUSY: that, and the line is full.
  */
-int ms_long_reads_try(const struct ms_long_reads *line, const struct ms_source *source,
+int ms_long_reads_try(const struct ms_long_reads *line, const struct ms_kv_reader *reader,
                       const struct ms_op *op, struct ms_result_writer *writer,
                       enum ms_result_code *code, size_t *cost_bytes);
 
@@ -61,6 +61,6 @@ struct ms_long_read *ms_long_reads_next(struct ms_long_reads *line);
  * the source says.
  */
 int ms_long_reads_step(struct ms_long_reads *line, struct ms_long_read *read,
-                       const struct ms_source *source);
+                       const struct ms_kv_reader *reader);
 
 #endif

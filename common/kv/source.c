@@ -27,9 +27,9 @@ static int memdb_history(void *ctx, const struct ms_history_pos *from, ms_change
     return ms_memdb_history(ctx, from, visit, visit_ctx);
 }
 
-struct ms_source ms_source_of_memdb(struct ms_memdb_read *read)
+struct ms_kv_reader ms_kv_reader_from_memdb(struct ms_memdb_read *read)
 {
-    return (struct ms_source){.meta = memdb_meta,
+    return (struct ms_kv_reader){.meta = memdb_meta,
                               .get = memdb_get,
                               .walk = memdb_walk,
                               .history = memdb_history,

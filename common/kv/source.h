@@ -20,7 +20,7 @@ typedef bool ms_change_visit(void *ctx, const struct ms_change *change);
 
 struct ms_memdb_read;
 
-struct ms_source {
+struct ms_kv_reader {
     int (*meta)(void *ctx, struct ms_store_meta *out);
     int (*get)(void *ctx, const uint8_t *key, size_t key_bytes, uint64_t revision,
                struct ms_kv *out);
@@ -30,6 +30,6 @@ struct ms_source {
 };
 
 /* A view that has begun (ms_memdb_read_begin), for as long as it lasts. */
-struct ms_source ms_source_of_memdb(struct ms_memdb_read *read);
+struct ms_kv_reader ms_kv_reader_from_memdb(struct ms_memdb_read *read);
 
 #endif

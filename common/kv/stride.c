@@ -93,8 +93,8 @@ void ms_stride_init(struct ms_stride *stride)
     stride->last_bytes = 0;
 }
 
-int ms_stride_begin(struct ms_stride *stride, const struct ms_source *inner, size_t allowed_bytes,
-                    struct ms_source *out)
+int ms_stride_begin(struct ms_stride *stride, const struct ms_kv_reader *inner, size_t allowed_bytes,
+                    struct ms_kv_reader *out)
 {
     int rc = inner->meta(inner->ctx, &stride->meta);
 
@@ -110,7 +110,7 @@ int ms_stride_begin(struct ms_stride *stride, const struct ms_source *inner, siz
                stride->revision > stride->meta.revision) {
         return MS_ECOMPACTED;
     }
-    *out = (struct ms_source){
+    *out = (struct ms_kv_reader){
         .meta = stride_meta, .get = stride_get, .walk = stride_walk, .ctx = stride};
     return MS_OK;
 }

@@ -15,7 +15,7 @@
 #define MS_KEY_COST_BYTES 64
 
 struct ms_stride {
-    struct ms_source inner;    /* of the piece at hand */
+    struct ms_kv_reader inner;    /* of the piece at hand */
     struct ms_store_meta meta; /* likewise */
     size_t allowed_bytes;
     size_t cost_bytes; /* of the piece so far; it may pass the allowance by one key */
@@ -31,7 +31,7 @@ void ms_stride_init(struct ms_stride *stride);
  * Begins a piece, to be read from *out, which has no history and borrows stride and what inner
  * points to. MS_ECOMPACTED: inner no longer has the revision of the first piece. Or as inner says.
  */
-int ms_stride_begin(struct ms_stride *stride, const struct ms_source *inner, size_t allowed_bytes,
-                    struct ms_source *out);
+int ms_stride_begin(struct ms_stride *stride, const struct ms_kv_reader *inner, size_t allowed_bytes,
+                    struct ms_kv_reader *out);
 
 #endif

@@ -11,7 +11,7 @@
 #define PENDING   256
 #define CHUNK_MAX 2048
 
-static struct fake_source fake;
+static struct fake_kv_reader fake;
 
 /* Requests for an entry that is yet to come. Entry and revision are counted alike here. */
 static struct {
@@ -24,7 +24,7 @@ static size_t pending_count;
 static inline void respond(const struct ms_store_events *request, const uint8_t *range,
                           size_t range_bytes)
 {
-    const struct ms_source source = fake_source(&fake);
+    const struct ms_kv_reader source = fake_kv_reader(&fake);
     const struct ms_events_request wanted = {
         .range = {.key = range,
                   .key_bytes = request->key_bytes,
@@ -88,7 +88,7 @@ static inline void turn(void)
 
 static inline void start_with_history(void)
 {
-    fake = (struct fake_source){.revision = 1};
+    fake = (struct fake_kv_reader){.revision = 1};
     fixture.storage = MS_STORAGE_ROCKSDB;
     fixture_start(5000);
     fixture_send_ipc(&fixture.storaged, MS_IPC_STORE_OPENED, &(struct ms_store_opened){.epoch = 1},

@@ -7,7 +7,7 @@
 
 #include "tests/unit/common/kv/fake_source.h"
 
-static struct fake_source fake;
+static struct fake_kv_reader fake;
 
 struct seen {
     char text[4096];
@@ -39,11 +39,11 @@ static int on_event(void *ctx, const struct ms_event *event)
 
 static struct ms_events_page expect(const struct ms_events_request *request, const char *text)
 {
-    const struct ms_source source = fake_source(&fake);
+    const struct ms_kv_reader kv_reader = fake_kv_reader(&fake);
     struct ms_events_page page = {.more = true};
     struct seen seen = {.count = 0};
 
-    cr_assert_eq(ms_events_read(&source, request, on_event, &seen, &page), MS_OK);
+    cr_assert_eq(ms_events_read(&kv_reader, request, on_event, &seen, &page), MS_OK);
     cr_assert_str_eq(seen.text, text);
     cr_assert(!page.more);
     return page;
@@ -51,7 +51,7 @@ static struct ms_events_page expect(const struct ms_events_request *request, con
 
 static void fill(void)
 {
-    fake = (struct fake_source){.revision = 1};
+    fake = (struct fake_kv_reader){.revision = 1};
     fake_put(&fake, "w", "1");
     fake_put(&fake, "w", "2");
     fake_put(&fake, "x", "3");
@@ -90,7 +90,7 @@ Test(events, what_was_before_comes_along_if_it_can_be_read)
 
 Test(events, compacted_revision_is_rejected)
 {
-    const struct ms_source source = fake_source(&fake);
+    const struct ms_kv_reader kv_reader = fake_kv_reader(&fake);
     const struct ms_events_request request = {.range = fake_range("w", ""),
                                               .from = {.revision = 3}};
     struct ms_events_page page = {.more = true};
@@ -98,7 +98,7 @@ Test(events, compacted_revision_is_rejected)
 
     fill();
     fake.compact_revision = 4;
-    cr_assert_eq(ms_events_read(&source, &request, on_event, &seen, &page), MS_ECOMPACTED);
+    cr_assert_eq(ms_events_read(&kv_reader, &request, on_event, &seen, &page), MS_ECOMPACTED);
     cr_assert_eq(page.compact_revision, 4);
     cr_assert_eq(seen.count, 0);
 }
@@ -109,13 +109,13 @@ Test(events, compacted_revision_is_rejected)
 Test(events, pages_are_bounded)
 {
     static uint8_t value[MS_EVENTS_PAGE_BYTES / 10];
-    const struct ms_source source = fake_source(&fake);
+    const struct ms_kv_reader kv_reader = fake_kv_reader(&fake);
     struct ms_events_request request = {.range = fake_range("w", ""), .from = {.revision = 2}};
     struct ms_events_page page = {.more = true};
     struct seen seen = {.count = 0};
     size_t pages = 0;
 
-    fake = (struct fake_source){.revision = 1};
+    fake = (struct fake_kv_reader){.revision = 1};
     for (size_t i = 0; i < 50; i++) {
         fake_add(&fake, "w", value, sizeof(value), false);
     }
@@ -126,7 +126,7 @@ Test(events, pages_are_bounded)
     while (page.more) {
         size_t before = seen.count;
 
-        cr_assert_eq(ms_events_read(&source, &request, on_event, &seen, &page), MS_OK);
+        cr_assert_eq(ms_events_read(&kv_reader, &request, on_event, &seen, &page), MS_OK);
         cr_assert_leq(seen.count - before, 10);
         request.from = page.next;
         pages++;
@@ -140,19 +140,19 @@ Test(events, pages_are_bounded)
 Test(events, a_large_event_is_a_page)
 {
     static uint8_t value[2 * MS_EVENTS_PAGE_BYTES];
-    const struct ms_source source = fake_source(&fake);
+    const struct ms_kv_reader kv_reader = fake_kv_reader(&fake);
     struct ms_events_request request = {.range = fake_range("w", ""), .from = {.revision = 2}};
     struct ms_events_page page;
     struct seen seen = {.count = 0};
 
-    fake = (struct fake_source){.revision = 1};
+    fake = (struct fake_kv_reader){.revision = 1};
     fake_add(&fake, "w", value, sizeof(value), false);
     fake_add(&fake, "w", value, sizeof(value), false);
-    cr_assert_eq(ms_events_read(&source, &request, on_event, &seen, &page), MS_OK);
+    cr_assert_eq(ms_events_read(&kv_reader, &request, on_event, &seen, &page), MS_OK);
     cr_assert_eq(seen.count, 1);
     cr_assert(page.more);
     request.from = page.next;
-    cr_assert_eq(ms_events_read(&source, &request, on_event, &seen, &page), MS_OK);
+    cr_assert_eq(ms_events_read(&kv_reader, &request, on_event, &seen, &page), MS_OK);
     cr_assert_eq(seen.count, 2);
     cr_assert(!page.more);
 }

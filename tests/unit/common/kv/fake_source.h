@@ -14,7 +14,7 @@
 #define FAKE_CHANGES_MAX 20000
 
 /* In the order in which they were made; keys and values belong to the test. */
-struct fake_source {
+struct fake_kv_reader {
     size_t count;
     struct ms_change changes[FAKE_CHANGES_MAX];
     uint64_t revision;
@@ -22,7 +22,7 @@ struct fake_source {
     size_t walks; /* so many were made */
 };
 
-static inline void fake_add(struct fake_source *fake, const char *key, const uint8_t *value,
+static inline void fake_add(struct fake_kv_reader *fake, const char *key, const uint8_t *value,
                             size_t value_bytes, bool tombstone)
 {
     struct ms_kv kv = {.key = (const uint8_t *)key,
@@ -49,19 +49,19 @@ static inline void fake_add(struct fake_source *fake, const char *key, const uin
     fake->changes[fake->count++] = (struct ms_change){.kv = kv, .tombstone = tombstone};
 }
 
-static inline void fake_put(struct fake_source *fake, const char *key, const char *value)
+static inline void fake_put(struct fake_kv_reader *fake, const char *key, const char *value)
 {
     fake_add(fake, key, (const uint8_t *)value, strlen(value), false);
 }
 
-static inline void fake_delete(struct fake_source *fake, const char *key)
+static inline void fake_delete(struct fake_kv_reader *fake, const char *key)
 {
     fake_add(fake, key, NULL, 0, true);
 }
 
 static inline int fake_meta(void *ctx, struct ms_store_meta *out)
 {
-    const struct fake_source *fake = ctx;
+    const struct fake_kv_reader *fake = ctx;
 
     *out = (struct ms_store_meta){.revision = fake->revision,
                                   .compact_revision = fake->compact_revision};
@@ -71,7 +71,7 @@ static inline int fake_meta(void *ctx, struct ms_store_meta *out)
 static inline int fake_get(void *ctx, const uint8_t *key, size_t key_bytes, uint64_t revision,
                            struct ms_kv *out)
 {
-    const struct fake_source *fake = ctx;
+    const struct fake_kv_reader *fake = ctx;
 
     for (size_t i = fake->count; i > 0; i--) {
         const struct ms_change *change = &fake->changes[i - 1];
@@ -99,7 +99,7 @@ static inline int fake_compare(const void *a, const void *b)
 static inline int fake_walk(void *ctx, const struct ms_scan *range, ms_kv_visit *visit,
                             void *visit_ctx)
 {
-    struct fake_source *fake = ctx;
+    struct fake_kv_reader *fake = ctx;
     struct ms_kv *all = calloc(fake->count + 1, sizeof(*all));
     const struct ms_kv *last = NULL;
     size_t count = 0;
@@ -141,7 +141,7 @@ static inline int fake_walk(void *ctx, const struct ms_scan *range, ms_kv_visit 
 static inline int fake_history(void *ctx, const struct ms_history_pos *from, ms_change_visit *visit,
                                void *visit_ctx)
 {
-    const struct fake_source *fake = ctx;
+    const struct fake_kv_reader *fake = ctx;
 
     for (size_t i = 0; i < fake->count; i++) {
         const struct ms_kv *kv = &fake->changes[i].kv;
@@ -155,9 +155,9 @@ static inline int fake_history(void *ctx, const struct ms_history_pos *from, ms_
     return MS_OK;
 }
 
-static inline struct ms_source fake_source(struct fake_source *fake)
+static inline struct ms_kv_reader fake_kv_reader(struct fake_kv_reader *fake)
 {
-    return (struct ms_source){.meta = fake_meta,
+    return (struct ms_kv_reader){.meta = fake_meta,
                               .get = fake_get,
                               .walk = fake_walk,
                               .history = fake_history,

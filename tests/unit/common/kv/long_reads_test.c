@@ -5,7 +5,7 @@
 
 #include "tests/unit/common/kv/fake_source.h"
 
-static struct fake_source fake;
+static struct fake_kv_reader fake;
 static struct ms_long_reads line;
 static struct ms_long_read reads[3];
 
@@ -25,17 +25,17 @@ Test(long_reads, every_other_step_is_the_oldest_ones)
 Test(long_reads, one_whose_revision_is_compacted_begins_anew)
 {
     static uint8_t value[1 << 20];
-    const struct ms_source source = fake_source(&fake);
+    const struct ms_kv_reader kv_reader = fake_kv_reader(&fake);
     const struct ms_op op = {.kind = MS_OP_RANGE, .range = fake_open_range("a")};
     struct ms_op_result result;
 
     fake_add(&fake, "a", value, sizeof(value), false);
     fake_add(&fake, "b", value, sizeof(value), false);
     ms_long_reads_add(&line, reads, &op);
-    cr_assert_eq(ms_long_reads_step(&line, reads, &source), MS_EAGAIN);
+    cr_assert_eq(ms_long_reads_step(&line, reads, &kv_reader), MS_EAGAIN);
     fake_delete(&fake, "a");
     fake.compact_revision = fake.revision;
-    while (ms_long_reads_step(&line, reads, &source) == MS_EAGAIN) {
+    while (ms_long_reads_step(&line, reads, &kv_reader) == MS_EAGAIN) {
     }
     cr_assert_eq(ms_op_result_decode(reads->result.data, reads->result.used, &result), MS_OK);
     cr_assert_eq(result.revision, fake.revision);

@@ -7,7 +7,7 @@
 
 #include "tests/unit/common/kv/fake_source.h"
 
-static struct fake_source fake;
+static struct fake_kv_reader fake;
 
 /* Keys of an answer, one after the other, each with a space behind it. */
 struct shown {
@@ -31,11 +31,11 @@ static int on_shown(void *ctx, const struct ms_kv *kv)
 static struct ms_range_summary expect(const struct ms_op *op, const char *keys, uint64_t count,
                                       bool more)
 {
-    const struct ms_source source = fake_source(&fake);
+    const struct ms_kv_reader kv_reader = fake_kv_reader(&fake);
     struct ms_range_summary summary = {0};
     struct shown shown = {.bytes = 0};
 
-    cr_assert_eq(ms_range_read(&source, op, on_shown, &shown, &summary), MS_OK);
+    cr_assert_eq(ms_range_read(&kv_reader, op, on_shown, &shown, &summary), MS_OK);
     cr_assert_str_eq(shown.keys, keys);
     cr_assert_eq(summary.count, count, "count %llu", (unsigned long long)summary.count);
     cr_assert_eq(summary.more, more);
@@ -45,7 +45,7 @@ static struct ms_range_summary expect(const struct ms_op *op, const char *keys, 
 /* The store of etcd's recorded answers: five keys, of which the third was changed again. */
 static void fill(void)
 {
-    fake = (struct fake_source){.revision = 6};
+    fake = (struct fake_kv_reader){.revision = 6};
     fake_put(&fake, "a/1", "v5");
     fake_put(&fake, "a/2", "v4");
     fake_put(&fake, "a/3", "v3");
@@ -123,17 +123,17 @@ Test(range, sorting_is_applied_before_the_limit)
 
 Test(range, keys_only_have_no_values)
 {
-    const struct ms_source source = fake_source(&fake);
+    const struct ms_kv_reader kv_reader = fake_kv_reader(&fake);
     struct ms_range_summary summary;
     struct shown shown = {.bytes = 0};
     struct ms_op op = prefix();
 
     fill();
     op.flags = MS_OP_KEYS_ONLY;
-    cr_assert_eq(ms_range_read(&source, &op, on_shown, &shown, &summary), MS_OK);
+    cr_assert_eq(ms_range_read(&kv_reader, &op, on_shown, &shown, &summary), MS_OK);
     cr_assert_eq(shown.values_bytes, 0);
     op.flags = 0;
-    cr_assert_eq(ms_range_read(&source, &op, on_shown, &shown, &summary), MS_OK);
+    cr_assert_eq(ms_range_read(&kv_reader, &op, on_shown, &shown, &summary), MS_OK);
     cr_assert_eq(shown.values_bytes, 11);
 }
 
@@ -159,7 +159,7 @@ Test(range, filters_come_before_the_limit_and_leave_the_count_alone)
 
 Test(range, past_revisions_can_be_read_unless_compacted)
 {
-    const struct ms_source source = fake_source(&fake);
+    const struct ms_kv_reader kv_reader = fake_kv_reader(&fake);
     struct ms_range_summary summary = {.count = 99};
     struct shown shown = {.bytes = 0};
     struct ms_op op = prefix();
@@ -170,9 +170,9 @@ Test(range, past_revisions_can_be_read_unless_compacted)
     fake.compact_revision = 9;
     (void)expect(&op, "a/1 a/2 a/3 ", 3, false);
     fake.compact_revision = 10;
-    cr_assert_eq(ms_range_read(&source, &op, on_shown, &shown, &summary), MS_ECOMPACTED);
+    cr_assert_eq(ms_range_read(&kv_reader, &op, on_shown, &shown, &summary), MS_ECOMPACTED);
     op.get.revision = 13;
-    cr_assert_eq(ms_range_read(&source, &op, on_shown, &shown, &summary), MS_EUNAVAILABLE);
+    cr_assert_eq(ms_range_read(&kv_reader, &op, on_shown, &shown, &summary), MS_EUNAVAILABLE);
     cr_assert_eq(summary.count, 99, "an error leaves the summary alone");
 }
 
@@ -216,17 +216,17 @@ static int on_ordered(void *ctx, const struct ms_kv *kv)
 Test(range, small_value_does_not_overtake_an_evicted_large_value)
 {
     static uint8_t value[MS_RANGE_SORT_BYTES / 2];
-    const struct ms_source source = fake_source(&fake);
+    const struct ms_kv_reader kv_reader = fake_kv_reader(&fake);
     const struct ms_op op = {
         .kind = MS_OP_RANGE, .range = fake_open_range("a"), .get.target = MS_SORT_MOD};
     struct order order = {.last_version = UINT64_MAX};
     struct ms_range_summary summary;
 
-    fake = (struct fake_source){.revision = 1};
+    fake = (struct fake_kv_reader){.revision = 1};
     fake_add(&fake, "a", value, sizeof(value), false);
     fake_add(&fake, "b", value, sizeof(value), false);
     fake_put(&fake, "c", "small");
-    cr_assert_eq(ms_range_read(&source, &op, on_ordered, &order, &summary), MS_OK);
+    cr_assert_eq(ms_range_read(&kv_reader, &op, on_ordered, &order, &summary), MS_OK);
     cr_assert_eq(order.count, 3);
 }
 
@@ -235,12 +235,12 @@ Test(range, what_is_sorted_may_be_larger_than_memory)
 {
     static uint8_t value[MS_RANGE_SORT_BYTES / 100];
     static char keys[350][16];
-    const struct ms_source source = fake_source(&fake);
+    const struct ms_kv_reader kv_reader = fake_kv_reader(&fake);
     struct ms_op op = {.kind = MS_OP_RANGE, .range = fake_open_range("k")};
     struct order order = {.last_version = UINT64_MAX};
     struct ms_range_summary summary;
 
-    fake = (struct fake_source){.revision = 1};
+    fake = (struct fake_kv_reader){.revision = 1};
     for (size_t i = 0; i < 350; i++) {
         (void)snprintf(keys[i], sizeof(keys[i]), "k%03zu", i * 37 % 350);
         fake_add(&fake, keys[i], value, sizeof(value), false);
@@ -250,7 +250,7 @@ Test(range, what_is_sorted_may_be_larger_than_memory)
     }
     op.get.target = MS_SORT_VERSION;
     op.get.order = MS_ORDER_DESCEND;
-    cr_assert_eq(ms_range_read(&source, &op, on_ordered, &order, &summary), MS_OK);
+    cr_assert_eq(ms_range_read(&kv_reader, &op, on_ordered, &order, &summary), MS_OK);
     cr_assert_eq(order.count, 350);
     cr_assert_eq(summary.count, 350);
     cr_assert(!summary.more);
@@ -259,7 +259,7 @@ Test(range, what_is_sorted_may_be_larger_than_memory)
     order = (struct order){.last_version = UINT64_MAX};
     op.get.limit = 150;
     fake.walks = 0;
-    cr_assert_eq(ms_range_read(&source, &op, on_ordered, &order, &summary), MS_OK);
+    cr_assert_eq(ms_range_read(&kv_reader, &op, on_ordered, &order, &summary), MS_OK);
     cr_assert_eq(order.count, 150);
     cr_assert(summary.more);
     cr_assert_leq(fake.walks, 3);
@@ -273,7 +273,7 @@ static int fail_on_third_key(void *ctx, const struct ms_kv *kv)
 
 Test(range, what_emit_says_ends_the_reading)
 {
-    const struct ms_source source = fake_source(&fake);
+    const struct ms_kv_reader kv_reader = fake_kv_reader(&fake);
     struct ms_range_summary summary;
     struct ms_op op = prefix();
 
@@ -282,7 +282,7 @@ Test(range, what_emit_says_ends_the_reading)
         size_t calls = 0;
 
         op.get.order = (enum ms_order)order;
-        cr_assert_eq(ms_range_read(&source, &op, fail_on_third_key, &calls, &summary), MS_EFULL);
+        cr_assert_eq(ms_range_read(&kv_reader, &op, fail_on_third_key, &calls, &summary), MS_EFULL);
         cr_assert_eq(calls, 3);
     }
 }

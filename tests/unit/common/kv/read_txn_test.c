@@ -5,7 +5,7 @@
 
 #include "tests/unit/common/kv/fake_source.h"
 
-static struct fake_source fake;
+static struct fake_kv_reader fake;
 
 static struct ms_op range_of(const char *key, const char *end)
 {
@@ -14,7 +14,7 @@ static struct ms_op range_of(const char *key, const char *end)
 
 static void fill(void)
 {
-    fake = (struct fake_source){.revision = 1};
+    fake = (struct fake_kv_reader){.revision = 1};
     fake_put(&fake, "a", "1");
     fake_put(&fake, "b", "2");
     fake_put(&fake, "a", "3");
@@ -22,10 +22,10 @@ static void fill(void)
 
 static bool holds(struct ms_compare compare)
 {
-    const struct ms_source source = fake_source(&fake);
+    const struct ms_kv_reader kv_reader = fake_kv_reader(&fake);
     bool result = false;
 
-    cr_assert_eq(ms_compare_read(&source, &compare, &result), MS_OK);
+    cr_assert_eq(ms_compare_read(&kv_reader, &compare, &result), MS_OK);
     return result;
 }
 
@@ -68,7 +68,7 @@ Test(read_txn, a_read_is_what_changes_nothing_in_any_branch)
 
 Test(read_txn, executes_a_read_only_transaction)
 {
-    const struct ms_source source = fake_source(&fake);
+    const struct ms_kv_reader kv_reader = fake_kv_reader(&fake);
     const struct ms_compare compare = {.target = MS_COMPARE_MOD,
                                        .relation = MS_RELATION_EQUAL,
                                        .range = fake_range("b", ""),
@@ -82,7 +82,7 @@ Test(read_txn, executes_a_read_only_transaction)
     struct ms_op_result one;
 
     fill();
-    cr_assert_eq(ms_op_read(&source, &txn, &writer, &code), MS_OK);
+    cr_assert_eq(ms_op_read(&kv_reader, &txn, &writer, &code), MS_OK);
     cr_assert_eq(code, MS_RESULT_OK);
     cr_assert_eq(ms_op_result_decode(writer.data, writer.used, &result), MS_OK);
     cr_assert_eq(result.flags, MS_OP_RESULT_SUCCEEDED);
@@ -98,7 +98,7 @@ Test(read_txn, executes_a_read_only_transaction)
 
 Test(read_txn, what_cannot_be_read_is_said_and_leaves_nothing_behind)
 {
-    const struct ms_source source = fake_source(&fake);
+    const struct ms_kv_reader kv_reader = fake_kv_reader(&fake);
     struct ms_op ops[] = {range_of("a", "c"), range_of("a", "")};
     const struct ms_op txn = {.kind = MS_OP_TXN, .txn = {.success = {ops, 2}}};
     struct ms_result_writer writer = {.limit = MS_RESULT_BODY_MAX};
@@ -106,16 +106,16 @@ Test(read_txn, what_cannot_be_read_is_said_and_leaves_nothing_behind)
 
     fill();
     ops[1].get.revision = 5;
-    cr_assert_eq(ms_op_read(&source, &txn, &writer, &code), MS_OK);
+    cr_assert_eq(ms_op_read(&kv_reader, &txn, &writer, &code), MS_OK);
     cr_assert_eq(code, MS_RESULT_FUTURE_REVISION);
     cr_assert_eq(writer.used, 0);
     fake.compact_revision = 3;
     ops[1].get.revision = 2;
-    cr_assert_eq(ms_op_read(&source, &txn, &writer, &code), MS_OK);
+    cr_assert_eq(ms_op_read(&kv_reader, &txn, &writer, &code), MS_OK);
     cr_assert_eq(code, MS_RESULT_COMPACTED);
     ops[1].get.revision = 0;
     writer.limit = 100;
-    cr_assert_eq(ms_op_read(&source, &txn, &writer, &code), MS_OK);
+    cr_assert_eq(ms_op_read(&kv_reader, &txn, &writer, &code), MS_OK);
     cr_assert_eq(code, MS_RESULT_RESULT_TOO_LARGE);
     cr_assert_eq(writer.used, 0);
     ms_result_writer_fini(&writer);

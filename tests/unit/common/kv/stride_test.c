@@ -6,31 +6,31 @@
 #include "common/kv/read_txn.h"
 #include "tests/unit/common/kv/fake_source.h"
 
-static struct fake_source fake;
+static struct fake_kv_reader fake;
 
 /* Keys change between any two pieces. */
 static void expect_the_same(const struct ms_op *op, size_t allowed_bytes)
 {
     static const char *const keys[] = {"c", "a", "e", "b", "d", "a", "f"};
-    const struct ms_source source = fake_source(&fake);
+    const struct ms_kv_reader kv_reader = fake_kv_reader(&fake);
     struct ms_result_writer whole = {.limit = MS_READ_BODY_MAX};
     struct ms_result_writer incremental = whole;
     struct ms_op_reader reader;
     enum ms_result_code code;
     struct ms_stride stride;
-    struct ms_source step_reader;
+    struct ms_kv_reader step_reader;
     size_t steps = 0;
     int rc;
 
-    fake = (struct fake_source){.revision = 1};
+    fake = (struct fake_kv_reader){.revision = 1};
     for (size_t i = 0; i < 6; i++) {
         fake_put(&fake, keys[i], keys[i + 1]);
     }
-    cr_assert_eq(ms_op_read(&source, op, &whole, &code), MS_OK);
+    cr_assert_eq(ms_op_read(&kv_reader, op, &whole, &code), MS_OK);
     ms_stride_init(&stride);
     ms_op_reader_init(&reader, op, &incremental);
     do {
-        cr_assert_eq(ms_stride_begin(&stride, &source, allowed_bytes, &step_reader), MS_OK);
+        cr_assert_eq(ms_stride_begin(&stride, &kv_reader, allowed_bytes, &step_reader), MS_OK);
         rc = ms_op_reader_run(&reader, &step_reader, &code);
         fake_delete(&fake, keys[steps++ % 7]);
         fake_put(&fake, keys[steps % 7], "new");

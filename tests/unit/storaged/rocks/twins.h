@@ -264,7 +264,7 @@ static inline void compare_events(struct pair *pair)
     }
     for (size_t i = 0; i < SIDES; i++) {
         struct engine_source of = {.engine = pair->sides[i].engine};
-        const struct ms_source source = engine_source(&of);
+        const struct ms_kv_reader source = engine_source(&of);
         struct ms_events_request page_request = request;
         struct ms_events_page page = {.more = true};
 
