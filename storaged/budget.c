@@ -6,8 +6,8 @@
 #include "storaged/apply/past.h"
 
 /* How much is applied before the log's length is looked at again: that costs some system calls. */
-#define LOOK_ENTRIES 256
-#define LOOK_BYTES   (UINT64_C(1) << 20)
+#define MEASURE_INTERVAL_ENTRIES 256
+#define MEASURE_INTERVAL_BYTES   (UINT64_C(1) << 20)
 
 static uint64_t least(uint64_t a, uint64_t b)
 {
@@ -149,7 +149,7 @@ static uint64_t reserve_bytes(const struct budget *budget)
 
 /* ---- the log -------------------------------------------------------------------------------- */
 
-static void look(struct budget *budget)
+static void measure_log(struct budget *budget)
 {
     struct budget_growth *growth = &budget->growth;
 
@@ -173,7 +173,7 @@ static void measure_from(struct budget *budget, raft_index since, uint64_t befor
 {
     budget->growth.since = since;
     budget->growth.before = before;
-    look(budget);
+    measure_log(budget);
 }
 
 /* In proportion to the state, for writing that again costs; and so that there is room for both. */
@@ -213,10 +213,10 @@ void budget_run(struct budget *budget)
     if (is_on_disk(budget)) {
         review_needed(budget);
     }
-    if (applier_meta(applier)->applied - budget->growth.looked_applied >= LOOK_ENTRIES ||
-        applier_bytes(applier) - budget->growth.looked_bytes >= LOOK_BYTES ||
+    if (applier_meta(applier)->applied - budget->growth.looked_applied >= MEASURE_INTERVAL_ENTRIES ||
+        applier_bytes(applier) - budget->growth.looked_bytes >= MEASURE_INTERVAL_BYTES ||
         (is_on_disk(budget) && reserve_bytes(budget) != budget->reserve_bytes)) {
-        look(budget);
+        measure_log(budget);
     }
 }
 
@@ -254,7 +254,7 @@ void budget_snapshot_begun(struct budget *budget)
     if (is_on_disk(budget)) {
         return; /* it is for followers, and frees nothing */
     }
-    look(budget);
+    measure_log(budget);
     bytes = next_snapshot_bytes(budget);
     budget->making = (struct budget_making){
         .file = {.index = meta->applied, .term = meta->applied_term},
@@ -305,7 +305,7 @@ void budget_settled(struct budget *budget, bool busy)
         budget->making.file.index = 0;
     }
     plan(budget);
-    look(budget);
+    measure_log(budget);
 }
 
 /* ---- what may go ---------------------------------------------------------------------------- */

@@ -333,7 +333,7 @@ void http1_mind_client(struct http1_stream *stream)
     }
 }
 
-void http1_stream_look(struct http1_stream *stream, struct ms_instant now)
+void http1_stream_check_stall(struct http1_stream *stream, struct ms_instant now)
 {
     if (http_end_stalled(stream->attachment, &stream->send_queue,
                          ms_clock_elapsed_ms(stream->connection->taken_at, now))) {

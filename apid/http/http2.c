@@ -21,7 +21,7 @@
 
 #define CREDIT_MAX    10000
 #define CREDIT_PER_S  1000
-#define LOOK_EVERY_MS 2000
+#define CHECK_EVERY_MS 2000
 
 /* ---- the end --------------------------------------------------------------------------------- */
 
@@ -208,11 +208,11 @@ void http2_charge(struct http2_connection *connection, int32_t cost)
 
 /* ---- time ------------------------------------------------------------------------------------ */
 
-void http2_look(struct http2_connection *connection, struct ms_instant now)
+void http2_check_timeouts(struct http2_connection *connection, struct ms_instant now)
 {
     struct ms_queue_node *node = ms_queue_first(&connection->streams);
 
-    if (ms_clock_elapsed_ms(connection->looked_at, now) < LOOK_EVERY_MS) {
+    if (ms_clock_elapsed_ms(connection->looked_at, now) < CHECK_EVERY_MS) {
         return;
     }
     connection->looked_at = now;
@@ -221,7 +221,7 @@ void http2_look(struct http2_connection *connection, struct ms_instant now)
         destroy(connection); /* also a client that takes a byte now and then */
         return;
     }
-    http2_charge(connection, -CREDIT_PER_S * LOOK_EVERY_MS / 1000);
+    http2_charge(connection, -CREDIT_PER_S * CHECK_EVERY_MS / 1000);
     if (node != NULL) {
         connection->busy_at = now;
     } else if (ms_clock_elapsed_ms(connection->busy_at, now) >
@@ -232,7 +232,7 @@ void http2_look(struct http2_connection *connection, struct ms_instant now)
         struct http2_stream *stream = MS_QUEUE_OWNER(node, struct http2_stream, node);
 
         node = ms_queue_next(&connection->streams, node);
-        http2_stream_look(stream, now);
+        http2_stream_check_timeouts(stream, now);
     }
 }
 

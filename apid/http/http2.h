@@ -94,7 +94,7 @@ struct http2_connection *http2_next(const struct http_server *server,
                                     const struct http2_connection *connection);
 
 /* Ends what makes no progress, also the connection itself. */
-void http2_look(struct http2_connection *connection, struct ms_instant now);
+void http2_check_timeouts(struct http2_connection *connection, struct ms_instant now);
 
 /* Sends what was submitted, at the end of this turn. */
 void http2_wake(struct http2_connection *connection);
@@ -121,7 +121,7 @@ void http2_stream_destroy(struct http2_stream *stream);
 void http2_go_on(struct http2_connection *connection);
 
 /* Ends what makes no progress. */
-void http2_stream_look(struct http2_stream *stream, struct ms_instant now);
+void http2_stream_check_timeouts(struct http2_stream *stream, struct ms_instant now);
 
 /* Answers for want of room a request that is still coming. */
 void http2_stream_reject(struct http2_stream *stream);

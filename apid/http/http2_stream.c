@@ -528,7 +528,7 @@ void http2_go_on(struct http2_connection *connection)
     }
 }
 
-void http2_stream_look(struct http2_stream *stream, struct ms_instant now)
+void http2_stream_check_timeouts(struct http2_stream *stream, struct ms_instant now)
 {
     uint64_t came_ms = ms_clock_elapsed_ms(stream->came_at, now);
     uint64_t left_ms = ms_clock_elapsed_ms(stream->left_at, now);

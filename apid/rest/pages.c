@@ -16,7 +16,7 @@ static struct health_state health_now(const struct rest *rest, struct ms_instant
     struct store_health store;
     struct health_state state;
 
-    store_look_at_health(rest->store, now, &store);
+    store_get_health(rest->store, now, &store);
     state = (struct health_state){
         .memory_full = store.is_full && in_memory,
         .log_full = store.is_full && !in_memory, /* what a state on disk lacks is the same room */

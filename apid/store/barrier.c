@@ -20,7 +20,7 @@ void barrier_init(struct barrier *barrier, const struct barrier_port *port, enum
 }
 
 /* How far the store can be read; false: it cannot. */
-static bool look_at_store(const struct barrier *barrier, raft_index *applied)
+static bool get_applied(const struct barrier *barrier, raft_index *applied)
 {
     if (barrier->port.store_waits) {
         *applied = UINT64_MAX;
@@ -33,7 +33,7 @@ static bool has_applied(const struct barrier *barrier, raft_index index)
 {
     raft_index applied;
 
-    return look_at_store(barrier, &applied) && applied >= index;
+    return get_applied(barrier, &applied) && applied >= index;
 }
 
 /* A store that was rebuilt may stand behind what was answered already: it must catch up first. */
@@ -173,7 +173,7 @@ void barrier_pump(struct barrier *barrier)
 {
     raft_index applied;
 
-    if (!ms_queue_is_empty(&barrier->for_applied) && look_at_store(barrier, &applied)) {
+    if (!ms_queue_is_empty(&barrier->for_applied) && get_applied(barrier, &applied)) {
         serve_applied(barrier, applied);
     }
     if (barrier->question == 0 && !ms_queue_is_empty(&barrier->for_question) &&
@@ -211,7 +211,7 @@ void barrier_on_ready(struct barrier *barrier, uint64_t request, raft_index inde
             ms_queue_append(&barrier->for_store, node);
         }
     }
-    if (look_at_store(barrier, &applied)) {
+    if (get_applied(barrier, &applied)) {
         serve_applied(barrier, applied);
     }
 }
@@ -249,7 +249,7 @@ void barrier_on_store_opened(struct barrier *barrier, raft_index floor, bool is_
         barrier->floor = floor;
         barrier->floor_passed = false;
     }
-    if (look_at_store(barrier, &applied)) {
+    if (get_applied(barrier, &applied)) {
         serve_applied(barrier, applied);
     }
 

@@ -110,7 +110,7 @@ static uint64_t silent_ms(const struct neighbour *neighbour, struct ms_instant n
     return neighbour->has_spoken ? 0 : ms_clock_elapsed_ms(neighbour->silent_since, now);
 }
 
-void store_look_at_health(struct store *store, struct ms_instant now, struct store_health *out)
+void store_get_health(struct store *store, struct ms_instant now, struct store_health *out)
 {
     const struct store_options *options = &store->options;
 

@@ -294,6 +294,6 @@ struct store_health {
     uint64_t storaged_silent_ms; /* the same, but one that starts is not there yet */
 };
 
-void store_look_at_health(struct store *store, struct ms_instant now, struct store_health *out);
+void store_get_health(struct store *store, struct ms_instant now, struct store_health *out);
 
 #endif

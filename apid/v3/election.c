@@ -145,7 +145,7 @@ static void on_looked(struct rpc *rpc, const struct store_result *result)
     (void)line_watch(&observer->line, &wanted);
 }
 
-static void look(struct rpc *rpc)
+static void read_queue(struct rpc *rpc)
 {
     rpc->op = line_first(&((struct observer *)rpc->state)->line.keys);
     rpc_operate(rpc, false, on_looked);
@@ -166,7 +166,7 @@ void v3_election_observe(struct rpc *rpc)
     const struct v3_leader_request *request = rpc->request;
     struct observer *observer = http_alloc(rpc->reply.exchange, sizeof(*observer));
 
-    *observer = (struct observer){.line = {.rpc = rpc, .look = look, .on_event = on_event}};
+    *observer = (struct observer){.line = {.rpc = rpc, .read = read_queue, .on_event = on_event}};
     if (line_keys(rpc, request->name, &observer->line.keys)) {
         rpc->state = observer;
         rpc->on_sent = on_sent;

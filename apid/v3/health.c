@@ -11,7 +11,7 @@ static enum v3_serving_status status_of(const struct rpc *rpc)
     if (request->service.len_bytes > 0) {
         return V3_HEALTH_SERVICE_UNKNOWN;
     }
-    return rpc_look_at_raft(rpc->v3)->leader != 0 ? V3_HEALTH_SERVING : V3_HEALTH_NOT_SERVING;
+    return rpc_raft_status(rpc->v3)->leader != 0 ? V3_HEALTH_SERVING : V3_HEALTH_NOT_SERVING;
 }
 
 void v3_health_check(struct rpc *rpc)

@@ -55,7 +55,7 @@ static void on_ready(void *ctx)
     const struct line *line = ctx;
 
     line->rpc->started = ms_clock_now();
-    line->look(line->rpc);
+    line->read(line->rpc);
 }
 
 static void on_events(void *ctx, const struct watch_message *message)

@@ -17,7 +17,7 @@
 struct line {
     struct rpc *rpc;
     struct ms_key_range keys;
-    void (*look)(struct rpc *rpc); /* asks the store; then watches or answers */
+    void (*read)(struct rpc *rpc); /* asks the store; then watches or answers */
     /* False: look anew. It must not end the call. NULL: every event is a reason to. */
     bool (*on_event)(struct rpc *rpc, const struct ms_event *event);
     /* ---- line.c's ---- */

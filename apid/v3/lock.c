@@ -170,7 +170,7 @@ static void on_looked(struct rpc *rpc, const struct store_result *result)
 }
 
 /* If the candidate still has its place: who is just before it. */
-static void look(struct rpc *rpc)
+static void read_predecessor(struct rpc *rpc)
 {
     struct candidate *candidate = rpc->state;
     struct ms_op *before = &candidate->ops[0];
@@ -263,7 +263,7 @@ static void begin(struct rpc *rpc, const struct v3_campaign_request *request)
     candidate =
         http_alloc(rpc->reply.exchange, sizeof(*candidate) + keys.key_bytes + LEASE_TEXT_BYTES);
     *candidate =
-        (struct candidate){.line = {.rpc = rpc, .keys = keys, .look = look}, .request = *request};
+        (struct candidate){.line = {.rpc = rpc, .keys = keys, .read = read_predecessor}, .request = *request};
     line_init(&candidate->line);
     rpc->state = candidate;
     rpc->on_over = on_over;

@@ -33,7 +33,7 @@ static bool add_alarm(struct rpc *rpc, struct v3_list *alarms, const struct ms_a
 static void on_alarms(struct rpc *rpc, const struct store_result *result)
 {
     const struct v3_alarm_request *request = rpc->request;
-    const struct ms_alarm own = {.member = rpc_look_at_raft(rpc->v3)->self,
+    const struct ms_alarm own = {.member = rpc_raft_status(rpc->v3)->self,
                                  .kind = MS_ALARM_NO_SPACE};
     struct v3_alarm_response response = {0};
     struct v3_list alarms = {0};
@@ -41,7 +41,7 @@ static void on_alarms(struct rpc *rpc, const struct store_result *result)
     bool ok = true;
     bool shows_own;
 
-    store_look_at_health(rpc->v3->store, ms_clock_now(), &health);
+    store_get_health(rpc->v3->store, ms_clock_now(), &health);
     shows_own = request->action == V3_ALARM_GET && request->alarm != V3_ALARM_CORRUPT &&
                 is_out_of_space(&health);
     for (size_t at = 0; ok && result->body_bytes - at >= MS_ALARM_BYTES;
@@ -112,7 +112,7 @@ static void tell_status(struct rpc *rpc, const struct store_result *result)
     struct v3_list errors = {0};
 
     (void)result;
-    store_look_at_health(rpc->v3->store, ms_clock_now(), &health);
+    store_get_health(rpc->v3->store, ms_clock_now(), &health);
     if (!show_errors(rpc, &health, &errors)) {
         rpc_reject(rpc, V3_ERROR_BUSY);
         return;
@@ -136,7 +136,7 @@ static void tell_status(struct rpc *rpc, const struct store_result *result)
 /* It needs no leader; but a node that is starting does not even know who it is. */
 void v3_maintenance_status(struct rpc *rpc)
 {
-    if (rpc_look_at_raft(rpc->v3)->self == 0) {
+    if (rpc_raft_status(rpc->v3)->self == 0) {
         rpc_confirm(rpc, tell_status);
     } else {
         tell_status(rpc, NULL);
@@ -288,7 +288,7 @@ static void on_moved(struct rpc *rpc, const struct store_result *result)
 void v3_maintenance_move_leader(struct rpc *rpc)
 {
     const struct v3_move_leader_request *request = rpc->request;
-    const struct ms_raft_status *raft = rpc_look_at_raft(rpc->v3);
+    const struct ms_raft_status *raft = rpc_raft_status(rpc->v3);
 
     if (raft->leader != raft->self) {
         rpc_reject(rpc, V3_ERROR_NOT_LEADER);

@@ -50,7 +50,7 @@ static bool learner_serves(const struct rpc *rpc)
 /* Has a request answered that is understood. */
 static void serve(struct rpc *rpc)
 {
-    const struct ms_raft_status *raft = rpc_look_at_raft(rpc->v3);
+    const struct ms_raft_status *raft = rpc_raft_status(rpc->v3);
 
     if (rpc->handler == NULL) {
         rpc_reject(rpc, V3_ERROR_NOT_SERVED);
@@ -342,7 +342,7 @@ void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handl
     if (rpc_may_last(reply->call)) {
         rpc->wants_leader = rpc_says_hasleader(exchange);
         streams_add(rpc, input->timeout_ms);
-        if (rpc->wants_leader && rpc_look_at_raft(v3)->leader == 0) {
+        if (rpc->wants_leader && rpc_raft_status(v3)->leader == 0) {
             rpc_reject(rpc, V3_ERROR_NO_LEADER); /* its first request may never come */
         } else {
             (void)on_body(rpc, body.data, body.len_bytes, !input->is_partial);

@@ -275,7 +275,7 @@ bool rpc_wants_leader(const struct rpc *rpc)
 
 /* ---- answers ----------------------------------------------------------------------------- */
 
-const struct ms_raft_status *rpc_look_at_raft(struct v3 *v3)
+const struct ms_raft_status *rpc_raft_status(struct v3 *v3)
 {
     struct ms_raft_status now;
 
@@ -289,7 +289,7 @@ const struct ms_raft_status *rpc_look_at_raft(struct v3 *v3)
 
 struct v3_response_header *rpc_header(struct rpc *rpc, uint64_t revision)
 {
-    const struct ms_raft_status *raft = rpc_look_at_raft(rpc->v3);
+    const struct ms_raft_status *raft = rpc_raft_status(rpc->v3);
 
     rpc->header = (struct v3_response_header){
         .cluster_id = raft->cluster_id,

@@ -120,7 +120,7 @@ bool rpc_wants_leader(const struct rpc *rpc);
 /*
  * The state of Raft as of now, or as last seen while it cannot be read. Its term never goes back.
  */
-const struct ms_raft_status *rpc_look_at_raft(struct v3 *v3);
+const struct ms_raft_status *rpc_raft_status(struct v3 *v3);
 
 /* This member, and the store at that revision; 0: without one. Lives as long as the call. */
 struct v3_response_header *rpc_header(struct rpc *rpc, uint64_t revision);

@@ -4,14 +4,14 @@
 #include "apid/v3/streams.h"
 
 /* Nobody wakes this process when the leader changes. */
-#define LOOK_EVERY_MS 100
+#define POLL_INTERVAL_MS 100
 
 /* So many election timeouts may pass without a leader. */
 #define PATIENCE_TIMEOUTS 3
 
-static enum streams_leader look_for_leader(struct v3 *v3, struct ms_instant now)
+static enum streams_leader get_leader_state(struct v3 *v3, struct ms_instant now)
 {
-    const struct ms_raft_status *raft = rpc_look_at_raft(v3);
+    const struct ms_raft_status *raft = rpc_raft_status(v3);
     const struct ms_instant since = {.ns = raft->leaderless_since_ns};
 
     if (raft->leader != 0) {
@@ -85,22 +85,22 @@ static void tell_all(struct v3 *v3, void (*tell)(struct rpc *rpc))
     }
 }
 
-void streams_look(struct v3 *v3, struct ms_instant now)
+void streams_poll(struct v3 *v3, struct ms_instant now)
 {
     enum streams_leader leader;
 
     if (v3->is_draining) {
         tell_all(v3, end);
     }
-    if (ms_queue_is_empty(&v3->streams) || now.ns < v3->look_at.ns) {
+    if (ms_queue_is_empty(&v3->streams) || now.ns < v3->poll_at.ns) {
         return;
     }
-    v3->look_at = ms_clock_add_ms(now, LOOK_EVERY_MS);
+    v3->poll_at = ms_clock_add_ms(now, POLL_INTERVAL_MS);
     if (v3->deadline.ns != 0 && v3->deadline.ns <= now.ns) {
         v3->deadline.ns = 0;
         tell_all(v3, end_if_late);
     }
-    leader = look_for_leader(v3, now);
+    leader = get_leader_state(v3, now);
     if (leader != v3->leader) {
         v3->leader = leader;
         tell_all(v3, tell_leader);
@@ -113,5 +113,5 @@ int streams_next_due_ms(const struct v3 *v3, struct ms_instant now)
         return -1;
     }
     /* Never a moment too early, which would only turn the loop in vain. */
-    return v3->look_at.ns > now.ns ? (int)ms_clock_elapsed_ms(now, v3->look_at) + 1 : 0;
+    return v3->poll_at.ns > now.ns ? (int)ms_clock_elapsed_ms(now, v3->poll_at) + 1 : 0;
 }

@@ -17,7 +17,7 @@ void streams_add(struct rpc *rpc, uint64_t timeout_ms);
  * (rpc_wants_leader) when there has been none for three election timeouts, as etcd does. While the
  * process drains, ends all that do not wait for the store.
  */
-void streams_look(struct v3 *v3, struct ms_instant now);
+void streams_poll(struct v3 *v3, struct ms_instant now);
 
 /* Milliseconds until the next look; -1: there is no stream. */
 int streams_next_due_ms(const struct v3 *v3, struct ms_instant now);

@@ -62,7 +62,7 @@ void v3_init(struct v3 *v3)
 void v3_pump(struct v3 *v3, struct ms_instant now)
 {
     requests_resume(v3);
-    streams_look(v3, now);
+    streams_poll(v3, now);
 }
 
 int v3_next_due_ms(const struct v3 *v3, struct ms_instant now)

@@ -42,7 +42,7 @@ struct v3 {
     struct rpc_turn *turn;      /* calls whose requests are being taken now; see rpc.h */
     struct ms_queue streams;    /* calls that stream, from beginning to end; see streams.h */
     enum streams_leader leader; /* what they know */
-    struct ms_instant look_at;  /* when there may be news for them */
+    struct ms_instant poll_at;  /* when there may be news for them */
     struct ms_instant deadline; /* none of theirs is earlier; 0: they have none */
     size_t renewals;            /* of leases, under way */
     bool is_draining;           /* the process is about to stop, and streams end: to be set then */

@@ -55,9 +55,9 @@ static uint64_t pace_ms(const struct watch_hub *hub, enum watch_pace pace)
     return pace == WATCH_OFTEN ? OFTEN_MS : hub->options.progress_ms;
 }
 
-static void look_later(struct watch_stream *stream, struct ms_instant now)
+static void schedule_progress_check(struct watch_stream *stream, struct ms_instant now)
 {
-    stream->look_at = ms_clock_add_ms(now, pace_ms(stream->hub, stream->pace));
+    stream->progress_due = ms_clock_add_ms(now, pace_ms(stream->hub, stream->pace));
     ms_queue_append(&stream->hub->streams[stream->pace], &stream->node);
 }
 
@@ -69,7 +69,7 @@ void watch_stream_init(struct watch_hub *hub, struct watch_stream *stream)
     ms_queue_init(&stream->parked);
     ms_queue_init(&stream->messages);
     hub->stream_count++;
-    look_later(stream, ms_clock_now());
+    schedule_progress_check(stream, ms_clock_now());
 }
 
 void watch_stream_fini(struct watch_stream *stream)
@@ -187,12 +187,12 @@ void streams_pump(struct watch_hub *hub, struct ms_instant now)
         struct ms_queue_node *node;
 
         while ((node = ms_queue_first(&hub->streams[i])) != NULL &&
-               stream_of(node)->look_at.ns <= now.ns) {
+               stream_of(node)->progress_due.ns <= now.ns) {
             ms_queue_remove(node);
             if (hub->is_ready) {
                 tell_progress(stream_of(node));
             }
-            look_later(stream_of(node), now);
+            schedule_progress_check(stream_of(node), now);
         }
     }
 }
@@ -204,8 +204,8 @@ bool streams_next_due(const struct watch_hub *hub, struct ms_instant *out)
     for (int i = 0; i < WATCH_PACES; i++) {
         struct ms_queue_node *node = ms_queue_first(&hub->streams[i]);
 
-        if (node != NULL && (!is_due || stream_of(node)->look_at.ns < out->ns)) {
-            *out = stream_of(node)->look_at;
+        if (node != NULL && (!is_due || stream_of(node)->progress_due.ns < out->ns)) {
+            *out = stream_of(node)->progress_due;
             is_due = true;
         }
     }

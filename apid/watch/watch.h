@@ -82,7 +82,7 @@ struct watch_stream {
     /* ---- the hub's ---- */
     struct watch_hub *hub;
     struct ms_queue_node node;    /* by when its watches are looked at for progress */
-    struct ms_instant look_at;    /* that */
+    struct ms_instant progress_due;    /* that */
     struct ms_queue watches;      /* all of them */
     struct ms_queue parked;       /* those behind, until the client has read what there is */
     struct ms_queue_node waiting; /* see watch_wait */

@@ -110,7 +110,7 @@ void snapshot_in_collect(struct snapshot_in *in)
     if (in->receiver == NULL) {
         return;
     }
-    snapshot_receiver_look(in->receiver, &state);
+    snapshot_receiver_get_progress(in->receiver, &state);
     if (!in->ending && state.begun && (!in->begun || state.offset != in->progress.offset)) {
         if (!in->begun) {
             in->put = state.offset;

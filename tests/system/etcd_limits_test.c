@@ -68,7 +68,7 @@ static void put_hundreds(unsigned count)
 
 /* ---- much ------------------------------------------------------------------------------------ */
 
-static void look_at_many_keys(void)
+static void scan_many_keys(void)
 {
     unsigned served = 0;
     bool closed;
@@ -128,7 +128,7 @@ static void go_on_behind_the_longest_key(void)
 Test(etcd_limits, much_is_read_from_memory)
 {
     node_start(&node, "--request-timeout", "60s", NULL);
-    look_at_many_keys();
+    scan_many_keys();
     read_large_values();
     go_on_behind_the_longest_key();
     node_finish(&node);
@@ -138,7 +138,7 @@ Test(etcd_limits, much_is_read_from_memory)
 Test(etcd_limits, much_is_read_from_rocksdb)
 {
     node_start(&node, "--request-timeout", "60s", "--storage", "rocksdb", NULL);
-    look_at_many_keys();
+    scan_many_keys();
     read_large_values();
     go_on_behind_the_longest_key();
     node_finish(&node);

@@ -56,7 +56,7 @@ int ctl_signals_read(int fd)
 
 bool ctl_signals_came(int fd)
 {
-    struct pollfd look = {.fd = fd, .events = POLLIN};
+    struct pollfd pfd = {.fd = fd, .events = POLLIN};
 
-    return poll(&look, 1, 0) > 0;
+    return poll(&pfd, 1, 0) > 0;
 }

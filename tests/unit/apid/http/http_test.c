@@ -445,7 +445,7 @@ Test(http, connection_with_unread_input_is_not_closed_as_idle)
         fds[i] = fixture_connect(fixture.port);
         expect_start(fixture_request(fds[i], "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
     }
-    http_bodies_watch(fixture.apid.http, fixture.apid.http->look_at); /* notes that they pause */
+    http_bodies_watch(fixture.apid.http, fixture.apid.http->check_at); /* notes that they pause */
     /* One turn finds all of this, and serves the listener first. */
     fds[63] = fixture_connect(fixture.port);
     fds[64] = fixture_connect(fixture.port);

@@ -317,7 +317,7 @@ Test(hub, progress_never_leads_back_before_the_start_of_a_watch)
     begin();
     watch(&watches[0], &clients[0], "a", "", 3, WATCH_PROGRESS);
     watch_stream_request_progress(&clients[0].stream);
-    clients[0].stream.look_at = ms_clock_now();
+    clients[0].stream.progress_due = ms_clock_now();
     settle();
     cr_assert_eq(message_count, 0);
     fake_put(&fake, "b", "2");

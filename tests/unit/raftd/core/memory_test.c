@@ -25,7 +25,7 @@ struct picture {
     const void *snapshot;
 };
 
-static struct picture look(const struct raft *raft)
+static struct picture capture_state(const struct raft *raft)
 {
     struct picture picture;
 
@@ -58,7 +58,7 @@ static unsigned insist(int (*event)(void *arg), void *arg)
     unsigned failures = 0;
 
     for (long n = 0;; n++) {
-        struct picture before = look(node->raft);
+        struct picture before = capture_state(node->raft);
         struct picture after;
         int rc;
 
@@ -71,7 +71,7 @@ static unsigned insist(int (*event)(void *arg), void *arg)
         }
         cr_assert_eq(rc, MS_ENOMEM);
         cr_assert(node->memory.failed);
-        after = look(node->raft);
+        after = capture_state(node->raft);
         cr_assert_eq(memcmp(&before, &after, sizeof(before)), 0, "allocation %ld left a trace", n);
         failures++;
     }

@@ -17,7 +17,7 @@ struct finding {
     raft_index durable;
 };
 
-static void look_at(struct engine *engine, struct finding *out)
+static void summarize(struct engine *engine, struct finding *out)
 {
     struct engine_stats stats;
 
@@ -75,7 +75,7 @@ static struct finding found_in(const char *dir)
         struct engine *engine;
 
         MUST(rocks_kind.open(dir, &engine, err));
-        look_at(engine, &finding);
+        summarize(engine, &finding);
         (void)history_length(engine); /* index and history fit together */
         engine_close(engine);
         cr_assert_eq(write(fds[1], &finding, sizeof(finding)), sizeof(finding));
@@ -144,7 +144,7 @@ Test(rocks_engine, killed_writer_leaves_a_whole_commit_and_what_was_durable)
              engine_meta(calm.engine, &now)) {
             apply_numbered(calm.engine, calm.apply);
         }
-        look_at(calm.engine, &expected);
+        summarize(calm.engine, &expected);
         cr_assert_eq(memcmp(&found.meta, &expected.meta, sizeof(found.meta)), 0);
         cr_assert_arr_eq(found.hashes, expected.hashes, sizeof(found.hashes));
     }
