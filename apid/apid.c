@@ -91,7 +91,7 @@ static int shorter(int a_ms, int b_ms)
     return b_ms < 0 || (a_ms >= 0 && a_ms < b_ms) ? a_ms : b_ms;
 }
 
-void apid_turn(struct apid *apid, int wait_ms)
+void apid_run_once(struct apid *apid, int wait_ms)
 {
     struct ms_instant now = ms_clock_now();
 

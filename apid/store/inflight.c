@@ -11,9 +11,9 @@ static struct inflight_op *op_of_order(struct ms_queue_node *node)
     return node == NULL ? NULL : MS_QUEUE_OWNER(node, struct inflight_op, order);
 }
 
-static struct inflight_op *op_of_turn(struct ms_queue_node *node)
+static struct inflight_op *op_of_send_node(struct ms_queue_node *node)
 {
-    return node == NULL ? NULL : MS_QUEUE_OWNER(node, struct inflight_op, turn);
+    return node == NULL ? NULL : MS_QUEUE_OWNER(node, struct inflight_op, send_node);
 }
 
 static struct inflight_op **bucket_of(const struct inflight *table, uint64_t seq)
@@ -56,7 +56,7 @@ int inflight_add(struct inflight *table, struct inflight_op *op)
     op->chain = *bucket;
     *bucket = op;
     ms_queue_append(&table->order, &op->order);
-    ms_queue_append(&table->unsent, &op->turn);
+    ms_queue_append(&table->unsent, &op->send_node);
     table->count++;
     return MS_OK;
 }
@@ -70,7 +70,7 @@ void inflight_remove(struct inflight *table, struct inflight_op *op)
         link = &(*link)->chain;
     }
     *link = op->chain;
-    ms_queue_remove(&op->turn);
+    ms_queue_remove(&op->send_node);
     ms_queue_remove(&op->order);
     table->count--;
     op->seq = 0;
@@ -95,14 +95,14 @@ uint64_t inflight_ack(const struct inflight *table)
 
 struct inflight_op *inflight_next_unsent(const struct inflight *table)
 {
-    return op_of_turn(ms_queue_first(&table->unsent));
+    return op_of_send_node(ms_queue_first(&table->unsent));
 }
 
 void inflight_mark_sent(struct inflight *table, struct inflight_op *op, struct ms_instant now)
 {
     assert(op == inflight_next_unsent(table));
-    ms_queue_remove(&op->turn);
-    ms_queue_append(&table->sent, &op->turn);
+    ms_queue_remove(&op->send_node);
+    ms_queue_append(&table->sent, &op->send_node);
     op->sent = true;
     op->sent_at = now;
     op->copies++;
@@ -114,9 +114,9 @@ static size_t move_sent(struct inflight *table, struct ms_instant limit, struct 
     size_t count = 0;
     struct inflight_op *op;
 
-    while ((op = op_of_turn(ms_queue_first(&table->sent))) != NULL && op->sent_at.ns <= limit.ns) {
-        ms_queue_remove(&op->turn);
-        ms_queue_append(queue, &op->turn);
+    while ((op = op_of_send_node(ms_queue_first(&table->sent))) != NULL && op->sent_at.ns <= limit.ns) {
+        ms_queue_remove(&op->send_node);
+        ms_queue_append(queue, &op->send_node);
         op->sent = false;
         count++;
     }
@@ -142,7 +142,7 @@ size_t inflight_resend_older(struct inflight *table, struct ms_instant limit)
 
 bool inflight_oldest_sent(const struct inflight *table, struct ms_instant *out)
 {
-    const struct inflight_op *oldest = op_of_turn(ms_queue_first(&table->sent));
+    const struct inflight_op *oldest = op_of_send_node(ms_queue_first(&table->sent));
 
     if (oldest != NULL) {
         *out = oldest->sent_at;

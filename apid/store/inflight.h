@@ -25,7 +25,7 @@
 struct inflight_op {
     uint64_t seq; /* 0 while not in a table */
     struct ms_queue_node order;
-    struct ms_queue_node turn; /* in unsent or in sent */
+    struct ms_queue_node send_node; /* in unsent or in sent */
     struct inflight_op *chain;
     struct ms_instant sent_at; /* the newest copy */
     uint32_t copies;           /* sent, and not refused: each may be in the log, or get there */

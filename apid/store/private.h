@@ -53,7 +53,7 @@ struct store {
 
     struct barrier barrier;
     struct view view;
-    size_t turn_bytes; /* read from the memory engine in this turn */
+    size_t iteration_bytes; /* read from the memory engine in this turn */
 
     struct inflight remote; /* reads that storaged carries out */
     struct ms_queue paged_waiting;

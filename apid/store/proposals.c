@@ -8,14 +8,14 @@
  */
 #include "apid/store/private.h"
 
-static struct store_proposal *proposal_of(struct inflight_op *turn)
+static struct store_proposal *proposal_of(struct inflight_op *inflight)
 {
-    return turn == NULL ? NULL : MS_QUEUE_OWNER(turn, struct store_proposal, turn);
+    return inflight == NULL ? NULL : MS_QUEUE_OWNER(inflight, struct store_proposal, inflight);
 }
 
 static void leave(struct store_call *call)
 {
-    inflight_remove(&call->store->proposals, &((struct store_proposal *)call)->turn);
+    inflight_remove(&call->store->proposals, &((struct store_proposal *)call)->inflight);
 }
 
 static const struct store_call_kind proposals_kind = {.late = STORE_TIMEOUT, .leave = leave};
@@ -68,7 +68,7 @@ void store_propose(struct store *store, struct store_proposal *proposal)
                     command->value_bytes + command->body_bytes + proposal->held_bytes)) {
         return;
     }
-    (void)inflight_add(&store->proposals, &proposal->turn); /* it has room for all calls */
+    (void)inflight_add(&store->proposals, &proposal->inflight); /* it has room for all calls */
     proposals_send(store);
 }
 
@@ -83,7 +83,7 @@ static int send_one(struct store *store, struct store_proposal *proposal)
     void *payload;
     int rc;
 
-    command->id = (struct ms_op_id){.client_id = store->options.client_id, .seq = proposal->turn.seq};
+    command->id = (struct ms_op_id){.client_id = store->options.client_id, .seq = proposal->inflight.seq};
     command->ack_seq = inflight_ack(&store->proposals);
     rc = ms_link_begin(&store->raftd.link, MS_IPC_PROPOSE, ms_command_encoded_bytes(command),
                        &fixed, &payload);
@@ -111,7 +111,7 @@ void proposals_send(struct store *store)
         int rc = send_one(store, proposal);
 
         if (rc == MS_OK) {
-            inflight_mark_sent(&store->proposals, &proposal->turn, ms_clock_now());
+            inflight_mark_sent(&store->proposals, &proposal->inflight, ms_clock_now());
         } else if (rc == MS_ERANGE) {
             call_fail(&proposal->call, STORE_TOO_LARGE);
         } else {
@@ -218,7 +218,7 @@ void proposals_on_rejected(struct store *store, const struct ms_propose_rejected
         return;
     }
     /* While another copy may be in the log, only its answer, or the deadline, ends the wait. */
-    if (inflight_rejected(&proposal->turn) && rejected->reason != MS_REJECTED_RETRY_LATER) {
+    if (inflight_rejected(&proposal->inflight) && rejected->reason != MS_REJECTED_RETRY_LATER) {
         call_fail(&proposal->call, status_of_reject_reason(rejected->reason));
     } else if (rejected->reason == MS_REJECTED_REMOVED) {
         call_fail(&proposal->call, STORE_REMOVED_MEANWHILE); /* that answer will not come here */

@@ -50,7 +50,7 @@ static void fail(struct store *store, const struct store_read_request *req, int 
 /* False: it is too long for that, and nothing has happened. */
 static bool read_view(struct store *store, const struct store_read_request *req)
 {
-    int rc = view_read(&store->view, req, &store->turn_bytes);
+    int rc = view_read(&store->view, req, &store->iteration_bytes);
 
     if (rc != MS_OK && rc != MS_EAGAIN) {
         fail(store, req, rc);
@@ -68,7 +68,7 @@ static bool is_for_view(const struct store *store, const struct store_read_reque
 static bool has_time(const struct store *store)
 {
     return store->options.storage != MS_STORAGE_MEMORY ||
-           (store->turn_bytes < store->options.turn_bytes_max && !store->view.is_reading);
+           (store->iteration_bytes < store->options.iteration_bytes_max && !store->view.is_reading);
 }
 
 /* ---- in steps -------------------------------------------------------------------------------- */
@@ -316,15 +316,15 @@ void reads_fini(struct store *store)
 
 void reads_pump(struct store *store)
 {
-    size_t half = store->options.turn_bytes_max / 2;
+    size_t half = store->options.iteration_bytes_max / 2;
     struct store_read_request *req = next_to_step(store);
 
     if (req != NULL) {
         step(store, req);
     }
-    store->turn_bytes = 0;
+    store->iteration_bytes = 0;
     barrier_pump(&store->barrier);
-    if (store->turn_bytes > half) {
-        store->turn_bytes = half; /* leaves time for new reads, however many wait */
+    if (store->iteration_bytes > half) {
+        store->iteration_bytes = half; /* leaves time for new reads, however many wait */
     }
 }

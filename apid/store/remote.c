@@ -26,9 +26,9 @@ struct store_pages {
     uint8_t after[MS_KEY_BYTES_MAX]; /* the next page begins behind it */
 };
 
-static struct store_read_request *request_of(struct inflight_op *turn)
+static struct store_read_request *request_of(struct inflight_op *inflight)
 {
-    return turn == NULL ? NULL : MS_QUEUE_OWNER(turn, struct store_read_request, turn);
+    return inflight == NULL ? NULL : MS_QUEUE_OWNER(inflight, struct store_read_request, inflight);
 }
 
 struct store_read_request *remote_find(struct store *store, uint64_t request)
@@ -72,7 +72,7 @@ static int send_get(struct store *store, const struct store_read_request *req, c
                    size_t key_bytes, uint64_t revision)
 {
     const struct ms_store_get body = {
-        .request = req->turn.seq, .index = req->gate.index, .revision = revision};
+        .request = req->inflight.seq, .index = req->gate.index, .revision = revision};
 
     return ms_link_send_payload(&store->storaged.link, MS_IPC_STORE_GET, &body, key, key_bytes);
 }
@@ -98,7 +98,7 @@ static int send_list(struct store *store, const struct store_read_request *req)
         return rc;
     }
     body = fixed;
-    body->request = req->turn.seq;
+    body->request = req->inflight.seq;
     body->index = req->gate.index;
     body->revision = pages->revision != 0 ? pages->revision : req->op->get.revision;
     body->from_bytes = (uint32_t)bounds.from_bytes;
@@ -116,7 +116,7 @@ static int send_list(struct store *store, const struct store_read_request *req)
 
 static int send_op(struct store *store, const struct store_read_request *req)
 {
-    const struct ms_store_read body = {.request = req->turn.seq,
+    const struct ms_store_read body = {.request = req->inflight.seq,
                                        .index = req->gate.index,
                                        .deadline_ns = req->call.deadline.ns};
     void *payload;
@@ -134,7 +134,7 @@ static int send_lease_read(struct store *store, const struct store_read_request 
 {
     struct ms_lease_read body = *req->leases;
 
-    body.request = req->turn.seq;
+    body.request = req->inflight.seq;
     body.index = req->gate.index;
     return ms_link_send(&store->storaged.link, MS_IPC_LEASE_READ, &body);
 }
@@ -143,7 +143,7 @@ static int send_history_read(struct store *store, const struct store_read_reques
 {
     const struct ms_events_request *request = &req->history->request;
     const struct ms_key_range *range = &request->range;
-    const struct ms_store_events body = {.request = req->turn.seq,
+    const struct ms_store_events body = {.request = req->inflight.seq,
                                          .index = req->gate.index,
                                          .from_revision = request->from.revision,
                                          .from_sub = request->from.sub,
@@ -205,7 +205,7 @@ void remote_send(struct store *store)
         int rc = send_request(store, req);
 
         if (rc == MS_OK) {
-            inflight_mark_sent(&store->remote, &req->turn, (struct ms_instant){0});
+            inflight_mark_sent(&store->remote, &req->inflight, (struct ms_instant){0});
         } else if (rc == MS_ERANGE) {
             call_fail(&req->call, STORE_TOO_LARGE);
         } else {
@@ -235,7 +235,7 @@ void remote_start(struct store *store, struct store_read_request *req)
         req->pages->needs_value = false;
         req->visitor->begin(req->call.ctx);
     }
-    (void)inflight_add(&store->remote, &req->turn); /* it has room for all calls */
+    (void)inflight_add(&store->remote, &req->inflight); /* it has room for all calls */
     remote_send(store);
 }
 
@@ -244,8 +244,8 @@ void remote_leave(struct store *store, struct store_read_request *req)
     if (ms_queue_holds(&req->node)) {
         ms_queue_remove(&req->node);
     }
-    if (req->turn.seq != 0) {
-        inflight_remove(&store->remote, &req->turn);
+    if (req->inflight.seq != 0) {
+        inflight_remove(&store->remote, &req->inflight);
     }
     if (req->pages != NULL) {
         free(req->pages);
@@ -355,8 +355,8 @@ static enum page_end show_page(const uint8_t *page, size_t page_bytes,
 /* The next page is a request of its own: its answer has another number. */
 static void request_next_page(struct store *store, struct store_read_request *req)
 {
-    inflight_remove(&store->remote, &req->turn);
-    (void)inflight_add(&store->remote, &req->turn);
+    inflight_remove(&store->remote, &req->inflight);
+    (void)inflight_add(&store->remote, &req->inflight);
     remote_send(store);
 }
 

@@ -103,7 +103,7 @@ struct store_proposal {
     const struct ms_op *op;    /* of MS_COMMAND_OP; it passed ms_op_check */
     size_t held_bytes;         /* that the caller holds for op, if it is much */
     /* ---- the store's ---- */
-    struct inflight_op turn;
+    struct inflight_op inflight;
 };
 
 /* Carried out once, however often the store has to propose it. */
@@ -159,7 +159,7 @@ struct store_read_request {
     uint32_t keys_max; /* that take will take; 0: unknown. Spares looking for more */
     /* ---- the store's ---- */
     struct barrier_read gate;
-    struct inflight_op turn;
+    struct inflight_op inflight;
     struct ms_queue_node node;
     struct store_pages *pages;
     struct store_steps *steps;
@@ -251,7 +251,7 @@ struct store_options {
      * What is read from the memory engine in one turn of the loop. Clients that all ask for much at
      * once must not make apid deaf for as long as a hang.
      */
-    size_t turn_bytes_max;
+    size_t iteration_bytes_max;
     enum ms_storage_kind storage;
     enum ms_read_mode read_mode;
 };

@@ -25,7 +25,7 @@
 
 /* Requests that are taken from a stream in a row, and such rows that a turn of the loop resumes. */
 #define ROW_REQUESTS_MAX 64
-#define TURN_ROWS_MAX    16
+#define ITERATION_BATCHES_MAX    16
 
 /* ---- one request ----------------------------------------------------------------------------- */
 
@@ -183,13 +183,13 @@ static bool may_process(const struct rpc *rpc)
 void rpc_go_on(struct rpc *rpc)
 {
     struct v3 *v3 = rpc->v3;
-    struct rpc_turn turn = {.rpc = rpc, .outer = v3->turn};
+    struct rpc_frame frame = {.rpc = rpc, .outer = v3->frames};
 
-    if (rpc_turn_of(rpc) != NULL) {
+    if (rpc_frame_of(rpc) != NULL) {
         return; /* the loop that took the last request goes on, further up on the stack */
     }
-    v3->turn = &turn;
-    for (unsigned taken = 0; turn.rpc != NULL && may_process(rpc); taken++) {
+    v3->frames = &frame;
+    for (unsigned taken = 0; frame.rpc != NULL && may_process(rpc); taken++) {
         if (taken == ROW_REQUESTS_MAX) {
             ms_queue_append(&v3->yielded, &rpc->yielded);
         } else if (!process_next_request(rpc)) {
@@ -197,7 +197,7 @@ void rpc_go_on(struct rpc *rpc)
             break;
         }
     }
-    v3->turn = turn.outer;
+    v3->frames = frame.outer;
 }
 
 void rpc_done(struct rpc *rpc)
@@ -230,7 +230,7 @@ void requests_resume(struct v3 *v3)
     while ((rpc = unpack_take_waiting(v3)) != NULL) {
         rpc_go_on(rpc);
     }
-    for (unsigned i = 0; i < TURN_ROWS_MAX && (node = ms_queue_first(&v3->yielded)) != NULL; i++) {
+    for (unsigned i = 0; i < ITERATION_BATCHES_MAX && (node = ms_queue_first(&v3->yielded)) != NULL; i++) {
         ms_queue_remove(node);
         rpc_go_on(MS_QUEUE_OWNER(node, struct rpc, yielded));
     }

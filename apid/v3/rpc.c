@@ -19,14 +19,14 @@ bool rpc_may_last(const struct v3_call *call)
            call->id == V3_CALL_CAMPAIGN;
 }
 
-struct rpc_turn *rpc_turn_of(const struct rpc *rpc)
+struct rpc_frame *rpc_frame_of(const struct rpc *rpc)
 {
-    struct rpc_turn *turn = rpc->v3->turn;
+    struct rpc_frame *frame = rpc->v3->frames;
 
-    while (turn != NULL && turn->rpc != rpc) {
-        turn = turn->outer;
+    while (frame != NULL && frame->rpc != rpc) {
+        frame = frame->outer;
     }
-    return turn;
+    return frame;
 }
 
 /* ---- the end ----------------------------------------------------------------------------- */
@@ -63,7 +63,7 @@ void rpc_release_request(struct rpc *rpc)
 
 void rpc_release(struct rpc *rpc)
 {
-    struct rpc_turn *turn = rpc_turn_of(rpc);
+    struct rpc_frame *frame = rpc_frame_of(rpc);
 
     if (ms_queue_holds(&rpc->stream)) {
         ms_queue_remove(&rpc->stream);
@@ -75,8 +75,8 @@ void rpc_release(struct rpc *rpc)
         rpc->on_over(rpc);
     }
     rpc_release_request(rpc);
-    if (turn != NULL) {
-        turn->rpc = NULL;
+    if (frame != NULL) {
+        frame->rpc = NULL;
     }
     if (ms_queue_holds(&rpc->yielded)) {
         ms_queue_remove(&rpc->yielded);

@@ -128,13 +128,13 @@ struct v3_response_header *rpc_header(struct rpc *rpc, uint64_t revision);
 /* ---- for requests.c, not for services -------------------------------------------------------- */
 
 /* The call's requests are being taken, further up on the stack: see rpc_go_on. */
-struct rpc_turn {
+struct rpc_frame {
     struct rpc *rpc; /* NULL: it is over */
-    struct rpc_turn *outer;
+    struct rpc_frame *outer;
 };
 
 /* NULL: they are not being taken. */
-struct rpc_turn *rpc_turn_of(const struct rpc *rpc);
+struct rpc_frame *rpc_frame_of(const struct rpc *rpc);
 
 /* Whether such a call may take as long as its client likes. */
 bool rpc_may_last(const struct v3_call *call);

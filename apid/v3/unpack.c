@@ -9,7 +9,7 @@
 #include "apid/v3/gzip.h"
 
 /* A turn of the loop begins no further message once it has unpacked this much: some 20 ms. */
-#define TURN_BYTES_MAX ((size_t)8 << 20)
+#define ITERATION_BYTES_MAX ((size_t)8 << 20)
 /* Of all requests that are being answered. */
 #define HELD_BYTES_MAX ((size_t)256 << 20)
 
@@ -22,7 +22,7 @@ bool unpack_may_begin(struct rpc *rpc)
 {
     struct v3 *v3 = rpc->v3;
 
-    if (v3->unpacked_in_turn < TURN_BYTES_MAX) {
+    if (v3->unpacked_in_turn < ITERATION_BYTES_MAX) {
         return true;
     }
     if (!ms_queue_holds(&rpc->packed)) {
@@ -85,7 +85,7 @@ struct rpc *unpack_take_waiting(struct v3 *v3)
 {
     struct ms_queue_node *node = ms_queue_first(&v3->packed);
 
-    if (node == NULL || v3->unpacked_in_turn >= TURN_BYTES_MAX) {
+    if (node == NULL || v3->unpacked_in_turn >= ITERATION_BYTES_MAX) {
         return NULL;
     }
     ms_queue_remove(node);

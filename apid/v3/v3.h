@@ -19,7 +19,7 @@
 #include "common/ipc/status_page.h"
 #include "common/queue.h"
 
-struct rpc_turn;
+struct rpc_frame;
 
 /* What streams are told of the leader. */
 enum streams_leader {
@@ -39,7 +39,7 @@ struct v3 {
     char client_urls[MS_CLIENT_URLS_BYTES]; /* where clients find this member */
     /* ---- the state, zero at first ---- */
     struct ms_raft_status raft; /* as last seen, without members */
-    struct rpc_turn *turn;      /* calls whose requests are being taken now; see rpc.h */
+    struct rpc_frame *frames;      /* calls whose requests are being taken now; see rpc.h */
     struct ms_queue streams;    /* calls that stream, from beginning to end; see streams.h */
     enum streams_leader leader; /* what they know */
     struct ms_instant poll_at;  /* when there may be news for them */

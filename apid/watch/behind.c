@@ -11,7 +11,7 @@
 #include "apid/watch/private.h"
 
 /* Pages of history in one turn of the loop. */
-#define PAGES_PER_TURN 16
+#define PAGES_PER_ITERATION 16
 
 /* The pause before the next read, when the store could not answer. */
 #define RETRY_MS 10
@@ -311,7 +311,7 @@ void behind_pump(struct watch_hub *hub, struct ms_instant now)
     for (int i = 0; i < READERS; i++) {
         struct reader *reader = &hub->readers[i];
 
-        while (pages < PAGES_PER_TURN && hub->retry_at.ns <= now.ns && !reader->is_reading &&
+        while (pages < PAGES_PER_ITERATION && hub->retry_at.ns <= now.ns && !reader->is_reading &&
                has_turn(reader)) {
             pages++;
             read_on(reader);

@@ -12,7 +12,7 @@
 #define RETRY_MS 10
 
 /* Of what is new, in one turn of the loop. */
-#define PAGES_PER_TURN 4
+#define PAGES_PER_ITERATION 4
 
 static const uint8_t end_of_all[] = {0};
 
@@ -337,7 +337,7 @@ void watch_pump(struct watch_hub *hub, struct ms_instant now)
         }
         return;
     }
-    for (int i = 0; i < PAGES_PER_TURN && !hub->is_reading && hub->retry_at.ns <= now.ns; i++) {
+    for (int i = 0; i < PAGES_PER_ITERATION && !hub->is_reading && hub->retry_at.ns <= now.ns; i++) {
         read_on(hub);
     }
     behind_pump(hub, now);

@@ -50,13 +50,13 @@ void ms_long_reads_add(struct ms_long_reads *line, struct ms_long_read *read,
     *read = (struct ms_long_read){.result.limit = MS_READ_BODY_MAX};
     begin(read, op);
     ms_queue_append(&line->by_age, &read->age);
-    ms_queue_append(&line->by_turn, &read->turn);
+    ms_queue_append(&line->by_turn, &read->round_robin_node);
 }
 
 void ms_long_reads_remove(struct ms_long_reads *line, struct ms_long_read *read)
 {
     ms_queue_remove(&read->age);
-    ms_queue_remove(&read->turn);
+    ms_queue_remove(&read->round_robin_node);
     line->count--;
     line->held_bytes -= read->held_bytes;
     ms_op_reader_fini(&read->reader);
@@ -79,7 +79,7 @@ struct ms_long_read *ms_long_reads_next(struct ms_long_reads *line)
     node = ms_queue_first(&line->by_turn);
     ms_queue_remove(node);
     ms_queue_append(&line->by_turn, node);
-    return MS_QUEUE_OWNER(node, struct ms_long_read, turn);
+    return MS_QUEUE_OWNER(node, struct ms_long_read, round_robin_node);
 }
 
 int ms_long_reads_step(struct ms_long_reads *line, struct ms_long_read *read,

@@ -22,7 +22,7 @@ struct ms_long_read {
     enum ms_result_code code;       /* likewise, as of ms_op_read */
     /* ---- the line's ---- */
     struct ms_queue_node age;
-    struct ms_queue_node turn;
+    struct ms_queue_node round_robin_node;
     size_t held_bytes;
     struct ms_op_reader reader;
     struct ms_stride stride;

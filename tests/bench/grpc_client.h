@@ -191,7 +191,7 @@ static inline void grpc_send(struct grpc_call *call, const void *request)
 }
 
 /* Sends what there is, and takes what comes within that time. */
-static inline void grpc_turn(int wait_ms)
+static inline void grpc_poll(int wait_ms)
 {
     static uint8_t in[1 << 18];
     static struct grpc_bytes out;

@@ -82,7 +82,7 @@ static void create_watches(uint64_t per_stream, const char *one_key)
         grpc_send(call,
                   &(struct v3_watch_request){.which = V3_WATCH_CREATE, .create_request = &create});
         while (i + 1 - created >= (i + 1 < count ? UNDER_WAY_MAX : 1)) {
-            grpc_turn(-1);
+            grpc_poll(-1);
         }
     }
 }
@@ -126,10 +126,10 @@ static void fanout(uint64_t rate, uint64_t seconds)
             ms_be_put_u32(value, sent++);
             grpc_send(grpc_begin(0, V3_CALL_PUT, on_written), &put);
         }
-        grpc_turn(1);
+        grpc_poll(1);
     }
     while (delivered < sent || completed < sent) {
-        grpc_turn(-1);
+        grpc_poll(-1);
     }
     for (uint32_t i = 0; i < sent; i++) {
         delays_ns[i] = ms_clock_elapsed_ns(writes[i].acknowledged, writes[i].delivered);
@@ -151,7 +151,7 @@ static void grant(uint64_t first, uint64_t ttl_s)
 {
     const struct ms_instant began = ms_clock_now();
 
-    for (uint64_t sent = 0; completed < count; grpc_turn(-1)) {
+    for (uint64_t sent = 0; completed < count; grpc_poll(-1)) {
         for (; sent < count && sent - completed < UNDER_WAY_MAX; sent++) {
             grpc_send(grpc_begin(sent % GRPC_CONNECTIONS, V3_CALL_LEASE_GRANT, on_granted),
                       &(struct v3_lease_grant_request){.id = (int64_t)(first + sent),
@@ -176,7 +176,7 @@ static void renew(uint64_t rate, uint64_t seconds)
     for (size_t i = 0; i < RENEWAL_STREAMS; i++) {
         calls[i] = grpc_begin(0, V3_CALL_LEASE_KEEP_ALIVE, on_renewed);
     }
-    for (uint64_t sent = 0; seconds_since(began) < (double)seconds; grpc_turn(1)) {
+    for (uint64_t sent = 0; seconds_since(began) < (double)seconds; grpc_poll(1)) {
         for (; sent - completed < UNDER_WAY_MAX && is_due(began, rate, sent); sent++) {
             grpc_send(calls[sent % RENEWAL_STREAMS],
                       &(struct v3_lease_keep_alive_request){.id = (int64_t)(1 + sent % count)});

@@ -146,7 +146,7 @@ static void start(void)
 }
 
 /* A turn; then the oldest call that does not stream gets its answer. */
-static void turn(int fd, bool reads)
+static void run_iteration(int fd, bool reads)
 {
     char bytes[4096];
 
@@ -192,9 +192,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         memcpy(frame + FRAME_HEADER_BYTES, data + 4, len_bytes);
         (void)send(fd, frame, FRAME_HEADER_BYTES + len_bytes, MSG_DONTWAIT | MSG_NOSIGNAL);
         data += 4 + len_bytes;
-        turn(fd, reads);
+        run_iteration(fd, reads);
     }
-    turn(fd, reads);
+    run_iteration(fd, reads);
     (void)close(fd);
     while (http_connections(server) > 0) {
         http_run(server, 0);

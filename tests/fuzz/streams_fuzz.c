@@ -48,7 +48,7 @@ static int begin_call(const char *path)
     (void)send(fd, greeting, sizeof(greeting), MSG_NOSIGNAL);
     send_frame(fd, 1, 4, header, (size_t)header_bytes);
     while (http_open_exchanges(fixture.apid.http) == 0) {
-        turn();
+        run_iteration();
     }
     return fd;
 }
@@ -73,12 +73,12 @@ static void take_step(int fd, enum step step, const uint8_t *data, size_t len_by
 }
 
 /* A turn, in which no lease is found. */
-static void turn_and_apply(void)
+static void run_and_apply(void)
 {
     struct ms_ipc_message message;
     struct ms_propose propose;
 
-    turn();
+    run_iteration();
     while (ms_link_receive(&fixture.raftd, &message) == MS_OK) {
         memcpy(&propose, message.body, sizeof(propose));
         ms_link_release(&fixture.raftd);
@@ -107,12 +107,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     for (int i = 0; i < STEPS_MAX && at + 2 <= size && at + 2 + data[at + 1] <= size; i++) {
         take_step(fd, data[at] % STEP_KINDS, data + at + 2, data[at + 1]);
         at += 2u + data[at + 1];
-        turn_and_apply();
-        turn_and_apply();
+        run_and_apply();
+        run_and_apply();
     }
     (void)close(fd);
     do {
-        turn_and_apply();
+        run_and_apply();
     } while (http_connections(fixture.apid.http) > 0);
     pending_count = 0;
     hub = fixture.apid.watches;

@@ -257,7 +257,7 @@ static inline void grpc_begin(struct grpc_client *grpc, struct grpc_call *call, 
 }
 
 /* Sends what there is, and waits until something comes. */
-static inline void grpc_turn(struct grpc_client *grpc)
+static inline void grpc_exchange(struct grpc_client *grpc)
 {
     struct pollfd wait = {.fd = grpc->fd, .events = POLLIN};
     uint8_t bytes[16384];

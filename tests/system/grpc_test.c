@@ -118,7 +118,7 @@ static void handle_responses(struct caller *callers, struct keeper *keeper)
 {
     struct grpc_field message;
 
-    grpc_turn(&grpc);
+    grpc_exchange(&grpc);
     for (size_t i = 0; i < CALLERS; i++) {
         if (callers[i].call.is_over) {
             check(&callers[i]);
@@ -159,7 +159,7 @@ static void grant(struct keeper *keeper)
     grpc_add_number(&request, 1, TTL_S);
     grpc_begin(&grpc, &keeper->call, "Lease/LeaseGrant", &request, true);
     while (!keeper->call.is_over) {
-        grpc_turn(&grpc);
+        grpc_exchange(&grpc);
     }
     cr_assert(grpc_next_response(&keeper->call, &message), "%s", keeper->call.text);
     keeper->lease = grpc_field(message, 2).number;

@@ -61,7 +61,7 @@ static void plan_next_page(struct scan *scan)
     scan->request = message_with(scan->request, "revision", message_number(scan->revision));
 }
 
-static int turn_page(struct scan *scan, struct ms_err *err)
+static int fetch_next_page(struct scan *scan, struct ms_err *err)
 {
     int rc;
 
@@ -94,7 +94,7 @@ int scan_next(struct scan *scan, const struct record **out, struct ms_err *err)
     const struct records *records = &scan->page.records;
 
     if (scan->position == records->count && scan->page.has_more) {
-        int rc = turn_page(scan, err);
+        int rc = fetch_next_page(scan, err);
 
         if (rc != MS_OK) {
             return rc;

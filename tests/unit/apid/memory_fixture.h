@@ -125,7 +125,7 @@ static inline void fixture_open_store(uint64_t epoch, raft_index floor)
 
     fixture_send_ipc(&fixture.storaged, MS_IPC_STORE_OPENED, &opened, sizeof(opened),
                    memory.directory, strlen(memory.directory));
-    fixture_turn();
+    fixture_run_once();
 }
 
 #endif

@@ -17,7 +17,7 @@ static void send_bytes(int fd, const char *bytes, size_t left)
 
         if (sent < 0) {
             cr_assert_eq(errno, EAGAIN, "send: %s", strerror(errno));
-            fixture_turn();
+            fixture_run_once();
             continue;
         }
         bytes += sent;
@@ -58,7 +58,7 @@ static void expect_stalled_are_rejected(const char *framing)
     while (rejected < STALLED_COUNT / 2) {
         cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_PATIENCE_MS, "%zu refused",
                      rejected);
-        fixture_turn();
+        fixture_run_once();
         rejected = 0;
         for (size_t i = 0; i < STALLED_COUNT; i++) {
             rejected += has_response(fds[i]);
@@ -114,7 +114,7 @@ Test(http_bodies, slow_bodies_may_hold_half)
     }
     while (rejected == 0) {
         cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_PATIENCE_MS);
-        fixture_turn();
+        fixture_run_once();
         for (size_t i = 0; i < SLOW_COUNT; i++) {
             rejected += has_response(fds[i]);
         }
@@ -143,7 +143,7 @@ Test(http_bodies, slow_requests_get_408_whatever_the_wall_clock_says)
     for (size_t i = 0; i < sizeof(steps_s) / sizeof(steps_s[0]); i++) {
         slow = fixture_connect(fixture.port);
         fixture_send(slow, "PUT /a HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\nv");
-        fixture_turn();
+        fixture_run_once();
         wall_step_s = steps_s[i];
         response = fixture_receive(slow, false);
         fixture_expect_start(response, "HTTP/1.1 408 Request Timeout\r\n");
@@ -206,7 +206,7 @@ Test(http_bodies, stalled_streams_get_503)
         cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_PATIENCE_MS);
         cr_assert_neq(got, 0, "connection ended");
         len_bytes += got > 0 ? (size_t)got : 0;
-        fixture_turn();
+        fixture_run_once();
     }
     /* The connection, and what it sends for a refused stream, do no harm. */
     send_frame(fd, 0, 1, 1, stalled_body, frame_bytes);

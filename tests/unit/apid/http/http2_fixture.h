@@ -23,7 +23,7 @@ struct http2_client {
     const char *header; /* another one, and its value */
     const char *header_value;
     const char *length; /* NULL: it does not tell */
-    void (*turn)(void); /* of the server */
+    void (*run_server)(void); /* of the server */
     unsigned goaway_count;
     uint32_t goaway; /* the last one's code */
     bool closed;
@@ -40,7 +40,7 @@ static inline void http2_server_start(const struct http_options *options)
     cr_assert_eq(http_listen(server, fixture_listener(&fixture.port)), MS_OK);
 }
 
-static inline void http2_server_turn(void)
+static inline void http2_server_run_once(void)
 {
     http_run(server, 1);
 }
@@ -154,7 +154,7 @@ static inline void http2_client_start(struct http2_client *client,
                                     .timeout = "2500u",
                                     .header = "x-word",
                                     .header_value = "yes",
-                                    .turn = http2_server_turn};
+                                    .run_server = http2_server_run_once};
     cr_assert_eq(nghttp2_session_callbacks_new(&callbacks), 0);
     nghttp2_session_callbacks_set_send_callback(callbacks, http2_on_send);
     nghttp2_session_callbacks_set_on_begin_headers_callback(callbacks, http2_on_begin);
@@ -191,13 +191,13 @@ static inline int32_t http2_request(struct http2_client *client, const char *met
 }
 
 /* One turn of both sides. */
-static inline void http2_turn(struct http2_client *client)
+static inline void http2_run_once(struct http2_client *client)
 {
     uint8_t bytes[65536];
     ssize_t got;
 
     (void)nghttp2_session_send(client->session);
-    client->turn();
+    client->run_server();
     while ((got = recv(client->fd, bytes, sizeof(bytes), 0)) > 0) {
         cr_assert_eq(nghttp2_session_mem_recv(client->session, bytes, (size_t)got), got);
     }
@@ -214,7 +214,7 @@ static inline void http2_expect(struct http2_client *client, const char *text)
 
         cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_PATIENCE_MS,
                      "no %s in: %s", text, client->log);
-        http2_turn(client);
+        http2_run_once(client);
         while ((seam = strstr(client->log, ")(")) != NULL) {
             memmove(seam, seam + 2, strlen(seam + 2) + 1);
             client->log_bytes -= 2;

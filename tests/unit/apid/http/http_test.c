@@ -87,7 +87,7 @@ Test(http, pipelined_responses_are_in_order)
         if (got > 0) {
             len_bytes += (size_t)got;
         } else {
-            fixture_turn();
+            fixture_run_once();
         }
     }
     cr_assert_eq(responses, 21);
@@ -109,7 +109,7 @@ Test(http, what_comes_while_a_request_waits_leaves_it_alone_and_is_served_next)
                    0);
     fixture_send(fd, next);
     cr_assert_eq(shutdown(fd, SHUT_WR), 0);
-    fixture_turn();
+    fixture_run_once();
     fixture_link_raftd();
     fixture_apply(fixture_expect_proposal("/first", &command), MS_RESULT_OK, 2);
     expect_part(fixture_receive(fd, false), "etag: \"2\"");
@@ -391,7 +391,7 @@ Test(http, connections_over_the_limit_wait_in_the_backlog)
     expect_start(fixture_request(fds[63], "st: x\r\n\r\nG"), "HTTP/1.1 200");
     fixture_send(fds[64], "st: x\r\n\r\n");
     for (int i = 0; i < 20; i++) {
-        fixture_turn();
+        fixture_run_once();
     }
     cr_assert_eq(http_connections(fixture.apid.http), 64);
     (void)close(fds[0]);

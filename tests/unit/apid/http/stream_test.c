@@ -235,11 +235,11 @@ Test(stream, cancelled_calls_and_lost_connections_are_told)
     id = http2_request(&client, "GET", "/wait", false);
     (void)http2_request(&client, "GET", "/wait", false);
     while (http_open_exchanges(server) < 2) {
-        http2_turn(&client);
+        http2_run_once(&client);
     }
     cr_assert_eq(nghttp2_submit_rst_stream(client.session, 0, id, NGHTTP2_CANCEL), 0);
     while (gone_count < 1) {
-        http2_turn(&client);
+        http2_run_once(&client);
     }
     http2_client_end(&client);
     while (gone_count < 2) {
@@ -281,7 +281,7 @@ Test(stream, responses_are_sent_after_the_clock_is_set_back)
     start(&client);
     (void)http2_request(&client, "GET", "/wait", false);
     while (http_open_exchanges(server) == 0) {
-        http2_turn(&client);
+        http2_run_once(&client);
     }
     wall_step_s = -3600;
     http_send(last_call->exchange, &headers, "event", 5);
@@ -303,7 +303,7 @@ Test(stream, idle_http2_connections_are_closed_at_the_limit)
         fixture_send(fds[i], "GET /busy");
     }
     while (!client.closed) {
-        http2_turn(&client);
+        http2_run_once(&client);
     }
     cr_assert_eq(client.goaway_count, 1);
     http2_client_end(&client);
@@ -448,20 +448,20 @@ Test(stream, a_stop_fails_no_request)
     start(&client);
     (void)http2_request(&client, "GET", "/wait", false);
     while (http_open_exchanges(server) == 0) {
-        http2_turn(&client);
+        http2_run_once(&client);
     }
     http_drain(server);
     (void)http2_request(&client, "GET", "/nothing", false); /* it has not heard yet */
     http2_expect(&client, "[:status=200 x-code=0 ]end");
     while (client.goaway_count < 2) {
-        http2_turn(&client);
+        http2_run_once(&client);
     }
     cr_assert_eq(client.goaway, NGHTTP2_NO_ERROR);
     cr_assert_not(client.closed);
     http_respond(last_call->exchange, &(struct response){.status = 200});
     http2_expect(&client, "[:status=200 ]end");
     while (!client.closed) {
-        http2_turn(&client);
+        http2_run_once(&client);
     }
     http2_client_end(&client);
 }
@@ -480,7 +480,7 @@ Test(stream, drain_resets_an_incomplete_request)
     http_close_idle(server);
     http2_expect(&client, "reset");
     while (!client.closed) {
-        http2_turn(&client);
+        http2_run_once(&client);
     }
     http2_client_end(&client);
 }
@@ -498,15 +498,15 @@ Test(stream, closed_windows_hold_back_requests)
         (void)http2_request(&client, "GET", "/large", false);
     }
     while (large_count == 0) {
-        http2_turn(&client);
+        http2_run_once(&client);
     }
     for (int i = 0; i < 10; i++) {
-        http2_turn(&client);
+        http2_run_once(&client);
     }
     cr_assert_lt(large_count, LARGE_COUNT);
     cr_assert_eq(nghttp2_submit_settings(client.session, 0, &open, 1), 0);
     while (large_count < LARGE_COUNT) {
-        http2_turn(&client);
+        http2_run_once(&client);
     }
     http2_client_end(&client);
 }

@@ -113,7 +113,7 @@ static bool handshake(struct client *client)
             ERR_clear_error();
             return false;
         }
-        fixture_turn();
+        fixture_run_once();
     }
     return false;
 }
@@ -136,7 +136,7 @@ static const char *get_livez(struct client *client)
             len_bytes += (size_t)got;
             text[len_bytes] = '\0';
         } else if (SSL_get_error(client->ssl, got) == SSL_ERROR_WANT_READ) {
-            fixture_turn();
+            fixture_run_once();
         } else {
             ERR_clear_error();
             return "";
@@ -304,7 +304,7 @@ Test(tls, certificate_changes_for_new_connections_only)
     files = files_of("a");
     fixture_start_tls(1000, &files);
     client_create(&early); /* accepted with the old certificate, no byte sent yet */
-    fixture_turn();
+    fixture_run_once();
     client_create(&old);
     cr_assert(handshake(&old));
     files = files_of("b");
@@ -383,7 +383,7 @@ Test(tls, a_broken_record_behind_a_request_that_waits_hurts_nobody_else)
     cr_assert_gt(SSL_write(client.ssl, request, sizeof(request) - 1), 0);
     id = fixture_expect_proposal("/a", &command);
     fixture_send(client.fd, "this is no record of TLS");
-    fixture_turn();
+    fixture_run_once();
     fixture_apply(id, MS_RESULT_OK, 2);
     fixture_wait_for(0);
     client_destroy(&client);
@@ -410,7 +410,7 @@ Test(tls, request_before_close_notify_is_served_and_the_connection_closes)
     cr_assert(handshake(&client));
     cr_assert_gt(SSL_write(client.ssl, request, sizeof(request) - 1), 0);
     cr_assert_eq(SSL_shutdown(client.ssl), 0);
-    for (start = ms_clock_now(); http_connections(fixture.apid.http) > 0; fixture_turn()) {
+    for (start = ms_clock_now(); http_connections(fixture.apid.http) > 0; fixture_run_once()) {
         cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_PATIENCE_MS);
     }
     cr_assert_gt(SSL_read(client.ssl, text, sizeof(text) - 1), 0);

@@ -150,7 +150,7 @@ static void tell_space(uint32_t memory_full)
 
     cr_assert_eq(ms_link_send(&fixture.storaged, MS_IPC_STORE_SPACE, &space), MS_OK);
     ms_link_flush(&fixture.storaged);
-    fixture_turn();
+    fixture_run_once();
 }
 
 Test(rest, full_memory_rejects_puts_and_accepts_deletes)
@@ -441,7 +441,7 @@ Test(rest, one_turn_reads_only_so_much)
     for (size_t i = 0; i < CLIENTS; i++) {
         fixture_send(fds[i], "GET /a?consistency=serializable HTTP/1.1\r\nHost: x\r\n\r\n");
     }
-    fixture_turn();
+    fixture_run_once();
     cr_assert_geq(fixture.apid.store->deadlines.count, CLIENTS / 2);
     for (size_t i = 0; i < CLIENTS; i++) {
         fixture_expect_start(fixture_receive(fds[i], false), "HTTP/1.1 200");
@@ -516,7 +516,7 @@ Test(rest, unread_responses_are_bounded)
         cr_assert_lt(ms_clock_elapsed_ms(begun, ms_clock_now()), FIXTURE_PATIENCE_MS);
         cr_assert_neq(got, 0, "connection ended");
         len_bytes += got > 0 ? (size_t)got : 0;
-        fixture_turn();
+        fixture_run_once();
     }
     /* Others wait for a moment, until it is clear that this client takes nothing. */
     other = fixture_connect(fixture.port);
@@ -554,6 +554,6 @@ Test(rest, client_that_resets_its_stream_is_forgotten)
     fixture_wait_for(0);
     cr_assert_eq(http_open_exchanges(fixture.apid.http), 0);
     fixture_apply(id, MS_RESULT_OK, 2);
-    fixture_turn();
+    fixture_run_once();
     (void)close(fd);
 }

@@ -151,7 +151,7 @@ Test(members, a_raftd_that_dies_leaves_the_outcome_unknown)
     fixture_expect_start(response, "HTTP/1.1 504");
     cr_assert_not_null(strstr(response, "the outcome is unknown"), "%s", response);
     fixture_link_raftd();
-    fixture_turn();
+    fixture_run_once();
     cr_assert_eq(ms_link_receive(&fixture.raftd, &message), MS_EAGAIN, "it is not sent again");
     (void)close(fd);
 }
@@ -189,7 +189,7 @@ Test(members, a_deadline_leaves_the_outcome_unknown)
     cr_assert_not_null(strstr(response, "the outcome is unknown"), "%s", response);
     respond(request.request, MS_MEMBER_OK, ""); /* too late: nobody waits */
     respond(0, MS_MEMBER_OK, "");
-    fixture_turn();
+    fixture_run_once();
     cr_assert_eq(fixture.apid.store->changes_count, 0);
     (void)close(fd);
 }

@@ -26,7 +26,7 @@ Test(proposals, unanswered_is_proposed_again_with_the_same_id)
     fixture_apply(again, MS_RESULT_OK, 2);
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 204");
     fixture_apply(again, MS_RESULT_OK, 2); /* the answer to the other copy */
-    fixture_turn();
+    fixture_run_once();
     (void)close(fd);
 }
 
@@ -43,7 +43,7 @@ Test(proposals, rejection_of_a_second_copy_does_not_fail_the_call)
     (void)fixture_expect_proposal("/a", &command);
     fixture_link_raftd();
     fixture_reject(fixture_expect_proposal("/a", &command), MS_REJECTED_NO_LEADER);
-    fixture_turn();
+    fixture_run_once();
     cr_assert_eq(fixture.apid.store->deadlines.count, 1);
     response = fixture_receive(fd, false);
     fixture_expect_start(response, "HTTP/1.1 504");
@@ -129,7 +129,7 @@ Test(proposals, call_fails_when_all_copies_are_rejected)
     fixture_reject(id, MS_REJECTED_NO_LEADER);
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 503");
     fixture_reject(id, MS_REJECTED_NO_LEADER);
-    fixture_turn();
+    fixture_run_once();
     (void)close(fd);
 }
 
@@ -165,7 +165,7 @@ static unsigned count_proposals(uint64_t duration_ms)
     unsigned count = 0;
 
     while (ms_clock_elapsed_ms(start, ms_clock_now()) < duration_ms) {
-        fixture_turn();
+        fixture_run_once();
         while (ms_link_receive(&fixture.raftd, &message) == MS_OK) {
             count += message.type == MS_IPC_PROPOSE;
             ms_link_release(&fixture.raftd);
@@ -222,7 +222,7 @@ Test(proposals, deadline_says_that_the_outcome_is_unknown)
     fixture_expect_start(response, "HTTP/1.1 504 Gateway Timeout\r\n");
     fixture_expect_part(response, "the outcome is unknown");
     fixture_apply(id, MS_RESULT_OK, 2); /* too late: nobody waits */
-    fixture_turn();
+    fixture_run_once();
     fixture_start_put(fd, "/b", "v");
     (void)fixture_expect_proposal("/b", &command);
     cr_assert_eq(command.ack_seq, 2, "given up is acknowledged");

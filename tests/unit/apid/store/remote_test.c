@@ -24,7 +24,7 @@ static void start(uint64_t timeout_ms)
     fixture_start(timeout_ms);
     ms_status_page_write(fixture.status_page, &status, true);
     open_store(FLOOR);
-    fixture_turn();
+    fixture_run_once();
 }
 
 /* A new connection, over which a GET of the target was sent. */
@@ -264,7 +264,7 @@ Test(remote, requests_outlive_storaged)
     for (int i = 0; i < 3; i++) {
         struct ms_ipc_message message;
 
-        fixture_turn();
+        fixture_run_once();
         cr_assert_eq(ms_link_receive(&fixture.storaged, &message), MS_EAGAIN, "not open yet");
     }
     open_store(FLOOR + 2);
@@ -457,7 +457,7 @@ Test(remote, a_deadline_ends_the_wait)
     expect_list(&bounds);
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 504");
     respond_list(bounds.list.request, 33, "d", "");
-    fixture_turn();
+    fixture_run_once();
     cr_assert_eq(fixture.apid.store->deadlines.count, 0);
     cr_assert_eq(fixture.apid.store->paged_count, 0);
     (void)close(fd);

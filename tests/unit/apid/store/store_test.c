@@ -69,7 +69,7 @@ static void wait_for(const struct outcome *outcome, unsigned count)
 
     while (outcome->count != count) {
         cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_PATIENCE_MS);
-        fixture_turn();
+        fixture_run_once();
     }
 }
 
@@ -179,7 +179,7 @@ Test(store, full_engine_rejects_puts_but_accepts_deletes)
     fixture_start(1000);
     cr_assert_eq(ms_link_send(&fixture.storaged, MS_IPC_STORE_SPACE, &space), MS_OK);
     ms_link_flush(&fixture.storaged);
-    fixture_turn();
+    fixture_run_once();
     proposal.call = call_for(&outcome, 5000);
     store_propose(fixture.apid.store, &proposal);
     cr_assert_eq(outcome.count, 1);
@@ -225,7 +225,7 @@ static void start_asking(void)
     ms_status_page_write(fixture.status_page, &status, true);
     cr_assert_eq(ms_link_send(&fixture.storaged, MS_IPC_STORE_OPENED, &opened), MS_OK);
     ms_link_flush(&fixture.storaged);
-    fixture_turn();
+    fixture_run_once();
 }
 
 static uint64_t expect_read(struct ms_op_tree *tree, uint8_t data[512])
@@ -338,7 +338,7 @@ Test(store, read_survives_a_storaged_restart_mid_result)
     store_read(fixture.apid.store, &req);
     write_range(&body);
     send_read_result(expect_read(&tree, data), &body, 0, 50);
-    fixture_turn();
+    fixture_run_once();
     store_on_peer_down(fixture.apid.store, &down);
     fixture_link_storaged();
     cr_assert_eq(ms_link_send(&fixture.storaged, MS_IPC_STORE_OPENED, &opened), MS_OK);
@@ -467,7 +467,7 @@ Test(store, done_may_cancel_what_is_released_with_it)
     wait_for(&outcomes[0], 1);
     cr_assert_eq(outcomes[0].status, STORE_OK);
     cr_assert_eq(outcomes[0].op.keys, 0);
-    fixture_turn();
+    fixture_run_once();
     cr_assert_eq(outcomes[1].count, 0);
     memory_remove();
 }
@@ -488,7 +488,7 @@ Test(store, done_may_cancel_the_call_that_is_next)
     outcomes[0].cancels = &readings[1].call;
     wait_for(&outcomes[0], 1);
     cr_assert_eq(outcomes[0].status, STORE_READ_TIMEOUT);
-    fixture_turn();
+    fixture_run_once();
     cr_assert_eq(outcomes[1].count, 0);
     cr_assert_eq(fixture.apid.store->deadlines.count, 0);
 }

@@ -12,7 +12,7 @@ static void start(const char *body, size_t body_bytes)
     http2_client_start(&client, NULL, 0);
     client.content_type = "application/grpc";
     client.timeout = "5M";
-    client.turn = fixture_turn;
+    client.run_server = fixture_run_once;
     client.body = body;
     client.body_bytes = body_bytes;
 }
@@ -32,7 +32,7 @@ static void expect_bytes(const void *bytes, size_t len_bytes)
 
     while (memmem(client.log, client.log_bytes, bytes, len_bytes) == NULL) {
         cr_assert_lt(ms_clock_elapsed_ms(begun, ms_clock_now()), FIXTURE_PATIENCE_MS);
-        http2_turn(&client);
+        http2_run_once(&client);
     }
 }
 
@@ -48,7 +48,7 @@ static struct ms_op_id expect_command(struct ms_command *out)
     while (ms_link_receive(&fixture.raftd, &message) == MS_EAGAIN) {
         cr_assert_lt(ms_clock_elapsed_ms(begun, ms_clock_now()), FIXTURE_PATIENCE_MS, "%s",
                      client.log);
-        http2_turn(&client);
+        http2_run_once(&client);
     }
     cr_assert_eq(message.type, MS_IPC_PROPOSE);
     memcpy(&propose, message.body, sizeof(propose));
@@ -297,7 +297,7 @@ Test(grpc, a_client_that_sends_faster_than_it_is_served_is_held_back)
     start(body, sizeof(body));
     call("/etcdserverpb.Lease/LeaseKeepAlive");
     for (int i = 0; i < 200; i++) {
-        http2_turn(&client);
+        http2_run_once(&client);
     }
     cr_assert_gt(client.body_bytes, sizeof(body) - 100000);
     for (size_t i = 0; i < COUNT; i++) {
@@ -344,7 +344,7 @@ Test(grpc, a_stream_that_is_not_read_hears_why_it_ends)
     call("/grpc.health.v1.Health/Watch");
     EXPECT("[:status=200 ]");
     while (http_open_exchanges(fixture.apid.http) > 0) {
-        http2_turn(&client);
+        http2_run_once(&client);
     }
     window.value = 1000;
     cr_assert_eq(nghttp2_submit_settings(client.session, 0, &window, 1), 0);
@@ -361,7 +361,7 @@ Test(grpc, a_client_that_leaves_ends_its_stream)
     (void)expect_command(&command);
     cr_assert_eq(nghttp2_submit_rst_stream(client.session, 0, 1, NGHTTP2_CANCEL), 0);
     while (http_open_exchanges(fixture.apid.http) > 0) {
-        http2_turn(&client);
+        http2_run_once(&client);
     }
 }
 
@@ -468,7 +468,7 @@ static void start_snapshot(void)
     START("\0\0\0\0\0");
     fixture_status(1, 1);
     call("/etcdserverpb.Maintenance/Snapshot");
-    http2_turn(&client);
+    http2_run_once(&client);
 }
 
 Test(grpc, a_snapshot_comes_in_pieces_and_with_their_sum)

@@ -49,7 +49,7 @@ static inline void respond(const struct ms_store_events *request, const uint8_t 
         while (ms_link_send_payload(&fixture.storaged, MS_IPC_STORE_RESULT, &result,
                                  writer.data + result.offset, chunk) != MS_OK) {
             ms_link_flush(&fixture.storaged);
-            fixture_turn();
+            fixture_run_once();
         }
         result.offset += (uint32_t)chunk;
     }
@@ -80,9 +80,9 @@ static inline void serve(void)
     }
 }
 
-static inline void turn(void)
+static inline void run_iteration(void)
 {
-    apid_turn(&fixture.apid, 0);
+    apid_run_once(&fixture.apid, 0);
     serve();
 }
 

@@ -192,7 +192,7 @@ static void settle(void)
     for (unsigned quiet = 0; quiet < QUIET; quiet++) {
         const unsigned before = message_count;
 
-        turn();
+        run_iteration();
         quiet = message_count != before ? 0 : quiet;
     }
 }
@@ -202,7 +202,7 @@ static void begin(void)
     start_with_history();
     connect_client(&clients[0]);
     while (!watch_is_ready(fixture.apid.watches)) {
-        turn();
+        run_iteration();
     }
 }
 
@@ -305,7 +305,7 @@ Test(hub, a_revision_that_ends_with_its_page_is_told_at_once)
     fake_put(&fake, "a", "4");
     fake_put(&fake, "b", "5");
     while (fixture.apid.watches->next.revision <= 4) {
-        turn();
+        run_iteration();
     }
     cr_assert_eq(fixture.apid.watches->next.revision, 5, "the page was not cut");
     cr_assert_null(next_of(&watches[0]));
@@ -340,12 +340,12 @@ Test(hub, a_revision_in_parts_has_a_last_part)
         fake.changes[sub].kv.sub = sub;
     }
     while (fixture.apid.watches->next.revision <= 2) {
-        turn();
+        run_iteration();
     }
     watch(&watches[0], &clients[0], "a", "", 2, 0);
     watches[0].takes_parts = true;
     while (clients[0].stream.behind > 0) {
-        turn();
+        run_iteration();
     }
     cr_assert_null(next_of(&watches[0]));
     cr_assert_gt(watches[0].parts, 0);
@@ -357,11 +357,11 @@ Test(hub, streams_hear_of_the_end)
     begin();
     watch(&watches[0], &clients[0], "a", "", 0, 0);
     watch_drain(fixture.apid.watches);
-    turn();
+    run_iteration();
     cr_assert(clients[0].has_ended);
     cr_assert_eq(clients[0].end, WATCH_STOPS);
     connect_client(&clients[1]);
-    turn();
+    run_iteration();
     cr_assert(clients[1].has_ended);
 }
 
@@ -485,7 +485,7 @@ Test(hub, every_watch_is_told_exactly_its_history)
             disturb(&state);
             break;
         default:
-            turn();
+            run_iteration();
             break;
         }
     }
