@@ -391,7 +391,7 @@ Test(store, a_named_revision_that_is_compacted_is_said)
 /* ---- leases ---------------------------------------------------------------------------------- */
 
 /* The leases of a store in memory are storaged's to tell, too. */
-Test(store, leases_are_read_behind_the_barrier)
+Test(store, lease_reads_pass_the_read_barrier)
 {
     const struct ms_control_peer_down down = {.role = MS_ROLE_STORAGED, .end = MS_END_KILLED};
     const struct ms_lease_read leases = {.lease = 9, .kind = MS_LEASE_READ_TIME};

@@ -114,7 +114,7 @@ Test(result, a_limit_is_not_passed)
     ms_result_writer_fini(&writer);
 }
 
-Test(result, leases_have_results_too)
+Test(result, lease_result_round_trip)
 {
     const struct ms_lease_result in = {.lease = UINT64_MAX, .ttl_s = 60};
     struct ms_lease_result out;

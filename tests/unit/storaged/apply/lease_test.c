@@ -45,7 +45,7 @@ static void grant(struct machine *m, uint64_t id, uint64_t ttl_s)
 
 static const struct lease *lease_of(const struct machine *m, uint64_t id)
 {
-    return leases_find(apply_leases(m->apply), id);
+    return lease_table_find(apply_leases(m->apply), id);
 }
 
 static bool on_key(void *ctx, const struct ms_kv *kv)
@@ -60,7 +60,7 @@ static void expect_keys(struct machine *m, uint64_t id, const char *keys)
     const struct ms_history_pos from = {0};
     struct text text = {.bytes = 0};
 
-    MUST(leases_keys(m->engine, id, &from, on_key, &text, err));
+    MUST(lease_table_keys(m->engine, id, &from, on_key, &text, err));
     cr_assert_str_eq(text.data, keys);
 }
 
@@ -178,7 +178,7 @@ static void run_own(struct machine *m)
     size_t count;
 
     EXPECT(m, "put 2", PUT_WITH("k", "1", MS_OP_OWN_LEASE, 60));
-    MUST(leases_list(apply_leases(m->apply), 0, ids, 2, &count));
+    MUST(lease_table_list(apply_leases(m->apply), 0, ids, 2, &count));
     cr_assert_eq(count, 1);
     cr_assert_eq(lease_of(m, ids[0])->ttl_s, 60);
     expect_keys(m, ids[0], "k ");
@@ -192,20 +192,20 @@ static void run_own(struct machine *m)
     /* Another one in its place, then none; a delete; the end of its time. */
     EXPECT(m, "put 5", PUT_WITH("k", "4", MS_OP_OWN_LEASE, 30));
     cr_assert_null(lease_of(m, ids[0]));
-    cr_assert_eq(leases_count(apply_leases(m->apply)), 1);
+    cr_assert_eq(lease_table_count(apply_leases(m->apply)), 1);
     EXPECT(m, "put 6", PUT("k", "5"));
-    cr_assert_eq(leases_count(apply_leases(m->apply)), 0);
+    cr_assert_eq(lease_table_count(apply_leases(m->apply)), 0);
     EXPECT_TXN(m, "txn 7 yes {put 7; put 7}", PUT_WITH("a", "", MS_OP_OWN_LEASE, 9),
                PUT_WITH("b", "", MS_OP_OWN_LEASE, 9));
-    cr_assert_eq(leases_count(apply_leases(m->apply)), 2);
+    cr_assert_eq(lease_table_count(apply_leases(m->apply)), 2);
     EXPECT(m, "delete 8 n=1", DELETE("a", "b"));
-    MUST(leases_list(apply_leases(m->apply), 0, ids, 2, &count));
+    MUST(lease_table_list(apply_leases(m->apply), 0, ids, 2, &count));
     cr_assert_eq(count, 1);
     expect_code(m, MS_COMMAND_LEASE_EXPIRE,
                 (struct ms_lease_command){.lease = ids[0], .renewal_index = lease_of(m, ids[0])->renewal_index},
                 MS_RESULT_OK);
     EXPECT(m, "range 9 n=1 k=5@2/6/5", RANGE("\0", "\0"));
-    cr_assert_eq(leases_count(apply_leases(m->apply)), 0);
+    cr_assert_eq(lease_table_count(apply_leases(m->apply)), 0);
     EXPECT(m, "code 19", PUT_WITH("k", "", MS_OP_OWN_LEASE, 0));
 }
 
@@ -269,7 +269,7 @@ static void run_checkpoint(struct machine *m)
     cr_assert_eq(lease_of(m, 7)->renewal_index, 1);
     (void)expect_lease(m, MS_COMMAND_LEASE_RENEW, (struct ms_lease_command){.lease = 7}, 60);
     cr_assert_eq(lease_of(m, 7)->remaining_s, 0);
-    cr_assert_eq(leases_count(apply_leases(m->apply)), 2);
+    cr_assert_eq(lease_table_count(apply_leases(m->apply)), 2);
 }
 
 Test(apply_lease, what_is_left_is_noted_and_survives)
@@ -292,7 +292,7 @@ static void run_repeated(struct machine *m)
     cr_assert(result.duplicate);
     cr_assert_eq(ms_lease_result_decode(result.body, result.body_bytes, &again), MS_OK);
     cr_assert_eq(first.lease, again.lease);
-    cr_assert_eq(leases_count(apply_leases(m->apply)), 1);
+    cr_assert_eq(lease_table_count(apply_leases(m->apply)), 1);
 }
 
 Test(apply_lease, a_repeated_grant_grants_nothing)
@@ -366,7 +366,7 @@ static void run_corrupt(struct machine *m)
     const struct engine_volume volume = {.operations = 1, .bytes = 100};
     struct apply *apply = NULL;
     struct ms_store_meta meta;
-    uint8_t value[32] = {LEASES_FORMAT + 1};
+    uint8_t value[32] = {LEASE_RECORD_FORMAT + 1};
 
     engine_meta(m->engine, &meta);
     MUST(engine_begin(m->engine, &volume, err));
@@ -390,13 +390,13 @@ static void run_list(struct machine *m)
     for (uint64_t id = 1; id <= 100; id++) {
         grant(m, id * 7919 % 101, 60);
     }
-    cr_assert_eq(leases_list(apply_leases(m->apply), 0, ids, 4, &count), MS_OK);
+    cr_assert_eq(lease_table_list(apply_leases(m->apply), 0, ids, 4, &count), MS_OK);
     cr_assert_eq(count, 4);
     cr_assert(ids[0] == 1 && ids[1] == 2 && ids[2] == 3 && ids[3] == 4);
-    cr_assert_eq(leases_list(apply_leases(m->apply), 98, ids, 4, &count), MS_OK);
+    cr_assert_eq(lease_table_list(apply_leases(m->apply), 98, ids, 4, &count), MS_OK);
     cr_assert_eq(count, 2);
     cr_assert(ids[0] == 99 && ids[1] == 100);
-    cr_assert_eq(leases_list(apply_leases(m->apply), 100, ids, 4, &count), MS_OK);
+    cr_assert_eq(lease_table_list(apply_leases(m->apply), 100, ids, 4, &count), MS_OK);
     cr_assert_eq(count, 0);
 }
 

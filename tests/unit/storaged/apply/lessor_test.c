@@ -60,7 +60,7 @@ static void expect_remaining(const struct lessor *lessor, uint64_t now_ms, uint6
     cr_assert_eq(left_ms, wanted_ms);
 }
 
-Test(lessor, leases_expire_at_their_end_and_again_until_they_are_gone)
+Test(lessor, an_expired_lease_is_reported_until_removed)
 {
     struct lessor *lessor = create_primary(0);
     uint64_t left_ms;

@@ -322,14 +322,14 @@ static inline void compare_lease(struct pair *pair)
     }
     for (size_t i = 0; i < SIDES; i++) {
         const struct side *side = &pair->sides[i];
-        const struct lease *lease = leases_find(apply_leases(side->apply), want->id);
+        const struct lease *lease = lease_table_find(apply_leases(side->apply), want->id);
         struct key_count count = {pair, want->id, 0};
 
         cr_assert_not_null(lease);
         cr_assert_eq(lease->ttl_s, want->ttl_s);
         cr_assert_eq(lease->remaining_s, want->remaining_s);
         cr_assert_eq(lease->renewal_index, want->renewal_index);
-        MUST(leases_keys(side->engine, want->id, &first, count_attached, &count, err));
+        MUST(lease_table_keys(side->engine, want->id, &first, count_attached, &count, err));
         cr_assert_eq(count.count, attached);
     }
 }
