@@ -31,7 +31,7 @@
 struct line {
     char bytes[LINE_BYTES];
     size_t used_bytes;
-    bool cut;
+    bool truncated;
     enum ms_log_format format;
 };
 
@@ -91,8 +91,8 @@ int ms_log_level_parse(const char *text, enum ms_log_level *out)
 /* Adds all of it or, once anything did not fit, nothing: the rest would only confuse. */
 static void put(struct line *line, const char *bytes, size_t len_bytes)
 {
-    if (line->cut || line->used_bytes + len_bytes + LINE_END_BYTES > sizeof(line->bytes)) {
-        line->cut = true;
+    if (line->truncated || line->used_bytes + len_bytes + LINE_END_BYTES > sizeof(line->bytes)) {
+        line->truncated = true;
         return;
     }
     memcpy(line->bytes + line->used_bytes, bytes, len_bytes);
@@ -184,7 +184,7 @@ static void put_escaped(struct line *line, const char *text)
     size_t len_bytes;
     char escape[8];
 
-    for (; *text != '\0' && !line->cut; text += len_bytes) {
+    for (; *text != '\0' && !line->truncated; text += len_bytes) {
         uint32_t point = next_code_point(text, &len_bytes);
 
         if (point == '"' || point == '\\') {
@@ -209,7 +209,7 @@ static void put_escaped(struct line *line, const char *text)
 static void put_quoted(struct line *line, const char *text)
 {
     put_text(line, "\"");
-    if (line->cut) {
+    if (line->truncated) {
         return;
     }
     put_escaped(line, text);
@@ -261,7 +261,7 @@ static void put_field(struct line *line, const struct ms_log_field *field)
         put_string(line, field->value.str);
         break;
     }
-    if (line->cut && line->used_bytes == value_bytes) {
+    if (line->truncated && line->used_bytes == value_bytes) {
         line->used_bytes = before_bytes; /* a name without its value says nothing */
     }
 }
@@ -300,7 +300,7 @@ static void put_line_suffix(struct line *line)
 {
     bool json = line->format == MS_LOG_JSON;
 
-    if (line->cut) {
+    if (line->truncated) {
         put_end(line, json ? ",\"truncated\":true" : " truncated=true");
     }
     put_end(line, json ? "}\n" : "\n");
@@ -329,7 +329,7 @@ static bool write_line(enum ms_log_level level, const char *msg, const struct ms
         return false;
     }
     line.used_bytes = 0;
-    line.cut = false;
+    line.truncated = false;
     line.format = log_state.format;
     put_line_prefix(&line, level, msg);
     for (size_t i = 0; i < field_count; i++) {

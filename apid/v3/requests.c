@@ -170,7 +170,7 @@ static void rest(struct rpc *rpc)
     if (is_empty && (rpc->has_taken || rpc->reply.call->streams == V3_STREAMS_BOTH)) {
         rpc_end(rpc, V3_OK, "");
     } else {
-        rpc_reject(rpc, V3_ERROR_CUT_OFF);
+        rpc_reject(rpc, V3_ERROR_TRUNCATED);
     }
 }
 

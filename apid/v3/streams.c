@@ -19,13 +19,13 @@ static enum streams_leader get_leader_state(struct v3 *v3, struct ms_instant now
     }
     return since.ns != 0 &&
                    ms_clock_elapsed_ms(since, now) > PATIENCE_TIMEOUTS * v3->election_timeout_ms
-               ? STREAMS_CUT_OFF
+               ? STREAMS_LEADERLESS_TOO_LONG
                : STREAMS_LEADERLESS;
 }
 
 static void tell_leader(struct rpc *rpc)
 {
-    if (rpc->v3->leader == STREAMS_CUT_OFF && rpc_wants_leader(rpc)) {
+    if (rpc->v3->leader == STREAMS_LEADERLESS_TOO_LONG && rpc_wants_leader(rpc)) {
         rpc_reject(rpc, V3_ERROR_NO_LEADER);
     } else if (rpc->on_leader != NULL) {
         rpc->on_leader(rpc);

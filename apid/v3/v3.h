@@ -25,7 +25,7 @@ struct rpc_frame;
 enum streams_leader {
     STREAMS_LED,
     STREAMS_LEADERLESS,
-    STREAMS_CUT_OFF, /* there has not been one for long */
+    STREAMS_LEADERLESS_TOO_LONG, /* there has not been one for long */
 };
 
 struct v3 {

@@ -108,7 +108,7 @@ static void queue_events(struct reader *reader, size_t count, uint64_t revision)
 {
     struct message *message = reader->message;
 
-    message_cut(message, count);
+    message_truncate(message, count);
     message->revision = revision;
     message_ready(message);
     reader->message = NULL;
@@ -186,7 +186,7 @@ static void queue_fragment(struct reader *reader, uint64_t revision)
     }
     (void)message_add(rest, part->events[part->count - 1]); /* the first needs no memory */
     part->flags |= WATCH_FRAGMENTS;
-    part->is_cut = true;
+    part->is_fragment = true;
     queue_events(reader, part->count - 1, revision);
     reader->message = rest;
     reader->has_said_part = true;

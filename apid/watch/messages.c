@@ -91,7 +91,7 @@ void message_destroy(struct message *message)
     if (ms_queue_holds(&message->node)) {
         unqueue(message);
     }
-    message_cut(message, 0);
+    message_truncate(message, 0);
     if (message->capacity > 1) {
         free(message->events);
     }
@@ -125,7 +125,7 @@ int message_add(struct message *message, struct watch_event *event)
     return MS_OK;
 }
 
-void message_cut(struct message *message, size_t count)
+void message_truncate(struct message *message, size_t count)
 {
     while (message->count > count) {
         struct watch_event *event = message->events[--message->count];
@@ -181,7 +181,7 @@ static void send_events(struct watch_hub *hub, const struct message *message)
             .events = (const struct watch_event *const *)(message->events + at),
             .count = count,
             .has_prev = (message->flags & WATCH_PREV_KV) != 0,
-            .is_fragment = message->is_cut || at + count < message->count,
+            .is_fragment = message->is_fragment || at + count < message->count,
         };
 
         stream->calls->on_events(stream->ctx, &part);

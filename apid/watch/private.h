@@ -54,7 +54,7 @@ struct message {
     int64_t id;
     unsigned flags;    /* of the watch */
     uint64_t revision; /* of the store; or up to which it was compacted */
-    bool is_cut;       /* the last event's revision goes on in the next message */
+    bool is_fragment;       /* the last event's revision goes on in the next message */
     size_t bytes;      /* of events */
     size_t count;
     size_t capacity;
@@ -216,7 +216,7 @@ void message_destroy(struct message *message);
 int message_add(struct message *message, struct watch_event *event);
 
 /* Lets go of all events but the first ones. */
-void message_cut(struct message *message, size_t count);
+void message_truncate(struct message *message, size_t count);
 
 /* It will be said, behind those that are ready already. */
 void message_ready(struct message *message);

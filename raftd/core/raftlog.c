@@ -137,7 +137,7 @@ int raftlog_slice(const struct raftlog *log, raft_index first, raft_index end, u
 {
     const struct unstable *unstable = &log->unstable;
     struct raft_slice slice = {0};
-    raft_index cut;
+    raft_index stable_end;
     int rc;
 
     assert(first < end && end <= raftlog_last_index(log) + 1);
@@ -151,13 +151,13 @@ int raftlog_slice(const struct raftlog *log, raft_index first, raft_index end, u
         *out = unstable_slice(unstable, first, first + fit);
         return MS_OK;
     }
-    cut = end < unstable->offset ? end : unstable->offset;
-    rc = log->storage.entries(log->storage.ctx, first, cut, max_bytes, &slice);
+    stable_end = end < unstable->offset ? end : unstable->offset;
+    rc = log->storage.entries(log->storage.ctx, first, stable_end, max_bytes, &slice);
     if (rc != MS_OK) {
         return rc == MS_ECOMPACTED || rc == MS_ENOMEM ? rc : MS_EAGAIN;
     }
-    assert(slice.count > 0 && slice.count <= cut - first);
-    if (slice.count == cut - first && cut < end) {
+    assert(slice.count > 0 && slice.count <= stable_end - first);
+    if (slice.count == stable_end - first && stable_end < end) {
         join_unstable(log, end, max_bytes, &slice);
     }
     *out = slice;

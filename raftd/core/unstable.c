@@ -94,7 +94,7 @@ struct raft_entry *unstable_stage(struct unstable *unstable, const struct raft_e
 }
 
 /* Keeps the first keep entries and makes the rest of the block writable. */
-static void cut(struct unstable *unstable, size_t keep)
+static void truncate_entries(struct unstable *unstable, size_t keep)
 {
     struct raft_block *old = unstable->block;
 
@@ -122,13 +122,13 @@ void unstable_append(struct unstable *unstable, const struct raft_entry *entries
     } else if (first <= unstable->offset) {
         core_logger_write(unstable->logger, RAFT_LOG_INFO,
                           "replace the unstable entries from index %lu", first);
-        cut(unstable, 0);
+        truncate_entries(unstable, 0);
         unstable->offset = first;
         unstable->offset_in_progress = first;
     } else {
         core_logger_write(unstable->logger, RAFT_LOG_INFO,
                           "truncate the unstable entries before index %lu", first);
-        cut(unstable, (size_t)(first - unstable->offset));
+        truncate_entries(unstable, (size_t)(first - unstable->offset));
         if (unstable->offset_in_progress > first) {
             unstable->offset_in_progress = first;
         }

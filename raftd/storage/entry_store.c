@@ -34,7 +34,7 @@ void entry_store_init(struct entry_store *store, const struct raft_alloc *alloc,
 }
 
 /* Drops the newest entries, those above index. */
-static void cut_after(struct entry_store *store, raft_index index)
+static void truncate_after(struct entry_store *store, raft_index index)
 {
     while (store->count > 0 && entry_store_last_index(store) > index) {
         struct raft_entry *last = &store->items[store->start + store->count - 1];
@@ -50,7 +50,7 @@ static void cut_after(struct entry_store *store, raft_index index)
 
 void entry_store_fini(struct entry_store *store)
 {
-    cut_after(store, entry_store_base_index(store));
+    truncate_after(store, entry_store_base_index(store));
     free(store->items);
     store->items = NULL;
     store->capacity = 0;
@@ -59,7 +59,7 @@ void entry_store_fini(struct entry_store *store)
 
 void entry_store_reset(struct entry_store *store, raft_index base_index, raft_term base_term)
 {
-    cut_after(store, entry_store_base_index(store));
+    truncate_after(store, entry_store_base_index(store));
     store->start = 0;
     term_runs_reset(&store->terms, base_index, base_term);
     store->applied = base_index;
@@ -110,7 +110,7 @@ int entry_store_append(struct entry_store *store, const struct raft_entry *entri
     if (rc != MS_OK) {
         return rc;
     }
-    cut_after(store, entries[0].index - 1);
+    truncate_after(store, entries[0].index - 1);
     for (size_t i = 0; i < count; i++) {
         uint64_t cost = cost_of(&entries[i]);
 

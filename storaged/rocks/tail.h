@@ -39,7 +39,7 @@ bool rocks_torn_write_find(const uint8_t *data, size_t len_bytes, enum rocks_tor
  * database that nobody has open, durably. *cut says whether there were any. MS_EIO, MS_ENOSPC,
  * MS_ENOMEM.
  */
-int rocks_torn_write_repair(const char *directory, enum rocks_torn_write_rule rule, bool *cut, struct ms_err *err);
+int rocks_torn_write_repair(const char *directory, enum rocks_torn_write_rule rule, bool *repaired, struct ms_err *err);
 
 /* Whether rocks_tail_cut would find any; changes nothing. MS_EIO, MS_ENOMEM. */
 int rocks_torn_write_detect(const char *directory, enum rocks_torn_write_rule rule, bool *torn,

@@ -50,7 +50,7 @@ void store_init(struct store *store, raft_index index, raft_term term,
     push_history(store, index, term, conf);
 }
 
-static void cut(struct store *store, size_t keep)
+static void truncate_entries(struct store *store, size_t keep)
 {
     while (store->count > keep) {
         store->count--;
@@ -60,7 +60,7 @@ static void cut(struct store *store, size_t keep)
 
 void store_fini(struct store *store)
 {
-    cut(store, 0);
+    truncate_entries(store, 0);
     free(store->entries);
     for (size_t i = 0; i < store->history_count; i++) {
         raft_snapshot_release(store->history[i]);
@@ -164,7 +164,7 @@ int store_append(struct store *store, const struct raft_entry *entries, size_t c
     if (keep > store->count) {
         return MS_ERANGE;
     }
-    cut(store, keep);
+    truncate_entries(store, keep);
     if (store->count + count > store->capacity) {
         store->capacity = 2 * (store->count + count);
         store->entries =
@@ -182,7 +182,7 @@ int store_apply_snapshot(struct store *store, const struct raft_snapshot *snapsh
     if (store->snapshot_index != 0 && store->snapshot_index >= snapshot->index) {
         return MS_EEXIST;
     }
-    cut(store, 0);
+    truncate_entries(store, 0);
     store->dummy_index = snapshot->index;
     store->dummy_term = snapshot->term;
     store->snapshot_index = snapshot->index;

@@ -30,7 +30,7 @@ const struct raft_entry *entry_log_at(const struct entry_log *log, raft_index in
     return &log->items[index - log->base_index - 1];
 }
 
-static void cut_after(struct entry_log *log, raft_index index)
+static void truncate_after(struct entry_log *log, raft_index index)
 {
     while (log->count > 0 && entry_log_last(log) > index) {
         log->count--;
@@ -56,7 +56,7 @@ void entry_log_append(struct entry_log *log, const struct raft_slice *entries)
     if (skip >= entries->count) {
         return;
     }
-    cut_after(log, first[skip].index - 1);
+    truncate_after(log, first[skip].index - 1);
     if (log->count + entries->count > log->capacity) {
         log->capacity = 2 * (log->count + entries->count);
         log->items = report_realloc(log->items, log->capacity * sizeof(*log->items));
@@ -85,14 +85,14 @@ void entry_log_compact(struct entry_log *log, raft_index index)
 
 void entry_log_reset(struct entry_log *log, raft_index base_index, raft_term base_term)
 {
-    cut_after(log, log->base_index);
+    truncate_after(log, log->base_index);
     log->base_index = base_index;
     log->base_term = base_term;
 }
 
 void entry_log_fini(struct entry_log *log)
 {
-    cut_after(log, log->base_index);
+    truncate_after(log, log->base_index);
     free(log->items);
     *log = (struct entry_log){0};
 }

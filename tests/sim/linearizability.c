@@ -286,7 +286,7 @@ static bool is_read_only(const struct lin_operation *operation)
 }
 
 /* The history as it was at an instant: what had not returned by then has no answer. */
-static size_t cut_at(const struct shrink *shrink, uint64_t instant)
+static size_t history_at(const struct shrink *shrink, uint64_t instant)
 {
     size_t count = 0;
 
@@ -329,14 +329,14 @@ static void shrink_end(struct shrink *shrink)
     while (low + 1 < high) { /* violated with the answers before high */
         size_t middle = low + (high - low) / 2;
 
-        if (still_violated(shrink, cut_at(shrink, returns[middle - 1]))) {
+        if (still_violated(shrink, history_at(shrink, returns[middle - 1]))) {
             high = middle;
         } else {
             low = middle;
         }
     }
     if (high > 0) {
-        count = cut_at(shrink, returns[high - 1]);
+        count = history_at(shrink, returns[high - 1]);
         if (still_violated(shrink, count)) {
             accept(shrink, count);
         }

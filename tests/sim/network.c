@@ -56,7 +56,7 @@ void network_send(struct sim *sim, struct sim_node *from, const struct raft_mess
         return;
     }
     lost =
-        !to->exists || sim->cut[from->id][to->id] || sim_chance(sim, (uint32_t)sim->loss_permille);
+        !to->exists || sim->partitioned[from->id][to->id] || sim_chance(sim, (uint32_t)sim->loss_permille);
     REPORT(from->id, lost ? "loses" : "sends", raft_message_name(message->type),
            "to term index commit", message->to, message->term,
            message->index + message->entries.count, message->commit);
@@ -102,10 +102,10 @@ void network_deliver(struct sim *sim, const struct event *event)
 
 /* ---- partitions ---- */
 
-static void cut(struct sim *sim, node_id from, node_id to)
+static void block_link(struct sim *sim, node_id from, node_id to)
 {
     if (from != to) {
-        sim->cut[from][to] = true;
+        sim->partitioned[from][to] = true;
     }
 }
 
@@ -120,9 +120,9 @@ static void split(struct sim *sim, bool one_way)
             bool b_left = (side >> b & 1) != 0;
 
             if (a_left && !b_left) {
-                cut(sim, a, b);
+                block_link(sim, a, b);
             } else if (!a_left && b_left && !one_way) {
-                cut(sim, a, b);
+                block_link(sim, a, b);
             }
         }
     }
@@ -133,10 +133,10 @@ static void isolate(struct sim *sim, node_id id, uint64_t ways)
 {
     for (node_id other = 1; other <= SIM_NODES_MAX; other++) {
         if (ways != 0) {
-            cut(sim, id, other);
+            block_link(sim, id, other);
         }
         if (ways != 1) {
-            cut(sim, other, id);
+            block_link(sim, other, id);
         }
     }
 }
@@ -172,7 +172,7 @@ void network_partition(struct sim *sim)
         break;
     default:
         for (size_t i = 0; i < 4; i++) {
-            cut(sim, sim_any_node(sim)->id, sim_any_node(sim)->id);
+            block_link(sim, sim_any_node(sim)->id, sim_any_node(sim)->id);
         }
         break;
     }
@@ -181,5 +181,5 @@ void network_partition(struct sim *sim)
 
 void network_heal(struct sim *sim)
 {
-    memset(sim->cut, 0, sizeof(sim->cut));
+    memset(sim->partitioned, 0, sizeof(sim->partitioned));
 }

@@ -183,7 +183,7 @@ struct sim {
     struct sim_node nodes[SIM_NODES_MAX];
 
     uint64_t loss_permille;
-    bool cut[SIM_NODES_MAX + 1][SIM_NODES_MAX + 1];         /* from, to */
+    bool partitioned[SIM_NODES_MAX + 1][SIM_NODES_MAX + 1];         /* from, to */
     uint64_t last_at[SIM_NODES_MAX + 1][SIM_NODES_MAX + 1]; /* arrival, for links in order */
     node_id leaders[SIM_TERMS_MAX];                         /* at most one in a term */
     node_id votes[SIM_NODES_MAX + 1][SIM_TERMS_MAX];        /* whom a node voted for */

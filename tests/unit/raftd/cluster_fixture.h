@@ -35,7 +35,7 @@ struct cluster {
     void (*on_accident)(struct cluster *cluster, node_id id);
     bool stalled[CLUSTER_NODES_MAX + 1];    /* storaged does nothing */
     bool slow_apply[CLUSTER_NODES_MAX + 1]; /* its disk works, but it applies nothing */
-    bool cut[CLUSTER_NODES_MAX + 1][CLUSTER_NODES_MAX + 1]; /* [from][to] */
+    bool blocked[CLUSTER_NODES_MAX + 1][CLUSTER_NODES_MAX + 1]; /* [from][to] */
     bool connected[CLUSTER_NODES_MAX + 1][CLUSTER_NODES_MAX + 1];
     struct cluster_transfer transfers[CLUSTER_TRANSFERS_MAX];
     uint64_t proposals_lost_count; /* PROPOSALS_LOST that nodes sent each other */
@@ -153,7 +153,7 @@ static inline void cluster_offer(struct cluster *cluster, node_id id,
 
     cr_assert_not_null(way);
     *way = (struct cluster_transfer){.transfer = one->transfer, .from = id, .to = one->offer.to};
-    if (cluster->cut[id][way->to] || !cluster_is_up(cluster, way->to) ||
+    if (cluster->blocked[id][way->to] || !cluster_is_up(cluster, way->to) ||
         events->snapshot_offered(events->ctx, one->transfer, &one->offer, one->size_bytes) !=
             MS_OK) {
         cluster_break(cluster, way);
@@ -199,7 +199,7 @@ static inline void cluster_do_transfer(struct cluster *cluster, node_id id,
 
 static inline bool cluster_is_open(const struct cluster *cluster, node_id from, node_id to)
 {
-    return cluster_is_up(cluster, from) && cluster_is_up(cluster, to) && !cluster->cut[from][to] &&
+    return cluster_is_up(cluster, from) && cluster_is_up(cluster, to) && !cluster->blocked[from][to] &&
            cluster->worlds[from]->running_calls > 0 && cluster->worlds[to]->running_calls > 0;
 }
 
@@ -447,11 +447,11 @@ static inline void cluster_join(struct cluster *cluster, node_id id)
 /* ---- accidents ---- */
 
 /* Both ways between a node and all others. */
-static inline void cluster_cut_off(struct cluster *cluster, node_id id, bool cut)
+static inline void cluster_isolate(struct cluster *cluster, node_id id, bool isolated)
 {
     for (node_id other = 1; other <= CLUSTER_NODES_MAX; other++) {
-        cluster->cut[id][other] = cut;
-        cluster->cut[other][id] = cut;
+        cluster->blocked[id][other] = isolated;
+        cluster->blocked[other][id] = isolated;
     }
 }
 

@@ -113,10 +113,10 @@ static void one_accident(struct chaos *chaos, node_id id)
         }
         break;
     case 3:
-        cluster_cut_off(cluster, id, true);
+        cluster_isolate(cluster, id, true);
         break;
     default: /* one direction only */
-        cluster->cut[id][1 + choose(chaos, cluster->size)] = true;
+        cluster->blocked[id][1 + choose(chaos, cluster->size)] = true;
         break;
     }
 }
@@ -127,7 +127,7 @@ static void one_repair(struct chaos *chaos, node_id id)
     struct cluster *cluster = chaos->cluster;
 
     if (choose(chaos, 2) == 0) {
-        memset(cluster->cut, 0, sizeof(cluster->cut));
+        memset(cluster->blocked, 0, sizeof(cluster->blocked));
     } else if (!cluster_is_up(cluster, id)) {
         cluster_restart_raftd(cluster, id);
     } else if (!store_lives(cluster->worlds[id])) {
@@ -180,7 +180,7 @@ static void heal(struct chaos *chaos)
 {
     struct cluster *cluster = chaos->cluster;
 
-    memset(cluster->cut, 0, sizeof(cluster->cut));
+    memset(cluster->blocked, 0, sizeof(cluster->blocked));
     for (node_id id = 1; id <= cluster->size; id++) {
         if (!cluster_is_up(cluster, id)) {
             cluster_restart_raftd(cluster, id);

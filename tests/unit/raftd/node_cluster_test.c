@@ -190,7 +190,7 @@ Test(node_cluster, leader_with_a_stuck_disk_and_nobody_to_hand_over_to_stops_lea
     cluster->stalled[1] = true;
     (void)cluster_propose(cluster, 1);
     cluster_settle(cluster);
-    cluster_cut_off(cluster, 1, true);
+    cluster_isolate(cluster, 1, true);
     cluster_tick(cluster, 20);
     cr_assert_neq(cluster_status(cluster, 1).role, MS_RAFT_LEADER);
     cluster_destroy(cluster);
@@ -231,7 +231,7 @@ Test(node_cluster, node_that_comes_back_knows_how_much_it_lacks)
     cr_assert_eq(cluster_await_leader(cluster), 1);
     cluster_tick(cluster, 5);
     cr_assert_leq(cluster_status(cluster, 3).catch_up_index, cluster_status(cluster, 3).commit);
-    cluster_cut_off(cluster, 3, true);
+    cluster_isolate(cluster, 3, true);
     for (int i = 0; i < 20; i++) {
         (void)cluster_propose(cluster, 1);
     }
@@ -241,7 +241,7 @@ Test(node_cluster, node_that_comes_back_knows_how_much_it_lacks)
     cluster_restart_raftd(cluster, 3);
     cluster_tick(cluster, 1);
     cr_assert_eq(cluster_status(cluster, 3).catch_up_index, UINT64_MAX, "nobody could tell");
-    cluster_cut_off(cluster, 3, false);
+    cluster_isolate(cluster, 3, false);
     cluster_tick(cluster, 5);
     cr_assert_eq(cluster_leader(cluster), 1);
     cr_assert_geq(cluster_status(cluster, 3).catch_up_index, committed);
@@ -424,7 +424,7 @@ Test(node_cluster, commit_is_not_published_for_entries_that_are_about_to_be_repl
     cr_assert_eq(cluster_await_leader(cluster), 1);
     cluster_tick(cluster, 5);
     /* The first appends what nobody else gets, and dies. */
-    cluster_cut_off(cluster, 1, true);
+    cluster_isolate(cluster, 1, true);
     certain = cluster->worlds[1]->store.last;
     for (unsigned i = 0; i < 5; i++) {
         (void)cluster_propose(cluster, 1);
@@ -439,7 +439,7 @@ Test(node_cluster, commit_is_not_published_for_entries_that_are_about_to_be_repl
     cluster_restart_raftd(cluster, 1);
     cluster_settle(cluster);
     cluster->stalled[1] = true;
-    cluster_cut_off(cluster, 1, false);
+    cluster_isolate(cluster, 1, false);
     cluster_tick(cluster, 3);
     cr_assert_leq(ms_status_page_commit(cluster->worlds[1]->page), certain, "%ju, certain %ju",
                   (uintmax_t)ms_status_page_commit(cluster->worlds[1]->page), (uintmax_t)certain);
@@ -473,13 +473,13 @@ Test(node_cluster, apid_is_told_when_its_proposals_may_be_lost)
     cr_assert_eq(cluster_await_leader(cluster), 1);
     cluster_tick(cluster, 3);
     cr_assert_not(got_proposals_lost(cluster->worlds[2]), "nothing was proposed yet");
-    cluster_cut_off(cluster, 1, true);
+    cluster_isolate(cluster, 1, true);
     (void)cluster_propose(cluster, 1);
     for (unsigned i = 0; i < 40; i++) {
         cluster_tick(cluster, 1);
     }
     cr_assert_not(got_proposals_lost(cluster->worlds[1]), "nobody to propose it to");
-    cluster_cut_off(cluster, 1, false);
+    cluster_isolate(cluster, 1, false);
     cluster_tick(cluster, 3);
     cr_assert(got_proposals_lost(cluster->worlds[1]));
     cr_assert_not(got_proposals_lost(cluster->worlds[2]));
@@ -513,10 +513,10 @@ Test(node_cluster, connection_to_the_leader_that_broke_may_have_cost_proposals)
     (void)cluster_propose(cluster, 2);
     world_run_ok(cluster->worlds[2]);
     network_clear(&cluster->worlds[2]->network); /* lost on its way */
-    cluster->cut[2][1] = true;
+    cluster->blocked[2][1] = true;
     cluster_settle(cluster);
     cr_assert_not(got_proposals_lost(cluster->worlds[2]));
-    cluster->cut[2][1] = false;
+    cluster->blocked[2][1] = false;
     cluster_tick(cluster, 3);
     cr_assert(got_proposals_lost(cluster->worlds[2]));
     cluster_destroy(cluster);
@@ -529,7 +529,7 @@ Test(node_cluster, follower_gets_from_the_log_what_the_leader_no_longer_keeps)
     struct cluster *cluster = cluster_create(3);
 
     cr_assert_eq(cluster_await_leader(cluster), 1);
-    cluster_cut_off(cluster, 3, true);
+    cluster_isolate(cluster, 3, true);
     for (unsigned i = 0; i < 20; i++) {
         (void)cluster_propose(cluster, 1);
     }
@@ -538,7 +538,7 @@ Test(node_cluster, follower_gets_from_the_log_what_the_leader_no_longer_keeps)
     cluster_kill_raftd(cluster, 1);
     cluster_restart_raftd(cluster, 1);
     (void)cluster_await_leader(cluster);
-    cluster_cut_off(cluster, 3, false);
+    cluster_isolate(cluster, 3, false);
     cluster_tick(cluster, 15);
     cluster_assert_equal(cluster);
     cr_assert_eq(cluster->snapshots, 0);
@@ -552,7 +552,7 @@ Test(node_cluster, follower_behind_the_log_gets_a_snapshot)
 
     cr_assert_eq(cluster_await_leader(cluster), 1);
     cluster_tick(cluster, 3);
-    cluster_cut_off(cluster, 3, true);
+    cluster_isolate(cluster, 3, true);
     for (unsigned i = 0; i < 20; i++) {
         (void)cluster_propose(cluster, 1);
     }
@@ -563,7 +563,7 @@ Test(node_cluster, follower_behind_the_log_gets_a_snapshot)
     cluster_kill_raftd(cluster, 1);
     cluster_restart_raftd(cluster, 1);
     cr_assert_eq(cluster_await_leader(cluster), 1);
-    cluster_cut_off(cluster, 3, false);
+    cluster_isolate(cluster, 3, false);
     cluster_tick(cluster, 30);
     cr_assert_eq(cluster->snapshots, 1);
     cr_assert_gt(cluster->worlds[3]->store.compacted, 0);

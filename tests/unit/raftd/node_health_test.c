@@ -25,7 +25,7 @@ Test(node_health, nodes_that_cannot_campaign_give_up_a_silent_leader)
     cluster_tick(cluster, 30);
     cr_assert_eq(cluster_status(cluster, 3).leader, 1);
     cr_assert_eq(cluster_status(cluster, 4).leader, 1);
-    cluster_cut_off(cluster, 1, true);
+    cluster_isolate(cluster, 1, true);
     cluster_tick(cluster, 22);
     cr_assert_eq(cluster_status(cluster, 3).leader, 0, "its disk is stuck");
     cr_assert_eq(cluster_status(cluster, 4).leader, 0, "it is a learner");
@@ -99,7 +99,7 @@ Test(node_health, leader_with_another_history_is_not_followed)
     append.type = RAFT_MSG_APP;
     append.index = status.commit - 1;
     append.log_term = append.term;
-    cluster_cut_off(cluster, 2, true);
+    cluster_isolate(cluster, 2, true);
     events->message(events->ctx, &append);
     for (unsigned i = 0; i < 22; i++) {
         events->message(events->ctx, &heartbeat);
@@ -127,7 +127,7 @@ Test(node_health, leader_that_has_committed_less_is_not_followed)
     response.read_id = (struct raft_read_id){.client_id = reads->requester_id, .seq = reads->last_seq};
     events->message(events->ctx, &response);
     world_run_ok(cluster->worlds[2]);
-    cluster_cut_off(cluster, 2, true);
+    cluster_isolate(cluster, 2, true);
     for (unsigned i = 0; i < 22; i++) {
         events->message(events->ctx, &heartbeat);
         cluster_tick(cluster, 1);

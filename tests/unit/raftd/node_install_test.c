@@ -10,7 +10,7 @@ static struct cluster *create_with_laggard(void)
 
     cr_assert_eq(cluster_await_leader(cluster), 1);
     cluster_tick(cluster, 5);
-    cluster_cut_off(cluster, 3, true);
+    cluster_isolate(cluster, 3, true);
     for (unsigned i = 0; i < 20; i++) {
         (void)cluster_propose(cluster, 1);
     }
@@ -26,7 +26,7 @@ static struct cluster *create_with_laggard(void)
 
 static void reconnect(struct cluster *cluster)
 {
-    cluster_cut_off(cluster, 3, false);
+    cluster_isolate(cluster, 3, false);
     cluster_tick(cluster, 100);
 }
 
@@ -99,7 +99,7 @@ Test(node_install, entries_are_taken_while_the_snapshot_is_being_installed)
     struct fake_store *laggard = &cluster->worlds[3]->store;
 
     laggard->slow_install = true;
-    cluster_cut_off(cluster, 3, false);
+    cluster_isolate(cluster, 3, false);
     cluster_tick(cluster, 20);
     cr_assert_gt(laggard->compacted, laggard->applied, "it is not being installed");
     for (unsigned i = 0; i < 10; i++) {
@@ -145,7 +145,7 @@ Test(node_install, changes_of_the_membership_that_wait_are_part_of_the_snapshot)
     /* Its log is written, but nothing is applied: a change of the membership waits there. */
     ms_link_fini(&cluster->worlds[3]->store.apply);
     cr_assert_eq(cluster_change(cluster, 1, MS_MEMBER_ADD_LEARNER, 4), MS_MEMBER_OK);
-    cluster_cut_off(cluster, 3, true);
+    cluster_isolate(cluster, 3, true);
     for (unsigned i = 0; i < 5; i++) {
         (void)cluster_propose(cluster, 1);
     }
@@ -156,7 +156,7 @@ Test(node_install, changes_of_the_membership_that_wait_are_part_of_the_snapshot)
     cluster_restart_raftd(cluster, 1);
     cluster_tick(cluster, 1);
     cr_assert_eq(cluster_await_leader(cluster), 1);
-    cluster_cut_off(cluster, 3, false);
+    cluster_isolate(cluster, 3, false);
     cluster_tick(cluster, 10);
     storaged_dies(cluster, 3);
     cluster_tick(cluster, 60);

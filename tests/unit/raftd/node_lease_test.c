@@ -66,7 +66,7 @@ Test(node_lease, ends_before_another_can_lead)
     struct cluster *cluster = create();
 
     cluster_tick(cluster, 3);
-    cluster_cut_off(cluster, 1, true);
+    cluster_isolate(cluster, 1, true);
     for (unsigned i = 0; i < 100; i++) {
         cluster_tick(cluster, 1);
         check_leases(cluster);
@@ -99,7 +99,7 @@ Test(node_lease, is_no_longer_than_the_voters_promise)
     struct cluster *cluster = create_mixed(true);
 
     cr_assert(has_lease(cluster, 1));
-    cluster_cut_off(cluster, 1, true);
+    cluster_isolate(cluster, 1, true);
     for (unsigned i = 0; i < 50; i++) {
         cluster_tick(cluster, 1);
         check_leases(cluster);
@@ -123,7 +123,7 @@ Test(node_lease, follower_that_was_started_anew_elects_nobody_while_it_may_hold)
 
     cluster_tick(cluster, 3);
     /* The third has not heard of the leader for long, and would be elected by the second. */
-    cluster->cut[1][3] = cluster->cut[3][1] = true;
+    cluster->blocked[1][3] = cluster->blocked[3][1] = true;
     for (unsigned i = 0; i < 40; i++) {
         cluster_tick(cluster, 1);
         if (i % 7 == 0) {
@@ -165,7 +165,7 @@ Test(node_lease, follower_that_hears_of_a_later_term_keeps_its_promise)
     struct cluster *cluster = create();
 
     cluster_tick(cluster, 3);
-    cluster_cut_off(cluster, 1, true);
+    cluster_isolate(cluster, 1, true);
     cluster_tick(cluster, 5);
     tempt_second(cluster);
     cr_assert(has_lease(cluster, 1));
@@ -182,9 +182,9 @@ Test(node_lease, follower_that_has_voted_since_the_heartbeat_promises_nothing)
     const struct raft_message heartbeat = {
         .type = RAFT_MSG_HEARTBEAT, .from = 1, .to = 2, .term = cluster_status(cluster, 2).term};
 
-    cluster_cut_off(cluster, 2, true);
+    cluster_isolate(cluster, 2, true);
     cluster_tick(cluster, 12);
-    cluster_cut_off(cluster, 2, false);
+    cluster_isolate(cluster, 2, false);
     cluster_settle(cluster);
     cluster->events[2].message(cluster->events[2].ctx, &heartbeat);
     tempt_second(cluster);
@@ -253,11 +253,11 @@ Test(node_lease, nobody_leads_while_another_has_one)
             cluster_kill_raftd(cluster, id);
             cluster_restart_raftd(cluster, id);
         } else if (what < 3) {
-            cluster_cut_off(cluster, id, true);
+            cluster_isolate(cluster, id, true);
         } else if (what < 5) {
-            cluster->cut[id][1 + test_random_below(&seed, 3)] = true;
+            cluster->blocked[id][1 + test_random_below(&seed, 3)] = true;
         } else if (what < 8) {
-            memset(cluster->cut, 0, sizeof(cluster->cut));
+            memset(cluster->blocked, 0, sizeof(cluster->blocked));
         } else if (what == 8) {
             cluster->stalled[id] = !cluster->stalled[id];
         } else if (what == 9) {
@@ -285,9 +285,9 @@ static void forget_early(unsigned ticks)
     world_settle(cluster->worlds[2]); /* the first entries are written */
     cluster->stalled[2] = true;
     cr_assert_eq(cluster_await_leader(cluster), 1);
-    cluster->cut[1][3] = cluster->cut[3][1] = true;
+    cluster->blocked[1][3] = cluster->blocked[3][1] = true;
     cluster_tick(cluster, ticks);
-    cluster->cut[1][2] = cluster->cut[2][1] = true;
+    cluster->blocked[1][2] = cluster->blocked[2][1] = true;
     cluster_kill_raftd(cluster, 2);
     cluster_kill_store(cluster, 2);
     cluster->stalled[2] = false;

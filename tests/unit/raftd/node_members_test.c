@@ -45,7 +45,7 @@ Test(node_members, new_member_gets_the_whole_log_and_votes)
     cluster_tick(cluster, 1);
     cr_assert_eq(cluster_count_op(cluster, 1, op), 1);
     /* Three of four are a quorum, two are not. */
-    cluster_cut_off(cluster, 3, true);
+    cluster_isolate(cluster, 3, true);
     op = cluster_propose(cluster, 1);
     cluster_tick(cluster, 1);
     cr_assert_eq(cluster_count_op(cluster, 4, op), 1);
@@ -58,12 +58,12 @@ Test(node_members, leader_that_was_just_elected_waits_to_hear_of_the_others)
     struct cluster *cluster = cluster_create(3);
     const struct world *leader;
 
-    cluster_cut_off(cluster, 3, true);
+    cluster_isolate(cluster, 3, true);
     cluster_request_change(cluster, 1, MS_MEMBER_ADD_VOTER, 4);
     cluster_request_change(cluster, 2, MS_MEMBER_ADD_VOTER, 4);
     leader = cluster->worlds[cluster_await_leader(cluster)];
     cr_assert_eq(leader->admin_responses, 0, "%s", leader->admin_response.text);
-    cluster_cut_off(cluster, 3, false);
+    cluster_isolate(cluster, 3, false);
     cluster_tick(cluster, 10);
     cr_assert_eq(members_at(cluster, 3), 4);
     cluster_destroy(cluster);
@@ -171,7 +171,7 @@ Test(node_members, learner_of_a_sole_voter_gets_what_is_older_than_its_raftd)
     cluster_tick(cluster, 10);
     cluster_assert_equal(cluster);
 
-    cluster_cut_off(cluster, 2, true);
+    cluster_isolate(cluster, 2, true);
     (void)cluster_propose(cluster, 1);
     cluster_settle(cluster);
     store_make_snapshot(&cluster->worlds[1]->store, 0);
@@ -179,7 +179,7 @@ Test(node_members, learner_of_a_sole_voter_gets_what_is_older_than_its_raftd)
     cluster_kill_raftd(cluster, 1);
     cluster_restart_raftd(cluster, 1);
     (void)cluster_await_leader(cluster);
-    cluster_cut_off(cluster, 2, false);
+    cluster_isolate(cluster, 2, false);
     cluster_tick(cluster, 40);
     cluster_assert_equal(cluster);
     cr_assert_eq(cluster->snapshots, 1);
@@ -431,21 +431,21 @@ Test(node_members, member_that_was_away_while_all_others_changed_finds_the_new_l
     cluster_join(cluster, 3);
     cluster_tick(cluster, 10);
     cr_assert_eq(cluster_change(cluster, 1, MS_MEMBER_PROMOTE, 3), MS_MEMBER_OK);
-    cluster_cut_off(cluster, 2, true);
+    cluster_isolate(cluster, 2, true);
     cr_assert_eq(cluster_change(cluster, 1, MS_MEMBER_ADD_LEARNER, 4), MS_MEMBER_OK);
     cluster_join(cluster, 4);
     for (node_id id = 1; id <= 4; id++) {
-        cluster->cut[2][id] = cluster->cut[id][2] = true;
+        cluster->blocked[2][id] = cluster->blocked[id][2] = true;
     }
     cluster_tick(cluster, 10);
     cr_assert_eq(cluster_change(cluster, 1, MS_MEMBER_PROMOTE, 4), MS_MEMBER_OK);
     cr_assert_eq(cluster_change(cluster, 1, MS_MEMBER_TRANSFER, 4), MS_MEMBER_OK);
     cluster_tick(cluster, 3);
     cr_assert_eq(cluster_leader(cluster), 4);
-    cluster_cut_off(cluster, 2, false);
+    cluster_isolate(cluster, 2, false);
     /* Nobody but the leader, whom member 2 has never heard of, can reach it. */
-    cluster->cut[2][1] = cluster->cut[1][2] = true;
-    cluster->cut[2][3] = cluster->cut[3][2] = true;
+    cluster->blocked[2][1] = cluster->blocked[1][2] = true;
+    cluster->blocked[2][3] = cluster->blocked[3][2] = true;
     cluster_tick(cluster, 40);
     cluster_assert_equal(cluster);
     cr_assert_eq(members_at(cluster, 2), 4);

@@ -60,7 +60,7 @@ Test(node_peers, member_that_has_moved_is_found_through_a_third)
     struct ms_config *config = &cluster->worlds[3]->config;
     const struct peers_member *contact = &cluster->worlds[1]->network.members[1];
 
-    cluster->cut[1][3] = cluster->cut[3][1] = true;
+    cluster->blocked[1][3] = cluster->blocked[3][1] = true;
     cluster_kill_raftd(cluster, 3);
     (void)snprintf(config->cluster, sizeof(config->cluster),
                    "http://127.0.0.1:9021,http://127.0.0.1:9022,http://127.0.0.1:9033");

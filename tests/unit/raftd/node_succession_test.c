@@ -12,7 +12,7 @@ Test(node_succession, entries_of_a_deposed_leader_are_replaced)
     node_id leader;
 
     cr_assert_eq(cluster_await_leader(cluster), 1);
-    cluster_cut_off(cluster, 1, true);
+    cluster_isolate(cluster, 1, true);
     lost = cluster_propose(cluster, 1);
     cluster_settle(cluster);
     for (unsigned i = 0; i < 200 && (cluster_leader(cluster) == 1 || cluster_leader(cluster) == 0);
@@ -24,7 +24,7 @@ Test(node_succession, entries_of_a_deposed_leader_are_replaced)
     cr_assert_neq(leader, 0);
     kept = cluster_propose(cluster, leader);
     cluster_settle(cluster);
-    cluster_cut_off(cluster, 1, false);
+    cluster_isolate(cluster, 1, false);
     cluster_tick(cluster, 3);
     cluster_assert_equal(cluster);
     cr_assert_eq(cluster_count_op(cluster, 1, kept), 1);

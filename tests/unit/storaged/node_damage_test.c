@@ -60,7 +60,7 @@ static void expect_gone(struct node_fixture *f)
 }
 
 /* Lets the node work until its log has forgotten the entry at index. */
-static void await_cut(struct node_fixture *f, raft_index index)
+static void await_log_compaction(struct node_fixture *f, raft_index index)
 {
     struct pollfd wait = {.fd = store_node_fd(f->node), .events = POLLIN};
 
@@ -77,7 +77,7 @@ static void expect_healed(struct node_fixture *f)
     struct ms_apply_state apply;
     struct ms_log_state log;
 
-    await_cut(f, last);
+    await_log_compaction(f, last);
     store_node_destroy(f->node);
     fixture_remove_dir(f->config.memory_dir); /* as a power cut does */
     cr_assert_eq(mkdir(f->config.memory_dir, 0700), 0);
@@ -110,7 +110,7 @@ Test(node_damage, entries_behind_it_stay_until_they_are_applied)
     rot(&f, 10);
     expect_gone(&f);
     store_node_take_snapshot(f.node, &request); /* of the damaged entry itself */
-    await_cut(&f, 10);
+    await_log_compaction(&f, 10);
     cr_assert_eq(fixture_metric(&f, MS_METRIC_LOG_FIRST_INDEX), 11);
     fixture_send_apply(&f, 11, 11);
     expect_healed(&f);
@@ -151,7 +151,7 @@ Test(node_damage, a_start_sheds_a_segment_that_the_snapshot_covers)
     begin(&f, MANY);
     f.config.snapshot_catch_up_entries = 100;
     f.config.snapshot_count = MANY;
-    await_cut(&f, 1);
+    await_log_compaction(&f, 1);
     rot(&f, MANY - 50);
     fixture_restart(&f, MS_END_NONE);
     expect_healed(&f);

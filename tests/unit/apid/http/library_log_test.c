@@ -58,7 +58,7 @@ static void print_long_line(void)
     }
 }
 
-Test(library_log, long_lines_are_cut)
+Test(library_log, long_lines_are_truncated)
 {
     const char *text = capture(print_long_line);
 

@@ -77,7 +77,7 @@ struct fixture {
     uint64_t seed;
     bool hold_storage; /* storage messages wait for fixture_work() */
     void (*applied)(struct fixture *f, struct fixture_node *node, const struct raft_entry *entry);
-    bool cut[FIXTURE_NODES_MAX + 1][FIXTURE_NODES_MAX + 1]; /* from, to: messages are lost */
+    bool partitioned[FIXTURE_NODES_MAX + 1][FIXTURE_NODES_MAX + 1]; /* from, to: messages are lost */
 };
 
 /* splitmix64 */
@@ -163,7 +163,7 @@ static inline int fixture_snapshot(void *ctx, struct raft_snapshot **out)
     return raft_snapshot_create(&node->options.alloc, node->applied, term, &node->conf, NULL, out);
 }
 
-static inline void fixture_cut_log(struct fixture_node *node, size_t keep)
+static inline void fixture_truncate_log(struct fixture_node *node, size_t keep)
 {
     while (node->count > keep) {
         node->count--;
@@ -267,7 +267,7 @@ static inline void fixture_fini(struct fixture *f)
 {
     for (size_t i = 0; i < f->count; i++) {
         fixture_crash(f, i + 1);
-        fixture_cut_log(&f->nodes[i], 0);
+        fixture_truncate_log(&f->nodes[i], 0);
     }
     for (size_t i = 0; i < f->count; i++) {
         cr_assert_eq(f->nodes[i].memory.live, 0, "node %zu leaks %ld", i + 1,
@@ -280,7 +280,7 @@ static inline void fixture_fini(struct fixture *f)
 static inline void fixture_send(struct fixture *f, struct raft_message *message)
 {
     bool lost =
-        message->to > f->count || (message->from <= f->count && f->cut[message->from][message->to]);
+        message->to > f->count || (message->from <= f->count && f->partitioned[message->from][message->to]);
 
     if (lost) {
         raft_message_release(&f->nodes[0].options.alloc, message);
@@ -298,7 +298,7 @@ static inline void fixture_write(struct fixture_node *node, const struct raft_ha
         node->hard = *hard;
     }
     if (snapshot != NULL) {
-        fixture_cut_log(node, 0);
+        fixture_truncate_log(node, 0);
         node->dummy_index = snapshot->index;
         node->dummy_term = snapshot->term;
         node->conf = snapshot->conf;
@@ -309,7 +309,7 @@ static inline void fixture_write(struct fixture_node *node, const struct raft_ha
 
         cr_assert_leq(keep, node->count, "a gap in the log of node %lu", node->id);
         cr_assert_leq(keep + entries->count, FIXTURE_ENTRIES_MAX);
-        fixture_cut_log(node, keep);
+        fixture_truncate_log(node, keep);
         for (size_t i = 0; i < entries->count; i++) {
             raft_buffer_ref(entries->entries[i].owner);
             node->entries[node->count++] = entries->entries[i];
@@ -445,8 +445,8 @@ static inline void fixture_run(struct fixture *f)
 static inline void fixture_isolate(struct fixture *f, node_id id, bool isolated)
 {
     for (size_t i = 1; i <= f->count; i++) {
-        f->cut[id][i] = isolated && i != id;
-        f->cut[i][id] = isolated && i != id;
+        f->partitioned[id][i] = isolated && i != id;
+        f->partitioned[i][id] = isolated && i != id;
     }
 }
 

@@ -216,7 +216,7 @@ static void heal(void)
     raft_index before = history_last;
     bool progress = false;
 
-    memset(f.cut, 0, sizeof(f.cut));
+    memset(f.partitioned, 0, sizeof(f.partitioned));
     f.hold_storage = false;
     for (size_t i = 0; i < f.count; i++) {
         f.nodes[i].fetch = false;

@@ -369,7 +369,7 @@ struct wiretap {
     bool open;
 };
 
-static void wiretap_cut(struct wiretap *tap)
+static void wiretap_disconnect(struct wiretap *tap)
 {
     for (size_t i = 0; tap->open && i < 2; i++) {
         (void)uv_poll_stop(&tap->sides[i]);
@@ -403,7 +403,7 @@ static void wiretap_on_bytes(uv_poll_t *handle, int status, int events)
         return;
     }
     if (got <= 0) {
-        wiretap_cut(tap);
+        wiretap_disconnect(tap);
         return;
     }
     if (side == 0 && tap->pause_ms > 0) {
@@ -418,7 +418,7 @@ static void wiretap_on_bytes(uv_poll_t *handle, int status, int events)
         tap->heard_bytes += (size_t)got;
     }
     if (send(tap->fds[1 - side], bytes, (size_t)got, MSG_NOSIGNAL) != got) {
-        wiretap_cut(tap);
+        wiretap_disconnect(tap);
     }
 }
 
@@ -475,7 +475,7 @@ static void wiretap_begin(struct wiretap *tap, struct network *network)
 
 static void wiretap_destroy(struct wiretap *tap, struct network *network)
 {
-    wiretap_cut(tap);
+    wiretap_disconnect(tap);
     uv_close((uv_handle_t *)&tap->listener, NULL);
     uv_close((uv_handle_t *)&tap->pause, NULL);
     (void)close(tap->listen_fd);
@@ -570,7 +570,7 @@ Test(peers_strangers, a_connection_through_which_nothing_comes_is_given_up)
     (void)uv_poll_stop(&tap.sides[0]);
     (void)uv_poll_stop(&tap.sides[1]);
     network_until(network, one->disconnected[2] == 1);
-    wiretap_cut(&tap);
+    wiretap_disconnect(&tap);
     network_until(network, one->connected[2] == 2);
     wiretap_destroy(&tap, network);
 }

@@ -228,7 +228,7 @@ struct writer {
 };
 
 /* Cuts the log again and again, each time in a higher term. */
-static void *write_and_cut(void *ctx)
+static void *write_and_truncate(void *ctx)
 {
     struct writer *writer = ctx;
 
@@ -251,7 +251,7 @@ static void run_concurrently(struct fixture *f)
     pthread_t thread;
 
     put_term(f, 1, 60, 1);
-    cr_assert_eq(pthread_create(&thread, NULL, write_and_cut, &writer), 0);
+    cr_assert_eq(pthread_create(&thread, NULL, write_and_truncate, &writer), 0);
     while (atomic_load(&writer.rounds) < ROUNDS) {
         struct ms_log_terms terms = read_terms(f, runs);
         struct ms_ipc_entry last;

@@ -378,7 +378,7 @@ Test(log_store, configurations_are_found_by_index)
     on_each(run_confs);
 }
 
-static void run_confs_cut(struct fixture *f)
+static void run_confs_truncated(struct fixture *f)
 {
     uint8_t conf[64];
     size_t conf_bytes = 0;
@@ -413,7 +413,7 @@ static void run_confs_cut(struct fixture *f)
 
 Test(log_store, configurations_of_discarded_entries_are_forgotten)
 {
-    on_each(run_confs_cut);
+    on_each(run_confs_truncated);
 }
 
 static void run_cuts(struct fixture *f)

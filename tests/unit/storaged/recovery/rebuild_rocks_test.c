@@ -25,7 +25,7 @@ static void rocks_site_init(struct site *site)
 }
 
 /* What compaction leaves of a log whose state is safe up to index. */
-static void log_cut(struct site *site, raft_index index)
+static void log_compact(struct site *site, raft_index index)
 {
     site->log->log.first_index = index + 1;
     site->log->log.snapshot_index = index;
@@ -42,7 +42,7 @@ Test(rocks_rebuild, continues_and_catches_up_whoever_was_at_fault)
     cr_assert(!site.result.kept);
     expect_state(&site, 200);
     stop(&site);
-    log_cut(&site, 180);
+    log_compact(&site, 180);
     log_extend(&site, 250, 240);
     start(&site, MS_END_OWN_FAULT);
     cr_assert(site.result.kept);
@@ -125,7 +125,7 @@ Test(rocks_rebuild, a_log_that_begins_behind_a_snapshot_gets_its_state_from_that
     (void)take_snapshot(&site);
     stop(&site);
     (void)snprintf(site.node, sizeof(site.node), "%s", node);
-    log_cut(&site, 300);
+    log_compact(&site, 300);
     log_extend(&site, 320, 310);
     start(&site, MS_END_KILLED);
     cr_assert(!site.result.kept);
@@ -144,7 +144,7 @@ Test(rocks_rebuild, a_log_that_begins_behind_a_snapshot_gets_its_state_from_that
     cr_assert_eq(try_start(&site, MS_END_KILLED, &cause), MS_ECORRUPT);
     cr_assert_not_null(strstr(cause.text, "no snapshot"), "%s", cause.text);
     stop(&site);
-    log_cut(&site, 300);
+    log_compact(&site, 300);
     start(&site, MS_END_KILLED);
     cr_assert(site.result.kept);
     site_fini(&site);

@@ -120,11 +120,11 @@ Test(rocks_tail, all_behind_a_hole_is_an_end_of_several_writes)
     write_log(&log);
     for (size_t hole = 5; hole < log.bytes; hole += 5003) {
         uint8_t kept = log.data[hole];
-        bool is_cut;
+        bool is_torn;
 
         log.data[hole] ^= 0x55;
-        is_cut = rocks_torn_write_find(log.data, log.bytes, ROCKS_TORN_WRITE_MULTIPLE, &at);
-        cr_assert(is_cut ? at <= hole && log.bytes - at <= ROCKS_TORN_WRITE_BYTES_MAX
+        is_torn = rocks_torn_write_find(log.data, log.bytes, ROCKS_TORN_WRITE_MULTIPLE, &at);
+        cr_assert(is_torn ? at <= hole && log.bytes - at <= ROCKS_TORN_WRITE_BYTES_MAX
                          : log.bytes - hole > ROCKS_TORN_WRITE_BYTES_MAX - ENTRY_BYTES,
                   "a hole at %zu", hole);
         log.data[hole] = kept;

@@ -101,7 +101,7 @@ enum tear {
     TEAR_ZEROED
 };
 
-static void tear_at(struct wal_fixture *f, uint64_t cut, enum tear how)
+static void tear_at(struct wal_fixture *f, uint64_t tear_offset, enum tear how)
 {
     char copy[FIXTURE_PATH_BYTES + 16];
     struct wal_report report;
@@ -116,19 +116,19 @@ static void tear_at(struct wal_fixture *f, uint64_t cut, enum tear how)
     find_last_batch(copy, &sequence, &offset);
     fd = wal_fixture_open_file(copy, sequence, O_RDWR);
     if (how == TEAR_TRUNCATED) {
-        cr_assert(ftruncate(fd, (off_t)(offset + cut)) == 0);
+        cr_assert(ftruncate(fd, (off_t)(offset + tear_offset)) == 0);
     } else {
         static uint8_t zeros[2 * WAL_BLOCK_BYTES];
 
-        len = 2 * WAL_BLOCK_BYTES - cut;
-        cr_assert(pwrite(fd, zeros, len, (off_t)(offset + cut)) == (ssize_t)len);
+        len = 2 * WAL_BLOCK_BYTES - tear_offset;
+        cr_assert(pwrite(fd, zeros, len, (off_t)(offset + tear_offset)) == (ssize_t)len);
     }
     (void)close(fd);
 
     store = wal_fixture_open(copy, &report);
     cr_assert_eq(wal_fixture_state(store).last_index, 19, "the torn entry is gone, no other");
-    if (cut >= WAL_BATCH_HEADER_BYTES || how == TEAR_TRUNCATED) {
-        cr_assert(report.tail_cut);
+    if (tear_offset >= WAL_BATCH_HEADER_BYTES || how == TEAR_TRUNCATED) {
+        cr_assert(report.tail_truncated);
         cr_assert_eq(report.tail_offset, offset);
     }
     wal_fixture_check(store);
@@ -136,7 +136,7 @@ static void tear_at(struct wal_fixture *f, uint64_t cut, enum tear how)
     cr_assert_eq(fixture_sync(store, NULL), MS_OK);
     log_store_destroy(store);
     store = wal_fixture_open(copy, &report);
-    cr_assert_not(report.tail_cut);
+    cr_assert_not(report.tail_truncated);
     cr_assert_eq(wal_fixture_state(store).last_index, 20);
     wal_fixture_check(store);
     log_store_destroy(store);
@@ -150,9 +150,9 @@ static void tear_range(uint64_t from, uint64_t to, uint64_t step)
 
     wal_fixture_init(&f);
     (void)wal_fixture_make_log(f.dir, 20, 5000);
-    for (uint64_t cut = from; cut < to; cut += step) {
-        tear_at(&f, cut, TEAR_TRUNCATED);
-        tear_at(&f, cut, TEAR_ZEROED);
+    for (uint64_t tear_offset = from; tear_offset < to; tear_offset += step) {
+        tear_at(&f, tear_offset, TEAR_TRUNCATED);
+        tear_at(&f, tear_offset, TEAR_ZEROED);
     }
     wal_fixture_fini(&f);
 }

@@ -31,7 +31,7 @@ Test(wal, segments_are_used_again_and_what_was_in_them_is_never_seen)
         log_store_destroy(store);
         store = wal_fixture_open(f.dir, &report);
         cr_assert_leq(report.segments, 4, "compaction gives segments back");
-        cr_assert_not(report.tail_cut);
+        cr_assert_not(report.tail_truncated);
         cr_assert_eq(wal_fixture_state(store).last_index, last);
         cr_assert_eq(wal_fixture_state(store).first_index, last - 4);
         wal_fixture_check(store);
