@@ -87,8 +87,8 @@ static void put_request_back(void *memory)
     h2o_socket_t *socket = connection->socket;
     h2o_buffer_t *early = socket->input;
 
-    socket->input = connection->aside;
-    connection->aside = NULL;
+    socket->input = connection->request_buffer;
+    connection->request_buffer = NULL;
     if (early->size > 0) {
         char *buf = h2o_buffer_reserve(&socket->input, early->size).base;
 
@@ -110,12 +110,12 @@ static void read_beside(h2o_req_t *request, h2o_socket_cb on_read)
     if (connection->socket->input->size > request->entity.len + EARLY_BYTES_MAX) {
         return; /* with a read for each request, a pipeline would only grow */
     }
-    if (connection->aside == NULL) {
+    if (connection->request_buffer == NULL) {
         struct http_connection **owner = h2o_mem_alloc_shared(
             &request->pool, sizeof(struct http_connection *), put_request_back);
 
         *owner = connection;
-        connection->aside = connection->socket->input;
+        connection->request_buffer = connection->socket->input;
         h2o_buffer_init(&connection->socket->input, &h2o_socket_buffer_prototype);
     }
     h2o_socket_read_start(connection->socket, on_read);
@@ -147,7 +147,7 @@ static int on_request(h2o_handler_t *self, h2o_req_t *request)
         http_linger_after(connection);
     }
     http_hand_over(connection, request, &input);
-    if (request->res.status == 0 && connection->aside == NULL && !connection->has_alerted) {
+    if (request->res.status == 0 && connection->request_buffer == NULL && !connection->has_alerted) {
         /* Else h2o takes the socket out of epoll and puts it back: two of a PUT's four calls. */
         read_beside(request, on_early_read);
     }

@@ -11,14 +11,14 @@ Test(api_reads, nobody_may_ask_for_an_engine_that_is_read_directly)
 {
     struct ms_ipc_message message = {
         .type = MS_IPC_STORE_GET, .payload = (const uint8_t *)"k", .payload_bytes = 1};
-    struct api_reads_aside aside = {.count = 0};
+    struct api_reads_deferred deferred = {.count = 0};
     struct api_reads reads = {.engine = NULL, .applied = 5};
     struct ms_link near;
     struct ms_link far;
     size_t work = 0;
 
     link_fixture_make(MS_LINK_API_STORE, MS_ROLE_APID, 1, &near, &far);
-    cr_assert_eq(api_reads_handle(&reads, &message, &aside, &near, &work), MS_EPROTO);
+    cr_assert_eq(api_reads_handle(&reads, &message, &deferred, &near, &work), MS_EPROTO);
     ms_link_fini(&near);
     ms_link_fini(&far);
 }
@@ -37,7 +37,7 @@ Test(api_reads, leases_are_told_of_any_engine_when_their_state_is_there)
 {
     const struct ms_lease_read read = {.request = 3, .index = 6};
     struct ms_ipc_message message = {.type = MS_IPC_LEASE_READ};
-    struct api_reads_aside aside = {.count = 0};
+    struct api_reads_deferred deferred = {.count = 0};
     static struct api_reads reads = {.applied = 5, .lease_read = one_lease};
     struct ms_lease_info info;
     struct ms_link near;
@@ -46,10 +46,10 @@ Test(api_reads, leases_are_told_of_any_engine_when_their_state_is_there)
 
     link_fixture_make(MS_LINK_API_STORE, MS_ROLE_APID, 1, &near, &far);
     memcpy(message.body, &read, sizeof(read));
-    cr_assert_eq(api_reads_handle(&reads, &message, &aside, &near, &work), MS_OK);
-    cr_assert_eq(aside.count, 1);
+    cr_assert_eq(api_reads_handle(&reads, &message, &deferred, &near, &work), MS_OK);
+    cr_assert_eq(deferred.count, 1);
     reads.applied = 6;
-    cr_assert_eq(api_reads_run_deferred(&reads, &aside, &near, 10, &work), MS_OK);
+    cr_assert_eq(api_reads_run_deferred(&reads, &deferred, &near, 10, &work), MS_OK);
     ms_link_flush(&near);
     link_fixture_expect(&far, MS_IPC_LEASE_INFO, &info, sizeof(info));
     cr_assert_eq(info.request, 3);
@@ -65,7 +65,7 @@ struct world {
     struct engine *engine;
     struct apply *apply;
     struct api_reads reads;
-    struct api_reads_aside aside;
+    struct api_reads_deferred deferred;
     struct ms_link near;
     struct ms_link far;
     uint64_t seq;
@@ -84,7 +84,7 @@ static void world_init(struct world *world)
 
 static void world_fini(struct world *world)
 {
-    api_reads_aside_fini(&world->aside);
+    api_reads_deferred_fini(&world->deferred);
     apply_destroy(world->apply);
     engine_close(world->engine);
     ms_link_fini(&world->near);
@@ -129,7 +129,7 @@ static int send_request(struct world *world, enum ms_ipc_type type, const void *
     }
     ms_link_commit(&world->far);
     cr_assert_eq(ms_link_receive(&world->near, &message), MS_OK);
-    rc = api_reads_handle(&world->reads, &message, &world->aside, &world->near, &world->work);
+    rc = api_reads_handle(&world->reads, &message, &world->deferred, &world->near, &world->work);
     ms_link_release(&world->near);
     ms_link_flush(&world->near);
     return rc;
@@ -222,24 +222,24 @@ Test(api_reads, requests_for_a_later_state_do_not_hold_up_others)
     cr_assert_eq(request_get(&world, 2, 2, "/k"), MS_OK);
     cr_assert_eq(request_get(&world, 3, 1, "/k"), MS_OK);
     expect_value(&world, 3, MS_OK, "one");
-    cr_assert_eq(world.aside.count, 2);
-    cr_assert_eq(api_reads_run_deferred(&world.reads, &world.aside, &world.near, 100, &world.work),
+    cr_assert_eq(world.deferred.count, 2);
+    cr_assert_eq(api_reads_run_deferred(&world.reads, &world.deferred, &world.near, 100, &world.work),
                  MS_OK);
-    cr_assert_eq(world.aside.count, 2);
+    cr_assert_eq(world.deferred.count, 2);
     put(&world, "/k", "two");
-    cr_assert_eq(api_reads_run_deferred(&world.reads, &world.aside, &world.near, 100, &world.work),
+    cr_assert_eq(api_reads_run_deferred(&world.reads, &world.deferred, &world.near, 100, &world.work),
                  MS_OK);
     expect_value(&world, 2, MS_OK, "two");
-    cr_assert_eq(world.aside.count, 1);
+    cr_assert_eq(world.deferred.count, 1);
     put(&world, "/k", "three");
-    cr_assert_eq(api_reads_run_deferred(&world.reads, &world.aside, &world.near, 100, &world.work),
+    cr_assert_eq(api_reads_run_deferred(&world.reads, &world.deferred, &world.near, 100, &world.work),
                  MS_OK);
     expect_value(&world, 1, MS_OK, "three");
-    cr_assert_eq(world.aside.count, 0);
-    cr_assert_eq(world.aside.bytes, 0);
+    cr_assert_eq(world.deferred.count, 0);
+    cr_assert_eq(world.deferred.bytes, 0);
     /* And it takes more. */
     cr_assert_eq(request_get(&world, 4, 4, "/k"), MS_OK);
-    cr_assert_eq(world.aside.count, 1);
+    cr_assert_eq(world.deferred.count, 1);
     world_fini(&world);
 }
 
@@ -250,16 +250,16 @@ Test(api_reads, deferred_requests_are_limited_and_served_incrementally)
 
     world_init(&world);
     put(&world, "/k", "one");
-    for (uint64_t i = 0; i < API_READS_ASIDE_MAX; i++) {
+    for (uint64_t i = 0; i < API_READS_DEFERRED_MAX; i++) {
         cr_assert_eq(request_get(&world, i, 2, "/k"), MS_OK);
     }
-    cr_assert_eq(request_get(&world, API_READS_ASIDE_MAX, 2, "/k"), MS_EAGAIN);
+    cr_assert_eq(request_get(&world, API_READS_DEFERRED_MAX, 2, "/k"), MS_EAGAIN);
     put(&world, "/k", "two");
-    for (uint64_t i = 0; i < API_READS_ASIDE_MAX;) {
+    for (uint64_t i = 0; i < API_READS_DEFERRED_MAX;) {
         struct ms_ipc_message message;
 
         world.work = 0;
-        rc = api_reads_run_deferred(&world.reads, &world.aside, &world.near, 10, &world.work);
+        rc = api_reads_run_deferred(&world.reads, &world.deferred, &world.near, 10, &world.work);
         cr_assert(rc == MS_OK || rc == MS_EAGAIN);
         cr_assert_leq(world.work, 10);
         while (ms_link_receive(&world.far, &message) == MS_OK) {
@@ -268,7 +268,7 @@ Test(api_reads, deferred_requests_are_limited_and_served_incrementally)
             i++;
         }
     }
-    cr_assert_eq(world.aside.count, 0);
+    cr_assert_eq(world.deferred.count, 0);
     world_fini(&world);
 }
 
@@ -533,9 +533,9 @@ Test(api_reads, an_operation_is_carried_out_when_its_state_is_there)
     op.get.order = MS_ORDER_DESCEND;
     op.get.limit = 1;
     cr_assert_eq(request_op(&world, 1, 2, &op), MS_OK);
-    cr_assert_eq(world.aside.count, 1);
+    cr_assert_eq(world.deferred.count, 1);
     put(&world, "/b", "two");
-    cr_assert_eq(api_reads_run_deferred(&world.reads, &world.aside, &world.near, 100, &world.work),
+    cr_assert_eq(api_reads_run_deferred(&world.reads, &world.deferred, &world.near, 100, &world.work),
                  MS_OK);
     cr_assert(take_parts(&world, 1, &body));
     cr_assert_eq(ms_op_result_decode(body.data, body.used, &result), MS_OK);
@@ -566,12 +566,12 @@ Test(api_reads, a_long_result_comes_in_parts)
         change(&world, MS_COMMAND_PUT, key, value, sizeof(value));
     }
     cr_assert_eq(request_op(&world, 1, 0, &op), MS_OK);
-    while (world.aside.long_reads.count > 0) {
-        cr_assert_eq(api_reads_step(&world.reads, &world.aside, &world.near), MS_OK);
+    while (world.deferred.long_reads.count > 0) {
+        cr_assert_eq(api_reads_step(&world.reads, &world.deferred, &world.near), MS_OK);
     }
     cr_assert_eq(request_get(&world, 2, 0, "/none"), MS_EAGAIN);
     while (!take_parts(&world, 1, &body)) {
-        (void)api_reads_run_deferred(&world.reads, &world.aside, &world.near, 100, &world.work);
+        (void)api_reads_run_deferred(&world.reads, &world.deferred, &world.near, 100, &world.work);
         cr_assert_lt(++rounds, 100);
     }
     cr_assert_eq(ms_op_result_decode(body.data, body.used, &result), MS_OK);

@@ -438,7 +438,7 @@ Test(memory_state_dir, older_epochs_are_removed)
 /* A state that is built aside does not touch the one in use; dying in between leaves both. */
 Test(memory_state_dir, another_environment_is_made_aside_and_switched_to)
 {
-    struct state_location aside;
+    struct state_location staged;
     struct state_dir *dir;
     struct fixture fixture;
     uint64_t before;
@@ -450,13 +450,13 @@ Test(memory_state_dir, another_environment_is_made_aside_and_switched_to)
     cr_assert_null(memory_home_distrust(dir));
     before = state_dir_epoch(dir);
     (void)snprintf(old_path, sizeof(old_path), "%s", state_dir_path(dir));
-    MUST(state_dir_new_epoch(dir, &aside, err));
-    cr_assert_neq(aside.epoch, before);
-    cr_assert_eq(access(aside.path, F_OK), 0);
+    MUST(state_dir_new_epoch(dir, &staged, err));
+    cr_assert_neq(staged.epoch, before);
+    cr_assert_eq(access(staged.path, F_OK), 0);
     cr_assert_eq(state_dir_epoch(dir), before);
-    cr_assert_eq(state_dir_switch(dir, &aside), before);
-    cr_assert_eq(state_dir_epoch(dir), aside.epoch);
-    cr_assert_str_eq(state_dir_path(dir), aside.path);
+    cr_assert_eq(state_dir_switch(dir, &staged), before);
+    cr_assert_eq(state_dir_epoch(dir), staged.epoch);
+    cr_assert_str_eq(state_dir_path(dir), staged.path);
     cr_assert_eq(access(old_path, F_OK), 0, "somebody still closes it");
     MUST(state_dir_remove(dir, before, err));
     cr_assert_neq(access(old_path, F_OK), 0);

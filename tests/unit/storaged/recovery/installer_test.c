@@ -128,12 +128,12 @@ Test(installer, builds_a_state_beside_the_one_in_use_and_takes_the_old_one_away)
     cr_assert_eq(result.revision, 51);
     cr_assert_eq(apply_next_result(outcome.apply, 8, 51, &result, NULL), MS_ENOENT);
     cr_assert_eq(apply_next_result(outcome.apply, 9, 0, &result, NULL), MS_ENOENT);
-    installer_destroy_old(world.installer, outcome.engine, outcome.apply, outcome.aside.epoch);
+    installer_destroy_old(world.installer, outcome.engine, outcome.apply, outcome.location.epoch);
     wait = (struct pollfd){.fd = installer_fd(world.installer), .events = POLLIN};
     cr_assert(poll(&wait, 1, TEST_PATIENCE_MS) == 1);
     cr_assert_eq(installer_collect(world.installer, &outcome), MS_EAGAIN, "there is no outcome");
     cr_assert(!installer_is_busy(world.installer));
-    cr_assert_neq(access(outcome.aside.path, F_OK), 0);
+    cr_assert_neq(access(outcome.location.path, F_OK), 0);
     world_fini(&world);
 }
 
@@ -155,7 +155,7 @@ Test(installer, running_out_of_space_cleans_up_and_can_be_retried)
     cr_assert_eq(setrlimit(RLIMIT_FSIZE, &before), 0);
     cr_assert_eq(outcome.status, MS_ENOSPC, "%s", outcome.err.text);
     cr_assert_null(outcome.engine);
-    cr_assert_neq(access(outcome.aside.path, F_OK), 0);
+    cr_assert_neq(access(outcome.location.path, F_OK), 0);
     MUST(installer_start(world.installer, world.file.index, world.file.term, err));
     finish(&world, &outcome);
     cr_assert_eq(outcome.status, MS_OK, "%s", outcome.err.text);
@@ -185,7 +185,7 @@ Test(installer, what_is_missing_or_damaged_is_said)
     finish(&world, &outcome);
     cr_assert_eq(outcome.status, MS_ECORRUPT);
     cr_assert_not_null(strstr(outcome.err.text, "at byte"), "%s", outcome.err.text);
-    cr_assert_neq(access(outcome.aside.path, F_OK), 0);
+    cr_assert_neq(access(outcome.location.path, F_OK), 0);
     world_fini(&world);
 }
 

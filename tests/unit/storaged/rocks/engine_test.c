@@ -322,17 +322,17 @@ Test(rocks_engine, a_flush_that_fails_is_counted)
     const struct ms_instant start = ms_clock_now();
     struct rocks_stats stats = {0};
     struct store store = {0};
-    char aside[sizeof(store.dir) + 8];
+    char moved_dir[sizeof(store.dir) + 8];
 
     store_init(&store, &rocks_kind, "a_flush_that_fails_is_counted");
     apply_numbered(store.engine, store.apply);
-    (void)snprintf(aside, sizeof(aside), "%s.aside", store.dir);
-    cr_assert_eq(rename(store.dir, aside), 0);
+    (void)snprintf(moved_dir, sizeof(moved_dir), "%s.aside", store.dir);
+    cr_assert_eq(rename(store.dir, moved_dir), 0);
     MUST(engine_flush(store.engine, err));
     while (stats.background_errors == 0) {
         cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), TEST_PATIENCE_MS);
         rocks_engine_library_stats(store.engine, &stats);
     }
-    cr_assert_eq(rename(aside, store.dir), 0);
+    cr_assert_eq(rename(moved_dir, store.dir), 0);
     store_fini(&store);
 }

@@ -110,13 +110,13 @@ static void make_state_and_begin_another(const char *dir)
     struct engine *engine = NULL;
     struct engine *other = NULL;
     struct engine_sink sink;
-    struct state_location aside;
+    struct state_location staged;
 
     MUST(state_dir_reset(state_dir, &engine, err));
     put(engine, "old");
     engine_close(engine); /* durable */
-    MUST(state_dir_new_epoch(state_dir, &aside, err));
-    MUST(state_dir_create_engine(state_dir, &aside, &other, err));
+    MUST(state_dir_new_epoch(state_dir, &staged, err));
+    MUST(state_dir_create_engine(state_dir, &staged, &other, err));
     MUST(engine_install_begin(other, &sink, err));
 }
 
@@ -172,7 +172,7 @@ Test(rocks_state_dir, the_newest_complete_one_counts_and_the_start_removes_the_o
 {
     const char *distrust = NULL;
     struct state_dir *state_dir;
-    struct state_location aside;
+    struct state_location staged;
     struct engine *engine = NULL;
     struct engine *other = NULL;
     char dir[256];
@@ -183,12 +183,12 @@ Test(rocks_state_dir, the_newest_complete_one_counts_and_the_start_removes_the_o
     MUST(state_dir_reset(state_dir, &engine, err));
     before = state_dir_epoch(state_dir);
     put(engine, "old");
-    MUST(state_dir_new_epoch(state_dir, &aside, err));
-    cr_assert_gt(aside.epoch, before);
-    MUST(state_dir_create_engine(state_dir, &aside, &other, err));
+    MUST(state_dir_new_epoch(state_dir, &staged, err));
+    cr_assert_gt(staged.epoch, before);
+    MUST(state_dir_create_engine(state_dir, &staged, &other, err));
     put(other, "new");
-    cr_assert_eq(state_dir_switch(state_dir, &aside), before);
-    cr_assert_eq(state_dir_epoch(state_dir), aside.epoch);
+    cr_assert_eq(state_dir_switch(state_dir, &staged), before);
+    cr_assert_eq(state_dir_epoch(state_dir), staged.epoch);
     engine_close(engine);
     engine_close(other);
     state_dir_close(state_dir, false);
@@ -197,7 +197,7 @@ Test(rocks_state_dir, the_newest_complete_one_counts_and_the_start_removes_the_o
     state_dir = open_state_dir(dir);
     MUST(state_dir_open_existing(state_dir, &engine, &distrust, err));
     cr_assert_not_null(engine);
-    cr_assert_eq(state_dir_epoch(state_dir), aside.epoch);
+    cr_assert_eq(state_dir_epoch(state_dir), staged.epoch);
     cr_assert(has(engine, "new"));
     cr_assert_not(has(engine, "old"));
     MUST(state_dir_remove_unused(state_dir, err));
