@@ -80,7 +80,7 @@ static bool names_port(const char *host, size_t host_bytes)
 /* text goes up to a comma or its end. */
 static int add_endpoint(struct client *client, const char *text, struct ms_err *err)
 {
-    const struct post_tls *tls = &client->options.tls;
+    const struct http_client_tls *tls = &client->options.tls;
     const bool says_http = strncmp(text, "http://", strlen("http://")) == 0;
     const bool says_https = strncmp(text, "https://", strlen("https://")) == 0;
     const bool has_tls = says_https || (!says_http && (tls->cacert != NULL || tls->cert != NULL));
@@ -122,18 +122,18 @@ int client_init(struct client *client, const struct client_options *options, str
     for (const char *at = options->endpoints; rc == MS_OK && (at = strchr(at, ',')) != NULL;) {
         rc = add_endpoint(client, ++at, err);
     }
-    return rc == MS_OK ? post_create(&options->tls, &client->post, err) : rc;
+    return rc == MS_OK ? http_client_create(&options->tls, &client->http, err) : rc;
 }
 
 void client_fini(struct client *client)
 {
-    post_destroy(client->post);
+    http_client_destroy(client->http);
     free(client->authorization);
 }
 
 /* ---- one node -------------------------------------------------------------------------------- */
 
-static int begin(const struct client *client, struct post *post, const struct call *call,
+static int begin(const struct client *client, struct http_client *http, const struct call *call,
                  struct ms_err *err)
 {
     char url[MS_CLIENT_URLS_BYTES + PATH_BYTES_MAX];
@@ -144,11 +144,11 @@ static int begin(const struct client *client, struct post *post, const struct ca
         client->authorization,
         NULL,
     };
-    const struct post_request request = {
+    const struct http_client_request request = {
         .url = url, .headers = headers, .body = call->body, .is_stream = call->is_stream};
 
     (void)snprintf(url, sizeof(url), "%s/v3/%s", client->endpoints[client->current], call->path);
-    return post_begin(post, &request, err);
+    return http_client_begin(http, &request, err);
 }
 
 /* One request and its answer. MS_EUNAVAILABLE: it may be sent again; MS_ETIMEDOUT: it may not. */
@@ -156,17 +156,17 @@ static int exchange(struct client *client, const struct call *call, struct ms_in
                     json_t **response, struct ms_err *err)
 {
     struct bytes text;
-    int rc = begin(client, client->post, call, err);
+    int rc = begin(client, client->http, call, err);
 
     if (rc == MS_OK) {
-        rc = post_receive(client->post, until, client->interrupt_fd, &text, err);
+        rc = http_client_receive(client->http, until, client->interrupt_fd, &text, err);
     }
     if (rc == MS_OK) {
         rc = message_parse(text, response, err);
     }
     client->has_met_node |= rc != MS_EUNAVAILABLE;
     if (rc == MS_EAGAIN || rc == MS_EUNAVAILABLE) {
-        return call->kind == CLIENT_ONCE && post_was_sent(client->post) ? MS_ETIMEDOUT
+        return call->kind == CLIENT_ONCE && http_client_was_sent(client->http) ? MS_ETIMEDOUT
                                                                         : MS_EUNAVAILABLE;
     }
     return rc == MS_EDROPPED ? MS_EUNAVAILABLE : rc;
@@ -318,11 +318,11 @@ int client_find_node(struct client *client, struct ms_err *err)
     return rc == MS_EPERM ? MS_OK : rc;
 }
 
-int client_begin_stream(const struct client *client, const char *path, struct post *post,
+int client_begin_stream(const struct client *client, const char *path, struct http_client *http,
                         const char *body, struct ms_err *err)
 {
     const struct call call = {
         .kind = CLIENT_REPEATABLE, .path = path, .body = body, .is_stream = true};
 
-    return begin(client, post, &call, err);
+    return begin(client, http, &call, err);
 }

@@ -22,7 +22,7 @@
 /* The texts are borrowed for the client's life; endpoints is copied. */
 struct client_options {
     const char *endpoints; /* [http[s]://]HOST[:PORT], with commas in between */
-    struct post_tls tls;
+    struct http_client_tls tls;
     const char *user;    /* NAME:PASSWORD, or NULL */
     uint64_t timeout_ms; /* of one call */
 };
@@ -45,7 +45,7 @@ struct client {
     bool is_proven;      /* the current one has answered, with a leader behind it */
     bool has_met_node;   /* else nodes that cannot be reached are not waited for */
     char *authorization; /* the header, after a login */
-    struct post *post;
+    struct http_client *http;
 };
 
 /* Talks to nobody yet. MS_EUSAGE: an option is malformed. Finish it also after an error. */
@@ -68,7 +68,7 @@ int client_call(struct client *client, enum client_call kind, const char *path, 
 int client_find_node(struct client *client, struct ms_err *err);
 
 /* Begins a call that streams, at the current node, on a post of the caller's. */
-int client_begin_stream(const struct client *client, const char *path, struct post *post,
+int client_begin_stream(const struct client *client, const char *path, struct http_client *http,
                         const char *body, struct ms_err *err);
 
 /* Makes the next node the current one. */

@@ -24,7 +24,7 @@ void feed_init(struct feed *feed, struct client *client, json_t *keys, uint64_t 
 
 void feed_fini(struct feed *feed)
 {
-    post_destroy(feed->post);
+    http_client_destroy(feed->http);
     json_decref(feed->keys);
     records_fini(&feed->changes);
 }
@@ -49,9 +49,9 @@ static int open_watch(struct feed *feed, struct ms_err *err)
         free(create);
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
-    rc = feed->post != NULL ? MS_OK : post_create(&feed->client->options.tls, &feed->post, err);
+    rc = feed->http != NULL ? MS_OK : http_client_create(&feed->client->options.tls, &feed->http, err);
     if (rc == MS_OK) {
-        rc = client_begin_stream(feed->client, "watch", feed->post, body, err);
+        rc = client_begin_stream(feed->client, "watch", feed->http, body, err);
     }
     feed->is_open = rc == MS_OK;
     feed->endpoint = feed->client->current;
@@ -132,7 +132,7 @@ static int receive(struct feed *feed, struct ms_instant until, struct ms_err *er
 {
     json_t *message = NULL;
     struct bytes line;
-    int rc = post_receive(feed->post, until, feed->client->interrupt_fd, &line, err);
+    int rc = http_client_receive(feed->http, until, feed->client->interrupt_fd, &line, err);
 
     if (rc == MS_OK) {
         schedule_check(feed);

@@ -18,7 +18,7 @@ struct feed {
 
     struct client *client;
     json_t *keys;
-    struct post *post;
+    struct http_client *http;
     bool is_open;
     size_t endpoint; /* at which it is */
     struct ms_instant check_at;

@@ -12,7 +12,7 @@
 
 #define RESPONSE_BYTES_MAX ((size_t)256 << 20)
 
-struct post {
+struct http_client {
     struct client_library curl;
     CURLM *multi;
     CURL *easy;
@@ -27,16 +27,16 @@ struct post {
     struct spool response;
 };
 
-#define SET(post, option, value) \
-    ((post)->curl.easy_setopt((post)->easy, CURLOPT_##option, (value)) == CURLE_OK)
+#define SET(http_client, option, value) \
+    ((http_client)->curl.easy_setopt((http_client)->easy, CURLOPT_##option, (value)) == CURLE_OK)
 
 static size_t on_body(char *data, size_t size, size_t count, void *ctx)
 {
-    struct post *post = ctx;
+    struct http_client *http = ctx;
     const struct bytes chunk = {data, size * count};
 
-    post->got_response = true;
-    return spool_add(&post->response, chunk, &post->aborted) == MS_OK ? chunk.len_bytes : 0;
+    http->got_response = true;
+    return spool_add(&http->response, chunk, &http->aborted) == MS_OK ? chunk.len_bytes : 0;
 }
 
 /*
@@ -45,111 +45,111 @@ static size_t on_body(char *data, size_t size, size_t count, void *ctx)
  */
 static int on_connected(void *ctx, char *address, char *own_address, int port, int own_port)
 {
-    struct post *post = ctx;
+    struct http_client *http = ctx;
 
     (void)address;
     (void)own_address;
     (void)port;
     (void)own_port;
-    if (post->was_sent) {
-        (void)ms_err_set(&post->aborted, MS_EUNAVAILABLE, 0, "the connection broke");
+    if (http->was_sent) {
+        (void)ms_err_set(&http->aborted, MS_EUNAVAILABLE, 0, "the connection broke");
         return CURL_PREREQFUNC_ABORT;
     }
-    post->was_sent = true;
+    http->was_sent = true;
     return CURL_PREREQFUNC_OK;
 }
 
-static bool configure(struct post *post, const struct post_tls *tls)
+static bool configure(struct http_client *http, const struct http_client_tls *tls)
 {
     /* No proxy, whatever the environment says: one might send a request twice. */
-    return SET(post, PROXY, "") && SET(post, HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1) &&
-           SET(post, USERAGENT, "metastorectl/" MS_VERSION) && SET(post, TCP_KEEPALIVE, 1L) &&
-           SET(post, QUICK_EXIT, 1L) /* a name server that hangs is not waited for */ &&
-           SET(post, ERRORBUFFER, post->result_text) && SET(post, WRITEFUNCTION, on_body) &&
-           SET(post, WRITEDATA, post) && SET(post, PREREQFUNCTION, on_connected) &&
-           SET(post, PREREQDATA, post) && SET(post, SSLCERT, tls->cert) &&
-           SET(post, SSLKEY, tls->key) &&
-           (tls->cacert == NULL || (SET(post, CAINFO, tls->cacert) && SET(post, CAPATH, NULL)));
+    return SET(http, PROXY, "") && SET(http, HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1) &&
+           SET(http, USERAGENT, "metastorectl/" MS_VERSION) && SET(http, TCP_KEEPALIVE, 1L) &&
+           SET(http, QUICK_EXIT, 1L) /* a name server that hangs is not waited for */ &&
+           SET(http, ERRORBUFFER, http->result_text) && SET(http, WRITEFUNCTION, on_body) &&
+           SET(http, WRITEDATA, http) && SET(http, PREREQFUNCTION, on_connected) &&
+           SET(http, PREREQDATA, http) && SET(http, SSLCERT, tls->cert) &&
+           SET(http, SSLKEY, tls->key) &&
+           (tls->cacert == NULL || (SET(http, CAINFO, tls->cacert) && SET(http, CAPATH, NULL)));
 }
 
-int post_create(const struct post_tls *tls, struct post **out, struct ms_err *err)
+int http_client_create(const struct http_client_tls *tls, struct http_client **out, struct ms_err *err)
 {
     struct client_library curl;
-    struct post *post;
+    struct http_client *http;
     int rc = client_library_load(&curl, err);
 
     if (rc != MS_OK) {
         return rc;
     }
-    post = calloc(1, sizeof(*post));
-    if (post == NULL || curl.global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
-        free(post);
+    http = calloc(1, sizeof(*http));
+    if (http == NULL || curl.global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
+        free(http);
         return ms_err_set(err, MS_ENOMEM, 0, "cannot start libcurl");
     }
-    post->curl = curl;
-    post->response.limit_bytes = RESPONSE_BYTES_MAX;
-    post->multi = curl.multi_init();
-    post->easy = curl.easy_init();
-    if (post->multi == NULL || post->easy == NULL || !configure(post, tls)) {
-        post_destroy(post);
+    http->curl = curl;
+    http->response.limit_bytes = RESPONSE_BYTES_MAX;
+    http->multi = curl.multi_init();
+    http->easy = curl.easy_init();
+    if (http->multi == NULL || http->easy == NULL || !configure(http, tls)) {
+        http_client_destroy(http);
         return ms_err_set(err, MS_EIO, 0,
                           "cannot set libcurl up: is it older than " LIBCURL_VERSION "?");
     }
-    *out = post;
+    *out = http;
     return MS_OK;
 }
 
-static void abandon(struct post *post)
+static void abandon(struct http_client *http)
 {
     /* Fails only for handles that were never made. */
-    (void)post->curl.multi_remove_handle(post->multi, post->easy);
-    post->curl.slist_free_all(post->headers);
-    post->headers = NULL;
-    post->was_sent = false;
-    post->is_over = false;
-    post->aborted.status = MS_OK;
-    (void)spool_take_rest(&post->response);
+    (void)http->curl.multi_remove_handle(http->multi, http->easy);
+    http->curl.slist_free_all(http->headers);
+    http->headers = NULL;
+    http->was_sent = false;
+    http->is_over = false;
+    http->aborted.status = MS_OK;
+    (void)spool_take_rest(&http->response);
 }
 
-void post_destroy(struct post *post)
+void http_client_destroy(struct http_client *http)
 {
-    if (post == NULL) {
+    if (http == NULL) {
         return;
     }
-    abandon(post);
-    post->curl.easy_cleanup(post->easy);
-    (void)post->curl.multi_cleanup(post->multi);
-    post->curl.global_cleanup();
-    spool_fini(&post->response);
-    free(post);
+    abandon(http);
+    http->curl.easy_cleanup(http->easy);
+    (void)http->curl.multi_cleanup(http->multi);
+    http->curl.global_cleanup();
+    spool_fini(&http->response);
+    free(http);
 }
 
-int post_begin(struct post *post, const struct post_request *request, struct ms_err *err)
+int http_client_begin(struct http_client *http, const struct http_client_request *request, struct ms_err *err)
 {
-    abandon(post);
-    post->is_stream = request->is_stream;
+    abandon(http);
+    http->is_stream = request->is_stream;
     for (const char *const *header = request->headers; *header != NULL; header++) {
-        struct curl_slist *longer = post->curl.slist_append(post->headers, *header);
+        struct curl_slist *longer = http->curl.slist_append(http->headers, *header);
 
         if (longer == NULL) {
             return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
         }
-        post->headers = longer;
+        http->headers = longer;
     }
-    if (!SET(post, URL, request->url) || !SET(post, HTTPHEADER, post->headers) ||
-        !SET(post, POSTFIELDSIZE, (long)bytes_of(request->body).len_bytes) ||
-        !SET(post, COPYPOSTFIELDS, request->body) ||
-        post->curl.multi_add_handle(post->multi, post->easy) != CURLM_OK) {
+    if (!SET(http, URL, request->url) || !SET(http, HTTPHEADER, http->headers) ||
+        !SET(http, POSTFIELDSIZE, (long)bytes_of(request->body).len_bytes) ||
+        !SET(http, COPYPOSTFIELDS, request->body) ||
+        http->curl.multi_add_handle(http->multi, http->easy) != CURLM_OK) {
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
     return MS_OK;
 }
 
 /* Waits until there is something to do, for so long at most, and does it. */
-static int advance(struct post *post, uint64_t wait_ms, int interrupt_fd, struct ms_err *err)
+static int advance(struct http_client *http, uint64_t wait_ms, int interrupt_fd, struct ms_err *err)
 {
     struct curl_waitfd interrupt = {.fd = interrupt_fd, .events = CURL_WAIT_POLLIN};
-    CURLMcode code = post->curl.multi_poll(post->multi, &interrupt, interrupt_fd >= 0,
+    CURLMcode code = http->curl.multi_poll(http->multi, &interrupt, interrupt_fd >= 0,
                                            (int)MIN(wait_ms, INT_MAX), NULL);
     const CURLMsg *msg;
     int count;
@@ -158,35 +158,35 @@ static int advance(struct post *post, uint64_t wait_ms, int interrupt_fd, struct
         return ms_err_set(err, MS_EINTR, 0, "interrupted");
     }
     if (code == CURLM_OK) {
-        code = post->curl.multi_perform(post->multi, &count);
+        code = http->curl.multi_perform(http->multi, &count);
     }
     if (code != CURLM_OK) {
-        return ms_err_set(err, MS_EIO, 0, "libcurl: %s", post->curl.multi_strerror(code));
+        return ms_err_set(err, MS_EIO, 0, "libcurl: %s", http->curl.multi_strerror(code));
     }
-    msg = post->curl.multi_info_read(post->multi, &count);
+    msg = http->curl.multi_info_read(http->multi, &count);
     if (msg != NULL && msg->msg == CURLMSG_DONE) {
-        post->is_over = true;
-        post->result = msg->data.result;
+        http->is_over = true;
+        http->result = msg->data.result;
     }
     return MS_OK;
 }
 
-static int conclude(struct post *post, struct bytes *out, struct ms_err *err)
+static int conclude(struct http_client *http, struct bytes *out, struct ms_err *err)
 {
-    const struct bytes rest = spool_take_rest(&post->response);
+    const struct bytes rest = spool_take_rest(&http->response);
 
-    if (post->aborted.status != MS_OK) {
-        return ms_err_set(err, post->aborted.status, 0, "%s", post->aborted.text);
+    if (http->aborted.status != MS_OK) {
+        return ms_err_set(err, http->aborted.status, 0, "%s", http->aborted.text);
     }
-    if (post->result == CURLE_GOT_NOTHING && !post->got_response) {
+    if (http->result == CURLE_GOT_NOTHING && !http->got_response) {
         return ms_err_set(err, MS_EUNAVAILABLE, 0, "it hung up (is --cacert or --cert missing?)");
     }
-    if (post->result != CURLE_OK) {
+    if (http->result != CURLE_OK) {
         const bool has_details =
-            post->result_text[0] != '\0' && post->result != CURLE_COULDNT_CONNECT;
+            http->result_text[0] != '\0' && http->result != CURLE_COULDNT_CONNECT;
 
         return ms_err_set(err, MS_EUNAVAILABLE, 0, "%s",
-                          has_details ? post->result_text : post->curl.easy_strerror(post->result));
+                          has_details ? http->result_text : http->curl.easy_strerror(http->result));
     }
     if (rest.len_bytes == 0) {
         return ms_err_set(err, MS_EUNAVAILABLE, 0, "the answer ends too early");
@@ -195,31 +195,31 @@ static int conclude(struct post *post, struct bytes *out, struct ms_err *err)
     return MS_OK;
 }
 
-int post_receive(struct post *post, struct ms_instant until, int interrupt_fd, struct bytes *out,
+int http_client_receive(struct http_client *http, struct ms_instant until, int interrupt_fd, struct bytes *out,
                  struct ms_err *err)
 {
     for (bool is_late = false;;) {
         const struct ms_instant now = ms_clock_now();
         int rc;
 
-        if (post->is_stream && spool_take_line(&post->response, out)) {
+        if (http->is_stream && spool_take_line(&http->response, out)) {
             return MS_OK;
         }
-        if (post->is_over) {
-            return conclude(post, out, err);
+        if (http->is_over) {
+            return conclude(http, out, err);
         }
         if (is_late) {
             return ms_err_set(err, MS_EAGAIN, 0, "no answer in time");
         }
         is_late = now.ns >= until.ns; /* one last look: the delay may have been ours */
-        rc = advance(post, is_late ? 0 : ms_clock_elapsed_ms(now, until) + 1, interrupt_fd, err);
+        rc = advance(http, is_late ? 0 : ms_clock_elapsed_ms(now, until) + 1, interrupt_fd, err);
         if (rc != MS_OK) {
             return rc;
         }
     }
 }
 
-bool post_was_sent(const struct post *post)
+bool http_client_was_sent(const struct http_client *http)
 {
-    return post->was_sent;
+    return http->was_sent;
 }

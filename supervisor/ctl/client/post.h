@@ -13,30 +13,30 @@
 #include "common/types.h"
 #include "supervisor/ctl/client/bytes.h"
 
-struct post;
+struct http_client;
 
 /* PEM files; each may be NULL. */
-struct post_tls {
+struct http_client_tls {
     const char *cacert;
     const char *cert;
     const char *key;
 };
 
 /* Copied by post_begin. */
-struct post_request {
+struct http_client_request {
     const char *url;
     const char *const *headers; /* ends in NULL */
     const char *body;
     bool is_stream; /* the answer is wanted line by line */
 };
 
-int post_create(const struct post_tls *tls, struct post **out, struct ms_err *err);
+int http_client_create(const struct http_client_tls *tls, struct http_client **out, struct ms_err *err);
 
 /* Takes NULL, too. */
-void post_destroy(struct post *post);
+void http_client_destroy(struct http_client *http);
 
 /* Abandons the request before, and begins this one. Does not block. */
-int post_begin(struct post *post, const struct post_request *request, struct ms_err *err);
+int http_client_begin(struct http_client *http, const struct http_client_request *request, struct ms_err *err);
 
 /*
  * Waits for the body of the answer, whatever its status, or for the next line of a stream. *out is
@@ -47,10 +47,10 @@ int post_begin(struct post *post, const struct post_request *request, struct ms_
  *   MS_EUNAVAILABLE  no connection, or it broke, or the stream is over
  *   MS_ERANGE        the answer is too large
  */
-int post_receive(struct post *post, struct ms_instant until, int interrupt_fd, struct bytes *out,
+int http_client_receive(struct http_client *http, struct ms_instant until, int interrupt_fd, struct bytes *out,
                  struct ms_err *err);
 
 /* False only if the server has certainly not got a byte of the request. */
-bool post_was_sent(const struct post *post);
+bool http_client_was_sent(const struct http_client *http);
 
 #endif
