@@ -145,7 +145,7 @@ bool raftd_node_declines(struct raftd_node *node, const struct raft_message *app
 void raftd_node_tell_room(struct raftd_node *node, node_id peer)
 {
     const struct peers_network *network = &node->options.network;
-    const uint8_t control = (uint8_t)node->space.told;
+    const uint8_t control = (uint8_t)node->space.sent_level;
 
     if (network->send_control(network->peers, peer, PEERS_CONTROL_DISK_SPACE, &control, sizeof(control)) != MS_OK &&
         network->is_connected(network->peers, peer)) {
@@ -172,10 +172,10 @@ void raftd_node_check_space(struct raftd_node *node)
         space->short_bytes = 0;
         space->declines = false;
     }
-    if (space->told == raftd_node_local_space(node) && !space->tell_again) {
+    if (space->sent_level == raftd_node_local_space(node) && !space->tell_again) {
         return;
     }
-    space->told = raftd_node_local_space(node);
+    space->sent_level = raftd_node_local_space(node);
     space->tell_again = false;
     for (size_t i = 0; i < conf->member_count; i++) {
         if (conf->members[i].id != node->config.id) {

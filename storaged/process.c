@@ -144,7 +144,7 @@ static void on_stop(void *ctx)
 
 static bool is_stopped(void *ctx)
 {
-    return ms_worker_is_told_to_stop(((struct process *)ctx)->worker);
+    return ms_worker_stop_requested(((struct process *)ctx)->worker);
 }
 
 static void on_take_snapshot(void *ctx, const struct ms_control_take_snapshot *request)

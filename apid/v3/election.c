@@ -97,7 +97,7 @@ void v3_election_leader(struct rpc *rpc)
 struct observer {
     struct line line;
     uint64_t elected; /* the create revision of the leader's key; 0: the line is empty */
-    uint64_t told;    /* the mod revision of what was said last */
+    uint64_t sent_revision;    /* the mod revision of what was said last */
 };
 
 static void tell(struct rpc *rpc, const struct ms_kv *leader, uint64_t revision)
@@ -105,8 +105,8 @@ static void tell(struct rpc *rpc, const struct ms_kv *leader, uint64_t revision)
     struct observer *observer = rpc->state;
     struct v3_key_value shown;
 
-    if (leader->mod_revision != observer->told) {
-        observer->told = leader->mod_revision;
+    if (leader->mod_revision != observer->sent_revision) {
+        observer->sent_revision = leader->mod_revision;
         v3_show_kv(leader, &shown);
         rpc_send(rpc,
                  &(struct v3_leader_response){.header = rpc_header(rpc, revision), .kv = &shown});

@@ -29,10 +29,10 @@ void v3_health_check(struct rpc *rpc)
 static void tell(struct rpc *rpc)
 {
     const struct v3_health_check_response response = {.status = status_of(rpc)};
-    int32_t *told = rpc->state;
+    int32_t *last_sent = rpc->state;
 
-    if (response.status != *told) {
-        *told = response.status;
+    if (response.status != *last_sent) {
+        *last_sent = response.status;
         rpc_send(rpc, &response);
     }
 }

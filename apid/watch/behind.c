@@ -112,7 +112,7 @@ static void queue_events(struct reader *reader, size_t count, uint64_t revision)
     message->revision = revision;
     message_ready(message);
     reader->message = NULL;
-    reader->behind->watch->was_told = true;
+    reader->behind->watch->had_events = true;
 }
 
 static int collect_event(void *ctx, const struct ms_event *event)

@@ -119,7 +119,7 @@ static void offer(struct round *round, struct watch *watch)
     } else if (!give(round, watch)) {
         stream_fail(watch->stream);
     } else {
-        watch->was_told = true;
+        watch->had_events = true;
     }
 }
 

@@ -86,7 +86,7 @@ struct watch {
     uint16_t end_bytes;
     uint8_t flags; /* enum watch_flag */
     bool is_behind;
-    bool was_told; /* something since progress was looked at */
+    bool had_events; /* something since progress was looked at */
     uint8_t data[];
 };
 

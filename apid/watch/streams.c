@@ -167,7 +167,7 @@ static void tell_progress(struct watch_stream *stream)
         struct message *message = NULL;
 
         if ((watch->flags & WATCH_PROGRESS) != 0 && !watch->is_behind &&
-            (stream->pace == WATCH_OFTEN || (!watch->was_told && !is_ahead(watch)))) {
+            (stream->pace == WATCH_OFTEN || (!watch->had_events && !is_ahead(watch)))) {
             message = message_create(watch, MESSAGE_PROGRESS,
                                      is_ahead(watch) ? watch->from - 1 : given_out(hub));
             if (message == NULL) {
@@ -176,7 +176,7 @@ static void tell_progress(struct watch_stream *stream)
             }
             message_ready(message);
         }
-        watch->was_told = false;
+        watch->had_events = false;
     }
 }
 

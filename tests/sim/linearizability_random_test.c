@@ -209,18 +209,18 @@ static bool brute_try(const struct brute *brute, uint32_t done, struct cell cell
 /* Does operation i, if its answer fits, and goes on with the rest. */
 static bool brute_step(const struct brute *brute, uint32_t done, struct cell cell, size_t i)
 {
-    const struct lin_operation *told = &brute->operations[i];
+    const struct lin_operation *recorded = &brute->operations[i];
 
     /* Revisions have gaps: other keys took them. */
     for (uint64_t last = cell.revision; last < brute->revision_max; last++) {
-        struct lin_operation made = *told;
+        struct lin_operation made = *recorded;
         struct cell after = cell;
         uint64_t revision = last;
 
         cell_do(&after, &revision, &made);
-        if (told->outcome == LIN_UNKNOWN ||
-            (made.outcome == told->outcome && made.value == told->value &&
-             (told->revision == 0 || made.revision == told->revision))) {
+        if (recorded->outcome == LIN_UNKNOWN ||
+            (made.outcome == recorded->outcome && made.value == recorded->value &&
+             (recorded->revision == 0 || made.revision == recorded->revision))) {
             if (brute_try(brute, done | (1u << i), after)) {
                 return true;
             }

@@ -71,11 +71,11 @@ static void toggle(struct lin_hash *set, struct lin_hash member)
 
 static struct lin_hash node_hash(const struct search *search, const struct lin_state *state)
 {
-    uint64_t told = ((uint64_t)state->value << 1) | state->present;
+    uint64_t packed = ((uint64_t)state->value << 1) | state->present;
     struct lin_hash hash = {
-        .low = lin_mix(search->ordered_hash.low + lin_mix(told + UINT64_C(0x9e3779b97f4a7c15)) +
+        .low = lin_mix(search->ordered_hash.low + lin_mix(packed + UINT64_C(0x9e3779b97f4a7c15)) +
                        3 * lin_mix(state->revision + UINT64_C(0xd1b54a32d192ed03))),
-        .high = lin_mix(search->ordered_hash.high + lin_mix(told + UINT64_C(0x8cb92ba72f3d8dd7)) +
+        .high = lin_mix(search->ordered_hash.high + lin_mix(packed + UINT64_C(0x8cb92ba72f3d8dd7)) +
                         5 * lin_mix(state->revision + UINT64_C(0xaef17502108ef2d9))),
     };
 

@@ -38,7 +38,7 @@ Test(data_dirs, member_with_lost_data_dir_is_rejected_until_readded)
 }
 
 /* It has acknowledged entries that it has not got any more. */
-Test(data_dirs, older_copy_is_found_out_and_the_way_back_told)
+Test(data_dirs, rolled_back_data_dir_is_detected_and_the_fix_is_logged)
 {
     char copy[FILES_PATH_BYTES];
     unsigned leader;

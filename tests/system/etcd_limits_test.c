@@ -186,7 +186,7 @@ static void check_first_events(void)
     cr_assert_gt(
         dprintf(fd, "POST /v3/watch HTTP/1.0\r\nContent-Length: %zu\r\n\r\n%s", strlen(body), body),
         0);
-    for (unsigned told = 0; told < WATCHES;) {
+    for (unsigned notified = 0; notified < WATCHES;) {
         uint64_t id;
 
         cr_assert_not_null(fgets(text, sizeof(text), stream));
@@ -198,7 +198,7 @@ static void check_first_events(void)
             cr_assert_eq(number_of(text, "\"mod_revision\""), created_at[id] + 1,
                          "created at %ju: %.300s", (uintmax_t)created_at[id], text);
             created_at[id] = 0;
-            told++;
+            notified++;
         }
     }
     (void)fclose(stream);
@@ -218,7 +218,7 @@ Test(etcd_limits, watches_begin_right_behind_the_revision_they_name_while_others
     node_finish(&node);
 }
 
-Test(etcd_limits, a_watcher_that_was_never_told_anything_leaves)
+Test(etcd_limits, idle_watch_stream_is_freed_on_disconnect)
 {
     int fd;
 

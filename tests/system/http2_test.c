@@ -383,7 +383,7 @@ Test(http2, many_observers_lose_their_leader)
     ASSERT_STATUS(http_put(client, "/e/1", "leader", &response), 204);
     for (size_t i = 0; i < sizeof(fds) / sizeof(fds[0]); i++) {
         fds[i] = call_without_window("/v3/election/observe", "{\"name\":\"L2U=\"}");
-        for (int told = 0; told < 1000; told++) {
+        for (int responded = 0; responded < 1000; responded++) {
             cr_assert(await_frame(fds[i], HEADERS));
         }
     }

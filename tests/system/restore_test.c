@@ -295,7 +295,7 @@ Test(restore, check_tells_running_sound_and_damaged_apart)
 }
 
 /* Names of files may be any bytes, JSON may not. */
-Test(restore, names_that_are_not_utf8_are_told_in_json)
+Test(restore, non_utf8_names_are_sanitized_in_json)
 {
     char data_dir[FILES_PATH_BYTES];
     char stray[FILES_PATH_BYTES];

@@ -82,7 +82,7 @@ static int ensure_watch(struct feed *feed, struct ms_err *err)
 static int digest(struct feed *feed, const json_t *message, struct ms_err *err)
 {
     const struct records *changes = &feed->changes;
-    uint64_t told = message_revision(message);
+    uint64_t delivered = message_revision(message);
     int rc;
 
     feed->compact_revision = message_get(message, "compact_revision");
@@ -99,14 +99,14 @@ static int digest(struct feed *feed, const json_t *message, struct ms_err *err)
     }
     if (message_is(message, "created")) {
         feed->failures = 0;
-        feed->next_revision = feed->next_revision != 0 ? feed->next_revision : told + 1;
+        feed->next_revision = feed->next_revision != 0 ? feed->next_revision : delivered + 1;
         return MS_EAGAIN;
     }
     rc = records_decode(&feed->changes, message, err);
     if (rc == MS_OK) {
         /* While a watch catches up, the header is ahead of its events. */
-        told = changes->count > 0 ? changes->at[changes->count - 1].mod_revision : told;
-        feed->next_revision = MAX(feed->next_revision, told + 1);
+        delivered = changes->count > 0 ? changes->at[changes->count - 1].mod_revision : delivered;
+        feed->next_revision = MAX(feed->next_revision, delivered + 1);
     }
     return rc;
 }

@@ -466,7 +466,7 @@ static bool got_proposals_lost(struct world *world)
     return got;
 }
 
-Test(node_cluster, apid_is_told_when_its_proposals_may_be_lost)
+Test(node_cluster, apid_is_notified_when_proposals_may_be_lost)
 {
     struct cluster *cluster = cluster_create(3);
 

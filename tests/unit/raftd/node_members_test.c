@@ -313,7 +313,7 @@ Test(node_members, last_two_become_one)
     cluster_destroy(cluster);
 }
 
-Test(node_members, last_voter_that_forgot_a_removal_is_told_by_the_removed)
+Test(node_members, last_voter_learns_committed_removal_from_removed_node)
 {
     struct cluster *cluster = cluster_create(2);
 

@@ -125,7 +125,7 @@ Test(node_restart, committed_entries_that_were_not_applied_are_sent_again)
 }
 
 /* A rebuilt state machine goes as far as the published commit index, raftd's sending or not. */
-Test(node_restart, storaged_may_come_back_further_than_it_was_told_to)
+Test(node_restart, restarted_storaged_may_be_ahead_of_sent_entries)
 {
     struct world *world = world_create_leader();
 

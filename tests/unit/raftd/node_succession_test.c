@@ -102,7 +102,7 @@ Test(node_succession, leader_that_stops_asks_again)
     cluster_destroy(cluster);
 }
 
-Test(node_succession, transfer_that_was_asked_for_is_told_again)
+Test(node_succession, requested_transfer_repeats_lost_timeout_now)
 {
     struct cluster *cluster = cluster_create(3);
 

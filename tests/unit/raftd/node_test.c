@@ -396,7 +396,7 @@ Test(node, response_to_an_apid_that_was_replaced_is_dropped)
 }
 
 /* An administrator's question is one like any other, and refused at once where nobody can ask. */
-Test(node, administrator_is_told_what_is_committed)
+Test(node, admin_read_index_returns_commit_index)
 {
     struct ms_read_index question = {.request = 8, .deadline_ns = UINT64_MAX};
     struct world *world = world_create_leader();

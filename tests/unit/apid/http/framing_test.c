@@ -34,7 +34,7 @@ Test(framing, what_follows_the_head_does_not_count)
                  FRAMING_SOUND);
 }
 
-Test(framing, a_length_is_told_once)
+Test(framing, conflicting_length_headers_are_detected)
 {
     static const char *const heads[] = {
         "PUT /k HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\nContent-Length: 4\r\n\r\n",
@@ -58,7 +58,7 @@ Test(framing, a_header_is_one_line)
                  FRAMING_FOLDED);
 }
 
-Test(framing, a_host_is_told_once)
+Test(framing, missing_or_duplicate_host_is_detected)
 {
     cr_assert_eq(CHECK("GET /k HTTP/1.1\r\n\r\n", true), FRAMING_HOST);
     cr_assert_eq(CHECK("GET /k HTTP/1.1\r\nHost: a\r\nHost: b\r\n\r\n", true), FRAMING_HOST);

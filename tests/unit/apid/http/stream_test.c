@@ -226,7 +226,7 @@ Test(stream, chunks_are_sent_in_order)
     http2_client_end(&client);
 }
 
-Test(stream, cancelled_calls_and_lost_connections_are_told)
+Test(stream, on_gone_reports_resets_and_disconnects)
 {
     struct http2_client client;
     int32_t id;
@@ -350,7 +350,7 @@ Test(stream, arrival_timeout_does_not_end_a_streaming_response)
 }
 
 /* Over HTTP/1.1 too, where nobody would read from it otherwise. */
-Test(stream, clients_of_http1_that_leave_are_told)
+Test(stream, on_gone_reports_http1_disconnects)
 {
     char text[1024];
     int fd;

@@ -416,7 +416,7 @@ static void world_start_waiting(enum ms_read_mode mode)
     world.applied = 0; /* not asked */
 }
 
-Test(barrier, a_store_that_waits_is_told_the_index)
+Test(barrier, waiting_store_receives_the_index)
 {
     world_start_waiting(MS_READ_SAFE);
     world.status.leader = 1;
@@ -445,7 +445,7 @@ Test(barrier, a_store_that_waits_is_told_the_index)
     cr_assert_eq(world.wait_count, 0);
 }
 
-Test(barrier, a_store_that_waits_is_told_the_index_when_it_opens_as_well)
+Test(barrier, waiting_store_receives_the_index_on_open)
 {
     world_start_waiting(MS_READ_SAFE);
     world.status.leader = 1;

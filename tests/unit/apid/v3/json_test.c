@@ -29,7 +29,7 @@ Test(v3_json, zeros_are_left_out_and_long_numbers_are_strings)
         is_written(&v3_json, &v3_hash_response_type, &hash, V3_TEXT("{\"hash\":4294967295}")));
 }
 
-Test(v3_json, a_case_that_is_set_is_told_even_if_it_is_zero)
+Test(v3_json, selected_oneof_case_is_encoded_even_if_zero)
 {
     struct v3_compare compare = {.target = V3_COMPARE_CREATE, .which = V3_OPERAND_CREATE};
     struct v3_response_header none = {0};
@@ -172,7 +172,7 @@ Test(v3_json, nothing_is_the_empty_message)
 }
 
 /* Every shorter text is one of which the rest has not come. */
-Test(v3_json, a_text_that_ends_too_early_is_told_from_a_malformed_one)
+Test(v3_json, truncated_input_returns_eagain)
 {
     static const char whole[] =
         "{\"success\":[{\"request_put\":{\"key\":\"\\u0061w==\",\"lease\":-12,"

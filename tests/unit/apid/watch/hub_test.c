@@ -22,7 +22,7 @@ struct client {
     bool has_ended;
 };
 
-struct told {
+struct tracked {
     struct client *client; /* NULL: no watch */
     int64_t id;
     struct ms_key_range range;
@@ -37,10 +37,10 @@ struct told {
 };
 
 static struct client clients[STREAMS];
-static struct told watches[WATCHES];
+static struct tracked watches[WATCHES];
 static unsigned message_count; /* messages */
 
-static struct told *told_of(const struct client *client, int64_t id)
+static struct tracked *find_tracked(const struct client *client, int64_t id)
 {
     for (size_t i = 0; i < WATCHES; i++) {
         if (watches[i].client == client && watches[i].id == id) {
@@ -51,37 +51,37 @@ static struct told *told_of(const struct client *client, int64_t id)
     return NULL;
 }
 
-static bool is_for(const struct told *told, const struct ms_change *change)
+static bool is_for(const struct tracked *tracked, const struct ms_change *change)
 {
-    return change->kv.mod_revision >= told->from &&
-           ms_key_range_has(&told->range, change->kv.key, change->kv.key_bytes) &&
-           (told->flags & (change->tombstone ? WATCH_NO_DELETES : WATCH_NO_PUTS)) == 0;
+    return change->kv.mod_revision >= tracked->from &&
+           ms_key_range_has(&tracked->range, change->kv.key, change->kv.key_bytes) &&
+           (tracked->flags & (change->tombstone ? WATCH_NO_DELETES : WATCH_NO_PUTS)) == 0;
 }
 
 /* The change that must be told next; NULL: none. */
-static const struct ms_change *next_of(struct told *told)
+static const struct ms_change *next_of(struct tracked *tracked)
 {
-    while (told->at < fake.count && !is_for(told, &fake.changes[told->at])) {
-        told->at++;
+    while (tracked->at < fake.count && !is_for(tracked, &fake.changes[tracked->at])) {
+        tracked->at++;
     }
-    return told->at < fake.count ? &fake.changes[told->at] : NULL;
+    return tracked->at < fake.count ? &fake.changes[tracked->at] : NULL;
 }
 
 static void on_events(void *ctx, const struct watch_message *message)
 {
-    struct told *told = told_of(ctx, message->id);
+    struct tracked *tracked = find_tracked(ctx, message->id);
 
     message_count++;
     cr_assert_gt(message->count, 0);
-    cr_assert(!message->is_fragment || told->takes_parts);
-    told->parts += message->is_fragment;
+    cr_assert(!message->is_fragment || tracked->takes_parts);
+    tracked->parts += message->is_fragment;
     for (size_t i = 0; i < message->count; i++) {
         const struct ms_event *event = &message->events[i]->event;
-        const struct ms_change *wanted = next_of(told);
+        const struct ms_change *wanted = next_of(tracked);
 
-        cr_assert_not_null(wanted, "%s: too much", told->key);
+        cr_assert_not_null(wanted, "%s: too much", tracked->key);
         cr_assert_eq(event->kv.mod_revision, wanted->kv.mod_revision, "%s..%s: %ju instead of %ju",
-                     told->key, told->end, (uintmax_t)event->kv.mod_revision,
+                     tracked->key, tracked->end, (uintmax_t)event->kv.mod_revision,
                      (uintmax_t)wanted->kv.mod_revision);
         cr_assert_eq(event->deleted, wanted->tombstone);
         cr_assert_eq(ms_key_compare(event->kv.key, event->kv.key_bytes, wanted->kv.key,
@@ -92,26 +92,26 @@ static void on_events(void *ctx, const struct watch_message *message)
             cr_assert_lt(event->prev.mod_revision, event->kv.mod_revision);
         }
         cr_assert_leq(event->kv.mod_revision, message->revision);
-        told->at++;
+        tracked->at++;
     }
     if (message->is_fragment) {
-        cr_assert_not_null(next_of(told), "nothing is left for the last part");
-    } else if (next_of(told) != NULL) {
+        cr_assert_not_null(next_of(tracked), "nothing is left for the last part");
+    } else if (next_of(tracked) != NULL) {
         /* No revision is split: what follows is of another one. */
         const uint64_t last = message->events[message->count - 1]->event.kv.mod_revision;
 
-        cr_assert_gt(next_of(told)->kv.mod_revision, last);
+        cr_assert_gt(next_of(tracked)->kv.mod_revision, last);
     }
 }
 
 static void on_compacted(void *ctx, int64_t id, uint64_t compact_revision)
 {
-    struct told *told = told_of(ctx, id);
+    struct tracked *tracked = find_tracked(ctx, id);
 
     message_count++;
     cr_assert_eq(compact_revision, fake.compact_revision);
-    told->client = NULL;
-    told->compacted = compact_revision;
+    tracked->client = NULL;
+    tracked->compacted = compact_revision;
 }
 
 static void on_progress(void *ctx, int64_t id, uint64_t revision)
@@ -168,22 +168,22 @@ static void disconnect(struct client *client)
     }
 }
 
-static void watch(struct told *told, struct client *client, const char *key, const char *end,
+static void watch(struct tracked *tracked, struct client *client, const char *key, const char *end,
                   uint64_t from, unsigned flags)
 {
     struct watch_request request = {.flags = flags};
 
-    *told = (struct told){.client = client, .flags = flags};
-    (void)snprintf(told->key, sizeof(told->key), "%s", key);
-    (void)snprintf(told->end, sizeof(told->end), "%s", end);
-    told->range = (struct ms_key_range){.key = (const uint8_t *)told->key,
+    *tracked = (struct tracked){.client = client, .flags = flags};
+    (void)snprintf(tracked->key, sizeof(tracked->key), "%s", key);
+    (void)snprintf(tracked->end, sizeof(tracked->end), "%s", end);
+    tracked->range = (struct ms_key_range){.key = (const uint8_t *)tracked->key,
                                         .key_bytes = strlen(key),
-                                        .end = (const uint8_t *)told->end,
+                                        .end = (const uint8_t *)tracked->end,
                                         .end_bytes = strlen(end)};
-    told->from = from != 0 ? from : watch_revision(fixture.apid.watches) + 1;
-    request.range = told->range;
-    request.from = told->from;
-    cr_assert_eq(watch_add(&client->stream, &request, &told->id), MS_OK);
+    tracked->from = from != 0 ? from : watch_revision(fixture.apid.watches) + 1;
+    request.range = tracked->range;
+    request.from = tracked->from;
+    cr_assert_eq(watch_add(&client->stream, &request, &tracked->id), MS_OK);
 }
 
 /* Turns until everything has been told that there is. */
@@ -208,7 +208,7 @@ static void begin(void)
 
 /* ---- tests ----------------------------------------------------------------------------------- */
 
-Test(hub, a_watch_is_told_what_follows_and_what_was)
+Test(hub, watch_receives_past_and_new_events)
 {
     begin();
     fake_put(&fake, "a", "1");
@@ -279,7 +279,7 @@ Test(hub, compacted_history_ends_a_watch)
     disconnect(&clients[0]);
 }
 
-Test(hub, progress_is_told_when_nothing_is_missing)
+Test(hub, progress_is_sent_once_the_stream_is_synced)
 {
     begin();
     fake_put(&fake, "a", "1");
@@ -293,7 +293,7 @@ Test(hub, progress_is_told_when_nothing_is_missing)
 }
 
 /* Or it would wait for the next page, and word of progress could overtake it. */
-Test(hub, a_revision_that_ends_with_its_page_is_told_at_once)
+Test(hub, revision_at_a_page_boundary_is_sent_immediately)
 {
     static const uint8_t large[MS_EVENTS_PAGE_BYTES / 2 + 1];
 
@@ -444,7 +444,7 @@ static void change_something(uint64_t *state)
 
 static void begin_watch(uint64_t *state)
 {
-    struct told *told = &watches[test_random_below(state, WATCHES)];
+    struct tracked *tracked = &watches[test_random_below(state, WATCHES)];
     struct client *client = &clients[test_random_below(state, STREAMS)];
     const unsigned first = (unsigned)test_random_below(state, KEYS);
     const unsigned flags = (unsigned)test_random_below(state, 8);
@@ -455,8 +455,8 @@ static void begin_watch(uint64_t *state)
     if (!client->is_open) {
         return;
     }
-    if (told->client != NULL) {
-        cr_assert(watch_cancel(&told->client->stream, told->id));
+    if (tracked->client != NULL) {
+        cr_assert(watch_cancel(&tracked->client->stream, tracked->id));
     }
     (void)snprintf(key, sizeof(key), "%02u", first);
     if (test_random_below(state, 2) == 0) {
@@ -465,10 +465,10 @@ static void begin_watch(uint64_t *state)
     if (test_random_below(state, 3) != 0) {
         from = 1 + test_random_below(state, fake.revision + 5);
     }
-    watch(told, client, key, end, from, flags);
+    watch(tracked, client, key, end, from, flags);
 }
 
-Test(hub, every_watch_is_told_exactly_its_history)
+Test(hub, every_watch_receives_exactly_its_history)
 {
     uint64_t state = test_seed("hub");
 

@@ -345,7 +345,7 @@ Test(config, mistakes_in_the_file_name_file_and_line)
     }
 }
 
-Test(config, a_file_that_cannot_be_read_is_told_from_wrong_usage)
+Test(config, unreadable_file_is_not_a_usage_error)
 {
     cr_assert_eq(load("--config", "/nowhere/metastore.ini", NULL), MS_ENOENT);
     cr_assert_not_null(strstr(err.text, "/nowhere/metastore.ini"));

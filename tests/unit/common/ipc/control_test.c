@@ -123,7 +123,7 @@ Test(control, empty_channel_says_so)
     control_fixture_fini(&f);
 }
 
-Test(control, far_side_that_is_gone_is_told_after_its_last_words)
+Test(control, close_is_reported_after_pending_messages)
 {
     const struct ms_control_ping ping = {.seq = 1};
     struct control_fixture f;

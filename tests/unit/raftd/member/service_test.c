@@ -350,7 +350,7 @@ Test(member_service, snapshot_in_between_tells_by_the_membership)
     world_fini(&world);
 }
 
-Test(member_service, node_that_is_told_of_its_removal_knows_that_it_worked)
+Test(member_service, self_removal_succeeds_when_peers_report_it)
 {
     struct world world;
 

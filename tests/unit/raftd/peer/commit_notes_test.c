@@ -173,7 +173,7 @@ Test(commit_coalescer, without_patience_nothing_is_held)
     cr_assert_eq(message.to, 2);
 }
 
-Test(commit_coalescer, more_members_than_slots_are_told_at_once)
+Test(commit_coalescer, update_is_sent_immediately_when_no_slot_is_free)
 {
     struct raft_message out;
     size_t count = 0;

@@ -56,7 +56,7 @@ Test(peer_dial, malformed_urls_are_rejected)
     }
 }
 
-Test(peer_dial, loopback_is_told_from_the_rest)
+Test(peer_dial, loopback_addresses_are_recognized)
 {
     static const char *const inside[] = {"http://127.0.0.1:1", "http://127.8.9.10:1",
                                          "http://[::1]:1", "http://[::ffff:127.0.0.1]:1"};

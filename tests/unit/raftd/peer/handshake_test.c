@@ -72,7 +72,7 @@ Test(peer_handshake, a_key_of_small_order_is_rejected)
     }
 }
 
-Test(peer_handshake, openings_are_told_apart)
+Test(peer_handshake, preamble_mismatches_have_distinct_errors)
 {
     struct peer_opening plain;
     struct peer_opening sealed;

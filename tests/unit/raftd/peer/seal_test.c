@@ -45,14 +45,14 @@ Test(peer_encryption, records_of_any_size_open)
         struct peer_encryption *from = i % 2 == 0 ? &pair.a : &pair.b;
         struct peer_encryption *to = i % 2 == 0 ? &pair.b : &pair.a;
         size_t record_bytes;
-        size_t told_bytes;
+        size_t parsed_bytes;
         size_t opened_bytes;
 
         memset(plain, (int)i, len);
         record_bytes = peer_encryption_encrypt(from, plain, len, record);
         cr_assert_eq(record_bytes, len + PEER_ENCRYPTION_PREFIX_BYTES + PEER_ENCRYPTION_OVERHEAD_BYTES);
-        cr_assert_eq(peer_encryption_record_bytes(record, &told_bytes), MS_OK);
-        cr_assert_eq(told_bytes, record_bytes);
+        cr_assert_eq(peer_encryption_record_bytes(record, &parsed_bytes), MS_OK);
+        cr_assert_eq(parsed_bytes, record_bytes);
         cr_assert_eq(peer_encryption_decrypt(to, record, record_bytes, opened, &opened_bytes), MS_OK);
         cr_assert_eq(opened_bytes, len);
         cr_assert_eq(memcmp(opened, plain, len), 0);

@@ -415,7 +415,7 @@ Test(peer_snapshot, rejection_is_reported_to_the_sender)
     finish(network);
 }
 
-Test(peer_snapshot, a_failure_to_store_is_told)
+Test(peer_snapshot, storage_failure_is_reported_to_the_sender)
 {
     struct network *network = prepare(false, SNAPSHOT_WINDOW_BYTES / 2);
 

@@ -17,7 +17,7 @@ static uint64_t fail_at(struct snapshot_backoff *backoff, node_id peer, uint64_t
     return snapshot_backoff_failed(backoff, peer, 0, after(ms)).pause_ms;
 }
 
-Test(snapshot_backoff, first_failure_is_told_at_once_and_then_ever_later)
+Test(snapshot_backoff, delay_starts_at_zero_and_doubles)
 {
     static const uint64_t pauses[] = {0, 200, 400, 800, 1600, 3200, 5000, 5000};
     struct snapshot_backoff backoff = {0};

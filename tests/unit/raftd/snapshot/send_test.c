@@ -433,7 +433,7 @@ Test(snapshot_send, repeated_rejections_back_off)
 }
 
 /* What was put off is of the transfer before. */
-Test(snapshot_send, failure_put_off_is_not_told_of_the_next_transfer)
+Test(snapshot_send, delayed_failure_is_canceled_by_next_transfer)
 {
     struct raft_snapshot *snapshot;
     peers_transfer transfer;

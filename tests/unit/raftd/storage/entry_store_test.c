@@ -179,7 +179,7 @@ Test(entry_store, entries_are_cut_to_the_limit_but_never_to_nothing)
     cr_assert_eq(live, 0);
 }
 
-Test(entry_store, entries_outside_are_told_apart)
+Test(entry_store, out_of_range_requests_return_distinct_errors)
 {
     struct entry_store store;
     struct raft_slice slice;

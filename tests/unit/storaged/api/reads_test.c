@@ -33,7 +33,7 @@ static size_t one_lease(void *ctx, const struct ms_lease_read *read, struct ms_l
     return 0;
 }
 
-Test(api_reads, leases_are_told_of_any_engine_when_their_state_is_there)
+Test(api_reads, lease_reads_wait_for_their_index_with_any_engine)
 {
     const struct ms_lease_read read = {.request = 3, .index = 6};
     struct ms_ipc_message message = {.type = MS_IPC_LEASE_READ};

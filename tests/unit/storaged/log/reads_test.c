@@ -104,7 +104,7 @@ static void run_terms(struct fixture *f)
     expect_run(&runs[3], 200, 6);
 }
 
-Test(log_reads, terms_are_told_by_where_they_begin)
+Test(log_reads, returns_the_first_index_of_each_term)
 {
     on_each(run_terms);
 }
@@ -130,7 +130,7 @@ static void run_many_terms(struct fixture *f)
     }
 }
 
-Test(log_reads, of_very_many_terms_the_newest_are_told)
+Test(log_reads, returns_the_newest_terms_if_there_are_too_many)
 {
     on_each(run_many_terms);
 }

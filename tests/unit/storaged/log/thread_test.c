@@ -195,7 +195,7 @@ Test(log_thread, many_messages_share_a_sync)
     fixture_fini(&f);
 }
 
-Test(log_thread, what_a_dead_raftd_published_is_kept_and_told_to_the_next)
+Test(log_thread, entries_from_a_dead_raftd_are_kept_and_reported_to_the_next)
 {
     struct thread_fixture f;
     struct ms_log_state state;
@@ -268,7 +268,7 @@ static void wait_for_prealloc(const struct thread_fixture *f)
     cr_assert(access(path, F_OK) == 0);
 }
 
-Test(log_thread, a_full_disk_is_told_and_nothing_accepted_is_lost)
+Test(log_thread, a_full_disk_is_reported_and_no_accepted_entry_is_lost)
 {
     struct thread_fixture f;
     struct ms_log_state state;

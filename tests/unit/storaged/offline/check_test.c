@@ -171,7 +171,7 @@ Test(check, a_snapshot_that_is_missing_is_missed)
 }
 
 /* One of another log, and one under a wrong name, are none to begin with. */
-Test(check, a_snapshot_of_another_index_is_told)
+Test(check, misnamed_snapshot_is_reported)
 {
     const struct snapshot_file wrong = {.index = 501, .term = 9};
     char name[SNAPSHOT_NAME_BYTES];

@@ -196,7 +196,7 @@ Test(restore, the_log_begins_behind_the_snapshot)
 }
 
 /* The same file for the same members is one cluster; anything else is another. */
-Test(restore, clusters_are_told_apart)
+Test(restore, cluster_id_depends_on_backup_members_and_token)
 {
     static struct site site;
     uint64_t first = 0;
@@ -276,7 +276,7 @@ Test(restore, what_clients_of_etcd_save_is_a_backup)
     site_fini(&site);
 }
 
-Test(restore, a_full_disk_is_told)
+Test(restore, full_disk_is_reported)
 {
     static struct site site;
     struct rlimit limit;

@@ -95,7 +95,7 @@ Test(rocks, batches_views_and_flushes)
     fixture_remove_dir(dir);
 }
 
-Test(rocks, iterators_stay_within_what_they_are_told)
+Test(rocks, prefix_iterators_stay_within_the_prefix)
 {
     const struct rocks_iter_options all = {.family = DATA};
     const struct rocks_iter_options within = {.family = DATA, .within_suffix = true};

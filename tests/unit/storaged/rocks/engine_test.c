@@ -33,7 +33,7 @@ static void summarize(struct engine *engine, struct finding *out)
 /* Runs until it is killed; tells what is durable whenever it has moved. */
 static void write_until_killed(const char *dir, int durable_fd)
 {
-    raft_index told = 0;
+    raft_index reported = 0;
     struct engine_stats stats;
     struct engine *engine;
     struct apply *apply;
@@ -50,9 +50,9 @@ static void write_until_killed(const char *dir, int durable_fd)
             MUST(engine_tick(engine, err));
             engine_stats(engine, &stats);
         }
-        if (i % 40 == 0 && stats.durable_applied > told) {
-            told = stats.durable_applied;
-            cr_assert_eq(write(durable_fd, &told, sizeof(told)), sizeof(told));
+        if (i % 40 == 0 && stats.durable_applied > reported) {
+            reported = stats.durable_applied;
+            cr_assert_eq(write(durable_fd, &reported, sizeof(reported)), sizeof(reported));
         }
         if (i % 500 == 0) {
             MUST(engine_flush(engine, err));

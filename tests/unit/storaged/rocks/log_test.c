@@ -167,7 +167,7 @@ Test(rocks_log, damaged_table_is_an_error_that_says_where)
 }
 
 /* The store says so before the disk is really full, and only that nothing goes on being staged. */
-Test(rocks_log, full_disk_is_told_and_waited_for)
+Test(rocks_log, a_full_disk_is_reported_and_polled)
 {
     char path[FIXTURE_PATH_BYTES];
     struct log_store *store;

@@ -363,7 +363,7 @@ Test(snapshot_in, a_new_one_takes_the_place_of_the_old)
     world_fini(&world);
 }
 
-Test(snapshot_in, a_full_disk_is_told_and_breaks_nothing)
+Test(snapshot_in, full_disk_is_reported_and_retry_succeeds)
 {
     struct rlimit before;
     struct rlimit limit;

@@ -242,7 +242,7 @@ static void await_spare_segments(const struct node_fixture *f)
 }
 
 /* A full disk is told to whoever waits; with room again the next order is carried out at once. */
-Test(snapshot_orders, a_full_disk_is_told)
+Test(snapshot_orders, full_disk_is_reported)
 {
     struct node_fixture f;
     struct rlimit old;

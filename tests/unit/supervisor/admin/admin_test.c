@@ -372,7 +372,7 @@ Test(admin_backup_words, outcomes_become_text)
 
 /* ---- reload ---------------------------------------------------------------------------------- */
 
-Test(admin_reload, is_begun_elsewhere_and_told_when_it_is_over)
+Test(admin_reload, is_asynchronous_and_formats_its_result)
 {
     struct admin_request request;
 
@@ -436,7 +436,7 @@ Test(admin_status, json_has_exactly_the_documented_shape, .init = show_a_leader)
                      "\"restarts\":3,\"uptime_ms\":0}]\n\n");
 }
 
-Test(admin_status, disk_that_takes_nothing_is_told, .init = show_a_leader)
+Test(admin_status, full_or_stalled_disk_is_reported, .init = show_a_leader)
 {
     cr_assert_not_null(strstr(run("status"), "disk         ok\n"));
     shown.status.log_full = 1;
@@ -446,7 +446,7 @@ Test(admin_status, disk_that_takes_nothing_is_told, .init = show_a_leader)
     cr_assert_not_null(strstr(run("status"), "disk         stuck\n"));
 }
 
-Test(admin_status, majority_that_takes_nothing_is_told, .init = show_a_leader)
+Test(admin_status, stalled_quorum_is_reported, .init = show_a_leader)
 {
     shown.status.quorum_stuck = 1;
     cr_assert_not_null(strstr(run("status --json"), "\"quorum\":\"stuck\""));

@@ -121,7 +121,7 @@ Test(admin_backup, a_raftd_that_says_nothing_is_not_waited_for)
     stop();
 }
 
-Test(admin_backup, a_raftd_that_dies_is_told)
+Test(admin_backup, raftd_death_is_reported)
 {
     start_ready("FAKE_RAFTD=dies-of-reading");
     expect_response(backup_line(""), "error: raftd was lost; nothing was written, try again");
@@ -129,7 +129,7 @@ Test(admin_backup, a_raftd_that_dies_is_told)
     stop();
 }
 
-Test(admin_backup, a_storaged_that_dies_is_told)
+Test(admin_backup, storaged_death_is_reported)
 {
     start_ready("FAKE_STORAGED=dies-of-snapshots");
     expect_response(backup_line(""), "error: storaged was lost; nothing was written, try again");

@@ -317,7 +317,7 @@ Test(datadir, a_look_tells_what_is_there_and_changes_nothing)
     make();
 }
 
-Test(datadir, what_a_look_does_not_understand_is_told)
+Test(datadir, inspect_reports_malformed_identity)
 {
     struct datadir_info info;
     struct ms_err err;

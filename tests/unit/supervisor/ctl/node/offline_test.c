@@ -121,7 +121,7 @@ Test(offline, requests_run_sequentially)
     cr_assert_eq(run("work"), MS_OK, "%s", err.text);
 }
 
-Test(offline, one_that_dies_is_told)
+Test(offline, helper_death_is_reported)
 {
     cr_assert_eq(run("die"), MS_EPEER);
     cr_assert_not_null(strstr(err.text, "has died"), "%s", err.text);
