@@ -7,7 +7,7 @@
 #define POLL_INTERVAL_MS 100
 
 /* So many election timeouts may pass without a leader. */
-#define PATIENCE_TIMEOUTS 3
+#define LEADERLESS_TIMEOUTS_MAX 3
 
 static enum streams_leader get_leader_state(struct v3 *v3, struct ms_instant now)
 {
@@ -18,7 +18,7 @@ static enum streams_leader get_leader_state(struct v3 *v3, struct ms_instant now
         return STREAMS_LED;
     }
     return since.ns != 0 &&
-                   ms_clock_elapsed_ms(since, now) > PATIENCE_TIMEOUTS * v3->election_timeout_ms
+                   ms_clock_elapsed_ms(since, now) > LEADERLESS_TIMEOUTS_MAX * v3->election_timeout_ms
                ? STREAMS_LEADERLESS_TOO_LONG
                : STREAMS_LEADERLESS;
 }

@@ -12,7 +12,7 @@
 #include "tests/support/check.h"
 
 enum {
-    PATIENCE_NS = 5 * 1000 * 1000, /* before the next try when a node took no request at all */
+    RETRY_PAUSE_NS = 5 * 1000 * 1000, /* before the next try when a node took no request at all */
     WANDER_PERCENT = 1,
     VALUE_SHIFT = 40 /* values are a client's number above its count: each is written once */
 };
@@ -106,9 +106,9 @@ static void handle_response(struct session *session, const struct history_reques
     }
     atomic_fetch_add(&shared->unanswered, 1);
     if (reply->sent_ns == 0) {
-        const struct timespec patience = {.tv_nsec = PATIENCE_NS};
+        const struct timespec pause = {.tv_nsec = RETRY_PAUSE_NS};
 
-        (void)nanosleep(&patience, NULL);
+        (void)nanosleep(&pause, NULL);
     }
     go_elsewhere(session);
 }

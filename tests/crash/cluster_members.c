@@ -13,7 +13,7 @@
 #include "tests/support/check.h"
 
 enum {
-    PATIENCE_MS = 30000,
+    TIMEOUT_MS = 30000,
     PAUSE_NS = 100 * 1000 * 1000 /* a change that is under way makes the next one wait */
 };
 
@@ -39,7 +39,7 @@ static void change(const struct cluster_clients *clients, size_t position, const
                    const char *body, int rejection_status, const char *rejection_text)
 {
     const struct cluster *cluster = clients->cluster;
-    const struct ms_instant end = ms_clock_add_ms(ms_clock_now(), PATIENCE_MS);
+    const struct ms_instant end = ms_clock_add_ms(ms_clock_now(), TIMEOUT_MS);
     char path[32];
     char text[256] = "nobody was asked";
     int status = 0;

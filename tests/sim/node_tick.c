@@ -43,7 +43,7 @@ static void request_transfer(struct sim *sim, struct sim_node *node)
 
 static void review_leadership(struct sim *sim, struct sim_node *node, bool stuck)
 {
-    uint64_t patience_us = sim->profile.election_ticks * sim->profile.tick_us / 2;
+    uint64_t timeout_us = sim->profile.election_ticks * sim->profile.tick_us / 2;
     uint64_t clock = node_clock(sim, node);
 
     if (node->basic.state != RAFT_STATE_LEADER || (node->basic.is_voter && !stuck)) {
@@ -54,7 +54,7 @@ static void review_leadership(struct sim *sim, struct sim_node *node, bool stuck
     } else if (node->hand_over_since == 0) {
         node->hand_over_since = clock;
         request_transfer(sim, node);
-    } else if (clock - node->hand_over_since < patience_us) {
+    } else if (clock - node->hand_over_since < timeout_us) {
         request_transfer(sim, node);
     } else {
         REPORT(node->id, "gives up leadership", "", "term", node->basic.term);

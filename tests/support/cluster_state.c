@@ -17,7 +17,7 @@
 #include "tests/support/http.h"
 
 enum {
-    PATIENCE_MS = 30000,
+    TIMEOUT_MS = 30000,
     PAGE_KEYS = 1000,
     PAGE_TIMEOUT_MS = 5000,
     KEY_BYTES_MAX = 128
@@ -78,7 +78,7 @@ size_t cluster_state_wait_leader(const struct cluster *cluster)
     size_t leader;
 
     while ((leader = common_leader(cluster)) == CLUSTER_NODES_MAX) {
-        check_that(ms_clock_elapsed_ms(since, ms_clock_now()) < PATIENCE_MS,
+        check_that(ms_clock_elapsed_ms(since, ms_clock_now()) < TIMEOUT_MS,
                    "the nodes do not come to know one leader");
         pause_briefly(cluster);
     }
@@ -159,7 +159,7 @@ char *cluster_state_read(const struct cluster *cluster, size_t at, const char *p
     check_that(stream != NULL, "no memory for the keys of a node");
     while (more) {
         if (!add_page(client, prefix, after, stream, &more)) {
-            check_that(ms_clock_elapsed_ms(since, ms_clock_now()) < PATIENCE_MS,
+            check_that(ms_clock_elapsed_ms(since, ms_clock_now()) < TIMEOUT_MS,
                        "node %zu does not list its keys", at + 1);
             pause_briefly(cluster);
             more = true;
@@ -203,7 +203,7 @@ char *cluster_state_wait_equal(const struct cluster *cluster, const char *prefix
     char *state;
 
     while ((state = common_state(cluster, prefix)) == NULL) {
-        check_that(ms_clock_elapsed_ms(since, ms_clock_now()) < PATIENCE_MS,
+        check_that(ms_clock_elapsed_ms(since, ms_clock_now()) < TIMEOUT_MS,
                    "the nodes do not come to hold the same");
         pause_briefly(cluster);
     }

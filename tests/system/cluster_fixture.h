@@ -21,7 +21,7 @@
 enum {
     NODES = 3,
     ELECTION_TIMEOUT_MS = 1000, /* the default */
-    PATIENCE_MS = 30000
+    WAIT_TIMEOUT_MS = 30000
 };
 
 static struct cluster cluster;
@@ -61,7 +61,7 @@ static inline size_t cluster_start(void)
         traffic_start_writer(&writers[i], cluster.nodes[i].node.url, name);
     }
     for (size_t i = 0; i < NODES; i++) {
-        cr_assert_geq(traffic_wait_done(&writers[i], since, PATIENCE_MS), 0, "no write at node %zu",
+        cr_assert_geq(traffic_wait_done(&writers[i], since, WAIT_TIMEOUT_MS), 0, "no write at node %zu",
                       i + 1);
     }
     return cluster_state_wait_leader(&cluster);
@@ -84,7 +84,7 @@ static inline int wait_done_by_others(size_t but, struct ms_instant since)
         if (i == but) {
             continue;
         }
-        after_ms = traffic_wait_done(&writers[i], since, PATIENCE_MS);
+        after_ms = traffic_wait_done(&writers[i], since, WAIT_TIMEOUT_MS);
         cr_assert_geq(after_ms, 0, "no write at node %zu", i + 1);
         if (shortest_ms < 0 || after_ms < shortest_ms) {
             shortest_ms = after_ms;
@@ -107,13 +107,13 @@ static inline void start_reader(struct traffic *reader, size_t at)
     const struct ms_instant since = ms_clock_now();
 
     traffic_start_reader(reader, cluster.nodes[at].node.url, &writers[next_of(at)]);
-    cr_assert_geq(traffic_wait_done(reader, since, PATIENCE_MS), 0);
+    cr_assert_geq(traffic_wait_done(reader, since, WAIT_TIMEOUT_MS), 0);
 }
 
 /* Once the node reads again; all that it read must have been fresh. */
 static inline void finish_reader(struct traffic *reader)
 {
-    cr_assert_geq(traffic_wait_done(reader, ms_clock_now(), PATIENCE_MS), 0);
+    cr_assert_geq(traffic_wait_done(reader, ms_clock_now(), WAIT_TIMEOUT_MS), 0);
     traffic_stop(reader);
     cr_assert_eq(traffic_count_stale(reader), 0, "stale reads");
     traffic_fini(reader);

@@ -30,7 +30,7 @@ static void wait_stocked(unsigned i)
     files_path(pattern, sizeof(pattern), "%s/%u/wal/*%d.wal", peers[i].node.data_dir, i,
                1 + WAL_PREALLOC_READY);
     while (glob(pattern, 0, NULL, &found) != 0) {
-        cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), PATIENCE_MS);
+        cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), WAIT_TIMEOUT_MS);
         pause_briefly();
     }
     globfree(&found);
@@ -224,7 +224,7 @@ Test(cluster_full, full_cluster_rejects_writes_immediately_and_serves_reads)
     since = ms_clock_now();
     for (unsigned i = 1; i <= 3; i++) {
         while (is_taken(i)) {
-            cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), PATIENCE_MS);
+            cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), WAIT_TIMEOUT_MS);
         }
         ASSERT_STATUS(response.status, 507);
         ASSERT_STATUS(http_get(peers[i].client, "/k?consistency=serializable", &response), 200);

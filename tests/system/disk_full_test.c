@@ -446,7 +446,7 @@ Test(disk_full, what_is_deleted_leaves_the_disk)
     ASSERT_STATUS(http_delete(client, "/fill/?prefix=true", &response), 200);
     since = ms_clock_now();
     while (state_megabytes() > EMPTY_MEGABYTES) {
-        cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), TEST_PATIENCE_MS);
+        cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), TEST_TIMEOUT_MS);
         (void)usleep(50000); /* nothing announces it */
     }
     node_finish(&node);

@@ -23,7 +23,7 @@ static int kill_worker(size_t leader, const char *name)
     int after_ms;
 
     cr_assert(cluster_signal_worker(&cluster, leader, name, SIGKILL), "no %s to kill", name);
-    after_ms = traffic_wait_done(&writers[leader], since, PATIENCE_MS);
+    after_ms = traffic_wait_done(&writers[leader], since, WAIT_TIMEOUT_MS);
     cr_assert_geq(after_ms, 0, "node %zu acknowledges nothing without its %s", leader + 1, name);
     wait_all_serve();
     return after_ms;

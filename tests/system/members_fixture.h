@@ -25,7 +25,7 @@ enum {
     PEERS = 4,
     URL_BYTES = 64,
     LIST_BYTES = PEERS * URL_BYTES,
-    PATIENCE_MS = 30000,
+    WAIT_TIMEOUT_MS = 30000,
     PAUSE_MS = 20
 };
 
@@ -148,7 +148,7 @@ static inline void put(unsigned at, const char *path, const char *value)
 
     do {
         status = http_put(peers[at].client, path, value, &response);
-        cr_assert(status == 204 || ms_clock_elapsed_ms(since, ms_clock_now()) < PATIENCE_MS,
+        cr_assert(status == 204 || ms_clock_elapsed_ms(since, ms_clock_now()) < WAIT_TIMEOUT_MS,
                   "PUT %s at node %u: %d %s%s", path, at, status, response.body, response.error);
         if (status != 204) {
             pause_briefly();
@@ -169,7 +169,7 @@ static inline void expect_value(unsigned at, const char *path, const char *value
         if (status == 200 && strcmp(response.body, value) == 0) {
             return;
         }
-        cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), PATIENCE_MS,
+        cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), WAIT_TIMEOUT_MS,
                      "GET %s at node %u: %d %s%s", target, at, status, response.body, response.error);
         pause_briefly();
     }
@@ -187,7 +187,7 @@ static inline unsigned leader_at(unsigned at)
     uint64_t leader;
 
     while ((leader = number_at(at, "leader")) == 0) {
-        cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), PATIENCE_MS, "no leader");
+        cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), WAIT_TIMEOUT_MS, "no leader");
         pause_briefly();
     }
     cr_assert_leq(leader, PEERS);
@@ -208,7 +208,7 @@ static inline void wait_caught_up(unsigned at, unsigned with)
     struct ms_instant since = ms_clock_now();
 
     while (number_at(at, "applied") < number_at(with, "commit")) {
-        cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), PATIENCE_MS,
+        cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), WAIT_TIMEOUT_MS,
                      "node %u does not catch up", at);
         pause_briefly();
     }
@@ -219,7 +219,7 @@ static inline void wait_log(unsigned at, const char *text)
     struct ms_instant since = ms_clock_now();
 
     while (!files_exist(peers[at].node.log_path) || !node_log_has(&peers[at].node, text)) {
-        cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), PATIENCE_MS,
+        cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), WAIT_TIMEOUT_MS,
                      "node %u does not log %s", at, text);
         pause_briefly();
     }
@@ -318,7 +318,7 @@ static inline void wait_role(unsigned at, unsigned id, const char *role)
     struct ms_instant since = ms_clock_now();
 
     while (strcmp(role_at(at, id), role) != 0) {
-        cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), PATIENCE_MS,
+        cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), WAIT_TIMEOUT_MS,
                      "node %u does not become a %s", id, role);
         pause_briefly();
     }

@@ -73,7 +73,7 @@ static void wait_listed(unsigned at, const char *url)
     struct ms_instant since = ms_clock_now();
 
     while (count_in_list(at, url) != 1) {
-        cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), PATIENCE_MS,
+        cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), WAIT_TIMEOUT_MS,
                      "node %u does not know %s: %s", at, url, response.body);
         pause_briefly();
     }
@@ -253,7 +253,7 @@ Test(membership, traffic_between_members_shows_in_the_metrics)
         ASSERT_STATUS(http_get(peers[leader].client, "/metrics", &response), 200);
         line = strstr(response.body, names[i]);
         cr_assert_not_null(line, "%s", response.body);
-        cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), PATIENCE_MS, "%s", names[i]);
+        cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), WAIT_TIMEOUT_MS, "%s", names[i]);
         if (strtoull(line + strlen(names[i]), NULL, 10) > 0) {
             i++;
         } else {

@@ -79,11 +79,11 @@ static void run(enum direction direction)
     start_reader(&reader, leader);
     cut(leader, direction, true);
     since = ms_clock_now();
-    cluster_state_wait_follower(&cluster, leader, PATIENCE_MS);
+    cluster_state_wait_follower(&cluster, leader, WAIT_TIMEOUT_MS);
     (void)printf("the old leader gave up after %llu ms\n",
                  (unsigned long long)ms_clock_elapsed_ms(since, ms_clock_now()));
     cr_assert_leq(ms_clock_elapsed_ms(since, ms_clock_now()), STEP_DOWN_MS);
-    heir = cluster_state_wait_other_leader(&cluster, next_of(leader), leader, PATIENCE_MS);
+    heir = cluster_state_wait_other_leader(&cluster, next_of(leader), leader, WAIT_TIMEOUT_MS);
     (void)printf("node %zu leads after %llu ms\n", heir + 1,
                  (unsigned long long)ms_clock_elapsed_ms(since, ms_clock_now()));
     (void)printf("writes at the others after %d ms\n", wait_done_by_others(leader, since));

@@ -574,7 +574,7 @@ Test(recovery_by_default, a_lease_ends_however_often_storaged_is_killed_and_not_
     ASSERT_STATUS(http_put(client, "/k?ttl=1", "v", &response), 204);
     ASSERT_STATUS(http_put(client, "/long?ttl=600", "v", &response), 204);
     while (http_get(client, "/k", &response) != 404) {
-        cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), TEST_PATIENCE_MS);
+        cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), TEST_TIMEOUT_MS);
         (void)admin_wait_replaced(&node, "storaged", admin_kill_worker(&node, "storaged", SIGKILL));
         put_numbers(0, 1);
     }

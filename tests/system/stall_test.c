@@ -36,7 +36,7 @@ static uint64_t stall_ms(void)
 static size_t expect_take_over(size_t old_leader, struct ms_instant since)
 {
     const size_t leader =
-        cluster_state_wait_other_leader(&cluster, next_of(old_leader), old_leader, PATIENCE_MS);
+        cluster_state_wait_other_leader(&cluster, next_of(old_leader), old_leader, WAIT_TIMEOUT_MS);
     const uint64_t after_ms = ms_clock_elapsed_ms(since, ms_clock_now());
 
     (void)printf("another leader after %llu ms\n", (unsigned long long)after_ms);
@@ -93,7 +93,7 @@ static void wait_marked_in_use(const struct node *node)
 
         marked = strstr(identity, "used = yes") != NULL;
         free(identity);
-        cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), PATIENCE_MS);
+        cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), WAIT_TIMEOUT_MS);
         wait_until(ms_clock_add_ms(ms_clock_now(), 1));
     }
 }
@@ -165,7 +165,7 @@ static void wait_lease(struct traffic *reader, size_t leader)
 
     do {
         since = ms_clock_now();
-        cr_assert_lt(ms_clock_elapsed_ms(began, since), PATIENCE_MS, "no lease");
+        cr_assert_lt(ms_clock_elapsed_ms(began, since), WAIT_TIMEOUT_MS, "no lease");
         rounds = rounds_at(leader);
         wait_until(ms_clock_add_ms(since, ELECTION_TIMEOUT_MS / 2));
         reads = traffic_count_done(reader, since, ms_clock_now());

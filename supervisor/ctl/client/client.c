@@ -17,7 +17,7 @@
 #include "supervisor/ctl/client/message.h"
 
 /* How long one of several nodes is waited for in the first round; each round doubles it. */
-#define FIRST_PATIENCE_MS 1000
+#define FIRST_ATTEMPT_MS 1000
 
 #define ROUND_PAUSE_MS 50
 #define PATH_BYTES_MAX 64
@@ -238,14 +238,14 @@ void client_move_on(struct client *client)
 }
 
 /* Tries each node once. With MS_EUNAVAILABLE err tells of all of them. */
-static int go_round(struct client *client, const struct call *call, uint64_t patience_ms,
+static int go_round(struct client *client, const struct call *call, uint64_t attempt_ms,
                     struct ms_instant deadline, json_t **response, struct ms_err *err)
 {
     struct ms_err all = {0};
 
     for (size_t i = 0; i < client->endpoint_count && !client_has_passed(deadline); i++) {
         const char *endpoint = client->endpoints[client->current];
-        const struct ms_instant soon = within(patience_ms, deadline);
+        const struct ms_instant soon = within(attempt_ms, deadline);
         const bool is_once = call->kind == CLIENT_ONCE;
         struct ms_err why;
         int rc = is_once ? prove_node(client, soon, &why) : MS_OK;
@@ -273,11 +273,11 @@ static int call_cluster(struct client *client, const struct call *call, json_t *
     const struct ms_instant deadline = within(client->options.timeout_ms, client->not_after);
     const uint64_t all_ms = ms_clock_elapsed_ms(ms_clock_now(), deadline) + 1;
     const uint64_t share_ms = all_ms / client->endpoint_count + 1;
-    uint64_t patience_ms = client->endpoint_count > 1 ? MIN(share_ms, FIRST_PATIENCE_MS) : all_ms;
+    uint64_t attempt_ms = client->endpoint_count > 1 ? MIN(share_ms, FIRST_ATTEMPT_MS) : all_ms;
 
     (void)ms_err_set(err, MS_EUNAVAILABLE, 0, "no answer in time");
-    for (;; patience_ms = MIN(2 * patience_ms, share_ms)) {
-        int rc = go_round(client, call, patience_ms, deadline, response, err);
+    for (;; attempt_ms = MIN(2 * attempt_ms, share_ms)) {
+        int rc = go_round(client, call, attempt_ms, deadline, response, err);
 
         /* A round that the deadline cuts short would only hide what this one has found out. */
         if (rc != MS_EUNAVAILABLE || !client->has_met_node ||

@@ -493,7 +493,7 @@ Test(node_install, a_missing_snapshot_is_rejected)
     fixture_init(&f);
     fixture_connect_raftd(&f, &log, &apply);
     send_log_snapshot(&f, &shipped_snapshot);
-    for (int i = 0; i < TEST_PATIENCE_MS / 50 && f.reports == 0; i++) {
+    for (int i = 0; i < TEST_TIMEOUT_MS / 50 && f.reports == 0; i++) {
         struct pollfd node = {.fd = store_node_fd(f.node), .events = POLLIN};
 
         (void)poll(&node, 1, 50);

@@ -13,7 +13,7 @@
 
 #include "tests/patience.h"
 
-#define FAKE_NODE_DEADLINE_MS TEST_PATIENCE_MS /* for one event */
+#define FAKE_NODE_DEADLINE_MS TEST_TIMEOUT_MS /* for one event */
 
 struct fake_node {
     char base[64]; /* temporary directory */

@@ -56,7 +56,7 @@ static void expect_stalled_are_rejected(const char *framing)
         fds[i] = start_stalled_put(framing);
     }
     while (rejected < STALLED_COUNT / 2) {
-        cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_PATIENCE_MS, "%zu refused",
+        cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_TIMEOUT_MS, "%zu refused",
                      rejected);
         fixture_run_once();
         rejected = 0;
@@ -113,7 +113,7 @@ Test(http_bodies, slow_bodies_may_hold_half)
         fds[i] = start_stalled_put("Content-Length: 1000000\r\n\r\n");
     }
     while (rejected == 0) {
-        cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_PATIENCE_MS);
+        cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_TIMEOUT_MS);
         fixture_run_once();
         for (size_t i = 0; i < SLOW_COUNT; i++) {
             rejected += has_response(fds[i]);
@@ -203,7 +203,7 @@ Test(http_bodies, stalled_streams_get_503)
     while (memmem(responses, len_bytes, status, sizeof(status) - 1) == NULL) {
         ssize_t got = recv(fd, responses + len_bytes, sizeof(responses) - len_bytes, 0);
 
-        cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_PATIENCE_MS);
+        cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_TIMEOUT_MS);
         cr_assert_neq(got, 0, "connection ended");
         len_bytes += got > 0 ? (size_t)got : 0;
         fixture_run_once();

@@ -212,7 +212,7 @@ static inline void http2_expect(struct http2_client *client, const char *text)
     while (strstr(client->log, text) == NULL) {
         char *seam;
 
-        cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_PATIENCE_MS,
+        cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_TIMEOUT_MS,
                      "no %s in: %s", text, client->log);
         http2_run_once(client);
         while ((seam = strstr(client->log, ")(")) != NULL) {

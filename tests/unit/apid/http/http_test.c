@@ -72,7 +72,7 @@ Test(http, pipelined_responses_are_in_order)
     fd = fixture_connect(fixture.port);
     fixture_send(fd, request);
     for (struct ms_instant start = ms_clock_now();
-         ms_clock_elapsed_ms(start, ms_clock_now()) < FIXTURE_PATIENCE_MS;) {
+         ms_clock_elapsed_ms(start, ms_clock_now()) < FIXTURE_TIMEOUT_MS;) {
         static char text[FIXTURE_RESPONSE_MAX];
         static size_t len_bytes;
         ssize_t got = recv(fd, text + len_bytes, sizeof(text) - 1 - len_bytes, 0);
@@ -101,7 +101,7 @@ Test(http, what_comes_while_a_request_waits_leaves_it_alone_and_is_served_next)
     struct ms_command command;
     int fd;
 
-    fixture_start(FIXTURE_PATIENCE_MS);
+    fixture_start(FIXTURE_TIMEOUT_MS);
     fd = fixture_connect(fixture.port);
     fixture_start_put(fd, "/first", "v");
     (void)fixture_expect_proposal("/first", &command);
@@ -128,7 +128,7 @@ Test(http, a_pipeline_is_read_no_faster_than_it_is_served)
     size_t sent_bytes = 0;
     int fd;
 
-    fixture_start(FIXTURE_PATIENCE_MS);
+    fixture_start(FIXTURE_TIMEOUT_MS);
     fd = fixture_connect(fixture.port);
     cr_assert_eq(setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &buffer_bytes, sizeof(buffer_bytes)), 0);
     for (uint64_t revision = 2; revision < 100; revision++) {
@@ -151,7 +151,7 @@ Test(http, an_encoded_value_is_rejected)
     struct ms_command command;
     int fd;
 
-    fixture_start(FIXTURE_PATIENCE_MS);
+    fixture_start(FIXTURE_TIMEOUT_MS);
     fd = fixture_connect(fixture.port);
     expect_start(fixture_request(fd, "PUT /a HTTP/1.1\r\nHost: x\r\nContent-Encoding: gzip\r\n\r\n"),
                  "HTTP/1.1 400");
@@ -429,7 +429,7 @@ Test(http, a_storaged_that_never_gets_to_serve_is_bad_health)
     fixture.apid.rest.away_limit_ms = 100;
     fd = fixture_connect(fixture.port);
     do {
-        cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_PATIENCE_MS);
+        cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_TIMEOUT_MS);
         fixture_link_storaged();
     } while (strstr(fixture_request(fd, question), "{\"health\":\"false\"}") == NULL);
     cr_assert_geq(ms_clock_elapsed_ms(start, ms_clock_now()), 100, "a restart is none");

@@ -103,7 +103,7 @@ static bool handshake(struct client *client)
 {
     struct ms_instant start = ms_clock_now();
 
-    while (ms_clock_elapsed_ms(start, ms_clock_now()) < FIXTURE_PATIENCE_MS) {
+    while (ms_clock_elapsed_ms(start, ms_clock_now()) < FIXTURE_TIMEOUT_MS) {
         int rc = SSL_connect(client->ssl);
 
         if (rc == 1) {
@@ -131,7 +131,7 @@ static const char *get_livez(struct client *client)
     while (!fixture_is_whole(text, len_bytes, false)) {
         int got = SSL_read(client->ssl, text + len_bytes, (int)(sizeof(text) - 1 - len_bytes));
 
-        cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_PATIENCE_MS);
+        cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_TIMEOUT_MS);
         if (got > 0) {
             len_bytes += (size_t)got;
             text[len_bytes] = '\0';
@@ -377,7 +377,7 @@ Test(tls, a_broken_record_behind_a_request_that_waits_hurts_nobody_else)
     directory_create();
     make_certificate("a");
     files = files_of("a");
-    fixture_start_tls(FIXTURE_PATIENCE_MS, &files);
+    fixture_start_tls(FIXTURE_TIMEOUT_MS, &files);
     client_create(&client);
     cr_assert(handshake(&client));
     cr_assert_gt(SSL_write(client.ssl, request, sizeof(request) - 1), 0);
@@ -411,7 +411,7 @@ Test(tls, request_before_close_notify_is_served_and_the_connection_closes)
     cr_assert_gt(SSL_write(client.ssl, request, sizeof(request) - 1), 0);
     cr_assert_eq(SSL_shutdown(client.ssl), 0);
     for (start = ms_clock_now(); http_connections(fixture.apid.http) > 0; fixture_run_once()) {
-        cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_PATIENCE_MS);
+        cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_TIMEOUT_MS);
     }
     cr_assert_gt(SSL_read(client.ssl, text, sizeof(text) - 1), 0);
     fixture_expect_start(text, "HTTP/1.1 504");

@@ -513,7 +513,7 @@ Test(rest, unread_responses_are_bounded)
     while (memmem(responses, len_bytes, rejected, sizeof(rejected) - 1) == NULL) {
         ssize_t got = recv(fd, responses + len_bytes, sizeof(responses) - len_bytes, 0);
 
-        cr_assert_lt(ms_clock_elapsed_ms(begun, ms_clock_now()), FIXTURE_PATIENCE_MS);
+        cr_assert_lt(ms_clock_elapsed_ms(begun, ms_clock_now()), FIXTURE_TIMEOUT_MS);
         cr_assert_neq(got, 0, "connection ended");
         len_bytes += got > 0 ? (size_t)got : 0;
         fixture_run_once();
@@ -521,7 +521,7 @@ Test(rest, unread_responses_are_bounded)
     /* Others wait for a moment, until it is clear that this client takes nothing. */
     other = fixture_connect(fixture.port);
     while (strncmp(fixture_request(other, list_by_http1), "HTTP/1.1 200", 12) != 0) {
-        cr_assert_lt(ms_clock_elapsed_ms(begun, ms_clock_now()), FIXTURE_PATIENCE_MS);
+        cr_assert_lt(ms_clock_elapsed_ms(begun, ms_clock_now()), FIXTURE_TIMEOUT_MS);
     }
     cr_assert(fixture_is_closed(fd));
     view_close(&fixture.apid.store->view);

@@ -68,7 +68,7 @@ static void wait_for(const struct outcome *outcome, unsigned count)
     struct ms_instant start = ms_clock_now();
 
     while (outcome->count != count) {
-        cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_PATIENCE_MS);
+        cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_TIMEOUT_MS);
         fixture_run_once();
     }
 }

@@ -8,7 +8,7 @@ static struct http2_client client;
 
 static void start(const char *body, size_t body_bytes)
 {
-    fixture_start(FIXTURE_PATIENCE_MS);
+    fixture_start(FIXTURE_TIMEOUT_MS);
     http2_client_start(&client, NULL, 0);
     client.content_type = "application/grpc";
     client.timeout = "5M";
@@ -31,7 +31,7 @@ static void expect_bytes(const void *bytes, size_t len_bytes)
     const struct ms_instant begun = ms_clock_now();
 
     while (memmem(client.log, client.log_bytes, bytes, len_bytes) == NULL) {
-        cr_assert_lt(ms_clock_elapsed_ms(begun, ms_clock_now()), FIXTURE_PATIENCE_MS);
+        cr_assert_lt(ms_clock_elapsed_ms(begun, ms_clock_now()), FIXTURE_TIMEOUT_MS);
         http2_run_once(&client);
     }
 }
@@ -46,7 +46,7 @@ static struct ms_op_id expect_command(struct ms_command *out)
     struct ms_propose propose;
 
     while (ms_link_receive(&fixture.raftd, &message) == MS_EAGAIN) {
-        cr_assert_lt(ms_clock_elapsed_ms(begun, ms_clock_now()), FIXTURE_PATIENCE_MS, "%s",
+        cr_assert_lt(ms_clock_elapsed_ms(begun, ms_clock_now()), FIXTURE_TIMEOUT_MS, "%s",
                      client.log);
         http2_run_once(&client);
     }

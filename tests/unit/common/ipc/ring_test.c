@@ -507,7 +507,7 @@ Test(ring, descriptor_may_be_closed_once_attached_and_detach_is_repeatable)
 /* ---- two processes ------------------------------------------------------------------------- */
 
 #define STRESS_RECORDS     200000u
-#define STRESS_PATIENCE_MS 20000
+#define STRESS_TIMEOUT_MS 20000
 
 /* Waits for the doorbell; false when it does not ring: that is a lost wake-up. */
 static bool wait_doorbell(int fd)
@@ -515,7 +515,7 @@ static bool wait_doorbell(int fd)
     struct pollfd wait = {.fd = fd, .events = POLLIN};
     uint64_t count;
 
-    return poll(&wait, 1, STRESS_PATIENCE_MS) == 1 &&
+    return poll(&wait, 1, STRESS_TIMEOUT_MS) == 1 &&
            read(fd, &count, sizeof(count)) == (ssize_t)sizeof(count);
 }
 

@@ -172,7 +172,7 @@ Test(status_page, reads_beside_a_busy_writer_are_whole)
             ms_status_page_write(f.writer, &in, true);
         }
     }
-    while (ms_clock_elapsed_ms(began, ms_clock_now()) < (reads > 0 ? 200 : TEST_PATIENCE_MS)) {
+    while (ms_clock_elapsed_ms(began, ms_clock_now()) < (reads > 0 ? 200 : TEST_TIMEOUT_MS)) {
         struct ms_raft_status out;
 
         if (ms_status_page_read(f.reader, true, &out) != MS_OK) {

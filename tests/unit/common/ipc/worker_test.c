@@ -18,7 +18,7 @@
 #include "common/log.h"
 
 #define CAPACITY    4096u
-#define PATIENCE_MS 20000
+#define TIMEOUT_MS 20000
 
 /* What a worker of these tests exits with when something was not as it should be. */
 #define EXIT_WRONG 99
@@ -141,7 +141,7 @@ static void wait_readable(int fd)
 {
     struct pollfd wait = {.fd = fd, .events = POLLIN};
 
-    expect(poll(&wait, 1, PATIENCE_MS) == 1);
+    expect(poll(&wait, 1, TIMEOUT_MS) == 1);
 }
 
 /* Dispatches until told to stop. */
@@ -222,7 +222,7 @@ static void await_message(struct worker_fixture *f, struct ms_control_message *m
     struct pollfd wait = {.fd = f->fd, .events = POLLIN};
     struct ms_err err;
 
-    cr_assert_eq(poll(&wait, 1, PATIENCE_MS), 1, "no message");
+    cr_assert_eq(poll(&wait, 1, TIMEOUT_MS), 1, "no message");
     cr_assert_eq(ms_control_receive(f->fd, false, message, &err), MS_OK, "%s", err.text);
 }
 
@@ -685,11 +685,11 @@ Test(worker, killed_supervisor_takes_its_worker_along)
     }
     (void)close(ends[1]);
     wait.fd = ends[0];
-    cr_assert_eq(poll(&wait, 1, PATIENCE_MS), 1);
+    cr_assert_eq(poll(&wait, 1, TIMEOUT_MS), 1);
     cr_assert_eq(read(ends[0], &byte, 1), 1, "the supervisor must come up");
     cr_assert_eq(kill(supervisor, SIGKILL), 0);
     cr_assert_eq(waitpid(supervisor, NULL, 0), supervisor);
-    cr_assert_eq(poll(&wait, 1, PATIENCE_MS), 1, "the worker lives on");
+    cr_assert_eq(poll(&wait, 1, TIMEOUT_MS), 1, "the worker lives on");
     cr_assert_eq(read(ends[0], &byte, 1), 0);
     (void)close(ends[0]);
 }

@@ -7,14 +7,14 @@
 
 #include "tests/unit/raftd/heap_fixture.h"
 
-#define PATIENCE_MS 2
+#define DELAY_MS 2
 
 static struct commit_coalescer coalescer;
 static const struct ms_instant start = {.ns = UINT64_C(1000000000)};
 
 static void set_up(void)
 {
-    commit_coalescer_init(&coalescer, &heap, PATIENCE_MS);
+    commit_coalescer_init(&coalescer, &heap, DELAY_MS);
 }
 
 static void clean_up(void)
@@ -64,19 +64,19 @@ static struct ms_instant after_ms(uint64_t ms)
     return ms_clock_add_ms(start, ms);
 }
 
-Test(commit_coalescer, waits_until_its_patience_is_over)
+Test(commit_coalescer, update_is_held_until_the_delay_expires)
 {
     struct raft_message out;
 
     expect_held(app(2, 10, 10));
-    cr_assert_not(commit_coalescer_next(&coalescer, after_ms(PATIENCE_MS - 1), false, &out));
+    cr_assert_not(commit_coalescer_next(&coalescer, after_ms(DELAY_MS - 1), false, &out));
     cr_assert_gt(commit_coalescer_wait_ms(&coalescer, start), 0);
-    cr_assert_eq(commit_coalescer_wait_ms(&coalescer, after_ms(PATIENCE_MS)), 0);
-    cr_assert(commit_coalescer_next(&coalescer, after_ms(PATIENCE_MS), false, &out));
+    cr_assert_eq(commit_coalescer_wait_ms(&coalescer, after_ms(DELAY_MS)), 0);
+    cr_assert(commit_coalescer_next(&coalescer, after_ms(DELAY_MS), false, &out));
     cr_assert_eq(out.to, 2);
     cr_assert_eq(out.commit, 10);
     cr_assert_eq(commit_coalescer_wait_ms(&coalescer, start), -1);
-    cr_assert_not(commit_coalescer_next(&coalescer, after_ms(PATIENCE_MS), true, &out));
+    cr_assert_not(commit_coalescer_next(&coalescer, after_ms(DELAY_MS), true, &out));
 }
 
 Test(commit_coalescer, new_entries_supersede_the_update)
@@ -94,7 +94,7 @@ Test(commit_coalescer, newer_update_keeps_the_original_deadline)
 
     expect_held(app(2, 10, 10));
     cr_assert(commit_coalescer_hold(&coalescer, &newer, after_ms(1), &before));
-    cr_assert(commit_coalescer_next(&coalescer, after_ms(PATIENCE_MS), false, &out));
+    cr_assert(commit_coalescer_next(&coalescer, after_ms(DELAY_MS), false, &out));
     cr_assert_eq(out.commit, 12);
     cr_assert_not(commit_coalescer_next(&coalescer, after_ms(10), true, &out));
 }
@@ -162,7 +162,7 @@ Test(commit_coalescer, wish_frees_what_is_held_by_the_next_note)
     cr_assert_not(commit_coalescer_next(&coalescer, start, true, &out), "the newer one contained it");
 }
 
-Test(commit_coalescer, without_patience_nothing_is_held)
+Test(commit_coalescer, zero_delay_disables_coalescing)
 {
     struct raft_message message = app(2, 10, 10);
     struct raft_message before;

@@ -24,7 +24,7 @@
 #define FIXTURE_IDS          (FIXTURE_NODES + 2)
 #define FIXTURE_MESSAGES_MAX 4096
 #define FIXTURE_HEARTBEAT_MS 20
-#define FIXTURE_PATIENCE_MS  TEST_PATIENCE_MS
+#define FIXTURE_TIMEOUT_MS  TEST_TIMEOUT_MS
 
 struct network;
 
@@ -61,8 +61,8 @@ struct fixture_node {
 
 struct network {
     uv_loop_t loop;
-    uv_timer_t patience;
-    bool out_of_patience;
+    uv_timer_t timer;
+    bool timed_out;
     bool has_key;
     struct fixture_node nodes[FIXTURE_NODES]; /* node id - 1 */
 };
@@ -159,19 +159,19 @@ static inline void fixture_control(void *ctx, node_id from, enum peers_control k
 
 /* ---- time ---- */
 
-static inline void fixture_on_patience(uv_timer_t *timer)
+static inline void fixture_on_timeout(uv_timer_t *timer)
 {
     struct network *network = timer->data;
 
-    network->out_of_patience = true;
+    network->timed_out = true;
 }
 
 /* Lets the loop run for so long. */
 static inline void network_run_ms(struct network *network, uint64_t ms)
 {
-    network->out_of_patience = false;
-    (void)uv_timer_start(&network->patience, fixture_on_patience, ms, 0);
-    while (!network->out_of_patience) {
+    network->timed_out = false;
+    (void)uv_timer_start(&network->timer, fixture_on_timeout, ms, 0);
+    while (!network->timed_out) {
         (void)uv_run(&network->loop, UV_RUN_ONCE);
     }
 }
@@ -179,13 +179,13 @@ static inline void network_run_ms(struct network *network, uint64_t ms)
 /* Runs the loop until the condition holds; fails the test if it does not come true. */
 #define network_until(network, condition)                                                        \
     do {                                                                                         \
-        (network)->out_of_patience = false;                                                      \
-        (void)uv_timer_start(&(network)->patience, fixture_on_patience, FIXTURE_PATIENCE_MS, 0); \
+        (network)->timed_out = false;                                                      \
+        (void)uv_timer_start(&(network)->timer, fixture_on_timeout, FIXTURE_TIMEOUT_MS, 0); \
         while (!(condition)) {                                                                   \
-            cr_assert_not((network)->out_of_patience, "did not come true: %s", #condition);      \
+            cr_assert_not((network)->timed_out, "did not come true: %s", #condition);      \
             (void)uv_run(&(network)->loop, UV_RUN_ONCE);                                         \
         }                                                                                        \
-        (void)uv_timer_stop(&(network)->patience);                                               \
+        (void)uv_timer_stop(&(network)->timer);                                               \
     } while (0)
 
 /* ---- nodes ---- */
@@ -277,8 +277,8 @@ static inline struct network *network_create_idle(bool has_key)
     (void)signal(SIGPIPE, SIG_IGN);
     ms_log_init("raftd", MS_LOG_TEXT, getenv("MS_TEST_LOG") != NULL ? MS_LOG_DEBUG : MS_LOG_ERROR);
     cr_assert_eq(uv_loop_init(&network->loop), 0);
-    cr_assert_eq(uv_timer_init(&network->loop, &network->patience), 0);
-    network->patience.data = network;
+    cr_assert_eq(uv_timer_init(&network->loop, &network->timer), 0);
+    network->timer.data = network;
     network->has_key = has_key;
     for (node_id id = 1; id <= FIXTURE_NODES; id++) {
         struct fixture_node *node = network_node(network, id);
@@ -348,7 +348,7 @@ static inline void network_destroy(struct network *network)
         }
         network_forget_messages(node);
     }
-    uv_close((uv_handle_t *)&network->patience, NULL);
+    uv_close((uv_handle_t *)&network->timer, NULL);
     (void)uv_run(&network->loop, UV_RUN_DEFAULT);
     cr_assert_eq(uv_loop_close(&network->loop), 0, "something was left in the loop");
     free(network);

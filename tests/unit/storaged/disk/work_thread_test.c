@@ -61,7 +61,7 @@ Test(work_thread, tells_when_work_is_over)
         cr_assert(!is_over(&work, 0));
         cr_assert(!work_thread_collect(&work.thread));
         (void)sem_post(&work.may_end);
-        cr_assert(is_over(&work, TEST_PATIENCE_MS));
+        cr_assert(is_over(&work, TEST_TIMEOUT_MS));
         cr_assert(work_thread_collect(&work.thread));
         cr_assert(!work_thread_collect(&work.thread), "it ended once");
         cr_assert_eq(work.runs, round);

@@ -587,7 +587,7 @@ static void await_space(struct log_store *store, bool enough)
     while ((log_store_space(store, NULL) == MS_LOG_SPACE_OK) != enough) {
         struct pollfd wait = {.fd = log_store_event_fd(store), .events = POLLIN};
 
-        cr_assert_eq(poll(&wait, 1, TEST_PATIENCE_MS), 1);
+        cr_assert_eq(poll(&wait, 1, TEST_TIMEOUT_MS), 1);
         log_store_service(store);
     }
 }

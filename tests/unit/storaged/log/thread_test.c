@@ -97,7 +97,7 @@ static void collect(struct thread_fixture *f, struct log_thread_events *events)
 {
     struct pollfd wait = {.fd = log_thread_fd(f->thread), .events = POLLIN};
 
-    cr_assert(poll(&wait, 1, TEST_PATIENCE_MS) == 1, "no news");
+    cr_assert(poll(&wait, 1, TEST_TIMEOUT_MS) == 1, "no news");
     log_thread_collect(f->thread, events);
 }
 
@@ -143,7 +143,7 @@ static bool send_long(struct thread_fixture *f, const uint8_t *data, size_t len_
         rc = ms_link_send_long(&f->raftd, MS_IPC_LOG_APPEND, &append, &payload);
         ms_link_flush(&f->raftd);
         if (rc == MS_EAGAIN) {
-            cr_assert_eq(poll(&wait, 1, TEST_PATIENCE_MS), 1, "no room came");
+            cr_assert_eq(poll(&wait, 1, TEST_TIMEOUT_MS), 1, "no room came");
             ms_link_clear_doorbell(&f->raftd);
         }
     }
@@ -262,7 +262,7 @@ static void wait_for_prealloc(const struct thread_fixture *f)
     char path[FIXTURE_PATH_BYTES + 64];
 
     (void)snprintf(path, sizeof(path), "%s/0000000000000003.wal", f->dir);
-    for (int i = 0; i < TEST_PATIENCE_MS && access(path, F_OK) != 0; i++) {
+    for (int i = 0; i < TEST_TIMEOUT_MS && access(path, F_OK) != 0; i++) {
         (void)usleep(1000);
     }
     cr_assert(access(path, F_OK) == 0);
@@ -309,7 +309,7 @@ Test(log_thread, a_full_disk_is_reported_and_no_accepted_entry_is_lost)
         .snapshot_index = durable * 50, .snapshot_term = 1, .compact_index = durable * 50};
     log_thread_snapshot_done(f.thread, &request);
     while (space.full != 0 || durable < sent) {
-        cr_assert(link_fixture_receive(&f.raftd, &message, TEST_PATIENCE_MS));
+        cr_assert(link_fixture_receive(&f.raftd, &message, TEST_TIMEOUT_MS));
         if (message.type == MS_IPC_LOG_SPACE) {
             memcpy(&space, message.body, sizeof(space));
         } else {

@@ -102,7 +102,7 @@ static void finish(struct world *world, struct installer_outcome *out)
     struct pollfd wait = {.fd = installer_fd(world->installer), .events = POLLIN};
 
     cr_assert(installer_is_busy(world->installer));
-    cr_assert(poll(&wait, 1, TEST_PATIENCE_MS) == 1, "it does not end");
+    cr_assert(poll(&wait, 1, TEST_TIMEOUT_MS) == 1, "it does not end");
     cr_assert_eq(installer_collect(world->installer, out), MS_OK);
     cr_assert(!installer_is_busy(world->installer));
 }
@@ -130,7 +130,7 @@ Test(installer, builds_a_state_beside_the_one_in_use_and_takes_the_old_one_away)
     cr_assert_eq(apply_next_result(outcome.apply, 9, 0, &result, NULL), MS_ENOENT);
     installer_destroy_old(world.installer, outcome.engine, outcome.apply, outcome.location.epoch);
     wait = (struct pollfd){.fd = installer_fd(world.installer), .events = POLLIN};
-    cr_assert(poll(&wait, 1, TEST_PATIENCE_MS) == 1);
+    cr_assert(poll(&wait, 1, TEST_TIMEOUT_MS) == 1);
     cr_assert_eq(installer_collect(world.installer, &outcome), MS_EAGAIN, "there is no outcome");
     cr_assert(!installer_is_busy(world.installer));
     cr_assert_neq(access(outcome.location.path, F_OK), 0);

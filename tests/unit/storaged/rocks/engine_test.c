@@ -164,7 +164,7 @@ Test(rocks_engine, flushes_make_what_was_applied_durable)
     engine_stats(store.engine, &stats);
     cr_assert_eq(stats.durable_applied, 0);
     MUST(engine_flush(store.engine, err));
-    for (int i = 0; i < TEST_PATIENCE_MS / 10 && stats.durable_applied < 10; i++) {
+    for (int i = 0; i < TEST_TIMEOUT_MS / 10 && stats.durable_applied < 10; i++) {
         (void)usleep(10000);
         MUST(engine_tick(store.engine, err));
         engine_stats(store.engine, &stats);
@@ -196,7 +196,7 @@ Test(rocks_engine, enough_entries_are_flushed_unasked)
     for (int i = 0; i < 120; i++) {
         apply_numbered(engine, apply);
     }
-    for (int i = 0; i < TEST_PATIENCE_MS / 10 && stats.durable_applied < 120; i++) {
+    for (int i = 0; i < TEST_TIMEOUT_MS / 10 && stats.durable_applied < 120; i++) {
         MUST(engine_tick(engine, err));
         engine_stats(engine, &stats);
         (void)usleep(10000);
@@ -330,7 +330,7 @@ Test(rocks_engine, a_flush_that_fails_is_counted)
     cr_assert_eq(rename(store.dir, moved_dir), 0);
     MUST(engine_flush(store.engine, err));
     while (stats.background_errors == 0) {
-        cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), TEST_PATIENCE_MS);
+        cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), TEST_TIMEOUT_MS);
         rocks_engine_library_stats(store.engine, &stats);
     }
     cr_assert_eq(rename(moved_dir, store.dir), 0);

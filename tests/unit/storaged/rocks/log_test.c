@@ -190,9 +190,9 @@ Test(rocks_log, a_full_disk_is_reported_and_polled)
     cr_assert_eq(fixture_put(store, 11, 1, "text"), MS_OK);
     cr_assert_eq(log_store_sync(store, NULL), MS_EAGAIN);
     wait = (struct pollfd){.fd = log_store_event_fd(store), .events = POLLIN};
-    cr_assert_eq(poll(&wait, 1, TEST_PATIENCE_MS), 1, "nobody says when to try again");
+    cr_assert_eq(poll(&wait, 1, TEST_TIMEOUT_MS), 1, "nobody says when to try again");
     log_store_service(store);
-    cr_assert_eq(poll(&wait, 1, TEST_PATIENCE_MS), 1, "nobody looks again");
+    cr_assert_eq(poll(&wait, 1, TEST_TIMEOUT_MS), 1, "nobody looks again");
     cr_assert_eq(log_store_sync(store, NULL), MS_EAGAIN);
     /* What makes room is not held back. */
     cr_assert_eq(log_store_set_snapshot(store, 10, 1, NULL), MS_OK);

@@ -124,7 +124,7 @@ static struct ms_snap_progress next_progress(struct world *world)
     while (!snapshot_in_is_due(world->in)) {
         struct pollfd wait = {.fd = snapshot_in_fd(world->in), .events = POLLIN};
 
-        cr_assert(poll(&wait, 1, TEST_PATIENCE_MS) == 1, "no progress");
+        cr_assert(poll(&wait, 1, TEST_TIMEOUT_MS) == 1, "no progress");
         snapshot_in_collect(world->in);
     }
     cr_assert_eq(snapshot_in_tell(world->in, &world->near_end), MS_OK);

@@ -8,14 +8,14 @@
 #include "storaged/wal/stock.h"
 #include "tests/unit/storaged/node_fixture.h"
 
-#define PATIENCE_MS 20000
+#define WAIT_TIMEOUT_MS 20000
 
 static void request_snapshot(struct node_fixture *f, uint64_t request, raft_index min_index)
 {
     const struct ms_control_take_snapshot message = {
         .request = request,
         .min_index = min_index,
-        .deadline_ns = ms_clock_add_ms(ms_clock_now(), PATIENCE_MS).ns};
+        .deadline_ns = ms_clock_add_ms(ms_clock_now(), WAIT_TIMEOUT_MS).ns};
 
     store_node_take_snapshot(f->node, &message);
 }
@@ -23,7 +23,7 @@ static void request_snapshot(struct node_fixture *f, uint64_t request, raft_inde
 /* Lets the node work until so many orders have been answered. */
 static void await_responses(struct node_fixture *f, unsigned responses)
 {
-    struct ms_instant deadline = ms_clock_add_ms(ms_clock_now(), PATIENCE_MS);
+    struct ms_instant deadline = ms_clock_add_ms(ms_clock_now(), WAIT_TIMEOUT_MS);
 
     fixture_settle(f);
     while (f->taken + f->not_taken < responses) {
@@ -229,7 +229,7 @@ Test(snapshot_orders, requests_over_the_limit_are_rejected)
 /* A log that cannot make its spare segments has snapshots begun that nobody has ordered. */
 static void await_spare_segments(const struct node_fixture *f)
 {
-    const struct ms_instant deadline = ms_clock_add_ms(ms_clock_now(), PATIENCE_MS);
+    const struct ms_instant deadline = ms_clock_add_ms(ms_clock_now(), WAIT_TIMEOUT_MS);
     char name[WAL_NAME_BYTES];
     char path[2 * FIXTURE_PATH_BYTES];
 

@@ -260,7 +260,7 @@ static void complain(struct world *world, uint64_t session)
     struct pollfd looked = {.fd = snapshot_out_fd(world->out), .events = POLLIN};
 
     snapshot_out_doubt(world->out, &(struct ms_snap_doubt){.session = session});
-    cr_assert_eq(poll(&looked, 1, TEST_PATIENCE_MS), 1);
+    cr_assert_eq(poll(&looked, 1, TEST_TIMEOUT_MS), 1);
     snapshot_out_collect(world->out);
 }
 
@@ -311,13 +311,13 @@ Test(snapshot_out, backup_is_looked_through_each_time)
     looked.fd = snapshot_out_fd(world.out);
     for (unsigned i = 0; i < 2; i++) {
         cr_assert(!snapshot_out_vouches(world.out, &file));
-        cr_assert_eq(poll(&looked, 1, TEST_PATIENCE_MS), 1);
+        cr_assert_eq(poll(&looked, 1, TEST_TIMEOUT_MS), 1);
         snapshot_out_collect(world.out);
         cr_assert(snapshot_out_vouches(world.out, &file));
     }
     damage(&world, &file);
     cr_assert(!snapshot_out_vouches(world.out, &file));
-    cr_assert_eq(poll(&looked, 1, TEST_PATIENCE_MS), 1);
+    cr_assert_eq(poll(&looked, 1, TEST_TIMEOUT_MS), 1);
     snapshot_out_collect(world.out);
     cr_assert(snapshot_out_has_lost(world.out));
     world_fini(&world);

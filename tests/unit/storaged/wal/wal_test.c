@@ -201,7 +201,7 @@ Test(wal, after_a_failed_write_nothing_is_written_and_nothing_synced_is_lost)
                 struct pollfd wait = {.fd = log_store_event_fd(store), .events = POLLIN};
 
                 /* Staged again: the loop must not put it twice. */
-                cr_assert(poll(&wait, 1, TEST_PATIENCE_MS) == 1);
+                cr_assert(poll(&wait, 1, TEST_TIMEOUT_MS) == 1);
                 log_store_service(store);
                 rc = log_store_sync(store, NULL);
                 if (rc == MS_OK) {
@@ -253,7 +253,7 @@ static void wait_for_segment(struct log_store *store, const char *dir, uint64_t 
     while ((fd = wal_fixture_open_file(dir, sequence, O_RDONLY)) < 0) {
         struct pollfd wait = {.fd = log_store_event_fd(store), .events = POLLIN};
 
-        cr_assert(poll(&wait, 1, TEST_PATIENCE_MS) == 1);
+        cr_assert(poll(&wait, 1, TEST_TIMEOUT_MS) == 1);
         log_store_service(store);
     }
     (void)close(fd);

@@ -128,7 +128,7 @@ Test(process, a_child_that_was_not_waited_for_is_gone)
     }
     cr_assert_not(process_ends_within(getpid(), 10));
     cr_assert_eq(waitid(P_PID, (id_t)pid, &info, WEXITED | WNOWAIT), 0);
-    cr_assert(process_ends_within(pid, TEST_PATIENCE_MS), "a zombie");
+    cr_assert(process_ends_within(pid, TEST_TIMEOUT_MS), "a zombie");
     cr_assert_eq(waitpid(pid, NULL, 0), pid);
     cr_assert(process_ends_within(pid, 0));
 }
