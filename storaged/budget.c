@@ -248,7 +248,7 @@ void budget_snapshot_begun(struct budget *budget)
 {
     const struct ms_store_meta *meta = applier_meta(budget->options.applier);
     struct log_store *store = budget->options.store;
-    uint64_t behind = log_store_disk_bytes(store, meta->applied);
+    uint64_t unapplied_bytes = log_store_disk_bytes(store, meta->applied);
     uint64_t bytes;
 
     if (is_on_disk(budget)) {
@@ -260,7 +260,7 @@ void budget_snapshot_begun(struct budget *budget)
         .file = {.index = meta->applied, .term = meta->applied_term},
         .bytes = bytes,
         .freed_bytes =
-            less(budget->newest.size_bytes + less(log_store_disk_bytes(store, 0), behind), bytes),
+            less(budget->newest.size_bytes + less(log_store_disk_bytes(store, 0), unapplied_bytes), bytes),
         .gained = gained_bytes(budget),
         .log_bytes = budget->growth.bytes,
         .live = live_bytes(budget),
@@ -268,7 +268,7 @@ void budget_snapshot_begun(struct budget *budget)
             less(applier_history_size(budget->options.applier)->bytes, history_bytes_max(budget)),
         .applied_bytes = applier_bytes(budget->options.applier),
     };
-    measure_from(budget, meta->applied, behind);
+    measure_from(budget, meta->applied, unapplied_bytes);
 }
 
 void budget_snapshot_made(struct budget *budget, const struct snapshot_file *file)

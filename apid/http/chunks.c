@@ -11,7 +11,7 @@
 
 enum state {
     IN_SIZE,
-    BEHIND_SIZE, /* spaces */
+    AFTER_SIZE, /* spaces */
     IN_EXTENSION,
     SIZE_ENDS, /* a line feed has to come */
     IN_DATA,
@@ -54,7 +54,7 @@ static enum state parse_size_end(char byte)
     if (byte == ';') {
         return IN_EXTENSION;
     }
-    return byte == ' ' || byte == '\t' ? BEHIND_SIZE : expect(byte, '\r', SIZE_ENDS);
+    return byte == ' ' || byte == '\t' ? AFTER_SIZE : expect(byte, '\r', SIZE_ENDS);
 }
 
 static enum state parse_size(struct phr_chunked_decoder *decoder, char byte)
@@ -77,7 +77,7 @@ static enum state parse_size_line(struct phr_chunked_decoder *decoder, char byte
     case IN_SIZE:
         next = parse_size(decoder, byte);
         break;
-    case BEHIND_SIZE:
+    case AFTER_SIZE:
         next = parse_size_end(byte);
         break;
     case IN_EXTENSION:

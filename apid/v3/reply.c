@@ -22,7 +22,7 @@ bool reply_is_grpc(const struct reply *reply)
 /* What stands around a message in JSON; with gRPC there is a frame in front of it. */
 struct around {
     const char *before;
-    const char *behind;
+    const char *suffix;
 };
 
 static const struct around nothing = {"", ""};
@@ -37,8 +37,8 @@ static struct v3_span write_message(const struct reply *reply, const struct arou
 {
     const size_t capacity = reply->codec->max_encoded_bytes(type, message);
     const size_t before_bytes = reply_is_grpc(reply) ? REPLY_FRAME_BYTES : strlen(around->before);
-    const size_t behind_bytes = reply_is_grpc(reply) ? 0 : strlen(around->behind);
-    uint8_t *text = alloc(reply->exchange, before_bytes + capacity + behind_bytes);
+    const size_t suffix_bytes = reply_is_grpc(reply) ? 0 : strlen(around->suffix);
+    uint8_t *text = alloc(reply->exchange, before_bytes + capacity + suffix_bytes);
     size_t len_bytes;
 
     if (text == NULL) {
@@ -50,9 +50,9 @@ static struct v3_span write_message(const struct reply *reply, const struct arou
         ms_be_put_u32(text + 1, (uint32_t)len_bytes);
     } else {
         memcpy(text, around->before, before_bytes);
-        memcpy(text + before_bytes + len_bytes, around->behind, behind_bytes);
+        memcpy(text + before_bytes + len_bytes, around->suffix, suffix_bytes);
     }
-    return (struct v3_span){.data = text, .len_bytes = before_bytes + len_bytes + behind_bytes};
+    return (struct v3_span){.data = text, .len_bytes = before_bytes + len_bytes + suffix_bytes};
 }
 
 static struct response response_of(int status, enum response_type type, struct v3_span body)

@@ -23,44 +23,44 @@
 #define BATCH_EVENTS 1000
 #define BATCH_BYTES  ((size_t)16 << 20)
 
-static struct behind *behind_of(struct ms_queue_node *node)
+static struct unsynced *unsynced_of(struct ms_queue_node *node)
 {
-    return node == NULL ? NULL : MS_QUEUE_OWNER(node, struct behind, node);
+    return node == NULL ? NULL : MS_QUEUE_OWNER(node, struct unsynced, node);
 }
 
-void behind_init(struct watch_hub *hub)
+void unsynced_init(struct watch_hub *hub)
 {
-    ms_queue_init(&hub->behind);
+    ms_queue_init(&hub->unsynced);
     for (int i = 0; i < READERS; i++) {
         hub->readers[i].hub = hub;
     }
 }
 
 /* Its turn comes, or it waits until the client has read what there is. */
-static void put(struct behind *behind)
+static void put(struct unsynced *unsynced)
 {
-    struct watch_stream *stream = behind->watch->stream;
+    struct watch_stream *stream = unsynced->watch->stream;
 
-    ms_queue_append(stream_has_capacity(stream) ? &stream->hub->behind : &stream->parked,
-                    &behind->node);
+    ms_queue_append(stream_has_capacity(stream) ? &stream->hub->unsynced : &stream->parked,
+                    &unsynced->node);
 }
 
-void behind_add(struct watch *watch, uint64_t from)
+void unsynced_add(struct watch *watch, uint64_t from)
 {
-    struct behind *behind = calloc(1, sizeof(*behind));
+    struct unsynced *unsynced = calloc(1, sizeof(*unsynced));
 
     watch->from = from;
-    if (behind == NULL) {
+    if (unsynced == NULL) {
         stream_fail(watch->stream);
         return;
     }
-    assert(!watch->is_behind && watch->open == NULL);
-    behind->watch = watch;
-    watch->behind = behind;
-    watch->is_behind = true;
-    watch->stream->behind++;
-    watch->stream->hub->behind_count++;
-    put(behind);
+    assert(!watch->is_unsynced && watch->open == NULL);
+    unsynced->watch = watch;
+    watch->unsynced = unsynced;
+    watch->is_unsynced = true;
+    watch->stream->unsynced_count++;
+    watch->stream->hub->unsynced_count++;
+    put(unsynced);
 }
 
 /* The reader rests, and what it has found is forgotten. */
@@ -74,31 +74,31 @@ static void leave_reader(struct reader *reader)
         message_destroy(reader->message);
         reader->message = NULL;
     }
-    reader->behind->watch->flags &= (uint8_t)~WATCH_BATCH;
-    reader->behind->reader = NULL;
-    reader->behind = NULL;
+    reader->unsynced->watch->flags &= (uint8_t)~WATCH_BATCH;
+    reader->unsynced->reader = NULL;
+    reader->unsynced = NULL;
 }
 
-void behind_remove(struct watch *watch)
+void unsynced_remove(struct watch *watch)
 {
-    struct behind *behind = watch->behind;
+    struct unsynced *unsynced = watch->unsynced;
 
-    if (behind->reader != NULL) {
-        leave_reader(behind->reader);
+    if (unsynced->reader != NULL) {
+        leave_reader(unsynced->reader);
     }
-    if (ms_queue_holds(&behind->node)) {
-        ms_queue_remove(&behind->node);
+    if (ms_queue_holds(&unsynced->node)) {
+        ms_queue_remove(&unsynced->node);
     }
-    watch->stream->behind--;
-    watch->stream->hub->behind_count--;
-    watch->is_behind = false;
+    watch->stream->unsynced_count--;
+    watch->stream->hub->unsynced_count--;
+    watch->is_unsynced = false;
     watch->open = NULL;
-    free(behind);
+    free(unsynced);
 }
 
 void watch_stream_drained(struct watch_stream *stream)
 {
-    ms_queue_append_all(&stream->hub->behind, &stream->parked);
+    ms_queue_append_all(&stream->hub->unsynced, &stream->parked);
 }
 
 /* ---- reading --------------------------------------------------------------------------------- */
@@ -112,7 +112,7 @@ static void queue_events(struct reader *reader, size_t count, uint64_t revision)
     message->revision = revision;
     message_ready(message);
     reader->message = NULL;
-    reader->behind->watch->had_events = true;
+    reader->unsynced->watch->had_events = true;
 }
 
 static int collect_event(void *ctx, const struct ms_event *event)
@@ -125,7 +125,7 @@ static int collect_event(void *ctx, const struct ms_event *event)
         reader->whole = reader->message->count;
         reader->last = event->kv.mod_revision;
     }
-    if (watch_ignores(reader->behind->watch, event)) {
+    if (watch_ignores(reader->unsynced->watch, event)) {
         return MS_OK;
     }
     copy = event_create(event);
@@ -137,32 +137,32 @@ static int collect_event(void *ctx, const struct ms_event *event)
 /* Nothing is left that the watch has missed. */
 static void catch_up(struct reader *reader, uint64_t from)
 {
-    struct watch *watch = reader->behind->watch;
+    struct watch *watch = reader->unsynced->watch;
 
-    behind_remove(watch);
+    unsynced_remove(watch);
     watch->from = from;
 }
 
 /* Its next turn begins with that revision. */
 static void stand_back(struct reader *reader, uint64_t from)
 {
-    struct behind *behind = reader->behind;
+    struct unsynced *unsynced = reader->unsynced;
 
-    behind->watch->from = from;
+    unsynced->watch->from = from;
     leave_reader(reader);
-    put(behind);
+    put(unsynced);
 }
 
 static void on_compacted(struct reader *reader, uint64_t compact_revision)
 {
-    struct watch *watch = reader->behind->watch;
+    struct watch *watch = reader->unsynced->watch;
     struct message *message = message_create(watch, MESSAGE_COMPACTED, compact_revision);
 
     if (message == NULL) {
         stream_fail(watch->stream);
         return;
     }
-    behind_remove(watch);
+    unsynced_remove(watch);
     watches_destroy(watch);
     message_ready(message);
 }
@@ -170,7 +170,7 @@ static void on_compacted(struct reader *reader, uint64_t compact_revision)
 /* The client has to come again: the watch reads no more. */
 static void give_up(struct reader *reader)
 {
-    stream_fail(reader->behind->watch->stream);
+    stream_fail(reader->unsynced->watch->stream);
     leave_reader(reader);
 }
 
@@ -178,7 +178,7 @@ static void give_up(struct reader *reader)
 static void queue_fragment(struct reader *reader, uint64_t revision)
 {
     struct message *part = reader->message;
-    struct message *rest = message_create(reader->behind->watch, MESSAGE_EVENTS, 0);
+    struct message *rest = message_create(reader->unsynced->watch, MESSAGE_EVENTS, 0);
 
     if (rest == NULL) {
         give_up(reader);
@@ -201,7 +201,7 @@ static void on_more(struct reader *reader, const struct ms_events_page *page)
     const bool is_whole = page->next.revision > reader->last;
     const size_t count = is_whole ? reader->message->count : reader->whole;
 
-    if ((reader->behind->watch->flags & WATCH_BATCH) != 0 && count < BATCH_EVENTS &&
+    if ((reader->unsynced->watch->flags & WATCH_BATCH) != 0 && count < BATCH_EVENTS &&
         reader->message->bytes < BATCH_BYTES) {
         return;
     }
@@ -226,7 +226,7 @@ static void on_page(void *ctx, const struct store_result *result)
     }
     if (result->status != STORE_OK) {
         hub->retry_at = ms_clock_add_ms(ms_clock_now(), RETRY_MS);
-        stand_back(reader, reader->behind->watch->from);
+        stand_back(reader, reader->unsynced->watch->from);
         return;
     }
     if (result->code != MS_RESULT_OK) {
@@ -258,17 +258,17 @@ static void read_on(struct reader *reader)
 }
 
 /* False: no memory. */
-static bool begin(struct reader *reader, struct behind *behind)
+static bool begin(struct reader *reader, struct unsynced *unsynced)
 {
-    const struct watch *watch = behind->watch;
+    const struct watch *watch = unsynced->watch;
 
     reader->message = message_create(watch, MESSAGE_EVENTS, 0);
     if (reader->message == NULL) {
         stream_fail(watch->stream);
         return false;
     }
-    reader->behind = behind;
-    behind->reader = reader;
+    reader->unsynced = unsynced;
+    unsynced->reader = reader;
     reader->whole = 0;
     reader->last = 0;
     reader->has_said_part = false;
@@ -283,28 +283,28 @@ static bool begin(struct reader *reader, struct behind *behind)
 
 static bool may_begin(const struct watch_hub *hub)
 {
-    return !ms_queue_is_empty(&hub->behind) && hub_has_capacity(hub);
+    return !ms_queue_is_empty(&hub->unsynced) && hub_has_capacity(hub);
 }
 
 /* Whether there is anything to read for. */
 static bool has_turn(struct reader *reader)
 {
-    if (reader->behind != NULL) {
+    if (reader->unsynced != NULL) {
         return true;
     }
     while (may_begin(reader->hub)) {
-        struct behind *behind = behind_of(ms_queue_first(&reader->hub->behind));
+        struct unsynced *unsynced = unsynced_of(ms_queue_first(&reader->hub->unsynced));
 
-        ms_queue_remove(&behind->node);
-        if (stream_has_capacity(behind->watch->stream)) {
-            return begin(reader, behind);
+        ms_queue_remove(&unsynced->node);
+        if (stream_has_capacity(unsynced->watch->stream)) {
+            return begin(reader, unsynced);
         }
-        put(behind); /* other watches of its stream have taken the room meanwhile */
+        put(unsynced); /* other watches of its stream have taken the room meanwhile */
     }
     return false;
 }
 
-void behind_pump(struct watch_hub *hub, struct ms_instant now)
+void unsynced_pump(struct watch_hub *hub, struct ms_instant now)
 {
     int pages = 0;
 
@@ -319,12 +319,12 @@ void behind_pump(struct watch_hub *hub, struct ms_instant now)
     }
 }
 
-bool behind_has_work(const struct watch_hub *hub)
+bool unsynced_has_work(const struct watch_hub *hub)
 {
     for (int i = 0; i < READERS; i++) {
         const struct reader *reader = &hub->readers[i];
 
-        if (!reader->is_reading && (reader->behind != NULL || may_begin(hub))) {
+        if (!reader->is_reading && (reader->unsynced != NULL || may_begin(hub))) {
             return true;
         }
     }

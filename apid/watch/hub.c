@@ -73,7 +73,7 @@ static void fall_behind(struct watch *watch, uint64_t revision)
         message_destroy(watch->open);
         watch->open = NULL;
     }
-    behind_add(watch, revision);
+    unsynced_add(watch, revision);
 }
 
 /* False: no memory. */
@@ -111,7 +111,7 @@ static void offer(struct round *round, struct watch *watch)
 {
     const uint64_t revision = round->event->kv.mod_revision;
 
-    if (watch->is_behind || revision < watch->from || watch_ignores(watch, round->event)) {
+    if (watch->is_unsynced || revision < watch->from || watch_ignores(watch, round->event)) {
         return;
     }
     if (!can_queue_event(watch, round->event)) {
@@ -178,7 +178,7 @@ static void lose_touch(struct watch_hub *hub)
             for (; node != NULL; node = ms_queue_next(&stream->watches, node)) {
                 struct watch *watch = MS_QUEUE_OWNER(node, struct watch, node);
 
-                if (!watch->is_behind) {
+                if (!watch->is_unsynced) {
                     fall_behind(watch, watch->from > hub->next.revision ? watch->from
                                                                         : hub->next.revision);
                 }
@@ -302,7 +302,7 @@ int watch_add(struct watch_stream *stream, const struct watch_request *request, 
         ask_anew(hub);
     }
     if (hub_has_passed(hub, request->from)) {
-        behind_add(watch, request->from);
+        unsynced_add(watch, request->from);
     } else {
         watch->flags &= (uint8_t)~WATCH_BATCH;
     }
@@ -340,7 +340,7 @@ void watch_pump(struct watch_hub *hub, struct ms_instant now)
     for (int i = 0; i < PAGES_PER_ITERATION && !hub->is_reading && hub->retry_at.ns <= now.ns; i++) {
         read_on(hub);
     }
-    behind_pump(hub, now);
+    unsynced_pump(hub, now);
     call_waiting(hub);
     streams_pump(hub, now);
 }
@@ -359,9 +359,9 @@ void watch_send(struct watch_hub *hub)
     streams_end(hub);
     ms_metrics_set(hub->options.metrics, MS_METRIC_WATCHES, hub->watch_count);
     ms_metrics_set(hub->options.metrics, MS_METRIC_WATCH_STREAMS, hub->stream_count);
-    ms_metrics_set(hub->options.metrics, MS_METRIC_WATCHES_BEHIND, hub->behind_count);
+    ms_metrics_set(hub->options.metrics, MS_METRIC_WATCHES_UNSYNCED, hub->unsynced_count);
     ms_metrics_set(hub->options.metrics, MS_METRIC_ETCD_WATCHES, hub->watch_count);
-    ms_metrics_set(hub->options.metrics, MS_METRIC_ETCD_WATCHES_BEHIND, hub->behind_count);
+    ms_metrics_set(hub->options.metrics, MS_METRIC_ETCD_WATCHES_UNSYNCED, hub->unsynced_count);
 }
 
 int watch_next_due_ms(const struct watch_hub *hub, struct ms_instant now)
@@ -373,7 +373,7 @@ int watch_next_due_ms(const struct watch_hub *hub, struct ms_instant now)
         return -1;
     }
     (void)streams_next_due(hub, &due);
-    if ((!hub->is_reading || behind_has_work(hub)) && hub->retry_at.ns < due.ns) {
+    if ((!hub->is_reading || unsynced_has_work(hub)) && hub->retry_at.ns < due.ns) {
         due = hub->retry_at;
     }
     if (due.ns <= now.ns || (hub->is_ready && !ms_queue_is_empty(&hub->waiting))) {
@@ -407,7 +407,7 @@ int watch_create(const struct watch_options *options, struct watch_hub **out, st
     ms_queue_init(&hub->waiting);
     watches_init(hub);
     streams_init(hub);
-    behind_init(hub);
+    unsynced_init(hub);
     *out = hub;
     return MS_OK;
 }

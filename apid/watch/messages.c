@@ -30,7 +30,7 @@ size_t event_bytes(const struct ms_event *event)
 struct watch_event *event_create(const struct ms_event *event)
 {
     struct watch_event *copy = malloc(sizeof(*copy) + event_bytes(event));
-    uint8_t *behind;
+    uint8_t *end;
 
     if (copy == NULL) {
         return NULL;
@@ -40,9 +40,9 @@ struct watch_event *event_create(const struct ms_event *event)
     if (event->deleted) {
         copy->event.kv.value_bytes = 0;
     }
-    behind = keep(&copy->event.kv, copy->data);
+    end = keep(&copy->event.kv, copy->data);
     if (event->has_prev) {
-        (void)keep(&copy->event.prev, behind);
+        (void)keep(&copy->event.prev, end);
     }
     return copy;
 }

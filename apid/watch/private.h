@@ -78,20 +78,20 @@ struct watch {
     struct watch_stream *stream;
     union {
         struct message *open;  /* live: events of the revision that is being read; or NULL */
-        struct behind *behind; /* else */
+        struct unsynced *unsynced; /* else */
     };
     uint64_t from; /* the first revision that it has not been told */
     int64_t id;
     uint16_t key_bytes;
     uint16_t end_bytes;
     uint8_t flags; /* enum watch_flag */
-    bool is_behind;
+    bool is_unsynced;
     bool had_events; /* something since progress was looked at */
     uint8_t data[];
 };
 
 /* A watch that is behind. */
-struct behind {
+struct unsynced {
     struct ms_queue_node node; /* in hub->behind or stream->parked; in none while it is read for */
     struct watch *watch;
     struct reader *reader; /* that reads for it; or NULL */
@@ -100,7 +100,7 @@ struct behind {
 /* Reads history for one watch at a time. */
 struct reader {
     struct watch_hub *hub;
-    struct behind *behind; /* NULL: it rests */
+    struct unsynced *unsynced; /* NULL: it rests */
     struct store_history history;
     struct store_read_request read_request;
     bool is_reading;
@@ -133,7 +133,7 @@ struct watch_hub {
     struct ms_queue ready;       /* messages that can be said, in their order */
 
     struct reader readers[READERS];
-    struct ms_queue behind;     /* those whose turn comes */
+    struct ms_queue unsynced;     /* those whose turn comes */
     struct ms_instant retry_at; /* after the store was busy */
 
     struct ms_queue streams[WATCH_PACES]; /* by look_at */
@@ -145,7 +145,7 @@ struct watch_hub {
     size_t stream_count;
     size_t watch_count;
     size_t prev_count; /* watches that want to know what was there before */
-    size_t behind_count;
+    size_t unsynced_count;
     size_t bytes;        /* of all watches */
     size_t queued_bytes; /* of all streams */
     size_t failed_count; /* streams with has_failed */
@@ -184,19 +184,19 @@ bool streams_next_due(const struct watch_hub *hub, struct ms_instant *out);
 
 /* ---- behind.c -------------------------------------------------------------------------------- */
 
-void behind_init(struct watch_hub *hub);
+void unsynced_init(struct watch_hub *hub);
 
 /* A live watch, or a new one, gets everything from the revision on out of history. */
-void behind_add(struct watch *watch, uint64_t from);
+void unsynced_add(struct watch *watch, uint64_t from);
 
 /* It is live again, or gone. */
-void behind_remove(struct watch *watch);
+void unsynced_remove(struct watch *watch);
 
 /* Goes on for those whose turn it is. */
-void behind_pump(struct watch_hub *hub, struct ms_instant now);
+void unsynced_pump(struct watch_hub *hub, struct ms_instant now);
 
 /* Whether there is something that behind_pump can do. */
-bool behind_has_work(const struct watch_hub *hub);
+bool unsynced_has_work(const struct watch_hub *hub);
 
 /* ---- messages.c ------------------------------------------------------------------------------ */
 

@@ -50,37 +50,37 @@ static void update(struct ranges_node *node)
 
 /* Takes a tree apart into what is before the node, and what is behind it. */
 static void split(struct ranges_node *tree, const struct ranges_node *node,
-                  struct ranges_node **before, struct ranges_node **behind)
+                  struct ranges_node **before, struct ranges_node **after)
 {
     if (tree == NULL) {
         *before = NULL;
-        *behind = NULL;
+        *after = NULL;
         return;
     }
     if (is_before(tree, node)) {
-        split(tree->right, node, &tree->right, behind);
+        split(tree->right, node, &tree->right, after);
         *before = tree;
     } else {
         split(tree->left, node, before, &tree->left);
-        *behind = tree;
+        *after = tree;
     }
     update(tree);
 }
 
 /* One tree of two, of which the second is behind the first. */
-static struct ranges_node *join(struct ranges_node *before, struct ranges_node *behind)
+static struct ranges_node *join(struct ranges_node *before, struct ranges_node *after)
 {
-    if (before == NULL || behind == NULL) {
-        return before != NULL ? before : behind;
+    if (before == NULL || after == NULL) {
+        return before != NULL ? before : after;
     }
-    if (before->priority > behind->priority) {
-        before->right = join(before->right, behind);
+    if (before->priority > after->priority) {
+        before->right = join(before->right, after);
         update(before);
         return before;
     }
-    behind->left = join(before, behind->left);
-    update(behind);
-    return behind;
+    after->left = join(before, after->left);
+    update(after);
+    return after;
 }
 
 static struct ranges_node *add(struct ranges_node *tree, struct ranges_node *node)

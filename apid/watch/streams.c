@@ -20,8 +20,8 @@ static struct watch_stream *stream_of(struct ms_queue_node *node)
 /* Ends a watch without a word. */
 static void end_watch(struct watch *watch)
 {
-    if (watch->is_behind) {
-        behind_remove(watch);
+    if (watch->is_unsynced) {
+        unsynced_remove(watch);
     } else if (watch->open != NULL) {
         message_destroy(watch->open);
     }
@@ -140,7 +140,7 @@ static void serve_progress_requests(struct watch_hub *hub)
         struct message *message;
 
         node = ms_queue_next(&hub->asking, node);
-        if (stream->behind > 0) {
+        if (stream->unsynced_count > 0) {
             continue;
         }
         ms_queue_remove(&stream->asking);
@@ -166,7 +166,7 @@ static void tell_progress(struct watch_stream *stream)
         struct watch *watch = watch_of(node);
         struct message *message = NULL;
 
-        if ((watch->flags & WATCH_PROGRESS) != 0 && !watch->is_behind &&
+        if ((watch->flags & WATCH_PROGRESS) != 0 && !watch->is_unsynced &&
             (stream->pace == WATCH_OFTEN || (!watch->had_events && !is_ahead(watch)))) {
             message = message_create(watch, MESSAGE_PROGRESS,
                                      is_ahead(watch) ? watch->from - 1 : given_out(hub));

@@ -87,7 +87,7 @@ struct watch_stream {
     struct ms_queue parked;       /* those behind, until the client has read what there is */
     struct ms_queue_node waiting; /* see watch_wait */
     struct ms_queue_node asking;  /* wants to hear of progress, once none is behind */
-    size_t behind;                /* watches that are */
+    size_t unsynced_count;                /* watches that are */
     struct ms_queue messages;     /* that are open or ready */
     size_t queued_bytes;          /* of messages that were not said yet */
     int64_t next_id;

@@ -220,7 +220,7 @@ bool wal_directory_find(const struct wal_directory *directory, raft_index index,
 }
 
 /* The lowest index of an entry in batches behind the block; UINT64_MAX: none has any. */
-static raft_index lowest_behind(const struct wal_directory *directory, uint32_t block)
+static raft_index lowest_after(const struct wal_directory *directory, uint32_t block)
 {
     size_t low = 0;
     size_t high = directory->location_count;
@@ -247,7 +247,7 @@ bool wal_directory_find_conf(const struct wal_directory *directory, raft_index l
         const struct wal_conf_location *location = &directory->confs[i];
 
         if (location->index >= low && location->index <= high && (!any || location->index >= *index) &&
-            lowest_behind(directory, location->block) > location->index) {
+            lowest_after(directory, location->block) > location->index) {
             *index = location->index;
             *offset = (uint64_t)location->block * WAL_BLOCK_BYTES;
             any = true;

@@ -85,7 +85,7 @@ static void disconnect(struct watcher *watcher)
     drop_unfinished(watcher);
 }
 
-static uint64_t number_behind(const char *text, const char *name)
+static uint64_t number_after(const char *text, const char *name)
 {
     const char *at = strstr(text, name);
 
@@ -99,14 +99,14 @@ static void begin_at_oldest(struct watchers *watchers, struct watcher *watcher, 
     watchers->compacted++;
     disconnect(watcher);
     chronicle_add(&watchers->chronicle, watcher);
-    begin_anew(watcher, number_behind(text, "compact_revision"));
+    begin_anew(watcher, number_after(text, "compact_revision"));
 }
 
 /* An event as the text between two empty lines. */
 static void parse_sse_event(struct watcher *watcher, const char *block)
 {
     const char *data = strstr(block, "data: ");
-    const uint64_t id = number_behind(block, "id: ");
+    const uint64_t id = number_after(block, "id: ");
     json_t *entry;
 
     if (watcher->from == 0) { /* ": watching from N" */

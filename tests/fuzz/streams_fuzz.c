@@ -116,7 +116,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     } while (http_connections(fixture.apid.http) > 0);
     pending_count = 0;
     hub = fixture.apid.watches;
-    if (hub->stream_count != 0 || hub->bytes != 0 || hub->behind_count != 0 ||
+    if (hub->stream_count != 0 || hub->bytes != 0 || hub->unsynced_count != 0 ||
         hub->queued_bytes != 0 || fixture.apid.v3.renewals != 0 ||
         fixture.apid.store->deadlines.count != 0) {
         abort();

@@ -40,14 +40,14 @@ static void await(const char *path, const char *body, const char *wanted)
     cr_assert_fail("%s never says %s", path, wanted);
 }
 
-static const char *repeat(const char *before, const char *part, size_t times, const char *behind)
+static const char *repeat(const char *before, const char *part, size_t times, const char *after)
 {
     char *at = stpcpy(text, before);
 
     for (size_t i = 0; i < times; i++) {
         at = stpcpy(at, part);
     }
-    (void)stpcpy(at, behind);
+    (void)stpcpy(at, after);
     return text;
 }
 
@@ -109,7 +109,7 @@ static void read_large_values(void)
 }
 
 /* The range from the longest key of tildes plus a zero byte on. In base64 "~~~" is "fn5+". */
-static const char *behind_the_longest_key(void)
+static const char *range_after_longest_key(void)
 {
     return repeat("{\"key\":\"", "fn5+", MS_KEY_BYTES_MAX / 3, "fn4A\",\"range_end\":\"AA==\"}");
 }
@@ -119,9 +119,9 @@ static void go_on_behind_the_longest_key(void)
     ASSERT_STATUS(
         call("/v3/kv/put", repeat("{\"key\":\"", "fn5+", MS_KEY_BYTES_MAX / 3, "fn4=\"}")), 200);
     ASSERT_STATUS(call("/v3/kv/put", "{\"key\":\"/w==\"}"), 200);
-    ASSERT_STATUS(call("/v3/kv/range", behind_the_longest_key()), 200);
+    ASSERT_STATUS(call("/v3/kv/range", range_after_longest_key()), 200);
     cr_assert_not_null(strstr(response.body, "\"count\":\"1\""), "%s", response.body);
-    ASSERT_STATUS(call("/v3/kv/deleterange", behind_the_longest_key()), 200);
+    ASSERT_STATUS(call("/v3/kv/deleterange", range_after_longest_key()), 200);
     cr_assert_not_null(strstr(response.body, "\"deleted\":\"1\""), "%s", response.body);
 }
 

@@ -49,7 +49,7 @@ static void plan_next_page(struct scan *scan)
 {
     const struct records *records = &scan->page.records;
     const struct bytes last = records->at[records->count - 1].key;
-    const struct bytes behind_last = {last.data, last.len_bytes + 1}; /* with its zero byte */
+    const struct bytes after_last = {last.data, last.len_bytes + 1}; /* with its zero byte */
     uint64_t page_bytes = 1;
 
     for (size_t i = 0; i < records->count; i++) {
@@ -57,7 +57,7 @@ static void plan_next_page(struct scan *scan)
     }
     scan->page_keys = MIN(scan->page_keys * PAGE_GROWTH, PAGE_KEYS_MAX);
     scan->page_keys = MIN(scan->page_keys, records->count * PAGE_BYTES_WANTED / page_bytes + 1);
-    scan->request = message_with(scan->request, "key", message_bytes(behind_last));
+    scan->request = message_with(scan->request, "key", message_bytes(after_last));
     scan->request = message_with(scan->request, "revision", message_number(scan->revision));
 }
 

@@ -545,7 +545,7 @@ Test(node_cluster, follower_gets_from_the_log_what_the_leader_no_longer_keeps)
     cluster_destroy(cluster);
 }
 
-Test(node_cluster, follower_behind_the_log_gets_a_snapshot)
+Test(node_cluster, follower_gets_snapshot_after_log_compaction)
 {
     struct cluster *cluster = cluster_create(3);
     struct world *leader;

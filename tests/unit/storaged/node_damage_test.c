@@ -100,7 +100,7 @@ Test(node_damage, a_read_for_a_member_sheds_it)
     fixture_fini(&f);
 }
 
-Test(node_damage, entries_behind_it_stay_until_they_are_applied)
+Test(node_damage, entries_after_the_corruption_stay_until_applied)
 {
     const struct ms_control_take_snapshot request = {.request = 1};
     struct node_fixture f;

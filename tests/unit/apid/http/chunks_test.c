@@ -25,7 +25,7 @@ static size_t decode(char *buffer, const char *text, size_t step, ssize_t *rest)
     return data_bytes;
 }
 
-static void check_data(const char *text, const char *data, const char *behind)
+static void check_data(const char *text, const char *data, const char *following)
 {
     for (size_t step = 1; step <= strlen(text); step++) {
         char buffer[512] = "";
@@ -35,9 +35,9 @@ static void check_data(const char *text, const char *data, const char *behind)
         cr_assert_geq(rest, 0, "%s by %zu: %zd", text, step, rest);
         cr_assert_eq(data_bytes, strlen(data), "%s by %zu", text, step);
         cr_assert_eq(memcmp(buffer, data, data_bytes), 0);
-        cr_assert_eq(memcmp(buffer + data_bytes, behind, (size_t)rest), 0, "%s by %zu", text, step);
+        cr_assert_eq(memcmp(buffer + data_bytes, following, (size_t)rest), 0, "%s by %zu", text, step);
         if (step == strlen(text)) {
-            cr_assert_eq((size_t)rest, strlen(behind));
+            cr_assert_eq((size_t)rest, strlen(following));
         }
     }
 }

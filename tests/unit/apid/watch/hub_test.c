@@ -344,7 +344,7 @@ Test(hub, a_revision_in_parts_has_a_last_part)
     }
     watch(&watches[0], &clients[0], "a", "", 2, 0);
     watches[0].takes_parts = true;
-    while (clients[0].stream.behind > 0) {
+    while (clients[0].stream.unsynced_count > 0) {
         run_iteration();
     }
     cr_assert_null(next_of(&watches[0]));
@@ -508,5 +508,5 @@ Test(hub, every_watch_receives_exactly_its_history)
     }
     cr_assert_eq(fixture.apid.watches->watch_count, 0);
     cr_assert_eq(fixture.apid.watches->bytes, 0);
-    cr_assert_eq(fixture.apid.watches->behind_count, 0);
+    cr_assert_eq(fixture.apid.watches->unsynced_count, 0);
 }

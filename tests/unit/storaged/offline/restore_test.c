@@ -159,7 +159,7 @@ Test(restore, revisions_go_on_where_none_was_given)
     site_fini(&site);
 }
 
-Test(restore, the_log_begins_behind_the_snapshot)
+Test(restore, log_begins_after_the_snapshot)
 {
     static uint8_t data[MS_CONF_STATE_BYTES_MAX];
     static struct site site;
