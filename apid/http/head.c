@@ -83,13 +83,13 @@ static bool read_value(struct h2_header_check *check, unsigned part, const uint8
 {
     switch (part) {
     case METHOD:
-        check->parts |= is_text(value, value_bytes, "CONNECT") ? CONNECT : 0;
-        check->parts |= is_text(value, value_bytes, "OPTIONS") ? OPTIONS : 0;
+        check->flags |= is_text(value, value_bytes, "CONNECT") ? CONNECT : 0;
+        check->flags |= is_text(value, value_bytes, "OPTIONS") ? OPTIONS : 0;
         return nghttp2_check_method(value, value_bytes) != 0;
     case PATH:
-        check->parts |= is_text(value, value_bytes, "*") ? ASTERISK : 0;
+        check->flags |= is_text(value, value_bytes, "*") ? ASTERISK : 0;
         return value_bytes > 0 && nghttp2_check_path(value, value_bytes) != 0 &&
-               (value[0] == '/' || (check->parts & ASTERISK) != 0);
+               (value[0] == '/' || (check->flags & ASTERISK) != 0);
     case LENGTH:
         return read_length(check, value, value_bytes);
     case TE:
@@ -103,8 +103,8 @@ static bool read_value(struct h2_header_check *check, unsigned part, const uint8
 
 static bool may_add(const struct h2_header_check *check, unsigned part, bool is_pseudo)
 {
-    return (part & ONCE & check->parts) == 0 &&
-           (!is_pseudo || (part != 0 && (check->parts & REGULAR) == 0));
+    return (part & ONCE & check->flags) == 0 &&
+           (!is_pseudo || (part != 0 && (check->flags & REGULAR) == 0));
 }
 
 void h2_header_check_add(struct h2_header_check *check, const uint8_t *name, size_t name_bytes, const uint8_t *value,
@@ -117,20 +117,20 @@ void h2_header_check_add(struct h2_header_check *check, const uint8_t *name, siz
         !read_value(check, part, value, value_bytes)) {
         check->is_malformed = true;
     }
-    check->parts |= part | (is_pseudo ? 0 : REGULAR);
+    check->flags |= part | (is_pseudo ? 0 : REGULAR);
 }
 
 bool h2_header_check_finish(struct h2_header_check *check)
 {
-    const unsigned parts = check->parts;
+    const unsigned flags = check->flags;
 
-    check->parts |= REGULAR;
+    check->flags |= REGULAR;
     if (check->is_malformed) {
         return false;
     }
-    if ((parts & CONNECT) != 0) {
-        return (parts & (AUTHORITY | SCHEME | PATH)) == AUTHORITY;
+    if ((flags & CONNECT) != 0) {
+        return (flags & (AUTHORITY | SCHEME | PATH)) == AUTHORITY;
     }
-    return (parts & METHOD) != 0 && (parts & SCHEME) != 0 && (parts & PATH) != 0 &&
-           (parts & (AUTHORITY | HOST)) != 0 && (parts & (ASTERISK | OPTIONS)) != ASTERISK;
+    return (flags & METHOD) != 0 && (flags & SCHEME) != 0 && (flags & PATH) != 0 &&
+           (flags & (AUTHORITY | HOST)) != 0 && (flags & (ASTERISK | OPTIONS)) != ASTERISK;
 }

@@ -14,7 +14,7 @@
 
 /* Zeroed before the first header. */
 struct h2_header_check {
-    unsigned parts; /* what there was */
+    unsigned flags; /* what there was */
     bool is_malformed;
     bool has_length;
     uint64_t length_bytes; /* of the body, with has_length */

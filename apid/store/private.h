@@ -45,7 +45,7 @@ struct store {
     size_t calls_bytes;         /* that they hold */
 
     struct inflight proposals;
-    struct ms_result_parts result_parts; /* of a result that is still coming */
+    struct ms_result_reassembly result_reassembly; /* of a result that is still coming */
     struct ms_instant repeated_at;       /* when unanswered proposals were looked through last */
     bool is_full;                        /* storaged says so */
     uint32_t alarms;                     /* likewise: MS_ALARM_BIT each */
@@ -60,7 +60,7 @@ struct store {
     size_t paged_count;
     uint8_t *page; /* a private copy of the page at hand; owned */
     size_t page_capacity;
-    struct ms_result_parts read_parts; /* of a result of a reading that is still coming */
+    struct ms_result_reassembly read_reassembly; /* of a result of a reading that is still coming */
 
     struct ms_queue changes_unsent;
     struct ms_queue changes_sent;

@@ -40,7 +40,7 @@ int remote_init(struct store *store)
 {
     _Static_assert(MS_EVENTS_BODY_MAX <= MS_READ_BODY_MAX, "history comes the same way");
 
-    store->read_parts.body_max = MS_READ_BODY_MAX;
+    store->read_reassembly.body_max = MS_READ_BODY_MAX;
     ms_queue_init(&store->paged_waiting);
     return inflight_init(&store->remote, STORE_CALLS_MAX);
 }
@@ -48,7 +48,7 @@ int remote_init(struct store *store)
 void remote_fini(struct store *store)
 {
     inflight_fini(&store->remote);
-    ms_result_parts_fini(&store->read_parts);
+    ms_result_reassembly_fini(&store->read_reassembly);
     free(store->page);
 }
 

@@ -25,7 +25,7 @@ static void show_result(const struct store_read_request *req, struct ms_op_resul
 /* False: it is no page of history. */
 static bool show_history(struct store *store, struct store_read_request *req, uint32_t code)
 {
-    const struct ms_result_writer *body = &store->read_parts.parts;
+    const struct ms_result_writer *body = &store->read_reassembly.buffer;
     const struct store_history *history = req->history;
     struct ms_events_page page;
     int rc = ms_events_page_read(body->data, body->used, history->emit, req->call.ctx, &page);
@@ -47,7 +47,7 @@ static bool show_history(struct store *store, struct store_read_request *req, ui
 static bool on_whole_result(struct store *store, const struct ms_store_result *result)
 {
     struct store_read_request *req = remote_find(store, result->request);
-    const struct ms_result_writer *body = &store->read_parts.parts;
+    const struct ms_result_writer *body = &store->read_reassembly.buffer;
     struct ms_op_result op;
 
     if (req == NULL) {
@@ -81,14 +81,14 @@ bool remote_on_result(struct store *store, const struct ms_store_result *result,
                       const uint8_t *payload, size_t payload_bytes)
 {
     const struct ms_result_part part = {.id.seq = result->request, .offset = result->offset};
-    const struct ms_result_writer *body = &store->read_parts.parts;
-    bool is_sound = ms_result_parts_add(&store->read_parts, &part, payload, payload_bytes) == MS_OK &&
+    const struct ms_result_writer *body = &store->read_reassembly.buffer;
+    bool is_sound = ms_result_reassembly_add(&store->read_reassembly, &part, payload, payload_bytes) == MS_OK &&
                     body->used <= result->body_bytes;
 
     if (is_sound && body->used == result->body_bytes) {
         is_sound = on_whole_result(store, result);
         if (body->capacity > MS_RESULT_BODY_MAX) { /* it is rarely needed, and much */
-            ms_result_parts_fini(&store->read_parts);
+            ms_result_reassembly_fini(&store->read_reassembly);
         }
     }
     return is_sound;

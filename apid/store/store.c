@@ -92,7 +92,7 @@ void store_destroy(struct store *store)
     neighbour_drop(&store->storaged);
     reads_fini(store);
     remote_fini(store);
-    ms_result_parts_fini(&store->result_parts);
+    ms_result_reassembly_fini(&store->result_reassembly);
     inflight_fini(&store->proposals);
     deadlines_fini(&store->deadlines);
     free(store);

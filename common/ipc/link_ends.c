@@ -172,7 +172,7 @@ void ms_link_fini(struct ms_link *link)
 {
     ms_ring_detach(&link->in);
     ms_ring_detach(&link->out);
-    ms_parts_fini(&link->coming);
+    ms_reassembly_fini(&link->coming);
     close_all(&link->doorbell_fd, 1);
     close_all(&link->peer_fd, 1);
 }

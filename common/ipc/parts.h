@@ -13,22 +13,22 @@
  * No tail is longer than this, and no receiver holds more for one: more than a request, or a
  * message between members, can be.
  */
-#define MS_PARTS_BYTES_MAX ((size_t)80 << 20)
+#define MS_REASSEMBLY_BYTES_MAX ((size_t)80 << 20)
 
 /* The beginning of a tail. All zero is empty. */
-struct ms_parts {
+struct ms_reassembly {
     uint8_t *data; /* owned */
     size_t used_bytes;
     size_t capacity_bytes;
 };
 
-void ms_parts_fini(struct ms_parts *parts);
+void ms_reassembly_fini(struct ms_reassembly *reassembly);
 
 /*
  * Adds what belongs at offset. One at offset 0 begins a tail anew: what there was of another is of
  * no use then. MS_EPROTO: a gap, nothing, or beyond MS_PARTS_BYTES_MAX; MS_ENOMEM. Nothing is
  * changed then.
  */
-int ms_parts_add(struct ms_parts *parts, size_t offset, const uint8_t *bytes, size_t len_bytes);
+int ms_reassembly_add(struct ms_reassembly *reassembly, size_t offset, const uint8_t *bytes, size_t len_bytes);
 
 #endif

@@ -31,7 +31,7 @@ struct tracked {
     uint64_t from;
     unsigned flags;
     bool takes_parts;
-    unsigned parts;     /* before the last one */
+    unsigned fragments;     /* before the last one */
     size_t at;          /* the change that comes next */
     uint64_t compacted; /* it has ended so */
 };
@@ -74,7 +74,7 @@ static void on_events(void *ctx, const struct watch_message *message)
     message_count++;
     cr_assert_gt(message->count, 0);
     cr_assert(!message->is_fragment || tracked->takes_parts);
-    tracked->parts += message->is_fragment;
+    tracked->fragments += message->is_fragment;
     for (size_t i = 0; i < message->count; i++) {
         const struct ms_event *event = &message->events[i]->event;
         const struct ms_change *wanted = next_of(tracked);
@@ -348,7 +348,7 @@ Test(hub, a_revision_in_parts_has_a_last_part)
         run_iteration();
     }
     cr_assert_null(next_of(&watches[0]));
-    cr_assert_gt(watches[0].parts, 0);
+    cr_assert_gt(watches[0].fragments, 0);
     disconnect(&clients[0]);
 }
 

@@ -151,9 +151,9 @@ Test(parts, oversized_payload_is_rejected)
     init(&f);
     while (forge(&f, MS_IPC_LOG_ENTRIES | PART, (uint32_t)offset, part_bytes) == MS_EAGAIN) {
         offset += part_bytes;
-        cr_assert_leq(offset, MS_PARTS_BYTES_MAX);
+        cr_assert_leq(offset, MS_REASSEMBLY_BYTES_MAX);
     }
-    cr_assert_eq(offset, MS_PARTS_BYTES_MAX / part_bytes * part_bytes);
-    cr_assert_lt(f.raftd.coming.capacity_bytes, 2 * MS_PARTS_BYTES_MAX);
+    cr_assert_eq(offset, MS_REASSEMBLY_BYTES_MAX / part_bytes * part_bytes);
+    cr_assert_lt(f.raftd.coming.capacity_bytes, 2 * MS_REASSEMBLY_BYTES_MAX);
     fini(&f);
 }

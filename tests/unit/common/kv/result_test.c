@@ -129,7 +129,7 @@ Test(result, lease_result_round_trip)
 
 Test(result, parts_make_a_whole)
 {
-    struct ms_result_parts parts = {.id = {0}};
+    struct ms_result_reassembly reassembly = {.id = {0}};
     struct ms_apply_result result = {.id = {1, 2}};
     struct ms_result_part part = {.id = {1, 2}};
     const uint8_t *body = NULL;
@@ -138,44 +138,44 @@ Test(result, parts_make_a_whole)
     write_all(&whole);
     result.body_bytes = (uint32_t)whole.used;
     /* In one piece it is copied, too: the far side could change what is in the ring. */
-    cr_assert_eq(ms_result_parts_end(&parts, &result, whole.data, whole.used, &body), MS_OK);
+    cr_assert_eq(ms_result_reassembly_end(&reassembly, &result, whole.data, whole.used, &body), MS_OK);
     cr_assert_neq(body, whole.data);
     cr_assert_arr_eq(body, whole.data, whole.used);
     /* The beginning of another one's is thrown away when this one's comes. */
-    cr_assert_eq(ms_result_parts_add(&parts, &(struct ms_result_part){.id = {1, 1}}, whole.data, 9),
+    cr_assert_eq(ms_result_reassembly_add(&reassembly, &(struct ms_result_part){.id = {1, 1}}, whole.data, 9),
                  MS_OK);
     for (; part.offset + 7 < whole.used; part.offset += 7) {
-        cr_assert_eq(ms_result_parts_add(&parts, &part, whole.data + part.offset, 7), MS_OK);
+        cr_assert_eq(ms_result_reassembly_add(&reassembly, &part, whole.data + part.offset, 7), MS_OK);
     }
-    cr_assert_eq(ms_result_parts_end(&parts, &result, whole.data + part.offset,
+    cr_assert_eq(ms_result_reassembly_end(&reassembly, &result, whole.data + part.offset,
                                      whole.used - part.offset, &body),
                  MS_OK);
     read_all(body, whole.used);
     ms_result_writer_fini(&whole);
-    ms_result_parts_fini(&parts);
+    ms_result_reassembly_fini(&reassembly);
 }
 
 Test(result, inconsistent_parts_are_rejected)
 {
     static const uint8_t bytes[16];
-    struct ms_result_parts parts = {.id = {0}};
+    struct ms_result_reassembly reassembly = {.id = {0}};
     struct ms_apply_result result = {.id = {1, 2}, .body_bytes = 20};
     const uint8_t *body = NULL;
 
-    cr_assert_eq(ms_result_parts_end(&parts, &result, bytes, 16, &body), MS_EPROTO);
+    cr_assert_eq(ms_result_reassembly_end(&reassembly, &result, bytes, 16, &body), MS_EPROTO);
     result.body_bytes = 15;
-    cr_assert_eq(ms_result_parts_end(&parts, &result, bytes, 16, &body), MS_EPROTO);
+    cr_assert_eq(ms_result_reassembly_end(&reassembly, &result, bytes, 16, &body), MS_EPROTO);
     result.body_bytes = MS_RESULT_BODY_MAX + 1;
-    cr_assert_eq(ms_result_parts_end(&parts, &result, bytes, 16, &body), MS_EPROTO);
-    cr_assert_eq(ms_result_parts_add(&parts, &(struct ms_result_part){.id = {1, 2}}, bytes, 4),
+    cr_assert_eq(ms_result_reassembly_end(&reassembly, &result, bytes, 16, &body), MS_EPROTO);
+    cr_assert_eq(ms_result_reassembly_add(&reassembly, &(struct ms_result_part){.id = {1, 2}}, bytes, 4),
                  MS_OK);
     cr_assert_eq(
-        ms_result_parts_add(&parts, &(struct ms_result_part){.id = {1, 2}, .offset = 3}, bytes, 4),
+        ms_result_reassembly_add(&reassembly, &(struct ms_result_part){.id = {1, 2}, .offset = 3}, bytes, 4),
         MS_EPROTO);
     cr_assert_eq(
-        ms_result_parts_add(&parts, &(struct ms_result_part){.id = {1, 3}, .offset = 4}, bytes, 4),
+        ms_result_reassembly_add(&reassembly, &(struct ms_result_part){.id = {1, 3}, .offset = 4}, bytes, 4),
         MS_EPROTO);
     result.body_bytes = 20;
-    cr_assert_eq(ms_result_parts_end(&parts, &result, bytes, 16, &body), MS_OK);
-    ms_result_parts_fini(&parts);
+    cr_assert_eq(ms_result_reassembly_end(&reassembly, &result, bytes, 16, &body), MS_OK);
+    ms_result_reassembly_fini(&reassembly);
 }
