@@ -13,39 +13,39 @@ struct record {
     uint8_t value[SESSIONS_VALUE_BYTES];
 };
 
-struct shelf {
+struct fake {
     struct engine base;
     size_t count;
     size_t capacity;
     struct record *records;
 };
 
-static struct record *shelf_find(struct shelf *shelf, const uint8_t *name, size_t name_bytes)
+static struct record *fake_engine_find(struct fake *fake, const uint8_t *name, size_t name_bytes)
 {
-    for (size_t i = 0; i < shelf->count; i++) {
-        if (shelf->records[i].name_bytes == name_bytes &&
-            memcmp(shelf->records[i].name, name, name_bytes) == 0) {
-            return &shelf->records[i];
+    for (size_t i = 0; i < fake->count; i++) {
+        if (fake->records[i].name_bytes == name_bytes &&
+            memcmp(fake->records[i].name, name, name_bytes) == 0) {
+            return &fake->records[i];
         }
     }
     return NULL;
 }
 
-static int shelf_put(struct engine *base, const uint8_t *name, size_t name_bytes,
+static int fake_engine_put(struct engine *base, const uint8_t *name, size_t name_bytes,
                      const uint8_t *value, size_t value_bytes, struct ms_err *err)
 {
-    struct shelf *shelf = (struct shelf *)base;
-    struct record *record = shelf_find(shelf, name, name_bytes);
+    struct fake *fake = (struct fake *)base;
+    struct record *record = fake_engine_find(fake, name, name_bytes);
 
     (void)err;
     cr_assert_leq(value_bytes, sizeof(record->value));
     if (record == NULL) {
-        if (shelf->count == shelf->capacity) {
-            shelf->capacity = shelf->capacity == 0 ? 64 : 2 * shelf->capacity;
-            shelf->records = realloc(shelf->records, shelf->capacity * sizeof(*shelf->records));
-            cr_assert_not_null(shelf->records);
+        if (fake->count == fake->capacity) {
+            fake->capacity = fake->capacity == 0 ? 64 : 2 * fake->capacity;
+            fake->records = realloc(fake->records, fake->capacity * sizeof(*fake->records));
+            cr_assert_not_null(fake->records);
         }
-        record = &shelf->records[shelf->count++];
+        record = &fake->records[fake->count++];
         record->name_bytes = name_bytes;
         memcpy(record->name, name, name_bytes);
     }
@@ -54,29 +54,29 @@ static int shelf_put(struct engine *base, const uint8_t *name, size_t name_bytes
     return MS_OK;
 }
 
-static int shelf_remove(struct engine *base, const uint8_t *name, size_t name_bytes,
+static int fake_engine_remove(struct engine *base, const uint8_t *name, size_t name_bytes,
                         struct ms_err *err)
 {
-    struct shelf *shelf = (struct shelf *)base;
-    struct record *record = shelf_find(shelf, name, name_bytes);
+    struct fake *fake = (struct fake *)base;
+    struct record *record = fake_engine_find(fake, name, name_bytes);
 
     (void)err;
     if (record != NULL) {
-        *record = shelf->records[--shelf->count];
+        *record = fake->records[--fake->count];
     }
     return MS_OK;
 }
 
-static int shelf_records(struct engine *base, const uint8_t *prefix, size_t prefix_bytes,
+static int fake_engine_records(struct engine *base, const uint8_t *prefix, size_t prefix_bytes,
                          int (*visit)(void *ctx, const uint8_t *name, size_t name_bytes,
                                       const uint8_t *value, size_t value_bytes, struct ms_err *err),
                          void *ctx, struct ms_err *err)
 {
-    struct shelf *shelf = (struct shelf *)base;
+    struct fake *fake = (struct fake *)base;
     int rc = MS_OK;
 
-    for (size_t i = 0; i < shelf->count && rc == MS_OK; i++) {
-        struct record *record = &shelf->records[i];
+    for (size_t i = 0; i < fake->count && rc == MS_OK; i++) {
+        struct record *record = &fake->records[i];
 
         if (record->name_bytes < prefix_bytes || memcmp(record->name, prefix, prefix_bytes) != 0) {
             continue;
@@ -86,30 +86,30 @@ static int shelf_records(struct engine *base, const uint8_t *prefix, size_t pref
     return rc;
 }
 
-static const struct engine_ops shelf_ops = {
+static const struct engine_ops fake_engine_ops = {
     .name = "shelf",
-    .record_put = shelf_put,
-    .record_remove = shelf_remove,
-    .records = shelf_records,
+    .record_put = fake_engine_put,
+    .record_remove = fake_engine_remove,
+    .records = fake_engine_records,
 };
 
-static void shelf_init(struct shelf *shelf)
+static void fake_engine_init(struct fake *fake)
 {
-    *shelf = (struct shelf){.base.ops = &shelf_ops};
+    *fake = (struct fake){.base.ops = &fake_engine_ops};
 }
 
-static void shelf_fini(struct shelf *shelf)
+static void fake_engine_fini(struct fake *fake)
 {
-    free(shelf->records);
+    free(fake->records);
 }
 
 /* Through the records into a new table, which then stands for the old one. */
-static void reload(struct sessions **sessions, struct shelf *shelf)
+static void reload(struct sessions **sessions, struct fake *fake)
 {
-    MUST(sessions_flush(*sessions, &shelf->base, err));
+    MUST(sessions_flush(*sessions, &fake->base, err));
     sessions_destroy(*sessions);
     cr_assert_eq(sessions_create(sessions), MS_OK);
-    MUST(sessions_load(*sessions, &shelf->base, err));
+    MUST(sessions_load(*sessions, &fake->base, err));
 }
 
 /* What an operation with that number sessions; every fifth has a body. */
@@ -122,7 +122,7 @@ static size_t body_of(uint64_t seq, uint8_t dst[512])
 }
 
 /* Records the answer of a new operation, or again that of a known one. */
-static void record_in(struct sessions *sessions, struct shelf *shelf, struct sessions_entry entry,
+static void record_in(struct sessions *sessions, struct fake *fake, struct sessions_entry entry,
                       bool with_body)
 {
     uint8_t body[512];
@@ -133,7 +133,7 @@ static void record_in(struct sessions *sessions, struct shelf *shelf, struct ses
         entry.body = body;
         entry.body_bytes = with_body ? body_of(seq, body) : 0;
     }
-    MUST(sessions_record(sessions, shelf == NULL ? NULL : &shelf->base, &entry, err));
+    MUST(sessions_record(sessions, fake == NULL ? NULL : &fake->base, &entry, err));
 }
 
 /* One without a body: nothing goes to the engine before the flush. */
@@ -163,9 +163,9 @@ static void expect(const struct sessions *sessions, uint64_t client_id, uint64_t
 Test(sessions, are_found_until_acknowledged)
 {
     struct sessions *sessions = NULL;
-    struct shelf shelf;
+    struct fake fake;
 
-    shelf_init(&shelf);
+    fake_engine_init(&fake);
     cr_assert_eq(sessions_create(&sessions), MS_OK);
     expect(sessions, 5, 1, SESSIONS_NEW);
     for (uint64_t seq = 1; seq <= 200; seq++) {
@@ -176,18 +176,18 @@ Test(sessions, are_found_until_acknowledged)
         expect(sessions, 5, 200, SESSIONS_KNOWN);
         expect(sessions, 5, 201, SESSIONS_NEW);
         expect(sessions, 6, 1, SESSIONS_NEW);
-        reload(&sessions, &shelf);
+        reload(&sessions, &fake);
     }
-    cr_assert_eq(shelf.count, 4); /* 200 sessions, SESSIONS_CHUNK each */
+    cr_assert_eq(fake.count, 4); /* 200 sessions, SESSIONS_CHUNK each */
     record(sessions, 5, 201, 150, 201);
     for (int round = 0; round < 2; round++) {
         expect(sessions, 5, 149, SESSIONS_FORGOTTEN);
         expect(sessions, 5, 150, SESSIONS_KNOWN);
-        reload(&sessions, &shelf);
+        reload(&sessions, &fake);
     }
-    cr_assert_eq(shelf.count, 2);
+    cr_assert_eq(fake.count, 2);
     sessions_destroy(sessions);
-    shelf_fini(&shelf);
+    fake_engine_fini(&fake);
 }
 
 /* An origin cannot acknowledge what was not answered: its own operation stays findable. */
@@ -207,56 +207,56 @@ Test(sessions, of_one_origin_are_bounded)
 {
     const uint64_t span = (uint64_t)SESSIONS_CHUNK * SESSIONS_CHUNKS_MAX;
     struct sessions *sessions = NULL;
-    struct shelf shelf;
+    struct fake fake;
 
-    shelf_init(&shelf);
+    fake_engine_init(&fake);
     cr_assert_eq(sessions_create(&sessions), MS_OK);
     for (uint64_t seq = 1; seq <= 3 * span; seq += SESSIONS_CHUNK / 2) {
         record(sessions, 5, seq, 0, seq);
     }
-    MUST(sessions_flush(sessions, &shelf.base, err));
-    cr_assert_eq(shelf.count, SESSIONS_CHUNKS_MAX);
+    MUST(sessions_flush(sessions, &fake.base, err));
+    cr_assert_eq(fake.count, SESSIONS_CHUNKS_MAX);
     expect(sessions, 5, 1, SESSIONS_FORGOTTEN);
-    reload(&sessions, &shelf);
+    reload(&sessions, &fake);
     expect(sessions, 5, 1, SESSIONS_FORGOTTEN);
     record(sessions, 5, UINT64_MAX, 0, 4 * span);
     expect(sessions, 5, UINT64_MAX, SESSIONS_KNOWN);
     expect(sessions, 5, 3 * span - SESSIONS_CHUNK, SESSIONS_FORGOTTEN);
-    reload(&sessions, &shelf);
-    cr_assert_eq(shelf.count, 1);
+    reload(&sessions, &fake);
+    cr_assert_eq(fake.count, 1);
     expect(sessions, 5, UINT64_MAX, SESSIONS_KNOWN);
     record(sessions, 6, UINT64_MAX - 1, 0, 4 * span + 1); /* a first one, from far out */
     expect(sessions, 6, UINT64_MAX - 1, SESSIONS_KNOWN);
     sessions_destroy(sessions);
-    shelf_fini(&shelf);
+    fake_engine_fini(&fake);
 }
 
 /* One origin too many: the one that was silent longest goes, also after a reload. */
 Test(sessions, the_number_of_clients_is_limited)
 {
     struct sessions *sessions = NULL;
-    struct shelf shelf;
+    struct fake fake;
     raft_index index = 0;
 
-    shelf_init(&shelf);
+    fake_engine_init(&fake);
     cr_assert_eq(sessions_create(&sessions), MS_OK);
     for (uint64_t client_id = 1; client_id <= SESSIONS_MAX; client_id++) {
         record(sessions, client_id, 1, 1, ++index);
     }
     record(sessions, 1, 2, 1, ++index); /* 2 is the silent one now */
-    reload(&sessions, &shelf);
+    reload(&sessions, &fake);
     record(sessions, 100000, 1, 1, ++index);
     cr_assert_eq(sessions_count(sessions), SESSIONS_MAX);
     expect(sessions, 2, 1, SESSIONS_NEW);
     expect(sessions, 1, 1, SESSIONS_KNOWN);
     expect(sessions, 3, 1, SESSIONS_KNOWN);
     expect(sessions, 100000, 1, SESSIONS_KNOWN);
-    reload(&sessions, &shelf);
+    reload(&sessions, &fake);
     cr_assert_eq(sessions_count(sessions), SESSIONS_MAX);
-    cr_assert_eq(shelf.count, SESSIONS_MAX);
+    cr_assert_eq(fake.count, SESSIONS_MAX);
     expect(sessions, 2, 1, SESSIONS_NEW);
     sessions_destroy(sessions);
-    shelf_fini(&shelf);
+    fake_engine_fini(&fake);
 }
 
 /* One table lives on, the other goes through its records all the time: they never differ. */
@@ -265,11 +265,11 @@ Test(sessions, reloading_preserves_the_table)
     struct fixture_random random = fixture_random_init("records_say_everything");
     struct sessions *living = NULL;
     struct sessions *reloaded = NULL;
-    struct shelf shelf;
-    struct shelf other;
+    struct fake fake;
+    struct fake other;
 
-    shelf_init(&shelf);
-    shelf_init(&other);
+    fake_engine_init(&fake);
+    fake_engine_init(&other);
     cr_assert_eq(sessions_create(&living), MS_OK);
     cr_assert_eq(sessions_create(&reloaded), MS_OK);
     for (raft_index index = 1; index <= 4000; index++) {
@@ -289,34 +289,34 @@ Test(sessions, reloading_preserves_the_table)
             const struct sessions_entry entry = {.id = id, .ack_seq = ack, .log_index = index};
 
             record_in(living, &other, entry, true);
-            record_in(reloaded, &shelf, entry, true);
+            record_in(reloaded, &fake, entry, true);
         }
         if (fixture_below(&random, 40) == 0) {
-            reload(&reloaded, &shelf);
+            reload(&reloaded, &fake);
         }
     }
     MUST(sessions_flush(living, &other.base, err));
-    MUST(sessions_flush(reloaded, &shelf.base, err));
-    cr_assert_eq(shelf.count, other.count);
-    for (size_t i = 0; i < shelf.count; i++) {
-        const struct record *mine = &shelf.records[i];
-        const struct record *same = shelf_find(&other, mine->name, mine->name_bytes);
+    MUST(sessions_flush(reloaded, &fake.base, err));
+    cr_assert_eq(fake.count, other.count);
+    for (size_t i = 0; i < fake.count; i++) {
+        const struct record *mine = &fake.records[i];
+        const struct record *same = fake_engine_find(&other, mine->name, mine->name_bytes);
 
         cr_assert_not_null(same);
         cr_assert_eq(memcmp(mine->value, same->value, mine->value_bytes), 0);
     }
     sessions_destroy(living);
     sessions_destroy(reloaded);
-    shelf_fini(&shelf);
-    shelf_fini(&other);
+    fake_engine_fini(&fake);
+    fake_engine_fini(&other);
 }
 
-static void expect_load(struct shelf *shelf, int status)
+static void expect_load(struct fake *fake, int status)
 {
     struct sessions *sessions = NULL;
 
     cr_assert_eq(sessions_create(&sessions), MS_OK);
-    cr_assert_eq(sessions_load(sessions, &shelf->base, NULL), status);
+    cr_assert_eq(sessions_load(sessions, &fake->base, NULL), status);
     sessions_destroy(sessions);
 }
 
@@ -324,30 +324,30 @@ static void expect_load(struct shelf *shelf, int status)
 Test(sessions, damaged_records_are_refused)
 {
     struct sessions *sessions = NULL;
-    struct shelf shelf;
+    struct fake fake;
 
-    shelf_init(&shelf);
+    fake_engine_init(&fake);
     cr_assert_eq(sessions_create(&sessions), MS_OK);
     record(sessions, 5, 70, 1, 9);
-    MUST(sessions_flush(sessions, &shelf.base, err));
-    MUST(shelf_put(&shelf.base, (const uint8_t *)"x", 1, (const uint8_t *)"y", 1, err));
-    expect_load(&shelf, MS_OK);
-    shelf.records[0].value[16 + 8 * 6] = 0xff; /* its code */
-    expect_load(&shelf, MS_ECORRUPT);
-    shelf.records[0].value[16 + 8 * 6] = 1;
-    shelf.records[0].value_bytes--;
-    expect_load(&shelf, MS_ECORRUPT);
-    shelf.records[0].value_bytes++;
-    shelf.records[0].value[10] = 1; /* a watermark far behind the chunk */
-    expect_load(&shelf, MS_ECORRUPT);
-    shelf.records[0].value[10] = 0;
-    shelf.records[0].name_bytes--;
-    expect_load(&shelf, MS_ECORRUPT);
+    MUST(sessions_flush(sessions, &fake.base, err));
+    MUST(fake_engine_put(&fake.base, (const uint8_t *)"x", 1, (const uint8_t *)"y", 1, err));
+    expect_load(&fake, MS_OK);
+    fake.records[0].value[16 + 8 * 6] = 0xff; /* its code */
+    expect_load(&fake, MS_ECORRUPT);
+    fake.records[0].value[16 + 8 * 6] = 1;
+    fake.records[0].value_bytes--;
+    expect_load(&fake, MS_ECORRUPT);
+    fake.records[0].value_bytes++;
+    fake.records[0].value[10] = 1; /* a watermark far behind the chunk */
+    expect_load(&fake, MS_ECORRUPT);
+    fake.records[0].value[10] = 0;
+    fake.records[0].name_bytes--;
+    expect_load(&fake, MS_ECORRUPT);
     sessions_destroy(sessions);
-    shelf_fini(&shelf);
+    fake_engine_fini(&fake);
 }
 
-static void expect_body(struct sessions *sessions, struct shelf *shelf, uint64_t client_id,
+static void expect_body(struct sessions *sessions, struct fake *fake, uint64_t client_id,
                         uint64_t seq)
 {
     struct ms_result_writer out = {.limit = SESSIONS_BODY_MAX};
@@ -358,18 +358,18 @@ static void expect_body(struct sessions *sessions, struct shelf *shelf, uint64_t
 
     cr_assert_eq(sessions_find(sessions, id, &outcome), SESSIONS_KNOWN);
     cr_assert_eq(outcome.flags, OUTCOME_BODY_STORED);
-    MUST(sessions_body(&shelf->base, id, &out, err));
+    MUST(sessions_body(&fake->base, id, &out, err));
     cr_assert_eq(out.used, bytes);
     cr_assert_eq(memcmp(out.data, body, bytes), 0);
     ms_result_writer_fini(&out);
 }
 
-static size_t count_bodies(const struct shelf *shelf)
+static size_t count_bodies(const struct fake *fake)
 {
     size_t count = 0;
 
-    for (size_t i = 0; i < shelf->count; i++) {
-        count += shelf->records[i].name[0] == ENGINE_RECORD_BODY;
+    for (size_t i = 0; i < fake->count; i++) {
+        count += fake->records[i].name[0] == ENGINE_RECORD_BODY;
     }
     return count;
 }
@@ -377,35 +377,35 @@ static size_t count_bodies(const struct shelf *shelf)
 Test(sessions, bodies_are_kept_as_long_as_their_outcomes)
 {
     struct sessions *sessions = NULL;
-    struct shelf shelf;
+    struct fake fake;
     struct sessions_entry entry = {.id = {1, 0}, .ack_seq = 1};
 
-    shelf_init(&shelf);
+    fake_engine_init(&fake);
     cr_assert_eq(sessions_create(&sessions), MS_OK);
     for (entry.id.seq = 5; entry.id.seq <= 3 * SESSIONS_CHUNK; entry.id.seq += 5) {
         entry.log_index++;
-        record_in(sessions, &shelf, entry, true);
+        record_in(sessions, &fake, entry, true);
     }
-    reload(&sessions, &shelf);
-    expect_body(sessions, &shelf, 1, 5);
-    expect_body(sessions, &shelf, 1, 190);
+    reload(&sessions, &fake);
+    expect_body(sessions, &fake, 1, 5);
+    expect_body(sessions, &fake, 1, 190);
     /* The same operation again keeps what there is. */
     entry.id.seq = 190;
     entry.log_index++;
-    record_in(sessions, &shelf, entry, true);
-    expect_body(sessions, &shelf, 1, 190);
-    cr_assert_eq(count_bodies(&shelf), 38);
+    record_in(sessions, &fake, entry, true);
+    expect_body(sessions, &fake, 1, 190);
+    cr_assert_eq(count_bodies(&fake), 38);
     /* Two chunks are acknowledged. */
     entry.id.seq = 3 * SESSIONS_CHUNK + 1;
     entry.ack_seq = 2 * SESSIONS_CHUNK;
     entry.log_index++;
-    record_in(sessions, &shelf, entry, true);
-    cr_assert_eq(count_bodies(&shelf), 38 - 127 / 5);
-    expect_body(sessions, &shelf, 1, 190);
-    reload(&sessions, &shelf);
-    expect_body(sessions, &shelf, 1, 190);
+    record_in(sessions, &fake, entry, true);
+    cr_assert_eq(count_bodies(&fake), 38 - 127 / 5);
+    expect_body(sessions, &fake, 1, 190);
+    reload(&sessions, &fake);
+    expect_body(sessions, &fake, 1, 190);
     sessions_destroy(sessions);
-    shelf_fini(&shelf);
+    fake_engine_fini(&fake);
 }
 
 /* Neither one body nor those of one origin together may be as long as they like. */
@@ -465,13 +465,13 @@ Test(sessions, long_bodies_are_not_kept)
 Test(sessions, body_without_its_outcome_is_corrupt)
 {
     struct sessions *sessions = NULL;
-    struct shelf shelf;
+    struct fake fake;
     uint8_t name[SESSIONS_NAME_BYTES] = {ENGINE_RECORD_BODY};
 
-    shelf_init(&shelf);
-    MUST(shelf_put(&shelf.base, name, sizeof(name), name, 1, err));
+    fake_engine_init(&fake);
+    MUST(fake_engine_put(&fake.base, name, sizeof(name), name, 1, err));
     cr_assert_eq(sessions_create(&sessions), MS_OK);
-    cr_assert_eq(sessions_load(sessions, &shelf.base, NULL), MS_ECORRUPT);
+    cr_assert_eq(sessions_load(sessions, &fake.base, NULL), MS_ECORRUPT);
     sessions_destroy(sessions);
-    shelf_fini(&shelf);
+    fake_engine_fini(&fake);
 }
