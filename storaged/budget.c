@@ -143,7 +143,7 @@ static uint64_t reserve_bytes(const struct budget *budget)
     if (making->file.index == 0) {
         return next_snapshot_bytes(budget) + BUDGET_AHEAD_BYTES;
     }
-    return less(making->bytes, snapshot_files_taken_bytes(budget->options.files, &making->file)) +
+    return less(making->bytes, snapshot_files_allocated_bytes(budget->options.files, &making->file)) +
            less(budget->growth.bytes + BUDGET_AHEAD_BYTES, making->freed_bytes);
 }
 

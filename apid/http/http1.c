@@ -181,7 +181,7 @@ static const void *keep_body(h2o_req_t *request, const struct response *response
         kept->len_bytes = response->body_bytes;
         connection->server->response_bytes += kept->len_bytes;
         connection->response_bytes += kept->len_bytes;
-        connection->taken_at = ms_clock_now();
+        connection->last_sent_at = ms_clock_now();
         buf = kept->bytes;
     }
     return response->body_stays ? response->body : memcpy(buf, response->body, copy_bytes);
@@ -234,7 +234,7 @@ static void send_next(struct http1_stream *stream)
         return;
     }
     stream->is_sending = true;
-    stream->connection->taken_at = ms_clock_now();
+    stream->connection->last_sent_at = ms_clock_now();
     bytes = h2o_iovec_init(chunk->bytes, chunk->len_bytes);
     h2o_send(stream->request, &bytes, 1,
              stream->has_ended && chunk->next == NULL ? H2O_SEND_STATE_FINAL
@@ -336,7 +336,7 @@ void http1_mind_client(struct http1_stream *stream)
 void http1_stream_check_stall(struct http1_stream *stream, struct ms_instant now)
 {
     if (http_end_stalled(stream->attachment, &stream->send_queue,
-                         ms_clock_elapsed_ms(stream->connection->taken_at, now))) {
+                         ms_clock_elapsed_ms(stream->connection->last_sent_at, now))) {
         /* The kernel counts from when the client stopped; it gets time to read why this ends. */
         set_tcp_option(stream->connection, TCP_USER_TIMEOUT, 2 * HTTP_SEND_TIMEOUT_MS);
     }

@@ -139,14 +139,14 @@ static bool receive(struct http2_connection *connection)
 
     while (done_bytes < socket->input->size && !is_stuck(connection) && connection->credit >= 0) {
         size_t left_bytes = socket->input->size - done_bytes;
-        ssize_t taken_bytes = nghttp2_session_mem_recv(
+        ssize_t consumed_bytes = nghttp2_session_mem_recv(
             connection->session, (const uint8_t *)socket->input->bytes + done_bytes,
             left_bytes < READ_BYTES ? left_bytes : READ_BYTES);
 
-        if (taken_bytes < 0 || !gather(connection)) {
+        if (consumed_bytes < 0 || !gather(connection)) {
             return false;
         }
-        done_bytes += (size_t)taken_bytes;
+        done_bytes += (size_t)consumed_bytes;
         if (connection->writing == NULL && connection->out_bytes >= WRITE_BYTES) {
             start_writing(connection); /* else a client that sends without end is never stuck */
         }

@@ -62,19 +62,19 @@ static ssize_t on_body_wanted(nghttp2_session *session, int32_t id, uint8_t *buf
                               void *ctx)
 {
     struct http2_stream *stream = source->ptr;
-    size_t taken_bytes = http_send_queue_read(&stream->send_queue, buf, capacity_bytes);
+    size_t moved_bytes = http_send_queue_read(&stream->send_queue, buf, capacity_bytes);
 
     (void)ctx;
-    if (taken_bytes > 0) {
+    if (moved_bytes > 0) {
         stream->left_at = ms_clock_now();
-        stream->connection->base->taken_at = stream->left_at;
+        stream->connection->base->last_sent_at = stream->left_at;
     }
     if (stream->send_queue.first != NULL) {
-        return (ssize_t)taken_bytes;
+        return (ssize_t)moved_bytes;
     }
     if (!stream->has_ended) {
         http_queue_on_sent(stream->attachment);
-        return taken_bytes > 0 ? (ssize_t)taken_bytes : NGHTTP2_ERR_DEFERRED;
+        return moved_bytes > 0 ? (ssize_t)moved_bytes : NGHTTP2_ERR_DEFERRED;
     }
     *flags |= NGHTTP2_DATA_FLAG_EOF;
     if (stream->trailer_count > 0) {
@@ -83,7 +83,7 @@ static ssize_t on_body_wanted(nghttp2_session *session, int32_t id, uint8_t *buf
             return NGHTTP2_ERR_CALLBACK_FAILURE;
         }
     }
-    return (ssize_t)taken_bytes;
+    return (ssize_t)moved_bytes;
 }
 
 /* What the connection holds will grow. */
@@ -92,7 +92,7 @@ static void start_send_timer(const struct http2_stream *stream)
     struct http_connection *base = stream->connection->base;
 
     if (base->response_bytes == 0) {
-        base->taken_at = ms_clock_now();
+        base->last_sent_at = ms_clock_now();
     }
 }
 

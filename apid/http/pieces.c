@@ -55,15 +55,15 @@ void http_send_queue_drop_first(struct http_send_queue *queue)
 
 size_t http_send_queue_read(struct http_send_queue *queue, void *buf, size_t capacity_bytes)
 {
-    size_t taken_bytes = 0;
+    size_t moved_bytes = 0;
 
-    while (queue->first != NULL && taken_bytes < capacity_bytes) {
+    while (queue->first != NULL && moved_bytes < capacity_bytes) {
         struct http_chunk *chunk = queue->first;
-        size_t left_bytes = capacity_bytes - taken_bytes;
+        size_t left_bytes = capacity_bytes - moved_bytes;
         size_t part_bytes = chunk->len_bytes < left_bytes ? chunk->len_bytes : left_bytes;
 
-        memcpy((char *)buf + taken_bytes, chunk->bytes, part_bytes);
-        taken_bytes += part_bytes;
+        memcpy((char *)buf + moved_bytes, chunk->bytes, part_bytes);
+        moved_bytes += part_bytes;
         chunk->bytes += part_bytes;
         chunk->len_bytes -= part_bytes;
         queue->len_bytes -= part_bytes;
@@ -72,7 +72,7 @@ size_t http_send_queue_read(struct http_send_queue *queue, void *buf, size_t cap
             http_send_queue_drop_first(queue);
         }
     }
-    return taken_bytes;
+    return moved_bytes;
 }
 
 void http_send_queue_keep_first(struct http_send_queue *queue)

@@ -20,7 +20,7 @@
 struct store_pages {
     uint64_t revision;       /* that all pages are of; 0: none has come yet */
     uint64_t store_revision; /* when the first one came */
-    uint64_t taken;          /* keys */
+    uint64_t visited;          /* keys */
     bool needs_value;        /* of the key in after: no page has room for it */
     size_t after_bytes;
     uint8_t after[MS_KEY_BYTES_MAX]; /* the next page begins behind it */
@@ -105,7 +105,7 @@ static int send_list(struct store *store, const struct store_read_request *req)
     body->to_bytes = (uint32_t)bounds.to_bytes;
     body->after = bounds.after;
     body->limit =
-        req->keys_max > pages->taken ? req->keys_max - (uint32_t)pages->taken : UINT32_MAX;
+        req->keys_max > pages->visited ? req->keys_max - (uint32_t)pages->visited : UINT32_MAX;
     memcpy(payload, bounds.from, bounds.from_bytes);
     if (bounds.to_bytes > 0) {
         memcpy((uint8_t *)payload + bounds.from_bytes, bounds.to, bounds.to_bytes);
@@ -231,7 +231,7 @@ void remote_start(struct store *store, struct store_read_request *req)
         }
         store->paged_count++;
         req->pages->revision = 0;
-        req->pages->taken = 0;
+        req->pages->visited = 0;
         req->pages->needs_value = false;
         req->visitor->begin(req->call.ctx);
     }
@@ -332,7 +332,7 @@ static enum page_end show_page(const uint8_t *page, size_t page_bytes,
             kv.value_bytes = 0;
         }
         wants_more = wants_more && req->visitor->visit(req->call.ctx, &kv);
-        pages->taken += wants_more;
+        pages->visited += wants_more;
     }
     if (keys->next_bytes != page_bytes - at || keys->next_bytes > MS_KEY_BYTES_MAX ||
         (keys->next_bytes > 0 && keys->revision == 0)) {
@@ -364,7 +364,7 @@ static void request_next_page(struct store *store, struct store_read_request *re
 static void begin_anew(struct store *store, struct store_read_request *req)
 {
     req->pages->revision = 0;
-    req->pages->taken = 0;
+    req->pages->visited = 0;
     req->pages->needs_value = false;
     req->visitor->begin(req->call.ctx);
     request_next_page(store, req);
@@ -375,7 +375,7 @@ static void finish_pages(struct store_read_request *req, bool is_cut)
     const struct ms_op_result op = {.kind = MS_OP_RANGE,
                                     .flags = is_cut ? MS_OP_RESULT_MORE : 0,
                                     .revision = req->pages->store_revision,
-                                    .keys = is_cut ? 0 : req->pages->taken};
+                                    .keys = is_cut ? 0 : req->pages->visited};
 
     call_unlink(&req->call);
     read_result_finish(req, MS_RESULT_OK, &op);
@@ -439,7 +439,7 @@ static bool on_page_value(struct store *store, struct store_read_request *req,
     }
     pages->needs_value = false;
     if (req->visitor->visit(req->call.ctx, &kv)) {
-        pages->taken++;
+        pages->visited++;
         request_next_page(store, req);
     } else {
         finish_pages(req, true);

@@ -81,7 +81,7 @@ static void handle_message(struct rpc *rpc, struct v3_span *text)
     int rc = MS_EFULL;
 
     rpc->is_busy = true;
-    rpc->has_taken = true;
+    rpc->has_processed = true;
     rpc->started = ms_clock_now();
     v3_arena_init(&rpc->arena, REQUEST_ARENA_BYTES(len_bytes));
     request = v3_arena_alloc(&rpc->arena, type->struct_bytes);
@@ -147,7 +147,7 @@ static bool process_next_request(struct rpc *rpc)
     if (reply_is_grpc(&rpc->reply)) {
         return process_grpc_message(rpc);
     }
-    if (rpc->requests.len_bytes == 0 && rpc->has_taken) {
+    if (rpc->requests.len_bytes == 0 && rpc->has_processed) {
         return false; /* no text at all is an empty request */
     }
     handle_message(rpc, &rpc->requests);
@@ -167,7 +167,7 @@ static void rest(struct rpc *rpc)
     if (!rpc->is_last || ms_queue_holds(&rpc->packed) || (rpc->lasts && is_empty)) {
         return;
     }
-    if (is_empty && (rpc->has_taken || rpc->reply.call->streams == V3_STREAMS_BOTH)) {
+    if (is_empty && (rpc->has_processed || rpc->reply.call->streams == V3_STREAMS_BOTH)) {
         rpc_end(rpc, V3_OK, "");
     } else {
         rpc_reject(rpc, V3_ERROR_TRUNCATED);
@@ -189,8 +189,8 @@ void rpc_go_on(struct rpc *rpc)
         return; /* the loop that took the last request goes on, further up on the stack */
     }
     v3->frames = &frame;
-    for (unsigned taken = 0; frame.rpc != NULL && may_process(rpc); taken++) {
-        if (taken == ROW_REQUESTS_MAX) {
+    for (unsigned processed = 0; frame.rpc != NULL && may_process(rpc); processed++) {
+        if (processed == ROW_REQUESTS_MAX) {
             ms_queue_append(&v3->yielded, &rpc->yielded);
         } else if (!process_next_request(rpc)) {
             rest(rpc);

@@ -58,7 +58,7 @@ struct rpc {
     struct ms_queue_node packed;  /* in v3->packed */
     struct ms_queue_node yielded; /* in v3->yielded */
     bool is_last;                 /* no more come than are there */
-    bool has_taken;               /* one at least */
+    bool has_processed;               /* one at least */
     bool has_sent;                /* a piece of the answer */
     bool is_busy;                 /* a request is being answered */
     bool hurries;                 /* the client waits for less than the node would */

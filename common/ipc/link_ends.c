@@ -134,35 +134,35 @@ static bool ends_fit(const struct ms_link_info *info, enum ms_role self_role)
 int ms_link_attach(struct ms_link *link, const struct ms_link_info *info, enum ms_role self_role,
                  int fds[MS_LINK_FD_COUNT], struct ms_err *err)
 {
-    struct ms_link taken;
+    struct ms_link attached;
     int rc;
 
-    ms_link_init_closed(&taken);
-    taken.self_role = self_role;
-    taken.info = *info;
+    ms_link_init_closed(&attached);
+    attached.self_role = self_role;
+    attached.info = *info;
     if (!ends_fit(info, self_role)) {
         rc = ms_err_set(err, MS_EINVAL, 0,
                         "link of kind %" PRIu32 " cannot join %s and role %" PRIu32, info->kind,
                         ms_role_name(self_role), info->peer_role);
         goto out;
     }
-    rc = ms_ring_attach(fds[MS_LINK_FD_IN], MS_RING_CONSUMER, info->generation, &taken.in, err);
+    rc = ms_ring_attach(fds[MS_LINK_FD_IN], MS_RING_CONSUMER, info->generation, &attached.in, err);
     if (rc != MS_OK) {
         goto out;
     }
-    rc = ms_ring_attach(fds[MS_LINK_FD_OUT], MS_RING_PRODUCER, info->generation, &taken.out, err);
+    rc = ms_ring_attach(fds[MS_LINK_FD_OUT], MS_RING_PRODUCER, info->generation, &attached.out, err);
     if (rc != MS_OK) {
         goto out;
     }
-    taken.doorbell_fd = fds[MS_LINK_FD_DOORBELL];
-    taken.peer_fd = fds[MS_LINK_FD_PEER];
+    attached.doorbell_fd = fds[MS_LINK_FD_DOORBELL];
+    attached.peer_fd = fds[MS_LINK_FD_PEER];
     fds[MS_LINK_FD_DOORBELL] = -1;
     fds[MS_LINK_FD_PEER] = -1;
-    *link = taken;
+    *link = attached;
 
 out:
     if (rc != MS_OK) {
-        ms_link_fini(&taken);
+        ms_link_fini(&attached);
     }
     close_all(fds, MS_LINK_FD_COUNT); /* the mappings keep the rings */
     return rc;

@@ -9,10 +9,10 @@
 /* Drops the line handed out last. */
 static void compact(struct admin_input *input)
 {
-    if (input->taken > 0) {
-        memmove(input->bytes, input->bytes + input->taken, input->used - input->taken);
-        input->used -= input->taken;
-        input->taken = 0;
+    if (input->consumed > 0) {
+        memmove(input->bytes, input->bytes + input->consumed, input->used - input->consumed);
+        input->used -= input->consumed;
+        input->consumed = 0;
     }
 }
 
@@ -25,7 +25,7 @@ char *admin_input_space(struct admin_input *input, size_t *capacity)
 
 void admin_input_added(struct admin_input *input, size_t len_bytes)
 {
-    assert(input->taken == 0 && len_bytes <= ADMIN_LINE_BYTES_MAX - input->used);
+    assert(input->consumed == 0 && len_bytes <= ADMIN_LINE_BYTES_MAX - input->used);
     input->used += len_bytes;
 }
 
@@ -40,7 +40,7 @@ int admin_input_line(struct admin_input *input, char **line, size_t *len_bytes)
         return input->used == ADMIN_LINE_BYTES_MAX ? MS_ERANGE : MS_EAGAIN;
     }
     len = (size_t)(end - input->bytes);
-    input->taken = len + 1;
+    input->consumed = len + 1;
     if (len > 0 && input->bytes[len - 1] == '\r') {
         len--;
     }
@@ -56,7 +56,7 @@ int admin_input_rest(struct admin_input *input, char **line, size_t *len_bytes)
     if (input->used == 0) {
         return MS_EAGAIN;
     }
-    input->taken = input->used;
+    input->consumed = input->used;
     input->bytes[input->used] = '\0';
     *line = input->bytes;
     *len_bytes = input->used;

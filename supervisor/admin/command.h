@@ -17,7 +17,7 @@
 struct admin_input {
     char bytes[ADMIN_LINE_BYTES_MAX + 1];
     size_t used;
-    size_t taken; /* of used: the line handed out last, dropped by the next call */
+    size_t consumed; /* of used: the line handed out last, dropped by the next call */
 };
 
 /* Where the next bytes belong; *room is 0 when a line is waiting that must be taken first. */

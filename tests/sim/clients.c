@@ -21,7 +21,7 @@ struct sim_client {
     node_id node;  /* where it is connected */
     uint64_t wait; /* number of its current wait: others that end are of no interest */
     uint64_t attempts;
-    bool taken; /* some node has taken the proposal */
+    bool accepted; /* some node has taken the proposal */
     struct machine_command command;
     struct lin_operation operation;
     raft_index floor; /* committed anywhere when the read was asked for */
@@ -88,7 +88,7 @@ static void give_up(struct sim *sim, struct sim_client *client)
 {
     REPORT(client->node, "client gives up", "", "client seq", client->command.client_id,
            client->command.seq);
-    if (client->state == CLIENT_WRITES && client->taken) {
+    if (client->state == CLIENT_WRITES && client->accepted) {
         record(sim, client, LIN_UNKNOWN);
     }
     finish(sim, client);
@@ -102,7 +102,7 @@ void clients_judge(struct sim *sim)
     for (size_t i = 0; i < sim->profile.clients; i++) {
         struct sim_client *client = &sim->clients->clients[i];
 
-        if (client->state == CLIENT_WRITES && client->taken) {
+        if (client->state == CLIENT_WRITES && client->accepted) {
             record(sim, client, LIN_UNKNOWN);
         }
     }
@@ -134,7 +134,7 @@ static void propose(struct sim *sim, struct sim_client *client)
     REPORT(node->id, rc == MS_OK ? "proposes" : "refuses", "", "client seq key kind",
            client->command.client_id, client->command.seq, client->command.key, client->command.kind);
     if (rc == MS_OK) {
-        client->taken = true;
+        client->accepted = true;
     } else if (rc != MS_EDROPPED && rc != MS_EFULL && rc != MS_ENOMEM) {
         report_fail("propose", "node %lu: %s", node->id, ms_status_text(rc));
     }
@@ -190,7 +190,7 @@ static void choose_write(struct sim *sim, struct sim_client *client)
     struct machine_command *command = &client->command;
 
     client->state = CLIENT_WRITES;
-    client->taken = false;
+    client->accepted = false;
     command->seq++;
     command->ack = command->seq;
     command->key = sim_below(sim, sim->profile.keys);

@@ -177,7 +177,7 @@ Test(cluster_full, full_leader_transfers_leadership)
     finish(1, 2, 3, 0);
 }
 
-static bool is_taken(unsigned at)
+static bool put_is_accepted(unsigned at)
 {
     return http_put(peers[at].client, "/fill", value, &response) == 204;
 }
@@ -194,7 +194,7 @@ Test(cluster_full, leader_rejects_writes_when_a_majority_is_full)
     leader = leader_at(1);
     fill_disk(leader % 3 + 1);
     fill_disk((leader + 1) % 3 + 1);
-    for (int i = 0; i < VALUES && is_taken(leader); i++) {
+    for (int i = 0; i < VALUES && put_is_accepted(leader); i++) {
     }
     ASSERT_STATUS(response.status, 507);
     ASSERT_STATUS(http_get(peers[leader].client, "/readyz", &response), 503);
@@ -217,13 +217,13 @@ Test(cluster_full, full_cluster_rejects_writes_immediately_and_serves_reads)
     for (unsigned i = 1; i <= 3; i++) {
         fill_disk(i);
     }
-    for (int i = 0; i < 2 * VALUES && is_taken(1); i++) {
+    for (int i = 0; i < 2 * VALUES && put_is_accepted(1); i++) {
     }
     ASSERT_STATUS(response.status, 507);
     /* Leadership may still go to one whose log has a little room left, but not for ever. */
     since = ms_clock_now();
     for (unsigned i = 1; i <= 3; i++) {
-        while (is_taken(i)) {
+        while (put_is_accepted(i)) {
             cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), WAIT_TIMEOUT_MS);
         }
         ASSERT_STATUS(response.status, 507);

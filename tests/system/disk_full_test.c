@@ -169,7 +169,7 @@ static void assert_writable_again(void)
 Test(disk_full, full_disk_rejects_writes_until_space_is_freed, .timeout = 200)
 {
     char ballast[FILES_PATH_BYTES];
-    int taken;
+    int accepted;
 
     if (!mount_small_disk()) {
         cr_skip("needs root and mount namespaces");
@@ -179,12 +179,12 @@ Test(disk_full, full_disk_rejects_writes_until_space_is_freed, .timeout = 200)
     node_start(&node, "--snapshot-count", "100000000", NULL);
     ASSERT_STATUS(http_put(client, "/first", "1", &response), 204);
     fill_disk(space_to_leave(), ballast, sizeof(ballast));
-    taken = fill();
+    accepted = fill();
     for (int i = 0; i < 20; i++) {
         ASSERT_STATUS(http_put(client, "/more", value, &response), 507);
         ASSERT_STATUS(http_get(client, "/first", &response), 200);
     }
-    assert_filled(taken);
+    assert_filled(accepted);
     ASSERT_STATUS(http_get(client, "/livez", &response), 200);
     assert_no_worker_down();
 
@@ -195,7 +195,7 @@ Test(disk_full, full_disk_rejects_writes_until_space_is_freed, .timeout = 200)
     node_start(&node, NULL);
     http_client_destroy(client);
     client = http_client_create(node.url);
-    assert_filled(taken);
+    assert_filled(accepted);
     ASSERT_STATUS(http_get(client, "/again", &response), 200);
     node_finish(&node);
 }
@@ -203,21 +203,21 @@ Test(disk_full, full_disk_rejects_writes_until_space_is_freed, .timeout = 200)
 /* The same disk, filled by the node itself; a restart on the full disk must still serve reads. */
 Test(disk_full, a_restart_on_a_full_disk_serves_reads, .timeout = 200)
 {
-    int taken;
+    int accepted;
 
     if (!mount_small_disk()) {
         cr_skip("needs root and mount namespaces");
     }
     make_value();
     node_start(&node, "--snapshot-count", "100000000", NULL);
-    taken = fill();
-    cr_assert_gt(taken, 10);
+    accepted = fill();
+    cr_assert_gt(accepted, 10);
     assert_no_worker_down();
     node_kill_all(&node);
     node_start(&node, "--snapshot-count", "100000000", NULL);
     http_client_destroy(client);
     client = http_client_create(node.url);
-    assert_filled(taken);
+    assert_filled(accepted);
     node_finish(&node);
 }
 
@@ -336,12 +336,12 @@ Test(disk_full_by_default, writers_wait_for_a_snapshot_before_the_bound_is_reach
 /* Too much data: what is deleted makes room by itself, and deleting needs none. */
 static void assert_deletes_end_a_shortage(void)
 {
-    int taken;
+    int accepted;
 
     make_value();
-    taken = fill();
-    assert_filled(taken);
-    for (int i = 0; i < taken; i++) {
+    accepted = fill();
+    assert_filled(accepted);
+    for (int i = 0; i < accepted; i++) {
         char key[32];
 
         (void)snprintf(key, sizeof(key), "/fill/%05d", i);
@@ -473,22 +473,22 @@ Test(disk_full_by_default, a_file_size_limit_is_a_full_disk_as_well, .timeout = 
 
 Test(disk_full_by_default, memory_limit_rejects_puts_but_allows_deletes, .timeout = 200)
 {
-    int taken;
+    int accepted;
 
     make_value();
     node_start(&node, "--memory-limit", MEMORY_LIMIT_TEXT, "--history", "10", NULL);
-    taken = fill();
-    cr_assert_gt(taken, 50);
+    accepted = fill();
+    cr_assert_gt(accepted, 50);
     /* The bound is kept within the engine's reserve, a quarter of it. */
-    cr_assert_lt((uint64_t)taken * VALUE_BYTES, MEMORY_LIMIT + MEMORY_LIMIT / 4, "%d values",
-                 taken);
-    assert_filled(taken);
+    cr_assert_lt((uint64_t)accepted * VALUE_BYTES, MEMORY_LIMIT + MEMORY_LIMIT / 4, "%d values",
+                 accepted);
+    assert_filled(accepted);
     ASSERT_STATUS(http_get(client, "/livez", &response), 200);
     assert_no_worker_down();
     cr_assert(node_log_has(&node, "error storaged msg=\"the memory limit is reached"));
 
     /* Deleting makes room, once the history behind it has been compacted. */
-    for (int i = 0; i < taken; i++) {
+    for (int i = 0; i < accepted; i++) {
         char key[32];
 
         (void)snprintf(key, sizeof(key), "/fill/%05d", i);
@@ -503,13 +503,13 @@ Test(disk_full_by_default, memory_limit_rejects_puts_but_allows_deletes, .timeou
 /* storaged dies on a full memory: what it rebuilds must still fit. */
 Test(disk_full_by_default, a_full_memory_survives_kills, .timeout = 200)
 {
-    int taken;
+    int accepted;
 
     make_value();
     node_start(&node, "--memory-limit", MEMORY_LIMIT_TEXT, NULL);
-    taken = fill();
+    accepted = fill();
     (void)admin_wait_replaced(&node, "storaged", admin_kill_worker(&node, "storaged", SIGKILL));
-    assert_filled(taken);
+    assert_filled(accepted);
     ASSERT_STATUS(http_delete(client, "/fill/00000", &response), 204);
     (void)admin_wait_replaced(&node, "storaged", admin_kill_worker(&node, "storaged", SIGABRT));
     ASSERT_STATUS(http_get(client, "/fill/00001", &response), 200);

@@ -103,7 +103,7 @@ Test(rest, keys_are_any_bytes)
     node_finish(&node);
 }
 
-Test(rest, keys_up_to_8_kib_are_taken)
+Test(rest, keys_up_to_8_kib_are_accepted)
 {
     static char path[3 * 8192 + 16];
     static const size_t sizes[] = {511, 512, 513, 1022, 4096, 8191, 8192};

@@ -93,7 +93,7 @@ Test(node_install, snapshot_takes_the_place_of_log_and_membership)
 }
 
 /* The log goes on behind the snapshot while the state machine is still being replaced. */
-Test(node_install, entries_are_taken_while_the_snapshot_is_being_installed)
+Test(node_install, entries_are_appended_during_snapshot_installation)
 {
     struct cluster *cluster = create_with_laggard();
     struct fake_store *laggard = &cluster->worlds[3]->store;

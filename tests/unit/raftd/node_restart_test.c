@@ -145,7 +145,7 @@ Test(node_restart, restarted_storaged_may_be_ahead_of_sent_entries)
     world_destroy(world);
 }
 
-Test(node_restart, proposals_are_taken_while_storaged_is_away)
+Test(node_restart, proposals_are_accepted_while_storaged_is_down)
 {
     struct world *world = world_create_leader();
 

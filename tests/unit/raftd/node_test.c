@@ -276,7 +276,7 @@ Test(node, storaged_that_does_not_read_stops_the_apid_and_loses_nothing)
 {
     struct world *world = world_create_leader();
     const size_t len_bytes = 8192;
-    uint64_t taken = 0;
+    uint64_t written = 0;
     uint64_t accepted;
 
     /* Until neither ring nor node takes any more. */
@@ -292,7 +292,7 @@ Test(node, storaged_that_does_not_read_stops_the_apid_and_loses_nothing)
     cr_assert(accepted * len_bytes > 16u * 1024u * 1024u);
     cr_assert(accepted * len_bytes < 20u * 1024u * 1024u, "unbounded: %ju commands",
               (uintmax_t)accepted);
-    while (taken < accepted) {
+    while (written < accepted) {
         cr_assert(store_write(&world->store, 3) > 0);
         store_send_durable(&world->store);
         world_run_ok(world);
@@ -300,7 +300,7 @@ Test(node, storaged_that_does_not_read_stops_the_apid_and_loses_nothing)
             store_send_done(&world->store);
         }
         world_run_ok(world);
-        taken = world->store.last - 2;
+        written = world->store.last - 2;
     }
     world_settle(world);
     cr_assert_eq(world->store.applied, accepted + 2);

@@ -469,16 +469,16 @@ Test(remote, a_deadline_ends_the_wait)
 static bool page_is_accepted(struct ms_store_keys keys, const void *payload, size_t payload_bytes)
 {
     struct bounds bounds;
-    bool taken;
+    bool accepted;
     int fd;
 
     start(1000);
     fd = start_get("/?prefix=true");
     expect_list(&bounds);
     keys.request = bounds.list.request;
-    taken = remote_on_keys(fixture.apid.store, &keys, payload, payload_bytes);
+    accepted = remote_on_keys(fixture.apid.store, &keys, payload, payload_bytes);
     (void)close(fd);
-    return taken;
+    return accepted;
 }
 
 Test(remote, truncated_page_is_rejected)

@@ -146,7 +146,7 @@ Test(v3_json, malformed_input_is_rejected)
                  MS_EINVAL);
 }
 
-Test(v3_json, one_message_is_taken_at_a_time)
+Test(v3_json, one_message_is_decoded_at_a_time)
 {
     struct v3_lease_keep_alive_request lease;
     struct v3_span text = V3_TEXT(" {\"ID\":1} {\"ID\":2}\n{\"ID\":");

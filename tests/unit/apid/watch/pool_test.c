@@ -11,12 +11,12 @@
 
 #define SLOTS 30000
 
-struct taken {
+struct allocated {
     uint8_t *memory;
     size_t bytes;
 };
 
-static struct taken taken[SLOTS];
+static struct allocated allocated[SLOTS];
 
 static size_t count_blocks(const struct pool *pool)
 {
@@ -40,21 +40,21 @@ Test(pool, slots_do_not_overlap_and_blocks_go_back)
     pool_init(&pool);
     for (int round = 0; round < 5; round++) {
         for (size_t i = 0; i < SLOTS; i++) {
-            if (taken[i].memory == NULL) {
-                taken[i].bytes = 16 + (size_t)test_random_below(&state, i % 100 == 0 ? 9000 : 200);
-                taken[i].memory = pool_take(&pool, taken[i].bytes);
-                cr_assert_not_null(taken[i].memory);
-                cr_assert_eq((uintptr_t)taken[i].memory % 8, 0);
-                memset(taken[i].memory, (int)(i % 251), taken[i].bytes);
+            if (allocated[i].memory == NULL) {
+                allocated[i].bytes = 16 + (size_t)test_random_below(&state, i % 100 == 0 ? 9000 : 200);
+                allocated[i].memory = pool_take(&pool, allocated[i].bytes);
+                cr_assert_not_null(allocated[i].memory);
+                cr_assert_eq((uintptr_t)allocated[i].memory % 8, 0);
+                memset(allocated[i].memory, (int)(i % 251), allocated[i].bytes);
             }
         }
         for (size_t i = 0; i < SLOTS; i++) {
-            for (size_t at = 0; at < taken[i].bytes; at++) {
-                cr_assert_eq(taken[i].memory[at], i % 251, "%zu of %zu", at, i);
+            for (size_t at = 0; at < allocated[i].bytes; at++) {
+                cr_assert_eq(allocated[i].memory[at], i % 251, "%zu of %zu", at, i);
             }
             if (round == 4 || test_random_below(&state, 2) == 0) {
-                pool_give(&pool, taken[i].memory, taken[i].bytes);
-                taken[i] = (struct taken){.bytes = 0};
+                pool_give(&pool, allocated[i].memory, allocated[i].bytes);
+                allocated[i] = (struct allocated){.bytes = 0};
             }
         }
     }
