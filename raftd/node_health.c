@@ -38,7 +38,7 @@ static void review_leader(struct raftd_node *node)
 static bool awaits_majority(const struct raftd_node *node)
 {
     const struct raft_basic_status *basic = &node->basic;
-    const raft_index known = node->reads.own_index;
+    const raft_index known = node->reads.local_index;
     const bool lags = known != READ_QUEUE_UNKNOWN && known > basic->commit;
 
     return basic->lead != 0 && basic->commit < basic->last_index && !lags && !node->log_stuck;
@@ -88,7 +88,7 @@ static bool awaits_registration(const struct raftd_node *node)
 
 raft_index raftd_node_catch_up_index(const struct raftd_node *node)
 {
-    const raft_index index = node->reads.own_index;
+    const raft_index index = node->reads.local_index;
 
     /* What is published stays: a member that comes later makes nobody unready. */
     if (index != node->publisher.status.catch_up_index && awaits_registration(node)) {
@@ -120,7 +120,7 @@ static bool contradicts_applied(const struct raftd_node *node, const struct raft
  */
 static bool has_committed_less(const struct raftd_node *node, raft_term term)
 {
-    return term == node->known_term && node->reads.own_index < node->health.own_index_min;
+    return term == node->known_term && node->reads.local_index < node->health.local_index_min;
 }
 
 bool raftd_node_hears_leader(struct raftd_node *node, const struct raft_message *message)

@@ -201,7 +201,7 @@ static int map_ages(struct process *process, struct ms_err *err)
     int fd = ms_worker_kept(process->worker);
     int rc;
 
-    if (fd >= 0 && ms_worker_identity(process->worker)->previous_end != MS_END_OWN_FAULT) {
+    if (fd >= 0 && ms_worker_identity(process->worker)->previous_end != MS_END_CRASHED) {
         return ms_shm_map(fd, sizeof(struct ages), true, &process->ages, err);
     }
     rc = ms_shm_create("metastore-ages", sizeof(struct ages), "", 0, &fd, err);

@@ -20,7 +20,7 @@ static bool is_listed(const char *list, const char *origin, size_t origin_bytes)
 }
 
 /* Whether the page came from the host that it asks: the console, say. */
-static bool is_own(struct http_exchange exchange, struct request_text origin)
+static bool is_same_origin(struct http_exchange exchange, struct request_text origin)
 {
     const char *slash = memrchr(origin.data, '/', origin.len_bytes);
     struct request_text host = http_header(exchange, ":authority");
@@ -46,7 +46,7 @@ static bool is_foreign(struct http_exchange exchange)
     }
     origin = http_header(exchange, "origin");
     return origin.data != NULL && !is_listed(allowed, origin.data, origin.len_bytes) &&
-           !is_own(exchange, origin);
+           !is_same_origin(exchange, origin);
 }
 
 bool http_handle_cors(struct http_exchange exchange, const struct request_input *input)

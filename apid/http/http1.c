@@ -19,7 +19,7 @@
 #define EARLY_BYTES_MAX 65536
 
 /* Marks the answers that are ours: h2o's own ones carry another generator. */
-static h2o_generator_t own_generator;
+static h2o_generator_t apid_generator;
 
 /* The body of a larger answer, until it is sent. */
 struct kept_body {
@@ -214,7 +214,7 @@ void http1_respond(struct http_exchange exchange, const struct response *respons
             body_count = 1;
         }
     }
-    h2o_start_response(request, &own_generator);
+    h2o_start_response(request, &apid_generator);
     h2o_send(request, &body, body_count, H2O_SEND_STATE_FINAL);
 }
 
@@ -378,7 +378,7 @@ static void send_replaced(h2o_ostream_t *self, h2o_req_t *request, h2o_iovec_t *
 
 static bool is_ours(const h2o_req_t *request)
 {
-    return request->_generator == &own_generator || request->_generator->stop == on_stop;
+    return request->_generator == &apid_generator || request->_generator->stop == on_stop;
 }
 
 /* h2o answers some requests itself, before we see them (413, 400, 417): in JSON, as all errors. */

@@ -169,9 +169,9 @@ static void add_header(struct http2_stream *stream, nghttp2_vec name, nghttp2_ve
     } else if (token != NULL) {
         h2o_add_header(&stream->pool, &stream->headers, token, NULL, text.base, text.len);
     } else {
-        h2o_iovec_t own = h2o_strdup(&stream->pool, (const char *)name.base, name.len);
+        h2o_iovec_t name_copy = h2o_strdup(&stream->pool, (const char *)name.base, name.len);
 
-        h2o_add_header_by_str(&stream->pool, &stream->headers, own.base, own.len, 0, NULL,
+        h2o_add_header_by_str(&stream->pool, &stream->headers, name_copy.base, name_copy.len, 0, NULL,
                               text.base, text.len);
     }
 }

@@ -211,7 +211,7 @@ void store_on_peer_down(struct store *store, const struct ms_control_peer_down *
         remote_on_store_lost(store);
         backups_on_store_lost(store);
         if (store->options.storage == MS_STORAGE_MEMORY &&
-            (down->end == MS_END_OWN_FAULT || !view_is_in_heap_index(&store->view))) {
+            (down->end == MS_END_CRASHED || !view_is_in_heap_index(&store->view))) {
             /* A stray write may have hit the file, or it was removed: it will be built anew. */
             reads_close_view(store);
         }

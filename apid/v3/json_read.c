@@ -183,7 +183,7 @@ static int scan_string(struct reader *reader, struct v3_span *out, bool *has_esc
 }
 
 /* The string's meaning. *own (may be NULL): where it lies, if that is memory of its own. */
-static int read_string(struct reader *reader, struct v3_span *out, uint8_t **own)
+static int read_string(struct reader *reader, struct v3_span *out, uint8_t **copy)
 {
     bool has_escapes;
     uint8_t *text = NULL;
@@ -202,8 +202,8 @@ static int read_string(struct reader *reader, struct v3_span *out, uint8_t **own
         }
         out->data = text;
     }
-    if (own != NULL) {
-        *own = text;
+    if (copy != NULL) {
+        *copy = text;
     }
     return MS_OK;
 }

@@ -33,7 +33,7 @@ static bool add_alarm(struct rpc *rpc, struct v3_list *alarms, const struct ms_a
 static void on_alarms(struct rpc *rpc, const struct store_result *result)
 {
     const struct v3_alarm_request *request = rpc->request;
-    const struct ms_alarm own = {.member = rpc_raft_status(rpc->v3)->self,
+    const struct ms_alarm local_alarm = {.member = rpc_raft_status(rpc->v3)->self,
                                  .kind = MS_ALARM_NO_SPACE};
     struct v3_alarm_response response = {0};
     struct v3_list alarms = {0};
@@ -48,10 +48,10 @@ static void on_alarms(struct rpc *rpc, const struct store_result *result)
          at += MS_ALARM_BYTES) {
         const struct ms_alarm alarm = ms_alarm_decode(result->body + at);
 
-        shows_own = shows_own && (alarm.member != own.member || alarm.kind != own.kind);
+        shows_own = shows_own && (alarm.member != local_alarm.member || alarm.kind != local_alarm.kind);
         ok = add_alarm(rpc, &alarms, &alarm);
     }
-    if (!ok || (shows_own && !add_alarm(rpc, &alarms, &own))) {
+    if (!ok || (shows_own && !add_alarm(rpc, &alarms, &local_alarm))) {
         rpc_reject(rpc, V3_ERROR_BUSY);
         return;
     }

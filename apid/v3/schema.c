@@ -112,10 +112,10 @@ const struct v3_field *v3_field_by_name(const struct v3_type *type, struct v3_sp
 {
     for (size_t i = 0; i < type->field_count; i++) {
         const struct v3_field *field = &type->fields[i];
-        const char *own = field->json_name + 1;
+        const char *field_name = field->json_name + 1;
 
-        if ((field->name_bytes == name.len_bytes && memcmp(own, name.data, name.len_bytes) == 0) ||
-            is_camel_case_of(own, field->name_bytes, name)) {
+        if ((field->name_bytes == name.len_bytes && memcmp(field_name, name.data, name.len_bytes) == 0) ||
+            is_camel_case_of(field_name, field->name_bytes, name)) {
             return field;
         }
     }

@@ -89,7 +89,7 @@ static bool give(struct round *round, struct watch *watch)
         if (watch->open != NULL) {
             watch->open->watch = watch;
             ms_queue_append(&round->hub->open, &watch->open->node);
-            ms_queue_append(&watch->stream->messages, &watch->open->own);
+            ms_queue_append(&watch->stream->messages, &watch->open->stream_node);
         }
     }
     return round->copy != NULL && watch->open != NULL &&
@@ -104,7 +104,7 @@ static bool can_queue_event(const struct watch *watch, const struct ms_event *ev
                             : watch->open->bytes > MESSAGE_BYTES_MAX) {
         return false;
     }
-    return held_bytes + event_bytes(event) <= STREAM_BYTES_OWN || hub_has_capacity(watch->stream->hub);
+    return held_bytes + event_bytes(event) <= STREAM_BYTES_GUARANTEED || hub_has_capacity(watch->stream->hub);
 }
 
 static void offer(struct round *round, struct watch *watch)

@@ -81,7 +81,7 @@ static void count_queued(struct watch_stream *stream, size_t bytes)
 static void unqueue(struct message *message)
 {
     ms_queue_remove(&message->node);
-    ms_queue_remove(&message->own);
+    ms_queue_remove(&message->stream_node);
     message->stream->queued_bytes -= message->bytes;
     message->stream->hub->queued_bytes -= message->bytes;
 }
@@ -143,7 +143,7 @@ void message_ready(struct message *message)
         ms_queue_remove(&message->node);
     } else {
         count_queued(stream, message->bytes);
-        ms_queue_append(&stream->messages, &message->own);
+        ms_queue_append(&stream->messages, &message->stream_node);
     }
     message->watch = NULL;
     ms_queue_append(&stream->hub->ready, &message->node);
@@ -232,7 +232,7 @@ void messages_forget(struct watch_stream *stream, int64_t id)
         stream->hub->speaking = NULL;
     }
     while (node != NULL) {
-        struct message *message = MS_QUEUE_OWNER(node, struct message, own);
+        struct message *message = MS_QUEUE_OWNER(node, struct message, stream_node);
 
         node = ms_queue_next(&stream->messages, node);
         if (id == WATCH_ALL || message->id == id) {

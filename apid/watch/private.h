@@ -24,7 +24,7 @@
 #define STREAM_BYTES_MAX ((size_t)512 << 10)
 
 /* So much it may have whatever the others hold: they do not hold up a client that reads. */
-#define STREAM_BYTES_OWN ((size_t)8 << 10)
+#define STREAM_BYTES_GUARANTEED ((size_t)8 << 10)
 
 /* A live watch with a longer message falls behind: one watch at a time may have such a one. */
 #define MESSAGE_BYTES_MAX ((size_t)1 << 20)
@@ -47,7 +47,7 @@ enum message_kind {
 /* Something to be said to a stream. */
 struct message {
     struct ms_queue_node node; /* in open or ready */
-    struct ms_queue_node own;  /* and then in stream->messages */
+    struct ms_queue_node stream_node;  /* and then in stream->messages */
     struct watch *watch;       /* while it is open */
     struct watch_stream *stream;
     enum message_kind kind;

@@ -25,7 +25,7 @@
 struct read_waiter {
     struct api_client_ref from; /* of an apid's alone */
     bool admin;
-    bool own; /* this node's */
+    bool local; /* this node's */
     uint64_t request;
     uint64_t deadline_ns;
     uint64_t asked_seq; /* of the question that covers it; 0: not yet asked */
@@ -39,8 +39,8 @@ struct read_queue {
     struct ms_instant asked_at;
     /* What this node asked for itself: where the cluster stood. READ_QUEUE_UNKNOWN: no answer yet.
      */
-    raft_index own_index;
-    bool own_waits;
+    raft_index local_index;
+    bool local_pending;
     /* Gets the answers for administrators. */
     void (*on_admin_response)(void *ctx, const struct ms_read_ready *response);
     void *ctx;
@@ -60,7 +60,7 @@ void read_queue_add_admin(struct read_queue *queue, const struct ms_read_index *
  * This node wants to know where the cluster stands, unless it does or has asked already. A refusal
  * ends the question.
  */
-void read_queue_add_own(struct read_queue *queue);
+void read_queue_add_local(struct read_queue *queue);
 /* What it knew is of the past. */
 void read_queue_forget_own(struct read_queue *queue);
 

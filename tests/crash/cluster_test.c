@@ -233,7 +233,7 @@ static bool run(size_t founders, bool mixed, unsigned seconds, uint64_t seed)
 
     cluster_init(&cluster, founders, founders + SPARE_NODES, arguments);
     for (size_t i = 0; mixed && i < cluster.node_count; i++) {
-        cluster.own_arguments[i] = kinds[i % (sizeof(kinds) / sizeof(kinds[0]))];
+        cluster.node_arguments[i] = kinds[i % (sizeof(kinds) / sizeof(kinds[0]))];
     }
     clients.cluster = &cluster;
     start_founders();

@@ -159,7 +159,7 @@ void cluster_spawn(struct cluster *cluster, size_t position)
         args[count++] = "--join";
     }
     add_args(args, &count, cluster->arguments);
-    add_args(args, &count, cluster->own_arguments[position]);
+    add_args(args, &count, cluster->node_arguments[position]);
     if (cluster_can_cut(cluster)) {
         cluster_network_enter(&cluster->network, position);
     }

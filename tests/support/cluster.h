@@ -41,7 +41,7 @@ struct cluster {
     struct cluster_network network; /* home_fd -1: all on 127.0.0.1, and nothing can be cut */
     char key_path[192];
     const char *const *arguments; /* for every node, NULL-terminated; the caller's */
-    const char *const *own_arguments[CLUSTER_NODES_MAX]; /* for one node; NULL: none */
+    const char *const *node_arguments[CLUSTER_NODES_MAX]; /* for one node; NULL: none */
 };
 
 /*

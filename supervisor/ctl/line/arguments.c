@@ -131,7 +131,7 @@ static int bind_option(struct arguments *arguments, enum option_id id, struct ms
 static int bind_operands(struct arguments *arguments, struct ms_err *err)
 {
     const struct syntax *syntax = arguments->syntax;
-    const size_t own_words = syntax->verb != NULL && arguments->positional_count > 1 ? 2 : 1;
+    const size_t name_count = syntax->verb != NULL && arguments->positional_count > 1 ? 2 : 1;
 
     if (arguments->program != NULL && !syntax->takes_program) {
         for (char *const *arg = arguments->program; *arg != NULL; arg++) {
@@ -143,8 +143,8 @@ static int bind_operands(struct arguments *arguments, struct ms_err *err)
         }
         arguments->program = NULL;
     }
-    arguments->operands = arguments->positional + own_words;
-    arguments->operand_count = arguments->positional_count - own_words;
+    arguments->operands = arguments->positional + name_count;
+    arguments->operand_count = arguments->positional_count - name_count;
     if (arguments->operand_count < syntax->operands_min ||
         arguments->operand_count > syntax->operands_max ||
         (arguments->program != NULL && arguments->program[0] == NULL)) {

@@ -280,7 +280,7 @@ Test(node_install, a_snapshot_from_another_node_replaces_log_and_state)
     follow(&f, 41);
     fixture_restart(&f, MS_END_KILLED);
     expect_states(&f, 41, 41, 41);
-    fixture_restart(&f, MS_END_OWN_FAULT);
+    fixture_restart(&f, MS_END_CRASHED);
     expect_states(&f, 41, 41, FIXTURE_ON_DISK ? 41 : 40);
     fixture_fini(&f);
     free_shipped_snapshot(&shipped_snapshot);
@@ -410,7 +410,7 @@ static void die_at(enum death death, enum ms_worker_end end, const struct shippe
     expect_states(&f, begun ? shipped_snapshot->index + 1 : 1, begun ? shipped_snapshot->index : 1,
                   begun ? shipped_snapshot->index : 0);
     go_on(&f, death, shipped_snapshot);
-    fixture_restart(&f, MS_END_OWN_FAULT);
+    fixture_restart(&f, MS_END_CRASHED);
     expect_states(&f, shipped_snapshot->index + 1, shipped_snapshot->index + 1,
                   shipped_snapshot->index + (FIXTURE_ON_DISK ? 1 : 0));
     fixture_fini(&f);
@@ -423,7 +423,7 @@ Test(node_install, a_storaged_that_dies_anywhere_ends_in_a_consistent_state)
     make_shipped_snapshot(40, &shipped_snapshot);
     for (int death = 0; death < DEATHS; death++) {
         die_at((enum death)death, MS_END_KILLED, &shipped_snapshot);
-        die_at((enum death)death, MS_END_OWN_FAULT, &shipped_snapshot);
+        die_at((enum death)death, MS_END_CRASHED, &shipped_snapshot);
     }
     free_shipped_snapshot(&shipped_snapshot);
 }

@@ -229,7 +229,7 @@ Test(node, killed_it_continues_and_after_a_fault_of_its_own_it_rebuilds)
     cr_assert_eq(opened.epoch, epoch, "the same file");
 
     ms_status_page_write(f.page, &status, true);
-    fixture_restart(&f, MS_END_OWN_FAULT);
+    fixture_restart(&f, MS_END_CRASHED);
     fixture_connect_raftd(&f, &log, &apply);
     cr_assert_eq(log.last_index, 11);
     cr_assert_eq(apply.applied, 10, "what the status page says is committed, and no more");
@@ -269,7 +269,7 @@ Test(node, snapshots_are_taken_and_the_log_is_compacted)
     cr_assert_eq(compacted.snapshot_index, 20);
     cr_assert_eq(compacted.first_index, 16);
     cr_assert_eq(compacted.snapshot_term, 1);
-    fixture_restart(&f, MS_END_OWN_FAULT);
+    fixture_restart(&f, MS_END_CRASHED);
     fixture_connect_raftd(&f, &log, &apply);
     cr_assert_eq(log.first_index, 16);
     cr_assert_eq(apply.applied, 20);
@@ -475,13 +475,13 @@ Test(node, a_commit_index_of_another_term_is_not_applied)
     }
     /* raftd follows a leader of term 2, whose entries up to 5 are not durable here yet. */
     ms_status_page_write(f.page, &status, true);
-    fixture_restart(&f, MS_END_OWN_FAULT);
+    fixture_restart(&f, MS_END_CRASHED);
     fixture_connect_raftd(&f, &log, &apply);
     cr_assert_eq(log.last_index, 7);
     cr_assert_leq(apply.applied, 1, "only what the log itself says is committed");
     status.term = 1;
     ms_status_page_write(f.page, &status, true);
-    fixture_restart(&f, MS_END_OWN_FAULT);
+    fixture_restart(&f, MS_END_CRASHED);
     fixture_connect_raftd(&f, &log, &apply);
     cr_assert_eq(apply.applied, 5);
     fixture_fini(&f);

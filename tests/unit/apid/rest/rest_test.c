@@ -407,7 +407,7 @@ Test(rest, reads_go_on_without_storaged_unless_it_died_of_its_own_fault)
     store_on_peer_down(fixture.apid.store, &down);
     fixture_expect_start(fixture_request(fd, request), "HTTP/1.1 200");
     fixture_link_storaged();
-    down.end = MS_END_OWN_FAULT;
+    down.end = MS_END_CRASHED;
     store_on_peer_down(fixture.apid.store, &down);
     fixture_send(fd, request);
     fixture_wait_for(1);

@@ -57,21 +57,21 @@ Test(read_queue, node_learns_where_the_cluster_stands)
 
     responses_init(&f, 65536);
     read_queue_init(&queue, 5);
-    cr_assert_eq(queue.own_index, READ_QUEUE_UNKNOWN);
-    read_queue_add_own(&queue);
-    read_queue_add_own(&queue);
+    cr_assert_eq(queue.local_index, READ_QUEUE_UNKNOWN);
+    read_queue_add_local(&queue);
+    read_queue_add_local(&queue);
     cr_assert_eq(queue.count, 1);
     queue.waiters[0].asked_seq = 1;
     read_queue_complete(&queue, &state, 0, &f.clients);
-    cr_assert_eq(queue.own_index, 40);
-    read_queue_add_own(&queue);
+    cr_assert_eq(queue.local_index, 40);
+    read_queue_add_local(&queue);
     cr_assert_eq(queue.count, 0, "it knows");
 
     read_queue_forget_own(&queue);
-    read_queue_add_own(&queue);
+    read_queue_add_local(&queue);
     read_queue_reject(&queue, (struct ms_instant){.ns = 1}, true, &f.clients);
-    cr_assert_eq(queue.own_index, READ_QUEUE_UNKNOWN);
-    read_queue_add_own(&queue);
+    cr_assert_eq(queue.local_index, READ_QUEUE_UNKNOWN);
+    read_queue_add_local(&queue);
     cr_assert_eq(queue.count, 1, "asked again");
     cr_assert_not(responses_next(&f, &message), "no apid has asked");
     responses_fini(&f);

@@ -172,7 +172,7 @@ Test(apply_lease, changed_keys_leave_their_lease)
 }
 
 /* A lease of a key's own: nobody else gets it, and nothing of it is left behind the key. */
-static void run_own(struct machine *m)
+static void run_key_owned(struct machine *m)
 {
     uint64_t ids[2];
     size_t count;
@@ -211,7 +211,7 @@ static void run_own(struct machine *m)
 
 Test(apply_lease, a_lease_of_a_keys_own_ends_with_it)
 {
-    on_each(run_own);
+    on_each(run_key_owned);
 }
 
 /* What expires is what had that stamp; a renewal that came in between wins. */

@@ -126,7 +126,7 @@ Test(memory_state_dir, what_a_faulty_writer_left_is_not)
 
     fixture_init(&fixture);
     leave_store(&fixture);
-    fixture.options.previous_end = MS_END_OWN_FAULT;
+    fixture.options.previous_end = MS_END_CRASHED;
     expect_distrust(&fixture, "own fault");
     fixture.options.previous_end = MS_END_KILLED;
     expect_distrust(&fixture, "nothing"); /* it was removed, not only passed over */
@@ -327,7 +327,7 @@ Test(memory_state_dir, an_orderly_end_leaves_a_copy)
     state_dir_close(dir, false);
     expect_kept(&fixture, true, true);
 
-    fixture.options.previous_end = MS_END_OWN_FAULT;
+    fixture.options.previous_end = MS_END_CRASHED;
     expect_kept(&fixture, false, false);
     fixture.options.previous_end = MS_END_NONE;
     fixture.options.data_id++;

@@ -44,7 +44,7 @@ Test(rocks_rebuild, continues_and_catches_up_whoever_was_at_fault)
     stop(&site);
     log_compact(&site, 180);
     log_extend(&site, 250, 240);
-    start(&site, MS_END_OWN_FAULT);
+    start(&site, MS_END_CRASHED);
     cr_assert(site.result.kept);
     cr_assert_eq(site.result.entries, 40);
     expect_state(&site, 240);

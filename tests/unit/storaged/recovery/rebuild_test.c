@@ -34,12 +34,12 @@ Test(rebuild, starts_from_nothing_and_applies_what_is_committed)
     expect_state(&site, 0);
     stop(&site);
     log_extend(&site, 320, 300); /* 20 of them may never be committed */
-    start(&site, MS_END_OWN_FAULT);
+    start(&site, MS_END_CRASHED);
     expect_state(&site, 300);
     cr_assert_eq(site.result.entries, 300);
     stop(&site);
     log_extend(&site, 320, 400); /* 80 of them never reached this disk */
-    start(&site, MS_END_OWN_FAULT);
+    start(&site, MS_END_CRASHED);
     expect_state(&site, 320);
     site_fini(&site);
 }
@@ -88,7 +88,7 @@ Test(rebuild, waits_for_raftd_where_a_configuration_is_not_recorded_yet)
     expect_state(&site, 320);
     stop(&site);
     site.log->log.conf_index = 0;
-    start(&site, MS_END_OWN_FAULT);
+    start(&site, MS_END_CRASHED);
     expect_state(&site, CONF_EVERY - 1);
     site_fini(&site);
 }
@@ -130,7 +130,7 @@ Test(rebuild, continues_from_the_newest_snapshot)
     site.log->log.snapshot_index = 220;
     site.log->log.snapshot_term = 3;
     log_extend(&site, 300, 290);
-    start(&site, MS_END_OWN_FAULT);
+    start(&site, MS_END_CRASHED);
     cr_assert_eq(site.result.snapshot_index, 220);
     cr_assert_eq(site.result.entries, 70);
     cr_assert_eq(site.result.skipped.status, MS_OK);
@@ -150,12 +150,12 @@ Test(rebuild, a_log_that_ends_before_a_snapshot_is_rejected)
     (void)take_snapshot(&site);
     stop(&site);
     log_extend(&site, 150, 150);
-    cr_assert_eq(try_start(&site, MS_END_OWN_FAULT, &cause), MS_ECORRUPT);
+    cr_assert_eq(try_start(&site, MS_END_CRASHED, &cause), MS_ECORRUPT);
     cr_assert_not_null(strstr(cause.text, "snapshot of entry 220, but the log ends with entry 150"),
                        "%s", cause.text);
     stop(&site);
     log_extend(&site, 220, 220);
-    start(&site, MS_END_OWN_FAULT);
+    start(&site, MS_END_CRASHED);
     expect_state(&site, 220);
     site_fini(&site);
 }
@@ -181,25 +181,25 @@ Test(rebuild, damaged_snapshots_are_passed_over_or_refused)
     flip_byte(&site, &second, 1000);
 
     site.log->log.first_index = 100;
-    start(&site, MS_END_OWN_FAULT);
+    start(&site, MS_END_CRASHED);
     cr_assert_eq(site.result.snapshot_index, 120);
     cr_assert_eq(site.result.skipped.status, MS_ECORRUPT);
     expect_state(&site, 300);
     stop(&site);
 
     site.log->log.first_index = 122; /* one entry too late for the first one */
-    cr_assert_eq(try_start(&site, MS_END_OWN_FAULT, &cause), MS_ECORRUPT);
+    cr_assert_eq(try_start(&site, MS_END_CRASHED, &cause), MS_ECORRUPT);
     cr_assert_not_null(strstr(cause.text, "00000000000000000220"), "%s", cause.text);
     cr_assert_not_null(strstr(cause.text, "at byte"), "%s", cause.text);
     stop(&site);
 
     flip_byte(&site, &first, 1000);
     site.log->log.first_index = 100;
-    cr_assert_eq(try_start(&site, MS_END_OWN_FAULT, &cause), MS_ECORRUPT);
+    cr_assert_eq(try_start(&site, MS_END_CRASHED, &cause), MS_ECORRUPT);
     stop(&site);
 
     site.log->log.first_index = 1; /* then no snapshot is needed at all */
-    start(&site, MS_END_OWN_FAULT);
+    start(&site, MS_END_CRASHED);
     cr_assert_eq(site.result.snapshot_index, 0);
     expect_state(&site, 300);
     site_fini(&site);

@@ -46,25 +46,25 @@ Test(restart_policy, signals_from_outside_are_no_fault)
     cr_assert_str_eq(classify(signalled(9), true, false, KILL_NONE).cause, "signal 9");
 }
 
-Test(restart_policy, crash_signals_are_own_fault)
+Test(restart_policy, crash_signals_are_crashes)
 {
     static const int crash[] = {SIGSEGV, SIGBUS, SIGABRT, SIGILL, SIGFPE, SIGTRAP, SIGSYS};
 
     for (size_t i = 0; i < sizeof(crash) / sizeof(crash[0]); i++) {
         struct death death = classify(signalled(crash[i]), true, false, KILL_NONE);
 
-        cr_assert_eq(death.class, DEATH_OWN_FAULT, "signal %d", crash[i]);
-        cr_assert_eq(death.end, MS_END_OWN_FAULT);
+        cr_assert_eq(death.class, DEATH_CRASH, "signal %d", crash[i]);
+        cr_assert_eq(death.end, MS_END_CRASHED);
     }
     /* With a core dump the status has one more bit. */
-    cr_assert_eq(classify(SIGSEGV | WCOREFLAG, true, false, KILL_NONE).class, DEATH_OWN_FAULT);
+    cr_assert_eq(classify(SIGSEGV | WCOREFLAG, true, false, KILL_NONE).class, DEATH_CRASH);
 }
 
 Test(restart_policy, exits_nobody_asked_for_are_own_fault)
 {
-    cr_assert_eq(classify(exited(MS_EXIT_INTERNAL), true, false, KILL_NONE).class, DEATH_OWN_FAULT);
-    cr_assert_eq(classify(exited(0), true, false, KILL_NONE).class, DEATH_OWN_FAULT);
-    cr_assert_eq(classify(exited(0), true, false, KILL_NONE).end, MS_END_OWN_FAULT);
+    cr_assert_eq(classify(exited(MS_EXIT_INTERNAL), true, false, KILL_NONE).class, DEATH_CRASH);
+    cr_assert_eq(classify(exited(0), true, false, KILL_NONE).class, DEATH_CRASH);
+    cr_assert_eq(classify(exited(0), true, false, KILL_NONE).end, MS_END_CRASHED);
     cr_assert_str_eq(classify(exited(70), true, false, KILL_NONE).cause, "exit status 70");
 }
 
@@ -87,7 +87,7 @@ Test(restart_policy, a_disk_failure_counts_but_leaves_memory_trusted)
 {
     struct death death = classify(exited(MS_EXIT_DISK), true, false, KILL_NONE);
 
-    cr_assert_eq(death.class, DEATH_OWN_FAULT);
+    cr_assert_eq(death.class, DEATH_CRASH);
     cr_assert_eq(death.end, MS_END_KILLED);
 }
 
@@ -108,12 +108,12 @@ Test(restart_policy, what_the_supervisor_did_itself_decides)
 {
     cr_assert_eq(classify(signalled(SIGKILL), true, false, KILL_FROZEN).class, DEATH_OUTSIDE);
     cr_assert_eq(classify(signalled(SIGTERM), true, false, KILL_ADMIN).class, DEATH_OUTSIDE);
-    cr_assert_eq(classify(signalled(SIGABRT), true, false, KILL_HUNG).class, DEATH_OWN_FAULT);
-    cr_assert_eq(classify(signalled(SIGKILL), true, false, KILL_HUNG).class, DEATH_OWN_FAULT);
-    cr_assert_eq(classify(signalled(SIGKILL), true, false, KILL_HUNG).end, MS_END_OWN_FAULT);
-    cr_assert_eq(classify(signalled(SIGABRT), true, false, KILL_PROTOCOL).class, DEATH_OWN_FAULT);
+    cr_assert_eq(classify(signalled(SIGABRT), true, false, KILL_HUNG).class, DEATH_CRASH);
+    cr_assert_eq(classify(signalled(SIGKILL), true, false, KILL_HUNG).class, DEATH_CRASH);
+    cr_assert_eq(classify(signalled(SIGKILL), true, false, KILL_HUNG).end, MS_END_CRASHED);
+    cr_assert_eq(classify(signalled(SIGABRT), true, false, KILL_PROTOCOL).class, DEATH_CRASH);
     cr_assert_eq(classify(signalled(SIGKILL), false, false, KILL_UNCONNECTED).class,
-                 DEATH_OWN_FAULT);
+                 DEATH_CRASH);
     cr_assert_eq(classify(signalled(SIGKILL), false, false, KILL_UNCONNECTED).end, MS_END_KILLED);
     cr_assert_eq(classify(signalled(SIGKILL), true, true, KILL_STOP_DEADLINE).end, MS_END_KILLED);
 }
@@ -170,15 +170,15 @@ Test(restart_policy, killed_before_ready_waits_longer_each_time_and_is_not_count
     cr_assert_eq(after(&f, DEATH_OUTSIDE, false, 0).delay_ms, 10);
 }
 
-Test(restart_policy, own_faults_wait_longer_until_a_life_was_stable)
+Test(restart_policy, crash_backoff_resets_after_stable_run)
 {
     struct policy_fixture f;
 
     policy_init(&f, 100);
-    cr_assert_eq(after(&f, DEATH_OWN_FAULT, true, 100).delay_ms, 10);
-    cr_assert_eq(after(&f, DEATH_OWN_FAULT, true, 100).delay_ms, 20);
-    cr_assert_eq(after(&f, DEATH_OWN_FAULT, false, 0).delay_ms, 40);
-    cr_assert_eq(after(&f, DEATH_OWN_FAULT, true, RESTART_DELAY_MAX_MS).delay_ms, 10);
+    cr_assert_eq(after(&f, DEATH_CRASH, true, 100).delay_ms, 10);
+    cr_assert_eq(after(&f, DEATH_CRASH, true, 100).delay_ms, 20);
+    cr_assert_eq(after(&f, DEATH_CRASH, false, 0).delay_ms, 40);
+    cr_assert_eq(after(&f, DEATH_CRASH, true, RESTART_DELAY_MAX_MS).delay_ms, 10);
 }
 
 Test(restart_policy, gives_up_past_the_intensity)
@@ -187,10 +187,10 @@ Test(restart_policy, gives_up_past_the_intensity)
 
     policy_init(&f, 10);
     for (int i = 0; i < 10; i++) {
-        cr_assert_eq(after(&f, DEATH_OWN_FAULT, true, 1).action, RESTART_DELAYED, "death %d", i);
+        cr_assert_eq(after(&f, DEATH_CRASH, true, 1).action, RESTART_DELAYED, "death %d", i);
         f.now.ns += 1000 * MS;
     }
-    cr_assert_eq(after(&f, DEATH_OWN_FAULT, true, 1).action, RESTART_GIVE_UP);
+    cr_assert_eq(after(&f, DEATH_CRASH, true, 1).action, RESTART_GIVE_UP);
 }
 
 Test(restart_policy, does_not_give_up_when_faults_are_far_apart)
@@ -199,7 +199,7 @@ Test(restart_policy, does_not_give_up_when_faults_are_far_apart)
 
     policy_init(&f, 10);
     for (int i = 0; i < 100; i++) { /* ten in 60 s and no more */
-        cr_assert_eq(after(&f, DEATH_OWN_FAULT, true, 1).action, RESTART_DELAYED, "death %d", i);
+        cr_assert_eq(after(&f, DEATH_CRASH, true, 1).action, RESTART_DELAYED, "death %d", i);
         f.now.ns += 6000 * MS;
     }
 }
@@ -209,7 +209,7 @@ Test(restart_policy, intensity_zero_gives_up_at_the_first_fault)
     struct policy_fixture f;
 
     policy_init(&f, 0);
-    cr_assert_eq(after(&f, DEATH_OWN_FAULT, true, 1).action, RESTART_GIVE_UP);
+    cr_assert_eq(after(&f, DEATH_CRASH, true, 1).action, RESTART_GIVE_UP);
 }
 
 Test(restart_policy, an_enormous_intensity_is_bounded)
@@ -218,7 +218,7 @@ Test(restart_policy, an_enormous_intensity_is_bounded)
     int tolerated = 0;
 
     policy_init(&f, UINT64_MAX);
-    while (after(&f, DEATH_OWN_FAULT, true, 1).action == RESTART_DELAYED) {
+    while (after(&f, DEATH_CRASH, true, 1).action == RESTART_DELAYED) {
         tolerated++;
     }
     cr_assert_eq(tolerated, RESTART_INTENSITY_MAX);
