@@ -94,7 +94,7 @@ bool budget_sweep_is_overdue(const struct budget *budget)
 
 /* ---- snapshots ------------------------------------------------------------------------------ */
 
-static bool is_far_larger(uint64_t old_bytes, uint64_t new_bytes)
+static bool is_much_larger(uint64_t old_bytes, uint64_t new_bytes)
 {
     return old_bytes > new_bytes * BUDGET_SHRUNK_FACTOR + BUDGET_CATCH_UP_BYTES;
 }
@@ -274,7 +274,7 @@ void budget_snapshot_begun(struct budget *budget)
 void budget_snapshot_made(struct budget *budget, const struct snapshot_file *file)
 {
     if (!is_on_disk(budget)) {
-        budget->is_far_smaller = is_far_larger(budget->newest.size_bytes, file->size_bytes);
+        budget->newest_is_much_smaller = is_much_larger(budget->newest.size_bytes, file->size_bytes);
         budget->newest = *file;
         budget->gained_at_newest = budget->making.gained;
         budget->applied_at_newest = budget->making.applied_bytes;
@@ -339,8 +339,8 @@ bool budget_has_shrunk(const struct budget *budget)
 
 bool budget_has_stale_snapshot(const struct budget *budget, const struct snapshot_file *newest)
 {
-    return is_on_disk(budget) ? is_far_larger(newest->size_bytes, used_bytes(budget))
-                              : budget->is_far_smaller;
+    return is_on_disk(budget) ? is_much_larger(newest->size_bytes, used_bytes(budget))
+                              : budget->newest_is_much_smaller;
 }
 
 uint64_t budget_dead_bytes(const struct budget *budget)

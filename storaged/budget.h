@@ -85,7 +85,7 @@ struct budget_making {
 struct budget {
     struct budget_options options;
     struct snapshot_file newest; /* index 0: there is none */
-    bool is_far_smaller;         /* the newest, than the one before it */
+    bool newest_is_much_smaller;         /* the newest, than the one before it */
     bool knows_content;          /* of the newest: it was written since the start */
     uint64_t gained_at_newest;   /* what the state had gained when it was begun */
     uint64_t applied_at_newest;  /* applier_bytes then, or at the start */

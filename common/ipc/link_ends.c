@@ -65,7 +65,7 @@ int ms_link_create(const struct ms_link_info *info, uint64_t capacity_bytes,
                    struct ms_err *err)
 {
     /* What is in to one end is out to the other, and one's doorbell is the other's peer. */
-    static const enum ms_link_fd far_name[MS_LINK_FD_COUNT] = {
+    static const enum ms_link_fd opposite[MS_LINK_FD_COUNT] = {
         [MS_LINK_FD_IN] = MS_LINK_FD_OUT,
         [MS_LINK_FD_OUT] = MS_LINK_FD_IN,
         [MS_LINK_FD_DOORBELL] = MS_LINK_FD_PEER,
@@ -101,7 +101,7 @@ int ms_link_create(const struct ms_link_info *info, uint64_t capacity_bytes,
         goto out;
     }
     for (size_t i = 0; i < MS_LINK_FD_COUNT; i++) {
-        rc = duplicate(left[i], &right[far_name[i]], err);
+        rc = duplicate(left[i], &right[opposite[i]], err);
         if (rc != MS_OK) {
             goto out;
         }

@@ -527,7 +527,7 @@ static void ring_doorbell(int fd)
 }
 
 /* Exit status: 0, or what went wrong. */
-static int produce(int ring_fd, int own_bell, int far_bell, uint64_t random)
+static int produce(int ring_fd, int own_bell, int other_bell, uint64_t random)
 {
     struct ms_ring ring;
 
@@ -543,7 +543,7 @@ static int produce(int ring_fd, int own_bell, int far_bell, uint64_t random)
             n += rc == MS_OK;
         }
         if (ms_ring_consumer_sleeps(&ring)) {
-            ring_doorbell(far_bell);
+            ring_doorbell(other_bell);
         }
         if (rc == MS_EAGAIN && !wait_doorbell(own_bell)) {
             return 2;

@@ -14,13 +14,13 @@ Test(api_reads, nobody_may_ask_for_an_engine_that_is_read_directly)
     struct api_reads_deferred deferred = {.count = 0};
     struct api_reads reads = {.engine = NULL, .applied = 5};
     struct ms_link near;
-    struct ms_link far;
+    struct ms_link remote;
     size_t work = 0;
 
-    link_fixture_make(MS_LINK_API_STORE, MS_ROLE_APID, 1, &near, &far);
+    link_fixture_make(MS_LINK_API_STORE, MS_ROLE_APID, 1, &near, &remote);
     cr_assert_eq(api_reads_handle(&reads, &message, &deferred, &near, &work), MS_EPROTO);
     ms_link_fini(&near);
-    ms_link_fini(&far);
+    ms_link_fini(&remote);
 }
 
 static size_t one_lease(void *ctx, const struct ms_lease_read *read, struct ms_lease_info *info,
@@ -41,21 +41,21 @@ Test(api_reads, lease_reads_wait_for_their_index_with_any_engine)
     static struct api_reads reads = {.applied = 5, .lease_read = one_lease};
     struct ms_lease_info info;
     struct ms_link near;
-    struct ms_link far;
+    struct ms_link remote;
     size_t work = 0;
 
-    link_fixture_make(MS_LINK_API_STORE, MS_ROLE_APID, 1, &near, &far);
+    link_fixture_make(MS_LINK_API_STORE, MS_ROLE_APID, 1, &near, &remote);
     memcpy(message.body, &read, sizeof(read));
     cr_assert_eq(api_reads_handle(&reads, &message, &deferred, &near, &work), MS_OK);
     cr_assert_eq(deferred.count, 1);
     reads.applied = 6;
     cr_assert_eq(api_reads_run_deferred(&reads, &deferred, &near, 10, &work), MS_OK);
     ms_link_flush(&near);
-    link_fixture_expect(&far, MS_IPC_LEASE_INFO, &info, sizeof(info));
+    link_fixture_expect(&remote, MS_IPC_LEASE_INFO, &info, sizeof(info));
     cr_assert_eq(info.request, 3);
     cr_assert_eq(info.ttl_s, 60);
     ms_link_fini(&near);
-    ms_link_fini(&far);
+    ms_link_fini(&remote);
 }
 
 #if MS_ROCKSDB
@@ -67,7 +67,7 @@ struct world {
     struct api_reads reads;
     struct api_reads_deferred deferred;
     struct ms_link near;
-    struct ms_link far;
+    struct ms_link remote;
     uint64_t seq;
     size_t work;
 };
@@ -79,7 +79,7 @@ static void world_init(struct world *world)
     MUST(create_rocks(world->dir, &world->engine, err));
     MUST(apply_create(world->engine, &world->apply, err));
     world->reads.engine = world->engine;
-    link_fixture_make(MS_LINK_API_STORE, MS_ROLE_APID, 1, &world->near, &world->far);
+    link_fixture_make(MS_LINK_API_STORE, MS_ROLE_APID, 1, &world->near, &world->remote);
 }
 
 static void world_fini(struct world *world)
@@ -88,7 +88,7 @@ static void world_fini(struct world *world)
     apply_destroy(world->apply);
     engine_close(world->engine);
     ms_link_fini(&world->near);
-    ms_link_fini(&world->far);
+    ms_link_fini(&world->remote);
     fixture_remove_dir(world->dir);
 }
 
@@ -122,12 +122,12 @@ static int send_request(struct world *world, enum ms_ipc_type type, const void *
     void *data;
     int rc;
 
-    cr_assert_eq(ms_link_begin(&world->far, type, payload_bytes, &fixed, &data), MS_OK);
+    cr_assert_eq(ms_link_begin(&world->remote, type, payload_bytes, &fixed, &data), MS_OK);
     memcpy(fixed, body, body_bytes);
     if (payload_bytes > 0) {
         memcpy(data, payload, payload_bytes);
     }
-    ms_link_commit(&world->far);
+    ms_link_commit(&world->remote);
     cr_assert_eq(ms_link_receive(&world->near, &message), MS_OK);
     rc = api_reads_handle(&world->reads, &message, &world->deferred, &world->near, &world->work);
     ms_link_release(&world->near);
@@ -147,7 +147,7 @@ static void expect_value(struct world *world, uint64_t request, int status, cons
     struct ms_ipc_message message;
     struct ms_store_value value;
 
-    cr_assert_eq(ms_link_receive(&world->far, &message), MS_OK);
+    cr_assert_eq(ms_link_receive(&world->remote, &message), MS_OK);
     cr_assert_eq(message.type, MS_IPC_STORE_VALUE);
     memcpy(&value, message.body, sizeof(value));
     cr_assert_eq(value.request, request);
@@ -155,7 +155,7 @@ static void expect_value(struct world *world, uint64_t request, int status, cons
     cr_assert_eq(message.payload_bytes, text == NULL ? 0 : strlen(text));
     cr_assert(text == NULL || memcmp(message.payload, text, message.payload_bytes) == 0);
     cr_assert_eq(value.mod_revision != 0, status == MS_OK);
-    ms_link_release(&world->far);
+    ms_link_release(&world->remote);
 }
 
 Test(api_reads, a_key_is_read_at_any_revision)
@@ -194,21 +194,21 @@ Test(api_reads, a_value_longer_than_the_ring_comes_alone_and_in_parts)
     world_init(&world);
     change(&world, MS_COMMAND_PUT, "/long", value, sizeof(value));
     while (request_get(&world, 1, 0, "/long") == MS_EAGAIN) {
-        cr_assert_eq(ms_link_receive(&world.far, &message), MS_EAGAIN);
+        cr_assert_eq(ms_link_receive(&world.remote, &message), MS_EAGAIN);
     }
-    cr_assert_eq(ms_link_receive(&world.far, &message), MS_OK);
+    cr_assert_eq(ms_link_receive(&world.remote, &message), MS_OK);
     cr_assert_eq(message.payload_bytes, sizeof(value));
     cr_assert_eq(memcmp(message.payload, value, sizeof(value)), 0);
-    ms_link_release(&world.far);
+    ms_link_release(&world.remote);
     cr_assert_eq(send_request(&world, MS_IPC_STORE_LIST, &list, sizeof(list), "", 0), MS_OK);
-    cr_assert_eq(ms_link_receive(&world.far, &message), MS_OK);
+    cr_assert_eq(ms_link_receive(&world.remote, &message), MS_OK);
     memcpy(&keys, message.body, sizeof(keys));
     cr_assert_eq(keys.status, MS_ERANGE);
     cr_assert_eq(keys.count, 0);
     cr_assert_eq(keys.revision, 2);
     cr_assert_eq(message.payload_bytes, strlen("/long"), "to be asked for by itself");
     cr_assert_arr_eq(message.payload, "/long", strlen("/long"));
-    ms_link_release(&world.far);
+    ms_link_release(&world.remote);
     world_fini(&world);
 }
 
@@ -262,9 +262,9 @@ Test(api_reads, deferred_requests_are_limited_and_served_incrementally)
         rc = api_reads_run_deferred(&world.reads, &world.deferred, &world.near, 10, &world.work);
         cr_assert(rc == MS_OK || rc == MS_EAGAIN);
         cr_assert_leq(world.work, 10);
-        while (ms_link_receive(&world.far, &message) == MS_OK) {
+        while (ms_link_receive(&world.remote, &message) == MS_OK) {
             cr_assert_eq(((const struct ms_store_value *)(const void *)message.body)->request, i);
-            ms_link_release(&world.far);
+            ms_link_release(&world.remote);
             i++;
         }
     }
@@ -288,11 +288,11 @@ Test(api_reads, a_full_ring_makes_them_wait)
     cr_assert_eq(rc, MS_EAGAIN);
     cr_assert_gt(sent, 10);
     for (uint64_t i = 0; i < sent; i++) {
-        cr_assert_eq(ms_link_receive(&world.far, &message), MS_OK);
+        cr_assert_eq(ms_link_receive(&world.remote, &message), MS_OK);
         cr_assert_eq(message.payload_bytes, sizeof(value));
-        ms_link_release(&world.far);
+        ms_link_release(&world.remote);
     }
-    cr_assert_eq(ms_link_receive(&world.far, &message), MS_EAGAIN, "nothing half-sent");
+    cr_assert_eq(ms_link_receive(&world.remote, &message), MS_EAGAIN, "nothing half-sent");
     world_fini(&world);
 }
 
@@ -339,7 +339,7 @@ static void list_all(struct world *world, const char *prefix, uint64_t revision,
         cr_assert_eq(
             send_request(world, MS_IPC_STORE_LIST, &list, sizeof(list), payload, from_bytes + prefix_bytes),
             MS_OK);
-        cr_assert_eq(ms_link_receive(&world->far, &message), MS_OK);
+        cr_assert_eq(ms_link_receive(&world->remote, &message), MS_OK);
         cr_assert_eq(message.type, MS_IPC_STORE_KEYS);
         memcpy(&keys, message.body, sizeof(keys));
         cr_assert_eq(keys.status, MS_OK);
@@ -361,7 +361,7 @@ static void list_all(struct world *world, const char *prefix, uint64_t revision,
         from_bytes = keys.next_bytes;
         out->count += keys.count;
         out->pages++;
-        ms_link_release(&world->far);
+        ms_link_release(&world->remote);
     } while (from_bytes > 0);
 }
 
@@ -452,11 +452,11 @@ Test(api_reads, bounds_are_kept)
     put(&world, "/c", "");
     put(&world, "/d", "");
     cr_assert_eq(send_request(&world, MS_IPC_STORE_LIST, &list, sizeof(list), "/b/d", 4), MS_OK);
-    link_fixture_expect(&world.far, MS_IPC_STORE_KEYS, &keys, sizeof(keys));
+    link_fixture_expect(&world.remote, MS_IPC_STORE_KEYS, &keys, sizeof(keys));
     cr_assert_eq(keys.count, 2);
     list.after = 1;
     cr_assert_eq(send_request(&world, MS_IPC_STORE_LIST, &list, sizeof(list), "/b/d", 4), MS_OK);
-    link_fixture_expect(&world.far, MS_IPC_STORE_KEYS, &keys, sizeof(keys));
+    link_fixture_expect(&world.remote, MS_IPC_STORE_KEYS, &keys, sizeof(keys));
     cr_assert_eq(keys.count, 1);
     world_fini(&world);
 }
@@ -473,7 +473,7 @@ Test(api_reads, a_compacted_revision_is_said)
     put(&world, "/b", "");
     (void)fixture_apply(world.engine, world.apply, &compact);
     cr_assert_eq(send_request(&world, MS_IPC_STORE_LIST, &list, sizeof(list), "", 0), MS_OK);
-    link_fixture_expect(&world.far, MS_IPC_STORE_KEYS, &keys, sizeof(keys));
+    link_fixture_expect(&world.remote, MS_IPC_STORE_KEYS, &keys, sizeof(keys));
     cr_assert_eq(keys.status, MS_ECOMPACTED);
     cr_assert_eq(keys.count, 0);
     world_fini(&world);
@@ -497,15 +497,15 @@ static bool take_parts(struct world *world, uint64_t request, struct ms_result_w
     struct ms_store_result header = {.body_bytes = 1};
     struct ms_ipc_message message;
 
-    while (ms_link_receive(&world->far, &message) == MS_OK) {
+    while (ms_link_receive(&world->remote, &message) == MS_OK) {
         cr_assert_eq(message.type, MS_IPC_STORE_RESULT);
         memcpy(&header, message.body, sizeof(header));
         cr_assert_eq(header.request, request);
         cr_assert_eq(header.offset, body->used);
         cr_assert_eq(ms_result_bytes(body, message.payload, message.payload_bytes), MS_OK);
-        ms_link_release(&world->far);
+        ms_link_release(&world->remote);
     }
-    ms_link_flush(&world->far);
+    ms_link_flush(&world->remote);
     cr_assert_eq(header.code, MS_RESULT_OK);
     return body->used == header.body_bytes;
 }
@@ -545,7 +545,7 @@ Test(api_reads, an_operation_is_carried_out_when_its_state_is_there)
     cr_assert_arr_eq(kv.key, "/b", 2);
     op.get.revision = 99;
     cr_assert_eq(request_op(&world, 2, 0, &op), MS_OK);
-    link_fixture_expect(&world.far, MS_IPC_STORE_RESULT, &header, sizeof(header));
+    link_fixture_expect(&world.remote, MS_IPC_STORE_RESULT, &header, sizeof(header));
     cr_assert_eq(header.code, MS_RESULT_FUTURE_REVISION);
     ms_result_writer_fini(&body);
     world_fini(&world);

@@ -15,7 +15,7 @@ struct fixture {
     struct log_store *store;
     struct log_reads reads;
     struct ms_link near_end;
-    struct ms_link far_end;
+    struct ms_link raftd_end;
 };
 
 static void on_each(void (*run)(struct fixture *f))
@@ -27,10 +27,10 @@ static void on_each(void (*run)(struct fixture *f))
         fixture_make_dir(f.path);
         cr_assert_eq(implementations[i].open(f.path, &f.store, &err), MS_OK, "%s", err.text);
         log_reads_init(&f.reads, f.store);
-        link_fixture_make(MS_LINK_RAFT_APPLY, MS_ROLE_RAFTD, 1, &f.near_end, &f.far_end);
+        link_fixture_make(MS_LINK_RAFT_APPLY, MS_ROLE_RAFTD, 1, &f.near_end, &f.raftd_end);
         run(&f);
         ms_link_fini(&f.near_end);
-        ms_link_fini(&f.far_end);
+        ms_link_fini(&f.raftd_end);
         log_reads_fini(&f.reads);
         log_store_destroy(f.store);
         fixture_remove_dir(f.path);
@@ -53,14 +53,14 @@ static struct ms_log_terms read_terms(struct fixture *f, struct ms_log_term_run 
     struct ms_log_terms terms;
 
     cr_assert_eq(log_reads_terms(&f->reads, &read, &f->near_end, NULL), MS_OK);
-    cr_assert_eq(ms_link_receive(&f->far_end, &message), MS_OK);
+    cr_assert_eq(ms_link_receive(&f->raftd_end, &message), MS_OK);
     cr_assert_eq(message.type, MS_IPC_LOG_TERMS);
     memcpy(&terms, message.body, sizeof(terms));
     cr_assert_eq(terms.request, 5);
     cr_assert_eq(message.payload_bytes, terms.count * sizeof(*runs));
     cr_assert_leq(terms.count, LOG_READS_RUNS_MAX);
     memcpy(runs, message.payload, message.payload_bytes);
-    ms_link_release(&f->far_end);
+    ms_link_release(&f->raftd_end);
     return terms;
 }
 
@@ -146,7 +146,7 @@ static struct ms_log_entries read_entries(struct fixture *f, raft_index low, raf
     const uint8_t *data;
 
     cr_assert_eq(log_reads_entries(&f->reads, &read, &f->near_end, NULL), MS_OK);
-    cr_assert_eq(ms_link_receive(&f->far_end, &message), MS_OK);
+    cr_assert_eq(ms_link_receive(&f->raftd_end, &message), MS_OK);
     cr_assert_eq(message.type, MS_IPC_LOG_ENTRIES);
     memcpy(&response, message.body, sizeof(response));
     walk = (struct ms_entries){.payload = message.payload, .payload_bytes = message.payload_bytes};
@@ -157,7 +157,7 @@ static struct ms_log_entries read_entries(struct fixture *f, raft_index low, raf
         cr_assert_eq(last->index, low + i);
         cr_assert_geq(last->term, before, "terms never fall along a log");
     }
-    ms_link_release(&f->far_end);
+    ms_link_release(&f->raftd_end);
     return response;
 }
 
@@ -192,23 +192,23 @@ static void run_large_entry(struct fixture *f)
     struct ms_ipc_entry last;
 
     ms_link_fini(&f->near_end);
-    ms_link_fini(&f->far_end);
+    ms_link_fini(&f->raftd_end);
     link_fixture_make_sized(MS_LINK_RAFT_APPLY, MS_ROLE_RAFTD, 1, MS_RING_CAPACITY_MIN,
-                            &f->near_end, &f->far_end);
+                            &f->near_end, &f->raftd_end);
     memset(data, 'x', sizeof(data) - 1);
     put_term(f, 1, 2, 1);
     cr_assert_eq(fixture_put(f->store, 3, 1, data), MS_OK);
     cr_assert_eq(fixture_sync(f->store, NULL), MS_OK);
     cr_assert_eq(read_entries(f, 1, 4, 1 << 20, &last).count, 2);
     while (log_reads_entries(&f->reads, &read, &f->near_end, NULL) == MS_EAGAIN) {
-        cr_assert_eq(ms_link_receive(&f->far_end, &message), MS_EAGAIN);
+        cr_assert_eq(ms_link_receive(&f->raftd_end, &message), MS_EAGAIN);
     }
-    cr_assert_eq(ms_link_receive(&f->far_end, &message), MS_OK);
+    cr_assert_eq(ms_link_receive(&f->raftd_end, &message), MS_OK);
     walk = (struct ms_entries){.payload = message.payload, .payload_bytes = message.payload_bytes};
     cr_assert_eq(ms_entries_next(&walk, &last, &bytes), MS_OK);
     cr_assert_eq(last.len_bytes, strlen(data));
     cr_assert_eq(memcmp(bytes, data, last.len_bytes), 0);
-    ms_link_release(&f->far_end);
+    ms_link_release(&f->raftd_end);
     cr_assert_eq(read_entries(f, 1, 4, 1 << 20, &last).count, 2, "and others after it");
 }
 

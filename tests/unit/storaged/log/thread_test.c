@@ -82,14 +82,14 @@ static void fixture_fini(struct thread_fixture *f)
 static void connect_raftd(struct thread_fixture *f, struct ms_log_state *state)
 {
     static struct log_thread_link link;
-    struct ms_link far_end;
+    struct ms_link raftd_end;
 
     link.conf_bytes = 5;
     memcpy(link.conf, "conf!", 5);
-    link_fixture_make(MS_LINK_RAFT_LOG, MS_ROLE_RAFTD, 1, &link.link, &far_end);
+    link_fixture_make(MS_LINK_RAFT_LOG, MS_ROLE_RAFTD, 1, &link.link, &raftd_end);
     cr_assert_eq(log_thread_take_link(f->thread, &link), MS_OK);
     ms_link_fini(&f->raftd);
-    f->raftd = far_end;
+    f->raftd = raftd_end;
     link_fixture_expect(&f->raftd, MS_IPC_LOG_STATE, state, sizeof(*state));
 }
 

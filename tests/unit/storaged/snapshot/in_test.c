@@ -24,7 +24,7 @@ struct world {
     struct received_files *files;
     struct snapshot_in *in;
     struct ms_link near_end;
-    struct ms_link far_end;
+    struct ms_link remote_end;
     struct fixture_random random;
 };
 
@@ -83,7 +83,7 @@ static void open_ours(struct world *world, raft_index log_snapshot, raft_term lo
 {
     MUST(received_files_open(world->ours, log_snapshot, log_snapshot_term, &world->files, err));
     MUST(snapshot_in_create(world->files, &world->in, err));
-    link_fixture_make(MS_LINK_RAFT_APPLY, MS_ROLE_RAFTD, 1, &world->near_end, &world->far_end);
+    link_fixture_make(MS_LINK_RAFT_APPLY, MS_ROLE_RAFTD, 1, &world->near_end, &world->remote_end);
 }
 
 static void close_ours(struct world *world)
@@ -91,7 +91,7 @@ static void close_ours(struct world *world)
     snapshot_in_destroy(world->in);
     received_files_close(world->files);
     ms_link_fini(&world->near_end);
-    ms_link_fini(&world->far_end);
+    ms_link_fini(&world->remote_end);
 }
 
 static void world_init(struct world *world, const char *test)
@@ -128,10 +128,10 @@ static struct ms_snap_progress next_progress(struct world *world)
         snapshot_in_collect(world->in);
     }
     cr_assert_eq(snapshot_in_tell(world->in, &world->near_end), MS_OK);
-    cr_assert_eq(ms_link_receive(&world->far_end, &message), MS_OK);
+    cr_assert_eq(ms_link_receive(&world->remote_end, &message), MS_OK);
     cr_assert_eq(message.type, MS_IPC_SNAP_PROGRESS);
     memcpy(&progress, message.body, sizeof(progress));
-    ms_link_release(&world->far_end);
+    ms_link_release(&world->remote_end);
     return progress;
 }
 

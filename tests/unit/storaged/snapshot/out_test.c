@@ -19,7 +19,7 @@ struct world {
     struct snapshot_files *files;
     struct snapshot_out *out;
     struct ms_link near_end;
-    struct ms_link far_end;
+    struct ms_link remote_end;
 };
 
 /* A log of which only the size is asked. */
@@ -47,13 +47,13 @@ static void world_init(struct world *world)
     MUST(apply_create(world->engine, &world->apply, err));
     MUST(snapshot_files_open(world->snap, &world->files, err));
     MUST(snapshot_out_create(world->files, &world->out, err));
-    link_fixture_make(MS_LINK_RAFT_APPLY, MS_ROLE_RAFTD, 1, &world->near_end, &world->far_end);
+    link_fixture_make(MS_LINK_RAFT_APPLY, MS_ROLE_RAFTD, 1, &world->near_end, &world->remote_end);
 }
 
 static void world_fini(struct world *world)
 {
     ms_link_fini(&world->near_end);
-    ms_link_fini(&world->far_end);
+    ms_link_fini(&world->remote_end);
     snapshot_out_destroy(world->out);
     snapshot_files_close(world->files);
     apply_destroy(world->apply);
@@ -97,7 +97,7 @@ static struct ms_snap_opened expect_opened(struct world *world, uint64_t session
     cr_assert_eq(snapshot_out_tell(world->out, &world->near_end), MS_OK);
     cr_assert(!snapshot_out_is_due(world->out));
     ms_link_flush(&world->near_end);
-    link_fixture_expect(&world->far_end, MS_IPC_SNAP_OPENED, &opened, sizeof(opened));
+    link_fixture_expect(&world->remote_end, MS_IPC_SNAP_OPENED, &opened, sizeof(opened));
     cr_assert_eq(opened.session, session);
     return opened;
 }
@@ -110,10 +110,10 @@ static struct ms_snap_data read_chunk(struct world *world, uint64_t session, uin
     struct ms_snap_data data;
 
     cr_assert_eq(snapshot_out_read(world->out, &read, &world->near_end), MS_OK);
-    cr_assert_eq(ms_link_receive(&world->far_end, &message), MS_OK);
+    cr_assert_eq(ms_link_receive(&world->remote_end, &message), MS_OK);
     memcpy(&data, message.body, sizeof(data));
     *got = message.payload_bytes;
-    ms_link_release(&world->far_end);
+    ms_link_release(&world->remote_end);
     return data;
 }
 
@@ -196,7 +196,7 @@ Test(snapshot_out, sessions_are_bounded)
     }
     cr_assert_eq(open_session(&world, 100, 0), MS_OK);
     ms_link_flush(&world.near_end);
-    link_fixture_expect(&world.far_end, MS_IPC_SNAP_OPENED, &opened, sizeof(opened));
+    link_fixture_expect(&world.remote_end, MS_IPC_SNAP_OPENED, &opened, sizeof(opened));
     cr_assert_eq(opened.session, 100);
     cr_assert_eq(opened.status, MS_EFULL);
     snapshot_out_reset(world.out);
@@ -228,8 +228,8 @@ Test(snapshot_out, a_full_ring_only_delays)
     }
     cr_assert_eq(snapshot_out_tell(world.out, &world.near_end), MS_EAGAIN);
     cr_assert(snapshot_out_is_due(world.out));
-    while (ms_link_receive(&world.far_end, &message) == MS_OK) {
-        ms_link_release(&world.far_end);
+    while (ms_link_receive(&world.remote_end, &message) == MS_OK) {
+        ms_link_release(&world.remote_end);
         seen++;
     }
     cr_assert_eq(seen, sent);

@@ -23,15 +23,15 @@ static struct {
     pthread_t thread;
     const char *response;
     char line[4200];
-} far;
+} server;
 
 static void *serve(void *unused)
 {
-    int fd = accept(far.listener, NULL, NULL);
-    ssize_t len = read(fd, far.line, sizeof(far.line) - 1);
+    int fd = accept(server.listener, NULL, NULL);
+    ssize_t len = read(fd, server.line, sizeof(server.line) - 1);
 
-    far.line[len > 0 ? len : 0] = '\0';
-    (void)!write(fd, far.response, strlen(far.response));
+    server.line[len > 0 ? len : 0] = '\0';
+    (void)!write(fd, server.response, strlen(server.response));
     (void)close(fd);
     return unused;
 }
@@ -40,22 +40,22 @@ static void set_up(void)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
 
-    (void)snprintf(far.dir, sizeof(far.dir), "/tmp/ctl_test.XXXXXX");
-    cr_assert_not_null(mkdtemp(far.dir));
-    (void)snprintf(far.path, sizeof(far.path), "%s/sock", far.dir);
-    (void)snprintf(address.sun_path, sizeof(address.sun_path), "%s", far.path);
-    far.listener = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    cr_assert_eq(bind(far.listener, (struct sockaddr *)&address, sizeof(address)), 0);
-    cr_assert_eq(listen(far.listener, 1), 0);
+    (void)snprintf(server.dir, sizeof(server.dir), "/tmp/ctl_test.XXXXXX");
+    cr_assert_not_null(mkdtemp(server.dir));
+    (void)snprintf(server.path, sizeof(server.path), "%s/sock", server.dir);
+    (void)snprintf(address.sun_path, sizeof(address.sun_path), "%s", server.path);
+    server.listener = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    cr_assert_eq(bind(server.listener, (struct sockaddr *)&address, sizeof(address)), 0);
+    cr_assert_eq(listen(server.listener, 1), 0);
     cr_redirect_stdout();
     cr_redirect_stderr();
 }
 
 static void clean_up(void)
 {
-    (void)close(far.listener);
-    (void)unlink(far.path);
-    (void)rmdir(far.dir);
+    (void)close(server.listener);
+    (void)unlink(server.path);
+    (void)rmdir(server.dir);
 }
 
 static int run(char *const argv[])
@@ -73,14 +73,14 @@ static int run(char *const argv[])
 
 static void respond_with(const char *response)
 {
-    far.response = response;
-    cr_assert_eq(pthread_create(&far.thread, NULL, serve, NULL), 0);
+    server.response = response;
+    cr_assert_eq(pthread_create(&server.thread, NULL, serve, NULL), 0);
 }
 
 static void expect_line(const char *line)
 {
-    cr_assert_eq(pthread_join(far.thread, NULL), 0);
-    cr_assert_str_eq(far.line, line);
+    cr_assert_eq(pthread_join(server.thread, NULL), 0);
+    cr_assert_str_eq(server.line, line);
 }
 
 TestSuite(ctl, .init = set_up, .fini = clean_up, .timeout = 60);
@@ -88,7 +88,7 @@ TestSuite(ctl, .init = set_up, .fini = clean_up, .timeout = 60);
 Test(ctl, prints_the_response_up_to_the_empty_line)
 {
     respond_with("one\ntwo\n\nthree\n");
-    cr_assert_eq(RUN((char[]){"-S"}, far.path, (char[]){"status"}), 0);
+    cr_assert_eq(RUN((char[]){"-S"}, server.path, (char[]){"status"}), 0);
     expect_line("status\n");
     (void)fflush(stdout);
     cr_assert_stdout_eq_str("one\ntwo\n");
@@ -97,7 +97,7 @@ Test(ctl, prints_the_response_up_to_the_empty_line)
 Test(ctl, an_error_goes_to_standard_error_and_is_1)
 {
     respond_with("error: no such thing\n\n");
-    cr_assert_eq(RUN((char[]){"--socket"}, far.path, (char[]){"restart"}, (char[]){"nobody"}), 1);
+    cr_assert_eq(RUN((char[]){"--socket"}, server.path, (char[]){"restart"}, (char[]){"nobody"}), 1);
     expect_line("restart nobody\n");
     (void)fflush(stderr);
     cr_assert_stderr_eq_str("error: no such thing\n");
@@ -106,7 +106,7 @@ Test(ctl, an_error_goes_to_standard_error_and_is_1)
 Test(ctl, learner_option_is_forwarded_to_node)
 {
     respond_with("added as a learner\n\n");
-    cr_assert_eq(RUN((char[]){"-S"}, far.path, (char[]){"member"}, (char[]){"add"},
+    cr_assert_eq(RUN((char[]){"-S"}, server.path, (char[]){"member"}, (char[]){"add"},
                      (char[]){"--learner"}, (char[]){"4"}, (char[]){"http://h:1"}),
                  0);
     expect_line("member add 4 http://h:1 --learner\n");
@@ -114,7 +114,7 @@ Test(ctl, learner_option_is_forwarded_to_node)
 
 Test(ctl, json_may_stand_on_either_side_and_the_environment_names_the_socket)
 {
-    (void)setenv(SOCKET_VARIABLE, far.path, 1);
+    (void)setenv(SOCKET_VARIABLE, server.path, 1);
     respond_with("[]\n\n");
     cr_assert_eq(RUN((char[]){"workers"}, (char[]){"--json"}), 0);
     expect_line("--json workers\n");
@@ -123,7 +123,7 @@ Test(ctl, json_may_stand_on_either_side_and_the_environment_names_the_socket)
 Test(ctl, a_node_that_hangs_up_is_an_error)
 {
     respond_with("half an ans");
-    cr_assert_eq(RUN((char[]){"-S"}, far.path, (char[]){"status"}), 1);
+    cr_assert_eq(RUN((char[]){"-S"}, server.path, (char[]){"status"}), 1);
     expect_line("status\n");
 }
 
@@ -147,19 +147,19 @@ Test(ctl, snapshot_waits_and_backup_wants_a_descriptor)
     char file[128];
 
     respond_with("index 9, term 2, revision 7, 55 bytes\n\n");
-    cr_assert_eq(RUN((char[]){"snapshot"}, (char[]){"-S"}, far.path), 0);
+    cr_assert_eq(RUN((char[]){"snapshot"}, (char[]){"-S"}, server.path), 0);
     expect_line("snapshot\n");
     (void)fflush(stdout);
     cr_assert_stdout_eq_str("index 9, term 2, revision 7, 55 bytes\n");
-    (void)snprintf(file, sizeof(file), "%s/file", far.dir);
+    (void)snprintf(file, sizeof(file), "%s/file", server.dir);
     respond_with("{\"bytes\":55}\n\n");
-    cr_assert_eq(RUN((char[]){"-S"}, far.path, (char[]){"backup"}, file, (char[]){"--local"}), 1);
+    cr_assert_eq(RUN((char[]){"-S"}, server.path, (char[]){"backup"}, file, (char[]){"--local"}), 1);
     expect_line("--json backup --descriptor --local\n");
     respond_with("error: nothing has been applied yet\n\n");
-    cr_assert_eq(RUN((char[]){"-S"}, far.path, (char[]){"backup"}, file), 1);
+    cr_assert_eq(RUN((char[]){"-S"}, server.path, (char[]){"backup"}, file), 1);
     expect_line("--json backup --descriptor\n");
     respond_with("half an ans");
-    cr_assert_eq(RUN((char[]){"-S"}, far.path, (char[]){"backup"}, file), 1);
+    cr_assert_eq(RUN((char[]){"-S"}, server.path, (char[]){"backup"}, file), 1);
     expect_line("--json backup --descriptor\n");
     cr_assert_neq(access(file, F_OK), 0);
 }
