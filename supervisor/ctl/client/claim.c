@@ -69,8 +69,8 @@ static int find_position(struct claim *claim, struct ms_err *err)
     if (queue->count > 0 && queue->at[0].create_revision == claim->revision) {
         claim->is_first = queue->count == 1;
         claim->knows_place = true;
-        feed_fini(&claim->feed);
-        feed_init(&claim->feed, claim->client, message_key(queue->at[queue->count - 1].key),
+        client_watcher_fini(&claim->watcher);
+        client_watcher_init(&claim->watcher, claim->client, message_key(queue->at[queue->count - 1].key),
                   page.revision + 1);
     } else if (rc == MS_OK) {
         rc = ms_err_set(err, MS_ENOENT, 0, "the key was deleted");
@@ -89,7 +89,7 @@ static int do_next(struct claim *claim, struct ms_instant until, struct ms_err *
     if (!claim->knows_place) {
         return find_position(claim, err);
     }
-    rc = feed_next(&claim->feed, client_earlier(until, claim->lease.renew_at), err);
+    rc = client_watcher_next(&claim->watcher, client_earlier(until, claim->lease.renew_at), err);
     claim->knows_place = rc != MS_OK && rc != MS_ECOMPACTED;
     return rc == MS_EAGAIN || rc == MS_ECOMPACTED ? MS_OK : rc;
 }
@@ -122,7 +122,7 @@ int claim_release(struct claim *claim, struct ms_err *err)
 {
     int rc = MS_OK;
 
-    feed_fini(&claim->feed);
+    client_watcher_fini(&claim->watcher);
     if (claim->key != NULL) {
         claim->client->not_after = claim->lease.ends_at;
         rc = tenure_end(&claim->lease, claim->client, err);

@@ -22,7 +22,7 @@ struct claim {
     uint64_t revision; /* at which it was made; grows from holder to holder */
     bool is_first;
     bool knows_place; /* else the queue is to be read again */
-    struct feed feed;
+    struct client_watcher watcher;
 };
 
 /* Joins the queue. Whatever this returns, claim_release follows. Errors as client_call. */

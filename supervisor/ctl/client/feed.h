@@ -10,7 +10,7 @@
 #include "supervisor/ctl/client/client.h"
 #include "supervisor/ctl/client/record.h"
 
-struct feed {
+struct client_watcher {
     struct records changes;    /* of the last feed_next: whole revisions */
     uint64_t next_revision;    /* all before it has been told */
     uint64_t compact_revision; /* after MS_ECOMPACTED: where history begins */
@@ -28,15 +28,15 @@ struct feed {
 /*
  * Takes keys, as message_key or message_prefix make them. revision: the first one; 0: from now on.
  */
-void feed_init(struct feed *feed, struct client *client, json_t *keys, uint64_t revision);
+void client_watcher_init(struct client_watcher *watcher, struct client *client, json_t *keys, uint64_t revision);
 
 /* Takes one that is all zero, too. */
-void feed_fini(struct feed *feed);
+void client_watcher_fini(struct client_watcher *watcher);
 
 /*
  * Waits for changes. MS_OK with none: the node has told all that it has. The feed goes on after
  * MS_EAGAIN (until has passed), MS_EINTR and MS_EUNAVAILABLE, but not after MS_ECOMPACTED.
  */
-int feed_next(struct feed *feed, struct ms_instant until, struct ms_err *err);
+int client_watcher_next(struct client_watcher *watcher, struct ms_instant until, struct ms_err *err);
 
 #endif

@@ -185,9 +185,9 @@ static int verify(struct mirror *mirror, struct ms_err *err)
 
 /* ---- follow ---------------------------------------------------------------------------------- */
 
-static int apply_revisions(struct mirror *mirror, const struct feed *feed, struct ms_err *err)
+static int apply_revisions(struct mirror *mirror, const struct client_watcher *watcher, struct ms_err *err)
 {
-    const struct records *changes = &feed->changes;
+    const struct records *changes = &watcher->changes;
     int rc = MS_OK;
 
     for (size_t first = 0, end = 1; rc == MS_OK && end <= changes->count; end++) {
@@ -197,7 +197,7 @@ static int apply_revisions(struct mirror *mirror, const struct feed *feed, struc
             first = end;
         }
     }
-    mirror->revision = feed->next_revision - 1;
+    mirror->revision = watcher->next_revision - 1;
     mirror->is_equal &= changes->count == 0;
     progress_show_keys(&mirror->ctx->progress, "following", mirror->batch.written, 0);
     return rc;
@@ -240,13 +240,13 @@ static int check_equal(struct mirror *mirror, struct ms_err *err)
 
 /* Changes are gathered for as long as more are there at once, so that a busy source is kept up
  * with. */
-static int follow_once(struct mirror *mirror, struct feed *feed, struct ms_err *err)
+static int follow_once(struct mirror *mirror, struct client_watcher *watcher, struct ms_err *err)
 {
     const bool has_gathered = mirror->batch.operations != NULL;
-    int rc = feed_next(feed, ms_clock_add_ms(ms_clock_now(), has_gathered ? 0 : QUIET_MS), err);
+    int rc = client_watcher_next(watcher, ms_clock_add_ms(ms_clock_now(), has_gathered ? 0 : QUIET_MS), err);
 
     if (rc == MS_OK) {
-        rc = apply_revisions(mirror, feed, err);
+        rc = apply_revisions(mirror, watcher, err);
     } else if (rc == MS_EAGAIN && has_gathered) {
         rc = batch_flush(&mirror->batch, err);
     } else if (rc == MS_EAGAIN) {
@@ -256,7 +256,7 @@ static int follow_once(struct mirror *mirror, struct feed *feed, struct ms_err *
 }
 
 /* Applies what the source has had until now, and is yet to tell. */
-static int catch_up(struct mirror *mirror, struct feed *feed, struct ms_err *err)
+static int catch_up(struct mirror *mirror, struct client_watcher *watcher, struct ms_err *err)
 {
     const uint64_t timeout_ms = mirror->source.options.timeout_ms;
     struct ms_instant moved = ms_clock_now();
@@ -265,8 +265,8 @@ static int catch_up(struct mirror *mirror, struct feed *feed, struct ms_err *err
 
     mirror->is_equal = false;
     while (rc == MS_OK && mirror->revision < now.revision) {
-        rc = follow_once(mirror, feed, err);
-        if (feed->changes.count > 0) {
+        rc = follow_once(mirror, watcher, err);
+        if (watcher->changes.count > 0) {
             moved = ms_clock_now();
         } else if (client_has_passed(ms_clock_add_ms(moved, timeout_ms))) {
             mirror->revision = now.revision; /* nothing more comes: verify tells what differs */
@@ -278,24 +278,24 @@ static int catch_up(struct mirror *mirror, struct feed *feed, struct ms_err *err
 /* Signals are looked at between the turns, so that none cuts a write short. */
 static int follow(struct mirror *mirror, struct ms_err *err)
 {
-    struct feed feed;
+    struct client_watcher watcher;
     int rc = mirror->signal_fd < 0 ? ctl_signals_open(&mirror->signal_fd, err) : MS_OK;
 
-    feed_init(&feed, &mirror->source, message_prefix(mirror->prefix), mirror->revision + 1);
+    client_watcher_init(&watcher, &mirror->source, message_prefix(mirror->prefix), mirror->revision + 1);
     if (rc == MS_OK) {
         rc = report(mirror, "copied", err);
     }
     while (rc == MS_OK && !ctl_signals_came(mirror->signal_fd)) {
-        rc = follow_once(mirror, &feed, err);
+        rc = follow_once(mirror, &watcher, err);
     }
     if (rc == MS_OK) {
-        rc = catch_up(mirror, &feed, err);
+        rc = catch_up(mirror, &watcher, err);
     }
     if (rc == MS_OK) {
         (void)ctl_signals_read(mirror->signal_fd);
         mirror->source.interrupt_fd = mirror->signal_fd; /* a second one ends verify */
     }
-    feed_fini(&feed);
+    client_watcher_fini(&watcher);
     return rc;
 }
 

@@ -55,24 +55,24 @@ int ctl_watch(struct command_context *ctx, struct ms_err *err)
     uint64_t left =
         arguments_has(arguments, OPTION_LIMIT) ? arguments->number[OPTION_LIMIT] : UINT64_MAX;
     size_t position = 0;
-    struct feed feed;
+    struct client_watcher watcher;
     int rc = MS_OK;
 
-    feed_init(&feed, &ctx->client, command_context_range(ctx, !arguments_has(arguments, OPTION_EXACT)),
+    client_watcher_init(&watcher, &ctx->client, command_context_range(ctx, !arguments_has(arguments, OPTION_EXACT)),
               arguments->number[OPTION_SINCE]);
     while (rc == MS_OK && left > 0 && ctx->exit_status == 0) {
-        if (position < feed.changes.count) {
-            rc = tell_change(ctx, &feed.changes.at[position++], err);
+        if (position < watcher.changes.count) {
+            rc = tell_change(ctx, &watcher.changes.at[position++], err);
             left--;
         } else {
-            rc = feed_next(&feed, CLIENT_NEVER, err);
+            rc = client_watcher_next(&watcher, CLIENT_NEVER, err);
             position = 0;
         }
     }
-    if (rc == MS_EUNAVAILABLE && feed.next_revision != 0) {
-        (void)fprintf(stderr, "to go on without a gap: --since %" PRIu64 "\n", feed.next_revision);
+    if (rc == MS_EUNAVAILABLE && watcher.next_revision != 0) {
+        (void)fprintf(stderr, "to go on without a gap: --since %" PRIu64 "\n", watcher.next_revision);
     }
-    feed_fini(&feed);
+    client_watcher_fini(&watcher);
     return rc;
 }
 
@@ -113,20 +113,20 @@ static int show_floor(struct history *history, struct ms_err *err)
 /* MS_EAGAIN: the floor has risen. */
 static int show_since_floor(struct history *history, struct ms_err *err)
 {
-    struct feed feed;
+    struct client_watcher watcher;
     int rc;
 
-    feed_init(&feed, &history->ctx->client, command_context_range(history->ctx, false), history->floor);
-    feed.request_progress = true;
+    client_watcher_init(&watcher, &history->ctx->client, command_context_range(history->ctx, false), history->floor);
+    watcher.request_progress = true;
     do {
-        rc = feed_next(&feed, CLIENT_NEVER, err);
-        show(history, &feed.changes);
-    } while (feed.changes.count > 0);
-    if (rc == MS_ECOMPACTED && feed.compact_revision > history->floor) {
-        history->floor = feed.compact_revision;
+        rc = client_watcher_next(&watcher, CLIENT_NEVER, err);
+        show(history, &watcher.changes);
+    } while (watcher.changes.count > 0);
+    if (rc == MS_ECOMPACTED && watcher.compact_revision > history->floor) {
+        history->floor = watcher.compact_revision;
         rc = MS_EAGAIN;
     }
-    feed_fini(&feed);
+    client_watcher_fini(&watcher);
     return rc;
 }
 

@@ -152,12 +152,12 @@ static int contend(struct command_context *ctx, const char *prefix, struct ms_er
 static int wait_for_change(struct command_context *ctx, const char *prefix, uint64_t revision,
                            struct ms_err *err)
 {
-    struct feed feed;
+    struct client_watcher watcher;
     int rc;
 
-    feed_init(&feed, &ctx->client, message_prefix(bytes_of(prefix)), revision + 1);
-    rc = feed_next(&feed, CLIENT_NEVER, err);
-    feed_fini(&feed);
+    client_watcher_init(&watcher, &ctx->client, message_prefix(bytes_of(prefix)), revision + 1);
+    rc = client_watcher_next(&watcher, CLIENT_NEVER, err);
+    client_watcher_fini(&watcher);
     return rc == MS_ECOMPACTED ? MS_OK : rc;
 }
 
