@@ -37,7 +37,7 @@ int read_lease_renew(struct lease *lease, struct raft *raft, const struct raft_b
     }
     if (rc == MS_OK) {
         lease->last_seq = id.seq;
-        lease->asked[id.seq % LEASE_QUESTIONS_MAX] =
+        lease->requests[id.seq % LEASE_QUESTIONS_MAX] =
             (struct lease_question){.at = now, .promise_ms = lease->promise_ms};
     }
     return rc;
@@ -46,15 +46,15 @@ int read_lease_renew(struct lease *lease, struct raft *raft, const struct raft_b
 void read_lease_limit_guarantee(struct lease *lease, uint64_t promise_ms)
 {
     for (size_t i = 0; i < LEASE_QUESTIONS_MAX; i++) {
-        if (promise_ms < lease->asked[i].promise_ms) {
-            lease->asked[i].promise_ms = promise_ms;
+        if (promise_ms < lease->requests[i].promise_ms) {
+            lease->requests[i].promise_ms = promise_ms;
         }
     }
 }
 
 bool read_lease_handle_read_state(struct lease *lease, const struct raft_read_state *state)
 {
-    const struct lease_question *question = &lease->asked[state->id.seq % LEASE_QUESTIONS_MAX];
+    const struct lease_question *question = &lease->requests[state->id.seq % LEASE_QUESTIONS_MAX];
     uint64_t end_ns;
 
     if (state->id.client_id != lease->requester_id) {

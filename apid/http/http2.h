@@ -22,7 +22,7 @@ struct http2_connection {
     nghttp2_session *session;
     struct ms_queue streams;
     struct ms_queue waiting;   /* whole requests that wait until the client reads answers */
-    size_t asked_count;        /* requests whose answers are yet to come, calls that stream aside */
+    size_t pending_count;        /* requests whose answers are yet to come, calls that stream aside */
     size_t guess_bytes;        /* how long those may be, by what the last ones were */
     bool owes_windows;         /* a stream has owed_bytes */
     h2o_timeout_entry_t flush; /* linked: there is something to send in this turn */
@@ -70,7 +70,7 @@ struct http2_stream {
     size_t kept_bytes;   /* by the dialect: http_keep */
     bool is_partial;
     bool is_handed_over;
-    bool is_asked; /* counted in asked_count */
+    bool is_pending; /* counted in asked_count */
     bool is_whole; /* the client has sent all */
 
     struct http_send_queue send_queue;

@@ -68,9 +68,9 @@ static void use_body(struct http2_stream *stream, size_t used_bytes)
 
 void http2_unask(struct http2_stream *stream)
 {
-    if (stream->is_asked) {
-        stream->is_asked = false;
-        stream->connection->asked_count--;
+    if (stream->is_pending) {
+        stream->is_pending = false;
+        stream->connection->pending_count--;
     }
 }
 
@@ -226,8 +226,8 @@ static void hand_over_whole(struct http2_stream *stream)
     input.body = (struct request_text){.data = stream->body, .len_bytes = stream->body_bytes};
     hand_over(stream, &input);
     if (!stream->has_begun && stream->attachment == NULL) {
-        stream->is_asked = true;
-        stream->connection->asked_count++;
+        stream->is_pending = true;
+        stream->connection->pending_count++;
     }
 }
 
@@ -314,7 +314,7 @@ void http2_keep(struct http2_stream *stream, size_t kept_bytes)
 /* Whether there is room for one more answer, beside those that are unread or yet to come. */
 static bool may_dispatch(const struct http2_connection *connection)
 {
-    return connection->base->response_bytes + connection->asked_count * connection->guess_bytes <=
+    return connection->base->response_bytes + connection->pending_count * connection->guess_bytes <=
            UNREAD_RESPONSES_MAX;
 }
 

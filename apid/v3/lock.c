@@ -111,7 +111,7 @@ static void withdraw(const struct v3 *v3, const struct candidate *candidate)
 static void on_over(struct rpc *rpc)
 {
     struct candidate *candidate = rpc->state;
-    const bool is_getting_in = rpc->asked != NULL && candidate->key.key != NULL;
+    const bool is_getting_in = rpc->pending_call != NULL && candidate->key.key != NULL;
 
     line_fini(&candidate->line);
     if (candidate->create_revision != 0 || is_getting_in) {

@@ -309,7 +309,7 @@ static void on_sent(void *memory)
     struct rpc *rpc = memory;
     const bool was_busy = rpc->is_busy; /* only then can the service end the call here */
 
-    if (rpc->on_sent != NULL && rpc->asked == NULL && http_unsent(rpc->reply.exchange) == 0) {
+    if (rpc->on_sent != NULL && rpc->pending_call == NULL && http_unsent(rpc->reply.exchange) == 0) {
         rpc->on_sent(rpc);
     }
     if (!was_busy) {

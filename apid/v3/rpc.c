@@ -68,8 +68,8 @@ void rpc_release(struct rpc *rpc)
     if (ms_queue_holds(&rpc->stream)) {
         ms_queue_remove(&rpc->stream);
     }
-    if (rpc->asked != NULL) {
-        store_cancel(rpc->asked);
+    if (rpc->pending_call != NULL) {
+        store_cancel(rpc->pending_call);
     }
     if (rpc->on_over != NULL) {
         rpc->on_over(rpc);
@@ -139,7 +139,7 @@ static void on_store(void *ctx, const struct store_result *result)
     struct rpc *rpc = ctx;
     enum v3_error error = v3_error_of_store(result->status);
 
-    rpc->asked = NULL;
+    rpc->pending_call = NULL;
     if (error == V3_ERROR_NONE && (result->code != rpc->tolerated || rpc->tolerated == 0)) {
         error = v3_error_of_result(result->code);
     }
@@ -155,7 +155,7 @@ static void on_member_changed(void *ctx, const struct store_result *result)
 {
     struct rpc *rpc = ctx;
 
-    rpc->asked = NULL;
+    rpc->pending_call = NULL;
     if (result->status != STORE_OK) {
         rpc_reject(rpc, v3_error_of_store(result->status));
     } else {
@@ -163,10 +163,10 @@ static void on_member_changed(void *ctx, const struct store_result *result)
     }
 }
 
-static struct store_call begin_store_call(struct rpc *rpc, struct store_call *asked, store_done *done,
+static struct store_call begin_store_call(struct rpc *rpc, struct store_call *store_call, store_done *done,
                              rpc_next *next)
 {
-    rpc->asked = asked;
+    rpc->pending_call = store_call;
     rpc->next = next;
     return (struct store_call){
         .done = done, .ctx = rpc, .deadline = ms_clock_add_ms(rpc->started, rpc->timeout_ms)};

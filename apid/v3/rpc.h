@@ -65,7 +65,7 @@ struct rpc {
     bool wants_leader;            /* of a call that may last */
     struct ms_instant deadline;   /* likewise: when its client gives up; 0: never */
     rpc_next *next;
-    struct store_call *asked; /* under way; NULL: nothing */
+    struct store_call *pending_call; /* under way; NULL: nothing */
     union {
         struct store_proposal proposal;
         struct store_read_request read_request;

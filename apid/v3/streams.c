@@ -35,7 +35,7 @@ static void tell_leader(struct rpc *rpc)
 /* Spares a call that waits for the store: a later look ends it, once the store has answered. */
 static void end(struct rpc *rpc)
 {
-    if (rpc->asked == NULL && !rpc->awaits_store) {
+    if (rpc->pending_call == NULL && !rpc->awaits_store) {
         rpc_reject(rpc, V3_ERROR_STOPPED);
     }
 }

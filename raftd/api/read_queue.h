@@ -28,7 +28,7 @@ struct read_waiter {
     bool local; /* this node's */
     uint64_t request;
     uint64_t deadline_ns;
-    uint64_t asked_seq; /* of the question that covers it; 0: not yet asked */
+    uint64_t sent_seq; /* of the question that covers it; 0: not yet asked */
 };
 
 struct read_queue {
@@ -36,7 +36,7 @@ struct read_queue {
     size_t count;
     uint64_t requester_id; /* names this raftd's questions in the cluster */
     uint64_t last_seq;
-    struct ms_instant asked_at;
+    struct ms_instant sent_at;
     /* What this node asked for itself: where the cluster stood. READ_QUEUE_UNKNOWN: no answer yet.
      */
     raft_index local_index;

@@ -163,10 +163,10 @@ Test(supervise_by_default, reads_go_on_while_storaged_is_stopped_or_dead)
 
         /* Until the supervisor acts, and over the replacement: not one read fails or waits long. */
         while (!node_wait_gone(pid, 0)) {
-            const struct ms_instant asked = ms_clock_now();
+            const struct ms_instant sent_at = ms_clock_now();
 
             assert_stored("/k", "v");
-            cr_assert_lt(ms_clock_elapsed_ms(asked, ms_clock_now()), 2500);
+            cr_assert_lt(ms_clock_elapsed_ms(sent_at, ms_clock_now()), 2500);
             cr_assert_lt(ms_clock_elapsed_ms(began, ms_clock_now()), NODE_DEADLINE_MS);
             reads++;
         }

@@ -154,7 +154,7 @@ Test(tls, a_reload_with_a_bad_certificate_keeps_the_old_one)
     node_finish(&node);
 }
 
-Test(tls, client_certificates_are_asked_for_when_wanted)
+Test(tls, client_certificates_are_required_when_configured)
 {
     struct http_client *stranger;
     struct http_client *known;

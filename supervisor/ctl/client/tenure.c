@@ -20,7 +20,7 @@ json_t *tenure_request(uint64_t id)
 static int extend(struct tenure *tenure, struct client *client, const char *path, json_t *request,
                   struct ms_err *err)
 {
-    const struct ms_instant asked = ms_clock_now();
+    const struct ms_instant sent_at = ms_clock_now();
     json_t *response = NULL;
     const int rc = client_call(client, CLIENT_REPEATABLE, path, request, &response, err);
     const uint64_t ttl_s = message_get(response, "TTL");
@@ -34,9 +34,9 @@ static int extend(struct tenure *tenure, struct client *client, const char *path
         return ms_err_set(err, MS_ENOENT, 0, "lease %016" PRIx64 " is gone", tenure->id);
     }
     tenure->ttl_s = ttl_s;
-    tenure->renew_at = ms_clock_add_ms(asked, quarter_ms);
-    tenure->give_up_at = ms_clock_add_ms(asked, 3 * quarter_ms);
-    tenure->ends_at = ms_clock_add_ms(asked, 4 * quarter_ms);
+    tenure->renew_at = ms_clock_add_ms(sent_at, quarter_ms);
+    tenure->give_up_at = ms_clock_add_ms(sent_at, 3 * quarter_ms);
+    tenure->ends_at = ms_clock_add_ms(sent_at, 4 * quarter_ms);
     return MS_OK;
 }
 

@@ -16,10 +16,10 @@ static const struct raft_basic_status leading = {
     .state = RAFT_STATE_LEADER, .lead = 1, .term = 4, .term_committed = true};
 
 /* As if a question had been put at the time. */
-static void asked(struct lease *lease, uint64_t at_ms)
+static void simulate_request(struct lease *lease, uint64_t at_ms)
 {
     lease->last_seq++;
-    lease->asked[lease->last_seq % LEASE_QUESTIONS_MAX] =
+    lease->requests[lease->last_seq % LEASE_QUESTIONS_MAX] =
         (struct lease_question){.at.ns = at_ms * MS, .promise_ms = lease->promise_ms};
 }
 
@@ -42,7 +42,7 @@ Test(lease, starts_when_request_is_sent)
 
     start(&lease);
     cr_assert_eq(lease.end.ns, 0);
-    asked(&lease, 1000);
+    simulate_request(&lease, 1000);
     cr_assert_eq(lease.end.ns, 0);
     deliver_result(&lease, 1);
     cr_assert_eq(lease.end.ns, 1000 * MS + LENGTH_NS);
@@ -53,8 +53,8 @@ Test(lease, late_response_does_not_shorten_lease)
     struct lease lease;
 
     start(&lease);
-    asked(&lease, 1000);
-    asked(&lease, 1100);
+    simulate_request(&lease, 1000);
+    simulate_request(&lease, 1100);
     deliver_result(&lease, 2);
     deliver_result(&lease, 1);
     cr_assert_eq(lease.end.ns, 1100 * MS + LENGTH_NS);
@@ -66,7 +66,7 @@ Test(lease, ignores_results_of_other_requesters)
     struct lease lease;
 
     start(&lease);
-    asked(&lease, 1000);
+    simulate_request(&lease, 1000);
     cr_assert_not(read_lease_handle_read_state(&lease, &state));
     cr_assert_eq(lease.end.ns, 0);
 }
@@ -77,9 +77,9 @@ Test(lease, ends_with_leadership_and_ignores_older_responses)
     struct lease lease;
 
     start(&lease);
-    asked(&lease, 1000);
+    simulate_request(&lease, 1000);
     deliver_result(&lease, 1);
-    asked(&lease, 1100);
+    simulate_request(&lease, 1100);
     basic.state = RAFT_STATE_FOLLOWER;
     lease_follow(&lease, &basic);
     cr_assert_eq(lease.end.ns, 0);
@@ -88,7 +88,7 @@ Test(lease, ends_with_leadership_and_ignores_older_responses)
     lease_follow(&lease, &basic);
     deliver_result(&lease, 2);
     cr_assert_eq(lease.end.ns, 0);
-    asked(&lease, 1200);
+    simulate_request(&lease, 1200);
     deliver_result(&lease, 3);
     cr_assert_eq(lease.end.ns, 1200 * MS + LENGTH_NS);
 }
@@ -100,20 +100,20 @@ Test(lease, transfer_ends_it_for_the_rest_of_the_term)
     struct lease lease;
 
     start(&lease);
-    asked(&lease, 1000);
+    simulate_request(&lease, 1000);
     deliver_result(&lease, 1);
     basic.lead_transferee = 2;
     lease_follow(&lease, &basic);
     cr_assert_eq(lease.end.ns, 0);
     lease_follow(&lease, &leading);
     cr_assert_eq(read_lease_renew(&lease, NULL, &leading, (struct ms_instant){0}), 0, "it must not ask");
-    asked(&lease, 1200);
+    simulate_request(&lease, 1200);
     deliver_result(&lease, 2);
     lease_follow(&lease, &leading);
     cr_assert_eq(lease.end.ns, 0);
 }
 
-Test(lease, is_not_asked_for_where_it_cannot_hold)
+Test(lease, is_not_renewed_when_node_cannot_hold_it)
 {
     struct raft_basic_status basic = leading;
     struct lease lease;
@@ -136,7 +136,7 @@ Test(lease, question_that_was_forgotten_is_no_proof)
 
     start(&lease);
     for (unsigned i = 0; i <= LEASE_QUESTIONS_MAX; i++) {
-        asked(&lease, 1000 + i);
+        simulate_request(&lease, 1000 + i);
     }
     deliver_result(&lease, 1);
     cr_assert_eq(lease.end.ns, 0);

@@ -18,7 +18,7 @@ struct world {
     bool is_busy;
     uint64_t now_ns;
     raft_index applied;
-    uint64_t asked;  /* the last READ_INDEX */
+    uint64_t index_request;  /* the last READ_INDEX */
     uint64_t waited; /* the last WAIT_APPLIED, and its index */
     raft_index waited_index;
     unsigned index_request_count;
@@ -54,7 +54,7 @@ static bool world_request_index(void *ctx, uint64_t request)
     struct world *world = ctx;
 
     if (world->can_send) {
-        world->asked = request;
+        world->index_request = request;
         world->index_request_count++;
     }
     return world->can_send;
@@ -268,12 +268,12 @@ Test(barrier, one_question_serves_all_that_waited_when_it_was_asked)
     arrive(2, false); /* after the question: its answer may be too old for it */
     barrier_pump(&world.barrier);
     cr_assert_eq(world.index_request_count, 1);
-    barrier_on_ready(&world.barrier, world.asked, 10, 0);
+    barrier_on_ready(&world.barrier, world.index_request, 10, 0);
     cr_assert(world.served[0] && world.served[1]);
     cr_assert_not(world.served[2]);
     barrier_pump(&world.barrier);
     cr_assert_eq(world.index_request_count, 2);
-    barrier_on_ready(&world.barrier, world.asked, 10, 0);
+    barrier_on_ready(&world.barrier, world.index_request, 10, 0);
     cr_assert(world.served[2]);
 }
 
@@ -284,7 +284,7 @@ Test(barrier, rejection_fails_only_the_covered_reads)
     arrive(0, false);
     barrier_pump(&world.barrier);
     arrive(1, false);
-    barrier_on_ready(&world.barrier, world.asked, 0, MS_REJECTED_NO_LEADER);
+    barrier_on_ready(&world.barrier, world.index_request, 0, MS_REJECTED_NO_LEADER);
     cr_assert_eq(world.rejected[0], MS_REJECTED_NO_LEADER);
     cr_assert_eq(world.rejected[1], 0);
 }
@@ -295,10 +295,10 @@ Test(barrier, wait_for_the_store_to_reach_the_index)
     barrier_on_store_opened(&world.barrier, 0, true);
     arrive(0, false);
     barrier_pump(&world.barrier);
-    barrier_on_ready(&world.barrier, world.asked, 15, 0);
+    barrier_on_ready(&world.barrier, world.index_request, 15, 0);
     arrive(1, false);
     barrier_pump(&world.barrier);
-    barrier_on_ready(&world.barrier, world.asked, 20, 0);
+    barrier_on_ready(&world.barrier, world.index_request, 20, 0);
     barrier_pump(&world.barrier);
     cr_assert_eq(world.wait_count, 1);
     cr_assert_eq(world.waited_index, 15);
@@ -317,7 +317,7 @@ Test(barrier, stale_responses_are_ignored)
     barrier_on_store_opened(&world.barrier, 0, true);
     arrive(0, false);
     barrier_pump(&world.barrier);
-    barrier_on_ready(&world.barrier, world.asked + 1, 0, 0);
+    barrier_on_ready(&world.barrier, world.index_request + 1, 0, 0);
     barrier_on_wait_done(&world.barrier, 77, 1000);
     cr_assert_not(world.served[0]);
 }
@@ -330,14 +330,14 @@ Test(barrier, new_raftd_is_asked_again_for_all)
     barrier_on_store_opened(&world.barrier, 0, true);
     arrive(0, false);
     barrier_pump(&world.barrier);
-    old = world.asked;
+    old = world.index_request;
     arrive(1, false);
     barrier_on_raft_replaced(&world.barrier);
     barrier_pump(&world.barrier);
-    cr_assert_neq(world.asked, old);
+    cr_assert_neq(world.index_request, old);
     barrier_on_ready(&world.barrier, old, 0, 0);
     cr_assert_not(world.served[0], "the old question is void");
-    barrier_on_ready(&world.barrier, world.asked, 10, 0);
+    barrier_on_ready(&world.barrier, world.index_request, 10, 0);
     cr_assert(world.served[0] && world.served[1]);
 }
 
@@ -347,7 +347,7 @@ Test(barrier, new_storaged_is_asked_again)
     barrier_on_store_opened(&world.barrier, 0, true);
     arrive(0, false);
     barrier_pump(&world.barrier);
-    barrier_on_ready(&world.barrier, world.asked, 15, 0);
+    barrier_on_ready(&world.barrier, world.index_request, 15, 0);
     barrier_pump(&world.barrier);
     cr_assert_eq(world.wait_count, 1);
     barrier_on_store_replaced(&world.barrier);
@@ -363,18 +363,18 @@ Test(barrier, lost_store_sends_them_back_to_the_start)
     arrive(0, false);
     arrive(1, false);
     barrier_pump(&world.barrier);
-    barrier_on_ready(&world.barrier, world.asked, 15, 0);
+    barrier_on_ready(&world.barrier, world.index_request, 15, 0);
     arrive(2, false);
     barrier_pump(&world.barrier);
     barrier_on_store_closed(&world.barrier);
-    barrier_on_ready(&world.barrier, world.asked, 15, 0);
+    barrier_on_ready(&world.barrier, world.index_request, 15, 0);
     for (size_t i = 0; i < 3; i++) {
         cr_assert_not(world.served[i]);
     }
     world.applied = 20;
     barrier_on_store_opened(&world.barrier, 16, true);
     barrier_pump(&world.barrier);
-    barrier_on_ready(&world.barrier, world.asked, 18, 0);
+    barrier_on_ready(&world.barrier, world.index_request, 18, 0);
     for (size_t i = 0; i < 3; i++) {
         cr_assert(world.served[i]);
     }
@@ -439,7 +439,7 @@ Test(barrier, waiting_store_receives_the_index)
     arrive(0, false);
     barrier_pump(&world.barrier);
     cr_assert_eq(world.index_request_count, 1);
-    barrier_on_ready(&world.barrier, world.asked, 70, 0);
+    barrier_on_ready(&world.barrier, world.index_request, 70, 0);
     cr_assert(world.served[0]);
     cr_assert_eq(world.ops[0].index, 70);
     cr_assert_eq(world.wait_count, 0);

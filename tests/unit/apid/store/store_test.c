@@ -399,7 +399,7 @@ Test(store, lease_reads_pass_the_read_barrier)
     struct outcome outcome = {.count = 0};
     struct store_read_request req = {.leases = &leases};
     struct ms_read_ready ready = {.index = MEMORY_APPLIED};
-    struct ms_lease_read asked;
+    struct ms_lease_read lease_request;
 
     memory_create();
     memory_close_writer();
@@ -417,17 +417,17 @@ Test(store, lease_reads_pass_the_read_barrier)
         cr_assert_eq(ms_link_send(&fixture.raftd, MS_IPC_READ_READY, &ready), MS_OK);
         ms_link_flush(&fixture.raftd);
         message = fixture_message(&fixture.storaged, MS_IPC_LEASE_READ);
-        memcpy(&asked, message.body, sizeof(asked));
+        memcpy(&lease_request, message.body, sizeof(lease_request));
         ms_link_release(&fixture.storaged);
-        cr_assert_eq(asked.lease, 9);
-        cr_assert_eq(asked.index, MEMORY_APPLIED);
+        cr_assert_eq(lease_request.lease, 9);
+        cr_assert_eq(lease_request.index, MEMORY_APPLIED);
         if (i == 0) { /* the next one is asked, and the barrier before */
             store_on_peer_down(fixture.apid.store, &down);
             fixture_link_storaged();
             fixture_open_store(1, 0);
         }
     }
-    info.request = asked.request;
+    info.request = lease_request.request;
     fixture_send_ipc(&fixture.storaged, MS_IPC_LEASE_INFO, &info, sizeof(info), NULL, 0);
     wait_for(&outcome, 1);
     cr_assert_eq(outcome.status, STORE_OK);

@@ -8,12 +8,12 @@
 static struct read_queue queue;
 
 /* Adds a waiter; as if it had been asked for with the question seq (0: not yet). */
-static void add(const struct responses_fixture *f, uint64_t request, uint64_t asked_seq)
+static void add(const struct responses_fixture *f, uint64_t request, uint64_t sent_seq)
 {
     const struct ms_read_index body = {.request = request, .deadline_ns = 100 * request};
 
     read_queue_add(&queue, f->ref, &body);
-    queue.waiters[queue.count - 1].asked_seq = asked_seq;
+    queue.waiters[queue.count - 1].sent_seq = sent_seq;
 }
 
 static void expect(struct responses_fixture *f, uint64_t request, raft_index index, uint32_t reason)
@@ -61,7 +61,7 @@ Test(read_queue, node_learns_where_the_cluster_stands)
     read_queue_add_local(&queue);
     read_queue_add_local(&queue);
     cr_assert_eq(queue.count, 1);
-    queue.waiters[0].asked_seq = 1;
+    queue.waiters[0].sent_seq = 1;
     read_queue_complete(&queue, &state, 0, &f.clients);
     cr_assert_eq(queue.local_index, 40);
     read_queue_add_local(&queue);
@@ -113,9 +113,9 @@ Test(read_queue, old_question_is_forgotten_when_asked_again)
     read_queue_init(&queue, 5);
     add(&f, 1, 1);
     read_queue_retry_after(&queue, (struct ms_instant){.ns = 1000000}, 10);
-    cr_assert_eq(queue.waiters[0].asked_seq, 1, "too early");
+    cr_assert_eq(queue.waiters[0].sent_seq, 1, "too early");
     read_queue_retry_after(&queue, (struct ms_instant){.ns = 50000000}, 10);
-    cr_assert_eq(queue.waiters[0].asked_seq, 0);
+    cr_assert_eq(queue.waiters[0].sent_seq, 0);
     read_queue_complete(&queue, &state, 0, &f.clients);
     cr_assert_eq(queue.count, 1);
     responses_fini(&f);
@@ -157,7 +157,7 @@ Test(read_queue, administrators_have_a_way_of_their_own)
     queue.on_admin_response = on_admin;
     queue.ctx = &queue;
     read_queue_add_admin(&queue, &question);
-    queue.waiters[0].asked_seq = 1;
+    queue.waiters[0].sent_seq = 1;
     add(&f, 1, 1);
     read_queue_complete(&queue, &state, 0, &f.clients);
     expect(&f, 1, 40, 0);

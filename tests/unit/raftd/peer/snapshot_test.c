@@ -22,7 +22,7 @@ struct end {
     uint64_t transfer;     /* receiver: the number that storaged knows it by */
     bool hold;             /* receiver: storaged does not say what it has written */
     int store_status;      /* receiver: what storaged answers */
-    bool asked;            /* a message waits for storaged */
+    bool request_pending;            /* a message waits for storaged */
     enum ms_ipc_type type;
     _Alignas(8) uint8_t body[MS_IPC_BODY_MAX];
     raft_index commit;
@@ -44,7 +44,7 @@ static int to_storaged(void *ctx, enum ms_ipc_type type, const void *body, size_
 {
     struct end *end = ctx;
 
-    if (end->asked) {
+    if (end->request_pending) {
         return MS_EAGAIN;
     }
     end->type = type;
@@ -60,7 +60,7 @@ static int to_storaged(void *ctx, enum ms_ipc_type type, const void *body, size_
             end->first_offset = write->offset;
         }
     }
-    end->asked = type != MS_IPC_SNAP_WRITE || !end->hold;
+    end->request_pending = type != MS_IPC_SNAP_WRITE || !end->hold;
     return MS_OK;
 }
 
@@ -86,7 +86,7 @@ static void send_progress(struct end *end)
 
 static void respond(struct end *end)
 {
-    end->asked = false;
+    end->request_pending = false;
     if (end->type == MS_IPC_SNAP_OPEN) {
         const struct ms_snap_open *open = (const void *)end->body;
         const struct ms_snap_opened body = {
@@ -126,11 +126,11 @@ static bool work(void)
             continue;
         }
         do {
-            if (end->asked) {
+            if (end->request_pending) {
                 respond(end);
             }
             cr_assert_eq(snapshot_exchange_pump(end->exchange, ms_clock_now()), MS_OK);
-        } while (end->asked);
+        } while (end->request_pending);
     }
     return true;
 }
@@ -216,7 +216,7 @@ static void start(struct network *network, node_id id)
     end->node->events.snapshot_offered = on_offered;
     end->node->events.snapshot_frame = on_frame;
     end->node->events.snapshot_lost = on_lost;
-    end->asked = false;
+    end->request_pending = false;
     cr_assert_eq(snapshot_exchange_create(&options, &end->exchange), MS_OK);
 }
 

@@ -69,7 +69,7 @@ Test(work_thread, tells_when_work_is_over)
     work_thread_fini(&work.thread);
 }
 
-Test(work_thread, asked_twice_while_it_works_it_works_once_more)
+Test(work_thread, starts_during_a_job_cause_one_more_run)
 {
     struct work work;
 

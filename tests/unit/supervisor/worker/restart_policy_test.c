@@ -72,7 +72,7 @@ Test(restart_policy, leaving_when_asked_is_no_death)
 {
     struct death death = classify(exited(0), true, true, KILL_NONE);
 
-    cr_assert_eq(death.class, DEATH_ASKED);
+    cr_assert_eq(death.class, DEATH_REQUESTED);
     cr_assert_eq(death.end, MS_END_STOPPED);
 }
 
