@@ -62,9 +62,9 @@ static int inflate_some(z_stream *stream, struct unpacked *unpacked, bool *is_wh
     return rc == Z_OK && stream->avail_out == 0 ? MS_OK : MS_ECORRUPT;
 }
 
-int v3_gunzip(struct v3_span packed, size_t max_bytes, uint8_t **out, size_t *out_bytes)
+int v3_gunzip(struct v3_span compressed, size_t max_bytes, uint8_t **out, size_t *out_bytes)
 {
-    z_stream stream = {.next_in = packed.data, .avail_in = (uInt)packed.len_bytes};
+    z_stream stream = {.next_in = compressed.data, .avail_in = (uInt)compressed.len_bytes};
     struct unpacked unpacked = {.max = max_bytes + 1};
     bool is_whole = false;
     int rc;
@@ -72,7 +72,7 @@ int v3_gunzip(struct v3_span packed, size_t max_bytes, uint8_t **out, size_t *ou
     if (inflateInit2(&stream, WINDOW_BITS) != Z_OK) {
         return MS_ENOMEM;
     }
-    rc = grow(&unpacked, packed.len_bytes * USUAL_RATIO + CAPACITY_MIN);
+    rc = grow(&unpacked, compressed.len_bytes * USUAL_RATIO + CAPACITY_MIN);
     while (rc == MS_OK && !is_whole) {
         if (unpacked.used == unpacked.capacity) {
             rc = grow(&unpacked, unpacked.capacity * 2);

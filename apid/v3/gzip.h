@@ -18,6 +18,6 @@
  *   MS_EFULL     it would become longer than max_bytes
  *   MS_ENOMEM
  */
-int v3_gunzip(struct v3_span packed, size_t max_bytes, uint8_t **out, size_t *out_bytes);
+int v3_gunzip(struct v3_span compressed, size_t max_bytes, uint8_t **out, size_t *out_bytes);
 
 #endif

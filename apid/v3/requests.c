@@ -113,25 +113,25 @@ static bool process_grpc_message(struct rpc *rpc)
     struct v3_span *requests = &rpc->requests;
     enum v3_error error = V3_ERROR_NONE;
     struct v3_span message;
-    bool is_packed;
+    bool is_compressed;
 
     if (requests->len_bytes < REPLY_FRAME_BYTES) {
         return false;
     }
     message = (struct v3_span){.data = requests->data + REPLY_FRAME_BYTES,
                                .len_bytes = ms_be_get_u32(requests->data + 1)};
-    is_packed = requests->data[0] != 0;
+    is_compressed = requests->data[0] != 0;
     if (message.len_bytes > len_max) {
         rpc_reject(rpc, V3_ERROR_MESSAGE_TOO_LARGE);
         return true;
     }
     if (message.len_bytes > requests->len_bytes - REPLY_FRAME_BYTES ||
-        (is_packed && !unpack_may_begin(rpc))) {
+        (is_compressed && !unpack_may_begin(rpc))) {
         return false;
     }
     requests->data += REPLY_FRAME_BYTES + message.len_bytes;
     requests->len_bytes -= REPLY_FRAME_BYTES + message.len_bytes;
-    if (is_packed) {
+    if (is_compressed) {
         error = unpack_message(rpc, len_max, &message);
     }
     if (error != V3_ERROR_NONE) {
@@ -164,7 +164,7 @@ static void rest(struct rpc *rpc)
         rpc->inbox = NULL;
         http_keep(rpc->reply.exchange, 0);
     }
-    if (!rpc->is_last || ms_queue_holds(&rpc->packed) || (rpc->lasts && is_empty)) {
+    if (!rpc->is_last || ms_queue_holds(&rpc->decompress_wait) || (rpc->lasts && is_empty)) {
         return;
     }
     if (is_empty && (rpc->has_processed || rpc->reply.call->streams == V3_STREAMS_BOTH)) {

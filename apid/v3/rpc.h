@@ -55,7 +55,7 @@ struct rpc {
                               * the inbox: the one before, or what a message was unpacked to */
     size_t unpacked_bytes;   /* of spent, if it is the latter */
     struct ms_queue_node stream;  /* in v3->streams, if it may last */
-    struct ms_queue_node packed;  /* in v3->packed */
+    struct ms_queue_node decompress_wait;  /* in v3->packed */
     struct ms_queue_node yielded; /* in v3->yielded */
     bool is_last;                 /* no more come than are there */
     bool has_processed;               /* one at least */

@@ -25,8 +25,8 @@ bool unpack_may_begin(struct rpc *rpc)
     if (v3->unpacked_in_turn < ITERATION_BYTES_MAX) {
         return true;
     }
-    if (!ms_queue_holds(&rpc->packed)) {
-        ms_queue_append(&v3->packed, &rpc->packed);
+    if (!ms_queue_holds(&rpc->decompress_wait)) {
+        ms_queue_append(&v3->decompress_waiters, &rpc->decompress_wait);
     }
     return false;
 }
@@ -67,8 +67,8 @@ enum v3_error unpack_message(struct rpc *rpc, size_t max_bytes, struct v3_span *
 
 void unpack_drop(struct rpc *rpc)
 {
-    if (ms_queue_holds(&rpc->packed)) {
-        ms_queue_remove(&rpc->packed);
+    if (ms_queue_holds(&rpc->decompress_wait)) {
+        ms_queue_remove(&rpc->decompress_wait);
     }
     rpc->v3->unpacked_bytes -= rpc->unpacked_bytes;
     rpc->unpacked_bytes = 0;
@@ -83,11 +83,11 @@ void unpack_begin_turn(struct v3 *v3)
 
 struct rpc *unpack_take_waiting(struct v3 *v3)
 {
-    struct ms_queue_node *node = ms_queue_first(&v3->packed);
+    struct ms_queue_node *node = ms_queue_first(&v3->decompress_waiters);
 
     if (node == NULL || v3->unpacked_in_turn >= ITERATION_BYTES_MAX) {
         return NULL;
     }
     ms_queue_remove(node);
-    return MS_QUEUE_OWNER(node, struct rpc, packed);
+    return MS_QUEUE_OWNER(node, struct rpc, decompress_wait);
 }

@@ -55,7 +55,7 @@ static rpc_handler *const handlers[V3_CALL_COUNT] = {
 void v3_init(struct v3 *v3)
 {
     ms_queue_init(&v3->streams);
-    ms_queue_init(&v3->packed);
+    ms_queue_init(&v3->decompress_waiters);
     ms_queue_init(&v3->yielded);
 }
 
@@ -67,7 +67,7 @@ void v3_pump(struct v3 *v3, struct ms_instant now)
 
 int v3_next_due_ms(const struct v3 *v3, struct ms_instant now)
 {
-    return ms_queue_is_empty(&v3->packed) && ms_queue_is_empty(&v3->yielded)
+    return ms_queue_is_empty(&v3->decompress_waiters) && ms_queue_is_empty(&v3->yielded)
                ? streams_next_due_ms(v3, now)
                : 0;
 }

@@ -47,7 +47,7 @@ struct v3 {
     size_t renewals;            /* of leases, under way */
     bool is_draining;           /* the process is about to stop, and streams end: to be set then */
     struct ms_queue yielded;    /* streams that have more requests, and let others go first */
-    struct ms_queue packed;     /* calls whose request is to be unpacked in the next turn */
+    struct ms_queue decompress_waiters;     /* calls whose request is to be unpacked in the next turn */
     size_t unpacked_in_turn;
     size_t unpacked_bytes; /* of requests that are not answered yet */
 };

@@ -16,14 +16,14 @@
 /* The length of what follows the head, according to it; 0: impossible. */
 static inline size_t snapshot_chunk_length(const uint8_t header[SNAPSHOT_CHUNK_HEADER_BYTES])
 {
-    uint32_t length = ms_le_get_u32(header) & ~SNAPSHOT_PACKED_BIT;
+    uint32_t length = ms_le_get_u32(header) & ~SNAPSHOT_COMPRESSED_BIT;
 
     return length <= SNAPSHOT_CHUNK_BYTES ? length : 0;
 }
 
-static inline bool snapshot_chunk_is_packed(const uint8_t header[SNAPSHOT_CHUNK_HEADER_BYTES])
+static inline bool snapshot_chunk_is_compressed(const uint8_t header[SNAPSHOT_CHUNK_HEADER_BYTES])
 {
-    return (ms_le_get_u32(header) & SNAPSHOT_PACKED_BIT) != 0;
+    return (ms_le_get_u32(header) & SNAPSHOT_COMPRESSED_BIT) != 0;
 }
 
 static inline uint32_t snapshot_chunk_number(const uint8_t header[SNAPSHOT_CHUNK_HEADER_BYTES])
@@ -32,10 +32,10 @@ static inline uint32_t snapshot_chunk_number(const uint8_t header[SNAPSHOT_CHUNK
 }
 
 /* Of the stored bytes, as they stand in the file. */
-static inline uint64_t snapshot_chunk_checksum(uint32_t number, bool packed, const uint8_t *stored,
+static inline uint64_t snapshot_chunk_checksum(uint32_t number, bool compressed, const uint8_t *stored,
                                                size_t length)
 {
-    return XXH3_64bits_withSeed(stored, length, number + ((uint64_t)packed << 32));
+    return XXH3_64bits_withSeed(stored, length, number + ((uint64_t)compressed << 32));
 }
 
 /* Whether the stored bytes are those that the head was made for. */
@@ -43,16 +43,16 @@ static inline bool snapshot_chunk_is_sound(const uint8_t header[SNAPSHOT_CHUNK_H
                                            const uint8_t *stored, size_t length)
 {
     return ms_le_get_u64(header + 8) == snapshot_chunk_checksum(snapshot_chunk_number(header),
-                                                              snapshot_chunk_is_packed(header),
+                                                              snapshot_chunk_is_compressed(header),
                                                               stored, length);
 }
 
 static inline void snapshot_chunk_frame(uint8_t header[SNAPSHOT_CHUNK_HEADER_BYTES], uint32_t number,
-                                        bool packed, const uint8_t *stored, size_t length)
+                                        bool compressed, const uint8_t *stored, size_t length)
 {
-    ms_le_put_u32(header, (uint32_t)length | (packed ? SNAPSHOT_PACKED_BIT : 0));
+    ms_le_put_u32(header, (uint32_t)length | (compressed ? SNAPSHOT_COMPRESSED_BIT : 0));
     ms_le_put_u32(header + 4, number);
-    ms_le_put_u64(header + 8, snapshot_chunk_checksum(number, packed, stored, length));
+    ms_le_put_u64(header + 8, snapshot_chunk_checksum(number, compressed, stored, length));
 }
 
 #endif

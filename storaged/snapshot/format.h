@@ -46,7 +46,7 @@
 
 #define SNAPSHOT_CHUNK_BYTES      (256 * 1024)
 #define SNAPSHOT_CHUNK_HEADER_BYTES 16
-#define SNAPSHOT_PACKED_BIT       UINT32_C(0x80000000)
+#define SNAPSHOT_COMPRESSED_BIT       UINT32_C(0x80000000)
 #define SNAPSHOT_HEADER_BYTES     64 /* of format 1; what came later follows it */
 #define SNAPSHOT_ENGINE_NAME_BYTES     8
 

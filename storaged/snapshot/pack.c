@@ -52,7 +52,7 @@ void snapshot_packer_destroy(struct snapshot_packer *packer)
 }
 
 int snapshot_pack(struct snapshot_packer *packer, const uint8_t *payload, size_t payload_bytes,
-                  uint8_t *dst, size_t *packed, struct ms_err *err)
+                  uint8_t *dst, size_t *compressed, struct ms_err *err)
 {
     size_t done;
 
@@ -62,7 +62,7 @@ int snapshot_pack(struct snapshot_packer *packer, const uint8_t *payload, size_t
     if (ZSTD_isError(done)) {
         return no_memory(err); /* there is room for the worst case: nothing else can fail */
     }
-    *packed = done;
+    *compressed = done;
     return MS_OK;
 }
 
@@ -89,13 +89,13 @@ void snapshot_unpacker_destroy(struct snapshot_unpacker *unpacker)
     }
 }
 
-int snapshot_unpack(struct snapshot_unpacker *unpacker, const uint8_t *packed, size_t packed_bytes,
+int snapshot_unpack(struct snapshot_unpacker *unpacker, const uint8_t *compressed, size_t compressed_bytes,
                     uint8_t *dst, size_t *payload_bytes)
 {
     /* One call for the whole: it writes to dst, whose size it keeps to, and to no window of its
      * own. */
     size_t done =
-        ZSTD_decompressDCtx(unpacker->context, dst, SNAPSHOT_CHUNK_BYTES, packed, packed_bytes);
+        ZSTD_decompressDCtx(unpacker->context, dst, SNAPSHOT_CHUNK_BYTES, compressed, compressed_bytes);
 
     if (ZSTD_isError(done) || done == 0) {
         return MS_ECORRUPT;

@@ -13,12 +13,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    const struct v3_span packed = {.data = data, .len_bytes = size};
+    const struct v3_span compressed = {.data = data, .len_bytes = size};
     volatile uint8_t last;
     size_t out_bytes;
     uint8_t *out;
 
-    if (v3_gunzip(packed, LIMIT_BYTES, &out, &out_bytes) != MS_OK) {
+    if (v3_gunzip(compressed, LIMIT_BYTES, &out, &out_bytes) != MS_OK) {
         return 0;
     }
     if (out_bytes > LIMIT_BYTES) {

@@ -135,18 +135,18 @@ static char frames[65536];
 static size_t frames_bytes;
 
 /* Adds a compressed message that has the text count times. */
-static void add_packed(const char *text, size_t text_bytes, size_t count)
+static void add_compressed(const char *text, size_t text_bytes, size_t count)
 {
     char *frame = frames + frames_bytes;
-    const size_t packed_bytes = pack(text, text_bytes, count, frame + REPLY_FRAME_BYTES,
+    const size_t compressed_bytes = pack(text, text_bytes, count, frame + REPLY_FRAME_BYTES,
                                      sizeof(frames) - frames_bytes - REPLY_FRAME_BYTES);
 
     frame[0] = 1;
-    ms_be_put_u32((uint8_t *)frame + 1, (uint32_t)packed_bytes);
-    frames_bytes += REPLY_FRAME_BYTES + packed_bytes;
+    ms_be_put_u32((uint8_t *)frame + 1, (uint32_t)compressed_bytes);
+    frames_bytes += REPLY_FRAME_BYTES + compressed_bytes;
 }
 
-static void start_packed(const char *encoding)
+static void start_compressed(const char *encoding)
 {
     start(frames, frames_bytes);
     client.header = "grpc-encoding";
@@ -157,8 +157,8 @@ Test(grpc, messages_may_be_compressed)
 {
     struct ms_command command;
 
-    add_packed("\n\1a\x12\1b", 6, 1);
-    start_packed("gzip");
+    add_compressed("\n\1a\x12\1b", 6, 1);
+    start_compressed("gzip");
     fixture_status(1, 1);
     call("/etcdserverpb.KV/Put");
     fixture_apply(expect_command(&command), MS_RESULT_OK, 7);
@@ -171,11 +171,11 @@ Test(grpc, compressed_and_plain_requests_follow_each_other)
     struct ms_command command;
     struct ms_op_id id;
 
-    add_packed("\x08\5", 2, 1);
+    add_compressed("\x08\5", 2, 1);
     memcpy(frames + frames_bytes, "\0\0\0\0\2\x08\6", 7);
     frames_bytes += 7;
-    add_packed("\x08\7", 2, 1);
-    start_packed("gzip");
+    add_compressed("\x08\7", 2, 1);
+    start_compressed("gzip");
     call("/etcdserverpb.Lease/LeaseKeepAlive");
     for (uint64_t lease = 5; lease <= 7; lease++) {
         id = expect_command(&command);
@@ -187,8 +187,8 @@ Test(grpc, compressed_and_plain_requests_follow_each_other)
 
 Test(grpc, a_small_message_does_not_become_a_large_one)
 {
-    add_packed("0123456789", 10, 1000000);
-    start_packed("gzip");
+    add_compressed("0123456789", 10, 1000000);
+    start_compressed("gzip");
     call("/etcdserverpb.KV/Put");
     http2_expect(&client, "grpc-status=8 grpc-message=grpc: received message larger than max ]end");
 }
@@ -197,8 +197,8 @@ Test(grpc, what_takes_long_to_unpack_waits_for_the_next_turn)
 {
     struct ms_command command;
 
-    add_packed("\x08\5", 2, 1);
-    start_packed("gzip");
+    add_compressed("\x08\5", 2, 1);
+    start_compressed("gzip");
     fixture.apid.v3.unpacked_in_turn = SIZE_MAX; /* by others */
     call("/etcdserverpb.Lease/LeaseKeepAlive");
     fixture_apply(expect_command(&command), MS_RESULT_LEASE_NOT_FOUND, 7);
@@ -209,8 +209,8 @@ Test(grpc, what_takes_long_to_unpack_waits_for_the_next_turn)
 
 Test(grpc, of_unknown_compressions_a_client_hears_which_are_known)
 {
-    add_packed("\n\1a", 3, 1);
-    start_packed("snappy");
+    add_compressed("\n\1a", 3, 1);
+    start_compressed("snappy");
     call("/etcdserverpb.KV/Put");
     http2_expect(&client, "grpc-status=12 grpc-message=grpc: Decompressor is not installed for "
                           "this grpc-encoding grpc-accept-encoding=identity,gzip ]end");
@@ -218,8 +218,8 @@ Test(grpc, of_unknown_compressions_a_client_hears_which_are_known)
 
 Test(grpc, compressed_messages_need_a_name_for_that)
 {
-    add_packed("\n\1a", 3, 1);
-    start_packed("identity");
+    add_compressed("\n\1a", 3, 1);
+    start_compressed("identity");
     call("/etcdserverpb.KV/Put");
     http2_expect(&client, "grpc-status=13 ");
 }

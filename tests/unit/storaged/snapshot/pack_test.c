@@ -8,7 +8,7 @@
 #include <string.h>
 
 static uint8_t payload[SNAPSHOT_CHUNK_BYTES];
-static uint8_t packed[SNAPSHOT_COMPRESS_BOUND];
+static uint8_t compressed[SNAPSHOT_COMPRESS_BOUND];
 static uint8_t back[SNAPSHOT_CHUNK_BYTES];
 static struct snapshot_packer *packer;
 static struct snapshot_unpacker *unpacker;
@@ -42,8 +42,8 @@ static size_t pack(size_t payload_bytes)
 {
     size_t length = 0;
 
-    cr_assert_eq(snapshot_pack(packer, payload, payload_bytes, packed, &length, NULL), MS_OK);
-    cr_assert_leq(length, sizeof(packed));
+    cr_assert_eq(snapshot_pack(packer, payload, payload_bytes, compressed, &length, NULL), MS_OK);
+    cr_assert_leq(length, sizeof(compressed));
     return length;
 }
 
@@ -60,7 +60,7 @@ Test(snapshot_pack, every_length_comes_out_as_it_went_in)
             fill(letters);
             length = pack(lengths[i]);
             memset(back, 0xee, sizeof(back));
-            cr_assert_eq(snapshot_unpack(unpacker, packed, length, back, &got), MS_OK);
+            cr_assert_eq(snapshot_unpack(unpacker, compressed, length, back, &got), MS_OK);
             cr_assert_eq(got, lengths[i]);
             cr_assert_eq(memcmp(back, payload, got), 0);
         }
@@ -82,15 +82,15 @@ Test(snapshot_pack, other_bytes_are_corrupt_and_leave_the_length_alone)
     size_t length;
     size_t got = 77;
 
-    cr_assert_eq(snapshot_unpack(unpacker, packed, 0, back, &got), MS_ECORRUPT);
-    memset(packed, 'x', 1000);
-    cr_assert_eq(snapshot_unpack(unpacker, packed, 1000, back, &got), MS_ECORRUPT);
+    cr_assert_eq(snapshot_unpack(unpacker, compressed, 0, back, &got), MS_ECORRUPT);
+    memset(compressed, 'x', 1000);
+    cr_assert_eq(snapshot_unpack(unpacker, compressed, 1000, back, &got), MS_ECORRUPT);
     fill(4);
     length = pack(50000);
     for (size_t cut = 0; cut < length; cut += 1 + length / 50) {
-        cr_assert_eq(snapshot_unpack(unpacker, packed, cut, back, &got), MS_ECORRUPT);
+        cr_assert_eq(snapshot_unpack(unpacker, compressed, cut, back, &got), MS_ECORRUPT);
     }
     cr_assert_eq(got, 77);
-    cr_assert_eq(snapshot_unpack(unpacker, packed, length, back, &got), MS_OK,
+    cr_assert_eq(snapshot_unpack(unpacker, compressed, length, back, &got), MS_OK,
                  "it is still of use");
 }

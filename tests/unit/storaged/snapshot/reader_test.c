@@ -138,14 +138,14 @@ Test(snapshot_reader, damage_is_found_anywhere)
 
 /* The stream inside all chunks, heap. */
 static uint8_t *stream_of(const uint8_t *data, size_t len_bytes, size_t *stream_bytes,
-                          size_t *packed_chunks)
+                          size_t *compressed_chunks)
 {
     struct snapshot_unpacker *unpacker;
     uint8_t *stream = NULL;
     size_t capacity = 0;
 
     *stream_bytes = 0;
-    *packed_chunks = 0;
+    *compressed_chunks = 0;
     MUST(snapshot_unpacker_create(&unpacker, err));
     for (size_t at = 0; at < len_bytes;) {
         size_t length = snapshot_chunk_length(data + at);
@@ -155,11 +155,11 @@ static uint8_t *stream_of(const uint8_t *data, size_t len_bytes, size_t *stream_
         capacity += SNAPSHOT_CHUNK_BYTES;
         stream = realloc(stream, capacity);
         cr_assert_not_null(stream);
-        if (snapshot_chunk_is_packed(data + at)) {
+        if (snapshot_chunk_is_compressed(data + at)) {
             cr_assert_eq(
                 snapshot_unpack(unpacker, stored, length, stream + *stream_bytes, &payload_bytes),
                 MS_OK);
-            (*packed_chunks)++;
+            (*compressed_chunks)++;
         } else {
             memcpy(stream + *stream_bytes, stored, length);
         }
@@ -196,8 +196,8 @@ static uint8_t *make_unpacked(const uint8_t *data, size_t len_bytes, size_t *out
 {
     const size_t engine_name_end = SNAPSHOT_HEADER_BYTES + SNAPSHOT_ENGINE_NAME_BYTES;
     size_t stream_bytes;
-    size_t packed_chunks;
-    uint8_t *stream = stream_of(data, len_bytes, &stream_bytes, &packed_chunks);
+    size_t compressed_chunks;
+    uint8_t *stream = stream_of(data, len_bytes, &stream_bytes, &compressed_chunks);
     uint8_t *framed;
     uint8_t *digest;
 
@@ -228,12 +228,12 @@ static void write_file(const struct world *world, struct snapshot_file *file, co
 }
 
 /* What compresses is packed, and comes out as it went in. */
-Test(snapshot_reader, chunks_are_packed_where_that_makes_them_smaller)
+Test(snapshot_reader, chunks_are_compressed_where_that_makes_them_smaller)
 {
     struct snapshot_file file;
     struct world world;
     size_t stream_bytes;
-    size_t packed_chunks;
+    size_t compressed_chunks;
     uint8_t *data;
 
     world_init(&world, "chunks_are_packed_where_that_makes_them_smaller");
@@ -250,8 +250,8 @@ Test(snapshot_reader, chunks_are_packed_where_that_makes_them_smaller)
     }
     file = take_snapshot(&world);
     data = load_file(&world, &file);
-    free(stream_of(data, file.size_bytes, &stream_bytes, &packed_chunks));
-    cr_assert_gt(packed_chunks, 5);
+    free(stream_of(data, file.size_bytes, &stream_bytes, &compressed_chunks));
+    cr_assert_gt(compressed_chunks, 5);
     cr_assert_lt(file.size_bytes, stream_bytes / 3);
     cr_assert_eq(read_through(data, file.size_bytes, NULL), MS_OK);
     free(data);
@@ -295,7 +295,7 @@ Test(snapshot_reader, a_format_is_held_to_what_it_has)
     uint8_t *data;
     uint8_t *old;
     size_t old_bytes;
-    size_t packed_bytes;
+    size_t compressed_bytes;
 
     world_init(&world, "a_format_is_held_to_what_it_has");
     write_some(&world, 20);
@@ -307,9 +307,9 @@ Test(snapshot_reader, a_format_is_held_to_what_it_has)
     MUST(snapshot_packer_create(&packer, err));
     MUST(snapshot_pack(packer, old + SNAPSHOT_CHUNK_HEADER_BYTES,
                        old_bytes - SNAPSHOT_CHUNK_HEADER_BYTES, framed + SNAPSHOT_CHUNK_HEADER_BYTES,
-                       &packed_bytes, err));
-    snapshot_chunk_frame(framed, 0, true, framed + SNAPSHOT_CHUNK_HEADER_BYTES, packed_bytes);
-    cr_assert_eq(read_through(framed, SNAPSHOT_CHUNK_HEADER_BYTES + packed_bytes, &cause),
+                       &compressed_bytes, err));
+    snapshot_chunk_frame(framed, 0, true, framed + SNAPSHOT_CHUNK_HEADER_BYTES, compressed_bytes);
+    cr_assert_eq(read_through(framed, SNAPSHOT_CHUNK_HEADER_BYTES + compressed_bytes, &cause),
                  MS_ECORRUPT);
     cr_assert_not_null(strstr(cause.text, "a packed chunk"), "%s", cause.text);
 
@@ -333,15 +333,15 @@ Test(snapshot_reader, decompression_bomb_is_rejected)
     for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
         uint8_t *zeros = calloc(1, sizes[i]);
         uint8_t *bomb = malloc(SNAPSHOT_CHUNK_HEADER_BYTES + ZSTD_compressBound(sizes[i]));
-        size_t packed_bytes;
+        size_t compressed_bytes;
 
         cr_assert(zeros != NULL && bomb != NULL);
-        packed_bytes = ZSTD_compress(bomb + SNAPSHOT_CHUNK_HEADER_BYTES, ZSTD_compressBound(sizes[i]),
+        compressed_bytes = ZSTD_compress(bomb + SNAPSHOT_CHUNK_HEADER_BYTES, ZSTD_compressBound(sizes[i]),
                                      zeros, sizes[i], 1);
-        cr_assert_not(ZSTD_isError(packed_bytes));
-        cr_assert_leq(packed_bytes, SNAPSHOT_CHUNK_BYTES);
-        snapshot_chunk_frame(bomb, 0, true, bomb + SNAPSHOT_CHUNK_HEADER_BYTES, packed_bytes);
-        cr_assert_eq(read_through(bomb, SNAPSHOT_CHUNK_HEADER_BYTES + packed_bytes, &cause),
+        cr_assert_not(ZSTD_isError(compressed_bytes));
+        cr_assert_leq(compressed_bytes, SNAPSHOT_CHUNK_BYTES);
+        snapshot_chunk_frame(bomb, 0, true, bomb + SNAPSHOT_CHUNK_HEADER_BYTES, compressed_bytes);
+        cr_assert_eq(read_through(bomb, SNAPSHOT_CHUNK_HEADER_BYTES + compressed_bytes, &cause),
                      MS_ECORRUPT);
         cr_assert_not_null(strstr(cause.text, "cannot be unpacked"), "%s", cause.text);
         free(bomb);
