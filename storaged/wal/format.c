@@ -16,7 +16,7 @@
 #define WAL_HARD_STATE_BYTES 24u
 #define WAL_CONF_BYTES       8u
 #define WAL_POSITION_BYTES       16u
-#define WAL_OPENING_NUMBERS  (WAL_OPENING_BYTES / 8)
+#define WAL_CHECKPOINT_NUMBERS  (WAL_CHECKPOINT_BYTES / 8)
 
 static const uint8_t wal_magic[8] = {'M', 'S', 'W', 'A', 'L', 'S', 'E', 'G'};
 
@@ -74,19 +74,19 @@ static size_t wal_put_record(uint8_t *dst, enum wal_record_type type, size_t bod
     return total;
 }
 
-size_t wal_put_opening(uint8_t *dst, const struct wal_opening *opening)
+size_t wal_put_checkpoint(uint8_t *dst, const struct wal_segment_checkpoint *checkpoint)
 {
-    const struct log_state *state = &opening->state;
-    const uint64_t numbers[WAL_OPENING_NUMBERS] = {
-        opening->previous_sequence, opening->previous_end,  opening->previous_lowest,
-        opening->previous_confs,    state->hard_state.term, state->hard_state.vote,
+    const struct log_state *state = &checkpoint->state;
+    const uint64_t numbers[WAL_CHECKPOINT_NUMBERS] = {
+        checkpoint->previous_sequence, checkpoint->previous_end,  checkpoint->previous_lowest,
+        checkpoint->previous_confs,    state->hard_state.term, state->hard_state.vote,
         state->hard_state.commit,   state->first_index,     state->last_index,
         state->last_term,           state->compacted_term,  state->snapshot_index,
         state->snapshot_term,
     };
-    size_t total = wal_put_record(dst, WAL_RECORD_OPENING, WAL_OPENING_BYTES);
+    size_t total = wal_put_record(dst, WAL_RECORD_CHECKPOINT, WAL_CHECKPOINT_BYTES);
 
-    for (size_t i = 0; i < WAL_OPENING_NUMBERS; i++) {
+    for (size_t i = 0; i < WAL_CHECKPOINT_NUMBERS; i++) {
         ms_le_put_u64(dst + WAL_RECORD_BYTES + 8 * i, numbers[i]);
     }
     return total;
@@ -178,17 +178,17 @@ bool wal_batch_valid(const uint8_t *batch, size_t len_bytes, const struct wal_he
                                                         segment->salt);
 }
 
-static int wal_decode_opening(const uint8_t *body, size_t body_bytes, struct wal_opening *out)
+static int wal_decode_checkpoint(const uint8_t *body, size_t body_bytes, struct wal_segment_checkpoint *out)
 {
-    uint64_t numbers[WAL_OPENING_NUMBERS];
+    uint64_t numbers[WAL_CHECKPOINT_NUMBERS];
 
-    if (body_bytes != WAL_OPENING_BYTES) {
+    if (body_bytes != WAL_CHECKPOINT_BYTES) {
         return MS_ECORRUPT;
     }
-    for (size_t i = 0; i < WAL_OPENING_NUMBERS; i++) {
+    for (size_t i = 0; i < WAL_CHECKPOINT_NUMBERS; i++) {
         numbers[i] = ms_le_get_u64(body + 8 * i);
     }
-    *out = (struct wal_opening){
+    *out = (struct wal_segment_checkpoint){
         .previous_sequence = numbers[0],
         .previous_end = numbers[1],
         .previous_lowest = numbers[2],
@@ -224,8 +224,8 @@ static int wal_decode_body(uint32_t type, const uint8_t *body, size_t body_bytes
 {
     /* A number from the disk, not one of ours: everything unknown falls through to the end. */
     switch (type) {
-    case WAL_RECORD_OPENING:
-        return wal_decode_opening(body, body_bytes, &out->opening);
+    case WAL_RECORD_CHECKPOINT:
+        return wal_decode_checkpoint(body, body_bytes, &out->checkpoint);
     case WAL_RECORD_ENTRY:
         return wal_decode_entry(body, body_bytes, &out->entry);
     case WAL_RECORD_HARD_STATE:

@@ -58,7 +58,7 @@ struct wal_header {
 };
 
 enum wal_record_type {
-    WAL_RECORD_OPENING = 1,
+    WAL_RECORD_CHECKPOINT = 1,
     WAL_RECORD_ENTRY = 2,
     WAL_RECORD_HARD_STATE = 3,
     WAL_RECORD_CONF = 4,
@@ -68,20 +68,20 @@ enum wal_record_type {
 };
 
 /* The body of an OPENING: the numbers below, 8 bytes each, in this order. */
-struct wal_opening {
+struct wal_segment_checkpoint {
     uint64_t previous_sequence; /* 0: there was none */
     uint64_t previous_end;      /* offset behind its last batch */
     raft_index previous_lowest; /* lowest index of an entry record in it; 0: has none */
     uint64_t previous_confs;    /* CONF records in it */
     struct log_state state;     /* as the segments before leave it */
 };
-#define WAL_OPENING_BYTES 104u
+#define WAL_CHECKPOINT_BYTES 104u
 
 /* A decoded record with its body; pointers are into the batch. */
 struct wal_item {
     enum wal_record_type type;
     union {
-        struct wal_opening opening;
+        struct wal_segment_checkpoint checkpoint;
         struct log_entry entry;
         struct ms_hard_state hard_state;
         struct {
@@ -121,7 +121,7 @@ int wal_header_decode(const uint8_t *block, struct wal_header *out, struct ms_er
  * Writers of records: dst must have room for wal_record_bytes of the body; the bytes taken are
  * returned.
  */
-size_t wal_put_opening(uint8_t *dst, const struct wal_opening *opening);
+size_t wal_put_checkpoint(uint8_t *dst, const struct wal_segment_checkpoint *checkpoint);
 size_t wal_put_entry(uint8_t *dst, const struct log_entry *entry);
 size_t wal_put_hard_state(uint8_t *dst, const struct ms_hard_state *hard_state);
 size_t wal_put_conf(uint8_t *dst, raft_index index, const uint8_t *conf, size_t conf_bytes);

@@ -17,8 +17,8 @@ struct wal_found {
     struct wal_header header;
     uint64_t file_bytes;
     bool used; /* holds a valid opening */
-    uint64_t opening_number;
-    struct wal_opening opening;
+    uint64_t checkpoint_number;
+    struct wal_segment_checkpoint checkpoint;
 };
 
 struct wal_found_list {

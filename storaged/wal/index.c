@@ -48,8 +48,8 @@ static int state_take_opening(const struct log_state *state, const struct log_st
 int wal_state_apply(struct log_state *state, const struct wal_item *item, struct ms_err *err)
 {
     switch (item->type) {
-    case WAL_RECORD_OPENING:
-        return state_take_opening(state, &item->opening.state, err);
+    case WAL_RECORD_CHECKPOINT:
+        return state_take_opening(state, &item->checkpoint.state, err);
     case WAL_RECORD_ENTRY:
         return state_take_entry(state, &item->entry, err);
     case WAL_RECORD_HARD_STATE:

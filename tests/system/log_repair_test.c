@@ -61,7 +61,7 @@ static bool is_done(const void *ctx)
 
         found = pread(fd, record, sizeof(record), offset) == sizeof(record) &&
                 ms_le_get_u32(record) == step->record &&
-                (step->record == WAL_RECORD_OPENING ||
+                (step->record == WAL_RECORD_CHECKPOINT ||
                  ms_le_get_u64(record + WAL_RECORD_BYTES) >= step->index);
     }
     (void)close(fd);
@@ -183,12 +183,12 @@ static void expect_healing_after(enum wal_record_type record, enum death death)
 
 Test(log_repair, after_the_seal_a_kill_destroys_nothing)
 {
-    expect_rejection_after(WAL_RECORD_OPENING, STORAGED_KILLED);
+    expect_rejection_after(WAL_RECORD_CHECKPOINT, STORAGED_KILLED);
 }
 
 Test(log_repair, after_the_seal_a_power_cut_destroys_nothing)
 {
-    expect_rejection_after(WAL_RECORD_OPENING, POWER_CUT);
+    expect_rejection_after(WAL_RECORD_CHECKPOINT, POWER_CUT);
 }
 
 Test(log_repair, after_the_mark_of_the_snapshot_a_kill_is_outlived)

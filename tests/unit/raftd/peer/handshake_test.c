@@ -11,7 +11,7 @@
 static const uint8_t cluster_key[MS_CLUSTER_KEY_BYTES] = {1, 2, 3};
 
 /* Both sides' keys; what each sees of the other's opening is given. */
-static bool keys_agree(struct peer_opening a, struct peer_opening b, const uint8_t *seen_by_a,
+static bool keys_agree(struct peer_preamble a, struct peer_preamble b, const uint8_t *seen_by_a,
                        const uint8_t *seen_by_b, const uint8_t *key_b)
 {
     struct peer_encryption_keys keys_a;
@@ -26,9 +26,9 @@ static bool keys_agree(struct peer_opening a, struct peer_opening b, const uint8
 
 Test(peer_handshake, both_sides_find_the_same_keys)
 {
-    struct peer_opening a;
-    struct peer_opening b;
-    struct peer_opening c;
+    struct peer_preamble a;
+    struct peer_preamble b;
+    struct peer_preamble c;
     uint8_t other_key[MS_CLUSTER_KEY_BYTES] = {1, 2, 4};
 
     cr_assert_geq(sodium_init(), 0);
@@ -44,8 +44,8 @@ Test(peer_handshake, both_sides_find_the_same_keys)
 Test(peer_handshake, the_secret_is_wiped_after_use)
 {
     static const uint8_t zero[32];
-    struct peer_opening a;
-    struct peer_opening b;
+    struct peer_preamble a;
+    struct peer_preamble b;
     struct peer_encryption_keys keys;
 
     cr_assert_geq(sodium_init(), 0);
@@ -58,8 +58,8 @@ Test(peer_handshake, the_secret_is_wiped_after_use)
 /* Public keys that make the shared secret zero whatever ours is. */
 Test(peer_handshake, a_key_of_small_order_is_rejected)
 {
-    struct peer_opening mine;
-    struct peer_opening theirs;
+    struct peer_preamble mine;
+    struct peer_preamble theirs;
     struct peer_encryption_keys keys;
 
     cr_assert_geq(sodium_init(), 0);
@@ -74,8 +74,8 @@ Test(peer_handshake, a_key_of_small_order_is_rejected)
 
 Test(peer_handshake, preamble_mismatches_have_distinct_errors)
 {
-    struct peer_opening plain;
-    struct peer_opening sealed;
+    struct peer_preamble plain;
+    struct peer_preamble sealed;
 
     cr_assert_geq(sodium_init(), 0);
     peer_handshake_open(false, &plain);

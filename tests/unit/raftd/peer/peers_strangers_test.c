@@ -45,10 +45,10 @@ static bool stranger_is_cut(int fd)
 
 static void stranger_send_opening(int fd)
 {
-    struct peer_opening opening;
+    struct peer_preamble preamble;
 
-    peer_handshake_open(false, &opening);
-    stranger_send(fd, opening.bytes, sizeof(opening.bytes));
+    peer_handshake_open(false, &preamble);
+    stranger_send(fd, preamble.bytes, sizeof(preamble.bytes));
 }
 
 static void stranger_send_head(int fd, uint8_t type, uint32_t len_bytes)
@@ -134,10 +134,10 @@ Test(peers_strangers, random_bytes_are_cut)
         }
         /* Some begin well. */
         if (round % 2 == 0) {
-            struct peer_opening opening;
+            struct peer_preamble preamble;
 
-            peer_handshake_open(true, &opening);
-            memcpy(bytes, opening.bytes, sizeof(opening.bytes));
+            peer_handshake_open(true, &preamble);
+            memcpy(bytes, preamble.bytes, sizeof(preamble.bytes));
         }
         stranger_send(fd, bytes, sizeof(bytes));
         network_until(network, stranger_is_cut(fd));
