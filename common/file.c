@@ -13,7 +13,7 @@ int ms_file_open(int dir_fd, const char *name, int flags)
 {
     /* Of a regular file O_NONBLOCK changes nothing. */
     int fd = openat(dir_fd, name, flags | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
-    struct stat found;
+    struct stat st;
     int failed = 0;
 
     if (fd < 0) {
@@ -22,10 +22,10 @@ int ms_file_open(int dir_fd, const char *name, int flags)
         }
         return -1;
     }
-    if (fstat(fd, &found) != 0) {
+    if (fstat(fd, &st) != 0) {
         failed = errno;
-    } else if (!S_ISREG(found.st_mode)) {
-        failed = S_ISDIR(found.st_mode) ? EISDIR : EISNAM;
+    } else if (!S_ISREG(st.st_mode)) {
+        failed = S_ISDIR(st.st_mode) ? EISDIR : EISNAM;
     }
     if (failed != 0) {
         (void)close(fd);
@@ -37,9 +37,9 @@ int ms_file_open(int dir_fd, const char *name, int flags)
 
 bool ms_file_is_special(const char *path)
 {
-    struct stat found;
+    struct stat st;
 
-    return stat(path, &found) == 0 && !S_ISREG(found.st_mode);
+    return stat(path, &st) == 0 && !S_ISREG(st.st_mode);
 }
 
 void ms_file_close(int fd)

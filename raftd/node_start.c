@@ -17,7 +17,7 @@ static bool log_is_empty(const struct raftd_node *node)
 }
 
 /* Lays the first entries of a new cluster into the log (all founders lay the same). */
-static void found(struct raftd_node *node)
+static void bootstrap_cluster(struct raftd_node *node)
 {
     const struct membership_founding founding = {
         .cluster_id = admission_founding_cluster_id(&node->admission),
@@ -68,7 +68,7 @@ static void begin(struct raftd_node *node)
     if (node->config.join != 0) {
         join(node);
     } else if (hard->term == 0 && hard->commit == 0) {
-        found(node);
+        bootstrap_cluster(node);
     } else {
         (void)raftd_node_fail(node, MS_EINVAL,
                               "this node was started with --join and has not joined yet: start it "

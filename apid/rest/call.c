@@ -35,11 +35,11 @@ static enum ms_route route_of(enum api_kind kind)
     return MS_ROUTE_OTHER;
 }
 
-void call_respond(const struct call *call, const struct response *found)
+void call_respond(const struct call *call, const struct response *original)
 {
     const struct rest *rest = call->rest;
     const enum ms_route route = route_of(call->request.kind);
-    struct response response = *found;
+    struct response response = *original;
 
     if (!http_has_space(call->exchange, response.body_bytes)) {
         /* Only reads have answers that large, so this hides no write that took effect. */

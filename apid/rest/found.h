@@ -10,12 +10,12 @@
 #include "common/kv/kv.h"
 
 /* What the conditions of a GET make of the version that was found (RFC 9110 13.2.2). Borrows it. */
-struct response found_version(const struct api_request *request, const struct ms_kv *kv);
+struct response read_response_for_key(const struct api_request *request, const struct ms_kv *kv);
 
 /* The same when there is no such key. */
 struct response found_nothing(const struct api_request *request);
 
 /* For a listing that list_finish has closed. Borrows it. */
-struct response found_list(const struct list *list);
+struct response read_response_for_list(const struct list *list);
 
 #endif

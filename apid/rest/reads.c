@@ -38,7 +38,7 @@ static void on_key_read(void *ctx, const struct store_result *result)
         return;
     }
     kvs = result->op->kvs;
-    response = ms_kv_list_next(&kvs, &kv) ? found_version(&read->call.request, &kv)
+    response = ms_kv_list_next(&kvs, &kv) ? read_response_for_key(&read->call.request, &kv)
                                         : found_nothing(&read->call.request);
     call_respond(&read->call, &response);
 }
@@ -69,7 +69,7 @@ static void on_list_read(void *ctx, const struct store_result *result)
     } else if (list_finish(&list) != MS_OK) {
         call_reject(&read->call, API_ERROR_INTERNAL);
     } else {
-        const struct response response = found_list(&list);
+        const struct response response = read_response_for_list(&list);
 
         call_respond(&read->call, &response);
     }

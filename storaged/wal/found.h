@@ -13,7 +13,7 @@
 #include "storaged/wal/segment.h"
 
 /* One file as found. */
-struct wal_found {
+struct wal_segment_file {
     struct wal_header header;
     uint64_t file_bytes;
     bool used; /* holds a valid opening */
@@ -21,26 +21,26 @@ struct wal_found {
     struct wal_segment_checkpoint checkpoint;
 };
 
-struct wal_found_list {
-    struct wal_found *files; /* owned; ascending in sequence */
+struct wal_segment_list {
+    struct wal_segment_file *files; /* owned; ascending in sequence */
     size_t count;
     size_t capacity;
 };
 
 /* Opens the directory, which must be there. The caller owns *out_fd. MS_ENOENT, MS_EIO. */
-int wal_found_look(const char *path, int *out_fd, struct ms_err *err);
+int wal_segment_list_open_dir(const char *path, int *out_fd, struct ms_err *err);
 
 /*
  * Lists the directory (path names it in messages, disk->dir_fd is it) and reads the head of every
  * segment. MS_EINVAL: a file that does not belong there, or of another format; MS_ECORRUPT: a
  * damaged head; err names it. The list must be freed in either case.
  */
-int wal_found_read(const struct wal_disk *disk, const char *path, struct wal_found_list *list,
+int wal_segment_list_read(const struct wal_disk *disk, const char *path, struct wal_segment_list *list,
                    struct ms_err *err);
-void wal_found_free(struct wal_found_list *list);
+void wal_segment_list_free(struct wal_segment_list *list);
 
 /* Fills *err with a fault in that file; inner says what was wrong. Returns status. */
-int wal_found_fault(const struct wal_found *file, int status, uint64_t offset,
+int wal_segment_file_error(const struct wal_segment_file *file, int status, uint64_t offset,
                     const struct ms_err *inner, struct ms_err *err);
 
 #endif

@@ -110,10 +110,10 @@ static void write_ops(const struct journal *journal, const char *path)
 }
 
 /* Prints it; what is on disk stays for a look at it. */
-static bool found(struct run *run, const struct place *place, const char *format, ...)
+static bool report_violation(struct run *run, const struct place *place, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
-static bool found(struct run *run, const struct place *place, const char *format, ...)
+static bool report_violation(struct run *run, const struct place *place, const char *format, ...)
 {
     char kept[JOURNAL_PATH_BYTES + 64];
     va_list args;
@@ -193,7 +193,7 @@ static bool cut_here(struct run *run, struct journal *journal, struct image *ima
     if (child_check(run->workload, &run->cut, journal, image_acked(image), image_tried(image))) {
         return true;
     }
-    return found(run, &run->cut, "power cut (%s) at operation %zu, %s: %s", cut_text(cut),
+    return report_violation(run, &run->cut, "power cut (%s) at operation %zu, %s: %s", cut_text(cut),
                  image_position(image),
                  op_text(&journal->ops[image_position(image) - 1], text, sizeof(text)),
                  journal->result.text);
@@ -210,16 +210,16 @@ static bool run_to_end(struct run *run, const struct place *place, struct journa
     journal->fault.no_direct_io = run->workload->no_direct_io;
     end = child_run(run->workload, place, journal, image);
     if (end != CHILD_ENDED || result->status != MS_OK) {
-        return found(
+        return report_violation(
             run, place, "a run without faults from step %" PRIu64 " of %" PRIu64 ": %s: %s",
             journal->acked, journal->tried, ms_status_text(result->status), result->text);
     }
     if (result->memory_left > 0 || result->descriptors_left != 0) {
-        return found(run, place, "a run leaves %" PRId64 " allocations and %d descriptors",
+        return report_violation(run, place, "a run leaves %" PRId64 " allocations and %d descriptors",
                      result->memory_left, result->descriptors_left);
     }
     if (journal->acked != run->workload->done) {
-        return found(run, place, "a run came to step %" PRIu64 " of %u", journal->acked,
+        return report_violation(run, place, "a run came to step %" PRIu64 " of %u", journal->acked,
                      run->workload->done);
     }
     return true;
@@ -300,7 +300,7 @@ static bool kill_at(struct run *run, uint64_t nth)
         /* Threads take turns differently each time: this run was shorter, or went wrong. */
         good = journal->result.finished && journal->result.status == MS_OK;
         image_destroy(image);
-        return good || found(run, &run->live, "to be killed at %" PRIu64 ": %s", nth,
+        return good || report_violation(run, &run->live, "to be killed at %" PRIu64 ": %s", nth,
                              journal->result.text);
     }
     run->tally->kills++;
@@ -315,7 +315,7 @@ static bool kill_at(struct run *run, uint64_t nth)
     image_destroy(image);
     return good && (child_check(run->workload, &run->live, journal, run->workload->done,
                                 run->workload->done) ||
-                    found(run, &run->live, "killed at %" PRIu64 ", gone on with: %s", nth,
+                    report_violation(run, &run->live, "killed at %" PRIu64 ", gone on with: %s", nth,
                           journal->result.text));
 }
 
@@ -413,7 +413,7 @@ static bool after_failure(struct run *run, struct image *image, const char *text
     }
     if (good && !child_check(run->workload, &run->live, journal, run->workload->done,
                              run->workload->done)) {
-        good = found(run, &run->live, "gone on with: %s", journal->result.text);
+        good = report_violation(run, &run->live, "gone on with: %s", journal->result.text);
     }
     if (!good) {
         (void)printf("    that was after %s\n", text);
@@ -472,12 +472,12 @@ static bool fail_at(struct run *run, const struct failure *failure, uint64_t nth
                       run->workload->name, text);
         good = after_failure(run, image, text);
     } else if (end != CHILD_ENDED) {
-        good = found(run, &run->live, "%s: %s", text, result->text);
+        good = report_violation(run, &run->live, "%s: %s", text, result->text);
     } else if (failure->is_handled ? result->status != MS_OK : !is_proper(failure, result)) {
-        good = found(run, &run->live, "%s: %s: %s", text, ms_status_text(result->status),
+        good = report_violation(run, &run->live, "%s: %s: %s", text, ms_status_text(result->status),
                      result->text);
     } else if (result->memory_left > 0 || result->descriptors_left != 0) {
-        good = found(run, &run->live, "%s: %" PRId64 " allocations and %d descriptors are left",
+        good = report_violation(run, &run->live, "%s: %" PRId64 " allocations and %d descriptors are left",
                      text, result->memory_left, result->descriptors_left);
     } else {
         good = !*struck || after_failure(run, image, text);

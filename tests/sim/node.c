@@ -16,7 +16,7 @@ uint64_t node_clock(const struct sim *sim, const struct sim_node *node)
 /* ---- a machine ---- */
 
 /* All founding members lay the same entries, so these are committed from the start. */
-static void found(struct sim_node *node, size_t voters)
+static void bootstrap(struct sim_node *node, size_t voters)
 {
     for (size_t i = 1; i <= voters; i++) {
         struct raft_conf_change change = {.v1 = true, .count = 1};
@@ -52,7 +52,7 @@ void node_create(struct sim *sim, node_id id, size_t voters)
     STAILQ_INIT(&node->records);
     STAILQ_INIT(&node->journal.writes);
     if (voters > 0) {
-        found(node, voters);
+        bootstrap(node, voters);
     }
     REPORT(id, "created", "", "founders", voters);
     sim_schedule(sim, sim_below(sim, sim->profile.tick_us) + 1, EVENT_TICK, id, 0, NULL);

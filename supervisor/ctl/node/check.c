@@ -191,10 +191,10 @@ static int check_backup(struct checking *checking, const char *path, struct ms_e
 static bool has_entry(const char *dir, const char *name)
 {
     char path[PATH_MAX];
-    struct stat found;
+    struct stat st;
     int len = snprintf(path, sizeof(path), "%s/%s", dir, name);
 
-    return len > 0 && (size_t)len < sizeof(path) && lstat(path, &found) == 0;
+    return len > 0 && (size_t)len < sizeof(path) && lstat(path, &st) == 0;
 }
 
 /* A node's own directory, even if its identity is lost. */
@@ -215,7 +215,7 @@ static int check_data_dir(struct checking *checking, const char *path, struct ms
 {
     struct dirent **entries = NULL;
     int count = scandir(path, &entries, is_id, versionsort);
-    int found = 0;
+    int node_count = 0;
     int rc = MS_OK;
 
     if (count < 0) {
@@ -226,13 +226,13 @@ static int check_data_dir(struct checking *checking, const char *path, struct ms
         int len = snprintf(node_dir, sizeof(node_dir), "%s/%s", path, entries[i]->d_name);
 
         if (rc == MS_OK && len > 0 && (size_t)len < sizeof(node_dir) && is_node_dir(node_dir)) {
-            found++;
+            node_count++;
             rc = check_node_dir(checking, node_dir, err);
         }
         free(entries[i]);
     }
     free(entries);
-    return rc == MS_OK && found == 0
+    return rc == MS_OK && node_count == 0
                ? ms_err_set(err, MS_ENOENT, 0, "%s is no data dir, and has none in it", path)
                : rc;
 }
@@ -240,15 +240,15 @@ static int check_data_dir(struct checking *checking, const char *path, struct ms
 static int check_path(struct checking *checking, const char *path, struct ms_err *err)
 {
     char absolute[PATH_MAX];
-    struct stat found;
+    struct stat st;
 
-    if (realpath(path, absolute) == NULL || stat(absolute, &found) != 0) {
+    if (realpath(path, absolute) == NULL || stat(absolute, &st) != 0) {
         return ms_err_set(err, MS_EIO, errno, "%s", path);
     }
     if (strlen(absolute) >= MS_CONFIG_PATH_BYTES) {
         return ms_err_set(err, MS_EINVAL, 0, "the path %s is too long", absolute);
     }
-    if (S_ISREG(found.st_mode)) {
+    if (S_ISREG(st.st_mode)) {
         return check_backup(checking, absolute, err);
     }
     return is_node_dir(absolute) ? check_node_dir(checking, absolute, err)

@@ -157,7 +157,7 @@ static int name_directories(struct restore *restore, struct ms_err *err)
     int parent_bytes = (int)(slash - node_dir);
     int len = snprintf(restore->work_dir, sizeof(restore->work_dir), "%.*s/.%s.restore",
                        parent_bytes, node_dir, slash + 1);
-    struct stat found;
+    struct stat st;
 
     if (len < 0 || (size_t)len >= sizeof(restore->work_dir)) {
         return ms_err_set(err, MS_EUSAGE, 0, "--data-dir: %s is too long", node_dir);
@@ -170,7 +170,7 @@ static int name_directories(struct restore *restore, struct ms_err *err)
         char path[MS_CONFIG_PATH_BYTES];
 
         (void)snprintf(path, sizeof(path), "%.*s", (int)restore->present_bytes, restore->parent);
-        if (lstat(path, &found) == 0) {
+        if (lstat(path, &st) == 0) {
             break;
         }
         slash = strrchr(path, '/');
@@ -250,9 +250,9 @@ static int open_source(struct restore *restore, struct ms_err *err)
     return rc;
 }
 
-static int remove_one(const char *path, const struct stat *found, int type, struct FTW *walk)
+static int remove_one(const char *path, const struct stat *st, int type, struct FTW *walk)
 {
-    (void)found;
+    (void)st;
     (void)type;
     (void)walk;
     return remove(path);

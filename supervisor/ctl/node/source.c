@@ -61,14 +61,14 @@ static int open_source(const struct source_work *work, const char *name, struct 
                        struct ms_err *err)
 {
     struct ms_offline_request *request = calloc(1, sizeof(*request));
-    struct stat found;
+    struct stat st;
     int rc = MS_OK;
 
     *out = (struct source){.name = name, .fd = -1};
     if (request == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
-    out->is_dir = stat(name, &found) == 0 && S_ISDIR(found.st_mode);
+    out->is_dir = stat(name, &st) == 0 && S_ISDIR(st.st_mode);
     if (out->is_dir) {
         rc = extract(work, request, out, err);
     } else {

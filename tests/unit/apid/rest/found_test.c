@@ -8,28 +8,28 @@
 static const struct ms_kv version = {
     .value = (const uint8_t *)"v", .value_bytes = 1, .mod_revision = 7};
 
-Test(found, a_version_is_given_unless_a_condition_says_otherwise)
+Test(read_response, a_version_is_given_unless_a_condition_says_otherwise)
 {
     struct api_request request = {.kind = API_GET};
-    struct response response = found_version(&request, &version);
+    struct response response = read_response_for_key(&request, &version);
 
     cr_assert_eq(response.status, 200);
     cr_assert_eq(response.body_bytes, 1);
     cr_assert_eq(response.revision, 7);
     request.unless_revision = 6;
-    cr_assert_eq(found_version(&request, &version).status, 200);
+    cr_assert_eq(read_response_for_key(&request, &version).status, 200);
     request.unless_revision = 7;
-    cr_assert_eq(found_version(&request, &version).status, 304);
+    cr_assert_eq(read_response_for_key(&request, &version).status, 304);
     request = (struct api_request){.kind = API_GET, .unless_any = true};
-    cr_assert_eq(found_version(&request, &version).status, 304);
+    cr_assert_eq(read_response_for_key(&request, &version).status, 304);
     request = (struct api_request){
         .kind = API_GET, .condition = MS_CONDITION_MOD_REVISION, .revision = 6};
-    cr_assert_eq(found_version(&request, &version).status, 412);
+    cr_assert_eq(read_response_for_key(&request, &version).status, 412);
     request.revision = 7;
-    cr_assert_eq(found_version(&request, &version).status, 200);
+    cr_assert_eq(read_response_for_key(&request, &version).status, 200);
 }
 
-Test(found, nothing_is_404_or_a_condition_that_does_not_hold)
+Test(read_response, nothing_is_404_or_a_condition_that_does_not_hold)
 {
     struct api_request request = {.kind = API_GET};
 

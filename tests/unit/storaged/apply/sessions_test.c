@@ -160,7 +160,7 @@ static void expect(const struct sessions *sessions, uint64_t client_id, uint64_t
 
 /* ---- tests ---- */
 
-Test(sessions, are_found_until_acknowledged)
+Test(sessions, outcomes_are_kept_until_acknowledged)
 {
     struct sessions *sessions = NULL;
     struct fake fake;

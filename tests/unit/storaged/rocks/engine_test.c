@@ -61,7 +61,7 @@ static void write_until_killed(const char *dir, int durable_fd)
 }
 
 /* In a process of its own, for the threads of an open database do not survive a fork. */
-static struct finding found_in(const char *dir)
+static struct finding summarize_in_child(const char *dir)
 {
     struct finding finding;
     int fds[2];
@@ -135,7 +135,7 @@ Test(rocks_engine, killed_writer_leaves_a_whole_commit_and_what_was_durable)
     (void)snprintf(dir, sizeof(dir), "%s/rocks", calm.dir);
     for (size_t round = 0; round < 12; round++) {
         raft_index durable = kill_writer(dir, &calm.random);
-        struct finding found = found_in(dir);
+        struct finding found = summarize_in_child(dir);
         struct finding expected;
 
         cr_assert_geq(found.meta.applied, durable);
