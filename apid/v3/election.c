@@ -86,8 +86,8 @@ void v3_election_leader(struct rpc *rpc)
     const struct v3_leader_request *request = rpc->request;
     struct ms_key_range keys;
 
-    if (line_keys(rpc, request->name, &keys)) {
-        rpc->op = line_first(&keys);
+    if (wait_queue_key_range(rpc, request->name, &keys)) {
+        rpc->op = wait_queue_first_op(&keys);
         rpc_operate(rpc, false, on_leader);
     }
 }
@@ -95,7 +95,7 @@ void v3_election_leader(struct rpc *rpc)
 /* ---- who it is, from now on ------------------------------------------------------------------ */
 
 struct observer {
-    struct line line;
+    struct wait_queue queue;
     uint64_t elected; /* the create revision of the leader's key; 0: the line is empty */
     uint64_t sent_revision;    /* the mod revision of what was said last */
 };
@@ -132,7 +132,7 @@ static bool on_event(struct rpc *rpc, const struct ms_event *event)
 static void on_looked(struct rpc *rpc, const struct store_result *result)
 {
     struct observer *observer = rpc->state;
-    struct watch_request wanted = {.range = observer->line.keys, .from = result->op->revision + 1};
+    struct watch_request wanted = {.range = observer->queue.keys, .from = result->op->revision + 1};
     struct ms_kv_list found = result->op->kvs;
     struct ms_kv first;
 
@@ -142,23 +142,23 @@ static void on_looked(struct rpc *rpc, const struct store_result *result)
         wanted.range = (struct ms_key_range){.key = first.key, .key_bytes = first.key_bytes};
         tell(rpc, &first, result->op->revision);
     }
-    (void)line_watch(&observer->line, &wanted);
+    (void)wait_queue_watch(&observer->queue, &wanted);
 }
 
 static void read_queue(struct rpc *rpc)
 {
-    rpc->op = line_first(&((struct observer *)rpc->state)->line.keys);
+    rpc->op = wait_queue_first_op(&((struct observer *)rpc->state)->queue.keys);
     rpc_operate(rpc, false, on_looked);
 }
 
 static void on_sent(struct rpc *rpc)
 {
-    watch_stream_drained(&((struct observer *)rpc->state)->line.stream);
+    watch_stream_drained(&((struct observer *)rpc->state)->queue.stream);
 }
 
 static void on_over(struct rpc *rpc)
 {
-    line_fini(&((struct observer *)rpc->state)->line);
+    wait_queue_fini(&((struct observer *)rpc->state)->queue);
 }
 
 void v3_election_observe(struct rpc *rpc)
@@ -166,12 +166,12 @@ void v3_election_observe(struct rpc *rpc)
     const struct v3_leader_request *request = rpc->request;
     struct observer *observer = http_alloc(rpc->reply.exchange, sizeof(*observer));
 
-    *observer = (struct observer){.line = {.rpc = rpc, .read = read_queue, .on_event = on_event}};
-    if (line_keys(rpc, request->name, &observer->line.keys)) {
+    *observer = (struct observer){.queue = {.rpc = rpc, .read = read_queue, .on_event = on_event}};
+    if (wait_queue_key_range(rpc, request->name, &observer->queue.keys)) {
         rpc->state = observer;
         rpc->on_sent = on_sent;
         rpc->on_over = on_over;
-        line_init(&observer->line);
-        line_look(&observer->line);
+        wait_queue_init(&observer->queue);
+        wait_queue_refresh(&observer->queue);
     }
 }

@@ -5,7 +5,7 @@
 
 #include <string.h>
 
-bool line_keys(struct rpc *rpc, struct v3_span name, struct ms_key_range *out)
+bool wait_queue_key_range(struct rpc *rpc, struct v3_span name, struct ms_key_range *out)
 {
     const size_t len_bytes = name.len_bytes + 1;
     uint8_t *key = v3_arena_alloc(&rpc->arena, 2 * len_bytes);
@@ -23,28 +23,28 @@ bool line_keys(struct rpc *rpc, struct v3_span name, struct ms_key_range *out)
     return true;
 }
 
-struct ms_op line_first(const struct ms_key_range *keys)
+struct ms_op wait_queue_first_op(const struct ms_key_range *keys)
 {
     return (struct ms_op){.kind = MS_OP_RANGE,
                           .range = *keys,
                           .get = {.limit = 1, .order = MS_ORDER_ASCEND, .target = MS_SORT_CREATE}};
 }
 
-void line_look(struct line *line)
+void wait_queue_refresh(struct wait_queue *queue)
 {
-    for (; line->watches > 0; line->watches--) {
-        (void)watch_cancel(&line->stream, line->watches);
+    for (; queue->watches > 0; queue->watches--) {
+        (void)watch_cancel(&queue->stream, queue->watches);
     }
-    watch_wait(&line->stream);
+    watch_wait(&queue->stream);
 }
 
-bool line_watch(struct line *line, const struct watch_request *request)
+bool wait_queue_watch(struct wait_queue *queue, const struct watch_request *request)
 {
     struct watch_request named = *request;
 
-    named.id = line->watches + 1;
-    if (watch_add(&line->stream, &named, &line->watches) != MS_OK) {
-        rpc_reject(line->rpc, V3_ERROR_BUSY);
+    named.id = queue->watches + 1;
+    if (watch_add(&queue->stream, &named, &queue->watches) != MS_OK) {
+        rpc_reject(queue->rpc, V3_ERROR_BUSY);
         return false;
     }
     return true;
@@ -52,19 +52,19 @@ bool line_watch(struct line *line, const struct watch_request *request)
 
 static void on_ready(void *ctx)
 {
-    const struct line *line = ctx;
+    const struct wait_queue *queue = ctx;
 
-    line->rpc->started = ms_clock_now();
-    line->read(line->rpc);
+    queue->rpc->started = ms_clock_now();
+    queue->read(queue->rpc);
 }
 
 static void on_events(void *ctx, const struct watch_message *message)
 {
-    struct line *line = ctx;
+    struct wait_queue *queue = ctx;
 
-    for (size_t i = 0; i < message->count && line->watches > 0; i++) {
-        if (line->on_event == NULL || !line->on_event(line->rpc, &message->events[i]->event)) {
-            line_look(line);
+    for (size_t i = 0; i < message->count && queue->watches > 0; i++) {
+        if (queue->on_event == NULL || !queue->on_event(queue->rpc, &message->events[i]->event)) {
+            wait_queue_refresh(queue);
         }
     }
 }
@@ -73,20 +73,20 @@ static void on_compacted(void *ctx, int64_t id, uint64_t compact_revision)
 {
     (void)id;
     (void)compact_revision;
-    line_look(ctx);
+    wait_queue_refresh(ctx);
 }
 
 static void on_end(void *ctx, enum watch_end why)
 {
-    rpc_reject(((struct line *)ctx)->rpc, why == WATCH_STOPS ? V3_ERROR_STOPPED : V3_ERROR_BUSY);
+    rpc_reject(((struct wait_queue *)ctx)->rpc, why == WATCH_STOPS ? V3_ERROR_STOPPED : V3_ERROR_BUSY);
 }
 
 static size_t unsent(const void *ctx)
 {
-    return http_unsent(((const struct line *)ctx)->rpc->reply.exchange);
+    return http_unsent(((const struct wait_queue *)ctx)->rpc->reply.exchange);
 }
 
-void line_init(struct line *line)
+void wait_queue_init(struct wait_queue *queue)
 {
     static const struct watch_calls calls = {
         .on_ready = on_ready,
@@ -96,12 +96,12 @@ void line_init(struct line *line)
         .unsent = unsent,
     };
 
-    line->stream = (struct watch_stream){.calls = &calls, .ctx = line};
-    watch_stream_init(line->rpc->v3->watches, &line->stream);
-    http_mind_client(line->rpc->reply.exchange);
+    queue->stream = (struct watch_stream){.calls = &calls, .ctx = queue};
+    watch_stream_init(queue->rpc->v3->watches, &queue->stream);
+    http_mind_client(queue->rpc->reply.exchange);
 }
 
-void line_fini(struct line *line)
+void wait_queue_fini(struct wait_queue *queue)
 {
-    watch_stream_fini(&line->stream);
+    watch_stream_fini(&queue->stream);
 }

@@ -14,7 +14,7 @@
 #include "apid/v3/rpc.h"
 #include "apid/watch/watch.h"
 
-struct line {
+struct wait_queue {
     struct rpc *rpc;
     struct ms_key_range keys;
     void (*read)(struct rpc *rpc); /* asks the store; then watches or answers */
@@ -26,19 +26,19 @@ struct line {
 };
 
 /* The keys below NAME/, in the call's arena. False: the call was refused, and is over. */
-bool line_keys(struct rpc *rpc, struct v3_span name, struct ms_key_range *out);
+bool wait_queue_key_range(struct rpc *rpc, struct v3_span name, struct ms_key_range *out);
 
 /* Reads the oldest of the keys. */
-struct ms_op line_first(const struct ms_key_range *keys);
+struct ms_op wait_queue_first_op(const struct ms_key_range *keys);
 
 /* The fields above the line are the caller's to set; line_fini belongs into the call's on_over. */
-void line_init(struct line *line);
-void line_fini(struct line *line);
+void wait_queue_init(struct wait_queue *queue);
+void wait_queue_fini(struct wait_queue *queue);
 
 /* Ends the watches; look follows, in this turn of the loop or the next. */
-void line_look(struct line *line);
+void wait_queue_refresh(struct wait_queue *queue);
 
 /* Behind a look. False: the call was refused, and is over. */
-bool line_watch(struct line *line, const struct watch_request *request);
+bool wait_queue_watch(struct wait_queue *queue, const struct watch_request *request);
 
 #endif

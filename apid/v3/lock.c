@@ -17,7 +17,7 @@
 #define LEASE_TEXT_BYTES 18
 
 struct candidate {
-    struct line line;
+    struct wait_queue queue;
     struct v3_campaign_request request; /* of a lock too, without a value */
     struct ms_key_range key;
     uint64_t create_revision; /* the key's create revision while it waits; else 0 */
@@ -81,17 +81,17 @@ static void on_own_key_read(void *ctx, const struct store_result *result)
 static void withdraw(const struct v3 *v3, const struct candidate *candidate)
 {
     const size_t key_bytes = candidate->key.key_bytes;
-    struct ms_key_range line = candidate->line.keys;
-    struct withdrawal *w = calloc(1, sizeof(*w) + key_bytes + line.end_bytes);
+    struct ms_key_range queue_range = candidate->queue.keys;
+    struct withdrawal *w = calloc(1, sizeof(*w) + key_bytes + queue_range.end_bytes);
 
     if (w == NULL) {
         return;
     }
-    line.key = memcpy(w->keys, candidate->key.key, key_bytes); /* the key begins as the line does */
-    line.end = memcpy(w->keys + key_bytes, line.end, line.end_bytes);
+    queue_range.key = memcpy(w->keys, candidate->key.key, key_bytes); /* the key begins as the line does */
+    queue_range.end = memcpy(w->keys + key_bytes, queue_range.end, queue_range.end_bytes);
     w->is_first = (struct ms_compare){.target = MS_COMPARE_CREATE,
                                       .relation = MS_RELATION_GREATER,
-                                      .range = line,
+                                      .range = queue_range,
                                       .number = candidate->create_revision - 1};
     w->delete = (struct ms_op){.kind = MS_OP_DELETE_RANGE,
                                .range = {.key = w->keys, .key_bytes = key_bytes}};
@@ -113,7 +113,7 @@ static void on_over(struct rpc *rpc)
     struct candidate *candidate = rpc->state;
     const bool is_getting_in = rpc->pending_call != NULL && candidate->key.key != NULL;
 
-    line_fini(&candidate->line);
+    wait_queue_fini(&candidate->queue);
     if (candidate->create_revision != 0 || is_getting_in) {
         withdraw(rpc->v3, candidate);
     }
@@ -163,9 +163,9 @@ static void on_looked(struct rpc *rpc, const struct store_result *result)
         get_in_line(rpc); /* its key is gone; if the lease is too, that is the answer */
     } else if (!key_read(result->op, &before)) {
         win(rpc, result->op->revision);
-    } else if (line_watch(&candidate->line, &wanted)) {
+    } else if (wait_queue_watch(&candidate->queue, &wanted)) {
         wanted.range = (struct ms_key_range){.key = before.key, .key_bytes = before.key_bytes};
-        (void)line_watch(&candidate->line, &wanted);
+        (void)wait_queue_watch(&candidate->queue, &wanted);
     }
 }
 
@@ -177,7 +177,7 @@ static void read_predecessor(struct rpc *rpc)
 
     candidate->is_in_line = (struct ms_compare){
         .target = MS_COMPARE_CREATE, .range = candidate->key, .number = candidate->create_revision};
-    *before = line_first(&candidate->line.keys);
+    *before = wait_queue_first_op(&candidate->queue.keys);
     before->flags = MS_OP_KEYS_ONLY;
     before->get.order = MS_ORDER_DESCEND;
     before->get.filter.max_create_revision = candidate->create_revision - 1;
@@ -199,7 +199,7 @@ static void on_in_line(struct rpc *rpc, const struct store_result *result)
         return;
     }
     candidate->create_revision = own.create_revision;
-    line_look(&candidate->line);
+    wait_queue_refresh(&candidate->queue);
 }
 
 /* Writes the key unless it is there as it should be, and reads it. One that is keeps its place. */
@@ -209,12 +209,12 @@ static void get_in_line(struct rpc *rpc)
     const struct v3_span value = candidate->request.value;
     const uint64_t lease = (uint64_t)candidate->request.lease;
     const bool is_negative = candidate->request.lease < 0;
-    const size_t name_bytes = candidate->line.keys.key_bytes;
+    const size_t name_bytes = candidate->queue.keys.key_bytes;
     const int lease_bytes =
         snprintf((char *)candidate->key_buf + name_bytes, LEASE_TEXT_BYTES, "%s%" PRIx64,
                  is_negative ? "-" : "", is_negative ? -lease : lease);
 
-    memcpy(candidate->key_buf, candidate->line.keys.key, name_bytes);
+    memcpy(candidate->key_buf, candidate->queue.keys.key, name_bytes);
     candidate->key = (struct ms_key_range){.key = candidate->key_buf,
                                            .key_bytes = name_bytes + (size_t)lease_bytes};
     candidate->create_revision = 0;
@@ -257,14 +257,14 @@ static void begin(struct rpc *rpc, const struct v3_campaign_request *request)
     struct candidate *candidate;
     struct ms_key_range keys;
 
-    if (!line_keys(rpc, request->name, &keys)) {
+    if (!wait_queue_key_range(rpc, request->name, &keys)) {
         return;
     }
     candidate =
         http_alloc(rpc->reply.exchange, sizeof(*candidate) + keys.key_bytes + LEASE_TEXT_BYTES);
     *candidate =
-        (struct candidate){.line = {.rpc = rpc, .keys = keys, .read = read_predecessor}, .request = *request};
-    line_init(&candidate->line);
+        (struct candidate){.queue = {.rpc = rpc, .keys = keys, .read = read_predecessor}, .request = *request};
+    wait_queue_init(&candidate->queue);
     rpc->state = candidate;
     rpc->on_over = on_over;
     if (request->lease == 0) {

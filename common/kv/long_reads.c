@@ -13,11 +13,11 @@
 /* While all but the oldest hold so much together, they wait. */
 #define HELD_BYTES_MAX ((size_t)64 << 20)
 
-int ms_long_reads_try(const struct ms_long_reads *line, const struct ms_kv_reader *reader,
+int ms_long_reads_try(const struct ms_long_reads *scheduler, const struct ms_kv_reader *reader,
                       const struct ms_op *op, struct ms_result_writer *writer,
                       enum ms_result_code *code, size_t *cost_bytes)
 {
-    const size_t allowed_bytes = line->count < CROWD_COUNT ? TRY_BYTES : CROWD_TRY_BYTES;
+    const size_t allowed_bytes = scheduler->count < CROWD_COUNT ? TRY_BYTES : CROWD_TRY_BYTES;
     struct ms_stride stride;
     struct ms_kv_reader step_reader;
     int rc;
@@ -30,7 +30,7 @@ int ms_long_reads_try(const struct ms_long_reads *line, const struct ms_kv_reade
         rc = ms_op_read(&step_reader, op, writer, code);
     }
     *cost_bytes += stride.cost_bytes;
-    return rc == MS_EAGAIN && line->count >= MS_LONG_READS_MAX ? MS_EBUSY : rc;
+    return rc == MS_EAGAIN && scheduler->count >= MS_LONG_READS_MAX ? MS_EBUSY : rc;
 }
 
 static void begin(struct ms_long_read *read, const struct ms_op *op)
@@ -40,49 +40,49 @@ static void begin(struct ms_long_read *read, const struct ms_op *op)
     ms_stride_init(&read->stride);
 }
 
-void ms_long_reads_add(struct ms_long_reads *line, struct ms_long_read *read,
+void ms_long_reads_add(struct ms_long_reads *scheduler, struct ms_long_read *read,
                        const struct ms_op *op)
 {
-    if (line->count++ == 0) {
-        ms_queue_init(&line->by_age);
-        ms_queue_init(&line->by_turn);
+    if (scheduler->count++ == 0) {
+        ms_queue_init(&scheduler->by_age);
+        ms_queue_init(&scheduler->by_turn);
     }
     *read = (struct ms_long_read){.result.limit = MS_READ_BODY_MAX};
     begin(read, op);
-    ms_queue_append(&line->by_age, &read->age);
-    ms_queue_append(&line->by_turn, &read->round_robin_node);
+    ms_queue_append(&scheduler->by_age, &read->age);
+    ms_queue_append(&scheduler->by_turn, &read->round_robin_node);
 }
 
-void ms_long_reads_remove(struct ms_long_reads *line, struct ms_long_read *read)
+void ms_long_reads_remove(struct ms_long_reads *scheduler, struct ms_long_read *read)
 {
     ms_queue_remove(&read->age);
     ms_queue_remove(&read->round_robin_node);
-    line->count--;
-    line->held_bytes -= read->held_bytes;
+    scheduler->count--;
+    scheduler->held_bytes -= read->held_bytes;
     ms_op_reader_fini(&read->reader);
     ms_result_writer_fini(&read->result);
 }
 
-struct ms_long_read *ms_long_reads_next(struct ms_long_reads *line)
+struct ms_long_read *ms_long_reads_next(struct ms_long_reads *scheduler)
 {
     struct ms_long_read *oldest;
     struct ms_queue_node *node;
 
-    if (line->count == 0) {
+    if (scheduler->count == 0) {
         return NULL;
     }
-    oldest = MS_QUEUE_OWNER(ms_queue_first(&line->by_age), struct ms_long_read, age);
-    line->is_for_oldest = !line->is_for_oldest;
-    if (line->is_for_oldest || line->held_bytes - oldest->held_bytes >= HELD_BYTES_MAX) {
+    oldest = MS_QUEUE_OWNER(ms_queue_first(&scheduler->by_age), struct ms_long_read, age);
+    scheduler->is_for_oldest = !scheduler->is_for_oldest;
+    if (scheduler->is_for_oldest || scheduler->held_bytes - oldest->held_bytes >= HELD_BYTES_MAX) {
         return oldest;
     }
-    node = ms_queue_first(&line->by_turn);
+    node = ms_queue_first(&scheduler->by_turn);
     ms_queue_remove(node);
-    ms_queue_append(&line->by_turn, node);
+    ms_queue_append(&scheduler->by_turn, node);
     return MS_QUEUE_OWNER(node, struct ms_long_read, round_robin_node);
 }
 
-int ms_long_reads_step(struct ms_long_reads *line, struct ms_long_read *read,
+int ms_long_reads_step(struct ms_long_reads *scheduler, struct ms_long_read *read,
                        const struct ms_kv_reader *reader)
 {
     struct ms_kv_reader step_reader;
@@ -95,8 +95,8 @@ int ms_long_reads_step(struct ms_long_reads *line, struct ms_long_read *read,
         begin(read, read->reader.op);
         rc = MS_EAGAIN;
     }
-    line->held_bytes -= read->held_bytes;
+    scheduler->held_bytes -= read->held_bytes;
     read->held_bytes = read->result.capacity + ms_range_reader_bytes(read->reader.range);
-    line->held_bytes += read->held_bytes;
+    scheduler->held_bytes += read->held_bytes;
     return rc;
 }

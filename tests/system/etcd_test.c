@@ -206,7 +206,7 @@ static void expect_text(int fd, const char *text)
 }
 
 /* Leases 1 to 3, and a watch of the line "/l". */
-static int start_line(void)
+static int start_lock_test(void)
 {
     int events;
 
@@ -235,7 +235,7 @@ static void await_watches(const char *count)
 
 Test(etcd, a_lock_goes_to_the_next_who_still_waits)
 {
-    const int events = start_line();
+    const int events = start_lock_test();
     int second;
     int third;
 
@@ -259,7 +259,7 @@ Test(etcd, a_lock_goes_to_the_next_who_still_waits)
 
 Test(etcd, a_candidate_whose_lease_ends_stops_waiting)
 {
-    const int events = start_line();
+    const int events = start_lock_test();
     int second;
 
     ASSERT_STATUS(call("/v3/lock/lock", "{\"name\":\"L2w=\"}"), 200);
@@ -275,7 +275,7 @@ Test(etcd, a_candidate_whose_lease_ends_stops_waiting)
 Test(etcd, observers_receive_leader_values)
 {
     static const char first[] = "{\"leader\":{\"key\":\"L2wvMQ==\",\"rev\":2},\"value\":\"bbbb\"}";
-    const int events = start_line();
+    const int events = start_lock_test();
     const int observer = begin_call("/v3/election/observe", "{\"name\":\"L2w=\"}");
     int second;
 
