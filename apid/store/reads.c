@@ -22,7 +22,7 @@ static struct store_read_request *request_of(struct barrier_read *gate)
 /* ---- the memory engine ----------------------------------------------------------------------- */
 
 /* The engine's file is not what it should be: nothing more is read from it. */
-static void view_is_damaged(struct store *store)
+static void on_view_corrupt(struct store *store)
 {
     ms_log_plain(MS_LOG_ERROR, "memory engine is damaged");
     reads_close_view(store);
@@ -43,7 +43,7 @@ static void fail(struct store *store, const struct store_read_request *req, int 
     }
     req->call.done(req->call.ctx, &(struct store_result){.status = status});
     if (rc == MS_ECORRUPT) {
-        view_is_damaged(store);
+        on_view_corrupt(store);
     }
 }
 

@@ -50,7 +50,7 @@ enum v3_error unpack_message(struct rpc *rpc, size_t max_bytes, struct v3_span *
     if (rc != MS_OK) {
         v3->unpacked_in_turn += rc == MS_EFULL ? max_bytes : 0;
         return rc == MS_EFULL      ? V3_ERROR_MESSAGE_TOO_LARGE
-               : rc == MS_ECORRUPT ? V3_ERROR_DAMAGED
+               : rc == MS_ECORRUPT ? V3_ERROR_DECOMPRESS_FAILED
                                    : V3_ERROR_BUSY;
     }
     v3->unpacked_in_turn += len_bytes;

@@ -155,7 +155,7 @@ int wal_scan_tail(struct wal_window *window, const struct wal_header *segment,
          at += WAL_BLOCK_BYTES) {
         rc = wal_scan_batch(window, segment, at, &batch, err);
         if (rc == MS_OK) {
-            *tail = WAL_TAIL_DAMAGED;
+            *tail = WAL_TAIL_CORRUPT;
             *found = at;
             return MS_OK;
         }

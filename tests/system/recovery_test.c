@@ -329,7 +329,7 @@ Test(recovery_by_default, a_log_that_ends_inside_its_last_record_is_cut, .timeou
     node_finish(&node);
 }
 
-Test(recovery_by_default, damage_before_the_tail_is_refused_with_file_and_offset)
+Test(recovery_by_default, mid_log_corruption_fails_startup_with_file_and_offset)
 {
     char copy[FILES_PATH_BYTES];
     char path[FILES_PATH_BYTES];
@@ -384,7 +384,7 @@ Test(recovery_by_default, a_missing_or_foreign_log_file_is_rejected_by_name)
     node_finish(&node);
 }
 
-Test(recovery_by_default, a_damaged_newest_snapshot_is_not_trusted)
+Test(recovery_by_default, a_corrupt_newest_snapshot_is_not_trusted)
 {
     char names[NAMES_MAX][256];
     char snap_dir[FILES_PATH_BYTES];

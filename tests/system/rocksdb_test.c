@@ -195,7 +195,7 @@ Test(rocksdb, a_crash_of_storaged_costs_no_rebuild)
     node_finish(&node);
 }
 
-Test(rocksdb, a_damaged_state_is_refused_and_named)
+Test(rocksdb, a_corrupt_state_is_rejected_and_named)
 {
     char names[NAMES_MAX][256];
     char state[FILES_PATH_BYTES];

@@ -29,7 +29,7 @@
 
 struct checking {
     bool json;
-    bool damaged;
+    bool corrupt;
     int signal_fd;
     struct offline offline;
     struct progress progress;
@@ -49,7 +49,7 @@ static const char *state_name(uint32_t state)
         return "ok";
     case MS_OFFLINE_NOTICE:
         return "note";
-    case MS_OFFLINE_DAMAGED:
+    case MS_OFFLINE_CORRUPT:
         break;
     }
     return "DAMAGED";
@@ -64,7 +64,7 @@ static void add(struct checking *checking, json_t *array, json_t *item)
 static void show(struct checking *checking, uint32_t state, const char *part, const char *name,
                  const char *text)
 {
-    checking->damaged = checking->damaged || state == MS_OFFLINE_DAMAGED;
+    checking->corrupt = checking->corrupt || state == MS_OFFLINE_CORRUPT;
     progress_end(&checking->progress);
     if (!checking->json) {
         (void)printf(ROW, part, name, state_name(state), text);
@@ -72,7 +72,7 @@ static void show(struct checking *checking, uint32_t state, const char *part, co
     }
     add(checking, checking->findings,
         json_pack("{s:s, s:o, s:s, s:o}", "part", part, "name", ctl_json_name(name), "state",
-                  state == MS_OFFLINE_DAMAGED ? "damaged" : state_name(state), "detail",
+                  state == MS_OFFLINE_CORRUPT ? "damaged" : state_name(state), "detail",
                   ctl_json_name(text)));
 }
 
@@ -133,7 +133,7 @@ static int check_node_dir(struct checking *checking, const char *path, struct ms
     begin_rows(checking, path);
     if (rc != MS_OK) {
         /* Without the identity it is unknown which files belong here. */
-        show(checking, MS_OFFLINE_DAMAGED, "identity", "identity", fault.text);
+        show(checking, MS_OFFLINE_CORRUPT, "identity", "identity", fault.text);
         return MS_OK;
     }
     (void)snprintf(text, sizeof(text),
@@ -168,7 +168,7 @@ static int check_backup(struct checking *checking, const char *path, struct ms_e
     rc = run_request(checking, MS_OFFLINE_CHECK_FILE, fd, &fault);
     (void)close(fd);
     if (rc == MS_ECORRUPT) {
-        show(checking, MS_OFFLINE_DAMAGED, "backup", ".", fault.text);
+        show(checking, MS_OFFLINE_CORRUPT, "backup", ".", fault.text);
         return MS_OK;
     }
     if (rc != MS_OK) {
@@ -264,12 +264,12 @@ static int print_result(struct checking *checking, struct ms_err *err)
     }
     if (checking->json) {
         json_t *whole =
-            json_pack("{s:b, s:O}", "sound", !checking->damaged, "nodes", checking->nodes);
+            json_pack("{s:b, s:O}", "sound", !checking->corrupt, "nodes", checking->nodes);
 
         done = ctl_json_print(whole);
         json_decref(whole);
     } else {
-        done = printf("%s\n", checking->damaged ? "damaged" : "sound");
+        done = printf("%s\n", checking->corrupt ? "damaged" : "sound");
     }
     if (done < 0 || fflush(stdout) != 0) {
         return ms_err_set(err, MS_EIO, errno, "write the answer");
@@ -296,7 +296,7 @@ int ctl_check(const struct arguments *arguments)
 {
     struct checking *checking;
     struct ms_err err = {0};
-    bool damaged;
+    bool corrupt;
     int rc;
 
     checking = calloc(1, sizeof(*checking));
@@ -308,7 +308,7 @@ int ctl_check(const struct arguments *arguments)
     checking->signal_fd = -1;
     checking->nodes = json_array();
     rc = run(checking, arguments->operands[0], &err);
-    damaged = checking->damaged;
+    corrupt = checking->corrupt;
     json_decref(checking->findings);
     json_decref(checking->nodes);
     ms_file_close(checking->signal_fd);
@@ -316,5 +316,5 @@ int ctl_check(const struct arguments *arguments)
     if (rc != MS_OK) {
         return ctl_failure(&err);
     }
-    return damaged ? MS_EXIT_CANNOT_RUN : MS_EXIT_OK;
+    return corrupt ? MS_EXIT_CANNOT_RUN : MS_EXIT_OK;
 }

@@ -193,7 +193,7 @@ static void on_finding(void *ctx, const struct ms_offline_response *event)
 {
     struct restore *restore = ctx;
 
-    if (event->state == MS_OFFLINE_DAMAGED) {
+    if (event->state == MS_OFFLINE_CORRUPT) {
         progress_end(&restore->progress);
         (void)fprintf(stderr, "damaged: %s: %s\n", event->name, event->text);
     }

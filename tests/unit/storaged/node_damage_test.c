@@ -11,7 +11,7 @@
 /* Entries that reach into the second segment, for each takes a block. */
 #define MANY (wal_segment_bytes_for(0) / WAL_BLOCK_BYTES)
 
-TestSuite(node_damage, .timeout = 120);
+TestSuite(node_corruption, .timeout = 120);
 
 /* A node that has applied count entries. */
 static void begin(struct node_fixture *f, uint64_t count)
@@ -89,7 +89,7 @@ static void expect_healed(struct node_fixture *f)
     cr_assert_eq(log.hard_state.vote, 1);
 }
 
-Test(node_damage, a_read_for_a_member_sheds_it)
+Test(node_corruption, a_read_for_a_member_sheds_it)
 {
     struct node_fixture f;
 
@@ -100,7 +100,7 @@ Test(node_damage, a_read_for_a_member_sheds_it)
     fixture_fini(&f);
 }
 
-Test(node_damage, entries_after_the_corruption_stay_until_applied)
+Test(node_corruption, entries_after_the_corruption_stay_until_applied)
 {
     const struct ms_control_take_snapshot request = {.request = 1};
     struct node_fixture f;
@@ -117,7 +117,7 @@ Test(node_damage, entries_after_the_corruption_stay_until_applied)
     fixture_fini(&f);
 }
 
-Test(node_damage, a_search_for_terms_sheds_it)
+Test(node_corruption, a_search_for_terms_sheds_it)
 {
     const struct ms_log_terms_read read = {.request = 1};
     struct ms_log_terms terms;
@@ -133,7 +133,7 @@ Test(node_damage, a_search_for_terms_sheds_it)
     fixture_fini(&f);
 }
 
-Test(node_damage, a_compaction_sheds_it)
+Test(node_corruption, a_compaction_sheds_it)
 {
     struct node_fixture f;
 
@@ -144,7 +144,7 @@ Test(node_damage, a_compaction_sheds_it)
     fixture_fini(&f);
 }
 
-Test(node_damage, a_start_sheds_a_segment_that_the_snapshot_covers)
+Test(node_corruption, a_start_sheds_a_segment_that_the_snapshot_covers)
 {
     struct node_fixture f;
 
@@ -158,7 +158,7 @@ Test(node_damage, a_start_sheds_a_segment_that_the_snapshot_covers)
     fixture_fini(&f);
 }
 
-Test(node_damage, in_an_entry_that_is_not_applied_it_ends_the_node)
+Test(node_corruption, in_an_entry_that_is_not_applied_it_ends_the_node)
 {
     struct ms_err err = {.status = MS_OK};
     struct node_fixture f;

@@ -50,7 +50,7 @@ Test(gzip, much_of_the_same_stays_within_the_limit)
     free(out);
 }
 
-Test(gzip, what_is_cut_or_damaged_is_refused)
+Test(gzip, truncated_or_corrupt_input_is_rejected)
 {
     const size_t compressed_bytes = pack("0123456789", 10, 100, compressed, sizeof(compressed));
     size_t out_bytes;

@@ -80,7 +80,7 @@ Test(offline, invalid_request_is_rejected)
 
 Test(offline, responses_arrive_in_order_until_the_socket_closes)
 {
-    struct ms_offline_response said = {.kind = MS_OFFLINE_FINDING, .state = MS_OFFLINE_DAMAGED};
+    struct ms_offline_response said = {.kind = MS_OFFLINE_FINDING, .state = MS_OFFLINE_CORRUPT};
 
     memset(said.text, 'x', sizeof(said.text));
     cr_assert_eq(ms_offline_send_response(pair[1], &said, &err), MS_OK);

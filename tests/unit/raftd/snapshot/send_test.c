@@ -494,7 +494,7 @@ Test(snapshot_send, read_error_fails_the_transfer)
 }
 
 /* A member may be wrong, so storaged looks; what it finds damaged is not sent any more. */
-Test(snapshot_send, snapshot_that_a_peer_finds_damaged_is_doubted_and_replaced)
+Test(snapshot_send, corrupt_snapshot_is_reverified_and_replaced)
 {
     struct ms_snap_data body = {.status = MS_ECORRUPT};
     struct raft_snapshot *snapshot;

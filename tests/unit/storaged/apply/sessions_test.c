@@ -321,7 +321,7 @@ static void expect_load(struct fake *fake, int status)
 }
 
 /* Records that flush would not have written are refused; others' records are let alone. */
-Test(sessions, damaged_records_are_refused)
+Test(sessions, corrupt_records_are_rejected)
 {
     struct sessions *sessions = NULL;
     struct fake fake;

@@ -146,7 +146,7 @@ static void flip_largest(const char *dir_path, const char *suffix)
     site_flip(largest, size / 3);
 }
 
-Test(rocks_check, damage_names_the_database)
+Test(rocks_check, corruption_finding_names_the_database)
 {
     char path[500];
 
@@ -155,7 +155,7 @@ Test(rocks_check, damage_names_the_database)
     (void)snprintf(path, sizeof(path), "%s/" NODE_DIR_ROCKS_STATE "/epoch-12345", site.node_dir);
     flip_largest(path, ".sst");
     cr_assert_not(site_check(&site, true), "%s", site_story(&site));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_DAMAGED, "state", path), "%s",
+    cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "state", path), "%s",
                        site_story(&site));
 }
 
@@ -183,7 +183,7 @@ Test(rocks_check, half_states_are_noted)
                        "%s", site_story(&site));
 }
 
-Test(rocks_check, a_log_that_is_no_log_is_damage)
+Test(rocks_check, unreadable_log_is_reported_as_corrupt)
 {
     char path[400];
 
@@ -192,6 +192,6 @@ Test(rocks_check, a_log_that_is_no_log_is_damage)
     (void)strcat(path, "/CURRENT");
     cr_assert_eq(truncate(path, 0), 0);
     cr_assert_not(site_check(&site, true), "%s", site_story(&site));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_DAMAGED, "log", NODE_DIR_ROCKS_LOG), "%s",
+    cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "log", NODE_DIR_ROCKS_LOG), "%s",
                        site_story(&site));
 }

@@ -81,16 +81,16 @@ Test(check, a_sound_directory_is_sound_and_stays_as_it_was)
     cr_assert_eq(site.finding_count, 3, "%s", site_story(&site));
 }
 
-Test(check, damage_in_the_log_names_file_and_offset)
+Test(check, log_corruption_is_reported_with_file_and_offset)
 {
     char path[500];
 
     segment_path(path);
     site_flip(path, block(6) + 60);
     cr_assert_not(site_check(&site, true));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_DAMAGED, "log", "0000000000000001.wal"), "%s",
+    cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "log", "0000000000000001.wal"), "%s",
                        site_story(&site));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_DAMAGED, "log", "offset 24576"), "%s",
+    cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "log", "offset 24576"), "%s",
                        site_story(&site));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_OK, "snapshot", "index 501"),
                        "it goes on with what is left");
@@ -135,7 +135,7 @@ Test(check, a_segment_that_is_gone_or_no_segment_is_named)
     cr_assert_not_null(file);
     (void)fclose(file);
     cr_assert_not(site_check(&site, true));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_DAMAGED, "log", "notes.txt"), "%s",
+    cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "log", "notes.txt"), "%s",
                        site_story(&site));
     cr_assert_eq(unlink(path), 0);
     cr_assert(site_check(&site, true), "%s", site_story(&site));
@@ -144,18 +144,18 @@ Test(check, a_segment_that_is_gone_or_no_segment_is_named)
     cr_assert_not(site_check(&site, true), "%s", site_story(&site));
 }
 
-Test(check, damage_in_a_snapshot_names_file_and_offset)
+Test(check, snapshot_corruption_is_reported_with_file_and_offset)
 {
     char path[500];
 
     site_snapshot(&site, path);
     site_flip(path, 2000);
     cr_assert_not(site_check(&site, true));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_DAMAGED, "snapshot", "at byte "), "%s",
+    cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "snapshot", "at byte "), "%s",
                        site_story(&site));
-    cr_assert_not_null(strstr(site_find(&site, MS_OFFLINE_DAMAGED, "snapshot", "at byte ")->name,
+    cr_assert_not_null(strstr(site_find(&site, MS_OFFLINE_CORRUPT, "snapshot", "at byte ")->name,
                               "snap/00000000000000000501-"));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_DAMAGED, "whole", "the log begins at entry 502"),
+    cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "whole", "the log begins at entry 502"),
                        "%s", site_story(&site));
 }
 
@@ -166,7 +166,7 @@ Test(check, a_snapshot_that_is_missing_is_missed)
     site_snapshot(&site, path);
     cr_assert_eq(unlink(path), 0);
     cr_assert_not(site_check(&site, true));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_DAMAGED, "whole", "no sound state"), "%s",
+    cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "whole", "no sound state"), "%s",
                        site_story(&site));
 }
 
@@ -184,7 +184,7 @@ Test(check, misnamed_snapshot_is_reported)
     cr_assert_eq(rename(from, to), 0);
     cr_assert_not(site_check(&site, true));
     cr_assert_not_null(
-        site_find(&site, MS_OFFLINE_DAMAGED, "snapshot", "it is one of index 501 and term 1"), "%s",
+        site_find(&site, MS_OFFLINE_CORRUPT, "snapshot", "it is one of index 501 and term 1"), "%s",
         site_story(&site));
 }
 
@@ -198,18 +198,18 @@ Test(check, a_log_that_ends_before_a_snapshot_has_lost_its_end)
     (void)snprintf(path, sizeof(path), "%s/" NODE_DIR_SNAPSHOTS "/%s", site.node_dir, name);
     (void)close(open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600));
     cr_assert_not(site_check(&site, true));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_DAMAGED, "whole", "entry 9000, but the log"),
+    cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "whole", "entry 9000, but the log"),
                        "%s", site_story(&site));
 }
 
-Test(check, a_lost_log_is_damage_once_there_was_something_to_lose)
+Test(check, missing_log_is_corruption_only_if_the_directory_was_used)
 {
     char path[500];
 
     (void)snprintf(path, sizeof(path), "%s/" NODE_DIR_WAL, site.node_dir);
     fixture_remove_dir(path);
     cr_assert_not(site_check(&site, true));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_DAMAGED, "log", "there is no log"), "%s",
+    cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "log", "there is no log"), "%s",
                        site_story(&site));
     fixture_remove_dir(site.node_dir);
     cr_assert_eq(mkdir(site.node_dir, 0700), 0);

@@ -111,7 +111,7 @@ Test(extract, without_a_sound_log_or_state_it_says_so)
     site_flip(path, 100);
     cr_assert_eq(extract(&site, &cause), MS_ECORRUPT);
     cr_assert_not_null(strstr(cause.text, "no sound state"), "%s", cause.text);
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_DAMAGED, "snapshot", ""));
+    cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "snapshot", ""));
     (void)snprintf(path, sizeof(path), "%s/" NODE_DIR_WAL, site.node_dir);
     fixture_remove_dir(path);
     cr_assert_eq(extract(&site, &cause), MS_ECORRUPT);

@@ -202,7 +202,7 @@ static inline bool site_check(struct site *site, bool was_used)
     site->finding_count = 0;
     MUST(check_node(&options, err));
     for (size_t i = 0; i < site->finding_count; i++) {
-        sound = sound && site->findings[i].state != MS_OFFLINE_DAMAGED;
+        sound = sound && site->findings[i].state != MS_OFFLINE_CORRUPT;
     }
     return sound;
 }

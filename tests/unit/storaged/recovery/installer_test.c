@@ -164,7 +164,7 @@ Test(installer, running_out_of_space_cleans_up_and_can_be_retried)
     world_fini(&world);
 }
 
-Test(installer, what_is_missing_or_damaged_is_said)
+Test(installer, a_missing_or_corrupt_snapshot_is_reported)
 {
     struct installer_outcome outcome;
     struct world world;

@@ -161,7 +161,7 @@ Test(rebuild, a_log_that_ends_before_a_snapshot_is_rejected)
 }
 
 /* A damaged snapshot is passed over only when the log leads on from something older. */
-Test(rebuild, damaged_snapshots_are_passed_over_or_refused)
+Test(rebuild, a_corrupt_snapshot_is_skipped_or_fails_startup)
 {
     struct snapshot_file first;
     struct snapshot_file second;

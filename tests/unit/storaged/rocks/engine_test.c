@@ -208,11 +208,11 @@ Test(rocks_engine, enough_entries_are_flushed_unasked)
 }
 
 /* Changes one byte early in every table. */
-static void damage_tables(const char *dir)
+static void corrupt_tables(const char *dir)
 {
     DIR *tables = opendir(dir);
     const struct dirent *file;
-    int damaged = 0;
+    int corrupted = 0;
 
     cr_assert_not_null(tables);
     while ((file = readdir(tables)) != NULL) {
@@ -226,10 +226,10 @@ static void damage_tables(const char *dir)
         cr_assert_geq(fd, 0);
         cr_assert_eq(pwrite(fd, "\xff", 1, 30), 1);
         (void)close(fd);
-        damaged++;
+        corrupted++;
     }
     (void)closedir(tables);
-    cr_assert_gt(damaged, 0);
+    cr_assert_gt(corrupted, 0);
 }
 
 Test(rocks_engine, missing_incomplete_and_corrupt_stores_are_rejected)
@@ -267,7 +267,7 @@ Test(rocks_engine, missing_incomplete_and_corrupt_stores_are_rejected)
     }
     engine_close(engine);
     cr_assert_eq(rocks_kind.create(dir, &engine, NULL), MS_EEXIST);
-    damage_tables(dir);
+    corrupt_tables(dir);
     rc = rocks_kind.open(dir, &engine, &err_text);
     if (rc == MS_OK) {
         rc = engine_hash(engine, 0, &hash, &err_text);

@@ -224,7 +224,7 @@ static void remove_manifest(const char *path)
     cr_assert(removed);
 }
 
-Test(rocks_state_dir, damage_is_an_error_that_names_the_directory)
+Test(rocks_state_dir, corruption_is_reported_with_the_directory)
 {
     const char *distrust = NULL;
     struct ms_err cause = {0};

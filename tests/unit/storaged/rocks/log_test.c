@@ -129,7 +129,7 @@ Test(rocks_log, a_hole_in_the_last_write_is_cut)
     fixture_remove_dir(path);
 }
 
-Test(rocks_log, damage_before_the_end_is_an_error_that_says_where)
+Test(rocks_log, corruption_before_the_end_is_reported_with_the_directory)
 {
     char path[FIXTURE_PATH_BYTES];
     char wal[FIXTURE_PATH_BYTES + 64];
@@ -146,7 +146,7 @@ Test(rocks_log, damage_before_the_end_is_an_error_that_says_where)
 }
 
 /* The same for what was flushed into a table. */
-Test(rocks_log, damaged_table_is_an_error_that_says_where)
+Test(rocks_log, a_corrupt_table_is_reported_with_the_directory)
 {
     char path[FIXTURE_PATH_BYTES];
     char table[FIXTURE_PATH_BYTES + 64];

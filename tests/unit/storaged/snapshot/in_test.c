@@ -250,7 +250,7 @@ Test(snapshot_in, one_that_was_interrupted_goes_on_where_it_is_sound)
 }
 
 /* Power fails: what was in the page cache only is zeros, or something else. */
-Test(snapshot_in, damage_in_the_beginning_is_cut_off)
+Test(snapshot_in, corrupt_partial_file_is_truncated)
 {
     struct ms_snap_progress progress;
     struct world world;
@@ -275,7 +275,7 @@ Test(snapshot_in, damage_in_the_beginning_is_cut_off)
     world_fini(&world);
 }
 
-Test(snapshot_in, damage_on_the_way_is_found_and_nothing_of_it_kept)
+Test(snapshot_in, corruption_in_transit_is_detected_and_discarded)
 {
     struct world world;
 

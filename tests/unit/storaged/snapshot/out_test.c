@@ -238,7 +238,7 @@ Test(snapshot_out, a_full_ring_only_delays)
 }
 
 /* What is on the disk, not what a session or the list says. */
-static void damage(const struct world *world, const struct snapshot_file *file)
+static void corrupt_file(const struct world *world, const struct snapshot_file *file)
 {
     char path[sizeof(world->snap) + SNAPSHOT_NAME_BYTES];
     char name[SNAPSHOT_NAME_BYTES];
@@ -264,7 +264,7 @@ static void complain(struct world *world, uint64_t session)
     snapshot_out_collect(world->out);
 }
 
-Test(snapshot_out, damaged_snapshot_is_given_to_nobody_any_more)
+Test(snapshot_out, corrupt_snapshot_is_no_longer_served)
 {
     struct snapshot_file file;
     struct world world;
@@ -281,7 +281,7 @@ Test(snapshot_out, damaged_snapshot_is_given_to_nobody_any_more)
     file = make_snapshot(&world);
     cr_assert_eq(open_session(&world, 2, file.index), MS_OK);
     (void)expect_opened(&world, 2);
-    damage(&world, &file);
+    corrupt_file(&world, &file);
     complain(&world, 2);
     cr_assert(snapshot_out_has_lost(world.out));
     cr_assert(!snapshot_out_has_lost(world.out), "said once");
@@ -293,7 +293,7 @@ Test(snapshot_out, damaged_snapshot_is_given_to_nobody_any_more)
     snapshot_out_made(world.out);
     cr_assert_eq(expect_opened(&world, 3).index, file.index);
 
-    damage(&world, &file);
+    corrupt_file(&world, &file);
     cr_assert_eq(open_session(&world, 4, file.index), MS_OK);
     cr_assert(snapshot_out_has_lost(world.out), "its beginning is read here");
     world_fini(&world);
@@ -315,7 +315,7 @@ Test(snapshot_out, backup_is_looked_through_each_time)
         snapshot_out_collect(world.out);
         cr_assert(snapshot_out_vouches(world.out, &file));
     }
-    damage(&world, &file);
+    corrupt_file(&world, &file);
     cr_assert(!snapshot_out_vouches(world.out, &file));
     cr_assert_eq(poll(&looked, 1, TEST_TIMEOUT_MS), 1);
     snapshot_out_collect(world.out);

@@ -102,7 +102,7 @@ static uint8_t *load_file(const struct world *world, const struct snapshot_file 
 }
 
 /* Cut anywhere, continued, or with any bit turned: found out, and the place is named. */
-Test(snapshot_reader, damage_is_found_anywhere)
+Test(snapshot_reader, corruption_is_detected_at_any_offset)
 {
     struct snapshot_file file;
     struct world world;

@@ -308,7 +308,7 @@ Test(wal_recover, a_fifo_in_the_place_of_a_segment_is_named, .timeout = 30)
     wal_fixture_fini(&f);
 }
 
-Test(wal_recover, a_truncated_segment_before_the_last_is_damage)
+Test(wal_recover, a_truncated_older_segment_is_corruption)
 {
     struct wal_fixture f;
 
@@ -348,7 +348,7 @@ Test(wal_recover, an_unexpected_file_is_reported_by_name)
     wal_fixture_fini(&f);
 }
 
-Test(wal_recover, a_commit_index_beyond_the_log_is_damage)
+Test(wal_recover, a_commit_index_beyond_the_log_is_corruption)
 {
     struct wal_fixture f;
     struct ms_hard_state hard_state = {.term = 1, .vote = 1, .commit = 9};
