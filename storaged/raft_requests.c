@@ -6,7 +6,7 @@
 void raft_requests_reset(struct raft_requests *requests)
 {
     log_reads_reset(&requests->reads);
-    snapshot_out_reset(requests->out);
+    snapshot_outgoing_reset(requests->out);
     snapshot_in_reset(requests->in);
 }
 
@@ -21,11 +21,11 @@ int raft_requests_handle(struct raft_requests *requests, const struct ms_ipc_mes
     case MS_IPC_LOG_TERMS_READ:
         return log_reads_terms(&requests->reads, body, link, err);
     case MS_IPC_SNAP_OPEN:
-        return snapshot_out_open(requests->out, body, link);
+        return snapshot_outgoing_open(requests->out, body, link);
     case MS_IPC_SNAP_READ:
-        return snapshot_out_read(requests->out, body, link);
+        return snapshot_outgoing_read(requests->out, body, link);
     case MS_IPC_SNAP_CLOSE:
-        snapshot_out_close(requests->out, body);
+        snapshot_outgoing_close(requests->out, body);
         return MS_OK;
     case MS_IPC_SNAP_DOUBT:
         snapshot_out_doubt(requests->out, body);
@@ -46,7 +46,7 @@ int raft_requests_handle(struct raft_requests *requests, const struct ms_ipc_mes
 
 bool raft_requests_is_due(const struct raft_requests *requests)
 {
-    return snapshot_out_is_due(requests->out) || snapshot_in_is_due(requests->in);
+    return snapshot_outgoing_is_due(requests->out) || snapshot_in_is_due(requests->in);
 }
 
 int raft_requests_tell(struct raft_requests *requests, struct ms_link *link)

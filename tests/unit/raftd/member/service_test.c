@@ -279,7 +279,7 @@ Test(member_service, without_a_leader_it_waits_an_election_timeout)
     world_fini(&world);
 }
 
-Test(member_service, leader_out_of_reach_is_no_leader)
+Test(member_service, unreachable_leader_returns_no_leader)
 {
     struct world world;
 

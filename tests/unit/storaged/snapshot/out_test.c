@@ -17,7 +17,7 @@ struct world {
     struct engine *engine;
     struct apply *apply;
     struct snapshot_files *files;
-    struct snapshot_out *out;
+    struct snapshot_outgoing *out;
     struct ms_link near_end;
     struct ms_link remote_end;
 };
@@ -46,7 +46,7 @@ static void world_init(struct world *world)
     MUST(memory_engine_create(world->memory, FIXTURE_LIMIT_BYTES, &world->engine, err));
     MUST(apply_create(world->engine, &world->apply, err));
     MUST(snapshot_files_open(world->snap, &world->files, err));
-    MUST(snapshot_out_create(world->files, &world->out, err));
+    MUST(snapshot_outgoing_create(world->files, &world->out, err));
     link_fixture_make(MS_LINK_RAFT_APPLY, MS_ROLE_RAFTD, 1, &world->near_end, &world->remote_end);
 }
 
@@ -54,7 +54,7 @@ static void world_fini(struct world *world)
 {
     ms_link_fini(&world->near_end);
     ms_link_fini(&world->remote_end);
-    snapshot_out_destroy(world->out);
+    snapshot_outgoing_destroy(world->out);
     snapshot_files_close(world->files);
     apply_destroy(world->apply);
     engine_close(world->engine);
@@ -87,7 +87,7 @@ static int open_session(struct world *world, uint64_t session, raft_index min_in
 {
     const struct ms_snap_open open = {.session = session, .min_index = min_index};
 
-    return snapshot_out_open(world->out, &open, &world->near_end);
+    return snapshot_outgoing_open(world->out, &open, &world->near_end);
 }
 
 static struct ms_snap_opened expect_opened(struct world *world, uint64_t session)
@@ -95,7 +95,7 @@ static struct ms_snap_opened expect_opened(struct world *world, uint64_t session
     struct ms_snap_opened opened;
 
     cr_assert_eq(snapshot_out_tell(world->out, &world->near_end), MS_OK);
-    cr_assert(!snapshot_out_is_due(world->out));
+    cr_assert(!snapshot_outgoing_is_due(world->out));
     ms_link_flush(&world->near_end);
     link_fixture_expect(&world->remote_end, MS_IPC_SNAP_OPENED, &opened, sizeof(opened));
     cr_assert_eq(opened.session, session);
@@ -109,7 +109,7 @@ static struct ms_snap_data read_chunk(struct world *world, uint64_t session, uin
     struct ms_ipc_message message;
     struct ms_snap_data data;
 
-    cr_assert_eq(snapshot_out_read(world->out, &read, &world->near_end), MS_OK);
+    cr_assert_eq(snapshot_outgoing_read(world->out, &read, &world->near_end), MS_OK);
     cr_assert_eq(ms_link_receive(&world->remote_end, &message), MS_OK);
     memcpy(&data, message.body, sizeof(data));
     *got = message.payload_bytes;
@@ -135,7 +135,7 @@ Test(snapshot_out, a_session_outlives_its_file)
         (void)make_snapshot(&world);
     }
     MUST(snapshot_files_trim(world.files, UINT64_MAX, false, err));
-    cr_assert_eq(snapshot_out_lowest(world.out, &store), file.index,
+    cr_assert_eq(snapshot_outgoing_lowest_index(world.out, &store), file.index,
                  "the log is wanted from there on");
     cr_assert_eq(read_chunk(&world, 1, 0, 100, &got).status, MS_OK);
     cr_assert_eq(got, 100);
@@ -147,9 +147,9 @@ Test(snapshot_out, a_session_outlives_its_file)
     cr_assert_eq(read_chunk(&world, 1, 0, 0, &got).status, MS_ERANGE);
     cr_assert_eq(read_chunk(&world, 1, 0, MS_SNAP_CHUNK_BYTES + 1, &got).status, MS_ERANGE);
     cr_assert_eq(read_chunk(&world, 2, 0, 100, &got).status, MS_ENOENT);
-    snapshot_out_close(world.out, &(struct ms_snap_close){.session = 1});
+    snapshot_outgoing_close(world.out, &(struct ms_snap_close){.session = 1});
     cr_assert_eq(read_chunk(&world, 1, 0, 100, &got).status, MS_ENOENT);
-    cr_assert_eq(snapshot_out_lowest(world.out, &store), 0);
+    cr_assert_eq(snapshot_outgoing_lowest_index(world.out, &store), 0);
     world_fini(&world);
 }
 
@@ -161,22 +161,22 @@ Test(snapshot_out, who_needs_a_newer_one_waits_for_it)
 
     world_init(&world);
     cr_assert_eq(open_session(&world, 1, 0), MS_OK);
-    cr_assert(snapshot_out_wants(world.out, &min_index), "there is none at all");
+    cr_assert(snapshot_outgoing_needs_snapshot(world.out, &min_index), "there is none at all");
     cr_assert_eq(min_index, 0);
     cr_assert_eq(open_session(&world, 2, 15), MS_OK);
     cr_assert_eq(open_session(&world, 2, 15), MS_EPROTO, "the session exists");
-    cr_assert(snapshot_out_wants(world.out, &min_index));
+    cr_assert(snapshot_outgoing_needs_snapshot(world.out, &min_index));
     cr_assert_eq(min_index, 15);
     file = make_snapshot(&world);
-    snapshot_out_made(world.out);
+    snapshot_outgoing_on_created(world.out);
     cr_assert_eq(expect_opened(&world, 1).index, file.index);
-    cr_assert(snapshot_out_wants(world.out, &min_index), "the second needs more");
+    cr_assert(snapshot_outgoing_needs_snapshot(world.out, &min_index), "the second needs more");
     file = make_snapshot(&world);
-    snapshot_out_made(world.out);
+    snapshot_outgoing_on_created(world.out);
     cr_assert_eq(expect_opened(&world, 2).index, file.index);
-    cr_assert(!snapshot_out_wants(world.out, &min_index));
+    cr_assert(!snapshot_outgoing_needs_snapshot(world.out, &min_index));
     cr_assert_eq(open_session(&world, 3, 1000), MS_OK);
-    snapshot_out_deny(world.out);
+    snapshot_outgoing_reject_waiting(world.out);
     cr_assert_eq(expect_opened(&world, 3).status, MS_ENOENT);
     cr_assert_eq(open_session(&world, 3, 0), MS_OK, "it is free again");
     cr_assert_eq(expect_opened(&world, 3).status, MS_OK);
@@ -190,7 +190,7 @@ Test(snapshot_out, sessions_are_bounded)
 
     world_init(&world);
     (void)make_snapshot(&world);
-    for (uint64_t session = 1; session <= SNAPSHOT_OUT_SESSIONS_MAX; session++) {
+    for (uint64_t session = 1; session <= SNAPSHOT_OUTGOING_SESSIONS_MAX; session++) {
         cr_assert_eq(open_session(&world, session, 0), MS_OK);
         cr_assert_eq(expect_opened(&world, session).status, MS_OK);
     }
@@ -199,7 +199,7 @@ Test(snapshot_out, sessions_are_bounded)
     link_fixture_expect(&world.remote_end, MS_IPC_SNAP_OPENED, &opened, sizeof(opened));
     cr_assert_eq(opened.session, 100);
     cr_assert_eq(opened.status, MS_EFULL);
-    snapshot_out_reset(world.out);
+    snapshot_outgoing_reset(world.out);
     cr_assert_eq(open_session(&world, 100, 0), MS_OK);
     cr_assert_eq(expect_opened(&world, 100).status, MS_OK);
     world_fini(&world);
@@ -218,7 +218,7 @@ Test(snapshot_out, a_full_ring_only_delays)
     (void)make_snapshot(&world);
     cr_assert_eq(open_session(&world, 1, 0), MS_OK);
     (void)expect_opened(&world, 1);
-    while (snapshot_out_read(world.out, &read, &world.near_end) == MS_OK) {
+    while (snapshot_outgoing_read(world.out, &read, &world.near_end) == MS_OK) {
         sent++;
     }
     cr_assert_gt(sent, 10);
@@ -227,7 +227,7 @@ Test(snapshot_out, a_full_ring_only_delays)
         sent++;
     }
     cr_assert_eq(snapshot_out_tell(world.out, &world.near_end), MS_EAGAIN);
-    cr_assert(snapshot_out_is_due(world.out));
+    cr_assert(snapshot_outgoing_is_due(world.out));
     while (ms_link_receive(&world.remote_end, &message) == MS_OK) {
         ms_link_release(&world.remote_end);
         seen++;
@@ -257,11 +257,11 @@ static void corrupt_file(const struct world *world, const struct snapshot_file *
 /* A member says that it cannot read the snapshot of the session; waits until it was looked at. */
 static void complain(struct world *world, uint64_t session)
 {
-    struct pollfd looked = {.fd = snapshot_out_fd(world->out), .events = POLLIN};
+    struct pollfd looked = {.fd = snapshot_outgoing_fd(world->out), .events = POLLIN};
 
     snapshot_out_doubt(world->out, &(struct ms_snap_doubt){.session = session});
     cr_assert_eq(poll(&looked, 1, TEST_TIMEOUT_MS), 1);
-    snapshot_out_collect(world->out);
+    snapshot_outgoing_collect(world->out);
 }
 
 Test(snapshot_out, corrupt_snapshot_is_no_longer_served)
@@ -275,7 +275,7 @@ Test(snapshot_out, corrupt_snapshot_is_no_longer_served)
     cr_assert_eq(open_session(&world, 1, 0), MS_OK);
     (void)expect_opened(&world, 1);
     complain(&world, 1);
-    cr_assert(!snapshot_out_has_lost(world.out), "it is sound, whatever the member says");
+    cr_assert(!snapshot_outgoing_needs_replacement(world.out), "it is sound, whatever the member says");
     snapshot_out_doubt(world.out, &(struct ms_snap_doubt){.session = 7});
 
     file = make_snapshot(&world);
@@ -283,19 +283,19 @@ Test(snapshot_out, corrupt_snapshot_is_no_longer_served)
     (void)expect_opened(&world, 2);
     corrupt_file(&world, &file);
     complain(&world, 2);
-    cr_assert(snapshot_out_has_lost(world.out));
-    cr_assert(!snapshot_out_has_lost(world.out), "said once");
+    cr_assert(snapshot_outgoing_needs_replacement(world.out));
+    cr_assert(!snapshot_outgoing_needs_replacement(world.out), "said once");
     cr_assert_eq(read_chunk(&world, 2, 0, 100, &got).status, MS_ECORRUPT);
     cr_assert_eq(read_chunk(&world, 1, 0, 100, &got).status, MS_OK);
     cr_assert_eq(open_session(&world, 3, file.index), MS_OK);
-    cr_assert(!snapshot_out_is_due(world.out), "it waits for another one");
+    cr_assert(!snapshot_outgoing_is_due(world.out), "it waits for another one");
     file = make_snapshot(&world);
-    snapshot_out_made(world.out);
+    snapshot_outgoing_on_created(world.out);
     cr_assert_eq(expect_opened(&world, 3).index, file.index);
 
     corrupt_file(&world, &file);
     cr_assert_eq(open_session(&world, 4, file.index), MS_OK);
-    cr_assert(snapshot_out_has_lost(world.out), "its beginning is read here");
+    cr_assert(snapshot_outgoing_needs_replacement(world.out), "its beginning is read here");
     world_fini(&world);
 }
 
@@ -308,18 +308,18 @@ Test(snapshot_out, backup_is_looked_through_each_time)
 
     world_init(&world);
     file = make_snapshot(&world);
-    looked.fd = snapshot_out_fd(world.out);
+    looked.fd = snapshot_outgoing_fd(world.out);
     for (unsigned i = 0; i < 2; i++) {
         cr_assert(!snapshot_out_vouches(world.out, &file));
         cr_assert_eq(poll(&looked, 1, TEST_TIMEOUT_MS), 1);
-        snapshot_out_collect(world.out);
+        snapshot_outgoing_collect(world.out);
         cr_assert(snapshot_out_vouches(world.out, &file));
     }
     corrupt_file(&world, &file);
     cr_assert(!snapshot_out_vouches(world.out, &file));
     cr_assert_eq(poll(&looked, 1, TEST_TIMEOUT_MS), 1);
-    snapshot_out_collect(world.out);
-    cr_assert(snapshot_out_has_lost(world.out));
+    snapshot_outgoing_collect(world.out);
+    cr_assert(snapshot_outgoing_needs_replacement(world.out));
     world_fini(&world);
 }
 
@@ -332,9 +332,9 @@ Test(snapshot_out, log_is_kept_for_a_session_up_to_a_bound)
     world_init(&world);
     file = make_snapshot(&world);
     cr_assert_eq(open_session(&world, 1, 0), MS_OK);
-    log_bytes = SNAPSHOT_OUT_LOG_BYTES_MIN;
-    cr_assert_eq(snapshot_out_lowest(world.out, &store), file.index);
+    log_bytes = SNAPSHOT_OUTGOING_LOG_BYTES_MIN;
+    cr_assert_eq(snapshot_outgoing_lowest_index(world.out, &store), file.index);
     log_bytes++;
-    cr_assert_eq(snapshot_out_lowest(world.out, &store), 0);
+    cr_assert_eq(snapshot_outgoing_lowest_index(world.out, &store), 0);
     world_fini(&world);
 }
