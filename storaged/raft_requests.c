@@ -27,8 +27,8 @@ int raft_requests_handle(struct raft_requests *requests, const struct ms_ipc_mes
     case MS_IPC_SNAP_CLOSE:
         snapshot_outgoing_close(requests->out, body);
         return MS_OK;
-    case MS_IPC_SNAP_DOUBT:
-        snapshot_out_doubt(requests->out, body);
+    case MS_IPC_SNAP_REVERIFY:
+        snapshot_outgoing_reverify(requests->out, body);
         return MS_OK;
     case MS_IPC_SNAP_RECEIVE:
         snapshot_in_receive(requests->in, body);

@@ -13,7 +13,7 @@
 #include "storaged/disk/work_thread.h"
 #include "storaged/snapshot/verify.h"
 
-struct snapshot_doubt {
+struct snapshot_reverify {
     struct work_thread thread;
     struct snapshot_file sound; /* the one found sound last; index 0: none */
     /* The thread's while it is busy. */
@@ -26,116 +26,116 @@ struct snapshot_doubt {
 
 static bool goes_on(void *ctx, uint64_t read_bytes)
 {
-    const struct snapshot_doubt *doubt = ctx;
+    const struct snapshot_reverify *reverify = ctx;
 
     (void)read_bytes;
-    return !atomic_load_explicit(&doubt->thread.cancel, memory_order_relaxed);
+    return !atomic_load_explicit(&reverify->thread.cancel, memory_order_relaxed);
 }
 
 static void run(void *ctx)
 {
-    struct snapshot_doubt *doubt = ctx;
-    struct snapshot_source source = {.fd = doubt->fd, .go_on = goes_on, .ctx = doubt};
+    struct snapshot_reverify *reverify = ctx;
+    struct snapshot_source source = {.fd = reverify->fd, .go_on = goes_on, .ctx = reverify};
     char name[SNAPSHOT_NAME_BYTES];
     const struct snapshot_input input = {
         .read = snapshot_source_read, .ctx = &source, .name = name};
     const struct snapshot_verify_options options = {.input = &input};
 
-    snapshot_files_name(&doubt->file, name);
-    doubt->status = snapshot_verify(&options, &doubt->summary, &doubt->err);
+    snapshot_files_name(&reverify->file, name);
+    reverify->status = snapshot_verify(&options, &reverify->summary, &reverify->err);
 }
 
-int snapshot_doubt_create(struct snapshot_doubt **out, struct ms_err *err)
+int snapshot_reverify_create(struct snapshot_reverify **out, struct ms_err *err)
 {
-    struct snapshot_doubt *doubt = calloc(1, sizeof(*doubt));
+    struct snapshot_reverify *reverify = calloc(1, sizeof(*reverify));
     int rc;
 
-    if (doubt == NULL) {
+    if (reverify == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "memory to look through snapshots");
     }
-    doubt->fd = -1;
-    rc = work_thread_init(&doubt->thread, run, doubt, err);
+    reverify->fd = -1;
+    rc = work_thread_init(&reverify->thread, run, reverify, err);
     if (rc != MS_OK) {
-        free(doubt);
+        free(reverify);
         return rc;
     }
-    *out = doubt;
+    *out = reverify;
     return MS_OK;
 }
 
-static void close_file(struct snapshot_doubt *doubt)
+static void close_file(struct snapshot_reverify *reverify)
 {
-    if (doubt->fd >= 0) {
-        (void)close(doubt->fd);
-        doubt->fd = -1;
+    if (reverify->fd >= 0) {
+        (void)close(reverify->fd);
+        reverify->fd = -1;
     }
 }
 
-void snapshot_doubt_destroy(struct snapshot_doubt *doubt)
+void snapshot_reverify_destroy(struct snapshot_reverify *reverify)
 {
-    if (doubt != NULL) {
-        work_thread_fini(&doubt->thread);
-        close_file(doubt);
-        free(doubt);
+    if (reverify != NULL) {
+        work_thread_fini(&reverify->thread);
+        close_file(reverify);
+        free(reverify);
     }
 }
 
-int snapshot_doubt_fd(const struct snapshot_doubt *doubt)
+int snapshot_reverify_fd(const struct snapshot_reverify *reverify)
 {
-    return doubt->thread.done_fd;
+    return reverify->thread.done_fd;
 }
 
-bool snapshot_doubt_is_busy(const struct snapshot_doubt *doubt)
+bool snapshot_reverify_is_busy(const struct snapshot_reverify *reverify)
 {
-    return doubt->thread.busy;
+    return reverify->thread.busy;
 }
 
-static bool is_sound(const struct snapshot_doubt *doubt, const struct snapshot_file *file)
+static bool is_sound(const struct snapshot_reverify *reverify, const struct snapshot_file *file)
 {
-    return file->index != 0 && doubt->sound.index == file->index && doubt->sound.term == file->term;
+    return file->index != 0 && reverify->sound.index == file->index && reverify->sound.term == file->term;
 }
 
-bool snapshot_doubt_vouches(struct snapshot_doubt *doubt, const struct snapshot_file *file)
+bool snapshot_reverify_take_valid(struct snapshot_reverify *reverify, const struct snapshot_file *file)
 {
-    const bool vouches = is_sound(doubt, file);
+    const bool vouches = is_sound(reverify, file);
 
     if (vouches) {
-        doubt->sound = (struct snapshot_file){0};
+        reverify->sound = (struct snapshot_file){0};
     }
     return vouches;
 }
 
-void snapshot_doubt_raise(struct snapshot_doubt *doubt, const struct snapshot_file *file, int fd)
+void snapshot_reverify_start(struct snapshot_reverify *reverify, const struct snapshot_file *file, int fd)
 {
-    if (doubt->thread.busy || is_sound(doubt, file)) {
+    if (reverify->thread.busy || is_sound(reverify, file)) {
         return;
     }
     /* Others read at places that they name, so the position is the thread's alone. */
-    doubt->fd = fcntl(fd, F_DUPFD_CLOEXEC, 0);
-    if (doubt->fd < 0 || lseek(doubt->fd, 0, SEEK_SET) != 0) {
+    reverify->fd = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+    if (reverify->fd < 0 || lseek(reverify->fd, 0, SEEK_SET) != 0) {
         ms_log(MS_LOG_WARN, "cannot look through a snapshot", MS_F_U64("index", file->index),
                MS_F_STR("reason", strerror(errno)));
-        close_file(doubt);
+        close_file(reverify);
         return; /* the next complaint tries again */
     }
-    doubt->file = *file;
-    work_thread_start(&doubt->thread);
+    reverify->file = *file;
+    work_thread_start(&reverify->thread);
 }
 
-bool snapshot_doubt_confirmed(struct snapshot_doubt *doubt, struct snapshot_file *out,
+bool snapshot_reverify_found_corrupt(struct snapshot_reverify *reverify, struct snapshot_file *out,
                               struct ms_err *why)
 {
-    if (!work_thread_collect(&doubt->thread)) {
+    if (!work_thread_collect(&reverify->thread)) {
         return false;
     }
-    close_file(doubt);
-    if (doubt->status == MS_OK) {
-        doubt->sound = doubt->file;
+    close_file(reverify);
+    if (reverify->status == MS_OK) {
+        reverify->sound = reverify->file;
     }
-    if (doubt->status != MS_ECORRUPT && doubt->status != MS_EIO) {
+    if (reverify->status != MS_ECORRUPT && reverify->status != MS_EIO) {
         return false;
     }
-    *out = doubt->file;
-    *why = doubt->err;
+    *out = reverify->file;
+    *why = reverify->err;
     return true;
 }

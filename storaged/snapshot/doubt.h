@@ -13,27 +13,27 @@
 #include "common/err.h"
 #include "storaged/snapshot/files.h"
 
-struct snapshot_doubt;
+struct snapshot_reverify;
 
 /* MS_ENOMEM, MS_EIO. */
-int snapshot_doubt_create(struct snapshot_doubt **out, struct ms_err *err);
+int snapshot_reverify_create(struct snapshot_reverify **out, struct ms_err *err);
 /* Calls off what is under way. NULL is allowed. */
-void snapshot_doubt_destroy(struct snapshot_doubt *doubt);
+void snapshot_reverify_destroy(struct snapshot_reverify *reverify);
 
 /* Readable when a snapshot was looked through; borrowed. */
-int snapshot_doubt_fd(const struct snapshot_doubt *doubt);
+int snapshot_reverify_fd(const struct snapshot_reverify *reverify);
 
 /* Whether one is being looked through. */
-bool snapshot_doubt_is_busy(const struct snapshot_doubt *doubt);
+bool snapshot_reverify_is_busy(const struct snapshot_reverify *reverify);
 
 /* Has the snapshot looked through that fd (borrowed) reads, unless another one is. */
-void snapshot_doubt_raise(struct snapshot_doubt *doubt, const struct snapshot_file *file, int fd);
+void snapshot_reverify_start(struct snapshot_reverify *reverify, const struct snapshot_file *file, int fd);
 
 /* Whether the snapshot was found sound; said once, for disks go bad while nobody looks. */
-bool snapshot_doubt_vouches(struct snapshot_doubt *doubt, const struct snapshot_file *file);
+bool snapshot_reverify_take_valid(struct snapshot_reverify *reverify, const struct snapshot_file *file);
 
 /* True: the snapshot *out was looked through and is damaged, as why says. */
-bool snapshot_doubt_confirmed(struct snapshot_doubt *doubt, struct snapshot_file *out,
+bool snapshot_reverify_found_corrupt(struct snapshot_reverify *reverify, struct snapshot_file *out,
                               struct ms_err *why);
 
 #endif

@@ -27,7 +27,7 @@ struct sent {
         struct ms_snap_open open;
         struct ms_snap_read read;
         struct ms_snap_close close;
-        struct ms_snap_doubt doubt;
+        struct ms_snap_reverify reverify;
         struct ms_snap_receive receive;
         struct ms_snap_write write;
         struct ms_snap_abandon abandon;

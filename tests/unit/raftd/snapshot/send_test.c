@@ -509,7 +509,7 @@ Test(snapshot_send, corrupt_snapshot_is_reverified_and_replaced)
     transfer = send_to(&world, 2, snapshot);
     cr_assert_eq(finish(&world, transfer, MS_ECORRUPT), MS_OK);
     world_pump(&world);
-    body.session = world_next_sent(&world, MS_IPC_SNAP_DOUBT).body.doubt.session;
+    body.session = world_next_sent(&world, MS_IPC_SNAP_REVERIFY).body.reverify.session;
 
     transfer = send_to(&world, 2, snapshot);
     accept_from(&world, transfer, 0);

@@ -259,7 +259,7 @@ static void complain(struct world *world, uint64_t session)
 {
     struct pollfd looked = {.fd = snapshot_outgoing_fd(world->out), .events = POLLIN};
 
-    snapshot_out_doubt(world->out, &(struct ms_snap_doubt){.session = session});
+    snapshot_outgoing_reverify(world->out, &(struct ms_snap_reverify){.session = session});
     cr_assert_eq(poll(&looked, 1, TEST_TIMEOUT_MS), 1);
     snapshot_outgoing_collect(world->out);
 }
@@ -276,7 +276,7 @@ Test(snapshot_out, corrupt_snapshot_is_no_longer_served)
     (void)expect_opened(&world, 1);
     complain(&world, 1);
     cr_assert(!snapshot_outgoing_needs_replacement(world.out), "it is sound, whatever the member says");
-    snapshot_out_doubt(world.out, &(struct ms_snap_doubt){.session = 7});
+    snapshot_outgoing_reverify(world.out, &(struct ms_snap_reverify){.session = 7});
 
     file = make_snapshot(&world);
     cr_assert_eq(open_session(&world, 2, file.index), MS_OK);
