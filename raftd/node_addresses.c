@@ -91,7 +91,7 @@ void raftd_node_set_contacts(struct raftd_node *node)
         if (address->id != 0 &&
             (is_newer || membership_find(&node->admission.conf, address->id) != NULL)) {
             count = merge_address(address, is_newer, contacts, count);
-            publisher_suggest_client_urls(&node->publisher, address->id, address->client_urls);
+            status_writer_set_fallback_client_urls(&node->status_writer, address->id, address->client_urls);
         } else {
             address->id = 0;
         }

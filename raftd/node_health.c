@@ -91,7 +91,7 @@ raft_index raftd_node_catch_up_index(const struct raftd_node *node)
     const raft_index index = node->reads.local_index;
 
     /* What is published stays: a member that comes later makes nobody unready. */
-    if (index != node->publisher.status.catch_up_index && awaits_registration(node)) {
+    if (index != node->status_writer.status.catch_up_index && awaits_registration(node)) {
         return READ_QUEUE_UNKNOWN;
     }
     return index;

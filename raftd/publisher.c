@@ -7,29 +7,29 @@
 
 #include "common/clock.h"
 
-void publisher_init(struct publisher *publisher, struct ms_status_page *page,
+void status_writer_init(struct status_writer *status_writer, struct ms_status_page *page,
                     struct ms_metrics *metrics)
 {
-    memset(publisher, 0, sizeof(*publisher));
-    publisher->page = page;
-    publisher->metrics = metrics;
+    memset(status_writer, 0, sizeof(*status_writer));
+    status_writer->page = page;
+    status_writer->metrics = metrics;
 }
 
-void publisher_set_members(struct publisher *publisher, const struct membership *membership)
+void status_writer_set_members(struct status_writer *status_writer, const struct membership *membership)
 {
-    membership_to_status(membership, &publisher->status);
-    publisher->members_changed = true;
+    membership_to_status(membership, &status_writer->status);
+    status_writer->members_changed = true;
 }
 
-void publisher_suggest_client_urls(struct publisher *publisher, node_id id,
+void status_writer_set_fallback_client_urls(struct status_writer *status_writer, node_id id,
                                    const char urls[static MS_CLIENT_URLS_BYTES])
 {
-    for (uint32_t i = 0; i < publisher->status.member_count; i++) {
-        struct ms_status_member *member = &publisher->status.members[i];
+    for (uint32_t i = 0; i < status_writer->status.member_count; i++) {
+        struct ms_status_member *member = &status_writer->status.members[i];
 
         if (member->id == id && member->client_urls[0] == '\0') {
             memcpy(member->client_urls, urls, sizeof(member->client_urls));
-            publisher->members_changed = true;
+            status_writer->members_changed = true;
         }
     }
 }
@@ -55,7 +55,7 @@ static enum ms_raft_role role_of(enum raft_state state)
  * leader has replaced, so there only what is durable here counts. A leader never replaces entries.
  */
 static raft_index commit_to_publish(const struct raft_basic_status *basic,
-                                    const struct publisher_facts *inputs, raft_index published)
+                                    const struct status_writer_inputs *inputs, raft_index published)
 {
     if (basic->state == RAFT_STATE_LEADER || basic->commit <= inputs->durable_index) {
         return basic->commit;
@@ -75,17 +75,17 @@ static void update_leader_since(struct ms_metrics *metrics, const struct raft_ba
     }
 }
 
-static void update_metrics(struct publisher *publisher, const struct raft_basic_status *basic)
+static void update_metrics(struct status_writer *status_writer, const struct raft_basic_status *basic)
 {
-    if (publisher->metrics == NULL) {
+    if (status_writer->metrics == NULL) {
         return;
     }
-    update_leader_since(publisher->metrics, basic);
-    ms_metrics_set(publisher->metrics, MS_METRIC_RAFT_TERM, basic->term);
-    ms_metrics_set(publisher->metrics, MS_METRIC_RAFT_COMMIT, basic->commit);
-    ms_metrics_set(publisher->metrics, MS_METRIC_RAFT_IS_LEADER,
+    update_leader_since(status_writer->metrics, basic);
+    ms_metrics_set(status_writer->metrics, MS_METRIC_RAFT_TERM, basic->term);
+    ms_metrics_set(status_writer->metrics, MS_METRIC_RAFT_COMMIT, basic->commit);
+    ms_metrics_set(status_writer->metrics, MS_METRIC_RAFT_IS_LEADER,
                    basic->state == RAFT_STATE_LEADER ? 1 : 0);
-    ms_metrics_set(publisher->metrics, MS_METRIC_RAFT_HAS_LEADER, basic->lead != 0 ? 1 : 0);
+    ms_metrics_set(status_writer->metrics, MS_METRIC_RAFT_HAS_LEADER, basic->lead != 0 ? 1 : 0);
 }
 
 /* Takes the new value; tells whether it differs. */
@@ -97,11 +97,11 @@ static void update_metrics(struct publisher *publisher, const struct raft_basic_
         }                              \
     } while (0)
 
-void publisher_update(struct publisher *publisher, const struct raft_basic_status *basic,
-                      const struct publisher_facts *inputs)
+void status_writer_update(struct status_writer *status_writer, const struct raft_basic_status *basic,
+                      const struct status_writer_inputs *inputs)
 {
-    struct ms_raft_status *status = &publisher->status;
-    bool changed = publisher->members_changed || !publisher->written;
+    struct ms_raft_status *status = &status_writer->status;
+    bool changed = status_writer->members_changed || !status_writer->written;
     raft_index commit = commit_to_publish(basic, inputs, status->commit);
     uint32_t role = (uint32_t)role_of(basic->state);
     uint64_t leaderless_since_ns = basic->lead != 0 ? 0 : inputs->leaderless_since.ns;
@@ -133,32 +133,32 @@ void publisher_update(struct publisher *publisher, const struct raft_basic_statu
     if (!changed) {
         return;
     }
-    ms_status_page_write(publisher->page, status, publisher->members_changed);
-    publisher->members_changed = false;
-    publisher->written = true;
-    update_metrics(publisher, basic);
-    publisher_gauge(publisher, MS_METRIC_LOG_STUCK, status->log_stuck);
-    publisher_gauge(publisher, MS_METRIC_RAFT_QUORUM_STUCK, status->quorum_stuck);
+    ms_status_page_write(status_writer->page, status, status_writer->members_changed);
+    status_writer->members_changed = false;
+    status_writer->written = true;
+    update_metrics(status_writer, basic);
+    status_writer_gauge(status_writer, MS_METRIC_LOG_STUCK, status->log_stuck);
+    status_writer_gauge(status_writer, MS_METRIC_RAFT_QUORUM_STUCK, status->quorum_stuck);
 }
 
-void publisher_show_progress(struct publisher *publisher, const struct ms_member_metrics *members,
+void status_writer_set_progress(struct status_writer *status_writer, const struct ms_member_metrics *members,
                              size_t count)
 {
-    if (publisher->metrics != NULL) {
-        ms_metrics_set_members(publisher->metrics, members, count);
+    if (status_writer->metrics != NULL) {
+        ms_metrics_set_members(status_writer->metrics, members, count);
     }
 }
 
-void publisher_count(struct publisher *publisher, enum ms_metric metric, uint64_t delta)
+void status_writer_count(struct status_writer *status_writer, enum ms_metric metric, uint64_t delta)
 {
-    if (publisher->metrics != NULL) {
-        ms_metrics_add(publisher->metrics, metric, delta);
+    if (status_writer->metrics != NULL) {
+        ms_metrics_add(status_writer->metrics, metric, delta);
     }
 }
 
-void publisher_gauge(struct publisher *publisher, enum ms_metric metric, uint64_t value)
+void status_writer_gauge(struct status_writer *status_writer, enum ms_metric metric, uint64_t value)
 {
-    if (publisher->metrics != NULL) {
-        ms_metrics_set(publisher->metrics, metric, value);
+    if (status_writer->metrics != NULL) {
+        ms_metrics_set(status_writer->metrics, metric, value);
     }
 }

@@ -9,9 +9,9 @@
 
 struct fixture {
     struct ms_status_page *page;
-    struct publisher publisher;
+    struct status_writer status_writer;
     struct raft_basic_status basic;
-    struct publisher_facts inputs;
+    struct status_writer_inputs inputs;
 };
 
 static void init(struct fixture *f)
@@ -22,7 +22,7 @@ static void init(struct fixture *f)
     cr_assert_eq(ms_status_page_create(&fd, NULL), MS_OK);
     cr_assert_eq(ms_status_page_map(fd, true, &f->page, NULL), MS_OK);
     close(fd);
-    publisher_init(&f->publisher, f->page, NULL);
+    status_writer_init(&f->status_writer, f->page, NULL);
     f->basic.id = 1;
     f->basic.is_voter = true;
     f->inputs.leaderless_since.ns = 5;
@@ -32,12 +32,12 @@ static struct ms_raft_status published(struct fixture *f)
 {
     struct ms_raft_status status;
 
-    publisher_update(&f->publisher, &f->basic, &f->inputs);
+    status_writer_update(&f->status_writer, &f->basic, &f->inputs);
     cr_assert_eq(ms_status_page_read(f->page, true, &status), MS_OK);
     return status;
 }
 
-Test(publisher, leader_publishes_what_a_quorum_has)
+Test(status_writer, leader_publishes_what_a_quorum_has)
 {
     struct fixture f;
 
@@ -53,7 +53,7 @@ Test(publisher, leader_publishes_what_a_quorum_has)
 }
 
 /* Its disk may still end in entries that the leader has replaced. */
-Test(publisher, follower_publishes_only_what_is_durable_here)
+Test(status_writer, follower_publishes_only_what_is_durable_here)
 {
     struct fixture f;
 
@@ -69,7 +69,7 @@ Test(publisher, follower_publishes_only_what_is_durable_here)
 }
 
 /* Who was a member until a moment ago may have answered writes that are not applied here yet. */
-Test(publisher, sole_voter_is_alone_once_that_is_applied)
+Test(status_writer, sole_voter_is_alone_once_that_is_applied)
 {
     struct fixture f;
 
@@ -84,7 +84,7 @@ Test(publisher, sole_voter_is_alone_once_that_is_applied)
     ms_status_page_unmap(f.page);
 }
 
-Test(publisher, sole_voter_needs_role_and_first_commit)
+Test(status_writer, sole_voter_needs_role_and_first_commit)
 {
     struct fixture f;
 
@@ -102,7 +102,7 @@ Test(publisher, sole_voter_needs_role_and_first_commit)
     ms_status_page_unmap(f.page);
 }
 
-Test(publisher, members_are_written_when_they_change)
+Test(status_writer, members_are_written_when_they_change)
 {
     struct fixture f;
     struct membership membership = {
@@ -111,7 +111,7 @@ Test(publisher, members_are_written_when_they_change)
 
     init(&f);
     cr_assert_eq(published(&f).member_count, 0);
-    publisher_set_members(&f.publisher, &membership);
+    status_writer_set_members(&f.status_writer, &membership);
     cr_assert_eq(published(&f).member_count, 1);
     cr_assert_eq(published(&f).members[0].role, MS_MEMBER_LEARNER);
     cr_assert_str_eq(published(&f).members[0].peer_url, "http://c:3");
