@@ -82,7 +82,7 @@ void backups_send(struct store *store)
         rc = send_read(store, backup);
     }
     if (rc != MS_OK) {
-        neighbour_cannot_take(&store->storaged, rc);
+        worker_link_on_send_error(&store->storaged, rc);
     }
 }
 

@@ -127,53 +127,53 @@ static bool handle(struct store *store, const struct ms_ipc_message *message)
 }
 
 /* Handles up to max messages. */
-static void receive(struct neighbour *neighbour, unsigned max)
+static void receive(struct worker_link *sibling, unsigned max)
 {
     struct ms_ipc_message message;
     bool understood = true;
     int rc = MS_OK;
 
     for (unsigned i = 0; i < max && understood; i++) {
-        rc = ms_link_receive(&neighbour->link, &message);
+        rc = ms_link_receive(&sibling->link, &message);
         if (rc != MS_OK) {
             break;
         }
-        neighbour->has_spoken = true;
-        understood = handle(neighbour->store, &message);
-        if (!ms_link_is_open(&neighbour->link)) {
+        sibling->has_spoken = true;
+        understood = handle(sibling->store, &message);
+        if (!ms_link_is_open(&sibling->link)) {
             return; /* the message made us drop it */
         }
-        ms_link_release(&neighbour->link);
+        ms_link_release(&sibling->link);
     }
     if (!understood) {
-        neighbour_break(neighbour, ms_ipc_name(message.type));
+        worker_link_fail(sibling, ms_ipc_name(message.type));
     } else if (rc != MS_OK && rc != MS_EAGAIN && rc != MS_EPEER) {
-        neighbour_break(neighbour, ms_status_text(rc));
+        worker_link_fail(sibling, ms_status_text(rc));
     }
 }
 
 static void on_doorbell(void *ctx)
 {
-    struct neighbour *neighbour = ctx;
+    struct worker_link *sibling = ctx;
 
-    ms_link_clear_doorbell(&neighbour->link);
-    receive(neighbour, RECEIVE_BATCH);
+    ms_link_clear_doorbell(&sibling->link);
+    receive(sibling, RECEIVE_BATCH);
 }
 
 /* ---- the control channel's news -------------------------------------------------------------- */
 
-static void replace_link(struct neighbour *neighbour, struct ms_link *link)
+static void replace_link(struct worker_link *sibling, struct ms_link *link)
 {
-    const struct store_loop *loop = &neighbour->store->options.loop;
+    const struct store_loop *loop = &sibling->store->options.loop;
     struct ms_err err;
 
-    receive(neighbour, UINT32_MAX);
-    neighbour_drop(neighbour);
-    neighbour->link = *link;
-    neighbour->doorbell = loop->watch(loop->loop, link->doorbell_fd, on_doorbell, neighbour, &err);
-    if (neighbour->doorbell == NULL) {
+    receive(sibling, UINT32_MAX);
+    worker_link_close(sibling);
+    sibling->link = *link;
+    sibling->doorbell = loop->watch(loop->loop, link->doorbell_fd, on_doorbell, sibling, &err);
+    if (sibling->doorbell == NULL) {
         ms_log_err(MS_LOG_ERROR, "cannot watch a link", &err);
-        neighbour_break(neighbour, "link cannot be watched");
+        worker_link_fail(sibling, "link cannot be watched");
     }
 }
 
@@ -203,11 +203,11 @@ void store_on_peer_down(struct store *store, const struct ms_control_peer_down *
 {
     if (down->role == MS_ROLE_RAFTD) {
         receive(&store->raftd, UINT32_MAX);
-        neighbour_drop(&store->raftd);
+        worker_link_close(&store->raftd);
         members_on_raft_lost(store);
     } else if (down->role == MS_ROLE_STORAGED) {
         receive(&store->storaged, UINT32_MAX);
-        neighbour_drop(&store->storaged);
+        worker_link_close(&store->storaged);
         remote_on_store_lost(store);
         backups_on_store_lost(store);
         if (store->options.storage == MS_STORAGE_MEMORY &&

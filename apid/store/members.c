@@ -57,7 +57,7 @@ void members_send(struct store *store)
         int rc = send_one(store, change);
 
         if (rc != MS_OK) {
-            neighbour_cannot_take(&store->raftd, rc);
+            worker_link_on_send_error(&store->raftd, rc);
             return;
         }
         ms_queue_remove(&change->node);

@@ -4,37 +4,37 @@
 #include "apid/store/private.h"
 #include "common/log.h"
 
-void neighbour_drop(struct neighbour *neighbour)
+void worker_link_close(struct worker_link *sibling)
 {
-    if (!ms_link_is_open(&neighbour->link)) {
+    if (!ms_link_is_open(&sibling->link)) {
         return;
     }
-    neighbour->store->options.loop.unwatch(neighbour->doorbell);
-    neighbour->doorbell = NULL;
-    ms_link_fini(&neighbour->link);
-    ms_link_init_closed(&neighbour->link);
-    neighbour->away_since = ms_clock_now();
-    if (neighbour->has_spoken) {
-        neighbour->has_spoken = false;
-        neighbour->silent_since = neighbour->away_since;
+    sibling->store->options.loop.unwatch(sibling->doorbell);
+    sibling->doorbell = NULL;
+    ms_link_fini(&sibling->link);
+    ms_link_init_closed(&sibling->link);
+    sibling->away_since = ms_clock_now();
+    if (sibling->has_spoken) {
+        sibling->has_spoken = false;
+        sibling->silent_since = sibling->away_since;
     }
 }
 
-void neighbour_break(struct neighbour *neighbour, const char *what)
+void worker_link_fail(struct worker_link *sibling, const char *what)
 {
-    if (!ms_link_is_open(&neighbour->link)) {
+    if (!ms_link_is_open(&sibling->link)) {
         return;
     }
     ms_log(MS_LOG_ERROR, "neighbour broke the protocol",
-           MS_F_STR("worker", ms_role_name(neighbour->link.info.peer_role)),
+           MS_F_STR("worker", ms_role_name(sibling->link.info.peer_role)),
            MS_F_STR("error", what));
-    ms_worker_report_peer(neighbour->store->options.worker, &neighbour->link.info, what);
-    neighbour_drop(neighbour);
+    ms_worker_report_peer(sibling->store->options.worker, &sibling->link.info, what);
+    worker_link_close(sibling);
 }
 
-void neighbour_cannot_take(struct neighbour *neighbour, int rc)
+void worker_link_on_send_error(struct worker_link *sibling, int rc)
 {
     if (rc != MS_EAGAIN && rc != MS_EPEER) {
-        neighbour_break(neighbour, ms_status_text(rc));
+        worker_link_fail(sibling, ms_status_text(rc));
     }
 }

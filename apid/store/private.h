@@ -27,7 +27,7 @@
 #define STORE_PAGED_MAX 16
 
 /* A neighbour and our end of the link to it. */
-struct neighbour {
+struct worker_link {
     struct store *store;
     struct ms_link link; /* closed while the neighbour is away */
     void *doorbell;
@@ -38,8 +38,8 @@ struct neighbour {
 
 struct store {
     struct store_options options;
-    struct neighbour raftd;
-    struct neighbour storaged;
+    struct worker_link raftd;
+    struct worker_link storaged;
 
     struct deadlines deadlines; /* of all calls that wait */
     size_t calls_bytes;         /* that they hold */
@@ -116,13 +116,13 @@ enum store_status status_of_reject_reason(uint32_t reason);
  * What follows when nothing more could be sent. Full or away: the doorbell or the next link goes on
  * with it. Anything else breaks the link.
  */
-void neighbour_cannot_take(struct neighbour *neighbour, int rc);
+void worker_link_on_send_error(struct worker_link *sibling, int rc);
 
 /* The neighbour broke the protocol: reports it, and drops the link. */
-void neighbour_break(struct neighbour *neighbour, const char *what);
+void worker_link_fail(struct worker_link *sibling, const char *what);
 
 /* The same without a word: it is gone. */
-void neighbour_drop(struct neighbour *neighbour);
+void worker_link_close(struct worker_link *sibling);
 
 /* ---- reading.c ------------------------------------------------------------------------------- */
 

@@ -115,7 +115,7 @@ void proposals_send(struct store *store)
         } else if (rc == MS_ERANGE) {
             call_fail(&proposal->call, STORE_TOO_LARGE);
         } else {
-            neighbour_cannot_take(&store->raftd, rc);
+            worker_link_on_send_error(&store->raftd, rc);
             return;
         }
     }

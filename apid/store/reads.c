@@ -26,7 +26,7 @@ static void on_view_corrupt(struct store *store)
 {
     ms_log_plain(MS_LOG_ERROR, "memory engine is damaged");
     reads_close_view(store);
-    neighbour_break(&store->storaged, "memory engine is damaged");
+    worker_link_fail(&store->storaged, "memory engine is damaged");
 }
 
 /* Ends a reading that is in no queue with an error of the view. */

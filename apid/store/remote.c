@@ -209,7 +209,7 @@ void remote_send(struct store *store)
         } else if (rc == MS_ERANGE) {
             call_fail(&req->call, STORE_TOO_LARGE);
         } else {
-            neighbour_cannot_take(&store->storaged, rc);
+            worker_link_on_send_error(&store->storaged, rc);
             return;
         }
     }

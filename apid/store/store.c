@@ -51,12 +51,12 @@ int store_next_due_ms(const struct store *store, struct ms_instant now)
 
 /* ---- life ------------------------------------------------------------------------------------ */
 
-static void init_neighbour(struct store *store, struct neighbour *neighbour)
+static void init_worker_link(struct store *store, struct worker_link *sibling)
 {
-    neighbour->store = store;
-    neighbour->away_since = ms_clock_now();
-    neighbour->silent_since = neighbour->away_since;
-    ms_link_init_closed(&neighbour->link);
+    sibling->store = store;
+    sibling->away_since = ms_clock_now();
+    sibling->silent_since = sibling->away_since;
+    ms_link_init_closed(&sibling->link);
 }
 
 int store_create(const struct store_options *options, struct store **out, struct ms_err *err)
@@ -67,8 +67,8 @@ int store_create(const struct store_options *options, struct store **out, struct
         return ms_err_set(err, MS_ENOMEM, 0, "store");
     }
     store->options = *options;
-    init_neighbour(store, &store->raftd);
-    init_neighbour(store, &store->storaged);
+    init_worker_link(store, &store->raftd);
+    init_worker_link(store, &store->storaged);
     ms_queue_init(&store->changes_unsent);
     ms_queue_init(&store->changes_sent);
     ms_queue_init(&store->backups_unsent);
@@ -88,8 +88,8 @@ void store_destroy(struct store *store)
     if (store == NULL) {
         return;
     }
-    neighbour_drop(&store->raftd);
-    neighbour_drop(&store->storaged);
+    worker_link_close(&store->raftd);
+    worker_link_close(&store->storaged);
     reads_fini(store);
     remote_fini(store);
     ms_result_reassembly_fini(&store->result_reassembly);
@@ -100,14 +100,14 @@ void store_destroy(struct store *store)
 
 /* ---- health ---------------------------------------------------------------------------------- */
 
-static uint64_t away_ms(const struct neighbour *neighbour, struct ms_instant now)
+static uint64_t away_ms(const struct worker_link *sibling, struct ms_instant now)
 {
-    return ms_link_is_open(&neighbour->link) ? 0 : ms_clock_elapsed_ms(neighbour->away_since, now);
+    return ms_link_is_open(&sibling->link) ? 0 : ms_clock_elapsed_ms(sibling->away_since, now);
 }
 
-static uint64_t silent_ms(const struct neighbour *neighbour, struct ms_instant now)
+static uint64_t silent_ms(const struct worker_link *sibling, struct ms_instant now)
 {
-    return neighbour->has_spoken ? 0 : ms_clock_elapsed_ms(neighbour->silent_since, now);
+    return sibling->has_spoken ? 0 : ms_clock_elapsed_ms(sibling->silent_since, now);
 }
 
 void store_get_health(struct store *store, struct ms_instant now, struct store_health *out)

@@ -88,7 +88,7 @@ Test(rest, rejections_become_status_codes)
     (void)close(fd);
 }
 
-Test(rest, what_a_dead_neighbour_had_published_counts)
+Test(rest, result_sent_before_storaged_died_is_delivered)
 {
     const struct ms_control_peer_down down = {.role = MS_ROLE_STORAGED, .end = MS_END_KILLED};
     struct ms_command command;
