@@ -50,14 +50,14 @@ static bool peer_is_there(void *ctx, node_id peer)
     return raftd_node_is_there(ctx, peer);
 }
 
-static uint64_t said_data_id(void *ctx, node_id peer)
+static uint64_t advertised_data_id(void *ctx, node_id peer)
 {
     const struct raftd_node *node = ctx;
 
     return admission_data_id(&node->admission, peer);
 }
 
-static const char *said_client_urls(void *ctx, node_id peer)
+static const char *advertised_client_urls(void *ctx, node_id peer)
 {
     return raftd_node_client_urls(ctx, peer);
 }
@@ -212,8 +212,8 @@ int raftd_node_create_modules(struct raftd_node *node)
                                                              .membership = applied_membership,
                                                              .is_connected = peer_is_there,
                                                              .has_settled = has_settled,
-                                                             .data_id = said_data_id,
-                                                             .client_urls = said_client_urls,
+                                                             .data_id = advertised_data_id,
+                                                             .client_urls = advertised_client_urls,
                                                              .propose = propose_change,
                                                              .transfer = transfer_leader,
                                                              .propose_empty = propose_empty,

@@ -151,9 +151,9 @@ void raftd_node_handle_address(struct raftd_node *node, node_id from, const uint
                              size_t len_bytes)
 {
     struct node_address *address;
-    struct node_address said = {.id = from};
+    struct node_address advertised = {.id = from};
 
-    if (parse_address(data, len_bytes, &said) != MS_OK) {
+    if (parse_address(data, len_bytes, &advertised) != MS_OK) {
         ms_log(MS_LOG_WARN, "malformed note", MS_F_U64("member", from));
         return;
     }
@@ -161,7 +161,7 @@ void raftd_node_handle_address(struct raftd_node *node, node_id from, const uint
     if (address == NULL) {
         return; /* as many as there can be members; some are gone when the membership moves on */
     }
-    *address = said;
+    *address = advertised;
     if (node->phase == NODE_RUNNING) { /* else once the membership is known */
         raftd_node_set_contacts(node);
     }

@@ -26,9 +26,9 @@ static bool is_same_origin(struct http_exchange exchange, struct request_text or
     struct request_text host = http_header(exchange, ":authority");
 
     if (!exchange.is_http2) {
-        const h2o_iovec_t said = ((h2o_req_t *)exchange.request)->input.authority;
+        const h2o_iovec_t authority = ((h2o_req_t *)exchange.request)->input.authority;
 
-        host = (struct request_text){.data = said.base, .len_bytes = said.len};
+        host = (struct request_text){.data = authority.base, .len_bytes = authority.len};
     }
     return slash != NULL && host.len_bytes > 0 &&
            h2o_memis(slash + 1, (size_t)(origin.data + origin.len_bytes - slash - 1), host.data,

@@ -189,7 +189,7 @@ static void queue_fragment(struct reader *reader, uint64_t revision)
     part->is_fragment = true;
     queue_events(reader, part->count - 1, revision);
     reader->message = rest;
-    reader->has_said_part = true;
+    reader->sent_fragment = true;
 }
 
 /*
@@ -220,7 +220,7 @@ static void on_page(void *ctx, const struct store_result *result)
     const struct ms_events_page *page = result->events;
 
     reader->is_reading = false;
-    if (result->status != STORE_OK && reader->has_said_part) {
+    if (result->status != STORE_OK && reader->sent_fragment) {
         give_up(reader); /* to begin the revision again would repeat that part */
         return;
     }
@@ -271,7 +271,7 @@ static bool begin(struct reader *reader, struct unsynced *unsynced)
     unsynced->reader = reader;
     reader->whole = 0;
     reader->last = 0;
-    reader->has_said_part = false;
+    reader->sent_fragment = false;
     reader->history = (struct store_history){
         .request = {.range = watch_range(watch),
                     .from = {.revision = watch->from},

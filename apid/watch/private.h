@@ -107,7 +107,7 @@ struct reader {
     struct message *message; /* what it has found, or NULL */
     size_t whole;            /* events of revisions that are there as a whole ... */
     uint64_t last;           /* ... and the revision that may not be */
-    bool has_said_part;      /* of that revision */
+    bool sent_fragment;      /* of that revision */
 };
 
 struct watch_hub {

@@ -41,7 +41,7 @@ struct log_thread {
     uint64_t acked_seq;
     enum ms_log_space_level space_level;
     struct ms_log_space space;      /* what that and the pace mean for raftd */
-    struct ms_log_space said_space; /* on the present link */
+    struct ms_log_space reported_space; /* on the present link */
     struct log_store_stats counted;
 };
 

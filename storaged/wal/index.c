@@ -27,20 +27,20 @@ static int state_take_entry(struct log_state *state, const struct log_entry *ent
     return MS_OK;
 }
 
-static int state_take_opening(const struct log_state *state, const struct log_state *said,
+static int state_take_opening(const struct log_state *state, const struct log_state *recorded,
                               struct ms_err *err)
 {
     /* Compared number by number: the structs have no padding, but need not stay so. */
-    if (state->hard_state.term != said->hard_state.term ||
-        state->hard_state.vote != said->hard_state.vote ||
-        state->hard_state.commit != said->hard_state.commit ||
-        state->first_index != said->first_index || state->last_index != said->last_index ||
-        state->last_term != said->last_term || state->compacted_term != said->compacted_term ||
-        state->snapshot_index != said->snapshot_index ||
-        state->snapshot_term != said->snapshot_term) {
+    if (state->hard_state.term != recorded->hard_state.term ||
+        state->hard_state.vote != recorded->hard_state.vote ||
+        state->hard_state.commit != recorded->hard_state.commit ||
+        state->first_index != recorded->first_index || state->last_index != recorded->last_index ||
+        state->last_term != recorded->last_term || state->compacted_term != recorded->compacted_term ||
+        state->snapshot_index != recorded->snapshot_index ||
+        state->snapshot_term != recorded->snapshot_term) {
         return ms_err_set(err, MS_ECORRUPT, 0,
                           "a segment begins at entry %" PRIu64 ", the one before ends at %" PRIu64,
-                          said->last_index, state->last_index);
+                          recorded->last_index, state->last_index);
     }
     return MS_OK;
 }

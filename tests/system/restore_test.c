@@ -216,14 +216,14 @@ Test(restore, a_restore_that_is_killed_leaves_no_data_dir)
 static bool says_sound(const char *path)
 {
     int status = RUN(node_ctl(), "--json", "check", path);
-    json_t *said = json_loads(out, 0, NULL);
+    json_t *json = json_loads(out, 0, NULL);
     bool sound;
 
-    cr_assert_not_null(said, "%s", out);
-    sound = json_is_true(json_object_get(said, "sound"));
+    cr_assert_not_null(json, "%s", out);
+    sound = json_is_true(json_object_get(json, "sound"));
     cr_assert_eq(status, sound ? 0 : 1);
-    cr_assert_eq(json_array_size(json_object_get(said, "nodes")), 1);
-    json_decref(said);
+    cr_assert_eq(json_array_size(json_object_get(json, "nodes")), 1);
+    json_decref(json);
     return sound;
 }
 

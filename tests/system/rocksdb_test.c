@@ -89,7 +89,7 @@ static void find_state(char *path, size_t path_bytes)
     files_path(path, path_bytes, "%s/%s", parent, names[0]);
 }
 
-Test(rocksdb, a_missing_library_is_1_and_said)
+Test(rocksdb, missing_library_exits_1_and_is_logged)
 {
     char library[FILES_PATH_BYTES];
     char path[FILES_PATH_BYTES];

@@ -22,7 +22,7 @@ Test(err, set_without_a_struct_only_returns)
     cr_assert_eq(ms_err_set(NULL, MS_EIO, EIO, "nobody listens"), MS_EIO);
 }
 
-Test(err, set_appends_what_the_kernel_said)
+Test(err, set_appends_errno_description)
 {
     struct ms_err err;
 

@@ -87,7 +87,7 @@ Test(list, keys_that_are_not_utf8_are_base64)
     expect_entry("/\xe0\x80\x80", 4, "", 0, "\"key_base64\":\"L+CAgA==\",\"value\":\"\"");
 }
 
-Test(list, limit_is_kept_and_more_is_said_only_if_there_is)
+Test(list, listing_is_truncated_only_beyond_the_limit)
 {
     struct ms_kv kv = kv_of("/a", 2, "v", 1);
     struct list list;

@@ -350,7 +350,7 @@ Test(store, read_survives_a_storaged_restart_mid_result)
 }
 
 /* Who names a revision gets that one, or hears that it is gone; no other one is as good. */
-Test(store, a_named_revision_that_is_compacted_is_said)
+Test(store, explicit_compacted_revision_is_reported)
 {
     static const struct store_visitor visitor = {.begin = begin, .visit = visit};
     struct ms_op ops[] = {range_of("/a", ""), range_of("/", "0")};

@@ -80,16 +80,16 @@ Test(offline, invalid_request_is_rejected)
 
 Test(offline, responses_arrive_in_order_until_the_socket_closes)
 {
-    struct ms_offline_response said = {.kind = MS_OFFLINE_FINDING, .state = MS_OFFLINE_CORRUPT};
+    struct ms_offline_response outgoing = {.kind = MS_OFFLINE_FINDING, .state = MS_OFFLINE_CORRUPT};
 
-    memset(said.text, 'x', sizeof(said.text));
-    cr_assert_eq(ms_offline_send_response(pair[1], &said, &err), MS_OK);
-    said.kind = MS_OFFLINE_DONE;
-    said.state = 3;
-    cr_assert_eq(ms_offline_send_response(pair[1], &said, &err), MS_OK);
-    said.kind = 9;
-    said.state = 0;
-    cr_assert_eq(ms_offline_send_response(pair[1], &said, &err), MS_OK);
+    memset(outgoing.text, 'x', sizeof(outgoing.text));
+    cr_assert_eq(ms_offline_send_response(pair[1], &outgoing, &err), MS_OK);
+    outgoing.kind = MS_OFFLINE_DONE;
+    outgoing.state = 3;
+    cr_assert_eq(ms_offline_send_response(pair[1], &outgoing, &err), MS_OK);
+    outgoing.kind = 9;
+    outgoing.state = 0;
+    cr_assert_eq(ms_offline_send_response(pair[1], &outgoing, &err), MS_OK);
     cr_assert_eq(ms_offline_receive_response(pair[0], &response, &err), MS_OK);
     cr_assert_eq(response.kind, MS_OFFLINE_FINDING);
     cr_assert_eq(strlen(response.text), sizeof(response.text) - 1);

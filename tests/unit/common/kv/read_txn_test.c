@@ -96,7 +96,7 @@ Test(read_txn, executes_a_read_only_transaction)
     ms_result_writer_fini(&writer);
 }
 
-Test(read_txn, what_cannot_be_read_is_said_and_leaves_nothing_behind)
+Test(read_txn, failed_read_sets_code_and_appends_nothing)
 {
     const struct ms_kv_reader kv_reader = fake_kv_reader(&fake);
     struct ms_op ops[] = {range_of("a", "c"), range_of("a", "")};

@@ -124,7 +124,7 @@ Test(api_client, membership_responses_include_reason)
     responses_fini(&f);
 }
 
-Test(api_client, lost_proposals_are_said_once)
+Test(api_client, proposals_lost_is_sent_once)
 {
     struct responses_fixture f;
     struct ms_ipc_message message;

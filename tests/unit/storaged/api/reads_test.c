@@ -461,7 +461,7 @@ Test(api_reads, bounds_are_kept)
     world_fini(&world);
 }
 
-Test(api_reads, a_compacted_revision_is_said)
+Test(api_reads, a_compacted_revision_is_reported)
 {
     const struct ms_command compact = {.kind = MS_COMMAND_COMPACT, .revision = 3};
     const struct ms_store_list list = {.request = 1, .limit = 9, .revision = 2};

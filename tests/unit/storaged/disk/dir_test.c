@@ -28,7 +28,7 @@ Test(disk_dir, it_is_made_for_its_owner_alone_and_found_again)
     fixture_remove_dir(root);
 }
 
-Test(disk_dir, what_cannot_be_is_said_with_the_path)
+Test(disk_dir, errors_include_the_path)
 {
     char root[FIXTURE_PATH_BYTES];
     char path[FIXTURE_PATH_BYTES + 16];

@@ -111,7 +111,7 @@ Test(state_epochs, an_interrupted_removal_is_no_state_and_is_finished_later)
     test_dir_fini(&test_dir);
 }
 
-Test(state_epochs, what_cannot_be_removed_is_said)
+Test(state_epochs, a_failed_removal_is_reported)
 {
     struct ms_err cause = {0};
     struct test_dir test_dir;

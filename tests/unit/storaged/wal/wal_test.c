@@ -259,14 +259,14 @@ static void wait_for_segment(struct log_store *store, const char *dir, uint64_t 
     (void)close(fd);
 }
 
-Test(wal, a_full_disk_is_said_in_time_and_room_is_found_again)
+Test(wal, low_space_is_reported_early_and_compaction_frees_space)
 {
     struct fake_disk disk = {.fail_at = -1};
     struct disk_io io = fake_io(&disk);
     struct log_store *store = NULL;
     struct wal_fixture f;
     raft_index last = 0;
-    int said_at = 0;
+    int syncs_after_warning = 0;
     int rc = MS_OK;
 
     wal_fixture_init(&f);
@@ -288,10 +288,10 @@ Test(wal, a_full_disk_is_said_in_time_and_room_is_found_again)
     while (rc == MS_OK) {
         wal_fixture_put(store, ++last, 1000);
         rc = log_store_sync(store, NULL);
-        said_at++;
+        syncs_after_warning++;
     }
     cr_assert_eq(rc, MS_EAGAIN);
-    cr_assert_geq(said_at, 8, "hardly any room was left when it was said: %d", said_at);
+    cr_assert_geq(syncs_after_warning, 8, "hardly any room was left when it was said: %d", syncs_after_warning);
     cr_assert_eq(log_store_sync(store, NULL), MS_EAGAIN);
 
     /* Compaction needs room itself, and gets it from the reserve. */

@@ -63,18 +63,18 @@ struct heard {
     char last[MS_ERR_TEXT_BYTES];
 };
 
-static void on_progress(void *ctx, const struct ms_offline_response *said)
+static void on_progress(void *ctx, const struct ms_offline_response *received_event)
 {
     ((struct heard *)ctx)->progress++;
-    cr_assert_str_eq(said->text, "working");
+    cr_assert_str_eq(received_event->text, "working");
 }
 
-static void on_finding(void *ctx, const struct ms_offline_response *said)
+static void on_finding(void *ctx, const struct ms_offline_response *received_event)
 {
     struct heard *heard = ctx;
 
     heard->findings++;
-    (void)snprintf(heard->last, sizeof(heard->last), "%s", said->text);
+    (void)snprintf(heard->last, sizeof(heard->last), "%s", received_event->text);
 }
 
 static struct offline offline;
