@@ -114,7 +114,7 @@ const char *raftd_node_client_urls(const struct raftd_node *node, node_id id)
     return "";
 }
 
-void raftd_node_tell_address(struct raftd_node *node, node_id peer)
+void raftd_node_send_address(struct raftd_node *node, node_id peer)
 {
     const struct peers_network *network = &node->options.network;
     uint8_t control[ADDRESS_URL_AT + MS_PEER_URL_BYTES + MS_CLIENT_URLS_BYTES];
@@ -169,7 +169,7 @@ void raftd_node_handle_address(struct raftd_node *node, node_id from, const uint
 
 /* ---- hearsay ---- */
 
-static void tell_others(struct raftd_node *node, const struct node_address *address)
+static void broadcast_address(struct raftd_node *node, const struct node_address *address)
 {
     const struct peers_network *network = &node->options.network;
     const struct ms_conf_state *conf = &node->admission.conf;
@@ -188,7 +188,7 @@ static void tell_others(struct raftd_node *node, const struct node_address *addr
     }
 }
 
-void raftd_node_tell_hearsay(struct raftd_node *node)
+void raftd_node_send_gossip(struct raftd_node *node)
 {
     const struct peers_network *network = &node->options.network;
     const struct ms_conf_state *conf = &node->admission.conf;
@@ -203,7 +203,7 @@ void raftd_node_tell_hearsay(struct raftd_node *node)
         /* Without a connection the address may be stale, and would displace a better one. */
         if (address != NULL && strcmp(address->url, conf->members[i].peer_url) != 0 &&
             network->is_connected(network->peers, address->id)) {
-            tell_others(node, address);
+            broadcast_address(node, address);
         }
     }
 }

@@ -142,14 +142,14 @@ bool raftd_node_declines(struct raftd_node *node, const struct raft_message *app
     return space->declines;
 }
 
-void raftd_node_tell_room(struct raftd_node *node, node_id peer)
+void raftd_node_send_space(struct raftd_node *node, node_id peer)
 {
     const struct peers_network *network = &node->options.network;
     const uint8_t control = (uint8_t)node->space.sent_level;
 
     if (network->send_control(network->peers, peer, PEERS_CONTROL_DISK_SPACE, &control, sizeof(control)) != MS_OK &&
         network->is_connected(network->peers, peer)) {
-        node->space.tell_again = true;
+        node->space.resend_level = true;
     }
 }
 
@@ -172,14 +172,14 @@ void raftd_node_check_space(struct raftd_node *node)
         space->short_bytes = 0;
         space->declines = false;
     }
-    if (space->sent_level == raftd_node_local_space(node) && !space->tell_again) {
+    if (space->sent_level == raftd_node_local_space(node) && !space->resend_level) {
         return;
     }
     space->sent_level = raftd_node_local_space(node);
-    space->tell_again = false;
+    space->resend_level = false;
     for (size_t i = 0; i < conf->member_count; i++) {
         if (conf->members[i].id != node->config.id) {
-            raftd_node_tell_room(node, conf->members[i].id);
+            raftd_node_send_space(node, conf->members[i].id);
         }
     }
 }

@@ -49,9 +49,9 @@ bool raft_requests_is_due(const struct raft_requests *requests)
     return snapshot_outgoing_is_due(requests->out) || snapshot_in_is_due(requests->in);
 }
 
-int raft_requests_tell(struct raft_requests *requests, struct ms_link *link)
+int raft_requests_send_pending(struct raft_requests *requests, struct ms_link *link)
 {
-    int rc = snapshot_out_tell(requests->out, link);
+    int rc = snapshot_outgoing_send_opened(requests->out, link);
 
-    return rc == MS_OK ? snapshot_in_tell(requests->in, link) : rc;
+    return rc == MS_OK ? snapshot_incoming_send_progress(requests->in, link) : rc;
 }

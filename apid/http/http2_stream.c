@@ -245,7 +245,7 @@ static size_t body_max_of(const struct http2_stream *stream)
     return stream->connection->server->options.body_max + BODY_SLACK_BYTES;
 }
 
-static void tell_to_continue(const struct http2_stream *stream)
+static void send_100_continue(const struct http2_stream *stream)
 {
     static uint8_t name[] = ":status";
     static uint8_t value[] = "100";
@@ -268,7 +268,7 @@ static void await_body(struct http2_stream *stream)
         hand_over_too_large(stream);
         return;
     }
-    tell_to_continue(stream);
+    send_100_continue(stream);
     if (options->wants_stream == NULL) {
         return;
     }

@@ -100,7 +100,7 @@ struct observer {
     uint64_t sent_revision;    /* the mod revision of what was said last */
 };
 
-static void tell(struct rpc *rpc, const struct ms_kv *leader, uint64_t revision)
+static void send_leader(struct rpc *rpc, const struct ms_kv *leader, uint64_t revision)
 {
     struct observer *observer = rpc->state;
     struct v3_key_value shown;
@@ -124,7 +124,7 @@ static bool on_event(struct rpc *rpc, const struct ms_event *event)
         observer->elected = event->kv.create_revision;
     }
     if (event->kv.create_revision == observer->elected) {
-        tell(rpc, &event->kv, event->kv.mod_revision);
+        send_leader(rpc, &event->kv, event->kv.mod_revision);
     }
     return true;
 }
@@ -140,7 +140,7 @@ static void on_looked(struct rpc *rpc, const struct store_result *result)
     if (ms_kv_list_next(&found, &first)) {
         observer->elected = first.create_revision;
         wanted.range = (struct ms_key_range){.key = first.key, .key_bytes = first.key_bytes};
-        tell(rpc, &first, result->op->revision);
+        send_leader(rpc, &first, result->op->revision);
     }
     (void)wait_queue_watch(&observer->queue, &wanted);
 }

@@ -26,7 +26,7 @@ void v3_health_check(struct rpc *rpc)
 }
 
 /* Only what the client does not know yet. */
-static void tell(struct rpc *rpc)
+static void send_status_change(struct rpc *rpc)
 {
     const struct v3_health_check_response response = {.status = status_of(rpc)};
     int32_t *last_sent = rpc->state;
@@ -45,6 +45,6 @@ void v3_health_watch(struct rpc *rpc)
         rpc_reject(rpc, V3_ERROR_BUSY);
         return;
     }
-    rpc->on_leader = tell;
-    tell(rpc);
+    rpc->on_leader = send_status_change;
+    send_status_change(rpc);
 }

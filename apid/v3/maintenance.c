@@ -104,7 +104,7 @@ static bool show_errors(struct rpc *rpc, const struct store_health *health, stru
     return true;
 }
 
-static void tell_status(struct rpc *rpc, const struct store_result *result)
+static void respond_with_status(struct rpc *rpc, const struct store_result *result)
 {
     const int64_t used_bytes = (int64_t)gauge(rpc, MS_METRIC_STORE_BYTES);
     struct v3_status_response response;
@@ -137,9 +137,9 @@ static void tell_status(struct rpc *rpc, const struct store_result *result)
 void v3_maintenance_status(struct rpc *rpc)
 {
     if (rpc_raft_status(rpc->v3)->self == 0) {
-        rpc_confirm(rpc, tell_status);
+        rpc_confirm(rpc, respond_with_status);
     } else {
-        tell_status(rpc, NULL);
+        respond_with_status(rpc, NULL);
     }
 }
 

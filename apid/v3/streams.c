@@ -23,7 +23,7 @@ static enum streams_leader get_leader_state(struct v3 *v3, struct ms_instant now
                : STREAMS_LEADERLESS;
 }
 
-static void tell_leader(struct rpc *rpc)
+static void notify_leader_change(struct rpc *rpc)
 {
     if (rpc->v3->leader == STREAMS_LEADERLESS_TOO_LONG && rpc_wants_leader(rpc)) {
         rpc_reject(rpc, V3_ERROR_NO_LEADER);
@@ -71,7 +71,7 @@ void streams_add(struct rpc *rpc, uint64_t timeout_ms)
 }
 
 /* Any of them may end while it is told, and others with it. */
-static void tell_all(struct v3 *v3, void (*tell)(struct rpc *rpc))
+static void for_each_stream(struct v3 *v3, void (*visit)(struct rpc *rpc))
 {
     struct ms_queue untold;
     struct ms_queue_node *node;
@@ -81,7 +81,7 @@ static void tell_all(struct v3 *v3, void (*tell)(struct rpc *rpc))
     while ((node = ms_queue_first(&untold)) != NULL) {
         ms_queue_remove(node);
         ms_queue_append(&v3->streams, node);
-        tell(MS_QUEUE_OWNER(node, struct rpc, stream));
+        visit(MS_QUEUE_OWNER(node, struct rpc, stream));
     }
 }
 
@@ -90,7 +90,7 @@ void streams_poll(struct v3 *v3, struct ms_instant now)
     enum streams_leader leader;
 
     if (v3->is_draining) {
-        tell_all(v3, end);
+        for_each_stream(v3, end);
     }
     if (ms_queue_is_empty(&v3->streams) || now.ns < v3->poll_at.ns) {
         return;
@@ -98,12 +98,12 @@ void streams_poll(struct v3 *v3, struct ms_instant now)
     v3->poll_at = ms_clock_add_ms(now, POLL_INTERVAL_MS);
     if (v3->deadline.ns != 0 && v3->deadline.ns <= now.ns) {
         v3->deadline.ns = 0;
-        tell_all(v3, end_if_late);
+        for_each_stream(v3, end_if_late);
     }
     leader = get_leader_state(v3, now);
     if (leader != v3->leader) {
         v3->leader = leader;
-        tell_all(v3, tell_leader);
+        for_each_stream(v3, notify_leader_change);
     }
 }
 

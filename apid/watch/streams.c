@@ -157,7 +157,7 @@ static void serve_progress_requests(struct watch_hub *hub)
 }
 
 /* Tells watches how far they have come: at the configured pace only those that heard nothing. */
-static void tell_progress(struct watch_stream *stream)
+static void notify_progress(struct watch_stream *stream)
 {
     struct watch_hub *hub = stream->hub;
     struct ms_queue_node *node = ms_queue_first(&stream->watches);
@@ -190,7 +190,7 @@ void streams_pump(struct watch_hub *hub, struct ms_instant now)
                stream_of(node)->progress_due.ns <= now.ns) {
             ms_queue_remove(node);
             if (hub->is_ready) {
-                tell_progress(stream_of(node));
+                notify_progress(stream_of(node));
             }
             schedule_progress_check(stream_of(node), now);
         }

@@ -199,7 +199,7 @@ bool snapshot_in_is_due(const struct snapshot_in *in)
     return in->due;
 }
 
-int snapshot_in_tell(struct snapshot_in *in, struct ms_link *link)
+int snapshot_incoming_send_progress(struct snapshot_in *in, struct ms_link *link)
 {
     int rc = MS_OK;
 

@@ -159,7 +159,7 @@ void faults_inject(struct sim *sim)
 }
 
 /* Snapshots whose answers were lost: the member is asked where it stands. */
-static void tell_of_snapshots(struct sim *sim, struct sim_node *node)
+static void fail_pending_snapshots(struct sim *sim, struct sim_node *node)
 {
     for (node_id id = 1; id <= SIM_NODES_MAX; id++) {
         (void)raft_report_snapshot(node->raft, id, true); /* nothing is refused any more */
@@ -187,6 +187,6 @@ void faults_heal(struct sim *sim)
             node_kill_raftd(sim, node);
         }
         node_start(sim, node);
-        tell_of_snapshots(sim, node);
+        fail_pending_snapshots(sim, node);
     }
 }

@@ -38,7 +38,7 @@ static void send_copy(struct sim *sim, const struct raft_message *message, uint6
 }
 
 /* Whoever sent a snapshot wants to know what became of it. */
-static void tell_sender(struct sim *sim, struct sim_node *from, node_id to, enum event_kind kind,
+static void schedule_snapshot_report(struct sim *sim, struct sim_node *from, node_id to, enum event_kind kind,
                         uint64_t delay_us)
 {
     sim_schedule(sim, delay_us, kind, from->id, from->raft_life, sim_node(sim, to));
@@ -63,7 +63,7 @@ void network_send(struct sim *sim, struct sim_node *from, const struct raft_mess
     delay_us = delay(sim, from->id, to->id);
     if (message->type == RAFT_MSG_SNAP) {
         delay_us += sim_below(sim, 20 * SIM_MS);
-        tell_sender(sim, from, to->id, lost ? EVENT_LOST_SNAPSHOT : EVENT_SENT_SNAPSHOT,
+        schedule_snapshot_report(sim, from, to->id, lost ? EVENT_LOST_SNAPSHOT : EVENT_SENT_SNAPSHOT,
                     delay_us + sim_below(sim, 5 * SIM_MS));
     } else if (lost && sim_chance(sim, 100) && from->raft != NULL) {
         (void)raft_report_unreachable(from->raft, to->id); /* a hint that may come or not */

@@ -40,7 +40,7 @@ static int run_program(struct command_context *ctx, const struct record *change,
     return rc;
 }
 
-static int tell_change(struct command_context *ctx, const struct record *change, struct ms_err *err)
+static int report_change(struct command_context *ctx, const struct record *change, struct ms_err *err)
 {
     if (ctx->arguments->program != NULL) {
         return run_program(ctx, change, err);
@@ -62,7 +62,7 @@ int ctl_watch(struct command_context *ctx, struct ms_err *err)
               arguments->number[OPTION_SINCE]);
     while (rc == MS_OK && left > 0 && ctx->exit_status == 0) {
         if (position < watcher.changes.count) {
-            rc = tell_change(ctx, &watcher.changes.at[position++], err);
+            rc = report_change(ctx, &watcher.changes.at[position++], err);
             left--;
         } else {
             rc = client_watcher_next(&watcher, CLIENT_NEVER, err);

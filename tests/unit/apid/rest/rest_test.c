@@ -144,7 +144,7 @@ Test(rest, proposals_larger_than_the_link_takes_are_too_large)
 }
 
 /* storaged says whether its memory is full. */
-static void tell_space(uint32_t memory_full)
+static void send_store_space(uint32_t memory_full)
 {
     struct ms_store_space space = {.memory_full = memory_full};
 
@@ -159,7 +159,7 @@ Test(rest, full_memory_rejects_puts_and_accepts_deletes)
     int fd;
 
     fixture_start(1000);
-    tell_space(1);
+    send_store_space(1);
     fd = fixture_connect(fixture.port);
     fixture_start_put(fd, "/a", "v");
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 507 Insufficient Storage\r\n");
@@ -176,7 +176,7 @@ Test(rest, a_state_on_disk_lacks_disk_and_not_memory)
     fixture.storage = MS_STORAGE_ROCKSDB;
     fixture_start(1000);
     fixture_status(1, 0);
-    tell_space(1);
+    send_store_space(1);
     fd = fixture_connect(fixture.port);
     fixture_start_put(fd, "/a", "v");
     fixture_expect_part(fixture_receive(fd, false), "the disk is full");
@@ -191,12 +191,12 @@ Test(rest, puts_resume_when_a_new_storaged_reports_space)
     int fd;
 
     fixture_start(1000);
-    tell_space(1);
+    send_store_space(1);
     fixture_link_storaged();
     fd = fixture_connect(fixture.port);
     fixture_start_put(fd, "/a", "v");
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 507 Insufficient Storage\r\n");
-    tell_space(0);
+    send_store_space(0);
     fixture_start_put(fd, "/a", "v");
     fixture_apply(fixture_expect_proposal("/a", &command), MS_RESULT_OK, 3);
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 204");

@@ -74,7 +74,7 @@ Test(raft_votes, thesis_4_2_2_a_removed_leader_tells_its_successor_what_is_commi
     check_successor(false);
 }
 
-Test(raft_votes, thesis_9_6_rejected_pre_votes_tell_it_too)
+Test(raft_votes, thesis_9_6_pre_vote_rejection_carries_the_commit_index)
 {
     check_successor(true);
 }

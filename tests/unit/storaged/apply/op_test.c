@@ -410,7 +410,7 @@ Test(apply_op, too_large_results_are_rejected)
 }
 
 /* Results wait for their receiver in bounded memory: the entries behind them are left for later. */
-static void run_much_to_tell(struct machine *m)
+static void run_large_results(struct machine *m)
 {
     static uint8_t value[APPLY_BODIES_BYTES / 3];
     struct ms_op put = PUT("k", "");
@@ -449,7 +449,7 @@ static void run_much_to_tell(struct machine *m)
 
 Test(apply_op, results_are_bounded_in_memory)
 {
-    on_each(run_much_to_tell);
+    on_each(run_large_results);
 }
 
 /* So many keys that they do not fit into the memory of one walk. */

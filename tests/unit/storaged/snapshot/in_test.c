@@ -127,7 +127,7 @@ static struct ms_snap_progress next_progress(struct world *world)
         cr_assert(poll(&wait, 1, TEST_TIMEOUT_MS) == 1, "no progress");
         snapshot_in_collect(world->in);
     }
-    cr_assert_eq(snapshot_in_tell(world->in, &world->near_end), MS_OK);
+    cr_assert_eq(snapshot_incoming_send_progress(world->in, &world->near_end), MS_OK);
     cr_assert_eq(ms_link_receive(&world->remote_end, &message), MS_OK);
     cr_assert_eq(message.type, MS_IPC_SNAP_PROGRESS);
     memcpy(&progress, message.body, sizeof(progress));

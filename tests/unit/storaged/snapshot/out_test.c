@@ -94,7 +94,7 @@ static struct ms_snap_opened expect_opened(struct world *world, uint64_t session
 {
     struct ms_snap_opened opened;
 
-    cr_assert_eq(snapshot_out_tell(world->out, &world->near_end), MS_OK);
+    cr_assert_eq(snapshot_outgoing_send_opened(world->out, &world->near_end), MS_OK);
     cr_assert(!snapshot_outgoing_is_due(world->out));
     ms_link_flush(&world->near_end);
     link_fixture_expect(&world->remote_end, MS_IPC_SNAP_OPENED, &opened, sizeof(opened));
@@ -226,7 +226,7 @@ Test(snapshot_out, a_full_ring_only_delays)
     while (ms_link_send(&world.near_end, MS_IPC_APPLY_DONE, &(struct ms_apply_done){0}) == MS_OK) {
         sent++;
     }
-    cr_assert_eq(snapshot_out_tell(world.out, &world.near_end), MS_EAGAIN);
+    cr_assert_eq(snapshot_outgoing_send_opened(world.out, &world.near_end), MS_EAGAIN);
     cr_assert(snapshot_outgoing_is_due(world.out));
     while (ms_link_receive(&world.remote_end, &message) == MS_OK) {
         ms_link_release(&world.remote_end);
