@@ -41,7 +41,7 @@ static bool awaits_majority(const struct raftd_node *node)
     const raft_index known = node->reads.local_index;
     const bool lags = known != READ_QUEUE_UNKNOWN && known > basic->commit;
 
-    return basic->lead != 0 && basic->commit < basic->last_index && !lags && !node->log_stuck;
+    return basic->lead != 0 && basic->commit < basic->last_index && !lags && !node->log_stalled;
 }
 
 /*
@@ -52,18 +52,18 @@ static void review_commit(struct raftd_node *node)
 {
     struct node_health *health = &node->health;
     const bool moved = node->basic.commit != health->commit;
-    bool stuck;
+    bool stalled;
 
     health->commit = node->basic.commit;
     health->waiting_ticks = !moved && awaits_majority(node) ? health->waiting_ticks + 1 : 0;
-    stuck = health->waiting_ticks > COMMIT_TIMEOUTS * node->election_ticks;
-    if (stuck && !health->quorum_stuck) {
+    stalled = health->waiting_ticks > COMMIT_TIMEOUTS * node->election_ticks;
+    if (stalled && !health->quorum_stalled) {
         ms_log(MS_LOG_WARN, "no majority stores writes: look at the disks of the other voters",
                MS_F_U64("commit", health->commit), MS_F_U64("last_index", node->basic.last_index));
-    } else if (moved && health->quorum_stuck) {
+    } else if (moved && health->quorum_stalled) {
         ms_log_plain(MS_LOG_INFO, "a majority stores writes again");
     }
-    health->quorum_stuck = stuck;
+    health->quorum_stalled = stalled;
 }
 
 void raftd_node_review_health(struct raftd_node *node)

@@ -127,8 +127,8 @@ void status_writer_update(struct status_writer *status_writer, const struct raft
     REPLACE(status->is_learner, basic->is_learner ? 1u : 0u, changed);
     REPLACE(status->sole_voter, sole_voter ? 1u : 0u, changed);
     REPLACE(status->log_full, inputs->log_full ? 1u : 0u, changed);
-    REPLACE(status->log_stuck, inputs->log_stuck ? 1u : 0u, changed);
-    REPLACE(status->quorum_stuck, inputs->quorum_stuck ? 1u : 0u, changed);
+    REPLACE(status->log_stalled, inputs->log_stalled ? 1u : 0u, changed);
+    REPLACE(status->quorum_stalled, inputs->quorum_stalled ? 1u : 0u, changed);
     REPLACE(status->removed, inputs->removed ? 1u : 0u, changed);
     if (!changed) {
         return;
@@ -137,8 +137,8 @@ void status_writer_update(struct status_writer *status_writer, const struct raft
     status_writer->members_changed = false;
     status_writer->written = true;
     update_metrics(status_writer, basic);
-    status_writer_gauge(status_writer, MS_METRIC_LOG_STUCK, status->log_stuck);
-    status_writer_gauge(status_writer, MS_METRIC_RAFT_QUORUM_STUCK, status->quorum_stuck);
+    status_writer_gauge(status_writer, MS_METRIC_LOG_STALLED, status->log_stalled);
+    status_writer_gauge(status_writer, MS_METRIC_RAFT_QUORUM_STALLED, status->quorum_stalled);
 }
 
 void status_writer_set_progress(struct status_writer *status_writer, const struct ms_member_metrics *members,

@@ -126,7 +126,7 @@ void http2_wake(struct http2_connection *connection)
 /* ---- receiving ------------------------------------------------------------------------------- */
 
 /* Whether the client takes nothing, while what it asked for piles up. */
-static bool is_stuck(const struct http2_connection *connection)
+static bool is_stalled(const struct http2_connection *connection)
 {
     return connection->writing != NULL && connection->out_bytes >= WRITE_BYTES;
 }
@@ -137,7 +137,7 @@ static bool receive(struct http2_connection *connection)
     h2o_socket_t *socket = connection->base->socket;
     size_t done_bytes = 0;
 
-    while (done_bytes < socket->input->size && !is_stuck(connection) && connection->credit >= 0) {
+    while (done_bytes < socket->input->size && !is_stalled(connection) && connection->credit >= 0) {
         size_t left_bytes = socket->input->size - done_bytes;
         ssize_t consumed_bytes = nghttp2_session_mem_recv(
             connection->session, (const uint8_t *)socket->input->bytes + done_bytes,
@@ -152,7 +152,7 @@ static bool receive(struct http2_connection *connection)
         }
     }
     h2o_buffer_consume(&socket->input, done_bytes);
-    if (is_stuck(connection) || connection->credit < 0) {
+    if (is_stalled(connection) || connection->credit < 0) {
         connection->is_paused = true;
         h2o_socket_read_stop(socket);
     }

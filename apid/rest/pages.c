@@ -34,8 +34,8 @@ static struct health_state health_now(const struct rest *rest, struct ms_instant
         state.has_leader =
             store.raft.leader != 0 && store.raftd_away_ms <= rest->election_timeout_ms;
         state.log_full = state.log_full || store.raft.log_full != 0;
-        state.log_stuck = store.raft.log_stuck != 0;
-        state.quorum_stuck = store.raft.quorum_stuck != 0;
+        state.log_stalled = store.raft.log_stalled != 0;
+        state.quorum_stalled = store.raft.quorum_stalled != 0;
         state.commit = store.raft.commit;
         state.catch_up_index = store.raft.catch_up_index;
     }

@@ -41,12 +41,12 @@ static void request_transfer(struct sim *sim, struct sim_node *node)
     REPORT(node->id, "hands over", "", "to term", to, node->basic.term);
 }
 
-static void review_leadership(struct sim *sim, struct sim_node *node, bool stuck)
+static void review_leadership(struct sim *sim, struct sim_node *node, bool stalled)
 {
     uint64_t timeout_us = sim->profile.election_ticks * sim->profile.tick_us / 2;
     uint64_t clock = node_clock(sim, node);
 
-    if (node->basic.state != RAFT_STATE_LEADER || (node->basic.is_voter && !stuck)) {
+    if (node->basic.state != RAFT_STATE_LEADER || (node->basic.is_voter && !stalled)) {
         node->hand_over_since = 0;
         if (node->basic.lead_transferee != 0) {
             (void)MEMORY_TRY(node, raft_repeat_transfer(node->raft)); /* the next tick tells it */
@@ -64,7 +64,7 @@ static void review_leadership(struct sim *sim, struct sim_node *node, bool stuck
 }
 
 /* Who can write nothing must not keep the others from electing somebody who can. */
-static bool disk_is_stuck(const struct sim *sim, const struct sim_node *node)
+static bool disk_is_stalled(const struct sim *sim, const struct sim_node *node)
 {
     return !node->basic.sole_voter && node->batch > 0 &&
            sim->now - node->batch_since > sim->profile.election_ticks * sim->profile.tick_us;
@@ -72,17 +72,17 @@ static bool disk_is_stuck(const struct sim *sim, const struct sim_node *node)
 
 void node_tick(struct sim *sim, struct sim_node *node)
 {
-    const bool stuck = disk_is_stuck(sim, node);
+    const bool stalled = disk_is_stalled(sim, node);
 
     if (node->raft == NULL) {
         return;
     }
-    if (!stuck) {
+    if (!stalled) {
         (void)MEMORY_TRY(node, raft_tick(node->raft)); /* time passes without it */
         node_refresh_status(sim, node);
     }
-    review_leadership(sim, node, stuck);
-    if (!stuck) {
+    review_leadership(sim, node, stalled);
+    if (!stalled) {
         clients_renew_lease(sim, node);
     }
     node_touch(sim, node);

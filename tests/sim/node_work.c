@@ -93,8 +93,8 @@ const struct raft_storage node_storage = {
 
 static uint64_t disk_delay(struct sim *sim, const struct sim_node *node)
 {
-    if (node->disk_stuck_until > sim->now) {
-        return node->disk_stuck_until - sim->now;
+    if (node->disk_stalled_until > sim->now) {
+        return node->disk_stalled_until - sim->now;
     }
     if (node->disk_slow_until > sim->now && !sim->healing) {
         return sim_between(sim, 10 * SIM_MS, 200 * SIM_MS);

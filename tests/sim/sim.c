@@ -11,7 +11,7 @@
 /* Election timeouts after the end of all faults within which everybody must have everything. */
 #define RECOVERY_ELECTIONS 60
 /* And within which a leader that cannot write has a successor. */
-#define STUCK_ELECTIONS 20
+#define STALLED_ELECTIONS 20
 /* And at least so much time, whatever the timeouts: disks have their pace. */
 #define RECOVERY_US (5000 * SIM_MS)
 /*
@@ -367,30 +367,30 @@ static bool has_successor(const struct sim_node *now, const struct sim_node *old
  * The disk of a leader stands still: it can acknowledge nothing, so another has to lead within some
  * elections, although the old one could go on sending heartbeats.
  */
-static void replace_stuck_leader(struct sim *sim)
+static void replace_stalled_leader(struct sim *sim)
 {
-    struct sim_node *stuck = leader(sim);
-    uint64_t deadline = sim->now + STUCK_ELECTIONS * election_us(sim);
+    struct sim_node *stalled = leader(sim);
+    uint64_t deadline = sim->now + STALLED_ELECTIONS * election_us(sim);
     raft_index after = sim->commit;
     struct raft_status status;
 
-    raft_status(stuck->raft, &status);
-    if (status.conf.voters.count < 3 || !stuck->basic.is_voter) {
+    raft_status(stalled->raft, &status);
+    if (status.conf.voters.count < 3 || !stalled->basic.is_voter) {
         return;
     }
-    stuck->disk_stuck_until = deadline;
-    REPORT(stuck->id, "has a disk that stands still", "", "until", deadline);
-    while (!has_successor(leader(sim), stuck, after)) {
+    stalled->disk_stalled_until = deadline;
+    REPORT(stalled->id, "has a disk that stands still", "", "until", deadline);
+    while (!has_successor(leader(sim), stalled, after)) {
         if (sim->now >= deadline) {
-            report_fail("stuck-leader", "node %lu leads in term %lu, and cannot write", stuck->id,
-                        stuck->basic.term);
+            report_fail("stuck-leader", "node %lu leads in term %lu, and cannot write", stalled->id,
+                        stalled->basic.term);
         }
         probe(sim, sim_any_node(sim));
         for (uint64_t until = sim->now + election_us(sim) / 2; sim->now < until;) {
             next_event(sim);
         }
     }
-    stuck->disk_stuck_until = 0;
+    stalled->disk_stalled_until = 0;
 }
 
 /* ---- a run ---- */
@@ -459,7 +459,7 @@ void sim_run(uint64_t seed, uint64_t steps_max, struct sim_totals *totals)
     faults_heal(sim);
     recover(sim);
     if (sim_chance(sim, 200)) {
-        replace_stuck_leader(sim);
+        replace_stalled_leader(sim);
         recover(sim);
     }
     clients_judge(sim);

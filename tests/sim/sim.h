@@ -132,7 +132,7 @@ struct sim_node {
     size_t batch;               /* how many of them are being written; 0: idle */
     uint64_t batches;           /* started so far */
     uint64_t disk_slow_until;
-    uint64_t disk_stuck_until; /* writes nothing */
+    uint64_t disk_stalled_until; /* writes nothing */
     uint64_t batch_since;      /* when the write under way began */
     struct machine machine;
     bool snapshot_scheduled;

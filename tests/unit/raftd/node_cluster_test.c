@@ -157,7 +157,7 @@ Test(node_cluster, leader_whose_storaged_died_goes_on_leading)
     cluster_destroy(cluster);
 }
 
-Test(node_cluster, leader_with_a_stuck_disk_hands_over_after_an_election_timeout)
+Test(node_cluster, stalled_leader_transfers_after_election_timeout)
 {
     struct cluster *cluster = cluster_create(3);
     node_id leader;
@@ -182,7 +182,7 @@ Test(node_cluster, leader_with_a_stuck_disk_hands_over_after_an_election_timeout
     cluster_destroy(cluster);
 }
 
-Test(node_cluster, leader_with_a_stuck_disk_and_nobody_to_hand_over_to_stops_leading)
+Test(node_cluster, stalled_leader_without_transferee_steps_down)
 {
     struct cluster *cluster = cluster_create(3);
 
@@ -391,7 +391,7 @@ Test(node_cluster, leadership_does_not_circle_where_all_disks_are_full)
 }
 
 /* Two of three are enough to go on; the third catches up when its disk answers again. */
-Test(node_cluster, follower_with_a_stuck_disk_costs_nothing_but_itself)
+Test(node_cluster, stalled_follower_does_not_affect_cluster)
 {
     struct cluster *cluster = cluster_create(3);
     raft_term term;
@@ -406,12 +406,12 @@ Test(node_cluster, follower_with_a_stuck_disk_costs_nothing_but_itself)
     }
     cr_assert_eq(cluster_status(cluster, 1).term, term);
     cr_assert_lt(cluster->worlds[3]->store.applied, cluster->worlds[1]->store.applied);
-    cr_assert_eq(cluster_status(cluster, 3).log_stuck, 1, "and it says why");
-    cr_assert_eq(cluster_status(cluster, 1).log_stuck, 0);
+    cr_assert_eq(cluster_status(cluster, 3).log_stalled, 1, "and it says why");
+    cr_assert_eq(cluster_status(cluster, 1).log_stalled, 0);
     cluster->stalled[3] = false;
     cluster_tick(cluster, 10);
     cluster_assert_equal(cluster);
-    cr_assert_eq(cluster_status(cluster, 3).log_stuck, 0);
+    cr_assert_eq(cluster_status(cluster, 3).log_stalled, 0);
     cluster_destroy(cluster);
 }
 

@@ -43,16 +43,16 @@ Test(node_health, healthy_nodes_report_stalled_quorum)
     (void)cluster_propose(cluster, 1);
     cluster_tick(cluster, 35);
     for (node_id id = 1; id <= 4; id++) {
-        cr_assert_eq(cluster_status(cluster, id).quorum_stuck, cluster->stalled[id] ? 0u : 1u);
+        cr_assert_eq(cluster_status(cluster, id).quorum_stalled, cluster->stalled[id] ? 0u : 1u);
     }
     cluster->stalled[2] = false;
     cluster_tick(cluster, 3);
-    cr_assert_eq(cluster_status(cluster, 1).quorum_stuck, 0);
-    cr_assert_eq(cluster_status(cluster, 4).quorum_stuck, 0);
+    cr_assert_eq(cluster_status(cluster, 1).quorum_stalled, 0);
+    cr_assert_eq(cluster_status(cluster, 4).quorum_stalled, 0);
     cluster_destroy(cluster);
 }
 
-Test(node_health, slow_majority_is_not_stuck)
+Test(node_health, slow_quorum_is_not_reported_as_stalled)
 {
     struct cluster *cluster = with_learner();
 
@@ -62,7 +62,7 @@ Test(node_health, slow_majority_is_not_stuck)
         (void)cluster_propose(cluster, 1);
         cluster_settle(cluster); /* so every tick finds an entry that waits */
         cluster_tick(cluster, 15);
-        cr_assert_eq(cluster_status(cluster, 1).quorum_stuck, 0);
+        cr_assert_eq(cluster_status(cluster, 1).quorum_stalled, 0);
         cluster->stalled[2] = false;
         cluster_settle(cluster);
     }

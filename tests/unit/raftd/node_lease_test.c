@@ -209,7 +209,7 @@ Test(node_lease, is_given_up_before_leadership_is)
     cluster_destroy(cluster);
 }
 
-Test(node_lease, is_given_up_when_the_disk_is_stuck)
+Test(node_lease, lease_is_revoked_when_disk_stalls)
 {
     struct cluster *cluster = create();
 

@@ -87,14 +87,14 @@ Test(health, ready_is_able_to_commit_and_caught_up)
     expect(readyz_response(&state), 200, "ok\n");
     state.catch_up_index++; /* the leader has more, and this node has not been there yet */
     expect(readyz_response(&state), 503, "catching up\n");
-    state.quorum_stuck = true;
+    state.quorum_stalled = true;
     expect(readyz_response(&state), 503, "no majority stores writes\n");
     cr_assert_eq(health_response(&state, 0).status, 503);
     state.memory_full = true;
     expect(readyz_response(&state), 503, "the memory limit is reached\n");
     state.log_full = true;
     expect(readyz_response(&state), 503, "the disk is full\n");
-    state.log_stuck = true;
+    state.log_stalled = true;
     expect(readyz_response(&state), 503, "the disk does not answer\n");
     state.store_open = false;
     expect(readyz_response(&state), 503, "the store is not open\n");

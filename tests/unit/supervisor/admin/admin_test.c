@@ -441,14 +441,14 @@ Test(admin_status, full_or_stalled_disk_is_reported, .init = show_a_leader)
     cr_assert_not_null(strstr(run("status"), "disk         ok\n"));
     shown.status.log_full = 1;
     cr_assert_not_null(strstr(run("status --json"), "\"disk\":\"full\""));
-    shown.status.log_stuck = 1;
+    shown.status.log_stalled = 1;
     cr_assert_not_null(strstr(run("status --json"), "\"disk\":\"stuck\""));
     cr_assert_not_null(strstr(run("status"), "disk         stuck\n"));
 }
 
 Test(admin_status, stalled_quorum_is_reported, .init = show_a_leader)
 {
-    shown.status.quorum_stuck = 1;
+    shown.status.quorum_stalled = 1;
     cr_assert_not_null(strstr(run("status --json"), "\"quorum\":\"stuck\""));
     cr_assert_not_null(strstr(run("status"), "quorum       stuck"));
 }
