@@ -39,7 +39,7 @@
 #define CHUNK_BYTES  (UINT64_C(1) << 20) /* stays in the processor's cache between its two uses */
 
 /* A copy is given up early when the first part of the budget shows that the whole will not do. */
-#define JUDGE_AFTER 8
+#define ESTIMATE_AFTER_DIVISOR 8
 
 struct header {
     uint64_t len_bytes;
@@ -74,7 +74,7 @@ static bool is_too_slow(const struct copy *copy, uint64_t done, struct ms_instan
 {
     uint64_t elapsed_ms = ms_clock_elapsed_ms(began, ms_clock_now());
 
-    return copy->budget_ms != 0 && elapsed_ms > copy->budget_ms / JUDGE_AFTER &&
+    return copy->budget_ms != 0 && elapsed_ms > copy->budget_ms / ESTIMATE_AFTER_DIVISOR &&
            elapsed_ms * (copy->len_bytes / CHUNK_BYTES) > copy->budget_ms * (done / CHUNK_BYTES);
 }
 

@@ -117,7 +117,7 @@ static enum result object(const struct chronicle_watch *watch, size_t position, 
     return WRONG;
 }
 
-static enum result judge_one(struct chronicle *chronicle, const struct chronicle_watch *watch)
+static enum result verify_one(struct chronicle *chronicle, const struct chronicle_watch *watch)
 {
     const struct watcher *watcher = &watch->watcher;
     size_t position = 0;
@@ -150,7 +150,7 @@ bool chronicle_judge(struct chronicle *chronicle)
 
     while (chronicle->watches != NULL) {
         struct chronicle_watch *watch = chronicle->watches;
-        const enum result result = judge_one(chronicle, watch);
+        const enum result result = verify_one(chronicle, watch);
 
         verdicts[result]++;
         events += result == RIGHT ? watch->watcher.count : 0;

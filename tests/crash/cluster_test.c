@@ -35,7 +35,7 @@ enum {
     AGREE_DEADLINE_MS = 60000,
     PAUSE_NS = 50 * 1000 * 1000,
     PAGE_KEYS = 500,
-    JUDGE_CLIENT = 1000 /* who reads everything at the end, in explanations */
+    FINAL_READER_CLIENT = 1000 /* who reads everything at the end, in explanations */
 };
 
 /* The way of reading is set by the test's own option, or by the seed. */
@@ -84,7 +84,7 @@ static void read_key(struct history *history, size_t position, uint64_t key)
 {
     const struct ms_instant end = ms_clock_add_ms(ms_clock_now(), AGREE_DEADLINE_MS);
     const struct history_request request = {
-        .kind = LIN_GET, .key = key, .client = JUDGE_CLIENT, .node = position + 1};
+        .kind = LIN_GET, .key = key, .client = FINAL_READER_CLIENT, .node = position + 1};
     struct connection connection;
     struct reply reply;
     char path[64];
@@ -257,9 +257,9 @@ static bool run(size_t founders, bool mixed, unsigned seconds, uint64_t seed)
                  " requests refused or without an answer\n",
                  count, atomic_load(&clients.completed_writes), atomic_load(&clients.unanswered));
     read_all(&history);
-    good = history_judge(&history);
+    good = history_verify(&history);
     wait_until_states_agree();
-    good = watchers_judge(&watchers, any_member()) && good;
+    good = watchers_verify(&watchers, any_member()) && good;
     history_fini(&history);
     cluster_fini(&cluster, good);
     return good;

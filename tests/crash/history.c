@@ -161,7 +161,7 @@ static void write_all(const struct history *history)
     (void)printf("the whole history: %s\n", path);
 }
 
-bool history_judge(const struct history *history)
+bool history_verify(const struct history *history)
 {
     static struct lin_report report;
     int rc = linearizability_check(history->operations, history->count, NULL, &report);

@@ -43,6 +43,6 @@ int history_send(struct history *history, struct connection *connection, const c
 void history_append(struct history *history, const struct history *other);
 
 /* Prints the verdict. If it is not good, the whole history is left in a file that it names. */
-bool history_judge(const struct history *history);
+bool history_verify(const struct history *history);
 
 #endif

@@ -29,7 +29,7 @@ enum {
     POLL_MS = 20,
     RETRY_MS = 50,
     LEAVE_ONE_IN = 4000, /* a watcher, in a round */
-    JUDGE_MS = 60000,
+    VERIFY_MS = 60000,
     WRITER_PAUSE_NS = 3 * 1000 * 1000
 };
 
@@ -491,7 +491,7 @@ static const struct watcher_event *first_difference(const struct watcher *watche
     return NULL;
 }
 
-static bool judge_one(const struct watcher *watcher, const struct watcher *all, bool aloud)
+static bool verify_one(const struct watcher *watcher, const struct watcher *all, bool aloud)
 {
     size_t seen;
     const struct watcher_event *event = first_difference(watcher, all, &seen);
@@ -516,7 +516,7 @@ static size_t count_wrong(const struct watchers *watchers, const struct watcher 
     size_t wrong = 0;
 
     for (size_t i = 0; i < WATCHERS; i++) {
-        wrong += !judge_one(&watchers->watchers[i], all, aloud && wrong < 5);
+        wrong += !verify_one(&watchers->watchers[i], all, aloud && wrong < 5);
     }
     return wrong;
 }
@@ -524,7 +524,7 @@ static size_t count_wrong(const struct watchers *watchers, const struct watcher 
 /* The last change of all, by which one knows that there is no other. */
 static void write_last(const struct watchers *watchers, size_t position)
 {
-    const struct ms_instant end = ms_clock_add_ms(ms_clock_now(), JUDGE_MS);
+    const struct ms_instant end = ms_clock_add_ms(ms_clock_now(), VERIFY_MS);
     struct connection connection;
     struct reply reply = {.status = 0};
 
@@ -542,9 +542,9 @@ static bool has_last(const struct watcher *all)
     return all->count > 0 && strcmp(all->events[all->count - 1].key, last_key) == 0;
 }
 
-bool watchers_judge(struct watchers *watchers, size_t position)
+bool watchers_verify(struct watchers *watchers, size_t position)
 {
-    const struct ms_instant end = ms_clock_add_ms(ms_clock_now(), JUDGE_MS);
+    const struct ms_instant end = ms_clock_add_ms(ms_clock_now(), VERIFY_MS);
     struct watcher all;
     size_t wrong = WATCHERS;
 

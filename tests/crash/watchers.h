@@ -70,6 +70,6 @@ void watchers_start(struct watchers *watchers, struct cluster_clients *clients, 
  * with what the member at position has in its history. Says on standard output what is wrong. True:
  * nothing.
  */
-bool watchers_judge(struct watchers *watchers, size_t position);
+bool watchers_verify(struct watchers *watchers, size_t position);
 
 #endif

@@ -94,7 +94,7 @@ static void give_up(struct sim *sim, struct sim_client *client)
     finish(sim, client);
 }
 
-void clients_judge(struct sim *sim)
+void clients_check_history(struct sim *sim)
 {
     struct lin_report *report = report_calloc(1, sizeof(*report));
     int rc;

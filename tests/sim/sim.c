@@ -462,7 +462,7 @@ void sim_run(uint64_t seed, uint64_t steps_max, struct sim_totals *totals)
         replace_stalled_leader(sim);
         recover(sim);
     }
-    clients_judge(sim);
+    clients_check_history(sim);
     count(sim);
     end(sim);
     free(sim);

@@ -325,7 +325,7 @@ void clients_reads_ready(struct sim *sim, struct sim_node *node,
 /* Asks for reads that the current leader's lease is to be renewed with. */
 void clients_renew_lease(struct sim *sim, struct sim_node *node);
 /* The history is over: is it linearizable? */
-void clients_judge(struct sim *sim);
+void clients_check_history(struct sim *sim);
 
 /* ---- members.c ---- */
 

@@ -219,12 +219,12 @@ static inline bool cluster_admits(struct cluster *cluster, node_id from, node_id
     hello.is_new = !cluster->connected[from][to];
     response.to = from;
     response.is_new = hello.is_new;
-    rejection = called->judge(called->ctx, &hello, text, sizeof(text));
+    rejection = called->validate(called->ctx, &hello, text, sizeof(text));
     if (rejection != PEERS_ADMITTED) {
         caller->rejected(caller->ctx, &response, rejection, text);
         return false;
     }
-    return caller->judge(caller->ctx, &response, text, sizeof(text)) == PEERS_ADMITTED;
+    return caller->validate(caller->ctx, &response, text, sizeof(text)) == PEERS_ADMITTED;
 }
 
 /* Brings every connection to what it should be, and tells its two ends. */

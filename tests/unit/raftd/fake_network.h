@@ -106,7 +106,7 @@ static inline int network_set_members(struct peers *peers, const struct peers_me
     return MS_OK;
 }
 
-static inline void network_judge_again(struct peers *peers)
+static inline void network_revalidate(struct peers *peers)
 {
     (void)peers;
 }
@@ -174,7 +174,7 @@ static inline struct peers_network network_calls(struct fake_network *network)
                                   .flush = network_flush,
                                   .is_connected = network_is_connected,
                                   .set_members = network_set_members,
-                                  .judge_again = network_judge_again,
+                                  .revalidate = network_revalidate,
                                   .snapshot_offer = network_snapshot_offer,
                                   .snapshot_put = network_snapshot_put,
                                   .snapshot_abort = network_snapshot_abort,

@@ -75,21 +75,21 @@ static struct peers_hello hello_to(const struct admission *admission, node_id to
     return hello;
 }
 
-static enum peers_rejection judge_at(struct admission *me, const struct peers_hello *theirs,
+static enum peers_rejection check_hello_at(struct admission *me, const struct peers_hello *theirs,
                                    uint64_t ms)
 {
     char text[200] = "";
-    enum peers_rejection result = admission_judge(me, theirs, after_ms(ms), text, sizeof(text));
+    enum peers_rejection result = admission_check_hello(me, theirs, after_ms(ms), text, sizeof(text));
 
     cr_assert_eq(result == PEERS_ADMITTED, text[0] == '\0', "a refusal says why: %s", text);
     return result;
 }
 
-static enum peers_rejection judge(struct admission *me, const struct admission *them)
+static enum peers_rejection check_hello(struct admission *me, const struct admission *them)
 {
     const struct peers_hello hello = hello_to(them, me->self);
 
-    return judge_at(me, &hello, 0);
+    return check_hello_at(me, &hello, 0);
 }
 
 /* One tells the other that it is refused, if so. */
@@ -98,7 +98,7 @@ static enum peers_rejection meet(struct admission *acceptor, struct admission *d
     const struct peers_hello hello = hello_to(dialler, acceptor->self);
     const struct peers_hello response = hello_to(acceptor, dialler->self);
     char text[200] = "";
-    enum peers_rejection result = admission_judge(acceptor, &hello, after_ms(ms), text, sizeof(text));
+    enum peers_rejection result = admission_check_hello(acceptor, &hello, after_ms(ms), text, sizeof(text));
 
     if (result != PEERS_ADMITTED) {
         admission_handle_rejection(dialler, &response, result, text, after_ms(ms));
@@ -161,8 +161,8 @@ Test(admission, founders_admit_each_other_before_anything_is_applied)
     init(&b, 2, THREE, false);
     admission_set_founding(&a, true);
     admission_set_founding(&b, true);
-    cr_assert_eq(judge(&a, &b), PEERS_ADMITTED);
-    cr_assert_eq(judge(&b, &a), PEERS_ADMITTED);
+    cr_assert_eq(check_hello(&a, &b), PEERS_ADMITTED);
+    cr_assert_eq(check_hello(&b, &a), PEERS_ADMITTED);
 }
 
 Test(admission, founders_that_are_half_way_through_the_first_entries_remove_nobody)
@@ -176,11 +176,11 @@ Test(admission, founders_that_are_half_way_through_the_first_entries_remove_nobo
     conf = three(&a, false);
     conf.member_count = 1;
     admission_set_membership(&a, &conf, 1);
-    cr_assert_eq(judge(&a, &b), PEERS_ADMITTED);
+    cr_assert_eq(check_hello(&a, &b), PEERS_ADMITTED);
     conf = three(&a, false);
     admission_set_membership(&a, &conf, 3);
-    cr_assert_eq(judge(&a, &b), PEERS_ADMITTED, "it has applied nothing, and is a member");
-    cr_assert_eq(judge(&b, &a), PEERS_ADMITTED);
+    cr_assert_eq(check_hello(&a, &b), PEERS_ADMITTED, "it has applied nothing, and is a member");
+    cr_assert_eq(check_hello(&b, &a), PEERS_ADMITTED);
 }
 
 Test(admission, founder_waits_until_it_has_tried_the_others)
@@ -295,10 +295,10 @@ Test(admission, members_are_admitted_and_others_are_strangers)
 
     init_member(&a, 1, true, 7);
     init_member(&b, 2, true, 7);
-    cr_assert_eq(judge(&a, &b), PEERS_ADMITTED);
+    cr_assert_eq(check_hello(&a, &b), PEERS_ADMITTED);
     hello = hello_to(&b, 1);
     hello.from = 9;
-    cr_assert_eq(judge_at(&a, &hello, 0), PEERS_REJECTED_UNKNOWN_PEER);
+    cr_assert_eq(check_hello_at(&a, &hello, 0), PEERS_REJECTED_UNKNOWN_PEER);
 }
 
 Test(admission, who_is_who_must_be_clear)
@@ -310,15 +310,15 @@ Test(admission, who_is_who_must_be_clear)
     init_member(&a, 1, true, 7);
     init_member(&b, 2, true, 7);
     hello = hello_to(&b, 3);
-    cr_assert_eq(judge_at(&a, &hello, 0), PEERS_REJECTED_IDENTITY, "it looks for another one");
+    cr_assert_eq(check_hello_at(&a, &hello, 0), PEERS_REJECTED_IDENTITY, "it looks for another one");
     hello = hello_to(&b, 1);
     hello.from = 1;
-    cr_assert_eq(judge_at(&a, &hello, 0), PEERS_REJECTED_IDENTITY, "it says that it is this node");
+    cr_assert_eq(check_hello_at(&a, &hello, 0), PEERS_REJECTED_IDENTITY, "it says that it is this node");
     hello.from = 0;
-    cr_assert_eq(judge_at(&a, &hello, 0), PEERS_REJECTED_IDENTITY);
+    cr_assert_eq(check_hello_at(&a, &hello, 0), PEERS_REJECTED_IDENTITY);
     hello = hello_to(&b, 1);
     hello.data_id = 0;
-    cr_assert_eq(judge_at(&a, &hello, 0), PEERS_REJECTED_IDENTITY);
+    cr_assert_eq(check_hello_at(&a, &hello, 0), PEERS_REJECTED_IDENTITY);
 }
 
 Test(admission, contacts_are_the_other_members)
@@ -384,7 +384,7 @@ Test(admission, member_that_lags_admits_who_it_does_not_know_yet)
     conf.members[3].data_id = data_of(4);
     conf.member_count = 4;
     admission_set_membership(&d, &conf, 9);
-    cr_assert_eq(judge(&a, &d), PEERS_ADMITTED);
+    cr_assert_eq(check_hello(&a, &d), PEERS_ADMITTED);
     cr_assert_eq(meet(&d, &a, 0), PEERS_ADMITTED);
 }
 
@@ -482,11 +482,11 @@ Test(admission, first_data_id_is_pinned_until_one_is_registered)
     init_member(&c, 3, false, 3);
     cr_assert_eq(admission_data_id(&a, 3), 0);
     cr_assert_eq(admission_data_id(&a, 1), data_of(1), "its own");
-    cr_assert_eq(judge(&a, &c), PEERS_ADMITTED);
+    cr_assert_eq(check_hello(&a, &c), PEERS_ADMITTED);
     cr_assert_eq(admission_data_id(&a, 3), data_of(3));
     hello = hello_to(&c, 1);
     hello.data_id = 0xeeee;
-    cr_assert_eq(judge_at(&a, &hello, 0), PEERS_REJECTED_DATA);
+    cr_assert_eq(check_hello_at(&a, &hello, 0), PEERS_REJECTED_DATA);
 
     /* Another change keeps the pin; the member's removal and return do not. */
     conf = three(&a, false);
@@ -498,12 +498,12 @@ Test(admission, first_data_id_is_pinned_until_one_is_registered)
     conf = three(&a, false);
     admission_set_membership(&a, &conf, 7);
     hello.cluster_id = 0;
-    cr_assert_eq(judge_at(&a, &hello, 0), PEERS_ADMITTED);
+    cr_assert_eq(check_hello_at(&a, &hello, 0), PEERS_ADMITTED);
 
     conf.members[2].data_id = 0xeeee;
     admission_set_membership(&a, &conf, 8);
     cr_assert_eq(admission_data_id(&a, 3), 0, "registered: nothing is left to do");
-    cr_assert_eq(judge_at(&a, &hello, 0), PEERS_ADMITTED);
+    cr_assert_eq(check_hello_at(&a, &hello, 0), PEERS_ADMITTED);
 }
 
 /* ---- joining ---- */
@@ -562,17 +562,17 @@ Test(admission, joining_node_stays_with_the_cluster_that_admitted_it_first)
     init(&d, 4, THREE ",http://127.0.0.1:9024", true);
     hello = hello_to(&a, 4);
     hello.from = 9;
-    cr_assert_eq(judge_at(&d, &hello, 0), PEERS_REJECTED_UNKNOWN_PEER, "not in its list");
+    cr_assert_eq(check_hello_at(&d, &hello, 0), PEERS_REJECTED_UNKNOWN_PEER, "not in its list");
     hello.from = 1;
-    cr_assert_eq(judge_at(&d, &hello, 0), PEERS_ADMITTED);
+    cr_assert_eq(check_hello_at(&d, &hello, 0), PEERS_ADMITTED);
     admission_connected(&d, 1);
     hello.from = 9;
-    cr_assert_eq(judge_at(&d, &hello, 0), PEERS_ADMITTED, "of the same cluster as member 1");
+    cr_assert_eq(check_hello_at(&d, &hello, 0), PEERS_ADMITTED, "of the same cluster as member 1");
     hello.from = 2;
     hello.cluster_id++;
-    cr_assert_eq(judge_at(&d, &hello, 0), PEERS_REJECTED_CLUSTER);
+    cr_assert_eq(check_hello_at(&d, &hello, 0), PEERS_REJECTED_CLUSTER);
     hello.cluster_id = 0;
-    cr_assert_eq(judge_at(&d, &hello, 0), PEERS_REJECTED_UNKNOWN_PEER, "joins itself");
+    cr_assert_eq(check_hello_at(&d, &hello, 0), PEERS_REJECTED_UNKNOWN_PEER, "joins itself");
 }
 
 /* The log tells the joining node of the time before it was added. */
@@ -590,7 +590,7 @@ Test(admission, joining_node_that_replays_history_is_not_taken_for_a_removed_one
     admission_set_membership(&d, &conf, 3);
     hello = hello_to(&d, 1);
     cr_assert_eq(hello.cluster_id, 0, "it is no member by what it has applied");
-    cr_assert_eq(judge(&a, &d), PEERS_REJECTED_UNKNOWN_PEER);
+    cr_assert_eq(check_hello(&a, &d), PEERS_REJECTED_UNKNOWN_PEER);
     conf.member_count = 2; /* applied so far; the list knows more */
     admission_set_membership(&d, &conf, 2);
     cr_assert_eq(admission_contacts(&d, contacts), 3);

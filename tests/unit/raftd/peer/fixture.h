@@ -79,7 +79,7 @@ static inline void fixture_fill_hello(void *ctx, struct peers_hello *out)
     out->conf_index = node->conf_index;
 }
 
-static inline enum peers_rejection fixture_judge(void *ctx, const struct peers_hello *theirs,
+static inline enum peers_rejection fixture_validate(void *ctx, const struct peers_hello *theirs,
                                                char *text, size_t text_bytes)
 {
     struct fixture_node *node = ctx;
@@ -289,7 +289,7 @@ static inline struct network *network_create_idle(bool has_key)
         node->cluster_id = 7;
         node->events = (struct peers_events){
             .fill_hello = fixture_fill_hello,
-            .judge = fixture_judge,
+            .validate = fixture_validate,
             .rejected = fixture_rejected,
             .connected = fixture_connected,
             .disconnected = fixture_disconnected,

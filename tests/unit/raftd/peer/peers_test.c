@@ -531,14 +531,14 @@ Test(peers, judging_again_ends_what_is_no_longer_admitted)
     struct fixture_node *two = network_node(network, 2);
 
     one->admission[2] = PEERS_REJECTED_REMOVED;
-    peers_judge_again(one->peers);
+    peers_revalidate(one->peers);
     cr_assert_eq(one->disconnected[2], 0, "not from within the call");
     network_until(network, one->disconnected[2] == 1 && two->disconnected[1] == 1);
     cr_assert_geq(two->rejections, 1);
     cr_assert_eq(two->rejection, PEERS_REJECTED_REMOVED);
 
     one->admission[2] = PEERS_ADMITTED;
-    peers_judge_again(one->peers);
+    peers_revalidate(one->peers);
     network_until(network, network_linked(network, 1, 2));
     network_destroy(network);
 }
@@ -551,11 +551,11 @@ Test(peers, what_a_node_says_of_itself_is_told_again_when_it_changes)
     unsigned judged = two->judged[1];
     unsigned judged_new = two->judged_new[1];
 
-    peers_judge_again(one->peers);
+    peers_revalidate(one->peers);
     network_run_ms(network, 30);
     cr_assert_eq(two->judged[1], judged, "nothing has changed");
     one->conf_index = 5;
-    peers_judge_again(one->peers);
+    peers_revalidate(one->peers);
     network_until(network, two->judged[1] == judged + 2); /* on both connections */
     cr_assert_gt(judged_new, 0);
     cr_assert_eq(two->judged_new[1], judged_new, "they are the same connections");
