@@ -19,20 +19,20 @@ static bool log_is_empty(const struct raftd_node *node)
 /* Lays the first entries of a new cluster into the log (all founders lay the same). */
 static void bootstrap_cluster(struct raftd_node *node)
 {
-    const struct membership_founding founding = {
-        .cluster_id = admission_founding_cluster_id(&node->admission),
+    const struct membership_bootstrap_params params = {
+        .cluster_id = admission_bootstrap_cluster_id(&node->admission),
         .data_id = node->options.data_id};
     struct raft_message message = {.type = RAFT_MSG_STORAGE_APPEND};
     struct ms_err err;
     int rc;
 
-    rc = membership_bootstrap(&node->config, &founding, &node->alloc, &message.entries, &err);
+    rc = membership_bootstrap(&node->config, &params, &node->alloc, &message.entries, &err);
     if (rc != MS_OK) {
         (void)raftd_node_fail(node, rc, "%s", err.text);
         return;
     }
     /* Every founder knows them, so they are committed from the start. */
-    message.term = MEMBERSHIP_FOUNDING_TERM;
+    message.term = MEMBERSHIP_BOOTSTRAP_TERM;
     message.commit = message.entries.count;
     node->initial_hard = (struct raft_hard_state){.term = message.term, .commit = message.commit};
     entry_store_reset(&node->store, 0, 0);
@@ -46,7 +46,7 @@ static void bootstrap_cluster(struct raftd_node *node)
         raft_message_release(&node->alloc, &message);
         return;
     }
-    node->phase = NODE_FOUNDING;
+    node->phase = NODE_BOOTSTRAP;
 }
 
 /* Waits for a leader to send the log. The term may have moved on in earlier attempts. */
@@ -78,7 +78,7 @@ static void begin(struct raftd_node *node)
 
 void raftd_node_founded(struct raftd_node *node)
 {
-    admission_set_founding(&node->admission, true);
+    admission_set_bootstrapping(&node->admission, true);
     raftd_node_create_core(node);
 }
 
@@ -159,12 +159,12 @@ static bool may_run(struct raftd_node *node)
 }
 
 /* Whether the log holds nothing but the first entries, laid by this node itself. */
-static bool is_founding(const struct raftd_node *node)
+static bool has_only_bootstrap_entries(const struct raftd_node *node)
 {
     const struct ms_log_state *state = &node->log.state;
 
     return node->config.join == 0 && state->snapshot_index == 0 &&
-           state->last_term == MEMBERSHIP_FOUNDING_TERM;
+           state->last_term == MEMBERSHIP_BOOTSTRAP_TERM;
 }
 
 static void resume(struct raftd_node *node)
@@ -182,7 +182,7 @@ static void resume(struct raftd_node *node)
         node->initial_hard.term = state->last_term;
         node->initial_hard.vote = 0;
     }
-    admission_set_founding(&node->admission, is_founding(node));
+    admission_set_bootstrapping(&node->admission, has_only_bootstrap_entries(node));
     entry_store_reset(&node->store, node->apply.applied, node->apply.applied_term);
     log_reader_reset(&node->reader);
     if (state->last_index == node->apply.applied) {

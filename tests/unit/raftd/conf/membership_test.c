@@ -9,7 +9,7 @@
 
 #include "tests/unit/raftd/heap_fixture.h"
 
-static const struct membership_founding founding = {.cluster_id = 77, .data_id = 5};
+static const struct membership_bootstrap_params bootstrap_params = {.cluster_id = 77, .data_id = 5};
 
 static void add(struct membership *membership, const struct raft_conf_state *conf, node_id id,
                 const struct member_context *context)
@@ -22,7 +22,7 @@ static void add(struct membership *membership, const struct raft_conf_state *con
     membership_update(membership, conf, &applied);
 }
 
-Test(membership, founding_entries_add_every_member_with_its_url)
+Test(membership, bootstrap_entries_add_every_member_with_its_url)
 {
     struct ms_config config = {.id = 1};
     struct raft_conf_change change;
@@ -32,10 +32,10 @@ Test(membership, founding_entries_add_every_member_with_its_url)
 
     (void)snprintf(config.cluster, sizeof(config.cluster),
                    "http://127.0.0.1:9021,http://127.0.0.1:9022");
-    cr_assert_eq(membership_bootstrap(&config, &founding, &heap, &slice, &err), MS_OK);
+    cr_assert_eq(membership_bootstrap(&config, &bootstrap_params, &heap, &slice, &err), MS_OK);
     cr_assert_eq(slice.count, 2);
     cr_assert_eq(slice.entries[1].index, 2);
-    cr_assert_eq(slice.entries[1].term, MEMBERSHIP_FOUNDING_TERM);
+    cr_assert_eq(slice.entries[1].term, MEMBERSHIP_BOOTSTRAP_TERM);
     cr_assert_eq(raft_conf_change_decode(&slice.entries[1], &change), MS_OK);
     cr_assert_eq(change.count, 1);
     cr_assert_eq(change.changes[0].type, RAFT_ADD_VOTER);
@@ -55,11 +55,11 @@ Test(membership, who_founds_alone_registers_his_data_dir)
     struct raft_slice slice;
     struct ms_err err;
 
-    cr_assert_eq(membership_bootstrap(&config, &founding, &heap, &slice, &err), MS_OK);
+    cr_assert_eq(membership_bootstrap(&config, &bootstrap_params, &heap, &slice, &err), MS_OK);
     cr_assert_eq(slice.count, 1);
     cr_assert_eq(raft_conf_change_decode(&slice.entries[0], &change), MS_OK);
     cr_assert_eq(member_context_decode(change.context, change.context_bytes, &context), MS_OK);
-    cr_assert_eq(context.data_id, founding.data_id);
+    cr_assert_eq(context.data_id, bootstrap_params.data_id);
     raft_slice_release(&slice);
 }
 
@@ -70,7 +70,7 @@ Test(membership, malformed_cluster_is_named)
     struct ms_err err;
 
     (void)snprintf(config.cluster, sizeof(config.cluster), "http://127.0.0.1:9021,nonsense");
-    cr_assert_eq(membership_bootstrap(&config, &founding, &heap, &slice, &err), MS_EINVAL);
+    cr_assert_eq(membership_bootstrap(&config, &bootstrap_params, &heap, &slice, &err), MS_EINVAL);
     cr_assert_not_null(strstr(err.text, "--cluster"));
 }
 

@@ -42,7 +42,7 @@ static void init(struct admission *admission, node_id id, const char *cluster, b
 /* The membership that THREE founds, with some data ids registered. */
 static struct ms_conf_state three(const struct admission *founder, bool registered)
 {
-    struct ms_conf_state conf = {.cluster_id = admission_founding_cluster_id(founder),
+    struct ms_conf_state conf = {.cluster_id = admission_bootstrap_cluster_id(founder),
                                  .member_count = 3};
 
     for (node_id id = 1; id <= 3; id++) {
@@ -129,14 +129,14 @@ Test(admission, same_list_same_cluster_and_no_other)
     init(&a, 1, THREE, false);
     init(&b, 3, THREE, false);
     init(&c, 3, OTHER, false);
-    cr_assert_neq(admission_founding_cluster_id(&a), 0);
-    cr_assert_eq(admission_founding_cluster_id(&a), admission_founding_cluster_id(&b));
-    cr_assert_neq(admission_founding_cluster_id(&a), admission_founding_cluster_id(&c));
+    cr_assert_neq(admission_bootstrap_cluster_id(&a), 0);
+    cr_assert_eq(admission_bootstrap_cluster_id(&a), admission_bootstrap_cluster_id(&b));
+    cr_assert_neq(admission_bootstrap_cluster_id(&a), admission_bootstrap_cluster_id(&c));
     init(&c, 1, "http://127.0.0.1:9021,http://127.0.0.1:9023,http://127.0.0.1:9022", false);
-    cr_assert_neq(admission_founding_cluster_id(&a), admission_founding_cluster_id(&c),
+    cr_assert_neq(admission_bootstrap_cluster_id(&a), admission_bootstrap_cluster_id(&c),
                   "the order gives the ids");
     init(&c, 1, "http://127.0.0.1:9021/,http://127.0.0.1:9022,http://127.0.0.1:9023/", false);
-    cr_assert_eq(admission_founding_cluster_id(&a), admission_founding_cluster_id(&c),
+    cr_assert_eq(admission_bootstrap_cluster_id(&a), admission_bootstrap_cluster_id(&c),
                  "a slash is no difference");
 }
 
@@ -159,8 +159,8 @@ Test(admission, founders_admit_each_other_before_anything_is_applied)
 
     init(&a, 1, THREE, false);
     init(&b, 2, THREE, false);
-    admission_set_founding(&a, true);
-    admission_set_founding(&b, true);
+    admission_set_bootstrapping(&a, true);
+    admission_set_bootstrapping(&b, true);
     cr_assert_eq(check_hello(&a, &b), PEERS_ADMITTED);
     cr_assert_eq(check_hello(&b, &a), PEERS_ADMITTED);
 }
@@ -189,7 +189,7 @@ Test(admission, founder_waits_until_it_has_tried_the_others)
 
     init(&a, 1, THREE, false);
     cr_assert(!admission_is_barred(&a, start), "not known to be founding");
-    admission_set_founding(&a, true);
+    admission_set_bootstrapping(&a, true);
     cr_assert(admission_is_barred(&a, start));
     admission_connected(&a, 2);
     cr_assert(admission_is_barred(&a, start));
@@ -204,7 +204,7 @@ Test(admission, founder_does_not_wait_for_who_is_known_to_be_down)
 
     init(&a, 1, THREE, false);
     init(&b, 2, OTHER, false);
-    admission_set_founding(&a, true);
+    admission_set_bootstrapping(&a, true);
     admission_absent(&a, 2);
     admission_absent(&a, 3);
     cr_assert(!admission_is_barred(&a, start));
@@ -217,7 +217,7 @@ Test(admission, founder_waits_no_longer_than_an_election_timeout_for_who_is_down
     struct admission a;
 
     init(&a, 1, THREE, false);
-    admission_set_founding(&a, true);
+    admission_set_bootstrapping(&a, true);
     admission_connected(&a, 2);
     cr_assert(admission_is_barred(&a, after_ms(ELECTION_MS - 1)));
     cr_assert(!admission_is_barred(&a, after_ms(ELECTION_MS)));
@@ -228,7 +228,7 @@ Test(admission, single_founder_waits_for_nobody)
     struct admission a;
 
     init(&a, 1, "http://127.0.0.1:9021", false);
-    admission_set_founding(&a, true);
+    admission_set_bootstrapping(&a, true);
     cr_assert(!admission_is_barred(&a, start));
 }
 
@@ -241,9 +241,9 @@ Test(admission, different_lists_found_nothing_until_the_conflict_is_gone)
     init(&a, 1, THREE, false);
     init(&b, 2, OTHER, false);
     init(&c, 3, THREE, false);
-    admission_set_founding(&a, true);
-    admission_set_founding(&b, true);
-    admission_set_founding(&c, true);
+    admission_set_bootstrapping(&a, true);
+    admission_set_bootstrapping(&b, true);
+    admission_set_bootstrapping(&c, true);
     cr_assert_eq(meet(&a, &b, 0), PEERS_REJECTED_CLUSTER);
     cr_assert_eq(meet(&b, &a, 0), PEERS_REJECTED_CLUSTER);
     admission_connected(&a, 3);
@@ -252,7 +252,7 @@ Test(admission, different_lists_found_nothing_until_the_conflict_is_gone)
 
     /* The wrong one is started again with an empty data dir and the right list. */
     init(&b, 2, THREE, false);
-    admission_set_founding(&b, true);
+    admission_set_bootstrapping(&b, true);
     cr_assert_eq(meet(&a, &b, 3 * ELECTION_MS), PEERS_ADMITTED);
     cr_assert(!admission_is_barred(&a, after_ms(3 * ELECTION_MS)));
 }
@@ -264,7 +264,7 @@ Test(admission, conflict_with_who_is_not_heard_of_any_more_is_forgotten)
 
     init(&a, 1, THREE, false);
     init(&b, 2, OTHER, false);
-    admission_set_founding(&a, true);
+    admission_set_bootstrapping(&a, true);
     cr_assert_eq(meet(&a, &b, 0), PEERS_REJECTED_CLUSTER);
     cr_assert(admission_is_barred(&a, after_ms(9000)));
     cr_assert(!admission_is_barred(&a, after_ms(60000)));
@@ -277,7 +277,7 @@ Test(admission, running_cluster_does_not_care_about_other_founders)
 
     init_member(&a, 1, true, 7);
     init(&b, 2, OTHER, false);
-    admission_set_founding(&b, true);
+    admission_set_bootstrapping(&b, true);
     cr_assert_eq(meet(&a, &b, 0), PEERS_REJECTED_CLUSTER);
     cr_assert(!admission_is_barred(&a, start));
     cr_assert(admission_is_barred(&b, after_ms(2 * ELECTION_MS)));
@@ -419,7 +419,7 @@ Test(admission, founder_that_never_started_is_a_stranger_after_its_removal)
     remove_member(&conf, 3);
     admission_set_membership(&a, &conf, 9);
     init(&c, 3, THREE, false);
-    admission_set_founding(&c, true);
+    admission_set_bootstrapping(&c, true);
     cr_assert_eq(meet(&a, &c, 0), PEERS_REJECTED_UNKNOWN_PEER);
     cr_assert_eq(admission_fate(&c, after_ms(60000)), ADMISSION_GOES_ON);
 }
@@ -436,7 +436,7 @@ Test(admission, lost_data_dir_is_rejected_and_the_node_stops)
     init_member(&b, 2, true, 7);
     init(&c, 3, THREE, false);
     c.data_id = 0xeeee;
-    admission_set_founding(&c, true);
+    admission_set_bootstrapping(&c, true);
     cr_assert_eq(meet(&a, &c, 0), PEERS_REJECTED_DATA);
     cr_assert(admission_is_barred(&c, after_ms(2 * ELECTION_MS)));
     cr_assert_eq(admission_fate(&c, after_ms(ELECTION_MS)), ADMISSION_GOES_ON);

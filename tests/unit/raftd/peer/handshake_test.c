@@ -101,7 +101,7 @@ Test(peer_handshake, a_hello_comes_out_as_it_went_in)
         .data_id = UINT64_MAX,
         .conf_index = 1,
         .run_id = UINT64_C(0x1122334455667788),
-        .founding = true,
+        .bootstrapping = true,
     };
     struct peers_hello out;
     enum peer_channel channel;
@@ -116,7 +116,7 @@ Test(peer_handshake, a_hello_comes_out_as_it_went_in)
     cr_assert_eq(out.data_id, hello.data_id);
     cr_assert_eq(out.conf_index, hello.conf_index);
     cr_assert_eq(out.run_id, hello.run_id);
-    cr_assert(out.founding);
+    cr_assert(out.bootstrapping);
 }
 
 Test(peer_handshake, invalid_hellos_are_rejected)
