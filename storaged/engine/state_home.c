@@ -26,10 +26,10 @@ int state_dir_checkpoint(const struct state_dir *state_dir, struct engine *engin
     return state_dir->ops->leave == NULL ? MS_OK : state_dir->ops->leave(state_dir, engine, budget_ms, err);
 }
 
-int state_dir_open_existing(struct state_dir *state_dir, struct engine **out, const char **distrust,
+int state_dir_open_existing(struct state_dir *state_dir, struct engine **out, const char **invalid_reason,
                          struct ms_err *err)
 {
-    return state_dir->ops->open_kept(state_dir, out, distrust, err);
+    return state_dir->ops->open_kept(state_dir, out, invalid_reason, err);
 }
 
 int state_dir_new_epoch(struct state_dir *state_dir, struct state_location *out, struct ms_err *err)

@@ -69,12 +69,12 @@ static void leave_store(struct fixture *fixture)
     state_dir_close(dir, false);
 }
 
-static void expect_distrust(struct fixture *fixture, const char *expected_text)
+static void expect_not_reusable(struct fixture *fixture, const char *expected_text)
 {
     struct state_dir *dir = open_fixture(fixture);
 
-    cr_assert_not_null(memory_home_distrust(dir));
-    cr_assert_not_null(strstr(memory_home_distrust(dir), expected_text), "%s", memory_home_distrust(dir));
+    cr_assert_not_null(memory_state_dir_invalid_reason(dir));
+    cr_assert_not_null(strstr(memory_state_dir_invalid_reason(dir), expected_text), "%s", memory_state_dir_invalid_reason(dir));
     state_dir_close(dir, false);
 }
 
@@ -96,19 +96,19 @@ Test(memory_state_dir, what_a_sound_writer_left_is_kept)
 {
     struct state_dir *dir;
     struct engine *engine;
-    const char *distrust;
+    const char *invalid_reason;
     struct fixture fixture;
     uint64_t epoch;
 
     fixture_init(&fixture);
-    expect_distrust(&fixture, "nothing");
+    expect_not_reusable(&fixture, "nothing");
     leave_store(&fixture);
     dir = open_fixture(&fixture);
     epoch = state_dir_epoch(dir);
-    cr_assert_null(memory_home_distrust(dir));
+    cr_assert_null(memory_state_dir_invalid_reason(dir));
     cr_assert_null(memory_state_dir_fallback_reason(dir));
     cr_assert_eq(memory_state_dir_limit_bytes(dir), FIXTURE_LIMIT_BYTES);
-    MUST(state_dir_open_existing(dir, &engine, &distrust, err));
+    MUST(state_dir_open_existing(dir, &engine, &invalid_reason, err));
     cr_assert_not_null(engine);
     engine_close(engine);
     MUST(state_dir_reset(dir, &engine, err));
@@ -127,18 +127,18 @@ Test(memory_state_dir, what_a_faulty_writer_left_is_not)
     fixture_init(&fixture);
     leave_store(&fixture);
     fixture.options.previous_end = MS_END_CRASHED;
-    expect_distrust(&fixture, "own fault");
+    expect_not_reusable(&fixture, "own fault");
     fixture.options.previous_end = MS_END_KILLED;
-    expect_distrust(&fixture, "nothing"); /* it was removed, not only passed over */
+    expect_not_reusable(&fixture, "nothing"); /* it was removed, not only passed over */
     leave_store(&fixture);
     dir = open_fixture(&fixture);
-    cr_assert_null(memory_home_distrust(dir));
+    cr_assert_null(memory_state_dir_invalid_reason(dir));
     cr_assert_eq(write(memory_state_dir_marker_fd(dir), "x", 1), 1);
     state_dir_close(dir, false);
-    expect_distrust(&fixture, "marked");
+    expect_not_reusable(&fixture, "marked");
     leave_store(&fixture);
     dir = open_fixture(&fixture); /* the mark went with what it marked */
-    cr_assert_null(memory_home_distrust(dir));
+    cr_assert_null(memory_state_dir_invalid_reason(dir));
     state_dir_close(dir, false);
     fixture_fini(&fixture);
 }
@@ -150,7 +150,7 @@ Test(memory_state_dir, another_boot_is_another_world)
     fixture_init(&fixture);
     leave_store(&fixture);
     write_boot_id(&fixture, "99999999-0000");
-    expect_distrust(&fixture, "boot");
+    expect_not_reusable(&fixture, "boot");
     fixture_fini(&fixture);
 }
 
@@ -241,7 +241,7 @@ Test(memory_state_dir, falls_back_below_the_data_directory)
     cr_assert_eq(strncmp(state_dir_path(dir), fixture.node, strlen(fixture.node)), 0);
     state_dir_close(dir, false);
     dir = open_fixture(&fixture);
-    cr_assert_null(memory_home_distrust(dir), "%s", memory_home_distrust(dir));
+    cr_assert_null(memory_state_dir_invalid_reason(dir), "%s", memory_state_dir_invalid_reason(dir));
     state_dir_close(dir, false);
     fixture_fini(&fixture);
 }
@@ -293,10 +293,10 @@ static void expect_kept(struct fixture *fixture, bool kept, bool from_copy)
 {
     struct state_dir *dir = open_fixture(fixture);
     struct engine *engine;
-    const char *distrust;
+    const char *invalid_reason;
 
-    MUST(state_dir_open_existing(dir, &engine, &distrust, err));
-    cr_assert_eq(engine != NULL, kept, "%s", distrust);
+    MUST(state_dir_open_existing(dir, &engine, &invalid_reason, err));
+    cr_assert_eq(engine != NULL, kept, "%s", invalid_reason);
     cr_assert_eq(dir->from_copy, from_copy);
     engine_close(engine);
     state_dir_close(dir, true);
@@ -345,11 +345,11 @@ Test(memory_state_dir, a_state_without_its_mark_is_not_trusted)
     fixture_init(&fixture);
     leave_store(&fixture);
     dir = open_fixture(&fixture);
-    cr_assert_null(memory_home_distrust(dir));
+    cr_assert_null(memory_state_dir_invalid_reason(dir));
     (void)snprintf(path, sizeof(path), "%s/poisoned", dir->directory);
     state_dir_close(dir, false);
     cr_assert_eq(unlink(path), 0);
-    expect_distrust(&fixture, "removed");
+    expect_not_reusable(&fixture, "removed");
     fixture_fini(&fixture);
 }
 
@@ -379,7 +379,7 @@ Test(memory_state_dir, existing_state_is_kept_when_space_is_insufficient)
     leave_store(&fixture);
     fixture.options.limit_bytes = UINT64_MAX / 2;
     dir = open_fixture(&fixture);
-    cr_assert_null(memory_home_distrust(dir));
+    cr_assert_null(memory_state_dir_invalid_reason(dir));
     state_dir_close(dir, false);
     fixture_fini(&fixture);
 }
@@ -447,7 +447,7 @@ Test(memory_state_dir, another_environment_is_made_aside_and_switched_to)
     fixture_init(&fixture);
     leave_store(&fixture);
     dir = open_fixture(&fixture);
-    cr_assert_null(memory_home_distrust(dir));
+    cr_assert_null(memory_state_dir_invalid_reason(dir));
     before = state_dir_epoch(dir);
     (void)snprintf(old_path, sizeof(old_path), "%s", state_dir_path(dir));
     MUST(state_dir_new_epoch(dir, &staged, err));
@@ -494,17 +494,17 @@ Test(memory_state_dir, a_fatal_signal_leaves_its_mark)
     for (size_t i = 0; i < sizeof(fatal) / sizeof(fatal[0]); i++) {
         leave_store(&fixture);
         dir = open_fixture(&fixture);
-        cr_assert_null(memory_home_distrust(dir));
+        cr_assert_null(memory_state_dir_invalid_reason(dir));
         die_by(fatal[i], memory_state_dir_marker_fd(dir));
         state_dir_close(dir, false);
-        expect_distrust(&fixture, "marked");
+        expect_not_reusable(&fixture, "marked");
     }
     leave_store(&fixture);
     dir = open_fixture(&fixture);
     die_by(SIGTERM, memory_state_dir_marker_fd(dir));
     state_dir_close(dir, false);
     dir = open_fixture(&fixture);
-    cr_assert_null(memory_home_distrust(dir));
+    cr_assert_null(memory_state_dir_invalid_reason(dir));
     state_dir_close(dir, false);
     fixture_fini(&fixture);
 }

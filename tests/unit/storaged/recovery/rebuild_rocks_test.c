@@ -129,7 +129,7 @@ Test(rocks_rebuild, a_log_that_begins_behind_a_snapshot_gets_its_state_from_that
     log_extend(&site, 320, 310);
     start(&site, MS_END_KILLED);
     cr_assert(!site.result.kept);
-    cr_assert_str_eq(site.result.distrust, "the log begins behind a later state");
+    cr_assert_str_eq(site.result.invalid_reason, "the log begins behind a later state");
     cr_assert_eq(site.result.snapshot_index, 300);
     expect_state(&site, 310);
     stop(&site);

@@ -54,7 +54,7 @@ Test(rebuild, keeps_what_a_killed_process_left)
     stop(&site);
     start(&site, MS_END_KILLED);
     cr_assert(site.result.kept);
-    cr_assert_null(site.result.distrust);
+    cr_assert_null(site.result.invalid_reason);
     cr_assert_eq(site.result.entries, 0);
     expect_state(&site, 200);
     stop(&site);
@@ -105,14 +105,14 @@ Test(rebuild, memory_must_fit_the_log)
     log_extend(&site, 150, 150);
     start(&site, MS_END_KILLED);
     cr_assert(!site.result.kept);
-    cr_assert_not_null(strstr(site.result.distrust, "ahead of the log"));
+    cr_assert_not_null(strstr(site.result.invalid_reason, "ahead of the log"));
     expect_state(&site, 150);
     stop(&site);
     site.log->entries[150].term = 9;
     log_extend(&site, 160, 160);
     start(&site, MS_END_KILLED);
     cr_assert(!site.result.kept);
-    cr_assert_not_null(strstr(site.result.distrust, "not of this log"));
+    cr_assert_not_null(strstr(site.result.invalid_reason, "not of this log"));
     cr_assert_eq(applied_of(&site), 160);
     site_fini(&site);
 }

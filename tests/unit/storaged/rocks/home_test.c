@@ -60,7 +60,7 @@ static bool has(struct engine *engine, const char *key)
 
 Test(rocks_state_dir, what_was_closed_in_order_is_found_again)
 {
-    const char *distrust = NULL;
+    const char *invalid_reason = NULL;
     struct state_dir *state_dir;
     struct engine *engine = NULL;
     char dir[256];
@@ -68,9 +68,9 @@ Test(rocks_state_dir, what_was_closed_in_order_is_found_again)
 
     fixture_make_dir(dir);
     state_dir = open_state_dir(dir);
-    MUST(state_dir_open_existing(state_dir, &engine, &distrust, err));
+    MUST(state_dir_open_existing(state_dir, &engine, &invalid_reason, err));
     cr_assert_null(engine);
-    cr_assert_str_eq(distrust, "there was none");
+    cr_assert_str_eq(invalid_reason, "there was none");
     MUST(state_dir_reset(state_dir, &engine, err));
     epoch = state_dir_epoch(state_dir);
     cr_assert_str_eq(state_dir_path(state_dir), "");
@@ -79,9 +79,9 @@ Test(rocks_state_dir, what_was_closed_in_order_is_found_again)
     state_dir_close(state_dir, true);
 
     state_dir = open_state_dir(dir);
-    MUST(state_dir_open_existing(state_dir, &engine, &distrust, err));
+    MUST(state_dir_open_existing(state_dir, &engine, &invalid_reason, err));
     cr_assert_not_null(engine);
-    cr_assert_null(distrust);
+    cr_assert_null(invalid_reason);
     cr_assert_eq(state_dir_epoch(state_dir), epoch);
     cr_assert(has(engine, "k"));
     engine_close(engine);
@@ -122,7 +122,7 @@ static void make_state_and_begin_another(const char *dir)
 
 Test(rocks_state_dir, a_state_that_was_never_completed_does_not_count)
 {
-    const char *distrust = NULL;
+    const char *invalid_reason = NULL;
     struct state_dir *state_dir;
     struct engine *engine = NULL;
     char dir[256];
@@ -131,7 +131,7 @@ Test(rocks_state_dir, a_state_that_was_never_completed_does_not_count)
     in_killed_process(make_state_and_begin_another, dir);
     cr_assert_eq(count_states(dir), 2);
     state_dir = open_state_dir(dir);
-    MUST(state_dir_open_existing(state_dir, &engine, &distrust, err));
+    MUST(state_dir_open_existing(state_dir, &engine, &invalid_reason, err));
     cr_assert_not_null(engine);
     cr_assert(has(engine, "old"));
     cr_assert_eq(count_states(dir), 1);
@@ -151,7 +151,7 @@ static void make_state_without_a_flush(const char *dir)
 
 Test(rocks_state_dir, a_state_that_was_never_flushed_is_none)
 {
-    const char *distrust = NULL;
+    const char *invalid_reason = NULL;
     struct state_dir *state_dir;
     struct engine *engine = NULL;
     char dir[256];
@@ -159,9 +159,9 @@ Test(rocks_state_dir, a_state_that_was_never_flushed_is_none)
     fixture_make_dir(dir);
     in_killed_process(make_state_without_a_flush, dir);
     state_dir = open_state_dir(dir);
-    MUST(state_dir_open_existing(state_dir, &engine, &distrust, err));
+    MUST(state_dir_open_existing(state_dir, &engine, &invalid_reason, err));
     cr_assert_null(engine);
-    cr_assert_str_eq(distrust, "it was never completed");
+    cr_assert_str_eq(invalid_reason, "it was never completed");
     cr_assert_eq(count_states(dir), 0);
     state_dir_close(state_dir, false);
     fixture_remove_dir(dir);
@@ -170,7 +170,7 @@ Test(rocks_state_dir, a_state_that_was_never_flushed_is_none)
 /* A crash between the last step of an installation and the removal of the state it replaces. */
 Test(rocks_state_dir, the_newest_complete_one_counts_and_the_start_removes_the_others)
 {
-    const char *distrust = NULL;
+    const char *invalid_reason = NULL;
     struct state_dir *state_dir;
     struct state_location staged;
     struct engine *engine = NULL;
@@ -195,7 +195,7 @@ Test(rocks_state_dir, the_newest_complete_one_counts_and_the_start_removes_the_o
     cr_assert_eq(count_states(dir), 2);
 
     state_dir = open_state_dir(dir);
-    MUST(state_dir_open_existing(state_dir, &engine, &distrust, err));
+    MUST(state_dir_open_existing(state_dir, &engine, &invalid_reason, err));
     cr_assert_not_null(engine);
     cr_assert_eq(state_dir_epoch(state_dir), staged.epoch);
     cr_assert(has(engine, "new"));
@@ -226,7 +226,7 @@ static void remove_manifest(const char *path)
 
 Test(rocks_state_dir, corruption_is_reported_with_the_directory)
 {
-    const char *distrust = NULL;
+    const char *invalid_reason = NULL;
     struct ms_err cause = {0};
     struct state_dir *state_dir;
     struct engine *engine = NULL;
@@ -244,7 +244,7 @@ Test(rocks_state_dir, corruption_is_reported_with_the_directory)
     state_dir_close(state_dir, false);
     state_dir = open_state_dir(dir);
     engine = NULL;
-    cr_assert_neq(state_dir_open_existing(state_dir, &engine, &distrust, &cause), MS_OK);
+    cr_assert_neq(state_dir_open_existing(state_dir, &engine, &invalid_reason, &cause), MS_OK);
     cr_assert_null(engine);
     cr_assert_not_null(strstr(cause.text, dir), "%s", cause.text);
     cr_assert_eq(count_states(dir), 1, "it is not ours to throw away");
