@@ -45,7 +45,7 @@ static int make_key(struct claim *claim, struct bytes value, struct ms_err *err)
 
 int claim_enter(struct claim *claim, struct bytes value, struct ms_err *err)
 {
-    int rc = tenure_grant(&claim->lease, claim->client, err);
+    int rc = client_lease_grant(&claim->lease, claim->client, err);
 
     if (rc != MS_OK) {
         return rc;
@@ -84,7 +84,7 @@ static int do_next(struct claim *claim, struct ms_instant until, struct ms_err *
     int rc;
 
     if (client_has_passed(claim->lease.renew_at)) {
-        return tenure_renew(&claim->lease, claim->client, err);
+        return client_lease_renew(&claim->lease, claim->client, err);
     }
     if (!claim->knows_place) {
         return find_position(claim, err);
@@ -125,7 +125,7 @@ int claim_release(struct claim *claim, struct ms_err *err)
     client_watcher_fini(&claim->watcher);
     if (claim->key != NULL) {
         claim->client->not_after = claim->lease.ends_at;
-        rc = tenure_end(&claim->lease, claim->client, err);
+        rc = client_lease_revoke(&claim->lease, claim->client, err);
         claim->client->not_after = CLIENT_NEVER;
     }
     free(claim->key);

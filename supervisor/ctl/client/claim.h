@@ -16,7 +16,7 @@
 struct claim {
     struct client *client;
     const char *prefix;  /* "NAME/"; borrowed */
-    struct tenure lease; /* its ttl_s */
+    struct client_lease lease; /* its ttl_s */
 
     char *key;
     uint64_t revision; /* at which it was made; grows from holder to holder */

@@ -11,13 +11,13 @@
 #include "common/kv/command.h"
 #include "supervisor/ctl/client/message.h"
 
-json_t *tenure_request(uint64_t id)
+json_t *client_lease_request(uint64_t id)
 {
     return message_with(json_object(), "ID", message_number(id));
 }
 
 /* Makes a call whose answer tells the lease's time to live. */
-static int extend(struct tenure *tenure, struct client *client, const char *path, json_t *request,
+static int extend(struct client_lease *lease, struct client *client, const char *path, json_t *request,
                   struct ms_err *err)
 {
     const struct ms_instant sent_at = ms_clock_now();
@@ -31,16 +31,16 @@ static int extend(struct tenure *tenure, struct client *client, const char *path
         return rc;
     }
     if (ttl_s == 0 || ttl_s > MS_LEASE_TTL_MAX_S) {
-        return ms_err_set(err, MS_ENOENT, 0, "lease %016" PRIx64 " is gone", tenure->id);
+        return ms_err_set(err, MS_ENOENT, 0, "lease %016" PRIx64 " is gone", lease->id);
     }
-    tenure->ttl_s = ttl_s;
-    tenure->renew_at = ms_clock_add_ms(sent_at, quarter_ms);
-    tenure->give_up_at = ms_clock_add_ms(sent_at, 3 * quarter_ms);
-    tenure->ends_at = ms_clock_add_ms(sent_at, 4 * quarter_ms);
+    lease->ttl_s = ttl_s;
+    lease->renew_at = ms_clock_add_ms(sent_at, quarter_ms);
+    lease->give_up_at = ms_clock_add_ms(sent_at, 3 * quarter_ms);
+    lease->ends_at = ms_clock_add_ms(sent_at, 4 * quarter_ms);
     return MS_OK;
 }
 
-int tenure_grant(struct tenure *tenure, struct client *client, struct ms_err *err)
+int client_lease_grant(struct client_lease *lease, struct client *client, struct ms_err *err)
 {
     /* The search for a node is not to count against the lease. */
     int rc = client->is_proven ? MS_OK : client_find_node(client, err);
@@ -48,35 +48,35 @@ int tenure_grant(struct tenure *tenure, struct client *client, struct ms_err *er
     if (rc != MS_OK) {
         return rc;
     }
-    while (tenure->id == 0) {
-        if (getrandom(&tenure->id, sizeof(tenure->id), 0) != sizeof(tenure->id)) {
+    while (lease->id == 0) {
+        if (getrandom(&lease->id, sizeof(lease->id), 0) != sizeof(lease->id)) {
             return ms_err_set(err, MS_EIO, errno, "draw the id of a lease");
         }
-        tenure->id &= INT64_MAX;
+        lease->id &= INT64_MAX;
     }
     rc =
-        extend(tenure, client, "lease/grant",
-               message_with(tenure_request(tenure->id), "TTL", message_number(tenure->ttl_s)), err);
-    return rc == MS_EEXIST ? tenure_renew(tenure, client, err) : rc;
+        extend(lease, client, "lease/grant",
+               message_with(client_lease_request(lease->id), "TTL", message_number(lease->ttl_s)), err);
+    return rc == MS_EEXIST ? client_lease_renew(lease, client, err) : rc;
 }
 
-int tenure_renew(struct tenure *tenure, struct client *client, struct ms_err *err)
+int client_lease_renew(struct client_lease *lease, struct client *client, struct ms_err *err)
 {
-    return extend(tenure, client, "lease/keepalive", tenure_request(tenure->id), err);
+    return extend(lease, client, "lease/keepalive", client_lease_request(lease->id), err);
 }
 
-int tenure_end(const struct tenure *tenure, struct client *client, struct ms_err *err)
+int client_lease_revoke(const struct client_lease *lease, struct client *client, struct ms_err *err)
 {
-    int rc = client_call(client, CLIENT_REPEATABLE, "lease/revoke", tenure_request(tenure->id),
+    int rc = client_call(client, CLIENT_REPEATABLE, "lease/revoke", client_lease_request(lease->id),
                          NULL, err);
 
     return rc == MS_ENOENT ? MS_OK : rc;
 }
 
-int tenure_look_up(struct client *client, uint64_t id, uint64_t *ttl_s, struct ms_err *err)
+int client_lease_get_ttl(struct client *client, uint64_t id, uint64_t *ttl_s, struct ms_err *err)
 {
     json_t *response = NULL;
-    int rc = client_call(client, CLIENT_REPEATABLE, "lease/timetolive", tenure_request(id), &response,
+    int rc = client_call(client, CLIENT_REPEATABLE, "lease/timetolive", client_lease_request(id), &response,
                          err);
 
     if (rc == MS_OK) {

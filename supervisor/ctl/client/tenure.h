@@ -9,7 +9,7 @@
 
 #include "supervisor/ctl/client/client.h"
 
-struct tenure {
+struct client_lease {
     uint64_t id;
     uint64_t ttl_s;
     struct ms_instant renew_at;   /* after a quarter of its time */
@@ -21,18 +21,18 @@ struct tenure {
  * Has the lease granted for tenure->ttl_s, which the cluster may raise, or renews it if it exists.
  * An id of 0 is drawn at random: with an id of the client's the request can be repeated.
  */
-int tenure_grant(struct tenure *tenure, struct client *client, struct ms_err *err);
+int client_lease_grant(struct client_lease *lease, struct client *client, struct ms_err *err);
 
 /* Needs only the id. MS_ENOENT: the lease is gone. */
-int tenure_renew(struct tenure *tenure, struct client *client, struct ms_err *err);
+int client_lease_renew(struct client_lease *lease, struct client *client, struct ms_err *err);
 
 /* Revokes the lease, unless it is gone already. */
-int tenure_end(const struct tenure *tenure, struct client *client, struct ms_err *err);
+int client_lease_revoke(const struct client_lease *lease, struct client *client, struct ms_err *err);
 
 /* The time to live that a lease was granted; 0 if it is gone. */
-int tenure_look_up(struct client *client, uint64_t id, uint64_t *ttl_s, struct ms_err *err);
+int client_lease_get_ttl(struct client *client, uint64_t id, uint64_t *ttl_s, struct ms_err *err);
 
 /* A request about that lease, as message.h makes them. */
-json_t *tenure_request(uint64_t id);
+json_t *client_lease_request(uint64_t id);
 
 #endif

@@ -9,13 +9,13 @@
 #include "supervisor/ctl/copy/commands.h"
 
 /* last: the lease of the key before, which is often this one's. */
-static int export_record(struct command_context *ctx, const struct record *record, struct tenure *last,
+static int export_record(struct command_context *ctx, const struct record *record, struct client_lease *last,
                          struct ms_err *err)
 {
     json_t *line;
 
     if (record->lease != 0 && record->lease != last->id) {
-        int rc = tenure_look_up(&ctx->client, record->lease, &last->ttl_s, err);
+        int rc = client_lease_get_ttl(&ctx->client, record->lease, &last->ttl_s, err);
 
         if (rc != MS_OK) {
             return rc;
@@ -33,7 +33,7 @@ static int export_record(struct command_context *ctx, const struct record *recor
 
 int ctl_export(struct command_context *ctx, struct ms_err *err)
 {
-    struct tenure last = {0};
+    struct client_lease last = {0};
     struct scan scan;
     int rc = MS_OK;
 

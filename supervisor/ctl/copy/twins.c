@@ -11,7 +11,7 @@
 /* For a key whose lease has ended at the source since: its deletion is on the way. */
 #define ENDED_TTL_S 30
 
-static int schedule(struct lease_mirror *leases, const struct tenure *lease, struct ms_err *err)
+static int schedule(struct lease_mirror *leases, const struct client_lease *lease, struct ms_err *err)
 {
     if (leases->due == NULL) {
         leases->due = json_object();
@@ -26,27 +26,27 @@ static int schedule(struct lease_mirror *leases, const struct tenure *lease, str
 
 int lease_mirror_ensure(struct lease_mirror *leases, uint64_t id, const uint64_t *ttl_s, struct ms_err *err)
 {
-    struct tenure lease = {.id = id, .ttl_s = ttl_s != NULL ? *ttl_s : 0};
+    struct client_lease lease = {.id = id, .ttl_s = ttl_s != NULL ? *ttl_s : 0};
     int rc;
 
     if (id == 0 || json_object_getn(leases->due, (const char *)&id, sizeof(id)) != NULL) {
         return MS_OK;
     }
-    rc = ttl_s == NULL ? tenure_look_up(leases->source, id, &lease.ttl_s, err) : MS_OK;
+    rc = ttl_s == NULL ? client_lease_get_ttl(leases->source, id, &lease.ttl_s, err) : MS_OK;
     if (rc == MS_OK) {
         lease.ttl_s = lease.ttl_s != 0 ? lease.ttl_s : ENDED_TTL_S;
-        rc = tenure_grant(&lease, leases->target, err);
+        rc = client_lease_grant(&lease, leases->target, err);
     }
     return rc == MS_OK ? schedule(leases, &lease, err) : rc;
 }
 
 static int renew(struct lease_mirror *leases, uint64_t id, struct ms_err *err)
 {
-    struct tenure lease = {.id = id};
-    int rc = tenure_renew(&lease, leases->target, err);
+    struct client_lease lease = {.id = id};
+    int rc = client_lease_renew(&lease, leases->target, err);
 
     if (rc == MS_OK && leases->source != NULL) {
-        rc = tenure_look_up(leases->source, id, &lease.ttl_s, err);
+        rc = client_lease_get_ttl(leases->source, id, &lease.ttl_s, err);
     }
     if (rc == MS_OK && lease.ttl_s != 0) {
         return schedule(leases, &lease, err);

@@ -11,7 +11,7 @@
 #include "supervisor/ctl/keys/commands.h"
 #include "supervisor/ctl/keys/word.h"
 
-static json_t *fields_of(const struct tenure *lease)
+static json_t *fields_of(const struct client_lease *lease)
 {
     return json_pack("{so so}", "lease", record_lease_to_json(lease->id), "ttl",
                      message_number(lease->ttl_s));
@@ -20,7 +20,7 @@ static json_t *fields_of(const struct tenure *lease)
 int ctl_lease_grant(struct command_context *ctx, struct ms_err *err)
 {
     const char *text = ctx->arguments->operands[0];
-    struct tenure lease = {0};
+    struct client_lease lease = {0};
     int rc;
 
     if (!ms_decimal_parse(text, strlen(text), &lease.ttl_s) || lease.ttl_s == 0 ||
@@ -28,7 +28,7 @@ int ctl_lease_grant(struct command_context *ctx, struct ms_err *err)
         return ms_err_set(err, MS_EUSAGE, 0, "SECONDS is a number from 1 to %" PRIu64,
                           OPTION_SECONDS_MAX);
     }
-    rc = tenure_grant(&lease, &ctx->client, err);
+    rc = client_lease_grant(&lease, &ctx->client, err);
     if (rc == MS_OK) {
         output_fields(&ctx->output, fields_of(&lease));
     }
@@ -37,11 +37,11 @@ int ctl_lease_grant(struct command_context *ctx, struct ms_err *err)
 
 int ctl_lease_keep_alive(struct command_context *ctx, struct ms_err *err)
 {
-    struct tenure lease = {0};
+    struct client_lease lease = {0};
     int rc = command_context_parse_lease(ctx->arguments->operands[0], &lease.id, err);
 
     if (rc == MS_OK) {
-        rc = tenure_renew(&lease, &ctx->client, err);
+        rc = client_lease_renew(&lease, &ctx->client, err);
     }
     if (rc == MS_OK) {
         output_fields(&ctx->output, fields_of(&lease));
@@ -53,7 +53,7 @@ int ctl_lease_keep_alive(struct command_context *ctx, struct ms_err *err)
     while (rc == MS_OK || (rc == MS_EUNAVAILABLE && !client_has_passed(lease.ends_at))) {
         rc = client_pause(&ctx->client, lease.renew_at, err);
         if (rc == MS_OK) {
-            rc = tenure_renew(&lease, &ctx->client, err);
+            rc = client_lease_renew(&lease, &ctx->client, err);
         }
     }
     return rc;
@@ -61,11 +61,11 @@ int ctl_lease_keep_alive(struct command_context *ctx, struct ms_err *err)
 
 static int show_lease(struct command_context *ctx, uint64_t id, bool with_keys, struct ms_err *err)
 {
-    json_t *request = message_with(tenure_request(id), "keys", json_boolean(with_keys));
+    json_t *request = message_with(client_lease_request(id), "keys", json_boolean(with_keys));
     json_t *response = NULL;
     int rc =
         client_call(&ctx->client, CLIENT_REPEATABLE, "lease/timetolive", request, &response, err);
-    const struct tenure lease = {.id = id, .ttl_s = message_get(response, "grantedTTL")};
+    const struct client_lease lease = {.id = id, .ttl_s = message_get(response, "grantedTTL")};
     struct records keys = {0};
 
     if (rc == MS_OK && lease.ttl_s == 0) {
@@ -118,7 +118,7 @@ int ctl_lease_revoke(struct command_context *ctx, struct ms_err *err)
     int rc = command_context_parse_lease(ctx->arguments->operands[0], &id, err);
 
     if (rc == MS_OK) {
-        rc = client_call(&ctx->client, CLIENT_ONCE, "lease/revoke", tenure_request(id), NULL, err);
+        rc = client_call(&ctx->client, CLIENT_ONCE, "lease/revoke", client_lease_request(id), NULL, err);
     }
     if (rc == MS_OK) {
         output_fields(&ctx->output, json_pack("{so}", "revoked", record_lease_to_json(id)));

@@ -34,15 +34,15 @@ static int put(struct command_context *ctx, struct bytes value, uint64_t lease, 
 
 static int put_with_new_lease(struct command_context *ctx, struct bytes value, struct ms_err *err)
 {
-    struct tenure lease = {.ttl_s = ctx->arguments->number[OPTION_TTL]};
+    struct client_lease lease = {.ttl_s = ctx->arguments->number[OPTION_TTL]};
     struct ms_err why;
-    int rc = tenure_grant(&lease, &ctx->client, err);
+    int rc = client_lease_grant(&lease, &ctx->client, err);
 
     if (rc != MS_OK) {
         return rc;
     }
     rc = put(ctx, value, lease.id, err);
-    if ((rc == MS_EBUSY || rc == MS_EINVAL) && tenure_end(&lease, &ctx->client, &why) != MS_OK) {
+    if ((rc == MS_EBUSY || rc == MS_EINVAL) && client_lease_revoke(&lease, &ctx->client, &why) != MS_OK) {
         (void)fprintf(stderr, "warning: an unused lease is left to run out: %s\n", why.text);
     }
     return rc;
