@@ -15,7 +15,7 @@
 
 #define FIRST_WRITE 2 /* the revision of it */
 
-struct chronicle_revision {
+struct event_history_revision {
     struct watcher_event *events; /* NULL: no watch of all keys has seen it */
     size_t count;
 };
@@ -26,8 +26,8 @@ struct sighting {
     uint64_t digest;
 };
 
-struct chronicle_watch {
-    struct chronicle_watch *next;
+struct event_history_watch {
+    struct event_history_watch *next;
     struct watcher watcher; /* without what it points to */
     struct sighting seen[]; /* watcher.count of them */
 };
@@ -49,29 +49,29 @@ static uint64_t digest_of(const struct watcher_event *event)
     return XXH3_64bits(event, sizeof(*event));
 }
 
-static struct chronicle_revision *revision_of(struct chronicle *chronicle, uint64_t number)
+static struct event_history_revision *revision_of(struct event_history *event_history, uint64_t number)
 {
-    const size_t had = chronicle->revision_capacity;
+    const size_t had = event_history->revision_capacity;
 
     if (number >= had) {
-        chronicle->revision_capacity = 2 * number + 1;
-        chronicle->revisions = reallocarray(chronicle->revisions, chronicle->revision_capacity,
-                                            sizeof(*chronicle->revisions));
-        check_that(chronicle->revisions != NULL, "no memory for the chronicle");
-        memset(chronicle->revisions + had, 0,
-               (chronicle->revision_capacity - had) * sizeof(*chronicle->revisions));
+        event_history->revision_capacity = 2 * number + 1;
+        event_history->revisions = reallocarray(event_history->revisions, event_history->revision_capacity,
+                                            sizeof(*event_history->revisions));
+        check_that(event_history->revisions != NULL, "no memory for the chronicle");
+        memset(event_history->revisions + had, 0,
+               (event_history->revision_capacity - had) * sizeof(*event_history->revisions));
     }
-    return &chronicle->revisions[number];
+    return &event_history->revisions[number];
 }
 
 /* The revisions that nobody has told before. */
-static void write_down(struct chronicle *chronicle, const struct watcher *watcher)
+static void write_down(struct event_history *event_history, const struct watcher *watcher)
 {
     uint64_t begun = 0;
 
     for (size_t i = 0; i < watcher->count; i++) {
         const struct watcher_event *event = &watcher->events[i];
-        struct chronicle_revision *revision = revision_of(chronicle, event->revision);
+        struct event_history_revision *revision = revision_of(event_history, event->revision);
 
         if (revision->events == NULL || event->revision == begun) {
             begun = event->revision;
@@ -82,28 +82,28 @@ static void write_down(struct chronicle *chronicle, const struct watcher *watche
     }
 }
 
-void chronicle_add(struct chronicle *chronicle, const struct watcher *watcher)
+void event_history_add(struct event_history *event_history, const struct watcher *watcher)
 {
-    struct chronicle_watch *watch;
+    struct event_history_watch *watch;
 
     if (watcher->from == 0 || watcher->through < watcher->from) {
         return;
     }
     watch = malloc(sizeof(*watch) + watcher->count * sizeof(watch->seen[0]));
     check_that(watch != NULL, "no memory for the chronicle");
-    *watch = (struct chronicle_watch){.next = chronicle->watches, .watcher = *watcher};
-    chronicle->watches = watch;
+    *watch = (struct event_history_watch){.next = event_history->watches, .watcher = *watcher};
+    event_history->watches = watch;
     for (size_t i = 0; i < watcher->count; i++) {
         watch->seen[i] =
             (struct sighting){watcher->events[i].revision, digest_of(&watcher->events[i])};
     }
     if (sees_all(watcher)) {
-        write_down(chronicle, watcher);
+        write_down(event_history, watcher);
     }
 }
 
 /* The watch's event at that place should have been a change of key at the revision. */
-static enum result object(const struct chronicle_watch *watch, size_t position, const char *key,
+static enum result object(const struct event_history_watch *watch, size_t position, const char *key,
                            uint64_t revision)
 {
     const struct watcher *watcher = &watch->watcher;
@@ -117,13 +117,13 @@ static enum result object(const struct chronicle_watch *watch, size_t position, 
     return WRONG;
 }
 
-static enum result verify_one(struct chronicle *chronicle, const struct chronicle_watch *watch)
+static enum result verify_one(struct event_history *event_history, const struct event_history_watch *watch)
 {
     const struct watcher *watcher = &watch->watcher;
     size_t position = 0;
 
     for (uint64_t at = watcher->from; at <= watcher->through; at++) {
-        const struct chronicle_revision *revision = revision_of(chronicle, at);
+        const struct event_history_revision *revision = revision_of(event_history, at);
 
         if (revision->events == NULL && at >= FIRST_WRITE) {
             return sees_all(watcher) ? object(watch, position, "something", at) : UNKNOWN;
@@ -143,24 +143,24 @@ static enum result verify_one(struct chronicle *chronicle, const struct chronicl
     return position == watcher->count ? RIGHT : object(watch, position, "nothing more", watcher->through);
 }
 
-bool chronicle_judge(struct chronicle *chronicle)
+bool event_history_verify(struct event_history *event_history)
 {
     size_t verdicts[VERDICTS] = {0};
     size_t events = 0;
 
-    while (chronicle->watches != NULL) {
-        struct chronicle_watch *watch = chronicle->watches;
-        const enum result result = verify_one(chronicle, watch);
+    while (event_history->watches != NULL) {
+        struct event_history_watch *watch = event_history->watches;
+        const enum result result = verify_one(event_history, watch);
 
         verdicts[result]++;
         events += result == RIGHT ? watch->watcher.count : 0;
-        chronicle->watches = watch->next;
+        event_history->watches = watch->next;
         free(watch);
     }
-    for (size_t i = 0; i < chronicle->revision_capacity; i++) {
-        free(chronicle->revisions[i].events);
+    for (size_t i = 0; i < event_history->revision_capacity; i++) {
+        free(event_history->revisions[i].events);
     }
-    free(chronicle->revisions);
+    free(event_history->revisions);
     (void)printf(
         "of all watches %zu saw exactly their %zu events, %zu did not, %zu had no witness\n",
         verdicts[RIGHT], events, verdicts[WRONG], verdicts[UNKNOWN]);

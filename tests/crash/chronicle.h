@@ -12,16 +12,16 @@
 struct watcher;
 
 /* Zeroed: empty. */
-struct chronicle {
-    struct chronicle_revision *revisions; /* by their number */
+struct event_history {
+    struct event_history_revision *revisions; /* by their number */
     size_t revision_capacity;
-    struct chronicle_watch *watches; /* the newest first */
+    struct event_history_watch *watches; /* the newest first */
 };
 
 /* Notes what the watcher has seen up to watcher->through. */
-void chronicle_add(struct chronicle *chronicle, const struct watcher *watcher);
+void event_history_add(struct event_history *event_history, const struct watcher *watcher);
 
 /* Says on standard output what is wrong, and frees everything. True: nothing. */
-bool chronicle_judge(struct chronicle *chronicle);
+bool event_history_verify(struct event_history *event_history);
 
 #endif

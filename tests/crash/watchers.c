@@ -98,7 +98,7 @@ static void begin_at_oldest(struct watchers *watchers, struct watcher *watcher, 
 {
     watchers->compacted++;
     disconnect(watcher);
-    chronicle_add(&watchers->chronicle, watcher);
+    event_history_add(&watchers->event_history, watcher);
     begin_anew(watcher, number_after(text, "compact_revision"));
 }
 
@@ -306,7 +306,7 @@ static void change(struct watchers *watchers, struct watcher *watcher)
     if (watcher->fd >= 0) {
         disconnect(watcher);
     }
-    chronicle_add(&watchers->chronicle, watcher);
+    event_history_add(&watchers->event_history, watcher);
     watcher->is_v3 = test_random_below(random, 3) == 0;
     watcher->is_prefix = test_random_below(random, 4) == 0;
     if (watcher->is_prefix) {
@@ -440,7 +440,7 @@ static void init_watcher(struct watcher *watcher)
 static void fini_watcher(struct watchers *watchers, struct watcher *watcher)
 {
     disconnect(watcher);
-    chronicle_add(&watchers->chronicle, watcher);
+    event_history_add(&watchers->event_history, watcher);
     free(watcher->events);
     free(watcher->text);
 }
@@ -571,5 +571,5 @@ bool watchers_verify(struct watchers *watchers, size_t position)
     }
     wrong += !has_last(&all);
     fini_watcher(watchers, &all);
-    return chronicle_judge(&watchers->chronicle) && wrong == 0;
+    return event_history_verify(&watchers->event_history) && wrong == 0;
 }

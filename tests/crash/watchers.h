@@ -54,7 +54,7 @@ struct watchers {
     pthread_t writer;
     _Atomic bool stopping;
     struct watcher watchers[WATCHERS];
-    struct chronicle chronicle;
+    struct event_history event_history;
     uint64_t newest; /* revision that any has seen */
     size_t begun;    /* watches, in all */
     size_t resumed;
