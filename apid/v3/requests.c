@@ -340,7 +340,7 @@ void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handl
     rpc->hurries = input->timeout_ms > 0 && input->timeout_ms < v3->timeout_ms;
     rpc->timeout_ms = rpc->hurries ? input->timeout_ms : v3->timeout_ms;
     if (rpc_may_last(reply->call)) {
-        rpc->wants_leader = rpc_says_hasleader(exchange);
+        rpc->wants_leader = rpc_has_require_leader_header(exchange);
         streams_add(rpc, input->timeout_ms);
         if (rpc->wants_leader && rpc_raft_status(v3)->leader == 0) {
             rpc_reject(rpc, V3_ERROR_NO_LEADER); /* its first request may never come */

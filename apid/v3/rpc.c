@@ -257,7 +257,7 @@ void rpc_read_backup(struct rpc *rpc, rpc_next *next)
 
 /* ---- the client's wishes --------------------------------------------------------------------- */
 
-bool rpc_says_hasleader(struct http_exchange exchange)
+bool rpc_has_require_leader_header(struct http_exchange exchange)
 {
     struct request_text wish = http_header(exchange, "hasleader");
 
@@ -270,7 +270,7 @@ bool rpc_says_hasleader(struct http_exchange exchange)
 bool rpc_wants_leader(const struct rpc *rpc)
 {
     return rpc_may_last(rpc->reply.call) ? rpc->wants_leader
-                                         : rpc_says_hasleader(rpc->reply.exchange);
+                                         : rpc_has_require_leader_header(rpc->reply.exchange);
 }
 
 /* ---- answers ----------------------------------------------------------------------------- */

@@ -140,7 +140,7 @@ struct rpc_frame *rpc_frame_of(const struct rpc *rpc);
 bool rpc_may_last(const struct v3_call *call);
 
 /* Reads the metadata that rpc_wants_leader goes by. */
-bool rpc_says_hasleader(struct http_exchange exchange);
+bool rpc_has_require_leader_header(struct http_exchange exchange);
 
 /* Frees what was held for the request at hand. */
 void rpc_release_request(struct rpc *rpc);

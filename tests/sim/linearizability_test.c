@@ -330,7 +330,7 @@ Test(linearizability, impossible_operations_are_named)
 
 /* ---- limits ---------------------------------------------------------------------------------- */
 
-Test(linearizability, gives_up_at_its_limit_and_says_so)
+Test(linearizability, reports_undecided_at_the_state_limit)
 {
     enum {
         WRITES = 14

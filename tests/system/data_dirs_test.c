@@ -102,7 +102,7 @@ Test(data_dirs, second_process_with_a_copied_data_dir_is_rejected)
     finish(1, 2, 3, 0);
 }
 
-Test(data_dirs, member_that_moved_and_is_started_with_the_old_list_says_so)
+Test(data_dirs, moved_member_started_with_its_old_url_logs_the_mismatch)
 {
     char new_url[URL_BYTES];
     unsigned leader;

@@ -593,7 +593,7 @@ Test(rest, a_larger_request_than_allowed_gets_413)
 }
 
 /* raftd is stopped: a write cannot be decided within the deadline, and the answer says so. */
-Test(rest, a_passed_deadline_is_504_and_says_that_the_outcome_is_unknown)
+Test(rest, timeout_returns_504_with_unknown_outcome)
 {
     pid_t raftd;
 

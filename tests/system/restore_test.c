@@ -213,7 +213,7 @@ Test(restore, a_restore_that_is_killed_leaves_no_data_dir)
 /* ---- check ----------------------------------------------------------------------------------- */
 
 /* Whether the check of a directory, as JSON, says that it is sound. */
-static bool says_sound(const char *path)
+static bool check_reports_valid(const char *path)
 {
     int status = RUN(node_ctl(), "--json", "check", path);
     json_t *json = json_loads(out, 0, NULL);
@@ -255,7 +255,7 @@ Test(restore, backup_is_sound_where_the_snapshot_on_disk_is_damaged)
     files_write(path, data, len_bytes);
     free(data);
     cr_assert_eq(back_up(&node), 0, "%s", out);
-    cr_assert(says_sound(backup_path), "%s", out);
+    cr_assert(check_reports_valid(backup_path), "%s", out);
     node_finish(&node);
 }
 
@@ -272,20 +272,20 @@ Test(restore, check_tells_running_sound_and_damaged_apart)
     cr_assert_eq(RUN(node_ctl(), "check", node.data_dir), 1);
     cr_assert_not_null(strstr(out, "in use by a running node"), "%s", out);
     node_kill_all(&node);
-    cr_assert(says_sound(node.data_dir), "%s", out);
-    cr_assert(says_sound(node.node_dir), "%s", out);
+    cr_assert(check_reports_valid(node.data_dir), "%s", out);
+    cr_assert(check_reports_valid(node.node_dir), "%s", out);
 
     find_snapshot(path);
     data = files_read(path, &len_bytes);
     data[len_bytes / 2] ^= 4;
     files_write(path, data, len_bytes);
-    cr_assert_not(says_sound(node.data_dir), "%s", out);
+    cr_assert_not(check_reports_valid(node.data_dir), "%s", out);
     cr_assert_not_null(strstr(out, strrchr(path, '/') + 1), "%s", out);
     cr_assert_not_null(strstr(out, "at byte"), "%s", out);
     data[len_bytes / 2] ^= 4;
     files_write(path, data, len_bytes);
     free(data);
-    cr_assert(says_sound(node.data_dir), "%s", out);
+    cr_assert(check_reports_valid(node.data_dir), "%s", out);
 
     node_start(&node, NULL); /* it was only looked at */
     node_finish(&node);
@@ -310,7 +310,7 @@ Test(restore, non_utf8_names_are_sanitized_in_json)
                  out);
     cr_assert_not_null(strstr(out, "/caf?/1\""), "%s", out);
     files_write(stray, "", 0);
-    cr_assert(says_sound(data_dir), "%s", out);
+    cr_assert(check_reports_valid(data_dir), "%s", out);
     cr_assert_not_null(strstr(out, "/caf?/1\""), "%s", out);
     cr_assert_not_null(strstr(out, "\"na?ve\""), "%s", out);
     node_finish(&node);

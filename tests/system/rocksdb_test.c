@@ -12,7 +12,7 @@ SYSTEM_SUITE(rocksdb);
 
 #if !MS_ROCKSDB
 
-Test(rocksdb, this_build_says_that_it_has_none)
+Test(rocksdb, build_without_rocksdb_rejects_its_options)
 {
     static const char *const options[][2] = {{"--storage", "rocksdb"}, {"--raft-log", "rocksdb"}};
     const char *shorthand[] = {"--rocksdb", NULL};

@@ -81,15 +81,15 @@ static bool names_port(const char *host, size_t host_bytes)
 static int add_endpoint(struct client *client, const char *text, struct ms_err *err)
 {
     const struct http_client_tls *tls = &client->options.tls;
-    const bool says_http = strncmp(text, "http://", strlen("http://")) == 0;
-    const bool says_https = strncmp(text, "https://", strlen("https://")) == 0;
-    const bool has_tls = says_https || (!says_http && (tls->cacert != NULL || tls->cert != NULL));
-    const char *host = says_http || says_https ? strchr(text, '/') + 2 : text;
+    const bool is_http = strncmp(text, "http://", strlen("http://")) == 0;
+    const bool is_https = strncmp(text, "https://", strlen("https://")) == 0;
+    const bool has_tls = is_https || (!is_http && (tls->cacert != NULL || tls->cert != NULL));
+    const char *host = is_http || is_https ? strchr(text, '/') + 2 : text;
     const size_t host_bytes = strcspn(host, ",/?#@ ");
     const char *end = host + host_bytes + (host[host_bytes] == '/');
     /* A URL without a port means that of its scheme, as everywhere. */
     const char *port =
-        says_http || says_https || names_port(host, host_bytes) ? "" : ":" MS_DEFAULT_PORT;
+        is_http || is_https || names_port(host, host_bytes) ? "" : ":" MS_DEFAULT_PORT;
 
     if (client->endpoint_count == MS_STATUS_MEMBERS_MAX) {
         return ms_err_set(err, MS_EUSAGE, 0, "more than %d endpoints", MS_STATUS_MEMBERS_MAX);

@@ -59,14 +59,14 @@ static const struct term operations[] = {
     {0},
 };
 
-static bool says(const struct line *line, size_t position, const char *token)
+static bool token_is(const struct line *line, size_t position, const char *token)
 {
     return position < line->count && bytes_compare(line->tokens[position], bytes_of(token)) == 0;
 }
 
 static const struct term *find(const struct line *line, size_t position, const struct term *table)
 {
-    while (table->token != NULL && !says(line, position, table->token)) {
+    while (table->token != NULL && !token_is(line, position, table->token)) {
         table++;
     }
     return table->token != NULL ? table : NULL;
@@ -78,12 +78,12 @@ static bool parse_operand(const struct line *line, json_t **out)
     uint64_t number = 0;
     bool is_sound;
 
-    if (says(line, 1, "value")) {
+    if (token_is(line, 1, "value")) {
         *out = message_bytes(token);
         return true;
     }
-    if (says(line, 1, "lease")) {
-        is_sound = says(line, 4, "0") || record_lease_parse(token, &number);
+    if (token_is(line, 1, "lease")) {
+        is_sound = token_is(line, 4, "0") || record_lease_parse(token, &number);
     } else {
         is_sound = ms_decimal_parse(token.data, token.len_bytes, &number) && number <= INT64_MAX;
     }
@@ -114,7 +114,7 @@ static int parse_operation(const struct line *line, json_t **out, struct ms_err 
     const struct bytes key = line->tokens[2];
     uint64_t lease = 0;
 
-    if (says(line, 2, "")) {
+    if (token_is(line, 2, "")) {
         return ms_err_set(err, MS_EUSAGE, 0, "the key is empty");
     }
     if (operation != NULL && line->count == 3) {
@@ -122,7 +122,7 @@ static int parse_operation(const struct line *line, json_t **out, struct ms_err 
                          operation->is_prefix ? message_prefix(key) : message_key(key));
         return MS_OK;
     }
-    if (says(line, 1, "put") &&
+    if (token_is(line, 1, "put") &&
         (line->count == 4 || (line->count == 5 && record_lease_parse(line->tokens[4], &lease)))) {
         *out = json_pack("{so}", "request_put", message_put(key, line->tokens[3], lease));
         return MS_OK;
@@ -161,7 +161,7 @@ static int add_line(json_t *request, const struct line *line, struct ms_err *err
         return ms_err_set(err, MS_EUSAGE, 0, "more than %d times %s", MS_TXN_OPS_MAX, part->token);
     }
     rc =
-        says(line, 0, "if") ? parse_condition(line, &item, err) : parse_operation(line, &item, err);
+        token_is(line, 0, "if") ? parse_condition(line, &item, err) : parse_operation(line, &item, err);
     if (rc == MS_OK && json_array_append_new(list, item) != 0) {
         rc = ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }

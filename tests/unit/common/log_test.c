@@ -190,7 +190,7 @@ Test(log, malformed_utf8_is_never_passed_on)
     cr_assert_str_eq(read_rest(), "msg=\"m\" a=\xf0\x9f\x98\x80\n");
 }
 
-Test(log, line_that_is_too_long_is_cut_and_says_so)
+Test(log, long_line_is_truncated_and_marked)
 {
     static const char fill[5] = {'a', ' ', '\n', '\xff', '"'};
     char value[6000];

@@ -486,7 +486,7 @@ Test(node_cluster, apid_is_notified_when_proposals_may_be_lost)
     cluster_destroy(cluster);
 }
 
-Test(node_cluster, leader_that_cannot_take_a_proposal_says_so_and_the_apid_hears_of_it)
+Test(node_cluster, apid_is_notified_when_leader_drops_proposal)
 {
     const struct ms_log_space full = {.full = MS_LOG_SPACE_FULL};
     struct cluster *cluster = cluster_create(3);

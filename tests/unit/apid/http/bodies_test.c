@@ -127,7 +127,7 @@ Test(http_bodies, slow_bodies_may_hold_half)
 }
 
 /* A pause between two requests is not a slow request, and the wall clock is neither's. */
-Test(http_bodies, slow_requests_get_408_whatever_the_wall_clock_says)
+Test(http_bodies, slow_requests_get_408_despite_wall_clock_jumps)
 {
     static const char request[] = "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n";
     /* Back; ahead; to 1970, as on a board without a battery; and right again. */

@@ -174,7 +174,7 @@ Test(stream, trailers_follow_the_body_or_are_all_there_is)
     http2_client_end(&client);
 }
 
-Test(stream, a_body_is_as_long_as_its_head_says)
+Test(stream, body_must_match_content_length)
 {
     static const char *const wrong[] = {"4", "6", "x"};
     struct http2_client client;

@@ -8,7 +8,7 @@
 static const struct ms_kv version = {
     .value = (const uint8_t *)"v", .value_bytes = 1, .mod_revision = 7};
 
-Test(read_response, a_version_is_given_unless_a_condition_says_otherwise)
+Test(read_response, existing_key_gets_200_304_or_412)
 {
     struct api_request request = {.kind = API_GET};
     struct response response = read_response_for_key(&request, &version);

@@ -21,7 +21,7 @@ static void expect(struct response response, int status, const char *body)
     cr_assert_arr_eq(response.body, body, strlen(body));
 }
 
-Test(health, is_what_etcd_says)
+Test(health, health_matches_etcd)
 {
     struct health_state state = good();
 

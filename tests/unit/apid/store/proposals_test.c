@@ -207,7 +207,7 @@ Test(proposals, nothing_is_repeated_on_the_leader_or_without_one)
     (void)close(fd);
 }
 
-Test(proposals, deadline_says_that_the_outcome_is_unknown)
+Test(proposals, timeout_reports_an_unknown_outcome)
 {
     struct ms_command command;
     struct ms_op_id id;

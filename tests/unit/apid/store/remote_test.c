@@ -488,7 +488,7 @@ Test(remote, truncated_page_is_rejected)
     cr_assert_not(page_is_accepted((struct ms_store_keys){.count = 1}, &key, sizeof(key)));
 }
 
-Test(remote, a_page_of_fewer_entries_than_it_says_is_refused)
+Test(remote, page_with_wrong_entry_count_is_rejected)
 {
     cr_assert_not(page_is_accepted((struct ms_store_keys){.count = UINT32_MAX}, "", 0));
 }

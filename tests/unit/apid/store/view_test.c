@@ -62,7 +62,7 @@ static void open_view(struct view *view)
     cr_assert_eq(view_open(view, memory.directory, 1, &err), MS_OK, "%s", err.text);
 }
 
-Test(view, closed_view_says_so)
+Test(view, closed_view_is_unavailable)
 {
     const struct ms_op op = range_of("/a", "");
     const struct store_read_request req = {.call.done = on_done, .op = &op};

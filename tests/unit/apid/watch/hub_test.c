@@ -234,7 +234,7 @@ Test(hub, watch_receives_past_and_new_events)
     disconnect(&clients[0]);
 }
 
-Test(hub, what_cannot_begin_says_why)
+Test(hub, watch_add_validates_id_and_range)
 {
     const struct ms_key_range key = {.key = (const uint8_t *)"a", .key_bytes = 1};
     const struct ms_key_range empty = {

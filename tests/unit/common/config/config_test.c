@@ -69,7 +69,7 @@ static void assert_rejected(int rc, const char *needle)
     cr_assert_not_null(strstr(err.text, needle), "\"%s\" does not name %s", err.text, needle);
 }
 
-Test(config, defaults_are_what_the_manual_says)
+Test(config, defaults_match_the_manual)
 {
     char cwd[1024];
     char want[1100];

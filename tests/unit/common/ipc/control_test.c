@@ -113,7 +113,7 @@ Test(control, every_row_passes_with_its_payload_and_descriptors)
     control_fixture_fini(&f);
 }
 
-Test(control, empty_channel_says_so)
+Test(control, empty_channel_returns_eagain)
 {
     struct control_fixture f;
     struct ms_control_message got;
@@ -152,7 +152,7 @@ Test(control, reset_channel_is_gone_too)
     (void)close(f.worker);
 }
 
-Test(control, channel_takes_a_whole_start_and_then_says_that_it_is_full)
+Test(control, channel_buffers_all_startup_messages_before_filling_up)
 {
     static const struct ms_control_welcome welcome;
     static const struct ms_control_reload reload;

@@ -271,7 +271,7 @@ static int fail_on_third_key(void *ctx, const struct ms_kv *kv)
     return ++*(size_t *)ctx == 3 ? MS_EFULL : MS_OK;
 }
 
-Test(range, what_emit_says_ends_the_reading)
+Test(range, emit_error_stops_the_read)
 {
     const struct ms_kv_reader kv_reader = fake_kv_reader(&fake);
     struct ms_range_summary summary;

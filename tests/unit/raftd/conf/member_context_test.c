@@ -45,7 +45,7 @@ Test(member_context, longest_urls_fit)
     cr_assert_str_eq(back.client_urls, context.client_urls);
 }
 
-Test(member_context, nothing_says_nothing)
+Test(member_context, empty_input_decodes_to_zeroed_context)
 {
     struct member_context back = sample();
 

@@ -74,7 +74,7 @@ Test(membership, malformed_cluster_is_named)
     cr_assert_not_null(strstr(err.text, "--cluster"));
 }
 
-Test(membership, what_a_change_says_stays_until_another_says_more)
+Test(membership, attributes_persist_across_changes)
 {
     struct membership membership;
     struct raft_conf_state conf = {.voters = {.count = 1, .ids = {5}}};

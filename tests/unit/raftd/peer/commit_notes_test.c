@@ -99,7 +99,7 @@ Test(commit_coalescer, newer_update_keeps_the_original_deadline)
     cr_assert_not(commit_coalescer_next(&coalescer, after_ms(10), true, &out));
 }
 
-Test(commit_coalescer, heartbeat_with_the_same_commit_says_the_same)
+Test(commit_coalescer, heartbeat_with_the_same_commit_supersedes_the_update)
 {
     struct raft_message heartbeat = {
         .type = RAFT_MSG_HEARTBEAT, .to = 2, .from = 1, .term = 5, .commit = 10};

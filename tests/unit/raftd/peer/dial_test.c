@@ -115,7 +115,7 @@ static int dial(struct attempt *attempt, const char *url, bool give_up)
     return rc != MS_OK ? rc : attempt->status;
 }
 
-Test(peer_dial, says_what_came_of_it)
+Test(peer_dial, dial_reports_its_result)
 {
     struct attempt attempt;
 

@@ -251,7 +251,7 @@ Test(peers_strangers, a_truncated_message_is_dropped)
 
 /* ---- connections that serve nothing ---- */
 
-Test(peers_strangers, who_says_nothing_is_cut)
+Test(peers_strangers, handshake_times_out)
 {
     struct network *network = network_create(true, 2);
     int fd = stranger_connect(network_node(network, 1)->port);

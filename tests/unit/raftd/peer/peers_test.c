@@ -543,7 +543,7 @@ Test(peers, judging_again_ends_what_is_no_longer_admitted)
     network_destroy(network);
 }
 
-Test(peers, what_a_node_says_of_itself_is_told_again_when_it_changes)
+Test(peers, changed_hello_is_resent)
 {
     struct network *network = network_create(true, 2);
     struct fixture_node *one = network_node(network, 1);

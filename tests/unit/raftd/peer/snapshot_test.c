@@ -320,7 +320,7 @@ Test(peer_snapshot, may_be_one_byte)
     check_transfer(false, 1);
 }
 
-Test(peer_snapshot, goes_on_where_the_receiver_says)
+Test(peer_snapshot, resumes_at_the_receivers_offset)
 {
     struct network *network = prepare(true, 1000000);
 

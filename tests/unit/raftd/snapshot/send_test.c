@@ -158,7 +158,7 @@ Test(snapshot_send, snapshot_is_opened_sent_and_closed)
     world_fini(&world);
 }
 
-Test(snapshot_send, transfer_begins_where_the_peer_says)
+Test(snapshot_send, transfer_starts_at_requested_offset)
 {
     uint64_t seed = test_seed("begins_where_the_peer_says");
 

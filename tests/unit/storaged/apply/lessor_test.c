@@ -94,7 +94,7 @@ Test(lessor, a_renewal_starts_the_time_anew)
     lessor_destroy(lessor);
 }
 
-Test(lessor, only_the_leaders_says_what_is_due)
+Test(lessor, only_the_primary_reports_due_leases)
 {
     struct lessor *lessor = NULL;
 
@@ -155,7 +155,7 @@ Test(lessor, a_follower_believes_notes)
 }
 
 /* What comes on top at a promotion does not get into the notes, which the state machine bounds. */
-Test(lessor, a_note_never_says_more_than_the_ttl)
+Test(lessor, a_checkpoint_never_exceeds_the_ttl)
 {
     struct lessor *lessor = create_primary(0);
     struct lessor_due due[MAX];
@@ -184,7 +184,7 @@ Test(lessor, a_round_is_bounded_and_the_rest_comes_next)
 }
 
 /* Against a table that is searched from end to end. */
-Test(lessor, random_leases_expire_when_a_model_says)
+Test(lessor, random_leases_expire_as_in_the_model)
 {
     uint64_t random = test_seed("random_leases_expire_when_a_model_says");
     struct lessor *lessor = create_primary(0);

@@ -113,7 +113,7 @@ Test(admin_backup, what_this_node_has_needs_no_leader)
     stop();
 }
 
-Test(admin_backup, a_raftd_that_says_nothing_is_not_waited_for)
+Test(admin_backup, unresponsive_raftd_times_out)
 {
     start_ready("FAKE_RAFTD=silent");
     expect_response(backup_line(""), "error: no leader can be asked what is committed; with --local "

@@ -76,7 +76,7 @@ Test(restart_policy, leaving_when_asked_is_no_death)
     cr_assert_eq(death.end, MS_END_STOPPED);
 }
 
-Test(restart_policy, a_worker_that_says_it_cannot_run_is_believed)
+Test(restart_policy, cannot_run_status_has_its_own_class)
 {
     cr_assert_eq(classify(exited(MS_EXIT_CANNOT_RUN), false, false, KILL_NONE).class,
                  DEATH_CANNOT_RUN);
