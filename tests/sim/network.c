@@ -82,7 +82,7 @@ void network_send(struct sim *sim, struct sim_node *from, const struct raft_mess
  * A node that does not know yet that a member's machine was replaced would take the new one's vote
  * for the old one's. Real nodes tell them apart by the id of the data dir.
  */
-static bool is_vote_of_stranger(struct sim *sim, const struct sim_node *to,
+static bool is_vote_from_replacement(struct sim *sim, const struct sim_node *to,
                                 const struct raft_message *packet)
 {
     return (packet->type == RAFT_MSG_VOTE_RESP || packet->type == RAFT_MSG_PRE_VOTE_RESP) &&
@@ -94,7 +94,7 @@ void network_deliver(struct sim *sim, const struct event *event)
     struct raft_message *packet = event->payload;
     struct sim_node *to = sim_node(sim, event->node);
 
-    if (to->exists && to->machines_before == event->life && !is_vote_of_stranger(sim, to, packet)) {
+    if (to->exists && to->machines_before == event->life && !is_vote_from_replacement(sim, to, packet)) {
         node_receive(sim, to, packet);
     }
     network_drop(packet);

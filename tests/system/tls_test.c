@@ -156,7 +156,7 @@ Test(tls, a_reload_with_a_bad_certificate_keeps_the_old_one)
 
 Test(tls, client_certificates_are_required_when_configured)
 {
-    struct http_client *stranger;
+    struct http_client *anonymous;
     struct http_client *known;
     char client_key[FILES_PATH_BYTES];
 
@@ -165,12 +165,12 @@ Test(tls, client_certificates_are_required_when_configured)
     files_path(client_key, sizeof(client_key), "%s/client-key.pem", node.dir);
     make_certificate("client", ca, client_key);
     node_start(&node, "--tls-cert", cert, "--tls-key", key, "--tls-client-ca", ca, NULL);
-    stranger = tls_client(cert);
-    cr_assert_eq(http_get(stranger, "/k", &response), 0, "served without a certificate");
+    anonymous = tls_client(cert);
+    cr_assert_eq(http_get(anonymous, "/k", &response), 0, "served without a certificate");
     known = tls_client(cert);
     http_client_set_tls(known, cert, ca, client_key);
     ASSERT_STATUS(http_put(known, "/k", "v", &response), 204);
-    http_client_destroy(stranger);
+    http_client_destroy(anonymous);
     http_client_destroy(known);
     node_finish(&node);
 }

@@ -330,7 +330,7 @@ Test(raft_limits, invalid_messages_are_rejected_without_effect)
         {.type = (enum raft_message_type)99, .to = 1, .from = 2, .term = 9},
     };
     struct raft_message local = {.type = RAFT_MSG_HUP, .to = 1, .from = 2};
-    struct raft_message stranger = {.type = RAFT_MSG_APP_RESP, .to = 1, .from = 7, .term = 9};
+    struct raft_message non_member = {.type = RAFT_MSG_APP_RESP, .to = 1, .from = 7, .term = 9};
 
     fixture_prepare(&f, 3);
     fixture_start_all(&f);
@@ -338,7 +338,7 @@ Test(raft_limits, invalid_messages_are_rejected_without_effect)
         cr_assert_eq(raft_step(f.nodes[0].raft, &bad[i]), MS_EINVAL, "message %zu", i);
     }
     cr_assert_eq(raft_step(f.nodes[0].raft, &local), MS_EPERM);
-    cr_assert_eq(raft_step(f.nodes[0].raft, &stranger), MS_ENOENT);
+    cr_assert_eq(raft_step(f.nodes[0].raft, &non_member), MS_ENOENT);
     cr_assert_eq(fixture_status(&f, 1).term, 0);
     cr_assert_not(raft_has_ready(f.nodes[0].raft));
     fixture_fini(&f);

@@ -211,7 +211,7 @@ Test(member_rules, learner_that_caught_up_is_promoted)
     expect_text(&world, "up to entry 99 of 100");
 }
 
-Test(member_rules, learner_out_of_reach_voter_and_stranger_are_not_promoted)
+Test(member_rules, only_reachable_learners_are_promoted)
 {
     struct world world;
 

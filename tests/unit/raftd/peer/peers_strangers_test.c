@@ -14,7 +14,7 @@
 
 /* ---- a stranger: a bare socket ---- */
 
-static int stranger_connect(uint16_t port)
+static int raw_client_connect(uint16_t port)
 {
     const struct sockaddr_in address = {
         .sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -26,13 +26,13 @@ static int stranger_connect(uint16_t port)
     return fd;
 }
 
-static void stranger_send(int fd, const void *data, size_t len_bytes)
+static void raw_client_send(int fd, const void *data, size_t len_bytes)
 {
     cr_assert_eq(send(fd, data, len_bytes, MSG_NOSIGNAL), (ssize_t)len_bytes);
 }
 
 /* Whether the node has closed the connection; what it said is dropped. */
-static bool stranger_is_cut(int fd)
+static bool raw_client_is_closed(int fd)
 {
     uint8_t bytes[4096];
     ssize_t got;
@@ -43,34 +43,34 @@ static bool stranger_is_cut(int fd)
     return got == 0 || errno != EAGAIN;
 }
 
-static void stranger_send_opening(int fd)
+static void raw_client_send_preamble(int fd)
 {
     struct peer_preamble preamble;
 
     peer_handshake_open(false, &preamble);
-    stranger_send(fd, preamble.bytes, sizeof(preamble.bytes));
+    raw_client_send(fd, preamble.bytes, sizeof(preamble.bytes));
 }
 
-static void stranger_send_head(int fd, uint8_t type, uint32_t len_bytes)
+static void raw_client_send_header(int fd, uint8_t type, uint32_t len_bytes)
 {
     uint8_t header[PEER_FRAME_HEADER_BYTES] = {0};
 
     ms_le_put_u32(header, len_bytes);
     header[4] = type;
-    stranger_send(fd, header, sizeof(header));
+    raw_client_send(fd, header, sizeof(header));
 }
 
 /* Introduces itself as member id, on a node without a key. */
-static void stranger_pose_as(int fd, node_id id, enum peer_channel channel)
+static void raw_client_pose_as(int fd, node_id id, enum peer_channel channel)
 {
     const struct peers_hello hello = {
         .cluster_id = 7, .from = id, .to = 1, .data_id = 100 + id, .conf_index = 1};
     uint8_t bytes[PEER_HANDSHAKE_HELLO_BYTES];
 
-    stranger_send_opening(fd);
+    raw_client_send_preamble(fd);
     peer_handshake_put_hello(&hello, channel, bytes);
-    stranger_send_head(fd, PEER_FRAME_HELLO, sizeof(bytes));
-    stranger_send(fd, bytes, sizeof(bytes));
+    raw_client_send_header(fd, PEER_FRAME_HELLO, sizeof(bytes));
+    raw_client_send(fd, bytes, sizeof(bytes));
 }
 
 static struct peers_stats stats_of(struct network *network, node_id id)
@@ -98,10 +98,10 @@ static void check_unharmed(struct network *network)
 static void check_garbage(bool has_key, const void *data, size_t len_bytes)
 {
     struct network *network = network_create(has_key, 2);
-    int fd = stranger_connect(network_node(network, 1)->port);
+    int fd = raw_client_connect(network_node(network, 1)->port);
 
-    stranger_send(fd, data, len_bytes);
-    network_until(network, stranger_is_cut(fd));
+    raw_client_send(fd, data, len_bytes);
+    network_until(network, raw_client_is_closed(fd));
     cr_assert_eq(stats_of(network, 1).garbage, 1);
     check_unharmed(network);
     (void)close(fd);
@@ -126,7 +126,7 @@ Test(peers_strangers, random_bytes_are_cut)
     struct network *network = network_create(true, 2);
 
     for (unsigned round = 0; round < 50; round++) {
-        int fd = stranger_connect(network_node(network, 1)->port);
+        int fd = raw_client_connect(network_node(network, 1)->port);
         uint8_t bytes[200];
 
         for (size_t i = 0; i < sizeof(bytes); i++) {
@@ -139,8 +139,8 @@ Test(peers_strangers, random_bytes_are_cut)
             peer_handshake_open(true, &preamble);
             memcpy(bytes, preamble.bytes, sizeof(preamble.bytes));
         }
-        stranger_send(fd, bytes, sizeof(bytes));
-        network_until(network, stranger_is_cut(fd));
+        raw_client_send(fd, bytes, sizeof(bytes));
+        network_until(network, raw_client_is_closed(fd));
         (void)close(fd);
     }
     cr_assert_eq(stats_of(network, 1).garbage + stats_of(network, 1).strangers, 50);
@@ -155,11 +155,11 @@ Test(peers_strangers, a_frame_out_of_turn_is_cut)
 
     for (size_t i = 0; i < sizeof(types); i++) {
         struct network *network = network_create(false, 2);
-        int fd = stranger_connect(network_node(network, 1)->port);
+        int fd = raw_client_connect(network_node(network, 1)->port);
 
-        stranger_send_opening(fd);
-        stranger_send_head(fd, types[i], 0);
-        network_until(network, stranger_is_cut(fd));
+        raw_client_send_preamble(fd);
+        raw_client_send_header(fd, types[i], 0);
+        network_until(network, raw_client_is_closed(fd));
         cr_assert_eq(stats_of(network, 1).garbage, 1);
         check_unharmed(network);
         (void)close(fd);
@@ -175,10 +175,10 @@ static void check_oversized(enum peer_channel channel, uint8_t type, uint32_t le
     int fd;
 
     network_start(network, 1);
-    fd = stranger_connect(one->port);
-    stranger_pose_as(fd, 2, channel);
-    stranger_send_head(fd, type, len_bytes);
-    network_until(network, stranger_is_cut(fd));
+    fd = raw_client_connect(one->port);
+    raw_client_pose_as(fd, 2, channel);
+    raw_client_send_header(fd, type, len_bytes);
+    network_until(network, raw_client_is_closed(fd));
     cr_assert_eq(one->judged[2], 1);
     cr_assert_eq(stats_of(network, 1).garbage, 1);
     (void)close(fd);
@@ -213,16 +213,16 @@ Test(peers_strangers, a_message_in_anothers_name_is_cut)
     int fd;
 
     network_start(network, 1);
-    fd = stranger_connect(one->port);
-    stranger_pose_as(fd, 2, PEER_CHANNEL_MESSAGES);
+    fd = raw_client_connect(one->port);
+    raw_client_pose_as(fd, 2, PEER_CHANNEL_MESSAGES);
     message[8] = 2;
-    stranger_send_head(fd, PEER_FRAME_MESSAGE, sizeof(message));
-    stranger_send(fd, message, sizeof(message));
+    raw_client_send_header(fd, PEER_FRAME_MESSAGE, sizeof(message));
+    raw_client_send(fd, message, sizeof(message));
     network_until(network, one->message_count == 1);
     message[8] = 3;
-    stranger_send_head(fd, PEER_FRAME_MESSAGE, sizeof(message));
-    stranger_send(fd, message, sizeof(message));
-    network_until(network, stranger_is_cut(fd));
+    raw_client_send_header(fd, PEER_FRAME_MESSAGE, sizeof(message));
+    raw_client_send(fd, message, sizeof(message));
+    network_until(network, raw_client_is_closed(fd));
     cr_assert_eq(one->message_count, 1);
     cr_assert_eq(stats_of(network, 1).garbage, 1);
     (void)close(fd);
@@ -237,11 +237,11 @@ Test(peers_strangers, a_truncated_message_is_dropped)
     int fd;
 
     network_start(network, 1);
-    fd = stranger_connect(one->port);
-    stranger_pose_as(fd, 2, PEER_CHANNEL_MESSAGES);
+    fd = raw_client_connect(one->port);
+    raw_client_pose_as(fd, 2, PEER_CHANNEL_MESSAGES);
     message[8] = 2;
-    stranger_send_head(fd, PEER_FRAME_MESSAGE, sizeof(message));
-    stranger_send(fd, message, sizeof(message) - 1);
+    raw_client_send_header(fd, PEER_FRAME_MESSAGE, sizeof(message));
+    raw_client_send(fd, message, sizeof(message) - 1);
     network_run_ms(network, 20);
     (void)close(fd);
     network_run_ms(network, 20);
@@ -254,9 +254,9 @@ Test(peers_strangers, a_truncated_message_is_dropped)
 Test(peers_strangers, handshake_times_out)
 {
     struct network *network = network_create(true, 2);
-    int fd = stranger_connect(network_node(network, 1)->port);
+    int fd = raw_client_connect(network_node(network, 1)->port);
 
-    network_until(network, stranger_is_cut(fd));
+    network_until(network, raw_client_is_closed(fd));
     cr_assert_eq(stats_of(network, 1).strangers, 1);
     check_unharmed(network);
     (void)close(fd);
@@ -270,10 +270,10 @@ Test(peers_strangers, who_stops_talking_is_cut)
     int fd;
 
     network_start(network, 1);
-    fd = stranger_connect(one->port);
-    stranger_pose_as(fd, 2, PEER_CHANNEL_MESSAGES);
+    fd = raw_client_connect(one->port);
+    raw_client_pose_as(fd, 2, PEER_CHANNEL_MESSAGES);
     network_until(network, one->judged[2] == 1);
-    network_until(network, stranger_is_cut(fd));
+    network_until(network, raw_client_is_closed(fd));
     (void)close(fd);
     network_destroy(network);
 }
@@ -288,9 +288,9 @@ Test(peers_strangers, who_asks_without_listening_is_cut)
     int fd;
 
     network_start(network, 1);
-    fd = stranger_connect(one->port);
+    fd = raw_client_connect(one->port);
     (void)setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &small, sizeof(small));
-    stranger_pose_as(fd, 2, PEER_CHANNEL_MESSAGES);
+    raw_client_pose_as(fd, 2, PEER_CHANNEL_MESSAGES);
     for (size_t i = 0; i < sizeof(pings); i += PEER_FRAME_HEADER_BYTES) {
         pings[i + 4] = PEER_FRAME_PING;
     }
@@ -314,7 +314,7 @@ Test(peers_strangers, a_crowd_of_strangers_keeps_no_member_out)
     network_start(network, 1);
     network_start(network, 2);
     for (size_t i = 0; i < CROWD; i++) {
-        fds[i] = stranger_connect(network_node(network, 1)->port);
+        fds[i] = raw_client_connect(network_node(network, 1)->port);
         (void)uv_run(&network->loop, UV_RUN_NOWAIT);
     }
     cr_assert_geq(stats_of(network, 1).strangers, CROWD / 2, "only so many may wait");
@@ -336,14 +336,14 @@ Test(peers_strangers, a_second_connection_of_a_peer_replaces_the_first)
     int second;
 
     network_start(network, 1);
-    first = stranger_connect(one->port);
-    stranger_pose_as(first, 2, PEER_CHANNEL_MESSAGES);
+    first = raw_client_connect(one->port);
+    raw_client_pose_as(first, 2, PEER_CHANNEL_MESSAGES);
     network_until(network, one->judged[2] == 1);
-    second = stranger_connect(one->port);
-    stranger_pose_as(second, 2, PEER_CHANNEL_MESSAGES);
+    second = raw_client_connect(one->port);
+    raw_client_pose_as(second, 2, PEER_CHANNEL_MESSAGES);
     network_until(network, one->judged[2] == 2);
-    network_until(network, stranger_is_cut(first));
-    cr_assert_not(stranger_is_cut(second));
+    network_until(network, raw_client_is_closed(first));
+    cr_assert_not(raw_client_is_closed(second));
     (void)close(first);
     (void)close(second);
     network_destroy(network);
@@ -438,7 +438,7 @@ static void wiretap_on_call(uv_poll_t *handle, int status, int events)
     tap->open = true;
     tap->heard_bytes = 0;
     tap->fds[0] = fd;
-    tap->fds[1] = stranger_connect(tap->target_port);
+    tap->fds[1] = raw_client_connect(tap->target_port);
     for (size_t i = 0; i < 2; i++) {
         cr_assert_eq(uv_poll_init(handle->loop, &tap->sides[i], tap->fds[i]), 0);
         tap->sides[i].data = tap;
@@ -496,9 +496,9 @@ Test(peers_strangers, a_recorded_connection_cannot_be_played_again)
     peers_flush(one->peers);
     network_until(network, two->message_count == 1);
 
-    fd = stranger_connect(two->port);
-    stranger_send(fd, tap.heard, tap.heard_bytes);
-    network_until(network, stranger_is_cut(fd));
+    fd = raw_client_connect(two->port);
+    raw_client_send(fd, tap.heard, tap.heard_bytes);
+    network_until(network, raw_client_is_closed(fd));
     cr_assert_eq(stats_of(network, 2).strangers, 1);
     cr_assert_eq(two->judged[1], 1);
     cr_assert_eq(two->message_count, 1);
