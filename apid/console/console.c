@@ -64,7 +64,7 @@ bool console_is_meant(const struct request_input *input)
 {
     struct request_text target = input->target;
 
-    return skip(&target, ROOT) && input->framing == FRAMING_SOUND && !input->is_too_large &&
+    return skip(&target, ROOT) && input->framing == FRAMING_VALID && !input->is_too_large &&
            (is_text(input->method, "GET") || is_text(input->method, "HEAD"));
 }
 

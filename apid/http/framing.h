@@ -13,7 +13,7 @@
 #include <stddef.h>
 
 enum framing_defect {
-    FRAMING_SOUND,
+    FRAMING_VALID,
     FRAMING_LENGTH, /* the length of the body is told twice, or in a way HTTP/1.0 does not have */
     FRAMING_FOLDED, /* a header goes on in the next line: h2o ignores that part (RFC 9112 5.2) */
     FRAMING_HOST,   /* more than one Host, or none in HTTP/1.1 (RFC 9112 3.2) */

@@ -141,7 +141,7 @@ static int on_request(h2o_handler_t *self, h2o_req_t *request)
     (void)self;
     http_read_headers(&request->headers, &input);
     http_add_cors(connection->server, &request->pool, &request->headers, &request->res.headers);
-    if (input.framing != FRAMING_SOUND) {
+    if (input.framing != FRAMING_VALID) {
         /* Where the next request begins is anybody's guess. */
         request->http1_is_persistent = 0;
         http_linger_after(connection);

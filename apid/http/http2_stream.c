@@ -454,7 +454,7 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t id, const ui
 }
 
 /* The head, the trailers, or the last of the body has come: whether it fits what came before. */
-static bool is_sound(struct http2_stream *stream, bool is_headers, bool is_end)
+static bool is_well_formed(struct http2_stream *stream, bool is_headers, bool is_end)
 {
     const struct h2_header_check *check = &stream->header_check;
 
@@ -483,7 +483,7 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
     if (stream == NULL) {
         return 0;
     }
-    if (!is_sound(stream, frame->hd.type == NGHTTP2_HEADERS, is_end)) {
+    if (!is_well_formed(stream, frame->hd.type == NGHTTP2_HEADERS, is_end)) {
         http2_reset(stream, NGHTTP2_PROTOCOL_ERROR);
         return 0;
     }

@@ -150,7 +150,7 @@ static void on_json(struct v3 *v3, struct http_exchange exchange, const struct r
     const struct reply reply = {
         .exchange = exchange, .call = v3_call_by_json(target->data, path_bytes), .codec = &v3_json};
 
-    if (input->framing != FRAMING_SOUND) {
+    if (input->framing != FRAMING_VALID) {
         respond_plain_text(exchange, 400, "Bad Request\n");
     } else if (reply.call == NULL) {
         respond_plain_text(exchange, 404, "Not Found\n");

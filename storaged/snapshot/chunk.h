@@ -39,7 +39,7 @@ static inline uint64_t snapshot_chunk_checksum(uint32_t number, bool compressed,
 }
 
 /* Whether the stored bytes are those that the head was made for. */
-static inline bool snapshot_chunk_is_sound(const uint8_t header[SNAPSHOT_CHUNK_HEADER_BYTES],
+static inline bool snapshot_chunk_is_valid(const uint8_t header[SNAPSHOT_CHUNK_HEADER_BYTES],
                                            const uint8_t *stored, size_t length)
 {
     return ms_le_get_u64(header + 8) == snapshot_chunk_checksum(snapshot_chunk_number(header),

@@ -15,7 +15,7 @@
 
 struct snapshot_reverify {
     struct work_thread thread;
-    struct snapshot_file sound; /* the one found sound last; index 0: none */
+    struct snapshot_file last_valid; /* the one found sound last; index 0: none */
     /* The thread's while it is busy. */
     struct snapshot_file file;
     int fd;
@@ -90,24 +90,24 @@ bool snapshot_reverify_is_busy(const struct snapshot_reverify *reverify)
     return reverify->thread.busy;
 }
 
-static bool is_sound(const struct snapshot_reverify *reverify, const struct snapshot_file *file)
+static bool is_valid(const struct snapshot_reverify *reverify, const struct snapshot_file *file)
 {
-    return file->index != 0 && reverify->sound.index == file->index && reverify->sound.term == file->term;
+    return file->index != 0 && reverify->last_valid.index == file->index && reverify->last_valid.term == file->term;
 }
 
 bool snapshot_reverify_take_valid(struct snapshot_reverify *reverify, const struct snapshot_file *file)
 {
-    const bool vouches = is_sound(reverify, file);
+    const bool vouches = is_valid(reverify, file);
 
     if (vouches) {
-        reverify->sound = (struct snapshot_file){0};
+        reverify->last_valid = (struct snapshot_file){0};
     }
     return vouches;
 }
 
 void snapshot_reverify_start(struct snapshot_reverify *reverify, const struct snapshot_file *file, int fd)
 {
-    if (reverify->thread.busy || is_sound(reverify, file)) {
+    if (reverify->thread.busy || is_valid(reverify, file)) {
         return;
     }
     /* Others read at places that they name, so the position is the thread's alone. */
@@ -130,7 +130,7 @@ bool snapshot_reverify_found_corrupt(struct snapshot_reverify *reverify, struct 
     }
     close_file(reverify);
     if (reverify->status == MS_OK) {
-        reverify->sound = reverify->file;
+        reverify->last_valid = reverify->file;
     }
     if (reverify->status != MS_ECORRUPT && reverify->status != MS_EIO) {
         return false;

@@ -23,7 +23,7 @@ static void expect_rejection(const char *data_dir, const char *part)
     cr_assert_not(files_exist(data_dir), "something was made");
 }
 
-Test(restore, a_file_that_is_no_sound_backup_is_refused)
+Test(restore, invalid_backup_file_is_rejected)
 {
     uint64_t random = test_seed("backup");
     char data_dir[FILES_PATH_BYTES];
@@ -217,14 +217,14 @@ static bool check_reports_valid(const char *path)
 {
     int status = RUN(node_ctl(), "--json", "check", path);
     json_t *json = json_loads(out, 0, NULL);
-    bool sound;
+    bool valid;
 
     cr_assert_not_null(json, "%s", out);
-    sound = json_is_true(json_object_get(json, "sound"));
-    cr_assert_eq(status, sound ? 0 : 1);
+    valid = json_is_true(json_object_get(json, "sound"));
+    cr_assert_eq(status, valid ? 0 : 1);
     cr_assert_eq(json_array_size(json_object_get(json, "nodes")), 1);
     json_decref(json);
-    return sound;
+    return valid;
 }
 
 /* The file of the node's only snapshot. */
@@ -239,7 +239,7 @@ static void find_snapshot(char path[FILES_PATH_BYTES])
 }
 
 /* Nothing has been written since the snapshot, so the backup would be a copy of it. */
-Test(restore, backup_is_sound_where_the_snapshot_on_disk_is_damaged)
+Test(restore, backup_is_valid_even_if_the_local_snapshot_is_corrupt)
 {
     char path[FILES_PATH_BYTES];
     size_t len_bytes;

@@ -76,21 +76,21 @@ static bool parse_operand(const struct line *line, json_t **out)
 {
     const struct bytes token = line->tokens[4];
     uint64_t number = 0;
-    bool is_sound;
+    bool is_valid;
 
     if (token_is(line, 1, "value")) {
         *out = message_bytes(token);
         return true;
     }
     if (token_is(line, 1, "lease")) {
-        is_sound = token_is(line, 4, "0") || record_lease_parse(token, &number);
+        is_valid = token_is(line, 4, "0") || record_lease_parse(token, &number);
     } else {
-        is_sound = ms_decimal_parse(token.data, token.len_bytes, &number) && number <= INT64_MAX;
+        is_valid = ms_decimal_parse(token.data, token.len_bytes, &number) && number <= INT64_MAX;
     }
-    if (is_sound) {
+    if (is_valid) {
         *out = message_number(number);
     }
-    return is_sound;
+    return is_valid;
 }
 
 static int parse_condition(const struct line *line, json_t **out, struct ms_err *err)

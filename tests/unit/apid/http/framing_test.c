@@ -9,21 +9,21 @@
 
 #define CHECK(text, is_http_1_1) framing_check((text), strlen(text), (is_http_1_1))
 
-Test(framing, usual_requests_are_sound)
+Test(framing, ordinary_requests_are_valid)
 {
-    cr_assert_eq(CHECK("GET /k HTTP/1.1\r\nHost: h\r\n\r\n", true), FRAMING_SOUND);
-    cr_assert_eq(CHECK("GET /k HTTP/1.1\nhost:\n\n", true), FRAMING_SOUND);
-    cr_assert_eq(CHECK("\r\nGET /k HTTP/1.1\r\nHOST: h\r\n\r\n", true), FRAMING_SOUND);
-    cr_assert_eq(CHECK("GET /k HTTP/1.0\r\n\r\n", false), FRAMING_SOUND);
+    cr_assert_eq(CHECK("GET /k HTTP/1.1\r\nHost: h\r\n\r\n", true), FRAMING_VALID);
+    cr_assert_eq(CHECK("GET /k HTTP/1.1\nhost:\n\n", true), FRAMING_VALID);
+    cr_assert_eq(CHECK("\r\nGET /k HTTP/1.1\r\nHOST: h\r\n\r\n", true), FRAMING_VALID);
+    cr_assert_eq(CHECK("GET /k HTTP/1.0\r\n\r\n", false), FRAMING_VALID);
     cr_assert_eq(CHECK("PUT /k HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n\r\nabc", true),
-                 FRAMING_SOUND);
+                 FRAMING_VALID);
     cr_assert_eq(
         CHECK("PUT /k HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", true),
-        FRAMING_SOUND);
+        FRAMING_VALID);
     cr_assert_eq(CHECK("PUT /k HTTP/1.1\r\nHost: h\r\nContent-Lengthy: 3\r\nContent-Length-: 3\r\n"
                        "Hostess: x\r\nContent-Length: 3\r\n\r\n",
                        true),
-                 FRAMING_SOUND);
+                 FRAMING_VALID);
 }
 
 Test(framing, what_follows_the_head_does_not_count)
@@ -31,7 +31,7 @@ Test(framing, what_follows_the_head_does_not_count)
     cr_assert_eq(CHECK("PUT /k HTTP/1.1\r\nHost: h\r\nContent-Length: 20\r\n\r\n"
                        "Host: h\r\nContent-Length: 4\r\n",
                        true),
-                 FRAMING_SOUND);
+                 FRAMING_VALID);
 }
 
 Test(framing, conflicting_length_headers_are_detected)

@@ -26,7 +26,7 @@ static struct h2_header_check *add(const char *text)
     return &check;
 }
 
-Test(head, usual_requests_are_sound)
+Test(head, ordinary_requests_are_valid)
 {
     static const char *const heads[] = {
         GET,

@@ -196,7 +196,7 @@ Test(config, sizes_and_times_can_have_a_unit)
     }
 }
 
-Test(config, help_and_version_need_no_sound_rest)
+Test(config, help_and_version_skip_validation)
 {
     cr_assert_eq(load("--help", NULL), MS_OK);
     cr_assert_eq(action, MS_CONFIG_SHOW_HELP);

@@ -92,7 +92,7 @@ static size_t entries_of(const char *path)
     return strtoul(line, NULL, 10);
 }
 
-Test(memory_state_dir, what_a_sound_writer_left_is_kept)
+Test(memory_state_dir, state_of_a_healthy_writer_is_reused)
 {
     struct state_dir *dir;
     struct engine *engine;

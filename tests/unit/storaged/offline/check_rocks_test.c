@@ -77,7 +77,7 @@ static void restore(void)
     MUST(site_restore(&site, &cluster_id, err));
 }
 
-Test(rocks_check, what_was_restored_is_sound_and_stays_as_it_was)
+Test(rocks_check, restored_directory_is_valid_and_not_modified)
 {
     static char before[65536];
     static char after[65536];

@@ -65,7 +65,7 @@ static off_t block(off_t n)
 
 TestSuite(check, .init = set_up, .fini = clean_up);
 
-Test(check, a_sound_directory_is_sound_and_stays_as_it_was)
+Test(check, valid_directory_passes_and_is_not_modified)
 {
     static char before[65536];
     static char after[65536];

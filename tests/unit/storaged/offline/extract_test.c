@@ -98,7 +98,7 @@ Test(extract, the_log_is_applied_in_what_is_restored)
     site_fini(&site);
 }
 
-Test(extract, without_a_sound_log_or_state_it_says_so)
+Test(extract, fails_without_a_valid_log_or_state)
 {
     static struct site site;
     uint64_t cluster_id;

@@ -197,14 +197,14 @@ static inline bool site_check(struct site *site, bool was_used)
         .data_was_used = was_used,
         .events = {site_on_finding, site_on_progress, site},
     };
-    bool sound = true;
+    bool valid = true;
 
     site->finding_count = 0;
     MUST(check_node(&options, err));
     for (size_t i = 0; i < site->finding_count; i++) {
-        sound = sound && site->findings[i].state != MS_OFFLINE_CORRUPT;
+        valid = valid && site->findings[i].state != MS_OFFLINE_CORRUPT;
     }
-    return sound;
+    return valid;
 }
 
 /* The finding on a part whose text has this in it; NULL: there is none. */

@@ -74,7 +74,7 @@ static void write_log(struct log_file *log)
     log_store_destroy(opened);
 }
 
-Test(rocks_tail, a_sound_log_and_one_that_ends_too_soon)
+Test(rocks_tail, a_short_log_is_torn_and_a_complete_log_is_not)
 {
     static struct log_file log;
     size_t at = 7;

@@ -221,7 +221,7 @@ Test(snapshot_in, what_is_complete_can_be_adopted_and_loaded)
     world_fini(&world);
 }
 
-Test(snapshot_in, one_that_was_interrupted_goes_on_where_it_is_sound)
+Test(snapshot_in, interrupted_transfer_resumes_after_last_valid_chunk)
 {
     struct ms_snap_progress progress;
     struct world world;
