@@ -29,10 +29,10 @@ static void handle_result(struct used_mark *marker)
 {
     if (marker->status == MS_OK) {
         marker->datadir->was_used = true;
-    } else if (!marker->complained) {
+    } else if (!marker->failure_logged) {
         ms_log_err(MS_LOG_ERROR, "data dir not marked as used", &marker->err);
     }
-    marker->complained = marker->status != MS_OK;
+    marker->failure_logged = marker->status != MS_OK;
 }
 
 static void on_written(uv_work_t *work, int status)

@@ -26,7 +26,7 @@ struct used_mark {
     struct ms_handover handover; /* to the thread, and back */
     bool running;
     bool ending;     /* no write begins any more */
-    bool complained; /* the last failure is logged */
+    bool failure_logged; /* the last failure is logged */
     int status;
     struct ms_err err;
 };

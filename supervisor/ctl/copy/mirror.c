@@ -159,7 +159,7 @@ static int copy(struct mirror *mirror, struct ms_err *err)
     return rc == MS_OK ? batch_flush(&mirror->batch, err) : rc;
 }
 
-static int complain(struct mirror *mirror, const struct record *change, struct ms_err *err)
+static int report_difference(struct mirror *mirror, const struct record *change, struct ms_err *err)
 {
     (void)err;
     if (++mirror->differences <= DIFFERENCES_NAMED_MAX) {
@@ -173,7 +173,7 @@ static int complain(struct mirror *mirror, const struct record *change, struct m
 
 static int verify(struct mirror *mirror, struct ms_err *err)
 {
-    int rc = compare(mirror, "verifying", complain, err);
+    int rc = compare(mirror, "verifying", report_difference, err);
 
     if (rc == MS_OK && mirror->differences > 0) {
         rc = ms_err_set(err, MS_ECORRUPT, 0,

@@ -255,7 +255,7 @@ static void corrupt_file(const struct world *world, const struct snapshot_file *
 }
 
 /* A member says that it cannot read the snapshot of the session; waits until it was looked at. */
-static void complain(struct world *world, uint64_t session)
+static void report_corruption(struct world *world, uint64_t session)
 {
     struct pollfd looked = {.fd = snapshot_outgoing_fd(world->out), .events = POLLIN};
 
@@ -274,7 +274,7 @@ Test(snapshot_out, corrupt_snapshot_is_no_longer_served)
     file = make_snapshot(&world);
     cr_assert_eq(open_session(&world, 1, 0), MS_OK);
     (void)expect_opened(&world, 1);
-    complain(&world, 1);
+    report_corruption(&world, 1);
     cr_assert(!snapshot_outgoing_needs_replacement(world.out), "it is sound, whatever the member says");
     snapshot_outgoing_reverify(world.out, &(struct ms_snap_reverify){.session = 7});
 
@@ -282,7 +282,7 @@ Test(snapshot_out, corrupt_snapshot_is_no_longer_served)
     cr_assert_eq(open_session(&world, 2, file.index), MS_OK);
     (void)expect_opened(&world, 2);
     corrupt_file(&world, &file);
-    complain(&world, 2);
+    report_corruption(&world, 2);
     cr_assert(snapshot_outgoing_needs_replacement(world.out));
     cr_assert(!snapshot_outgoing_needs_replacement(world.out), "said once");
     cr_assert_eq(read_chunk(&world, 2, 0, 100, &got).status, MS_ECORRUPT);
