@@ -76,7 +76,7 @@ static void begin(struct raftd_node *node)
     }
 }
 
-void raftd_node_founded(struct raftd_node *node)
+void raftd_node_bootstrapped(struct raftd_node *node)
 {
     admission_set_bootstrapping(&node->admission, true);
     raftd_node_create_core(node);

@@ -76,7 +76,7 @@ void faults_init(struct faults *faults, struct cluster *cluster, struct cluster_
 {
     *faults =
         (struct faults){.cluster = cluster, .clients = clients, .random = seed, .transfer_fd = -1};
-    for (size_t i = 0; i < cluster->founders; i++) {
+    for (size_t i = 0; i < cluster->initial_members; i++) {
         faults->nodes[i].member = true;
     }
 }
@@ -375,7 +375,7 @@ static void change_members(struct faults *faults)
 {
     size_t spare = pick_spare(faults);
 
-    if (count_members(faults) > faults->cluster->founders) {
+    if (count_members(faults) > faults->cluster->initial_members) {
         size_t position = pick_well(faults);
 
         if (position < faults->cluster->node_count) {

@@ -213,30 +213,30 @@ static void wait_until_states_agree(void)
 
 /* ---- the whole ------------------------------------------------------------------------------- */
 
-static void start_founders(void)
+static void start_initial_members(void)
 {
-    for (size_t i = 0; i < cluster.founders; i++) {
+    for (size_t i = 0; i < cluster.initial_members; i++) {
         cluster_spawn(&cluster, i);
     }
-    for (size_t i = 0; i < cluster.founders; i++) {
+    for (size_t i = 0; i < cluster.initial_members; i++) {
         cluster_wait_ready(&cluster, i);
         atomic_store(&clients.serves[i], true);
     }
 }
 
-static bool run(size_t founders, bool mixed, unsigned seconds, uint64_t seed)
+static bool run(size_t initial_members, bool mixed, unsigned seconds, uint64_t seed)
 {
     static struct cluster_client crowd[CLIENTS_MAX];
     struct history history;
-    size_t count = founders * CLIENTS_PER_NODE;
+    size_t count = initial_members * CLIENTS_PER_NODE;
     bool good;
 
-    cluster_init(&cluster, founders, founders + SPARE_NODES, arguments);
+    cluster_init(&cluster, initial_members, initial_members + SPARE_NODES, arguments);
     for (size_t i = 0; mixed && i < cluster.node_count; i++) {
         cluster.node_arguments[i] = kinds[i % (sizeof(kinds) / sizeof(kinds[0]))];
     }
     clients.cluster = &cluster;
-    start_founders();
+    start_initial_members();
     faults_init(&faults, &cluster, &clients, seed);
     for (unsigned i = 0; i < count; i++) {
         cluster_client_start(&crowd[i], &clients, i, seed + 1 + i);

@@ -317,8 +317,8 @@ void node_start_storage(struct sim *sim, struct sim_node *node)
  */
 static void set_commit_back(struct sim *sim, struct disk *disk)
 {
-    const raft_index founded = sim->profile.nodes;
-    const raft_index least = disk->snapshot.applied > founded ? disk->snapshot.applied : founded;
+    const raft_index bootstrap_index = sim->profile.nodes;
+    const raft_index least = disk->snapshot.applied > bootstrap_index ? disk->snapshot.applied : bootstrap_index;
 
     if (disk->hard.commit > least && sim_chance(sim, 300)) {
         disk->hard.commit = sim_between(sim, least, disk->hard.commit);

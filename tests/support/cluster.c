@@ -49,7 +49,7 @@ static void prepare(struct cluster *cluster, size_t position)
 
     node_init(node);
     member->id = position + 1;
-    member->founder = position < cluster->founders;
+    member->is_initial_member = position < cluster->initial_members;
     if (cluster_can_cut(cluster)) {
         cluster_network_peer_address(position, peer_host);
         cluster_network_client_address(position, member->api_host);
@@ -69,14 +69,14 @@ static void prepare(struct cluster *cluster, size_t position)
     member->prepared = true;
 }
 
-void cluster_init(struct cluster *cluster, size_t founders, size_t node_count,
+void cluster_init(struct cluster *cluster, size_t initial_members, size_t node_count,
                   const char *const *arguments)
 {
     const char *reason = "";
 
-    check_that(founders <= node_count && node_count <= CLUSTER_NODES_MAX, "%zu nodes", node_count);
+    check_that(initial_members <= node_count && node_count <= CLUSTER_NODES_MAX, "%zu nodes", node_count);
     memset(cluster, 0, sizeof(*cluster));
-    cluster->founders = founders;
+    cluster->initial_members = initial_members;
     cluster->node_count = node_count;
     cluster->arguments = arguments;
     if (!cluster_network_create(&cluster->network, node_count, &reason)) {
@@ -105,11 +105,11 @@ void cluster_fini(struct cluster *cluster, bool passed)
 
 /* ---- start and end --------------------------------------------------------------------------- */
 
-static void founders_list(const struct cluster *cluster, char *dst, size_t dst_bytes)
+static void format_initial_members(const struct cluster *cluster, char *dst, size_t dst_bytes)
 {
     size_t used = 0;
 
-    for (size_t i = 0; i < cluster->founders; i++) {
+    for (size_t i = 0; i < cluster->initial_members; i++) {
         used += (size_t)snprintf(dst + used, dst_bytes - used, "%s%s", i > 0 ? "," : "",
                                  cluster->nodes[i].peer_url);
         check_that(used < dst_bytes, "the list of members is too long");
@@ -120,7 +120,7 @@ static void founders_list(const struct cluster *cluster, char *dst, size_t dst_b
 static void add_own_url(const struct cluster *cluster, const struct cluster_node *member,
                         char *urls, size_t urls_bytes)
 {
-    for (size_t i = cluster->founders; i < member->id; i++) {
+    for (size_t i = cluster->initial_members; i < member->id; i++) {
         size_t used = strlen(urls);
 
         (void)snprintf(urls + used, urls_bytes - used, ",%s", cluster->nodes[i].peer_url);
@@ -145,7 +145,7 @@ void cluster_spawn(struct cluster *cluster, size_t position)
     size_t count = 0;
 
     (void)snprintf(id, sizeof(id), "%llu", (unsigned long long)member->id);
-    founders_list(cluster, urls, sizeof(urls));
+    format_initial_members(cluster, urls, sizeof(urls));
     args[count++] = "--id";
     args[count++] = id;
     args[count++] = "--listen";
@@ -154,7 +154,7 @@ void cluster_spawn(struct cluster *cluster, size_t position)
     args[count++] = cluster->key_path;
     args[count++] = "--cluster";
     args[count++] = urls;
-    if (!member->founder) {
+    if (!member->is_initial_member) {
         add_own_url(cluster, member, urls, sizeof(urls));
         args[count++] = "--join";
     }

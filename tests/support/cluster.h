@@ -29,14 +29,14 @@ struct cluster_node {
     char api_host[CLUSTER_ADDRESS_BYTES];
     char peer_url[CLUSTER_URL_BYTES];
     bool prepared; /* node_init was called */
-    bool founder;  /* in --cluster from the start; others are started with --join */
+    bool is_initial_member;  /* in --cluster from the start; others are started with --join */
     bool cut;      /* from its peers */
     bool parted;   /* from others that are */
 };
 
 struct cluster {
     size_t node_count; /* positions that may be used */
-    size_t founders;
+    size_t initial_members;
     struct cluster_node nodes[CLUSTER_NODES_MAX];
     struct cluster_network network; /* home_fd -1: all on 127.0.0.1, and nothing can be cut */
     char key_path[192];
@@ -48,7 +48,7 @@ struct cluster {
  * Prepares founders and room for others; starts nothing. Says on standard output if there are no
  * networks to cut, and why.
  */
-void cluster_init(struct cluster *cluster, size_t founders, size_t node_count,
+void cluster_init(struct cluster *cluster, size_t initial_members, size_t node_count,
                   const char *const *arguments);
 
 /* Ends and removes everything. Logs of all nodes are printed unless passed. */

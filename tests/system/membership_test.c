@@ -400,7 +400,7 @@ Test(membership, different_lists_do_not_become_two_clusters)
     finish(1, 2, 3, 0);
 }
 
-Test(membership, founder_with_another_list_does_not_disturb_a_running_cluster)
+Test(membership, bootstrap_with_another_list_does_not_disturb_a_running_cluster)
 {
     spawn(1, list(1, 2, 0), false);
     spawn(2, list(1, 2, 0), false);

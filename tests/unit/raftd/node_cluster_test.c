@@ -5,7 +5,7 @@
 
 /* ---- founding and replication ---- */
 
-Test(node_cluster, founders_elect_a_leader_without_waiting_for_a_timeout)
+Test(node_cluster, new_cluster_elects_leader_without_timeout)
 {
     struct cluster *cluster = cluster_create(3);
 
@@ -42,7 +42,7 @@ static void write_one_each(struct cluster *cluster)
 }
 
 /* The first entries add the founders one by one; who is not in them yet says where it is, too. */
-Test(node_cluster, founders_know_where_clients_find_each_other)
+Test(node_cluster, initial_members_learn_all_client_urls)
 {
     struct cluster *cluster = cluster_allocate(3);
 

@@ -69,7 +69,7 @@ Test(node_health, slow_quorum_is_not_reported_as_stalled)
     cluster_destroy(cluster);
 }
 
-Test(node_health, founder_is_ready_only_when_it_knows_the_data_dirs)
+Test(node_health, initial_member_is_ready_only_after_data_ids_are_registered)
 {
     struct cluster *cluster = cluster_create(3);
 

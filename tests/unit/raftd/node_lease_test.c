@@ -303,7 +303,7 @@ static void forget_early(unsigned ticks)
     cluster_destroy(cluster);
 }
 
-Test(node_lease, founder_that_was_started_anew_keeps_its_promise_too)
+Test(node_lease, restarted_initial_member_honors_guarantee)
 {
     for (unsigned ticks = 8; ticks < 24; ticks++) {
         forget_early(ticks);
@@ -394,7 +394,7 @@ Test(node_lease, nodes_with_different_lists_found_nothing_together)
     cluster_destroy(cluster);
 }
 
-Test(node_lease, founders_wait_for_each_other_but_not_for_ever)
+Test(node_lease, initial_members_wait_a_limited_time_for_each_other)
 {
     struct cluster *cluster = cluster_allocate(3);
 

@@ -187,7 +187,7 @@ Test(node_members, learner_of_a_sole_voter_gets_what_is_older_than_its_raftd)
 }
 
 /* It has only the first entry of the log so far, which names its predecessor as the only voter. */
-Test(node_members, machine_in_a_lost_founders_place_does_not_lead_alone)
+Test(node_members, replacement_for_initial_member_does_not_elect_itself)
 {
     struct cluster *cluster = cluster_create(1);
     struct world *world = cluster->worlds[1];

@@ -112,7 +112,7 @@ static bool is_alone(const struct membership *membership)
     return (membership->conf.members[0].flags & MS_CONF_ALONE) != 0;
 }
 
-Test(membership, founder_is_alone_until_there_is_another_and_never_again)
+Test(membership, alone_flag_is_cleared_permanently_by_second_member)
 {
     struct membership membership;
     struct raft_conf_state conf = {.voters = {.count = 1, .ids = {1}}};

@@ -40,9 +40,9 @@ static void init(struct admission *admission, node_id id, const char *cluster, b
 }
 
 /* The membership that THREE founds, with some data ids registered. */
-static struct ms_conf_state three(const struct admission *founder, bool registered)
+static struct ms_conf_state three(const struct admission *initial_member, bool registered)
 {
-    struct ms_conf_state conf = {.cluster_id = admission_bootstrap_cluster_id(founder),
+    struct ms_conf_state conf = {.cluster_id = admission_bootstrap_cluster_id(initial_member),
                                  .member_count = 3};
 
     for (node_id id = 1; id <= 3; id++) {
@@ -152,7 +152,7 @@ Test(admission, malformed_list_is_rejected)
 
 /* ---- founding ---- */
 
-Test(admission, founders_admit_each_other_before_anything_is_applied)
+Test(admission, initial_members_admit_each_other_before_applying)
 {
     struct admission a;
     struct admission b;
@@ -165,7 +165,7 @@ Test(admission, founders_admit_each_other_before_anything_is_applied)
     cr_assert_eq(check_hello(&b, &a), PEERS_ADMITTED);
 }
 
-Test(admission, founders_that_are_half_way_through_the_first_entries_remove_nobody)
+Test(admission, partly_applied_bootstrap_admits_all_initial_members)
 {
     struct admission a;
     struct admission b;
@@ -183,7 +183,7 @@ Test(admission, founders_that_are_half_way_through_the_first_entries_remove_nobo
     cr_assert_eq(check_hello(&b, &a), PEERS_ADMITTED);
 }
 
-Test(admission, founder_waits_until_it_has_tried_the_others)
+Test(admission, bootstrap_waits_until_all_peers_are_tried)
 {
     struct admission a;
 
@@ -197,7 +197,7 @@ Test(admission, founder_waits_until_it_has_tried_the_others)
     cr_assert(!admission_is_barred(&a, start));
 }
 
-Test(admission, founder_does_not_wait_for_who_is_known_to_be_down)
+Test(admission, bootstrap_does_not_wait_for_absent_peers)
 {
     struct admission a;
     struct admission b;
@@ -212,7 +212,7 @@ Test(admission, founder_does_not_wait_for_who_is_known_to_be_down)
     cr_assert(admission_is_barred(&a, start), "it has come and contradicts");
 }
 
-Test(admission, founder_waits_no_longer_than_an_election_timeout_for_who_is_down)
+Test(admission, bootstrap_waits_at_most_one_election_timeout)
 {
     struct admission a;
 
@@ -223,7 +223,7 @@ Test(admission, founder_waits_no_longer_than_an_election_timeout_for_who_is_down
     cr_assert(!admission_is_barred(&a, after_ms(ELECTION_MS)));
 }
 
-Test(admission, single_founder_waits_for_nobody)
+Test(admission, single_node_bootstrap_does_not_wait)
 {
     struct admission a;
 
@@ -270,7 +270,7 @@ Test(admission, conflict_with_who_is_not_heard_of_any_more_is_forgotten)
     cr_assert(!admission_is_barred(&a, after_ms(60000)));
 }
 
-Test(admission, running_cluster_does_not_care_about_other_founders)
+Test(admission, running_cluster_ignores_conflicting_bootstrap)
 {
     struct admission a;
     struct admission b;
@@ -408,7 +408,7 @@ Test(admission, being_called_removed_by_one_that_knows_less_means_nothing)
     cr_assert_eq(admission_fate(&c, start), ADMISSION_REMOVED);
 }
 
-Test(admission, founder_that_never_started_is_a_stranger_after_its_removal)
+Test(admission, removed_initial_member_that_never_started_is_unknown)
 {
     struct admission a;
     struct admission c;
