@@ -111,19 +111,19 @@ static int send_control(void *ctx, node_id to, enum peers_control kind, const ui
     return node->options.network.send_control(node->options.network.peers, to, kind, data, len_bytes);
 }
 
-static void respond_to_member_request(void *ctx, const struct member_asker *asker,
+static void respond_to_member_request(void *ctx, const struct member_requester *requester,
                           const struct ms_member_response *response, const char *text)
 {
     struct raftd_node *node = ctx;
 
-    if (asker->supervisor) {
+    if (requester->supervisor) {
         struct ms_control_member_response control = {.header = *response};
 
         (void)snprintf(control.text, sizeof(control.text), "%s", text);
         node->options.on_member_response(node->options.ctx, &control);
     } else {
-        const struct api_client_ref ref = {.instance = asker->instance,
-                                           .generation = asker->generation};
+        const struct api_client_ref ref = {.instance = requester->instance,
+                                           .generation = requester->generation};
 
         api_clients_respond_member(&node->api, ref, response, text);
     }

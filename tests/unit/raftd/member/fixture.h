@@ -170,13 +170,13 @@ static inline int fixture_send_control(void *ctx, node_id to, enum peers_control
     return MS_OK;
 }
 
-static inline void fixture_respond(void *ctx, const struct member_asker *asker,
+static inline void fixture_respond(void *ctx, const struct member_requester *requester,
                                   const struct ms_member_response *given, const char *text)
 {
     struct node *node = ctx;
 
-    cr_assert_eq(asker->instance, 3);
-    cr_assert_eq(asker->generation, 4);
+    cr_assert_eq(requester->instance, 3);
+    cr_assert_eq(requester->generation, 4);
     node->responses++;
     node->response = *given;
     (void)snprintf(node->text, sizeof(node->text), "%s", text);
@@ -346,14 +346,14 @@ static inline void world_submit(struct world *world, node_id at, enum ms_member_
                              node_id id, const char *url)
 {
     static uint64_t requests = 100;
-    const struct member_asker asker = {.instance = 3, .generation = 4};
+    const struct member_requester requester = {.instance = 3, .generation = 4};
     const struct ms_member_request request = {.request = ++requests,
                                               .deadline_ns =
                                                   ms_clock_add_ms(world_now(world), DEADLINE_MS).ns,
                                               .id = id,
                                               .operation = operation};
 
-    member_service_submit(world_node(world, at)->service, &asker, 0xbeef, &request, url, strlen(url),
+    member_service_submit(world_node(world, at)->service, &requester, 0xbeef, &request, url, strlen(url),
                        world_now(world));
 }
 

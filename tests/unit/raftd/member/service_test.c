@@ -314,13 +314,13 @@ Test(member_service, node_that_asks_one_that_leads_no_more_asks_again)
 Test(member_service, repeated_request_of_an_apid_is_one_request)
 {
     struct world world;
-    const struct member_asker asker = {.instance = 3, .generation = 4};
+    const struct member_requester requester = {.instance = 3, .generation = 4};
     const struct ms_member_request request = {
         .request = 1, .deadline_ns = UINT64_MAX, .id = 3, .operation = MS_MEMBER_REMOVE};
 
     world_init(&world, true);
-    member_service_submit(world.nodes[0].service, &asker, 0xbeef, &request, "", 0, world_now(&world));
-    member_service_submit(world.nodes[0].service, &asker, 0xbeef, &request, "", 0, world_now(&world));
+    member_service_submit(world.nodes[0].service, &requester, 0xbeef, &request, "", 0, world_now(&world));
+    member_service_submit(world.nodes[0].service, &requester, 0xbeef, &request, "", 0, world_now(&world));
     world_settle(&world);
     world_expect(&world, 1, MS_MEMBER_OK);
     world_fini(&world);
