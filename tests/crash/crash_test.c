@@ -418,7 +418,7 @@ static bool check_store(struct writer *writers, const char *when)
     return totals.mistakes == 0;
 }
 
-static bool report_times(bool judged)
+static bool report_times(bool enforced)
 {
     bool good = true;
 
@@ -430,7 +430,7 @@ static bool report_times(bool judged)
                      "; kill to next answered write: median %.1f ms, maximum %.1f ms (%zu)\n",
                      victim_name(victim), atomic_load(&kills[i]), atomic_load(&stops[i]), median,
                      recovery_times_max(victim), recovery_times_count(victim));
-        if (judged && median > MEDIAN_MAX_MS * (on_rocks ? ROCKSDB_PACE : 1)) {
+        if (enforced && median > MEDIAN_MAX_MS * (on_rocks ? ROCKSDB_PACE : 1)) {
             (void)printf("  FAILED: that median is too long\n");
             good = false;
         }
@@ -446,13 +446,13 @@ static bool run(unsigned seconds, uint64_t seed)
     uint64_t creates = 0;
     uint64_t overwrites = 0;
     uint64_t exchanges = 0;
-    bool judged;
+    bool enforced;
     bool good;
 
     node_init(&node);
     node_start(&node, "--liveness-deadline", LIVENESS_DEADLINE_MS, "--snapshot-count", "5000",
                "--history", "2000", "--log-level", "warn", NULL);
-    judged = !is_sanitized();
+    enforced = !is_sanitized();
     write_steady_keys();
     for (unsigned i = 0; i < WRITERS; i++) {
         ledger_init(&writers[i].ledger, i);
@@ -486,7 +486,7 @@ static bool run(unsigned seconds, uint64_t seed)
     (void)printf("%" PRIu64 " creates, %" PRIu64 " overwrites, %" PRIu64
                  " compare-and-sets, %" PRIu64 " reads\n",
                  creates, overwrites, exchanges, atomic_load(&reads_done));
-    good = report_times(judged);
+    good = report_times(enforced);
     good = check_store(writers, "at the end") && good;
     node_power_cut(&node);
     node_start(&node, NULL);

@@ -43,8 +43,8 @@ struct fixture_node {
     unsigned connected[FIXTURE_IDS];
     unsigned disconnected[FIXTURE_IDS];
     unsigned absent[FIXTURE_IDS];
-    unsigned judged[FIXTURE_IDS];
-    unsigned judged_new[FIXTURE_IDS]; /* of them for the first time on a connection */
+    unsigned validated[FIXTURE_IDS];
+    unsigned validated_new[FIXTURE_IDS]; /* of them for the first time on a connection */
     struct peers_hello theirs[FIXTURE_IDS];
     unsigned rejections;
     enum peers_rejection rejection;
@@ -85,8 +85,8 @@ static inline enum peers_rejection fixture_validate(void *ctx, const struct peer
     struct fixture_node *node = ctx;
 
     cr_assert_lt(theirs->from, FIXTURE_IDS);
-    node->judged[theirs->from]++;
-    node->judged_new[theirs->from] += theirs->is_new ? 1 : 0;
+    node->validated[theirs->from]++;
+    node->validated_new[theirs->from] += theirs->is_new ? 1 : 0;
     node->theirs[theirs->from] = *theirs;
     (void)snprintf(text, text_bytes, "verdict of node %d", (int)node->id);
     if (theirs->to != node->id) {

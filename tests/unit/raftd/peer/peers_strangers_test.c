@@ -179,7 +179,7 @@ static void check_oversized(enum peer_channel channel, uint8_t type, uint32_t le
     raw_client_pose_as(fd, 2, channel);
     raw_client_send_header(fd, type, len_bytes);
     network_until(network, raw_client_is_closed(fd));
-    cr_assert_eq(one->judged[2], 1);
+    cr_assert_eq(one->validated[2], 1);
     cr_assert_eq(stats_of(network, 1).garbage, 1);
     (void)close(fd);
     network_destroy(network);
@@ -272,7 +272,7 @@ Test(peers_strangers, who_stops_talking_is_cut)
     network_start(network, 1);
     fd = raw_client_connect(one->port);
     raw_client_pose_as(fd, 2, PEER_CHANNEL_MESSAGES);
-    network_until(network, one->judged[2] == 1);
+    network_until(network, one->validated[2] == 1);
     network_until(network, raw_client_is_closed(fd));
     (void)close(fd);
     network_destroy(network);
@@ -338,10 +338,10 @@ Test(peers_strangers, a_second_connection_of_a_peer_replaces_the_first)
     network_start(network, 1);
     first = raw_client_connect(one->port);
     raw_client_pose_as(first, 2, PEER_CHANNEL_MESSAGES);
-    network_until(network, one->judged[2] == 1);
+    network_until(network, one->validated[2] == 1);
     second = raw_client_connect(one->port);
     raw_client_pose_as(second, 2, PEER_CHANNEL_MESSAGES);
-    network_until(network, one->judged[2] == 2);
+    network_until(network, one->validated[2] == 2);
     network_until(network, raw_client_is_closed(first));
     cr_assert_not(raw_client_is_closed(second));
     (void)close(first);
@@ -500,7 +500,7 @@ Test(peers_strangers, a_recorded_connection_cannot_be_played_again)
     raw_client_send(fd, tap.heard, tap.heard_bytes);
     network_until(network, raw_client_is_closed(fd));
     cr_assert_eq(stats_of(network, 2).strangers, 1);
-    cr_assert_eq(two->judged[1], 1);
+    cr_assert_eq(two->validated[1], 1);
     cr_assert_eq(two->message_count, 1);
     cr_assert(peers_is_connected(one->peers, 2));
     (void)close(fd);

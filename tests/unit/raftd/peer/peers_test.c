@@ -387,7 +387,7 @@ Test(peers, rejected_node_receives_the_reason)
     cr_assert_eq(one->rejected_by.data_id, two->data_id);
     cr_assert_str_eq(one->rejection_text, "verdict of node 2");
     cr_assert_eq(two->theirs[1].conf_index, 12);
-    cr_assert_eq(one->judged[2], 0, "a refused node has nothing to judge");
+    cr_assert_eq(one->validated[2], 0, "a refused node has nothing to judge");
     cr_assert_eq(one->connected[2], 0);
 
     two->admission[1] = PEERS_ADMITTED;
@@ -485,12 +485,12 @@ Test(peers, dialed_copy_of_a_live_member_is_rejected)
     struct network *network = create_with_copy();
     struct peers_member member = network_member(network, 3);
     struct ms_err err;
-    unsigned judged;
+    unsigned validated;
 
     member.id = 2;
-    judged = network_node(network, 1)->judged[2];
+    validated = network_node(network, 1)->validated[2];
     cr_assert_eq(peers_set_members(network_node(network, 1)->peers, &member, 1, &err), MS_OK);
-    network_until(network, network_node(network, 1)->judged[2] > judged);
+    network_until(network, network_node(network, 1)->validated[2] > validated);
     network_run_ms(network, 100);
     cr_assert_not(peers_is_connected(network_node(network, 1)->peers, 2));
     network_destroy(network);
@@ -520,7 +520,7 @@ Test(peers, a_node_does_not_talk_to_itself)
     cr_assert_eq(peers_set_members(one->peers, &member, 1, &err), MS_OK);
     network_until(network, one->rejections == 1);
     cr_assert_eq(one->rejection, PEERS_REJECTED_IDENTITY);
-    cr_assert_eq(one->judged[1], 0);
+    cr_assert_eq(one->validated[1], 0);
     network_destroy(network);
 }
 
@@ -548,17 +548,17 @@ Test(peers, changed_hello_is_resent)
     struct network *network = network_create(true, 2);
     struct fixture_node *one = network_node(network, 1);
     struct fixture_node *two = network_node(network, 2);
-    unsigned judged = two->judged[1];
-    unsigned judged_new = two->judged_new[1];
+    unsigned validated = two->validated[1];
+    unsigned validated_new = two->validated_new[1];
 
     peers_revalidate(one->peers);
     network_run_ms(network, 30);
-    cr_assert_eq(two->judged[1], judged, "nothing has changed");
+    cr_assert_eq(two->validated[1], validated, "nothing has changed");
     one->conf_index = 5;
     peers_revalidate(one->peers);
-    network_until(network, two->judged[1] == judged + 2); /* on both connections */
-    cr_assert_gt(judged_new, 0);
-    cr_assert_eq(two->judged_new[1], judged_new, "they are the same connections");
+    network_until(network, two->validated[1] == validated + 2); /* on both connections */
+    cr_assert_gt(validated_new, 0);
+    cr_assert_eq(two->validated_new[1], validated_new, "they are the same connections");
     cr_assert_eq(two->theirs[1].conf_index, 5);
     cr_assert_eq(one->disconnected[2] + two->disconnected[1], 0);
     cr_assert(network_linked(network, 1, 2));
@@ -588,7 +588,7 @@ Test(peers, another_key_keeps_nodes_apart)
     network_introduce(network, 2, 2);
     network_until(network, has_rejected_connections(one) && has_rejected_connections(two));
     cr_assert_eq(one->connected[2] + two->connected[1], 0);
-    cr_assert_eq(one->judged[2] + two->judged[1], 0, "nothing is said before the key is shown");
+    cr_assert_eq(one->validated[2] + two->validated[1], 0, "nothing is said before the key is shown");
     network_destroy(network);
 }
 
@@ -605,7 +605,7 @@ Test(peers, a_key_on_one_side_only_keeps_nodes_apart)
     network_introduce(network, 2, 2);
     network_until(network, has_rejected_connections(one) && has_rejected_connections(two));
     cr_assert_eq(one->connected[2] + two->connected[1], 0);
-    cr_assert_eq(one->judged[2] + two->judged[1], 0);
+    cr_assert_eq(one->validated[2] + two->validated[1], 0);
     network_destroy(network);
 }
 
