@@ -287,7 +287,7 @@ Test(admission, running_cluster_ignores_conflicting_bootstrap)
 
 /* ---- members ---- */
 
-Test(admission, members_are_admitted_and_others_are_strangers)
+Test(admission, members_are_admitted_and_unknown_peers_rejected)
 {
     struct admission a;
     struct admission b;

@@ -110,17 +110,17 @@ static void check_garbage(bool has_key, const void *data, size_t len_bytes)
 
 static const char http[] = "GET / HTTP/1.1\r\nHost: somebody\r\nAccept: everything\r\n\r\n";
 
-Test(peers_strangers, another_protocol_is_cut)
+Test(peers_untrusted, another_protocol_is_cut)
 {
     check_garbage(false, http, sizeof(http));
 }
 
-Test(peers_strangers, another_protocol_is_cut_with_a_key)
+Test(peers_untrusted, another_protocol_is_cut_with_a_key)
 {
     check_garbage(true, http, sizeof(http));
 }
 
-Test(peers_strangers, random_bytes_are_cut)
+Test(peers_untrusted, random_bytes_are_cut)
 {
     uint64_t random = test_seed("peers_strangers");
     struct network *network = network_create(true, 2);
@@ -143,12 +143,12 @@ Test(peers_strangers, random_bytes_are_cut)
         network_until(network, raw_client_is_closed(fd));
         (void)close(fd);
     }
-    cr_assert_eq(stats_of(network, 1).garbage + stats_of(network, 1).strangers, 50);
+    cr_assert_eq(stats_of(network, 1).garbage + stats_of(network, 1).connections_rejected, 50);
     check_unharmed(network);
     network_destroy(network);
 }
 
-Test(peers_strangers, a_frame_out_of_turn_is_cut)
+Test(peers_untrusted, a_frame_out_of_turn_is_cut)
 {
     static const uint8_t types[] = {
         0, PEER_FRAME_WELCOME, PEER_FRAME_PING, PEER_FRAME_MESSAGE, PEER_FRAME_OFFER, 14, 255};
@@ -185,27 +185,27 @@ static void check_oversized(enum peer_channel channel, uint8_t type, uint32_t le
     network_destroy(network);
 }
 
-Test(peers_strangers, an_oversized_message_is_cut)
+Test(peers_untrusted, an_oversized_message_is_cut)
 {
     check_oversized(PEER_CHANNEL_MESSAGES, PEER_FRAME_MESSAGE, PEERS_MESSAGE_BYTES_MAX + 1);
 }
 
-Test(peers_strangers, an_oversized_note_is_cut)
+Test(peers_untrusted, an_oversized_note_is_cut)
 {
     check_oversized(PEER_CHANNEL_MESSAGES, PEER_FRAME_CONTROL, 4 + PEERS_CONTROL_BYTES_MAX + 1);
 }
 
-Test(peers_strangers, an_oversized_offer_is_cut)
+Test(peers_untrusted, an_oversized_offer_is_cut)
 {
     check_oversized(PEER_CHANNEL_SNAPSHOT, PEER_FRAME_OFFER, 1000000);
 }
 
-Test(peers_strangers, data_without_an_offer_is_cut)
+Test(peers_untrusted, data_without_an_offer_is_cut)
 {
     check_oversized(PEER_CHANNEL_SNAPSHOT, PEER_FRAME_DATA, 9);
 }
 
-Test(peers_strangers, a_message_in_anothers_name_is_cut)
+Test(peers_untrusted, a_message_in_anothers_name_is_cut)
 {
     struct network *network = network_create_idle(false);
     struct fixture_node *one = network_node(network, 1);
@@ -229,7 +229,7 @@ Test(peers_strangers, a_message_in_anothers_name_is_cut)
     network_destroy(network);
 }
 
-Test(peers_strangers, a_truncated_message_is_dropped)
+Test(peers_untrusted, a_truncated_message_is_dropped)
 {
     struct network *network = network_create_idle(false);
     struct fixture_node *one = network_node(network, 1);
@@ -251,19 +251,19 @@ Test(peers_strangers, a_truncated_message_is_dropped)
 
 /* ---- connections that serve nothing ---- */
 
-Test(peers_strangers, handshake_times_out)
+Test(peers_untrusted, handshake_times_out)
 {
     struct network *network = network_create(true, 2);
     int fd = raw_client_connect(network_node(network, 1)->port);
 
     network_until(network, raw_client_is_closed(fd));
-    cr_assert_eq(stats_of(network, 1).strangers, 1);
+    cr_assert_eq(stats_of(network, 1).connections_rejected, 1);
     check_unharmed(network);
     (void)close(fd);
     network_destroy(network);
 }
 
-Test(peers_strangers, who_stops_talking_is_cut)
+Test(peers_untrusted, who_stops_talking_is_cut)
 {
     struct network *network = network_create_idle(false);
     struct fixture_node *one = network_node(network, 1);
@@ -278,7 +278,7 @@ Test(peers_strangers, who_stops_talking_is_cut)
     network_destroy(network);
 }
 
-Test(peers_strangers, who_asks_without_listening_is_cut)
+Test(peers_untrusted, who_asks_without_listening_is_cut)
 {
     struct network *network = network_create_idle(false);
     struct fixture_node *one = network_node(network, 1);
@@ -303,7 +303,7 @@ Test(peers_strangers, who_asks_without_listening_is_cut)
     network_destroy(network);
 }
 
-Test(peers_strangers, a_crowd_of_strangers_keeps_no_member_out)
+Test(peers_untrusted, connection_flood_does_not_lock_out_members)
 {
     enum {
         CROWD = 200
@@ -317,7 +317,7 @@ Test(peers_strangers, a_crowd_of_strangers_keeps_no_member_out)
         fds[i] = raw_client_connect(network_node(network, 1)->port);
         (void)uv_run(&network->loop, UV_RUN_NOWAIT);
     }
-    cr_assert_geq(stats_of(network, 1).strangers, CROWD / 2, "only so many may wait");
+    cr_assert_geq(stats_of(network, 1).connections_rejected, CROWD / 2, "only so many may wait");
     network_introduce(network, 1, 2);
     network_introduce(network, 2, 2);
     network_until(network, network_linked(network, 1, 2));
@@ -328,7 +328,7 @@ Test(peers_strangers, a_crowd_of_strangers_keeps_no_member_out)
 }
 
 /* The newest connection of a peer counts: the other may be a ghost of its former life. */
-Test(peers_strangers, a_second_connection_of_a_peer_replaces_the_first)
+Test(peers_untrusted, a_second_connection_of_a_peer_replaces_the_first)
 {
     struct network *network = network_create_idle(false);
     struct fixture_node *one = network_node(network, 1);
@@ -482,7 +482,7 @@ static void wiretap_destroy(struct wiretap *tap, struct network *network)
     network_destroy(network);
 }
 
-Test(peers_strangers, a_recorded_connection_cannot_be_played_again)
+Test(peers_untrusted, a_recorded_connection_cannot_be_played_again)
 {
     struct wiretap tap;
     struct network *network = wiretap_create(&tap);
@@ -499,7 +499,7 @@ Test(peers_strangers, a_recorded_connection_cannot_be_played_again)
     fd = raw_client_connect(two->port);
     raw_client_send(fd, tap.heard, tap.heard_bytes);
     network_until(network, raw_client_is_closed(fd));
-    cr_assert_eq(stats_of(network, 2).strangers, 1);
+    cr_assert_eq(stats_of(network, 2).connections_rejected, 1);
     cr_assert_eq(two->validated[1], 1);
     cr_assert_eq(two->message_count, 1);
     cr_assert(peers_is_connected(one->peers, 2));
@@ -508,7 +508,7 @@ Test(peers_strangers, a_recorded_connection_cannot_be_played_again)
 }
 
 /* Every single bit counts, wherever it is. */
-Test(peers_strangers, a_changed_byte_ends_the_connection)
+Test(peers_untrusted, a_changed_byte_ends_the_connection)
 {
     size_t length = 0;
     size_t flips = 0;
@@ -534,7 +534,7 @@ Test(peers_strangers, a_changed_byte_ends_the_connection)
             at = 0;
         } else {
             cr_assert_eq(two->message_count, 0, "byte %zu was changed", at);
-            cr_assert_eq(stats_of(network, 2).strangers + stats_of(network, 2).garbage, 1);
+            cr_assert_eq(stats_of(network, 2).connections_rejected + stats_of(network, 2).garbage, 1);
             flips++;
         }
         wiretap_destroy(&tap, network);
@@ -542,7 +542,7 @@ Test(peers_strangers, a_changed_byte_ends_the_connection)
     cr_assert_gt(flips, 20);
 }
 
-Test(peers_strangers, nothing_readable_is_on_the_wire)
+Test(peers_untrusted, nothing_readable_is_on_the_wire)
 {
     struct wiretap tap;
     struct network *network = wiretap_create(&tap);
@@ -559,7 +559,7 @@ Test(peers_strangers, nothing_readable_is_on_the_wire)
 }
 
 /* The tap stops passing anything on, and keeps the connections open. */
-Test(peers_strangers, a_connection_through_which_nothing_comes_is_given_up)
+Test(peers_untrusted, a_connection_through_which_nothing_comes_is_given_up)
 {
     struct wiretap tap;
     struct network *network = wiretap_create(&tap);
@@ -576,7 +576,7 @@ Test(peers_strangers, a_connection_through_which_nothing_comes_is_given_up)
 }
 
 /* For seconds nothing comes back, because the answer stands behind all that is under way. */
-Test(peers_strangers, a_slow_connection_is_not_given_up)
+Test(peers_untrusted, a_slow_connection_is_not_given_up)
 {
     struct wiretap tap;
     struct network *network = wiretap_create(&tap);

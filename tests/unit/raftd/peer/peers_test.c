@@ -572,7 +572,7 @@ static bool has_rejected_connections(const struct fixture_node *node)
     struct peers_stats stats;
 
     peers_stats(node->peers, &stats);
-    return stats.strangers >= 2;
+    return stats.connections_rejected >= 2;
 }
 
 Test(peers, another_key_keeps_nodes_apart)
