@@ -245,7 +245,7 @@ static void on_proceed(h2o_generator_t *self, h2o_req_t *request)
 {
     struct http1_stream *stream = (struct http1_stream *)self;
 
-    http_poll_anew(stream->connection->socket);
+    http_refresh_poll(stream->connection->socket);
     stream->is_sending = false;
     http_send_queue_drop_first(&stream->send_queue);
     if (stream->has_left) {

@@ -174,7 +174,7 @@ static void on_written(h2o_socket_t *socket, const char *error)
 {
     struct http2_connection *connection = socket->data;
 
-    http_poll_anew(socket);
+    http_refresh_poll(socket);
     free(connection->writing);
     connection->writing = NULL;
     if (error != NULL) {

@@ -361,7 +361,7 @@ static void request_next_page(struct store *store, struct store_read_request *re
 }
 
 /* The newest revision was read, and has been compacted meanwhile: another one is as good. */
-static void begin_anew(struct store *store, struct store_read_request *req)
+static void restart_pages(struct store *store, struct store_read_request *req)
 {
     req->pages->revision = 0;
     req->pages->visited = 0;
@@ -390,7 +390,7 @@ static bool on_no_page(struct store *store, struct store_read_request *req, int 
         call_unlink(&req->call);
         read_result_finish_key(req, status, NULL, 0);
     } else if (is_of_revision(status, req->pages->revision)) {
-        begin_anew(store, req);
+        restart_pages(store, req);
     } else {
         return false;
     }

@@ -270,7 +270,7 @@ void watch_wait(struct watch_stream *stream)
 }
 
 /* Cancels the read under way; the next turn asks for what is wanted then. */
-static void ask_anew(struct watch_hub *hub)
+static void cancel_read(struct watch_hub *hub)
 {
     if (hub->is_reading) {
         store_cancel(&hub->read_request.call);
@@ -299,7 +299,7 @@ int watch_add(struct watch_stream *stream, const struct watch_request *request, 
         return MS_EFULL;
     }
     if ((watch->flags & WATCH_PREV_KV) != 0 && hub->prev_count == 1) {
-        ask_anew(hub);
+        cancel_read(hub);
     }
     if (hub_has_passed(hub, request->from)) {
         unsynced_add(watch, request->from);
@@ -324,7 +324,7 @@ static bool is_needed(const struct watch_hub *hub)
 /* Nobody is there to be told anything: commits need not wake this process. */
 static void rest(struct watch_hub *hub)
 {
-    ask_anew(hub);
+    cancel_read(hub);
     hub->is_ready = false;
     hub->applied = 0;
 }

@@ -68,7 +68,7 @@ static void drop_unfinished(struct watcher *watcher)
 
 /* ---- what comes ------------------------------------------------------------------------------ */
 
-static void begin_anew(struct watcher *watcher, uint64_t from)
+static void restart_from(struct watcher *watcher, uint64_t from)
 {
     watcher->from = from;
     watcher->through = from > 0 ? from - 1 : 0;
@@ -99,7 +99,7 @@ static void begin_at_oldest(struct watchers *watchers, struct watcher *watcher, 
     watchers->compacted++;
     disconnect(watcher);
     event_history_add(&watchers->event_history, watcher);
-    begin_anew(watcher, number_after(text, "compact_revision"));
+    restart_from(watcher, number_after(text, "compact_revision"));
 }
 
 /* An event as the text between two empty lines. */
@@ -110,7 +110,7 @@ static void parse_sse_event(struct watcher *watcher, const char *block)
     json_t *entry;
 
     if (watcher->from == 0) { /* ": watching from N" */
-        begin_anew(watcher, id + 1);
+        restart_from(watcher, id + 1);
     }
     if (data != NULL) {
         entry = json_loads(data + strlen("data: "), JSON_DISABLE_EOF_CHECK, NULL);
@@ -162,7 +162,7 @@ static void parse_v3_message(struct watcher *watcher, const char *line)
 
     check_that(message != NULL, "no JSON: %.200s", line);
     if (json_is_true(json_object_get(result, "created")) && watcher->from == 0) {
-        begin_anew(watcher, number_in(json_object_get(result, "header"), "revision") + 1);
+        restart_from(watcher, number_in(json_object_get(result, "header"), "revision") + 1);
     }
     for (size_t i = 0; i < json_array_size(events); i++) {
         parse_v3_event(watcher, json_array_get(events, i));
@@ -320,7 +320,7 @@ static void change(struct watchers *watchers, struct watcher *watcher)
                                 test_random_below(random, CLUSTER_CLIENT_KEYS),
                             watcher->key, sizeof(watcher->key));
     }
-    begin_anew(watcher, watchers->newest > 1 && test_random_below(random, 2) == 0
+    restart_from(watcher, watchers->newest > 1 && test_random_below(random, 2) == 0
                             ? 1 + test_random_below(random, watchers->newest)
                             : 0);
     watchers->begun++;
@@ -555,7 +555,7 @@ bool watchers_verify(struct watchers *watchers, size_t position)
     init_watcher(&all);
     (void)snprintf(all.key, sizeof(all.key), "/");
     all.is_prefix = true;
-    begin_anew(&all, 1);
+    restart_from(&all, 1);
     while ((!has_last(&all) || wrong > 0) && ms_clock_now().ns < end.ns) {
         serve(watchers, &all, 1);
         serve(watchers, watchers->watchers, WATCHERS);

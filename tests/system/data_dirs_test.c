@@ -8,7 +8,7 @@
 MEMBERS_SUITE(data_dirs);
 
 /* The way back that the log of a refused member tells. */
-static void add_anew(unsigned leader, unsigned member)
+static void readd_member(unsigned leader, unsigned member)
 {
     ASSERT_CTL(ctl(leader, "member remove %u", member), 0);
     ASSERT_CTL(ctl(leader, "member add %u %s", member, peers[member].url), 0);
@@ -32,7 +32,7 @@ Test(data_dirs, member_with_lost_data_dir_is_rejected_until_readded)
     cr_assert(node_log_has(&peers[lost].node, "lost or replaced"));
     put(leader, "/k", "w");
 
-    add_anew(leader, lost);
+    readd_member(leader, lost);
     expect_value(lost, "/k", "w", false);
     finish(1, 2, 3, 0);
 }
@@ -64,7 +64,7 @@ Test(data_dirs, rolled_back_data_dir_is_detected_and_the_fix_is_logged)
     cr_assert(node_log_has(&peers[old].node, "remove the member, add it anew"));
     put(leader, "/k", "x");
 
-    add_anew(leader, old);
+    readd_member(leader, old);
     expect_value(old, "/k", "x", false);
     finish(1, 2, 3, 0);
 }

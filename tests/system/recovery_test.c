@@ -211,7 +211,7 @@ static void expect_healing(const char *removal, const char *dies)
     in_memory_dir("ls */epoch-*/data.mdb */epoch-*/lock.mdb */owner */poisoned");
 }
 
-Test(recovery_by_default, removed_files_of_the_memory_engine_are_made_anew)
+Test(recovery_by_default, removed_memory_engine_files_are_rebuilt)
 {
     static const char *const removals[] = {
         "rm -r *",

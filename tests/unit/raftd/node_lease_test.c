@@ -117,7 +117,7 @@ Test(node_lease, voters_without_lease_reads_grant_none)
 }
 
 /* A follower that was started anew has forgotten what it promised, and keeps it all the same. */
-Test(node_lease, follower_that_was_started_anew_elects_nobody_while_it_may_hold)
+Test(node_lease, restarted_follower_honors_guarantee)
 {
     struct cluster *cluster = create();
 
@@ -311,7 +311,7 @@ Test(node_lease, restarted_initial_member_honors_guarantee)
 }
 
 /* A lone founder that leads, started anew by a supervisor that knows nothing of it. */
-static struct world *start_lone_anew(void (*change)(struct fake_conf *conf))
+static struct world *restart_single_node(void (*change)(struct fake_conf *conf))
 {
     const struct ms_raft_status forgotten = {.self = 1};
     struct world *world = world_create();
@@ -351,9 +351,9 @@ static void had_another_member(struct fake_conf *conf)
 /*
  * The node that was the other voter until a moment ago may have a lease that counts on this node.
  */
-Test(node_lease, lone_voter_that_was_started_anew_waits)
+Test(node_lease, restarted_sole_voter_waits_for_election_timeout)
 {
-    struct world *world = start_lone_anew(had_another_member);
+    struct world *world = restart_single_node(had_another_member);
 
     for (unsigned i = 0; i < 10; i++) {
         world_settle(world);
@@ -367,7 +367,7 @@ Test(node_lease, lone_voter_that_was_started_anew_waits)
 
 Test(node_lease, who_has_always_been_alone_waits_for_nobody)
 {
-    struct world *world = start_lone_anew(NULL);
+    struct world *world = restart_single_node(NULL);
 
     world_settle(world);
     cr_assert_eq(world_status(world).role, MS_RAFT_LEADER);

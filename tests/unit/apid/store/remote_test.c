@@ -332,7 +332,7 @@ Test(remote, a_listing_may_be_empty)
     (void)close(fd);
 }
 
-Test(remote, a_listing_whose_revision_is_gone_begins_anew)
+Test(remote, listing_restarts_when_its_revision_is_compacted)
 {
     struct bounds bounds;
     const char *response;

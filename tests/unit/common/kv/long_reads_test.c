@@ -22,7 +22,7 @@ Test(long_reads, every_other_step_is_the_oldest_ones)
     }
 }
 
-Test(long_reads, one_whose_revision_is_compacted_begins_anew)
+Test(long_reads, read_restarts_when_its_revision_is_compacted)
 {
     static uint8_t value[1 << 20];
     const struct ms_kv_reader kv_reader = fake_kv_reader(&fake);

@@ -444,7 +444,7 @@ Test(admission, lost_data_dir_is_rejected_and_the_node_stops)
     cr_assert_eq(admission_fate(&c, after_ms(2 * ELECTION_MS)), ADMISSION_DATA_LOST);
 }
 
-Test(admission, node_that_was_added_anew_outlives_a_member_that_lags)
+Test(admission, readded_node_survives_rejection_by_lagging_member)
 {
     struct admission a;
     struct admission b;

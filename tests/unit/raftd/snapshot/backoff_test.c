@@ -60,7 +60,7 @@ Test(snapshot_backoff, transfer_that_begins_takes_back_what_was_put_off)
 }
 
 /* A connection that breaks now and then is not a member that takes nothing. */
-Test(snapshot_backoff, transfer_that_gets_further_begins_the_row_anew)
+Test(snapshot_backoff, progress_resets_backoff)
 {
     struct snapshot_backoff backoff = {0};
 

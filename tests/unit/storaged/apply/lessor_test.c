@@ -79,7 +79,7 @@ Test(lessor, an_expired_lease_is_reported_until_removed)
     lessor_destroy(lessor);
 }
 
-Test(lessor, a_renewal_starts_the_time_anew)
+Test(lessor, a_renewal_restarts_the_timer)
 {
     struct lessor *lessor = create_primary(0);
 

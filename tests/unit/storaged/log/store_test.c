@@ -307,7 +307,7 @@ static void run_install(struct fixture *f)
     cr_assert_eq(state_of(f->store).last_index, 101);
 }
 
-Test(log_store, a_foreign_snapshot_starts_the_log_anew)
+Test(log_store, installing_a_snapshot_restarts_the_log)
 {
     on_each(run_install);
 }

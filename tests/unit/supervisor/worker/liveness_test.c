@@ -42,7 +42,7 @@ Test(liveness, pong_for_another_ping_is_ignored)
 }
 
 /* The supervisor was stopped itself: that nobody answered it proves nothing. */
-Test(liveness, forgiving_starts_the_wait_anew)
+Test(liveness, restart_resets_ping_age)
 {
     struct liveness l;
 
