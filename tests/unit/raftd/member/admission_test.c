@@ -282,7 +282,7 @@ Test(admission, running_cluster_ignores_conflicting_bootstrap)
     cr_assert(!admission_is_barred(&a, start));
     cr_assert(admission_is_barred(&b, after_ms(2 * ELECTION_MS)));
     cr_assert_eq(meet(&b, &a, 0), PEERS_REJECTED_CLUSTER);
-    cr_assert_eq(admission_fate(&a, after_ms(60000)), ADMISSION_GOES_ON);
+    cr_assert_eq(admission_member_status(&a, after_ms(60000)), ADMISSION_GOES_ON);
 }
 
 /* ---- members ---- */
@@ -349,7 +349,7 @@ Test(admission, removed_node_learns_it_when_it_comes_back)
     admission_set_membership(&a, &conf, 9);
     cr_assert_eq(meet(&a, &c, 0), PEERS_ADMITTED, "on the connection that it has");
     cr_assert_eq(meet(&a, &c, 1000), PEERS_REJECTED_REMOVED);
-    cr_assert_eq(admission_fate(&c, start), ADMISSION_REMOVED);
+    cr_assert_eq(admission_member_status(&c, start), ADMISSION_REMOVED);
 }
 
 /* Admitted once, it would wait there for ever: nobody would judge that connection again. */
@@ -367,7 +367,7 @@ Test(admission, member_removed_while_offline_gets_no_grace_period)
     admission_disconnected(&a, 3);
     admission_set_membership(&a, &conf, 9);
     cr_assert_eq(meet(&a, &c, 0), PEERS_REJECTED_REMOVED);
-    cr_assert_eq(admission_fate(&c, start), ADMISSION_REMOVED);
+    cr_assert_eq(admission_member_status(&c, start), ADMISSION_REMOVED);
 }
 
 Test(admission, member_that_lags_admits_who_it_does_not_know_yet)
@@ -398,14 +398,14 @@ Test(admission, being_called_removed_by_one_that_knows_less_means_nothing)
     init_member(&c, 3, true, 9);
     theirs = hello_to(&a, 3);
     admission_handle_rejection(&c, &theirs, PEERS_REJECTED_REMOVED, "", start);
-    cr_assert_eq(admission_fate(&c, start), ADMISSION_GOES_ON);
+    cr_assert_eq(admission_member_status(&c, start), ADMISSION_GOES_ON);
     theirs.conf_index = 12;
     theirs.cluster_id++;
     admission_handle_rejection(&c, &theirs, PEERS_REJECTED_REMOVED, "", start);
-    cr_assert_eq(admission_fate(&c, start), ADMISSION_GOES_ON, "another cluster's word");
+    cr_assert_eq(admission_member_status(&c, start), ADMISSION_GOES_ON, "another cluster's word");
     theirs.cluster_id--;
     admission_handle_rejection(&c, &theirs, PEERS_REJECTED_REMOVED, "", start);
-    cr_assert_eq(admission_fate(&c, start), ADMISSION_REMOVED);
+    cr_assert_eq(admission_member_status(&c, start), ADMISSION_REMOVED);
 }
 
 Test(admission, removed_initial_member_that_never_started_is_unknown)
@@ -421,7 +421,7 @@ Test(admission, removed_initial_member_that_never_started_is_unknown)
     init(&c, 3, THREE, false);
     admission_set_bootstrapping(&c, true);
     cr_assert_eq(meet(&a, &c, 0), PEERS_REJECTED_UNKNOWN_PEER);
-    cr_assert_eq(admission_fate(&c, after_ms(60000)), ADMISSION_GOES_ON);
+    cr_assert_eq(admission_member_status(&c, after_ms(60000)), ADMISSION_GOES_ON);
 }
 
 /* ---- data dirs ---- */
@@ -439,9 +439,9 @@ Test(admission, lost_data_dir_is_rejected_and_the_node_stops)
     admission_set_bootstrapping(&c, true);
     cr_assert_eq(meet(&a, &c, 0), PEERS_REJECTED_DATA);
     cr_assert(admission_is_barred(&c, after_ms(2 * ELECTION_MS)));
-    cr_assert_eq(admission_fate(&c, after_ms(ELECTION_MS)), ADMISSION_GOES_ON);
+    cr_assert_eq(admission_member_status(&c, after_ms(ELECTION_MS)), ADMISSION_GOES_ON);
     cr_assert_eq(meet(&b, &c, ELECTION_MS), PEERS_REJECTED_DATA);
-    cr_assert_eq(admission_fate(&c, after_ms(2 * ELECTION_MS)), ADMISSION_DATA_LOST);
+    cr_assert_eq(admission_member_status(&c, after_ms(2 * ELECTION_MS)), ADMISSION_DATA_LOST);
 }
 
 Test(admission, readded_node_survives_rejection_by_lagging_member)
@@ -465,10 +465,10 @@ Test(admission, readded_node_survives_rejection_by_lagging_member)
     admission_set_membership(&c, &conf, 9); /* further than a, but that is still its predecessor */
     cr_assert_eq(meet(&b, &c, 100), PEERS_ADMITTED);
     cr_assert_eq(meet(&a, &c, 100), PEERS_REJECTED_DATA);
-    cr_assert_eq(admission_fate(&c, after_ms(60000)), ADMISSION_GOES_ON);
+    cr_assert_eq(admission_member_status(&c, after_ms(60000)), ADMISSION_GOES_ON);
     admission_disconnected(&c, 2);
     admission_connected(&c, 2);
-    cr_assert_eq(admission_fate(&c, after_ms(60000)), ADMISSION_GOES_ON);
+    cr_assert_eq(admission_member_status(&c, after_ms(60000)), ADMISSION_GOES_ON);
 }
 
 Test(admission, first_data_id_is_pinned_until_one_is_registered)
@@ -541,7 +541,7 @@ Test(admission, joining_node_must_have_been_added)
     init_member(&a, 1, true, 7);
     init(&d, 4, THREE ",http://127.0.0.1:9024", true);
     cr_assert_eq(meet(&a, &d, 0), PEERS_REJECTED_UNKNOWN_PEER);
-    cr_assert_eq(admission_fate(&d, after_ms(60000)), ADMISSION_GOES_ON, "it waits");
+    cr_assert_eq(admission_member_status(&d, after_ms(60000)), ADMISSION_GOES_ON, "it waits");
     conf = three(&a, true);
     conf.members[3] = conf.members[2];
     conf.members[3].id = 4;
@@ -615,5 +615,5 @@ Test(admission, unknown_reasons_of_later_versions_are_ignored)
     theirs = hello_to(&a, 2);
     admission_handle_rejection(&a, &theirs, (enum peers_rejection)99, "", start);
     admission_handle_rejection(&a, &theirs, PEERS_ADMITTED, "", start);
-    cr_assert_eq(admission_fate(&a, after_ms(60000)), ADMISSION_GOES_ON);
+    cr_assert_eq(admission_member_status(&a, after_ms(60000)), ADMISSION_GOES_ON);
 }
