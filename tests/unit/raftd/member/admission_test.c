@@ -188,13 +188,13 @@ Test(admission, bootstrap_waits_until_all_peers_are_tried)
     struct admission a;
 
     init(&a, 1, THREE, false);
-    cr_assert(!admission_is_barred(&a, start), "not known to be founding");
+    cr_assert(!admission_elections_disabled(&a, start), "not known to be founding");
     admission_set_bootstrapping(&a, true);
-    cr_assert(admission_is_barred(&a, start));
+    cr_assert(admission_elections_disabled(&a, start));
     admission_connected(&a, 2);
-    cr_assert(admission_is_barred(&a, start));
+    cr_assert(admission_elections_disabled(&a, start));
     admission_connected(&a, 3);
-    cr_assert(!admission_is_barred(&a, start));
+    cr_assert(!admission_elections_disabled(&a, start));
 }
 
 Test(admission, bootstrap_does_not_wait_for_absent_peers)
@@ -207,9 +207,9 @@ Test(admission, bootstrap_does_not_wait_for_absent_peers)
     admission_set_bootstrapping(&a, true);
     admission_absent(&a, 2);
     admission_absent(&a, 3);
-    cr_assert(!admission_is_barred(&a, start));
+    cr_assert(!admission_elections_disabled(&a, start));
     cr_assert_eq(meet(&a, &b, 0), PEERS_REJECTED_CLUSTER);
-    cr_assert(admission_is_barred(&a, start), "it has come and contradicts");
+    cr_assert(admission_elections_disabled(&a, start), "it has come and contradicts");
 }
 
 Test(admission, bootstrap_waits_at_most_one_election_timeout)
@@ -219,8 +219,8 @@ Test(admission, bootstrap_waits_at_most_one_election_timeout)
     init(&a, 1, THREE, false);
     admission_set_bootstrapping(&a, true);
     admission_connected(&a, 2);
-    cr_assert(admission_is_barred(&a, after_ms(ELECTION_MS - 1)));
-    cr_assert(!admission_is_barred(&a, after_ms(ELECTION_MS)));
+    cr_assert(admission_elections_disabled(&a, after_ms(ELECTION_MS - 1)));
+    cr_assert(!admission_elections_disabled(&a, after_ms(ELECTION_MS)));
 }
 
 Test(admission, single_node_bootstrap_does_not_wait)
@@ -229,7 +229,7 @@ Test(admission, single_node_bootstrap_does_not_wait)
 
     init(&a, 1, "http://127.0.0.1:9021", false);
     admission_set_bootstrapping(&a, true);
-    cr_assert(!admission_is_barred(&a, start));
+    cr_assert(!admission_elections_disabled(&a, start));
 }
 
 Test(admission, different_lists_found_nothing_until_the_conflict_is_gone)
@@ -247,14 +247,14 @@ Test(admission, different_lists_found_nothing_until_the_conflict_is_gone)
     cr_assert_eq(meet(&a, &b, 0), PEERS_REJECTED_CLUSTER);
     cr_assert_eq(meet(&b, &a, 0), PEERS_REJECTED_CLUSTER);
     admission_connected(&a, 3);
-    cr_assert(admission_is_barred(&a, after_ms(2 * ELECTION_MS)), "the refuser");
-    cr_assert(admission_is_barred(&b, after_ms(2 * ELECTION_MS)), "the refused");
+    cr_assert(admission_elections_disabled(&a, after_ms(2 * ELECTION_MS)), "the refuser");
+    cr_assert(admission_elections_disabled(&b, after_ms(2 * ELECTION_MS)), "the refused");
 
     /* The wrong one is started again with an empty data dir and the right list. */
     init(&b, 2, THREE, false);
     admission_set_bootstrapping(&b, true);
     cr_assert_eq(meet(&a, &b, 3 * ELECTION_MS), PEERS_ADMITTED);
-    cr_assert(!admission_is_barred(&a, after_ms(3 * ELECTION_MS)));
+    cr_assert(!admission_elections_disabled(&a, after_ms(3 * ELECTION_MS)));
 }
 
 Test(admission, conflict_with_who_is_not_heard_of_any_more_is_forgotten)
@@ -266,8 +266,8 @@ Test(admission, conflict_with_who_is_not_heard_of_any_more_is_forgotten)
     init(&b, 2, OTHER, false);
     admission_set_bootstrapping(&a, true);
     cr_assert_eq(meet(&a, &b, 0), PEERS_REJECTED_CLUSTER);
-    cr_assert(admission_is_barred(&a, after_ms(9000)));
-    cr_assert(!admission_is_barred(&a, after_ms(60000)));
+    cr_assert(admission_elections_disabled(&a, after_ms(9000)));
+    cr_assert(!admission_elections_disabled(&a, after_ms(60000)));
 }
 
 Test(admission, running_cluster_ignores_conflicting_bootstrap)
@@ -279,8 +279,8 @@ Test(admission, running_cluster_ignores_conflicting_bootstrap)
     init(&b, 2, OTHER, false);
     admission_set_bootstrapping(&b, true);
     cr_assert_eq(meet(&a, &b, 0), PEERS_REJECTED_CLUSTER);
-    cr_assert(!admission_is_barred(&a, start));
-    cr_assert(admission_is_barred(&b, after_ms(2 * ELECTION_MS)));
+    cr_assert(!admission_elections_disabled(&a, start));
+    cr_assert(admission_elections_disabled(&b, after_ms(2 * ELECTION_MS)));
     cr_assert_eq(meet(&b, &a, 0), PEERS_REJECTED_CLUSTER);
     cr_assert_eq(admission_member_status(&a, after_ms(60000)), ADMISSION_GOES_ON);
 }
@@ -438,7 +438,7 @@ Test(admission, lost_data_dir_is_rejected_and_the_node_stops)
     c.data_id = 0xeeee;
     admission_set_bootstrapping(&c, true);
     cr_assert_eq(meet(&a, &c, 0), PEERS_REJECTED_DATA);
-    cr_assert(admission_is_barred(&c, after_ms(2 * ELECTION_MS)));
+    cr_assert(admission_elections_disabled(&c, after_ms(2 * ELECTION_MS)));
     cr_assert_eq(admission_member_status(&c, after_ms(ELECTION_MS)), ADMISSION_GOES_ON);
     cr_assert_eq(meet(&b, &c, ELECTION_MS), PEERS_REJECTED_DATA);
     cr_assert_eq(admission_member_status(&c, after_ms(2 * ELECTION_MS)), ADMISSION_DATA_LOST);
@@ -520,7 +520,7 @@ Test(admission, joining_node_is_known_by_cluster_id_zero)
     cr_assert_eq(hello.cluster_id, 0);
     cr_assert_eq(admission_contacts(&d, contacts), 3);
     cr_assert_eq(contacts[2].id, 3);
-    cr_assert(!admission_is_barred(&d, start), "it has no vote to give");
+    cr_assert(!admission_elections_disabled(&d, start), "it has no vote to give");
 }
 
 Test(admission, joining_node_with_an_id_beyond_the_list_does_not_dial_itself)
