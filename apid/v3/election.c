@@ -73,7 +73,7 @@ static void on_leader(struct rpc *rpc, const struct store_result *result)
     struct ms_kv first;
 
     if (!ms_kv_list_next(&found, &first)) {
-        rpc_reject(rpc, V3_ERROR_NOBODY_ELECTED);
+        rpc_reject(rpc, V3_ERROR_NO_ELECTION_LEADER);
         return;
     }
     v3_show_kv(&first, &shown);

@@ -73,7 +73,7 @@ enum v3_code {
     X(NO_AUTH, FAILED_PRECONDITION, "etcdserver: authentication is not enabled")                   \
     X(NOT_SERVED, UNIMPLEMENTED, "etcdserver: this call is not served yet")                        \
     X(STALLED, UNAVAILABLE, "etcdserver: the stream was not read for too long")                    \
-    X(NOBODY_ELECTED, UNKNOWN, "election: no leader")                                              \
+    X(NO_ELECTION_LEADER, UNKNOWN, "election: no leader")                                              \
     X(NOT_ELECTED, UNKNOWN, "election: not leader")                                                \
     X(NO_LEADER_KEY, UNKNOWN, "\"leader\" field must be provided")                                 \
     X(NO_SERVICE, NOT_FOUND, "unknown service")                                                    \

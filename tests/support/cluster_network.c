@@ -25,7 +25,7 @@ enum {
 #define MAC_FORMAT "02:00:00:00:00:%02zx"
 
 /* No node has a number that large: frames to such an address are lost. */
-#define NOBODY_OFFSET 0x80u
+#define BLACKHOLE_OFFSET 0x80u
 
 /* Runs "ip" with these words (printf's); false if it complains. */
 __attribute__((format(printf, 1, 2))) static bool ip(const char *format, ...)
@@ -207,7 +207,7 @@ void cluster_network_cut_way(const struct cluster_network *network, size_t from,
     cluster_network_peer_address(to, peer);
     cluster_network_enter(network, from);
     check_that(ip("neighbour replace %s lladdr " MAC_FORMAT " dev p%zu-node nud permanent", peer,
-                  to + 1 + (cut ? NOBODY_OFFSET : 0), from + 1),
+                  to + 1 + (cut ? BLACKHOLE_OFFSET : 0), from + 1),
                "cut or mend a way");
     cluster_network_leave(network);
 }

@@ -339,7 +339,7 @@ static int call_without_window(const char *path, const char *body)
 }
 
 /* They take steps, so many are begun before the first answer shows that nobody reads. */
-Test(http2, ranges_that_nobody_takes)
+Test(http2, unread_range_responses_are_bounded)
 {
     int fd;
 
@@ -355,7 +355,7 @@ Test(http2, ranges_that_nobody_takes)
     node_finish(&node);
 }
 
-Test(http2, events_that_nobody_takes)
+Test(http2, unread_watch_events_are_bounded)
 {
     int fds[3];
 

@@ -275,7 +275,7 @@ Test(http_limits, unknown_http2_frames_leave_no_trace)
     node_finish(&node);
 }
 
-Test(http_limits, slow_clients_are_cut_off_and_hinder_nobody)
+Test(http_limits, slow_clients_time_out_without_blocking_others)
 {
     enum {
         SLOW = 100,

@@ -102,12 +102,12 @@ Test(partition, leader_that_is_cut_off_gives_up)
     run(BOTH_WAYS);
 }
 
-Test(partition, leader_that_hears_nobody_gives_up)
+Test(partition, leader_that_cannot_receive_steps_down)
 {
     run(TO_THE_LEADER);
 }
 
-Test(partition, leader_that_nobody_hears_gives_up)
+Test(partition, leader_that_cannot_send_steps_down)
 {
     run(FROM_THE_LEADER);
 }

@@ -285,7 +285,7 @@ Test(log, errno_survives_a_line_that_cannot_be_written)
 }
 
 /* Whoever does not read holds up nobody, and hears how much was missed. */
-Test(log, a_reader_who_stops_reading_stops_nobody, .timeout = 20)
+Test(log, blocked_reader_does_not_block_logging, .timeout = 20)
 {
     static char filler[4096];
     struct pollfd out;

@@ -240,7 +240,7 @@ Test(node_lease, raftd_that_takes_over_publishes_none_before_it_leads_again)
     cluster_destroy(cluster);
 }
 
-Test(node_lease, nobody_leads_while_another_has_one)
+Test(node_lease, no_other_leader_exists_during_lease)
 {
     uint64_t seed = test_seed("node_lease");
     struct cluster *cluster = create();
@@ -365,7 +365,7 @@ Test(node_lease, restarted_sole_voter_waits_for_election_timeout)
     world_destroy(world);
 }
 
-Test(node_lease, who_has_always_been_alone_waits_for_nobody)
+Test(node_lease, node_that_never_had_peers_does_not_wait)
 {
     struct world *world = restart_single_node(NULL);
 

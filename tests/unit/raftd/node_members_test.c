@@ -507,7 +507,7 @@ Test(node_members, member_that_was_added_again_outlives_the_removal_of_its_prede
 }
 
 /* A lone node starts although somebody else has its peer port, but stays alone. */
-Test(node_members, node_that_nobody_can_connect_to_adds_nobody)
+Test(node_members, node_without_listener_rejects_member_add)
 {
     struct cluster *cluster = cluster_allocate(1);
     struct world *world = cluster_add_world(cluster, 1);
@@ -525,7 +525,7 @@ Test(node_members, node_that_nobody_can_connect_to_adds_nobody)
     cluster_destroy(cluster);
 }
 
-Test(node_members, node_that_nobody_can_connect_to_joins_nobody)
+Test(node_members, node_without_listener_cannot_join)
 {
     struct world *world = world_create();
 
@@ -537,7 +537,7 @@ Test(node_members, node_that_nobody_can_connect_to_joins_nobody)
     world_destroy(world);
 }
 
-Test(node_members, node_that_nobody_can_connect_to_is_no_part_of_a_cluster)
+Test(node_members, node_without_listener_cannot_run_in_cluster)
 {
     struct cluster *cluster = cluster_allocate(2);
     struct world *world = cluster_add_world(cluster, 1);

@@ -49,7 +49,7 @@ Test(node_succession, raftd_that_led_leads_again_at_once)
     cluster_destroy(cluster);
 }
 
-Test(node_succession, follower_whose_raftd_died_disturbs_nobody)
+Test(node_succession, follower_restart_causes_no_election)
 {
     struct cluster *cluster = cluster_create(3);
     raft_term term;

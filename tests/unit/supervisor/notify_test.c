@@ -65,7 +65,7 @@ Test(notify, states_arrive_as_systemd_writes_them)
     cr_assert_eq(strncmp(received(), "RELOADING=1\nMONOTONIC_USEC=", 27), 0);
 }
 
-Test(notify, nobody_there_is_fine)
+Test(notify, unset_notify_socket_is_not_an_error)
 {
     struct ms_err err = {0};
 

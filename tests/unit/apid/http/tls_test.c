@@ -366,7 +366,7 @@ Test(tls, client_certificates_are_required)
 }
 
 /* The answer meets a session that has failed. */
-Test(tls, a_broken_record_behind_a_request_that_waits_hurts_nobody_else)
+Test(tls, invalid_record_after_a_pending_request_affects_no_other_client)
 {
     static const char request[] = "DELETE /a HTTP/1.1\r\nHost: x\r\n\r\n";
     struct ms_command command;

@@ -118,7 +118,7 @@ Test(members, rejections_map_to_http_status_with_reason)
     (void)close(fd);
 }
 
-Test(members, nobody_is_asked_what_cannot_be_meant)
+Test(members, invalid_request_is_not_sent_to_raftd)
 {
     struct ms_ipc_message message;
     int fd;

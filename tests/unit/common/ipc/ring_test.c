@@ -314,7 +314,7 @@ Test(ring, consumer_does_not_sleep_over_a_record)
     ring_fixture_fini(&f);
 }
 
-Test(ring, side_that_did_nothing_wakes_nobody)
+Test(ring, no_wakeup_without_progress)
 {
     struct ring_fixture f;
 

@@ -175,7 +175,7 @@ Test(membership, joint_configuration_survives_storing)
     raft_buffer_release(record.buffer);
 }
 
-Test(membership, nothing_stored_is_nobody)
+Test(membership, empty_input_decodes_to_empty_membership)
 {
     struct membership membership;
 

@@ -241,7 +241,7 @@ Test(peers, who_takes_nothing_in_counts_as_dead)
 }
 
 /* Silence that is our own doing is nobody's fault. */
-Test(peers, a_node_that_was_stopped_itself_blames_nobody)
+Test(peers, local_pause_does_not_time_out_peers)
 {
     struct network *network = network_create(true, 2);
 

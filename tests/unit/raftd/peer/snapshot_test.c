@@ -430,7 +430,7 @@ Test(peer_snapshot, storage_failure_is_reported_to_the_sender)
     finish(network);
 }
 
-Test(peer_snapshot, nobody_at_the_address_is_a_failure)
+Test(peer_snapshot, offer_to_a_stopped_node_fails)
 {
     struct network *network = prepare(false, 1000);
 

@@ -329,7 +329,7 @@ Test(snapshot_send, snapshot_that_the_log_does_not_continue_is_no_use)
     world_fini(&world);
 }
 
-Test(snapshot_send, stale_session_that_nobody_uses_is_closed_for_a_newer_one)
+Test(snapshot_send, unused_stale_session_is_replaced)
 {
     struct raft_snapshot *snapshot;
 

@@ -7,7 +7,7 @@
 #include "tests/unit/storaged/engine_kinds.h"
 #include "tests/unit/storaged/link_fixture.h"
 
-Test(api_reads, nobody_may_ask_for_an_engine_that_is_read_directly)
+Test(api_reads, key_reads_are_rejected_for_a_directly_read_engine)
 {
     struct ms_ipc_message message = {
         .type = MS_IPC_STORE_GET, .payload = (const uint8_t *)"k", .payload_bytes = 1};

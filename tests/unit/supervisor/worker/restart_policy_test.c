@@ -60,7 +60,7 @@ Test(restart_policy, crash_signals_are_crashes)
     cr_assert_eq(classify(SIGSEGV | WCOREFLAG, true, false, KILL_NONE).class, DEATH_CRASH);
 }
 
-Test(restart_policy, exits_nobody_asked_for_are_own_fault)
+Test(restart_policy, unexpected_exits_are_crashes)
 {
     cr_assert_eq(classify(exited(MS_EXIT_INTERNAL), true, false, KILL_NONE).class, DEATH_CRASH);
     cr_assert_eq(classify(exited(0), true, false, KILL_NONE).class, DEATH_CRASH);
