@@ -158,7 +158,7 @@ static void learn_length(struct http2_connection *connection, size_t len_bytes)
 
 void http2_respond(struct http2_stream *stream, const struct response *response)
 {
-    bool tells_length = response->type != RESPONSE_EMPTY && response->type != RESPONSE_GRPC;
+    bool has_content_length = response->type != RESPONSE_EMPTY && response->type != RESPONSE_GRPC;
     bool has_body = response->type != RESPONSE_EMPTY && response->body_bytes > 0 &&
                     !h2o_memis(stream->method.data, stream->method.len_bytes, H2O_STRLIT("HEAD"));
 
@@ -170,7 +170,7 @@ void http2_respond(struct http2_stream *stream, const struct response *response)
     http2_unask(stream);
     learn_length(stream->connection, has_body ? response->body_bytes : 0);
     stream->has_ended = true;
-    submit(stream, response, tells_length ? (ssize_t)response->body_bytes : -1, has_body);
+    submit(stream, response, has_content_length ? (ssize_t)response->body_bytes : -1, has_body);
 }
 
 static void resume(struct http2_stream *stream)

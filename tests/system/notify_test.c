@@ -26,7 +26,7 @@ Test(notify, ready_comes_when_requests_are_served_and_stopping_before_the_end)
     node_finish(&node);
 }
 
-Test(notify, a_status_line_tells_a_human_what_goes_on)
+Test(notify, status_line_is_sent)
 {
     char text[1024];
     const char *status;

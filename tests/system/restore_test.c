@@ -259,7 +259,7 @@ Test(restore, backup_is_valid_even_if_the_local_snapshot_is_corrupt)
     node_finish(&node);
 }
 
-Test(restore, check_tells_running_sound_and_damaged_apart)
+Test(restore, check_distinguishes_running_valid_and_corrupt)
 {
     char path[FILES_PATH_BYTES];
     size_t len_bytes;

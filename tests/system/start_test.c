@@ -253,7 +253,7 @@ Test(start, environment_and_file_configure_as_well)
     node_finish(&node);
 }
 
-Test(start, the_log_tells_what_was_recovered)
+Test(start, recovery_is_logged)
 {
     node_start(&node, NULL);
     node_stop(&node);

@@ -297,7 +297,7 @@ static bool stop_among_busy_clients(void)
  * A stop drains. A client that was busy a moment ago is told by its next answer to go elsewhere:
  * closing its connection without a word would, more often than not, meet a request under way.
  */
-Test(supervise, a_stop_tells_busy_clients_before_it_closes)
+Test(supervise, shutdown_sends_connection_close_to_active_clients)
 {
     bool is_shown = false;
 

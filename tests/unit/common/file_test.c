@@ -57,7 +57,7 @@ Test(file, only_a_regular_file_is_opened_and_nothing_waited_for)
     (void)rmdir(dir);
 }
 
-Test(file, a_path_tells_whether_reading_it_may_never_end)
+Test(file, is_special_detects_non_regular_files)
 {
     cr_assert(ms_file_is_special("/dev/zero"));
     cr_assert(ms_file_is_special("/tmp"));

@@ -91,7 +91,7 @@ Test(head, others_are_malformed)
     }
 }
 
-Test(head, tells_the_length_of_the_body)
+Test(head, content_length_is_parsed)
 {
     const struct h2_header_check *check = add(POST "|content-length=1048577");
 

@@ -43,7 +43,7 @@ Test(http, pages_and_keep_alive)
     (void)close(fd);
 }
 
-Test(http, head_tells_the_length_and_sends_no_body)
+Test(http, head_has_content_length_and_no_body)
 {
     const char *response;
     int fd;

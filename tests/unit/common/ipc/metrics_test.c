@@ -214,7 +214,7 @@ Test(metrics, each_name_is_described_once_and_stands_together)
     metrics_fixture_fini(&f);
 }
 
-Test(metrics, a_short_buffer_is_not_overrun_and_the_length_tells)
+Test(metrics, short_buffer_is_truncated_and_full_length_returned)
 {
     struct metrics_fixture f;
     size_t whole;

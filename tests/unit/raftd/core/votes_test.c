@@ -69,7 +69,7 @@ static void check_successor(bool pre_vote)
     fixture_fini(&f);
 }
 
-Test(raft_votes, thesis_4_2_2_a_removed_leader_tells_its_successor_what_is_committed)
+Test(raft_votes, thesis_4_2_2_vote_rejection_from_a_removed_leader_carries_the_commit_index)
 {
     check_successor(false);
 }
@@ -80,7 +80,7 @@ Test(raft_votes, thesis_9_6_pre_vote_rejection_carries_the_commit_index)
 }
 
 /* Nothing raises the term of a node that may not campaign and refuses pre-votes. */
-Test(raft_votes, thesis_9_6_a_rejection_from_an_earlier_term_tells_it_too)
+Test(raft_votes, thesis_9_6_commit_index_is_adopted_from_a_lower_term_rejection)
 {
     prepare_removed_leader(true);
     fixture_crash(&f, 2);

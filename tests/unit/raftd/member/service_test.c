@@ -328,7 +328,7 @@ Test(member_service, repeated_request_of_an_apid_is_one_request)
 
 /* ---- snapshots and removal ---- */
 
-Test(member_service, snapshot_in_between_tells_by_the_membership)
+Test(member_service, result_is_inferred_from_snapshot_membership)
 {
     struct world world;
 

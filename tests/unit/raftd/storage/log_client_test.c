@@ -324,7 +324,7 @@ Test(log_client, log_is_certain_up_to_what_an_unanswered_write_replaces)
     fini(&f);
 }
 
-Test(log_client, oldest_item_tells_how_long_the_disk_has_been_waited_for)
+Test(log_client, pending_time_is_age_of_oldest_item)
 {
     const struct ms_instant later = {.ns = UINT64_C(5000000000)};
     struct fixture f;

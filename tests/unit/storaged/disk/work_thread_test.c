@@ -48,7 +48,7 @@ static bool is_over(const struct work *work, int timeout_ms)
     return poll(&wait, 1, timeout_ms) == 1;
 }
 
-Test(work_thread, tells_when_work_is_over)
+Test(work_thread, signals_when_a_job_finishes)
 {
     struct work work;
 

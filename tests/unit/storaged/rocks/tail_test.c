@@ -134,7 +134,7 @@ Test(rocks_tail, all_behind_a_hole_is_an_end_of_several_writes)
 }
 
 /* Looking changes nothing; the next start cuts what is torn, and only that. */
-Test(rocks_tail, looking_tells_of_a_torn_end_and_leaves_it)
+Test(rocks_tail, read_only_open_reports_a_torn_write_without_repairing_it)
 {
     static struct log_file log;
     struct log_store *store = NULL;

@@ -285,7 +285,7 @@ Test(datadir, remembers_that_it_is_in_use)
 
 /* ---- looking --------------------------------------------------------------------------------- */
 
-Test(datadir, a_look_tells_what_is_there_and_changes_nothing)
+Test(datadir, inspect_reads_identity_without_changes)
 {
     struct datadir_info info;
     struct stat before;
