@@ -104,7 +104,7 @@ static void handle_response(struct session *session, const struct history_reques
         session->revisions[which] = reply->revision;
         return;
     }
-    atomic_fetch_add(&shared->unanswered, 1);
+    atomic_fetch_add(&shared->failed_requests, 1);
     if (reply->sent_ns == 0) {
         const struct timespec pause = {.tv_nsec = RETRY_PAUSE_NS};
 

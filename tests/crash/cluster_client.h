@@ -29,7 +29,7 @@ struct cluster_clients {
     _Atomic uint64_t generation;            /* of the keys in use */
     _Atomic bool serves[CLUSTER_NODES_MAX]; /* worth asking */
     _Atomic uint64_t completed_writes;              /* writes, by all */
-    _Atomic uint64_t unanswered;
+    _Atomic uint64_t failed_requests;
 };
 
 struct cluster_client {

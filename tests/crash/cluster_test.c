@@ -255,7 +255,7 @@ static bool run(size_t initial_members, bool mixed, unsigned seconds, uint64_t s
     faults_fini(&faults);
     (void)printf("%zu clients: %" PRIu64 " writes answered, %" PRIu64
                  " requests refused or without an answer\n",
-                 count, atomic_load(&clients.completed_writes), atomic_load(&clients.unanswered));
+                 count, atomic_load(&clients.completed_writes), atomic_load(&clients.failed_requests));
     read_all(&history);
     good = history_verify(&history);
     wait_until_states_agree();

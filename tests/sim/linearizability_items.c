@@ -251,13 +251,13 @@ static uint32_t find_alike(const struct lin_items *items, const struct lin_item 
 static void build_lists(struct lin_items *items)
 {
     uint32_t last_completed = LIN_NOTHING;
-    uint32_t last_unanswered = LIN_NOTHING;
+    uint32_t last_pending = LIN_NOTHING;
 
     for (uint32_t i = 0; i < items->count; i++) {
         struct lin_item *item = &items->items[i];
         bool completed = item->operation.outcome != LIN_UNKNOWN;
-        uint32_t *head = completed ? &items->completed_head : &items->unanswered_head;
-        uint32_t *last = completed ? &last_completed : &last_unanswered;
+        uint32_t *head = completed ? &items->completed_head : &items->pending_head;
+        uint32_t *last = completed ? &last_completed : &last_pending;
 
         item->next = LIN_NOTHING;
         item->prev = *last;
@@ -337,7 +337,7 @@ int lin_items_init(struct lin_items *items, const struct lin_operation *operatio
         .open = calloc(2 * count + 1, sizeof(*items->open)),
         .named = calloc(count + 1, sizeof(*items->named)),
         .completed_head = LIN_NOTHING,
-        .unanswered_head = LIN_NOTHING,
+        .pending_head = LIN_NOTHING,
     };
     if (values != NULL && found != NULL && items->items != NULL && items->mentions != NULL &&
         items->open != NULL && items->named != NULL) {

@@ -63,7 +63,7 @@ struct lin_items {
     struct lin_named *named; /* by revision */
     size_t named_count;
     uint32_t completed_head;
-    uint32_t unanswered_head;
+    uint32_t pending_head;
     size_t completed_count;
 };
 

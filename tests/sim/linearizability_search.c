@@ -41,7 +41,7 @@ struct node {
     size_t named;             /* the items before it in by_revision are in order */
     uint32_t item;            /* tried last; LIN_NOTHING: none of this list yet */
     size_t choice;            /* of a revision for it: 0 is the unnamed one, then the mentions */
-    bool unanswered;          /* which list */
+    bool pending;          /* which list */
     bool idle;                /* led here by an unanswered write that no answer needed so far */
 };
 
@@ -214,7 +214,7 @@ static bool is_completed(const struct lin_item *item)
 
 static uint32_t *head_of(struct search *search, const struct lin_item *item)
 {
-    return is_completed(item) ? &search->items.completed_head : &search->items.unanswered_head;
+    return is_completed(item) ? &search->items.completed_head : &search->items.pending_head;
 }
 
 static void put_in_order(struct search *search, uint32_t number)
@@ -294,7 +294,7 @@ static uint32_t next_item(struct search *search, struct node *node)
     const struct lin_item *item;
     uint32_t number;
 
-    if (!node->unanswered) {
+    if (!node->pending) {
         if (node->item == LIN_NOTHING) {
             number = search->items.completed_head;
         } else {
@@ -306,8 +306,8 @@ static uint32_t next_item(struct search *search, struct node *node)
             search->items.items[number].operation.invoked <= node->earliest_return) {
             return number;
         }
-        node->unanswered = true;
-        number = search->items.unanswered_head;
+        node->pending = true;
+        number = search->items.pending_head;
     } else {
         number = search->items.items[node->item].next;
     }

@@ -195,7 +195,7 @@ Test(linearizability, one_write_done_twice)
         GET(2, 5, 6, 8),
         GET(2, 7, 8, 7),
     };
-    const struct lin_operation unanswered[] = {
+    const struct lin_operation pending[] = {
         LOST_PUT(1, 1, 7),
         GET(2, 2, 3, 7),
         PUT(2, 4, 5, 8),
@@ -203,7 +203,7 @@ Test(linearizability, one_write_done_twice)
     };
 
     CHECK(history, LIN_VIOLATED);
-    CHECK(unanswered, LIN_VIOLATED);
+    CHECK(pending, LIN_VIOLATED);
 }
 
 Test(linearizability, pending_write_may_take_effect_late)

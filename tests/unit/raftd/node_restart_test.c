@@ -29,7 +29,7 @@ Test(node_restart, change_without_effect_is_recorded_too)
 
 /* ---- storaged comes back ---- */
 
-Test(node_restart, unanswered_entries_are_sent_again)
+Test(node_restart, unacknowledged_entries_are_resent)
 {
     struct world *world = world_create_leader();
 

@@ -5,7 +5,7 @@
 
 #include "tests/unit/apid/api_fixture.h"
 
-Test(proposals, unanswered_is_proposed_again_with_the_same_id)
+Test(proposals, pending_proposal_is_resent_with_the_same_id)
 {
     struct ms_command command;
     struct ms_op_id first;
@@ -175,7 +175,7 @@ static unsigned count_proposals(uint64_t duration_ms)
 }
 
 /* A follower passes proposals on, and they may be lost without anybody noticing. */
-Test(proposals, a_follower_repeats_what_is_unanswered_for_long)
+Test(proposals, follower_resends_after_an_election_timeout)
 {
     unsigned count;
     int fd;

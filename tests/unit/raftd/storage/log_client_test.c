@@ -304,7 +304,7 @@ Test(log_client, records_are_numbered_together)
 }
 
 /* What is about to be replaced is on disk, but not to be counted as what the log is. */
-Test(log_client, log_is_certain_up_to_what_an_unanswered_write_replaces)
+Test(log_client, stable_index_excludes_entries_being_overwritten)
 {
     struct fixture f;
 

@@ -10,7 +10,7 @@ static struct ms_instant at_ms(uint64_t ms)
     return (struct ms_instant){.ns = ms * UINT64_C(1000000)};
 }
 
-Test(liveness, silence_is_the_age_of_the_unanswered_ping)
+Test(liveness, unresponsive_time_is_age_of_outstanding_ping)
 {
     struct liveness l;
 
