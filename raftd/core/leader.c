@@ -34,7 +34,7 @@ static void describe_change(struct text *text, const struct raft_conf_change *ch
 }
 
 /* Why a change may not be proposed now; false if it may. */
-static bool find_objection(const struct raft *raft, const struct raft_conf_change *change,
+static bool must_reject_change(const struct raft *raft, const struct raft_conf_change *change,
                            struct text *reason)
 {
     bool joint = raft->tracker.conf.voters_outgoing.count > 0;
@@ -56,7 +56,7 @@ static bool find_objection(const struct raft *raft, const struct raft_conf_chang
     return !raft->options.disable_conf_change_validation;
 }
 
-static void log_objection(struct raft *raft, const struct raft_conf_change *change,
+static void log_rejected_change(struct raft *raft, const struct raft_conf_change *change,
                           const char *reason)
 {
     char change_buffer[RAFT_LOG_LINE_MAX / 2];
@@ -85,8 +85,8 @@ static void screen_change(struct raft *raft, struct raft_entry *entry, raft_inde
     assert(rc == MS_OK); /* checked when the proposal was taken */
     (void)rc;
     core_text_init(&reason, buffer, sizeof(buffer));
-    if (find_objection(raft, &change, &reason)) {
-        log_objection(raft, &change, buffer);
+    if (must_reject_change(raft, &change, &reason)) {
+        log_rejected_change(raft, &change, buffer);
         *entry = (struct raft_entry){.type = RAFT_ENTRY_NORMAL, .stands_in = true};
     } else {
         raft->pending_conf_index = index;

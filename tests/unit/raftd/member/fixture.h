@@ -25,7 +25,7 @@ struct entry {
     raft_term term;
     struct raft_change change;
     struct member_context context;
-    const char *objection; /* set by the test: the change will have no effect */
+    const char *reject_reason; /* set by the test: the change will have no effect */
 };
 
 struct control {
@@ -276,11 +276,11 @@ static inline void world_apply(struct world *world, node_id id)
         const struct entry *entry = &world->log[node->applied];
 
         if (entry->change.id != 0) {
-            if (entry->objection == NULL) {
+            if (entry->reject_reason == NULL) {
                 fixture_change_conf(&node->conf, entry);
             }
             member_service_changed(node->service, node->applied + 1, &entry->context,
-                                   entry->objection);
+                                   entry->reject_reason);
         }
         node->applied++;
         member_service_applied(node->service, node->applied, entry->term);

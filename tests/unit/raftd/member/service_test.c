@@ -87,7 +87,7 @@ Test(member_service, change_without_effect_is_rejected_with_the_reason)
     world_submit(&world, 2, MS_MEMBER_REMOVE, 3, "");
     world_run_all(&world);
     world_deliver(&world);
-    world.log[0].objection = "removed all voters";
+    world.log[0].reject_reason = "removed all voters";
     world_apply_all(&world);
     world_expect(&world, 2, MS_MEMBER_CONFLICT);
     cr_assert_str_eq(world.nodes[1].text, "removed all voters");
