@@ -24,9 +24,9 @@ static void on_request(void *ctx, struct http_exchange exchange, const struct re
 {
     struct apid *apid = ctx;
 
-    if (v3_is_meant(input)) {
+    if (v3_matches_request(input)) {
         v3_on_request(&apid->v3, exchange, input);
-    } else if (console_is_meant(input)) {
+    } else if (console_matches_request(input)) {
         console_on_request(&apid->console, exchange, input);
     } else {
         rest_on_request(&apid->rest, exchange, input);
@@ -75,7 +75,7 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
         .store = apid->store,
         .watches = apid->watches,
         .metrics = store->metrics,
-        .page = store->status_page,
+        .status_page = store->status_page,
         .timeout_ms = rest->timeout_ms,
         .election_timeout_ms = rest->election_timeout_ms,
         .request_max = rest->body_max,
@@ -86,7 +86,7 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
 }
 
 /* The shorter of two waits, of which either may have no end. */
-static int shorter(int a_ms, int b_ms)
+static int min_wait_ms(int a_ms, int b_ms)
 {
     return b_ms < 0 || (a_ms >= 0 && a_ms < b_ms) ? a_ms : b_ms;
 }
@@ -96,9 +96,9 @@ void apid_run_once(struct apid *apid, int wait_ms)
     struct ms_instant now = ms_clock_now();
 
     if (store_prepare_sleep(apid->store)) {
-        wait_ms = shorter(wait_ms, store_next_due_ms(apid->store, now));
-        wait_ms = shorter(wait_ms, v3_next_due_ms(&apid->v3, now));
-        wait_ms = shorter(wait_ms, watch_next_due_ms(apid->watches, now));
+        wait_ms = min_wait_ms(wait_ms, store_next_due_ms(apid->store, now));
+        wait_ms = min_wait_ms(wait_ms, v3_next_due_ms(&apid->v3, now));
+        wait_ms = min_wait_ms(wait_ms, watch_next_due_ms(apid->watches, now));
     } else {
         store_receive(apid->store);
         wait_ms = 0;

@@ -72,7 +72,7 @@ bool ms_base64_decode(const char *text, size_t len_bytes, uint8_t *dst, size_t *
     size_t at = decode_groups(text, len_bytes, dst);
     uint8_t *end = dst + at / 4 * 3;
     uint32_t bits = 0;
-    size_t held = 0; /* digits of a group that is not complete */
+    size_t group_digits = 0; /* digits of a group that is not complete */
     size_t pads = 0;
 
     for (; at < len_bytes; at++) {
@@ -89,20 +89,20 @@ bool ms_base64_decode(const char *text, size_t len_bytes, uint8_t *dst, size_t *
             return false;
         }
         bits = bits << 6 | (uint32_t)(value - 1);
-        if (++held == 4) {
+        if (++group_digits == 4) {
             *end++ = (uint8_t)(bits >> 16);
             *end++ = (uint8_t)(bits >> 8);
             *end++ = (uint8_t)bits;
-            held = 0;
+            group_digits = 0;
         }
     }
-    if (held == 1 || (pads > 0 && (held == 0 || held + pads != 4))) {
+    if (group_digits == 1 || (pads > 0 && (group_digits == 0 || group_digits + pads != 4))) {
         return false;
     }
-    if (held > 1) {
-        bits <<= 6 * (4 - held);
+    if (group_digits > 1) {
+        bits <<= 6 * (4 - group_digits);
         *end++ = (uint8_t)(bits >> 16);
-        if (held == 3) {
+        if (group_digits == 3) {
             *end++ = (uint8_t)(bits >> 8);
         }
     }

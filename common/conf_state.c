@@ -29,7 +29,7 @@ enum member_offset {
 
 #define FLAGS_ALL                                                                      \
     (MS_CONF_VOTER | MS_CONF_VOTER_OUTGOING | MS_CONF_LEARNER | MS_CONF_LEARNER_NEXT | \
-     MS_CONF_ALONE | MS_CONF_VOTES_SOON)
+     MS_CONF_SOLE_MEMBER | MS_CONF_AUTO_PROMOTE)
 
 static size_t url_bytes(const struct ms_conf_member *member)
 {

@@ -8,7 +8,7 @@ enum ms_exit {
     MS_EXIT_OK = 0,         /* stopped on request */
     MS_EXIT_CANNOT_RUN = 1, /* port in use, data dir locked, data damaged: a retry is pointless */
     MS_EXIT_USAGE = 2,      /* wrong option; the message names it */
-    MS_EXIT_GAVE_UP = 3,    /* supervisor only: a worker kept dying */
+    MS_EXIT_RESTART_LIMIT = 3,    /* supervisor only: a worker kept dying */
 
     /* Workers only. */
     MS_EXIT_INTERNAL = 70, /* own fault: restarted, and counted against the restart intensity */

@@ -14,7 +14,7 @@ int ms_file_open(int dir_fd, const char *name, int flags)
     /* Of a regular file O_NONBLOCK changes nothing. */
     int fd = openat(dir_fd, name, flags | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
     struct stat st;
-    int failed = 0;
+    int error = 0;
 
     if (fd < 0) {
         if (errno == ENXIO) {
@@ -23,13 +23,13 @@ int ms_file_open(int dir_fd, const char *name, int flags)
         return -1;
     }
     if (fstat(fd, &st) != 0) {
-        failed = errno;
+        error = errno;
     } else if (!S_ISREG(st.st_mode)) {
-        failed = S_ISDIR(st.st_mode) ? EISDIR : EISNAM;
+        error = S_ISDIR(st.st_mode) ? EISDIR : EISNAM;
     }
-    if (failed != 0) {
+    if (error != 0) {
         (void)close(fd);
-        errno = failed;
+        errno = error;
         return -1;
     }
     return fd;

@@ -10,20 +10,20 @@
 #include <stdatomic.h>
 #include <stdint.h>
 
-struct ms_handover {
-    _Atomic uint32_t given;
+struct ms_tsan_sync {
+    _Atomic uint32_t releases;
 };
 
 /* The last thing that the giving thread does with what it gives. */
-static inline void ms_handover_give(struct ms_handover *handover)
+static inline void ms_tsan_release(struct ms_tsan_sync *sync)
 {
-    (void)atomic_fetch_add_explicit(&handover->given, 1, memory_order_release);
+    (void)atomic_fetch_add_explicit(&sync->releases, 1, memory_order_release);
 }
 
 /* The first thing that the taking thread does, once the queue has told it to. */
-static inline void ms_handover_take(struct ms_handover *handover)
+static inline void ms_tsan_acquire(struct ms_tsan_sync *sync)
 {
-    (void)atomic_load_explicit(&handover->given, memory_order_acquire);
+    (void)atomic_load_explicit(&sync->releases, memory_order_acquire);
 }
 
 #endif

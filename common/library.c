@@ -6,7 +6,7 @@
 #include <dlfcn.h>
 #include <string.h>
 
-int ms_library_load(const char *file, const char *const *names, size_t count, void *calls,
+int ms_dynlib_load(const char *file, const char *const *names, size_t count, void *functions,
                     struct ms_err *err)
 {
     void *handle = dlopen(file, RTLD_LAZY | RTLD_LOCAL | RTLD_NODELETE);
@@ -16,13 +16,13 @@ int ms_library_load(const char *file, const char *const *names, size_t count, vo
         return ms_err_set(err, MS_EUNAVAILABLE, 0, "%s", dlerror());
     }
     for (size_t i = 0; i < count; i++) {
-        void *call = dlsym(handle, names[i]);
+        void *function = dlsym(handle, names[i]);
 
-        if (call == NULL) {
+        if (function == NULL) {
             rc = ms_err_set(err, MS_EUNAVAILABLE, 0, "%s has no %s", file, names[i]);
             break;
         }
-        memcpy((char *)calls + i * sizeof(call), &call, sizeof(call));
+        memcpy((char *)functions + i * sizeof(function), &function, sizeof(function));
     }
     (void)dlclose(handle); /* RTLD_NODELETE keeps it loaded */
     return rc;

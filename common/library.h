@@ -16,7 +16,7 @@
  * pointers in the order of names. MS_EUNAVAILABLE: the library is not installed or lacks one of
  * them; calls must not be used then.
  */
-int ms_library_load(const char *file, const char *const *names, size_t count, void *calls,
+int ms_dynlib_load(const char *file, const char *const *names, size_t count, void *functions,
                     struct ms_err *err);
 
 #endif

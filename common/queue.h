@@ -30,7 +30,7 @@ static inline void ms_queue_init(struct ms_queue *queue)
     queue->head.prev = &queue->head;
 }
 
-static inline bool ms_queue_holds(const struct ms_queue_node *node)
+static inline bool ms_queue_is_linked(const struct ms_queue_node *node)
 {
     return node->next != NULL;
 }
@@ -42,7 +42,7 @@ static inline bool ms_queue_is_empty(const struct ms_queue *queue)
 
 static inline void ms_queue_append(struct ms_queue *queue, struct ms_queue_node *node)
 {
-    assert(!ms_queue_holds(node));
+    assert(!ms_queue_is_linked(node));
     node->next = &queue->head;
     node->prev = queue->head.prev;
     queue->head.prev->next = node;
@@ -51,7 +51,7 @@ static inline void ms_queue_append(struct ms_queue *queue, struct ms_queue_node 
 
 static inline void ms_queue_remove(struct ms_queue_node *node)
 {
-    assert(ms_queue_holds(node));
+    assert(ms_queue_is_linked(node));
     node->prev->next = node->next;
     node->next->prev = node->prev;
     node->next = NULL;

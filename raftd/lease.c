@@ -13,22 +13,22 @@
 
 #define NS_PER_MS 1000000u
 
-void lease_init(struct lease *lease, uint64_t requester_id, uint64_t tick_ms, uint64_t election_ticks)
+void read_lease_init(struct read_lease *lease, uint64_t requester_id, uint64_t tick_ms, uint64_t election_ticks)
 {
     memset(lease, 0, sizeof(*lease));
     lease->requester_id = requester_id;
     /* The first tick may come right after the heartbeat, and timers count in milliseconds. */
-    lease->promise_ms = (election_ticks - 1) * tick_ms - 1;
+    lease->guarantee_ms = (election_ticks - 1) * tick_ms - 1;
 }
 
-int read_lease_renew(struct lease *lease, struct raft *raft, const struct raft_basic_status *basic,
+int read_lease_renew(struct read_lease *lease, struct raft *raft, const struct raft_basic_status *basic,
               struct ms_instant now)
 {
     const struct raft_read_id id = {.client_id = lease->requester_id, .seq = lease->last_seq + 1};
     int rc;
 
     if (basic->state != RAFT_STATE_LEADER || basic->sole_voter || !basic->term_committed ||
-        lease->broken) {
+        lease->transfer_started) {
         return MS_OK;
     }
     rc = raft_read_index(raft, id);
@@ -37,58 +37,58 @@ int read_lease_renew(struct lease *lease, struct raft *raft, const struct raft_b
     }
     if (rc == MS_OK) {
         lease->last_seq = id.seq;
-        lease->requests[id.seq % LEASE_QUESTIONS_MAX] =
-            (struct lease_question){.at = now, .promise_ms = lease->promise_ms};
+        lease->requests[id.seq % READ_LEASE_REQUESTS_MAX] =
+            (struct read_lease_request){.sent_at = now, .guarantee_ms = lease->guarantee_ms};
     }
     return rc;
 }
 
-void read_lease_limit_guarantee(struct lease *lease, uint64_t promise_ms)
+void read_lease_limit_guarantee(struct read_lease *lease, uint64_t guarantee_ms)
 {
-    for (size_t i = 0; i < LEASE_QUESTIONS_MAX; i++) {
-        if (promise_ms < lease->requests[i].promise_ms) {
-            lease->requests[i].promise_ms = promise_ms;
+    for (size_t i = 0; i < READ_LEASE_REQUESTS_MAX; i++) {
+        if (guarantee_ms < lease->requests[i].guarantee_ms) {
+            lease->requests[i].guarantee_ms = guarantee_ms;
         }
     }
 }
 
-bool read_lease_handle_read_state(struct lease *lease, const struct raft_read_state *state)
+bool read_lease_handle_read_state(struct read_lease *lease, const struct raft_read_state *state)
 {
-    const struct lease_question *question = &lease->requests[state->id.seq % LEASE_QUESTIONS_MAX];
+    const struct read_lease_request *request = &lease->requests[state->id.seq % READ_LEASE_REQUESTS_MAX];
     uint64_t end_ns;
 
     if (state->id.client_id != lease->requester_id) {
         return false;
     }
-    if (state->id.seq <= lease->void_seq || state->id.seq > lease->last_seq ||
-        lease->last_seq - state->id.seq >= LEASE_QUESTIONS_MAX) {
+    if (state->id.seq <= lease->revoked_seq || state->id.seq > lease->last_seq ||
+        lease->last_seq - state->id.seq >= READ_LEASE_REQUESTS_MAX) {
         return true;
     }
     end_ns =
-        question->at.ns + question->promise_ms * NS_PER_MS / DRIFT_DENOMINATOR * DRIFT_NUMERATOR;
+        request->sent_at.ns + request->guarantee_ms * NS_PER_MS / DRIFT_DENOMINATOR * DRIFT_NUMERATOR;
     if (end_ns > lease->end.ns) {
         lease->end.ns = end_ns;
     }
     return true;
 }
 
-void lease_follow(struct lease *lease, const struct raft_basic_status *basic)
+void read_lease_update(struct read_lease *lease, const struct raft_basic_status *basic)
 {
     if (basic->term != lease->term) {
         lease->term = basic->term;
-        lease->broken = false;
-        lease_revoke(lease);
+        lease->transfer_started = false;
+        read_lease_revoke(lease);
     }
     if (basic->lead_transferee != 0) {
-        lease->broken = true;
+        lease->transfer_started = true;
     }
-    if (lease->broken || basic->state != RAFT_STATE_LEADER) {
-        lease_revoke(lease);
+    if (lease->transfer_started || basic->state != RAFT_STATE_LEADER) {
+        read_lease_revoke(lease);
     }
 }
 
-void lease_revoke(struct lease *lease)
+void read_lease_revoke(struct read_lease *lease)
 {
     lease->end.ns = 0;
-    lease->void_seq = lease->last_seq;
+    lease->revoked_seq = lease->last_seq;
 }

@@ -34,7 +34,7 @@ static const struct ms_conf_state *applied_membership(void *ctx)
     return &node->membership.conf;
 }
 
-static bool has_settled(void *ctx)
+static bool is_established(void *ctx)
 {
     const struct raftd_node *node = ctx;
     struct raft_basic_status basic;
@@ -45,9 +45,9 @@ static bool has_settled(void *ctx)
            ms_clock_elapsed_ms(node->lead_since, node->now) >= node->config.election_timeout_ms;
 }
 
-static bool peer_is_there(void *ctx, node_id peer)
+static bool peer_is_active(void *ctx, node_id peer)
 {
-    return raftd_node_is_there(ctx, peer);
+    return raftd_node_peer_is_active(ctx, peer);
 }
 
 static uint64_t advertised_data_id(void *ctx, node_id peer)
@@ -63,7 +63,7 @@ static const char *advertised_client_urls(void *ctx, node_id peer)
 }
 
 /* Whether a change takes this node's vote away. */
-static bool unseats(const struct raftd_node *node, const struct raft_conf_change *change)
+static bool removes_own_vote(const struct raftd_node *node, const struct raft_conf_change *change)
 {
     for (size_t i = 0; i < change->count; i++) {
         if (change->changes[i].id == node->config.id &&
@@ -82,7 +82,7 @@ static int propose_change(void *ctx, const struct raft_conf_change *change)
     if (!node->listening) {
         return MS_EPERM; /* a second member could not talk to this one */
     }
-    if (unseats(node, change) && raftd_node_resigns_first(node)) {
+    if (removes_own_vote(node, change) && raftd_node_transfer_before_removal(node)) {
         return MS_EDROPPED; /* it will be proposed again, to the next leader */
     }
     return raft_propose_conf_change(node->raft, change);
@@ -187,7 +187,7 @@ static void core_basic_status(void *ctx, struct raft_basic_status *out)
     raft_basic_status(node->raft, out);
 }
 
-static bool has_gone_on(void *ctx, node_id peer, raft_index index)
+static bool has_caught_up(void *ctx, node_id peer, raft_index index)
 {
     const struct raftd_node *node = ctx;
     const struct raft_progress_status *progress;
@@ -210,8 +210,8 @@ int raftd_node_create_modules(struct raftd_node *node)
                                                    .has_key = node->options.has_cluster_key,
                                                    .calls = {.status = core_status,
                                                              .membership = applied_membership,
-                                                             .is_connected = peer_is_there,
-                                                             .has_settled = has_settled,
+                                                             .is_connected = peer_is_active,
+                                                             .is_established = is_established,
                                                              .data_id = advertised_data_id,
                                                              .client_urls = advertised_client_urls,
                                                              .propose = propose_change,
@@ -228,7 +228,7 @@ int raftd_node_create_modules(struct raftd_node *node)
                                                                   .report = report_snapshot,
                                                                   .step = step_snapshot,
                                                                   .basic_status = core_basic_status,
-                                                                  .has_gone_on = has_gone_on,
+                                                                  .has_caught_up = has_caught_up,
                                                                   .ctx = node}};
     int rc = member_service_create(&members, &node->members);
 

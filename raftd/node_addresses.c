@@ -71,7 +71,7 @@ static size_t merge_address(const struct node_address *address, bool is_newer,
     if (is_newer) {
         memcpy(contact->url, address->url, sizeof(contact->url));
     } else if (strcmp(contact->url, address->url) != 0) {
-        memcpy(contact->other_url, address->url, sizeof(contact->other_url));
+        memcpy(contact->fallback_url, address->url, sizeof(contact->fallback_url));
     }
     return count;
 }
@@ -182,7 +182,7 @@ static void broadcast_address(struct raftd_node *node, const struct node_address
         const node_id to = conf->members[i].id;
 
         if (to != node->config.id && to != address->id) {
-            (void)network->send_control(network->peers, to, PEERS_NOTE_HEARSAY, control,
+            (void)network->send_control(network->peers, to, PEERS_CONTROL_ADDRESS_GOSSIP, control,
                                      ADDRESS_URL_AT + url_bytes); /* or next time */
         }
     }
@@ -193,10 +193,10 @@ void raftd_node_send_gossip(struct raftd_node *node)
     const struct peers_network *network = &node->options.network;
     const struct ms_conf_state *conf = &node->admission.conf;
 
-    if (node->now.ns < node->hearsay_at.ns) {
+    if (node->now.ns < node->gossip_at.ns) {
         return;
     }
-    node->hearsay_at = ms_clock_add_ms(node->now, node->config.election_timeout_ms);
+    node->gossip_at = ms_clock_add_ms(node->now, node->config.election_timeout_ms);
     for (uint32_t i = 0; i < conf->member_count; i++) {
         const struct node_address *address = find_address(node, conf->members[i].id);
 
@@ -208,7 +208,7 @@ void raftd_node_send_gossip(struct raftd_node *node)
     }
 }
 
-void raftd_node_take_hearsay(struct raftd_node *node, node_id from, const uint8_t *data,
+void raftd_node_handle_gossip(struct raftd_node *node, node_id from, const uint8_t *data,
                              size_t len_bytes)
 {
     const struct peers_network *network = &node->options.network;

@@ -21,7 +21,7 @@
  * The core gives up a leader only by campaigning. A learner never campaigns, nor does a node that
  * joins or whose disk is stuck: their clients would wait for that leader for ever.
  */
-static void review_leader(struct raftd_node *node)
+static void check_leader(struct raftd_node *node)
 {
     struct node_health *health = &node->health;
 
@@ -48,7 +48,7 @@ static bool awaits_majority(const struct raftd_node *node)
  * Voters whose disks are stuck still answer heartbeats, so the leader stays. Load does not look
  * like that: however long the queue is, the commit index moves.
  */
-static void review_commit(struct raftd_node *node)
+static void check_commit(struct raftd_node *node)
 {
     struct node_health *health = &node->health;
     const bool moved = node->basic.commit != health->commit;
@@ -66,10 +66,10 @@ static void review_commit(struct raftd_node *node)
     health->quorum_stalled = stalled;
 }
 
-void raftd_node_review_health(struct raftd_node *node)
+void raftd_node_check_health(struct raftd_node *node)
 {
-    review_leader(node);
-    review_commit(node);
+    check_leader(node);
+    check_commit(node);
 }
 
 /* Whether this node knows of a data dir, its own or a peer's, that a restart would forget. */
@@ -98,11 +98,11 @@ raft_index raftd_node_catch_up_index(const struct raftd_node *node)
 }
 
 /* Whether a MsgApp has another entry than one that is applied here. The core does not look. */
-static bool contradicts_applied(const struct raftd_node *node, const struct raft_message *append)
+static bool conflicts_with_applied(const struct raftd_node *node, const struct raft_message *append)
 {
     size_t count = append->entries.count;
-    raft_term theirs;
-    raft_term ours = 0;
+    raft_term leader_term;
+    raft_term local_term = 0;
 
     if (append->index >= node->apply.applied) {
         return false;
@@ -110,35 +110,35 @@ static bool contradicts_applied(const struct raftd_node *node, const struct raft
     if (count > node->apply.applied - append->index) {
         count = node->apply.applied - append->index;
     }
-    theirs = count > 0 ? append->entries.entries[count - 1].term : append->log_term;
-    return entry_store_term(&node->store, append->index + count, &ours) == MS_OK && ours != theirs;
+    leader_term = count > 0 ? append->entries.entries[count - 1].term : append->log_term;
+    return entry_store_term(&node->store, append->index + count, &local_term) == MS_OK && local_term != leader_term;
 }
 
 /*
  * Whether the leader of this term gave a read index below what was committed before the question.
  * Terms do not show everything: a cluster that was founded twice uses the same ones again.
  */
-static bool has_committed_less(const struct raftd_node *node, raft_term term)
+static bool leader_lacks_commits(const struct raftd_node *node, raft_term term)
 {
     return term == node->known_term && node->reads.local_index < node->health.local_index_min;
 }
 
-bool raftd_node_hears_leader(struct raftd_node *node, const struct raft_message *message)
+bool raftd_node_check_leader_message(struct raftd_node *node, const struct raft_message *message)
 {
     if (message->term < node->basic.term) {
         return true; /* the core tells it that its term is over */
     }
-    if (message->term == node->health.foreign_term) {
+    if (message->term == node->health.diverged_term) {
         return false;
     }
-    if (has_committed_less(node, message->term) ||
-        (message->type == RAFT_MSG_APP && contradicts_applied(node, message))) {
+    if (leader_lacks_commits(node, message->term) ||
+        (message->type == RAFT_MSG_APP && conflicts_with_applied(node, message))) {
         ms_log(MS_LOG_ERROR,
                "the leader lacks writes that are committed here, so this node does not follow it: "
                "did another member lose its data dir? Back this one up before you replace it",
                MS_F_U64("leader", message->from), MS_F_U64("term", message->term),
                MS_F_U64("applied", node->apply.applied));
-        node->health.foreign_term = message->term;
+        node->health.diverged_term = message->term;
         return false;
     }
     node->health.silent_ticks = 0;

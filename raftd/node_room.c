@@ -16,34 +16,34 @@
 #include "raftd/node_private.h"
 
 /* So much a follower that is short takes in any case: a delete may be right behind it. */
-#define SHORT_BYTES_MAX (UINT64_C(12) << 20)
+#define LOW_SPACE_BYTES_MAX (UINT64_C(12) << 20)
 
 /* Where a member is among those that lack room; their number if it is not. */
 static size_t find(const struct node_space *space, node_id id)
 {
-    size_t at = 0;
+    size_t pos = 0;
 
-    while (at < space->count && space->lacking[at].id != id) {
-        at++;
+    while (pos < space->count && space->low_peers[pos].id != id) {
+        pos++;
     }
-    return at;
+    return pos;
 }
 
 enum ms_log_space_level raftd_node_peer_space(const struct raftd_node *node, node_id peer)
 {
-    const size_t at = find(&node->space, peer);
+    const size_t pos = find(&node->space, peer);
 
-    return at < node->space.count ? node->space.lacking[at].level : MS_LOG_SPACE_OK;
+    return pos < node->space.count ? node->space.low_peers[pos].level : MS_LOG_SPACE_OK;
 }
 
 /* Whether no majority is left without the voters that have so little room, or less. */
-static bool majority_needs(const struct raftd_node *node, enum ms_log_space_level level)
+static bool quorum_blocked_at(const struct raftd_node *node, enum ms_log_space_level level)
 {
     const struct peers_network *network = &node->options.network;
     struct raft_status status;
     size_t voters = 0;
-    size_t lacking = 0;
-    size_t able = 0;
+    size_t affected = 0;
+    size_t available = 0;
 
     raft_status(node->raft, &status);
     for (size_t i = 0; i < status.progress_count; i++) {
@@ -54,48 +54,48 @@ static bool majority_needs(const struct raftd_node *node, enum ms_log_space_leve
         }
         voters++;
         if (raftd_node_peer_space(node, id) >= level) {
-            lacking++;
+            affected++;
         } else if (id == node->config.id || network->is_connected(network->peers, id)) {
-            able++;
+            available++;
         }
     }
-    return lacking > 0 && able <= voters / 2;
+    return affected > 0 && available <= voters / 2;
 }
 
 static enum ms_log_space_level quorum_space_level(const struct raftd_node *node)
 {
     if (node->space.count == 0 || node->basic.state != RAFT_STATE_LEADER ||
-        !majority_needs(node, MS_LOG_SPACE_LOW)) {
+        !quorum_blocked_at(node, MS_LOG_SPACE_LOW)) {
         return MS_LOG_SPACE_OK;
     }
-    return majority_needs(node, MS_LOG_SPACE_FULL) ? MS_LOG_SPACE_FULL : MS_LOG_SPACE_LOW;
+    return quorum_blocked_at(node, MS_LOG_SPACE_FULL) ? MS_LOG_SPACE_FULL : MS_LOG_SPACE_LOW;
 }
 
 bool raftd_node_has_space(const struct raftd_node *node, const uint8_t *command, size_t len_bytes)
 {
-    const enum ms_log_space_level level = node->space.of_majority;
+    const enum ms_log_space_level level = node->space.quorum_level;
 
-    return !node->space.declines && log_client_has_space(&node->log, command, len_bytes) &&
+    return !node->space.drops_appends && log_client_has_space(&node->log, command, len_bytes) &&
            (level == MS_LOG_SPACE_OK ||
             (level == MS_LOG_SPACE_LOW && !ms_command_grows_store(command, len_bytes)));
 }
 
-bool raftd_node_stalls(const struct raftd_node *node, const uint8_t *command, size_t len_bytes)
+bool raftd_node_write_stalled(const struct raftd_node *node, const uint8_t *command, size_t len_bytes)
 {
-    return node->log.stalled && ms_command_grows_store(command, len_bytes);
+    return node->log.write_stalled && ms_command_grows_store(command, len_bytes);
 }
 
 enum ms_log_space_level raftd_node_local_space(const struct raftd_node *node)
 {
-    return node->space.declines ? MS_LOG_SPACE_FULL : (enum ms_log_space_level)node->log.full;
+    return node->space.drops_appends ? MS_LOG_SPACE_FULL : (enum ms_log_space_level)node->log.space_level;
 }
 
 /* Whether the other voters that have room are a majority, as far as a follower can tell. */
-static bool others_suffice(const struct raftd_node *node)
+static bool others_form_quorum(const struct raftd_node *node)
 {
     const struct peers_network *network = &node->options.network;
     struct raft_conf_state conf;
-    size_t able = 0;
+    size_t available = 0;
 
     membership_to_core(&node->membership, &conf);
     for (size_t i = 0; i < conf.voters.count; i++) {
@@ -103,19 +103,19 @@ static bool others_suffice(const struct raftd_node *node)
 
         if (id != node->config.id && network->is_connected(network->peers, id) &&
             raftd_node_peer_space(node, id) == MS_LOG_SPACE_OK) {
-            able++;
+            available++;
         }
     }
-    return able > conf.voters.count / 2;
+    return available > conf.voters.count / 2;
 }
 
-bool raftd_node_declines(struct raftd_node *node, const struct raft_message *append)
+bool raftd_node_drops_append(struct raftd_node *node, const struct raft_message *append)
 {
     struct node_space *space = &node->space;
     struct raft_basic_status basic;
     uint64_t bytes = 0;
 
-    if ((node->log.full == MS_LOG_SPACE_OK && !node->log.stalled) ||
+    if ((node->log.space_level == MS_LOG_SPACE_OK && !node->log.write_stalled) ||
         append->entries.count == 0) {
         return false;
     }
@@ -131,15 +131,15 @@ bool raftd_node_declines(struct raftd_node *node, const struct raft_message *app
             bytes += entry->len_bytes;
         }
     }
-    if (node->log.stalled) {
+    if (node->log.write_stalled) {
         return bytes > 0;
     }
-    space->declines =
+    space->drops_appends =
         bytes > 0 &&
-        (space->short_bytes >= SHORT_BYTES_MAX || node->log.full == MS_LOG_SPACE_FULL) &&
-        (append->commit > basic.last_index || others_suffice(node));
-    space->short_bytes += bytes;
-    return space->declines;
+        (space->low_space_bytes >= LOW_SPACE_BYTES_MAX || node->log.space_level == MS_LOG_SPACE_FULL) &&
+        (append->commit > basic.last_index || others_form_quorum(node));
+    space->low_space_bytes += bytes;
+    return space->drops_appends;
 }
 
 void raftd_node_send_space(struct raftd_node *node, node_id peer)
@@ -159,18 +159,18 @@ void raftd_node_check_space(struct raftd_node *node)
     const enum ms_log_space_level level = quorum_space_level(node);
     struct node_space *space = &node->space;
 
-    if (level != MS_LOG_SPACE_OK && space->of_majority == MS_LOG_SPACE_OK) {
+    if (level != MS_LOG_SPACE_OK && space->quorum_level == MS_LOG_SPACE_OK) {
         ms_log(MS_LOG_ERROR, "no majority has room on its disks: writes are refused",
                MS_F_U64("full_members", space->count));
     }
-    space->of_majority = level;
-    if (space->has_put_off && !node->log.stalled) {
-        space->has_put_off = false;
+    space->quorum_level = level;
+    if (space->has_deferred_proposals && !node->log.write_stalled) {
+        space->has_deferred_proposals = false;
         api_clients_proposals_lost(&node->api, node->basic.term);
     }
-    if (node->log.full == MS_LOG_SPACE_OK || node->basic.state == RAFT_STATE_LEADER) {
-        space->short_bytes = 0;
-        space->declines = false;
+    if (node->log.space_level == MS_LOG_SPACE_OK || node->basic.state == RAFT_STATE_LEADER) {
+        space->low_space_bytes = 0;
+        space->drops_appends = false;
     }
     if (space->sent_level == raftd_node_local_space(node) && !space->resend_level) {
         return;
@@ -187,10 +187,10 @@ void raftd_node_check_space(struct raftd_node *node)
 void raftd_node_clear_peer_space(struct raftd_node *node, node_id peer)
 {
     struct node_space *space = &node->space;
-    const size_t at = find(space, peer);
+    const size_t pos = find(space, peer);
 
-    if (at < space->count) {
-        space->lacking[at] = space->lacking[--space->count];
+    if (pos < space->count) {
+        space->low_peers[pos] = space->low_peers[--space->count];
     }
 }
 
@@ -205,7 +205,7 @@ void raftd_node_handle_space(struct raftd_node *node, node_id from, const uint8_
     }
     raftd_node_clear_peer_space(node, from);
     if (data[0] != MS_LOG_SPACE_OK && space->count < MS_STATUS_MEMBERS_MAX) {
-        space->lacking[space->count++] =
+        space->low_peers[space->count++] =
             (struct node_peer_space){.id = from, .level = (enum ms_log_space_level)data[0]};
     }
 }

@@ -61,7 +61,7 @@ static void join(struct raftd_node *node)
 }
 
 /* What to do with an empty log. */
-static void begin(struct raftd_node *node)
+static void start_with_empty_log(struct raftd_node *node)
 {
     const struct ms_hard_state *hard = &node->log.state.hard_state;
 
@@ -83,7 +83,7 @@ void raftd_node_bootstrapped(struct raftd_node *node)
 }
 
 /* What has to hold between log and state machine. */
-static int check(struct raftd_node *node)
+static int check_consistency(struct raftd_node *node)
 {
     const struct ms_log_state *state = &node->log.state;
     raft_index applied = node->apply.applied;
@@ -208,8 +208,8 @@ void raftd_node_start(struct raftd_node *node)
         return;
     }
     if (log_is_empty(node)) {
-        begin(node);
-    } else if (may_run(node) && check(node) == MS_OK) {
+        start_with_empty_log(node);
+    } else if (may_run(node) && check_consistency(node) == MS_OK) {
         resume(node);
     }
 }
@@ -224,7 +224,7 @@ void raftd_node_stop_loading(struct raftd_node *node)
 /* ---- loading ---- */
 
 /* Whether the entries can follow what is loaded already. */
-static bool continues(const struct raftd_node *node, const struct raft_slice *entries)
+static bool is_contiguous(const struct raftd_node *node, const struct raft_slice *entries)
 {
     const struct raft_entry *first = &entries->entries[0];
     const struct raft_entry *last = &entries->entries[entries->count - 1];
@@ -252,7 +252,7 @@ int raftd_node_load(struct raftd_node *node)
         }
         rc = log_reader_entries(&node->reader, next, end, RAFT_NO_LIMIT, &entries);
         if (rc == MS_OK) {
-            rc = continues(node, &entries)
+            rc = is_contiguous(node, &entries)
                      ? entry_store_append(&node->store, entries.entries, entries.count)
                      : MS_EPROTO;
             raft_slice_release(&entries);

@@ -47,7 +47,7 @@ static void set_log_rejects(struct store_node *node, bool rejects)
         ms_metrics_set(node->options.metrics, MS_METRIC_WAL_FULL, rejects ? 1 : 0);
     }
     if (rejects && !node->write_stall.log_rejects) {
-        ms_log_err(MS_LOG_ERROR, "no room for the log: writes are refused", &node->write_stall.log_why);
+        ms_log_err(MS_LOG_ERROR, "no room for the log: writes are refused", &node->write_stall.log_full_reason);
     } else if (!rejects && node->write_stall.log_rejects) {
         ms_log_plain(MS_LOG_INFO, "there is room for the log again");
     }
@@ -64,7 +64,7 @@ static bool should_wait_for_space(struct store_node *node, bool is_full, struct 
         state->last_had_space_at = now;
         return replaced - state->replaced_at_rejection >= REPLACED_BYTES_MIN;
     }
-    if (state->pace.waits_for_space && ms_clock_elapsed_ms(state->last_had_space_at, now) <
+    if (state->stall.waits_for_space && ms_clock_elapsed_ms(state->last_had_space_at, now) <
                                       node->options.config->request_timeout_ms / 2) {
         return true;
     }
@@ -76,27 +76,27 @@ void write_stall_update(struct store_node *node, struct ms_instant now)
 {
     const bool on_disk = engine_is_on_disk(node->parts.engine);
     struct write_stall *state = &node->write_stall;
-    struct log_thread_pace pace;
+    struct log_thread_write_stall stall;
     struct engine_stats stats;
     bool is_full;
 
     engine_stats(node->parts.engine, &stats);
     state->engine_full = stats.memory_full;
     is_full = state->log_full || (on_disk && state->engine_full);
-    pace.waits_for_space = should_wait_for_space(node, is_full, now);
-    pace.stalls = is_full ? pace.waits_for_space : checkpointer_lags(node->checkpointer, now);
-    if (pace.stalls != state->pace.stalls || pace.waits_for_space != state->pace.waits_for_space) {
-        if (pace.stalls && !state->pace.stalls && node->options.metrics != NULL) {
+    stall.waits_for_space = should_wait_for_space(node, is_full, now);
+    stall.stalls = is_full ? stall.waits_for_space : checkpointer_needs_write_stall(node->checkpointer, now);
+    if (stall.stalls != state->stall.stalls || stall.waits_for_space != state->stall.waits_for_space) {
+        if (stall.stalls && !state->stall.stalls && node->options.metrics != NULL) {
             ms_metrics_add(node->options.metrics, MS_METRIC_WRITE_STALLS, 1);
         }
-        state->pace = pace;
-        log_thread_set_pace(node->log, pace);
+        state->stall = stall;
+        log_thread_set_write_stall(node->log, stall);
     }
-    set_engine_rejects(node, &stats, state->engine_full && !(on_disk && pace.waits_for_space));
-    set_log_rejects(node, state->log_full && !pace.waits_for_space);
+    set_engine_rejects(node, &stats, state->engine_full && !(on_disk && stall.waits_for_space));
+    set_log_rejects(node, state->log_full && !stall.waits_for_space);
 }
 
 uint64_t store_node_tick_ms(const struct store_node *node)
 {
-    return node->write_stall.pace.stalls ? STORE_NODE_STALL_TICK_MS : STORE_NODE_TICK_MS;
+    return node->write_stall.stall.stalls ? STORE_NODE_STALL_TICK_MS : STORE_NODE_TICK_MS;
 }

@@ -16,22 +16,22 @@
 struct process {
     struct ms_worker *worker; /* borrowed */
     struct store_node *node;
-    void *ages; /* a mapped struct ages */
+    void *apply_times; /* a mapped struct ages */
     uv_loop_t loop;
     uv_poll_t control; /* the supervisor has sent something */
     uv_poll_t wake;    /* the node has something to do */
     uv_timer_t tick;
     uv_idle_t busy; /* active while the node has more to do: the loop does not wait then */
     int exit_status;
-    bool leaving;  /* exit_status is final */
+    bool exiting;  /* exit_status is final */
     bool stopping; /* in the orderly way */
 };
 
-static void leave(struct process *process, int exit_status)
+static void request_exit(struct process *process, int exit_status)
 {
-    if (!process->leaving) {
+    if (!process->exiting) {
         process->exit_status = exit_status;
-        process->leaving = true;
+        process->exiting = true;
     }
     uv_stop(&process->loop);
 }
@@ -39,7 +39,7 @@ static void leave(struct process *process, int exit_status)
 static void fail(struct process *process, int exit_status, const struct ms_err *err)
 {
     ms_log_err(MS_LOG_ERROR, "cannot go on", err);
-    leave(process, exit_status);
+    request_exit(process, exit_status);
 }
 
 static void on_busy(uv_idle_t *handle);
@@ -66,7 +66,7 @@ static void run_node(struct process *process)
 {
     struct ms_err err = {.status = MS_OK};
 
-    if (!process->leaving) {
+    if (!process->exiting) {
         after_run(process, store_node_run(process->node, ms_clock_now(), &err), &err);
     }
 }
@@ -100,7 +100,7 @@ static void on_tick(uv_timer_t *handle)
     struct process *process = handle->data;
     struct ms_err err = {.status = MS_OK};
 
-    if (!process->leaving) {
+    if (!process->exiting) {
         after_run(process, store_node_tick(process->node, ms_clock_now(), &err), &err);
     }
 }
@@ -138,8 +138,8 @@ static void on_stop(void *ctx)
 {
     struct process *process = ctx;
 
-    process->stopping = !process->leaving;
-    leave(process, MS_EXIT_OK);
+    process->stopping = !process->exiting;
+    request_exit(process, MS_EXIT_OK);
 }
 
 static bool is_stopped(void *ctx)
@@ -152,17 +152,17 @@ static void on_take_snapshot(void *ctx, const struct ms_control_take_snapshot *r
     store_node_take_snapshot(((struct process *)ctx)->node, request);
 }
 
-static void on_taken(void *ctx, const struct ms_control_snapshot_taken *taken, int fd)
+static void on_snapshot_taken(void *ctx, const struct ms_control_snapshot_taken *taken, int fd)
 {
     ms_worker_snapshot_taken(((struct process *)ctx)->worker, taken, fd);
 }
 
-static void on_not_taken(void *ctx, uint64_t request, const struct ms_err *err)
+static void on_snapshot_failed(void *ctx, uint64_t request, const struct ms_err *err)
 {
     ms_worker_snapshot_failed(((struct process *)ctx)->worker, request, err);
 }
 
-static void on_bad_peer(void *ctx, const struct ms_link_info *peer, const char *text)
+static void on_protocol_violation(void *ctx, const struct ms_link_info *peer, const char *text)
 {
     struct process *process = ctx;
 
@@ -177,7 +177,7 @@ static void on_bad_peer(void *ctx, const struct ms_link_info *peer, const char *
  * What a start that failed should make of the process. A disk that refuses the very first start of
  * a node is for its operator; one that failed under a running node may be read again.
  */
-static int exit_of_start(int rc, enum ms_worker_end previous_end)
+static int startup_exit_code(int rc, enum ms_worker_end previous_end)
 {
     switch (rc) {
     case MS_ECORRUPT:
@@ -196,18 +196,18 @@ static int exit_of_start(int rc, enum ms_worker_end previous_end)
 }
 
 /* The supervisor keeps them for the next storaged. One that crashed may have written anywhere. */
-static int map_ages(struct process *process, struct ms_err *err)
+static int map_apply_times(struct process *process, struct ms_err *err)
 {
-    int fd = ms_worker_kept(process->worker);
+    int fd = ms_worker_stored_fd(process->worker);
     int rc;
 
     if (fd >= 0 && ms_worker_identity(process->worker)->previous_end != MS_END_CRASHED) {
-        return ms_shm_map(fd, sizeof(struct ages), true, &process->ages, err);
+        return ms_shm_map(fd, sizeof(struct apply_times), true, &process->apply_times, err);
     }
-    rc = ms_shm_create("metastore-ages", sizeof(struct ages), "", 0, &fd, err);
+    rc = ms_shm_create("metastore-ages", sizeof(struct apply_times), "", 0, &fd, err);
     if (rc == MS_OK) {
-        ms_worker_keep(process->worker, fd);
-        rc = ms_shm_map(fd, sizeof(struct ages), true, &process->ages, err);
+        ms_worker_store_fd(process->worker, fd);
+        rc = ms_shm_map(fd, sizeof(struct apply_times), true, &process->apply_times, err);
         (void)close(fd);
     }
     return rc;
@@ -222,10 +222,10 @@ static int create_node(struct process *process, struct ms_err *err)
         .data_id = ms_worker_identity(process->worker)->data_id,
         .page = ms_worker_status_page(process->worker),
         .metrics = ms_worker_metrics(process->worker),
-        .ages = process->ages,
-        .report_peer = on_bad_peer,
+        .apply_times = process->apply_times,
+        .report_peer = on_protocol_violation,
         .is_stopped = is_stopped,
-        .snapshot_events = {.taken = on_taken, .failed = on_not_taken, .ctx = process},
+        .snapshot_events = {.taken = on_snapshot_taken, .failed = on_snapshot_failed, .ctx = process},
         .ctx = process,
     };
 
@@ -294,7 +294,7 @@ static void run(struct process *process)
     ms_worker_dispatch(process->worker);
     ms_worker_ready(process->worker);
     run_node(process);
-    if (!process->leaving) {
+    if (!process->exiting) {
         (void)uv_run(&process->loop, UV_RUN_DEFAULT);
     }
 }
@@ -310,7 +310,7 @@ int storaged_process_run(struct ms_worker *worker)
         ms_log_err(MS_LOG_ERROR, "cannot start", &err);
         return MS_EXIT_INTERNAL;
     }
-    rc = map_ages(&process, &err);
+    rc = map_apply_times(&process, &err);
     if (rc == MS_OK) {
         rc = create_node(&process, &err);
     }
@@ -318,7 +318,7 @@ int storaged_process_run(struct ms_worker *worker)
         run(&process);
     } else {
         ms_log_err(MS_LOG_ERROR, "cannot start", &err);
-        process.exit_status = exit_of_start(rc, ms_worker_identity(worker)->previous_end);
+        process.exit_status = startup_exit_code(rc, ms_worker_identity(worker)->previous_end);
     }
     uv_walk(&process.loop, close_handle, NULL);
     do { /* until all are closed; the first run may only find that it was told to stop */
@@ -330,8 +330,8 @@ int storaged_process_run(struct ms_worker *worker)
     } else {
         store_node_destroy(process.node);
     }
-    if (process.ages != NULL) {
-        (void)munmap(process.ages, sizeof(struct ages));
+    if (process.apply_times != NULL) {
+        (void)munmap(process.apply_times, sizeof(struct apply_times));
     }
     return process.exit_status;
 }

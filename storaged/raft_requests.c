@@ -7,7 +7,7 @@ void raft_requests_reset(struct raft_requests *requests)
 {
     log_reads_reset(&requests->reads);
     snapshot_outgoing_reset(requests->out);
-    snapshot_in_reset(requests->in);
+    snapshot_incoming_reset(requests->in);
 }
 
 int raft_requests_handle(struct raft_requests *requests, const struct ms_ipc_message *message,
@@ -31,22 +31,22 @@ int raft_requests_handle(struct raft_requests *requests, const struct ms_ipc_mes
         snapshot_outgoing_reverify(requests->out, body);
         return MS_OK;
     case MS_IPC_SNAP_RECEIVE:
-        snapshot_in_receive(requests->in, body);
+        snapshot_incoming_receive(requests->in, body);
         return MS_OK;
     case MS_IPC_SNAP_WRITE:
-        snapshot_in_write(requests->in, body, message->payload, message->payload_bytes);
+        snapshot_incoming_write(requests->in, body, message->payload, message->payload_bytes);
         return MS_OK;
     case MS_IPC_SNAP_ABANDON:
-        snapshot_in_abandon(requests->in, body);
+        snapshot_incoming_abandon(requests->in, body);
         return MS_OK;
     default: /* ms_link_receive lets only what may come to storaged through */
         return MS_EPROTO;
     }
 }
 
-bool raft_requests_is_due(const struct raft_requests *requests)
+bool raft_requests_has_pending(const struct raft_requests *requests)
 {
-    return snapshot_outgoing_is_due(requests->out) || snapshot_in_is_due(requests->in);
+    return snapshot_outgoing_is_due(requests->out) || snapshot_incoming_is_due(requests->in);
 }
 
 int raft_requests_send_pending(struct raft_requests *requests, struct ms_link *link)

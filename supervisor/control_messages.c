@@ -48,36 +48,36 @@ static void on_ready(struct supervisor *s, struct worker *worker)
         return;
     }
     worker->state = WORKER_RUNNING;
-    worker->unable = false;
+    worker->failing = false;
     worker->ready_at = ms_clock_now();
     if (worker->lost_at.ns != 0) {
         ms_metrics_add(s->metrics, worker->role->downtime_metric,
                        ms_clock_elapsed_ns(worker->lost_at, worker->ready_at));
     }
-    if (!worker->ending) {
+    if (!worker->terminating) {
         (void)uv_timer_stop(&worker->timer);
     }
     ms_log(MS_LOG_INFO, "worker ready", MS_F_STR("worker", worker->name),
            MS_F_I64("pid", worker->pid),
            MS_F_U64("start_ms", ms_clock_elapsed_ms(worker->started_at, worker->ready_at)));
-    announce_workers(s);
+    service_status_workers_changed(s);
 }
 
 static void on_peer_corrupt(struct supervisor *s, struct worker *reporter, const void *payload)
 {
     struct ms_control_peer_corrupt report;
-    struct worker *accused;
+    struct worker *offender;
 
     memcpy(&report, payload, sizeof(report));
     report.text[sizeof(report.text) - 1] = '\0';
-    accused = worker_table_by_role(&s->workers, report.role, report.instance);
-    if (accused == NULL || !worker_table_linked(accused->role->role, reporter->role->role)) {
+    offender = worker_table_by_role(&s->workers, report.role, report.instance);
+    if (offender == NULL || !worker_table_linked(offender->role->role, reporter->role->role)) {
         on_protocol_error(reporter, "PEER_CORRUPT about no neighbour");
         return;
     }
-    ms_log(MS_LOG_ERROR, "worker broke the protocol of a link", MS_F_STR("worker", accused->name),
+    ms_log(MS_LOG_ERROR, "worker broke the protocol of a link", MS_F_STR("worker", offender->name),
            MS_F_STR("reporter", reporter->name), MS_F_STR("error", report.text));
-    worker_replace(accused, KILL_PROTOCOL);
+    worker_replace(offender, KILL_PROTOCOL);
 }
 
 static void on_member_response(struct supervisor *s, struct worker *worker, const void *payload)
@@ -190,9 +190,9 @@ static void on_message(struct supervisor *s, struct worker *worker,
     case MS_CONTROL_SNAPSHOT_FAILED:
         on_snapshot_failed(s, worker, message->payload);
         break;
-    case MS_CONTROL_KEEP:
-        ms_file_close(worker->kept_fd);
-        worker->kept_fd = message->fds[0];
+    case MS_CONTROL_STORE_FD:
+        ms_file_close(worker->stored_fd);
+        worker->stored_fd = message->fds[0];
         break;
     case MS_CONTROL_WELCOME:
     case MS_CONTROL_STATUS_PAGE:
@@ -209,7 +209,7 @@ static void on_message(struct supervisor *s, struct worker *worker,
     case MS_CONTROL_MEMBER_REQUEST:
     case MS_CONTROL_READ_INDEX:
     case MS_CONTROL_TAKE_SNAPSHOT:
-    case MS_CONTROL_KEPT:
+    case MS_CONTROL_STORED_FD:
         break; /* ours; ms_control_receive does not let them through */
     }
 }

@@ -47,7 +47,7 @@ static void check_start(struct supervisor *s, struct worker *worker)
 
     if (cpu_ticks != worker->cpu_ticks) {
         worker->cpu_ticks = cpu_ticks;
-        lifecycle_prolong_start(s, worker);
+        lifecycle_extend_start(s, worker);
     }
 }
 
@@ -55,11 +55,11 @@ static void check_start(struct supervisor *s, struct worker *worker)
  * One command may take storaged long, as a delete of millions of keys does. To end it for that
  * would help nobody: its successor has to apply the same command.
  */
-static void excuse_work(struct worker *worker, struct ms_instant now)
+static void extend_if_busy(struct worker *worker, struct ms_instant now)
 {
-    if (worker->role->role == MS_ROLE_STORAGED && !liveness_wants_ping(&worker->liveness) &&
-        process_is_working(worker->pid)) {
-        liveness_excuse(&worker->liveness, now);
+    if (worker->role->role == MS_ROLE_STORAGED && !liveness_ping_due(&worker->liveness) &&
+        process_is_runnable(worker->pid)) {
+        liveness_extend(&worker->liveness, now);
     }
 }
 
@@ -79,16 +79,16 @@ void health_check(struct supervisor *s)
 {
     struct ms_instant now = ms_clock_now();
     uint64_t deadline_ms = s->config.liveness_deadline_ms;
-    bool slept = ms_clock_elapsed_ms(s->last_tick, now) >= deadline_ms / 2;
+    bool was_suspended = ms_clock_elapsed_ms(s->last_tick, now) >= deadline_ms / 2;
 
     s->last_tick = now;
     measure_memory(s);
     for (size_t i = 0; i < s->workers.count; i++) {
         struct worker *worker = &s->workers.workers[i];
         struct ms_control_ping ping;
-        uint64_t silence_ms;
+        uint64_t unresponsive_ms;
 
-        if (worker->ending) {
+        if (worker->terminating) {
             continue;
         }
         if (worker->state == WORKER_STARTING || worker->state == WORKER_STOPPING) {
@@ -103,16 +103,16 @@ void health_check(struct supervisor *s)
         }
         /* Timers run before sockets: an answer may lie there unread. */
         control_messages_receive(s, worker);
-        if (slept) {
+        if (was_suspended) {
             liveness_restart(&worker->liveness, now);
         }
-        excuse_work(worker, now);
-        silence_ms = liveness_silence_ms(&worker->liveness, now);
-        if (silence_ms >= deadline_ms) {
+        extend_if_busy(worker, now);
+        unresponsive_ms = liveness_unresponsive_ms(&worker->liveness, now);
+        if (unresponsive_ms >= deadline_ms) {
             ms_log(MS_LOG_ERROR, "worker does not answer", MS_F_STR("worker", worker->name),
-                   MS_F_I64("pid", worker->pid), MS_F_U64("silence_ms", silence_ms));
+                   MS_F_I64("pid", worker->pid), MS_F_U64("silence_ms", unresponsive_ms));
             worker_replace(worker, KILL_HUNG);
-        } else if (is_pinged(worker) && liveness_wants_ping(&worker->liveness)) {
+        } else if (is_pinged(worker) && liveness_ping_due(&worker->liveness)) {
             ping.seq = liveness_sent(&worker->liveness, now);
             worker_send(worker, MS_CONTROL_PING, &ping, NULL);
         }
@@ -127,7 +127,7 @@ bool health_is_good(const struct supervisor *s)
         const struct worker *worker = &s->workers.workers[i];
 
         if (is_pinged(worker) &&
-            liveness_silence_ms(&worker->liveness, now) >= s->config.liveness_deadline_ms) {
+            liveness_unresponsive_ms(&worker->liveness, now) >= s->config.liveness_deadline_ms) {
             return false;
         }
     }

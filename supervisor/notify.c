@@ -20,12 +20,12 @@
 #include "common/file.h"
 
 #define STATUS_BYTES     256
-#define NEEDED_TIMEOUT_S 1
+#define REQUIRED_TIMEOUT_S 1
 
 /* How much a message matters. */
 enum urgency {
-    DISPENSABLE, /* not waited for */
-    NEEDED,      /* worth a moment of waiting */
+    BEST_EFFORT, /* not waited for */
+    REQUIRED,      /* worth a moment of waiting */
 };
 
 /*
@@ -34,7 +34,7 @@ enum urgency {
  */
 static int send_state(const char *state, enum urgency urgency, struct ms_err *err)
 {
-    const struct timeval timeout = {.tv_sec = NEEDED_TIMEOUT_S};
+    const struct timeval timeout = {.tv_sec = REQUIRED_TIMEOUT_S};
     const char *path = getenv("NOTIFY_SOCKET");
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     size_t path_bytes;
@@ -56,7 +56,7 @@ static int send_state(const char *state, enum urgency urgency, struct ms_err *er
     }
     fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof(timeout)) != 0 ||
-        sendto(fd, state, strlen(state), MSG_NOSIGNAL | (urgency == NEEDED ? 0 : MSG_DONTWAIT),
+        sendto(fd, state, strlen(state), MSG_NOSIGNAL | (urgency == REQUIRED ? 0 : MSG_DONTWAIT),
                (const struct sockaddr *)&address,
                (socklen_t)(offsetof(struct sockaddr_un, sun_path) + path_bytes)) < 0) {
         rc = ms_err_set(err, errno == EAGAIN ? MS_EAGAIN : MS_EIO, errno, "tell %s \"%s\"", path,
@@ -68,7 +68,7 @@ static int send_state(const char *state, enum urgency urgency, struct ms_err *er
 
 int notify_ready(struct ms_err *err)
 {
-    return send_state("READY=1", NEEDED, err);
+    return send_state("READY=1", REQUIRED, err);
 }
 
 int notify_reloading(struct ms_err *err)
@@ -78,17 +78,17 @@ int notify_reloading(struct ms_err *err)
     /* The time stamp lets systemd tell this reload from a READY that was sent earlier. */
     (void)snprintf(state, sizeof(state), "RELOADING=1\nMONOTONIC_USEC=%" PRIu64,
                    ms_clock_monotonic_us());
-    return send_state(state, NEEDED, err);
+    return send_state(state, REQUIRED, err);
 }
 
 int notify_stopping(struct ms_err *err)
 {
-    return send_state("STOPPING=1", NEEDED, err);
+    return send_state("STOPPING=1", REQUIRED, err);
 }
 
 int notify_watchdog(struct ms_err *err)
 {
-    return send_state("WATCHDOG=1", DISPENSABLE, err);
+    return send_state("WATCHDOG=1", BEST_EFFORT, err);
 }
 
 int notify_extend(uint64_t timeout_ms, struct ms_err *err)
@@ -96,7 +96,7 @@ int notify_extend(uint64_t timeout_ms, struct ms_err *err)
     char state[64];
 
     (void)snprintf(state, sizeof(state), "EXTEND_TIMEOUT_USEC=%" PRIu64, timeout_ms * 1000);
-    return send_state(state, DISPENSABLE, err);
+    return send_state(state, BEST_EFFORT, err);
 }
 
 int notify_status(struct ms_err *err, const char *format, ...)
@@ -109,7 +109,7 @@ int notify_status(struct ms_err *err, const char *format, ...)
     (void)vsnprintf(text, sizeof(text), format, args);
     va_end(args);
     (void)snprintf(state, sizeof(state), "STATUS=%s", text);
-    return send_state(state, DISPENSABLE, err);
+    return send_state(state, BEST_EFFORT, err);
 }
 
 uint64_t notify_watchdog_interval_ms(void)

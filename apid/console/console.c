@@ -60,7 +60,7 @@ static bool is_text(struct request_text text, const char *wanted)
     return skip(&text, wanted) && text.len_bytes == 0;
 }
 
-bool console_is_meant(const struct request_input *input)
+bool console_matches_request(const struct request_input *input)
 {
     struct request_text target = input->target;
 
@@ -74,9 +74,9 @@ static struct response response_of(const struct console_file *file)
                            .type = file->type,
                            .body = file->begin,
                            .body_bytes = bytes_of(file),
-                           .body_stays = true,
+                           .body_is_stable = true,
                            .is_immutable = file != &console_page,
-                           .policy = policy};
+                           .security_policy = policy};
 }
 
 static struct response page_response(const struct console *console, struct http_exchange exchange)

@@ -24,7 +24,7 @@ struct console {
 void console_init(struct console *console);
 
 /* A sound GET or HEAD below /ui/. All other requests for those names are REST's to refuse. */
-bool console_is_meant(const struct request_input *input);
+bool console_matches_request(const struct request_input *input);
 
 /* Answers such a request at once. */
 void console_on_request(const struct console *console, struct http_exchange exchange,

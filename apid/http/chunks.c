@@ -13,16 +13,16 @@ enum state {
     IN_SIZE,
     AFTER_SIZE, /* spaces */
     IN_EXTENSION,
-    SIZE_ENDS, /* a line feed has to come */
+    SIZE_LF, /* a line feed has to come */
     IN_DATA,
-    DATA_ENDS, /* a carriage return has to come, then a line feed */
-    DATA_ENDED,
-    TRAILER_BEGINS, /* the first byte of a line, which is empty at the end of the body */
+    DATA_CR, /* a carriage return has to come, then a line feed */
+    DATA_LF,
+    TRAILER_START, /* the first byte of a line, which is empty at the end of the body */
     IN_TRAILER,
-    TRAILER_ENDS,
-    BODY_ENDS,
-    WHOLE,
-    BROKEN,
+    TRAILER_LF,
+    BODY_LF,
+    COMPLETE,
+    INVALID,
 };
 
 static int digit_of(char byte)
@@ -36,7 +36,7 @@ static int digit_of(char byte)
 
 static enum state expect(char byte, char expected, enum state next)
 {
-    return byte == expected ? next : BROKEN;
+    return byte == expected ? next : INVALID;
 }
 
 /* Within a line whose text does not matter. */
@@ -45,7 +45,7 @@ static enum state skip(char byte, enum state same, enum state end)
     if (byte == '\r') {
         return end;
     }
-    return byte == '\n' || byte == '\0' ? BROKEN : same;
+    return byte == '\n' || byte == '\0' ? INVALID : same;
 }
 
 /* Behind the digits. Spaces are let through, as RFC 9112 7.1.1 asks, and nothing after them. */
@@ -54,7 +54,7 @@ static enum state parse_size_end(char byte)
     if (byte == ';') {
         return IN_EXTENSION;
     }
-    return byte == ' ' || byte == '\t' ? AFTER_SIZE : expect(byte, '\r', SIZE_ENDS);
+    return byte == ' ' || byte == '\t' ? AFTER_SIZE : expect(byte, '\r', SIZE_LF);
 }
 
 static enum state parse_size(struct phr_chunked_decoder *decoder, char byte)
@@ -62,16 +62,16 @@ static enum state parse_size(struct phr_chunked_decoder *decoder, char byte)
     const int digit = digit_of(byte);
 
     if (digit < 0) {
-        return decoder->_hex_count > 0 ? parse_size_end(byte) : BROKEN;
+        return decoder->_hex_count > 0 ? parse_size_end(byte) : INVALID;
     }
     decoder->bytes_left_in_chunk = decoder->bytes_left_in_chunk * 16 + (size_t)digit;
-    return decoder->_hex_count < SIZE_DIGITS_MAX ? IN_SIZE : BROKEN;
+    return decoder->_hex_count < SIZE_DIGITS_MAX ? IN_SIZE : INVALID;
 }
 
 /* A byte of the line that begins a chunk. */
 static enum state parse_size_line(struct phr_chunked_decoder *decoder, char byte)
 {
-    enum state next = BROKEN;
+    enum state next = INVALID;
 
     switch ((enum state)decoder->_state) {
     case IN_SIZE:
@@ -81,30 +81,30 @@ static enum state parse_size_line(struct phr_chunked_decoder *decoder, char byte
         next = parse_size_end(byte);
         break;
     case IN_EXTENSION:
-        next = skip(byte, IN_EXTENSION, SIZE_ENDS);
+        next = skip(byte, IN_EXTENSION, SIZE_LF);
         break;
     default: /* SIZE_ENDS */
         decoder->_hex_count = 0;
-        return expect(byte, '\n', decoder->bytes_left_in_chunk > 0 ? IN_DATA : TRAILER_BEGINS);
+        return expect(byte, '\n', decoder->bytes_left_in_chunk > 0 ? IN_DATA : TRAILER_START);
     }
-    return ++decoder->_hex_count < SIZE_LINE_MAX ? next : BROKEN;
+    return ++decoder->_hex_count < SIZE_LINE_MAX ? next : INVALID;
 }
 
 /* A byte of the lines behind the last chunk. */
 static enum state parse_trailer(struct phr_chunked_decoder *decoder, char byte)
 {
     if (++decoder->bytes_left_in_chunk > TRAILER_BYTES_MAX) {
-        return BROKEN;
+        return INVALID;
     }
     switch ((enum state)decoder->_state) {
-    case TRAILER_BEGINS:
-        return skip(byte, IN_TRAILER, BODY_ENDS);
+    case TRAILER_START:
+        return skip(byte, IN_TRAILER, BODY_LF);
     case IN_TRAILER:
-        return skip(byte, IN_TRAILER, TRAILER_ENDS);
-    case TRAILER_ENDS:
-        return expect(byte, '\n', TRAILER_BEGINS);
+        return skip(byte, IN_TRAILER, TRAILER_LF);
+    case TRAILER_LF:
+        return expect(byte, '\n', TRAILER_START);
     default: /* BODY_ENDS */
-        return expect(byte, '\n', WHOLE);
+        return expect(byte, '\n', COMPLETE);
     }
 }
 
@@ -112,10 +112,10 @@ static enum state parse_byte(struct phr_chunked_decoder *decoder, char byte)
 {
     const enum state state = (enum state)decoder->_state;
 
-    if (state == DATA_ENDS) {
-        return expect(byte, '\r', DATA_ENDED);
+    if (state == DATA_CR) {
+        return expect(byte, '\r', DATA_LF);
     }
-    if (state == DATA_ENDED) {
+    if (state == DATA_LF) {
         return expect(byte, '\n', IN_SIZE);
     }
     return state < IN_DATA ? parse_size_line(decoder, byte) : parse_trailer(decoder, byte);
@@ -127,7 +127,7 @@ ssize_t phr_decode_chunked(struct phr_chunked_decoder *decoder, char *buffer, si
     size_t data_bytes = 0;
     size_t at = 0;
 
-    while (at < end && decoder->_state != WHOLE && decoder->_state != BROKEN) {
+    while (at < end && decoder->_state != COMPLETE && decoder->_state != INVALID) {
         size_t copy_bytes = end - at;
 
         if (decoder->_state != IN_DATA) {
@@ -141,14 +141,14 @@ ssize_t phr_decode_chunked(struct phr_chunked_decoder *decoder, char *buffer, si
         data_bytes += copy_bytes;
         at += copy_bytes;
         decoder->bytes_left_in_chunk -= copy_bytes;
-        decoder->_state = decoder->bytes_left_in_chunk > 0 ? IN_DATA : DATA_ENDS;
+        decoder->_state = decoder->bytes_left_in_chunk > 0 ? IN_DATA : DATA_CR;
     }
-    if (decoder->_state == BROKEN) {
-        return CHUNKS_BROKEN;
+    if (decoder->_state == INVALID) {
+        return CHUNKED_DECODER_INVALID;
     }
     *len_bytes = data_bytes;
-    if (decoder->_state != WHOLE) {
-        return CHUNKS_INCOMPLETE;
+    if (decoder->_state != COMPLETE) {
+        return CHUNKED_DECODER_INCOMPLETE;
     }
     memmove(buffer + data_bytes, buffer + at, end - at);
     return (ssize_t)(end - at);

@@ -12,8 +12,8 @@
 #include <sys/types.h>
 
 enum {
-    CHUNKS_BROKEN = -1,     /* where the body ends is in doubt */
-    CHUNKS_INCOMPLETE = -2, /* more has to come */
+    CHUNKED_DECODER_INVALID = -1,     /* where the body ends is in doubt */
+    CHUNKED_DECODER_INCOMPLETE = -2, /* more has to come */
 };
 
 /* All zero before the first call. */

@@ -7,7 +7,7 @@
 
 #include "apid/http/private.h"
 
-#define PREFLIGHT_LASTS_S "600"
+#define PREFLIGHT_MAX_AGE_S "600"
 
 static void add(h2o_mem_pool_t *pool, h2o_headers_t *headers, const char *name, const char *value)
 {
@@ -36,7 +36,7 @@ static bool is_same_origin(struct http_exchange exchange, struct request_text or
 }
 
 /* Browsers send some writes without asking first, so it is not enough to withhold the answer. */
-static bool is_foreign(struct http_exchange exchange)
+static bool is_disallowed(struct http_exchange exchange)
 {
     const char *allowed = exchange.server->options.origins;
     struct request_text origin;
@@ -51,7 +51,7 @@ static bool is_foreign(struct http_exchange exchange)
 
 bool http_handle_cors(struct http_exchange exchange, const struct request_input *input)
 {
-    if (is_foreign(exchange)) {
+    if (is_disallowed(exchange)) {
         const struct response rejection = response_error(API_ERROR_ORIGIN);
 
         http_respond(exchange, &rejection);
@@ -87,5 +87,5 @@ void http_add_cors(const struct http_server *server, h2o_mem_pool_t *pool,
     add(pool, headers, "access-control-allow-methods", "*");
     add(pool, headers, "access-control-allow-headers", "*, authorization");
     add(pool, headers, "access-control-expose-headers", "*");
-    add(pool, headers, "access-control-max-age", PREFLIGHT_LASTS_S);
+    add(pool, headers, "access-control-max-age", PREFLIGHT_MAX_AGE_S);
 }

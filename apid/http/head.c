@@ -24,16 +24,16 @@
 #define TE        1024u /* may say one thing only */
 #define FORBIDDEN 2048u /* belongs to HTTP/1 */
 
-static unsigned part_of(const uint8_t *name, size_t name_bytes)
+static unsigned flag_for_name(const uint8_t *name, size_t name_bytes)
 {
 #define ROW(name_, part_)                                                 \
     {                                                                     \
-        .name = (name_), .name_bytes = sizeof(name_) - 1, .part = (part_) \
+        .name = (name_), .name_bytes = sizeof(name_) - 1, .flag = (part_) \
     }
     static const struct {
         const char *name;
         size_t name_bytes;
-        unsigned part;
+        unsigned flag;
     } rows[] = {
         ROW(":method", METHOD),
         ROW(":scheme", SCHEME),
@@ -52,7 +52,7 @@ static unsigned part_of(const uint8_t *name, size_t name_bytes)
 
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         if (rows[i].name_bytes == name_bytes && memcmp(rows[i].name, name, name_bytes) == 0) {
-            return rows[i].part;
+            return rows[i].flag;
         }
     }
     return 0;
@@ -79,9 +79,9 @@ static bool read_length(struct h2_header_check *check, const uint8_t *value, siz
     return check->has_length;
 }
 
-static bool read_value(struct h2_header_check *check, unsigned part, const uint8_t *value, size_t value_bytes)
+static bool read_value(struct h2_header_check *check, unsigned flag, const uint8_t *value, size_t value_bytes)
 {
-    switch (part) {
+    switch (flag) {
     case METHOD:
         check->flags |= is_text(value, value_bytes, "CONNECT") ? CONNECT : 0;
         check->flags |= is_text(value, value_bytes, "OPTIONS") ? OPTIONS : 0;
@@ -101,23 +101,23 @@ static bool read_value(struct h2_header_check *check, unsigned part, const uint8
     }
 }
 
-static bool may_add(const struct h2_header_check *check, unsigned part, bool is_pseudo)
+static bool may_add(const struct h2_header_check *check, unsigned flag, bool is_pseudo)
 {
-    return (part & ONCE & check->flags) == 0 &&
-           (!is_pseudo || (part != 0 && (check->flags & REGULAR) == 0));
+    return (flag & ONCE & check->flags) == 0 &&
+           (!is_pseudo || (flag != 0 && (check->flags & REGULAR) == 0));
 }
 
 void h2_header_check_add(struct h2_header_check *check, const uint8_t *name, size_t name_bytes, const uint8_t *value,
               size_t value_bytes)
 {
-    const unsigned part = part_of(name, name_bytes);
+    const unsigned flag = flag_for_name(name, name_bytes);
     const bool is_pseudo = name_bytes > 0 && name[0] == ':';
 
-    if (nghttp2_check_header_name(name, name_bytes) == 0 || !may_add(check, part, is_pseudo) ||
-        !read_value(check, part, value, value_bytes)) {
+    if (nghttp2_check_header_name(name, name_bytes) == 0 || !may_add(check, flag, is_pseudo) ||
+        !read_value(check, flag, value, value_bytes)) {
         check->is_malformed = true;
     }
-    check->flags |= part | (is_pseudo ? 0 : REGULAR);
+    check->flags |= flag | (is_pseudo ? 0 : REGULAR);
 }
 
 bool h2_header_check_finish(struct h2_header_check *check)

@@ -16,7 +16,7 @@
 #define SOCKET_UNSENT_BYTES (128 << 10)
 
 /* How far a client may be ahead of its answers; then we stop reading, and miss it if it leaves. */
-#define EARLY_BYTES_MAX 65536
+#define READ_AHEAD_BYTES_MAX 65536
 
 /* Marks the answers that are ours: h2o's own ones carry another generator. */
 static h2o_generator_t apid_generator;
@@ -44,7 +44,7 @@ struct http1_stream {
     bool has_begun;
     bool is_sending; /* the first piece */
     bool has_ended;
-    bool has_left; /* the client */
+    bool client_disconnected; /* the client */
 };
 
 struct http_connection *http1_connection_of(h2o_req_t *request)
@@ -58,7 +58,7 @@ struct http_connection *http1_connection_of(h2o_req_t *request)
  * never see the answer: so the socket is kept until the client closes, for a bounded time
  * (RFC 9112 9.6).
  */
-void http_linger_after(struct http_connection *connection)
+void http_linger_on_close(struct http_connection *connection)
 {
     if (connection->linger_fd < 0) {
         connection->linger_fd = fcntl(h2o_socket_get_fd(connection->socket), F_DUPFD_CLOEXEC, 0);
@@ -81,38 +81,38 @@ static enum framing_defect framing_of(h2o_req_t *request)
 /* ---- requests -------------------------------------------------------------------------------- */
 
 /* The request has ended: h2o expects its bytes, and behind them what has come since. */
-static void put_request_back(void *memory)
+static void restore_request_buffer(void *memory)
 {
     struct http_connection *connection = *(struct http_connection **)memory;
     h2o_socket_t *socket = connection->socket;
-    h2o_buffer_t *early = socket->input;
+    h2o_buffer_t *read_ahead = socket->input;
 
     socket->input = connection->request_buffer;
     connection->request_buffer = NULL;
-    if (early->size > 0) {
-        char *buf = h2o_buffer_reserve(&socket->input, early->size).base;
+    if (read_ahead->size > 0) {
+        char *buf = h2o_buffer_reserve(&socket->input, read_ahead->size).base;
 
         if (buf == NULL) {
             h2o_fatal("no memory"); /* as wherever else h2o finds none */
         }
-        memcpy(buf, early->bytes, early->size);
-        socket->input->size += early->size;
+        memcpy(buf, read_ahead->bytes, read_ahead->size);
+        socket->input->size += read_ahead->size;
     }
-    h2o_buffer_dispose(&early);
+    h2o_buffer_dispose(&read_ahead);
 }
 
 /* Reads on while the request is open; into another buffer, since reading may move what is in one.
  */
-static void read_beside(h2o_req_t *request, h2o_socket_cb on_read)
+static void start_read_ahead(h2o_req_t *request, h2o_socket_cb on_read)
 {
     struct http_connection *connection = http1_connection_of(request);
 
-    if (connection->socket->input->size > request->entity.len + EARLY_BYTES_MAX) {
+    if (connection->socket->input->size > request->entity.len + READ_AHEAD_BYTES_MAX) {
         return; /* with a read for each request, a pipeline would only grow */
     }
     if (connection->request_buffer == NULL) {
         struct http_connection **owner = h2o_mem_alloc_shared(
-            &request->pool, sizeof(struct http_connection *), put_request_back);
+            &request->pool, sizeof(struct http_connection *), restore_request_buffer);
 
         *owner = connection;
         connection->request_buffer = connection->socket->input;
@@ -122,7 +122,7 @@ static void read_beside(h2o_req_t *request, h2o_socket_cb on_read)
 }
 
 /* The next request, or the end of input: h2o meets either once the answer is out. */
-static void on_early_read(h2o_socket_t *socket, const char *error)
+static void on_read_ahead(h2o_socket_t *socket, const char *error)
 {
     (void)error;
     h2o_socket_read_stop(socket);
@@ -144,12 +144,12 @@ static int on_request(h2o_handler_t *self, h2o_req_t *request)
     if (input.framing != FRAMING_VALID) {
         /* Where the next request begins is anybody's guess. */
         request->http1_is_persistent = 0;
-        http_linger_after(connection);
+        http_linger_on_close(connection);
     }
-    http_hand_over(connection, request, &input);
-    if (request->res.status == 0 && connection->request_buffer == NULL && !connection->has_alerted) {
+    http_dispatch(connection, request, &input);
+    if (request->res.status == 0 && connection->request_buffer == NULL && !connection->has_tls_alert) {
         /* Else h2o takes the socket out of epoll and puts it back: two of a PUT's four calls. */
-        read_beside(request, on_early_read);
+        start_read_ahead(request, on_read_ahead);
     }
     return 0;
 }
@@ -167,7 +167,7 @@ static void on_body_gone(void *memory)
 /* Where the body lies until it is sent. Larger ones are counted meanwhile. */
 static const void *keep_body(h2o_req_t *request, const struct response *response)
 {
-    const size_t copy_bytes = response->body_stays ? 0 : response->body_bytes;
+    const size_t copy_bytes = response->body_is_stable ? 0 : response->body_bytes;
     void *buf;
 
     if (response->body_bytes <= HTTP_SMALL_RESPONSE_BYTES) {
@@ -184,7 +184,7 @@ static const void *keep_body(h2o_req_t *request, const struct response *response
         connection->last_sent_at = ms_clock_now();
         buf = kept->bytes;
     }
-    return response->body_stays ? response->body : memcpy(buf, response->body, copy_bytes);
+    return response->body_is_stable ? response->body : memcpy(buf, response->body, copy_bytes);
 }
 
 static void set_headers(h2o_req_t *request, const struct response *response)
@@ -203,7 +203,7 @@ void http1_respond(struct http_exchange exchange, const struct response *respons
     h2o_iovec_t body = h2o_iovec_init(response->body, response->body_bytes);
     size_t body_count = 0;
 
-    if (attachment != NULL && attachment->http1 != NULL && attachment->http1->has_left) {
+    if (attachment != NULL && attachment->http1 != NULL && attachment->http1->client_disconnected) {
         return; /* the request is being ended */
     }
     set_headers(request, response);
@@ -226,7 +226,7 @@ static void send_next(struct http1_stream *stream)
     const struct http_chunk *chunk = stream->send_queue.first;
     h2o_iovec_t bytes;
 
-    if (stream->is_sending || stream->has_left || (chunk == NULL && !stream->has_ended)) {
+    if (stream->is_sending || stream->client_disconnected || (chunk == NULL && !stream->has_ended)) {
         return;
     }
     if (chunk == NULL) {
@@ -248,7 +248,7 @@ static void on_proceed(h2o_generator_t *self, h2o_req_t *request)
     http_refresh_poll(stream->connection->socket);
     stream->is_sending = false;
     http_send_queue_drop_first(&stream->send_queue);
-    if (stream->has_left) {
+    if (stream->client_disconnected) {
         h2o_send(request, NULL, 0, H2O_SEND_STATE_ERROR);
         return;
     }
@@ -288,14 +288,14 @@ static void on_client_read(h2o_socket_t *socket, const char *error)
 {
     struct http1_stream *stream = ((struct http_connection *)socket->on_close.data)->http1;
 
-    if (error == NULL && socket->input->size < EARLY_BYTES_MAX) {
+    if (error == NULL && socket->input->size < READ_AHEAD_BYTES_MAX) {
         return;
     }
     h2o_socket_read_stop(socket);
     if (error == NULL || stream == NULL || stream->attachment->responded) {
         return;
     }
-    stream->has_left = true;
+    stream->client_disconnected = true;
     if (!stream->has_begun) { /* h2o ends no request without an answer */
         begin(stream, &(struct response){.status = 408});
     }
@@ -325,11 +325,11 @@ void http1_stream_destroy(struct http1_stream *stream)
     stream->connection->http1 = NULL;
 }
 
-void http1_mind_client(struct http1_stream *stream)
+void http1_detect_disconnect(struct http1_stream *stream)
 {
     if (stream->connection->http1 == NULL) {
         stream->connection->http1 = stream;
-        read_beside(stream->request, on_client_read);
+        start_read_ahead(stream->request, on_client_read);
     }
 }
 
@@ -347,7 +347,7 @@ void http1_send(struct http1_stream *stream, const struct response *headers, str
 {
     if (!stream->has_begun) {
         begin(stream, headers);
-        http1_mind_client(stream);
+        http1_detect_disconnect(stream);
     }
     http_send_queue_append(&stream->send_queue, chunk, len_bytes);
     send_next(stream);
@@ -376,7 +376,7 @@ static void send_replaced(h2o_ostream_t *self, h2o_req_t *request, h2o_iovec_t *
     h2o_ostream_send_next(self, request, &replaced->body, buffer_count > 0 ? 1 : 0, state);
 }
 
-static bool is_ours(const h2o_req_t *request)
+static bool is_apid_response(const h2o_req_t *request)
 {
     return request->_generator == &apid_generator || request->_generator->stop == on_stop;
 }
@@ -388,7 +388,7 @@ static void on_setup_ostream(h2o_filter_t *self, h2o_req_t *request, h2o_ostream
     struct response response;
 
     (void)self;
-    if (!is_ours(request)) {
+    if (!is_apid_response(request)) {
         response = response_error(response_error_of_status(request->res.status));
         response.status = request->res.status;
         request->res.headers = (h2o_headers_t){NULL};
@@ -399,7 +399,7 @@ static void on_setup_ostream(h2o_filter_t *self, h2o_req_t *request, h2o_ostream
         replaced->body = h2o_iovec_init(response.body, response.body_bytes);
         slot = &replaced->super.next;
         if (!request->http1_is_persistent) {
-            http_linger_after(http1_connection_of(request));
+            http_linger_on_close(http1_connection_of(request));
         }
     }
     h2o_setup_next_ostream(request, slot);

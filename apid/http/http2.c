@@ -10,7 +10,7 @@
 #define STREAMS_MAX             1000       /* at a time: each watch is one */
 #define STREAM_WINDOW_BYTES     (16 << 10) /* of a request's body, before we have seen any */
 #define CONNECTION_WINDOW_BYTES (4 << 20)  /* of all bodies together */
-#define HEADS_BYTES_MAX         (64 << 10) /* told to clients; see http2_stream.c */
+#define HEADER_LIST_BYTES_MAX         (64 << 10) /* told to clients; see http2_stream.c */
 
 /* What is read between two looks at what is to be sent: nghttp2's limits act only on that. */
 #define READ_BYTES 16384
@@ -58,7 +58,7 @@ static uint8_t *reserve(struct http2_connection *connection, size_t frame_bytes)
 }
 
 /* Takes the frames that are ready, until there is enough for a write. False: out of memory. */
-static bool gather(struct http2_connection *connection)
+static bool collect_frames(struct http2_connection *connection)
 {
     const uint8_t *frame;
     ssize_t frame_bytes = 0;
@@ -71,7 +71,7 @@ static bool gather(struct http2_connection *connection)
     return frame_bytes >= 0;
 }
 
-static bool is_over(const struct http2_connection *connection)
+static bool is_finished(const struct http2_connection *connection)
 {
     return nghttp2_session_want_read(connection->session) == 0 &&
            nghttp2_session_want_write(connection->session) == 0;
@@ -94,18 +94,18 @@ static void start_writing(struct http2_connection *connection)
 /* The connection may be gone afterwards. */
 static void flush(struct http2_connection *connection)
 {
-    if (!gather(connection)) {
+    if (!collect_frames(connection)) {
         destroy(connection);
         return;
     }
-    http2_go_on(connection);
+    http2_resume_streams(connection);
     if (connection->writing != NULL) {
         return; /* on_written goes on */
     }
     if (connection->out_bytes > 0) {
         start_writing(connection);
-    } else if (is_over(connection)) {
-        http_linger_after(connection->base); /* a GOAWAY is to be read */
+    } else if (is_finished(connection)) {
+        http_linger_on_close(connection->base); /* a GOAWAY is to be read */
         destroy(connection);
     }
 }
@@ -115,7 +115,7 @@ static void on_flush(h2o_timeout_entry_t *entry)
     flush(H2O_STRUCT_FROM_MEMBER(struct http2_connection, flush, entry));
 }
 
-void http2_wake(struct http2_connection *connection)
+void http2_schedule_flush(struct http2_connection *connection)
 {
     if (!h2o_timeout_is_linked(&connection->flush)) {
         h2o_timeout_link(connection->server->loop, &connection->server->context.zero_timeout,
@@ -143,7 +143,7 @@ static bool receive(struct http2_connection *connection)
             connection->session, (const uint8_t *)socket->input->bytes + done_bytes,
             left_bytes < READ_BYTES ? left_bytes : READ_BYTES);
 
-        if (consumed_bytes < 0 || !gather(connection)) {
+        if (consumed_bytes < 0 || !collect_frames(connection)) {
             return false;
         }
         done_bytes += (size_t)consumed_bytes;
@@ -167,7 +167,7 @@ static void on_read(h2o_socket_t *socket, const char *error)
         destroy(connection);
         return;
     }
-    http2_wake(connection);
+    http2_schedule_flush(connection);
 }
 
 static void on_written(h2o_socket_t *socket, const char *error)
@@ -202,7 +202,7 @@ void http2_charge(struct http2_connection *connection, int32_t cost)
         connection->credit = CREDIT_MAX;
     } else if (connection->credit < 0) {
         (void)nghttp2_session_terminate_session(connection->session, NGHTTP2_ENHANCE_YOUR_CALM);
-        http2_wake(connection);
+        http2_schedule_flush(connection);
     }
 }
 
@@ -212,10 +212,10 @@ void http2_check_timeouts(struct http2_connection *connection, struct ms_instant
 {
     struct ms_queue_node *node = ms_queue_first(&connection->streams);
 
-    if (ms_clock_elapsed_ms(connection->looked_at, now) < CHECK_EVERY_MS) {
+    if (ms_clock_elapsed_ms(connection->checked_at, now) < CHECK_EVERY_MS) {
         return;
     }
-    connection->looked_at = now;
+    connection->checked_at = now;
     if (connection->writing != NULL &&
         ms_clock_elapsed_ms(connection->write_at, now) > HTTP_SEND_TIMEOUT_MS) {
         destroy(connection); /* also a client that takes a byte now and then */
@@ -225,7 +225,7 @@ void http2_check_timeouts(struct http2_connection *connection, struct ms_instant
     if (node != NULL) {
         connection->busy_at = now;
     } else if (ms_clock_elapsed_ms(connection->busy_at, now) >
-               connection->server->options.pause_ms) {
+               connection->server->options.idle_timeout_ms) {
         http2_drain(connection);
     }
     while (node != NULL) {
@@ -236,10 +236,10 @@ void http2_check_timeouts(struct http2_connection *connection, struct ms_instant
     }
 }
 
-void http2_notice(struct http2_connection *connection)
+void http2_announce_shutdown(struct http2_connection *connection)
 {
     (void)nghttp2_submit_shutdown_notice(connection->session);
-    http2_wake(connection);
+    http2_schedule_flush(connection);
 }
 
 void http2_drain(struct http2_connection *connection)
@@ -247,7 +247,7 @@ void http2_drain(struct http2_connection *connection)
     (void)nghttp2_submit_goaway(connection->session, NGHTTP2_FLAG_NONE,
                                 nghttp2_session_get_last_proc_stream_id(connection->session),
                                 NGHTTP2_NO_ERROR, NULL, 0);
-    http2_wake(connection);
+    http2_schedule_flush(connection);
 }
 
 struct http2_connection *http2_next(const struct http_server *server,
@@ -273,7 +273,7 @@ void http2_reject_unfinished(struct http2_connection *connection)
          node = ms_queue_next(&connection->streams, node)) {
         struct http2_stream *stream = MS_QUEUE_OWNER(node, struct http2_stream, node);
 
-        if (!stream->is_handed_over) {
+        if (!stream->is_dispatched) {
             http2_reset(stream, NGHTTP2_REFUSED_STREAM);
         }
     }
@@ -297,12 +297,12 @@ int http2_setup(struct http_server *server)
     return MS_OK;
 }
 
-static int greet(nghttp2_session *session)
+static int submit_settings(nghttp2_session *session)
 {
     const nghttp2_settings_entry settings[] = {
         {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, STREAMS_MAX},
         {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, STREAM_WINDOW_BYTES},
-        {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, HEADS_BYTES_MAX},
+        {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, HEADER_LIST_BYTES_MAX},
         {NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1},
     };
     int rc = nghttp2_submit_settings(session, NGHTTP2_FLAG_NONE, settings,
@@ -322,7 +322,7 @@ void http2_start(struct http_connection *base)
     *connection = (struct http2_connection){.base = base,
                                             .server = server,
                                             .flush.cb = on_flush,
-                                            .looked_at = now,
+                                            .checked_at = now,
                                             .busy_at = now,
                                             .credit = CREDIT_MAX};
     ms_queue_init(&connection->streams);
@@ -331,12 +331,12 @@ void http2_start(struct http_connection *base)
     base->socket->data = connection;
     if (nghttp2_session_server_new2(&connection->session, server->http2_callbacks, connection,
                                     server->http2_option) != 0 ||
-        greet(connection->session) != 0) {
+        submit_settings(connection->session) != 0) {
         destroy(connection);
         return;
     }
     if (server->is_draining) {
-        http2_notice(connection);
+        http2_announce_shutdown(connection);
     }
     h2o_socket_read_start(base->socket, on_read);
     on_read(base->socket, NULL); /* what came with the greeting, and our own part of that */

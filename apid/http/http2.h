@@ -23,10 +23,10 @@ struct http2_connection {
     struct ms_queue streams;
     struct ms_queue waiting;   /* whole requests that wait until the client reads answers */
     size_t pending_count;        /* requests whose answers are yet to come, calls that stream aside */
-    size_t guess_bytes;        /* how long those may be, by what the last ones were */
-    bool owes_windows;         /* a stream has owed_bytes */
+    size_t response_estimate_bytes;        /* how long those may be, by what the last ones were */
+    bool has_deferred_windows;         /* a stream has owed_bytes */
     h2o_timeout_entry_t flush; /* linked: there is something to send in this turn */
-    struct ms_instant looked_at; /* for what stalls */
+    struct ms_instant checked_at; /* for what stalls */
     struct ms_instant busy_at;   /* when it last had a stream */
 
     uint8_t *out; /* what to write next */
@@ -50,8 +50,8 @@ struct http2_stream {
     struct ms_queue_node waiting;
     struct http2_connection *connection;
     int32_t id;
-    struct ms_instant came_at; /* it began, or a part of it was last used */
-    struct ms_instant left_at; /* a part of the answer last left, or became ready to */
+    struct ms_instant received_at; /* it began, or a part of it was last used */
+    struct ms_instant sent_at; /* a part of the answer last left, or became ready to */
 
     h2o_mem_pool_t pool;
     h2o_headers_t headers;
@@ -65,17 +65,17 @@ struct http2_stream {
     char *body; /* NULL, or what has come of it and was not used */
     size_t body_bytes;
     size_t body_capacity_bytes;
-    uint64_t sent_bytes; /* all that has come of it */
-    size_t owed_bytes;   /* by which the client's window is yet to be opened */
-    size_t kept_bytes;   /* by the dialect: http_keep */
+    uint64_t received_bytes; /* all that has come of it */
+    size_t deferred_window_bytes;   /* by which the client's window is yet to be opened */
+    size_t retained_bytes;   /* by the dialect: http_keep */
     bool is_partial;
-    bool is_handed_over;
+    bool is_dispatched;
     bool is_pending; /* counted in asked_count */
-    bool is_whole; /* the client has sent all */
+    bool is_complete; /* the client has sent all */
 
     struct http_send_queue send_queue;
-    bool has_begun; /* the answer */
-    bool has_ended;
+    bool response_started; /* the answer */
+    bool response_ended;
     nghttp2_nv trailers[RESPONSE_TRAILERS_MAX];
     size_t trailer_count;
     struct http_attachment *attachment; /* NULL, or of a call that streams */
@@ -97,7 +97,7 @@ struct http2_connection *http2_next(const struct http_server *server,
 void http2_check_timeouts(struct http2_connection *connection, struct ms_instant now);
 
 /* Sends what was submitted, at the end of this turn. */
-void http2_wake(struct http2_connection *connection);
+void http2_schedule_flush(struct http2_connection *connection);
 
 /*
  * Frames that cost us more than the client charge it; what it gets done earns it some. Who has
@@ -106,7 +106,7 @@ void http2_wake(struct http2_connection *connection);
 void http2_charge(struct http2_connection *connection, int32_t cost);
 
 /* No new requests, please; and behind http2_notice, a moment later: none from here on. */
-void http2_notice(struct http2_connection *connection);
+void http2_announce_shutdown(struct http2_connection *connection);
 void http2_drain(struct http2_connection *connection);
 
 /* Behind http2_drain: nor any that have yet to come to their end. They were not served. */
@@ -118,7 +118,7 @@ void http2_stream_setup(nghttp2_session_callbacks *callbacks);
 void http2_stream_destroy(struct http2_stream *stream);
 
 /* What had to wait until the client reads, or until other bodies are done, goes on if it may. */
-void http2_go_on(struct http2_connection *connection);
+void http2_resume_streams(struct http2_connection *connection);
 
 /* Ends what makes no progress. */
 void http2_stream_check_timeouts(struct http2_stream *stream, struct ms_instant now);
@@ -126,11 +126,11 @@ void http2_stream_check_timeouts(struct http2_stream *stream, struct ms_instant 
 /* Answers for want of room a request that is still coming. */
 void http2_stream_reject(struct http2_stream *stream);
 
-void http2_keep(struct http2_stream *stream, size_t kept_bytes);
+void http2_set_retained_bytes(struct http2_stream *stream, size_t retained_bytes);
 void http2_reset(struct http2_stream *stream, uint32_t code);
 
 /* The request's answer has come, or will not. */
-void http2_unask(struct http2_stream *stream);
+void http2_clear_pending(struct http2_stream *stream);
 
 /* ---- http2_answer.c -------------------------------------------------------------------------- */
 

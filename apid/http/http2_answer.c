@@ -45,7 +45,7 @@ static size_t add_trailers(const struct response *response, nghttp2_nv *fields)
 }
 
 /* The trailers, until the body is sent. */
-static void keep_trailers(struct http2_stream *stream, const struct response *response)
+static void save_trailers(struct http2_stream *stream, const struct response *response)
 {
     stream->trailer_count = add_trailers(response, stream->trailers);
     for (size_t i = 0; i < stream->trailer_count; i++) {
@@ -57,7 +57,7 @@ static void keep_trailers(struct http2_stream *stream, const struct response *re
 }
 
 /* nghttp2 asks for the next bytes of the body, as the windows allow. */
-static ssize_t on_body_wanted(nghttp2_session *session, int32_t id, uint8_t *buf,
+static ssize_t read_response_body(nghttp2_session *session, int32_t id, uint8_t *buf,
                               size_t capacity_bytes, uint32_t *flags, nghttp2_data_source *source,
                               void *ctx)
 {
@@ -66,13 +66,13 @@ static ssize_t on_body_wanted(nghttp2_session *session, int32_t id, uint8_t *buf
 
     (void)ctx;
     if (moved_bytes > 0) {
-        stream->left_at = ms_clock_now();
-        stream->connection->base->last_sent_at = stream->left_at;
+        stream->sent_at = ms_clock_now();
+        stream->connection->base->last_sent_at = stream->sent_at;
     }
     if (stream->send_queue.first != NULL) {
         return (ssize_t)moved_bytes;
     }
-    if (!stream->has_ended) {
+    if (!stream->response_ended) {
         http_queue_on_sent(stream->attachment);
         return moved_bytes > 0 ? (ssize_t)moved_bytes : NGHTTP2_ERR_DEFERRED;
     }
@@ -123,7 +123,7 @@ static size_t add_headers(struct http2_stream *stream, const struct response *re
 static void submit(struct http2_stream *stream, const struct response *response, ssize_t length_bytes,
                    bool has_body)
 {
-    nghttp2_data_provider provider = {.source.ptr = stream, .read_callback = on_body_wanted};
+    nghttp2_data_provider provider = {.source.ptr = stream, .read_callback = read_response_body};
     nghttp2_nv fields[FIELDS_MAX];
     size_t count = 0;
     char status[DIGITS_MAX];
@@ -139,21 +139,21 @@ static void submit(struct http2_stream *stream, const struct response *response,
         count += add_trailers(response, fields + count);
     }
     assert(count <= FIELDS_MAX);
-    stream->has_begun = true;
-    stream->left_at = ms_clock_now();
+    stream->response_started = true;
+    stream->sent_at = ms_clock_now();
     if (nghttp2_submit_response(stream->connection->session, stream->id, fields, count,
                                 has_body ? &provider : NULL) != 0) {
         http2_reset(stream, NGHTTP2_INTERNAL_ERROR);
     }
-    http2_wake(stream->connection);
+    http2_schedule_flush(stream->connection);
 }
 
 /* Answers are expected to be as long as the last one, or half of one before that, and so on. */
-static void learn_length(struct http2_connection *connection, size_t len_bytes)
+static void update_response_estimate(struct http2_connection *connection, size_t len_bytes)
 {
-    size_t half_bytes = connection->guess_bytes / 2;
+    size_t half_bytes = connection->response_estimate_bytes / 2;
 
-    connection->guess_bytes = len_bytes > half_bytes ? len_bytes : half_bytes;
+    connection->response_estimate_bytes = len_bytes > half_bytes ? len_bytes : half_bytes;
 }
 
 void http2_respond(struct http2_stream *stream, const struct response *response)
@@ -164,12 +164,12 @@ void http2_respond(struct http2_stream *stream, const struct response *response)
 
     if (has_body) {
         start_send_timer(stream);
-        http_send_queue_add(&stream->send_queue, response->body, response->body_bytes, response->body_stays);
-        keep_trailers(stream, response);
+        http_send_queue_add(&stream->send_queue, response->body, response->body_bytes, response->body_is_stable);
+        save_trailers(stream, response);
     }
-    http2_unask(stream);
-    learn_length(stream->connection, has_body ? response->body_bytes : 0);
-    stream->has_ended = true;
+    http2_clear_pending(stream);
+    update_response_estimate(stream->connection, has_body ? response->body_bytes : 0);
+    stream->response_ended = true;
     submit(stream, response, has_content_length ? (ssize_t)response->body_bytes : -1, has_body);
 }
 
@@ -177,8 +177,8 @@ static void resume(struct http2_stream *stream)
 {
     /* An error says that nothing was deferred, or that the stream is closing. */
     (void)nghttp2_session_resume_data(stream->connection->session, stream->id);
-    stream->left_at = ms_clock_now();
-    http2_wake(stream->connection);
+    stream->sent_at = ms_clock_now();
+    http2_schedule_flush(stream->connection);
 }
 
 void http2_send(struct http2_stream *stream, const struct response *headers, struct http_chunk *chunk,
@@ -188,7 +188,7 @@ void http2_send(struct http2_stream *stream, const struct response *headers, str
 
     start_send_timer(stream);
     http_send_queue_append(&stream->send_queue, chunk, len_bytes);
-    if (!stream->has_begun) {
+    if (!stream->response_started) {
         submit(stream, headers, -1, true);
     } else if (was_empty) {
         resume(stream);
@@ -197,7 +197,7 @@ void http2_send(struct http2_stream *stream, const struct response *headers, str
 
 void http2_end(struct http2_stream *stream, const struct response *end)
 {
-    keep_trailers(stream, end);
-    stream->has_ended = true;
+    save_trailers(stream, end);
+    stream->response_ended = true;
     resume(stream);
 }

@@ -13,7 +13,7 @@
  */
 #define HEADER_LIST_BYTES_MAX   (64 << 10)
 #define HEADER_LIST_BYTES_FATAL (1 << 20)
-#define HEADER_BYTES     32 /* beside name and value: RFC 9113 6.5.2 */
+#define HEADER_OVERHEAD_BYTES     32 /* beside name and value: RFC 9113 6.5.2 */
 
 /* What a header takes in the pool, beside name and value. */
 #define HEADER_MEMORY_BYTES 160
@@ -34,7 +34,7 @@
 #define BODIES_BYTES_MAX (16 << 20)
 
 /* So long a client may take to notice that its request is answered before it was sent. */
-#define UNHEARD_MS 1000
+#define EARLY_RESPONSE_GRACE_MS 1000
 
 /* See http2_charge. */
 #define FRAME_COST   10
@@ -53,11 +53,11 @@ void http2_reset(struct http2_stream *stream, uint32_t code)
 {
     (void)nghttp2_submit_rst_stream(stream->connection->session, NGHTTP2_FLAG_NONE, stream->id,
                                     code);
-    http2_wake(stream->connection);
+    http2_schedule_flush(stream->connection);
 }
 
 /* Forgets that much of the body's front. */
-static void use_body(struct http2_stream *stream, size_t used_bytes)
+static void consume_body(struct http2_stream *stream, size_t used_bytes)
 {
     stream->connection->body_bytes -= used_bytes;
     stream->body_bytes -= used_bytes;
@@ -66,7 +66,7 @@ static void use_body(struct http2_stream *stream, size_t used_bytes)
     }
 }
 
-void http2_unask(struct http2_stream *stream)
+void http2_clear_pending(struct http2_stream *stream)
 {
     if (stream->is_pending) {
         stream->is_pending = false;
@@ -76,7 +76,7 @@ void http2_unask(struct http2_stream *stream)
 
 static void drop_body(struct http2_stream *stream)
 {
-    use_body(stream, stream->body_bytes);
+    consume_body(stream, stream->body_bytes);
     free(stream->body);
     stream->body = NULL;
     stream->body_capacity_bytes = 0;
@@ -85,20 +85,20 @@ static void drop_body(struct http2_stream *stream)
 void http2_stream_destroy(struct http2_stream *stream)
 {
     ms_queue_remove(&stream->node);
-    if (ms_queue_holds(&stream->waiting)) {
+    if (ms_queue_is_linked(&stream->waiting)) {
         ms_queue_remove(&stream->waiting);
     }
-    http2_unask(stream);
+    http2_clear_pending(stream);
     http_send_queue_clear(&stream->send_queue);
     h2o_mem_clear_pool(&stream->pool); /* tells who waits for the answer, if somebody does */
     drop_body(stream);
-    stream->connection->body_bytes -= stream->kept_bytes;
+    stream->connection->body_bytes -= stream->retained_bytes;
     stream->connection->header_bytes -= stream->held_bytes;
     stream->connection->server->header_bytes -= stream->held_bytes;
     free(stream);
 }
 
-static void hold(struct http2_stream *stream, size_t more_bytes)
+static void account_memory(struct http2_stream *stream, size_t more_bytes)
 {
     stream->held_bytes += more_bytes;
     stream->connection->header_bytes += more_bytes;
@@ -133,11 +133,11 @@ static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame
     memset(stream, 0, sizeof(*stream));
     stream->connection = connection;
     stream->id = frame->hd.stream_id;
-    stream->came_at = ms_clock_now();
+    stream->received_at = ms_clock_now();
     stream->send_queue.total_bytes = &connection->server->response_bytes;
     stream->send_queue.connection_bytes = &connection->base->response_bytes;
     h2o_mem_init_pool(&stream->pool);
-    hold(stream, STREAM_BYTES);
+    account_memory(stream, STREAM_BYTES);
     ms_queue_append(&connection->streams, &stream->node);
     return nghttp2_session_set_stream_user_data(session, stream->id, stream);
 }
@@ -161,7 +161,7 @@ static void add_header(struct http2_stream *stream, nghttp2_vec name, nghttp2_ve
     const h2o_token_t *token = h2o_lookup_token((const char *)name.base, name.len);
     h2o_iovec_t text = h2o_strdup(&stream->pool, (const char *)value.base, value.len);
 
-    hold(stream, name.len + value.len + HEADER_MEMORY_BYTES);
+    account_memory(stream, name.len + value.len + HEADER_MEMORY_BYTES);
     if (token == H2O_TOKEN_METHOD) {
         stream->method = (struct request_text){text.base, text.len};
     } else if (token == H2O_TOKEN_PATH) {
@@ -188,7 +188,7 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, nghtt
     if (stream == NULL) {
         return 0;
     }
-    stream->header_bytes += name_text.len + value_text.len + HEADER_BYTES;
+    stream->header_bytes += name_text.len + value_text.len + HEADER_OVERHEAD_BYTES;
     if (stream->header_bytes > HEADER_LIST_BYTES_FATAL) {
         return NGHTTP2_ERR_CALLBACK_FAILURE;
     }
@@ -212,32 +212,32 @@ static struct request_input input_of(const struct http2_stream *stream)
     return input;
 }
 
-static void hand_over(struct http2_stream *stream, struct request_input *input)
+static void dispatch(struct http2_stream *stream, struct request_input *input)
 {
-    stream->is_handed_over = true;
+    stream->is_dispatched = true;
     http2_charge(stream->connection, -REQUEST_GAIN);
-    http_hand_over(stream->connection->base, stream, input);
+    http_dispatch(stream->connection->base, stream, input);
 }
 
-static void hand_over_whole(struct http2_stream *stream)
+static void dispatch_complete(struct http2_stream *stream)
 {
     struct request_input input = input_of(stream);
 
     input.body = (struct request_text){.data = stream->body, .len_bytes = stream->body_bytes};
-    hand_over(stream, &input);
-    if (!stream->has_begun && stream->attachment == NULL) {
+    dispatch(stream, &input);
+    if (!stream->response_started && stream->attachment == NULL) {
         stream->is_pending = true;
         stream->connection->pending_count++;
     }
 }
 
-static void hand_over_too_large(struct http2_stream *stream)
+static void dispatch_too_large(struct http2_stream *stream)
 {
     struct request_input input = input_of(stream);
 
     drop_body(stream);
     input.is_too_large = true;
-    hand_over(stream, &input);
+    dispatch(stream, &input);
 }
 
 static size_t body_max_of(const struct http2_stream *stream)
@@ -265,7 +265,7 @@ static void await_body(struct http2_stream *stream)
     struct request_input input;
 
     if (stream->header_check.length_bytes > body_max_of(stream)) {
-        hand_over_too_large(stream);
+        dispatch_too_large(stream);
         return;
     }
     send_100_continue(stream);
@@ -276,45 +276,45 @@ static void await_body(struct http2_stream *stream)
     if (options->wants_stream(options->ctx, &input)) {
         stream->is_partial = true;
         input.is_partial = true;
-        hand_over(stream, &input);
+        dispatch(stream, &input);
     }
 }
 
 /* Gives what there is of the body to a call that streams. */
-static void offer_body(struct http2_stream *stream)
+static void deliver_body(struct http2_stream *stream)
 {
     const struct http_attachment *attachment = stream->attachment;
     size_t used_bytes;
 
     if (attachment == NULL || attachment->responded) {
-        use_body(stream, stream->body_bytes);
+        consume_body(stream, stream->body_bytes);
         return;
     }
     used_bytes = attachment->events->on_body((void *)attachment->memory, (uint8_t *)stream->body,
-                                             stream->body_bytes, stream->is_whole);
+                                             stream->body_bytes, stream->is_complete);
     assert(used_bytes <= stream->body_bytes);
     if (used_bytes > 0) {
-        stream->came_at = ms_clock_now();
-        use_body(stream, used_bytes);
+        stream->received_at = ms_clock_now();
+        consume_body(stream, used_bytes);
         /* The call may last for days, and one large message shall not cost its room for as long. */
         stream->body_capacity_bytes = stream->body_bytes + 1;
         stream->body = h2o_mem_realloc(stream->body, stream->body_capacity_bytes);
     }
 }
 
-void http2_keep(struct http2_stream *stream, size_t kept_bytes)
+void http2_set_retained_bytes(struct http2_stream *stream, size_t retained_bytes)
 {
-    stream->connection->body_bytes += kept_bytes - stream->kept_bytes;
-    stream->kept_bytes = kept_bytes;
-    if (kept_bytes == 0 && stream->owed_bytes > 0) {
-        http2_wake(stream->connection);
+    stream->connection->body_bytes += retained_bytes - stream->retained_bytes;
+    stream->retained_bytes = retained_bytes;
+    if (retained_bytes == 0 && stream->deferred_window_bytes > 0) {
+        http2_schedule_flush(stream->connection);
     }
 }
 
 /* Whether there is room for one more answer, beside those that are unread or yet to come. */
 static bool may_dispatch(const struct http2_connection *connection)
 {
-    return connection->base->response_bytes + connection->pending_count * connection->guess_bytes <=
+    return connection->base->response_bytes + connection->pending_count * connection->response_estimate_bytes <=
            UNREAD_RESPONSES_MAX;
 }
 
@@ -325,33 +325,33 @@ static void serve_waiting(struct http2_connection *connection)
 
     while (may_dispatch(connection) && (node = ms_queue_first(&connection->waiting)) != NULL) {
         ms_queue_remove(node);
-        hand_over_whole(MS_QUEUE_OWNER(node, struct http2_stream, waiting));
+        dispatch_complete(MS_QUEUE_OWNER(node, struct http2_stream, waiting));
     }
 }
 
 /* The client has sent all of the request. */
 static void on_end(struct http2_stream *stream)
 {
-    stream->is_whole = true;
+    stream->is_complete = true;
     if (stream->is_partial) {
-        offer_body(stream);
-    } else if (!stream->is_handed_over) {
+        deliver_body(stream);
+    } else if (!stream->is_dispatched) {
         ms_queue_append(&stream->connection->waiting, &stream->waiting);
         serve_waiting(stream->connection);
     }
 }
 
-static void on_request_headers(struct http2_stream *stream, bool is_whole)
+static void on_request_headers(struct http2_stream *stream, bool is_complete)
 {
     struct response response;
 
     stream->has_headers = true;
     if (stream->header_bytes > HEADER_LIST_BYTES_MAX) {
         response = response_error(API_ERROR_HEADERS_TOO_LARGE);
-        stream->is_handed_over = true;
-        stream->is_whole = is_whole;
+        stream->is_dispatched = true;
+        stream->is_complete = is_complete;
         http2_respond(stream, &response);
-    } else if (is_whole) {
+    } else if (is_complete) {
         on_end(stream);
     } else {
         await_body(stream);
@@ -382,7 +382,7 @@ static bool is_oldest_body(const struct http2_stream *stream)
     while (node != &stream->node) {
         const struct http2_stream *older = MS_QUEUE_OWNER(node, struct http2_stream, node);
 
-        if (!older->is_whole && older->body_bytes > 0) {
+        if (!older->is_complete && older->body_bytes > 0) {
             return false;
         }
         node = ms_queue_next(&stream->connection->streams, node);
@@ -390,9 +390,9 @@ static bool is_oldest_body(const struct http2_stream *stream)
     return true;
 }
 
-static bool may_send(const struct http2_stream *stream)
+static bool may_open_window(const struct http2_stream *stream)
 {
-    return stream->kept_bytes == 0 && stream->send_queue.len_bytes <= UNREAD_BYTES_MAX &&
+    return stream->retained_bytes == 0 && stream->send_queue.len_bytes <= UNREAD_BYTES_MAX &&
            (stream->connection->body_bytes <= BODIES_BYTES_MAX || is_oldest_body(stream));
 }
 
@@ -402,18 +402,18 @@ static bool may_send(const struct http2_stream *stream)
  */
 static int open_window(struct http2_stream *stream, size_t len_bytes)
 {
-    size_t owed_bytes = stream->owed_bytes + len_bytes;
+    size_t window_bytes = stream->deferred_window_bytes + len_bytes;
 
-    if (!may_send(stream)) {
-        stream->owed_bytes = owed_bytes;
-        stream->connection->owes_windows = true;
+    if (!may_open_window(stream)) {
+        stream->deferred_window_bytes = window_bytes;
+        stream->connection->has_deferred_windows = true;
         return 0;
     }
-    if (stream->owed_bytes > 0) {
-        stream->owed_bytes = 0;
-        stream->came_at = ms_clock_now(); /* it was us who took the time */
+    if (stream->deferred_window_bytes > 0) {
+        stream->deferred_window_bytes = 0;
+        stream->received_at = ms_clock_now(); /* it was us who took the time */
     }
-    return nghttp2_session_consume_stream(stream->connection->session, stream->id, owed_bytes) != 0
+    return nghttp2_session_consume_stream(stream->connection->session, stream->id, window_bytes) != 0
                ? NGHTTP2_ERR_CALLBACK_FAILURE
                : 0;
 }
@@ -430,25 +430,25 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t id, const ui
         return NGHTTP2_ERR_CALLBACK_FAILURE;
     }
     if (stream != NULL) {
-        stream->sent_bytes += len_bytes;
+        stream->received_bytes += len_bytes;
     }
-    if (stream == NULL || (stream->is_handed_over && !stream->is_partial)) {
+    if (stream == NULL || (stream->is_dispatched && !stream->is_partial)) {
         return 0; /* it has its answer already */
     }
     if (stream->body_bytes + len_bytes > body_max_of(stream)) {
         if (stream->is_partial) {
             http2_reset(stream, NGHTTP2_CANCEL);
         } else {
-            hand_over_too_large(stream);
+            dispatch_too_large(stream);
         }
         return 0;
     }
     if (stream->is_partial && stream->body_bytes == 0) {
-        stream->came_at = ms_clock_now(); /* a pause is over */
+        stream->received_at = ms_clock_now(); /* a pause is over */
     }
     add_to_body(stream, data, len_bytes);
     if (stream->is_partial) {
-        offer_body(stream);
+        deliver_body(stream);
     }
     return open_window(stream, len_bytes);
 }
@@ -464,7 +464,7 @@ static bool is_well_formed(struct http2_stream *stream, bool is_headers, bool is
     if (is_headers && !stream->has_headers && !h2_header_check_finish(&stream->header_check)) {
         return false;
     }
-    return !is_end || !check->has_length || check->length_bytes == stream->sent_bytes;
+    return !is_end || !check->has_length || check->length_bytes == stream->received_bytes;
 }
 
 static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *ctx)
@@ -511,38 +511,38 @@ static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, v
     return 0;
 }
 
-void http2_go_on(struct http2_connection *connection)
+void http2_resume_streams(struct http2_connection *connection)
 {
     serve_waiting(connection);
-    if (!connection->owes_windows) {
+    if (!connection->has_deferred_windows) {
         return;
     }
-    connection->owes_windows = false;
+    connection->has_deferred_windows = false;
     for (struct ms_queue_node *node = ms_queue_first(&connection->streams); node != NULL;
          node = ms_queue_next(&connection->streams, node)) {
         struct http2_stream *stream = MS_QUEUE_OWNER(node, struct http2_stream, node);
 
-        if (stream->owed_bytes > 0 && open_window(stream, 0) == 0 && stream->owed_bytes == 0) {
-            http2_wake(connection);
+        if (stream->deferred_window_bytes > 0 && open_window(stream, 0) == 0 && stream->deferred_window_bytes == 0) {
+            http2_schedule_flush(connection);
         }
     }
 }
 
 void http2_stream_check_timeouts(struct http2_stream *stream, struct ms_instant now)
 {
-    uint64_t came_ms = ms_clock_elapsed_ms(stream->came_at, now);
-    uint64_t left_ms = ms_clock_elapsed_ms(stream->left_at, now);
-    bool is_coming = !stream->is_whole && stream->owed_bytes == 0 &&
-                     (!stream->is_handed_over || stream->body_bytes > 0);
+    uint64_t since_received_ms = ms_clock_elapsed_ms(stream->received_at, now);
+    uint64_t since_sent_ms = ms_clock_elapsed_ms(stream->sent_at, now);
+    bool is_arriving = !stream->is_complete && stream->deferred_window_bytes == 0 &&
+                     (!stream->is_dispatched || stream->body_bytes > 0);
 
-    if (http_end_stalled(stream->attachment, &stream->send_queue, left_ms)) {
+    if (http_end_stalled(stream->attachment, &stream->send_queue, since_sent_ms)) {
         return;
     }
-    if ((is_coming && came_ms > stream->connection->server->options.arrival_ms) ||
-        (stream->send_queue.first != NULL && left_ms > HTTP_SEND_TIMEOUT_MS)) {
+    if ((is_arriving && since_received_ms > stream->connection->server->options.arrival_timeout_ms) ||
+        (stream->send_queue.first != NULL && since_sent_ms > HTTP_SEND_TIMEOUT_MS)) {
         http2_reset(stream, NGHTTP2_CANCEL);
-    } else if (stream->has_ended && !stream->is_whole && stream->send_queue.first == NULL &&
-               left_ms > UNHEARD_MS) {
+    } else if (stream->response_ended && !stream->is_complete && stream->send_queue.first == NULL &&
+               since_sent_ms > EARLY_RESPONSE_GRACE_MS) {
         /*
          * It has its answer and goes on sending, which need not be heard: RFC 9113 8.1. Not at
          * once, for there are clients that then forget the answer.
@@ -555,11 +555,11 @@ void http2_stream_reject(struct http2_stream *stream)
 {
     struct response response = response_error(API_ERROR_BUSY);
 
-    if (stream->is_handed_over) {
+    if (stream->is_dispatched) {
         http2_reset(stream, NGHTTP2_CANCEL);
         return;
     }
-    stream->is_handed_over = true;
+    stream->is_dispatched = true;
     drop_body(stream);
     http2_respond(stream, &response);
 }

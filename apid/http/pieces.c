@@ -29,11 +29,11 @@ void http_send_queue_append(struct http_send_queue *queue, struct http_chunk *ch
     *queue->connection_bytes += len_bytes;
 }
 
-void http_send_queue_add(struct http_send_queue *queue, const void *bytes, size_t len_bytes, bool stay)
+void http_send_queue_add(struct http_send_queue *queue, const void *bytes, size_t len_bytes, bool is_stable)
 {
-    struct http_chunk *chunk = http_chunk_create(stay ? 0 : len_bytes);
+    struct http_chunk *chunk = http_chunk_create(is_stable ? 0 : len_bytes);
 
-    if (stay) {
+    if (is_stable) {
         chunk->bytes = bytes;
         chunk->counted_bytes = len_bytes;
     } else {

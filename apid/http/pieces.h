@@ -34,7 +34,7 @@ struct http_chunk *http_chunk_create(size_t capacity_bytes);
 void http_send_queue_append(struct http_send_queue *queue, struct http_chunk *chunk, size_t len_bytes);
 
 /* Appends len_bytes bytes: copies them, unless bytes stay where they are until they are sent. */
-void http_send_queue_add(struct http_send_queue *queue, const void *bytes, size_t len_bytes, bool stay);
+void http_send_queue_add(struct http_send_queue *queue, const void *bytes, size_t len_bytes, bool is_stable);
 
 /* Moves up to room_bytes bytes off the front into room; returns how many. */
 size_t http_send_queue_read(struct http_send_queue *queue, void *buf, size_t capacity_bytes);

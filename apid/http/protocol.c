@@ -15,19 +15,19 @@ static void serve_http1(struct http_connection *connection)
 {
     struct http_server *server = connection->server;
 
-    connection->is_greeting = false;
+    connection->is_negotiating = false;
     h2o_http1_accept(&server->accept, connection->socket,
                      *h2o_get_timestamp(&server->context, NULL, NULL));
 }
 
 static void serve_http2(struct http_connection *connection)
 {
-    connection->is_greeting = false;
+    connection->is_negotiating = false;
     http2_start(connection);
 }
 
 /* Goes on once the first bytes are there that are not the preface, or all of it. */
-static void on_greeting(h2o_socket_t *socket, const char *error)
+static void on_first_bytes(h2o_socket_t *socket, const char *error)
 {
     struct http_connection *connection = socket->data;
     size_t len_bytes = socket->input->size;
@@ -66,10 +66,10 @@ static void on_handshake(h2o_socket_t *socket, const char *error)
 void http_protocol_start(struct http_connection *connection)
 {
     connection->socket->data = connection;
-    connection->is_greeting = true;
+    connection->is_negotiating = true;
     if (connection->tls != NULL) {
         h2o_socket_ssl_handshake(connection->socket, connection->tls, NULL, on_handshake);
     } else {
-        h2o_socket_read_start(connection->socket, on_greeting);
+        h2o_socket_read_start(connection->socket, on_first_bytes);
     }
 }

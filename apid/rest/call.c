@@ -73,7 +73,7 @@ static enum api_error error_of(enum store_status status)
         return API_ERROR_LOG_FULL;
     case STORE_MEMORY_FULL:
         return API_ERROR_MEMORY_FULL;
-    case STORE_LAGS_FULL:
+    case STORE_LAGGING_NO_SPACE:
         return API_ERROR_LAGS_FULL;
     case STORE_CLOSED:
         return API_ERROR_NO_STORE;
@@ -81,7 +81,7 @@ static enum api_error error_of(enum store_status status)
         return API_ERROR_READ_TIMEOUT;
     case STORE_TIMEOUT:
         return API_ERROR_WRITE_TIMEOUT;
-    case STORE_REMOVED_MEANWHILE:
+    case STORE_REMOVED_IN_FLIGHT:
         return API_ERROR_WRITE_REMOVED;
     case STORE_RAFTD_REPLACED:
         return API_ERROR_MEMBER_UNKNOWN;
@@ -97,17 +97,17 @@ void call_reject_status(const struct call *call, enum store_status status)
     call_reject(call, error_of(status));
 }
 
-void *call_keep(const struct call *call, size_t size_bytes, void (*on_gone)(void *memory))
+void *call_attach(const struct call *call, size_t size_bytes, void (*on_gone)(void *memory))
 {
     struct http_exchange exchange = call->exchange;
-    struct call *kept = http_attach(&exchange, size_bytes, on_gone);
+    struct call *attached = http_attach(&exchange, size_bytes, on_gone);
 
-    *kept = *call;
-    kept->exchange = exchange;
-    return kept;
+    *attached = *call;
+    attached->exchange = exchange;
+    return attached;
 }
 
-struct store_call call_of_store(const struct call *call, store_done *done, void *ctx)
+struct store_call call_to_store_call(const struct call *call, store_done *done, void *ctx)
 {
     return (struct store_call){.done = done,
                                .ctx = ctx,

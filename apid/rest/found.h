@@ -13,7 +13,7 @@
 struct response read_response_for_key(const struct api_request *request, const struct ms_kv *kv);
 
 /* The same when there is no such key. */
-struct response found_nothing(const struct api_request *request);
+struct response read_response_not_found(const struct api_request *request);
 
 /* For a listing that list_finish has closed. Borrows it. */
 struct response read_response_for_list(const struct list *list);

@@ -63,7 +63,7 @@ static void on_key_read(void *ctx, const struct store_result *result)
     }
 }
 
-static void on_changer_gone(void *memory)
+static void on_client_gone(void *memory)
 {
     struct change_call *change = memory;
 
@@ -73,24 +73,24 @@ static void on_changer_gone(void *memory)
 
 void members_start(const struct call *call)
 {
-    struct change_call *change = call_keep(call, sizeof(*change), on_changer_gone);
+    struct change_call *change = call_attach(call, sizeof(*change), on_client_gone);
     const struct api_request *request = &call->request;
-    bool adds = request->kind == API_MEMBER_ADD;
+    bool is_add = request->kind == API_MEMBER_ADD;
 
     change->change = (struct store_member_change){
-        .call = call_of_store(call, on_changed, change),
-        .operation = adds ? MS_MEMBER_ADD_VOTER : MS_MEMBER_REMOVE,
+        .call = call_to_store_call(call, on_changed, change),
+        .operation = is_add ? MS_MEMBER_ADD_VOTER : MS_MEMBER_REMOVE,
         .id = request->member,
         .peer_url = request->peer_url,
         .peer_url_bytes = request->peer_url_bytes,
     };
-    if (adds) {
+    if (is_add) {
         store_change_member(call->rest->store, &change->change);
         return;
     }
     change->op = (struct ms_op){.kind = MS_OP_RANGE,
                                 .range = {.key = request->key, .key_bytes = request->key_bytes}};
     change->read_request =
-        (struct store_read_request){.call = call_of_store(call, on_key_read, change), .op = &change->op};
+        (struct store_read_request){.call = call_to_store_call(call, on_key_read, change), .op = &change->op};
     store_read(call->rest->store, &change->read_request);
 }

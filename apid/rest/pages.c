@@ -10,7 +10,7 @@
 /* Room for /metrics at first; rendered again when that was not enough. */
 #define METRICS_BYTES ((size_t)64 << 10)
 
-static struct health_state health_now(const struct rest *rest, struct ms_instant now)
+static struct health_state collect_health(const struct rest *rest, struct ms_instant now)
 {
     bool in_memory = rest->storage == MS_STORAGE_MEMORY;
     struct store_health store;
@@ -24,15 +24,15 @@ static struct health_state health_now(const struct rest *rest, struct ms_instant
         .store_open = store.is_open,
         .draining = rest->draining,
         .applied = store.applied,
-        .raftd_gone_ms = store.raftd_away_ms,
-        .storaged_gone_ms = store.storaged_away_ms,
-        .storaged_silent_ms = store.storaged_silent_ms,
-        .gone_limit_ms = rest->away_limit_ms,
+        .raftd_down_ms = store.raftd_down_ms,
+        .storaged_down_ms = store.storaged_down_ms,
+        .storaged_unavailable_ms = store.storaged_silent_ms,
+        .down_limit_ms = rest->down_limit_ms,
     };
     if (store.has_raft) {
         /* The page is raftd's last word: without raftd it is believed for an election timeout. */
         state.has_leader =
-            store.raft.leader != 0 && store.raftd_away_ms <= rest->election_timeout_ms;
+            store.raft.leader != 0 && store.raftd_down_ms <= rest->election_timeout_ms;
         state.log_full = state.log_full || store.raft.log_full != 0;
         state.log_stalled = store.raft.log_stalled != 0;
         state.quorum_stalled = store.raft.quorum_stalled != 0;
@@ -59,7 +59,7 @@ static struct response metrics_response(const struct rest *rest, struct http_exc
                            .type = RESPONSE_PROMETHEUS,
                            .body = text,
                            .body_bytes = len_bytes,
-                           .body_stays = true};
+                           .body_is_stable = true};
 }
 
 static struct response version_response(enum ms_storage_kind storage)
@@ -75,7 +75,7 @@ static struct response version_response(enum ms_storage_kind storage)
                            .type = RESPONSE_JSON,
                            .body = body,
                            .body_bytes = strlen(body),
-                           .body_stays = true};
+                           .body_is_stable = true};
 }
 
 struct response status_endpoints_response(const struct rest *rest, struct http_exchange exchange,
@@ -85,15 +85,15 @@ struct response status_endpoints_response(const struct rest *rest, struct http_e
 
     switch (request->kind) {
     case API_HEALTH:
-        state = health_now(rest, now);
+        state = collect_health(rest, now);
         /* As in etcd: who asks for this member alone does not mind that there is no leader. */
         state.has_leader = state.has_leader || request->serializable;
         return health_response(&state, request->excluded);
     case API_LIVEZ:
-        state = health_now(rest, now);
+        state = collect_health(rest, now);
         return livez_response(&state);
     case API_READYZ:
-        state = health_now(rest, now);
+        state = collect_health(rest, now);
         return readyz_response(&state);
     case API_METRICS:
         return metrics_response(rest, exchange);

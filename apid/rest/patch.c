@@ -183,7 +183,7 @@ static bool check_key(const struct api_request *request, const struct ms_key_ran
     if (key->key_bytes > MS_KEY_BYTES_MAX) {
         return reject(reader, API_ERROR_KEY_TOO_LONG);
     }
-    if (key->key_bytes == request->key_bytes || !request_names_key(key->key, key->key_bytes)) {
+    if (key->key_bytes == request->key_bytes || !request_is_key_path(key->key, key->key_bytes)) {
         return reject(reader, API_ERROR_PATCH_NAME);
     }
     /* /config and host: who would mean /confighost? */
@@ -256,7 +256,7 @@ static struct ms_op_list group(struct ms_op *ops, size_t count)
     return (struct ms_op_list){.ops = groups, .count = GROUPS_OF(count)};
 }
 
-int patch_read(const struct api_request *request, void *buf, struct ms_op_list *out,
+int patch_parse(const struct api_request *request, void *buf, struct ms_op_list *out,
                enum api_error *error)
 {
     const size_t count = count_names(request);

@@ -27,7 +27,7 @@ size_t patch_buffer_bytes(const struct api_request *request);
  * Makes the operations that the patch stands for. room is aligned for any type; it must live as
  * long as *out is used, and so must the request. MS_EINVAL: *error says what to answer.
  */
-int patch_read(const struct api_request *request, void *buf, struct ms_op_list *out,
+int patch_parse(const struct api_request *request, void *buf, struct ms_op_list *out,
                enum api_error *error);
 
 #endif

@@ -32,10 +32,10 @@ void call_reject_status(const struct call *call, enum store_status status);
  * Memory for a request that waits, as long as it is not answered; it begins with *call, the rest is
  * zero.
  */
-void *call_keep(const struct call *call, size_t size_bytes, void (*on_gone)(void *memory));
+void *call_attach(const struct call *call, size_t size_bytes, void (*on_gone)(void *memory));
 
 /* What the store has to know of it. */
-struct store_call call_of_store(const struct call *call, store_done *done, void *ctx);
+struct store_call call_to_store_call(const struct call *call, store_done *done, void *ctx);
 
 /* Each takes over a request of its kind; call is borrowed. */
 void reads_start(const struct call *call);

@@ -40,7 +40,7 @@ int query_unescape(struct request_text source, bool plus_is_space, char **scratc
     return MS_OK;
 }
 
-static bool is(const struct request_text *text, const char *word)
+static bool equals_text(const struct request_text *text, const char *word)
 {
     return text->len_bytes == strlen(word) && memcmp(text->data, word, text->len_bytes) == 0;
 }
@@ -49,8 +49,8 @@ static bool is(const struct request_text *text, const char *word)
 static bool parse_choice(const struct request_text *value, const char *yes, const char *no,
                          bool *out)
 {
-    *out = is(value, yes);
-    return *out || is(value, no);
+    *out = equals_text(value, yes);
+    return *out || equals_text(value, no);
 }
 
 static bool parse_number(const struct request_text *value, uint64_t *out)
@@ -60,8 +60,8 @@ static bool parse_number(const struct request_text *value, uint64_t *out)
 
 static bool parse_alarm(const struct request_text *value, uint32_t *out)
 {
-    const uint32_t alarm = is(value, "NOSPACE")   ? MS_ALARM_BIT(MS_ALARM_NO_SPACE)
-                           : is(value, "CORRUPT") ? MS_ALARM_BIT(MS_ALARM_CORRUPT)
+    const uint32_t alarm = equals_text(value, "NOSPACE")   ? MS_ALARM_BIT(MS_ALARM_NO_SPACE)
+                           : equals_text(value, "CORRUPT") ? MS_ALARM_BIT(MS_ALARM_CORRUPT)
                                                   : 0;
 
     *out |= alarm;
@@ -122,7 +122,7 @@ static int set_parameter(const struct request_text *name, const struct request_t
 
     *error = API_ERROR_BAD_PARAMETER;
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        if (!is(name, rows[i].name)) {
+        if (!equals_text(name, rows[i].name)) {
             continue;
         }
         if ((out->given & rows[i].parameter & ~(unsigned)QUERY_EXCLUDE) != 0) {

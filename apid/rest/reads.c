@@ -39,7 +39,7 @@ static void on_key_read(void *ctx, const struct store_result *result)
     }
     kvs = result->op->kvs;
     response = ms_kv_list_next(&kvs, &kv) ? read_response_for_key(&read->call.request, &kv)
-                                        : found_nothing(&read->call.request);
+                                        : read_response_not_found(&read->call.request);
     call_respond(&read->call, &response);
 }
 
@@ -76,7 +76,7 @@ static void on_list_read(void *ctx, const struct store_result *result)
     list_fini(&list);
 }
 
-static void on_reader_gone(void *memory)
+static void on_client_gone(void *memory)
 {
     struct read_call *read = memory;
 
@@ -93,7 +93,7 @@ static void prepare_read(struct read_call *read, const struct ms_key_range *rang
     read->op =
         (struct ms_op){.kind = MS_OP_RANGE, .range = *range, .get.revision = request->at_revision};
     read->read_request = (struct store_read_request){
-        .call = call_of_store(&read->call, is_list ? on_list_read : on_key_read, read),
+        .call = call_to_store_call(&read->call, is_list ? on_list_read : on_key_read, read),
         .op = &read->op,
         .serializable = request->serializable,
         .visitor = is_list ? &list_visitor : NULL,
@@ -104,20 +104,20 @@ static void prepare_read(struct read_call *read, const struct ms_key_range *rang
 void reads_start(const struct call *call)
 {
     const struct api_request *request = &call->request;
-    struct read_call now; /* zeroes only what prepare_read leaves: most reads end here */
+    struct read_call immediate; /* zeroes only what prepare_read leaves: most reads end here */
     struct ms_key_range range = {.key = request->key, .key_bytes = request->key_bytes};
-    struct read_call *later;
+    struct read_call *deferred;
 
     if (request->kind == API_LIST) {
         list_range(request, http_alloc(call->exchange, LIST_RANGE_BYTES(request)), &range);
     }
-    now.call = *call;
-    now.list = (struct list){.text = NULL};
-    prepare_read(&now, &range);
-    if (store_read_now(call->rest->store, &now.read_request)) {
+    immediate.call = *call;
+    immediate.list = (struct list){.text = NULL};
+    prepare_read(&immediate, &range);
+    if (store_read_now(call->rest->store, &immediate.read_request)) {
         return;
     }
-    later = call_keep(call, sizeof(*later), on_reader_gone);
-    prepare_read(later, &range);
-    store_read(call->rest->store, &later->read_request);
+    deferred = call_attach(call, sizeof(*deferred), on_client_gone);
+    prepare_read(deferred, &range);
+    store_read(call->rest->store, &deferred->read_request);
 }

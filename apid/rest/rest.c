@@ -13,7 +13,7 @@ void rest_on_request(void *ctx, struct http_exchange exchange, const struct requ
         .rest = rest, .exchange = exchange, .request.kind = API_UNKNOWN, .started = ms_clock_now()};
     size_t scratch_bytes = request_scratch_bytes(input);
     uint8_t *scratch = scratch_bytes > 0 ? http_alloc(exchange, scratch_bytes) : NULL;
-    struct response page;
+    struct response response;
     enum api_error error;
 
     if (request_translate(input, rest->body_max, scratch, &call.request, &error) != MS_OK) {
@@ -44,8 +44,8 @@ void rest_on_request(void *ctx, struct http_exchange exchange, const struct requ
     case API_METRICS:
     case API_VERSION:
     case API_UNKNOWN:
-        page = status_endpoints_response(rest, exchange, &call.request, call.started);
-        call_respond(&call, &page);
+        response = status_endpoints_response(rest, exchange, &call.request, call.started);
+        call_respond(&call, &response);
         break;
     }
 }

@@ -27,7 +27,7 @@ struct rest {
     struct ms_metrics *metrics;
     uint64_t timeout_ms; /* of a request */
     uint64_t election_timeout_ms;
-    uint64_t away_limit_ms; /* a neighbour that is away for longer is not just being restarted */
+    uint64_t down_limit_ms; /* a neighbour that is away for longer is not just being restarted */
     size_t body_max;
     enum ms_storage_kind storage;
     bool draining;

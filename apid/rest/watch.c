@@ -17,29 +17,29 @@
 #include "apid/rest/private.h"
 #include "common/decimal.h"
 
-struct follower {
+struct event_stream {
     struct call call;
     struct watch_stream stream;
-    bool has_begun; /* the head is sent */
+    bool headers_sent; /* the head is sent */
 };
 
-static const struct response events_head = {.status = 200, .type = RESPONSE_EVENTS};
+static const struct response event_headers = {.status = 200, .type = RESPONSE_EVENTS};
 
 /* ---- what is said ---------------------------------------------------------------------------- */
 
-static void finish(struct follower *follower)
+static void finish(struct event_stream *event_stream)
 {
-    const struct call *call = &follower->call;
+    const struct call *call = &event_stream->call;
 
-    watch_stream_fini(&follower->stream);
-    ms_metrics_count_request(call->rest->metrics, MS_ROUTE_OTHER, events_head.status);
-    http_end(call->exchange, &events_head);
+    watch_stream_fini(&event_stream->stream);
+    ms_metrics_count_request(call->rest->metrics, MS_ROUTE_OTHER, event_headers.status);
+    http_end(call->exchange, &event_headers);
 }
 
-static void send_text(struct follower *follower, const char *text)
+static void send_text(struct event_stream *event_stream, const char *text)
 {
-    follower->has_begun = true;
-    http_send(follower->call.exchange, &events_head, text, strlen(text));
+    event_stream->headers_sent = true;
+    http_send(event_stream->call.exchange, &event_headers, text, strlen(text));
 }
 
 /* False: out of memory. */
@@ -61,7 +61,7 @@ static bool write_event(struct list *text, const struct ms_event *event, bool is
 
 static void on_events(void *ctx, const struct watch_message *message)
 {
-    struct follower *follower = ctx;
+    struct event_stream *event_stream = ctx;
     struct list text = {.text = NULL};
     bool ok = true;
 
@@ -75,9 +75,9 @@ static void on_events(void *ctx, const struct watch_message *message)
         ok = write_event(&text, event, is_last);
     }
     if (ok) {
-        http_send(follower->call.exchange, &events_head, text.text, text.len_bytes);
+        http_send(event_stream->call.exchange, &event_headers, text.text, text.len_bytes);
     } else {
-        finish(follower); /* the client comes again, and goes on where this has ended */
+        finish(event_stream); /* the client comes again, and goes on where this has ended */
     }
     list_fini(&text);
 }
@@ -94,38 +94,38 @@ static void on_progress(void *ctx, int64_t id, uint64_t revision)
 /* A client that asks again from there gets 410. */
 static void on_compacted(void *ctx, int64_t id, uint64_t compact_revision)
 {
-    struct follower *follower = ctx;
+    struct event_stream *event_stream = ctx;
     char text[96];
 
     (void)id;
     (void)snprintf(text, sizeof(text),
                    "event: compacted\ndata: {\"compact_revision\":%" PRIu64 "}\n\n",
                    compact_revision);
-    send_text(follower, text);
-    finish(follower);
+    send_text(event_stream, text);
+    finish(event_stream);
 }
 
-static void on_end(void *ctx, enum watch_end why)
+static void on_end(void *ctx, enum watch_end reason)
 {
-    struct follower *follower = ctx;
+    struct event_stream *event_stream = ctx;
 
-    (void)why;
-    if (follower->has_begun) {
-        finish(follower);
+    (void)reason;
+    if (event_stream->headers_sent) {
+        finish(event_stream);
     } else {
-        watch_stream_fini(&follower->stream);
-        call_reject(&follower->call, API_ERROR_BUSY);
+        watch_stream_fini(&event_stream->stream);
+        call_reject(&event_stream->call, API_ERROR_BUSY);
     }
 }
 
 static size_t unsent(const void *ctx)
 {
-    return http_unsent(((const struct follower *)ctx)->call.exchange);
+    return http_unsent(((const struct event_stream *)ctx)->call.exchange);
 }
 
 /* ---- beginning and end ----------------------------------------------------------------------- */
 
-static void reject_compacted(struct follower *follower, uint64_t compact_revision)
+static void reject_compacted(struct event_stream *event_stream, uint64_t compact_revision)
 {
     char text[128];
     const int len_bytes = snprintf(
@@ -136,19 +136,19 @@ static void reject_compacted(struct follower *follower, uint64_t compact_revisio
     const struct response response = {
         .status = 410, .type = RESPONSE_JSON, .body = text, .body_bytes = (size_t)len_bytes};
 
-    watch_stream_fini(&follower->stream);
-    call_respond(&follower->call, &response);
+    watch_stream_fini(&event_stream->stream);
+    call_respond(&event_stream->call, &response);
 }
 
 /* The watches know where history stands. */
-static void begin(void *ctx)
+static void start_watch(void *ctx)
 {
-    struct follower *follower = ctx;
-    const struct api_request *request = &follower->call.request;
-    struct watch_hub *hub = follower->call.rest->watches;
+    struct event_stream *event_stream = ctx;
+    const struct api_request *request = &event_stream->call.request;
+    struct watch_hub *hub = event_stream->call.rest->watches;
     const uint64_t from = request->from != 0 ? request->from : watch_revision(hub) + 1;
     uint8_t end[MS_KEY_BYTES_MAX + 1];
-    struct watch_request wanted = {
+    struct watch_request watch = {
         .range = {.key = request->key, .key_bytes = request->key_bytes, .end = end},
         .from = from,
         .flags = WATCH_PROGRESS,
@@ -157,23 +157,23 @@ static void begin(void *ctx)
     char text[96];
 
     if (from < watch_oldest_revision(hub)) {
-        reject_compacted(follower, watch_oldest_revision(hub));
+        reject_compacted(event_stream, watch_oldest_revision(hub));
         return;
     }
     if (request->is_prefix) {
-        wanted.range.end_bytes = list_prefix_end(request->key, request->key_bytes, end);
+        watch.range.end_bytes = list_prefix_end(request->key, request->key_bytes, end);
     }
-    if (watch_add(&follower->stream, &wanted, &id) != MS_OK) {
-        on_end(follower, WATCH_FAILS);
+    if (watch_add(&event_stream->stream, &watch, &id) != MS_OK) {
+        on_end(event_stream, WATCH_END_FAILED);
         return;
     }
     (void)snprintf(text, sizeof(text), ": watching from %" PRIu64 "\nid: %" PRIu64 "\n\n", from,
                    from - 1);
-    send_text(follower, text);
+    send_text(event_stream, text);
 }
 
 static const struct watch_calls watch_calls = {
-    .on_ready = begin,
+    .on_ready = start_watch,
     .on_events = on_events,
     .on_compacted = on_compacted,
     .on_progress = on_progress,
@@ -183,7 +183,7 @@ static const struct watch_calls watch_calls = {
 
 static void on_sent(void *memory)
 {
-    watch_stream_drained(&((struct follower *)memory)->stream);
+    watch_stream_drained(&((struct event_stream *)memory)->stream);
 }
 
 static void on_stalled(void *memory)
@@ -194,7 +194,7 @@ static void on_stalled(void *memory)
 
 static void on_gone(void *memory)
 {
-    watch_stream_fini(&((struct follower *)memory)->stream);
+    watch_stream_fini(&((struct event_stream *)memory)->stream);
 }
 
 /* The last event that the client has got counts more than where it wanted to begin. */
@@ -219,26 +219,26 @@ void watch_start(const struct call *call)
         .on_sent = on_sent, .on_stalled = on_stalled, .on_gone = on_gone};
     struct http_exchange exchange = call->exchange;
     struct watch_hub *hub = call->rest->watches;
-    struct call known = *call;
-    struct follower *follower;
+    struct call resumed = *call;
+    struct event_stream *event_stream;
 
-    if (!apply_last_event_id(call, &known.request.from)) {
+    if (!apply_last_event_id(call, &resumed.request.from)) {
         call_reject(call, API_ERROR_BAD_EVENT_ID);
         return;
     }
     if (http_is_head(exchange)) {
-        call_respond(call, &events_head);
+        call_respond(call, &event_headers);
         return;
     }
-    follower = http_stream(&exchange, sizeof(*follower), &events);
-    follower->call = known;
-    follower->call.exchange = exchange;
-    follower->stream =
-        (struct watch_stream){.calls = &watch_calls, .ctx = follower, .pace = WATCH_OFTEN};
-    watch_stream_init(hub, &follower->stream);
+    event_stream = http_stream(&exchange, sizeof(*event_stream), &events);
+    event_stream->call = resumed;
+    event_stream->call.exchange = exchange;
+    event_stream->stream =
+        (struct watch_stream){.calls = &watch_calls, .ctx = event_stream, .interval = WATCH_INTERVAL_KEEPALIVE};
+    watch_stream_init(hub, &event_stream->stream);
     if (watch_is_ready(hub)) {
-        begin(follower);
+        start_watch(event_stream);
     } else {
-        watch_wait(&follower->stream);
+        watch_wait(&event_stream->stream);
     }
 }

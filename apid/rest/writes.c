@@ -108,7 +108,7 @@ static void on_written(void *ctx, const struct store_result *result)
 static size_t add_compares(const struct api_request *request, const struct ms_key_range *range,
                            struct ms_compare out[2])
 {
-    const bool is_one = ms_key_range_is_single(range);
+    const bool is_single_key = ms_key_range_is_single(range);
 
     out[0] = (struct ms_compare){
         .target = MS_COMPARE_VERSION, .relation = MS_RELATION_GREATER, .range = *range};
@@ -122,9 +122,9 @@ static size_t add_compares(const struct api_request *request, const struct ms_ke
         return 1;
     case MS_CONDITION_MOD_REVISION:
         out[1] = (struct ms_compare){.target = MS_COMPARE_MOD,
-                                     .relation = is_one ? MS_RELATION_EQUAL : MS_RELATION_LESS,
+                                     .relation = is_single_key ? MS_RELATION_EQUAL : MS_RELATION_LESS,
                                      .range = *range,
-                                     .number = request->revision + (is_one ? 0 : 1)};
+                                     .number = request->revision + (is_single_key ? 0 : 1)};
         return 2;
     }
     return 0;
@@ -158,7 +158,7 @@ static bool prepare_patch(struct txn_call *txn)
     enum api_error error = API_ERROR_PATCH_TWICE;
 
     write->proposal.held_bytes = buf_bytes;
-    if (patch_read(&write->call.request, http_alloc(write->call.exchange, buf_bytes),
+    if (patch_parse(&write->call.request, http_alloc(write->call.exchange, buf_bytes),
                    &txn->txn.txn.success, &error) == MS_OK &&
         ms_op_check(&txn->txn) == MS_RESULT_OK) {
         return true;
@@ -168,14 +168,14 @@ static bool prepare_patch(struct txn_call *txn)
 }
 
 /* The client is gone; what it asked for may still happen, and nobody will know. */
-static void on_writer_gone(void *memory)
+static void on_client_gone(void *memory)
 {
     store_cancel(&((struct write_call *)memory)->proposal.call);
 }
 
 static void start_txn(const struct call *call)
 {
-    struct txn_call *txn = call_keep(call, sizeof(*txn), on_writer_gone);
+    struct txn_call *txn = call_attach(call, sizeof(*txn), on_client_gone);
     struct store_proposal *proposal = &txn->write.proposal;
     const struct api_request *request = &call->request;
     struct ms_key_range range;
@@ -188,7 +188,7 @@ static void start_txn(const struct call *call)
     if (request->kind == API_PATCH && !prepare_patch(txn)) {
         return;
     }
-    proposal->call = call_of_store(call, on_written, txn);
+    proposal->call = call_to_store_call(call, on_written, txn);
     proposal->command.kind = MS_COMMAND_OP;
     proposal->op = &txn->txn;
     store_propose(call->rest->store, proposal);
@@ -198,10 +198,10 @@ static void start_txn(const struct call *call)
 
 static void start_key(const struct call *call)
 {
-    struct write_call *write = call_keep(call, sizeof(*write), on_writer_gone);
+    struct write_call *write = call_attach(call, sizeof(*write), on_client_gone);
     const struct api_request *request = &call->request;
 
-    write->proposal.call = call_of_store(call, on_written, write);
+    write->proposal.call = call_to_store_call(call, on_written, write);
     write->proposal.command = (struct ms_command){
         .revision = request->revision,
         .kind = request->kind == API_PUT ? MS_COMMAND_PUT : MS_COMMAND_DELETE,

@@ -8,26 +8,26 @@ static struct store_backup *backup_of(struct ms_queue_node *node)
     return node == NULL ? NULL : MS_QUEUE_OWNER(node, struct store_backup, node);
 }
 
-static void leave(struct store_call *call)
+static void detach(struct store_call *call)
 {
     ms_queue_remove(&((struct store_backup *)call)->node);
 }
 
-static const struct store_call_kind backups_kind = {.late = STORE_READ_TIMEOUT, .leave = leave};
+static const struct store_call_kind backups_kind = {.timeout_status = STORE_READ_TIMEOUT, .detach = detach};
 
 void store_read_backup(struct store *store, struct store_backup *backup)
 {
     struct store_call *call = &backup->call;
 
-    if (backup->number == 0 && store->backups_count == STORE_BACKUPS_MAX) {
+    if (backup->request_id == 0 && store->backups_count == STORE_BACKUPS_MAX) {
         call->done(call->ctx, &(struct store_result){.status = STORE_BUSY});
         return;
     }
     if (!call_begin(store, call, &backups_kind, 0)) {
         return;
     }
-    if (backup->number == 0) {
-        backup->number = ++store->last_backup;
+    if (backup->request_id == 0) {
+        backup->request_id = ++store->last_backup;
         store->backups_count++;
     }
     ms_queue_append(&store->backups_unsent, &backup->node);
@@ -36,9 +36,9 @@ void store_read_backup(struct store *store, struct store_backup *backup)
 
 void store_end_backup(struct store *store, struct store_backup *backup)
 {
-    if (backup->number != 0) {
-        store->backups_ended[store->backups_ended_count++] = backup->number;
-        backup->number = 0;
+    if (backup->request_id != 0) {
+        store->backups_ended[store->backups_ended_count++] = backup->request_id;
+        backup->request_id = 0;
         backups_send(store);
     }
 }
@@ -60,7 +60,7 @@ static int send_end(struct store *store)
 
 static int send_read(struct store *store, struct store_backup *backup)
 {
-    const struct ms_backup_read read = {.request = backup->number, .offset = backup->offset};
+    const struct ms_backup_read read = {.request = backup->request_id, .offset = backup->offset};
     int rc = ms_link_send(&store->storaged.link, MS_IPC_BACKUP_READ, &read);
 
     if (rc == MS_OK) {
@@ -92,7 +92,7 @@ static struct store_backup *find_sent(const struct store *store, uint64_t reques
 {
     struct ms_queue_node *node = ms_queue_first(&store->backups_sent);
 
-    while (node != NULL && backup_of(node)->number != request) {
+    while (node != NULL && backup_of(node)->request_id != request) {
         node = ms_queue_next(&store->backups_sent, node);
     }
     return backup_of(node);

@@ -14,7 +14,7 @@ void barrier_init(struct barrier *barrier, const struct barrier_port *port, enum
 {
     *barrier = (struct barrier){.port = *port, .mode = mode};
     ms_queue_init(&barrier->for_store);
-    ms_queue_init(&barrier->for_question);
+    ms_queue_init(&barrier->for_index_request);
     ms_queue_init(&barrier->for_index_response);
     ms_queue_init(&barrier->for_applied);
 }
@@ -101,7 +101,7 @@ void barrier_add(struct barrier *barrier, struct barrier_read *op, enum barrier_
         ms_queue_append(&barrier->for_store, &op->node);
         break;
     case BARRIER_FOR_INDEX:
-        ms_queue_append(&barrier->for_question, &op->node);
+        ms_queue_append(&barrier->for_index_request, &op->node);
         break;
     case BARRIER_FOR_APPLIED:
         op->index = index;
@@ -125,7 +125,7 @@ static void serve(struct barrier *barrier, struct barrier_read *op)
 }
 
 /* The lowest index that anybody waits for; 0: nobody does. */
-static raft_index lowest_wanted(const struct barrier *barrier)
+static raft_index lowest_awaited_index(const struct barrier *barrier)
 {
     raft_index lowest = 0;
 
@@ -161,7 +161,7 @@ static void serve_applied(struct barrier *barrier, raft_index applied)
         node = next;
     }
     while ((node = ms_queue_first(&due)) != NULL && barrier->store_open &&
-           barrier->port.has_time(barrier->port.ctx)) {
+           barrier->port.has_budget(barrier->port.ctx)) {
         serve(barrier, op_of(node));
     }
     rest = barrier->store_open ? &barrier->for_applied : &barrier->for_store;
@@ -176,15 +176,15 @@ void barrier_pump(struct barrier *barrier)
     if (!ms_queue_is_empty(&barrier->for_applied) && get_applied(barrier, &applied)) {
         serve_applied(barrier, applied);
     }
-    if (barrier->question == 0 && !ms_queue_is_empty(&barrier->for_question) &&
+    if (barrier->index_request == 0 && !ms_queue_is_empty(&barrier->for_index_request) &&
         barrier->port.request_index(barrier->port.ctx, barrier->last_request + 1)) {
-        barrier->question = ++barrier->last_request;
-        ms_queue_append_all(&barrier->for_index_response, &barrier->for_question);
+        barrier->index_request = ++barrier->last_request;
+        ms_queue_append_all(&barrier->for_index_response, &barrier->for_index_request);
     }
-    if (barrier->applied_question == 0 && !ms_queue_is_empty(&barrier->for_applied) &&
+    if (barrier->applied_request == 0 && !ms_queue_is_empty(&barrier->for_applied) &&
         barrier->port.wait_applied(barrier->port.ctx, barrier->last_request + 1,
-                                   lowest_wanted(barrier))) {
-        barrier->applied_question = ++barrier->last_request;
+                                   lowest_awaited_index(barrier))) {
+        barrier->applied_request = ++barrier->last_request;
     }
 }
 
@@ -194,10 +194,10 @@ void barrier_on_ready(struct barrier *barrier, uint64_t request, raft_index inde
     struct ms_queue_node *node;
     raft_index applied;
 
-    if (request != barrier->question) {
+    if (request != barrier->index_request) {
         return;
     }
-    barrier->question = 0;
+    barrier->index_request = 0;
     ms_queue_init(&released);
     ms_queue_append_all(&released, &barrier->for_index_response);
     while ((node = ms_queue_first(&released)) != NULL) {
@@ -218,24 +218,24 @@ void barrier_on_ready(struct barrier *barrier, uint64_t request, raft_index inde
 
 void barrier_on_wait_done(struct barrier *barrier, uint64_t request, raft_index applied)
 {
-    if (request != barrier->applied_question) {
+    if (request != barrier->applied_request) {
         return;
     }
-    barrier->applied_question = 0;
+    barrier->applied_request = 0;
     serve_applied(barrier, applied);
 }
 
 void barrier_on_raft_replaced(struct barrier *barrier)
 {
-    barrier->question = 0;
+    barrier->index_request = 0;
     /* Those that were asked for come first again. */
-    ms_queue_append_all(&barrier->for_index_response, &barrier->for_question);
-    ms_queue_append_all(&barrier->for_question, &barrier->for_index_response);
+    ms_queue_append_all(&barrier->for_index_response, &barrier->for_index_request);
+    ms_queue_append_all(&barrier->for_index_request, &barrier->for_index_response);
 }
 
 void barrier_on_store_replaced(struct barrier *barrier)
 {
-    barrier->applied_question = 0;
+    barrier->applied_request = 0;
 }
 
 void barrier_on_store_opened(struct barrier *barrier, raft_index floor, bool is_new)
@@ -262,7 +262,7 @@ void barrier_on_store_opened(struct barrier *barrier, raft_index floor, bool is_
                                                : barrier_check(barrier, op->serializable, &index);
 
         ms_queue_remove(node);
-        if (gate == BARRIER_NOW && barrier->port.has_time(barrier->port.ctx)) {
+        if (gate == BARRIER_NOW && barrier->port.has_budget(barrier->port.ctx)) {
             op->index = index;
             barrier->port.serve(barrier->port.ctx, op);
         } else {
@@ -276,5 +276,5 @@ void barrier_on_store_closed(struct barrier *barrier)
     barrier->store_open = false;
     /* Their indexes stay valid, but asking anew is as correct and saves a case. */
     ms_queue_append_all(&barrier->for_store, &barrier->for_applied);
-    barrier->applied_question = 0;
+    barrier->applied_request = 0;
 }

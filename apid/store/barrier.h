@@ -41,7 +41,7 @@ struct barrier_port {
     bool (*request_index)(void *ctx, uint64_t request);
     bool (*wait_applied)(void *ctx, uint64_t request, raft_index index);
     /* False: enough was read in this turn of the loop; the rest waits for the next barrier_pump. */
-    bool (*has_time)(void *ctx);
+    bool (*has_budget)(void *ctx);
     /*
      * Read and answer (from op->index on, if the store waits) / answer with a refusal (enum
      * ms_refusal). The op is out of all queues.
@@ -58,11 +58,11 @@ struct barrier {
     raft_index floor; /* of the store that is open */
 
     struct ms_queue for_store;    /* until a store is open */
-    struct ms_queue for_question; /* until the next READ_INDEX goes out */
+    struct ms_queue for_index_request; /* until the next READ_INDEX goes out */
     struct ms_queue for_index_response;   /* until READ_READY answers question */
     struct ms_queue for_applied;  /* until applied >= their index */
-    uint64_t question;            /* the READ_INDEX that is out; 0: none */
-    uint64_t applied_question;    /* the WAIT_APPLIED that is out; 0: none */
+    uint64_t index_request;            /* the READ_INDEX that is out; 0: none */
+    uint64_t applied_request;    /* the WAIT_APPLIED that is out; 0: none */
     uint64_t last_request;
 };
 

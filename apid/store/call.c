@@ -30,7 +30,7 @@ void call_unlink(struct store_call *call)
 {
     struct store *store = call->store;
 
-    call->kind->leave(call);
+    call->kind->detach(call);
     deadlines_remove(&store->deadlines, call->heap_index);
     store->calls_bytes -= call->bytes;
     call->store = NULL;
@@ -75,6 +75,6 @@ void call_expire_due(struct store *store, struct ms_instant now)
     while ((first = deadlines_first(&store->deadlines)) != NULL && first->at.ns <= now.ns) {
         struct store_call *call = call_of(first);
 
-        call_fail(call, call->kind->late);
+        call_fail(call, call->kind->timeout_status);
     }
 }

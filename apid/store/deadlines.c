@@ -26,7 +26,7 @@ static void put(struct deadlines *deadlines, size_t heap_index, struct deadline 
 }
 
 /* Puts the item where it belongs between a free place and the root. */
-static void rise(struct deadlines *deadlines, size_t heap_index, struct deadline item)
+static void sift_up(struct deadlines *deadlines, size_t heap_index, struct deadline item)
 {
     while (heap_index > 0 && item.at.ns < deadlines->items[(heap_index - 1) / 2].at.ns) {
         put(deadlines, heap_index, deadlines->items[(heap_index - 1) / 2]);
@@ -36,7 +36,7 @@ static void rise(struct deadlines *deadlines, size_t heap_index, struct deadline
 }
 
 /* The same between a free place and the leaves. */
-static void sink(struct deadlines *deadlines, size_t heap_index, struct deadline item)
+static void sift_down(struct deadlines *deadlines, size_t heap_index, struct deadline item)
 {
     const struct deadline *items = deadlines->items;
 
@@ -58,7 +58,7 @@ int deadlines_add(struct deadlines *deadlines, struct ms_instant at, size_t *hea
     if (deadlines->count == deadlines->limit) {
         return MS_EFULL;
     }
-    rise(deadlines, deadlines->count++, (struct deadline){.at = at, .heap_index = heap_index});
+    sift_up(deadlines, deadlines->count++, (struct deadline){.at = at, .heap_index = heap_index});
     return MS_OK;
 }
 
@@ -72,9 +72,9 @@ void deadlines_remove(struct deadlines *deadlines, size_t heap_index)
         return;
     }
     if (heap_index > 0 && last.at.ns < deadlines->items[(heap_index - 1) / 2].at.ns) {
-        rise(deadlines, heap_index, last);
+        sift_up(deadlines, heap_index, last);
     } else {
-        sink(deadlines, heap_index, last);
+        sift_down(deadlines, heap_index, last);
     }
 }
 

@@ -99,7 +99,7 @@ static bool handle(struct store *store, const struct ms_ipc_message *message)
                                 message->payload_bytes, &result_body) != MS_OK) {
             return false;
         }
-        store_learn_revision(store, body.result.revision);
+        store_record_revision(store, body.result.revision);
         return proposals_on_applied(store, &body.result, result_body);
     case MS_IPC_WAIT_DONE:
         barrier_on_wait_done(&store->barrier, body.done.request, body.done.applied);
@@ -109,15 +109,15 @@ static bool handle(struct store *store, const struct ms_ipc_message *message)
         store->alarms = body.space.alarms;
         return true;
     case MS_IPC_STORE_VALUE:
-        store_learn_revision(store, body.value.store_revision);
+        store_record_revision(store, body.value.store_revision);
         return remote_on_value(store, &body.value, message->payload, message->payload_bytes);
     case MS_IPC_STORE_KEYS:
-        store_learn_revision(store, body.keys.store_revision);
+        store_record_revision(store, body.keys.store_revision);
         return remote_on_keys(store, &body.keys, message->payload, message->payload_bytes);
     case MS_IPC_STORE_RESULT:
         return remote_on_result(store, &body.read, message->payload, message->payload_bytes);
     case MS_IPC_LEASE_INFO:
-        store_learn_revision(store, body.leases.revision);
+        store_record_revision(store, body.leases.revision);
         return remote_on_leases(store, &body.leases, message->payload, message->payload_bytes);
     case MS_IPC_BACKUP_CHUNK:
         return backups_on_chunk(store, &body.backup, message->payload, message->payload_bytes);
@@ -130,22 +130,22 @@ static bool handle(struct store *store, const struct ms_ipc_message *message)
 static void receive(struct worker_link *sibling, unsigned max)
 {
     struct ms_ipc_message message;
-    bool understood = true;
+    bool valid = true;
     int rc = MS_OK;
 
-    for (unsigned i = 0; i < max && understood; i++) {
+    for (unsigned i = 0; i < max && valid; i++) {
         rc = ms_link_receive(&sibling->link, &message);
         if (rc != MS_OK) {
             break;
         }
-        sibling->has_spoken = true;
-        understood = handle(sibling->store, &message);
+        sibling->has_received = true;
+        valid = handle(sibling->store, &message);
         if (!ms_link_is_open(&sibling->link)) {
             return; /* the message made us drop it */
         }
         ms_link_release(&sibling->link);
     }
-    if (!understood) {
+    if (!valid) {
         worker_link_fail(sibling, ms_ipc_name(message.type));
     } else if (rc != MS_OK && rc != MS_EAGAIN && rc != MS_EPEER) {
         worker_link_fail(sibling, ms_status_text(rc));

@@ -10,13 +10,13 @@ static struct store_member_change *change_of(struct ms_queue_node *node)
     return node == NULL ? NULL : MS_QUEUE_OWNER(node, struct store_member_change, node);
 }
 
-static void leave(struct store_call *call)
+static void detach(struct store_call *call)
 {
     ms_queue_remove(&((struct store_member_change *)call)->node);
     call->store->changes_count--;
 }
 
-static const struct store_call_kind changes_kind = {.late = STORE_TIMEOUT, .leave = leave};
+static const struct store_call_kind changes_kind = {.timeout_status = STORE_TIMEOUT, .detach = detach};
 
 void store_change_member(struct store *store, struct store_member_change *change)
 {
@@ -44,7 +44,7 @@ static int send_one(struct store *store, struct store_member_change *change)
                                change->peer_url_bytes);
 
     if (rc == MS_OK) {
-        change->number = ++store->last_change;
+        change->request_id = ++store->last_change;
     }
     return rc;
 }
@@ -71,7 +71,7 @@ static struct store_member_change *find_sent(const struct store *store, uint64_t
 
     for (struct ms_queue_node *node = ms_queue_first(sent); node != NULL;
          node = ms_queue_next(sent, node)) {
-        if (change_of(node)->number == request) {
+        if (change_of(node)->request_id == request) {
             return change_of(node);
         }
     }

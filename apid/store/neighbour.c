@@ -13,22 +13,22 @@ void worker_link_close(struct worker_link *sibling)
     sibling->doorbell = NULL;
     ms_link_fini(&sibling->link);
     ms_link_init_closed(&sibling->link);
-    sibling->away_since = ms_clock_now();
-    if (sibling->has_spoken) {
-        sibling->has_spoken = false;
-        sibling->silent_since = sibling->away_since;
+    sibling->down_since = ms_clock_now();
+    if (sibling->has_received) {
+        sibling->has_received = false;
+        sibling->silent_since = sibling->down_since;
     }
 }
 
-void worker_link_fail(struct worker_link *sibling, const char *what)
+void worker_link_fail(struct worker_link *sibling, const char *error)
 {
     if (!ms_link_is_open(&sibling->link)) {
         return;
     }
     ms_log(MS_LOG_ERROR, "neighbour broke the protocol",
            MS_F_STR("worker", ms_role_name(sibling->link.info.peer_role)),
-           MS_F_STR("error", what));
-    ms_worker_report_peer(sibling->store->options.worker, &sibling->link.info, what);
+           MS_F_STR("error", error));
+    ms_worker_report_peer(sibling->store->options.worker, &sibling->link.info, error);
     worker_link_close(sibling);
 }
 

@@ -31,8 +31,8 @@ struct worker_link {
     struct store *store;
     struct ms_link link; /* closed while the neighbour is away */
     void *doorbell;
-    struct ms_instant away_since;   /* meaningful while the link is closed */
-    bool has_spoken;                /* on this link: one that cannot start gets links, too */
+    struct ms_instant down_since;   /* meaningful while the link is closed */
+    bool has_received;                /* on this link: one that cannot start gets links, too */
     struct ms_instant silent_since; /* meaningful while it has not */
 };
 
@@ -76,7 +76,7 @@ struct store {
 };
 
 /* A client will hear of this revision: see store_known_revision. */
-static inline void store_learn_revision(struct store *store, uint64_t revision)
+static inline void store_record_revision(struct store *store, uint64_t revision)
 {
     if (revision > store->known_revision) {
         store->known_revision = revision;
@@ -86,8 +86,8 @@ static inline void store_learn_revision(struct store *store, uint64_t revision)
 /* ---- call.c ---------------------------------------------------------------------------------- */
 
 struct store_call_kind {
-    enum store_status late;                 /* what a passed deadline means */
-    void (*leave)(struct store_call *call); /* takes it out of what it waits for */
+    enum store_status timeout_status;                 /* what a passed deadline means */
+    void (*detach)(struct store_call *call); /* takes it out of what it waits for */
 };
 
 /*
@@ -119,7 +119,7 @@ enum store_status status_of_reject_reason(uint32_t reason);
 void worker_link_on_send_error(struct worker_link *sibling, int rc);
 
 /* The neighbour broke the protocol: reports it, and drops the link. */
-void worker_link_fail(struct worker_link *sibling, const char *what);
+void worker_link_fail(struct worker_link *sibling, const char *error);
 
 /* The same without a word: it is gone. */
 void worker_link_close(struct worker_link *sibling);
@@ -195,7 +195,7 @@ void remote_send(struct store *store);
 struct store_read_request *remote_find(struct store *store, uint64_t request);
 
 /* The reading is over, or given up. */
-void remote_leave(struct store *store, struct store_read_request *req);
+void remote_detach(struct store *store, struct store_read_request *req);
 
 /*
  * storaged's answers; those that nobody waits for any more are ignored. False: not what the

@@ -13,12 +13,12 @@ static struct store_proposal *proposal_of(struct inflight_op *inflight)
     return inflight == NULL ? NULL : MS_QUEUE_OWNER(inflight, struct store_proposal, inflight);
 }
 
-static void leave(struct store_call *call)
+static void detach(struct store_call *call)
 {
     inflight_remove(&call->store->proposals, &((struct store_proposal *)call)->inflight);
 }
 
-static const struct store_call_kind proposals_kind = {.late = STORE_TIMEOUT, .leave = leave};
+static const struct store_call_kind proposals_kind = {.timeout_status = STORE_TIMEOUT, .detach = detach};
 
 /* ---- admission ------------------------------------------------------------------------------- */
 
@@ -122,7 +122,7 @@ void proposals_send(struct store *store)
 }
 
 /* Counts what is about to be proposed again, and begins with it. */
-static void propose_counted(struct store *store, size_t count)
+static void send_requeued(struct store *store, size_t count)
 {
     if (count > 0) {
         ms_metrics_add(store->options.metrics, MS_METRIC_API_RESENT, count);
@@ -132,14 +132,14 @@ static void propose_counted(struct store *store, size_t count)
 
 void proposals_send_again(struct store *store)
 {
-    propose_counted(store, inflight_resend_all(&store->proposals));
+    send_requeued(store, inflight_resend_all(&store->proposals));
 }
 
 /*
  * A follower passes proposals on, and cannot tell when one gets lost on the way. A leader can; and
  * where no leader is known they wait, or are refused.
  */
-static bool may_get_lost_unnoticed(const struct store *store)
+static bool is_forwarding(const struct store *store)
 {
     struct ms_raft_status status;
 
@@ -169,11 +169,11 @@ void proposals_repeat(struct store *store, struct ms_instant now)
         return;
     }
     store->repeated_at = now;
-    if (may_get_lost_unnoticed(store)) {
+    if (is_forwarding(store)) {
         const struct ms_instant limit = {.ns = now.ns - store->options.election_timeout_ms *
                                                             MS_CLOCK_NS_PER_MS};
 
-        propose_counted(store, inflight_resend_older(&store->proposals, limit));
+        send_requeued(store, inflight_resend_older(&store->proposals, limit));
     }
 }
 
@@ -221,6 +221,6 @@ void proposals_on_rejected(struct store *store, const struct ms_propose_rejected
     if (inflight_rejected(&proposal->inflight) && rejected->reason != MS_REJECTED_RETRY_LATER) {
         call_fail(&proposal->call, status_of_reject_reason(rejected->reason));
     } else if (rejected->reason == MS_REJECTED_REMOVED) {
-        call_fail(&proposal->call, STORE_REMOVED_MEANWHILE); /* that answer will not come here */
+        call_fail(&proposal->call, STORE_REMOVED_IN_FLIGHT); /* that answer will not come here */
     }
 }

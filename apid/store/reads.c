@@ -65,10 +65,10 @@ static bool is_for_view(const struct store *store, const struct store_read_reque
 }
 
 /* RocksDB is read by storaged, which bounds its pages itself. */
-static bool has_time(const struct store *store)
+static bool has_budget(const struct store *store)
 {
     return store->options.storage != MS_STORAGE_MEMORY ||
-           (store->iteration_bytes < store->options.iteration_bytes_max && !store->view.is_reading);
+           (store->iteration_bytes < store->options.iteration_bytes_max && !store->view.in_transaction);
 }
 
 /* ---- in steps -------------------------------------------------------------------------------- */
@@ -81,13 +81,13 @@ static void begin_steps(struct store *store, struct store_read_request *req)
         return;
     }
     req->steps->req = req;
-    ms_long_reads_add(&store->view.long_reads, &req->steps->read, req->op);
+    ms_read_scheduler_add(&store->view.scheduler, &req->steps->read, req->op);
 }
 
 static void end_steps(struct store *store, struct store_read_request *req)
 {
     if (req->steps != NULL) {
-        ms_long_reads_remove(&store->view.long_reads, &req->steps->read);
+        ms_read_scheduler_remove(&store->view.scheduler, &req->steps->read);
         free(req->steps);
         req->steps = NULL;
     }
@@ -96,7 +96,7 @@ static void end_steps(struct store *store, struct store_read_request *req)
 /* NULL: none is read in steps. */
 static struct store_read_request *next_to_step(struct store *store)
 {
-    struct ms_long_read *read = ms_long_reads_next(&store->view.long_reads);
+    struct ms_long_read *read = ms_read_scheduler_next(&store->view.scheduler);
 
     return read != NULL ? MS_QUEUE_OWNER(read, struct store_steps, read)->req : NULL;
 }
@@ -136,18 +136,18 @@ void reads_close_view(struct store *store)
 
 /* ---- from when on ---------------------------------------------------------------------------- */
 
-static void leave(struct store_call *call)
+static void detach(struct store_call *call)
 {
     struct store_read_request *req = (struct store_read_request *)call;
 
-    if (ms_queue_holds(&req->gate.node)) {
+    if (ms_queue_is_linked(&req->gate.node)) {
         barrier_remove(&req->gate);
     }
     end_steps(call->store, req);
-    remote_leave(call->store, req);
+    remote_detach(call->store, req);
 }
 
-static const struct store_call_kind reads_kind = {.late = STORE_READ_TIMEOUT, .leave = leave};
+static const struct store_call_kind reads_kind = {.timeout_status = STORE_READ_TIMEOUT, .detach = detach};
 
 static enum barrier_wait check(struct store *store, const struct store_read_request *req,
                                raft_index *index)
@@ -158,14 +158,14 @@ static enum barrier_wait check(struct store *store, const struct store_read_requ
 }
 
 /* Whether it was carried out; if not, what it waits for. */
-static bool read_at_once(struct store *store, const struct store_read_request *req,
+static bool try_read_now(struct store *store, const struct store_read_request *req,
                          enum barrier_wait *gate, raft_index *index)
 {
     *gate = check(store, req, index);
     if (*gate != BARRIER_NOW || !is_for_view(store, req)) {
         return false;
     }
-    if (!has_time(store)) {
+    if (!has_budget(store)) {
         *gate = BARRIER_FOR_APPLIED;
         return false;
     }
@@ -177,16 +177,16 @@ bool store_read_now(struct store *store, const struct store_read_request *req)
     enum barrier_wait gate;
     raft_index index = 0;
 
-    return is_for_view(store, req) && read_at_once(store, req, &gate, &index);
+    return is_for_view(store, req) && try_read_now(store, req, &gate, &index);
 }
 
 uint64_t store_known_revision(struct store *store)
 {
     struct ms_store_meta meta;
 
-    if (store->options.storage == MS_STORAGE_MEMORY && !store->view.is_reading &&
+    if (store->options.storage == MS_STORAGE_MEMORY && !store->view.in_transaction &&
         view_meta(&store->view, &meta) == MS_OK) {
-        store_learn_revision(store, meta.revision);
+        store_record_revision(store, meta.revision);
     }
     return store->known_revision;
 }
@@ -196,7 +196,7 @@ void store_read(struct store *store, struct store_read_request *req)
     enum barrier_wait wait;
     raft_index index = 0;
 
-    if (read_at_once(store, req, &wait, &index) ||
+    if (try_read_now(store, req, &wait, &index) ||
         !call_begin(store, &req->call, &reads_kind, 0)) {
         return;
     }
@@ -258,9 +258,9 @@ static bool port_wait_applied(void *ctx, uint64_t request, raft_index index)
     return ms_link_send(&store->storaged.link, MS_IPC_WAIT_APPLIED, &body) == MS_OK;
 }
 
-static bool port_has_time(void *ctx)
+static bool port_has_budget(void *ctx)
 {
-    return has_time(ctx);
+    return has_budget(ctx);
 }
 
 static void port_serve(void *ctx, struct barrier_read *gate)
@@ -282,7 +282,7 @@ static void port_reject(void *ctx, struct barrier_read *gate, uint32_t reason)
 {
     (void)ctx;
     call_fail(&request_of(gate)->call,
-              reason == MS_REJECTED_NO_SPACE ? STORE_LAGS_FULL : status_of_reject_reason(reason));
+              reason == MS_REJECTED_NO_SPACE ? STORE_LAGGING_NO_SPACE : status_of_reject_reason(reason));
 }
 
 void reads_init(struct store *store)
@@ -295,7 +295,7 @@ void reads_init(struct store *store)
         .applied = port_applied,
         .request_index = port_request_index,
         .wait_applied = port_wait_applied,
-        .has_time = port_has_time,
+        .has_budget = port_has_budget,
         .serve = port_serve,
         .reject = port_reject,
     };
@@ -307,8 +307,8 @@ void reads_fini(struct store *store)
 {
     struct ms_long_read *read;
 
-    while ((read = ms_long_reads_next(&store->view.long_reads)) != NULL) {
-        ms_long_reads_remove(&store->view.long_reads, read);
+    while ((read = ms_read_scheduler_next(&store->view.scheduler)) != NULL) {
+        ms_read_scheduler_remove(&store->view.scheduler, read);
         free(MS_QUEUE_OWNER(read, struct store_steps, read));
     }
     view_close(&store->view);

@@ -239,9 +239,9 @@ void remote_start(struct store *store, struct store_read_request *req)
     remote_send(store);
 }
 
-void remote_leave(struct store *store, struct store_read_request *req)
+void remote_detach(struct store *store, struct store_read_request *req)
 {
-    if (ms_queue_holds(&req->node)) {
+    if (ms_queue_is_linked(&req->node)) {
         ms_queue_remove(&req->node);
     }
     if (req->inflight.seq != 0) {
@@ -257,7 +257,7 @@ void remote_leave(struct store *store, struct store_read_request *req)
 /* ---- answers: one key ------------------------------------------------------------------------ */
 
 /* Statuses that are about a revision answer only those who named one. */
-static bool is_of_revision(int status, uint64_t revision)
+static bool is_revision_error(int status, uint64_t revision)
 {
     return revision != 0 && (status == MS_ECOMPACTED || status == MS_EINVAL);
 }
@@ -268,7 +268,7 @@ static bool on_value(struct store_read_request *req, const struct ms_store_value
     struct ms_kv kv;
 
     if (value->status != MS_OK && value->status != MS_ENOENT &&
-        !is_of_revision(value->status, req->op->get.revision)) {
+        !is_revision_error(value->status, req->op->get.revision)) {
         return false;
     }
     kv = (struct ms_kv){
@@ -307,14 +307,14 @@ static bool copy_page(struct store *store, const uint8_t *payload, size_t payloa
 }
 
 enum page_end {
-    PAGE_FULL, /* the visitor takes no more */
+    PAGE_STOPPED, /* the visitor takes no more */
     PAGE_DONE, /* nothing follows */
     PAGE_NEXT, /* something may follow */
-    PAGE_WRONG,
+    PAGE_INVALID,
 };
 
 /* Shows the entries of the page at hand, which is page_bytes long. */
-static enum page_end show_page(const uint8_t *page, size_t page_bytes,
+static enum page_end visit_page(const uint8_t *page, size_t page_bytes,
                                const struct ms_store_keys *keys,
                                const struct store_read_request *req)
 {
@@ -325,8 +325,8 @@ static enum page_end show_page(const uint8_t *page, size_t page_bytes,
     for (uint32_t i = 0; i < keys->count; i++) {
         struct ms_kv kv;
 
-        if (ms_store_entry_next(page, page_bytes, &at, &kv) != MS_OK) {
-            return PAGE_WRONG;
+        if (ms_list_codec_entry_next(page, page_bytes, &at, &kv) != MS_OK) {
+            return PAGE_INVALID;
         }
         if ((req->op->flags & MS_OP_KEYS_ONLY) != 0) {
             kv.value_bytes = 0;
@@ -336,13 +336,13 @@ static enum page_end show_page(const uint8_t *page, size_t page_bytes,
     }
     if (keys->next_bytes != page_bytes - at || keys->next_bytes > MS_KEY_BYTES_MAX ||
         (keys->next_bytes > 0 && keys->revision == 0)) {
-        return PAGE_WRONG;
+        return PAGE_INVALID;
     }
     if (pages->revision == 0) {
         pages->store_revision = keys->store_revision;
     }
     if (!wants_more) {
-        return PAGE_FULL;
+        return PAGE_STOPPED;
     }
     pages->revision = keys->revision;
     pages->after_bytes = keys->next_bytes;
@@ -370,26 +370,26 @@ static void restart_pages(struct store *store, struct store_read_request *req)
     request_next_page(store, req);
 }
 
-static void finish_pages(struct store_read_request *req, bool is_cut)
+static void finish_pages(struct store_read_request *req, bool stopped_early)
 {
     const struct ms_op_result op = {.kind = MS_OP_RANGE,
-                                    .flags = is_cut ? MS_OP_RESULT_MORE : 0,
+                                    .flags = stopped_early ? MS_OP_RESULT_MORE : 0,
                                     .revision = req->pages->store_revision,
-                                    .keys = is_cut ? 0 : req->pages->visited};
+                                    .keys = stopped_early ? 0 : req->pages->visited};
 
     call_unlink(&req->call);
     read_result_finish(req, MS_RESULT_OK, &op);
 }
 
 /* No page came. False: for no reason that there can be. */
-static bool on_no_page(struct store *store, struct store_read_request *req, int status)
+static bool on_page_error(struct store *store, struct store_read_request *req, int status)
 {
-    uint64_t wanted = req->op->get.revision;
+    uint64_t requested_revision = req->op->get.revision;
 
-    if (is_of_revision(status, wanted)) {
+    if (is_revision_error(status, requested_revision)) {
         call_unlink(&req->call);
         read_result_finish_key(req, status, NULL, 0);
-    } else if (is_of_revision(status, req->pages->revision)) {
+    } else if (is_revision_error(status, req->pages->revision)) {
         restart_pages(store, req);
     } else {
         return false;
@@ -435,7 +435,7 @@ static bool on_page_value(struct store *store, struct store_read_request *req,
     };
 
     if (value->status != MS_OK) {
-        return on_no_page(store, req, value->status);
+        return on_page_error(store, req, value->status);
     }
     pages->needs_value = false;
     if (req->visitor->visit(req->call.ctx, &kv)) {
@@ -476,14 +476,14 @@ bool remote_on_keys(struct store *store, const struct ms_store_keys *keys, const
         return request_large_value(store, req, keys, payload, payload_bytes);
     }
     if (keys->status != MS_OK) {
-        return on_no_page(store, req, keys->status);
+        return on_page_error(store, req, keys->status);
     }
     if (!copy_page(store, payload, payload_bytes)) {
         call_fail(&req->call, STORE_BUSY);
         return true;
     }
-    switch (show_page(store->page, payload_bytes, keys, req)) {
-    case PAGE_FULL:
+    switch (visit_page(store->page, payload_bytes, keys, req)) {
+    case PAGE_STOPPED:
         finish_pages(req, true);
         return true;
     case PAGE_DONE:
@@ -492,7 +492,7 @@ bool remote_on_keys(struct store *store, const struct ms_store_keys *keys, const
     case PAGE_NEXT:
         request_next_page(store, req);
         return true;
-    case PAGE_WRONG:
+    case PAGE_INVALID:
         break;
     }
     return false;
@@ -502,7 +502,7 @@ bool remote_on_keys(struct store *store, const struct ms_store_keys *keys, const
 
 static void wait_for_store(struct store *store, struct store_read_request *req)
 {
-    remote_leave(store, req);
+    remote_detach(store, req);
     barrier_add(&store->barrier, &req->gate, BARRIER_FOR_STORE, 0);
 }
 

@@ -8,7 +8,7 @@
 /* ---- operations and history ------------------------------------------------------------------ */
 
 /* Hands the keys of a result to the visitor, and leaves what there is to say besides. */
-static void show_result(const struct store_read_request *req, struct ms_op_result *op)
+static void visit_result(const struct store_read_request *req, struct ms_op_result *op)
 {
     struct ms_kv kv;
 
@@ -23,7 +23,7 @@ static void show_result(const struct store_read_request *req, struct ms_op_resul
 }
 
 /* False: it is no page of history. */
-static bool show_history(struct store *store, struct store_read_request *req, uint32_t code)
+static bool deliver_history(struct store *store, struct store_read_request *req, uint32_t code)
 {
     const struct ms_result_writer *body = &store->read_reassembly.buffer;
     const struct store_history *history = req->history;
@@ -37,7 +37,7 @@ static bool show_history(struct store *store, struct store_read_request *req, ui
         call_fail(&req->call, STORE_FAILED);
         return true;
     }
-    store_learn_revision(store, page.revision);
+    store_record_revision(store, page.revision);
     call_unlink(&req->call);
     read_result_finish_history(req, code == MS_RESULT_OK ? MS_OK : MS_ECOMPACTED, &page);
     return true;
@@ -54,7 +54,7 @@ static bool on_whole_result(struct store *store, const struct ms_store_result *r
         return true; /* it was given up */
     }
     if (req->history != NULL) {
-        return show_history(store, req, result->code);
+        return deliver_history(store, req, result->code);
     }
     if (req->leases != NULL || req->pages != NULL || read_is_single_key(req)) {
         return false;
@@ -67,9 +67,9 @@ static bool on_whole_result(struct store *store, const struct ms_store_result *r
         if (ms_op_result_decode(body->data, body->used, &op) != MS_OK) {
             return false;
         }
-        store_learn_revision(store, op.revision);
+        store_record_revision(store, op.revision);
         if (req->visitor != NULL) {
-            show_result(req, &op);
+            visit_result(req, &op);
         }
     }
     call_unlink(&req->call);

@@ -36,7 +36,7 @@ int store_next_due_ms(const struct store *store, struct ms_instant now)
     if (first == NULL) {
         return -1;
     }
-    if (store->view.long_reads.count > 0) {
+    if (store->view.scheduler.count > 0) {
         return 0;
     }
     due = first->at;
@@ -54,8 +54,8 @@ int store_next_due_ms(const struct store *store, struct ms_instant now)
 static void init_worker_link(struct store *store, struct worker_link *sibling)
 {
     sibling->store = store;
-    sibling->away_since = ms_clock_now();
-    sibling->silent_since = sibling->away_since;
+    sibling->down_since = ms_clock_now();
+    sibling->silent_since = sibling->down_since;
     ms_link_init_closed(&sibling->link);
 }
 
@@ -100,14 +100,14 @@ void store_destroy(struct store *store)
 
 /* ---- health ---------------------------------------------------------------------------------- */
 
-static uint64_t away_ms(const struct worker_link *sibling, struct ms_instant now)
+static uint64_t down_ms(const struct worker_link *sibling, struct ms_instant now)
 {
-    return ms_link_is_open(&sibling->link) ? 0 : ms_clock_elapsed_ms(sibling->away_since, now);
+    return ms_link_is_open(&sibling->link) ? 0 : ms_clock_elapsed_ms(sibling->down_since, now);
 }
 
 static uint64_t silent_ms(const struct worker_link *sibling, struct ms_instant now)
 {
-    return sibling->has_spoken ? 0 : ms_clock_elapsed_ms(sibling->silent_since, now);
+    return sibling->has_received ? 0 : ms_clock_elapsed_ms(sibling->silent_since, now);
 }
 
 void store_get_health(struct store *store, struct ms_instant now, struct store_health *out)
@@ -117,8 +117,8 @@ void store_get_health(struct store *store, struct ms_instant now, struct store_h
     *out = (struct store_health){
         .is_full = store->is_full,
         .alarms = store->alarms,
-        .raftd_away_ms = away_ms(&store->raftd, now),
-        .storaged_away_ms = away_ms(&store->storaged, now),
+        .raftd_down_ms = down_ms(&store->raftd, now),
+        .storaged_down_ms = down_ms(&store->storaged, now),
         .storaged_silent_ms = silent_ms(&store->storaged, now),
     };
     out->has_raft = ms_status_page_read(options->status_page, false, &out->raft) == MS_OK;

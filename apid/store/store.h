@@ -55,13 +55,13 @@ enum store_status {
     STORE_REMOVED, /* this node is no member any more */
     STORE_LOG_FULL,
     STORE_MEMORY_FULL,
-    STORE_LAGS_FULL, /* this member cannot keep up, for its disk is full: others can be read */
+    STORE_LAGGING_NO_SPACE, /* this member cannot keep up, for its disk is full: others can be read */
     STORE_CLOSED,    /* there is no store to read */
     STORE_FAILED,
     STORE_READ_TIMEOUT,
     /* What was asked for may have been done, or may yet be. */
     STORE_TIMEOUT,
-    STORE_REMOVED_MEANWHILE,
+    STORE_REMOVED_IN_FLIGHT,
     STORE_RAFTD_REPLACED,
 };
 
@@ -190,7 +190,7 @@ struct store_member_change {
     size_t peer_url_bytes;
     /* ---- the store's ---- */
     struct ms_queue_node node;
-    uint64_t number; /* of the request to raftd; 0 until it was sent */
+    uint64_t request_id; /* of the request to raftd; 0 until it was sent */
 };
 
 void store_change_member(struct store *store, struct store_member_change *change);
@@ -209,7 +209,7 @@ struct store_backup {
     struct store_call call;
     /* ---- the store's ---- */
     struct ms_queue_node node;
-    uint64_t number; /* for storaged; 0: not begun */
+    uint64_t request_id; /* for storaged; 0: not begun */
     uint64_t offset; /* of the next piece */
 };
 
@@ -289,8 +289,8 @@ struct store_health {
     uint32_t alarms; /* that clients have activated, MS_ALARM_BIT each */
     bool is_open;    /* the store can be read, and applied is where it stands */
     raft_index applied;
-    uint64_t raftd_away_ms;      /* for how long raftd has not been there; 0: it is */
-    uint64_t storaged_away_ms;   /* the same of storaged */
+    uint64_t raftd_down_ms;      /* for how long raftd has not been there; 0: it is */
+    uint64_t storaged_down_ms;   /* the same of storaged */
     uint64_t storaged_silent_ms; /* the same, but one that starts is not there yet */
 };
 

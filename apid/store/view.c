@@ -103,20 +103,20 @@ static int visit_range(struct view *view, const struct store_read_request *req, 
     const struct ms_kv_reader reader = ms_kv_reader_from_memdb(view->read);
     struct ms_range_summary found = {.more = true};
     struct ms_kv_reader counted;
-    struct ms_stride stride;
+    struct ms_incremental_scan scan;
     int rc;
 
-    ms_stride_init(&stride);
-    rc = ms_stride_begin(&stride, &reader, SIZE_MAX, &counted);
+    ms_incremental_scan_init(&scan);
+    rc = ms_incremental_scan_begin(&scan, &reader, SIZE_MAX, &counted);
     if (rc != MS_OK) {
         return rc;
     }
     req->visitor->begin(req->call.ctx);
     rc = ms_range_read(&counted, req->op, on_key, &req, &found);
-    *read_bytes += stride.cost_bytes;
+    *read_bytes += scan.cost_bytes;
     switch (rc) {
     case MS_EFULL: /* take had enough: nobody counted */
-        found.revision = stride.revision;
+        found.revision = scan.revision;
         break;
     case MS_ECOMPACTED:
         read_result_finish(req, MS_RESULT_COMPACTED, NULL);
@@ -147,7 +147,7 @@ static int read_history(struct view *view, const struct store_read_request *req,
     int rc = ms_events_read(&reader, &history->request, history->emit, req->call.ctx, &page);
 
     if (rc == MS_OK || rc == MS_ECOMPACTED) {
-        *read_bytes += MS_KEY_COST_BYTES * (size_t)page.looked;
+        *read_bytes += MS_KEY_COST_BYTES * (size_t)page.scanned;
         read_result_finish_history(req, rc, &page);
         rc = MS_OK;
     }
@@ -160,7 +160,7 @@ static int read_op(struct view *view, const struct store_read_request *req, size
 {
     const struct ms_kv_reader reader = ms_kv_reader_from_memdb(view->read);
     enum ms_result_code code;
-    int rc = ms_long_reads_try(&view->long_reads, &reader, req->op, &view->result, &code,
+    int rc = ms_read_scheduler_try(&view->scheduler, &reader, req->op, &view->result, &code,
                                read_bytes);
 
     return rc == MS_OK ? read_result_finish_body(req, code, &view->result) : rc;
@@ -172,7 +172,7 @@ int view_step(struct view *view, struct ms_long_read *read)
     int rc = view_is_open(view) ? ms_memdb_read_begin(view->read) : MS_EUNAVAILABLE;
 
     if (rc == MS_OK) {
-        rc = ms_long_reads_step(&view->long_reads, read, &reader);
+        rc = ms_read_scheduler_step(&view->scheduler, read, &reader);
         ms_memdb_read_end(view->read);
     }
     return rc;
@@ -189,7 +189,7 @@ int view_read(struct view *view, const struct store_read_request *req, size_t *r
     if (rc != MS_OK) {
         return rc;
     }
-    view->is_reading = true;
+    view->in_transaction = true;
     if (req->history != NULL) {
         rc = read_history(view, req, read_bytes);
     } else if (read_is_single_key(req)) {
@@ -199,7 +199,7 @@ int view_read(struct view *view, const struct store_read_request *req, size_t *r
     } else {
         rc = read_op(view, req, read_bytes);
     }
-    view->is_reading = false;
+    view->in_transaction = false;
     ms_memdb_read_end(view->read);
     return rc;
 }

@@ -22,8 +22,8 @@ struct view {
     struct ms_memdb_read *read;
     uint64_t epoch;                 /* of the open file */
     struct ms_result_writer result; /* of the reading at hand, when it is more than one key */
-    struct ms_long_reads long_reads;
-    bool is_reading; /* done runs inside the transaction: nothing else may begin */
+    struct ms_read_scheduler scheduler;
+    bool in_transaction; /* done runs inside the transaction: nothing else may begin */
 };
 
 /*

@@ -36,8 +36,8 @@ void v3_arena_fini(struct v3_arena *arena)
 
 static int add_block(struct v3_arena *arena, size_t size_bytes)
 {
-    const size_t least_bytes = arena->blocks == NULL ? FIRST_BLOCK_BYTES : BLOCK_BYTES;
-    const size_t data_bytes = size_bytes > least_bytes ? size_bytes : least_bytes;
+    const size_t min_bytes = arena->blocks == NULL ? FIRST_BLOCK_BYTES : BLOCK_BYTES;
+    const size_t data_bytes = size_bytes > min_bytes ? size_bytes : min_bytes;
     struct v3_arena_block *block = malloc(sizeof(*block) + data_bytes);
 
     if (block == NULL) {

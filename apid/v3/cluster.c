@@ -15,7 +15,7 @@
 /*
  * Where clients find a member, and a name for it. One that has never run has neither, as in etcd.
  */
-static bool show_started(struct rpc *rpc, const struct ms_status_member *member,
+static bool convert_client_info(struct rpc *rpc, const struct ms_status_member *member,
                          struct v3_member *out)
 {
     const bool is_self = member->id == rpc->v3->raft.self;
@@ -45,7 +45,7 @@ static bool show_started(struct rpc *rpc, const struct ms_status_member *member,
     return true;
 }
 
-static bool show_member(struct rpc *rpc, const struct ms_status_member *member,
+static bool convert_member(struct rpc *rpc, const struct ms_status_member *member,
                         struct v3_member *out)
 {
     struct v3_span *url = v3_arena_alloc(&rpc->arena, sizeof(*url));
@@ -57,21 +57,21 @@ static bool show_member(struct rpc *rpc, const struct ms_status_member *member,
     *out = (struct v3_member){.id = member->id,
                               .peer_urls = {.items = url, .count = 1},
                               .is_learner = member->role == MS_MEMBER_LEARNER};
-    return show_started(rpc, member, out);
+    return convert_client_info(rpc, member, out);
 }
 
 /* The membership as this member has applied it, in the arena. False: no room, or no answer now. */
-static bool show_members(struct rpc *rpc, struct v3_member **out, size_t *count)
+static bool read_members(struct rpc *rpc, struct v3_member **out, size_t *count)
 {
     struct ms_raft_status *raft = v3_arena_alloc(&rpc->arena, sizeof(*raft));
     struct v3_member *members;
 
-    if (raft == NULL || ms_status_page_read(rpc->v3->page, true, raft) != MS_OK) {
+    if (raft == NULL || ms_status_page_read(rpc->v3->status_page, true, raft) != MS_OK) {
         return false;
     }
     members = v3_arena_alloc(&rpc->arena, raft->member_count * sizeof(*members));
     for (uint32_t i = 0; members != NULL && i < raft->member_count; i++) {
-        if (!show_member(rpc, &raft->members[i], &members[i])) {
+        if (!convert_member(rpc, &raft->members[i], &members[i])) {
             return false;
         }
     }
@@ -85,14 +85,14 @@ static void respond_with_members(struct rpc *rpc)
 {
     struct v3_member_list_response response = {.header = rpc_header(rpc, 0)};
 
-    if (show_members(rpc, &response.members.items, &response.members.count)) {
+    if (read_members(rpc, &response.members.items, &response.members.count)) {
         rpc_respond(rpc, &response);
     } else {
         rpc_reject(rpc, V3_ERROR_BUSY);
     }
 }
 
-static void on_confirmed(struct rpc *rpc, const struct store_result *result)
+static void on_read_barrier(struct rpc *rpc, const struct store_result *result)
 {
     (void)result;
     respond_with_members(rpc);
@@ -105,8 +105,8 @@ void v3_cluster_list(struct rpc *rpc)
     struct v3_member *members;
     size_t count;
 
-    if (request->linearizable || !show_members(rpc, &members, &count) || count == 0) {
-        rpc_confirm(rpc, on_confirmed);
+    if (request->linearizable || !read_members(rpc, &members, &count) || count == 0) {
+        rpc_read_barrier(rpc, on_read_barrier);
     } else {
         respond_with_members(rpc);
     }
@@ -116,7 +116,7 @@ void v3_cluster_list(struct rpc *rpc)
 
 static enum v3_error error_of(const struct rpc *rpc, uint32_t code)
 {
-    const bool promotes = rpc->reply.call->id == V3_CALL_MEMBER_PROMOTE;
+    const bool is_promote = rpc->reply.call->id == V3_CALL_MEMBER_PROMOTE;
 
     switch ((enum ms_member_code)code) {
     case MS_MEMBER_OK:
@@ -126,9 +126,9 @@ static enum v3_error error_of(const struct rpc *rpc, uint32_t code)
     case MS_MEMBER_NOT_FOUND:
         return V3_ERROR_NO_MEMBER;
     case MS_MEMBER_CONFLICT:
-        return promotes ? V3_ERROR_NO_LEARNER : V3_ERROR_PEER_URL_EXISTS;
+        return is_promote ? V3_ERROR_NO_LEARNER : V3_ERROR_PEER_URL_EXISTS;
     case MS_MEMBER_NOT_READY:
-        if (promotes) {
+        if (is_promote) {
             return V3_ERROR_LEARNER_NOT_READY;
         }
         return rpc->reply.call->id == V3_CALL_MEMBER_REMOVE ? V3_ERROR_FEW_MEMBERS
@@ -163,7 +163,7 @@ static void on_added(struct rpc *rpc, const struct store_result *result)
         rpc_reject(rpc, error);
         return;
     }
-    if (!show_members(rpc, &response.members.items, &response.members.count)) {
+    if (!read_members(rpc, &response.members.items, &response.members.count)) {
         rpc_reject(rpc, V3_ERROR_BUSY);
         return;
     }
@@ -176,7 +176,7 @@ static void on_added(struct rpc *rpc, const struct store_result *result)
 }
 
 /* A member has one peer URL here. */
-static bool sole_url(const struct v3_span *urls, size_t count, struct v3_span *out)
+static bool get_single_url(const struct v3_span *urls, size_t count, struct v3_span *out)
 {
     if (count != 1 || urls[0].len_bytes == 0 || urls[0].len_bytes >= MS_PEER_URL_BYTES) {
         return false;
@@ -189,7 +189,7 @@ static bool sole_url(const struct v3_span *urls, size_t count, struct v3_span *o
  * The id is chosen here: above all there are, and so the place of the new member in --cluster. If
  * two are added at a time, the leader refuses the second one.
  */
-static void add(struct rpc *rpc, const struct store_result *result)
+static void add_member(struct rpc *rpc, const struct store_result *result)
 {
     const struct v3_member_add_request *request = rpc->request;
     struct v3_member *members;
@@ -199,11 +199,11 @@ static void add(struct rpc *rpc, const struct store_result *result)
     bool has_learner = false;
 
     (void)result;
-    if (!sole_url(request->peer_urls.items, request->peer_urls.count, &url)) {
+    if (!get_single_url(request->peer_urls.items, request->peer_urls.count, &url)) {
         rpc_reject(rpc, V3_ERROR_BAD_MEMBER_URLS);
         return;
     }
-    if (!show_members(rpc, &members, &count)) {
+    if (!read_members(rpc, &members, &count)) {
         rpc_reject(rpc, V3_ERROR_BUSY);
         return;
     }
@@ -221,7 +221,7 @@ static void add(struct rpc *rpc, const struct store_result *result)
 
 void v3_cluster_add(struct rpc *rpc)
 {
-    rpc_confirm(rpc, add);
+    rpc_read_barrier(rpc, add_member);
 }
 
 void v3_cluster_remove(struct rpc *rpc)
@@ -236,7 +236,7 @@ void v3_cluster_update(struct rpc *rpc)
     const struct v3_member_update_request *request = rpc->request;
     struct v3_span url;
 
-    if (!sole_url(request->peer_urls.items, request->peer_urls.count, &url)) {
+    if (!get_single_url(request->peer_urls.items, request->peer_urls.count, &url)) {
         rpc_reject(rpc, V3_ERROR_BAD_MEMBER_URLS);
         return;
     }

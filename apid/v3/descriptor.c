@@ -54,7 +54,7 @@ static bool is_text(struct v3_span text, const char *wanted)
 }
 
 /* The full name with a dot in front, as types are named where they are used. */
-static bool refer_to(const char *name, struct v3_arena *arena, struct v3_span *out)
+static bool make_type_reference(const char *name, struct v3_arena *arena, struct v3_span *out)
 {
     const size_t name_bytes = strlen(name);
     char *text = v3_arena_alloc(arena, name_bytes + 1);
@@ -132,7 +132,7 @@ static const struct v3_file *file_of(struct v3_span symbol)
     return NULL;
 }
 
-static bool is_of_call(struct v3_span symbol, const struct v3_call *call)
+static bool names_service_or_method(struct v3_span symbol, const struct v3_call *call)
 {
     const struct v3_span service = service_of(call);
     const struct v3_span method = method_of(call);
@@ -152,7 +152,7 @@ const struct v3_file *v3_file_by_symbol(struct v3_span symbol)
     bool is_known = false;
 
     for (size_t i = 0; i < V3_CALL_COUNT && !is_known; i++) {
-        is_known = is_of_call(symbol, &v3_calls[i]);
+        is_known = names_service_or_method(symbol, &v3_calls[i]);
     }
     for (size_t i = 0; v3_types[i] != NULL && !is_known; i++) {
         is_known = is_text(symbol, v3_types[i]->name);
@@ -217,9 +217,9 @@ static bool describe_field(const struct v3_field *from, struct v3_arena *arena,
     };
     switch ((enum v3_kind)from->kind) {
     case V3_SUB:
-        return refer_to(from->type->name, arena, &out->type_name);
+        return make_type_reference(from->type->name, arena, &out->type_name);
     case V3_ENUM:
-        return refer_to(from->enumeration->name, arena, &out->type_name);
+        return make_type_reference(from->enumeration->name, arena, &out->type_name);
     default:
         return true;
     }
@@ -281,8 +281,8 @@ static bool describe_method(const struct v3_call *call, struct v3_arena *arena,
     out->name = method_of(call);
     out->client_streaming = call->streams == V3_STREAMS_BOTH;
     out->server_streaming = call->streams != V3_STREAMS_NOTHING;
-    return refer_to(call->request->name, arena, &out->input_type) &&
-           refer_to(call->response->name, arena, &out->output_type);
+    return make_type_reference(call->request->name, arena, &out->input_type) &&
+           make_type_reference(call->response->name, arena, &out->output_type);
 }
 
 /* Calls of a service stand together. */

@@ -9,24 +9,24 @@
 /* ---- the leader ------------------------------------------------------------------------------ */
 
 /* Does op to the leader's key, if that is still the one with which it was elected. */
-static void as_leader(struct rpc *rpc, const struct v3_leader_key *leader, const struct ms_op *op,
+static void execute_as_leader(struct rpc *rpc, const struct v3_leader_key *leader, const struct ms_op *op,
                       rpc_next *next)
 {
     struct ms_compare *is_elected = http_alloc(rpc->reply.exchange, sizeof(*is_elected));
-    struct ms_op *deed = http_alloc(rpc->reply.exchange, sizeof(*deed));
+    struct ms_op *action = http_alloc(rpc->reply.exchange, sizeof(*action));
 
     if (leader == NULL) {
         rpc_reject(rpc, V3_ERROR_NO_LEADER_KEY);
         return;
     }
-    *deed = *op;
-    deed->range =
+    *action = *op;
+    action->range =
         (struct ms_key_range){.key = leader->key.data, .key_bytes = leader->key.len_bytes};
     *is_elected = (struct ms_compare){
-        .target = MS_COMPARE_CREATE, .range = deed->range, .number = (uint64_t)leader->rev};
+        .target = MS_COMPARE_CREATE, .range = action->range, .number = (uint64_t)leader->rev};
     rpc->op =
         (struct ms_op){.kind = MS_OP_TXN,
-                       .txn = {.compares = is_elected, .compare_count = 1, .success = {deed, 1}}};
+                       .txn = {.compares = is_elected, .compare_count = 1, .success = {action, 1}}};
     rpc_operate(rpc, false, next);
 }
 
@@ -49,7 +49,7 @@ void v3_election_proclaim(struct rpc *rpc)
         .flags = MS_OP_IGNORE_LEASE,
         .put = {.value = request->value.data, .value_bytes = request->value.len_bytes}};
 
-    as_leader(rpc, request->leader, &put, on_proclaimed);
+    execute_as_leader(rpc, request->leader, &put, on_proclaimed);
 }
 
 static void on_resigned(struct rpc *rpc, const struct store_result *result)
@@ -61,7 +61,7 @@ void v3_election_resign(struct rpc *rpc)
 {
     const struct v3_resign_request *request = rpc->request;
 
-    as_leader(rpc, request->leader, &(struct ms_op){.kind = MS_OP_DELETE_RANGE}, on_resigned);
+    execute_as_leader(rpc, request->leader, &(struct ms_op){.kind = MS_OP_DELETE_RANGE}, on_resigned);
 }
 
 /* ---- who it is ------------------------------------------------------------------------------- */
@@ -69,16 +69,16 @@ void v3_election_resign(struct rpc *rpc)
 static void on_leader(struct rpc *rpc, const struct store_result *result)
 {
     struct ms_kv_list found = result->op->kvs;
-    struct v3_key_value shown;
+    struct v3_key_value converted;
     struct ms_kv first;
 
     if (!ms_kv_list_next(&found, &first)) {
         rpc_reject(rpc, V3_ERROR_NO_ELECTION_LEADER);
         return;
     }
-    v3_show_kv(&first, &shown);
+    v3_convert_kv(&first, &converted);
     rpc_respond(rpc, &(struct v3_leader_response){.header = rpc_header(rpc, result->op->revision),
-                                                 .kv = &shown});
+                                                 .kv = &converted});
 }
 
 void v3_election_leader(struct rpc *rpc)
@@ -96,20 +96,20 @@ void v3_election_leader(struct rpc *rpc)
 
 struct observer {
     struct wait_queue queue;
-    uint64_t elected; /* the create revision of the leader's key; 0: the line is empty */
+    uint64_t leader_revision; /* the create revision of the leader's key; 0: the line is empty */
     uint64_t sent_revision;    /* the mod revision of what was said last */
 };
 
 static void send_leader(struct rpc *rpc, const struct ms_kv *leader, uint64_t revision)
 {
     struct observer *observer = rpc->state;
-    struct v3_key_value shown;
+    struct v3_key_value converted;
 
     if (leader->mod_revision != observer->sent_revision) {
         observer->sent_revision = leader->mod_revision;
-        v3_show_kv(leader, &shown);
+        v3_convert_kv(leader, &converted);
         rpc_send(rpc,
-                 &(struct v3_leader_response){.header = rpc_header(rpc, revision), .kv = &shown});
+                 &(struct v3_leader_response){.header = rpc_header(rpc, revision), .kv = &converted});
     }
 }
 
@@ -120,35 +120,35 @@ static bool on_event(struct rpc *rpc, const struct ms_event *event)
     if (event->deleted) {
         return false;
     }
-    if (observer->elected == 0) {
-        observer->elected = event->kv.create_revision;
+    if (observer->leader_revision == 0) {
+        observer->leader_revision = event->kv.create_revision;
     }
-    if (event->kv.create_revision == observer->elected) {
+    if (event->kv.create_revision == observer->leader_revision) {
         send_leader(rpc, &event->kv, event->kv.mod_revision);
     }
     return true;
 }
 
-static void on_looked(struct rpc *rpc, const struct store_result *result)
+static void on_queue_read(struct rpc *rpc, const struct store_result *result)
 {
     struct observer *observer = rpc->state;
-    struct watch_request wanted = {.range = observer->queue.keys, .from = result->op->revision + 1};
+    struct watch_request watch = {.range = observer->queue.keys, .from = result->op->revision + 1};
     struct ms_kv_list found = result->op->kvs;
     struct ms_kv first;
 
-    observer->elected = 0;
+    observer->leader_revision = 0;
     if (ms_kv_list_next(&found, &first)) {
-        observer->elected = first.create_revision;
-        wanted.range = (struct ms_key_range){.key = first.key, .key_bytes = first.key_bytes};
+        observer->leader_revision = first.create_revision;
+        watch.range = (struct ms_key_range){.key = first.key, .key_bytes = first.key_bytes};
         send_leader(rpc, &first, result->op->revision);
     }
-    (void)wait_queue_watch(&observer->queue, &wanted);
+    (void)wait_queue_watch(&observer->queue, &watch);
 }
 
 static void read_queue(struct rpc *rpc)
 {
     rpc->op = wait_queue_first_op(&((struct observer *)rpc->state)->queue.keys);
-    rpc_operate(rpc, false, on_looked);
+    rpc_operate(rpc, false, on_queue_read);
 }
 
 static void on_sent(struct rpc *rpc)
@@ -156,7 +156,7 @@ static void on_sent(struct rpc *rpc)
     watch_stream_drained(&((struct observer *)rpc->state)->queue.stream);
 }
 
-static void on_over(struct rpc *rpc)
+static void on_call_end(struct rpc *rpc)
 {
     wait_queue_fini(&((struct observer *)rpc->state)->queue);
 }
@@ -170,7 +170,7 @@ void v3_election_observe(struct rpc *rpc)
     if (wait_queue_key_range(rpc, request->name, &observer->queue.keys)) {
         rpc->state = observer;
         rpc->on_sent = on_sent;
-        rpc->on_over = on_over;
+        rpc->on_call_end = on_call_end;
         wait_queue_init(&observer->queue);
         wait_queue_refresh(&observer->queue);
     }

@@ -80,8 +80,8 @@ enum v3_error v3_error_of_store(enum store_status status)
     case STORE_MEMORY_FULL:
         return V3_ERROR_NO_SPACE;
     case STORE_REMOVED:
-    case STORE_REMOVED_MEANWHILE:
-    case STORE_LAGS_FULL:
+    case STORE_REMOVED_IN_FLIGHT:
+    case STORE_LAGGING_NO_SPACE:
     case STORE_CLOSED:
         return V3_ERROR_STOPPED; /* clients go to another member */
     case STORE_READ_TIMEOUT:
@@ -136,7 +136,7 @@ enum v3_error v3_error_of_result(uint32_t code)
     case MS_RESULT_NOT_FOUND:
     case MS_RESULT_CONDITION_FAILED:
     case MS_RESULT_INVALID:
-    case MS_RESULT_FORGOTTEN:
+    case MS_RESULT_ALREADY_ACKED:
     case MS_RESULT_BODY_LOST:
     case MS_RESULT_LEASE_RENEWED:
         break;

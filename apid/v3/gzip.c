@@ -18,42 +18,42 @@
 #define USUAL_RATIO 4
 #define CAPACITY_MIN    256
 
-struct unpacked {
+struct output {
     uint8_t *data; /* owned */
     size_t used;
     size_t capacity;
     size_t max; /* of room: a byte more than the outcome may have */
 };
 
-static int grow(struct unpacked *unpacked, size_t wanted)
+static int grow(struct output *output, size_t wanted)
 {
-    const size_t capacity = wanted < unpacked->max ? wanted : unpacked->max;
+    const size_t capacity = wanted < output->max ? wanted : output->max;
     uint8_t *data;
 
-    if (unpacked->used == unpacked->max) {
+    if (output->used == output->max) {
         return MS_EFULL;
     }
-    data = realloc(unpacked->data, capacity);
+    data = realloc(output->data, capacity);
     if (data == NULL) {
         return MS_ENOMEM;
     }
-    unpacked->data = data;
-    unpacked->capacity = capacity;
+    output->data = data;
+    output->capacity = capacity;
     return MS_OK;
 }
 
 /* Unpacks as much as there is room for. *is_whole: that was the end of the last member. */
-static int inflate_some(z_stream *stream, struct unpacked *unpacked, bool *is_whole)
+static int inflate_some(z_stream *stream, struct output *output, bool *is_complete)
 {
     int rc;
 
-    stream->next_out = unpacked->data + unpacked->used;
-    stream->avail_out = (uInt)(unpacked->capacity - unpacked->used);
+    stream->next_out = output->data + output->used;
+    stream->avail_out = (uInt)(output->capacity - output->used);
     rc = inflate(stream, Z_NO_FLUSH);
-    unpacked->used = unpacked->capacity - stream->avail_out;
+    output->used = output->capacity - stream->avail_out;
     if (rc == Z_STREAM_END) {
-        *is_whole = stream->avail_in == 0;
-        return *is_whole || inflateReset(stream) == Z_OK ? MS_OK : MS_ECORRUPT;
+        *is_complete = stream->avail_in == 0;
+        return *is_complete || inflateReset(stream) == Z_OK ? MS_OK : MS_ECORRUPT;
     }
     if (rc == Z_MEM_ERROR) {
         return MS_ENOMEM;
@@ -65,31 +65,31 @@ static int inflate_some(z_stream *stream, struct unpacked *unpacked, bool *is_wh
 int v3_gunzip(struct v3_span compressed, size_t max_bytes, uint8_t **out, size_t *out_bytes)
 {
     z_stream stream = {.next_in = compressed.data, .avail_in = (uInt)compressed.len_bytes};
-    struct unpacked unpacked = {.max = max_bytes + 1};
-    bool is_whole = false;
+    struct output output = {.max = max_bytes + 1};
+    bool is_complete = false;
     int rc;
 
     if (inflateInit2(&stream, WINDOW_BITS) != Z_OK) {
         return MS_ENOMEM;
     }
-    rc = grow(&unpacked, compressed.len_bytes * USUAL_RATIO + CAPACITY_MIN);
-    while (rc == MS_OK && !is_whole) {
-        if (unpacked.used == unpacked.capacity) {
-            rc = grow(&unpacked, unpacked.capacity * 2);
+    rc = grow(&output, compressed.len_bytes * USUAL_RATIO + CAPACITY_MIN);
+    while (rc == MS_OK && !is_complete) {
+        if (output.used == output.capacity) {
+            rc = grow(&output, output.capacity * 2);
         }
         if (rc == MS_OK) {
-            rc = inflate_some(&stream, &unpacked, &is_whole);
+            rc = inflate_some(&stream, &output, &is_complete);
         }
     }
     (void)inflateEnd(&stream);
-    if (rc == MS_OK && unpacked.used > max_bytes) {
+    if (rc == MS_OK && output.used > max_bytes) {
         rc = MS_EFULL;
     }
     if (rc != MS_OK) {
-        free(unpacked.data);
+        free(output.data);
         return rc;
     }
-    *out = unpacked.data;
-    *out_bytes = unpacked.used;
+    *out = output.data;
+    *out_bytes = output.used;
     return MS_OK;
 }

@@ -98,7 +98,7 @@ bool v3_json_is_number(struct v3_span text)
     return parse(text, &number);
 }
 
-static uint64_t greatest(enum v3_kind kind, bool is_negative)
+static uint64_t max_magnitude(enum v3_kind kind, bool is_negative)
 {
     switch (kind) {
     case V3_INT64:
@@ -131,7 +131,7 @@ bool v3_json_integer(struct v3_span text, enum v3_kind kind, uint64_t *out)
             return false;
         }
     }
-    if (number.magnitude > greatest(kind, number.is_negative)) {
+    if (number.magnitude > max_magnitude(kind, number.is_negative)) {
         return false;
     }
     *out = number.is_negative ? 0 - number.magnitude : number.magnitude;

@@ -21,13 +21,13 @@ struct reader {
 };
 
 /* What is wrong begins at that place. At the end, the rest may only not have come yet. */
-static int reject(const struct reader *reader, const uint8_t *at, const char *why)
+static int reject(const struct reader *reader, const uint8_t *at, const char *reason)
 {
     if (at == reader->end) {
         return ms_err_set(reader->err, MS_EAGAIN, 0, "the JSON ends too early");
     }
     return ms_err_set(reader->err, MS_EINVAL, 0, "JSON, byte %zu: %s",
-                      (size_t)(at - reader->start) + 1, why);
+                      (size_t)(at - reader->start) + 1, reason);
 }
 
 static int reject_size(const struct reader *reader)
@@ -70,14 +70,14 @@ static struct v3_span scan_token(struct reader *reader)
 }
 
 /* Of a word at the end, the rest may be missing. */
-static int reject_token(const struct reader *reader, struct v3_span token, const char *why)
+static int reject_token(const struct reader *reader, struct v3_span token, const char *reason)
 {
     const uint8_t *end = token.data + token.len_bytes;
 
-    return reject(reader, end == reader->end ? end : token.data, why);
+    return reject(reader, end == reader->end ? end : token.data, reason);
 }
 
-static bool is_word(struct v3_span span, const char *text)
+static bool equals_text(struct v3_span span, const char *text)
 {
     return span.len_bytes == strlen(text) && memcmp(span.data, text, span.len_bytes) == 0;
 }
@@ -234,7 +234,7 @@ static bool enumeration_value(const struct v3_enumeration *enumeration, struct v
                               uint64_t *out)
 {
     for (size_t i = 0; i < enumeration->count; i++) {
-        if (is_word(name, enumeration->names[i])) {
+        if (equals_text(name, enumeration->names[i])) {
             *out = i;
             return true;
         }
@@ -248,7 +248,7 @@ static int read_number(struct reader *reader, const struct v3_field *field, void
     bool is_string = peek(reader) == '"';
     struct v3_span text;
     uint64_t number = 0;
-    bool is_good;
+    bool is_valid;
 
     if (is_string) {
         int rc = read_string(reader, &text, NULL);
@@ -260,17 +260,17 @@ static int read_number(struct reader *reader, const struct v3_field *field, void
         text = scan_token(reader);
     }
     if (field->kind == V3_BOOL) {
-        number = is_word(text, "true");
-        is_good = !is_string && (number == 1 || is_word(text, "false"));
+        number = equals_text(text, "true");
+        is_valid = !is_string && (number == 1 || equals_text(text, "false"));
     } else if (field->kind == V3_ENUM && is_string) {
-        is_good = enumeration_value(field->enumeration, text, &number);
+        is_valid = enumeration_value(field->enumeration, text, &number);
     } else {
-        is_good = v3_json_integer(text, field->kind, &number);
+        is_valid = v3_json_integer(text, field->kind, &number);
     }
-    if (!is_good) {
-        const char *why = "the value does not fit the field";
+    if (!is_valid) {
+        const char *reason = "the value does not fit the field";
 
-        return is_string ? reject(reader, reader->at - 1, why) : reject_token(reader, text, why);
+        return is_string ? reject(reader, reader->at - 1, reason) : reject_token(reader, text, reason);
     }
     v3_number_set(field, value, number);
     return MS_OK;
@@ -401,7 +401,7 @@ static int skip_value(struct reader *reader)
         return rc;
     }
     text = scan_token(reader);
-    return is_word(text, "null") || is_word(text, "true") || is_word(text, "false") ||
+    return equals_text(text, "null") || equals_text(text, "true") || equals_text(text, "false") ||
                    v3_json_is_number(text)
                ? MS_OK
                : reject_token(reader, text, "a value is expected");

@@ -13,16 +13,16 @@
 #define RENEWALS_MAX 256
 
 /* Lives as long as the call. */
-struct keeper {
+struct keepalive_stream {
     struct rpc *rpc;
     struct ms_queue renewals; /* the oldest first */
     bool is_proposing;        /* the store may answer before it returns */
-    bool holds_request;       /* the next one is not taken until a renewal is answered */
+    bool is_request_pending;       /* the next one is not taken until a renewal is answered */
 };
 
 struct renewal {
     struct ms_queue_node node;
-    struct keeper *keeper;
+    struct keepalive_stream *keepalive_stream;
     struct store_proposal proposal;
     bool is_done;
     enum v3_error error;
@@ -30,9 +30,9 @@ struct renewal {
     uint64_t ttl_s; /* 0: the lease is gone, which is no error */
 };
 
-static struct renewal *oldest(const struct keeper *keeper)
+static struct renewal *oldest(const struct keepalive_stream *keepalive_stream)
 {
-    struct ms_queue_node *node = ms_queue_first(&keeper->renewals);
+    struct ms_queue_node *node = ms_queue_first(&keepalive_stream->renewals);
 
     return node != NULL ? MS_QUEUE_OWNER(node, struct renewal, node) : NULL;
 }
@@ -40,22 +40,22 @@ static struct renewal *oldest(const struct keeper *keeper)
 /* Returns the one behind it, or NULL. */
 static struct renewal *destroy(struct renewal *renewal)
 {
-    struct ms_queue_node *next = ms_queue_next(&renewal->keeper->renewals, &renewal->node);
+    struct ms_queue_node *next = ms_queue_next(&renewal->keepalive_stream->renewals, &renewal->node);
 
     if (!renewal->is_done) {
         store_cancel(&renewal->proposal.call);
     }
     ms_queue_remove(&renewal->node);
-    renewal->keeper->rpc->v3->renewals--;
+    renewal->keepalive_stream->rpc->v3->renewals--;
     free(renewal);
     return next != NULL ? MS_QUEUE_OWNER(next, struct renewal, node) : NULL;
 }
 
 /* Answers what can be answered, and takes more requests if there is room for them. */
-static void go_on(struct keeper *keeper)
+static void send_completed(struct keepalive_stream *keepalive_stream)
 {
-    struct rpc *rpc = keeper->rpc;
-    struct renewal *renewal = oldest(keeper);
+    struct rpc *rpc = keepalive_stream->rpc;
+    struct renewal *renewal = oldest(keepalive_stream);
 
     for (; renewal != NULL && renewal->is_done; renewal = destroy(renewal)) {
         const struct v3_lease_keep_alive_response response = {
@@ -69,12 +69,12 @@ static void go_on(struct keeper *keeper)
         }
         rpc_send(rpc, &response);
     }
-    rpc->lasts = renewal != NULL;
+    rpc->stays_open = renewal != NULL;
     rpc->awaits_store = renewal != NULL;
-    if (!keeper->holds_request) {
-        rpc_go_on(rpc);
+    if (!keepalive_stream->is_request_pending) {
+        rpc_process_requests(rpc);
     } else if (renewal == NULL || rpc->v3->renewals < RENEWALS_MAX) {
-        keeper->holds_request = false;
+        keepalive_stream->is_request_pending = false;
         rpc_done(rpc);
     }
 }
@@ -96,12 +96,12 @@ static void on_renewed(void *ctx, const struct store_result *result)
     } else if (result->code != MS_RESULT_LEASE_NOT_FOUND) {
         renewal->error = v3_error_of_result(result->code);
     }
-    if (!renewal->keeper->is_proposing) {
-        go_on(renewal->keeper);
+    if (!renewal->keepalive_stream->is_proposing) {
+        send_completed(renewal->keepalive_stream);
     }
 }
 
-static void on_over(struct rpc *rpc)
+static void on_call_end(struct rpc *rpc)
 {
     struct renewal *renewal = oldest(rpc->state);
 
@@ -110,24 +110,24 @@ static void on_over(struct rpc *rpc)
     }
 }
 
-static struct keeper *create(struct rpc *rpc)
+static struct keepalive_stream *create(struct rpc *rpc)
 {
-    struct keeper *keeper = http_alloc(rpc->reply.exchange, sizeof(*keeper));
+    struct keepalive_stream *keepalive_stream = http_alloc(rpc->reply.exchange, sizeof(*keepalive_stream));
 
-    *keeper = (struct keeper){.rpc = rpc};
-    ms_queue_init(&keeper->renewals);
-    rpc->state = keeper;
-    rpc->on_over = on_over;
-    return keeper;
+    *keepalive_stream = (struct keepalive_stream){.rpc = rpc};
+    ms_queue_init(&keepalive_stream->renewals);
+    rpc->state = keepalive_stream;
+    rpc->on_call_end = on_call_end;
+    return keepalive_stream;
 }
 
 void v3_lease_keep_alive(struct rpc *rpc)
 {
     const struct v3_lease_keep_alive_request *request = rpc->request;
-    struct keeper *keeper = rpc->state != NULL ? rpc->state : create(rpc);
+    struct keepalive_stream *keepalive_stream = rpc->state != NULL ? rpc->state : create(rpc);
     struct renewal *renewal;
 
-    if (rpc->v3->is_draining && oldest(keeper) != NULL) {
+    if (rpc->v3->is_draining && oldest(keepalive_stream) != NULL) {
         rpc_reject(rpc, V3_ERROR_STOPPED); /* a busy stream would never come to rest */
         return;
     }
@@ -136,18 +136,18 @@ void v3_lease_keep_alive(struct rpc *rpc)
         rpc_reject(rpc, V3_ERROR_BUSY);
         return;
     }
-    renewal->keeper = keeper;
+    renewal->keepalive_stream = keepalive_stream;
     renewal->proposal.call =
         (struct store_call){.done = on_renewed,
                             .ctx = renewal,
                             .deadline = ms_clock_add_ms(rpc->started, rpc->timeout_ms)};
     renewal->proposal.command =
         (struct ms_command){.kind = MS_COMMAND_LEASE_RENEW, .lease.lease = (uint64_t)request->id};
-    ms_queue_append(&keeper->renewals, &renewal->node);
+    ms_queue_append(&keepalive_stream->renewals, &renewal->node);
     rpc->v3->renewals++;
-    keeper->holds_request = true;
-    keeper->is_proposing = true;
+    keepalive_stream->is_request_pending = true;
+    keepalive_stream->is_proposing = true;
     store_propose(rpc->v3->store, &renewal->proposal);
-    keeper->is_proposing = false;
-    go_on(keeper);
+    keepalive_stream->is_proposing = false;
+    send_completed(keepalive_stream);
 }

@@ -59,36 +59,36 @@ void v3_lease_revoke(struct rpc *rpc)
 
 static struct v3_span copy(struct rpc *rpc, const uint8_t *data, size_t len_bytes)
 {
-    uint8_t *kept = v3_arena_alloc(&rpc->arena, len_bytes);
+    uint8_t *saved = v3_arena_alloc(&rpc->arena, len_bytes);
 
-    if (kept != NULL && len_bytes > 0) {
-        memcpy(kept, data, len_bytes);
+    if (saved != NULL && len_bytes > 0) {
+        memcpy(saved, data, len_bytes);
     }
-    return (struct v3_span){.data = kept, .len_bytes = len_bytes};
+    return (struct v3_span){.data = saved, .len_bytes = len_bytes};
 }
 
 /* Adds the keys of one answer of the store. False: no room. */
-static bool gather_keys(struct rpc *rpc, const struct store_result *result, struct v3_list *keys)
+static bool collect_keys(struct rpc *rpc, const struct store_result *result, struct v3_list *keys)
 {
     struct ms_lease_payload payload = {.at = result->body, .left_bytes = result->body_bytes};
     const uint8_t *key;
     size_t key_bytes;
 
     while (ms_lease_payload_next_key(&payload, &key, &key_bytes)) {
-        struct v3_span *kept = v3_list_add(&rpc->arena, keys, sizeof(*kept));
+        struct v3_span *saved = v3_list_add(&rpc->arena, keys, sizeof(*saved));
 
-        if (kept == NULL) {
+        if (saved == NULL) {
             return false;
         }
-        *kept = copy(rpc, key, key_bytes);
-        if (kept->data == NULL) {
+        *saved = copy(rpc, key, key_bytes);
+        if (saved->data == NULL) {
             return false;
         }
     }
     return true;
 }
 
-static void on_time(struct rpc *rpc, const struct store_result *result)
+static void on_time_to_live(struct rpc *rpc, const struct store_result *result)
 {
     const struct v3_lease_time_to_live_request *request = rpc->request;
     const struct ms_lease_info *info = result->leases;
@@ -97,14 +97,14 @@ static void on_time(struct rpc *rpc, const struct store_result *result)
     struct v3_list *keys = rpc->state;
 
     if (info->status == MS_OK && info->remaining_ms > 0) {
-        if (request->keys && !gather_keys(rpc, result, keys)) {
+        if (request->keys && !collect_keys(rpc, result, keys)) {
             rpc_reject(rpc, V3_ERROR_RESPONSE_TOO_LARGE);
             return;
         }
         if (request->keys && info->more != 0) {
             rpc->lease_read.from_revision = info->next_revision;
             rpc->lease_read.from_sub = info->next_sub;
-            rpc_read_leases(rpc, on_time);
+            rpc_read_leases(rpc, on_time_to_live);
             return;
         }
         response.ttl = (int64_t)(info->remaining_ms / 1000);
@@ -127,14 +127,14 @@ void v3_lease_time_to_live(struct rpc *rpc)
     rpc->lease_read =
         (struct ms_lease_read){.lease = (uint64_t)request->id,
                                .kind = request->keys ? MS_LEASE_READ_KEYS : MS_LEASE_READ_TIME};
-    rpc->tolerated = MS_RESULT_LEASE_NOT_FOUND;
-    rpc_read_leases(rpc, on_time);
+    rpc->tolerated_code = MS_RESULT_LEASE_NOT_FOUND;
+    rpc_read_leases(rpc, on_time_to_live);
 }
 
 static int by_deadline(const void *left, const void *right)
 {
-    const uint64_t left_ns = ((const struct ms_lease_listed *)left)->deadline_ns;
-    const uint64_t right_ns = ((const struct ms_lease_listed *)right)->deadline_ns;
+    const uint64_t left_ns = ((const struct ms_lease_list_entry *)left)->deadline_ns;
+    const uint64_t right_ns = ((const struct ms_lease_list_entry *)right)->deadline_ns;
 
     return (left_ns > right_ns) - (left_ns < right_ns);
 }
@@ -142,7 +142,7 @@ static int by_deadline(const void *left, const void *right)
 /* As etcd has them: what runs out next comes first. */
 static void respond_with_leases(struct rpc *rpc, uint64_t revision, const struct v3_list *listed)
 {
-    struct ms_lease_listed *sorted = listed->items;
+    struct ms_lease_list_entry *sorted = listed->items;
     struct v3_lease_status *leases = v3_arena_alloc(&rpc->arena, listed->count * sizeof(*leases));
     struct v3_lease_leases_response response = {.header = rpc_header(rpc, revision),
                                               .leases = {.items = leases, .count = listed->count}};
@@ -164,16 +164,16 @@ static void on_leases(struct rpc *rpc, const struct store_result *result)
 {
     struct ms_lease_payload payload = {.at = result->body, .left_bytes = result->body_bytes};
     struct v3_list *leases = rpc->state;
-    struct ms_lease_listed lease;
+    struct ms_lease_list_entry lease;
 
     while (ms_lease_payload_next_lease(&payload, &lease)) {
-        struct ms_lease_listed *kept = v3_list_add(&rpc->arena, leases, sizeof(*kept));
+        struct ms_lease_list_entry *saved = v3_list_add(&rpc->arena, leases, sizeof(*saved));
 
-        if (kept == NULL) {
+        if (saved == NULL) {
             rpc_reject(rpc, V3_ERROR_RESPONSE_TOO_LARGE);
             return;
         }
-        *kept = lease;
+        *saved = lease;
         rpc->lease_read.lease = lease.id;
     }
     if (result->leases->more != 0) {

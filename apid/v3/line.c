@@ -32,18 +32,18 @@ struct ms_op wait_queue_first_op(const struct ms_key_range *keys)
 
 void wait_queue_refresh(struct wait_queue *queue)
 {
-    for (; queue->watches > 0; queue->watches--) {
-        (void)watch_cancel(&queue->stream, queue->watches);
+    for (; queue->watch_count > 0; queue->watch_count--) {
+        (void)watch_cancel(&queue->stream, queue->watch_count);
     }
     watch_wait(&queue->stream);
 }
 
 bool wait_queue_watch(struct wait_queue *queue, const struct watch_request *request)
 {
-    struct watch_request named = *request;
+    struct watch_request with_id = *request;
 
-    named.id = queue->watches + 1;
-    if (watch_add(&queue->stream, &named, &queue->watches) != MS_OK) {
+    with_id.id = queue->watch_count + 1;
+    if (watch_add(&queue->stream, &with_id, &queue->watch_count) != MS_OK) {
         rpc_reject(queue->rpc, V3_ERROR_BUSY);
         return false;
     }
@@ -62,7 +62,7 @@ static void on_events(void *ctx, const struct watch_message *message)
 {
     struct wait_queue *queue = ctx;
 
-    for (size_t i = 0; i < message->count && queue->watches > 0; i++) {
+    for (size_t i = 0; i < message->count && queue->watch_count > 0; i++) {
         if (queue->on_event == NULL || !queue->on_event(queue->rpc, &message->events[i]->event)) {
             wait_queue_refresh(queue);
         }
@@ -76,9 +76,9 @@ static void on_compacted(void *ctx, int64_t id, uint64_t compact_revision)
     wait_queue_refresh(ctx);
 }
 
-static void on_end(void *ctx, enum watch_end why)
+static void on_end(void *ctx, enum watch_end reason)
 {
-    rpc_reject(((struct wait_queue *)ctx)->rpc, why == WATCH_STOPS ? V3_ERROR_STOPPED : V3_ERROR_BUSY);
+    rpc_reject(((struct wait_queue *)ctx)->rpc, reason == WATCH_END_SHUTDOWN ? V3_ERROR_STOPPED : V3_ERROR_BUSY);
 }
 
 static size_t unsent(const void *ctx)
@@ -98,7 +98,7 @@ void wait_queue_init(struct wait_queue *queue)
 
     queue->stream = (struct watch_stream){.calls = &calls, .ctx = queue};
     watch_stream_init(queue->rpc->v3->watches, &queue->stream);
-    http_mind_client(queue->rpc->reply.exchange);
+    http_detect_disconnect(queue->rpc->reply.exchange);
 }
 
 void wait_queue_fini(struct wait_queue *queue)

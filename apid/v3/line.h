@@ -22,7 +22,7 @@ struct wait_queue {
     bool (*on_event)(struct rpc *rpc, const struct ms_event *event);
     /* ---- line.c's ---- */
     struct watch_stream stream;
-    int64_t watches; /* their ids count from 1 */
+    int64_t watch_count; /* their ids count from 1 */
 };
 
 /* The keys below NAME/, in the call's arena. False: the call was refused, and is over. */

@@ -22,12 +22,12 @@ struct candidate {
     struct ms_key_range key;
     uint64_t create_revision; /* the key's create revision while it waits; else 0 */
     /* The parts of the transaction that is under way. */
-    struct ms_compare is_in_line;
+    struct ms_compare is_queued;
     struct ms_op ops[2];
     uint8_t key_buf[];
 };
 
-static void get_in_line(struct rpc *rpc);
+static void enqueue(struct rpc *rpc);
 
 /* ---- giving up ------------------------------------------------------------------------------- */
 
@@ -64,13 +64,13 @@ static void on_own_key_read(void *ctx, const struct store_result *result)
 {
     struct ms_kv_list found = result->op != NULL ? result->op->kvs : (struct ms_kv_list){0};
     struct withdrawal *w = ctx;
-    struct ms_kv own;
+    struct ms_kv own_key;
 
-    if (!ms_kv_list_next(&found, &own)) {
+    if (!ms_kv_list_next(&found, &own_key)) {
         free(w);
         return;
     }
-    w->is_first.number = own.create_revision - 1;
+    w->is_first.number = own_key.create_revision - 1;
     propose(w, &w->txn, on_withdrawn);
 }
 
@@ -108,20 +108,20 @@ static void withdraw(const struct v3 *v3, const struct candidate *candidate)
     }
 }
 
-static void on_over(struct rpc *rpc)
+static void on_call_end(struct rpc *rpc)
 {
     struct candidate *candidate = rpc->state;
-    const bool is_getting_in = rpc->pending_call != NULL && candidate->key.key != NULL;
+    const bool is_enqueuing = rpc->pending_call != NULL && candidate->key.key != NULL;
 
     wait_queue_fini(&candidate->queue);
-    if (candidate->create_revision != 0 || is_getting_in) {
+    if (candidate->create_revision != 0 || is_enqueuing) {
         withdraw(rpc->v3, candidate);
     }
 }
 
 /* ---- waiting --------------------------------------------------------------------------------- */
 
-static void win(struct rpc *rpc, uint64_t revision)
+static void respond_acquired(struct rpc *rpc, uint64_t revision)
 {
     struct candidate *candidate = rpc->state;
     struct v3_response_header *header = rpc_header(rpc, revision);
@@ -140,7 +140,7 @@ static void win(struct rpc *rpc, uint64_t revision)
 }
 
 /* The key that the last operation of a transaction has read. False: none. */
-static bool key_read(const struct ms_op_result *txn, struct ms_kv *out)
+static bool get_last_read_key(const struct ms_op_result *txn, struct ms_kv *out)
 {
     struct ms_result_list results = txn->list;
     struct ms_op_result result;
@@ -152,20 +152,20 @@ static bool key_read(const struct ms_op_result *txn, struct ms_kv *out)
     return has_key;
 }
 
-static void on_looked(struct rpc *rpc, const struct store_result *result)
+static void on_queue_read(struct rpc *rpc, const struct store_result *result)
 {
     struct candidate *candidate = rpc->state;
-    struct watch_request wanted = {
+    struct watch_request watch = {
         .range = candidate->key, .from = result->op->revision + 1, .flags = WATCH_NO_PUTS};
-    struct ms_kv before;
+    struct ms_kv predecessor;
 
     if ((result->op->flags & MS_OP_RESULT_SUCCEEDED) == 0) {
-        get_in_line(rpc); /* its key is gone; if the lease is too, that is the answer */
-    } else if (!key_read(result->op, &before)) {
-        win(rpc, result->op->revision);
-    } else if (wait_queue_watch(&candidate->queue, &wanted)) {
-        wanted.range = (struct ms_key_range){.key = before.key, .key_bytes = before.key_bytes};
-        (void)wait_queue_watch(&candidate->queue, &wanted);
+        enqueue(rpc); /* its key is gone; if the lease is too, that is the answer */
+    } else if (!get_last_read_key(result->op, &predecessor)) {
+        respond_acquired(rpc, result->op->revision);
+    } else if (wait_queue_watch(&candidate->queue, &watch)) {
+        watch.range = (struct ms_key_range){.key = predecessor.key, .key_bytes = predecessor.key_bytes};
+        (void)wait_queue_watch(&candidate->queue, &watch);
     }
 }
 
@@ -173,37 +173,37 @@ static void on_looked(struct rpc *rpc, const struct store_result *result)
 static void read_predecessor(struct rpc *rpc)
 {
     struct candidate *candidate = rpc->state;
-    struct ms_op *before = &candidate->ops[0];
+    struct ms_op *predecessor = &candidate->ops[0];
 
-    candidate->is_in_line = (struct ms_compare){
+    candidate->is_queued = (struct ms_compare){
         .target = MS_COMPARE_CREATE, .range = candidate->key, .number = candidate->create_revision};
-    *before = wait_queue_first_op(&candidate->queue.keys);
-    before->flags = MS_OP_KEYS_ONLY;
-    before->get.order = MS_ORDER_DESCEND;
-    before->get.filter.max_create_revision = candidate->create_revision - 1;
+    *predecessor = wait_queue_first_op(&candidate->queue.keys);
+    predecessor->flags = MS_OP_KEYS_ONLY;
+    predecessor->get.order = MS_ORDER_DESCEND;
+    predecessor->get.filter.max_create_revision = candidate->create_revision - 1;
     rpc->op = (struct ms_op){
         .kind = MS_OP_TXN,
-        .txn = {.compares = &candidate->is_in_line, .compare_count = 1, .success = {before, 1}}};
-    rpc_operate(rpc, false, on_looked);
+        .txn = {.compares = &candidate->is_queued, .compare_count = 1, .success = {predecessor, 1}}};
+    rpc_operate(rpc, false, on_queue_read);
 }
 
 /* ---- getting in line ------------------------------------------------------------------------- */
 
-static void on_in_line(struct rpc *rpc, const struct store_result *result)
+static void on_enqueued(struct rpc *rpc, const struct store_result *result)
 {
     struct candidate *candidate = rpc->state;
-    struct ms_kv own;
+    struct ms_kv own_key;
 
-    if (!key_read(result->op, &own)) {
+    if (!get_last_read_key(result->op, &own_key)) {
         rpc_reject(rpc, V3_ERROR_FAILED);
         return;
     }
-    candidate->create_revision = own.create_revision;
+    candidate->create_revision = own_key.create_revision;
     wait_queue_refresh(&candidate->queue);
 }
 
 /* Writes the key unless it is there as it should be, and reads it. One that is keeps its place. */
-static void get_in_line(struct rpc *rpc)
+static void enqueue(struct rpc *rpc)
 {
     struct candidate *candidate = rpc->state;
     const struct v3_span value = candidate->request.value;
@@ -218,7 +218,7 @@ static void get_in_line(struct rpc *rpc)
     candidate->key = (struct ms_key_range){.key = candidate->key_buf,
                                            .key_bytes = name_bytes + (size_t)lease_bytes};
     candidate->create_revision = 0;
-    candidate->is_in_line = (struct ms_compare){.target = MS_COMPARE_VALUE,
+    candidate->is_queued = (struct ms_compare){.target = MS_COMPARE_VALUE,
                                                 .range = candidate->key,
                                                 .value = value.data,
                                                 .value_bytes = value.len_bytes};
@@ -229,11 +229,11 @@ static void get_in_line(struct rpc *rpc)
     candidate->ops[1] =
         (struct ms_op){.kind = MS_OP_RANGE, .flags = MS_OP_KEYS_ONLY, .range = candidate->key};
     rpc->op = (struct ms_op){.kind = MS_OP_TXN,
-                             .txn = {.compares = &candidate->is_in_line,
+                             .txn = {.compares = &candidate->is_queued,
                                      .compare_count = 1,
                                      .success = {&candidate->ops[1], 1},
                                      .failure = {candidate->ops, 2}}};
-    rpc_operate(rpc, false, on_in_line);
+    rpc_operate(rpc, false, on_enqueued);
 }
 
 static void on_granted(struct rpc *rpc, const struct store_result *result)
@@ -246,7 +246,7 @@ static void on_granted(struct rpc *rpc, const struct store_result *result)
         return;
     }
     candidate->request.lease = (int64_t)lease.lease;
-    get_in_line(rpc);
+    enqueue(rpc);
 }
 
 static void begin(struct rpc *rpc, const struct v3_campaign_request *request)
@@ -266,11 +266,11 @@ static void begin(struct rpc *rpc, const struct v3_campaign_request *request)
         (struct candidate){.queue = {.rpc = rpc, .keys = keys, .read = read_predecessor}, .request = *request};
     wait_queue_init(&candidate->queue);
     rpc->state = candidate;
-    rpc->on_over = on_over;
+    rpc->on_call_end = on_call_end;
     if (request->lease == 0) {
         rpc_propose(rpc, &grant, on_granted);
     } else {
-        get_in_line(rpc);
+        enqueue(rpc);
     }
 }
 

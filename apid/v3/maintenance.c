@@ -20,13 +20,13 @@ static bool is_out_of_space(const struct store_health *health)
 
 static bool add_alarm(struct rpc *rpc, struct v3_list *alarms, const struct ms_alarm *alarm)
 {
-    struct v3_alarm_member *shown = v3_list_add(&rpc->arena, alarms, sizeof(*shown));
+    struct v3_alarm_member *converted = v3_list_add(&rpc->arena, alarms, sizeof(*converted));
 
-    if (shown != NULL) {
-        *shown = (struct v3_alarm_member){.member_id = alarm->member,
+    if (converted != NULL) {
+        *converted = (struct v3_alarm_member){.member_id = alarm->member,
                                           .alarm = (enum v3_alarm_type)alarm->kind};
     }
-    return shown != NULL;
+    return converted != NULL;
 }
 
 /* The alarms that clients have activated; and, if it lacks room, this member's own one. */
@@ -39,19 +39,19 @@ static void on_alarms(struct rpc *rpc, const struct store_result *result)
     struct v3_list alarms = {0};
     struct store_health health;
     bool ok = true;
-    bool shows_own;
+    bool add_local_alarm;
 
     store_get_health(rpc->v3->store, ms_clock_now(), &health);
-    shows_own = request->action == V3_ALARM_GET && request->alarm != V3_ALARM_CORRUPT &&
+    add_local_alarm = request->action == V3_ALARM_GET && request->alarm != V3_ALARM_CORRUPT &&
                 is_out_of_space(&health);
     for (size_t at = 0; ok && result->body_bytes - at >= MS_ALARM_BYTES;
          at += MS_ALARM_BYTES) {
         const struct ms_alarm alarm = ms_alarm_decode(result->body + at);
 
-        shows_own = shows_own && (alarm.member != local_alarm.member || alarm.kind != local_alarm.kind);
+        add_local_alarm = add_local_alarm && (alarm.member != local_alarm.member || alarm.kind != local_alarm.kind);
         ok = add_alarm(rpc, &alarms, &alarm);
     }
-    if (!ok || (shows_own && !add_alarm(rpc, &alarms, &local_alarm))) {
+    if (!ok || (add_local_alarm && !add_alarm(rpc, &alarms, &local_alarm))) {
         rpc_reject(rpc, V3_ERROR_BUSY);
         return;
     }
@@ -84,7 +84,7 @@ static uint64_t gauge(const struct rpc *rpc, enum ms_metric metric)
 }
 
 /* In the words of etcd's errors. False: no room. */
-static bool show_errors(struct rpc *rpc, const struct store_health *health, struct v3_list *errors)
+static bool add_alarm_errors(struct rpc *rpc, const struct store_health *health, struct v3_list *errors)
 {
     static const struct v3_span texts[] = {[MS_ALARM_NO_SPACE] = V3_TEXT("alarm:NOSPACE "),
                                            [MS_ALARM_CORRUPT] = V3_TEXT("alarm:CORRUPT ")};
@@ -113,7 +113,7 @@ static void respond_with_status(struct rpc *rpc, const struct store_result *resu
 
     (void)result;
     store_get_health(rpc->v3->store, ms_clock_now(), &health);
-    if (!show_errors(rpc, &health, &errors)) {
+    if (!add_alarm_errors(rpc, &health, &errors)) {
         rpc_reject(rpc, V3_ERROR_BUSY);
         return;
     }
@@ -137,7 +137,7 @@ static void respond_with_status(struct rpc *rpc, const struct store_result *resu
 void v3_maintenance_status(struct rpc *rpc)
 {
     if (rpc_raft_status(rpc->v3)->self == 0) {
-        rpc_confirm(rpc, respond_with_status);
+        rpc_read_barrier(rpc, respond_with_status);
     } else {
         respond_with_status(rpc, NULL);
     }
@@ -196,7 +196,7 @@ static void read_hash_page(struct rpc *rpc)
     static const struct store_visitor visitor = {.begin = begin_hash_page, .visit = hash_key};
     struct hashing *hashing = rpc->state;
 
-    if (!rpc->hurries) {
+    if (!rpc->has_client_deadline) {
         rpc->started = ms_clock_now(); /* the node's deadline is for a page, not for all there is */
     }
     hashing->sum_before = hashing->sum;

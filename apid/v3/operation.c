@@ -13,7 +13,7 @@ static struct ms_key_range range_of(struct v3_span key, struct v3_span end)
         .key = key.data, .key_bytes = key.len_bytes, .end = end.data, .end_bytes = end.len_bytes};
 }
 
-static uint64_t at_least_0(int64_t number)
+static uint64_t clamp_to_zero(int64_t number)
 {
     return number > 0 ? (uint64_t)number : 0;
 }
@@ -31,8 +31,8 @@ static uint64_t upper_bound(int64_t number, uint64_t *lower)
 enum v3_error v3_range_operation(const struct v3_range_request *request, struct ms_op *out)
 {
     struct ms_range_filter filter = {
-        .min_mod_revision = at_least_0(request->min_mod_revision),
-        .min_create_revision = at_least_0(request->min_create_revision),
+        .min_mod_revision = clamp_to_zero(request->min_mod_revision),
+        .min_create_revision = clamp_to_zero(request->min_create_revision),
     };
 
     if (request->sort_order < V3_SORT_NONE || request->sort_order > V3_SORT_DESCEND ||
@@ -47,8 +47,8 @@ enum v3_error v3_range_operation(const struct v3_range_request *request, struct 
         .flags = (request->keys_only ? MS_OP_KEYS_ONLY : 0u) |
                  (request->count_only ? MS_OP_COUNT_ONLY : 0u),
         .range = range_of(request->key, request->range_end),
-        .get = {.limit = at_least_0(request->limit),
-                .revision = at_least_0(request->revision),
+        .get = {.limit = clamp_to_zero(request->limit),
+                .revision = clamp_to_zero(request->revision),
                 .order = (enum ms_order)request->sort_order,
                 .target = (enum ms_sort_target)request->sort_target,
                 .filter = filter},
@@ -192,7 +192,7 @@ enum v3_error v3_txn_operation(const struct v3_txn_request *request, struct v3_a
 
 /* ---- answers --------------------------------------------------------------------------------- */
 
-void v3_show_kv(const struct ms_kv *kv, struct v3_key_value *out)
+void v3_convert_kv(const struct ms_kv *kv, struct v3_key_value *out)
 {
     *out = (struct v3_key_value){
         .key = {.data = kv->key, .len_bytes = kv->key_bytes},
@@ -205,16 +205,16 @@ void v3_show_kv(const struct ms_kv *kv, struct v3_key_value *out)
 }
 
 /* All keys of the list. NULL: no room; else an array, which may be empty. */
-static struct v3_key_value *show_kvs(const struct ms_kv_list *kvs, struct v3_arena *arena)
+static struct v3_key_value *convert_kvs(const struct ms_kv_list *kvs, struct v3_arena *arena)
 {
     struct ms_kv_list rest = *kvs;
-    struct v3_key_value *shown = v3_arena_alloc(arena, kvs->count * sizeof(*shown));
+    struct v3_key_value *converted = v3_arena_alloc(arena, kvs->count * sizeof(*converted));
     struct ms_kv kv;
 
-    for (size_t i = 0; shown != NULL && ms_kv_list_next(&rest, &kv); i++) {
-        v3_show_kv(&kv, &shown[i]);
+    for (size_t i = 0; converted != NULL && ms_kv_list_next(&rest, &kv); i++) {
+        v3_convert_kv(&kv, &converted[i]);
     }
-    return shown;
+    return converted;
 }
 
 static struct v3_response_header *revision_header(uint64_t revision, struct v3_arena *arena)
@@ -232,7 +232,7 @@ bool v3_range_build_response(const struct ms_op_result *result, struct v3_arena 
 {
     *out = (struct v3_range_response){
         .header = revision_header(result->revision, arena),
-        .kvs = {.items = show_kvs(&result->kvs, arena), .count = result->kvs.count},
+        .kvs = {.items = convert_kvs(&result->kvs, arena), .count = result->kvs.count},
         .more = (result->flags & MS_OP_RESULT_MORE) != 0,
         .count = (int64_t)result->keys,
     };
@@ -244,7 +244,7 @@ bool v3_put_build_response(const struct ms_op_result *result, struct v3_arena *a
 {
     *out = (struct v3_put_response){.header = revision_header(result->revision, arena)};
     if (result->kvs.count > 0) {
-        out->prev_kv = show_kvs(&result->kvs, arena);
+        out->prev_kv = convert_kvs(&result->kvs, arena);
         return out->header != NULL && out->prev_kv != NULL;
     }
     return out->header != NULL;
@@ -256,13 +256,13 @@ bool v3_delete_range_build_response(const struct ms_op_result *result, struct v3
     *out = (struct v3_delete_range_response){
         .header = revision_header(result->revision, arena),
         .deleted = (int64_t)result->keys,
-        .prev_kvs = {.items = show_kvs(&result->kvs, arena), .count = result->kvs.count},
+        .prev_kvs = {.items = convert_kvs(&result->kvs, arena), .count = result->kvs.count},
     };
     return out->header != NULL && out->prev_kvs.items != NULL;
 }
 
 /* One operation's part of a transaction's answer. */
-static bool show_result(const struct ms_op_result *result, struct v3_arena *arena,
+static bool convert_result(const struct ms_op_result *result, struct v3_arena *arena,
                         struct v3_response_op *out)
 {
     switch (result->kind) {
@@ -295,20 +295,20 @@ bool v3_txn_build_response(const struct ms_op_result *result, struct v3_arena *a
                    struct v3_txn_response *out)
 {
     struct ms_result_list rest = result->list;
-    struct v3_response_op *shown = v3_arena_alloc(arena, rest.count * sizeof(*shown));
-    struct ms_op_result one;
+    struct v3_response_op *converted = v3_arena_alloc(arena, rest.count * sizeof(*converted));
+    struct ms_op_result op_result;
     size_t count = 0;
 
     *out = (struct v3_txn_response){
         .header = revision_header(result->revision, arena),
         .succeeded = (result->flags & MS_OP_RESULT_SUCCEEDED) != 0,
-        .responses = {.items = shown, .count = result->list.count},
+        .responses = {.items = converted, .count = result->list.count},
     };
-    if (out->header == NULL || shown == NULL) {
+    if (out->header == NULL || converted == NULL) {
         return false;
     }
-    while (ms_result_list_next(&rest, &one)) {
-        if (!show_result(&one, arena, &shown[count++])) {
+    while (ms_result_list_next(&rest, &op_result)) {
+        if (!convert_result(&op_result, arena, &converted[count++])) {
             return false;
         }
     }

@@ -21,7 +21,7 @@ enum v3_error v3_txn_operation(const struct v3_txn_request *request, struct v3_a
                                struct ms_op *out);
 
 /* *out borrows key and value. */
-void v3_show_kv(const struct ms_kv *kv, struct v3_key_value *out);
+void v3_convert_kv(const struct ms_kv *kv, struct v3_key_value *out);
 
 /*
  * The answers borrow from the result and the arena. Their headers have the revision only: within a

@@ -39,9 +39,9 @@ struct reader {
     unsigned depth;
 };
 
-static int reject(const struct reader *reader, const struct v3_type *type, const char *why)
+static int reject(const struct reader *reader, const struct v3_type *type, const char *reason)
 {
-    return ms_err_set(reader->err, MS_EINVAL, 0, "%s: %s", type->name, why);
+    return ms_err_set(reader->err, MS_EINVAL, 0, "%s: %s", type->name, reason);
 }
 
 static int reject_size(const struct reader *reader, const struct v3_type *type)
@@ -114,33 +114,33 @@ static bool skip_value(struct reader *reader, unsigned wire_type)
     for (;;) {
         uint64_t number;
         struct v3_span span;
-        bool is_whole;
+        bool is_valid;
 
         switch (wire_type) {
         case WIRE_VARINT:
-            is_whole = read_varint(reader, &number);
+            is_valid = read_varint(reader, &number);
             break;
         case WIRE_FIXED64:
-            is_whole = skip_bytes(reader, 8);
+            is_valid = skip_bytes(reader, 8);
             break;
         case WIRE_BYTES:
-            is_whole = read_span(reader, &span);
+            is_valid = read_span(reader, &span);
             break;
         case WIRE_FIXED32:
-            is_whole = skip_bytes(reader, 4);
+            is_valid = skip_bytes(reader, 4);
             break;
         case WIRE_GROUP_START:
             groups++;
-            is_whole = true;
+            is_valid = true;
             break;
         case WIRE_GROUP_END:
-            is_whole = groups-- > 0;
+            is_valid = groups-- > 0;
             break;
         default:
-            is_whole = false;
+            is_valid = false;
         }
-        if (!is_whole || groups == 0) {
-            return is_whole;
+        if (!is_valid || groups == 0) {
+            return is_valid;
         }
         if (!read_tag(reader, &number, &wire_type)) {
             return false;

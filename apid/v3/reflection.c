@@ -19,7 +19,7 @@ struct reflected {
     struct v3_span texts[FILES_MAX]; /* of the files */
 };
 
-static void show_error(struct reflected *reflected, enum v3_code code, const char *text)
+static void set_error(struct reflected *reflected, enum v3_code code, const char *text)
 {
     reflected->error =
         (struct v3_reflection_error){.error_code = code, .error_message = v3_text(text)};
@@ -50,13 +50,13 @@ static bool add_file(const struct v3_file *file, struct v3_arena *arena,
 }
 
 /* Clients take the files in any order, and none twice. */
-static bool show_file(const struct v3_file *file, struct v3_arena *arena,
+static bool set_files(const struct v3_file *file, struct v3_arena *arena,
                       struct reflected *reflected)
 {
     bool ok;
 
     if (file == NULL) {
-        show_error(reflected, V3_NOT_FOUND, "there is no such file or symbol");
+        set_error(reflected, V3_NOT_FOUND, "there is no such file or symbol");
         return true;
     }
     reflected->files.file_descriptor_proto.items = reflected->texts;
@@ -69,7 +69,7 @@ static bool show_file(const struct v3_file *file, struct v3_arena *arena,
     return ok;
 }
 
-static bool show_services(struct v3_arena *arena, struct reflected *reflected)
+static bool set_services(struct v3_arena *arena, struct reflected *reflected)
 {
     struct v3_list services = {0};
     const bool ok = v3_services_list(arena, &services);
@@ -82,10 +82,10 @@ static bool show_services(struct v3_arena *arena, struct reflected *reflected)
 }
 
 /* No message has extensions. */
-static void show_extensions(struct v3_span type, struct reflected *reflected)
+static void set_extensions(struct v3_span type, struct reflected *reflected)
 {
     if (v3_file_by_symbol(type) == NULL) {
-        show_error(reflected, V3_NOT_FOUND, "there is no such type");
+        set_error(reflected, V3_NOT_FOUND, "there is no such type");
         return;
     }
     reflected->extensions.base_type_name = type;
@@ -101,19 +101,19 @@ static bool reflect(struct v3_reflection_request *request, struct v3_arena *aren
     reflected->response.original_request = request;
     switch (request->which) {
     case V3_REFLECT_FILE:
-        return show_file(v3_file_by_name(request->file_by_filename), arena, reflected);
+        return set_files(v3_file_by_name(request->file_by_filename), arena, reflected);
     case V3_REFLECT_SYMBOL:
-        return show_file(v3_file_by_symbol(request->file_containing_symbol), arena, reflected);
+        return set_files(v3_file_by_symbol(request->file_containing_symbol), arena, reflected);
     case V3_REFLECT_SERVICES:
-        return show_services(arena, reflected);
+        return set_services(arena, reflected);
     case V3_REFLECT_EXTENSION:
-        show_error(reflected, V3_NOT_FOUND, "there is no such extension");
+        set_error(reflected, V3_NOT_FOUND, "there is no such extension");
         return true;
     case V3_REFLECT_EXTENSIONS:
-        show_extensions(request->all_extension_numbers_of_type, reflected);
+        set_extensions(request->all_extension_numbers_of_type, reflected);
         return true;
     default:
-        show_error(reflected, V3_INVALID_ARGUMENT, "nothing that can be answered is asked");
+        set_error(reflected, V3_INVALID_ARGUMENT, "nothing that can be answered is asked");
         return true;
     }
 }

@@ -20,39 +20,39 @@ bool reply_is_grpc(const struct reply *reply)
 /* ---- messages ---------------------------------------------------------------------------- */
 
 /* What stands around a message in JSON; with gRPC there is a frame in front of it. */
-struct around {
-    const char *before;
+struct envelope {
+    const char *prefix;
     const char *suffix;
 };
 
-static const struct around nothing = {"", ""};
+static const struct envelope no_envelope = {"", ""};
 
 /* Memory for a message, or NULL. */
 typedef void *alloc_fn(struct http_exchange exchange, size_t size_bytes);
 
 /* Empty if there is no memory. */
-static struct v3_span write_message(const struct reply *reply, const struct around *around,
+static struct v3_span write_message(const struct reply *reply, const struct envelope *envelope,
                                     const struct v3_type *type, const void *message,
                                     alloc_fn *alloc)
 {
     const size_t capacity = reply->codec->max_encoded_bytes(type, message);
-    const size_t before_bytes = reply_is_grpc(reply) ? REPLY_FRAME_BYTES : strlen(around->before);
-    const size_t suffix_bytes = reply_is_grpc(reply) ? 0 : strlen(around->suffix);
-    uint8_t *text = alloc(reply->exchange, before_bytes + capacity + suffix_bytes);
+    const size_t prefix_bytes = reply_is_grpc(reply) ? REPLY_FRAME_BYTES : strlen(envelope->prefix);
+    const size_t suffix_bytes = reply_is_grpc(reply) ? 0 : strlen(envelope->suffix);
+    uint8_t *text = alloc(reply->exchange, prefix_bytes + capacity + suffix_bytes);
     size_t len_bytes;
 
     if (text == NULL) {
         return (struct v3_span){0};
     }
-    len_bytes = reply->codec->encode(type, message, text + before_bytes, capacity);
+    len_bytes = reply->codec->encode(type, message, text + prefix_bytes, capacity);
     if (reply_is_grpc(reply)) {
         text[0] = 0; /* not compressed */
         ms_be_put_u32(text + 1, (uint32_t)len_bytes);
     } else {
-        memcpy(text, around->before, before_bytes);
-        memcpy(text + before_bytes + len_bytes, around->suffix, suffix_bytes);
+        memcpy(text, envelope->prefix, prefix_bytes);
+        memcpy(text + prefix_bytes + len_bytes, envelope->suffix, suffix_bytes);
     }
-    return (struct v3_span){.data = text, .len_bytes = before_bytes + len_bytes + suffix_bytes};
+    return (struct v3_span){.data = text, .len_bytes = prefix_bytes + len_bytes + suffix_bytes};
 }
 
 static struct response response_of(int status, enum response_type type, struct v3_span body)
@@ -61,7 +61,7 @@ static struct response response_of(int status, enum response_type type, struct v
                            .type = type,
                            .body = body.data,
                            .body_bytes = body.len_bytes,
-                           .body_stays = true};
+                           .body_is_stable = true};
 }
 
 /* ---- gRPC's end -------------------------------------------------------------------------- */
@@ -91,12 +91,12 @@ static const char *escape(const struct reply *reply, const char *text)
 static void add_trailers(const struct reply *reply, enum v3_code code, const char *text,
                          struct response *response)
 {
-    static const struct response_trailer fine = {.name = "grpc-status", .value = "0"};
+    static const struct response_trailer ok_status = {.name = "grpc-status", .value = "0"};
     struct response_trailer *trailers;
     char *number;
 
     if (code == V3_OK) {
-        response->trailers = &fine;
+        response->trailers = &ok_status;
         response->trailer_count = 1;
         return;
     }
@@ -107,7 +107,7 @@ static void add_trailers(const struct reply *reply, enum v3_code code, const cha
     trailers[1] = (struct response_trailer){.name = "grpc-message", .value = escape(reply, text)};
     response->trailers = trailers;
     response->trailer_count = 2;
-    if (reply->names_encodings) {
+    if (reply->send_accept_encoding) {
         trailers[response->trailer_count++] =
             (struct response_trailer){.name = "grpc-accept-encoding", .value = "identity,gzip"};
     }
@@ -123,7 +123,7 @@ static void *alloc_within_limit(struct http_exchange exchange, size_t size_bytes
 bool reply_message(const struct reply *reply, const void *message, struct response *out)
 {
     const struct v3_span body =
-        write_message(reply, &nothing, reply->call->response, message, alloc_within_limit);
+        write_message(reply, &no_envelope, reply->call->response, message, alloc_within_limit);
 
     if (body.data == NULL) {
         return false;
@@ -142,7 +142,7 @@ static void *alloc_chunk(struct http_exchange exchange, size_t size_bytes)
 
 void reply_send(const struct reply *reply, const void *message)
 {
-    static const struct around result = {"{\"result\":", "}\n"};
+    static const struct envelope result = {"{\"result\":", "}\n"};
     const struct response headers = reply_headers(reply);
     const struct v3_span chunk =
         write_message(reply, &result, reply->call->response, message, alloc_chunk);
@@ -167,7 +167,7 @@ struct response reply_end(const struct reply *reply, enum v3_code code, const ch
 
 struct v3_span reply_error_chunk(const struct reply *reply, enum v3_code code, const char *text)
 {
-    static const struct around around = {"{\"error\":", "}\n"};
+    static const struct envelope envelope = {"{\"error\":", "}\n"};
     const int status = v3_http_status(code);
     const struct v3_stream_error error = {.grpc_code = code,
                                           .http_code = (uint32_t)status,
@@ -178,7 +178,7 @@ struct v3_span reply_error_chunk(const struct reply *reply, enum v3_code code, c
     if (reply_is_grpc(reply)) {
         return (struct v3_span){0};
     }
-    return write_message(reply, &around, &v3_stream_error_type, &error, http_alloc);
+    return write_message(reply, &envelope, &v3_stream_error_type, &error, http_alloc);
 }
 
 struct response reply_error(const struct reply *reply, enum v3_code code, const char *text)
@@ -193,5 +193,5 @@ struct response reply_error(const struct reply *reply, enum v3_code code, const 
         return response_of(v3_http_status(code), RESPONSE_JSON, reply_error_chunk(reply, code, text));
     }
     return response_of(v3_http_status(code), RESPONSE_JSON,
-                     write_message(reply, &nothing, &v3_gateway_error_type, &error, http_alloc));
+                     write_message(reply, &no_envelope, &v3_gateway_error_type, &error, http_alloc));
 }

@@ -26,7 +26,7 @@ struct reply {
     struct http_exchange exchange;
     const struct v3_call *call;
     const struct v3_codec *codec; /* v3_proto: gRPC */
-    bool names_encodings;         /* the end tells which compressions may be used */
+    bool send_accept_encoding;         /* the end tells which compressions may be used */
 };
 
 bool reply_is_grpc(const struct reply *reply);

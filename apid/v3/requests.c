@@ -24,7 +24,7 @@
 #define UNREAD_BYTES_MAX ((size_t)4 << 20)
 
 /* Requests that are taken from a stream in a row, and such rows that a turn of the loop resumes. */
-#define ROW_REQUESTS_MAX 64
+#define BATCH_REQUESTS_MAX 64
 #define ITERATION_BATCHES_MAX    16
 
 /* ---- one request ----------------------------------------------------------------------------- */
@@ -53,10 +53,10 @@ static void serve(struct rpc *rpc)
     const struct ms_raft_status *raft = rpc_raft_status(rpc->v3);
 
     if (rpc->handler == NULL) {
-        rpc_reject(rpc, V3_ERROR_NOT_SERVED);
+        rpc_reject(rpc, V3_ERROR_UNIMPLEMENTED);
     } else if (raft->is_learner != 0 && !learner_serves(rpc)) {
         rpc_reject(rpc, V3_ERROR_LEARNER);
-    } else if (raft->leader == 0 && rpc_wants_leader(rpc)) {
+    } else if (raft->leader == 0 && rpc_requires_leader(rpc)) {
         rpc_reject(rpc, V3_ERROR_NO_LEADER);
     } else {
         rpc->arena.limit_bytes = RESPONSE_ARENA_BYTES;
@@ -126,13 +126,13 @@ static bool process_grpc_message(struct rpc *rpc)
         return true;
     }
     if (message.len_bytes > requests->len_bytes - REPLY_FRAME_BYTES ||
-        (is_compressed && !unpack_may_begin(rpc))) {
+        (is_compressed && !decompress_may_begin(rpc))) {
         return false;
     }
     requests->data += REPLY_FRAME_BYTES + message.len_bytes;
     requests->len_bytes -= REPLY_FRAME_BYTES + message.len_bytes;
     if (is_compressed) {
-        error = unpack_message(rpc, len_max, &message);
+        error = decompress_message(rpc, len_max, &message);
     }
     if (error != V3_ERROR_NONE) {
         rpc_reject(rpc, error);
@@ -155,16 +155,16 @@ static bool process_next_request(struct rpc *rpc)
 }
 
 /* No request is there to be taken: the call waits for more, or is over. */
-static void rest(struct rpc *rpc)
+static void wait_or_finish(struct rpc *rpc)
 {
     const bool is_empty = rpc->requests.len_bytes == 0;
 
     if (is_empty && rpc->inbox != NULL) {
         free(rpc->inbox);
         rpc->inbox = NULL;
-        http_keep(rpc->reply.exchange, 0);
+        http_set_retained_bytes(rpc->reply.exchange, 0);
     }
-    if (!rpc->is_last || ms_queue_holds(&rpc->decompress_wait) || (rpc->lasts && is_empty)) {
+    if (!rpc->is_last || ms_queue_is_linked(&rpc->decompress_wait) || (rpc->stays_open && is_empty)) {
         return;
     }
     if (is_empty && (rpc->has_processed || rpc->reply.call->streams == V3_STREAMS_BOTH)) {
@@ -176,11 +176,11 @@ static void rest(struct rpc *rpc)
 
 static bool may_process(const struct rpc *rpc)
 {
-    return !rpc->is_busy && !ms_queue_holds(&rpc->yielded) &&
+    return !rpc->is_busy && !ms_queue_is_linked(&rpc->yielded) &&
            (!rpc->has_sent || http_unsent(rpc->reply.exchange) <= UNREAD_BYTES_MAX);
 }
 
-void rpc_go_on(struct rpc *rpc)
+void rpc_process_requests(struct rpc *rpc)
 {
     struct v3 *v3 = rpc->v3;
     struct rpc_frame frame = {.rpc = rpc, .outer = v3->frames};
@@ -190,10 +190,10 @@ void rpc_go_on(struct rpc *rpc)
     }
     v3->frames = &frame;
     for (unsigned processed = 0; frame.rpc != NULL && may_process(rpc); processed++) {
-        if (processed == ROW_REQUESTS_MAX) {
+        if (processed == BATCH_REQUESTS_MAX) {
             ms_queue_append(&v3->yielded, &rpc->yielded);
         } else if (!process_next_request(rpc)) {
-            rest(rpc);
+            wait_or_finish(rpc);
             break;
         }
     }
@@ -204,7 +204,7 @@ void rpc_done(struct rpc *rpc)
 {
     rpc_release_request(rpc);
     rpc->is_busy = false;
-    rpc_go_on(rpc);
+    rpc_process_requests(rpc);
 }
 
 void rpc_respond(struct rpc *rpc, const void *message)
@@ -226,20 +226,20 @@ void requests_resume(struct v3 *v3)
     struct ms_queue_node *node;
     struct rpc *rpc;
 
-    unpack_begin_turn(v3);
-    while ((rpc = unpack_take_waiting(v3)) != NULL) {
-        rpc_go_on(rpc);
+    decompress_begin_iteration(v3);
+    while ((rpc = decompress_next_waiter(v3)) != NULL) {
+        rpc_process_requests(rpc);
     }
     for (unsigned i = 0; i < ITERATION_BATCHES_MAX && (node = ms_queue_first(&v3->yielded)) != NULL; i++) {
         ms_queue_remove(node);
-        rpc_go_on(MS_QUEUE_OWNER(node, struct rpc, yielded));
+        rpc_process_requests(MS_QUEUE_OWNER(node, struct rpc, yielded));
     }
 }
 
 /* ---- their bytes ----------------------------------------------------------------------------- */
 
 /* Of gRPC's messages at the front, those that are there as a whole or will never be. */
-static size_t whole_bytes(const struct rpc *rpc, const uint8_t *body, size_t len_bytes)
+static size_t complete_message_bytes(const struct rpc *rpc, const uint8_t *body, size_t len_bytes)
 {
     size_t at = 0;
 
@@ -270,14 +270,14 @@ static bool add_to_inbox(struct rpc *rpc, const uint8_t *data, size_t len_bytes)
         memcpy(inbox, rpc->requests.data, waiting_bytes);
     }
     memcpy(inbox + waiting_bytes, data, len_bytes);
-    if (rpc->is_busy && rpc->spent == NULL) {
-        rpc->spent = rpc->inbox; /* the request that is being answered may point into it */
+    if (rpc->is_busy && rpc->request_buffer == NULL) {
+        rpc->request_buffer = rpc->inbox; /* the request that is being answered may point into it */
     } else {
         free(rpc->inbox);
     }
     rpc->inbox = inbox;
     rpc->requests = (struct v3_span){.data = inbox, .len_bytes = waiting_bytes + len_bytes};
-    http_keep(rpc->reply.exchange, rpc->requests.len_bytes);
+    http_set_retained_bytes(rpc->reply.exchange, rpc->requests.len_bytes);
     return true;
 }
 
@@ -285,13 +285,13 @@ static bool add_to_inbox(struct rpc *rpc, const uint8_t *data, size_t len_bytes)
 static size_t on_body(void *memory, const uint8_t *body, size_t len_bytes, bool is_last)
 {
     struct rpc *rpc = memory;
-    const size_t used_bytes = is_last ? len_bytes : whole_bytes(rpc, body, len_bytes);
+    const size_t used_bytes = is_last ? len_bytes : complete_message_bytes(rpc, body, len_bytes);
 
     rpc->is_last = is_last;
     if (used_bytes > 0 && !add_to_inbox(rpc, body, used_bytes)) {
         rpc_reject(rpc, V3_ERROR_BUSY);
     } else {
-        rpc_go_on(rpc);
+        rpc_process_requests(rpc);
     }
     return used_bytes;
 }
@@ -313,7 +313,7 @@ static void on_sent(void *memory)
         rpc->on_sent(rpc);
     }
     if (!was_busy) {
-        rpc_go_on(rpc);
+        rpc_process_requests(rpc);
     }
 }
 
@@ -330,19 +330,19 @@ void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handl
     const struct v3_span body = {.data = (const uint8_t *)input->body.data,
                                  .len_bytes = input->body.len_bytes};
     struct http_exchange exchange = reply->exchange;
-    struct rpc *rpc = rpc_may_last(reply->call) ? http_stream(&exchange, sizeof(*rpc), &events)
+    struct rpc *rpc = rpc_is_long_lived(reply->call) ? http_stream(&exchange, sizeof(*rpc), &events)
                                                 : http_attach(&exchange, sizeof(*rpc), on_gone);
 
     rpc->v3 = v3;
     rpc->handler = handler;
     rpc->reply = *reply;
     rpc->reply.exchange = exchange;
-    rpc->hurries = input->timeout_ms > 0 && input->timeout_ms < v3->timeout_ms;
-    rpc->timeout_ms = rpc->hurries ? input->timeout_ms : v3->timeout_ms;
-    if (rpc_may_last(reply->call)) {
-        rpc->wants_leader = rpc_has_require_leader_header(exchange);
+    rpc->has_client_deadline = input->timeout_ms > 0 && input->timeout_ms < v3->timeout_ms;
+    rpc->timeout_ms = rpc->has_client_deadline ? input->timeout_ms : v3->timeout_ms;
+    if (rpc_is_long_lived(reply->call)) {
+        rpc->requires_leader = rpc_has_require_leader_header(exchange);
         streams_add(rpc, input->timeout_ms);
-        if (rpc->wants_leader && rpc_raft_status(v3)->leader == 0) {
+        if (rpc->requires_leader && rpc_raft_status(v3)->leader == 0) {
             rpc_reject(rpc, V3_ERROR_NO_LEADER); /* its first request may never come */
         } else {
             (void)on_body(rpc, body.data, body.len_bytes, !input->is_partial);
@@ -350,6 +350,6 @@ void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handl
     } else {
         rpc->requests = body;
         rpc->is_last = true;
-        rpc_go_on(rpc);
+        rpc_process_requests(rpc);
     }
 }

@@ -28,6 +28,6 @@ void rpc_respond(struct rpc *rpc, const void *response);
 void rpc_done(struct rpc *rpc);
 
 /* Takes the requests that wait, unless one is being answered. */
-void rpc_go_on(struct rpc *rpc);
+void rpc_process_requests(struct rpc *rpc);
 
 #endif

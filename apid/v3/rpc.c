@@ -13,7 +13,7 @@
 /* For a snapshot to be made: as long as it takes, but not for ever. */
 #define BACKUP_CHUNK_TIMEOUT_MS 3600000
 
-bool rpc_may_last(const struct v3_call *call)
+bool rpc_is_long_lived(const struct v3_call *call)
 {
     return call->streams != V3_STREAMS_NOTHING || call->id == V3_CALL_LOCK ||
            call->id == V3_CALL_CAMPAIGN;
@@ -49,36 +49,36 @@ static enum ms_route route_of(const struct rpc *rpc)
 
 void rpc_release_request(struct rpc *rpc)
 {
-    if (rpc->on_end != NULL) {
-        rpc->on_end(rpc);
+    if (rpc->on_request_end != NULL) {
+        rpc->on_request_end(rpc);
     }
-    rpc->on_end = NULL;
-    if (!rpc->lasts) {
+    rpc->on_request_end = NULL;
+    if (!rpc->stays_open) {
         rpc->on_leader = NULL;
         rpc->on_sent = NULL;
     }
     v3_arena_fini(&rpc->arena);
-    unpack_drop(rpc);
+    decompress_release(rpc);
 }
 
 void rpc_release(struct rpc *rpc)
 {
     struct rpc_frame *frame = rpc_frame_of(rpc);
 
-    if (ms_queue_holds(&rpc->stream)) {
+    if (ms_queue_is_linked(&rpc->stream)) {
         ms_queue_remove(&rpc->stream);
     }
     if (rpc->pending_call != NULL) {
         store_cancel(rpc->pending_call);
     }
-    if (rpc->on_over != NULL) {
-        rpc->on_over(rpc);
+    if (rpc->on_call_end != NULL) {
+        rpc->on_call_end(rpc);
     }
     rpc_release_request(rpc);
     if (frame != NULL) {
         frame->rpc = NULL;
     }
-    if (ms_queue_holds(&rpc->yielded)) {
+    if (ms_queue_is_linked(&rpc->yielded)) {
         ms_queue_remove(&rpc->yielded);
     }
     free(rpc->inbox);
@@ -91,7 +91,7 @@ void rpc_finish(struct rpc *rpc, enum v3_code code, const struct response *respo
     const bool has_sent = rpc->has_sent;
 
     ms_metrics_count_request(rpc->v3->metrics, route, v3_http_status(code));
-    if (!rpc_may_last(rpc->reply.call)) {
+    if (!rpc_is_long_lived(rpc->reply.call)) {
         ms_metrics_observe_request(rpc->v3->metrics, route,
                                    ms_clock_elapsed_ns(rpc->started, ms_clock_now()));
     }
@@ -126,7 +126,7 @@ void rpc_end(struct rpc *rpc, enum v3_code code, const char *text)
 
 void rpc_reject(struct rpc *rpc, enum v3_error error)
 {
-    if (error == V3_ERROR_TIMED_OUT && rpc->hurries) {
+    if (error == V3_ERROR_TIMED_OUT && rpc->has_client_deadline) {
         error = V3_ERROR_DEADLINE;
     }
     rpc_end(rpc, v3_error_code(error), v3_error_text(error));
@@ -140,7 +140,7 @@ static void on_store(void *ctx, const struct store_result *result)
     enum v3_error error = v3_error_of_store(result->status);
 
     rpc->pending_call = NULL;
-    if (error == V3_ERROR_NONE && (result->code != rpc->tolerated || rpc->tolerated == 0)) {
+    if (error == V3_ERROR_NONE && (result->code != rpc->tolerated_code || rpc->tolerated_code == 0)) {
         error = v3_error_of_result(result->code);
     }
     if (error != V3_ERROR_NONE) {
@@ -210,7 +210,7 @@ void rpc_operate(struct rpc *rpc, bool serializable, rpc_next *next)
     }
 }
 
-void rpc_confirm(struct rpc *rpc, rpc_next *next)
+void rpc_read_barrier(struct rpc *rpc, rpc_next *next)
 {
     static const uint8_t any_key;
 
@@ -249,7 +249,7 @@ void rpc_change_member(struct rpc *rpc, enum ms_member_operation operation, node
 void rpc_read_backup(struct rpc *rpc, rpc_next *next)
 {
     rpc->backup.call = begin_store_call(rpc, &rpc->backup.call, on_store, next);
-    if (!rpc->hurries) {
+    if (!rpc->has_client_deadline) {
         rpc->backup.call.deadline = ms_clock_add_ms(ms_clock_now(), BACKUP_CHUNK_TIMEOUT_MS);
     }
     store_read_backup(rpc->v3->store, &rpc->backup);
@@ -259,17 +259,17 @@ void rpc_read_backup(struct rpc *rpc, rpc_next *next)
 
 bool rpc_has_require_leader_header(struct http_exchange exchange)
 {
-    struct request_text wish = http_header(exchange, "hasleader");
+    struct request_text value = http_header(exchange, "hasleader");
 
-    if (wish.data == NULL) {
-        wish = http_header(exchange, "grpc-metadata-hasleader"); /* as etcd takes it in JSON */
+    if (value.data == NULL) {
+        value = http_header(exchange, "grpc-metadata-hasleader"); /* as etcd takes it in JSON */
     }
-    return wish.len_bytes == strlen("true") && memcmp(wish.data, "true", wish.len_bytes) == 0;
+    return value.len_bytes == strlen("true") && memcmp(value.data, "true", value.len_bytes) == 0;
 }
 
-bool rpc_wants_leader(const struct rpc *rpc)
+bool rpc_requires_leader(const struct rpc *rpc)
 {
-    return rpc_may_last(rpc->reply.call) ? rpc->wants_leader
+    return rpc_is_long_lived(rpc->reply.call) ? rpc->requires_leader
                                          : rpc_has_require_leader_header(rpc->reply.exchange);
 }
 
@@ -280,7 +280,7 @@ const struct ms_raft_status *rpc_raft_status(struct v3 *v3)
     struct ms_raft_status now;
 
     /* Clients leave a member whose term has gone back, which a raftd that starts could cause. */
-    if (ms_status_page_read(v3->page, false, &now) == MS_OK && now.term >= v3->raft.term) {
+    if (ms_status_page_read(v3->status_page, false, &now) == MS_OK && now.term >= v3->raft.term) {
         /* Once per request and once per answer: the members are a hundred times the rest. */
         memcpy(&v3->raft, &now, offsetof(struct ms_raft_status, members));
     }

@@ -35,14 +35,14 @@ struct rpc {
     struct v3_arena arena;
     struct ms_op op;                 /* to be filled in for rpc_operate */
     struct ms_lease_read lease_read; /* for rpc_read_leases */
-    uint32_t tolerated;              /* a result code that is no error to the service; 0: none */
+    uint32_t tolerated_code;              /* a result code that is no error to the service; 0: none */
     void *state;                     /* the service's own, in the arena */
     /* Any of these may be NULL; all but on_end are for streams. */
     void (*on_leader)(struct rpc *rpc); /* there is one now, or none any more */
     void (*on_sent)(struct rpc *rpc);   /* all answers have left, and the store is asked nothing */
-    void (*on_end)(struct rpc *rpc);    /* the request is answered, or the call over */
-    void (*on_over)(struct rpc *rpc);   /* the call is over, whoever ended it */
-    bool lasts;                         /* a stream does not end with its last request */
+    void (*on_request_end)(struct rpc *rpc);    /* the request is answered, or the call over */
+    void (*on_call_end)(struct rpc *rpc);   /* the call is over, whoever ended it */
+    bool stays_open;                         /* a stream does not end with its last request */
     bool awaits_store;                  /* the service has asked it something by itself */
     struct v3_response_header header;
     struct ms_instant started; /* from then on the store has timeout_ms for its answers */
@@ -51,9 +51,9 @@ struct rpc {
     rpc_handler *handler;    /* NULL: the call is known, but not served */
     struct v3_span requests; /* that are yet to be taken: of a call one, of a stream any number */
     uint8_t *inbox;          /* owned; where those of a call that may last lie */
-    uint8_t *spent;          /* owned; what the request that is being answered points into, if not
+    uint8_t *request_buffer;          /* owned; what the request that is being answered points into, if not
                               * the inbox: the one before, or what a message was unpacked to */
-    size_t unpacked_bytes;   /* of spent, if it is the latter */
+    size_t decompressed_bytes;   /* of spent, if it is the latter */
     struct ms_queue_node stream;  /* in v3->streams, if it may last */
     struct ms_queue_node decompress_wait;  /* in v3->packed */
     struct ms_queue_node yielded; /* in v3->yielded */
@@ -61,8 +61,8 @@ struct rpc {
     bool has_processed;               /* one at least */
     bool has_sent;                /* a piece of the answer */
     bool is_busy;                 /* a request is being answered */
-    bool hurries;                 /* the client waits for less than the node would */
-    bool wants_leader;            /* of a call that may last */
+    bool has_client_deadline;                 /* the client waits for less than the node would */
+    bool requires_leader;            /* of a call that may last */
     struct ms_instant deadline;   /* likewise: when its client gives up; 0: never */
     rpc_next *next;
     struct store_call *pending_call; /* under way; NULL: nothing */
@@ -83,7 +83,7 @@ void rpc_propose(struct rpc *rpc, const struct ms_command *command, rpc_next *ne
 void rpc_operate(struct rpc *rpc, bool serializable, rpc_next *next);
 
 /* Goes on when this member knows all that was decided until now. */
-void rpc_confirm(struct rpc *rpc, rpc_next *next);
+void rpc_read_barrier(struct rpc *rpc, rpc_next *next);
 
 /* Shows the keys of rpc->op, a range, as this member has them. The visitor's ctx is the call. */
 void rpc_visit(struct rpc *rpc, const struct store_visitor *visitor, rpc_next *next);
@@ -113,7 +113,7 @@ void rpc_send(struct rpc *rpc, const void *response);
  * Whether the client wants an error rather than to wait for a leader, or to listen to a member that
  * may be cut off (the metadata `hasleader: true`). Every request and every stream is seen to.
  */
-bool rpc_wants_leader(const struct rpc *rpc);
+bool rpc_requires_leader(const struct rpc *rpc);
 
 /* ---- what every answer has --------------------------------------------------------------------*/
 
@@ -137,7 +137,7 @@ struct rpc_frame {
 struct rpc_frame *rpc_frame_of(const struct rpc *rpc);
 
 /* Whether such a call may take as long as its client likes. */
-bool rpc_may_last(const struct v3_call *call);
+bool rpc_is_long_lived(const struct v3_call *call);
 
 /* Reads the metadata that rpc_wants_leader goes by. */
 bool rpc_has_require_leader_header(struct http_exchange exchange);

@@ -11,15 +11,15 @@
 #include "apid/v3/services.h"
 
 struct download {
-    EVP_MD_CTX *sum; /* owned */
-    bool is_whole;   /* all but the sum is sent */
+    EVP_MD_CTX *digest; /* owned */
+    bool is_complete;   /* all but the sum is sent */
 };
 
-static void end(struct rpc *rpc)
+static void end_download(struct rpc *rpc)
 {
     const struct download *download = rpc->state;
 
-    EVP_MD_CTX_free(download->sum);
+    EVP_MD_CTX_free(download->digest);
     store_end_backup(rpc->v3->store, &rpc->backup);
 }
 
@@ -32,35 +32,35 @@ static void on_chunk(struct rpc *rpc, const struct store_result *result)
     };
     struct download *download = rpc->state;
 
-    if (EVP_DigestUpdate(download->sum, result->body, result->body_bytes) != 1) {
+    if (EVP_DigestUpdate(download->digest, result->body, result->body_bytes) != 1) {
         rpc_reject(rpc, V3_ERROR_FAILED);
         return;
     }
-    download->is_whole = result->left_bytes == 0;
+    download->is_complete = result->left_bytes == 0;
     rpc_send(rpc, &response);
 }
 
-static void send_sum(struct rpc *rpc)
+static void send_digest(struct rpc *rpc)
 {
     const struct download *download = rpc->state;
     struct v3_snapshot_response response = {.version = V3_TEXT(REST_ETCD_VERSION)};
-    uint8_t sum[EVP_MAX_MD_SIZE];
-    unsigned sum_bytes;
+    uint8_t digest[EVP_MAX_MD_SIZE];
+    unsigned digest_bytes;
 
-    if (EVP_DigestFinal_ex(download->sum, sum, &sum_bytes) != 1) {
+    if (EVP_DigestFinal_ex(download->digest, digest, &digest_bytes) != 1) {
         rpc_reject(rpc, V3_ERROR_FAILED);
         return;
     }
-    response.blob = (struct v3_span){.data = sum, .len_bytes = sum_bytes};
+    response.blob = (struct v3_span){.data = digest, .len_bytes = digest_bytes};
     rpc_respond(rpc, &response);
 }
 
-static void go_on(struct rpc *rpc)
+static void send_next(struct rpc *rpc)
 {
     const struct download *download = rpc->state;
 
-    if (download->is_whole) {
-        send_sum(rpc);
+    if (download->is_complete) {
+        send_digest(rpc);
     } else {
         rpc_read_backup(rpc, on_chunk);
     }
@@ -75,12 +75,12 @@ void v3_maintenance_snapshot(struct rpc *rpc)
         return;
     }
     rpc->state = download;
-    rpc->on_end = end;
-    download->sum = EVP_MD_CTX_new();
-    if (download->sum == NULL || EVP_DigestInit_ex(download->sum, EVP_sha256(), NULL) != 1) {
+    rpc->on_request_end = end_download;
+    download->digest = EVP_MD_CTX_new();
+    if (download->digest == NULL || EVP_DigestInit_ex(download->digest, EVP_sha256(), NULL) != 1) {
         rpc_reject(rpc, V3_ERROR_BUSY);
         return;
     }
-    rpc->on_sent = go_on;
-    go_on(rpc);
+    rpc->on_sent = send_next;
+    send_next(rpc);
 }

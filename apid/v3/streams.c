@@ -15,7 +15,7 @@ static enum streams_leader get_leader_state(struct v3 *v3, struct ms_instant now
     const struct ms_instant since = {.ns = raft->leaderless_since_ns};
 
     if (raft->leader != 0) {
-        return STREAMS_LED;
+        return STREAMS_HAS_LEADER;
     }
     return since.ns != 0 &&
                    ms_clock_elapsed_ms(since, now) > LEADERLESS_TIMEOUTS_MAX * v3->election_timeout_ms
@@ -25,7 +25,7 @@ static enum streams_leader get_leader_state(struct v3 *v3, struct ms_instant now
 
 static void notify_leader_change(struct rpc *rpc)
 {
-    if (rpc->v3->leader == STREAMS_LEADERLESS_TOO_LONG && rpc_wants_leader(rpc)) {
+    if (rpc->v3->leader == STREAMS_LEADERLESS_TOO_LONG && rpc_requires_leader(rpc)) {
         rpc_reject(rpc, V3_ERROR_NO_LEADER);
     } else if (rpc->on_leader != NULL) {
         rpc->on_leader(rpc);
@@ -33,7 +33,7 @@ static void notify_leader_change(struct rpc *rpc)
 }
 
 /* Spares a call that waits for the store: a later look ends it, once the store has answered. */
-static void end(struct rpc *rpc)
+static void end_for_drain(struct rpc *rpc)
 {
     if (rpc->pending_call == NULL && !rpc->awaits_store) {
         rpc_reject(rpc, V3_ERROR_STOPPED);
@@ -42,14 +42,14 @@ static void end(struct rpc *rpc)
 
 static void update_earliest_deadline(const struct rpc *rpc)
 {
-    struct ms_instant *first = &rpc->v3->deadline;
+    struct ms_instant *earliest = &rpc->v3->earliest_deadline;
 
-    if (first->ns == 0 || rpc->deadline.ns < first->ns) {
-        *first = rpc->deadline;
+    if (earliest->ns == 0 || rpc->deadline.ns < earliest->ns) {
+        *earliest = rpc->deadline;
     }
 }
 
-static void end_if_late(struct rpc *rpc)
+static void end_if_expired(struct rpc *rpc)
 {
     if (rpc->deadline.ns == 0) {
         return;
@@ -73,12 +73,12 @@ void streams_add(struct rpc *rpc, uint64_t timeout_ms)
 /* Any of them may end while it is told, and others with it. */
 static void for_each_stream(struct v3 *v3, void (*visit)(struct rpc *rpc))
 {
-    struct ms_queue untold;
+    struct ms_queue unvisited;
     struct ms_queue_node *node;
 
-    ms_queue_init(&untold);
-    ms_queue_append_all(&untold, &v3->streams);
-    while ((node = ms_queue_first(&untold)) != NULL) {
+    ms_queue_init(&unvisited);
+    ms_queue_append_all(&unvisited, &v3->streams);
+    while ((node = ms_queue_first(&unvisited)) != NULL) {
         ms_queue_remove(node);
         ms_queue_append(&v3->streams, node);
         visit(MS_QUEUE_OWNER(node, struct rpc, stream));
@@ -90,15 +90,15 @@ void streams_poll(struct v3 *v3, struct ms_instant now)
     enum streams_leader leader;
 
     if (v3->is_draining) {
-        for_each_stream(v3, end);
+        for_each_stream(v3, end_for_drain);
     }
     if (ms_queue_is_empty(&v3->streams) || now.ns < v3->poll_at.ns) {
         return;
     }
     v3->poll_at = ms_clock_add_ms(now, POLL_INTERVAL_MS);
-    if (v3->deadline.ns != 0 && v3->deadline.ns <= now.ns) {
-        v3->deadline.ns = 0;
-        for_each_stream(v3, end_if_late);
+    if (v3->earliest_deadline.ns != 0 && v3->earliest_deadline.ns <= now.ns) {
+        v3->earliest_deadline.ns = 0;
+        for_each_stream(v3, end_if_expired);
     }
     leader = get_leader_state(v3, now);
     if (leader != v3->leader) {

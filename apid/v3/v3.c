@@ -89,7 +89,7 @@ static bool is_grpc(const struct request_input *input)
     return starts_with(&input->content_type, "application/grpc");
 }
 
-bool v3_is_meant(const struct request_input *input)
+bool v3_matches_request(const struct request_input *input)
 {
     return is_grpc(input) || starts_with(&input->target, "/v3/") ||
            starts_with(&input->target, "/v3beta/") || starts_with(&input->target, "/v3alpha/");
@@ -113,7 +113,7 @@ static void respond_plain_text(struct http_exchange exchange, int status, const 
         .type = text[0] != '\0' ? RESPONSE_TEXT : RESPONSE_EMPTY,
         .body = text,
         .body_bytes = strlen(text),
-        .body_stays = true,
+        .body_is_stable = true,
         .allow = status == 405 ? "POST" : NULL,
     };
 

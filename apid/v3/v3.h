@@ -23,7 +23,7 @@ struct rpc_frame;
 
 /* What streams are told of the leader. */
 enum streams_leader {
-    STREAMS_LED,
+    STREAMS_HAS_LEADER,
     STREAMS_LEADERLESS,
     STREAMS_LEADERLESS_TOO_LONG, /* there has not been one for long */
 };
@@ -32,7 +32,7 @@ struct v3 {
     struct store *store;
     struct watch_hub *watches;
     struct ms_metrics *metrics;
-    const struct ms_status_page *page;
+    const struct ms_status_page *status_page;
     uint64_t timeout_ms; /* of a request */
     uint64_t election_timeout_ms;
     size_t request_max;                     /* bytes of a request, as it would be in protobuf */
@@ -43,20 +43,20 @@ struct v3 {
     struct ms_queue streams;    /* calls that stream, from beginning to end; see streams.h */
     enum streams_leader leader; /* what they know */
     struct ms_instant poll_at;  /* when there may be news for them */
-    struct ms_instant deadline; /* none of theirs is earlier; 0: they have none */
+    struct ms_instant earliest_deadline; /* none of theirs is earlier; 0: they have none */
     size_t renewals;            /* of leases, under way */
     bool is_draining;           /* the process is about to stop, and streams end: to be set then */
     struct ms_queue yielded;    /* streams that have more requests, and let others go first */
     struct ms_queue decompress_waiters;     /* calls whose request is to be unpacked in the next turn */
-    size_t unpacked_in_turn;
-    size_t unpacked_bytes; /* of requests that are not answered yet */
+    size_t decompressed_in_iteration;
+    size_t decompressed_bytes; /* of requests that are not answered yet */
 };
 
 /* To be called when the fields above the line are set. *v3 stays where it is from then on. */
 void v3_init(struct v3 *v3);
 
 /* Whether the request is for this API: gRPC, or by its path. */
-bool v3_is_meant(const struct request_input *input);
+bool v3_matches_request(const struct request_input *input);
 
 /* As http_options.wants_stream. */
 bool v3_wants_stream(const struct request_input *input);

@@ -24,18 +24,18 @@ static struct v3_span span(const uint8_t *data, size_t len_bytes)
     return (struct v3_span){.data = data, .len_bytes = len_bytes};
 }
 
-static struct v3_key_value *show_kv(struct v3_arena *arena, const struct ms_kv *kv)
+static struct v3_key_value *convert_kv(struct v3_arena *arena, const struct ms_kv *kv)
 {
     struct v3_key_value *out = v3_arena_alloc(arena, sizeof(*out));
 
     if (out != NULL) {
-        v3_show_kv(kv, out);
+        v3_convert_kv(kv, out);
     }
     return out;
 }
 
 /* False: no room. */
-static bool show_event(struct v3_arena *arena, const struct watch_message *message, size_t at,
+static bool convert_event(struct v3_arena *arena, const struct watch_message *message, size_t at,
                        struct v3_event *out)
 {
     const struct ms_event *event = &message->events[at]->event;
@@ -44,9 +44,9 @@ static bool show_event(struct v3_arena *arena, const struct watch_message *messa
                                     .mod_revision = event->kv.mod_revision};
 
     out->type = event->deleted ? V3_EVENT_DELETE : V3_EVENT_PUT;
-    out->kv = show_kv(arena, event->deleted ? &tombstone : &event->kv);
+    out->kv = convert_kv(arena, event->deleted ? &tombstone : &event->kv);
     if (message->has_prev && event->has_prev) {
-        out->prev_kv = show_kv(arena, &event->prev);
+        out->prev_kv = convert_kv(arena, &event->prev);
         return out->kv != NULL && out->prev_kv != NULL;
     }
     return out->kv != NULL;
@@ -64,7 +64,7 @@ static void on_events(void *ctx, const struct watch_message *message)
     response.events.count = message->count;
     ok = response.events.items != NULL;
     for (size_t i = 0; i < message->count && ok; i++) {
-        ok = show_event(&arena, message, i, &response.events.items[i]);
+        ok = convert_event(&arena, message, i, &response.events.items[i]);
     }
     if (ok) {
         response.header = rpc_header(watcher->rpc, message->revision);
@@ -95,11 +95,11 @@ static void on_progress(void *ctx, int64_t id, uint64_t revision)
     rpc_send(watcher->rpc, &response);
 }
 
-static void on_end(void *ctx, enum watch_end why)
+static void on_end(void *ctx, enum watch_end reason)
 {
     struct watcher *watcher = ctx;
 
-    rpc_reject(watcher->rpc, why == WATCH_STOPS ? V3_ERROR_STOPPED : V3_ERROR_BUSY);
+    rpc_reject(watcher->rpc, reason == WATCH_END_SHUTDOWN ? V3_ERROR_STOPPED : V3_ERROR_BUSY);
 }
 
 static size_t unsent(const void *ctx)
@@ -131,7 +131,7 @@ static unsigned flags_of(const struct v3_watch_create_request *request)
  * etcd tells the past in one message, and programs on its Go client, which names its version, may
  * count on that. Other clients refuse messages of some megabytes, and are better off with pages.
  */
-static bool takes_any_size(const struct rpc *rpc)
+static bool accepts_large_messages(const struct rpc *rpc)
 {
     return rpc->reply.exchange.is_http2 &&
            http_header(rpc->reply.exchange, "client-api-version").data != NULL;
@@ -158,7 +158,7 @@ static uint64_t first_revision(const struct v3_watch_create_request *request, ui
     return request->start_revision < 0 ? 1 : (uint64_t)request->start_revision;
 }
 
-static void begin(struct watcher *watcher, const struct v3_watch_create_request *request)
+static void create_watch(struct watcher *watcher, const struct v3_watch_create_request *request)
 {
     static const uint8_t zero[] = {0};
     struct rpc *rpc = watcher->rpc;
@@ -166,17 +166,17 @@ static void begin(struct watcher *watcher, const struct v3_watch_create_request 
     const uint64_t current = watch_revision(rpc->v3->watches);
     /* As in etcd no key is the key of one zero byte. */
     const struct v3_span key = request->key.len_bytes > 0 ? request->key : span(zero, sizeof(zero));
-    const struct watch_request wanted = {
+    const struct watch_request watch = {
         .range = {.key = key.data,
                   .key_bytes = key.len_bytes,
                   .end = request->range_end.data,
                   .end_bytes = request->range_end.len_bytes},
         .from = first_revision(request, current),
         .id = request->watch_id,
-        .flags = flags_of(request) | (takes_any_size(rpc) ? WATCH_BATCH : 0u),
+        .flags = flags_of(request) | (accepts_large_messages(rpc) ? WATCH_BATCH : 0u),
     };
     struct v3_watch_response response = {.header = rpc_header(rpc, current), .created = true};
-    int rc = watch_add(&watcher->stream, &wanted, &response.watch_id);
+    int rc = watch_add(&watcher->stream, &watch, &response.watch_id);
 
     if (rc != MS_OK) {
         response.watch_id = WATCH_ALL;
@@ -186,7 +186,7 @@ static void begin(struct watcher *watcher, const struct v3_watch_create_request 
     rpc_respond(rpc, &response);
 }
 
-static void cancel(struct watcher *watcher, int64_t id)
+static void cancel_watch(struct watcher *watcher, int64_t id)
 {
     struct rpc *rpc = watcher->rpc;
     const struct v3_watch_response response = {.header =
@@ -207,9 +207,9 @@ static void serve(void *ctx)
     const struct v3_watch_request *request = rpc->request;
 
     if (request->which == V3_WATCH_CREATE && request->create_request != NULL) {
-        begin(watcher, request->create_request);
+        create_watch(watcher, request->create_request);
     } else if (request->which == V3_WATCH_CANCEL && request->cancel_request != NULL) {
-        cancel(watcher, request->cancel_request->watch_id);
+        cancel_watch(watcher, request->cancel_request->watch_id);
     } else {
         if (request->which == V3_WATCH_PROGRESS) {
             watch_stream_request_progress(&watcher->stream);
@@ -223,7 +223,7 @@ static void on_sent(struct rpc *rpc)
     watch_stream_drained(&((struct watcher *)rpc->state)->stream);
 }
 
-static void on_over(struct rpc *rpc)
+static void on_call_end(struct rpc *rpc)
 {
     struct watcher *watcher = rpc->state;
 
@@ -245,14 +245,14 @@ static struct watcher *create(struct rpc *rpc)
 
     *watcher = (struct watcher){
         .rpc = rpc,
-        .stream = {.calls = &calls, .ctx = watcher, .pace = WATCH_AS_CONFIGURED},
+        .stream = {.calls = &calls, .ctx = watcher, .interval = WATCH_INTERVAL_CONFIGURED},
     };
     watch_stream_init(rpc->v3->watches, &watcher->stream);
     rpc->state = watcher;
-    rpc->lasts = true;
+    rpc->stays_open = true;
     rpc->on_sent = on_sent;
-    rpc->on_over = on_over;
-    http_mind_client(rpc->reply.exchange); /* there may never be anything to say to it */
+    rpc->on_call_end = on_call_end;
+    http_detect_disconnect(rpc->reply.exchange); /* there may never be anything to say to it */
     return watcher;
 }
 

@@ -37,7 +37,7 @@ void unsynced_init(struct watch_hub *hub)
 }
 
 /* Its turn comes, or it waits until the client has read what there is. */
-static void put(struct unsynced *unsynced)
+static void enqueue(struct unsynced *unsynced)
 {
     struct watch_stream *stream = unsynced->watch->stream;
 
@@ -60,11 +60,11 @@ void unsynced_add(struct watch *watch, uint64_t from)
     watch->is_unsynced = true;
     watch->stream->unsynced_count++;
     watch->stream->hub->unsynced_count++;
-    put(unsynced);
+    enqueue(unsynced);
 }
 
 /* The reader rests, and what it has found is forgotten. */
-static void leave_reader(struct reader *reader)
+static void release_reader(struct reader *reader)
 {
     if (reader->is_reading) {
         store_cancel(&reader->read_request.call);
@@ -84,9 +84,9 @@ void unsynced_remove(struct watch *watch)
     struct unsynced *unsynced = watch->unsynced;
 
     if (unsynced->reader != NULL) {
-        leave_reader(unsynced->reader);
+        release_reader(unsynced->reader);
     }
-    if (ms_queue_holds(&unsynced->node)) {
+    if (ms_queue_is_linked(&unsynced->node)) {
         ms_queue_remove(&unsynced->node);
     }
     watch->stream->unsynced_count--;
@@ -121,9 +121,9 @@ static int collect_event(void *ctx, const struct ms_event *event)
     struct watch_event *copy;
     int rc;
 
-    if (event->kv.mod_revision != reader->last) {
-        reader->whole = reader->message->count;
-        reader->last = event->kv.mod_revision;
+    if (event->kv.mod_revision != reader->last_revision) {
+        reader->complete_count = reader->message->count;
+        reader->last_revision = event->kv.mod_revision;
     }
     if (watch_ignores(reader->unsynced->watch, event)) {
         return MS_OK;
@@ -135,7 +135,7 @@ static int collect_event(void *ctx, const struct ms_event *event)
 }
 
 /* Nothing is left that the watch has missed. */
-static void catch_up(struct reader *reader, uint64_t from)
+static void mark_synced(struct reader *reader, uint64_t from)
 {
     struct watch *watch = reader->unsynced->watch;
 
@@ -144,13 +144,13 @@ static void catch_up(struct reader *reader, uint64_t from)
 }
 
 /* Its next turn begins with that revision. */
-static void stand_back(struct reader *reader, uint64_t from)
+static void requeue(struct reader *reader, uint64_t from)
 {
     struct unsynced *unsynced = reader->unsynced;
 
     unsynced->watch->from = from;
-    leave_reader(reader);
-    put(unsynced);
+    release_reader(reader);
+    enqueue(unsynced);
 }
 
 static void on_compacted(struct reader *reader, uint64_t compact_revision)
@@ -168,10 +168,10 @@ static void on_compacted(struct reader *reader, uint64_t compact_revision)
 }
 
 /* The client has to come again: the watch reads no more. */
-static void give_up(struct reader *reader)
+static void fail_reader(struct reader *reader)
 {
     stream_fail(reader->unsynced->watch->stream);
-    leave_reader(reader);
+    release_reader(reader);
 }
 
 /* Of a very long revision a part goes out, marked as such. One event stays for the last part. */
@@ -181,7 +181,7 @@ static void queue_fragment(struct reader *reader, uint64_t revision)
     struct message *rest = message_create(reader->unsynced->watch, MESSAGE_EVENTS, 0);
 
     if (rest == NULL) {
-        give_up(reader);
+        fail_reader(reader);
         return;
     }
     (void)message_add(rest, part->events[part->count - 1]); /* the first needs no memory */
@@ -198,8 +198,8 @@ static void queue_fragment(struct reader *reader, uint64_t revision)
  */
 static void on_more(struct reader *reader, const struct ms_events_page *page)
 {
-    const bool is_whole = page->next.revision > reader->last;
-    const size_t count = is_whole ? reader->message->count : reader->whole;
+    const bool is_complete = page->next.revision > reader->last_revision;
+    const size_t count = is_complete ? reader->message->count : reader->complete_count;
 
     if ((reader->unsynced->watch->flags & WATCH_BATCH) != 0 && count < BATCH_EVENTS &&
         reader->message->bytes < BATCH_BYTES) {
@@ -207,7 +207,7 @@ static void on_more(struct reader *reader, const struct ms_events_page *page)
     }
     if (count > 0) {
         queue_events(reader, count, page->revision);
-        stand_back(reader, is_whole ? page->next.revision : reader->last);
+        requeue(reader, is_complete ? page->next.revision : reader->last_revision);
     } else if (reader->message->bytes > REVISION_BYTES_MAX) {
         queue_fragment(reader, page->revision);
     }
@@ -221,12 +221,12 @@ static void on_page(void *ctx, const struct store_result *result)
 
     reader->is_reading = false;
     if (result->status != STORE_OK && reader->sent_fragment) {
-        give_up(reader); /* to begin the revision again would repeat that part */
+        fail_reader(reader); /* to begin the revision again would repeat that part */
         return;
     }
     if (result->status != STORE_OK) {
         hub->retry_at = ms_clock_add_ms(ms_clock_now(), RETRY_MS);
-        stand_back(reader, reader->unsynced->watch->from);
+        requeue(reader, reader->unsynced->watch->from);
         return;
     }
     if (result->code != MS_RESULT_OK) {
@@ -242,13 +242,13 @@ static void on_page(void *ctx, const struct store_result *result)
         queue_events(reader, reader->message->count, page->revision);
     }
     if (hub_has_passed(hub, page->next.revision)) {
-        stand_back(reader, page->next.revision);
+        requeue(reader, page->next.revision);
     } else {
-        catch_up(reader, page->next.revision);
+        mark_synced(reader, page->next.revision);
     }
 }
 
-static void read_on(struct reader *reader)
+static void read_next_page(struct reader *reader)
 {
     reader->is_reading = true;
     reader->read_request = (struct store_read_request){
@@ -258,7 +258,7 @@ static void read_on(struct reader *reader)
 }
 
 /* False: no memory. */
-static bool begin(struct reader *reader, struct unsynced *unsynced)
+static bool assign_reader(struct reader *reader, struct unsynced *unsynced)
 {
     const struct watch *watch = unsynced->watch;
 
@@ -269,8 +269,8 @@ static bool begin(struct reader *reader, struct unsynced *unsynced)
     }
     reader->unsynced = unsynced;
     unsynced->reader = reader;
-    reader->whole = 0;
-    reader->last = 0;
+    reader->complete_count = 0;
+    reader->last_revision = 0;
     reader->sent_fragment = false;
     reader->history = (struct store_history){
         .request = {.range = watch_range(watch),
@@ -281,25 +281,25 @@ static bool begin(struct reader *reader, struct unsynced *unsynced)
     return true;
 }
 
-static bool may_begin(const struct watch_hub *hub)
+static bool can_assign_reader(const struct watch_hub *hub)
 {
     return !ms_queue_is_empty(&hub->unsynced) && hub_has_capacity(hub);
 }
 
 /* Whether there is anything to read for. */
-static bool has_turn(struct reader *reader)
+static bool acquire_watch(struct reader *reader)
 {
     if (reader->unsynced != NULL) {
         return true;
     }
-    while (may_begin(reader->hub)) {
+    while (can_assign_reader(reader->hub)) {
         struct unsynced *unsynced = unsynced_of(ms_queue_first(&reader->hub->unsynced));
 
         ms_queue_remove(&unsynced->node);
         if (stream_has_capacity(unsynced->watch->stream)) {
-            return begin(reader, unsynced);
+            return assign_reader(reader, unsynced);
         }
-        put(unsynced); /* other watches of its stream have taken the room meanwhile */
+        enqueue(unsynced); /* other watches of its stream have taken the room meanwhile */
     }
     return false;
 }
@@ -312,9 +312,9 @@ void unsynced_pump(struct watch_hub *hub, struct ms_instant now)
         struct reader *reader = &hub->readers[i];
 
         while (pages < PAGES_PER_ITERATION && hub->retry_at.ns <= now.ns && !reader->is_reading &&
-               has_turn(reader)) {
+               acquire_watch(reader)) {
             pages++;
-            read_on(reader);
+            read_next_page(reader);
         }
     }
 }
@@ -324,7 +324,7 @@ bool unsynced_has_work(const struct watch_hub *hub)
     for (int i = 0; i < READERS; i++) {
         const struct reader *reader = &hub->readers[i];
 
-        if (!reader->is_reading && (reader->unsynced != NULL || may_begin(hub))) {
+        if (!reader->is_reading && (reader->unsynced != NULL || can_assign_reader(hub))) {
             return true;
         }
     }

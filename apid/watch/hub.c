@@ -24,7 +24,7 @@ static bool has_key(const struct watch *watch, const struct ms_kv *kv)
 }
 
 /* The watch of this very key that comes first from the node on; NULL: there is none. */
-static struct watch *next_of_key(struct table_node *node, const struct ms_kv *kv)
+static struct watch *next_of_key(struct hash_table_node *node, const struct ms_kv *kv)
 {
     for (; node != NULL; node = node->next) {
         struct watch *watch = MS_QUEUE_OWNER(node, struct watch, by_key);
@@ -38,10 +38,10 @@ static struct watch *next_of_key(struct table_node *node, const struct ms_kv *kv
 
 static struct watch *first_of_key(const struct watch_hub *hub, const struct ms_kv *kv)
 {
-    return next_of_key(table_find(&hub->by_key, watches_hash_key(hub, kv->key, kv->key_bytes)), kv);
+    return next_of_key(hash_table_find(&hub->by_key, watches_hash_key(hub, kv->key, kv->key_bytes)), kv);
 }
 
-static bool stop_at_range(void *ctx, struct ranges_node *node)
+static bool stop_at_range(void *ctx, struct interval_tree_node *node)
 {
     (void)ctx;
     (void)node;
@@ -54,20 +54,20 @@ static bool is_wanted(void *ctx, const uint8_t *key, size_t key_bytes)
     const struct ms_kv kv = {.key = key, .key_bytes = key_bytes};
 
     return first_of_key(hub, &kv) != NULL ||
-           !ranges_find(&hub->ranges, key, key_bytes, stop_at_range, NULL);
+           !interval_tree_find(&hub->ranges, key, key_bytes, stop_at_range, NULL);
 }
 
 /* ---- giving it out --------------------------------------------------------------------------- */
 
 /* An event on its way to all who want it. */
-struct round {
+struct dispatch {
     struct watch_hub *hub;
     const struct ms_event *event;
     struct watch_event *copy; /* made for the first of them */
 };
 
 /* The watch gets the revision at hand, and what follows, out of history. */
-static void fall_behind(struct watch *watch, uint64_t revision)
+static void mark_unsynced(struct watch *watch, uint64_t revision)
 {
     if (watch->open != NULL) {
         message_destroy(watch->open);
@@ -77,23 +77,23 @@ static void fall_behind(struct watch *watch, uint64_t revision)
 }
 
 /* False: no memory. */
-static bool give(struct round *round, struct watch *watch)
+static bool add_event(struct dispatch *dispatch, struct watch *watch)
 {
-    const uint64_t revision = round->event->kv.mod_revision;
+    const uint64_t revision = dispatch->event->kv.mod_revision;
 
-    if (round->copy == NULL) {
-        round->copy = event_create(round->event);
+    if (dispatch->copy == NULL) {
+        dispatch->copy = event_create(dispatch->event);
     }
-    if (round->copy != NULL && watch->open == NULL) {
+    if (dispatch->copy != NULL && watch->open == NULL) {
         watch->open = message_create(watch, MESSAGE_EVENTS, revision);
         if (watch->open != NULL) {
             watch->open->watch = watch;
-            ms_queue_append(&round->hub->open, &watch->open->node);
+            ms_queue_append(&dispatch->hub->open, &watch->open->node);
             ms_queue_append(&watch->stream->messages, &watch->open->stream_node);
         }
     }
-    return round->copy != NULL && watch->open != NULL &&
-           message_add(watch->open, round->copy) == MS_OK;
+    return dispatch->copy != NULL && watch->open != NULL &&
+           message_add(watch->open, dispatch->copy) == MS_OK;
 }
 
 static bool can_queue_event(const struct watch *watch, const struct ms_event *event)
@@ -107,25 +107,25 @@ static bool can_queue_event(const struct watch *watch, const struct ms_event *ev
     return held_bytes + event_bytes(event) <= STREAM_BYTES_GUARANTEED || hub_has_capacity(watch->stream->hub);
 }
 
-static void offer(struct round *round, struct watch *watch)
+static void dispatch_to_watch(struct dispatch *dispatch, struct watch *watch)
 {
-    const uint64_t revision = round->event->kv.mod_revision;
+    const uint64_t revision = dispatch->event->kv.mod_revision;
 
-    if (watch->is_unsynced || revision < watch->from || watch_ignores(watch, round->event)) {
+    if (watch->is_unsynced || revision < watch->from || watch_ignores(watch, dispatch->event)) {
         return;
     }
-    if (!can_queue_event(watch, round->event)) {
-        fall_behind(watch, revision);
-    } else if (!give(round, watch)) {
+    if (!can_queue_event(watch, dispatch->event)) {
+        mark_unsynced(watch, revision);
+    } else if (!add_event(dispatch, watch)) {
         stream_fail(watch->stream);
     } else {
         watch->had_events = true;
     }
 }
 
-static bool offer_range(void *ctx, struct ranges_node *node)
+static bool dispatch_to_range(void *ctx, struct interval_tree_node *node)
 {
-    offer(ctx, MS_QUEUE_OWNER(node, struct range_of_watch, node)->watch);
+    dispatch_to_watch(ctx, MS_QUEUE_OWNER(node, struct watch_interval, node)->watch);
     return true;
 }
 
@@ -145,7 +145,7 @@ static void close_revision(struct watch_hub *hub)
 static int dispatch_event(void *ctx, const struct ms_event *event)
 {
     struct watch_hub *hub = ctx;
-    struct round round = {.hub = hub, .event = event};
+    struct dispatch dispatch = {.hub = hub, .event = event};
     struct watch *watch;
 
     if (event->kv.mod_revision != hub->open_revision) {
@@ -154,10 +154,10 @@ static int dispatch_event(void *ctx, const struct ms_event *event)
     }
     for (watch = first_of_key(hub, &event->kv); watch != NULL;
          watch = next_of_key(watch->by_key.next, &event->kv)) {
-        offer(&round, watch);
+        dispatch_to_watch(&dispatch, watch);
     }
-    (void)ranges_find(&hub->ranges, event->kv.key, event->kv.key_bytes, offer_range, &round);
-    event_release(round.copy);
+    (void)interval_tree_find(&hub->ranges, event->kv.key, event->kv.key_bytes, dispatch_to_range, &dispatch);
+    event_release(dispatch.copy);
     return MS_OK;
 }
 
@@ -166,9 +166,9 @@ static int dispatch_event(void *ctx, const struct ms_event *event)
 /*
  * What comes next was compacted: each watch finds out for itself whether it has missed something.
  */
-static void lose_touch(struct watch_hub *hub)
+static void mark_all_unsynced(struct watch_hub *hub)
 {
-    for (int i = 0; i < WATCH_PACES; i++) {
+    for (int i = 0; i < WATCH_INTERVAL_COUNT; i++) {
         struct ms_queue_node *at = ms_queue_first(&hub->streams[i]);
 
         for (; at != NULL; at = ms_queue_next(&hub->streams[i], at)) {
@@ -179,7 +179,7 @@ static void lose_touch(struct watch_hub *hub)
                 struct watch *watch = MS_QUEUE_OWNER(node, struct watch, node);
 
                 if (!watch->is_unsynced) {
-                    fall_behind(watch, watch->from > hub->next.revision ? watch->from
+                    mark_unsynced(watch, watch->from > hub->next.revision ? watch->from
                                                                         : hub->next.revision);
                 }
             }
@@ -187,7 +187,7 @@ static void lose_touch(struct watch_hub *hub)
     }
 }
 
-static void call_waiting(struct watch_hub *hub)
+static void notify_waiting(struct watch_hub *hub)
 {
     struct ms_queue_node *node;
 
@@ -213,7 +213,7 @@ static void on_page(void *ctx, const struct store_result *result)
     hub->oldest = page->compact_revision;
     if (!hub->is_ready || result->code != MS_RESULT_OK) {
         if (hub->is_ready) {
-            lose_touch(hub);
+            mark_all_unsynced(hub);
         }
         hub->next = (struct ms_history_pos){.revision = page->revision + 1};
         hub->is_ready = true;
@@ -234,18 +234,18 @@ static void on_page(void *ctx, const struct store_result *result)
 }
 
 /* Only where the store stands is wanted as long as nobody watches anything. */
-static void read_on(struct watch_hub *hub)
+static void read_next_page(struct watch_hub *hub)
 {
-    const struct ms_history_pos nowhere = {.revision = UINT64_MAX};
+    const struct ms_history_pos end_of_history = {.revision = UINT64_MAX};
 
     hub->is_reading = true;
     hub->history = (struct store_history){
         .request = {.range = {.key = end_of_all,
                               .end = end_of_all,
                               .end_bytes = sizeof(end_of_all)},
-                    .from = hub->is_ready ? hub->next : nowhere,
+                    .from = hub->is_ready ? hub->next : end_of_history,
                     .prev_kv = hub->prev_count > 0,
-                    .wants = is_wanted},
+                    .filter = is_wanted},
         .index = hub->applied + 1,
         .emit = dispatch_event,
     };
@@ -264,7 +264,7 @@ bool watch_is_ready(const struct watch_hub *hub)
 
 void watch_wait(struct watch_stream *stream)
 {
-    if (!ms_queue_holds(&stream->waiting)) {
+    if (!ms_queue_is_linked(&stream->waiting)) {
         ms_queue_append(&stream->hub->waiting, &stream->waiting);
     }
 }
@@ -322,7 +322,7 @@ static bool is_needed(const struct watch_hub *hub)
 }
 
 /* Nobody is there to be told anything: commits need not wake this process. */
-static void rest(struct watch_hub *hub)
+static void go_idle(struct watch_hub *hub)
 {
     cancel_read(hub);
     hub->is_ready = false;
@@ -333,15 +333,15 @@ void watch_pump(struct watch_hub *hub, struct ms_instant now)
 {
     if (!is_needed(hub)) {
         if (hub->is_ready || hub->is_reading) {
-            rest(hub);
+            go_idle(hub);
         }
         return;
     }
     for (int i = 0; i < PAGES_PER_ITERATION && !hub->is_reading && hub->retry_at.ns <= now.ns; i++) {
-        read_on(hub);
+        read_next_page(hub);
     }
     unsynced_pump(hub, now);
-    call_waiting(hub);
+    notify_waiting(hub);
     streams_pump(hub, now);
 }
 
@@ -401,7 +401,7 @@ int watch_create(const struct watch_options *options, struct watch_hub **out, st
     if (getrandom(&hub->seed, sizeof(hub->seed), 0) != (ssize_t)sizeof(hub->seed)) {
         hub->seed = ms_clock_now().ns;
     }
-    ranges_init(&hub->ranges, hub->seed);
+    interval_tree_init(&hub->ranges, hub->seed);
     ms_queue_init(&hub->open);
     ms_queue_init(&hub->ready);
     ms_queue_init(&hub->waiting);
@@ -417,7 +417,7 @@ void watch_destroy(struct watch_hub *hub)
     if (hub == NULL) {
         return;
     }
-    table_fini(&hub->by_key);
-    table_fini(&hub->by_id);
+    hash_table_fini(&hub->by_key);
+    hash_table_fini(&hub->by_id);
     free(hub);
 }

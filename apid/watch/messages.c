@@ -10,7 +10,7 @@
 /* ---- events ---------------------------------------------------------------------------------- */
 
 /* Copies key and value to dst, and lets kv point there. Returns what is behind them. */
-static uint8_t *keep(struct ms_kv *kv, uint8_t *dst)
+static uint8_t *copy_kv(struct ms_kv *kv, uint8_t *dst)
 {
     memcpy(dst, kv->key, kv->key_bytes);
     if (kv->value_bytes > 0) {
@@ -36,20 +36,20 @@ struct watch_event *event_create(const struct ms_event *event)
         return NULL;
     }
     copy->event = *event;
-    copy->holders = 1;
+    copy->refs = 1;
     if (event->deleted) {
         copy->event.kv.value_bytes = 0;
     }
-    end = keep(&copy->event.kv, copy->data);
+    end = copy_kv(&copy->event.kv, copy->data);
     if (event->has_prev) {
-        (void)keep(&copy->event.prev, end);
+        (void)copy_kv(&copy->event.prev, end);
     }
     return copy;
 }
 
 void event_release(struct watch_event *event)
 {
-    if (event != NULL && --event->holders == 0) {
+    if (event != NULL && --event->refs == 0) {
         free(event);
     }
 }
@@ -67,7 +67,7 @@ struct message *message_create(const struct watch *watch, enum message_kind kind
                                     .flags = watch->flags,
                                     .revision = revision,
                                     .capacity = 1,
-                                    .events = &message->one};
+                                    .events = &message->inline_event};
     }
     return message;
 }
@@ -88,7 +88,7 @@ static void unqueue(struct message *message)
 
 void message_destroy(struct message *message)
 {
-    if (ms_queue_holds(&message->node)) {
+    if (ms_queue_is_linked(&message->node)) {
         unqueue(message);
     }
     message_truncate(message, 0);
@@ -111,15 +111,15 @@ int message_add(struct message *message, struct watch_event *event)
             return MS_ENOMEM;
         }
         if (message->capacity == 1) {
-            events[0] = message->one;
+            events[0] = message->inline_event;
         }
         message->events = events;
         message->capacity = capacity;
     }
-    event->holders++;
+    event->refs++;
     message->events[message->count++] = event;
     message->bytes += bytes;
-    if (ms_queue_holds(&message->node)) {
+    if (ms_queue_is_linked(&message->node)) {
         count_queued(message->stream, bytes);
     }
     return MS_OK;
@@ -139,7 +139,7 @@ void message_ready(struct message *message)
 {
     struct watch_stream *stream = message->stream;
 
-    if (ms_queue_holds(&message->node)) {
+    if (ms_queue_is_linked(&message->node)) {
         ms_queue_remove(&message->node);
     } else {
         count_queued(stream, message->bytes);
@@ -152,7 +152,7 @@ void message_ready(struct message *message)
 /* ---- saying them ----------------------------------------------------------------------------- */
 
 /* How many events, from the first on, go into one part. */
-static size_t part_of(const struct message *message, size_t first)
+static size_t fragment_length(const struct message *message, size_t first)
 {
     size_t bytes = 0;
     size_t count = 0;
@@ -173,8 +173,8 @@ static void send_events(struct watch_hub *hub, const struct message *message)
 {
     struct watch_stream *stream = message->stream;
 
-    for (size_t at = 0; at < message->count && hub->speaking != NULL;) {
-        const size_t count = part_of(message, at);
+    for (size_t at = 0; at < message->count && hub->sending != NULL;) {
+        const size_t count = fragment_length(message, at);
         const struct watch_message part = {
             .id = message->id,
             .revision = message->revision,
@@ -217,19 +217,19 @@ bool messages_send_next(struct watch_hub *hub)
     }
     message = MS_QUEUE_OWNER(node, struct message, node);
     unqueue(message);
-    hub->speaking = message->stream;
+    hub->sending = message->stream;
     send_message(hub, message);
-    hub->speaking = NULL;
+    hub->sending = NULL;
     message_destroy(message);
     return true;
 }
 
-void messages_forget(struct watch_stream *stream, int64_t id)
+void messages_discard(struct watch_stream *stream, int64_t id)
 {
     struct ms_queue_node *node = ms_queue_first(&stream->messages);
 
-    if (stream->hub->speaking == stream && id == WATCH_ALL) {
-        stream->hub->speaking = NULL;
+    if (stream->hub->sending == stream && id == WATCH_ALL) {
+        stream->hub->sending = NULL;
     }
     while (node != NULL) {
         struct message *message = MS_QUEUE_OWNER(node, struct message, stream_node);

@@ -20,17 +20,17 @@ struct block {
     size_t used;
 };
 
-void pool_init(struct pool *pool)
+void slab_init(struct slab *slab)
 {
-    for (size_t i = 0; i < POOL_SIZES; i++) {
-        ms_queue_init(&pool->blocks[i]);
+    for (size_t i = 0; i < SLAB_SIZES; i++) {
+        ms_queue_init(&slab->blocks[i]);
     }
 }
 
 /* The size of slots, counted in steps from 0; POOL_SIZES or more: too long for a block. */
-static size_t size_of(size_t size_bytes)
+static size_t size_class(size_t size_bytes)
 {
-    return (size_bytes + POOL_STEP_BYTES - 1) / POOL_STEP_BYTES - 1;
+    return (size_bytes + SLAB_STEP_BYTES - 1) / SLAB_STEP_BYTES - 1;
 }
 
 static struct block *create(void)
@@ -50,7 +50,7 @@ static struct block *create(void)
         (void)munmap(all, before);
     }
     (void)munmap(all + before + BLOCK_BYTES, BLOCK_BYTES - before);
-    block->fresh_at = (sizeof(*block) + POOL_STEP_BYTES - 1) / POOL_STEP_BYTES * POOL_STEP_BYTES;
+    block->fresh_at = (sizeof(*block) + SLAB_STEP_BYTES - 1) / SLAB_STEP_BYTES * SLAB_STEP_BYTES;
     return block;
 }
 
@@ -59,24 +59,24 @@ static bool is_full(const struct block *block, size_t slot_bytes)
     return block->free == NULL && block->fresh_at + slot_bytes > BLOCK_BYTES;
 }
 
-void *pool_take(struct pool *pool, size_t size_bytes)
+void *slab_alloc(struct slab *slab, size_t size_bytes)
 {
-    const size_t size = size_of(size_bytes);
-    const size_t slot_bytes = (size + 1) * POOL_STEP_BYTES;
+    const size_t size = size_class(size_bytes);
+    const size_t slot_bytes = (size + 1) * SLAB_STEP_BYTES;
     struct ms_queue_node *node;
     struct block *block;
     void *memory;
 
-    if (size >= POOL_SIZES) {
+    if (size >= SLAB_SIZES) {
         return malloc(size_bytes);
     }
-    node = ms_queue_first(&pool->blocks[size]);
+    node = ms_queue_first(&slab->blocks[size]);
     block = node != NULL ? MS_QUEUE_OWNER(node, struct block, node) : create();
     if (block == NULL) {
         return NULL;
     }
     if (node == NULL) {
-        ms_queue_append(&pool->blocks[size], &block->node);
+        ms_queue_append(&slab->blocks[size], &block->node);
     }
     if (block->free != NULL) {
         memory = block->free;
@@ -92,21 +92,21 @@ void *pool_take(struct pool *pool, size_t size_bytes)
     return memory;
 }
 
-void pool_give(struct pool *pool, void *memory, size_t size_bytes)
+void slab_free(struct slab *slab, void *memory, size_t size_bytes)
 {
-    const size_t size = size_of(size_bytes);
+    const size_t size = size_class(size_bytes);
     struct slot *slot = memory;
     struct block *block;
 
-    if (size >= POOL_SIZES) {
+    if (size >= SLAB_SIZES) {
         free(memory);
         return;
     }
     block = (struct block *)(void *)((uint8_t *)memory - (uintptr_t)memory % BLOCK_BYTES);
     slot->next = block->free;
     block->free = slot;
-    if (!ms_queue_holds(&block->node)) {
-        ms_queue_append(&pool->blocks[size], &block->node);
+    if (!ms_queue_is_linked(&block->node)) {
+        ms_queue_append(&slab->blocks[size], &block->node);
     }
     if (--block->used == 0) {
         ms_queue_remove(&block->node);

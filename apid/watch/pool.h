@@ -12,19 +12,19 @@
 #include "common/queue.h"
 
 /* Slots are multiples of POOL_STEP_BYTES; what is longer than the longest comes from malloc. */
-#define POOL_STEP_BYTES 8
-#define POOL_SIZES      64
+#define SLAB_STEP_BYTES 8
+#define SLAB_SIZES      64
 
-struct pool {
-    struct ms_queue blocks[POOL_SIZES]; /* those with a free slot, by the size of their slots */
+struct slab {
+    struct ms_queue blocks[SLAB_SIZES]; /* those with a free slot, by the size of their slots */
 };
 
-void pool_init(struct pool *pool);
+void slab_init(struct slab *slab);
 
 /* Memory of that size, aligned for pointers and 64-bit numbers; NULL: there is none. */
-void *pool_take(struct pool *pool, size_t size_bytes);
+void *slab_alloc(struct slab *slab, size_t size_bytes);
 
 /* Gives it back; size_bytes is what it was taken with. */
-void pool_give(struct pool *pool, void *memory, size_t size_bytes);
+void slab_free(struct slab *slab, void *memory, size_t size_bytes);
 
 #endif

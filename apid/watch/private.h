@@ -59,20 +59,20 @@ struct message {
     size_t count;
     size_t capacity;
     struct watch_event **events; /* each held */
-    struct watch_event *one;     /* where they lie while there is room for only one, as in most */
+    struct watch_event *inline_event;     /* where they lie while there is room for only one, as in most */
 };
 
-struct range_of_watch {
-    struct ranges_node node;
+struct watch_interval {
+    struct interval_tree_node node;
     struct watch *watch;
 };
 
 /* There may be millions: every byte counts. */
 struct watch {
-    struct table_node by_id;
+    struct hash_table_node by_id;
     union {
-        struct table_node by_key;     /* of a single key */
-        struct range_of_watch *range; /* owned */
+        struct hash_table_node by_key;     /* of a single key */
+        struct watch_interval *range; /* owned */
     };
     struct ms_queue_node node; /* in stream->watches */
     struct watch_stream *stream;
@@ -105,18 +105,18 @@ struct reader {
     struct store_read_request read_request;
     bool is_reading;
     struct message *message; /* what it has found, or NULL */
-    size_t whole;            /* events of revisions that are there as a whole ... */
-    uint64_t last;           /* ... and the revision that may not be */
+    size_t complete_count;            /* events of revisions that are there as a whole ... */
+    uint64_t last_revision;           /* ... and the revision that may not be */
     bool sent_fragment;      /* of that revision */
 };
 
 struct watch_hub {
     struct watch_options options;
 
-    struct table by_key;
-    struct table by_id;
-    struct ranges ranges;
-    struct pool pool; /* of watches */
+    struct hash_table by_key;
+    struct hash_table by_id;
+    struct interval_tree ranges;
+    struct slab slab; /* of watches */
     uint64_t seed;
 
     /* What is new. */
@@ -136,12 +136,12 @@ struct watch_hub {
     struct ms_queue unsynced;     /* those whose turn comes */
     struct ms_instant retry_at; /* after the store was busy */
 
-    struct ms_queue streams[WATCH_PACES]; /* by look_at */
-    struct ms_queue asking;               /* streams that want to hear of progress */
+    struct ms_queue streams[WATCH_INTERVAL_COUNT]; /* by look_at */
+    struct ms_queue progress_requests;               /* streams that want to hear of progress */
     struct ms_queue waiting;              /* streams whose on_ready is due */
     bool is_draining;
 
-    struct watch_stream *speaking; /* to which a message is being said; NULL if it is gone */
+    struct watch_stream *sending; /* to which a message is being said; NULL if it is gone */
     size_t stream_count;
     size_t watch_count;
     size_t prev_count; /* watches that want to know what was there before */
@@ -225,7 +225,7 @@ void message_ready(struct message *message);
 bool messages_send_next(struct watch_hub *hub);
 
 /* Forgets what was to be said to a stream; id: about that watch, or WATCH_ALL. */
-void messages_forget(struct watch_stream *stream, int64_t id);
+void messages_discard(struct watch_stream *stream, int64_t id);
 
 /* There is no memory to keep the stream's promises: it ends with the next watch_send. */
 void stream_fail(struct watch_stream *stream);

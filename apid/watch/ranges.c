@@ -3,22 +3,22 @@
  */
 #include "apid/watch/ranges.h"
 
-void ranges_init(struct ranges *ranges, uint64_t seed)
+void interval_tree_init(struct interval_tree *tree, uint64_t seed)
 {
-    *ranges = (struct ranges){.random = seed | 1};
+    *tree = (struct interval_tree){.random = seed | 1};
 }
 
 /* xorshift64*: Vigna, ACM TOMS 2016. */
-static uint64_t next_random(struct ranges *ranges)
+static uint64_t next_random(struct interval_tree *tree)
 {
-    ranges->random ^= ranges->random >> 12;
-    ranges->random ^= ranges->random << 25;
-    ranges->random ^= ranges->random >> 27;
-    return ranges->random * UINT64_C(2685821657736338717);
+    tree->random ^= tree->random >> 12;
+    tree->random ^= tree->random << 25;
+    tree->random ^= tree->random >> 27;
+    return tree->random * UINT64_C(2685821657736338717);
 }
 
 /* An order without equals: ranges that begin with the same key go by their address. */
-static bool is_before(const struct ranges_node *a, const struct ranges_node *b)
+static bool is_before(const struct interval_tree_node *a, const struct interval_tree_node *b)
 {
     const int order =
         ms_key_compare(a->range.key, a->range.key_bytes, b->range.key, b->range.key_bytes);
@@ -35,9 +35,9 @@ static bool ends_later(const struct ms_key_range *a, const struct ms_key_range *
 }
 
 /* What the node's children have become shows in the node. */
-static void update(struct ranges_node *node)
+static void update(struct interval_tree_node *node)
 {
-    const struct ranges_node *const children[] = {node->left, node->right};
+    const struct interval_tree_node *const children[] = {node->left, node->right};
 
     node->furthest = node;
     for (int i = 0; i < 2; i++) {
@@ -49,8 +49,8 @@ static void update(struct ranges_node *node)
 }
 
 /* Takes a tree apart into what is before the node, and what is behind it. */
-static void split(struct ranges_node *tree, const struct ranges_node *node,
-                  struct ranges_node **before, struct ranges_node **after)
+static void split(struct interval_tree_node *tree, const struct interval_tree_node *node,
+                  struct interval_tree_node **before, struct interval_tree_node **after)
 {
     if (tree == NULL) {
         *before = NULL;
@@ -68,7 +68,7 @@ static void split(struct ranges_node *tree, const struct ranges_node *node,
 }
 
 /* One tree of two, of which the second is behind the first. */
-static struct ranges_node *join(struct ranges_node *before, struct ranges_node *after)
+static struct interval_tree_node *join(struct interval_tree_node *before, struct interval_tree_node *after)
 {
     if (before == NULL || after == NULL) {
         return before != NULL ? before : after;
@@ -83,7 +83,7 @@ static struct ranges_node *join(struct ranges_node *before, struct ranges_node *
     return after;
 }
 
-static struct ranges_node *add(struct ranges_node *tree, struct ranges_node *node)
+static struct interval_tree_node *add(struct interval_tree_node *tree, struct interval_tree_node *node)
 {
     if (tree == NULL || node->priority > tree->priority) {
         split(tree, node, &node->left, &node->right);
@@ -99,7 +99,7 @@ static struct ranges_node *add(struct ranges_node *tree, struct ranges_node *nod
     return tree;
 }
 
-static struct ranges_node *remove_node(struct ranges_node *tree, const struct ranges_node *node)
+static struct interval_tree_node *remove_node(struct interval_tree_node *tree, const struct interval_tree_node *node)
 {
     if (tree == node) {
         return join(tree->left, tree->right);
@@ -113,25 +113,25 @@ static struct ranges_node *remove_node(struct ranges_node *tree, const struct ra
     return tree;
 }
 
-void ranges_add(struct ranges *ranges, struct ranges_node *node)
+void interval_tree_add(struct interval_tree *tree, struct interval_tree_node *node)
 {
-    node->priority = next_random(ranges);
-    ranges->root = add(ranges->root, node);
+    node->priority = next_random(tree);
+    tree->root = add(tree->root, node);
 }
 
-void ranges_remove(struct ranges *ranges, struct ranges_node *node)
+void interval_tree_remove(struct interval_tree *tree, struct interval_tree_node *node)
 {
-    ranges->root = remove_node(ranges->root, node);
+    tree->root = remove_node(tree->root, node);
 }
 
 struct search {
     const uint8_t *key;
     size_t key_bytes;
-    bool (*visit)(void *ctx, struct ranges_node *node);
+    bool (*visit)(void *ctx, struct interval_tree_node *node);
     void *ctx;
 };
 
-static bool find(struct ranges_node *tree, const struct search *search)
+static bool find(struct interval_tree_node *tree, const struct search *search)
 {
     const struct ms_key_range *furthest;
 
@@ -157,10 +157,10 @@ static bool find(struct ranges_node *tree, const struct search *search)
     return find(tree->right, search);
 }
 
-bool ranges_find(const struct ranges *ranges, const uint8_t *key, size_t key_bytes,
-                 bool (*visit)(void *ctx, struct ranges_node *node), void *ctx)
+bool interval_tree_find(const struct interval_tree *tree, const uint8_t *key, size_t key_bytes,
+                 bool (*visit)(void *ctx, struct interval_tree_node *node), void *ctx)
 {
     const struct search search = {.key = key, .key_bytes = key_bytes, .visit = visit, .ctx = ctx};
 
-    return find(ranges->root, &search);
+    return find(tree->root, &search);
 }

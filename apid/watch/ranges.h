@@ -12,32 +12,32 @@
 
 #include "common/kv/op.h"
 
-struct ranges_node {
+struct interval_tree_node {
     struct ms_key_range
         range; /* not of a single key; borrowed as long as the node is in the tree */
     /* ---- the tree's ---- */
-    struct ranges_node *left;
-    struct ranges_node *right;
-    const struct ranges_node *furthest; /* whose range ends last, of this one and those below */
+    struct interval_tree_node *left;
+    struct interval_tree_node *right;
+    const struct interval_tree_node *furthest; /* whose range ends last, of this one and those below */
     uint64_t priority;
 };
 
-struct ranges {
-    struct ranges_node *root;
+struct interval_tree {
+    struct interval_tree_node *root;
     uint64_t random;
 };
 
 /* seed: something that clients cannot guess. */
-void ranges_init(struct ranges *ranges, uint64_t seed);
+void interval_tree_init(struct interval_tree *tree, uint64_t seed);
 
-void ranges_add(struct ranges *ranges, struct ranges_node *node);
-void ranges_remove(struct ranges *ranges, struct ranges_node *node);
+void interval_tree_add(struct interval_tree *tree, struct interval_tree_node *node);
+void interval_tree_remove(struct interval_tree *tree, struct interval_tree_node *node);
 
 /*
  * Calls visit for each range that has the key, until it returns false. It must not change the tree.
  * False: visit ended it.
  */
-bool ranges_find(const struct ranges *ranges, const uint8_t *key, size_t key_bytes,
-                 bool (*visit)(void *ctx, struct ranges_node *node), void *ctx);
+bool interval_tree_find(const struct interval_tree *tree, const uint8_t *key, size_t key_bytes,
+                 bool (*visit)(void *ctx, struct interval_tree_node *node), void *ctx);
 
 #endif

@@ -3,7 +3,7 @@
  */
 #include "apid/watch/private.h"
 
-#define OFTEN_MS 15000
+#define KEEPALIVE_INTERVAL_MS 15000
 
 static struct watch *watch_of(struct ms_queue_node *node)
 {
@@ -35,7 +35,7 @@ bool watch_cancel(struct watch_stream *stream, int64_t id)
     if (watch == NULL) {
         return false;
     }
-    messages_forget(stream, id);
+    messages_discard(stream, id);
     end_watch(watch);
     return true;
 }
@@ -44,27 +44,27 @@ bool watch_cancel(struct watch_stream *stream, int64_t id)
 
 void streams_init(struct watch_hub *hub)
 {
-    for (int i = 0; i < WATCH_PACES; i++) {
+    for (int i = 0; i < WATCH_INTERVAL_COUNT; i++) {
         ms_queue_init(&hub->streams[i]);
     }
-    ms_queue_init(&hub->asking);
+    ms_queue_init(&hub->progress_requests);
 }
 
-static uint64_t pace_ms(const struct watch_hub *hub, enum watch_pace pace)
+static uint64_t interval_ms(const struct watch_hub *hub, enum watch_interval_kind kind)
 {
-    return pace == WATCH_OFTEN ? OFTEN_MS : hub->options.progress_ms;
+    return kind == WATCH_INTERVAL_KEEPALIVE ? KEEPALIVE_INTERVAL_MS : hub->options.progress_ms;
 }
 
 static void schedule_progress_check(struct watch_stream *stream, struct ms_instant now)
 {
-    stream->progress_due = ms_clock_add_ms(now, pace_ms(stream->hub, stream->pace));
-    ms_queue_append(&stream->hub->streams[stream->pace], &stream->node);
+    stream->progress_due = ms_clock_add_ms(now, interval_ms(stream->hub, stream->interval));
+    ms_queue_append(&stream->hub->streams[stream->interval], &stream->node);
 }
 
 void watch_stream_init(struct watch_hub *hub, struct watch_stream *stream)
 {
     *stream = (struct watch_stream){
-        .calls = stream->calls, .ctx = stream->ctx, .pace = stream->pace, .hub = hub};
+        .calls = stream->calls, .ctx = stream->ctx, .interval = stream->interval, .hub = hub};
     ms_queue_init(&stream->watches);
     ms_queue_init(&stream->parked);
     ms_queue_init(&stream->messages);
@@ -77,14 +77,14 @@ void watch_stream_fini(struct watch_stream *stream)
     struct watch_hub *hub = stream->hub;
     struct ms_queue_node *node;
 
-    messages_forget(stream, WATCH_ALL);
+    messages_discard(stream, WATCH_ALL);
     while ((node = ms_queue_first(&stream->watches)) != NULL) {
         end_watch(watch_of(node));
     }
-    if (ms_queue_holds(&stream->asking)) {
-        ms_queue_remove(&stream->asking);
+    if (ms_queue_is_linked(&stream->progress_request)) {
+        ms_queue_remove(&stream->progress_request);
     }
-    if (ms_queue_holds(&stream->waiting)) {
+    if (ms_queue_is_linked(&stream->waiting)) {
         ms_queue_remove(&stream->waiting);
     }
     ms_queue_remove(&stream->node);
@@ -103,13 +103,13 @@ uint64_t watch_revision(const struct watch_hub *hub)
 
 void watch_stream_request_progress(struct watch_stream *stream)
 {
-    if (!ms_queue_holds(&stream->asking)) {
-        ms_queue_append(&stream->hub->asking, &stream->asking);
+    if (!ms_queue_is_linked(&stream->progress_request)) {
+        ms_queue_append(&stream->hub->progress_requests, &stream->progress_request);
     }
 }
 
 /* Everything up to this revision was given out. */
-static uint64_t given_out(const struct watch_hub *hub)
+static uint64_t dispatched_revision(const struct watch_hub *hub)
 {
     return hub->next.revision - 1;
 }
@@ -132,22 +132,22 @@ static bool has_watch_ahead(struct watch_stream *stream)
 
 static void serve_progress_requests(struct watch_hub *hub)
 {
-    struct ms_queue_node *node = ms_queue_first(&hub->asking);
+    struct ms_queue_node *node = ms_queue_first(&hub->progress_requests);
 
-    while (node != NULL && given_out(hub) >= watch_revision(hub)) {
-        struct watch_stream *stream = MS_QUEUE_OWNER(node, struct watch_stream, asking);
+    while (node != NULL && dispatched_revision(hub) >= watch_revision(hub)) {
+        struct watch_stream *stream = MS_QUEUE_OWNER(node, struct watch_stream, progress_request);
         const struct watch all = {.stream = stream, .id = WATCH_ALL};
         struct message *message;
 
-        node = ms_queue_next(&hub->asking, node);
+        node = ms_queue_next(&hub->progress_requests, node);
         if (stream->unsynced_count > 0) {
             continue;
         }
-        ms_queue_remove(&stream->asking);
+        ms_queue_remove(&stream->progress_request);
         if (has_watch_ahead(stream)) {
             continue;
         }
-        message = message_create(&all, MESSAGE_PROGRESS, given_out(hub));
+        message = message_create(&all, MESSAGE_PROGRESS, dispatched_revision(hub));
         if (message != NULL) {
             message_ready(message);
         } else {
@@ -167,9 +167,9 @@ static void notify_progress(struct watch_stream *stream)
         struct message *message = NULL;
 
         if ((watch->flags & WATCH_PROGRESS) != 0 && !watch->is_unsynced &&
-            (stream->pace == WATCH_OFTEN || (!watch->had_events && !is_ahead(watch)))) {
+            (stream->interval == WATCH_INTERVAL_KEEPALIVE || (!watch->had_events && !is_ahead(watch)))) {
             message = message_create(watch, MESSAGE_PROGRESS,
-                                     is_ahead(watch) ? watch->from - 1 : given_out(hub));
+                                     is_ahead(watch) ? watch->from - 1 : dispatched_revision(hub));
             if (message == NULL) {
                 stream_fail(stream);
                 return;
@@ -183,7 +183,7 @@ static void notify_progress(struct watch_stream *stream)
 void streams_pump(struct watch_hub *hub, struct ms_instant now)
 {
     serve_progress_requests(hub);
-    for (int i = 0; i < WATCH_PACES; i++) {
+    for (int i = 0; i < WATCH_INTERVAL_COUNT; i++) {
         struct ms_queue_node *node;
 
         while ((node = ms_queue_first(&hub->streams[i])) != NULL &&
@@ -201,7 +201,7 @@ bool streams_next_due(const struct watch_hub *hub, struct ms_instant *out)
 {
     bool is_due = false;
 
-    for (int i = 0; i < WATCH_PACES; i++) {
+    for (int i = 0; i < WATCH_INTERVAL_COUNT; i++) {
         struct ms_queue_node *node = ms_queue_first(&hub->streams[i]);
 
         if (node != NULL && (!is_due || stream_of(node)->progress_due.ns < out->ns)) {
@@ -220,7 +220,7 @@ void streams_end(struct watch_hub *hub)
     if (hub->failed_count == 0 && (!hub->is_draining || hub->stream_count == 0)) {
         return;
     }
-    for (int i = 0; i < WATCH_PACES; i++) {
+    for (int i = 0; i < WATCH_INTERVAL_COUNT; i++) {
         struct ms_queue_node *node = ms_queue_first(&hub->streams[i]);
 
         while (node != NULL) {
@@ -228,7 +228,7 @@ void streams_end(struct watch_hub *hub)
 
             node = ms_queue_next(&hub->streams[i], node);
             if (stream->has_failed || hub->is_draining) {
-                stream->calls->on_end(stream->ctx, stream->has_failed ? WATCH_FAILS : WATCH_STOPS);
+                stream->calls->on_end(stream->ctx, stream->has_failed ? WATCH_END_FAILED : WATCH_END_SHUTDOWN);
             }
         }
     }

@@ -9,18 +9,18 @@
 
 #define BUCKETS_MIN 64
 
-void table_init(struct table *table, uint64_t (*hash_of)(const struct table_node *node))
+void hash_table_init(struct hash_table *table, uint64_t (*hash_of)(const struct hash_table_node *node))
 {
-    *table = (struct table){.hash_of = hash_of};
+    *table = (struct hash_table){.hash_of = hash_of};
 }
 
-void table_fini(struct table *table)
+void hash_table_fini(struct hash_table *table)
 {
     free(table->buckets);
-    table_init(table, table->hash_of);
+    hash_table_init(table, table->hash_of);
 }
 
-static struct table_node **bucket_of(const struct table *table, uint64_t hash)
+static struct hash_table_node **bucket_of(const struct hash_table *table, uint64_t hash)
 {
     size_t at = hash & (table->base - 1);
 
@@ -30,18 +30,18 @@ static struct table_node **bucket_of(const struct table *table, uint64_t hash)
     return &table->buckets[at];
 }
 
-static void push(struct table_node **bucket, struct table_node *node)
+static void push(struct hash_table_node **bucket, struct hash_table_node *node)
 {
-    *node = (struct table_node){.next = *bucket};
+    *node = (struct hash_table_node){.next = *bucket};
     if (node->next != NULL) {
         node->next->prev = node;
     }
     *bucket = node;
 }
 
-static int begin(struct table *table)
+static int allocate_buckets(struct hash_table *table)
 {
-    table->buckets = calloc(BUCKETS_MIN, sizeof(struct table_node *));
+    table->buckets = calloc(BUCKETS_MIN, sizeof(struct hash_table_node *));
     if (table->buckets == NULL) {
         return MS_ENOMEM;
     }
@@ -51,14 +51,14 @@ static int begin(struct table *table)
 }
 
 /* Splits the next bucket in two. Without memory chains become longer, and nothing else happens. */
-static void grow(struct table *table)
+static void grow(struct hash_table *table)
 {
     const size_t fresh = table->base + table->split;
-    struct table_node *node;
+    struct hash_table_node *node;
 
     if (fresh == table->capacity) {
-        struct table_node **buckets =
-            realloc(table->buckets, 2 * table->capacity * sizeof(struct table_node *));
+        struct hash_table_node **buckets =
+            realloc(table->buckets, 2 * table->capacity * sizeof(struct hash_table_node *));
 
         if (buckets == NULL) {
             return;
@@ -74,16 +74,16 @@ static void grow(struct table *table)
         table->split = 0;
     }
     while (node != NULL) {
-        struct table_node *next = node->next;
+        struct hash_table_node *next = node->next;
 
         push(bucket_of(table, table->hash_of(node)), node);
         node = next;
     }
 }
 
-int table_add(struct table *table, struct table_node *node)
+int hash_table_add(struct hash_table *table, struct hash_table_node *node)
 {
-    if (table->buckets == NULL && begin(table) != MS_OK) {
+    if (table->buckets == NULL && allocate_buckets(table) != MS_OK) {
         return MS_ENOMEM;
     }
     if (table->count >= table->base + table->split) {
@@ -94,7 +94,7 @@ int table_add(struct table *table, struct table_node *node)
     return MS_OK;
 }
 
-void table_remove(struct table *table, struct table_node *node)
+void hash_table_remove(struct hash_table *table, struct hash_table_node *node)
 {
     if (node->prev != NULL) {
         node->prev->next = node->next;
@@ -105,11 +105,11 @@ void table_remove(struct table *table, struct table_node *node)
         node->next->prev = node->prev;
     }
     if (--table->count == 0) {
-        table_fini(table); /* after very many there is much to give back */
+        hash_table_fini(table); /* after very many there is much to give back */
     }
 }
 
-struct table_node *table_find(const struct table *table, uint64_t hash)
+struct hash_table_node *hash_table_find(const struct hash_table *table, uint64_t hash)
 {
     return table->count > 0 ? *bucket_of(table, hash) : NULL;
 }

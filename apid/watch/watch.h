@@ -30,7 +30,7 @@ struct watch_hub;
 /* Part of a message: borrowed while that is being said. Several watches share one. */
 struct watch_event {
     struct ms_event event;
-    unsigned holders;
+    unsigned refs;
     uint8_t data[];
 };
 
@@ -45,8 +45,8 @@ struct watch_message {
 };
 
 enum watch_end {
-    WATCH_STOPS, /* this process does */
-    WATCH_FAILS, /* no memory for it */
+    WATCH_END_SHUTDOWN, /* this process does */
+    WATCH_END_FAILED, /* no memory for it */
 };
 
 struct watch_calls {
@@ -68,17 +68,17 @@ struct watch_calls {
 /* ---- streams --------------------------------------------------------------------------------- */
 
 /* How often a watch with WATCH_PROGRESS hears of it when nothing happens. */
-enum watch_pace {
-    WATCH_AS_CONFIGURED,
-    WATCH_OFTEN, /* so that no proxy takes the connection for dead */
-    WATCH_PACES,
+enum watch_interval_kind {
+    WATCH_INTERVAL_CONFIGURED,
+    WATCH_INTERVAL_KEEPALIVE, /* so that no proxy takes the connection for dead */
+    WATCH_INTERVAL_COUNT,
 };
 
 /* Lies in the dialect's memory, and must not move. */
 struct watch_stream {
     const struct watch_calls *calls;
     void *ctx;
-    enum watch_pace pace;
+    enum watch_interval_kind interval;
     /* ---- the hub's ---- */
     struct watch_hub *hub;
     struct ms_queue_node node;    /* by when its watches are looked at for progress */
@@ -86,7 +86,7 @@ struct watch_stream {
     struct ms_queue watches;      /* all of them */
     struct ms_queue parked;       /* those behind, until the client has read what there is */
     struct ms_queue_node waiting; /* see watch_wait */
-    struct ms_queue_node asking;  /* wants to hear of progress, once none is behind */
+    struct ms_queue_node progress_request;  /* wants to hear of progress, once none is behind */
     size_t unsynced_count;                /* watches that are */
     struct ms_queue messages;     /* that are open or ready */
     size_t queued_bytes;          /* of messages that were not said yet */

@@ -20,14 +20,14 @@ static uint64_t hash_id(const struct watch_stream *stream, int64_t id)
     return XXH3_64bits_withSeed(name, sizeof(name), stream->hub->seed);
 }
 
-static uint64_t hash_by_id(const struct table_node *node)
+static uint64_t hash_by_id(const struct hash_table_node *node)
 {
     const struct watch *watch = MS_QUEUE_OWNER(node, const struct watch, by_id);
 
     return hash_id(watch->stream, watch->id);
 }
 
-static uint64_t hash_by_key(const struct table_node *node)
+static uint64_t hash_by_key(const struct hash_table_node *node)
 {
     const struct watch *watch = MS_QUEUE_OWNER(node, const struct watch, by_key);
 
@@ -36,14 +36,14 @@ static uint64_t hash_by_key(const struct table_node *node)
 
 void watches_init(struct watch_hub *hub)
 {
-    pool_init(&hub->pool);
-    table_init(&hub->by_key, hash_by_key);
-    table_init(&hub->by_id, hash_by_id);
+    slab_init(&hub->slab);
+    hash_table_init(&hub->by_key, hash_by_key);
+    hash_table_init(&hub->by_id, hash_by_id);
 }
 
 struct watch *watches_find(const struct watch_stream *stream, int64_t id)
 {
-    struct table_node *node = table_find(&stream->hub->by_id, hash_id(stream, id));
+    struct hash_table_node *node = hash_table_find(&stream->hub->by_id, hash_id(stream, id));
 
     for (; node != NULL; node = node->next) {
         struct watch *watch = MS_QUEUE_OWNER(node, struct watch, by_id);
@@ -66,28 +66,28 @@ static int add_keys(struct watch_hub *hub, struct watch *watch)
     const struct ms_key_range range = watch_range(watch);
 
     if (ms_key_range_is_single(&range)) {
-        return table_add(&hub->by_key, &watch->by_key);
+        return hash_table_add(&hub->by_key, &watch->by_key);
     }
     watch->range = malloc(sizeof(*watch->range));
     if (watch->range == NULL) {
         return MS_ENOMEM;
     }
-    *watch->range = (struct range_of_watch){.node.range = range, .watch = watch};
-    ranges_add(&hub->ranges, &watch->range->node);
+    *watch->range = (struct watch_interval){.node.range = range, .watch = watch};
+    interval_tree_add(&hub->ranges, &watch->range->node);
     return MS_OK;
 }
 
 static void remove_keys(struct watch_hub *hub, struct watch *watch)
 {
     if (watch->end_bytes == 0) {
-        table_remove(&hub->by_key, &watch->by_key);
+        hash_table_remove(&hub->by_key, &watch->by_key);
     } else {
-        ranges_remove(&hub->ranges, &watch->range->node);
+        interval_tree_remove(&hub->ranges, &watch->range->node);
         free(watch->range);
     }
 }
 
-static int64_t free_id(struct watch_stream *stream)
+static int64_t next_unused_id(struct watch_stream *stream)
 {
     while (watches_find(stream, stream->next_id) != NULL) {
         stream->next_id++;
@@ -97,13 +97,13 @@ static int64_t free_id(struct watch_stream *stream)
 
 struct watch *watches_create(struct watch_stream *stream, const struct watch_request *request)
 {
-    const int64_t id = request->id != 0 ? request->id : free_id(stream);
+    const int64_t id = request->id != 0 ? request->id : next_unused_id(stream);
     const struct ms_key_range *range = &request->range;
     const size_t bytes = WATCH_BYTES(range->key_bytes, range->end_bytes);
     struct watch_hub *hub = stream->hub;
     struct watch *watch;
 
-    if (bytes > WATCHES_BYTES_MAX - hub->bytes || (watch = pool_take(&hub->pool, bytes)) == NULL) {
+    if (bytes > WATCHES_BYTES_MAX - hub->bytes || (watch = slab_alloc(&hub->slab, bytes)) == NULL) {
         return NULL;
     }
     memset(watch, 0, offsetof(struct watch, data)); /* the struct may be longer than the memory */
@@ -117,12 +117,12 @@ struct watch *watches_create(struct watch_stream *stream, const struct watch_req
         memcpy(watch->data + range->key_bytes, range->end, range->end_bytes);
     }
     if (add_keys(hub, watch) != MS_OK) {
-        pool_give(&hub->pool, watch, bytes);
+        slab_free(&hub->slab, watch, bytes);
         return NULL;
     }
-    if (table_add(&hub->by_id, &watch->by_id) != MS_OK) {
+    if (hash_table_add(&hub->by_id, &watch->by_id) != MS_OK) {
         remove_keys(hub, watch);
-        pool_give(&hub->pool, watch, bytes);
+        slab_free(&hub->slab, watch, bytes);
         return NULL;
     }
     ms_queue_append(&stream->watches, &watch->node);
@@ -136,13 +136,13 @@ void watches_destroy(struct watch *watch)
 {
     struct watch_hub *hub = watch->stream->hub;
 
-    table_remove(&hub->by_id, &watch->by_id);
+    hash_table_remove(&hub->by_id, &watch->by_id);
     remove_keys(hub, watch);
     ms_queue_remove(&watch->node);
     hub->watch_count--;
     hub->prev_count -= (watch->flags & WATCH_PREV_KV) != 0;
     hub->bytes -= bytes_of(watch);
-    pool_give(&hub->pool, watch, bytes_of(watch));
+    slab_free(&hub->slab, watch, bytes_of(watch));
 }
 
 bool watch_ignores(const struct watch *watch, const struct ms_event *event)

@@ -117,7 +117,7 @@ out:
 }
 
 /* Only the two ends that the kind names can hold such a link. */
-static bool ends_fit(const struct ms_link_info *info, enum ms_role self_role)
+static bool roles_match(const struct ms_link_info *info, enum ms_role self_role)
 {
     enum ms_role left;
     enum ms_role right;
@@ -140,7 +140,7 @@ int ms_link_attach(struct ms_link *link, const struct ms_link_info *info, enum m
     ms_link_init_closed(&attached);
     attached.self_role = self_role;
     attached.info = *info;
-    if (!ends_fit(info, self_role)) {
+    if (!roles_match(info, self_role)) {
         rc = ms_err_set(err, MS_EINVAL, 0,
                         "link of kind %" PRIu32 " cannot join %s and role %" PRIu32, info->kind,
                         ms_role_name(self_role), info->peer_role);
@@ -172,7 +172,7 @@ void ms_link_fini(struct ms_link *link)
 {
     ms_ring_detach(&link->in);
     ms_ring_detach(&link->out);
-    ms_reassembly_fini(&link->coming);
+    ms_reassembly_fini(&link->incoming);
     close_all(&link->doorbell_fd, 1);
     close_all(&link->peer_fd, 1);
 }

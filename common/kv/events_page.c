@@ -5,7 +5,7 @@
 
 #include <string.h>
 
-struct writing {
+struct encoder {
     struct ms_result_writer *writer;
     uint64_t count;
 };
@@ -15,13 +15,13 @@ static int write_event(void *ctx, const struct ms_event *event)
     const struct ms_kv tombstone = {.key = event->kv.key,
                                     .key_bytes = event->kv.key_bytes,
                                     .mod_revision = event->kv.mod_revision};
-    struct writing *writing = ctx;
-    int rc = ms_result_kv(writing->writer, event->deleted ? &tombstone : &event->kv);
+    struct encoder *encoder = ctx;
+    int rc = ms_result_kv(encoder->writer, event->deleted ? &tombstone : &event->kv);
 
-    writing->count++;
+    encoder->count++;
     if (rc == MS_OK && event->has_prev) {
-        rc = ms_result_kv(writing->writer, &event->prev);
-        writing->count++;
+        rc = ms_result_kv(encoder->writer, &event->prev);
+        encoder->count++;
     }
     return rc;
 }
@@ -31,11 +31,11 @@ int ms_events_page_write(const struct ms_kv_reader *reader, const struct ms_even
 {
     const struct ms_events_page_header empty = {.count = 0};
     const size_t begin = writer->used;
-    struct writing writing = {.writer = writer};
+    struct encoder encoder = {.writer = writer};
     int rc = ms_result_bytes(writer, (const uint8_t *)&empty, sizeof(empty));
 
     if (rc == MS_OK) {
-        rc = ms_events_read(reader, request, write_event, &writing, out);
+        rc = ms_events_read(reader, request, write_event, &encoder, out);
     }
     if (rc == MS_OK || rc == MS_ECOMPACTED) {
         const struct ms_events_page_header header = {
@@ -45,7 +45,7 @@ int ms_events_page_write(const struct ms_kv_reader *reader, const struct ms_even
             .revision = out->revision,
             .compact_revision = out->compact_revision,
             .applied = out->applied,
-            .count = writing.count,
+            .count = encoder.count,
         };
 
         memcpy(writer->data + begin, &header, sizeof(header));

@@ -21,46 +21,46 @@ struct ms_long_read {
     struct ms_result_writer result; /* when it is done; the caller may take it */
     enum ms_result_code code;       /* likewise, as of ms_op_read */
     /* ---- the line's ---- */
-    struct ms_queue_node age;
+    struct ms_queue_node age_node;
     struct ms_queue_node round_robin_node;
     size_t held_bytes;
-    struct ms_op_reader reader;
-    struct ms_stride stride;
+    struct ms_op_reader op_reader;
+    struct ms_incremental_scan scan;
 };
 
 /* All zero is an empty line. */
-struct ms_long_reads {
+struct ms_read_scheduler {
     size_t count;
     size_t held_bytes;
     bool is_for_oldest; /* the step at hand */
     struct ms_queue by_age;
-    struct ms_queue by_turn;
+    struct ms_queue round_robin;
 };
 
 /*
  * As ms_op_read, into a writer that is emptied first; *cost_bytes grows by what was looked at.
  * MS_EAGAIN: it is a long one. MS_EBUSY: that, and the line is full.
  */
-int ms_long_reads_try(const struct ms_long_reads *scheduler, const struct ms_kv_reader *reader,
+int ms_read_scheduler_try(const struct ms_read_scheduler *scheduler, const struct ms_kv_reader *reader,
                       const struct ms_op *op, struct ms_result_writer *writer,
                       enum ms_result_code *code, size_t *cost_bytes);
 
 /* Puts an operation in line of which ms_long_reads_try said MS_EAGAIN; borrowed until removed. */
-void ms_long_reads_add(struct ms_long_reads *scheduler, struct ms_long_read *read,
+void ms_read_scheduler_add(struct ms_read_scheduler *scheduler, struct ms_long_read *read,
                        const struct ms_op *op);
 
 /* Takes it out, done or not, and frees what it holds. */
-void ms_long_reads_remove(struct ms_long_reads *scheduler, struct ms_long_read *read);
+void ms_read_scheduler_remove(struct ms_read_scheduler *scheduler, struct ms_long_read *read);
 
 /* Whose step is next. NULL: the line is empty. */
-struct ms_long_read *ms_long_reads_next(struct ms_long_reads *scheduler);
+struct ms_long_read *ms_read_scheduler_next(struct ms_read_scheduler *scheduler);
 
 /*
  * One step. All are as of the revision that the first one found; if that is compacted, the reading
  * begins anew. MS_EAGAIN: more are needed. Else it is to be removed: MS_OK, done; MS_ENOMEM; or as
  * the source says.
  */
-int ms_long_reads_step(struct ms_long_reads *scheduler, struct ms_long_read *read,
+int ms_read_scheduler_step(struct ms_read_scheduler *scheduler, struct ms_long_read *read,
                        const struct ms_kv_reader *reader);
 
 #endif

@@ -7,110 +7,110 @@
 
 #include "common/err.h"
 
-static bool is_spent(const struct ms_stride *stride)
+static bool budget_exhausted(const struct ms_incremental_scan *scan)
 {
-    return stride->cost_bytes >= stride->allowed_bytes;
+    return scan->cost_bytes >= scan->allowed_bytes;
 }
 
 /* The newest is cheaper to find than one that is named. */
-static uint64_t revision_for(const struct ms_stride *stride, uint64_t wanted)
+static uint64_t revision_for(const struct ms_incremental_scan *scan, uint64_t wanted)
 {
-    return wanted != 0 || stride->revision == stride->meta.revision ? wanted : stride->revision;
+    return wanted != 0 || scan->revision == scan->meta.revision ? wanted : scan->revision;
 }
 
-static int stride_meta(void *ctx, struct ms_store_meta *out)
+static int scan_meta(void *ctx, struct ms_store_meta *out)
 {
-    const struct ms_stride *stride = ctx;
+    const struct ms_incremental_scan *scan = ctx;
 
-    *out = stride->meta;
-    out->revision = stride->revision;
+    *out = scan->meta;
+    out->revision = scan->revision;
     return MS_OK;
 }
 
-static int stride_get(void *ctx, const uint8_t *key, size_t key_bytes, uint64_t revision,
+static int scan_get(void *ctx, const uint8_t *key, size_t key_bytes, uint64_t revision,
                       struct ms_kv *out)
 {
-    struct ms_stride *stride = ctx;
+    struct ms_incremental_scan *scan = ctx;
     int rc;
 
-    if (is_spent(stride)) {
+    if (budget_exhausted(scan)) {
         return MS_EAGAIN;
     }
-    rc = stride->inner.get(stride->inner.ctx, key, key_bytes, revision_for(stride, revision), out);
-    stride->cost_bytes += MS_KEY_COST_BYTES + (rc == MS_OK ? out->value_bytes : 0);
+    rc = scan->inner.get(scan->inner.ctx, key, key_bytes, revision_for(scan, revision), out);
+    scan->cost_bytes += MS_KEY_COST_BYTES + (rc == MS_OK ? out->value_bytes : 0);
     return rc;
 }
 
-struct walking {
-    struct ms_stride *stride;
+struct walk_state {
+    struct ms_incremental_scan *scan;
     ms_kv_visit *visit;
     void *ctx;
 };
 
 static bool on_key(void *ctx, const struct ms_kv *kv)
 {
-    const struct walking *walking = ctx;
-    struct ms_stride *stride = walking->stride;
+    const struct walk_state *walk_state = ctx;
+    struct ms_incremental_scan *scan = walk_state->scan;
 
-    stride->cost_bytes += MS_KEY_COST_BYTES + kv->key_bytes + kv->value_bytes;
-    if (kv->mod_revision != 0 && !walking->visit(walking->ctx, kv)) {
+    scan->cost_bytes += MS_KEY_COST_BYTES + kv->key_bytes + kv->value_bytes;
+    if (kv->mod_revision != 0 && !walk_state->visit(walk_state->ctx, kv)) {
         return false;
     }
-    if (is_spent(stride)) {
-        memcpy(stride->last, kv->key, kv->key_bytes);
-        stride->last_bytes = kv->key_bytes;
+    if (budget_exhausted(scan)) {
+        memcpy(scan->last, kv->key, kv->key_bytes);
+        scan->last_bytes = kv->key_bytes;
         return false;
     }
     return true;
 }
 
-static int stride_walk(void *ctx, const struct ms_scan *range, ms_kv_visit *visit, void *visit_ctx)
+static int scan_walk(void *ctx, const struct ms_scan *range, ms_kv_visit *visit, void *visit_ctx)
 {
-    struct ms_stride *stride = ctx;
-    struct walking walking = {.stride = stride, .visit = visit, .ctx = visit_ctx};
+    struct ms_incremental_scan *scan = ctx;
+    struct walk_state walk_state = {.scan = scan, .visit = visit, .ctx = visit_ctx};
     struct ms_scan rest = *range;
     int rc;
 
-    if (is_spent(stride)) {
+    if (budget_exhausted(scan)) {
         return MS_EAGAIN;
     }
-    rest.revision = revision_for(stride, range->revision);
-    rest.shows_dead = true;
-    if (stride->last_bytes > 0) {
-        rest.from = stride->last;
-        rest.from_bytes = stride->last_bytes;
+    rest.revision = revision_for(scan, range->revision);
+    rest.include_deleted = true;
+    if (scan->last_bytes > 0) {
+        rest.from = scan->last;
+        rest.from_bytes = scan->last_bytes;
         rest.after = true;
     }
-    stride->last_bytes = 0;
-    stride->cost_bytes += MS_KEY_COST_BYTES;
-    rc = stride->inner.walk(stride->inner.ctx, &rest, on_key, &walking);
-    return rc == MS_OK && stride->last_bytes > 0 ? MS_EAGAIN : rc;
+    scan->last_bytes = 0;
+    scan->cost_bytes += MS_KEY_COST_BYTES;
+    rc = scan->inner.walk(scan->inner.ctx, &rest, on_key, &walk_state);
+    return rc == MS_OK && scan->last_bytes > 0 ? MS_EAGAIN : rc;
 }
 
-void ms_stride_init(struct ms_stride *stride)
+void ms_incremental_scan_init(struct ms_incremental_scan *scan)
 {
-    stride->revision = 0;
-    stride->last_bytes = 0;
+    scan->revision = 0;
+    scan->last_bytes = 0;
 }
 
-int ms_stride_begin(struct ms_stride *stride, const struct ms_kv_reader *inner, size_t allowed_bytes,
+int ms_incremental_scan_begin(struct ms_incremental_scan *scan, const struct ms_kv_reader *inner, size_t allowed_bytes,
                     struct ms_kv_reader *out)
 {
-    int rc = inner->meta(inner->ctx, &stride->meta);
+    int rc = inner->meta(inner->ctx, &scan->meta);
 
-    stride->inner = *inner;
-    stride->allowed_bytes = allowed_bytes;
-    stride->cost_bytes = 0;
+    scan->inner = *inner;
+    scan->allowed_bytes = allowed_bytes;
+    scan->cost_bytes = 0;
     if (rc != MS_OK) {
         return rc;
     }
-    if (stride->revision == 0) {
-        stride->revision = stride->meta.revision;
-    } else if (stride->revision < stride->meta.compact_revision ||
-               stride->revision > stride->meta.revision) {
+    if (scan->revision == 0) {
+        scan->revision = scan->meta.revision;
+    } else if (scan->revision < scan->meta.compact_revision ||
+               scan->revision > scan->meta.revision) {
         return MS_ECOMPACTED;
     }
     *out = (struct ms_kv_reader){
-        .meta = stride_meta, .get = stride_get, .walk = stride_walk, .ctx = stride};
+        .meta = scan_meta, .get = scan_get, .walk = scan_walk, .ctx = scan};
     return MS_OK;
 }

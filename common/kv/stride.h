@@ -14,7 +14,7 @@
 /* Looking at one more key costs about as much as this many bytes of a value. */
 #define MS_KEY_COST_BYTES 64
 
-struct ms_stride {
+struct ms_incremental_scan {
     struct ms_kv_reader inner;    /* of the piece at hand */
     struct ms_store_meta meta; /* likewise */
     size_t allowed_bytes;
@@ -25,13 +25,13 @@ struct ms_stride {
 };
 
 /* The next piece is the first one. */
-void ms_stride_init(struct ms_stride *stride);
+void ms_incremental_scan_init(struct ms_incremental_scan *scan);
 
 /*
  * Begins a piece, to be read from *out, which has no history and borrows stride and what inner
  * points to. MS_ECOMPACTED: inner no longer has the revision of the first piece. Or as inner says.
  */
-int ms_stride_begin(struct ms_stride *stride, const struct ms_kv_reader *inner, size_t allowed_bytes,
+int ms_incremental_scan_begin(struct ms_incremental_scan *scan, const struct ms_kv_reader *inner, size_t allowed_bytes,
                     struct ms_kv_reader *out);
 
 #endif

@@ -25,11 +25,11 @@ enum id_offset {
 };
 
 bool proposals_rejected_fill(struct proposals_rejected *rejected, const struct raft_slice *entries,
-                            size_t *at)
+                            size_t *pos)
 {
     rejected->count = 0;
-    for (; *at < entries->count && rejected->count < PROPOSALS_REJECTED_IDS_MAX; (*at)++) {
-        const struct raft_entry *entry = &entries->entries[*at];
+    for (; *pos < entries->count && rejected->count < PROPOSALS_REJECTED_IDS_MAX; (*pos)++) {
+        const struct raft_entry *entry = &entries->entries[*pos];
         struct ms_command command;
 
         if (entry->type == RAFT_ENTRY_NORMAL &&

@@ -39,7 +39,7 @@ struct proposals_rejected {
  * operation of a client are left out. False if there was none.
  */
 bool proposals_rejected_fill(struct proposals_rejected *rejected, const struct raft_slice *entries,
-                            size_t *at);
+                            size_t *pos);
 
 /* dst has room for PROPOSALS_REFUSED_BYTES_MAX. Returns how many bytes were written. */
 size_t proposals_rejected_encode(const struct proposals_rejected *rejected, uint8_t *dst);

@@ -62,7 +62,7 @@ void read_queue_add_admin(struct read_queue *queue, const struct ms_read_index *
  */
 void read_queue_add_local(struct read_queue *queue);
 /* What it knew is of the past. */
-void read_queue_forget_own(struct read_queue *queue);
+void read_queue_reset_local(struct read_queue *queue);
 
 /*
  * Puts one question to the core for all that have not been asked for. No leader is no failure:

@@ -52,7 +52,7 @@ uint64_t raft_entry_encoded_bytes(const struct raft_entry *entry)
 {
     uint64_t bytes = 1 + varint_bytes(entry->term) + 1 + varint_bytes(entry->index);
 
-    if (entry->type != RAFT_ENTRY_NORMAL || entry->stands_in) {
+    if (entry->type != RAFT_ENTRY_NORMAL || entry->is_placeholder) {
         bytes += 2;
     }
     if (entry->data != NULL) {

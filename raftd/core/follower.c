@@ -250,7 +250,7 @@ int core_candidate_step(struct raft *raft, const struct raft_message *message)
 
     if (is_from_leader(message->type)) {
         /* Another candidate won (Raft 5.2). */
-        if (message->term != raft->term && !raft->options.no_additions) {
+        if (message->term != raft->term && !raft->options.etcd_rules_only) {
             return MS_EINVAL; /* of term 0: of no leader */
         }
         core_role_become_follower(raft, message->term, message->from);

@@ -22,14 +22,14 @@ static void describe_change(struct text *text, const struct raft_conf_change *ch
         [RAFT_ADD_LEARNER] = "ConfChangeAddLearnerNode",
     };
 
-    core_text_str(text, "transition:");
-    core_text_str(text, transitions[change->transition]);
+    core_format_str(text, "transition:");
+    core_format_str(text, transitions[change->transition]);
     for (size_t i = 0; i < change->count; i++) {
-        core_text_str(text, " changes:{type:");
-        core_text_str(text, types[change->changes[i].type]);
-        core_text_str(text, " node_id:");
-        core_text_dec(text, change->changes[i].id);
-        core_text_str(text, "}");
+        core_format_str(text, " changes:{type:");
+        core_format_str(text, types[change->changes[i].type]);
+        core_format_str(text, " node_id:");
+        core_format_dec(text, change->changes[i].id);
+        core_format_str(text, "}");
     }
 }
 
@@ -41,15 +41,15 @@ static bool must_reject_change(const struct raft *raft, const struct raft_conf_c
     bool leaves = change->count == 0;
 
     if (raft->pending_conf_index > raft->log.applied) {
-        core_text_str(reason, "possible unapplied conf change at index ");
-        core_text_dec(reason, raft->pending_conf_index);
-        core_text_str(reason, " (applied to ");
-        core_text_dec(reason, raft->log.applied);
-        core_text_str(reason, ")");
+        core_format_str(reason, "possible unapplied conf change at index ");
+        core_format_dec(reason, raft->pending_conf_index);
+        core_format_str(reason, " (applied to ");
+        core_format_dec(reason, raft->log.applied);
+        core_format_str(reason, ")");
     } else if (joint && !leaves) {
-        core_text_str(reason, "must transition out of joint config first");
+        core_format_str(reason, "must transition out of joint config first");
     } else if (!joint && leaves) {
-        core_text_str(reason, "not in joint state; refusing empty conf change");
+        core_format_str(reason, "not in joint state; refusing empty conf change");
     } else {
         return false;
     }
@@ -63,19 +63,19 @@ static void log_rejected_change(struct raft *raft, const struct raft_conf_change
     char conf_buffer[RAFT_LOG_LINE_MAX / 2];
     struct text text;
 
-    if (!core_logger_on(&raft->logger, RAFT_LOG_INFO)) {
+    if (!core_logger_enabled(&raft->logger, RAFT_LOG_INFO)) {
         return;
     }
-    core_text_init(&text, change_buffer, sizeof(change_buffer));
+    core_format_init(&text, change_buffer, sizeof(change_buffer));
     describe_change(&text, change);
-    core_text_init(&text, conf_buffer, sizeof(conf_buffer));
-    core_text_conf(&text, &raft->tracker.conf);
+    core_format_init(&text, conf_buffer, sizeof(conf_buffer));
+    core_format_conf(&text, &raft->tracker.conf);
     core_log(raft, INFO, "%lx ignoring conf change %s at config %s: %s", raft->id, change_buffer,
              conf_buffer, reason);
 }
 
 /* Replaces a change that may not be made now by an empty entry: its place must be filled. */
-static void screen_change(struct raft *raft, struct raft_entry *entry, raft_index index)
+static void validate_change(struct raft *raft, struct raft_entry *entry, raft_index index)
 {
     struct raft_conf_change change;
     char buffer[128];
@@ -84,10 +84,10 @@ static void screen_change(struct raft *raft, struct raft_entry *entry, raft_inde
 
     assert(rc == MS_OK); /* checked when the proposal was taken */
     (void)rc;
-    core_text_init(&reason, buffer, sizeof(buffer));
+    core_format_init(&reason, buffer, sizeof(buffer));
     if (must_reject_change(raft, &change, &reason)) {
         log_rejected_change(raft, &change, buffer);
-        *entry = (struct raft_entry){.type = RAFT_ENTRY_NORMAL, .stands_in = true};
+        *entry = (struct raft_entry){.type = RAFT_ENTRY_NORMAL, .is_placeholder = true};
     } else {
         raft->pending_conf_index = index;
     }
@@ -112,7 +112,7 @@ int core_leader_propose(struct raft *raft, const struct raft_entry *entries, siz
     staged = unstable_stage(&raft->log.unstable, entries, count);
     for (size_t i = 0; i < count; i++) {
         if (staged[i].type != RAFT_ENTRY_NORMAL) {
-            screen_change(raft, &staged[i], last + 1 + i);
+            validate_change(raft, &staged[i], last + 1 + i);
         }
     }
     if (!core_replicate_append(raft, staged, count)) {
@@ -211,7 +211,7 @@ static int append_response(struct raft *raft, struct progress *progress,
                            const struct raft_message *message)
 {
     if (message->session != progress->session && progress->id != raft->id &&
-        !raft->options.no_additions) {
+        !raft->options.etcd_rules_only) {
         return MS_OK; /* what a member of this id knew before it was removed */
     }
     if (!message->reject && message->index > raftlog_last_index(&raft->log)) {
@@ -331,7 +331,7 @@ static void check_quorum(struct raft *raft)
 
 /* ---- dispatch ---- */
 
-static int step_about_member(struct raft *raft, const struct raft_message *message)
+static int step_member_message(struct raft *raft, const struct raft_message *message)
 {
     struct progress *progress = tracker_find(&raft->tracker, message->from);
 
@@ -375,5 +375,5 @@ int core_leader_step(struct raft *raft, const struct raft_message *message)
     if (message->type == RAFT_MSG_FORGET_LEADER) {
         return MS_OK;
     }
-    return step_about_member(raft, message);
+    return step_member_message(raft, message);
 }

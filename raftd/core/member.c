@@ -7,7 +7,7 @@
 #include "raftd/core/core.h"
 
 /* Frees the windows of peers that next does not carry on. */
-static void free_lost_windows(struct raft *raft, const struct tracker *next)
+static void free_unused_windows(struct raft *raft, const struct tracker *next)
 {
     for (size_t i = 0; i < raft->tracker.count; i++) {
         struct progress *old = &raft->tracker.peers[i];
@@ -22,12 +22,12 @@ static void free_lost_windows(struct raft *raft, const struct tracker *next)
 
 static void log_conf(struct raft *raft)
 {
-    if (core_logger_on(&raft->logger, RAFT_LOG_INFO)) {
+    if (core_logger_enabled(&raft->logger, RAFT_LOG_INFO)) {
         char buffer[RAFT_LOG_LINE_MAX];
         struct text text;
 
-        core_text_init(&text, buffer, sizeof(buffer));
-        core_text_conf(&text, &raft->tracker.conf);
+        core_format_init(&text, buffer, sizeof(buffer));
+        core_format_conf(&text, &raft->tracker.conf);
         core_log(raft, INFO, "%lx switched to configuration %s", raft->id, buffer);
     }
 }
@@ -36,7 +36,7 @@ void core_member_switch(struct raft *raft, const struct tracker *next)
 {
     const struct progress *own;
 
-    free_lost_windows(raft, next);
+    free_unused_windows(raft, next);
     raft->tracker = *next;
     log_conf(raft);
 

@@ -112,7 +112,7 @@ void core_block_append(struct raft_block *block, const struct raft_entry *entrie
     }
 }
 
-void core_block_forget(struct raft_block *block, size_t end)
+void core_block_release_prefix(struct raft_block *block, size_t end)
 {
     assert(end <= block->used);
     if (block->refs > 1) {

@@ -26,7 +26,7 @@ void core_block_release(struct raft_block *block); /* takes NULL, too */
 /* Appends copies of the entries and references to their owners; there must be room. */
 void core_block_append(struct raft_block *block, const struct raft_entry *entries, size_t count);
 /* Gives back the bytes of the leading entries up to end, unless a slice still has them. */
-void core_block_forget(struct raft_block *block, size_t end);
+void core_block_release_prefix(struct raft_block *block, size_t end);
 /* A slice of it with a reference of its own; empty (and without one) if count is 0. */
 struct raft_slice core_block_slice(struct raft_block *block, size_t start, size_t count);
 

@@ -204,29 +204,29 @@ void progress_text(struct text *text, const struct progress *progress)
         [RAFT_PROGRESS_SNAPSHOT] = "StateSnapshot",
     };
 
-    core_text_str(text, names[progress->state]);
-    core_text_str(text, " match=");
-    core_text_dec(text, progress->match);
-    core_text_str(text, " next=");
-    core_text_dec(text, progress->next);
+    core_format_str(text, names[progress->state]);
+    core_format_str(text, " match=");
+    core_format_dec(text, progress->match);
+    core_format_str(text, " next=");
+    core_format_dec(text, progress->next);
     if (progress->is_learner) {
-        core_text_str(text, " learner");
+        core_format_str(text, " learner");
     }
     if (progress_paused(progress)) {
-        core_text_str(text, " paused");
+        core_format_str(text, " paused");
     }
     if (progress->pending_snapshot > 0) {
-        core_text_str(text, " pendingSnap=");
-        core_text_dec(text, progress->pending_snapshot);
+        core_format_str(text, " pendingSnap=");
+        core_format_dec(text, progress->pending_snapshot);
     }
     if (!progress->recent_active) {
-        core_text_str(text, " inactive");
+        core_format_str(text, " inactive");
     }
     if (progress->inflights.count > 0) {
-        core_text_str(text, " inflight=");
-        core_text_dec(text, progress->inflights.count);
+        core_format_str(text, " inflight=");
+        core_format_dec(text, progress->inflights.count);
         if (inflights_full(&progress->inflights)) {
-            core_text_str(text, "[full]");
+            core_format_str(text, "[full]");
         }
     }
 }

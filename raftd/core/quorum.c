@@ -44,7 +44,7 @@ static enum quorum_result tally(const struct raft_ids *voters, quorum_vote_fn vo
 {
     size_t needed = voters->count / 2 + 1;
     size_t yes = 0;
-    size_t open = 0;
+    size_t undecided = 0;
 
     if (voters->count == 0) {
         return QUORUM_WON; /* neutral in a joint quorum */
@@ -53,12 +53,12 @@ static enum quorum_result tally(const struct raft_ids *voters, quorum_vote_fn vo
         enum quorum_vote v = vote(ctx, voters->ids[i]);
 
         yes += v == QUORUM_VOTE_YES;
-        open += v == QUORUM_VOTE_NONE;
+        undecided += v == QUORUM_VOTE_NONE;
     }
     if (yes >= needed) {
         return QUORUM_WON;
     }
-    return yes + open >= needed ? QUORUM_PENDING : QUORUM_LOST;
+    return yes + undecided >= needed ? QUORUM_PENDING : QUORUM_LOST;
 }
 
 enum quorum_result quorum_joint_tally(const struct raft_ids *incoming,

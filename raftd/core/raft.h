@@ -93,7 +93,7 @@ struct raft_entry {
     size_t len_bytes;          /* of data */
     struct raft_buffer *owner; /* keeps data alive; NULL if data outlives the struct raft */
     enum raft_entry_type type;
-    bool stands_in; /* took the place of a refused change; counts in sizes only, not stored */
+    bool is_placeholder; /* took the place of a refused change; counts in sizes only, not stored */
 };
 
 struct raft_block; /* reference counted array of entries */
@@ -240,7 +240,7 @@ struct raft_message {
     node_id vote;
     union {
         raft_index reject_hint;
-        uint64_t promise_ms; /* answers to heartbeats: the caller's own, for its leases */
+        uint64_t lease_guarantee_ms; /* answers to heartbeats: the caller's own, for its leases */
     };
     union {
         uint64_t read_round; /* heartbeats; 0: none */
@@ -371,15 +371,15 @@ struct raft_options {
      * campaign, reads at a leader that has removed itself, answers of a member that was removed
      * since. Only for tests, which compare the messages of both one by one.
      */
-    bool no_additions;
+    bool etcd_rules_only;
     enum raft_read_mode read_mode;
 
     struct raft_alloc alloc;
     struct raft_storage storage;
 
     /* A number below n (> 0), as good as random; the only chance there is: election timeouts. */
-    uint32_t (*draw)(void *ctx, uint32_t n);
-    void *draw_ctx;
+    uint32_t (*random_below)(void *ctx, uint32_t n);
+    void *random_ctx;
 
     /* One line without newline, valid during the call. NULL: no log. */
     void (*log)(void *ctx, enum raft_log_level level, const char *line);

@@ -167,7 +167,7 @@ static void push_storage_apply(struct raft *raft, const struct raft_ready *ready
 }
 
 /* What the asynchronous mode would send and get back, sorted into messages and steps to come. */
-static void sort_after_append(struct raft *raft, const struct raft_ready *ready)
+static void route_after_append(struct raft *raft, const struct raft_ready *ready)
 {
     for (size_t i = 0; i < raft->after_append.count; i++) {
         struct raft_message *message = &raft->after_append.items[i];
@@ -222,7 +222,7 @@ int raft_ready(struct raft *raft, struct raft_ready *out)
         push_storage_apply(raft, &ready, &responses);
         core_list_clear(&raft->options.alloc, &responses); /* if there was nothing after all */
     } else {
-        sort_after_append(raft, &ready);
+        route_after_append(raft, &ready);
     }
 
     raft->last_soft = soft_now(raft);

@@ -17,12 +17,12 @@ struct text {
     size_t len;
 };
 
-void core_text_init(struct text *text, char *dst, size_t capacity);
-void core_text_str(struct text *text, const char *str);
-void core_text_dec(struct text *text, uint64_t number);
-void core_text_hex(struct text *text, uint64_t number);
+void core_format_init(struct text *text, char *dst, size_t capacity);
+void core_format_str(struct text *text, const char *str);
+void core_format_dec(struct text *text, uint64_t number);
+void core_format_hex(struct text *text, uint64_t number);
 /* "voters=(1 2)&&(1) learners=(3) autoleave" and so on. */
-void core_text_conf(struct text *text, const struct raft_conf_state *conf);
+void core_format_conf(struct text *text, const struct raft_conf_state *conf);
 
 /* Where log lines go, and which. */
 struct logger {
@@ -32,7 +32,7 @@ struct logger {
 };
 
 /* Whether a line of this level would be written, for callers that prepare expensive text. */
-bool core_logger_on(const struct logger *logger, enum raft_log_level level);
+bool core_logger_enabled(const struct logger *logger, enum raft_log_level level);
 void core_logger_write(const struct logger *logger, enum raft_log_level level, const char *format,
                        ...) __attribute__((format(printf, 3, 4)));
 

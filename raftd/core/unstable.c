@@ -36,7 +36,7 @@ static const struct raft_entry *entries_of(const struct unstable *unstable)
 static void reuse_empty_block(struct unstable *unstable)
 {
     if (unstable->count == 0 && unstable->block != NULL && unstable->block->refs == 1) {
-        core_block_forget(unstable->block, unstable->block->used);
+        core_block_release_prefix(unstable->block, unstable->block->used);
         unstable->block->used = 0;
         unstable->block->released = 0;
         unstable->start = 0;
@@ -231,7 +231,7 @@ void unstable_accept(struct unstable *unstable)
 void unstable_stable_to(struct unstable *unstable, raft_index index, raft_term term)
 {
     raft_term found;
-    size_t gone;
+    size_t stable_count;
 
     if (!unstable_term(unstable, index, &found)) {
         core_logger_write(unstable->logger, RAFT_LOG_INFO,
@@ -251,15 +251,15 @@ void unstable_stable_to(struct unstable *unstable, raft_index index, raft_term t
                           index, term, index, found);
         return;
     }
-    gone = (size_t)(index + 1 - unstable->offset);
-    unstable->bytes -= core_entries_payload_bytes(entries_of(unstable), gone);
-    unstable->start += gone;
-    unstable->count -= gone;
+    stable_count = (size_t)(index + 1 - unstable->offset);
+    unstable->bytes -= core_entries_payload_bytes(entries_of(unstable), stable_count);
+    unstable->start += stable_count;
+    unstable->count -= stable_count;
     unstable->offset = index + 1;
     if (unstable->offset_in_progress < unstable->offset) {
         unstable->offset_in_progress = unstable->offset;
     }
-    core_block_forget(unstable->block, unstable->start);
+    core_block_release_prefix(unstable->block, unstable->start);
 }
 
 void unstable_snapshot_stable(struct unstable *unstable, raft_index index)

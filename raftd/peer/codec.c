@@ -91,7 +91,7 @@ enum offer_offset {
 _Static_assert((int)OFFSET_OFFER_IDS == PEER_CODEC_MESSAGE_BYTES + 32, "bound of an offer");
 _Static_assert(RAFT_MEMBERS_MAX <= UINT8_MAX, "list lengths are bytes");
 
-bool peer_codec_travels(enum raft_message_type type)
+bool peer_codec_is_sendable(enum raft_message_type type)
 {
     switch (type) {
     case RAFT_MSG_PROP:
@@ -179,7 +179,7 @@ int peer_codec_put_message(struct peer_queue *queue, const struct raft_message *
     uint8_t header[PEER_CODEC_MESSAGE_BYTES];
     int rc;
 
-    assert(peer_codec_travels(message->type) && message->snapshot == NULL &&
+    assert(peer_codec_is_sendable(message->type) && message->snapshot == NULL &&
            message->response_count == 0);
 
     put_header(message, header);
@@ -241,7 +241,7 @@ static int get_entry(const uint8_t *row, const uint8_t **data, size_t *left,
                      struct raft_buffer *owner, struct raft_entry *out)
 {
     /* Where empty data points to: it is not the same as none. */
-    static const uint8_t nothing[1];
+    static const uint8_t empty_data[1];
     uint32_t len_bytes = ms_le_get_u32(row + OFFSET_ENTRY_BYTES);
     uint8_t type = row[OFFSET_ENTRY_TYPE];
     uint8_t flags = row[OFFSET_ENTRY_FLAGS];
@@ -263,7 +263,7 @@ static int get_entry(const uint8_t *row, const uint8_t **data, size_t *left,
         *data += len_bytes;
         *left -= len_bytes;
     } else if (flags != 0) {
-        out->data = nothing;
+        out->data = empty_data;
     }
     return MS_OK;
 }
@@ -323,7 +323,7 @@ int peer_codec_get_message(const struct raft_alloc *alloc, const uint8_t *bytes,
         return rc;
     }
     rest = len_bytes - PEER_CODEC_MESSAGE_BYTES;
-    if (!peer_codec_travels(message.type) || count > rest / PEER_CODEC_ENTRY_BYTES ||
+    if (!peer_codec_is_sendable(message.type) || count > rest / PEER_CODEC_ENTRY_BYTES ||
         (count == 0 && rest > 0)) {
         return MS_EPROTO;
     }

@@ -25,7 +25,7 @@
      (unsigned)MS_CONF_STATE_BYTES_MAX)
 
 /* Whether messages of this type travel between nodes as messages (MsgSnap has its own way). */
-bool peer_codec_travels(enum raft_message_type type);
+bool peer_codec_is_sendable(enum raft_message_type type);
 
 /* The length of the encoded message. */
 size_t peer_codec_message_bytes(const struct raft_message *message);

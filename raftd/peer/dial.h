@@ -39,7 +39,7 @@ struct peer_dial {
     bool loopback_only;
     unsigned attempt; /* 0, 1, ...: a name with several addresses is tried at each in turn */
     bool looking_up;  /* lookup is under way; the struct must stay until it was answered */
-    bool given_up;
+    bool canceled;
     char address[PEER_ADDRESS_TEXT_BYTES]; /* that was dialled; empty before */
     /*
      * MS_OK: tcp is connected. MS_EUNAVAILABLE: the host says that nobody listens there; MS_EPEER:
@@ -57,6 +57,6 @@ struct peer_dial {
 int peer_dial_start(struct peer_dial *dial, uv_loop_t *loop, const struct peer_target *target);
 
 /* Gives up a look-up that is under way: done will say MS_EAGAIN. */
-void peer_dial_give_up(struct peer_dial *dial);
+void peer_dial_cancel(struct peer_dial *dial);
 
 #endif

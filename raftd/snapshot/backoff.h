@@ -22,8 +22,8 @@
 /* One member that has failed lately. The content is the module's own. */
 struct snapshot_failures {
     node_id peer; /* 0: unused */
-    uint32_t in_row;
-    uint64_t from; /* see snapshot_backoff_failed */
+    uint32_t consecutive;
+    uint64_t start_offset; /* see snapshot_backoff_failed */
     bool waiting;  /* the core has yet to hear of the last one, at due */
     struct ms_instant due;
     struct ms_instant last;
@@ -38,7 +38,7 @@ struct snapshot_backoff {
 /* What a failure comes to. */
 struct snapshot_backoff_decision {
     uint64_t pause_ms; /* 0: the core is to hear of it now; else snapshot_backoff_due tells when */
-    uint32_t in_row;   /* failures without one that worked */
+    uint32_t consecutive;   /* failures without one that worked */
     bool log;          /* it is time to say so in the log: once per interval for each member */
 };
 
@@ -48,12 +48,12 @@ struct snapshot_backoff_decision {
  * begins the row anew.
  */
 struct snapshot_backoff_decision snapshot_backoff_failed(struct snapshot_backoff *backoff, node_id peer,
-                                                uint64_t from, struct ms_instant now);
+                                                uint64_t start_offset, struct ms_instant now);
 
 /* A transfer to the member begins: whatever was put off is not to be told any more. */
-void snapshot_backoff_begun(struct snapshot_backoff *backoff, node_id peer);
+void snapshot_backoff_started(struct snapshot_backoff *backoff, node_id peer);
 /* It worked: the row is over. */
-void snapshot_backoff_worked(struct snapshot_backoff *backoff, node_id peer);
+void snapshot_backoff_succeeded(struct snapshot_backoff *backoff, node_id peer);
 
 /* A member whose pause is over, of which the core is to hear now; 0: none. Each comes once. */
 node_id snapshot_backoff_due(struct snapshot_backoff *backoff, struct ms_instant now);

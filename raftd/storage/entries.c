@@ -84,7 +84,7 @@ int entries_send(struct ms_link *link, enum ms_ipc_type type, const void *body,
     return MS_OK;
 }
 
-int entries_unpack(const struct raft_alloc *alloc, const uint8_t *payload, size_t payload_bytes,
+int entries_decode(const struct raft_alloc *alloc, const uint8_t *payload, size_t payload_bytes,
                    raft_index first_index, size_t count, struct raft_slice *out)
 {
     struct raft_buffer *buffer = NULL;

@@ -32,7 +32,7 @@ int entries_send(struct ms_link *link, enum ms_ipc_type type, const void *body,
  * a gap and with terms that do not fall. *out gets a slice of its own, backed by one copy of the
  * tail. MS_EPROTO: anything else, or bytes left over; MS_ENOMEM.
  */
-int entries_unpack(const struct raft_alloc *alloc, const uint8_t *payload, size_t payload_bytes,
+int entries_decode(const struct raft_alloc *alloc, const uint8_t *payload, size_t payload_bytes,
                    raft_index first_index, size_t count, struct raft_slice *out);
 
 #endif

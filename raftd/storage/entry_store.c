@@ -155,7 +155,7 @@ void entry_store_compacted(struct entry_store *store, raft_index first_index)
     const raft_index base = entry_store_base_index(store);
 
     if (first_index > 0) {
-        term_runs_forget(&store->terms, first_index - 1 < base ? first_index - 1 : base);
+        term_runs_compact(&store->terms, first_index - 1 < base ? first_index - 1 : base);
     }
 }
 

@@ -66,7 +66,7 @@ raft_term term_runs_at(const struct term_runs *terms, raft_index index)
     return terms->runs[find(terms->runs, terms->count, index)].term;
 }
 
-void term_runs_forget(struct term_runs *terms, raft_index index)
+void term_runs_compact(struct term_runs *terms, raft_index index)
 {
     assert(index <= terms->last_index);
     if (index <= terms->runs[0].index) {
@@ -90,7 +90,7 @@ int term_runs_learn(struct term_runs *terms, const struct ms_log_term_run *older
                     raft_index older_last_index)
 {
     const struct ms_log_term_run first = terms->runs[0];
-    size_t meeting;
+    size_t overlap;
     size_t taken;
 
     if (count == 0) {
@@ -102,15 +102,15 @@ int term_runs_learn(struct term_runs *terms, const struct ms_log_term_run *older
     if (older[0].index >= first.index || older_last_index < first.index) {
         return MS_OK;
     }
-    meeting = find(older, count, first.index);
-    if (older[meeting].term != first.term) {
+    overlap = find(older, count, first.index);
+    if (older[overlap].term != first.term) {
         return MS_EPROTO;
     }
     /* The run they meet in goes on with ours; what is before it comes in front. */
-    taken = meeting < TERM_RUNS_MAX - terms->count ? meeting : TERM_RUNS_MAX - terms->count;
+    taken = overlap < TERM_RUNS_MAX - terms->count ? overlap : TERM_RUNS_MAX - terms->count;
     memmove(terms->runs + taken, terms->runs, terms->count * sizeof(terms->runs[0]));
-    memcpy(terms->runs, older + (meeting - taken), taken * sizeof(terms->runs[0]));
-    terms->runs[taken].index = older[meeting].index;
+    memcpy(terms->runs, older + (overlap - taken), taken * sizeof(terms->runs[0]));
+    terms->runs[taken].index = older[overlap].index;
     terms->count += taken;
     return MS_OK;
 }

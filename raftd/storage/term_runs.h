@@ -38,7 +38,7 @@ raft_index term_runs_first_index(const struct term_runs *terms);
 raft_term term_runs_at(const struct term_runs *terms, raft_index index);
 
 /* What is before index is of no more interest; index is at most last_index (assert). */
-void term_runs_forget(struct term_runs *terms, raft_index index);
+void term_runs_compact(struct term_runs *terms, raft_index index);
 
 /*
  * Learns what is older: older (count of them, in the form of LOG_TERMS) reaches at least to the

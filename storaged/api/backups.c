@@ -13,7 +13,7 @@
 /* The kernel reads so much ahead. */
 #define READ_AHEAD_BYTES (1 << 20)
 
-bool api_backups_takes(enum ms_ipc_type type)
+bool api_backups_accepts(enum ms_ipc_type type)
 {
     return type == MS_IPC_BACKUP_READ || type == MS_IPC_BACKUP_END;
 }
@@ -25,7 +25,7 @@ static struct api_backup *find(struct api_backups *backups, uint32_t instance, u
     for (size_t i = 0; i < API_BACKUPS_MAX; i++) {
         struct api_backup *backup = &backups->list[i];
 
-        if (backup->is_wanted && backup->instance == instance && backup->request == request) {
+        if (backup->is_active && backup->instance == instance && backup->request == request) {
             return backup;
         }
     }
@@ -43,9 +43,9 @@ static struct api_backup *find_by_snapshot_request(struct api_backups *backups, 
 }
 
 /* An order cannot be taken back: until it is answered it keeps its place. */
-static void end(struct api_backup *backup)
+static void end_backup(struct api_backup *backup)
 {
-    backup->is_wanted = false;
+    backup->is_active = false;
     if (backup->fd >= 0 || backup->status != MS_OK) {
         ms_file_close(backup->fd);
         backup->snapshot_request_id = 0;
@@ -55,21 +55,21 @@ static void end(struct api_backup *backup)
 void api_backups_drop(struct api_backups *backups, uint32_t instance)
 {
     for (size_t i = 0; i < API_BACKUPS_MAX; i++) {
-        if (backups->list[i].is_wanted && backups->list[i].instance == instance) {
-            end(&backups->list[i]);
+        if (backups->list[i].is_active && backups->list[i].instance == instance) {
+            end_backup(&backups->list[i]);
         }
     }
 }
 
 /* NULL: there are too many. */
-static struct api_backup *begin(struct api_backups *backups, uint32_t instance, uint64_t request)
+static struct api_backup *start_backup(struct api_backups *backups, uint32_t instance, uint64_t request)
 {
     struct api_backup *backup = find_by_snapshot_request(backups, 0);
 
     if (backup != NULL) {
         *backup = (struct api_backup){.snapshot_request_id = ++backups->last_request_id | API_BACKUPS_ID_FLAG,
                                       .instance = instance,
-                                      .is_wanted = true,
+                                      .is_active = true,
                                       .request = request,
                                       .fd = -1};
         backups->request_snapshot(backups->ctx, backup->snapshot_request_id);
@@ -90,8 +90,8 @@ void api_backups_taken(struct api_backups *backups, const struct ms_control_snap
     backup->fd = fcntl(fd, F_DUPFD_CLOEXEC, 0);
     backup->status = backup->fd >= 0 ? MS_OK : MS_EIO;
     backup->file_bytes = taken->size_bytes;
-    if (!backup->is_wanted) {
-        end(backup);
+    if (!backup->is_active) {
+        end_backup(backup);
     }
 }
 
@@ -101,8 +101,8 @@ void api_backups_failed(struct api_backups *backups, uint64_t snapshot_request_i
 
     if (backup != NULL) {
         backup->status = MS_EUNAVAILABLE;
-        if (!backup->is_wanted) {
-            end(backup);
+        if (!backup->is_active) {
+            end_backup(backup);
         }
     }
 }
@@ -136,7 +136,7 @@ static int send_error(struct ms_link *link, const struct ms_backup_read *read, i
 
 static int send_chunk(struct api_backup *backup, struct ms_link *link)
 {
-    const uint64_t size_bytes = snapshot_sealed_bytes(backup->file_bytes);
+    const uint64_t size_bytes = snapshot_padded_bytes(backup->file_bytes);
     const size_t payload_max = ms_link_payload_max(link, MS_IPC_BACKUP_CHUNK);
     const struct ms_backup_chunk chunk = {
         .request = backup->request, .offset = backup->offset, .size_bytes = size_bytes};
@@ -155,9 +155,9 @@ static int send_chunk(struct api_backup *backup, struct ms_link *link)
         return MS_OK; /* nobody sees what was begun */
     }
     ms_link_commit(link);
-    backup->is_due = false;
+    backup->chunk_requested = false;
     if (len_bytes == rest) {
-        end(backup);
+        end_backup(backup);
     }
     return MS_OK;
 }
@@ -171,10 +171,10 @@ static int respond(struct api_backup *backup, struct ms_link *link)
     if (backup->status == MS_OK && backup->fd >= 0) {
         rc = send_chunk(backup, link);
     }
-    if (rc == MS_OK && backup->is_due && backup->status != MS_OK) {
+    if (rc == MS_OK && backup->chunk_requested && backup->status != MS_OK) {
         rc = send_error(link, &read, backup->status);
         if (rc == MS_OK) {
-            end(backup);
+            end_backup(backup);
         }
     }
     return rc;
@@ -187,7 +187,7 @@ int api_backups_send_pending(struct api_backups *backups, struct ms_link *link)
     for (size_t i = 0; rc == MS_OK && i < API_BACKUPS_MAX; i++) {
         struct api_backup *backup = &backups->list[i];
 
-        if (backup->is_wanted && backup->is_due && backup->instance == link->info.peer_instance) {
+        if (backup->is_active && backup->chunk_requested && backup->instance == link->info.peer_instance) {
             rc = respond(backup, link);
         }
     }
@@ -206,22 +206,22 @@ int api_backups_handle(struct api_backups *backups, const struct ms_ipc_message 
     backup = find(backups, instance, read.request);
     if (message->type == MS_IPC_BACKUP_END) {
         if (backup != NULL) {
-            end(backup);
+            end_backup(backup);
         }
         return MS_OK;
     }
     if (backup == NULL && read.offset == 0) {
-        backup = begin(backups, instance, read.request);
+        backup = start_backup(backups, instance, read.request);
     }
     if (backup == NULL) {
         return send_error(link, &read, read.offset == 0 ? MS_EFULL : MS_ENOENT);
     }
-    if (backup->is_due ||
-        (backup->fd >= 0 && read.offset >= snapshot_sealed_bytes(backup->file_bytes))) {
+    if (backup->chunk_requested ||
+        (backup->fd >= 0 && read.offset >= snapshot_padded_bytes(backup->file_bytes))) {
         return MS_EPROTO;
     }
     backup->offset = read.offset;
-    backup->is_due = true;
+    backup->chunk_requested = true;
     rc = respond(backup, link);
     return rc == MS_EAGAIN ? MS_OK : rc; /* it stays due */
 }

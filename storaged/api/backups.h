@@ -22,8 +22,8 @@
 struct api_backup {
     uint64_t snapshot_request_id; /* 0: there is none here */
     uint32_t instance;
-    bool is_wanted; /* else it only waits for its order to be answered */
-    bool is_due;    /* the apid waits for the piece at offset */
+    bool is_active; /* else it only waits for its order to be answered */
+    bool chunk_requested;    /* the apid waits for the piece at offset */
     uint64_t request;
     uint64_t offset;
     int status; /* other than MS_OK: to be said, and all is over */
@@ -40,7 +40,7 @@ struct api_backups {
 };
 
 /* Whether the message is one of these: BACKUP_READ, BACKUP_END. */
-bool api_backups_takes(enum ms_ipc_type type);
+bool api_backups_accepts(enum ms_ipc_type type);
 
 /*
  * As api_reads_handle: MS_OK, or MS_EAGAIN: to be given the same message again; others as of links.

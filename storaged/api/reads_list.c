@@ -24,7 +24,7 @@ struct page {
 static bool add_entry(void *ctx, const struct ms_kv *kv)
 {
     struct page *page = ctx;
-    uint64_t bytes = ms_store_entry_bytes(kv);
+    uint64_t bytes = ms_list_codec_entry_bytes(kv);
 
     if (bytes > page->capacity_bytes - page->used_bytes) {
         page->is_full = true;
@@ -35,7 +35,7 @@ static bool add_entry(void *ctx, const struct ms_kv *kv)
         }
         return false;
     }
-    ms_store_entry_put(page->dst + page->used_bytes, kv);
+    ms_list_codec_entry_put(page->dst + page->used_bytes, kv);
     page->used_bytes += bytes;
     memcpy(page->last, kv->key, kv->key_bytes);
     page->last_bytes = kv->key_bytes;
@@ -57,12 +57,12 @@ static int copy_bounds(const struct ms_store_list *request, const struct ms_ipc_
         return MS_EPROTO;
     }
     memcpy(out->data, message->payload, message->payload_bytes);
-    return ms_store_list_range(request, out->data, message->payload_bytes, &out->range);
+    return ms_list_codec_range(request, out->data, message->payload_bytes, &out->range);
 }
 
 /* Fills one page in place, in a message of that size. Statuses of the engine come in *status. */
 static int fill_page(struct api_reads *reads, const struct ms_scan *range, struct ms_link *link,
-                     size_t payload_bytes, struct page *page, struct engine_page *looked, int *status)
+                     size_t payload_bytes, struct page *page, struct engine_page *scan, int *status)
 {
     struct ms_err err = {.status = MS_OK};
     void *body;
@@ -79,15 +79,15 @@ static int fill_page(struct api_reads *reads, const struct ms_scan *range, struc
     page->last_bytes = 0;
     page->is_full = false;
     page->needs_bytes = 0;
-    looked->budget = API_READS_PAGE_KEYS;
-    *status = engine_page(reads->engine, range, looked, add_entry, page, &err);
+    scan->budget = API_READS_PAGE_KEYS;
+    *status = engine_page(reads->engine, range, scan, add_entry, page, &err);
     return is_client_status(*status) ? MS_OK : engine_failed(reads, *status, &err);
 }
 
 /* Cuts the message that was begun to what is in it, and publishes it. */
 static void send_page(const struct api_reads *reads, struct ms_link *link,
                       const struct ms_store_list *request, const struct page *page,
-                      const struct engine_page *looked, int status)
+                      const struct engine_page *scan, int status)
 {
     struct ms_store_meta meta;
     const uint8_t *next = NULL;
@@ -98,9 +98,9 @@ static void send_page(const struct api_reads *reads, struct ms_link *link,
     int rc;
 
     engine_meta(reads->engine, &meta);
-    if (status == MS_OK && looked->is_cut) {
-        next = looked->last;
-        next_bytes = looked->last_bytes;
+    if (status == MS_OK && scan->truncated) {
+        next = scan->last;
+        next_bytes = scan->last_bytes;
     } else if (status == MS_ERANGE || (status == MS_OK && page->is_full)) {
         next = page->last;
         next_bytes = page->last_bytes;
@@ -131,7 +131,7 @@ int api_reads_list(struct api_reads *reads, const struct ms_ipc_message *message
 {
     size_t payload_max = ms_link_payload_max(link, MS_IPC_STORE_KEYS);
     size_t payload_bytes = API_READS_PAGE_BYTES < payload_max ? API_READS_PAGE_BYTES : payload_max;
-    struct engine_page looked = {.budget = 0};
+    struct engine_page scan = {.budget = 0};
     struct ms_store_list request;
     struct bounds bounds;
     struct page page;
@@ -144,14 +144,14 @@ int api_reads_list(struct api_reads *reads, const struct ms_ipc_message *message
         return rc;
     }
     page.limit = request.limit;
-    rc = fill_page(reads, &bounds.range, link, payload_bytes, &page, &looked, &status);
+    rc = fill_page(reads, &bounds.range, link, payload_bytes, &page, &scan, &status);
     if (rc == MS_OK && page.needs_bytes > 0) {
         /* A long value: in a message of its own, if there can be one. */
         if (page.needs_bytes + MS_KEY_BYTES_MAX > payload_max) {
             status = MS_ERANGE;
         } else {
             rc = fill_page(reads, &bounds.range, link, page.needs_bytes + MS_KEY_BYTES_MAX, &page,
-                           &looked, &status);
+                           &scan, &status);
         }
     }
     if (rc != MS_OK) {
@@ -161,7 +161,7 @@ int api_reads_list(struct api_reads *reads, const struct ms_ipc_message *message
         page.used_bytes = 0;
         page.count = 0;
     }
-    send_page(reads, link, &request, &page, &looked, status);
-    *work += 1 + (API_READS_PAGE_KEYS - looked.budget) + page.used_bytes / WORK_BYTES;
+    send_page(reads, link, &request, &page, &scan, status);
+    *work += 1 + (API_READS_PAGE_KEYS - scan.budget) + page.used_bytes / WORK_BYTES;
     return MS_OK;
 }

@@ -7,52 +7,52 @@
 
 #include "common/clock.h"
 
-#define SAMPLES ((size_t)AGES_LEVELS * AGES_LEVEL_MARKS)
+#define SAMPLES ((size_t)APPLY_TIMES_LEVELS * APPLY_TIMES_LEVEL_SAMPLES)
 
-void ages_lead(struct ages *ages, raft_term term)
+void apply_times_set_term(struct apply_times *apply_times, raft_term term)
 {
-    if (ages->term != term) {
+    if (apply_times->term != term) {
         for (size_t i = 0; i < SAMPLES; i++) {
-            ages->samples[i].applied = 0;
+            apply_times->samples[i].applied = 0;
         }
-        ages->term = term;
+        apply_times->term = term;
     }
 }
 
 /* Every second note goes to the first level, every second of the rest to the next, and so on. */
-static struct ages_mark *next_sample(struct ages *ages)
+static struct apply_times_sample *next_sample(struct apply_times *apply_times)
 {
-    uint64_t number = ages->record_count++;
+    uint64_t number = apply_times->record_count++;
     size_t level = 0;
 
-    while (number % 2 == 0 && level + 1 < AGES_LEVELS) {
+    while (number % 2 == 0 && level + 1 < APPLY_TIMES_LEVELS) {
         number /= 2;
         level++;
     }
-    return &ages->samples[level * AGES_LEVEL_MARKS + number / 2 % AGES_LEVEL_MARKS];
+    return &apply_times->samples[level * APPLY_TIMES_LEVEL_SAMPLES + number / 2 % APPLY_TIMES_LEVEL_SAMPLES];
 }
 
-void ages_note(struct ages *ages, raft_index applied, struct ms_instant now)
+void apply_times_record(struct apply_times *apply_times, raft_index applied, struct ms_instant now)
 {
     const uint64_t now_ms = now.ns / MS_CLOCK_NS_PER_MS;
-    const uint64_t gap_ms = now_ms - atomic_exchange(&ages->last_recorded_ms, now_ms);
-    struct ages_mark *sample = next_sample(ages);
+    const uint64_t gap_ms = now_ms - atomic_exchange(&apply_times->last_recorded_ms, now_ms);
+    struct apply_times_sample *sample = next_sample(apply_times);
 
-    ages->clock_ms += gap_ms < AGES_GAP_MS ? gap_ms : AGES_GAP_MS;
-    sample->clock_ms = ages->clock_ms; /* first: the older index is true of the later time, too */
+    apply_times->clock_ms += gap_ms < APPLY_TIMES_GAP_MAX_MS ? gap_ms : APPLY_TIMES_GAP_MAX_MS;
+    sample->clock_ms = apply_times->clock_ms; /* first: the older index is true of the later time, too */
     sample->applied = applied;
 }
 
-uint64_t ages_of_ms(const struct ages *ages, raft_index index)
+uint64_t apply_times_age_ms(const struct apply_times *apply_times, raft_index index)
 {
-    uint64_t since_ms = ages->clock_ms;
+    uint64_t since_ms = apply_times->clock_ms;
 
     for (size_t i = 0; i < SAMPLES; i++) {
-        const struct ages_mark *sample = &ages->samples[i];
+        const struct apply_times_sample *sample = &apply_times->samples[i];
 
         if (sample->applied >= index && sample->clock_ms < since_ms) {
             since_ms = sample->clock_ms;
         }
     }
-    return ages->clock_ms - since_ms;
+    return apply_times->clock_ms - since_ms;
 }

@@ -15,33 +15,33 @@
 #include "common/types.h"
 
 /* Marks lie twice as far apart in each level as in the one before. */
-#define AGES_LEVELS      24
-#define AGES_LEVEL_MARKS 16
+#define APPLY_TIMES_LEVELS      24
+#define APPLY_TIMES_LEVEL_SAMPLES 16
 
 /* Of the time between two notes no more than this counts. */
-#define AGES_GAP_MS 600
+#define APPLY_TIMES_GAP_MAX_MS 600
 
-struct ages_mark {
+struct apply_times_sample {
     _Atomic uint64_t clock_ms;
     _Atomic raft_index applied; /* by then */
 };
 
 /* All zero at first. Atomic for the order of stores: it is true wherever its writer is killed. */
-struct ages {
+struct apply_times {
     _Atomic raft_term term;    /* of all marks */
     _Atomic uint64_t last_recorded_ms; /* the time of the last note */
     _Atomic uint64_t clock_ms; /* all the time that has counted */
     uint64_t record_count;
-    struct ages_mark samples[AGES_LEVELS * AGES_LEVEL_MARKS];
+    struct apply_times_sample samples[APPLY_TIMES_LEVELS * APPLY_TIMES_LEVEL_SAMPLES];
 };
 
 /* This node leads in a term. Forgets what it knows of another: a new leader begins anew. */
-void ages_lead(struct ages *ages, raft_term term);
+void apply_times_set_term(struct apply_times *apply_times, raft_term term);
 
 /* Entries up to this one are applied by now. */
-void ages_note(struct ages *ages, raft_index applied, struct ms_instant now);
+void apply_times_record(struct apply_times *apply_times, raft_index applied, struct ms_instant now);
 
 /* For how long an entry had been applied at the last note, at least. */
-uint64_t ages_of_ms(const struct ages *ages, raft_index index);
+uint64_t apply_times_age_ms(const struct apply_times *apply_times, raft_index index);
 
 #endif

@@ -63,7 +63,7 @@ static int load(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t
 
 int apply_alarms_load(struct apply *apply, struct ms_err *err)
 {
-    return engine_records_under(apply->engine, record_name, sizeof(record_name), load,
+    return engine_records_with_prefix(apply->engine, record_name, sizeof(record_name), load,
                                 &apply->alarms, err);
 }
 

@@ -51,7 +51,7 @@ static int on_record(void *ctx, const uint8_t *name, size_t name_bytes, const ui
 int history_size_load(struct history_size *history_size, struct engine *engine, struct ms_err *err)
 {
     *history_size = (struct history_size){.count = 0};
-    return engine_records_under(engine, buckets_name, 1, on_record, history_size, err);
+    return engine_records_with_prefix(engine, buckets_name, 1, on_record, history_size, err);
 }
 
 int history_size_store(struct history_size *history_size, struct engine *engine, struct ms_err *err)
@@ -113,14 +113,14 @@ void history_size_add(struct history_size *history_size, uint64_t revision, uint
 void history_size_drop(struct history_size *history_size, uint64_t revision)
 {
     uint64_t before = history_size->bytes;
-    size_t gone = 0;
+    size_t dropped = 0;
 
-    while (gone < history_size->count && history_size->buckets[gone].revision <= revision) {
-        history_size->bytes -= history_size->buckets[gone++].bytes;
+    while (dropped < history_size->count && history_size->buckets[dropped].revision <= revision) {
+        history_size->bytes -= history_size->buckets[dropped++].bytes;
     }
-    if (gone > 0) {
-        history_size->count -= gone;
-        memmove(history_size->buckets, history_size->buckets + gone, history_size->count * sizeof(history_size->buckets[0]));
+    if (dropped > 0) {
+        history_size->count -= dropped;
+        memmove(history_size->buckets, history_size->buckets + dropped, history_size->count * sizeof(history_size->buckets[0]));
         history_size->buckets_changed = true;
     }
     if (history_size->open.bytes > 0 && history_size->open.revision <= revision) {

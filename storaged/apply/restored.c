@@ -17,26 +17,26 @@
 
 static const uint8_t record_name[] = {ENGINE_RECORD_RESTORED};
 
-static bool is_time(raft_term term)
+static bool is_time_based(raft_term term)
 {
     return term >= TERM_MIN && term < TERM_MAX;
 }
 
-raft_term restored_first_term(uint64_t wall_ms, raft_term last_term)
+raft_term revision_bump_first_term(uint64_t wall_ms, raft_term last_term)
 {
     uint64_t now = wall_ms > EPOCH_MS ? wall_ms - EPOCH_MS : 0;
 
     if (now > last_term) {
         return now;
     }
-    return is_time(last_term) ? last_term + TERM_STEP : last_term;
+    return is_time_based(last_term) ? last_term + TERM_STEP : last_term;
 }
 
-uint64_t restored_revision(raft_term term, uint64_t revision)
+uint64_t revision_bump_next_revision(raft_term term, uint64_t revision)
 {
-    uint64_t next = is_time(term) ? term * RESTORED_REVISIONS_PER_TERM : 0;
+    uint64_t next = is_time_based(term) ? term * REVISION_BUMP_PER_TERM : 0;
 
-    return next > revision ? next : revision + RESTORED_REVISIONS_JUMP;
+    return next > revision ? next : revision + REVISION_BUMP_FALLBACK;
 }
 
 static int load(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
@@ -45,7 +45,7 @@ static int load(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t
     struct apply *apply = ctx;
 
     (void)name;
-    if (name_bytes != sizeof(record_name) || value_bytes != RESTORED_RECORD_BYTES) {
+    if (name_bytes != sizeof(record_name) || value_bytes != REVISION_BUMP_RECORD_BYTES) {
         return ms_err_set(err, MS_ECORRUPT, 0, "the record of a restore cannot be decoded");
     }
     apply->restored = true;
@@ -53,9 +53,9 @@ static int load(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t
     return MS_OK;
 }
 
-int apply_restored_load(struct apply *apply, struct ms_err *err)
+int apply_revision_bump_load(struct apply *apply, struct ms_err *err)
 {
-    return engine_records_under(apply->engine, record_name, sizeof(record_name), load, apply, err);
+    return engine_records_with_prefix(apply->engine, record_name, sizeof(record_name), load, apply, err);
 }
 
 int apply_first_of_term(struct apply_step *step, raft_term term)
@@ -66,7 +66,7 @@ int apply_first_of_term(struct apply_step *step, raft_term term)
     if (!apply->restored || term <= apply->restored_term) {
         return MS_OK;
     }
-    meta->revision = restored_revision(term, meta->revision);
+    meta->revision = revision_bump_next_revision(term, meta->revision);
     meta->compact_revision = meta->revision;
     apply->restored = false;
     return engine_record_remove(apply->engine, record_name, sizeof(record_name), step->err);

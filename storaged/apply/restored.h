@@ -25,24 +25,24 @@
 #include "common/types.h"
 
 /* More than any cluster gives out in a millisecond, on average over its life. */
-#define RESTORED_REVISIONS_PER_TERM UINT64_C(2048)
+#define REVISION_BUMP_PER_TERM UINT64_C(2048)
 
 /* How far revisions go ahead where a clock was so wrong that the term leads nowhere new. */
-#define RESTORED_REVISIONS_JUMP (UINT64_C(1) << 40)
+#define REVISION_BUMP_FALLBACK (UINT64_C(1) << 40)
 
 /* The value of the record ENGINE_RECORD_RESTORED, whose name is its tag: a term. */
-#define RESTORED_RECORD_BYTES 8
+#define REVISION_BUMP_RECORD_BYTES 8
 
 /*
  * The term that a node begins with which is restored now (ms_clock_wall_ms), from what ends with an
  * entry of last_term.
  */
-raft_term restored_first_term(uint64_t wall_ms, raft_term last_term);
+raft_term revision_bump_first_term(uint64_t wall_ms, raft_term last_term);
 
 /* Where revisions go on after this one, in what was restored at the time that the term is. */
-uint64_t restored_revision(raft_term term, uint64_t revision);
+uint64_t revision_bump_next_revision(raft_term term, uint64_t revision);
 
-static inline void restored_record(raft_term last_term, uint8_t dst[RESTORED_RECORD_BYTES])
+static inline void revision_bump_encode_record(raft_term last_term, uint8_t dst[REVISION_BUMP_RECORD_BYTES])
 {
     ms_le_put_u64(dst, last_term);
 }

@@ -23,7 +23,7 @@ static size_t position_of(const struct sessions *sessions, uint64_t client_id)
     return low;
 }
 
-struct session *sessions_of(const struct sessions *sessions, uint64_t client_id)
+struct session *sessions_get(const struct sessions *sessions, uint64_t client_id)
 {
     size_t position = position_of(sessions, client_id);
 

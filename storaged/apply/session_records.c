@@ -104,11 +104,11 @@ int sessions_body(struct engine *engine, struct ms_op_id id, struct ms_result_wr
     int rc;
 
     encode_name(ENGINE_RECORD_BODY, id.client_id, id.seq, name);
-    rc = engine_records_under(engine, name, sizeof(name), copy_body, &copy, err);
+    rc = engine_records_with_prefix(engine, name, sizeof(name), copy_body, &copy, err);
     return rc == MS_OK && !copy.found ? MS_ENOENT : rc;
 }
 
-int session_body_keep(struct session *session, struct session_chunk *chunk, struct engine *engine,
+int session_body_store(struct session *session, struct session_chunk *chunk, struct engine *engine,
                       const struct sessions_entry *entry, unsigned *flags, struct ms_err *err)
 {
     uint8_t name[SESSIONS_NAME_BYTES];
@@ -143,7 +143,7 @@ int sessions_flush(struct sessions *sessions, struct engine *engine, struct ms_e
 {
     for (size_t i = 0; i < sessions->changed_count; i++) {
         struct session_chunk_name changed = sessions->changed[i];
-        struct session *session = sessions_of(sessions, changed.client_id);
+        struct session *session = sessions_get(sessions, changed.client_id);
         struct session_chunk *chunk =
             session == NULL ? NULL : session_chunk(session, changed.number);
         uint8_t name[SESSIONS_NAME_BYTES];
@@ -175,7 +175,7 @@ static int corrupt(struct ms_err *err, uint64_t client_id, const char *what)
 static int load_chunk(struct sessions *sessions, struct session_chunk_name name,
                       const uint8_t *value, struct ms_err *err)
 {
-    struct session *session = sessions_of(sessions, name.client_id);
+    struct session *session = sessions_get(sessions, name.client_id);
     struct session_chunk *chunk = calloc(1, sizeof(*chunk));
 
     if (chunk == NULL) {
@@ -244,7 +244,7 @@ static int load_body(void *ctx, const uint8_t *name, size_t name_bytes, const ui
         return ms_err_set(err, MS_ECORRUPT, 0, "sessions: a body of an impossible length");
     }
     at = decode_name(name);
-    session = sessions_of(sessions, at.client_id);
+    session = sessions_get(sessions, at.client_id);
     if (session != NULL) {
         chunk = session_chunk(session, at.number / SESSIONS_CHUNK);
     }
@@ -262,9 +262,9 @@ int sessions_load(struct sessions *sessions, struct engine *engine, struct ms_er
     int rc;
 
     assert(sessions->count == 0);
-    rc = engine_records_under(engine, &tags[0], 1, load_record, sessions, err);
+    rc = engine_records_with_prefix(engine, &tags[0], 1, load_record, sessions, err);
     if (rc == MS_OK) {
-        rc = engine_records_under(engine, &tags[1], 1, load_body, sessions, err);
+        rc = engine_records_with_prefix(engine, &tags[1], 1, load_body, sessions, err);
     }
     if (rc != MS_OK) {
         return rc;

@@ -144,7 +144,7 @@ void sessions_destroy(struct sessions *sessions)
 enum sessions_lookup sessions_find(const struct sessions *sessions, struct ms_op_id id,
                                     struct op_outcome *out)
 {
-    const struct session *session = sessions_of(sessions, id.client_id);
+    const struct session *session = sessions_get(sessions, id.client_id);
     const struct session_chunk *chunk;
     uint64_t slot;
 
@@ -160,13 +160,13 @@ enum sessions_lookup sessions_find(const struct sessions *sessions, struct ms_op
         return SESSIONS_NEW;
     }
     *out = session_slot_decode(slot);
-    return SESSIONS_KNOWN;
+    return SESSIONS_DUPLICATE;
 }
 
 bool sessions_next(const struct sessions *sessions, uint64_t client_id, uint64_t from_seq,
                    uint64_t *seq, struct op_outcome *out)
 {
-    const struct session *session = sessions_of(sessions, client_id);
+    const struct session *session = sessions_get(sessions, client_id);
     uint64_t at = from_seq;
 
     if (session == NULL) {
@@ -195,12 +195,12 @@ bool sessions_next(const struct sessions *sessions, uint64_t client_id, uint64_t
  * The session and the chunk of an entry, which may be new ones: everything that can fail for want
  * of memory.
  */
-static int make_place(struct sessions *sessions, const struct sessions_entry *entry,
+static int find_or_allocate(struct sessions *sessions, const struct sessions_entry *entry,
                       struct session **session, struct session_chunk **chunk, struct ms_err *err)
 {
     uint64_t number = entry->id.seq / SESSIONS_CHUNK;
-    struct session *known = sessions_of(sessions, entry->id.client_id);
-    struct session_chunk *found = known == NULL ? NULL : session_chunk(known, number);
+    struct session *client_session = sessions_get(sessions, entry->id.client_id);
+    struct session_chunk *found = client_session == NULL ? NULL : session_chunk(client_session, number);
 
     /* An eviction and a raised watermark may each touch all chunks of one session. */
     if (reserve_changes(sessions, 2 * SESSIONS_CHUNKS_MAX + 1) != MS_OK) {
@@ -213,15 +213,15 @@ static int make_place(struct sessions *sessions, const struct sessions_entry *en
         }
         found->number = number;
     }
-    if (known == NULL) {
-        known = calloc(1, sizeof(*known));
-        if (known == NULL) {
+    if (client_session == NULL) {
+        client_session = calloc(1, sizeof(*client_session));
+        if (client_session == NULL) {
             free(found);
             return ms_err_set(err, MS_ENOMEM, 0, "sessions: out of memory");
         }
-        known->client_id = entry->id.client_id;
+        client_session->client_id = entry->id.client_id;
     }
-    *session = known;
+    *session = client_session;
     *chunk = found;
     return MS_OK;
 }
@@ -234,13 +234,13 @@ int sessions_record(struct sessions *sessions, struct engine *engine,
     struct op_outcome outcome = entry->outcome;
     struct session *session = NULL;
     struct session_chunk *chunk = NULL;
-    int rc = make_place(sessions, entry, &session, &chunk, err);
+    int rc = find_or_allocate(sessions, entry, &session, &chunk, err);
 
     if (rc != MS_OK) {
         return rc;
     }
     assert(entry->id.seq >= session->watermark);
-    if (sessions_of(sessions, session->client_id) == NULL) {
+    if (sessions_get(sessions, session->client_id) == NULL) {
         if (sessions->count == SESSIONS_MAX) {
             rc = evict_session(sessions, engine, err);
         }
@@ -261,7 +261,7 @@ int sessions_record(struct sessions *sessions, struct engine *engine,
     chunk->last_index = entry->log_index;
     chunk->watermark = session->watermark;
     if (rc == MS_OK) {
-        rc = session_body_keep(session, chunk, engine, entry, &outcome.flags, err);
+        rc = session_body_store(session, chunk, engine, entry, &outcome.flags, err);
     }
     chunk->slots[entry->id.seq % SESSIONS_CHUNK] = session_slot_encode(outcome);
     if (!chunk->dirty) {

@@ -91,7 +91,7 @@ struct sessions_entry {
 
 enum sessions_lookup {
     SESSIONS_NEW,       /* never seen: do it */
-    SESSIONS_KNOWN,     /* done before: this is the answer */
+    SESSIONS_DUPLICATE,     /* done before: this is the answer */
     SESSIONS_FORGOTTEN, /* below the watermark: done and acknowledged, or given up */
 };
 

@@ -47,7 +47,7 @@ struct sessions {
 /* ---- session_list ---- */
 
 /* NULL: the origin has none. */
-struct session *sessions_of(const struct sessions *sessions, uint64_t client_id);
+struct session *sessions_get(const struct sessions *sessions, uint64_t client_id);
 
 /* Takes in the session of an origin that has none; there must be room for it. */
 void sessions_insert(struct sessions *sessions, struct session *session);
@@ -72,7 +72,7 @@ uint64_t session_slot_encode(struct op_outcome outcome);
 struct op_outcome session_slot_decode(uint64_t slot);
 
 /* Keeps the body of a new answer, if it may be kept; *flags says what became of it. */
-int session_body_keep(struct session *session, struct session_chunk *chunk, struct engine *engine,
+int session_body_store(struct session *session, struct session_chunk *chunk, struct engine *engine,
                       const struct sessions_entry *entry, unsigned *flags, struct ms_err *err);
 
 /* Removes the bodies of a chunk that is dropped. */

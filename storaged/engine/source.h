@@ -15,6 +15,6 @@ struct engine_source {
 };
 
 /* As of the newest commit; on the engine's owner thread. */
-struct ms_kv_reader engine_source(struct engine_source *of);
+struct ms_kv_reader engine_source(struct engine_source *source);
 
 #endif

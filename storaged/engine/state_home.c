@@ -23,19 +23,19 @@ void state_dir_close(struct state_dir *state_dir, bool stopped)
 int state_dir_checkpoint(const struct state_dir *state_dir, struct engine *engine, uint64_t budget_ms,
                      struct ms_err *err)
 {
-    return state_dir->ops->leave == NULL ? MS_OK : state_dir->ops->leave(state_dir, engine, budget_ms, err);
+    return state_dir->ops->checkpoint == NULL ? MS_OK : state_dir->ops->checkpoint(state_dir, engine, budget_ms, err);
 }
 
 int state_dir_open_existing(struct state_dir *state_dir, struct engine **out, const char **invalid_reason,
                          struct ms_err *err)
 {
-    return state_dir->ops->open_kept(state_dir, out, invalid_reason, err);
+    return state_dir->ops->open_existing(state_dir, out, invalid_reason, err);
 }
 
 int state_dir_new_epoch(struct state_dir *state_dir, struct state_location *out, struct ms_err *err)
 {
     uint64_t epoch;
-    int rc = state_epochs_make(state_dir->dir_fd, state_dir->in_use.epoch, &epoch, err);
+    int rc = state_epochs_create(state_dir->dir_fd, state_dir->in_use.epoch, &epoch, err);
 
     if (rc == MS_OK) {
         epoch_location(state_dir, epoch, out);

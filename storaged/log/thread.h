@@ -28,7 +28,7 @@ struct log_thread;
 struct log_thread_options {
     struct log_store *store;    /* borrowed; the writing side is the thread's until it is stopped */
     struct ms_metrics *metrics; /* borrowed; may be NULL */
-    log_intake_claim *claim;    /* called on the thread, with ctx */
+    append_staging_claim *claim;    /* called on the thread, with ctx */
     void *ctx;
 };
 
@@ -50,7 +50,7 @@ struct log_thread_snapshot_done {
 };
 
 /* When raftd is to let writers wait. */
-struct log_thread_pace {
+struct log_thread_write_stall {
     bool stalls;      /* now, unless it refuses them */
     bool waits_for_space; /* when the log lacks room, instead of refusing them */
 };
@@ -59,13 +59,13 @@ struct log_thread_pace {
 struct log_thread_events {
     bool failed; /* the thread has ended: the process must, too */
     struct ms_err failure;
-    bool peer_corrupt; /* raftd broke the protocol; its link was dropped */
+    bool protocol_error; /* raftd broke the protocol; its link was dropped */
     struct ms_link_info peer;
-    const char *peer_fault; /* constant */
+    const char *protocol_error_text; /* constant */
     bool space_changed;
     bool full;
-    struct ms_err full_why;
-    raft_index sealed_to; /* not 0: a compaction up to here rids the log of damage */
+    struct ms_err full_reason;
+    raft_index discard_to; /* not 0: a compaction up to here rids the log of damage */
     bool snapshot_recorded;          /* an order to mark was carried out */
     uint64_t dropped;     /* log_thread_drop_link was carried out, up to the one with this number */
 };
@@ -92,10 +92,10 @@ void log_thread_snapshot_done(struct log_thread *thread, const struct log_thread
  * sealed (log_store_seal); the news will say sealed_to. False, and nothing happens: why is no
  * damage that the store can shed.
  */
-bool log_thread_shed(struct log_thread *thread, const struct ms_err *why);
+bool log_thread_discard_corrupt(struct log_thread *thread, const struct ms_err *cause);
 
 /* Owner: holds until the next call, also for later links. */
-void log_thread_set_pace(struct log_thread *thread, struct log_thread_pace pace);
+void log_thread_set_write_stall(struct log_thread *thread, struct log_thread_write_stall write_stall);
 
 /* Readable when there is news; borrowed. */
 int log_thread_fd(const struct log_thread *thread);

@@ -10,7 +10,7 @@
 #include "common/log.h"
 #include "storaged/log/thread_private.h"
 
-void log_thread_ring(int fd)
+void log_thread_signal_fd(int fd)
 {
     uint64_t one = 1;
     ssize_t n = write(fd, &one, sizeof(one));
@@ -19,7 +19,7 @@ void log_thread_ring(int fd)
     (void)n;
 }
 
-void log_thread_hush(int fd)
+void log_thread_reset_fd(int fd)
 {
     uint64_t count;
 
@@ -52,7 +52,7 @@ int log_thread_take_link(struct log_thread *thread, const struct log_thread_link
     thread->requests.drop_link = true;
     (void)pthread_mutex_unlock(&thread->lock);
     log_thread_free_link(older);
-    log_thread_ring(thread->request_fd);
+    log_thread_signal_fd(thread->request_fd);
     return MS_OK;
 }
 
@@ -67,7 +67,7 @@ uint64_t log_thread_drop_link(struct log_thread *thread)
     thread->requests.drop_number = ++thread->drops;
     (void)pthread_mutex_unlock(&thread->lock);
     log_thread_free_link(older);
-    log_thread_ring(thread->request_fd);
+    log_thread_signal_fd(thread->request_fd);
     return thread->drops;
 }
 
@@ -77,28 +77,28 @@ void log_thread_snapshot_done(struct log_thread *thread, const struct log_thread
     thread->requests.has_snapshot = true;
     thread->requests.snapshot = *snapshot;
     (void)pthread_mutex_unlock(&thread->lock);
-    log_thread_ring(thread->request_fd);
+    log_thread_signal_fd(thread->request_fd);
 }
 
-bool log_thread_shed(struct log_thread *thread, const struct ms_err *why)
+bool log_thread_discard_corrupt(struct log_thread *thread, const struct ms_err *cause)
 {
-    if (!log_store_can_shed(thread->store, why->status)) {
+    if (!log_store_can_discard_corrupt(thread->store, cause->status)) {
         return false;
     }
-    ms_log_err(MS_LOG_ERROR, "the log is damaged in applied entries: check the disk", why);
+    ms_log_err(MS_LOG_ERROR, "the log is damaged in applied entries: check the disk", cause);
     (void)pthread_mutex_lock(&thread->lock);
     thread->requests.rotate = true;
     (void)pthread_mutex_unlock(&thread->lock);
-    log_thread_ring(thread->request_fd);
+    log_thread_signal_fd(thread->request_fd);
     return true;
 }
 
-void log_thread_set_pace(struct log_thread *thread, struct log_thread_pace pace)
+void log_thread_set_write_stall(struct log_thread *thread, struct log_thread_write_stall write_stall)
 {
     (void)pthread_mutex_lock(&thread->lock);
-    thread->requests.pace = pace;
+    thread->requests.write_stall = write_stall;
     (void)pthread_mutex_unlock(&thread->lock);
-    log_thread_ring(thread->request_fd);
+    log_thread_signal_fd(thread->request_fd);
 }
 
 int log_thread_fd(const struct log_thread *thread)
@@ -108,7 +108,7 @@ int log_thread_fd(const struct log_thread *thread)
 
 void log_thread_collect(struct log_thread *thread, struct log_thread_events *out)
 {
-    log_thread_hush(thread->event_fd);
+    log_thread_reset_fd(thread->event_fd);
     (void)pthread_mutex_lock(&thread->lock);
     *out = thread->events;
     memset(&thread->events, 0, sizeof(thread->events));
@@ -137,8 +137,8 @@ void log_thread_take_requests(struct log_thread *thread)
         pending->has_snapshot = true;
         pending->snapshot = requests->snapshot;
     }
-    pending->pace = requests->pace;
-    *requests = (struct log_thread_requests){.pace = pending->pace};
+    pending->write_stall = requests->write_stall;
+    *requests = (struct log_thread_requests){.write_stall = pending->write_stall};
     (void)pthread_mutex_unlock(&thread->lock);
     log_thread_free_link(older);
 }

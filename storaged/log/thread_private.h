@@ -16,7 +16,7 @@ struct log_thread_requests {
     bool rotate;
     bool has_snapshot;
     struct log_thread_snapshot_done snapshot;
-    struct log_thread_pace pace; /* stays when the orders are taken */
+    struct log_thread_write_stall write_stall; /* stays when the orders are taken */
 };
 
 struct log_thread {
@@ -34,7 +34,7 @@ struct log_thread {
     struct ms_link link;
     bool draining; /* the far end is dead */
     struct log_thread_requests pending;
-    struct log_intake intake;
+    struct append_staging staging;
     size_t staged_bytes;
     uint64_t staged_seq;  /* of the last message staged whole */
     uint64_t durable_seq; /* of the last one that is durable */
@@ -42,12 +42,12 @@ struct log_thread {
     enum ms_log_space_level space_level;
     struct ms_log_space space;      /* what that and the pace mean for raftd */
     struct ms_log_space reported_space; /* on the present link */
-    struct log_store_stats counted;
+    struct log_store_stats last_stats;
 };
 
 /* Makes the descriptor of a box readable, and silent again. */
-void log_thread_ring(int fd);
-void log_thread_hush(int fd);
+void log_thread_signal_fd(int fd);
+void log_thread_reset_fd(int fd);
 
 /* Closes and frees a link that the thread never took up. NULL is allowed. */
 void log_thread_free_link(struct log_thread_link *link);

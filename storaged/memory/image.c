@@ -140,7 +140,7 @@ static int check_space(int fd, uint64_t len_bytes, struct ms_err *err)
     return MS_OK;
 }
 
-int memory_image_write(const char *path, const struct memory_image_source *source,
+int shutdown_checkpoint_write(const char *path, const struct shutdown_checkpoint_source *source,
                        struct ms_err *err)
 {
     struct header header = {.len_bytes = source->len_bytes, .data_id = source->data_id};
@@ -226,7 +226,7 @@ static int read_content(int from, const struct header *header, int dir_fd, struc
     return rc;
 }
 
-int memory_image_read(const char *path, uint64_t data_id, const char *directory, struct ms_err *err)
+int shutdown_checkpoint_read(const char *path, uint64_t data_id, const char *directory, struct ms_err *err)
 {
     struct header header = {.data_id = data_id};
     int from = ms_file_open(AT_FDCWD, path, O_RDONLY | O_NOFOLLOW);

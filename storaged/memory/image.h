@@ -14,7 +14,7 @@
 #include "common/err.h"
 
 /* What there is to copy. */
-struct memory_image_source {
+struct shutdown_checkpoint_source {
     int fd; /* of the engine's file, which nobody writes meanwhile */
     uint64_t len_bytes;
     uint64_t data_id;   /* of the data directory whose state it is */
@@ -26,7 +26,7 @@ struct memory_image_source {
  * what is free; MS_EAGAIN: it would take too long; MS_EIO, MS_ENOMEM. Nothing is left of one that
  * failed.
  */
-int memory_image_write(const char *path, const struct memory_image_source *source,
+int shutdown_checkpoint_write(const char *path, const struct shutdown_checkpoint_source *source,
                        struct ms_err *err);
 
 /*
@@ -34,7 +34,7 @@ int memory_image_write(const char *path, const struct memory_image_source *sourc
  * is none; MS_ECORRUPT: it is damaged, never was whole, or is of another data directory; MS_ENOSPC,
  * MS_EIO, MS_ENOMEM. After a failure the files are of no use.
  */
-int memory_image_read(const char *path, uint64_t data_id, const char *directory,
+int shutdown_checkpoint_read(const char *path, uint64_t data_id, const char *directory,
                       struct ms_err *err);
 
 #endif

@@ -22,9 +22,9 @@ struct memory_space {
     uint64_t map_bytes;      /* the file never grows beyond */
     uint64_t reserved_bytes; /* of the file, from its start */
     uint64_t used_bytes;     /* an upper bound, exact after memory_space_measure */
-    uint32_t unmeasured;     /* commits since */
-    uint64_t measured_at;    /* how long the file was then */
-    bool cramped;            /* the file system had no room for the reserve */
+    uint32_t unmeasured_commits;     /* commits since */
+    uint64_t measured_file_bytes;    /* how long the file was then */
+    bool cannot_grow;            /* the file system had no room for the reserve */
     bool exhausted;            /* nor have free pages inside the file */
     bool full;
 };

@@ -29,20 +29,20 @@ struct replay {
     struct apply *apply;
     struct engine_snapshot *result;
     struct engine_sink next; /* the engine's while it is filled, then that of the export */
-    uint64_t made_ms;        /* of the backup */
-    uint64_t certain;        /* revisions up to here stay ... */
+    uint64_t created_ms;        /* of the backup */
+    uint64_t last_stable_revision;        /* revisions up to here stay ... */
     uint64_t shift;          /* ... and later ones move by so much; 0 until the tail has ended */
     struct engine_rev revs[ENGINE_REVS_MAX];
 };
 
 /* ---- content, on its way into the engine and out of it --------------------------------------- */
 
-static uint64_t moved(const struct replay *replay, uint64_t revision)
+static uint64_t shifted_revision(const struct replay *replay, uint64_t revision)
 {
-    return revision > replay->certain ? revision + replay->shift : revision;
+    return revision > replay->last_stable_revision ? revision + replay->shift : revision;
 }
 
-static int pass_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
+static int forward_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
                        size_t value_bytes, struct ms_err *err)
 {
     const struct engine_sink *next = &((const struct replay *)ctx)->next;
@@ -52,7 +52,7 @@ static int pass_record(void *ctx, const uint8_t *name, size_t name_bytes, const 
                : next->record(next->ctx, name, name_bytes, value, value_bytes, err);
 }
 
-static int pass_key(void *ctx, const uint8_t *key, size_t key_bytes,
+static int forward_key(void *ctx, const uint8_t *key, size_t key_bytes,
                     const struct engine_rev *revs, size_t count, struct ms_err *err)
 {
     struct replay *replay = ctx;
@@ -60,24 +60,24 @@ static int pass_key(void *ctx, const uint8_t *key, size_t key_bytes,
     assert(count <= ENGINE_REVS_MAX);
     for (size_t i = 0; i < count; i++) {
         replay->revs[i] = revs[i];
-        replay->revs[i].revision = moved(replay, revs[i].revision);
+        replay->revs[i].revision = shifted_revision(replay, revs[i].revision);
     }
     return replay->next.key(replay->next.ctx, key, key_bytes, replay->revs, count, err);
 }
 
-static int pass_change(void *ctx, const struct engine_change *change, struct ms_err *err)
+static int forward_change(void *ctx, const struct engine_change *change, struct ms_err *err)
 {
     const struct replay *replay = ctx;
     struct engine_change copy = *change;
 
-    copy.kv.create_revision = moved(replay, change->kv.create_revision);
-    copy.kv.mod_revision = moved(replay, change->kv.mod_revision);
+    copy.kv.create_revision = shifted_revision(replay, change->kv.create_revision);
+    copy.kv.mod_revision = shifted_revision(replay, change->kv.mod_revision);
     return replay->next.change(replay->next.ctx, &copy, err);
 }
 
-static struct engine_sink passing(struct replay *replay)
+static struct engine_sink forwarding_sink(struct replay *replay)
 {
-    return (struct engine_sink){pass_record, pass_key, pass_change, replay};
+    return (struct engine_sink){forward_record, forward_key, forward_change, replay};
 }
 
 /* ---- entries --------------------------------------------------------------------------------- */
@@ -100,7 +100,7 @@ static int apply_one(struct replay *replay, const struct log_entry *logged, stru
     engine_meta(replay->engine, &after);
     if (entry.len_bytes == 0 && after.revision != before.revision) {
         /* The old cluster came from a restore itself, and this was its first entry. */
-        replay->certain = after.revision;
+        replay->last_stable_revision = after.revision;
     }
     for (bool more = after.compact_revision != before.compact_revision; rc == MS_OK && more;) {
         rc = engine_compact_step(replay->engine, COMPACT_STEP, &more, err);
@@ -112,18 +112,18 @@ static int apply_record(void *ctx, const uint8_t *name, size_t name_bytes, const
                         size_t value_bytes, struct ms_err *err)
 {
     struct replay *replay = ctx;
-    struct snapshot_log_suffix_entry of;
+    struct snapshot_log_suffix_entry decoded;
     int rc;
 
     if (!snapshot_log_suffix_is_record(name)) {
         return MS_OK;
     }
-    rc = snapshot_log_suffix_decode(name, name_bytes, value, value_bytes, &of, err);
+    rc = snapshot_log_suffix_decode(name, name_bytes, value, value_bytes, &decoded, err);
     if (rc != MS_OK) {
         return rc;
     }
-    replay->made_ms = of.made_ms;
-    return apply_one(replay, &of.entry, err);
+    replay->created_ms = decoded.created_ms;
+    return apply_one(replay, &decoded.entry, err);
 }
 
 /* ---- from beginning to end ------------------------------------------------------------------- */
@@ -155,7 +155,7 @@ int replay_create(const char *directory, struct replay **out, struct engine_sink
         return rc;
     }
     *out = replay;
-    *state = passing(replay);
+    *state = forwarding_sink(replay);
     return MS_OK;
 }
 
@@ -168,7 +168,7 @@ int replay_begin_suffix(struct replay *replay, const struct engine_snapshot_info
         rc = apply_create(replay->engine, &replay->apply, err);
     }
     if (rc == MS_OK) {
-        replay->certain = info->meta.revision;
+        replay->last_stable_revision = info->meta.revision;
         *suffix = (struct engine_sink){.record = apply_record, .ctx = replay};
     }
     return rc;
@@ -182,20 +182,20 @@ int replay_finish(struct replay *replay, struct engine_snapshot_info *out, struc
         return rc;
     }
     engine_snapshot_info(replay->engine, replay->result, out);
-    replay->shift = restored_revision(restored_first_term(replay->made_ms, 0), out->meta.revision) -
-                    replay->certain;
-    out->meta.revision = moved(replay, out->meta.revision);
+    replay->shift = revision_bump_next_revision(revision_bump_first_term(replay->created_ms, 0), out->meta.revision) -
+                    replay->last_stable_revision;
+    out->meta.revision = shifted_revision(replay, out->meta.revision);
     out->meta.compact_revision = out->meta.revision;
-    out->compacted_to = moved(replay, out->compacted_to);
+    out->compacted_to = shifted_revision(replay, out->compacted_to);
     return MS_OK;
 }
 
 int replay_export(struct replay *replay, const struct engine_sink *sink, struct ms_err *err)
 {
-    const struct engine_sink moving = passing(replay);
+    const struct engine_sink shifting = forwarding_sink(replay);
 
     replay->next = *sink;
-    return engine_snapshot_export(replay->engine, replay->result, &moving, err);
+    return engine_snapshot_export(replay->engine, replay->result, &shifting, err);
 }
 
 void replay_destroy(struct replay *replay)

@@ -26,7 +26,7 @@ struct restore_options {
     const struct ms_conf_state *conf; /* of the new cluster; its cluster id is not looked at */
     const char *token;                /* tells apart clusters of the same origin; may be "" */
     /* Called with the bytes of the backup that were read so far; false: MS_EAGAIN. May be NULL. */
-    bool (*go_on)(void *ctx, uint64_t read_bytes);
+    bool (*on_progress)(void *ctx, uint64_t read_bytes);
     void *ctx;
 };
 

@@ -14,6 +14,6 @@
  * ever) before they do what they did before. Also works when the stack of the calling thread has
  * run over. Once per process.
  */
-int fatal_arm(int marker_fd, struct ms_err *err);
+int crash_marker_install(int marker_fd, struct ms_err *err);
 
 #endif

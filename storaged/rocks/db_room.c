@@ -44,51 +44,51 @@ uint64_t rocks_table_file_bytes(const struct rocks *db)
     return bytes;
 }
 
-void rocks_drop_files(struct rocks *db, size_t family, const uint8_t *first, size_t first_bytes,
+void rocks_drop_files(struct rocks *db, size_t cf, const uint8_t *first, size_t first_bytes,
                       const uint8_t *last, size_t last_bytes)
 {
     char *text = NULL;
 
-    db->lib.delete_file_in_range_cf(db->db, db->families[family], (const char *)first, first_bytes,
+    db->lib.delete_file_in_range_cf(db->db, db->cfs[cf], (const char *)first, first_bytes,
                                     (const char *)last, last_bytes, &text);
     (void)rocks_library_result(db, "drop files", text, NULL); /* a compaction finds what stays */
 }
 
-static void sweep(void *ctx)
+static void run_manual_compaction(void *ctx)
 {
     struct rocks *db = ctx;
 
-    for (size_t i = 0; i < db->family_count && !atomic_load(&db->sweeper.cancel); i++) {
+    for (size_t i = 0; i < db->cf_count && !atomic_load(&db->compactor.cancel); i++) {
         rocks_library_compact(db, i);
     }
 }
 
-bool rocks_is_sweeping(struct rocks *db)
+bool rocks_manual_compaction_running(struct rocks *db)
 {
-    return db->sweeper.busy && !work_thread_collect(&db->sweeper);
+    return db->compactor.busy && !work_thread_collect(&db->compactor);
 }
 
-bool rocks_sweep(struct rocks *db)
+bool rocks_manual_compaction_start(struct rocks *db)
 {
-    struct work_thread *sweeper = &db->sweeper;
+    struct work_thread *compactor = &db->compactor;
 
-    if (sweeper->run == NULL && work_thread_init(sweeper, sweep, db, NULL) != MS_OK) {
+    if (compactor->run == NULL && work_thread_init(compactor, run_manual_compaction, db, NULL) != MS_OK) {
         return false;
     }
-    if (rocks_is_sweeping(db)) {
+    if (rocks_manual_compaction_running(db)) {
         return false;
     }
-    work_thread_start(sweeper);
+    work_thread_start(compactor);
     return true;
 }
 
-void rocks_end_sweep(struct rocks *db)
+void rocks_manual_compaction_cancel(struct rocks *db)
 {
-    if (db == NULL || db->sweeper.run == NULL) {
+    if (db == NULL || db->compactor.run == NULL) {
         return;
     }
     db->lib.disable_manual_compaction(db->db);
-    work_thread_fini(&db->sweeper);
-    db->sweeper = (struct work_thread){0};
+    work_thread_fini(&db->compactor);
+    db->compactor = (struct work_thread){0};
     db->lib.enable_manual_compaction(db->db);
 }

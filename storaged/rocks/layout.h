@@ -50,12 +50,12 @@
 #include "common/kv/command.h"
 #include "common/kv/kv.h"
 
-enum rocks_layout_family {
+enum rocks_layout_cf {
     ROCKS_LAYOUT_META,
     ROCKS_LAYOUT_VERSIONS,
     ROCKS_LAYOUT_HISTORY,
     ROCKS_LAYOUT_RECORDS,
-    ROCKS_LAYOUT_FAMILIES,
+    ROCKS_LAYOUT_CF_COUNT,
 };
 
 #define ROCKS_LAYOUT_VERSION    1
@@ -86,14 +86,14 @@ void rocks_layout_encode_meta(const struct rocks_layout_meta *meta,
 int rocks_layout_decode_meta(const uint8_t *src, size_t bytes, struct rocks_layout_meta *out);
 
 /* Only the key's bytes, without an end: what all keys that begin so begin with. */
-void rocks_layout_open_key(struct rocks_layout_key *dst, const uint8_t *key, size_t key_bytes);
+void rocks_layout_escape_key(struct rocks_layout_key *dst, const uint8_t *key, size_t key_bytes);
 
 /* The whole prefix; then a stamp, as often as wanted. Lengths up to MS_KEY_BYTES_MAX. */
 void rocks_layout_set_key(struct rocks_layout_key *dst, const uint8_t *key, size_t key_bytes);
 void rocks_layout_set_rev(struct rocks_layout_key *dst, uint64_t revision, uint32_t sub);
 
 /* Makes a prefix one that is behind every version of its key and before every other later key. */
-void rocks_layout_pass_key(struct rocks_layout_key *dst);
+void rocks_layout_skip_key(struct rocks_layout_key *dst);
 
 /* Bytes of a key with its stamp. */
 static inline size_t rocks_layout_bytes(const struct rocks_layout_key *key)

@@ -58,7 +58,7 @@ int rocks_setup_open_log(const struct ms_config *config, const char *directory,
 static enum rocks_compression compression_of(uint32_t option)
 {
     switch ((enum ms_rocksdb_compression)option) {
-    case MS_ROCKSDB_PLAIN:
+    case MS_ROCKSDB_NO_COMPRESSION:
         return ROCKS_PLAIN;
     case MS_ROCKSDB_LZ4:
         return ROCKS_LZ4;
@@ -89,7 +89,7 @@ int rocks_setup_open_state_dir(const struct ms_config *config, const char *direc
     options.tuning = tuning_of(config);
     options.reserve_bytes = reserve_for(
         directory, buffers > ROCKS_ENGINE_RESERVE_BYTES ? buffers : ROCKS_ENGINE_RESERVE_BYTES);
-    options.shadow_dir = disk_dir_is_read_only(directory) ? config->memory_dir : NULL;
+    options.overlay_dir = disk_dir_is_read_only(directory) ? config->memory_dir : NULL;
     return rocks_state_dir_open(directory, &options, out, err);
 }
 
@@ -102,13 +102,13 @@ int rocks_setup_retune(struct engine *engine, const struct ms_config *config, st
 
 /* Adds what a counter has grown by; the counter of a new engine begins anew. */
 static void add_growth(struct ms_metrics *metrics, enum ms_metric metric, uint64_t now,
-                       uint64_t *shown)
+                       uint64_t *reported)
 {
-    ms_metrics_add(metrics, metric, now >= *shown ? now - *shown : now);
-    *shown = now;
+    ms_metrics_add(metrics, metric, now >= *reported ? now - *reported : now);
+    *reported = now;
 }
 
-void rocks_setup_show(const struct engine *engine, struct rocks_setup_shown *shown,
+void rocks_setup_update_metrics(const struct engine *engine, struct rocks_setup_counters *reported,
                       struct ms_metrics *metrics)
 {
     struct engine_stats durable;
@@ -118,12 +118,12 @@ void rocks_setup_show(const struct engine *engine, struct rocks_setup_shown *sho
     rocks_engine_key_cache(engine, &keys);
     rocks_engine_library_stats(engine, &stats);
     engine_stats(engine, &durable);
-    add_growth(metrics, MS_METRIC_ROCKSDB_CACHE_HITS, stats.cache_hits, &shown->cache_hits);
-    add_growth(metrics, MS_METRIC_ROCKSDB_CACHE_MISSES, stats.cache_misses, &shown->cache_misses);
-    add_growth(metrics, MS_METRIC_ROCKSDB_KEY_HITS, keys.hits, &shown->key_hits);
-    add_growth(metrics, MS_METRIC_ROCKSDB_KEY_MISSES, keys.misses, &shown->key_misses);
+    add_growth(metrics, MS_METRIC_ROCKSDB_CACHE_HITS, stats.cache_hits, &reported->cache_hits);
+    add_growth(metrics, MS_METRIC_ROCKSDB_CACHE_MISSES, stats.cache_misses, &reported->cache_misses);
+    add_growth(metrics, MS_METRIC_ROCKSDB_KEY_HITS, keys.hits, &reported->key_hits);
+    add_growth(metrics, MS_METRIC_ROCKSDB_KEY_MISSES, keys.misses, &reported->key_misses);
     ms_metrics_set(metrics, MS_METRIC_ROCKSDB_KEY_BYTES, keys.bytes);
-    add_growth(metrics, MS_METRIC_ROCKSDB_FLUSHES, rocks_engine_flushes(engine), &shown->flushes);
+    add_growth(metrics, MS_METRIC_ROCKSDB_FLUSHES, rocks_engine_flushes(engine), &reported->flushes);
     ms_metrics_set(metrics, MS_METRIC_ROCKSDB_CACHE_BYTES, stats.cache_bytes);
     ms_metrics_set(metrics, MS_METRIC_ROCKSDB_MEMTABLE_BYTES, stats.write_buffer_bytes);
     ms_metrics_set(metrics, MS_METRIC_ROCKSDB_TABLE_BYTES, stats.table_bytes);

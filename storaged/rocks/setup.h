@@ -15,7 +15,7 @@
 #include "storaged/log/store.h"
 
 /* Counters as of the last time they were shown. */
-struct rocks_setup_shown {
+struct rocks_setup_counters {
     uint64_t cache_hits;
     uint64_t cache_misses;
     uint64_t key_hits;
@@ -40,7 +40,7 @@ int rocks_setup_retune(struct engine *engine, const struct ms_config *config, st
  * Shows what the library says of the engine, which must be of RocksDB. Some microseconds. *shown is
  * what the counters have been shown of so far; all zero at first.
  */
-void rocks_setup_show(const struct engine *engine, struct rocks_setup_shown *shown,
+void rocks_setup_update_metrics(const struct engine *engine, struct rocks_setup_counters *reported,
                       struct ms_metrics *metrics);
 
 #else
@@ -69,11 +69,11 @@ static inline int rocks_setup_retune(struct engine *engine, const struct ms_conf
     return ms_err_set(err, MS_EUNAVAILABLE, 0, "this build has no RocksDB");
 }
 
-static inline void rocks_setup_show(const struct engine *engine, struct rocks_setup_shown *shown,
+static inline void rocks_setup_update_metrics(const struct engine *engine, struct rocks_setup_counters *reported,
                                     struct ms_metrics *metrics)
 {
     (void)engine;
-    (void)shown;
+    (void)reported;
     (void)metrics;
 }
 

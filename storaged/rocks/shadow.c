@@ -22,7 +22,7 @@ static bool join(char dst[PATH_MAX], const char *directory, const char *name)
     return snprintf(dst, PATH_MAX, "%s/%s", directory, name) < PATH_MAX;
 }
 
-static int link_files(const struct rocks_shadow *shadow, const char *directory, struct ms_err *err)
+static int link_files(const struct rocks_overlay *overlay, const char *directory, struct ms_err *err)
 {
     char absolute[PATH_MAX];
     DIR *list = realpath(directory, absolute) != NULL ? opendir(absolute) : NULL;
@@ -37,34 +37,34 @@ static int link_files(const struct rocks_shadow *shadow, const char *directory, 
         char name[PATH_MAX];
 
         if (is_needed(file->d_name) &&
-            (!join(target, absolute, file->d_name) || !join(name, shadow->path, file->d_name) ||
+            (!join(target, absolute, file->d_name) || !join(name, overlay->path, file->d_name) ||
              symlink(target, name) != 0)) {
-            rc = ms_err_set(err, MS_EIO, errno, "link %s in %s", file->d_name, shadow->path);
+            rc = ms_err_set(err, MS_EIO, errno, "link %s in %s", file->d_name, overlay->path);
         }
     }
     (void)closedir(list);
     return rc;
 }
 
-int rocks_shadow_init(struct rocks_shadow *shadow, const struct rocks_options *options,
+int rocks_overlay_init(struct rocks_overlay *overlay, const struct rocks_options *options,
                       struct ms_err *err)
 {
     int rc;
 
-    if (!join(shadow->path, options->shadow_dir, "metastore-shadow-XXXXXX") ||
-        mkdtemp(shadow->path) == NULL) {
-        return ms_err_set(err, MS_EIO, errno, "make a directory in %s", options->shadow_dir);
+    if (!join(overlay->path, options->overlay_dir, "metastore-shadow-XXXXXX") ||
+        mkdtemp(overlay->path) == NULL) {
+        return ms_err_set(err, MS_EIO, errno, "make a directory in %s", options->overlay_dir);
     }
-    rc = link_files(shadow, options->directory, err);
+    rc = link_files(overlay, options->directory, err);
     if (rc != MS_OK) {
-        rocks_shadow_fini(shadow);
+        rocks_overlay_fini(overlay);
     }
     return rc;
 }
 
-void rocks_shadow_fini(const struct rocks_shadow *shadow)
+void rocks_overlay_fini(const struct rocks_overlay *overlay)
 {
-    DIR *list = opendir(shadow->path);
+    DIR *list = opendir(overlay->path);
     const struct dirent *file;
 
     if (list == NULL) {
@@ -74,5 +74,5 @@ void rocks_shadow_fini(const struct rocks_shadow *shadow)
         (void)unlinkat(dirfd(list), file->d_name, 0); /* fails for the two dots */
     }
     (void)closedir(list);
-    (void)rmdir(shadow->path);
+    (void)rmdir(overlay->path);
 }

@@ -12,15 +12,15 @@
 #include "common/err.h"
 #include "storaged/rocks/db.h"
 
-struct rocks_shadow {
+struct rocks_overlay {
     char path[PATH_MAX];
 };
 
 /* Makes one of options->directory below options->shadow_dir. MS_EIO: nothing is left of it. */
-int rocks_shadow_init(struct rocks_shadow *shadow, const struct rocks_options *options,
+int rocks_overlay_init(struct rocks_overlay *overlay, const struct rocks_options *options,
                       struct ms_err *err);
 
 /* Removes it, with all that the library has made there. */
-void rocks_shadow_fini(const struct rocks_shadow *shadow);
+void rocks_overlay_fini(const struct rocks_overlay *overlay);
 
 #endif

@@ -47,7 +47,7 @@ static inline bool snapshot_chunk_is_valid(const uint8_t header[SNAPSHOT_CHUNK_H
                                                               stored, length);
 }
 
-static inline void snapshot_chunk_frame(uint8_t header[SNAPSHOT_CHUNK_HEADER_BYTES], uint32_t number,
+static inline void snapshot_chunk_encode_header(uint8_t header[SNAPSHOT_CHUNK_HEADER_BYTES], uint32_t number,
                                         bool compressed, const uint8_t *stored, size_t length)
 {
     ms_le_put_u32(header, (uint32_t)length | (compressed ? SNAPSHOT_COMPRESSED_BIT : 0));

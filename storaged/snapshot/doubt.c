@@ -24,7 +24,7 @@ struct snapshot_reverify {
     struct snapshot_summary summary;
 };
 
-static bool goes_on(void *ctx, uint64_t read_bytes)
+static bool should_continue(void *ctx, uint64_t read_bytes)
 {
     const struct snapshot_reverify *reverify = ctx;
 
@@ -35,7 +35,7 @@ static bool goes_on(void *ctx, uint64_t read_bytes)
 static void run(void *ctx)
 {
     struct snapshot_reverify *reverify = ctx;
-    struct snapshot_source source = {.fd = reverify->fd, .go_on = goes_on, .ctx = reverify};
+    struct snapshot_source source = {.fd = reverify->fd, .on_progress = should_continue, .ctx = reverify};
     char name[SNAPSHOT_NAME_BYTES];
     const struct snapshot_input input = {
         .read = snapshot_source_read, .ctx = &source, .name = name};
@@ -97,12 +97,12 @@ static bool is_valid(const struct snapshot_reverify *reverify, const struct snap
 
 bool snapshot_reverify_take_valid(struct snapshot_reverify *reverify, const struct snapshot_file *file)
 {
-    const bool vouches = is_valid(reverify, file);
+    const bool was_valid = is_valid(reverify, file);
 
-    if (vouches) {
+    if (was_valid) {
         reverify->last_valid = (struct snapshot_file){0};
     }
-    return vouches;
+    return was_valid;
 }
 
 void snapshot_reverify_start(struct snapshot_reverify *reverify, const struct snapshot_file *file, int fd)

@@ -42,7 +42,7 @@
 #define SNAPSHOT_FORMAT 2
 
 /* Still read, not written any more. */
-#define SNAPSHOT_FORMAT_UNPACKED 1
+#define SNAPSHOT_FORMAT_UNCOMPRESSED 1
 
 #define SNAPSHOT_CHUNK_BYTES      (256 * 1024)
 #define SNAPSHOT_CHUNK_HEADER_BYTES 16

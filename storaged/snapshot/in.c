@@ -18,22 +18,22 @@
  * up. The receiver may outlive it: it ends at its own pace, and only then does the next one start,
  * for both would write to one file.
  */
-struct snapshot_in {
+struct snapshot_incoming {
     struct received_files *files; /* borrowed */
     int event_fd;
     struct snapshot_receiver *receiver; /* NULL: none */
-    bool ending;                        /* the receiver was cancelled: it serves nobody any more */
+    bool canceling;                        /* the receiver was cancelled: it serves nobody any more */
     bool active;
     struct ms_snap_receive transfer;
     bool begun;
-    uint64_t put; /* bytes handed over, from the start of the snapshot */
+    uint64_t next_offset; /* bytes handed over, from the start of the snapshot */
     bool due;
     struct ms_snap_progress progress; /* as it is, or was told last */
 };
 
-int snapshot_in_create(struct received_files *files, struct snapshot_in **out, struct ms_err *err)
+int snapshot_incoming_create(struct received_files *files, struct snapshot_incoming **out, struct ms_err *err)
 {
-    struct snapshot_in *in = calloc(1, sizeof(*in));
+    struct snapshot_incoming *in = calloc(1, sizeof(*in));
 
     if (in == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "memory to receive snapshots");
@@ -50,7 +50,7 @@ int snapshot_in_create(struct received_files *files, struct snapshot_in **out, s
     return MS_OK;
 }
 
-void snapshot_in_destroy(struct snapshot_in *in)
+void snapshot_incoming_destroy(struct snapshot_incoming *in)
 {
     if (in != NULL) {
         snapshot_receiver_destroy(in->receiver);
@@ -59,7 +59,7 @@ void snapshot_in_destroy(struct snapshot_in *in)
     }
 }
 
-int snapshot_in_fd(const struct snapshot_in *in)
+int snapshot_incoming_fd(const struct snapshot_incoming *in)
 {
     return in->event_fd;
 }
@@ -67,7 +67,7 @@ int snapshot_in_fd(const struct snapshot_in *in)
 /* ---- the receiver -------------------------------------------------------------------------- */
 
 /* The last word on the transfer. */
-static void finish(struct snapshot_in *in, int status, const struct ms_err *err)
+static void finish(struct snapshot_incoming *in, int status, const struct ms_err *err)
 {
     in->progress.status = status;
     in->progress.complete = status == MS_OK;
@@ -80,7 +80,7 @@ static void finish(struct snapshot_in *in, int status, const struct ms_err *err)
     }
 }
 
-static void start(struct snapshot_in *in)
+static void start(struct snapshot_incoming *in)
 {
     const struct snapshot_file file = {.index = in->transfer.index,
                                        .term = in->transfer.term,
@@ -93,15 +93,15 @@ static void start(struct snapshot_in *in)
     }
 }
 
-static void let_end(struct snapshot_in *in)
+static void cancel_receiver(struct snapshot_incoming *in)
 {
     if (in->receiver != NULL) {
         snapshot_receiver_cancel(in->receiver);
-        in->ending = true;
+        in->canceling = true;
     }
 }
 
-void snapshot_in_collect(struct snapshot_in *in)
+void snapshot_incoming_collect(struct snapshot_incoming *in)
 {
     struct snapshot_receiver_progress state;
     uint64_t count;
@@ -111,9 +111,9 @@ void snapshot_in_collect(struct snapshot_in *in)
         return;
     }
     snapshot_receiver_get_progress(in->receiver, &state);
-    if (!in->ending && state.begun && (!in->begun || state.offset != in->progress.offset)) {
+    if (!in->canceling && state.begun && (!in->begun || state.offset != in->progress.offset)) {
         if (!in->begun) {
-            in->put = state.offset;
+            in->next_offset = state.offset;
         }
         in->begun = true;
         in->progress.offset = state.offset;
@@ -124,11 +124,11 @@ void snapshot_in_collect(struct snapshot_in *in)
     }
     snapshot_receiver_destroy(in->receiver);
     in->receiver = NULL;
-    if (!in->ending) {
+    if (!in->canceling) {
         finish(in, state.status, &state.err);
         return;
     }
-    in->ending = false;
+    in->canceling = false;
     if (in->active) {
         start(in);
     }
@@ -136,13 +136,13 @@ void snapshot_in_collect(struct snapshot_in *in)
 
 /* ---- from raftd ---------------------------------------------------------------------------- */
 
-void snapshot_in_receive(struct snapshot_in *in, const struct ms_snap_receive *message)
+void snapshot_incoming_receive(struct snapshot_incoming *in, const struct ms_snap_receive *message)
 {
-    let_end(in);
+    cancel_receiver(in);
     in->active = true;
     in->transfer = *message;
     in->begun = false;
-    in->put = 0;
+    in->next_offset = 0;
     in->due = false;
     in->progress = (struct ms_snap_progress){.transfer = message->transfer};
     if (in->receiver == NULL) {
@@ -150,7 +150,7 @@ void snapshot_in_receive(struct snapshot_in *in, const struct ms_snap_receive *m
     }
 }
 
-void snapshot_in_write(struct snapshot_in *in, const struct ms_snap_write *message,
+void snapshot_incoming_write(struct snapshot_incoming *in, const struct ms_snap_write *message,
                        const uint8_t *data, size_t len_bytes)
 {
     struct ms_err err = {.status = MS_OK};
@@ -160,46 +160,46 @@ void snapshot_in_write(struct snapshot_in *in, const struct ms_snap_write *messa
         in->progress.complete != 0) {
         return; /* sent before its sender knew */
     }
-    if (!in->begun || in->receiver == NULL || message->offset != in->put ||
-        len_bytes > in->transfer.size_bytes - in->put) {
+    if (!in->begun || in->receiver == NULL || message->offset != in->next_offset ||
+        len_bytes > in->transfer.size_bytes - in->next_offset) {
         rc = MS_EINVAL;
     } else if (snapshot_receiver_put(in->receiver, data, len_bytes) != MS_OK) {
         rc = MS_EINVAL;
     } else {
-        in->put += len_bytes;
+        in->next_offset += len_bytes;
     }
     if (rc != MS_OK) {
         (void)ms_err_set(&err, rc, 0,
                          "%zu bytes at %" PRIu64 " of a snapshot of %" PRIu64 ", of which %" PRIu64
                          " are there",
-                         len_bytes, message->offset, in->transfer.size_bytes, in->put);
-        let_end(in);
+                         len_bytes, message->offset, in->transfer.size_bytes, in->next_offset);
+        cancel_receiver(in);
         finish(in, rc, &err);
     }
 }
 
-void snapshot_in_abandon(struct snapshot_in *in, const struct ms_snap_abandon *message)
+void snapshot_incoming_abandon(struct snapshot_incoming *in, const struct ms_snap_abandon *message)
 {
     if (in->active && message->transfer == in->transfer.transfer) {
-        snapshot_in_reset(in);
+        snapshot_incoming_reset(in);
     }
 }
 
-void snapshot_in_reset(struct snapshot_in *in)
+void snapshot_incoming_reset(struct snapshot_incoming *in)
 {
-    let_end(in);
+    cancel_receiver(in);
     in->active = false;
     in->due = false;
 }
 
 /* ---- to raftd ------------------------------------------------------------------------------ */
 
-bool snapshot_in_is_due(const struct snapshot_in *in)
+bool snapshot_incoming_is_due(const struct snapshot_incoming *in)
 {
     return in->due;
 }
 
-int snapshot_incoming_send_progress(struct snapshot_in *in, struct ms_link *link)
+int snapshot_incoming_send_progress(struct snapshot_incoming *in, struct ms_link *link)
 {
     int rc = MS_OK;
 

@@ -15,11 +15,11 @@
 
 _Static_assert(SNAPSHOT_COMPRESS_BOUND >= ZSTD_COMPRESSBOUND(SNAPSHOT_CHUNK_BYTES), "room to pack");
 
-struct snapshot_packer {
+struct snapshot_compressor {
     ZSTD_CCtx *context;
 };
 
-struct snapshot_unpacker {
+struct snapshot_decompressor {
     ZSTD_DCtx *context;
 };
 
@@ -28,37 +28,37 @@ static int no_memory(struct ms_err *err)
     return ms_err_set(err, MS_ENOMEM, 0, "snapshot: out of memory");
 }
 
-int snapshot_packer_create(struct snapshot_packer **out, struct ms_err *err)
+int snapshot_compressor_create(struct snapshot_compressor **out, struct ms_err *err)
 {
-    struct snapshot_packer *packer = calloc(1, sizeof(*packer));
+    struct snapshot_compressor *compressor = calloc(1, sizeof(*compressor));
 
-    if (packer != NULL) {
-        packer->context = ZSTD_createCCtx();
+    if (compressor != NULL) {
+        compressor->context = ZSTD_createCCtx();
     }
-    if (packer == NULL || packer->context == NULL) {
-        free(packer);
+    if (compressor == NULL || compressor->context == NULL) {
+        free(compressor);
         return no_memory(err);
     }
-    *out = packer;
+    *out = compressor;
     return MS_OK;
 }
 
-void snapshot_packer_destroy(struct snapshot_packer *packer)
+void snapshot_compressor_destroy(struct snapshot_compressor *compressor)
 {
-    if (packer != NULL) {
-        (void)ZSTD_freeCCtx(packer->context);
-        free(packer);
+    if (compressor != NULL) {
+        (void)ZSTD_freeCCtx(compressor->context);
+        free(compressor);
     }
 }
 
-int snapshot_pack(struct snapshot_packer *packer, const uint8_t *payload, size_t payload_bytes,
+int snapshot_compress(struct snapshot_compressor *compressor, const uint8_t *payload, size_t payload_bytes,
                   uint8_t *dst, size_t *compressed, struct ms_err *err)
 {
     size_t done;
 
     assert(payload_bytes > 0 && payload_bytes <= SNAPSHOT_CHUNK_BYTES);
     done =
-        ZSTD_compressCCtx(packer->context, dst, SNAPSHOT_COMPRESS_BOUND, payload, payload_bytes, LEVEL);
+        ZSTD_compressCCtx(compressor->context, dst, SNAPSHOT_COMPRESS_BOUND, payload, payload_bytes, LEVEL);
     if (ZSTD_isError(done)) {
         return no_memory(err); /* there is room for the worst case: nothing else can fail */
     }
@@ -66,36 +66,36 @@ int snapshot_pack(struct snapshot_packer *packer, const uint8_t *payload, size_t
     return MS_OK;
 }
 
-int snapshot_unpacker_create(struct snapshot_unpacker **out, struct ms_err *err)
+int snapshot_decompressor_create(struct snapshot_decompressor **out, struct ms_err *err)
 {
-    struct snapshot_unpacker *unpacker = calloc(1, sizeof(*unpacker));
+    struct snapshot_decompressor *decompressor = calloc(1, sizeof(*decompressor));
 
-    if (unpacker != NULL) {
-        unpacker->context = ZSTD_createDCtx();
+    if (decompressor != NULL) {
+        decompressor->context = ZSTD_createDCtx();
     }
-    if (unpacker == NULL || unpacker->context == NULL) {
-        free(unpacker);
+    if (decompressor == NULL || decompressor->context == NULL) {
+        free(decompressor);
         return no_memory(err);
     }
-    *out = unpacker;
+    *out = decompressor;
     return MS_OK;
 }
 
-void snapshot_unpacker_destroy(struct snapshot_unpacker *unpacker)
+void snapshot_decompressor_destroy(struct snapshot_decompressor *decompressor)
 {
-    if (unpacker != NULL) {
-        (void)ZSTD_freeDCtx(unpacker->context);
-        free(unpacker);
+    if (decompressor != NULL) {
+        (void)ZSTD_freeDCtx(decompressor->context);
+        free(decompressor);
     }
 }
 
-int snapshot_unpack(struct snapshot_unpacker *unpacker, const uint8_t *compressed, size_t compressed_bytes,
+int snapshot_decompress(struct snapshot_decompressor *decompressor, const uint8_t *compressed, size_t compressed_bytes,
                     uint8_t *dst, size_t *payload_bytes)
 {
     /* One call for the whole: it writes to dst, whose size it keeps to, and to no window of its
      * own. */
     size_t done =
-        ZSTD_decompressDCtx(unpacker->context, dst, SNAPSHOT_CHUNK_BYTES, compressed, compressed_bytes);
+        ZSTD_decompressDCtx(decompressor->context, dst, SNAPSHOT_CHUNK_BYTES, compressed, compressed_bytes);
 
     if (ZSTD_isError(done) || done == 0) {
         return MS_ECORRUPT;

@@ -18,13 +18,13 @@
 
 #define CHUNK_BYTES 65536
 
-uint64_t snapshot_sealed_bytes(uint64_t size_bytes)
+uint64_t snapshot_padded_bytes(uint64_t size_bytes)
 {
     return (size_bytes + 2 * UNIT_BYTES - 1) / UNIT_BYTES * UNIT_BYTES;
 }
 
 /* From head to head, to the zeros behind the last chunk; 0: there are none. */
-static uint64_t find_zeros(int fd)
+static uint64_t find_padding(int fd)
 {
     uint8_t header[SNAPSHOT_CHUNK_HEADER_BYTES];
     uint64_t at = 0;
@@ -43,14 +43,14 @@ static uint64_t find_zeros(int fd)
 /* Where the snapshot of a sealed file ends; 0: it is another file. */
 static uint64_t find_end(int fd, bool *has_sum)
 {
-    const uint64_t end = find_zeros(fd);
+    const uint64_t end = find_padding(fd);
     struct stat found;
 
     if (end == 0 || fstat(fd, &found) != 0) {
         return 0;
     }
-    *has_sum = (uint64_t)found.st_size == snapshot_sealed_bytes(end) + SNAPSHOT_SHA256_BYTES;
-    return *has_sum || (uint64_t)found.st_size == snapshot_sealed_bytes(end) ? end : 0;
+    *has_sum = (uint64_t)found.st_size == snapshot_padded_bytes(end) + SNAPSHOT_SHA256_BYTES;
+    return *has_sum || (uint64_t)found.st_size == snapshot_padded_bytes(end) ? end : 0;
 }
 
 void snapshot_sha256_trailer_skip(struct snapshot_source *source)
@@ -61,7 +61,7 @@ void snapshot_sha256_trailer_skip(struct snapshot_source *source)
 }
 
 /* Adds up what the source has, to its end. */
-static int add_up(struct snapshot_source *source, EVP_MD_CTX *sum, struct ms_err *err)
+static int hash_source(struct snapshot_source *source, EVP_MD_CTX *sum, struct ms_err *err)
 {
     uint8_t chunk[CHUNK_BYTES];
     size_t got = 0;
@@ -89,7 +89,7 @@ static int compare_sum(struct snapshot_source *source, uint64_t at, const char *
 
     source->end_bytes = at;
     if (rc == MS_OK) {
-        rc = add_up(source, sum, err);
+        rc = hash_source(source, sum, err);
     }
     if (rc == MS_OK && (EVP_DigestFinal_ex(sum, found, NULL) != 1 ||
                         ms_file_read_at(source->fd, expected, sizeof(expected), (off_t)at) !=
@@ -112,7 +112,7 @@ int snapshot_sha256_trailer_check(struct snapshot_source *source, const char *na
     int rc = MS_OK;
 
     if (end != 0 && has_sum) {
-        rc = compare_sum(source, snapshot_sealed_bytes(end), name, err);
+        rc = compare_sum(source, snapshot_padded_bytes(end), name, err);
         source->read_bytes = 0;
         if (rc == MS_OK && lseek(source->fd, 0, SEEK_SET) != 0) {
             rc = ms_err_set(err, MS_EIO, errno, "read %s again", name);

@@ -16,7 +16,7 @@
 #define SNAPSHOT_SHA256_BYTES 32
 
 /* How long a snapshot of that size is with its zeros. */
-uint64_t snapshot_sealed_bytes(uint64_t size_bytes);
+uint64_t snapshot_padded_bytes(uint64_t size_bytes);
 
 /*
  * Lets the source, which stands at the beginning of a file, end where the snapshot does, if it is

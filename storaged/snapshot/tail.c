@@ -15,9 +15,9 @@
 /* Data of entries read at a time. */
 #define READ_BYTES (UINT64_C(1) << 20)
 
-struct writing {
+struct suffix_writer {
     const struct engine_sink *sink;
-    uint64_t made_ms;
+    uint64_t created_ms;
     raft_index next;
     uint8_t *value; /* of the record at hand; grows */
     size_t capacity;
@@ -28,71 +28,71 @@ struct writing {
 /* Big-endian, so that records in the order of their names are in that of the log. */
 static void encode_name(raft_index index, uint8_t name[NAME_BYTES])
 {
-    name[0] = ENGINE_RECORD_LOGGED;
+    name[0] = ENGINE_RECORD_LOG_SUFFIX;
     for (size_t i = 1; i < NAME_BYTES; i++) {
         name[i] = (uint8_t)(index >> (8 * (NAME_BYTES - 1 - i)));
     }
 }
 
-static int reserve_value(struct writing *writing, size_t bytes)
+static int reserve_value(struct suffix_writer *suffix_writer, size_t bytes)
 {
     uint8_t *grown;
 
-    if (bytes <= writing->capacity) {
+    if (bytes <= suffix_writer->capacity) {
         return MS_OK;
     }
-    grown = realloc(writing->value, bytes);
+    grown = realloc(suffix_writer->value, bytes);
     if (grown == NULL) {
-        return ms_err_set(writing->err, MS_ENOMEM, 0, "memory for an entry of the log");
+        return ms_err_set(suffix_writer->err, MS_ENOMEM, 0, "memory for an entry of the log");
     }
-    writing->value = grown;
-    writing->capacity = bytes;
+    suffix_writer->value = grown;
+    suffix_writer->capacity = bytes;
     return MS_OK;
 }
 
 static bool write_entry(void *ctx, const struct log_entry *entry)
 {
-    struct writing *writing = ctx;
-    const struct engine_sink *sink = writing->sink;
+    struct suffix_writer *suffix_writer = ctx;
+    const struct engine_sink *sink = suffix_writer->sink;
     size_t data_bytes = entry->type == MS_ENTRY_NORMAL ? entry->data_bytes : 0;
     uint8_t name[NAME_BYTES];
 
-    writing->status = reserve_value(writing, HEADER_BYTES + data_bytes);
-    if (writing->status != MS_OK) {
+    suffix_writer->status = reserve_value(suffix_writer, HEADER_BYTES + data_bytes);
+    if (suffix_writer->status != MS_OK) {
         return false;
     }
     encode_name(entry->index, name);
-    ms_le_put_u64(writing->value, entry->term);
-    ms_le_put_u64(writing->value + 8, writing->made_ms);
+    ms_le_put_u64(suffix_writer->value, entry->term);
+    ms_le_put_u64(suffix_writer->value + 8, suffix_writer->created_ms);
     if (data_bytes > 0) {
-        memcpy(writing->value + HEADER_BYTES, entry->data, data_bytes);
+        memcpy(suffix_writer->value + HEADER_BYTES, entry->data, data_bytes);
     }
-    writing->next = entry->index + 1;
-    writing->status = sink->record(sink->ctx, name, sizeof(name), writing->value,
-                                   HEADER_BYTES + data_bytes, writing->err);
-    return writing->status == MS_OK;
+    suffix_writer->next = entry->index + 1;
+    suffix_writer->status = sink->record(sink->ctx, name, sizeof(name), suffix_writer->value,
+                                   HEADER_BYTES + data_bytes, suffix_writer->err);
+    return suffix_writer->status == MS_OK;
 }
 
 int snapshot_log_suffix_write(struct log_store *log, raft_index applied, const struct engine_sink *sink,
                         struct ms_err *err)
 {
-    struct writing writing = {
-        .sink = sink, .made_ms = ms_clock_wall_ms(), .next = applied + 1, .err = err};
+    struct suffix_writer suffix_writer = {
+        .sink = sink, .created_ms = ms_clock_wall_ms(), .next = applied + 1, .err = err};
     struct log_state before;
     struct log_state after;
     int rc = MS_OK;
 
     log_store_state(log, &before);
-    while (rc == MS_OK && writing.next <= before.last_index) {
+    while (rc == MS_OK && suffix_writer.next <= before.last_index) {
         const struct log_store_range range = {
-            .low = writing.next, .high = before.last_index + 1, .max_bytes = READ_BYTES};
+            .low = suffix_writer.next, .high = before.last_index + 1, .max_bytes = READ_BYTES};
 
-        rc = log_store_entries(log, &range, write_entry, &writing, err);
-        rc = rc == MS_OK ? writing.status : rc;
+        rc = log_store_entries(log, &range, write_entry, &suffix_writer, err);
+        rc = rc == MS_OK ? suffix_writer.status : rc;
     }
-    free(writing.value);
+    free(suffix_writer.value);
     log_store_state(log, &after);
-    return before.cuts == after.cuts
+    return before.truncations == after.truncations
                ? rc
                : ms_err_set(err, MS_EAGAIN, 0,
                             "a leader replaced the end of the log meanwhile: try again");
@@ -147,6 +147,6 @@ int snapshot_log_suffix_decode(const uint8_t *name, size_t name_bytes, const uin
                                                .type = MS_ENTRY_NORMAL,
                                                .data_bytes = (uint32_t)(value_bytes - HEADER_BYTES),
                                                .data = value + HEADER_BYTES},
-                                     .made_ms = ms_le_get_u64(value + 8)};
+                                     .created_ms = ms_le_get_u64(value + 8)};
     return MS_OK;
 }

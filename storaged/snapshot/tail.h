@@ -41,13 +41,13 @@ int snapshot_log_suffix_write(struct log_store *log, raft_index applied, const s
 /* One record of a tail; data is the value's. */
 struct snapshot_log_suffix_entry {
     struct log_entry entry;
-    uint64_t made_ms;
+    uint64_t created_ms;
 };
 
 /* Whether a record is of a tail. */
 static inline bool snapshot_log_suffix_is_record(const uint8_t *name)
 {
-    return name[0] == ENGINE_RECORD_LOGGED;
+    return name[0] == ENGINE_RECORD_LOG_SUFFIX;
 }
 
 /* Reads such a record. MS_ECORRUPT. */

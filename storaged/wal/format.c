@@ -11,7 +11,7 @@
 #include "common/le.h"
 
 #define WAL_BATCH_MAGIC      0x4257534du /* "MSWB" */
-#define WAL_HEADER_SUMMED    40u
+#define WAL_HEADER_CHECKSUM_AT    40u
 #define WAL_BATCH_MAGIC_AT   8u
 #define WAL_HARD_STATE_BYTES 24u
 #define WAL_CONF_BYTES       8u
@@ -25,18 +25,18 @@ void wal_header_encode(const struct wal_header *header, uint8_t *block)
     memset(block, 0, WAL_BLOCK_BYTES);
     memcpy(block, wal_magic, sizeof(wal_magic));
     ms_le_put_u32(block + 8, WAL_FORMAT);
-    ms_le_put_u32(block + 12, header->used_before ? 1 : 0);
+    ms_le_put_u32(block + 12, header->recycled ? 1 : 0);
     ms_le_put_u64(block + 16, header->sequence);
     ms_le_put_u64(block + 24, header->salt);
     ms_le_put_u64(block + 32, header->size_bytes);
-    ms_le_put_u64(block + WAL_HEADER_SUMMED, XXH3_64bits(block, WAL_HEADER_SUMMED));
+    ms_le_put_u64(block + WAL_HEADER_CHECKSUM_AT, XXH3_64bits(block, WAL_HEADER_CHECKSUM_AT));
 }
 
 int wal_header_decode(const uint8_t *block, struct wal_header *out, struct ms_err *err)
 {
     struct wal_header header;
     uint32_t format;
-    uint32_t used;
+    uint32_t recycled;
 
     if (memcmp(block, wal_magic, sizeof(wal_magic)) != 0) {
         return ms_err_set(err, MS_EINVAL, 0, "not a log segment (offset 0)");
@@ -46,15 +46,15 @@ int wal_header_decode(const uint8_t *block, struct wal_header *out, struct ms_er
         return ms_err_set(err, MS_EINVAL, 0, "log format %u, this program reads %d", format,
                           WAL_FORMAT);
     }
-    if (ms_le_get_u64(block + WAL_HEADER_SUMMED) != XXH3_64bits(block, WAL_HEADER_SUMMED)) {
+    if (ms_le_get_u64(block + WAL_HEADER_CHECKSUM_AT) != XXH3_64bits(block, WAL_HEADER_CHECKSUM_AT)) {
         return ms_err_set(err, MS_ECORRUPT, 0, "damaged segment header (offset 0)");
     }
-    used = ms_le_get_u32(block + 12);
+    recycled = ms_le_get_u32(block + 12);
     header.sequence = ms_le_get_u64(block + 16);
     header.salt = ms_le_get_u64(block + 24);
     header.size_bytes = ms_le_get_u64(block + 32);
-    header.used_before = used == 1;
-    if (used > 1 || header.sequence == 0 || header.size_bytes % WAL_BLOCK_BYTES != 0 ||
+    header.recycled = recycled == 1;
+    if (recycled > 1 || header.sequence == 0 || header.size_bytes % WAL_BLOCK_BYTES != 0 ||
         header.size_bytes < 2 * WAL_BLOCK_BYTES) {
         return ms_err_set(err, MS_ECORRUPT, 0, "impossible segment header (offset 0)");
     }
@@ -87,7 +87,7 @@ size_t wal_put_checkpoint(uint8_t *dst, const struct wal_segment_checkpoint *che
     size_t total = wal_put_record(dst, WAL_RECORD_CHECKPOINT, WAL_CHECKPOINT_BYTES);
 
     for (size_t i = 0; i < WAL_CHECKPOINT_NUMBERS; i++) {
-        ms_le_put_u64(dst + WAL_RECORD_BYTES + 8 * i, numbers[i]);
+        ms_le_put_u64(dst + WAL_RECORD_HEADER_BYTES + 8 * i, numbers[i]);
     }
     return total;
 }
@@ -95,7 +95,7 @@ size_t wal_put_checkpoint(uint8_t *dst, const struct wal_segment_checkpoint *che
 size_t wal_put_entry(uint8_t *dst, const struct log_entry *entry)
 {
     size_t total = wal_put_record(dst, WAL_RECORD_ENTRY, WAL_ENTRY_BYTES + entry->data_bytes);
-    uint8_t *body = dst + WAL_RECORD_BYTES;
+    uint8_t *body = dst + WAL_RECORD_HEADER_BYTES;
 
     ms_le_put_u64(body, entry->term);
     ms_le_put_u64(body + 8, entry->index);
@@ -111,9 +111,9 @@ size_t wal_put_hard_state(uint8_t *dst, const struct ms_hard_state *hard_state)
 {
     size_t total = wal_put_record(dst, WAL_RECORD_HARD_STATE, WAL_HARD_STATE_BYTES);
 
-    ms_le_put_u64(dst + WAL_RECORD_BYTES, hard_state->term);
-    ms_le_put_u64(dst + WAL_RECORD_BYTES + 8, hard_state->vote);
-    ms_le_put_u64(dst + WAL_RECORD_BYTES + 16, hard_state->commit);
+    ms_le_put_u64(dst + WAL_RECORD_HEADER_BYTES, hard_state->term);
+    ms_le_put_u64(dst + WAL_RECORD_HEADER_BYTES + 8, hard_state->vote);
+    ms_le_put_u64(dst + WAL_RECORD_HEADER_BYTES + 16, hard_state->commit);
     return total;
 }
 
@@ -121,9 +121,9 @@ size_t wal_put_conf(uint8_t *dst, raft_index index, const uint8_t *conf, size_t 
 {
     size_t total = wal_put_record(dst, WAL_RECORD_CONF, WAL_CONF_BYTES + conf_bytes);
 
-    ms_le_put_u64(dst + WAL_RECORD_BYTES, index);
+    ms_le_put_u64(dst + WAL_RECORD_HEADER_BYTES, index);
     if (conf_bytes > 0) {
-        memcpy(dst + WAL_RECORD_BYTES + WAL_CONF_BYTES, conf, conf_bytes);
+        memcpy(dst + WAL_RECORD_HEADER_BYTES + WAL_CONF_BYTES, conf, conf_bytes);
     }
     return total;
 }
@@ -133,8 +133,8 @@ size_t wal_put_position(uint8_t *dst, enum wal_record_type type, raft_index inde
     size_t total = wal_put_record(dst, type, WAL_POSITION_BYTES);
 
     assert(type == WAL_RECORD_SNAPSHOT || type == WAL_RECORD_COMPACT || type == WAL_RECORD_RESET);
-    ms_le_put_u64(dst + WAL_RECORD_BYTES, index);
-    ms_le_put_u64(dst + WAL_RECORD_BYTES + 8, term);
+    ms_le_put_u64(dst + WAL_RECORD_HEADER_BYTES, index);
+    ms_le_put_u64(dst + WAL_RECORD_HEADER_BYTES + 8, term);
     return total;
 }
 
@@ -142,7 +142,7 @@ size_t wal_batch_finish(uint8_t *batch, size_t payload_bytes, const struct wal_h
                       uint64_t number)
 {
     size_t len_bytes = WAL_BATCH_HEADER_BYTES + payload_bytes;
-    size_t total = wal_blocks_up(len_bytes);
+    size_t total = wal_round_to_blocks(len_bytes);
 
     assert(payload_bytes <= UINT32_MAX);
     ms_le_put_u32(batch + WAL_BATCH_MAGIC_AT, WAL_BATCH_MAGIC);
@@ -220,7 +220,7 @@ static int wal_decode_entry(const uint8_t *body, size_t body_bytes, struct log_e
 }
 
 static int wal_decode_body(uint32_t type, const uint8_t *body, size_t body_bytes,
-                           struct wal_item *out)
+                           struct wal_record *out)
 {
     /* A number from the disk, not one of ours: everything unknown falls through to the end. */
     switch (type) {
@@ -257,8 +257,8 @@ static int wal_decode_body(uint32_t type, const uint8_t *body, size_t body_bytes
     return MS_ECORRUPT;
 }
 
-int wal_item_next(const uint8_t *payload, size_t payload_bytes, size_t *offset,
-                  struct wal_item *out)
+int wal_record_next(const uint8_t *payload, size_t payload_bytes, size_t *offset,
+                  struct wal_record *out)
 {
     const uint8_t *record = payload + *offset;
     size_t rest = payload_bytes - *offset;
@@ -270,7 +270,7 @@ int wal_item_next(const uint8_t *payload, size_t payload_bytes, size_t *offset,
     if (rest == 0) {
         return MS_ENOENT;
     }
-    if (rest < WAL_RECORD_BYTES) {
+    if (rest < WAL_RECORD_HEADER_BYTES) {
         return MS_ECORRUPT;
     }
     type = ms_le_get_u32(record);
@@ -278,7 +278,7 @@ int wal_item_next(const uint8_t *payload, size_t payload_bytes, size_t *offset,
     if (body_bytes == 0 || wal_record_bytes(body_bytes) > rest) {
         return MS_ECORRUPT;
     }
-    rc = wal_decode_body(type, record + WAL_RECORD_BYTES, body_bytes, out);
+    rc = wal_decode_body(type, record + WAL_RECORD_HEADER_BYTES, body_bytes, out);
     if (rc == MS_OK) {
         out->type = (enum wal_record_type)type;
         *offset += wal_record_bytes(body_bytes);

@@ -47,14 +47,14 @@
 #define WAL_FORMAT             1
 #define WAL_BLOCK_BYTES        DISK_BLOCK_BYTES
 #define WAL_BATCH_HEADER_BYTES 32u
-#define WAL_RECORD_BYTES       8u
+#define WAL_RECORD_HEADER_BYTES       8u
 #define WAL_ENTRY_BYTES        24u
 
 struct wal_header {
     uint64_t sequence;
     uint64_t salt;
     uint64_t size_bytes;
-    bool used_before; /* what lies behind the last batch is not zeros */
+    bool recycled; /* what lies behind the last batch is not zeros */
 };
 
 enum wal_record_type {
@@ -78,7 +78,7 @@ struct wal_segment_checkpoint {
 #define WAL_CHECKPOINT_BYTES 104u
 
 /* A decoded record with its body; pointers are into the batch. */
-struct wal_item {
+struct wal_record {
     enum wal_record_type type;
     union {
         struct wal_segment_checkpoint checkpoint;
@@ -97,7 +97,7 @@ struct wal_item {
 };
 
 /* Rounds up to whole blocks. */
-static inline uint64_t wal_blocks_up(uint64_t len_bytes)
+static inline uint64_t wal_round_to_blocks(uint64_t len_bytes)
 {
     return (len_bytes + WAL_BLOCK_BYTES - 1) / WAL_BLOCK_BYTES * WAL_BLOCK_BYTES;
 }
@@ -105,7 +105,7 @@ static inline uint64_t wal_blocks_up(uint64_t len_bytes)
 /* Bytes that a record with such a body takes. */
 static inline size_t wal_record_bytes(size_t body_bytes)
 {
-    return WAL_RECORD_BYTES + (body_bytes + 7) / 8 * 8;
+    return WAL_RECORD_HEADER_BYTES + (body_bytes + 7) / 8 * 8;
 }
 
 /* block is WAL_BLOCK_BYTES long. */
@@ -148,7 +148,7 @@ bool wal_batch_valid(const uint8_t *batch, size_t len_bytes, const struct wal_he
  * The record at *offset of a payload, decoded; *offset moves behind it. MS_ENOENT: the payload ends
  * here; MS_ECORRUPT: no record that this format knows.
  */
-int wal_item_next(const uint8_t *payload, size_t payload_bytes, size_t *offset,
-                  struct wal_item *out);
+int wal_record_next(const uint8_t *payload, size_t payload_bytes, size_t *offset,
+                  struct wal_record *out);
 
 #endif

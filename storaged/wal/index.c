@@ -13,7 +13,7 @@ void wal_state_init(struct log_state *state)
     *state = (struct log_state){.first_index = 1};
 }
 
-static int state_take_entry(struct log_state *state, const struct log_entry *entry,
+static int apply_entry(struct log_state *state, const struct log_entry *entry,
                             struct ms_err *err)
 {
     if (entry->index < state->first_index || entry->index > state->last_index + 1) {
@@ -21,13 +21,13 @@ static int state_take_entry(struct log_state *state, const struct log_entry *ent
                           "entry %" PRIu64 " does not follow a log of %" PRIu64 " to %" PRIu64,
                           entry->index, state->first_index, state->last_index);
     }
-    state->cuts += entry->index <= state->last_index;
+    state->truncations += entry->index <= state->last_index;
     state->last_index = entry->index;
     state->last_term = entry->term;
     return MS_OK;
 }
 
-static int state_take_opening(const struct log_state *state, const struct log_state *recorded,
+static int verify_checkpoint(const struct log_state *state, const struct log_state *recorded,
                               struct ms_err *err)
 {
     /* Compared number by number: the structs have no padding, but need not stay so. */
@@ -45,49 +45,49 @@ static int state_take_opening(const struct log_state *state, const struct log_st
     return MS_OK;
 }
 
-int wal_state_apply(struct log_state *state, const struct wal_item *item, struct ms_err *err)
+int wal_state_apply(struct log_state *state, const struct wal_record *record, struct ms_err *err)
 {
-    switch (item->type) {
+    switch (record->type) {
     case WAL_RECORD_CHECKPOINT:
-        return state_take_opening(state, &item->checkpoint.state, err);
+        return verify_checkpoint(state, &record->checkpoint.state, err);
     case WAL_RECORD_ENTRY:
-        return state_take_entry(state, &item->entry, err);
+        return apply_entry(state, &record->entry, err);
     case WAL_RECORD_HARD_STATE:
-        state->hard_state = item->hard_state;
+        state->hard_state = record->hard_state;
         return MS_OK;
     case WAL_RECORD_CONF:
         return MS_OK;
     case WAL_RECORD_SNAPSHOT:
-        if (item->position.index < state->snapshot_index || item->position.index > state->last_index) {
+        if (record->position.index < state->snapshot_index || record->position.index > state->last_index) {
             break;
         }
-        state->snapshot_index = item->position.index;
-        state->snapshot_term = item->position.term;
+        state->snapshot_index = record->position.index;
+        state->snapshot_term = record->position.term;
         return MS_OK;
     case WAL_RECORD_COMPACT:
-        if (item->position.index < state->first_index || item->position.index > state->last_index) {
+        if (record->position.index < state->first_index || record->position.index > state->last_index) {
             break;
         }
-        state->first_index = item->position.index + 1;
-        state->compacted_term = item->position.term;
+        state->first_index = record->position.index + 1;
+        state->compacted_term = record->position.term;
         return MS_OK;
     case WAL_RECORD_RESET:
         /* The last index there can be leaves none for what comes next. */
-        if (item->position.index < state->snapshot_index || item->position.index == UINT64_MAX) {
+        if (record->position.index < state->snapshot_index || record->position.index == UINT64_MAX) {
             break;
         }
-        state->cuts++;
-        state->first_index = item->position.index + 1;
-        state->last_index = item->position.index;
-        state->last_term = item->position.term;
-        state->compacted_term = item->position.term;
-        state->snapshot_index = item->position.index;
-        state->snapshot_term = item->position.term;
+        state->truncations++;
+        state->first_index = record->position.index + 1;
+        state->last_index = record->position.index;
+        state->last_term = record->position.term;
+        state->compacted_term = record->position.term;
+        state->snapshot_index = record->position.index;
+        state->snapshot_term = record->position.term;
         return MS_OK;
     }
     return ms_err_set(err, MS_ECORRUPT, 0,
                       "mark %d at entry %" PRIu64 " does not fit a log of %" PRIu64 " to %" PRIu64,
-                      (int)item->type, item->position.index, state->first_index, state->last_index);
+                      (int)record->type, record->position.index, state->first_index, state->last_index);
 }
 
 void wal_summary_add_entries(struct wal_summary *summary, raft_index first, uint64_t count)
@@ -109,23 +109,23 @@ void wal_summary_add_entries(struct wal_summary *summary, raft_index first, uint
 int wal_batch_apply(const struct wal_batch *batch, struct log_state *state,
                    struct wal_summary *summary, struct ms_err *err)
 {
-    struct wal_item item;
+    struct wal_record record;
     size_t offset = 0;
     int rc;
 
     memset(summary, 0, sizeof(*summary));
-    while ((rc = wal_item_next(batch->payload, batch->payload_bytes, &offset, &item)) == MS_OK) {
-        rc = state != NULL ? wal_state_apply(state, &item, err) : MS_OK;
+    while ((rc = wal_record_next(batch->payload, batch->payload_bytes, &offset, &record)) == MS_OK) {
+        rc = state != NULL ? wal_state_apply(state, &record, err) : MS_OK;
         if (rc != MS_OK) {
             return rc;
         }
-        if (item.type == WAL_RECORD_ENTRY) {
-            wal_summary_add_entries(summary, item.entry.index, 1);
-        } else if (item.type == WAL_RECORD_CONF) {
+        if (record.type == WAL_RECORD_ENTRY) {
+            wal_summary_add_entries(summary, record.entry.index, 1);
+        } else if (record.type == WAL_RECORD_CONF) {
             if (summary->conf_count == WAL_BATCH_CONFS_MAX) {
                 return ms_err_set(err, MS_ECORRUPT, 0, "too many configurations in a batch");
             }
-            summary->confs[summary->conf_count++] = item.conf.index;
+            summary->confs[summary->conf_count++] = record.conf.index;
         }
     }
     if (rc != MS_ENOENT) {
@@ -136,77 +136,77 @@ int wal_batch_apply(const struct wal_batch *batch, struct log_state *state,
 
 static int grow(void **array, size_t *capacity, size_t wanted, size_t element_bytes, struct ms_err *err)
 {
-    size_t more = *capacity == 0 ? 64 : *capacity * 2;
+    size_t new_capacity = *capacity == 0 ? 64 : *capacity * 2;
     void *grown;
 
     if (wanted <= *capacity) {
         return MS_OK;
     }
-    if (more < wanted) {
-        more = wanted;
+    if (new_capacity < wanted) {
+        new_capacity = wanted;
     }
-    grown = reallocarray(*array, more, element_bytes);
+    grown = reallocarray(*array, new_capacity, element_bytes);
     if (grown == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "memory for the index of a segment");
     }
     *array = grown;
-    *capacity = more;
+    *capacity = new_capacity;
     return MS_OK;
 }
 
-int wal_directory_reserve(struct wal_directory *directory, struct ms_err *err)
+int wal_index_reserve(struct wal_index *segment_index, struct ms_err *err)
 {
-    void *places = directory->places;
-    void *confs = directory->confs;
-    int rc = grow(&places, &directory->location_capacity, directory->location_count + 1,
-                  sizeof(*directory->places), err);
+    void *places = segment_index->locations;
+    void *confs = segment_index->confs;
+    int rc = grow(&places, &segment_index->location_capacity, segment_index->location_count + 1,
+                  sizeof(*segment_index->locations), err);
 
-    directory->places = places;
+    segment_index->locations = places;
     if (rc == MS_OK) {
-        rc = grow(&confs, &directory->conf_capacity, directory->conf_count + WAL_BATCH_CONFS_MAX,
-                  sizeof(*directory->confs), err);
-        directory->confs = confs;
+        rc = grow(&confs, &segment_index->conf_capacity, segment_index->conf_count + WAL_BATCH_CONFS_MAX,
+                  sizeof(*segment_index->confs), err);
+        segment_index->confs = confs;
     }
     return rc;
 }
 
-void wal_directory_add(struct wal_directory *directory, const struct wal_summary *summary,
+void wal_index_add(struct wal_index *segment_index, const struct wal_summary *summary,
                        uint64_t offset)
 {
     uint32_t block = (uint32_t)(offset / WAL_BLOCK_BYTES);
 
     if (summary->lowest != 0) {
-        while (directory->location_count > 0 &&
-               directory->places[directory->location_count - 1].lowest >= summary->lowest) {
-            directory->location_count--;
+        while (segment_index->location_count > 0 &&
+               segment_index->locations[segment_index->location_count - 1].lowest >= summary->lowest) {
+            segment_index->location_count--;
         }
-        assert(directory->location_count < directory->location_capacity);
-        directory->places[directory->location_count++] =
+        assert(segment_index->location_count < segment_index->location_capacity);
+        segment_index->locations[segment_index->location_count++] =
             (struct wal_batch_location){.lowest = summary->lowest, .block = block};
     }
-    assert(directory->conf_count + summary->conf_count <= directory->conf_capacity);
+    assert(segment_index->conf_count + summary->conf_count <= segment_index->conf_capacity);
     for (size_t i = 0; i < summary->conf_count; i++) {
-        directory->confs[directory->conf_count++] =
+        segment_index->confs[segment_index->conf_count++] =
             (struct wal_conf_location){.index = summary->confs[i], .block = block};
     }
 }
 
-void wal_directory_fini(struct wal_directory *directory)
+void wal_index_fini(struct wal_index *segment_index)
 {
-    free(directory->places);
-    free(directory->confs);
-    memset(directory, 0, sizeof(*directory));
+    free(segment_index->locations);
+    free(segment_index->confs);
+    memset(segment_index, 0, sizeof(*segment_index));
 }
 
-bool wal_directory_find(const struct wal_directory *directory, raft_index index, uint64_t *offset)
+bool wal_index_find(const struct wal_index *segment_index, raft_index index, uint64_t *offset)
 {
     size_t low = 0;
-    size_t high = directory->location_count;
+    size_t high = segment_index->location_count;
 
     while (low < high) {
         size_t middle = low + (high - low) / 2;
 
-        if (directory->places[middle].lowest <= index) {
+        if (segment_index->locations[middle].lowest <= index) {
             low = middle + 1;
         } else {
             high = middle;
@@ -215,12 +215,12 @@ bool wal_directory_find(const struct wal_directory *directory, raft_index index,
     if (low == 0) {
         return false;
     }
-    *offset = (uint64_t)directory->places[low - 1].block * WAL_BLOCK_BYTES;
+    *offset = (uint64_t)segment_index->locations[low - 1].block * WAL_BLOCK_BYTES;
     return true;
 }
 
 /* The lowest index of an entry in batches behind the block; UINT64_MAX: none has any. */
-static raft_index lowest_after(const struct wal_directory *directory, uint32_t block)
+static raft_index lowest_after(const struct wal_index *directory, uint32_t block)
 {
     size_t low = 0;
     size_t high = directory->location_count;
@@ -228,26 +228,26 @@ static raft_index lowest_after(const struct wal_directory *directory, uint32_t b
     while (low < high) {
         size_t middle = low + (high - low) / 2;
 
-        if (directory->places[middle].block <= block) {
+        if (directory->locations[middle].block <= block) {
             low = middle + 1;
         } else {
             high = middle;
         }
     }
     /* What was left out of the places was replaced by one that starts no higher. */
-    return low < directory->location_count ? directory->places[low].lowest : UINT64_MAX;
+    return low < directory->location_count ? directory->locations[low].lowest : UINT64_MAX;
 }
 
-bool wal_directory_find_conf(const struct wal_directory *directory, raft_index low, raft_index high,
+bool wal_index_find_conf(const struct wal_index *segment_index, raft_index low, raft_index high,
                              raft_index *index, uint64_t *offset)
 {
     bool any = false;
 
-    for (size_t i = 0; i < directory->conf_count; i++) {
-        const struct wal_conf_location *location = &directory->confs[i];
+    for (size_t i = 0; i < segment_index->conf_count; i++) {
+        const struct wal_conf_location *location = &segment_index->confs[i];
 
         if (location->index >= low && location->index <= high && (!any || location->index >= *index) &&
-            lowest_after(directory, location->block) > location->index) {
+            lowest_after(segment_index, location->block) > location->index) {
             *index = location->index;
             *offset = (uint64_t)location->block * WAL_BLOCK_BYTES;
             any = true;

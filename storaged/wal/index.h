@@ -35,8 +35,8 @@ struct wal_conf_location {
  * that later ones in the segment replace whole is left out. So the entry at index, if it is this
  * segment's to answer, is in the last place whose lowest is not above it.
  */
-struct wal_directory {
-    struct wal_batch_location *places;
+struct wal_index {
+    struct wal_batch_location *locations;
     size_t location_count;
     size_t location_capacity;
     struct wal_conf_location *confs; /* in the order of the log */
@@ -65,7 +65,7 @@ void wal_state_init(struct log_state *state);
  * Takes one record into the state. MS_ECORRUPT: it cannot follow what the state says (err names the
  * numbers, not the place). An OPENING must repeat the state exactly.
  */
-int wal_state_apply(struct log_state *state, const struct wal_item *item, struct ms_err *err);
+int wal_state_apply(struct log_state *state, const struct wal_record *record, struct ms_err *err);
 
 /*
  * Takes all records of a batch into the state (NULL: they are not checked against one) and sums the
@@ -75,19 +75,19 @@ int wal_batch_apply(const struct wal_batch *batch, struct log_state *state,
                    struct wal_summary *summary, struct ms_err *err);
 
 /* Makes room for one more batch, so that the add that follows cannot fail. */
-int wal_directory_reserve(struct wal_directory *directory, struct ms_err *err);
-void wal_directory_add(struct wal_directory *directory, const struct wal_summary *summary,
+int wal_index_reserve(struct wal_index *segment_index, struct ms_err *err);
+void wal_index_add(struct wal_index *segment_index, const struct wal_summary *summary,
                        uint64_t offset);
-void wal_directory_fini(struct wal_directory *directory);
+void wal_index_fini(struct wal_index *segment_index);
 
 /* The offset of the batch that holds index. False: none does. */
-bool wal_directory_find(const struct wal_directory *directory, raft_index index, uint64_t *offset);
+bool wal_index_find(const struct wal_index *segment_index, raft_index index, uint64_t *offset);
 
 /*
  * The configuration that counts among those for indices in [low, high]: of the highest index, the
  * last one, unless entries that were written later replace that index. False: none.
  */
-bool wal_directory_find_conf(const struct wal_directory *directory, raft_index low, raft_index high,
+bool wal_index_find_conf(const struct wal_index *segment_index, raft_index low, raft_index high,
                              raft_index *index, uint64_t *offset);
 
 #endif

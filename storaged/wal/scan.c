@@ -108,7 +108,7 @@ int wal_scan_batch(struct wal_window *window, const struct wal_header *segment, 
     *out = (struct wal_batch){
         .number = number,
         .offset = offset,
-        .end = offset + wal_blocks_up(len_bytes),
+        .end = offset + wal_round_to_blocks(len_bytes),
         .payload = start + WAL_BATCH_HEADER_BYTES,
         .payload_bytes = len_bytes - WAL_BATCH_HEADER_BYTES,
     };
@@ -134,7 +134,7 @@ static int scan_is_torn(struct wal_window *window, const struct wal_header *segm
     if (rc == MS_OK) {
         /* In a file that was used before anything may lie here, so only our own head counts. */
         *torn = wal_batch_peek(block, segment, &number, &len_bytes) ||
-                (!segment->used_before && memcmp(block, zeros, WAL_BLOCK_BYTES) != 0) ||
+                (!segment->recycled && memcmp(block, zeros, WAL_BLOCK_BYTES) != 0) ||
                 window->file_bytes < segment->size_bytes;
     }
     return rc;

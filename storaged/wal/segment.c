@@ -24,7 +24,7 @@ void wal_segment_name(uint64_t sequence, char name[WAL_NAME_BYTES])
     (void)snprintf(name, WAL_NAME_BYTES, "%016" PRIx64 WAL_SUFFIX, sequence);
 }
 
-int wal_segment_fault(struct ms_err *err, int status, uint64_t sequence, uint64_t offset,
+int wal_segment_error(struct ms_err *err, int status, uint64_t sequence, uint64_t offset,
                       const char *text)
 {
     char name[WAL_NAME_BYTES];
@@ -100,7 +100,7 @@ static int segment_write_header(const struct wal_disk *disk, int fd,
     return rc;
 }
 
-int wal_segment_make(const struct wal_disk *disk, uint64_t sequence, const char *recycle,
+int wal_segment_create(const struct wal_disk *disk, uint64_t sequence, const char *recycle,
                      struct wal_header *out, struct ms_err *err)
 {
     const char *name = recycle != NULL ? recycle : WAL_NEW_NAME;
@@ -108,7 +108,7 @@ int wal_segment_make(const struct wal_disk *disk, uint64_t sequence, const char 
     struct wal_header header = {
         .sequence = sequence,
         .size_bytes = disk->segment_bytes,
-        .used_before = recycle != NULL,
+        .recycled = recycle != NULL,
     };
     char final[WAL_NAME_BYTES];
     int rc = MS_OK;
@@ -165,7 +165,7 @@ out:
     return rc;
 }
 
-int wal_segment_give_up(const struct wal_disk *disk, uint64_t sequence, char name[WAL_NAME_BYTES],
+int wal_segment_retire(const struct wal_disk *disk, uint64_t sequence, char name[WAL_NAME_BYTES],
                         struct ms_err *err)
 {
     char from[WAL_NAME_BYTES];
@@ -211,7 +211,7 @@ int wal_segment_open_read(const struct wal_disk *disk, uint64_t sequence, int *o
     return segment_open(disk, sequence, O_RDONLY, out_fd, err);
 }
 
-int wal_segment_refill(const struct wal_disk *disk, int fd, const struct wal_header *header,
+int wal_segment_zero_fill(const struct wal_disk *disk, int fd, const struct wal_header *header,
                        uint64_t from_offset, struct ms_err *err)
 {
     char name[WAL_NAME_BYTES];

@@ -31,7 +31,7 @@ void wal_segment_name(uint64_t sequence, char name[WAL_NAME_BYTES]);
  * Fills *err with a fault found in a segment: its name, the offset, and what was wrong (text).
  * Returns status.
  */
-int wal_segment_fault(struct ms_err *err, int status, uint64_t sequence, uint64_t offset,
+int wal_segment_error(struct ms_err *err, int status, uint64_t sequence, uint64_t offset,
                       const char *text);
 
 /* True if name is exactly what wal_segment_name makes of a sequence. */
@@ -44,14 +44,14 @@ bool wal_segment_is_temporary(const char *name);
  * Makes a segment: a new file of zeros, or out of the given-up file named recycle (NULL: none).
  * Durable with its name on MS_OK; nothing new is left behind otherwise. MS_ENOSPC: no room.
  */
-int wal_segment_make(const struct wal_disk *disk, uint64_t sequence, const char *recycle,
+int wal_segment_create(const struct wal_disk *disk, uint64_t sequence, const char *recycle,
                      struct wal_header *out, struct ms_err *err);
 
 /*
  * Gives up a segment whose content is no longer needed: renames it for later use and tells the new
  * name. MS_ENOENT: there is no such segment.
  */
-int wal_segment_give_up(const struct wal_disk *disk, uint64_t sequence, char name[WAL_NAME_BYTES],
+int wal_segment_retire(const struct wal_disk *disk, uint64_t sequence, char name[WAL_NAME_BYTES],
                         struct ms_err *err);
 
 /* Opens a segment for durable writes. The caller owns *out_fd. */
@@ -66,7 +66,7 @@ int wal_segment_open_read(const struct wal_disk *disk, uint64_t sequence, int *o
  * Brings a file that is shorter than its header says back to its size: zeros from the block in
  * which it ends on. fd is open for durable writes. MS_ENOSPC, MS_EIO.
  */
-int wal_segment_refill(const struct wal_disk *disk, int fd, const struct wal_header *header,
+int wal_segment_zero_fill(const struct wal_disk *disk, int fd, const struct wal_header *header,
                        uint64_t from_offset, struct ms_err *err);
 
 #endif

@@ -5,11 +5,11 @@
 
 #include <stdio.h>
 
-static char *join(const char *start, const char *text, const char *remarks)
+static char *join(const char *start, const char *text, const char *notices)
 {
     char *response = NULL;
 
-    if (asprintf(&response, "%s%s%s%s\n\n", start, text, remarks[0] != '\0' ? "; " : "", remarks) <
+    if (asprintf(&response, "%s%s%s%s\n\n", start, text, notices[0] != '\0' ? "; " : "", notices) <
         0) {
         return NULL;
     }
@@ -21,12 +21,12 @@ static char *join(const char *start, const char *text, const char *remarks)
     return response;
 }
 
-char *admin_response_text(const char *text, const char *remarks)
+char *admin_response_text(const char *text, const char *notices)
 {
-    return join("", text, remarks);
+    return join("", text, notices);
 }
 
-char *admin_response_error(const char *text, const char *remarks)
+char *admin_response_error(const char *text, const char *notices)
 {
-    return join("error: ", text, remarks);
+    return join("error: ", text, notices);
 }

@@ -19,9 +19,9 @@
 
 struct backup_copy {
     uv_work_t work;              /* first: a callback gets its address, and so finds the copy */
-    struct ms_handover handover; /* to the thread, and back */
+    struct ms_tsan_sync handoff; /* to the thread, and back */
     struct client *client;       /* NULL: it has left */
-    atomic_bool cancelled;
+    atomic_bool canceled;
     int fd; /* owned */
     struct ms_control_snapshot_taken taken;
     char path[MS_CONFIG_PATH_BYTES];
@@ -53,16 +53,16 @@ static void take_snapshot(struct client *client, raft_index min_index)
 static void request_read_index(struct client *client)
 {
     struct admin *admin = client->admin;
-    struct ms_read_index question = {.request = ++admin->last_request};
+    struct ms_read_index request = {.request = ++admin->last_request};
     struct ms_err err = {0};
 
-    if (admin->actions.request_read_index(admin->ctx, &question, &err) != MS_OK) {
+    if (admin->actions.request_read_index(admin->ctx, &request, &err) != MS_OK) {
         admin_reply_error(client, err.text);
         return;
     }
     client->snapshot.stage = SNAPSHOT_INDEX;
-    client->snapshot.request = question.request;
-    admin_set_deadline(client, question.deadline_ns);
+    client->snapshot.request = request.request;
+    admin_set_deadline(client, request.deadline_ns);
 }
 
 void admin_snapshot_begin(struct client *client)
@@ -166,13 +166,13 @@ static bool send_first_byte(struct client *client, const char *response, int fd)
                              .msg_iovlen = 1,
                              .msg_control = control.bytes,
                              .msg_controllen = sizeof(control.bytes)};
-    struct cmsghdr *part = CMSG_FIRSTHDR(&message);
+    struct cmsghdr *cmsg = CMSG_FIRSTHDR(&message);
     uv_os_fd_t socket_fd;
 
-    part->cmsg_level = SOL_SOCKET;
-    part->cmsg_type = SCM_RIGHTS;
-    part->cmsg_len = CMSG_LEN(sizeof(int));
-    memcpy(CMSG_DATA(part), &fd, sizeof(int));
+    cmsg->cmsg_level = SOL_SOCKET;
+    cmsg->cmsg_type = SCM_RIGHTS;
+    cmsg->cmsg_len = CMSG_LEN(sizeof(int));
+    memcpy(CMSG_DATA(cmsg), &fd, sizeof(int));
     return uv_fileno((uv_handle_t *)&client->pipe, &socket_fd) == 0 &&
            sendmsg(socket_fd, &message, MSG_NOSIGNAL | MSG_DONTWAIT) == 1;
 }
@@ -195,24 +195,24 @@ static void send_descriptor(struct client *client, const struct ms_control_snaps
 
 /* ---- into a file ---------------------------------------------------------------------------- */
 
-static bool go_on(void *ctx, uint64_t done_bytes)
+static bool should_continue(void *ctx, uint64_t done_bytes)
 {
     const struct backup_copy *copy = ctx;
 
     (void)done_bytes;
-    return !atomic_load_explicit(&copy->cancelled, memory_order_relaxed);
+    return !atomic_load_explicit(&copy->canceled, memory_order_relaxed);
 }
 
 /* In a thread of the loop's pool. */
 static void on_copy(uv_work_t *work)
 {
     struct backup_copy *copy = (struct backup_copy *)work;
-    const struct backup_file_progress progress = {.go_on = go_on, .ctx = copy};
+    const struct backup_file_progress progress = {.should_continue = should_continue, .ctx = copy};
 
-    ms_handover_take(&copy->handover);
+    ms_tsan_acquire(&copy->handoff);
     copy->status =
         backup_file_write(copy->fd, copy->taken.size_bytes, copy->path, &progress, &copy->err);
-    ms_handover_give(&copy->handover);
+    ms_tsan_release(&copy->handoff);
 }
 
 static void on_copied(uv_work_t *work, int status)
@@ -220,7 +220,7 @@ static void on_copied(uv_work_t *work, int status)
     struct backup_copy *copy = (struct backup_copy *)work;
     struct client *client = copy->client;
 
-    ms_handover_take(&copy->handover);
+    ms_tsan_acquire(&copy->handoff);
     (void)status; /* it is never taken back once it was queued */
     if (client != NULL && copy->status == MS_OK) {
         admin_reply(client, admin_backup_response(&client->request, &copy->taken));
@@ -242,7 +242,7 @@ static void write_file(struct client *client, const struct ms_control_snapshot_t
         copy->fd = fd;
         copy->taken = *taken;
         memcpy(copy->path, client->request.backup_file, sizeof(copy->path));
-        ms_handover_give(&copy->handover);
+        ms_tsan_release(&copy->handoff);
         rc = uv_queue_work(client->pipe.loop, &copy->work, on_copy, on_copied);
     }
     if (rc != 0) {
@@ -273,12 +273,12 @@ void admin_on_snapshot_taken(struct admin *admin, const struct ms_control_snapsh
     (void)close(fd);
 }
 
-void admin_snapshot_forget(struct client *client)
+void admin_snapshot_cancel(struct client *client)
 {
     struct backup_copy *copy = client->snapshot.copy;
 
     if (copy != NULL) {
-        atomic_store(&copy->cancelled, true);
+        atomic_store(&copy->canceled, true);
         copy->client = NULL;
     }
 }

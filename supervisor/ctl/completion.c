@@ -58,27 +58,27 @@ static void print_commands(void)
     for (const struct ctl_command *command = ctl_commands; command->syntax.name != NULL;
          command++) {
         const char *name = command->syntax.name;
-        const char *verb = command->syntax.verb;
+        const char *subcommand = command->syntax.subcommand;
 
         if (command == ctl_command_named(name)) {
             (void)printf("_metastore_words[metastorectl]+=' %s'\n", name);
         }
         (void)printf("_metastore_words['metastorectl %s']+='", name);
-        if (verb != NULL) {
-            (void)printf(" %s'\n_metastore_words['metastorectl %s %s']='", verb, name, verb);
+        if (subcommand != NULL) {
+            (void)printf(" %s'\n_metastore_words['metastorectl %s %s']='", subcommand, name, subcommand);
         }
         print_flags(command->syntax.options);
     }
 }
 
-static void print_shapes(void)
+static void print_metavars(void)
 {
     for (enum option_id id = 0; id < OPTION_END; id++) {
         const struct option_row *row = options_row(id);
 
-        (void)printf("_metastore_shapes['metastorectl %s']='%s'\n", row->flag, row->shape);
+        (void)printf("_metastore_shapes['metastorectl %s']='%s'\n", row->flag, row->metavar);
         if (row->letter != 0) {
-            (void)printf("_metastore_shapes['metastorectl -%c']='%s'\n", row->letter, row->shape);
+            (void)printf("_metastore_shapes['metastorectl -%c']='%s'\n", row->letter, row->metavar);
         }
     }
 }
@@ -91,7 +91,7 @@ static void print_node_options(void)
     for (size_t i = 0; (option = ms_option_at(i)) != NULL; i++) {
         if ((option->traits & MS_OPTION_HIDDEN) == 0) {
             (void)printf("_metastore_words[metastore]+=' --%s'\n", option->name);
-            (void)printf("_metastore_shapes['metastore --%s']='%s'\n", option->name, option->shape);
+            (void)printf("_metastore_shapes['metastore --%s']='%s'\n", option->name, option->metavar);
         }
     }
 }
@@ -103,7 +103,7 @@ int ctl_completion(const struct arguments *arguments)
         "# Made by 'metastorectl completion bash': what may follow which words and options.\n"
         "declare -gA _metastore_words=() _metastore_shapes=()");
     print_commands();
-    print_shapes();
+    print_metavars();
     print_node_options();
     (void)fputs(function, stdout);
     return ctl_manual_end();

@@ -53,10 +53,10 @@ static void print_options(uint64_t options)
             continue;
         }
         width = row->letter != 0 ? printf("  -%c, ", row->letter) : printf("      ");
-        width += printf("%s %s", row->flag, row->shape);
+        width += printf("%s %s", row->flag, row->metavar);
         (void)printf("%*s %s", LEFT_WIDTH - width, "", row->help);
-        if (row->fallback != NULL) {
-            (void)printf(" (default %s)", row->fallback);
+        if (row->default_value != NULL) {
+            (void)printf(" (default %s)", row->default_value);
         }
         if (row->variable != NULL) {
             (void)printf(" [%s]", row->variable);

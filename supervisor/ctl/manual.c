@@ -46,10 +46,10 @@ static void print_options(uint64_t options)
             (void)printf("\\fB\\-%c\\fR, ", row->letter);
         }
         print("\\fB", row->flag, "\\fR ");
-        print("\\fI", row->shape, "\\fR\n");
+        print("\\fI", row->metavar, "\\fR\n");
         print("", row->help, "\n");
-        if (row->fallback != NULL) {
-            print("(default ", row->fallback, ")\n");
+        if (row->default_value != NULL) {
+            print("(default ", row->default_value, ")\n");
         }
         if (row->variable != NULL) {
             print("[\\fB", row->variable, "\\fR]\n");
@@ -99,7 +99,7 @@ int ctl_manual(const struct arguments *arguments)
     return ctl_manual_end();
 }
 
-int ctl_manual_of_node(const struct arguments *arguments)
+int ctl_node_manual(const struct arguments *arguments)
 {
     const struct ms_option *option;
 
@@ -113,10 +113,10 @@ int ctl_manual_of_node(const struct arguments *arguments)
             continue;
         }
         print(".TP\n\\fB\\-\\-", option->name, "\\fR ");
-        print("\\fI", option->shape, "\\fR\n");
+        print("\\fI", option->metavar, "\\fR\n");
         print("", option->help, "\n");
-        if (option->fallback[0] != '\0') {
-            print("(default ", option->fallback, ")\n");
+        if (option->default_value[0] != '\0') {
+            print("(default ", option->default_value, ")\n");
         }
         if ((option->traits & (MS_OPTION_RELOADS | MS_OPTION_TLS)) != 0) {
             (void)puts("[reloads]");

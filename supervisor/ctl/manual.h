@@ -11,7 +11,7 @@
 int ctl_help(const struct ctl_command *command);
 
 int ctl_manual(const struct arguments *arguments);
-int ctl_manual_of_node(const struct arguments *arguments);
+int ctl_node_manual(const struct arguments *arguments);
 int ctl_completion(const struct arguments *arguments);
 
 /* Ends the output of any of them. */

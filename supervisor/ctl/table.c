@@ -12,11 +12,11 @@
 
 #define ANY        ARGUMENTS_MAX
 #define READ_OPTIONS    (OPTIONS_DATA | OPTION(REVISION) | OPTION(LOCAL))
-#define CONTENDING (OPTIONS_DATA | OPTION(TTL) | OPTION(WAIT))
+#define LOCK_OPTIONS (OPTIONS_DATA | OPTION(TTL) | OPTION(WAIT))
 
 /* The node judges the words of its commands itself. */
-#define ADMIN_COMMAND(name, verb, min, max, usage, help, function)           \
-    {{name, verb, 0, ANY, usage, .options = OPTIONS_NODE | OPTION(LEARNER)}, \
+#define ADMIN_COMMAND(name, subcommand, min, max, usage, help, function)           \
+    {{name, subcommand, 0, ANY, usage, .options = OPTIONS_NODE | OPTION(LEARNER)}, \
      help,                                                                   \
      .run = ctl_admin},
 
@@ -79,7 +79,7 @@ const struct ctl_command ctl_commands[] = {
     {{"lease", "revoke", 1, 1, "lease revoke ID", .options = OPTIONS_DATA},
      "end a lease and delete its keys",
      .run_data = ctl_lease_revoke},
-    {{"lock", NULL, 1, 1, "lock NAME [-- COMMAND]", CONTENDING, .takes_program = true},
+    {{"lock", NULL, 1, 1, "lock NAME [-- COMMAND]", LOCK_OPTIONS, .takes_program = true},
      "hold a lock while a command runs",
      "The exit status is that of COMMAND. Without one the lock's key is printed, and\n"
      "held until SIGINT or SIGTERM. If the lease (10 s by default) cannot be renewed,\n"
@@ -88,7 +88,7 @@ const struct ctl_command ctl_commands[] = {
      "It is the same lock as that of etcdctl.\n"
      "  metastorectl lock /locks/backup --wait 0 -- ./backup.sh\n",
      .run_data = ctl_lock},
-    {{"elect", NULL, 1, 2, "elect NAME [VALUE [-- COMMAND]]", CONTENDING | OPTION(FOLLOW),
+    {{"elect", NULL, 1, 2, "elect NAME [VALUE [-- COMMAND]]", LOCK_OPTIONS | OPTION(FOLLOW),
       .takes_program = true},
      "stand for election, or print the leader's value",
      "With VALUE it is as lock, and others can read who leads. It is the same\n"
@@ -132,7 +132,7 @@ const struct ctl_command ctl_commands[] = {
      .run = ctl_completion},
     {{"manual", "metastore", 0, 0, "manual metastore", .options = 0},
      "print the node's man page",
-     .run = ctl_manual_of_node},
+     .run = ctl_node_manual},
     {{"manual", "metastorectl", 0, 0, "manual metastorectl", .options = 0},
      "print this program's man page",
      .run = ctl_manual},

@@ -7,7 +7,7 @@
 
 #include "common/log.h"
 
-void used_mark_init(struct used_mark *marker, uv_loop_t *loop, struct datadir *datadir,
+void in_use_marker_init(struct in_use_marker *marker, uv_loop_t *loop, struct datadir *datadir,
                     const struct ms_config *config)
 {
     memset(marker, 0, sizeof(*marker));
@@ -18,14 +18,14 @@ void used_mark_init(struct used_mark *marker, uv_loop_t *loop, struct datadir *d
 
 static void write_marker(uv_work_t *work)
 {
-    struct used_mark *marker = (struct used_mark *)work;
+    struct in_use_marker *marker = (struct in_use_marker *)work;
 
-    ms_handover_take(&marker->handover);
+    ms_tsan_acquire(&marker->handoff);
     marker->status = datadir_write_used(marker->datadir, &marker->config, &marker->err);
-    ms_handover_give(&marker->handover);
+    ms_tsan_release(&marker->handoff);
 }
 
-static void handle_result(struct used_mark *marker)
+static void handle_result(struct in_use_marker *marker)
 {
     if (marker->status == MS_OK) {
         marker->datadir->was_used = true;
@@ -37,26 +37,26 @@ static void handle_result(struct used_mark *marker)
 
 static void on_written(uv_work_t *work, int status)
 {
-    struct used_mark *marker = (struct used_mark *)work;
+    struct in_use_marker *marker = (struct in_use_marker *)work;
 
     (void)status; /* it is never cancelled */
-    ms_handover_take(&marker->handover);
+    ms_tsan_acquire(&marker->handoff);
     marker->running = false;
     handle_result(marker);
 }
 
-void used_mark_write(struct used_mark *marker)
+void in_use_marker_write(struct in_use_marker *marker)
 {
-    if (marker->datadir->was_used || marker->running || marker->ending) {
+    if (marker->datadir->was_used || marker->running || marker->closing) {
         return;
     }
-    ms_handover_give(&marker->handover);
+    ms_tsan_release(&marker->handoff);
     marker->running = uv_queue_work(marker->loop, &marker->work, write_marker, on_written) == 0;
 }
 
-void used_mark_finish(struct used_mark *marker, bool due)
+void in_use_marker_finish(struct in_use_marker *marker, bool due)
 {
-    marker->ending = true;
+    marker->closing = true;
     while (marker->running) {
         (void)uv_run(marker->loop, UV_RUN_ONCE);
     }

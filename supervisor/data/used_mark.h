@@ -18,21 +18,21 @@
 #include "supervisor/data/datadir.h"
 
 /* The loop's thread owns all of it, but for status and err while a thread is at work. */
-struct used_mark {
+struct in_use_marker {
     uv_work_t work;              /* first: a callback gets its address, and so finds the mark */
     uv_loop_t *loop;             /* borrowed */
     struct datadir *datadir;     /* borrowed */
     struct ms_config config;     /* a copy: a reload changes the supervisor's under a thread */
-    struct ms_handover handover; /* to the thread, and back */
+    struct ms_tsan_sync handoff; /* to the thread, and back */
     bool running;
-    bool ending;     /* no write begins any more */
+    bool closing;     /* no write begins any more */
     bool failure_logged; /* the last failure is logged */
     int status;
     struct ms_err err;
 };
 
 /* loop and datadir must outlive the last call; config is copied. */
-void used_mark_init(struct used_mark *marker, uv_loop_t *loop, struct datadir *datadir,
+void in_use_marker_init(struct in_use_marker *marker, uv_loop_t *loop, struct datadir *datadir,
                     const struct ms_config *config);
 
 /*
@@ -40,12 +40,12 @@ void used_mark_init(struct used_mark *marker, uv_loop_t *loop, struct datadir *d
  * applied. Never waits. datadir->was_used becomes true when the mark is durable. A failure is
  * logged once, and the next call tries again.
  */
-void used_mark_write(struct used_mark *marker);
+void in_use_marker_write(struct in_use_marker *marker);
 
 /*
  * For the end, when the loop is not run any more: waits for a thread that is at work. With due, the
  * mark is there when this returns, or a line in the log says why not.
  */
-void used_mark_finish(struct used_mark *marker, bool due);
+void in_use_marker_finish(struct in_use_marker *marker, bool due);
 
 #endif

@@ -61,7 +61,7 @@ static inline void grpc_consume(struct grpc_bytes *bytes, size_t used_bytes)
     memmove(bytes->data, bytes->data + used_bytes, bytes->len_bytes);
 }
 
-static inline ssize_t grpc_on_wanted(nghttp2_session *session, int32_t id, uint8_t *buf,
+static inline ssize_t grpc_on_read_source(nghttp2_session *session, int32_t id, uint8_t *buf,
                                      size_t capacity_bytes, uint32_t *flags,
                                      nghttp2_data_source *source, void *ctx)
 {
@@ -160,7 +160,7 @@ static inline struct grpc_call *grpc_begin(size_t connection, enum v3_call_id id
                                            void (*on_response)(struct grpc_call *, const void *))
 {
     struct grpc_call *call = malloc(sizeof(*call));
-    const nghttp2_data_provider provider = {.source.ptr = call, .read_callback = grpc_on_wanted};
+    const nghttp2_data_provider provider = {.source.ptr = call, .read_callback = grpc_on_read_source};
     const nghttp2_nv fields[] = {grpc_field(":method", "POST"),
                                  grpc_field(":scheme", "http"),
                                  grpc_field(":path", v3_calls[id].grpc_path),

@@ -25,13 +25,13 @@ enum {
     REPLY_BYTES = 2048
 };
 
-struct lane {
+struct connection {
     int fd;
     size_t have;
     char reply[REPLY_BYTES];
 };
 
-static struct lane lanes[CONNECTIONS_MAX];
+static struct connection pool[CONNECTIONS_MAX];
 static char value[VALUE_BYTES + 1];
 
 /* The keys in a scattered order: a prime, so each comes once for any other count. */
@@ -48,7 +48,7 @@ static void make_value(uint64_t number)
     }
 }
 
-static int send_next(struct lane *lane, uint64_t number, uint64_t count)
+static int send_next(struct connection *connection, uint64_t number, uint64_t count)
 {
     char request[512];
     int len_bytes;
@@ -59,31 +59,31 @@ static int send_next(struct lane *lane, uint64_t number, uint64_t count)
         snprintf(request, sizeof(request),
                  "PUT /load/%010" PRIu64 " HTTP/1.1\r\nHost: h\r\nContent-Length: %d\r\n\r\n%s",
                  number * SCATTER % count, VALUE_BYTES, value);
-    lane->have = 0;
-    return send(lane->fd, request, (size_t)len_bytes, MSG_NOSIGNAL) == len_bytes ? 0 : -1;
+    connection->have = 0;
+    return send(connection->fd, request, (size_t)len_bytes, MSG_NOSIGNAL) == len_bytes ? 0 : -1;
 }
 
-static int connect_lane(struct lane *lane, uint16_t port)
+static int open_connection(struct connection *connection, uint16_t port)
 {
-    lane->fd = client_connect(port);
-    return lane->fd < 0 ? -1 : 0;
+    connection->fd = client_connect(port);
+    return connection->fd < 0 ? -1 : 0;
 }
 
 /* 1: a whole answer is there, 0: not yet, -1: broken, or not 204. */
-static int read_response(struct lane *lane)
+static int read_response(struct connection *connection)
 {
-    ssize_t got = recv(lane->fd, lane->reply + lane->have, REPLY_BYTES - 1 - lane->have, 0);
+    ssize_t got = recv(connection->fd, connection->reply + connection->have, REPLY_BYTES - 1 - connection->have, 0);
 
     if (got <= 0) {
         return -1;
     }
-    lane->have += (size_t)got;
-    lane->reply[lane->have] = '\0';
-    if (strstr(lane->reply, "\r\n\r\n") == NULL) {
+    connection->have += (size_t)got;
+    connection->reply[connection->have] = '\0';
+    if (strstr(connection->reply, "\r\n\r\n") == NULL) {
         return 0;
     }
-    if (strncmp(lane->reply, "HTTP/1.1 204", 12) != 0) {
-        (void)fprintf(stderr, "load: %s\n", lane->reply);
+    if (strncmp(connection->reply, "HTTP/1.1 204", 12) != 0) {
+        (void)fprintf(stderr, "load: %s\n", connection->reply);
         return -1;
     }
     return 1;
@@ -105,17 +105,17 @@ int main(int argc, char **argv)
     }
     poll_fd = epoll_create1(EPOLL_CLOEXEC);
     for (uint64_t i = 0; i < connections; i++) {
-        struct epoll_event event = {.events = EPOLLIN, .data.ptr = &lanes[i]};
+        struct epoll_event event = {.events = EPOLLIN, .data.ptr = &pool[i]};
 
-        if (connect_lane(&lanes[i], (uint16_t)strtoul(argv[1], NULL, 10)) != 0 ||
-            epoll_ctl(poll_fd, EPOLL_CTL_ADD, lanes[i].fd, &event) != 0) {
+        if (open_connection(&pool[i], (uint16_t)strtoul(argv[1], NULL, 10)) != 0 ||
+            epoll_ctl(poll_fd, EPOLL_CTL_ADD, pool[i].fd, &event) != 0) {
             (void)fprintf(stderr, "load: connect: %s\n", strerror(errno));
             return 1;
         }
     }
     began = ms_clock_now();
     for (uint64_t i = 0; i < connections && sent < count; i++) {
-        if (send_next(&lanes[i], sent++, count) != 0) {
+        if (send_next(&pool[i], sent++, count) != 0) {
             return 1;
         }
     }
@@ -124,10 +124,10 @@ int main(int argc, char **argv)
         int ready = epoll_wait(poll_fd, events, EVENTS_MAX, -1);
 
         for (int i = 0; i < ready; i++) {
-            struct lane *lane = events[i].data.ptr;
-            int response = read_response(lane);
+            struct connection *connection = events[i].data.ptr;
+            int response = read_response(connection);
 
-            if (response < 0 || (response > 0 && sent < count && send_next(lane, sent++, count) != 0)) {
+            if (response < 0 || (response > 0 && sent < count && send_next(connection, sent++, count) != 0)) {
                 (void)fprintf(stderr, "load: failed after %" PRIu64 " keys\n", completed);
                 return 1;
             }
@@ -138,7 +138,7 @@ int main(int argc, char **argv)
     (void)printf("{\"keys\":%" PRIu64 ",\"seconds\":%.3f,\"per_second\":%.0f}\n", count, seconds,
                  (double)count / seconds);
     for (uint64_t i = 0; i < connections; i++) {
-        (void)close(lanes[i].fd);
+        (void)close(pool[i].fd);
     }
     (void)close(poll_fd);
     return 0;

@@ -26,7 +26,7 @@ enum {
     REPLY_BYTES = 4096
 };
 
-struct lane {
+struct connection {
     int fd;
     uint64_t due_ns; /* of the request under way */
     size_t have;
@@ -42,11 +42,11 @@ struct run {
     uint64_t completed;
     uint64_t random;
     uint32_t *latencies_us;
-    struct lane *idle[CONNECTIONS_MAX];
+    struct connection *idle[CONNECTIONS_MAX];
     size_t idle_count;
 };
 
-static struct lane lanes[CONNECTIONS_MAX];
+static struct connection pool[CONNECTIONS_MAX];
 
 /* Same numbers in each run (a multiplicative generator; its upper bits are good). */
 static uint64_t next_random(struct run *run)
@@ -60,16 +60,16 @@ static uint64_t due_of(const struct run *run, uint64_t number)
     return run->began_ns + number * run->gap_ns;
 }
 
-static int send_request(struct run *run, struct lane *lane)
+static int send_request(struct run *run, struct connection *connection)
 {
     char request[128];
     int len_bytes =
         snprintf(request, sizeof(request), "GET /load/%010" PRIu64 " HTTP/1.1\r\nHost: h\r\n\r\n",
                  next_random(run) % run->keys);
 
-    lane->due_ns = due_of(run, run->sent++);
-    lane->have = 0;
-    return send(lane->fd, request, (size_t)len_bytes, MSG_NOSIGNAL) == len_bytes ? 0 : -1;
+    connection->due_ns = due_of(run, run->sent++);
+    connection->have = 0;
+    return send(connection->fd, request, (size_t)len_bytes, MSG_NOSIGNAL) == len_bytes ? 0 : -1;
 }
 
 /* Sends what has come due, as far as there are connections. */
@@ -86,38 +86,38 @@ static int send_due(struct run *run)
 }
 
 /* 1: a whole answer is there, 0: not yet, -1: broken, or not 200. Bodies are short. */
-static int read_response(struct lane *lane)
+static int read_response(struct connection *connection)
 {
-    ssize_t got = recv(lane->fd, lane->reply + lane->have, REPLY_BYTES - 1 - lane->have, 0);
+    ssize_t got = recv(connection->fd, connection->reply + connection->have, REPLY_BYTES - 1 - connection->have, 0);
     const char *length;
     const char *end;
 
     if (got <= 0) {
         return -1;
     }
-    lane->have += (size_t)got;
-    lane->reply[lane->have] = '\0';
-    end = strstr(lane->reply, "\r\n\r\n");
+    connection->have += (size_t)got;
+    connection->reply[connection->have] = '\0';
+    end = strstr(connection->reply, "\r\n\r\n");
     if (end == NULL) {
         return 0;
     }
-    length = strcasestr(lane->reply, "content-length: ");
-    if (strncmp(lane->reply, "HTTP/1.1 200", 12) != 0 || length == NULL) {
-        (void)fprintf(stderr, "paced: %s\n", lane->reply);
+    length = strcasestr(connection->reply, "content-length: ");
+    if (strncmp(connection->reply, "HTTP/1.1 200", 12) != 0 || length == NULL) {
+        (void)fprintf(stderr, "paced: %s\n", connection->reply);
         return -1;
     }
     length += strlen("content-length: ");
-    return lane->have >= (size_t)(end + 4 - lane->reply) + strtoul(length, NULL, 10);
+    return connection->have >= (size_t)(end + 4 - connection->reply) + strtoul(length, NULL, 10);
 }
 
-static int connect_lane(struct lane *lane, uint16_t port)
+static int open_connection(struct connection *connection, uint16_t port)
 {
-    lane->fd = client_connect(port);
-    return lane->fd < 0 ? -1 : 0;
+    connection->fd = client_connect(port);
+    return connection->fd < 0 ? -1 : 0;
 }
 
 /* Waits for answers, but not beyond the time of the next request that has a connection. */
-static int wait_and_take(struct run *run, int poll_fd)
+static int poll_responses(struct run *run, int poll_fd)
 {
     struct epoll_event events[EVENTS_MAX];
     struct timespec wait = {.tv_sec = 1};
@@ -131,16 +131,16 @@ static int wait_and_take(struct run *run, int poll_fd)
     }
     ready = epoll_pwait2(poll_fd, events, EVENTS_MAX, &wait, NULL);
     for (int i = 0; i < ready; i++) {
-        struct lane *lane = events[i].data.ptr;
-        int response = read_response(lane);
+        struct connection *connection = events[i].data.ptr;
+        int response = read_response(connection);
 
         if (response < 0) {
             return -1;
         }
         if (response > 0) {
             run->latencies_us[run->completed++] =
-                (uint32_t)((ms_clock_now().ns - lane->due_ns) / 1000);
-            run->idle[run->idle_count++] = lane;
+                (uint32_t)((ms_clock_now().ns - connection->due_ns) / 1000);
+            run->idle[run->idle_count++] = connection;
         }
     }
     return 0;
@@ -176,18 +176,18 @@ int main(int argc, char **argv)
     run.latencies_us = calloc(run.count, sizeof(run.latencies_us[0]));
     poll_fd = epoll_create1(EPOLL_CLOEXEC);
     for (uint64_t i = 0; i < connections; i++) {
-        struct epoll_event event = {.events = EPOLLIN, .data.ptr = &lanes[i]};
+        struct epoll_event event = {.events = EPOLLIN, .data.ptr = &pool[i]};
 
-        if (run.latencies_us == NULL || connect_lane(&lanes[i], (uint16_t)numbers[0]) != 0 ||
-            epoll_ctl(poll_fd, EPOLL_CTL_ADD, lanes[i].fd, &event) != 0) {
+        if (run.latencies_us == NULL || open_connection(&pool[i], (uint16_t)numbers[0]) != 0 ||
+            epoll_ctl(poll_fd, EPOLL_CTL_ADD, pool[i].fd, &event) != 0) {
             (void)fprintf(stderr, "paced: connect: %s\n", strerror(errno));
             return 1;
         }
-        run.idle[run.idle_count++] = &lanes[i];
+        run.idle[run.idle_count++] = &pool[i];
     }
     run.began_ns = ms_clock_now().ns;
     while (run.completed < run.count) {
-        if (send_due(&run) != 0 || wait_and_take(&run, poll_fd) != 0) {
+        if (send_due(&run) != 0 || poll_responses(&run, poll_fd) != 0) {
             (void)fprintf(stderr, "paced: failed after %" PRIu64 " answers\n", run.completed);
             return 1;
         }
@@ -197,7 +197,7 @@ int main(int argc, char **argv)
                  run.count, run.latencies_us[run.count / 2], run.latencies_us[run.count * 99 / 100],
                  run.latencies_us[run.count - 1]);
     for (uint64_t i = 0; i < connections; i++) {
-        (void)close(lanes[i].fd);
+        (void)close(pool[i].fd);
     }
     (void)close(poll_fd);
     free(run.latencies_us);

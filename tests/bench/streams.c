@@ -18,7 +18,7 @@
 enum {
     WATCHES_PER_STREAM = 10, /* of the fanout */
     RENEWAL_STREAMS = 8,
-    UNDER_WAY_MAX = 1024,
+    IN_FLIGHT_MAX = 1024,
     WRITES_AHEAD = 16, /* of the last one that all watches have heard of */
     WRITES_MAX = 1 << 20,
     VALUE_BYTES = 128
@@ -81,7 +81,7 @@ static void create_watches(uint64_t per_stream, const char *one_key)
         create.key = v3_text(one_key != NULL ? one_key : key);
         grpc_send(call,
                   &(struct v3_watch_request){.which = V3_WATCH_CREATE, .create_request = &create});
-        while (i + 1 - created >= (i + 1 < count ? UNDER_WAY_MAX : 1)) {
+        while (i + 1 - created >= (i + 1 < count ? IN_FLIGHT_MAX : 1)) {
             grpc_poll(-1);
         }
     }
@@ -152,7 +152,7 @@ static void grant(uint64_t first, uint64_t ttl_s)
     const struct ms_instant began = ms_clock_now();
 
     for (uint64_t sent = 0; completed < count; grpc_poll(-1)) {
-        for (; sent < count && sent - completed < UNDER_WAY_MAX; sent++) {
+        for (; sent < count && sent - completed < IN_FLIGHT_MAX; sent++) {
             grpc_send(grpc_begin(sent % GRPC_CONNECTIONS, V3_CALL_LEASE_GRANT, on_granted),
                       &(struct v3_lease_grant_request){.id = (int64_t)(first + sent),
                                                        .ttl = (int64_t)ttl_s});
@@ -177,7 +177,7 @@ static void renew(uint64_t rate, uint64_t seconds)
         calls[i] = grpc_begin(0, V3_CALL_LEASE_KEEP_ALIVE, on_renewed);
     }
     for (uint64_t sent = 0; seconds_since(began) < (double)seconds; grpc_poll(1)) {
-        for (; sent - completed < UNDER_WAY_MAX && is_due(began, rate, sent); sent++) {
+        for (; sent - completed < IN_FLIGHT_MAX && is_due(began, rate, sent); sent++) {
             grpc_send(calls[sent % RENEWAL_STREAMS],
                       &(struct v3_lease_keep_alive_request){.id = (int64_t)(1 + sent % count)});
         }

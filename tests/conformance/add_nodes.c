@@ -109,7 +109,7 @@ void command_add_nodes(struct world *world, const struct script_step *step)
     plan.options.heartbeat_ticks = COMMAND_HEARTBEAT_TICKS;
     plan.options.max_message_bytes = RAFT_NO_LIMIT;
     plan.options.max_inflight_messages = INFLIGHT_DEFAULT;
-    plan.options.no_additions = true;
+    plan.options.etcd_rules_only = true;
     for (size_t i = 1; i < step->arg_count; i++) {
         for (size_t v = 0; v < step->args[i].value_count && !world_stopped(world); v++) {
             plan_value(world, &plan, step->args[i].key, step->args[i].values[v]);

@@ -104,11 +104,11 @@ static void print_tracker(const struct tracker *tracker, struct buffer *out)
     char buffer[CONF_TEXT_MAX];
     struct text text;
 
-    core_text_init(&text, buffer, sizeof(buffer));
-    core_text_conf(&text, &tracker->conf);
+    core_format_init(&text, buffer, sizeof(buffer));
+    core_format_conf(&text, &tracker->conf);
     buffer_add(out, "%s\n", buffer);
     for (size_t i = 0; i < tracker->count; i++) {
-        core_text_init(&text, buffer, sizeof(buffer));
+        core_format_init(&text, buffer, sizeof(buffer));
         progress_text(&text, &tracker->peers[i]);
         buffer_add(out, "%" PRIu64 ": %s\n", tracker->peers[i].id, buffer);
     }

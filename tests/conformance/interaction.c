@@ -454,7 +454,7 @@ static void print_status(struct world *world, const struct script_step *step)
         char buffer[PROGRESS_TEXT_MAX];
         struct text text;
 
-        core_text_init(&text, buffer, sizeof(buffer));
+        core_format_init(&text, buffer, sizeof(buffer));
         progress_text(&text, &tracker->peers[i]);
         world_print(world, "%" PRIu64 ": %s\n", tracker->peers[i].id, buffer);
     }

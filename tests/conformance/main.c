@@ -27,7 +27,7 @@ static const struct kind *const kinds[] = {&kind_quorum, &kind_confchange, &kind
 
 /* ---- one script ---- */
 
-static bool folder_is(const char *path, const char *name)
+static bool directory_is(const char *path, const char *name)
 {
     const char *slash = strrchr(path, '/');
     size_t len = strlen(name);
@@ -37,7 +37,7 @@ static bool folder_is(const char *path, const char *name)
 }
 
 /* By its first command; if that says nothing, by its folder. */
-static const struct kind *recognise(const struct script *script)
+static const struct kind *detect_kind(const struct script *script)
 {
     for (size_t k = 0; k < KINDS && script->count > 0; k++) {
         for (size_t c = 0; kinds[k]->commands[c] != NULL; c++) {
@@ -47,7 +47,7 @@ static const struct kind *recognise(const struct script *script)
         }
     }
     for (size_t k = 0; k < KINDS; k++) {
-        if (folder_is(script->path, kinds[k]->name)) {
+        if (directory_is(script->path, kinds[k]->name)) {
             return kinds[k];
         }
     }
@@ -122,7 +122,7 @@ static void run_script(struct run *run, const char *path)
         run->failed++;
         return;
     }
-    kind = recognise(&script);
+    kind = detect_kind(&script);
     state = kind->create(run->seed);
     /* What follows a difference would only repeat it. */
     for (size_t i = 0; i < script.count && passed; i++) {
@@ -142,7 +142,7 @@ static int compare_names(const void *a, const void *b)
 }
 
 /* The scripts and folders in a folder, sorted; the caller frees each and the array. */
-static int list_folder(const char *path, char ***names, size_t *count)
+static int list_directory(const char *path, char ***names, size_t *count)
 {
     DIR *dir = opendir(path);
     const struct dirent *entry;
@@ -194,7 +194,7 @@ static int run_path(struct run *run, const char *path, bool named)
         }
         return MS_OK;
     }
-    if (list_folder(path, &names, &count) != MS_OK) {
+    if (list_directory(path, &names, &count) != MS_OK) {
         (void)fprintf(stderr, "raft-conformance: %s: %s\n", path, strerror(errno));
         return MS_EUSAGE;
     }

@@ -13,7 +13,7 @@
 #include "tests/conformance/kinds.h"
 
 /* One step's arguments. */
-struct question {
+struct query {
     struct raft_ids incoming; /* ascending */
     struct raft_ids outgoing;
     struct raft_ids order; /* as written, without repetition: whose the values are */
@@ -31,7 +31,7 @@ static int fail(char *error, const char *what, const char *text)
 
 /* ---- arguments ---- */
 
-static int add_voter(struct question *question, struct raft_ids *half, const char *text,
+static int add_voter(struct query *query, struct raft_ids *half, const char *text,
                      char *error)
 {
     uint64_t id;
@@ -39,21 +39,21 @@ static int add_voter(struct question *question, struct raft_ids *half, const cha
     if (!script_number(text, &id)) {
         return fail(error, "not an id", text);
     }
-    if (!core_ids_contain(&question->order, id)) {
-        if (question->order.count == RAFT_MEMBERS_MAX) {
+    if (!core_ids_contain(&query->order, id)) {
+        if (query->order.count == RAFT_MEMBERS_MAX) {
             return fail(error, "too many ids", text);
         }
-        question->order.ids[question->order.count++] = id;
+        query->order.ids[query->order.count++] = id;
     }
     return core_ids_add(half, id) == MS_OK ? MS_OK : fail(error, "too many ids", text);
 }
 
-static int add_value(struct question *question, const char *text, bool vote, char *error)
+static int add_value(struct query *query, const char *text, bool vote, char *error)
 {
     uint64_t value = 0;
     bool known = strcmp(text, "_") != 0;
 
-    if (question->value_count == RAFT_MEMBERS_MAX) {
+    if (query->value_count == RAFT_MEMBERS_MAX) {
         return fail(error, "too many values", text);
     }
     if (known && vote) {
@@ -64,13 +64,13 @@ static int add_value(struct question *question, const char *text, bool vote, cha
     } else if (known && (!script_number(text, &value) || value == 0)) {
         return fail(error, "not an index above 0", text);
     }
-    question->values[question->value_count] = value;
-    question->known[question->value_count++] = known;
+    query->values[query->value_count] = value;
+    query->known[query->value_count++] = known;
     return MS_OK;
 }
 
 /* The outgoing half comes after the incoming one, however they are written. */
-static int read_question(const struct script_step *step, struct question *question, char *error)
+static int read_query(const struct script_step *step, struct query *query, char *error)
 {
     static const char *const keys[] = {"cfg", "cfgj", "idx", "votes"};
     size_t found = 0;
@@ -83,7 +83,7 @@ static int read_question(const struct script_step *step, struct question *questi
                 continue;
             }
             found++;
-            question->joint |= k == 1;
+            query->joint |= k == 1;
             for (size_t v = 0; v < arg->value_count; v++) {
                 int rc = MS_OK;
 
@@ -91,10 +91,10 @@ static int read_question(const struct script_step *step, struct question *questi
                     continue;
                 }
                 if (k < 2) {
-                    rc = add_voter(question, k == 0 ? &question->incoming : &question->outgoing,
+                    rc = add_voter(query, k == 0 ? &query->incoming : &query->outgoing,
                                    arg->values[v], error);
                 } else {
-                    rc = add_value(question, arg->values[v], k == 3, error);
+                    rc = add_value(query, arg->values[v], k == 3, error);
                 }
                 if (rc != MS_OK) {
                     return rc;
@@ -105,7 +105,7 @@ static int read_question(const struct script_step *step, struct question *questi
     if (found < step->arg_count) {
         return fail(error, "unknown argument in", step->directive);
     }
-    if (question->value_count != question->order.count) {
+    if (query->value_count != query->order.count) {
         return fail(error, "not one value for each id", step->directive);
     }
     return MS_OK;
@@ -113,11 +113,11 @@ static int read_question(const struct script_step *step, struct question *questi
 
 /* ---- answers ---- */
 
-static size_t position_of(const struct question *question, node_id id)
+static size_t position_of(const struct query *query, node_id id)
 {
     size_t at = 0;
 
-    while (question->order.ids[at] != id) {
+    while (query->order.ids[at] != id) {
         at++;
     }
     return at;
@@ -125,9 +125,9 @@ static size_t position_of(const struct question *question, node_id id)
 
 static raft_index acked(const void *ctx, node_id id)
 {
-    const struct question *question = ctx;
+    const struct query *query = ctx;
 
-    return question->values[position_of(question, id)];
+    return query->values[position_of(query, id)];
 }
 
 static enum quorum_vote voted(const void *ctx, node_id id)
@@ -136,22 +136,22 @@ static enum quorum_vote voted(const void *ctx, node_id id)
 }
 
 /* How many come before id when sorted by (index, id), where equal indexes share the first one's. */
-static size_t bar_of(const struct question *question, node_id id)
+static size_t bar_of(const struct query *query, node_id id)
 {
     size_t bar = 0;
 
-    for (size_t i = 0; i < question->order.count; i++) {
-        bar += question->values[i] < acked(question, id);
+    for (size_t i = 0; i < query->order.count; i++) {
+        bar += query->values[i] < acked(query, id);
     }
     return bar;
 }
 
-static void print_table(const struct question *question, struct buffer *out)
+static void print_table(const struct query *query, struct buffer *out)
 {
     struct raft_ids all;
     int n;
 
-    (void)core_ids_union(&question->incoming, &question->outgoing, &all); /* fits: see order */
+    (void)core_ids_union(&query->incoming, &query->outgoing, &all); /* fits: see order */
     n = (int)all.count;
     if (n == 0) {
         buffer_add(out, "<empty majority quorum>");
@@ -159,10 +159,10 @@ static void print_table(const struct question *question, struct buffer *out)
     }
     buffer_add(out, "%*s    idx\n", n, "");
     for (size_t i = 0; i < all.count; i++) {
-        size_t at = position_of(question, all.ids[i]);
-        int bar = (int)bar_of(question, all.ids[i]);
+        size_t at = position_of(query, all.ids[i]);
+        int bar = (int)bar_of(query, all.ids[i]);
 
-        if (question->known[at]) {
+        if (query->known[at]) {
             for (int x = 0; x < bar; x++) {
                 buffer_add(out, "x");
             }
@@ -170,16 +170,16 @@ static void print_table(const struct question *question, struct buffer *out)
         } else {
             buffer_add(out, "?%*s", n, "");
         }
-        buffer_add(out, " %5" PRIu64 "    (id=%" PRIx64 ")\n", question->values[at], all.ids[i]);
+        buffer_add(out, " %5" PRIu64 "    (id=%" PRIx64 ")\n", query->values[at], all.ids[i]);
     }
 }
 
-static void print_committed(const struct question *question, struct buffer *out)
+static void print_committed(const struct query *query, struct buffer *out)
 {
     raft_index index =
-        quorum_joint_committed(&question->incoming, &question->outgoing, acked, question);
+        quorum_joint_committed(&query->incoming, &query->outgoing, acked, query);
 
-    print_table(question, out);
+    print_table(query, out);
     if (index == UINT64_MAX) {
         buffer_add(out, "∞\n");
     } else {
@@ -187,7 +187,7 @@ static void print_committed(const struct question *question, struct buffer *out)
     }
 }
 
-static void print_vote(const struct question *question, struct buffer *out)
+static void print_vote(const struct query *query, struct buffer *out)
 {
     static const char *const names[] = {
         [QUORUM_PENDING] = "VotePending",
@@ -197,7 +197,7 @@ static void print_vote(const struct question *question, struct buffer *out)
 
     buffer_add(
         out, "%s\n",
-        names[quorum_joint_tally(&question->incoming, &question->outgoing, voted, question)]);
+        names[quorum_joint_tally(&query->incoming, &query->outgoing, voted, query)]);
 }
 
 static void *quorum_create(uint64_t seed)
@@ -213,19 +213,19 @@ static void quorum_destroy(void *state)
 
 static int quorum_run(void *state, const struct script_step *step, struct buffer *out, char *error)
 {
-    struct question question;
+    struct query query;
     int rc;
 
     (void)state;
-    memset(&question, 0, sizeof(question));
-    rc = read_question(step, &question, error);
+    memset(&query, 0, sizeof(query));
+    rc = read_query(step, &query, error);
     if (rc != MS_OK) {
         return rc;
     }
     if (strcmp(step->command, "committed") == 0) {
-        print_committed(&question, out);
+        print_committed(&query, out);
     } else if (strcmp(step->command, "vote") == 0) {
-        print_vote(&question, out);
+        print_vote(&query, out);
     } else {
         return fail(error, "unknown command", step->command);
     }

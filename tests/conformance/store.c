@@ -191,7 +191,7 @@ int store_apply_snapshot(struct store *store, const struct raft_snapshot *snapsh
 
 int store_compact(struct store *store, raft_index index)
 {
-    size_t gone;
+    size_t compacted;
 
     if (index <= store->dummy_index) {
         return MS_ECOMPACTED;
@@ -199,14 +199,14 @@ int store_compact(struct store *store, raft_index index)
     if (index > store_last_index(store)) {
         return MS_ERANGE;
     }
-    gone = (size_t)(index - store->dummy_index);
-    store->dummy_term = store->entries[gone - 1].term;
+    compacted = (size_t)(index - store->dummy_index);
+    store->dummy_term = store->entries[compacted - 1].term;
     store->dummy_index = index;
-    for (size_t i = 0; i < gone; i++) {
+    for (size_t i = 0; i < compacted; i++) {
         raft_buffer_release(store->entries[i].owner);
     }
-    store->count -= gone;
-    memmove(store->entries, store->entries + gone, store->count * sizeof(struct raft_entry));
+    store->count -= compacted;
+    memmove(store->entries, store->entries + compacted, store->count * sizeof(struct raft_entry));
     return MS_OK;
 }
 

@@ -214,8 +214,8 @@ void world_add_node(struct world *world, const struct raft_options *options,
     own.applied = index;
     own.alloc = store_alloc;
     own.storage = store_interface(&node->store);
-    own.draw = draw;
-    own.draw_ctx = node;
+    own.random_below = draw;
+    own.random_ctx = node;
     own.log = print_log;
     own.log_ctx = node;
     own.log_level = RAFT_LOG_DEBUG;

@@ -21,7 +21,7 @@ struct event_history_revision {
 };
 
 /* What is kept of each of millions of events. */
-struct sighting {
+struct seen_event {
     uint64_t revision;
     uint64_t digest;
 };
@@ -29,14 +29,14 @@ struct sighting {
 struct event_history_watch {
     struct event_history_watch *next;
     struct watcher watcher; /* without what it points to */
-    struct sighting seen[]; /* watcher.count of them */
+    struct seen_event seen[]; /* watcher.count of them */
 };
 
 enum result {
-    RIGHT,
-    WRONG,
+    MATCH,
+    MISMATCH,
     UNKNOWN,
-    VERDICTS
+    RESULTS
 };
 
 static bool sees_all(const struct watcher *watcher)
@@ -65,7 +65,7 @@ static struct event_history_revision *revision_of(struct event_history *event_hi
 }
 
 /* The revisions that nobody has told before. */
-static void write_down(struct event_history *event_history, const struct watcher *watcher)
+static void record_reference_events(struct event_history *event_history, const struct watcher *watcher)
 {
     uint64_t begun = 0;
 
@@ -95,15 +95,15 @@ void event_history_add(struct event_history *event_history, const struct watcher
     event_history->watches = watch;
     for (size_t i = 0; i < watcher->count; i++) {
         watch->seen[i] =
-            (struct sighting){watcher->events[i].revision, digest_of(&watcher->events[i])};
+            (struct seen_event){watcher->events[i].revision, digest_of(&watcher->events[i])};
     }
     if (sees_all(watcher)) {
-        write_down(event_history, watcher);
+        record_reference_events(event_history, watcher);
     }
 }
 
 /* The watch's event at that place should have been a change of key at the revision. */
-static enum result object(const struct event_history_watch *watch, size_t position, const char *key,
+static enum result report_mismatch(const struct event_history_watch *watch, size_t position, const char *key,
                            uint64_t revision)
 {
     const struct watcher *watcher = &watch->watcher;
@@ -114,7 +114,7 @@ static enum result object(const struct event_history_watch *watch, size_t positi
                  watcher->key, watcher->from, watcher->through,
                  watcher->is_v3 ? "etcd's API" : "events", position + 1, watcher->count,
                  position < watcher->count ? watch->seen[position].revision : 0, key, revision);
-    return WRONG;
+    return MISMATCH;
 }
 
 static enum result verify_one(struct event_history *event_history, const struct event_history_watch *watch)
@@ -126,34 +126,34 @@ static enum result verify_one(struct event_history *event_history, const struct 
         const struct event_history_revision *revision = revision_of(event_history, at);
 
         if (revision->events == NULL && at >= FIRST_WRITE) {
-            return sees_all(watcher) ? object(watch, position, "something", at) : UNKNOWN;
+            return sees_all(watcher) ? report_mismatch(watch, position, "something", at) : UNKNOWN;
         }
         for (size_t i = 0; i < revision->count; i++) {
             const struct watcher_event *event = &revision->events[i];
 
-            if (!watcher_wants(watcher, event)) {
+            if (!watcher_matches(watcher, event)) {
                 continue;
             }
             if (position == watcher->count || watch->seen[position].digest != digest_of(event)) {
-                return object(watch, position, event->key, at);
+                return report_mismatch(watch, position, event->key, at);
             }
             position++;
         }
     }
-    return position == watcher->count ? RIGHT : object(watch, position, "nothing more", watcher->through);
+    return position == watcher->count ? MATCH : report_mismatch(watch, position, "nothing more", watcher->through);
 }
 
 bool event_history_verify(struct event_history *event_history)
 {
-    size_t verdicts[VERDICTS] = {0};
+    size_t results[RESULTS] = {0};
     size_t events = 0;
 
     while (event_history->watches != NULL) {
         struct event_history_watch *watch = event_history->watches;
         const enum result result = verify_one(event_history, watch);
 
-        verdicts[result]++;
-        events += result == RIGHT ? watch->watcher.count : 0;
+        results[result]++;
+        events += result == MATCH ? watch->watcher.count : 0;
         event_history->watches = watch->next;
         free(watch);
     }
@@ -163,6 +163,6 @@ bool event_history_verify(struct event_history *event_history)
     free(event_history->revisions);
     (void)printf(
         "of all watches %zu saw exactly their %zu events, %zu did not, %zu had no witness\n",
-        verdicts[RIGHT], events, verdicts[WRONG], verdicts[UNKNOWN]);
-    return verdicts[WRONG] == 0;
+        results[MATCH], events, results[MISMATCH], results[UNKNOWN]);
+    return results[MISMATCH] == 0;
 }

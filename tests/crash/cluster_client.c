@@ -13,7 +13,7 @@
 
 enum {
     RETRY_PAUSE_NS = 5 * 1000 * 1000, /* before the next try when a node took no request at all */
-    WANDER_PERCENT = 1,
+    SWITCH_NODE_PERCENT = 1,
     VALUE_SHIFT = 40 /* values are a client's number above its count: each is written once */
 };
 
@@ -32,7 +32,7 @@ void cluster_client_path(uint64_t key, char *dst, size_t dst_bytes)
     (void)snprintf(dst, dst_bytes, "/lin/%" PRIu64, key);
 }
 
-static void go_to(struct session *session, size_t position)
+static void connect_to(struct session *session, size_t position)
 {
     const struct cluster *cluster = session->client->shared->cluster;
 
@@ -43,7 +43,7 @@ static void go_to(struct session *session, size_t position)
 }
 
 /* Any node that serves; the same again if there is no other. */
-static void go_elsewhere(struct session *session)
+static void switch_node(struct session *session)
 {
     struct cluster_client *client = session->client;
     size_t nodes = client->shared->cluster->node_count;
@@ -52,8 +52,8 @@ static void go_elsewhere(struct session *session)
     for (size_t i = 0; i < nodes; i++) {
         size_t position = (first + i) % nodes;
 
-        if (atomic_load(&client->shared->serves[position])) {
-            go_to(session, position);
+        if (atomic_load(&client->shared->is_serving[position])) {
+            connect_to(session, position);
             return;
         }
     }
@@ -94,10 +94,10 @@ static void handle_response(struct session *session, const struct history_reques
 {
     struct cluster_clients *shared = session->client->shared;
     uint64_t which = request->key % CLUSTER_CLIENT_KEYS;
-    bool understood = reply->status == 200 || reply->status == 204 || reply->status == 404 ||
+    bool is_definite = reply->status == 200 || reply->status == 204 || reply->status == 404 ||
                       reply->status == 412;
 
-    if (understood) {
+    if (is_definite) {
         if (request->kind != LIN_GET) {
             atomic_fetch_add(&shared->completed_writes, 1);
         }
@@ -110,7 +110,7 @@ static void handle_response(struct session *session, const struct history_reques
 
         (void)nanosleep(&pause, NULL);
     }
-    go_elsewhere(session);
+    switch_node(session);
 }
 
 static void *run(void *ctx)
@@ -121,7 +121,7 @@ static void *run(void *ctx)
 
     connection_init_at(&session.connection, &shared->cluster->nodes[0].api,
                        CLUSTER_CLIENT_DEADLINE_MS);
-    go_elsewhere(&session);
+    switch_node(&session);
     while (!atomic_load(&shared->stopping)) {
         uint64_t generation = atomic_load(&shared->generation);
         struct history_request request;
@@ -136,8 +136,8 @@ static void *run(void *ctx)
         cluster_client_path(request.key, path, sizeof(path));
         (void)history_send(&client->history, &session.connection, path, &request, &reply);
         handle_response(&session, &request, &reply);
-        if (test_random_below(&client->random, 100) < WANDER_PERCENT) {
-            go_elsewhere(&session);
+        if (test_random_below(&client->random, 100) < SWITCH_NODE_PERCENT) {
+            switch_node(&session);
         }
     }
     connection_fini(&session.connection);

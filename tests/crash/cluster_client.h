@@ -27,7 +27,7 @@ struct cluster_clients {
     const struct cluster *cluster;
     _Atomic bool stopping;
     _Atomic uint64_t generation;            /* of the keys in use */
-    _Atomic bool serves[CLUSTER_NODES_MAX]; /* worth asking */
+    _Atomic bool is_serving[CLUSTER_NODES_MAX]; /* worth asking */
     _Atomic uint64_t completed_writes;              /* writes, by all */
     _Atomic uint64_t failed_requests;
 };

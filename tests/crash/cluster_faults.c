@@ -18,10 +18,10 @@
 #include "tests/support/check.h"
 
 enum {
-    STRIKE_MIN_MS = 100,
-    STRIKE_MAX_MS = 900,
-    LAST_MIN_MS = 200, /* of a fault that is ended */
-    LAST_MAX_MS = 3000,
+    INJECT_MIN_MS = 100,
+    INJECT_MAX_MS = 900,
+    DURATION_MIN_MS = 200, /* of a fault that is ended */
+    DURATION_MAX_MS = 3000,
     MEMBERS_MIN_MS = 2500, /* between changes of the membership */
     MEMBERS_MAX_MS = 5000,
     TRANSFER_MIN_MS = 1000, /* between transfers of leadership */
@@ -47,12 +47,12 @@ static const struct {
     [FAULT_STOP_STORAGED] = {"storaged stopped", 2, false},
     [FAULT_STOP_APID] = {"apid stopped", 1, false},
     [FAULT_CUT_LINK] = {"link cut", 5, true},
-    [FAULT_PART_PAIR] = {"pair parted", 3, true},
-    [FAULT_DEAFEN] = {"node deaf", 3, true},
-    [FAULT_SILENCE] = {"node silent", 3, true},
+    [FAULT_PARTITION_PAIR] = {"pair parted", 3, true},
+    [FAULT_DROP_INBOUND] = {"node deaf", 3, true},
+    [FAULT_DROP_OUTBOUND] = {"node silent", 3, true},
 };
 
-static bool passes_by_itself(enum fault_kind kind)
+static bool recovers_automatically(enum fault_kind kind)
 {
     return kind == FAULT_KILL_RAFTD || kind == FAULT_KILL_STORAGED || kind == FAULT_KILL_APID;
 }
@@ -91,7 +91,7 @@ static size_t count_members(const struct faults *faults)
     return count;
 }
 
-static size_t count_suffering(const struct faults *faults)
+static size_t count_faulty(const struct faults *faults)
 {
     size_t count = 0;
 
@@ -102,18 +102,18 @@ static size_t count_suffering(const struct faults *faults)
 }
 
 /* How many more members may be taken out of action. */
-static size_t count_bearable(const struct faults *faults)
+static size_t count_tolerable(const struct faults *faults)
 {
-    size_t bearable = (count_members(faults) - 1) / 2;
-    size_t suffering = count_suffering(faults);
+    size_t tolerable = (count_members(faults) - 1) / 2;
+    size_t faulty = count_faulty(faults);
 
-    return bearable > suffering ? bearable - suffering : 0;
+    return tolerable > faulty ? tolerable - faulty : 0;
 }
 
 /* ---- faults ---------------------------------------------------------------------------------- */
 
 /* A random member that is well; node_count if there is none. */
-static size_t pick_well(struct faults *faults)
+static size_t pick_healthy(struct faults *faults)
 {
     size_t nodes = faults->cluster->node_count;
     size_t first = (size_t)test_random_below(&faults->random, nodes);
@@ -152,11 +152,11 @@ static enum fault_kind pick_kind(struct faults *faults)
 }
 
 /* What the others send to a node vanishes, or what it sends to them. */
-static void cut_ways(struct cluster *cluster, size_t position, bool inward, bool cut)
+static void cut_direction(struct cluster *cluster, size_t position, bool inward, bool cut)
 {
     for (size_t other = 0; other < cluster->node_count; other++) {
         if (other != position) {
-            cluster_network_cut_way(&cluster->network, inward ? other : position,
+            cluster_network_cut_one_way(&cluster->network, inward ? other : position,
                                     inward ? position : other, cut);
         }
     }
@@ -179,7 +179,7 @@ static void begin(struct faults *faults, size_t position, enum fault_kind kind)
         return;
     case FAULT_KILL_NODE:
     case FAULT_CUT_POWER:
-        atomic_store(&faults->clients->serves[position], false);
+        atomic_store(&faults->clients->is_serving[position], false);
         cluster_kill(cluster, position, kind == FAULT_CUT_POWER);
         break;
     case FAULT_STOP_NODE:
@@ -197,19 +197,19 @@ static void begin(struct faults *faults, size_t position, enum fault_kind kind)
     case FAULT_CUT_LINK:
         cluster_cut(cluster, position, true);
         break;
-    case FAULT_PART_PAIR:
-        cluster_part(cluster, position, true);
+    case FAULT_PARTITION_PAIR:
+        cluster_isolate(cluster, position, true);
         break;
-    case FAULT_DEAFEN:
-    case FAULT_SILENCE:
-        cut_ways(cluster, position, kind == FAULT_DEAFEN, true);
+    case FAULT_DROP_INBOUND:
+    case FAULT_DROP_OUTBOUND:
+        cut_direction(cluster, position, kind == FAULT_DROP_INBOUND, true);
         break;
     case FAULT_NONE:
     case FAULT_KINDS:
         return;
     }
     faults->nodes[position].fault = kind;
-    faults->nodes[position].ends = in_some_ms(faults, LAST_MIN_MS, LAST_MAX_MS);
+    faults->nodes[position].ends = in_some_ms(faults, DURATION_MIN_MS, DURATION_MAX_MS);
 }
 
 static void end_fault(struct faults *faults, size_t position)
@@ -220,7 +220,7 @@ static void end_fault(struct faults *faults, size_t position)
     case FAULT_KILL_NODE:
     case FAULT_CUT_POWER:
         cluster_spawn(cluster, position);
-        atomic_store(&faults->clients->serves[position], true);
+        atomic_store(&faults->clients->is_serving[position], true);
         break;
     case FAULT_STOP_NODE:
         cluster_signal_all(cluster, position, SIGCONT);
@@ -238,12 +238,12 @@ static void end_fault(struct faults *faults, size_t position)
     case FAULT_CUT_LINK:
         cluster_cut(cluster, position, false);
         break;
-    case FAULT_PART_PAIR:
-        cluster_part(cluster, position, false);
+    case FAULT_PARTITION_PAIR:
+        cluster_isolate(cluster, position, false);
         break;
-    case FAULT_DEAFEN:
-    case FAULT_SILENCE:
-        cut_ways(cluster, position, faults->nodes[position].fault == FAULT_DEAFEN, false);
+    case FAULT_DROP_INBOUND:
+    case FAULT_DROP_OUTBOUND:
+        cut_direction(cluster, position, faults->nodes[position].fault == FAULT_DROP_INBOUND, false);
         break;
     case FAULT_NONE:
     case FAULT_KILL_RAFTD:
@@ -255,28 +255,28 @@ static void end_fault(struct faults *faults, size_t position)
     faults->nodes[position].fault = FAULT_NONE;
 }
 
-static void strike(struct faults *faults)
+static void inject_fault(struct faults *faults)
 {
     enum fault_kind kind = pick_kind(faults);
-    size_t position = pick_well(faults);
+    size_t position = pick_healthy(faults);
     size_t other;
 
     if (position == faults->cluster->node_count) {
         return;
     }
-    if (kind == FAULT_PART_PAIR) {
+    if (kind == FAULT_PARTITION_PAIR) {
         /* The two of a pair do not hear each other; whoever leads, both hear the rest. */
-        if (count_bearable(faults) == 0 || count_suffering(faults) > 0) {
+        if (count_tolerable(faults) == 0 || count_faulty(faults) > 0) {
             return;
         }
         begin(faults, position, kind);
-        other = pick_well(faults);
+        other = pick_healthy(faults);
         if (other < faults->cluster->node_count) {
             begin(faults, other, kind);
         }
         return;
     }
-    if (passes_by_itself(kind) || count_bearable(faults) > 0) {
+    if (recovers_automatically(kind) || count_tolerable(faults) > 0) {
         begin(faults, position, kind);
     }
 }
@@ -319,7 +319,7 @@ static void add_member(struct faults *faults, size_t position, bool done)
     }
     cluster_spawn(faults->cluster, position);
     faults->nodes[position].member = true;
-    atomic_store(&faults->clients->serves[position], true);
+    atomic_store(&faults->clients->is_serving[position], true);
     faults->added++;
 }
 
@@ -329,7 +329,7 @@ static void remove_member(struct faults *faults, size_t position, bool done)
     struct node *node = &faults->cluster->nodes[position].node;
     int status;
 
-    atomic_store(&faults->clients->serves[position], false);
+    atomic_store(&faults->clients->is_serving[position], false);
     faults_heal(faults);
     if (!done) {
         cluster_members_remove(faults->clients, position);
@@ -356,9 +356,9 @@ static size_t pick_spare(const struct faults *faults)
  * One attempt at whichever is well, whatever else goes on. It may be refused, because it would cost
  * the quorum, or nobody may know what became of it.
  */
-static bool change_early(struct faults *faults, size_t position, bool add)
+static bool try_change_during_faults(struct faults *faults, size_t position, bool add)
 {
-    size_t at = pick_well(faults);
+    size_t at = pick_healthy(faults);
     bool done;
 
     if (at == position || at == faults->cluster->node_count ||
@@ -366,7 +366,7 @@ static bool change_early(struct faults *faults, size_t position, bool add)
         return false;
     }
     done = cluster_members_try(faults->clients, at, position, add);
-    faults->changed_early += done;
+    faults->changed_during_faults += done;
     return done;
 }
 
@@ -376,13 +376,13 @@ static void change_members(struct faults *faults)
     size_t spare = pick_spare(faults);
 
     if (count_members(faults) > faults->cluster->initial_members) {
-        size_t position = pick_well(faults);
+        size_t position = pick_healthy(faults);
 
         if (position < faults->cluster->node_count) {
-            remove_member(faults, position, change_early(faults, position, false));
+            remove_member(faults, position, try_change_during_faults(faults, position, false));
         }
     } else if (spare < faults->cluster->node_count) {
-        add_member(faults, spare, change_early(faults, spare, true));
+        add_member(faults, spare, try_change_during_faults(faults, spare, true));
     }
 }
 
@@ -394,8 +394,8 @@ static void change_members(struct faults *faults)
  */
 static void transfer_leadership(struct faults *faults)
 {
-    const size_t at = pick_well(faults);
-    const size_t to = pick_well(faults);
+    const size_t at = pick_healthy(faults);
+    const size_t to = pick_healthy(faults);
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     char line[64];
 
@@ -459,30 +459,30 @@ static void end_due_faults(struct faults *faults)
 void faults_run(struct faults *faults, uint64_t duration_ms)
 {
     const struct ms_instant end = ms_clock_add_ms(ms_clock_now(), duration_ms);
-    struct ms_instant dark = in_some_ms(faults, duration_ms / 2, duration_ms * 3 / 4);
-    struct ms_instant strike_at = in_some_ms(faults, STRIKE_MIN_MS, STRIKE_MAX_MS);
+    struct ms_instant blackout_at = in_some_ms(faults, duration_ms / 2, duration_ms * 3 / 4);
+    struct ms_instant inject_at = in_some_ms(faults, INJECT_MIN_MS, INJECT_MAX_MS);
     struct ms_instant members_at = in_some_ms(faults, MEMBERS_MIN_MS, MEMBERS_MAX_MS);
     struct ms_instant transfer_at = in_some_ms(faults, TRANSFER_MIN_MS, TRANSFER_MAX_MS);
     struct ms_instant generation_at = ms_clock_add_ms(ms_clock_now(), GENERATION_MS);
 
     while (!is_due(end)) {
-        struct ms_instant next = earlier(dark, next_end(faults));
+        struct ms_instant next = earlier(blackout_at, next_end(faults));
 
-        next = earlier(next, earlier(transfer_at, earlier(strike_at, members_at)));
+        next = earlier(next, earlier(transfer_at, earlier(inject_at, members_at)));
         sleep_until(earlier(end, earlier(generation_at, next)));
-        cluster_hear(faults->cluster);
+        cluster_drain_notifications(faults->cluster);
         end_due_faults(faults);
         if (is_due(generation_at)) {
             atomic_fetch_add(&faults->clients->generation, 1);
             generation_at = ms_clock_add_ms(ms_clock_now(), GENERATION_MS);
         }
-        if (is_due(dark)) {
+        if (is_due(blackout_at)) {
             black_out(faults);
-            dark.ns = UINT64_MAX;
+            blackout_at.ns = UINT64_MAX;
         }
-        if (is_due(strike_at)) {
-            strike(faults);
-            strike_at = in_some_ms(faults, STRIKE_MIN_MS, STRIKE_MAX_MS);
+        if (is_due(inject_at)) {
+            inject_fault(faults);
+            inject_at = in_some_ms(faults, INJECT_MIN_MS, INJECT_MAX_MS);
         }
         if (is_due(transfer_at)) {
             transfer_leadership(faults);
@@ -505,6 +505,6 @@ void faults_print(const struct faults *faults)
     }
     (void)printf(" all power cut %" PRIu64 "; members added %" PRIu64 ", removed %" PRIu64
                  ", of these %" PRIu64 " in the midst of it; transfers of leadership %" PRIu64 "\n",
-                 faults->blackouts, faults->added, faults->removed, faults->changed_early,
+                 faults->blackouts, faults->added, faults->removed, faults->changed_during_faults,
                  faults->transfers);
 }

@@ -28,9 +28,9 @@ enum fault_kind {
     FAULT_STOP_STORAGED,
     FAULT_STOP_APID,
     FAULT_CUT_LINK,
-    FAULT_PART_PAIR,
-    FAULT_DEAFEN,
-    FAULT_SILENCE,
+    FAULT_PARTITION_PAIR,
+    FAULT_DROP_INBOUND,
+    FAULT_DROP_OUTBOUND,
     FAULT_KINDS,
 };
 
@@ -50,7 +50,7 @@ struct faults {
     uint64_t blackouts; /* power cuts of all nodes */
     uint64_t added;
     uint64_t removed;
-    uint64_t changed_early; /* of these, in the midst of faults */
+    uint64_t changed_during_faults; /* of these, in the midst of faults */
     uint64_t transfers;     /* of leadership, asked for */
     int transfer_fd;        /* where the last one was; -1: none */
 };

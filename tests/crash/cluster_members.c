@@ -48,9 +48,9 @@ static void change(const struct cluster_clients *clients, size_t position, const
     while (ms_clock_now().ns < end.ns) {
         const struct timespec pause = {.tv_nsec = PAUSE_NS};
 
-        cluster_hear(cluster);
+        cluster_drain_notifications(cluster);
         for (size_t at = 0; at < cluster->node_count; at++) {
-            if (at == position || !atomic_load(&clients->serves[at])) {
+            if (at == position || !atomic_load(&clients->is_serving[at])) {
                 continue;
             }
             status = send_request(clients, at, method, path, body, text, sizeof(text));

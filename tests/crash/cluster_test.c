@@ -73,7 +73,7 @@ static void pause_a_little(void)
 {
     const struct timespec pause = {.tv_nsec = PAUSE_NS};
 
-    cluster_hear(&cluster);
+    cluster_drain_notifications(&cluster);
     (void)nanosleep(&pause, NULL);
 }
 
@@ -220,13 +220,13 @@ static void start_initial_members(void)
     }
     for (size_t i = 0; i < cluster.initial_members; i++) {
         cluster_wait_ready(&cluster, i);
-        atomic_store(&clients.serves[i], true);
+        atomic_store(&clients.is_serving[i], true);
     }
 }
 
 static bool run(size_t initial_members, bool mixed, unsigned seconds, uint64_t seed)
 {
-    static struct cluster_client crowd[CLIENTS_MAX];
+    static struct cluster_client client_threads[CLIENTS_MAX];
     struct history history;
     size_t count = initial_members * CLIENTS_PER_NODE;
     bool good;
@@ -239,7 +239,7 @@ static bool run(size_t initial_members, bool mixed, unsigned seconds, uint64_t s
     start_initial_members();
     faults_init(&faults, &cluster, &clients, seed);
     for (unsigned i = 0; i < count; i++) {
-        cluster_client_start(&crowd[i], &clients, i, seed + 1 + i);
+        cluster_client_start(&client_threads[i], &clients, i, seed + 1 + i);
     }
     watchers_start(&watchers, &clients, seed);
     faults_run(&faults, (uint64_t)seconds * 1000);
@@ -247,9 +247,9 @@ static bool run(size_t initial_members, bool mixed, unsigned seconds, uint64_t s
     atomic_store(&clients.stopping, true);
     history_init(&history);
     for (size_t i = 0; i < count; i++) {
-        cluster_client_join(&crowd[i]);
-        history_append(&history, &crowd[i].history);
-        history_fini(&crowd[i].history);
+        cluster_client_join(&client_threads[i]);
+        history_append(&history, &client_threads[i].history);
+        history_fini(&client_threads[i].history);
     }
     faults_print(&faults);
     faults_fini(&faults);

@@ -167,6 +167,6 @@ void connection_send(struct connection *connection, const char *method, const ch
     if (failure != 0) {
         disconnect(connection);
         reply->status = 0;
-        reply->errno_of_fail = failure;
+        reply->error = failure;
     }
 }

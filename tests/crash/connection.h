@@ -24,7 +24,7 @@ struct connection {
 
 struct reply {
     int status;        /* 0: no answer; what became of the request is unknown */
-    int errno_of_fail; /* with status 0 */
+    int error; /* with status 0 */
     uint64_t revision; /* of the ETag; 0: none */
     int more;          /* X-Metastore-More was there */
     const char *body;  /* zero-terminated, in the connection's buffer until the next request */

@@ -35,7 +35,7 @@ enum {
     READERS = 2,
     KILL_MIN_MS = 100,
     KILL_MAX_MS = 400,
-    ROCKSDB_PACE = 3, /* so many times as long: to open databases takes a while */
+    ROCKSDB_SLOWDOWN = 3, /* so many times as long: to open databases takes a while */
     STOP_PERCENT = 4, /* of the kills: the victim is stopped instead */
     STEADY_KEYS = 16, /* written once, read all the time */
     MEDIAN_MAX_MS = 100
@@ -73,7 +73,7 @@ struct writer {
     uint64_t next_value;
     uint64_t creates;
     uint64_t overwrites;
-    uint64_t exchanges; /* compare-and-set */
+    uint64_t compare_and_sets; /* compare-and-set */
 };
 
 struct reader {
@@ -87,7 +87,7 @@ static void count_failure(const char *what, const char *path, const struct reply
     if (atomic_fetch_add(&failures, 1) < 20) {
         (void)printf("  FAILED: %s %s: status %d%s%s %.200s\n", what, path, reply->status,
                      reply->status == 0 ? ", " : "",
-                     reply->status == 0 ? strerror(reply->errno_of_fail) : "",
+                     reply->status == 0 ? strerror(reply->error) : "",
                      reply->body != NULL ? reply->body : "");
     }
 }
@@ -95,7 +95,7 @@ static void count_failure(const char *what, const char *path, const struct reply
 /* A broken connection is apid's death, as long as apid may die. */
 static bool may_break(const struct reply *reply)
 {
-    return reply->status == 0 && atomic_load(&phase) == PHASE_ALL && reply->errno_of_fail != EAGAIN;
+    return reply->status == 0 && atomic_load(&phase) == PHASE_ALL && reply->error != EAGAIN;
 }
 
 /* ---- writers ------------------------------------------------------------------------------- */
@@ -125,7 +125,7 @@ static void write_once(struct writer *writer, struct connection *connection)
         (void)snprintf(headers, sizeof(headers), "If-None-Match: *\r\n");
     } else if (dice >= 80) {
         (void)snprintf(headers, sizeof(headers), "If-Match: \"%" PRIu64 "\"\r\n", key->revision);
-        counter = &writer->exchanges;
+        counter = &writer->compare_and_sets;
     } else {
         counter = &writer->overwrites;
     }
@@ -282,7 +282,7 @@ static void stop_until_replaced(enum victim victim, pid_t pid)
     if (victim == VICTIM_STORAGED) {
         wait_until_all_serve();
     }
-    recovery_times_forget();
+    recovery_times_cancel();
     if (kill(pid, SIGSTOP) != 0) {
         return;
     }
@@ -297,7 +297,7 @@ static void stop_until_replaced(enum victim victim, pid_t pid)
     }
 }
 
-static void strike(enum victim victim, uint64_t *random)
+static void kill_or_stop(enum victim victim, uint64_t *random)
 {
     struct admin_worker worker = admin_worker(&node, victim_name(victim));
 
@@ -319,7 +319,7 @@ static struct ms_instant draw_due(uint64_t *random)
 {
     uint64_t wait_ms = check_random_between(random, KILL_MIN_MS, KILL_MAX_MS);
 
-    return ms_clock_add_ms(ms_clock_now(), wait_ms * (on_rocks ? ROCKSDB_PACE : 1));
+    return ms_clock_add_ms(ms_clock_now(), wait_ms * (on_rocks ? ROCKSDB_SLOWDOWN : 1));
 }
 
 /* Strikes each of the first victim_count victims every 100 to 400 ms, for so long. */
@@ -342,7 +342,7 @@ static void run_killer(int victim_count, uint64_t duration_ms, uint64_t *random)
             return;
         }
         sleep_until(due[next]);
-        strike((enum victim)next, random);
+        kill_or_stop((enum victim)next, random);
         due[next] = draw_due(random);
     }
 }
@@ -408,14 +408,14 @@ static bool check_store(struct writer *writers, const char *when)
         (void)printf("  MISTAKE: the store's revision is %" PRIu64
                      ", its keys' versions say %" PRIu64 "\n",
                      revision, expected);
-        totals.mistakes++;
+        totals.errors++;
     }
     (void)printf("%s: %" PRIu64 " keys, %" PRIu64 " acknowledged writes, %" PRIu64
                  " with unknown outcome (%" PRIu64 " took effect), revision %" PRIu64
                  ", mistakes %" PRIu64 "\n",
                  when, totals.keys, totals.acknowledged, totals.unknown, totals.unknown_applied,
-                 revision, totals.mistakes);
-    return totals.mistakes == 0;
+                 revision, totals.errors);
+    return totals.errors == 0;
 }
 
 static bool report_times(bool enforced)
@@ -430,7 +430,7 @@ static bool report_times(bool enforced)
                      "; kill to next answered write: median %.1f ms, maximum %.1f ms (%zu)\n",
                      victim_name(victim), atomic_load(&kills[i]), atomic_load(&stops[i]), median,
                      recovery_times_max(victim), recovery_times_count(victim));
-        if (enforced && median > MEDIAN_MAX_MS * (on_rocks ? ROCKSDB_PACE : 1)) {
+        if (enforced && median > MEDIAN_MAX_MS * (on_rocks ? ROCKSDB_SLOWDOWN : 1)) {
             (void)printf("  FAILED: that median is too long\n");
             good = false;
         }
@@ -445,7 +445,7 @@ static bool run(unsigned seconds, uint64_t seed)
     uint64_t killer_random = seed;
     uint64_t creates = 0;
     uint64_t overwrites = 0;
-    uint64_t exchanges = 0;
+    uint64_t compare_and_sets = 0;
     bool enforced;
     bool good;
 
@@ -478,14 +478,14 @@ static bool run(unsigned seconds, uint64_t seed)
         (void)pthread_join(writers[i].thread, NULL);
         creates += writers[i].creates;
         overwrites += writers[i].overwrites;
-        exchanges += writers[i].exchanges;
+        compare_and_sets += writers[i].compare_and_sets;
     }
     for (unsigned i = 0; i < READERS; i++) {
         (void)pthread_join(readers[i].thread, NULL);
     }
     (void)printf("%" PRIu64 " creates, %" PRIu64 " overwrites, %" PRIu64
                  " compare-and-sets, %" PRIu64 " reads\n",
-                 creates, overwrites, exchanges, atomic_load(&reads_done));
+                 creates, overwrites, compare_and_sets, atomic_load(&reads_done));
     good = report_times(enforced);
     good = check_store(writers, "at the end") && good;
     node_power_cut(&node);

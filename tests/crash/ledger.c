@@ -13,7 +13,7 @@
 #include "tests/support/check.h"
 
 enum {
-    MISTAKES_SHOWN = 20,
+    ERRORS_SHOWN = 20,
     PAGE_KEYS = 5000
 };
 
@@ -48,12 +48,12 @@ void ledger_path(const struct ledger *ledger, size_t position, char *dst, size_t
     (void)snprintf(dst, dst_bytes, "/crash/%02u/%09zu", ledger->writer, position);
 }
 
-__attribute__((format(printf, 2, 3))) static void mistake(struct ledger_totals *totals,
+__attribute__((format(printf, 2, 3))) static void report_error(struct ledger_totals *totals,
                                                           const char *format, ...)
 {
     va_list args;
 
-    if (totals->mistakes++ < MISTAKES_SHOWN) {
+    if (totals->errors++ < ERRORS_SHOWN) {
         (void)fputs("  MISTAKE: ", stdout);
         va_start(args, format);
         (void)vprintf(format, args);
@@ -102,13 +102,13 @@ static void compare(struct ledger_key *key, const char *name, const json_t *row,
     totals->versions += version;
     totals->unknown_applied += unknown_applied;
     if (!unknown_applied && (value != key->value || revision != key->revision)) {
-        mistake(totals,
+        report_error(totals,
                 "%s has value %" PRIu64 " of revision %" PRIu64 ", acknowledged was %" PRIu64
                 " of revision %" PRIu64,
                 name, value, revision, key->value, key->revision);
     }
     if (version != expected) {
-        mistake(totals, "%s was written %" PRIu64 " times, not %" PRIu64, name, version, expected);
+        report_error(totals, "%s was written %" PRIu64 " times, not %" PRIu64, name, version, expected);
     }
 }
 
@@ -121,7 +121,7 @@ static void check_row(struct ledger *ledgers, size_t ledger_count, const json_t 
 
     if (name == NULL || sscanf(name, "/crash/%u/%zu", &writer, &position) != 2 ||
         writer >= ledger_count || position >= ledgers[writer].count) {
-        mistake(totals, "%s was never written", name != NULL ? name : "(no name)");
+        report_error(totals, "%s was never written", name != NULL ? name : "(no name)");
         return;
     }
     compare(&ledgers[writer].keys[position], name, row, totals);
@@ -139,7 +139,7 @@ static void check_absent(const struct ledger *ledger, struct ledger_totals *tota
             char path[64];
 
             ledger_path(ledger, i, path, sizeof(path));
-            mistake(totals, "%s is lost: acknowledged %" PRIu64 " times", path, key->version);
+            report_error(totals, "%s is lost: acknowledged %" PRIu64 " times", path, key->version);
         }
     }
 }

@@ -35,7 +35,7 @@ struct ledger_totals {
     uint64_t unknown;
     uint64_t unknown_applied;
     uint64_t versions; /* of all keys together: the number of writes that took effect */
-    uint64_t mistakes;
+    uint64_t errors;
 };
 
 void ledger_init(struct ledger *ledger, unsigned writer);

@@ -35,7 +35,7 @@ void recovery_times_killed(enum victim victim, uint64_t now_ns)
     (void)pthread_mutex_unlock(&lock);
 }
 
-void recovery_times_forget(void)
+void recovery_times_cancel(void)
 {
     (void)pthread_mutex_lock(&lock);
     for (int i = 0; i < VICTIM_COUNT; i++) {

@@ -21,7 +21,7 @@ const char *victim_name(enum victim victim);
 void recovery_times_killed(enum victim victim, uint64_t now_ns);
 
 /* The killer, right before it stops a worker: what waits for an answer now would measure that. */
-void recovery_times_forget(void);
+void recovery_times_cancel(void);
 
 /*
  * Any writer, for each answer. Only a request sent after the kill says something: an older one may

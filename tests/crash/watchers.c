@@ -177,13 +177,13 @@ static void parse_v3_message(struct watcher *watcher, const char *line)
 static bool parse_http_header(struct watchers *watchers, struct watcher *watcher)
 {
     char *end = strstr(watcher->text, "\r\n\r\n");
-    const bool is_gone = strstr(watcher->text, " 410 ") != NULL;
+    const bool is_compacted = strstr(watcher->text, " 410 ") != NULL;
 
-    if (end == NULL || (is_gone && strstr(end, "}") == NULL)) {
+    if (end == NULL || (is_compacted && strstr(end, "}") == NULL)) {
         return false;
     }
     watcher->has_header = strstr(watcher->text, " 200 ") != NULL;
-    if (is_gone) {
+    if (is_compacted) {
         begin_at_oldest(watchers, watcher, end);
         return false;
     }
@@ -297,7 +297,7 @@ static void connect_to(struct watcher *watcher, const struct sockaddr_in *addres
 }
 
 /* Of another kind, on other keys. */
-static void change(struct watchers *watchers, struct watcher *watcher)
+static void replace_watch(struct watchers *watchers, struct watcher *watcher)
 {
     uint64_t *random = &watchers->random;
     const uint64_t generation = atomic_load(&watchers->clients->generation);
@@ -335,7 +335,7 @@ static void connect_any(struct watchers *watchers, struct watcher *watcher)
     for (size_t i = 0; i < nodes && watcher->fd < 0; i++) {
         const size_t position = (first + i) % nodes;
 
-        if (atomic_load(&clients->serves[position])) {
+        if (atomic_load(&clients->is_serving[position])) {
             connect_to(watcher, &clients->cluster->nodes[position].api);
             watchers->resumed += watcher->fd >= 0;
             return;
@@ -372,7 +372,7 @@ static void *run(void *ctx)
     while (!atomic_load(&watchers->stopping)) {
         for (size_t i = 0; i < WATCHERS; i++) {
             if (test_random_below(&watchers->random, LEAVE_ONE_IN) == 0) {
-                change(watchers, &watchers->watchers[i]);
+                replace_watch(watchers, &watchers->watchers[i]);
             }
         }
         serve(watchers, watchers->watchers, WATCHERS);
@@ -406,7 +406,7 @@ static void write_something(struct connection *connection, uint64_t *random)
     }
 }
 
-static void *write_on(void *ctx)
+static void *run_writer(void *ctx)
 {
     const struct timespec pause = {.tv_nsec = WRITER_PAUSE_NS};
     const struct watchers *watchers = ctx;
@@ -417,7 +417,7 @@ static void *write_on(void *ctx)
         const size_t position = (size_t)test_random_below(&random, clients->cluster->node_count);
         struct connection connection;
 
-        if (!atomic_load(&clients->serves[position])) {
+        if (!atomic_load(&clients->is_serving[position])) {
             continue;
         }
         connection_init_at(&connection, &clients->cluster->nodes[position].api,
@@ -451,16 +451,16 @@ void watchers_start(struct watchers *watchers, struct cluster_clients *clients, 
     watchers->random = seed;
     for (size_t i = 0; i < WATCHERS; i++) {
         init_watcher(&watchers->watchers[i]);
-        change(watchers, &watchers->watchers[i]);
+        replace_watch(watchers, &watchers->watchers[i]);
     }
     check_that(pthread_create(&watchers->thread, NULL, run, watchers) == 0 &&
-                   pthread_create(&watchers->writer, NULL, write_on, watchers) == 0,
+                   pthread_create(&watchers->writer, NULL, run_writer, watchers) == 0,
                "start watchers");
 }
 
 /* ---- the judgement --------------------------------------------------------------------------- */
 
-bool watcher_wants(const struct watcher *watcher, const struct watcher_event *event)
+bool watcher_matches(const struct watcher *watcher, const struct watcher_event *event)
 {
     return event->revision >= watcher->from &&
            (watcher->is_prefix ? strncmp(event->key, watcher->key, strlen(watcher->key)) == 0
@@ -479,7 +479,7 @@ static const struct watcher_event *first_difference(const struct watcher *watche
     for (size_t i = 0; i < all->count; i++) {
         const struct watcher_event *event = &all->events[i];
 
-        if (!watcher_wants(watcher, event)) {
+        if (!watcher_matches(watcher, event)) {
             continue;
         }
         if (*seen == watcher->count ||
@@ -491,7 +491,7 @@ static const struct watcher_event *first_difference(const struct watcher *watche
     return NULL;
 }
 
-static bool verify_one(const struct watcher *watcher, const struct watcher *all, bool aloud)
+static bool verify_one(const struct watcher *watcher, const struct watcher *all, bool verbose)
 {
     size_t seen;
     const struct watcher_event *event = first_difference(watcher, all, &seen);
@@ -500,7 +500,7 @@ static bool verify_one(const struct watcher *watcher, const struct watcher *all,
     if (event == NULL && got == NULL) {
         return true;
     }
-    if (aloud) {
+    if (verbose) {
         (void)printf("a watcher of %s%s from %" PRIu64 " (%s) saw %s at %" PRIu64
                      " where %s changed at %" PRIu64 "\n",
                      watcher->key, watcher->is_prefix ? "*" : "", watcher->from,
@@ -511,12 +511,12 @@ static bool verify_one(const struct watcher *watcher, const struct watcher *all,
     return false;
 }
 
-static size_t count_wrong(const struct watchers *watchers, const struct watcher *all, bool aloud)
+static size_t count_wrong(const struct watchers *watchers, const struct watcher *all, bool verbose)
 {
     size_t wrong = 0;
 
     for (size_t i = 0; i < WATCHERS; i++) {
-        wrong += !verify_one(&watchers->watchers[i], all, aloud && wrong < 5);
+        wrong += !verify_one(&watchers->watchers[i], all, verbose && wrong < 5);
     }
     return wrong;
 }

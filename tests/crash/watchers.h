@@ -61,7 +61,7 @@ struct watchers {
     size_t compacted;
 };
 
-bool watcher_wants(const struct watcher *watcher, const struct watcher_event *event);
+bool watcher_matches(const struct watcher *watcher, const struct watcher_event *event);
 
 void watchers_start(struct watchers *watchers, struct cluster_clients *clients, uint64_t seed);
 

@@ -21,7 +21,7 @@
 /* Nothing here takes a tenth of it, unless it hangs. */
 #define LIMIT_S 60
 
-bool contradiction(char *why, const char *format, ...)
+bool check_failed(char *why, const char *format, ...)
 {
     va_list args;
 
@@ -47,7 +47,7 @@ static int count_descriptors(void)
 }
 
 /* Waits for the child; what it did not say itself is said for it. */
-static enum child_end await(pid_t child, struct run_result *result)
+static enum child_exit await(pid_t child, struct run_result *result)
 {
     int status;
 
@@ -58,7 +58,7 @@ static enum child_end await(pid_t child, struct run_result *result)
         return CHILD_KILLED;
     }
     if (WIFEXITED(status) && WEXITSTATUS(status) == 0 && result->finished) {
-        return CHILD_ENDED;
+        return CHILD_FINISHED;
     }
     if (WIFSIGNALED(status) && WTERMSIG(status) == SIGALRM) {
         (void)snprintf(result->text, sizeof(result->text), "it hangs");
@@ -75,7 +75,7 @@ static enum child_end await(pid_t child, struct run_result *result)
 }
 
 /* The logs of what is made to fail are of no interest. */
-static void be_quiet(void)
+static void silence_logs(void)
 {
     int fd = getenv("MS_FAULTS_LOG") != NULL ? -1 : open("/dev/null", O_WRONLY | O_CLOEXEC);
 
@@ -98,12 +98,12 @@ static void run(const struct workload *workload, const struct place *place, stru
     result->status = workload->run(place, &err);
     layer_stop();
     (void)snprintf(result->text, sizeof(result->text), "%.390s", err.text);
-    result->memory_left = heap_live() - live;
-    result->descriptors_left = count_descriptors() - descriptors;
+    result->leaked_allocations = heap_live() - live;
+    result->leaked_descriptors = count_descriptors() - descriptors;
     result->finished = true;
 }
 
-enum child_end child_run(const struct workload *workload, const struct place *place,
+enum child_exit child_run(const struct workload *workload, const struct place *place,
                          struct journal *journal, struct image *image)
 {
     pid_t child;
@@ -112,7 +112,7 @@ enum child_end child_run(const struct workload *workload, const struct place *pl
     child = fork();
     if (child == 0) {
         (void)alarm(LIMIT_S);
-        be_quiet();
+        silence_logs();
         run(workload, place, journal, image);
         _exit(0);
     }
@@ -127,11 +127,11 @@ static void check(const struct workload *workload, const struct place *place,
     result->status = MS_ECORRUPT;
     if (workload->check(place, acked, &step, result->text)) {
         if (step < acked) {
-            (void)contradiction(result->text,
+            (void)check_failed(result->text,
                                 "step %" PRIu64 " was acknowledged, %" PRIu64 " is there", acked,
                                 step);
         } else if (step > tried) {
-            (void)contradiction(result->text,
+            (void)check_failed(result->text,
                                 "step %" PRIu64 " is there, only %" PRIu64 " was begun", step,
                                 tried);
         } else {
@@ -150,9 +150,9 @@ bool child_check(const struct workload *workload, const struct place *place,
     child = fork();
     if (child == 0) {
         (void)alarm(LIMIT_S);
-        be_quiet();
+        silence_logs();
         check(workload, place, &journal->result, acked, tried);
         _exit(0);
     }
-    return await(child, &journal->result) == CHILD_ENDED && journal->result.status == MS_OK;
+    return await(child, &journal->result) == CHILD_FINISHED && journal->result.status == MS_OK;
 }

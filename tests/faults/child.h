@@ -9,8 +9,8 @@
 #include "tests/faults/journal.h"
 #include "tests/faults/workload.h"
 
-enum child_end {
-    CHILD_ENDED,   /* it came to its end: journal->verdict */
+enum child_exit {
+    CHILD_FINISHED,   /* it came to its end: journal->verdict */
     CHILD_KILLED,  /* as the fault ordered */
     CHILD_HUNG,    /* and was ended for that */
     CHILD_CRASHED, /* verdict.text says how */
@@ -20,7 +20,7 @@ enum child_end {
  * Runs the workload with the journal, whose root is place->data. image is the one of the journal's
  * beginning; the child reads files anew with it.
  */
-enum child_end child_run(const struct workload *workload, const struct place *place,
+enum child_exit child_run(const struct workload *workload, const struct place *place,
                          struct journal *journal, struct image *image);
 
 /* The workload's check. False: journal->verdict.text tells what is wrong. */

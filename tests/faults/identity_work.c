@@ -48,21 +48,21 @@ static bool check(const struct place *place, uint64_t acked, uint64_t *step, cha
     char path[sizeof(config.node_dir) + 16];
     struct ms_err err = {.status = MS_OK};
     struct datadir datadir;
-    bool was_there;
+    bool existed;
     int rc;
 
     (void)acked;
     configure(place, &config);
     (void)snprintf(path, sizeof(path), "%s/identity", config.node_dir);
-    was_there = access(path, F_OK) == 0; /* a new one is drawn where there is none */
+    existed = access(path, F_OK) == 0; /* a new one is drawn where there is none */
     rc = datadir_open(&config, &datadir, &err);
     if (rc != MS_OK) {
-        return contradiction(why, "it does not open: %s: %s", ms_status_text(rc), err.text);
+        return check_failed(why, "it does not open: %s: %s", ms_status_text(rc), err.text);
     }
-    *step = !was_there ? 0 : datadir.was_used ? STEP_USED : STEP_MADE;
+    *step = !existed ? 0 : datadir.was_used ? STEP_USED : STEP_MADE;
     datadir_close(&datadir);
     return true;
 }
 
 const struct workload identity_work = {
-    .name = "identity", .cost = 1, .done = STEP_USED, .run = run, .check = check};
+    .name = "identity", .cost = 1, .last_step = STEP_USED, .run = run, .check = check};

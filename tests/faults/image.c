@@ -33,7 +33,7 @@ struct names {
     size_t capacity;
 };
 
-struct waiting {
+struct pending {
     const struct op *op;
     bool durable; /* this one is, though older ones may not be */
     bool failed;  /* the disk may have it, but no sync brings it there */
@@ -45,8 +45,8 @@ struct file {
     size_t bytes;
     size_t capacity;
     struct names names; /* durable, of a directory */
-    struct waiting *waiting;
-    size_t waiting_count;
+    struct pending *pending;
+    size_t pending_count;
     size_t pending_capacity;
 };
 
@@ -58,7 +58,7 @@ struct image {
     uint64_t acked;
 };
 
-static void *grown(void *memory, size_t count, size_t bytes)
+static void *checked_realloc(void *memory, size_t count, size_t bytes)
 {
     void *out = reallocarray(memory, count, bytes);
 
@@ -85,7 +85,7 @@ static void names_put(struct names *names, const char *name, uint32_t file)
     names_remove(names, name);
     if (names->count == names->capacity) {
         names->capacity = names->capacity == 0 ? 16 : 2 * names->capacity;
-        names->list = grown(names->list, names->capacity, sizeof(*names->list));
+        names->list = checked_realloc(names->list, names->capacity, sizeof(*names->list));
     }
     (void)snprintf(names->list[names->count].name, JOURNAL_NAME_BYTES, "%s", name);
     names->list[names->count++].file = file;
@@ -137,7 +137,7 @@ static void content_resize(struct content *content, size_t bytes)
 {
     if (bytes > content->capacity) {
         content->capacity = bytes + PAGE_BYTES;
-        content->data = grown(content->data, content->capacity, 1);
+        content->data = checked_realloc(content->data, content->capacity, 1);
     }
     if (bytes > content->bytes) {
         memset(content->data + content->bytes, 0, bytes - content->bytes);
@@ -163,48 +163,48 @@ static void content_apply(struct content *content, const struct op *op, const ui
 
 /* ---- taking operations in -------------------------------------------------------------------- */
 
-static void wait_for_sync(struct file *file, const struct op *op)
+static void add_pending(struct file *file, const struct op *op)
 {
-    if (file->waiting_count == file->pending_capacity) {
+    if (file->pending_count == file->pending_capacity) {
         file->pending_capacity = file->pending_capacity == 0 ? 16 : 2 * file->pending_capacity;
-        file->waiting = grown(file->waiting, file->pending_capacity, sizeof(*file->waiting));
+        file->pending = checked_realloc(file->pending, file->pending_capacity, sizeof(*file->pending));
     }
-    file->waiting[file->waiting_count++] = (struct waiting){.op = op, .failed = op->failed};
+    file->pending[file->pending_count++] = (struct pending){.op = op, .failed = op->failed};
 }
 
-static void forget_failed(struct file *file)
+static void drop_failed(struct file *file)
 {
     size_t kept = 0;
 
-    for (size_t i = 0; i < file->waiting_count; i++) {
-        if (!file->waiting[i].failed) {
-            file->waiting[kept++] = file->waiting[i];
+    for (size_t i = 0; i < file->pending_count; i++) {
+        if (!file->pending[i].failed) {
+            file->pending[kept++] = file->pending[i];
         }
     }
-    file->waiting_count = kept;
+    file->pending_count = kept;
 }
 
 static void make_durable(struct image *image, struct file *file)
 {
     struct content content = {.data = file->data, .bytes = file->bytes, .capacity = file->capacity};
 
-    for (size_t i = 0; i < file->waiting_count; i++) {
-        const struct op *op = file->waiting[i].op;
+    for (size_t i = 0; i < file->pending_count; i++) {
+        const struct op *op = file->pending[i].op;
 
         if (file->is_dir) {
             names_apply(&file->names, op);
-        } else if (!file->waiting[i].failed) {
+        } else if (!file->pending[i].failed) {
             content_apply(&content, op, image->journal->data);
         }
     }
     file->data = content.data;
     file->bytes = content.bytes;
     file->capacity = content.capacity;
-    file->waiting_count = 0;
+    file->pending_count = 0;
 }
 
 /* The operation that was under way is over. */
-static void settle(struct image *image, const struct op *op)
+static void complete_op(struct image *image, const struct op *op)
 {
     struct file *file = &image->files[op->file];
 
@@ -213,8 +213,8 @@ static void settle(struct image *image, const struct op *op)
         if (!op->durable) {
             break;
         }
-        file->waiting[file->waiting_count - 1].durable = true;
-        if (file->waiting_count == 1) {
+        file->pending[file->pending_count - 1].durable = true;
+        if (file->pending_count == 1) {
             make_durable(image, file);
         }
         break;
@@ -223,14 +223,14 @@ static void settle(struct image *image, const struct op *op)
         break;
     case OP_SYNC_FAILED:
         /* The kernel reports it once and forgets what it could not write. */
-        for (size_t i = 0; i < file->waiting_count; i++) {
-            if (!file->is_dir && !file->waiting[i].durable) {
-                file->waiting[i].failed = true;
+        for (size_t i = 0; i < file->pending_count; i++) {
+            if (!file->is_dir && !file->pending[i].durable) {
+                file->pending[i].failed = true;
             }
         }
         break;
     case OP_REREAD:
-        forget_failed(file);
+        drop_failed(file);
         break;
     case OP_CREATE:
     case OP_MKDIR:
@@ -250,16 +250,16 @@ static void begin(struct image *image, const struct op *op)
     case OP_CREATE:
     case OP_MKDIR:
         image->files[op->file].is_dir = op->kind == OP_MKDIR;
-        wait_for_sync(&image->files[op->dir], op);
+        add_pending(&image->files[op->dir], op);
         break;
     case OP_RENAME:
     case OP_REMOVE:
-        wait_for_sync(&image->files[op->dir], op);
+        add_pending(&image->files[op->dir], op);
         break;
     case OP_WRITE:
     case OP_RESIZE:
     case OP_RESERVE:
-        wait_for_sync(&image->files[op->file], op);
+        add_pending(&image->files[op->file], op);
         break;
     case OP_SYNC:
     case OP_SYNC_FAILED:
@@ -280,7 +280,7 @@ bool image_advance(struct image *image)
         return false;
     }
     if (image->position > 0) {
-        settle(image, &image->journal->ops[image->position - 1]);
+        complete_op(image, &image->journal->ops[image->position - 1]);
     }
     begin(image, &image->journal->ops[image->position]);
     image->position++;
@@ -307,25 +307,25 @@ uint64_t image_acked(const struct image *image)
 /* Which of the operations that wait a sector has seen: so many of the oldest. */
 static size_t *draw_sectors(const struct file *file, size_t sectors, uint64_t *random)
 {
-    size_t *seen = grown(NULL, sectors + SECTORS_PER_PAGE, sizeof(*seen));
+    size_t *seen = checked_realloc(NULL, sectors + SECTORS_PER_PAGE, sizeof(*seen));
 
     for (size_t page = 0; page * SECTORS_PER_PAGE < sectors; page++) {
         bool torn = test_random_below(random, PAGES_PER_TORN) == 0;
-        size_t all = test_random_below(random, file->waiting_count + 1);
+        size_t all = test_random_below(random, file->pending_count + 1);
 
         for (size_t i = 0; i < SECTORS_PER_PAGE; i++) {
             seen[page * SECTORS_PER_PAGE + i] =
-                torn ? test_random_below(random, file->waiting_count + 1) : all;
+                torn ? test_random_below(random, file->pending_count + 1) : all;
         }
     }
     return seen;
 }
 
 /* One write, as far as its sectors have seen it. */
-static void write_by_chance(struct content *content, const struct waiting *waiting, size_t number,
+static void apply_write_randomly(struct content *content, const struct pending *pending, size_t number,
                             const size_t *seen, const uint8_t *data, uint64_t *random)
 {
-    const struct op *op = waiting->op;
+    const struct op *op = pending->op;
     size_t end = op->offset + op->len_bytes;
 
     for (size_t at = op->offset; at < end;) {
@@ -333,10 +333,10 @@ static void write_by_chance(struct content *content, const struct waiting *waiti
         size_t next = (sector + 1) * SECTOR_BYTES;
         size_t len_bytes = (next < end ? next : end) - at;
 
-        if (waiting->durable || number < seen[sector]) {
+        if (pending->durable || number < seen[sector]) {
             size_t part = len_bytes;
 
-            if (!waiting->durable && number + 1 == seen[sector] &&
+            if (!pending->durable && number + 1 == seen[sector] &&
                 test_random_below(random, SECTORS_PER_TORN) == 0) {
                 part = test_random_below(random, len_bytes);
             }
@@ -346,32 +346,32 @@ static void write_by_chance(struct content *content, const struct waiting *waiti
     }
 }
 
-static void content_by_chance(const struct image *image, const struct file *file,
+static void random_content(const struct image *image, const struct file *file,
                               struct content *content, uint64_t *random)
 {
-    size_t lengths_seen = test_random_below(random, file->waiting_count + 1);
+    size_t lengths_seen = test_random_below(random, file->pending_count + 1);
     size_t longest = file->bytes;
     size_t length = file->bytes;
     size_t *seen;
 
-    for (size_t i = 0; i < file->waiting_count; i++) {
-        const struct waiting *waiting = &file->waiting[i];
+    for (size_t i = 0; i < file->pending_count; i++) {
+        const struct pending *pending = &file->pending[i];
 
-        longest = length_after(waiting->op, longest) > longest ? length_after(waiting->op, longest)
+        longest = length_after(pending->op, longest) > longest ? length_after(pending->op, longest)
                                                                : longest;
-        if (waiting->durable || i < lengths_seen) {
-            length = length_after(waiting->op, length);
+        if (pending->durable || i < lengths_seen) {
+            length = length_after(pending->op, length);
         }
     }
     seen = draw_sectors(file, longest / SECTOR_BYTES + 1, random);
     content_resize(content, longest);
-    for (size_t i = 0; i < file->waiting_count; i++) {
-        const struct op *op = file->waiting[i].op;
+    for (size_t i = 0; i < file->pending_count; i++) {
+        const struct op *op = file->pending[i].op;
 
         if (op->kind == OP_RESIZE && i < lengths_seen && op->offset < longest) {
             memset(content->data + op->offset, 0, longest - op->offset);
         } else if (op->kind == OP_WRITE) {
-            write_by_chance(content, &file->waiting[i], i, seen, image->journal->data, random);
+            apply_write_randomly(content, &file->pending[i], i, seen, image->journal->data, random);
         }
     }
     content_resize(content, length);
@@ -386,18 +386,18 @@ static void content_of(const struct image *image, const struct file *file, enum 
     if (file->bytes > 0) {
         memcpy(content->data, file->data, file->bytes);
     }
-    if (file->waiting_count == 0) {
+    if (file->pending_count == 0) {
         return;
     }
-    if (cut == CUT_BY_CHANCE) {
-        content_by_chance(image, file, content, random);
+    if (cut == CUT_RANDOM) {
+        random_content(image, file, content, random);
         return;
     }
-    for (size_t i = 0; i < file->waiting_count; i++) {
-        const struct waiting *waiting = &file->waiting[i];
+    for (size_t i = 0; i < file->pending_count; i++) {
+        const struct pending *pending = &file->pending[i];
 
-        if (waiting->durable || (cut == CUT_KEEPS_ALL && !waiting->failed)) {
-            content_apply(content, waiting->op, image->journal->data);
+        if (pending->durable || (cut == CUT_KEEPS_ALL && !pending->failed)) {
+            content_apply(content, pending->op, image->journal->data);
         }
     }
 }
@@ -431,8 +431,8 @@ static void put_dir(const struct image *image, uint32_t number, enum cut cut, ui
 {
     const struct file *dir = &image->files[number];
     size_t kept = cut == CUT_LOSES_ALL   ? 0
-                  : cut == CUT_KEEPS_ALL ? dir->waiting_count
-                                         : test_random_below(random, dir->waiting_count + 1);
+                  : cut == CUT_KEEPS_ALL ? dir->pending_count
+                                         : test_random_below(random, dir->pending_count + 1);
     struct names names = {0};
 
     if (mkdir(path, 0700) != 0) {
@@ -442,7 +442,7 @@ static void put_dir(const struct image *image, uint32_t number, enum cut cut, ui
         names_put(&names, dir->names.list[i].name, dir->names.list[i].file);
     }
     for (size_t i = 0; i < kept; i++) {
-        names_apply(&names, dir->waiting[i].op);
+        names_apply(&names, dir->pending[i].op);
     }
     for (size_t i = 0; i < names.count; i++) {
         const struct file *file = &image->files[names.list[i].file];
@@ -520,7 +520,7 @@ static void load_dir(struct image *image, uint32_t number, const char *path)
         if (fstatat(dirfd(dir), entry->d_name, &st, AT_SYMLINK_NOFOLLOW) != 0) {
             abort();
         }
-        file = journal_number(image->journal, st.st_dev, st.st_ino, S_ISDIR(st.st_mode));
+        file = journal_register_file(image->journal, st.st_dev, st.st_ino, S_ISDIR(st.st_mode));
         names_put(&image->files[number].names, entry->d_name, file);
         (void)snprintf(below, sizeof(below), "%s/%s", path, entry->d_name);
         if (S_ISDIR(st.st_mode)) {
@@ -552,7 +552,7 @@ void image_destroy(struct image *image)
     for (size_t i = 0; i < JOURNAL_FILES_MAX; i++) {
         free(image->files[i].data);
         free(image->files[i].names.list);
-        free(image->files[i].waiting);
+        free(image->files[i].pending);
     }
     free(image->files);
     free(image);

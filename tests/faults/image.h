@@ -28,7 +28,7 @@ struct image;
 enum cut {
     CUT_LOSES_ALL, /* nothing that was not synced is there */
     CUT_KEEPS_ALL, /* everything is: as if only the process had died */
-    CUT_BY_CHANCE, /* anything that the model allows */
+    CUT_RANDOM, /* anything that the model allows */
 };
 
 /* The disk as journal->root is now, all of it durable; numbers of files go to the journal. */

@@ -37,7 +37,7 @@ void journal_reset(struct journal *journal, const char *root)
     if (stat(root, &st) != 0) {
         give_up("the directory to be watched is not there");
     }
-    (void)journal_number(journal, st.st_dev, st.st_ino, true);
+    (void)journal_register_file(journal, st.st_dev, st.st_ino, true);
 }
 
 bool journal_find(struct journal *journal, uint64_t device, uint64_t inode, uint32_t *out)
@@ -52,7 +52,7 @@ bool journal_find(struct journal *journal, uint64_t device, uint64_t inode, uint
     return false;
 }
 
-uint32_t journal_number(struct journal *journal, uint64_t device, uint64_t inode, bool is_dir)
+uint32_t journal_register_file(struct journal *journal, uint64_t device, uint64_t inode, bool is_dir)
 {
     if (journal->file_count == JOURNAL_FILES_MAX) {
         give_up("too many files for the journal");

@@ -78,7 +78,7 @@ struct fault {
     bool armed;
     enum call call;
     uint64_t nth;       /* 1: the first */
-    bool stays;         /* all later ones of that kind, too */
+    bool persistent;         /* all later ones of that kind, too */
     int error;          /* errno; 0: the call comes up short */
     bool kill;          /* instead: the process ends before operation nth of the journal */
     bool no_direct_io; /* the file system has no O_DIRECT */
@@ -89,9 +89,9 @@ struct run_result {
     bool finished; /* it came to the end of what it had to do, with this status */
     int status;
     char text[JOURNAL_TEXT_BYTES];
-    int64_t memory_left; /* allocations that were not given back */
-    int descriptors_left;
-    bool closes_rocksdb; /* right now, or when it was ended */
+    int64_t leaked_allocations; /* allocations that were not given back */
+    int leaked_descriptors;
+    bool in_rocksdb_close; /* right now, or when it was ended */
 };
 
 struct journal {
@@ -118,7 +118,7 @@ void journal_reset(struct journal *journal, const char *root);
 
 /* The number of a file the kernel calls so; it is given one if make. False: it has none. */
 bool journal_find(struct journal *journal, uint64_t device, uint64_t inode, uint32_t *out);
-uint32_t journal_number(struct journal *journal, uint64_t device, uint64_t inode, bool is_dir);
+uint32_t journal_register_file(struct journal *journal, uint64_t device, uint64_t inode, bool is_dir);
 
 /* A new operation at the end, zeroed; data (may be NULL) is copied. */
 struct op *journal_add(struct journal *journal, enum op_kind kind, const void *data,

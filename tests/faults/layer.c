@@ -41,10 +41,10 @@ pthread_mutex_t layer_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct open_file open_files[FDS_MAX];
 static _Thread_local bool inside; /* with the lock: the harness's own calls are passed on */
 
-void layer_start(struct journal *to, struct image *beginning)
+void layer_start(struct journal *to, struct image *initial)
 {
     memset(open_files, 0, sizeof(open_files));
-    image = beginning;
+    image = initial;
     layer_journal = to;
 }
 
@@ -58,18 +58,18 @@ void layer_stop(void)
 /* ---- faults -------------------------------------------------------------------------------- */
 
 /* With the lock: true if this call is to fail, or (error 0) to come up short. */
-static bool strikes(enum call call, const struct open_file *file)
+static bool fault_fires(enum call call, const struct open_file *file)
 {
     const struct fault *fault = &layer_journal->fault;
-    bool is_half = fault->error == 0 || fault->error == EINTR;
+    bool is_partial = fault->error == 0 || fault->error == EINTR;
     uint64_t number;
 
-    if (file != NULL && ((file->is_text && call == CALL_WRITE) || (file->is_mapped && is_half))) {
+    if (file != NULL && ((file->is_text && call == CALL_WRITE) || (file->is_mapped && is_partial))) {
         return false;
     }
     number = ++layer_journal->calls[call];
     if (!fault->armed || fault->kill || fault->call != call ||
-        (fault->stays ? number < fault->nth : number != fault->nth)) {
+        (fault->persistent ? number < fault->nth : number != fault->nth)) {
         return false;
     }
     layer_journal->fired++;
@@ -79,7 +79,7 @@ static bool strikes(enum call call, const struct open_file *file)
 /* The same for calls that cannot come up short: sets errno. */
 bool layer_should_fail(enum call call)
 {
-    if (!strikes(call, NULL) || layer_journal->fault.error == 0) {
+    if (!fault_fires(call, NULL) || layer_journal->fault.error == 0) {
         return false;
     }
     errno = layer_journal->fault.error;
@@ -87,7 +87,7 @@ bool layer_should_fail(enum call call)
 }
 
 /* With the lock, before an operation is done: the process may end here. */
-static void may_die(void)
+static void exit_if_kill_due(void)
 {
     const struct fault *fault = &layer_journal->fault;
 
@@ -99,7 +99,7 @@ static void may_die(void)
 
 struct op *layer_record(enum op_kind kind, const void *data, size_t len_bytes)
 {
-    may_die();
+    exit_if_kill_due();
     return journal_add(layer_journal, kind, data, len_bytes);
 }
 
@@ -166,7 +166,7 @@ static struct open_file *watched_fd(int fd)
                : NULL;
 }
 
-bool layer_find_place(int dir_fd, const char *path, struct layer_location *out)
+bool layer_locate(int dir_fd, const char *path, struct layer_location *out)
 {
     const char *slash = strrchr(path, '/');
     char parent[JOURNAL_PATH_BYTES];
@@ -212,7 +212,7 @@ static bool ends_with(const char *name, const char *end)
 }
 
 /* A descriptor that was just opened; was_there: the file was before. */
-static void record_open(int fd, int flags, bool was_there, off_t old_bytes,
+static void record_open(int fd, int flags, bool existed, off_t old_bytes,
                       const struct layer_location *place)
 {
     struct stat st;
@@ -221,16 +221,16 @@ static void record_open(int fd, int flags, bool was_there, off_t old_bytes,
     if (fstat(fd, &st) != 0 || fd >= FDS_MAX || !(S_ISREG(st.st_mode) || S_ISDIR(st.st_mode))) {
         return;
     }
-    if (!was_there && (flags & O_CREAT) != 0) {
+    if (!existed && (flags & O_CREAT) != 0) {
         struct op *op = layer_record(OP_CREATE, NULL, 0);
 
-        file.file = journal_number(layer_journal, st.st_dev, st.st_ino, false);
+        file.file = journal_register_file(layer_journal, st.st_dev, st.st_ino, false);
         op->file = file.file;
         layer_set_names(op, place, NULL);
     } else if (!journal_find(layer_journal, st.st_dev, st.st_ino, &file.file)) {
         return; /* the directory above the one that is watched */
     }
-    if (was_there && (flags & O_TRUNC) != 0 && old_bytes > 0) {
+    if (existed && (flags & O_TRUNC) != 0 && old_bytes > 0) {
         struct op *op = layer_record(OP_RESIZE, NULL, 0);
 
         op->file = file.file;
@@ -245,28 +245,28 @@ static int do_open(int dir_fd, const char *path, int flags, mode_t mode)
 {
     struct layer_location place;
     struct stat st = {.st_size = 0};
-    bool was_there;
+    bool existed;
     int fd = -1;
 
     if (layer_journal == NULL || inside) {
         return (int)syscall(SYS_openat, dir_fd, path, flags, mode);
     }
     (void)pthread_mutex_lock(&layer_lock);
-    if (!layer_find_place(dir_fd, path, &place)) {
+    if (!layer_locate(dir_fd, path, &place)) {
         (void)pthread_mutex_unlock(&layer_lock);
         return (int)syscall(SYS_openat, dir_fd, path, flags, mode);
     }
-    was_there = fstatat(dir_fd, path, &st, 0) == 0;
+    existed = fstatat(dir_fd, path, &st, 0) == 0;
     if ((flags & O_DIRECT) != 0 && layer_journal->fault.no_direct_io) {
         errno = EINVAL;
     } else if (!layer_should_fail(CALL_OPEN)) {
-        if ((flags & (was_there ? O_TRUNC : O_CREAT)) != 0) {
-            may_die(); /* what it does is noted only when it is known which file it is */
+        if ((flags & (existed ? O_TRUNC : O_CREAT)) != 0) {
+            exit_if_kill_due(); /* what it does is noted only when it is known which file it is */
         }
         fd = (int)syscall(SYS_openat, dir_fd, path, flags & ~O_DIRECT, mode);
     }
     if (fd >= 0) {
-        record_open(fd, flags, was_there, st.st_size, &place);
+        record_open(fd, flags, existed, st.st_size, &place);
     }
     (void)pthread_mutex_unlock(&layer_lock);
     return fd;
@@ -362,7 +362,7 @@ static size_t allowed_read_bytes(int fd, size_t len_bytes)
         return len_bytes;
     }
     (void)pthread_mutex_lock(&layer_lock);
-    if (watched_fd(fd) != NULL && strikes(CALL_READ, &open_files[fd])) {
+    if (watched_fd(fd) != NULL && fault_fires(CALL_READ, &open_files[fd])) {
         errno = layer_journal->fault.error;
         allowed = errno != 0 ? 0 : (len_bytes + 1) / 2;
     }
@@ -435,7 +435,7 @@ static ssize_t do_write(int fd, const void *data, size_t len_bytes, off_t offset
     if (offset < 0) {
         at = lseek(fd, 0, SEEK_CUR);
     }
-    if (file != NULL && len_bytes > 0 && strikes(CALL_WRITE, file)) {
+    if (file != NULL && len_bytes > 0 && fault_fires(CALL_WRITE, file)) {
         failed = layer_journal->fault.error;
         allowed = len_bytes == 1 ? 1 : len_bytes / 2;
     }

@@ -22,7 +22,7 @@ static int do_rename(int from_fd, const char *from, int to_fd, const char *to)
         return (int)syscall(SYS_renameat2, from_fd, from, to_fd, to, 0);
     }
     (void)pthread_mutex_lock(&layer_lock);
-    if (!layer_find_place(from_fd, from, &old) || !layer_find_place(to_fd, to, &new) ||
+    if (!layer_locate(from_fd, from, &old) || !layer_locate(to_fd, to, &new) ||
         old.dir != new.dir) {
         result = (int)syscall(SYS_renameat2, from_fd, from, to_fd, to, 0);
     } else if (!layer_should_fail(CALL_RENAME)) {
@@ -59,7 +59,7 @@ static int do_remove(int dir_fd, const char *path, int flags)
         return (int)syscall(SYS_unlinkat, dir_fd, path, flags);
     }
     (void)pthread_mutex_lock(&layer_lock);
-    if (!layer_find_place(dir_fd, path, &place)) {
+    if (!layer_locate(dir_fd, path, &place)) {
         result = (int)syscall(SYS_unlinkat, dir_fd, path, flags);
     } else if (!layer_should_fail(CALL_REMOVE)) {
         struct stat st;
@@ -108,7 +108,7 @@ static int do_mkdir(int dir_fd, const char *path, mode_t mode)
         return (int)syscall(SYS_mkdirat, dir_fd, path, mode);
     }
     (void)pthread_mutex_lock(&layer_lock);
-    if (!layer_find_place(dir_fd, path, &place) ||
+    if (!layer_locate(dir_fd, path, &place) ||
         fstatat(dir_fd, path, &st, AT_SYMLINK_NOFOLLOW) == 0) {
         result = (int)syscall(SYS_mkdirat, dir_fd, path, mode);
     } else if (!layer_should_fail(CALL_MKDIR)) {
@@ -117,7 +117,7 @@ static int do_mkdir(int dir_fd, const char *path, mode_t mode)
         layer_set_names(op, &place, NULL);
         result = (int)syscall(SYS_mkdirat, dir_fd, path, mode);
         if (result == 0 && fstatat(dir_fd, path, &st, AT_SYMLINK_NOFOLLOW) == 0) {
-            op->file = journal_number(layer_journal, st.st_dev, st.st_ino, true);
+            op->file = journal_register_file(layer_journal, st.st_dev, st.st_ino, true);
         }
     }
     (void)pthread_mutex_unlock(&layer_lock);

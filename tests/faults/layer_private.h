@@ -22,7 +22,7 @@ struct layer_location {
 };
 
 /* False: what the path names is not watched. */
-bool layer_find_place(int dir_fd, const char *path, struct layer_location *out);
+bool layer_locate(int dir_fd, const char *path, struct layer_location *out);
 
 /* True if this call is to fail; errno is set. */
 bool layer_should_fail(enum call call);

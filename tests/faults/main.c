@@ -175,7 +175,7 @@ static void print_tally(const char *name, const struct tally *tally, uint64_t se
 {
     (void)printf("%-16s %7" PRIu64 " %7" PRIu64 " %7" PRIu64 " %7" PRIu64 " %6" PRIu64 " %8" PRIu64
                  " %7" PRIu64 " %6" PRIu64 "  %s\n",
-                 name, tally->calls, tally->points, tally->cuts, tally->again, tally->kills,
+                 name, tally->calls, tally->points, tally->cuts, tally->second_cuts, tally->kills,
                  tally->failures, tally->allocations, seconds, tally->bad == 0 ? "ok" : "BAD");
     (void)fflush(stdout);
 }
@@ -185,7 +185,7 @@ static void add(struct tally *to, const struct tally *tally)
     to->calls += tally->calls;
     to->points += tally->points;
     to->cuts += tally->cuts;
-    to->again += tally->again;
+    to->second_cuts += tally->second_cuts;
     to->kills += tally->kills;
     to->failures += tally->failures;
     to->allocations += tally->allocations;
@@ -362,7 +362,7 @@ int main(int argc, char **argv)
 {
     struct arguments arguments = parse(argc, argv);
     struct sweep_options options = {
-        .effort = arguments.effort, .call = arguments.call, .to_first_failure = arguments.first};
+        .effort = arguments.effort, .call = arguments.call, .stop_at_first_failure = arguments.first};
     /* In memory, if there is such a place: syncs are played anyway. */
     const char *given = getenv("TMPDIR");
     const char *base = given != NULL ? given : access("/dev/shm", W_OK) == 0 ? "/dev/shm" : "/tmp";

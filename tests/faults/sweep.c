@@ -22,8 +22,8 @@
 #define CUTS_PER_POINT 4
 
 /* After so many first cuts the script goes on, to be cut once more; so often. */
-#define CUTS_PER_AGAIN  25
-#define CUTS_IN_AGAIN   6
+#define CUTS_PER_RESUME  25
+#define CUTS_AFTER_RESUME   6
 #define CUTS_AFTER_KILL 6
 
 /* One in so many is a cut that keeps everything, or one that loses everything. */
@@ -66,7 +66,7 @@ static void make_dir(const char *path)
 }
 
 /* Empty ones. */
-static void renew(const struct place *place)
+static void reset_directories(const struct place *place)
 {
     remove_tree(place->data);
     remove_tree(place->memory);
@@ -136,20 +136,20 @@ static bool report_violation(struct run *run, const struct place *place, const c
     return false;
 }
 
-static bool goes_on(const struct run *run)
+static bool should_continue(const struct run *run)
 {
-    return run->tally->bad == 0 || (!run->options->to_first_failure && run->tally->bad < 5);
+    return run->tally->bad == 0 || (!run->options->stop_at_first_failure && run->tally->bad < 5);
 }
 
 /* How many of total are to be done of a part, at so many reopenings each. */
-static uint64_t share(const struct run *run, uint64_t total, uint64_t reopenings)
+static uint64_t sample_count(const struct run *run, uint64_t total, uint64_t reopenings)
 {
-    uint64_t most = run->options->effort / run->workload->cost / reopenings;
+    uint64_t budget = run->options->effort / run->workload->cost / reopenings;
 
     if (run->options->effort == 0) {
         return total;
     }
-    return most == 0 ? 1 : most < total ? most : total;
+    return budget == 0 ? 1 : budget < total ? budget : total;
 }
 
 /* True for wanted of the numbers 0 .. total - 1, asked for in order. */
@@ -167,7 +167,7 @@ static const char *cut_text(enum cut cut)
         return "loses all";
     case CUT_KEEPS_ALL:
         return "keeps all";
-    case CUT_BY_CHANCE:
+    case CUT_RANDOM:
         return "by chance";
     }
     return "?";
@@ -177,7 +177,7 @@ static enum cut draw_cut(struct run *run)
 {
     uint64_t drawn = test_random_below(&run->random, CUTS_PER_EXTREME * 2);
 
-    return drawn == 0 ? CUT_KEEPS_ALL : drawn <= 2 ? CUT_LOSES_ALL : CUT_BY_CHANCE;
+    return drawn == 0 ? CUT_KEEPS_ALL : drawn <= 2 ? CUT_LOSES_ALL : CUT_RANDOM;
 }
 
 /* Cuts power while the image's last operation is under way, reopens what is left, and judges it. */
@@ -204,29 +204,29 @@ static bool run_to_end(struct run *run, const struct place *place, struct journa
                        struct image *image)
 {
     const struct run_result *result = &journal->result;
-    enum child_end end;
+    enum child_exit end;
 
     journal->fault.armed = false;
     journal->fault.no_direct_io = run->workload->no_direct_io;
     end = child_run(run->workload, place, journal, image);
-    if (end != CHILD_ENDED || result->status != MS_OK) {
+    if (end != CHILD_FINISHED || result->status != MS_OK) {
         return report_violation(
             run, place, "a run without faults from step %" PRIu64 " of %" PRIu64 ": %s: %s",
             journal->acked, journal->tried, ms_status_text(result->status), result->text);
     }
-    if (result->memory_left > 0 || result->descriptors_left != 0) {
+    if (result->leaked_allocations > 0 || result->leaked_descriptors != 0) {
         return report_violation(run, place, "a run leaves %" PRId64 " allocations and %d descriptors",
-                     result->memory_left, result->descriptors_left);
+                     result->leaked_allocations, result->leaked_descriptors);
     }
-    if (journal->acked != run->workload->done) {
+    if (journal->acked != run->workload->last_step) {
         return report_violation(run, place, "a run came to step %" PRIu64 " of %u", journal->acked,
-                     run->workload->done);
+                     run->workload->last_step);
     }
     return true;
 }
 
 /* The script goes on after a cut; then power is cut once more, a few times. */
-static bool cut_again(struct run *run, uint64_t acked, uint64_t tried)
+static bool resume_and_cut(struct run *run, uint64_t acked, uint64_t tried)
 {
     struct journal *journal = run->second;
     struct image *image;
@@ -238,8 +238,8 @@ static bool cut_again(struct run *run, uint64_t acked, uint64_t tried)
     image = image_create(journal);
     good = run_to_end(run, &run->cut, journal, image);
     while (good && image_advance(image)) {
-        if (is_drawn(run, CUTS_IN_AGAIN, journal->op_count)) {
-            run->tally->again++;
+        if (is_drawn(run, CUTS_AFTER_RESUME, journal->op_count)) {
+            run->tally->second_cuts++;
             good = cut_here(run, journal, image, draw_cut(run));
         }
     }
@@ -255,12 +255,12 @@ static bool sweep_cuts(struct run *run)
     bool good;
 
     run->part = "power cuts";
-    renew(&run->live);
+    reset_directories(&run->live);
     journal_reset(journal, run->live.data);
     image = image_create(journal);
     good = run_to_end(run, &run->live, journal, image);
     run->tally->calls = journal->op_count;
-    points = share(run, journal->op_count, CUTS_PER_POINT);
+    points = sample_count(run, journal->op_count, CUTS_PER_POINT);
     while (good && image_advance(image)) {
         if (run->workload->in_memory || !run->options->parts[SWEEP_CUTS] ||
             run->options->shard > 0 || !is_drawn(run, points, journal->op_count)) {
@@ -270,12 +270,12 @@ static bool sweep_cuts(struct run *run)
         good = cut_here(run, journal, image, CUT_LOSES_ALL) &&
                cut_here(run, journal, image, CUT_KEEPS_ALL);
         for (unsigned i = 2; good && i < CUTS_PER_POINT; i++) {
-            good = cut_here(run, journal, image, CUT_BY_CHANCE);
+            good = cut_here(run, journal, image, CUT_RANDOM);
         }
-        if (good && test_random_below(&run->random, CUTS_PER_AGAIN) < CUTS_PER_POINT) {
-            good = cut_again(run, image_acked(image), image_tried(image));
+        if (good && test_random_below(&run->random, CUTS_PER_RESUME) < CUTS_PER_POINT) {
+            good = resume_and_cut(run, image_acked(image), image_tried(image));
         }
-        good = good || goes_on(run);
+        good = good || should_continue(run);
     }
     image_destroy(image);
     return good;
@@ -291,7 +291,7 @@ static bool kill_at(struct run *run, uint64_t nth)
     uint64_t first;
     bool good = true;
 
-    renew(&run->live);
+    reset_directories(&run->live);
     journal_reset(journal, run->live.data);
     image = image_create(journal);
     journal->fault = (struct fault){
@@ -313,8 +313,8 @@ static bool kill_at(struct run *run, uint64_t nth)
         }
     }
     image_destroy(image);
-    return good && (child_check(run->workload, &run->live, journal, run->workload->done,
-                                run->workload->done) ||
+    return good && (child_check(run->workload, &run->live, journal, run->workload->last_step,
+                                run->workload->last_step) ||
                     report_violation(run, &run->live, "killed at %" PRIu64 ", gone on with: %s", nth,
                           journal->result.text));
 }
@@ -322,14 +322,14 @@ static bool kill_at(struct run *run, uint64_t nth)
 static bool sweep_kills(struct run *run)
 {
     uint64_t total = run->tally->calls;
-    uint64_t wanted = share(run, total, 2 + CUTS_AFTER_KILL);
+    uint64_t wanted = sample_count(run, total, 2 + CUTS_AFTER_KILL);
     bool good = true;
 
     run->part = "kill";
     for (uint64_t nth = 1 + run->options->shard; good && nth <= total;
          nth += run->options->shards) {
         if (is_drawn(run, wanted, total)) {
-            good = kill_at(run, nth) || goes_on(run);
+            good = kill_at(run, nth) || should_continue(run);
         }
     }
     return good;
@@ -340,8 +340,8 @@ static bool sweep_kills(struct run *run)
 struct failure {
     enum call call;
     int error; /* 0: comes up short */
-    bool stays;
-    bool is_handled; /* nobody above may notice */
+    bool persistent;
+    bool must_succeed; /* nobody above may notice */
 };
 
 static const struct failure failures[] = {
@@ -365,7 +365,7 @@ static const char *failure_text(const struct failure *failure, uint64_t nth, cha
                                 size_t dst_bytes)
 {
     (void)snprintf(dst, dst_bytes, "%s number %" PRIu64 "%s %s", call_name(failure->call), nth,
-                   failure->stays ? " and all after it" : "",
+                   failure->persistent ? " and all after it" : "",
                    failure->error == 0 ? "comes up short" : strerrorname_np(failure->error));
     return dst;
 }
@@ -374,7 +374,7 @@ static const char *failure_text(const struct failure *failure, uint64_t nth, cha
  * What a run may say of a failure: nothing, if it does without the call; else something that is
  * neither damage nor the caller's fault, and in words.
  */
-static bool is_proper(const struct failure *failure, const struct run_result *result)
+static bool is_acceptable(const struct failure *failure, const struct run_result *result)
 {
     switch (result->status) {
     case MS_OK:
@@ -402,7 +402,7 @@ static bool after_failure(struct run *run, struct image *image, const char *text
     }
     if (!run->workload->in_memory) {
         good = cut_here(run, journal, image, CUT_LOSES_ALL) &&
-               cut_here(run, journal, image, CUT_BY_CHANCE);
+               cut_here(run, journal, image, CUT_RANDOM);
     }
     good = good && run_to_end(run, &run->live, journal, image);
     while (image_advance(image)) {
@@ -411,8 +411,8 @@ static bool after_failure(struct run *run, struct image *image, const char *text
     if (good && !run->workload->in_memory) {
         good = cut_here(run, journal, image, CUT_LOSES_ALL);
     }
-    if (good && !child_check(run->workload, &run->live, journal, run->workload->done,
-                             run->workload->done)) {
+    if (good && !child_check(run->workload, &run->live, journal, run->workload->last_step,
+                             run->workload->last_step)) {
         good = report_violation(run, &run->live, "gone on with: %s", journal->result.text);
     }
     if (!good) {
@@ -430,7 +430,7 @@ static struct image *begin_failing(struct run *run)
     struct journal *journal = run->journal;
     struct image *image;
 
-    renew(&run->live);
+    reset_directories(&run->live);
     journal_reset(journal, run->live.data);
     image = image_create(journal);
     journal->fault.no_direct_io = run->workload->no_direct_io;
@@ -447,42 +447,42 @@ static struct image *begin_failing(struct run *run)
 }
 
 /* *struck: there was an nth call. */
-static bool fail_at(struct run *run, const struct failure *failure, uint64_t nth, bool *struck)
+static bool fail_at(struct run *run, const struct failure *failure, uint64_t nth, bool *fired)
 {
     struct journal *journal = run->journal;
     const struct run_result *result = &journal->result;
     struct image *image = begin_failing(run);
-    enum child_end end;
+    enum child_exit end;
     char text[128];
     bool good;
 
     journal->fault = (struct fault){.armed = true,
                                     .call = failure->call,
                                     .nth = nth,
-                                    .stays = failure->stays,
+                                    .persistent = failure->persistent,
                                     .error = failure->error,
                                     .no_direct_io = run->workload->no_direct_io};
     end = child_run(run->workload, &run->live, journal, image);
     /* After a failing disk the supervisor says that the memory is sound. */
-    run->live.failed = result->status != MS_OK && result->status != MS_EIO;
-    *struck = journal->fired > 0;
+    run->live.crashed = result->status != MS_OK && result->status != MS_EIO;
+    *fired = journal->fired > 0;
     (void)failure_text(failure, nth, text, sizeof(text));
-    if (end == CHILD_HUNG && result->closes_rocksdb && failure->error == ENOSPC && *struck) {
+    if (end == CHILD_HUNG && result->in_rocksdb_close && failure->error == ENOSPC && *fired) {
         (void)dprintf(STDOUT_FILENO, "  %s: %s: RocksDB did not close, and was killed\n",
                       run->workload->name, text);
         good = after_failure(run, image, text);
-    } else if (end != CHILD_ENDED) {
+    } else if (end != CHILD_FINISHED) {
         good = report_violation(run, &run->live, "%s: %s", text, result->text);
-    } else if (failure->is_handled ? result->status != MS_OK : !is_proper(failure, result)) {
+    } else if (failure->must_succeed ? result->status != MS_OK : !is_acceptable(failure, result)) {
         good = report_violation(run, &run->live, "%s: %s: %s", text, ms_status_text(result->status),
                      result->text);
-    } else if (result->memory_left > 0 || result->descriptors_left != 0) {
+    } else if (result->leaked_allocations > 0 || result->leaked_descriptors != 0) {
         good = report_violation(run, &run->live, "%s: %" PRId64 " allocations and %d descriptors are left",
-                     text, result->memory_left, result->descriptors_left);
+                     text, result->leaked_allocations, result->leaked_descriptors);
     } else {
-        good = !*struck || after_failure(run, image, text);
+        good = !*fired || after_failure(run, image, text);
     }
-    run->live.failed = false;
+    run->live.crashed = false;
     image_destroy(image);
     return good;
 }
@@ -490,18 +490,18 @@ static bool fail_at(struct run *run, const struct failure *failure, uint64_t nth
 static bool sweep_failure(struct run *run, const struct failure *failure, uint64_t total)
 {
     /* One that stays is waited for in vain, which takes its time. */
-    uint64_t each = (failure->stays ? 24 : 6) * FAILURE_COUNT;
-    uint64_t wanted = share(run, total, each);
+    uint64_t each = (failure->persistent ? 24 : 6) * FAILURE_COUNT;
+    uint64_t wanted = sample_count(run, total, each);
     bool good = true;
-    bool struck = true;
+    bool fired = true;
 
-    for (uint64_t nth = 1 + run->options->shard; good && struck; nth += run->options->shards) {
+    for (uint64_t nth = 1 + run->options->shard; good && fired; nth += run->options->shards) {
         /* Beyond what the first run did, each is tried until none is struck. */
         if (nth <= total && !is_drawn(run, wanted, total)) {
             continue;
         }
-        good = fail_at(run, failure, nth, &struck) || goes_on(run);
-        *(failure->call == CALL_ALLOC ? &run->tally->allocations : &run->tally->failures) += struck;
+        good = fail_at(run, failure, nth, &fired) || should_continue(run);
+        *(failure->call == CALL_ALLOC ? &run->tally->allocations : &run->tally->failures) += fired;
     }
     return good;
 }
@@ -511,7 +511,7 @@ static bool is_wanted(const struct run *run, const struct failure *failure)
     return run->options->call == CALL_COUNT || run->options->call == failure->call;
 }
 
-static void choose_beginning(struct run *run, bool half_way)
+static void choose_start(struct run *run, bool half_way)
 {
     run->part = half_way ? "failing call, half-way" : "failing call";
     run->half_way = half_way;
@@ -537,15 +537,15 @@ static bool sweep_failures(struct run *run)
     bool good = true;
 
     for (int half_way = 0; good && half_way < 2; half_way++) {
-        choose_beginning(run, half_way);
+        choose_start(run, half_way);
         good = count_calls(run, calls[half_way]);
     }
     for (int half_way = 0; half_way < 2; half_way++) {
-        choose_beginning(run, half_way);
+        choose_start(run, half_way);
         for (size_t i = 0; good && i < FAILURE_COUNT; i++) {
             good = !is_wanted(run, &failures[i]) ||
                    sweep_failure(run, &failures[i], calls[half_way][failures[i].call]) ||
-                   goes_on(run);
+                   should_continue(run);
         }
     }
     return good;

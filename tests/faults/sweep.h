@@ -24,7 +24,7 @@ struct sweep_options {
     uint64_t effort;       /* reopenings of cost 1 that each part may take; 0: all there are */
     uint64_t shards;       /* so many sweeps share the kills and failures of the workload */
     uint64_t shard;        /* which of them this is; the first one also does the power cuts */
-    bool to_first_failure; /* of each workload */
+    bool stop_at_first_failure; /* of each workload */
     const char *scratch;   /* an empty directory; what failed stays in it */
 };
 
@@ -33,7 +33,7 @@ struct tally {
     uint64_t calls;       /* operations on files in one run of the script */
     uint64_t points;      /* of them after or in which power was cut */
     uint64_t cuts;        /* directories that power cuts left, reopened */
-    uint64_t again;       /* of them, in the run after another cut */
+    uint64_t second_cuts;       /* of them, in the run after another cut */
     uint64_t kills;       /* processes killed, then power cut in the next one */
     uint64_t failures;    /* runs with a failing system call */
     uint64_t allocations; /* runs with a failing allocation */

@@ -17,7 +17,7 @@
 struct place {
     char data[512];   /* on the disk: watched, and what a power cut leaves */
     char memory[512]; /* in memory: a power cut takes all of it */
-    bool failed;      /* the process that was here before ended by its own fault */
+    bool crashed;      /* the process that was here before ended by its own fault */
 };
 
 struct workload {
@@ -25,7 +25,7 @@ struct workload {
     bool no_direct_io; /* the file system has no O_DIRECT */
     bool in_memory;     /* place.data is no disk: processes die, calls fail, power is no matter */
     unsigned cost;      /* of one reopening, in some unit */
-    unsigned done;      /* the number of the last step */
+    unsigned last_step;      /* the number of the last step */
 
     /*
      * Opens what is there and goes on with the script to its end, telling of each step
@@ -44,6 +44,6 @@ extern const struct workload *const workloads[];
 extern const size_t workload_count;
 
 /* For check: fills why as printf does; false. */
-bool contradiction(char *why, const char *format, ...) __attribute__((format(printf, 2, 3)));
+bool check_failed(char *why, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 #endif

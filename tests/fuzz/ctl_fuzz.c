@@ -25,7 +25,7 @@ static void read_line(struct bytes line)
 
     if (message_parse(line, &response, &err) == MS_OK) {
         (void)records_decode(&records, response, &err);
-        (void)records_decode(&records, message_response(response, 0, "response_range"), &err);
+        (void)records_decode(&records, message_txn_result(response, 0, "response_range"), &err);
         records_fini(&records);
         json_decref(response);
     } else {
@@ -38,27 +38,27 @@ static void read_line(struct bytes line)
 
 static void read_in_chunks(struct bytes input)
 {
-    struct spool spool = {.limit_bytes = LINE_BYTES_MAX};
+    struct buffer buffer = {.limit_bytes = LINE_BYTES_MAX};
     int rc = MS_OK;
 
     for (size_t at = 0; rc == MS_OK && at < input.len_bytes; at += CHUNK_BYTES) {
         const size_t left = input.len_bytes - at;
         struct bytes line;
 
-        rc = spool_add(
-            &spool, (struct bytes){input.data + at, left < CHUNK_BYTES ? left : CHUNK_BYTES}, NULL);
-        while (spool_take_line(&spool, &line)) {
+        rc = buffer_add(
+            &buffer, (struct bytes){input.data + at, left < CHUNK_BYTES ? left : CHUNK_BYTES}, NULL);
+        while (buffer_take_line(&buffer, &line)) {
             read_line(line);
         }
     }
-    read_line(spool_take_rest(&spool));
-    spool_fini(&spool);
+    read_line(buffer_take_rest(&buffer));
+    buffer_fini(&buffer);
 }
 
-static void through_a_word(struct bytes input)
+static void round_trip_quoting(struct bytes input)
 {
     struct bytes line;
-    struct bytes back;
+    struct bytes decoded;
     char *text;
     char *buf;
     FILE *out = open_memstream(&text, &line.len_bytes);
@@ -67,26 +67,26 @@ static void through_a_word(struct bytes input)
     (void)fclose(out);
     line.data = text;
     buf = malloc(line.len_bytes);
-    if (!quote_is_text(line) || quote_next_token(&line, buf, &back) != MS_OK ||
-        bytes_compare(input, back) != 0) {
+    if (!quote_is_text(line) || quote_next_token(&line, buf, &decoded) != MS_OK ||
+        bytes_compare(input, decoded) != 0) {
         abort();
     }
     free(buf);
     free(text);
 }
 
-static void through_an_export(struct bytes input)
+static void round_trip_export(struct bytes input)
 {
     json_t *json = record_to_json(&(struct record){.key = bytes_of("k"), .value = input}, true);
     char *line = json_dumps(json, JSON_COMPACT);
-    struct record back;
+    struct record decoded;
     uint64_t ttl_s;
 
-    if (record_parse(bytes_of(line), &back, &ttl_s, NULL) != MS_OK ||
-        bytes_compare(input, back.value) != 0) {
+    if (record_parse(bytes_of(line), &decoded, &ttl_s, NULL) != MS_OK ||
+        bytes_compare(input, decoded.value) != 0) {
         abort();
     }
-    record_fini(&back);
+    record_fini(&decoded);
     free(line);
     json_decref(json);
 }
@@ -97,9 +97,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     json_t *request;
 
     read_in_chunks(input);
-    through_a_word(input);
-    through_an_export(input);
-    if (script_parse(input, &request, NULL) == MS_OK) {
+    round_trip_quoting(input);
+    round_trip_export(input);
+    if (txn_parser_parse(input, &request, NULL) == MS_OK) {
         json_decref(request);
     }
     return 0;

@@ -126,8 +126,8 @@ static void start(void)
                                          .bodies_max = 1 << 16,
                                          .responses_max = 1 << 16,
                                          .connections_max = 16,
-                                         .arrival_ms = 10000,
-                                         .pause_ms = 300000,
+                                         .arrival_timeout_ms = 10000,
+                                         .idle_timeout_ms = 300000,
                                          .on_request = on_request,
                                          .wants_stream = wants_stream};
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);

@@ -84,11 +84,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     proto = to_proto(data[2] % 2 == 0 ? &v3_proto : &v3_json, type, text);
     if (proto.data != NULL) {
         struct v3_span json = to_json(type, proto);
-        struct v3_span again = to_proto(&v3_json, type, json);
+        struct v3_span reencoded = to_proto(&v3_json, type, json);
 
-        require(again.len_bytes == proto.len_bytes);
-        require(memcmp(again.data, proto.data, proto.len_bytes) == 0);
-        free((void *)again.data);
+        require(reencoded.len_bytes == proto.len_bytes);
+        require(memcmp(reencoded.data, proto.data, proto.len_bytes) == 0);
+        free((void *)reencoded.data);
         free((void *)json.data);
     }
     free((void *)proto.data);

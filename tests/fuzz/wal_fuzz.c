@@ -34,7 +34,7 @@ static void fuzz_header(const uint8_t *data, size_t size)
 static void scan(int fd)
 {
     struct wal_tail_range range = {.end = UINT64_MAX};
-    struct wal_directory directory = {0};
+    struct wal_index directory = {0};
     struct wal_window window = {0};
     uint64_t offset = WAL_BLOCK_BYTES;
     struct wal_batch batch;
@@ -55,10 +55,10 @@ static void scan(int fd)
             abort();
         }
         if (wal_batch_apply(&batch, &state, &summary, &err) != MS_OK ||
-            wal_directory_reserve(&directory, &err) != MS_OK) {
+            wal_index_reserve(&directory, &err) != MS_OK) {
             break;
         }
-        wal_directory_add(&directory, &summary, offset);
+        wal_index_add(&directory, &summary, offset);
         if (state.last_index + 1 < state.first_index || state.snapshot_index > state.last_index) {
             abort();
         }
@@ -66,8 +66,8 @@ static void scan(int fd)
     }
     range.offset = offset;
     (void)wal_scan_tail(&window, &header, &range, &tail, &found, &err);
-    (void)wal_directory_find(&directory, state.last_index, &found);
-    wal_directory_fini(&directory);
+    (void)wal_index_find(&directory, state.last_index, &found);
+    wal_index_fini(&directory);
     wal_window_fini(&window);
 }
 

@@ -10,10 +10,10 @@
 #include "tests/sim/wire.h"
 
 enum client_state {
-    CLIENT_THINKS,
-    CLIENT_WRITES,
-    CLIENT_ASKS,  /* for a read index */
-    CLIENT_WAITS, /* for the state machine to get so far */
+    CLIENT_IDLE,
+    CLIENT_WRITING,
+    CLIENT_AWAITING_INDEX,  /* for a read index */
+    CLIENT_AWAITING_APPLY, /* for the state machine to get so far */
 };
 
 struct sim_client {
@@ -80,7 +80,7 @@ static void record(struct sim *sim, struct sim_client *client, enum lin_outcome 
 
 static void finish(struct sim *sim, struct sim_client *client)
 {
-    client->state = CLIENT_THINKS;
+    client->state = CLIENT_IDLE;
     wake_after(sim, client->command.client_id, sim_below(sim, sim->profile.think_us + 1));
 }
 
@@ -88,7 +88,7 @@ static void give_up(struct sim *sim, struct sim_client *client)
 {
     REPORT(client->node, "client gives up", "", "client seq", client->command.client_id,
            client->command.seq);
-    if (client->state == CLIENT_WRITES && client->accepted) {
+    if (client->state == CLIENT_WRITING && client->accepted) {
         record(sim, client, LIN_UNKNOWN);
     }
     finish(sim, client);
@@ -102,7 +102,7 @@ void clients_check_history(struct sim *sim)
     for (size_t i = 0; i < sim->profile.clients; i++) {
         struct sim_client *client = &sim->clients->clients[i];
 
-        if (client->state == CLIENT_WRITES && client->accepted) {
+        if (client->state == CLIENT_WRITING && client->accepted) {
             record(sim, client, LIN_UNKNOWN);
         }
     }
@@ -148,7 +148,7 @@ static void complete_read(struct sim *sim, struct sim_client *client)
     const struct machine_cell *cell = &node->machine.cells[client->operation.key];
 
     if (node->machine.applied < client->read_index) {
-        client->state = CLIENT_WAITS;
+        client->state = CLIENT_AWAITING_APPLY;
         return;
     }
     REPORT(node->id, "reads", "", "client key value applied", client->command.client_id,
@@ -189,7 +189,7 @@ static void choose_write(struct sim *sim, struct sim_client *client)
 {
     struct machine_command *command = &client->command;
 
-    client->state = CLIENT_WRITES;
+    client->state = CLIENT_WRITING;
     client->accepted = false;
     command->seq++;
     command->ack = command->seq;
@@ -216,7 +216,7 @@ static void choose(struct sim *sim, struct sim_client *client)
     client->node = sim_any_node(sim)->id;
     client->attempts = 0;
     if (sim_chance(sim, 450)) {
-        client->state = CLIENT_ASKS;
+        client->state = CLIENT_AWAITING_INDEX;
         client->read = (struct raft_read_id){0}; /* an answer to an older read is none to this */
         client->floor = sim->commit;
         client->operation =
@@ -233,10 +233,10 @@ void clients_wake(struct sim *sim, const struct event *event)
 {
     struct sim_client *client = &sim->clients->clients[event->node];
 
-    if (event->life != client->wait) {
+    if (event->generation != client->wait) {
         return;
     }
-    if (client->state == CLIENT_THINKS) {
+    if (client->state == CLIENT_IDLE) {
         if (sim->healing) {
             return;
         }
@@ -251,10 +251,10 @@ void clients_wake(struct sim *sim, const struct event *event)
     wake_after(sim, event->node,
                sim_between(sim, sim->profile.tick_us,
                            2 * sim->profile.tick_us * sim->profile.election_ticks));
-    if (client->state == CLIENT_WRITES) {
+    if (client->state == CLIENT_WRITING) {
         propose(sim, client);
     } else {
-        client->state = CLIENT_ASKS;
+        client->state = CLIENT_AWAITING_INDEX;
         start_read(sim, client);
     }
 }
@@ -270,9 +270,9 @@ void clients_applied(struct sim *sim, struct sim_node *node, const struct machin
         if (client->node != node->id) {
             continue;
         }
-        if (client->state == CLIENT_WAITS) {
+        if (client->state == CLIENT_AWAITING_APPLY) {
             complete_read(sim, client);
-        } else if (client->state == CLIENT_WRITES && command->seq != 0 && command->client_id == i &&
+        } else if (client->state == CLIENT_WRITING && command->seq != 0 && command->client_id == i &&
                    command->seq == client->command.seq && result->seq != 0) {
             REPORT(node->id, "answers", "", "client seq outcome revision", i, result->seq,
                    (uint64_t)result->outcome, result->revision);
@@ -304,7 +304,7 @@ void clients_reads_ready(struct sim *sim, struct sim_node *node,
     for (size_t i = 0; i < sim->profile.clients; i++) {
         struct sim_client *client = &sim->clients->clients[i];
 
-        if (client->state == CLIENT_ASKS && client->node == node->id &&
+        if (client->state == CLIENT_AWAITING_INDEX && client->node == node->id &&
             client->read.client_id == state->id.client_id && client->read.seq == state->id.seq) {
             check_read(node, state->index, client->floor, false);
             sim->totals->index_reads++;

@@ -69,18 +69,18 @@ void entry_log_append(struct entry_log *log, const struct raft_slice *entries)
 
 void entry_log_compact(struct entry_log *log, raft_index index)
 {
-    size_t gone = (size_t)(index - log->base_index);
+    size_t compacted = (size_t)(index - log->base_index);
 
     if (index <= log->base_index) {
         return;
     }
     (void)entry_log_term(log, index, &log->base_term);
     log->base_index = index;
-    for (size_t i = 0; i < gone; i++) {
+    for (size_t i = 0; i < compacted; i++) {
         raft_buffer_release(log->items[i].owner);
     }
-    log->count -= gone;
-    memmove(log->items, log->items + gone, log->count * sizeof(*log->items));
+    log->count -= compacted;
+    memmove(log->items, log->items + compacted, log->count * sizeof(*log->items));
 }
 
 void entry_log_reset(struct entry_log *log, raft_index base_index, raft_term base_term)

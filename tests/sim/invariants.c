@@ -443,7 +443,7 @@ static void check_vote(struct sim *sim, const struct sim_node *node,
     *vote = message->to;
 }
 
-static void check_acknowledgement(const struct sim_node *node, const struct raft_message *message)
+static void check_acknowledgment(const struct sim_node *node, const struct raft_message *message)
 {
     raft_term on_disk_term = 0;
     raft_term own_term = 0;
@@ -467,7 +467,7 @@ static void check_acknowledgement(const struct sim_node *node, const struct raft
     }
 }
 
-void check_promise(struct sim *sim, const struct sim_node *node, const struct raft_message *message)
+void check_response_durable(struct sim *sim, const struct sim_node *node, const struct raft_message *message)
 {
     if (message->from != node->id || message->reject) {
         return;
@@ -475,7 +475,7 @@ void check_promise(struct sim *sim, const struct sim_node *node, const struct ra
     if (message->type == RAFT_MSG_VOTE_RESP) {
         check_vote(sim, node, message);
     } else if (message->type == RAFT_MSG_APP_RESP && message->index > 0) {
-        check_acknowledgement(node, message);
+        check_acknowledgment(node, message);
     }
 }
 

@@ -73,7 +73,7 @@ static struct raft_hard_state hard_of(const struct raft_message *message)
 }
 
 /* A new term, or a vote: what must be on disk before anybody hears of it. */
-static bool promises_more(const struct raft_hard_state *hard, const struct raft_hard_state *than)
+static bool must_sync(const struct raft_hard_state *hard, const struct raft_hard_state *than)
 {
     return hard->term > than->term ||
            (hard->term == than->term && hard->vote != 0 && than->vote == 0);
@@ -87,7 +87,7 @@ static void attach_hard(struct journal *journal, struct record *record)
     if (hard.commit > journal->sent_last) {
         hard.commit = journal->sent_last;
     }
-    if (promises_more(&hard, &journal->sent) || hard.commit > journal->sent.commit) {
+    if (must_sync(&hard, &journal->sent) || hard.commit > journal->sent.commit) {
         record->has_hard = true;
         record->hard = hard;
         journal->sent = hard;
@@ -123,7 +123,7 @@ static struct record *next_record(struct journal *journal, struct write *write, 
         attach_hard(journal, record);
         return record;
     }
-    if (count == 0 && !promises_more(&journal->latest, &journal->sent)) {
+    if (count == 0 && !must_sync(&journal->latest, &journal->sent)) {
         return NULL;
     }
     record = report_calloc(1, sizeof(*record));

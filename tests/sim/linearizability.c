@@ -119,7 +119,7 @@ static void append_operation(struct lin_report *report, const struct lin_operati
 
 /* ---- what can be at all ---------------------------------------------------------------------- */
 
-static bool is_possible(const struct lin_operation *operation)
+static bool is_valid(const struct lin_operation *operation)
 {
     if (operation->kind < LIN_GET || operation->kind > LIN_DELETE ||
         operation->condition < LIN_ALWAYS || operation->condition > LIN_IF_PRESENT ||
@@ -180,7 +180,7 @@ static bool same_write(const struct lin_operation *a, const struct lin_operation
     return a->value == b->value && (a->kind == LIN_GET || b->kind == LIN_GET);
 }
 
-static void contradict(struct lin_report *report, const char *what, const struct lin_operation *a,
+static void report_violation(struct lin_report *report, const char *what, const struct lin_operation *a,
                        const struct lin_operation *b)
 {
     report->result = LIN_VIOLATED;
@@ -206,7 +206,7 @@ static void check_revisions(const struct lin_operation *const *sorted, size_t co
 
         for (next = i; next < count && sorted[next]->revision == sorted[i]->revision; next++) {
             if (next > i && !same_write(sorted[i], sorted[next])) {
-                contradict(report, "one revision for two writes", sorted[i], sorted[next]);
+                report_violation(report, "one revision for two writes", sorted[i], sorted[next]);
                 return;
             }
             if (sorted[next]->kind != LIN_GET) {
@@ -217,7 +217,7 @@ static void check_revisions(const struct lin_operation *const *sorted, size_t co
             }
         }
         if (latest != NULL && seen->returned < latest->invoked) {
-            contradict(report, "a later write has a smaller revision", seen, latest);
+            report_violation(report, "a later write has a smaller revision", seen, latest);
             return;
         }
         if (write != NULL && (latest == NULL || write->invoked > latest->invoked)) {
@@ -520,7 +520,7 @@ int linearizability_check(const struct lin_operation *operations, size_t count,
     bounds.states_max = bounds.states_max != 0 ? bounds.states_max : STATES_DEFAULT;
     bounds.steps_max = bounds.steps_max != 0 ? bounds.steps_max : STEPS_DEFAULT;
     for (size_t i = 0; i < count; i++) {
-        if (!is_possible(&operations[i])) {
+        if (!is_valid(&operations[i])) {
             append_text(report, "operation %zu cannot be:\n", i);
             append_operation(report, &operations[i]);
             return MS_EINVAL;

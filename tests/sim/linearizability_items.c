@@ -228,7 +228,7 @@ static void collect_mentions(struct lin_items *items)
 }
 
 /* Whether two unanswered operations differ in nothing but when they were invoked. */
-static bool just_alike(const struct lin_item *a, const struct lin_item *b)
+static bool are_equivalent(const struct lin_item *a, const struct lin_item *b)
 {
     return a->operation.kind == b->operation.kind &&
            a->operation.condition == b->operation.condition && a->value == b->value &&
@@ -242,7 +242,7 @@ static uint32_t find_alike(const struct lin_items *items, const struct lin_item 
 {
     uint32_t number = item->prev;
 
-    while (number != LIN_NOTHING && !just_alike(&items->items[number], item)) {
+    while (number != LIN_NOTHING && !are_equivalent(&items->items[number], item)) {
         number = items->items[number].prev;
     }
     return number;

@@ -159,7 +159,7 @@ static void make_history(uint64_t *random, const struct shape *shape)
 }
 
 /* Changes one thing in the history; most changes make it wrong, some do not. */
-static void spoil(uint64_t *random, size_t count)
+static void corrupt_history(uint64_t *random, size_t count)
 {
     struct lin_operation *operation = &history[test_random_below(random, count)];
     struct lin_operation *other = &history[test_random_below(random, count)];
@@ -283,7 +283,7 @@ static void compare_with_brute_force(uint64_t seed, const struct shape *shape, s
 
         make_history(&random, shape);
         for (size_t i = test_random_below(&random, 3); i > 0; i--) {
-            spoil(&random, shape->operations);
+            corrupt_history(&random, shape->operations);
         }
         expected = brute_is_linearizable(shape->operations) ? LIN_OK : LIN_VIOLATED;
         bad += expected == LIN_VIOLATED;
@@ -336,7 +336,7 @@ Test(linearizability_random, agrees_with_trying_every_order_of_equal_values_with
 }
 
 /* The search is bounded and gives up on one history in thousands; it never calls one wrong. */
-Test(linearizability_random, accepts_what_a_register_did)
+Test(linearizability_random, accepts_valid_histories)
 {
     uint64_t seed = test_seed("valid histories");
     unsigned undecided = 0;

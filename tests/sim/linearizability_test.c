@@ -60,7 +60,7 @@ static void check_result(const struct lin_operation *history, size_t count,
 
 /* ---- known histories ------------------------------------------------------------------------- */
 
-Test(linearizability, nothing_is_fine)
+Test(linearizability, empty_history_is_linearizable)
 {
     cr_assert_eq(linearizability_check(NULL, 0, NULL, &report), MS_OK);
     cr_assert_eq(report.result, LIN_OK);
@@ -315,7 +315,7 @@ Test(linearizability, keys_do_not_disturb_each_other)
     CHECK(history, LIN_OK);
 }
 
-Test(linearizability, impossible_operations_are_named)
+Test(linearizability, invalid_operations_are_reported)
 {
     struct lin_operation history[] = {PUT(1, 5, 4, 7)};
 

@@ -134,7 +134,7 @@ static void show_totals(uint64_t seeds, const struct sim_totals *totals)
                  " operations of clients, %" PRIu64 " reads by index, %" PRIu64
                  " by lease; %" PRIu64 " histories undecided\n",
                  totals->events, totals->entries, totals->leaders, totals->changes,
-                 totals->snapshots, totals->deaths, totals->alloc_failures, totals->operations,
+                 totals->snapshots, totals->crashes, totals->alloc_failures, totals->operations,
                  totals->index_reads, totals->lease_reads, totals->undecided);
     (void)printf("%" PRIu64 " seeds, no invariant broken\n", seeds);
 }

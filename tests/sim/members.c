@@ -51,7 +51,7 @@ static bool is_member(const struct raft_conf_state *conf, node_id id)
 }
 
 /* Somebody who is no member: a new machine under a new id, or one that was removed. */
-static node_id outsider(struct sim *sim, const struct raft_conf_state *conf)
+static node_id pick_non_member(struct sim *sim, const struct raft_conf_state *conf)
 {
     for (size_t i = 0; i < 8; i++) {
         node_id id = 1 + sim_below(sim, SIM_NODES_MAX);
@@ -72,12 +72,12 @@ static struct raft_change one_change(struct sim *sim, const struct sim_node *nod
     case 0:
     case 1:
         if (members < 7) {
-            return (struct raft_change){RAFT_ADD_VOTER, outsider(sim, conf)};
+            return (struct raft_change){RAFT_ADD_VOTER, pick_non_member(sim, conf)};
         }
         break;
     case 2:
         if (members < 7) {
-            return (struct raft_change){RAFT_ADD_LEARNER, outsider(sim, conf)};
+            return (struct raft_change){RAFT_ADD_LEARNER, pick_non_member(sim, conf)};
         }
         break;
     case 3:
@@ -99,17 +99,17 @@ static struct raft_change one_change(struct sim *sim, const struct sim_node *nod
  * The cluster moves to a single voter, as when a node gives way to a new machine: the others, the
  * leader among them more often than not, go or stay as learners.
  */
-static void choose_heir(struct sim *sim, const struct raft_conf_state *conf,
+static void choose_sole_voter(struct sim *sim, const struct raft_conf_state *conf,
                         struct raft_conf_change *change)
 {
-    node_id heir = conf->voters.count > 1 ? pick(sim, &conf->voters) : outsider(sim, conf);
+    node_id sole_voter = conf->voters.count > 1 ? pick(sim, &conf->voters) : pick_non_member(sim, conf);
 
     change->count = 0;
     if (conf->voters.count == 1) {
-        change->changes[change->count++] = (struct raft_change){RAFT_ADD_VOTER, heir};
+        change->changes[change->count++] = (struct raft_change){RAFT_ADD_VOTER, sole_voter};
     }
     for (size_t i = 0; i < conf->voters.count; i++) {
-        if (conf->voters.ids[i] != heir) {
+        if (conf->voters.ids[i] != sole_voter) {
             change->changes[change->count++] = (struct raft_change){
                 sim_chance(sim, 500) ? RAFT_REMOVE_MEMBER : RAFT_ADD_LEARNER, conf->voters.ids[i]};
         }
@@ -120,7 +120,7 @@ static void choose_changes(struct sim *sim, const struct sim_node *node,
                            const struct raft_conf_state *conf, struct raft_conf_change *change)
 {
     if (sim_chance(sim, 100)) {
-        choose_heir(sim, conf, change);
+        choose_sole_voter(sim, conf, change);
         return;
     }
     if (sim_chance(sim, 400)) {

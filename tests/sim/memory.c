@@ -39,7 +39,7 @@ static void *failing_alloc(void *ctx, size_t len_bytes)
     return wire_alloc.alloc(wire_alloc.ctx, len_bytes);
 }
 
-static void give(void *ctx, void *memory)
+static void free_memory(void *ctx, void *memory)
 {
     (void)ctx;
     wire_alloc.free(wire_alloc.ctx, memory);
@@ -47,7 +47,7 @@ static void give(void *ctx, void *memory)
 
 struct raft_alloc memory_of(struct sim_node *node)
 {
-    return (struct raft_alloc){.alloc = failing_alloc, .free = give, .ctx = node};
+    return (struct raft_alloc){.alloc = failing_alloc, .free = free_memory, .ctx = node};
 }
 
 void memory_before(struct sim_node *node)
@@ -78,7 +78,7 @@ int memory_after(struct sim_node *node, const char *what, int rc)
     return rc;
 }
 
-bool memory_again(const struct sim_node *node, int rc, size_t *tries)
+bool memory_should_retry(const struct sim_node *node, int rc, size_t *tries)
 {
     if (rc == MS_ENOMEM && ++*tries == RETRIES_MAX) {
         report_fail("memory", "node %lu gets no memory in %d tries", node->id, RETRIES_MAX);

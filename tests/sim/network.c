@@ -41,7 +41,7 @@ static void send_copy(struct sim *sim, const struct raft_message *message, uint6
 static void schedule_snapshot_report(struct sim *sim, struct sim_node *from, node_id to, enum event_kind kind,
                         uint64_t delay_us)
 {
-    sim_schedule(sim, delay_us, kind, from->id, from->raft_life, sim_node(sim, to));
+    sim_schedule(sim, delay_us, kind, from->id, from->raft_generation, sim_node(sim, to));
 }
 
 void network_send(struct sim *sim, struct sim_node *from, const struct raft_message *message)
@@ -51,7 +51,7 @@ void network_send(struct sim *sim, struct sim_node *from, const struct raft_mess
     uint64_t delay_us;
 
     /* A forwarded request keeps its first sender's name. */
-    check_promise(sim, from, message);
+    check_response_durable(sim, from, message);
     if (to == NULL) {
         return;
     }
@@ -73,7 +73,7 @@ void network_send(struct sim *sim, struct sim_node *from, const struct raft_mess
         return;
     }
     send_copy(sim, message, delay_us);
-    if (!sim->healing && sim_chance(sim, sim->profile.twice_permille)) {
+    if (!sim->healing && sim_chance(sim, sim->profile.duplicate_permille)) {
         send_copy(sim, message, delay_us + sim_below(sim, sim->profile.delay_tail_us));
     }
 }
@@ -94,7 +94,7 @@ void network_deliver(struct sim *sim, const struct event *event)
     struct raft_message *packet = event->payload;
     struct sim_node *to = sim_node(sim, event->node);
 
-    if (to->exists && to->machines_before == event->life && !is_vote_from_replacement(sim, to, packet)) {
+    if (to->exists && to->machines_before == event->generation && !is_vote_from_replacement(sim, to, packet)) {
         node_receive(sim, to, packet);
     }
     network_drop(packet);

@@ -58,13 +58,13 @@ void node_create(struct sim *sim, node_id id, size_t voters)
     sim_schedule(sim, sim_below(sim, sim->profile.tick_us) + 1, EVENT_TICK, id, 0, NULL);
 }
 
-static void forget_raftd(struct sim_node *node)
+static void discard_raftd(struct sim_node *node)
 {
     struct apply_item *item;
 
     raft_destroy(node->raft);
     node->raft = NULL;
-    node->raft_life++;
+    node->raft_generation++;
     journal_fini(&node->journal);
     while ((item = STAILQ_FIRST(&node->applying)) != NULL) {
         STAILQ_REMOVE_HEAD(&node->applying, next);
@@ -80,7 +80,7 @@ static void forget_raftd(struct sim_node *node)
     node->fetching = false;
     node->lease_until = 0;
     node->renew_seq = 0;
-    node->hand_over_since = 0;
+    node->transfer_since = 0;
 }
 
 void node_destroy(struct sim_node *node)
@@ -88,7 +88,7 @@ void node_destroy(struct sim_node *node)
     if (!node->exists) {
         return;
     }
-    forget_raftd(node);
+    discard_raftd(node);
     disk_lose(&node->records);
     disk_fini(&node->disk);
     node->exists = false;
@@ -144,8 +144,8 @@ static struct raft_options options_of(struct sim *sim, struct sim_node *node)
         .read_mode = profile->core_lease ? RAFT_READ_LEASE : RAFT_READ_SAFE,
         .alloc = memory_of(node),
         .storage = node_storage,
-        .draw = draw,
-        .draw_ctx = sim,
+        .random_below = draw,
+        .random_ctx = sim,
         .log_level = RAFT_LOG_INFO,
     };
 
@@ -202,7 +202,7 @@ void node_written(struct sim *sim, struct sim_node *node)
     node_touch(sim, node);
 }
 
-void node_review_candidacy(struct sim_node *node)
+void node_update_candidacy(struct sim_node *node)
 {
     raft_set_candidacy(node->raft, node->conf_seen >= node->member_since);
 }
@@ -242,16 +242,16 @@ void node_start(struct sim *sim, struct sim_node *node)
     node->no_lease_term = 0;
     node->led_term = 0;
     node->checked_commit = node->store.base_index;
-    node->silent_until = node_clock(sim, node) + sim->profile.election_ticks * sim->profile.tick_us;
+    node->ignore_votes_until = node_clock(sim, node) + sim->profile.election_ticks * sim->profile.tick_us;
 
     options = options_of(sim, node);
-    MEMORY_INSIST(node, rc, raft_create(&options, &node->raft));
+    MEMORY_RETRY(node, rc, raft_create(&options, &node->raft));
     if (rc != MS_OK) {
         report_fail("start", "node %lu: %s (applied %lu, commit %lu, log %lu to %lu)", node->id,
                     ms_status_text(rc), node->machine.applied, hard.commit,
                     node->store.base_index + 1, entry_log_last(&node->store));
     }
-    node_review_candidacy(node);
+    node_update_candidacy(node);
     raft_basic_status(node->raft, &node->basic);
     REPORT(node->id, "raftd started", "", "term commit applied last", hard.term, hard.commit,
            node->machine.applied, entry_log_last(&node->store));
@@ -269,9 +269,9 @@ void node_kill_raftd(struct sim *sim, struct sim_node *node)
         return;
     }
     REPORT(node->id, "raftd killed", "", "term", node->basic.term);
-    sim->totals->deaths++;
+    sim->totals->crashes++;
     node_apply_leftovers(sim, node);
-    forget_raftd(node);
+    discard_raftd(node);
 }
 
 /* ---- storaged ---- */
@@ -283,7 +283,7 @@ void node_kill_storage(struct sim *sim, struct sim_node *node)
     if (!node->storage_up) {
         return;
     }
-    sim->totals->deaths++;
+    sim->totals->crashes++;
     written = node->batch > 0 ? (size_t)sim_below(sim, node->batch + 1) : 0;
     REPORT(node->id, "storaged killed", "", "batch written", node->batch, written);
     write_batch(node, written);
@@ -291,7 +291,7 @@ void node_kill_storage(struct sim *sim, struct sim_node *node)
     node->batch = 0;
     node->batches++;
     node->storage_up = false;
-    node->storage_life++;
+    node->storage_generation++;
     node->apply_scheduled = false;
     node->snapshot_scheduled = false;
 }
@@ -315,13 +315,13 @@ void node_start_storage(struct sim *sim, struct sim_node *node)
  * The commit index is not synced by itself, and a torn write may have entries without it: nothing
  * may depend on how far it has come. The founders' entries are committed as they are written.
  */
-static void set_commit_back(struct sim *sim, struct disk *disk)
+static void roll_back_commit(struct sim *sim, struct disk *disk)
 {
     const raft_index bootstrap_index = sim->profile.nodes;
-    const raft_index least = disk->snapshot.applied > bootstrap_index ? disk->snapshot.applied : bootstrap_index;
+    const raft_index min_commit = disk->snapshot.applied > bootstrap_index ? disk->snapshot.applied : bootstrap_index;
 
-    if (disk->hard.commit > least && sim_chance(sim, 300)) {
-        disk->hard.commit = sim_between(sim, least, disk->hard.commit);
+    if (disk->hard.commit > min_commit && sim_chance(sim, 300)) {
+        disk->hard.commit = sim_between(sim, min_commit, disk->hard.commit);
     }
 }
 
@@ -329,13 +329,13 @@ void node_cut_power(struct sim *sim, struct sim_node *node)
 {
     REPORT(node->id, "power cut", "", "");
     if (node->raft != NULL) {
-        sim->totals->deaths++;
-        forget_raftd(node);
+        sim->totals->crashes++;
+        discard_raftd(node);
     }
     node_kill_storage(sim, node);
     node->page_commit = 0;
     node->page_leader = false;
-    set_commit_back(sim, &node->disk);
+    roll_back_commit(sim, &node->disk);
     disk_rebuild(&node->disk, &node->machine);
     check_rebuilt(sim, node);
 }

@@ -33,17 +33,17 @@ void node_conf_durable(struct sim_node *node, raft_index index)
 
 static void drop_confs(struct sim_node *node)
 {
-    size_t gone = 0;
+    size_t applied_count = 0;
 
-    while (gone < node->conf_count && node->confs[gone].index <= node->machine.applied) {
-        gone++;
+    while (applied_count < node->conf_count && node->confs[applied_count].index <= node->machine.applied) {
+        applied_count++;
     }
-    node->conf_count -= gone;
-    memmove(node->confs, node->confs + gone, node->conf_count * sizeof(node->confs[0]));
+    node->conf_count -= applied_count;
+    memmove(node->confs, node->confs + applied_count, node->conf_count * sizeof(node->confs[0]));
 }
 
 /* The stream has come to a change. */
-static void meet_change(struct sim *sim, struct sim_node *node, const struct raft_entry *entry)
+static void handle_conf_change(struct sim *sim, struct sim_node *node, const struct raft_entry *entry)
 {
     struct raft_conf_change change;
     struct raft_status before;
@@ -65,8 +65,8 @@ static void meet_change(struct sim *sim, struct sim_node *node, const struct raf
     }
     *conf = (struct pending_conf){.index = entry->index};
     raft_status(node->raft, &before);
-    MEMORY_INSIST(node, rc, raft_apply_conf_change(node->raft, &change, &conf->conf));
-    node_review_candidacy(node);
+    MEMORY_RETRY(node, rc, raft_apply_conf_change(node->raft, &change, &conf->conf));
+    node_update_candidacy(node);
     node_refresh_status(sim, node);
     REPORT(node->id, rc == MS_OK ? "changes members" : "cannot change members", "",
            "index voters outgoing learners", entry->index, conf->conf.voters.count,
@@ -87,7 +87,7 @@ void node_want_snapshot(struct sim *sim, struct sim_node *node)
     if (!node->snapshot_scheduled) {
         node->snapshot_scheduled = true;
         sim_schedule(sim, sim_between(sim, SIM_MS, 20 * SIM_MS), EVENT_SNAPSHOT, node->id,
-                     node->storage_life, NULL);
+                     node->storage_generation, NULL);
     }
 }
 
@@ -145,7 +145,7 @@ static bool apply_some(struct sim *sim, struct sim_node *node, struct apply_item
         const struct raft_entry *entry = &entries->entries[item->done];
 
         if (entry->type != RAFT_ENTRY_NORMAL) {
-            meet_change(sim, node, entry);
+            handle_conf_change(sim, node, entry);
         }
         if (!may_apply(node, entry)) {
             node->apply_blocked = true;
@@ -171,7 +171,7 @@ void node_apply_more(struct sim *sim, struct sim_node *node)
         return;
     }
     node->apply_scheduled = true;
-    sim_schedule(sim, sim_between(sim, 10, 300), EVENT_APPLY, node->id, node->storage_life, NULL);
+    sim_schedule(sim, sim_between(sim, 10, 300), EVENT_APPLY, node->id, node->storage_generation, NULL);
 }
 
 void node_apply(struct sim *sim, struct sim_node *node)

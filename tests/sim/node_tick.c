@@ -8,7 +8,7 @@
 #include "tests/sim/sim.h"
 
 /* The voter with the longest log, now and then any; 0 if there is none. */
-static node_id find_successor(struct sim *sim, const struct sim_node *node)
+static node_id find_transferee(struct sim *sim, const struct sim_node *node)
 {
     const struct raft_progress_status *best = NULL;
     struct raft_status status;
@@ -28,7 +28,7 @@ static node_id find_successor(struct sim *sim, const struct sim_node *node)
 /* Nobody relies on a transfer: the next tick asks again, and in the end the leader steps down. */
 static void request_transfer(struct sim *sim, struct sim_node *node)
 {
-    node_id to = find_successor(sim, node);
+    node_id to = find_transferee(sim, node);
 
     if (to == 0) {
         return;
@@ -41,20 +41,20 @@ static void request_transfer(struct sim *sim, struct sim_node *node)
     REPORT(node->id, "hands over", "", "to term", to, node->basic.term);
 }
 
-static void review_leadership(struct sim *sim, struct sim_node *node, bool stalled)
+static void check_leadership(struct sim *sim, struct sim_node *node, bool stalled)
 {
     uint64_t timeout_us = sim->profile.election_ticks * sim->profile.tick_us / 2;
     uint64_t clock = node_clock(sim, node);
 
     if (node->basic.state != RAFT_STATE_LEADER || (node->basic.is_voter && !stalled)) {
-        node->hand_over_since = 0;
+        node->transfer_since = 0;
         if (node->basic.lead_transferee != 0) {
             (void)MEMORY_TRY(node, raft_repeat_transfer(node->raft)); /* the next tick tells it */
         }
-    } else if (node->hand_over_since == 0) {
-        node->hand_over_since = clock;
+    } else if (node->transfer_since == 0) {
+        node->transfer_since = clock;
         request_transfer(sim, node);
-    } else if (clock - node->hand_over_since < timeout_us) {
+    } else if (clock - node->transfer_since < timeout_us) {
         request_transfer(sim, node);
     } else {
         REPORT(node->id, "gives up leadership", "", "term", node->basic.term);
@@ -81,7 +81,7 @@ void node_tick(struct sim *sim, struct sim_node *node)
         (void)MEMORY_TRY(node, raft_tick(node->raft)); /* time passes without it */
         node_refresh_status(sim, node);
     }
-    review_leadership(sim, node, stalled);
+    check_leadership(sim, node, stalled);
     if (!stalled) {
         clients_renew_lease(sim, node);
     }

@@ -32,7 +32,7 @@ static int stored_entries(void *ctx, raft_index first, raft_index end, uint64_t 
         if (!node->fetching) {
             node->fetching = true;
             sim_schedule(node->sim, sim_between(node->sim, 50, 2 * SIM_MS), EVENT_FETCH, node->id,
-                         node->raft_life, NULL);
+                         node->raft_generation, NULL);
         }
         return MS_EAGAIN;
     }
@@ -154,7 +154,7 @@ static void route(struct sim *sim, struct sim_node *node, struct raft_message *m
             entry_log_reset(&node->store, message->snapshot->index, message->snapshot->term);
             /* Changes before it are in its configuration; the core must not get them again. */
             node->conf_seen = message->snapshot->index;
-            node_review_candidacy(node);
+            node_update_candidacy(node);
             node->snapshot_seen = message->snapshot->index;
             node->cold_index = 0;
         }
@@ -193,7 +193,7 @@ static void do_ready(struct sim *sim, struct sim_node *node)
     struct raft_ready ready;
     int rc;
 
-    MEMORY_INSIST(node, rc, raft_ready(node->raft, &ready));
+    MEMORY_RETRY(node, rc, raft_ready(node->raft, &ready));
     if (rc != MS_OK) {
         report_fail("ready", "node %lu: %s", node->id, ms_status_text(rc));
     }
@@ -220,7 +220,7 @@ static void campaign_if_sole(struct sim *sim, struct sim_node *node)
     if (!node->basic.sole_voter || !node->basic.is_voter ||
         node->basic.state != RAFT_STATE_FOLLOWER || node->basic.lead != 0 ||
         check_change_between(node, node->basic.applied, node->basic.commit) ||
-        (sim->profile.lease && node_clock(sim, node) < node->silent_until)) {
+        (sim->profile.lease && node_clock(sim, node) < node->ignore_votes_until)) {
         return;
     }
     (void)MEMORY_TRY(node, raft_campaign(node->raft)); /* tried again with the next work */
@@ -256,7 +256,7 @@ void node_touch(struct sim *sim, struct sim_node *node)
         node_work(sim, node);
     } else if (!node->work_scheduled) {
         node->work_scheduled = true;
-        sim_schedule(sim, sim_below(sim, 200), EVENT_WORK, node->id, node->raft_life, NULL);
+        sim_schedule(sim, sim_below(sim, 200), EVENT_WORK, node->id, node->raft_generation, NULL);
     }
 }
 
@@ -289,7 +289,7 @@ static void step(struct sim *sim, struct sim_node *node, const struct raft_messa
 
     if (message->from == node->id || message->from == RAFT_APPEND_THREAD ||
         message->from == RAFT_APPLY_THREAD) {
-        MEMORY_INSIST(node, rc, raft_step(node->raft, message));
+        MEMORY_RETRY(node, rc, raft_step(node->raft, message));
     } else {
         rc = MEMORY_TRY(node, raft_step(node->raft, message)); /* or it is lost */
     }
@@ -306,7 +306,7 @@ void node_receive(struct sim *sim, struct sim_node *node, const struct raft_mess
     if (node->raft == NULL) {
         return;
     }
-    if (sim->profile.lease && node_clock(sim, node) < node->silent_until &&
+    if (sim->profile.lease && node_clock(sim, node) < node->ignore_votes_until &&
         (message->type == RAFT_MSG_VOTE || message->type == RAFT_MSG_PRE_VOTE)) {
         /* It does not remember whose lease it has promised to respect before it died. */
         REPORT(node->id, "keeps silent", "", "to term", message->from, message->term);
@@ -337,7 +337,7 @@ void node_deliver(struct sim *sim, struct sim_node *node, const struct raft_mess
             network_send(sim, node, response);
             continue;
         }
-        check_promise(sim, node, response);
+        check_response_durable(sim, node, response);
         step(sim, node, response);
     }
 }

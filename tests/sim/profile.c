@@ -38,7 +38,7 @@ static void draw_world(struct sim *sim)
     profile->skew_permille =
         (uint32_t)(profile->lease ? ONE_OF(sim, 0, 20, 50) : ONE_OF(sim, 0, 50, 300));
     profile->loss_permille = (uint32_t)ONE_OF(sim, 0, 0, 10, 50, 150);
-    profile->twice_permille = (uint32_t)ONE_OF(sim, 0, 20, 100);
+    profile->duplicate_permille = (uint32_t)ONE_OF(sim, 0, 20, 100);
     profile->delay_us = ONE_OF(sim, 200, 1000, 5000);
     profile->delay_tail_us = ONE_OF(sim, 5 * SIM_MS, 50 * SIM_MS, 400 * SIM_MS);
     profile->disk_us = ONE_OF(sim, 100, 1000, 8000);

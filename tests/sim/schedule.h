@@ -34,7 +34,7 @@ struct event {
     uint64_t order;
     enum event_kind kind;
     node_id node;
-    uint64_t life;
+    uint64_t generation;
     void *payload;
 };
 

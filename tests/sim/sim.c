@@ -57,10 +57,10 @@ struct sim_node *sim_any_node(struct sim *sim)
 }
 
 void sim_schedule(struct sim *sim, uint64_t delay_us, enum event_kind kind, node_id node,
-                  uint64_t life, void *payload)
+                  uint64_t generation, void *payload)
 {
     const struct event event = {
-        .at = sim->now + delay_us, .kind = kind, .node = node, .life = life, .payload = payload};
+        .at = sim->now + delay_us, .kind = kind, .node = node, .generation = generation, .payload = payload};
 
     schedule_add(&sim->schedule, &event);
 }
@@ -115,10 +115,10 @@ static void report_snapshot(struct sim *sim, struct sim_node *node, const struct
     const struct sim_node *to = event->payload;
     int rc;
 
-    if (node->raft == NULL || node->raft_life != event->life) {
+    if (node->raft == NULL || node->raft_generation != event->generation) {
         return;
     }
-    MEMORY_INSIST(node, rc,
+    MEMORY_RETRY(node, rc,
                   raft_report_snapshot(node->raft, to->id, event->kind == EVENT_LOST_SNAPSHOT));
     (void)rc; /* of a member that is none any more */
     node_refresh_status(sim, node);
@@ -138,12 +138,12 @@ static void fetched(struct sim *sim, struct sim_node *node, const struct event *
 {
     int rc;
 
-    if (node->raft == NULL || node->raft_life != event->life) {
+    if (node->raft == NULL || node->raft_generation != event->generation) {
         return;
     }
     node->fetching = false;
     node->cold_index = 0;
-    MEMORY_INSIST(node, rc, raft_entries_available(node->raft));
+    MEMORY_RETRY(node, rc, raft_entries_available(node->raft));
     if (rc != MS_OK) {
         report_fail("fetch", "node %lu: %s", node->id, ms_status_text(rc));
     }
@@ -174,18 +174,18 @@ static void handle(struct sim *sim, const struct event *event)
         network_deliver(sim, event);
         break;
     case EVENT_WORK:
-        if (node->raft_life == event->life) {
+        if (node->raft_generation == event->generation) {
             node->work_scheduled = false;
             node_work(sim, node);
         }
         break;
     case EVENT_DISK:
-        if (node->batch > 0 && node->batches == event->life) {
+        if (node->batch > 0 && node->batches == event->generation) {
             node_written(sim, node);
         }
         break;
     case EVENT_APPLY:
-        if (node->storage_life == event->life && node->raft != NULL) {
+        if (node->storage_generation == event->generation && node->raft != NULL) {
             node_apply(sim, node);
         }
         break;
@@ -193,7 +193,7 @@ static void handle(struct sim *sim, const struct event *event)
         fetched(sim, node, event);
         break;
     case EVENT_SNAPSHOT:
-        if (node->storage_life == event->life && node->storage_up) {
+        if (node->storage_generation == event->generation && node->storage_up) {
             node_take_snapshot(sim, node);
         }
         break;
@@ -358,7 +358,7 @@ static void recover(struct sim *sim)
 }
 
 /* Whether another leads instead of old, and has committed and applied more than after. */
-static bool has_successor(const struct sim_node *now, const struct sim_node *old, raft_index after)
+static bool has_new_leader(const struct sim_node *now, const struct sim_node *old, raft_index after)
 {
     return now != NULL && now != old && now->machine.applied > after;
 }
@@ -380,7 +380,7 @@ static void replace_stalled_leader(struct sim *sim)
     }
     stalled->disk_stalled_until = deadline;
     REPORT(stalled->id, "has a disk that stands still", "", "until", deadline);
-    while (!has_successor(leader(sim), stalled, after)) {
+    while (!has_new_leader(leader(sim), stalled, after)) {
         if (sim->now >= deadline) {
             report_fail("stuck-leader", "node %lu leads in term %lu, and cannot write", stalled->id,
                         stalled->basic.term);

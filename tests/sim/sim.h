@@ -49,7 +49,7 @@ struct sim_profile {
     bool in_order;           /* links keep the order, as TCP does */
     uint32_t skew_permille;  /* how far clocks run apart */
     uint32_t loss_permille;  /* of messages */
-    uint32_t twice_permille; /* messages that come twice */
+    uint32_t duplicate_permille; /* messages that come twice */
     uint64_t delay_us;       /* of a message, mostly */
     uint64_t delay_tail_us;  /* of a few */
     uint64_t disk_us;        /* of one write */
@@ -93,7 +93,7 @@ struct sim_node {
 
     /* raftd: gone when it dies. */
     struct raft *raft; /* NULL while it is down */
-    uint64_t raft_life;
+    uint64_t raft_generation;
     size_t alloc_failures;           /* of memory, in the last call into the core */
     struct raft_status before; /* that call; see memory_before */
     struct raft_hard_state initial_hard;
@@ -114,20 +114,20 @@ struct sim_node {
     raft_term led_term;             /* last term in which it was seen leading */
     uint64_t read_client_id;
     uint64_t read_seq;
-    uint64_t silent_until; /* lease mode: no votes so soon after a start */
+    uint64_t ignore_votes_until; /* lease mode: no votes so soon after a start */
     uint64_t renew_seq;    /* the read that will renew the lease; 0: none */
     uint64_t renew_asked_at;
     raft_term renew_term;
     uint64_t lease_until;
     raft_term no_lease_term;  /* a transfer was ordered in it */
-    uint64_t hand_over_since; /* its clock when it began to give leadership away; 0: it keeps it */
+    uint64_t transfer_since; /* its clock when it began to give leadership away; 0: it keeps it */
 
     /* Both processes. */
     uint64_t paused_until;
 
     /* storaged; the state machine survives its death, but not a power cut. */
     bool storage_up;
-    uint64_t storage_life;
+    uint64_t storage_generation;
     struct record_list records; /* received and not yet durable */
     size_t batch;               /* how many of them are being written; 0: idle */
     uint64_t batches;           /* started so far */
@@ -164,7 +164,7 @@ struct sim_totals {
     uint64_t lease_reads; /* answered by a leader alone */
     uint64_t snapshots;   /* taken over from a leader */
     uint64_t changes;     /* of membership, applied somewhere */
-    uint64_t deaths;      /* of a raftd or storaged */
+    uint64_t crashes;      /* of a raftd or storaged */
     uint64_t alloc_failures;    /* of memory, to a core */
 };
 
@@ -215,7 +215,7 @@ struct sim_node *sim_node(struct sim *sim, node_id id); /* NULL for ids that are
 /* A random node that exists, up or not. */
 struct sim_node *sim_any_node(struct sim *sim);
 void sim_schedule(struct sim *sim, uint64_t delay_us, enum event_kind kind, node_id node,
-                  uint64_t life, void *payload);
+                  uint64_t generation, void *payload);
 
 /* ---- profile.c ---- */
 
@@ -237,14 +237,14 @@ int memory_after(struct sim_node *node, const char *what, int rc);
 #define MEMORY_TRY(node, call) (memory_before(node), memory_after((node), #call, (call)))
 
 /* The same for events that cannot be left out: again and again, as they would come again. */
-bool memory_again(const struct sim_node *node, int rc, size_t *tries);
-#define MEMORY_INSIST(node, rc, call)                  \
+bool memory_should_retry(const struct sim_node *node, int rc, size_t *tries);
+#define MEMORY_RETRY(node, rc, call)                  \
     do {                                               \
         size_t tries_ = 0;                             \
                                                        \
         do {                                           \
             (rc) = MEMORY_TRY((node), call);           \
-        } while (memory_again((node), (rc), &tries_)); \
+        } while (memory_should_retry((node), (rc), &tries_)); \
     } while (0)
 
 /* ---- node.c: a node's life ---- */
@@ -258,7 +258,7 @@ void node_destroy(struct sim_node *node);
  */
 void node_replace(struct sim *sim, struct sim_node *node, raft_index index);
 /* A new machine may not stand for election as the member that its predecessor was. */
-void node_review_candidacy(struct sim_node *node);
+void node_update_candidacy(struct sim_node *node);
 /* Starts raftd from what storaged reports. Nothing happens while storaged is down. */
 void node_start(struct sim *sim, struct sim_node *node);
 void node_kill_raftd(struct sim *sim, struct sim_node *node);
@@ -357,7 +357,7 @@ void check_log(struct sim *sim, struct sim_node *node);
 /* A member has answered: if the log goes on from where it stands, it gets entries again. */
 void check_streaming(const struct sim_node *node, node_id member);
 /* The message leaves: what it promises must be on the node's disk. */
-void check_promise(struct sim *sim, const struct sim_node *node,
+void check_response_durable(struct sim *sim, const struct sim_node *node,
                    const struct raft_message *message);
 /* The state machine was made again from the disk. */
 void check_rebuilt(struct sim *sim, const struct sim_node *node);

@@ -18,14 +18,14 @@ static void *counting_alloc(void *ctx, size_t len_bytes)
     return report_realloc(NULL, len_bytes > 0 ? len_bytes : 1);
 }
 
-static void give(void *ctx, void *memory)
+static void counting_free(void *ctx, void *memory)
 {
     (void)ctx;
     live--;
     free(memory);
 }
 
-const struct raft_alloc wire_alloc = {.alloc = counting_alloc, .free = give};
+const struct raft_alloc wire_alloc = {.alloc = counting_alloc, .free = counting_free};
 
 long wire_live(void)
 {
@@ -57,7 +57,7 @@ struct raft_slice wire_copy_entries(const struct raft_entry *entries, size_t cou
 
         copies[i] = entries[i];
         copies[i].owner = NULL;
-        copies[i].stands_in = false;
+        copies[i].is_placeholder = false;
         if (entries[i].data != NULL) {
             copies[i].owner = wire_copy_bytes(entries[i].data, entries[i].len_bytes, &bytes);
             copies[i].data = bytes;

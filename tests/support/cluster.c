@@ -117,7 +117,7 @@ static void format_initial_members(const struct cluster *cluster, char *dst, siz
 }
 
 /* A node that joins is told where the founders are, and after them where it is itself. */
-static void add_own_url(const struct cluster *cluster, const struct cluster_node *member,
+static void append_joiner_urls(const struct cluster *cluster, const struct cluster_node *member,
                         char *urls, size_t urls_bytes)
 {
     for (size_t i = cluster->initial_members; i < member->id; i++) {
@@ -155,7 +155,7 @@ void cluster_spawn(struct cluster *cluster, size_t position)
     args[count++] = "--cluster";
     args[count++] = urls;
     if (!member->is_initial_member) {
-        add_own_url(cluster, member, urls, sizeof(urls));
+        append_joiner_urls(cluster, member, urls, sizeof(urls));
         args[count++] = "--join";
     }
     add_args(args, &count, cluster->arguments);
@@ -184,7 +184,7 @@ void cluster_start_all(struct cluster *cluster)
     }
 }
 
-void cluster_hear(const struct cluster *cluster)
+void cluster_drain_notifications(const struct cluster *cluster)
 {
     for (size_t i = 0; i < cluster->node_count; i++) {
         char text[1024];
@@ -279,7 +279,7 @@ void cluster_kill(struct cluster *cluster, size_t position, bool power_cut)
                    pids[i]);
     }
     if (power_cut) {
-        node_forget_memory(node);
+        node_clear_memory_dir(node);
     }
 }
 
@@ -293,10 +293,10 @@ void cluster_cut(struct cluster *cluster, size_t position, bool cut)
     }
 }
 
-void cluster_part(struct cluster *cluster, size_t position, bool parted)
+void cluster_isolate(struct cluster *cluster, size_t position, bool isolated)
 {
-    if (cluster->nodes[position].parted != parted) {
-        cluster_network_part(&cluster->network, position, parted);
-        cluster->nodes[position].parted = parted;
+    if (cluster->nodes[position].isolated != isolated) {
+        cluster_network_isolate(&cluster->network, position, isolated);
+        cluster->nodes[position].isolated = isolated;
     }
 }

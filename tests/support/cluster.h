@@ -31,7 +31,7 @@ struct cluster_node {
     bool prepared; /* node_init was called */
     bool is_initial_member;  /* in --cluster from the start; others are started with --join */
     bool cut;      /* from its peers */
-    bool parted;   /* from others that are */
+    bool isolated;   /* from others that are */
 };
 
 struct cluster {
@@ -66,7 +66,7 @@ void cluster_start_all(struct cluster *cluster);
  * Takes what all nodes have told their service manager out of their sockets. To be called now and
  * then while nobody waits for it: a node whose words are not heard waits for a moment each time.
  */
-void cluster_hear(const struct cluster *cluster);
+void cluster_drain_notifications(const struct cluster *cluster);
 
 /* kill -9 of everything a running node consists of; with power_cut its memory is lost, too. */
 void cluster_kill(struct cluster *cluster, size_t position, bool power_cut);
@@ -81,6 +81,6 @@ bool cluster_signal_worker(const struct cluster *cluster, size_t position, const
 void cluster_signal_all(const struct cluster *cluster, size_t position, int signal_number);
 
 void cluster_cut(struct cluster *cluster, size_t position, bool cut);
-void cluster_part(struct cluster *cluster, size_t position, bool parted);
+void cluster_isolate(struct cluster *cluster, size_t position, bool isolated);
 
 #endif

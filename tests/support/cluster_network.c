@@ -85,7 +85,7 @@ static bool add_node(struct cluster_network *network, size_t position)
 {
     char peer[CLUSTER_ADDRESS_BYTES];
     char client[CLUSTER_ADDRESS_BYTES];
-    char where[64];
+    char namespace_path[64];
     size_t number = position + 1;
     bool done;
 
@@ -95,12 +95,12 @@ static bool add_node(struct cluster_network *network, size_t position)
     }
     network->count = number;
     cluster_network_leave(network);
-    (void)snprintf(where, sizeof(where), "/proc/%d/fd/%d", getpid(), network->node_fd[position]);
+    (void)snprintf(namespace_path, sizeof(namespace_path), "/proc/%d/fd/%d", getpid(), network->node_fd[position]);
     done = ip("link add p%zu type veth peer name p%zu-node", number, number) &&
-           ip("link set p%zu-node netns %s", number, where) &&
+           ip("link set p%zu-node netns %s", number, namespace_path) &&
            ip("link set p%zu master " BRIDGE, number) && ip("link set p%zu up", number) &&
            ip("link add c%zu type veth peer name c%zu-node", number, number) &&
-           ip("link set c%zu-node netns %s", number, where) &&
+           ip("link set c%zu-node netns %s", number, namespace_path) &&
            ip("address add 10.78.%zu.254/24 dev c%zu", number, number) &&
            ip("link set c%zu up", number);
     if (!done) {
@@ -122,7 +122,7 @@ static bool add_node(struct cluster_network *network, size_t position)
  * Tells a node where all others are, once and for all: else a link that was mended would still be
  * without a way for seconds, because the kernel has given up asking.
  */
-static bool introduce(const struct cluster_network *network, size_t position)
+static bool add_static_arp_entries(const struct cluster_network *network, size_t position)
 {
     bool done = true;
 
@@ -167,7 +167,7 @@ bool cluster_network_create(struct cluster_network *network, size_t count, const
         }
     }
     for (size_t i = 0; i < count; i++) {
-        if (!introduce(network, i)) {
+        if (!add_static_arp_entries(network, i)) {
             *reason = "neighbours cannot be told here";
             goto fail;
         }
@@ -199,7 +199,7 @@ void cluster_network_cut(const struct cluster_network *network, size_t position,
     (void)network;
 }
 
-void cluster_network_cut_way(const struct cluster_network *network, size_t from, size_t to,
+void cluster_network_cut_one_way(const struct cluster_network *network, size_t from, size_t to,
                              bool cut)
 {
     char peer[CLUSTER_ADDRESS_BYTES];
@@ -212,10 +212,10 @@ void cluster_network_cut_way(const struct cluster_network *network, size_t from,
     cluster_network_leave(network);
 }
 
-void cluster_network_part(const struct cluster_network *network, size_t position, bool parted)
+void cluster_network_isolate(const struct cluster_network *network, size_t position, bool isolated)
 {
     check_that(
-        ip("link set p%zu type bridge_slave isolated %s", position + 1, parted ? "on" : "off"),
+        ip("link set p%zu type bridge_slave isolated %s", position + 1, isolated ? "on" : "off"),
         "part a link");
     (void)network;
 }

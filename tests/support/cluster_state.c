@@ -29,11 +29,11 @@ static void pause_briefly(const struct cluster *cluster)
 {
     const struct timespec pause = {.tv_nsec = PAUSE_NS};
 
-    cluster_hear(cluster);
+    cluster_drain_notifications(cluster);
     (void)nanosleep(&pause, NULL);
 }
 
-static bool runs(const struct cluster *cluster, size_t at)
+static bool is_running(const struct cluster *cluster, size_t at)
 {
     return cluster->nodes[at].node.pid != 0;
 }
@@ -60,7 +60,7 @@ static size_t common_leader(const struct cluster *cluster)
     for (size_t i = 0; i < cluster->node_count; i++) {
         size_t known;
 
-        if (!runs(cluster, i)) {
+        if (!is_running(cluster, i)) {
             continue;
         }
         known = cluster_state_leader(cluster, i);
@@ -179,7 +179,7 @@ static char *common_state(const struct cluster *cluster, const char *prefix)
         char *state;
         bool same;
 
-        if (!runs(cluster, i)) {
+        if (!is_running(cluster, i)) {
             continue;
         }
         state = cluster_state_read(cluster, i, prefix);

@@ -45,7 +45,7 @@ static bool make_image(const char *path)
 }
 
 /* Sleeps until the test's end of the pipe is closed. */
-static void run_keeper(int fd, int pipe_fd)
+static void run_reaper(int fd, int pipe_fd)
 {
     char byte;
 
@@ -57,19 +57,19 @@ static void run_keeper(int fd, int pipe_fd)
     _exit(0);
 }
 
-static void start_keeper(struct disk *disk)
+static void start_reaper(struct disk *disk)
 {
     int fds[2];
 
     check_that(pipe2(fds, O_CLOEXEC) == 0, "pipe: %s", strerror(errno));
-    disk->keeper = fork();
-    check_that(disk->keeper >= 0, "fork: %s", strerror(errno));
-    if (disk->keeper == 0) {
+    disk->reaper = fork();
+    check_that(disk->reaper >= 0, "fork: %s", strerror(errno));
+    if (disk->reaper == 0) {
         (void)close(fds[1]);
-        run_keeper(disk->fd, fds[0]);
+        run_reaper(disk->fd, fds[0]);
     }
     (void)close(fds[0]);
-    disk->keeper_fd = fds[1];
+    disk->reaper_fd = fds[1];
 }
 
 bool disk_create(struct disk *disk, const char *image_path, const char *directory,
@@ -95,14 +95,14 @@ bool disk_create(struct disk *disk, const char *image_path, const char *director
     }
     disk->fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     check_that(disk->fd >= 0, "open %s: %s", directory, strerror(errno));
-    start_keeper(disk);
+    start_reaper(disk);
     return true;
 }
 
 void disk_destroy(struct disk *disk)
 {
-    (void)close(disk->keeper_fd);
-    (void)waitpid(disk->keeper, NULL, 0);
+    (void)close(disk->reaper_fd);
+    (void)waitpid(disk->reaper, NULL, 0);
     (void)close(disk->fd);
 }
 

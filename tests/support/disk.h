@@ -13,8 +13,8 @@
 
 struct disk {
     int fd;        /* its root directory */
-    int keeper_fd; /* closed: the keeper acts */
-    pid_t keeper;  /* thaws it when the test dies, for nobody could end who waits for it */
+    int reaper_fd; /* closed: the keeper acts */
+    pid_t reaper;  /* thaws it when the test dies, for nobody could end who waits for it */
 };
 
 /*

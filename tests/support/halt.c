@@ -58,7 +58,7 @@ static bool step_until(halt_is_reached *is_reached, const void *ctx)
     return false;
 }
 
-static bool hears_tracer(const struct halt *halt)
+static bool wait_for_tracer(const struct halt *halt)
 {
     struct pollfd wait = {.fd = halt->fd, .events = POLLIN};
     char byte;
@@ -84,7 +84,7 @@ bool halt_init(struct halt *halt, pid_t pid, halt_is_reached *is_reached, const 
         _exit(0);
     }
     (void)close(ends[1]);
-    if (!hears_tracer(halt)) {
+    if (!wait_for_tracer(halt)) {
         halt_fini(halt);
         return false;
     }
@@ -93,7 +93,7 @@ bool halt_init(struct halt *halt, pid_t pid, halt_is_reached *is_reached, const 
 
 void halt_wait(const struct halt *halt)
 {
-    check_that(hears_tracer(halt), "the process did not come to where it was to be held");
+    check_that(wait_for_tracer(halt), "the process did not come to where it was to be held");
 }
 
 void halt_fini(const struct halt *halt)

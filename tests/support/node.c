@@ -69,7 +69,7 @@ static void print_log_tail(const struct node *node)
  * test may have left for a mount namespace of its own. One byte in the pipe means that the test
  * said goodbye; nothing means that it died, and that its supervisor did by the parent-death signal.
  */
-static void run_caretaker(const struct node *node, int pipe_fd)
+static void run_reaper(const struct node *node, int pipe_fd)
 {
     char byte;
 
@@ -84,19 +84,19 @@ static void run_caretaker(const struct node *node, int pipe_fd)
     _exit(0);
 }
 
-static void start_caretaker(struct node *node)
+static void start_reaper(struct node *node)
 {
     int fds[2];
 
     check_that(pipe2(fds, O_CLOEXEC) == 0, "pipe: %s", strerror(errno));
-    node->caretaker = fork();
-    check_that(node->caretaker >= 0, "fork: %s", strerror(errno));
-    if (node->caretaker == 0) {
+    node->reaper = fork();
+    check_that(node->reaper >= 0, "fork: %s", strerror(errno));
+    if (node->reaper == 0) {
         (void)close(fds[1]);
-        run_caretaker(node, fds[0]);
+        run_reaper(node, fds[0]);
     }
     (void)close(fds[0]);
-    node->caretaker_fd = fds[1];
+    node->reaper_fd = fds[1];
 }
 
 /* ---- start --------------------------------------------------------------------------------- */
@@ -126,7 +126,7 @@ void node_init(struct node *node)
     files_path(node->admin_path, sizeof(node->admin_path), "%s/admin.sock", node->node_dir);
     files_path(node->ready_path, sizeof(node->ready_path), "%s/notify", node->dir);
     node->ready_fd = notify_socket(node->ready_path);
-    start_caretaker(node);
+    start_reaper(node);
 }
 
 struct command_line {
@@ -158,7 +158,7 @@ static void add_storage(const char **dst, size_t *count)
 static void build_command_line(const struct node *node, const struct node_launch *launch,
                                struct command_line *line)
 {
-    const char *const usual[] = {"--port",       line->port,       "--data-dir", node->data_dir,
+    const char *const default_args[] = {"--port",       line->port,       "--data-dir", node->data_dir,
                                  "--memory-dir", node->memory_dir, NULL};
     size_t count = 0;
 
@@ -166,7 +166,7 @@ static void build_command_line(const struct node *node, const struct node_launch
     (void)snprintf(line->notify, sizeof(line->notify), "NOTIFY_SOCKET=%s", node->ready_path);
     memset(line->argv, 0, sizeof(line->argv));
     line->argv[count++] = "metastore";
-    add_args(line->argv, &count, ARGUMENTS_MAX, launch->bare ? NULL : usual);
+    add_args(line->argv, &count, ARGUMENTS_MAX, launch->bare ? NULL : default_args);
     if (!launch->bare) {
         add_storage(line->argv, &count);
     }
@@ -183,14 +183,14 @@ static void build_command_line(const struct node *node, const struct node_launch
     }
     line->environment[count++] = line->notify;
     add_args(line->environment, &count, ENVIRONMENT_MAX, launch->environment);
-    if (launch->keep_port_closed) {
+    if (launch->socket_activation) {
         line->environment[count++] = "LISTEN_FDS=1";
         line->environment[count++] = line->listen_pid;
     }
 }
 
 /* In the child, up to exec. */
-static void become_node(const struct node *node, const struct node_launch *launch,
+static void exec_node(const struct node *node, const struct node_launch *launch,
                         struct command_line *line)
 {
     int log_fd = open(node->log_path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
@@ -205,7 +205,7 @@ static void become_node(const struct node *node, const struct node_launch *launc
 
         (void)setrlimit(RLIMIT_FSIZE, &limit);
     }
-    if (launch->keep_port_closed) {
+    if (launch->socket_activation) {
         if (launch->listen_fd == LISTEN_FD) {
             (void)fcntl(LISTEN_FD, F_SETFD, 0);
         } else if (dup2(launch->listen_fd, LISTEN_FD) < 0) {
@@ -226,7 +226,7 @@ void node_spawn(struct node *node, const struct node_launch *launch)
     node->pid = fork();
     check_that(node->pid >= 0, "fork: %s", strerror(errno));
     if (node->pid == 0) {
-        become_node(node, launch, &line);
+        exec_node(node, launch, &line);
     }
     (void)setpgid(node->pid, node->pid); /* whoever of the two comes first */
     node->pid_fd = pidfd_open(node->pid, 0);
@@ -359,7 +359,7 @@ void node_kill_all(struct node *node)
     }
 }
 
-void node_forget_memory(const struct node *node)
+void node_clear_memory_dir(const struct node *node)
 {
     char names[64][256];
     size_t count = files_list(node->memory_dir, "", names, 64);
@@ -375,7 +375,7 @@ void node_forget_memory(const struct node *node)
 void node_power_cut(struct node *node)
 {
     node_kill_all(node);
-    node_forget_memory(node);
+    node_clear_memory_dir(node);
 }
 
 void node_finish(struct node *node)
@@ -401,9 +401,9 @@ void node_fini(struct node *node)
         print_log_tail(node);
     }
     (void)close(node->ready_fd);
-    (void)!write(node->caretaker_fd, "x", 1);
-    (void)close(node->caretaker_fd);
-    (void)waitpid(node->caretaker, NULL, 0);
+    (void)!write(node->reaper_fd, "x", 1);
+    (void)close(node->reaper_fd);
+    (void)waitpid(node->reaper, NULL, 0);
     memset(node, 0, sizeof(*node));
 }
 

@@ -35,8 +35,8 @@ struct node {
     int ready_fd;         /* receives the datagrams */
     pid_t pid;            /* the supervisor; 0: none */
     int pid_fd;
-    int caretaker_fd; /* closed: the caretaker acts */
-    pid_t caretaker;
+    int reaper_fd; /* closed: the caretaker acts */
+    pid_t reaper;
     bool passed;
 };
 
@@ -44,7 +44,7 @@ struct node_launch {
     const char *const *arguments;   /* after the usual ones; NULL-terminated */
     const char *const *environment; /* NAME=value beside the inherited ones; NULL-terminated */
     bool bare;                      /* without the usual --port, --data-dir, --memory-dir */
-    bool keep_port_closed;          /* listen_fd is handed over as systemd would: LISTEN_FDS=1 */
+    bool socket_activation;          /* listen_fd is handed over as systemd would: LISTEN_FDS=1 */
     int listen_fd;                  /* with keep_port_closed */
     rlim_t file_bytes_max;          /* RLIMIT_FSIZE; 0: unlimited */
 };
@@ -81,7 +81,7 @@ void node_kill_all(struct node *node);
 /* What a power cut leaves: node_kill_all, then all that was in memory is gone. */
 void node_power_cut(struct node *node);
 /* The second half of it, for a node that does not run any more. */
-void node_forget_memory(const struct node *node);
+void node_clear_memory_dir(const struct node *node);
 
 /* At the end of a test that went well: node_stop unless it ended already. */
 void node_finish(struct node *node);

@@ -26,14 +26,14 @@ static void key_of(const struct traffic *writer, size_t number, char dst[PATH_BY
     (void)snprintf(dst, PATH_BYTES, "/traffic/%s/%08zu", writer->name, number);
 }
 
-static bool is_done(int status)
+static bool is_success(int status)
 {
     return status == 200 || status == 204;
 }
 
 /* ---- the thread ------------------------------------------------------------------------------ */
 
-static size_t newest_of(struct traffic *writer)
+static size_t newest_acked(struct traffic *writer)
 {
     size_t acked;
 
@@ -50,7 +50,7 @@ static bool record(struct traffic *traffic, const struct traffic_request *reques
 
     (void)pthread_mutex_lock(&traffic->lock);
     traffic->requests[traffic->count++] = *request;
-    if (traffic->writer == NULL && is_done(request->status)) {
+    if (traffic->writer == NULL && is_success(request->status)) {
         traffic->acked = traffic->count;
     }
     if (traffic->writer != NULL && request->status == 404) {
@@ -77,12 +77,12 @@ static void *run(void *ctx)
             key_of(traffic, traffic->count + 1, path);
             request.status = http_put(traffic->client, path, "v", &response);
         } else {
-            key_of(traffic->writer, newest_of(traffic->writer), path);
+            key_of(traffic->writer, newest_acked(traffic->writer), path);
             request.status = http_get(traffic->client, path, &response);
         }
         request.responded = ms_clock_now();
         more = record(traffic, &request);
-        pause.tv_nsec = (is_done(request.status) ? PAUSE_MS : FAILURE_PAUSE_MS) * NS_PER_MS;
+        pause.tv_nsec = (is_success(request.status) ? PAUSE_MS : FAILURE_PAUSE_MS) * NS_PER_MS;
         (void)nanosleep(&pause, NULL);
     }
     http_response_fini(&response);
@@ -111,7 +111,7 @@ void traffic_start_writer(struct traffic *traffic, const char *url, const char *
 void traffic_start_reader(struct traffic *traffic, const char *url, struct traffic *writer)
 {
     memset(traffic, 0, sizeof(*traffic));
-    check_that(newest_of(writer) > 0, "nothing has been written yet that could be read");
+    check_that(newest_acked(writer) > 0, "nothing has been written yet that could be read");
     traffic->writer = writer;
     start(traffic, url);
 }
@@ -136,33 +136,33 @@ void traffic_fini(struct traffic *traffic)
 /* ---- what became of the requests ------------------------------------------------------------- */
 
 /* The first request at position from or behind it that was sent at since or later and is done. */
-static const struct traffic_request *find_done(const struct traffic *traffic, size_t from,
+static const struct traffic_request *find_success(const struct traffic *traffic, size_t from,
                                                struct ms_instant since)
 {
     for (size_t i = from; i < traffic->count; i++) {
         const struct traffic_request *request = &traffic->requests[i];
 
-        if (request->sent.ns >= since.ns && is_done(request->status)) {
+        if (request->sent.ns >= since.ns && is_success(request->status)) {
             return request;
         }
     }
     return NULL;
 }
 
-int traffic_wait_done(struct traffic *traffic, struct ms_instant since, unsigned timeout_ms)
+int traffic_wait_success(struct traffic *traffic, struct ms_instant since, unsigned timeout_ms)
 {
     const uint64_t end_us = ms_clock_monotonic_us() + (uint64_t)timeout_ms * 1000;
     const struct timespec deadline = {.tv_sec = (time_t)(end_us / 1000000),
                                       .tv_nsec = (long)(end_us % 1000000 * 1000)};
     const struct traffic_request *found;
-    size_t looked_at = 0;
+    size_t scanned = 0;
     int after_ms = -1;
     int rc = 0;
 
     (void)pthread_mutex_lock(&traffic->lock);
     for (;;) {
-        found = find_done(traffic, looked_at, since);
-        looked_at = traffic->count;
+        found = find_success(traffic, scanned, since);
+        scanned = traffic->count;
         if (found != NULL || rc != 0) {
             break;
         }
@@ -185,13 +185,13 @@ static size_t count(struct traffic *traffic, struct ms_instant from, struct ms_i
         const struct traffic_request *request = &traffic->requests[i];
 
         found += request->sent.ns >= from.ns && request->responded.ns < to.ns &&
-                 is_done(request->status) == done;
+                 is_success(request->status) == done;
     }
     (void)pthread_mutex_unlock(&traffic->lock);
     return found;
 }
 
-size_t traffic_count_done(struct traffic *traffic, struct ms_instant from, struct ms_instant to)
+size_t traffic_count_succeeded(struct traffic *traffic, struct ms_instant from, struct ms_instant to)
 {
     return count(traffic, from, to, true);
 }
@@ -213,7 +213,7 @@ uint64_t traffic_longest_gap_ms(struct traffic *traffic, struct ms_instant from,
         const bool at_end = i == traffic->count || request->responded.ns >= to.ns;
         const struct ms_instant now = at_end ? to : request->responded;
 
-        if (!at_end && (now.ns < from.ns || !is_done(request->status))) {
+        if (!at_end && (now.ns < from.ns || !is_success(request->status))) {
             continue;
         }
         if (now.ns - last.ns > longest_ns) {
@@ -246,7 +246,7 @@ size_t traffic_count_lost(const struct traffic *traffic, const char *state)
         char wanted[PATH_BYTES];
         const char *at;
 
-        if (!is_done(traffic->requests[i].status)) {
+        if (!is_success(traffic->requests[i].status)) {
             continue;
         }
         key_of(traffic, i + 1, wanted);

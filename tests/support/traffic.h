@@ -54,10 +54,10 @@ void traffic_fini(struct traffic *traffic);
  * Waits until a request sent at since or later is done (204 or 200). Returns how many milliseconds
  * after since that was, or -1 at the deadline.
  */
-int traffic_wait_done(struct traffic *traffic, struct ms_instant since, unsigned timeout_ms);
+int traffic_wait_success(struct traffic *traffic, struct ms_instant since, unsigned timeout_ms);
 
 /* How many requests, sent at from or later and answered before to, were done. */
-size_t traffic_count_done(struct traffic *traffic, struct ms_instant from, struct ms_instant to);
+size_t traffic_count_succeeded(struct traffic *traffic, struct ms_instant from, struct ms_instant to);
 /* How many requests, sent at from or later and answered before to, were not. */
 size_t traffic_count_failed(struct traffic *traffic, struct ms_instant from, struct ms_instant to);
 /* The longest time in milliseconds between from and to in which nothing was done. */

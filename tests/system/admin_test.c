@@ -68,7 +68,7 @@ Test(admin, status_has_the_shape_that_scripts_rely_on)
     node_finish(&node);
 }
 
-Test(admin, the_socket_belongs_to_the_owner_alone)
+Test(admin, socket_is_accessible_only_to_its_owner)
 {
     struct stat st;
 
@@ -135,7 +135,7 @@ Test(admin, garbage_does_no_harm)
     node_finish(&node);
 }
 
-Test(admin, a_line_without_end_is_cut_off)
+Test(admin, overlong_line_is_rejected)
 {
     static char line[200000];
     bool closed;
@@ -152,7 +152,7 @@ Test(admin, a_line_without_end_is_cut_off)
     node_finish(&node);
 }
 
-Test(admin, more_clients_than_allowed_are_turned_away_not_waited_for)
+Test(admin, excess_clients_are_rejected_immediately)
 {
     enum {
         MANY = 40
@@ -175,7 +175,7 @@ Test(admin, more_clients_than_allowed_are_turned_away_not_waited_for)
     node_finish(&node);
 }
 
-Test(admin, the_tool_reports_by_exit_status)
+Test(admin, metastorectl_exit_status_reflects_the_outcome)
 {
     const char *const no_command[] = {node_ctl(), NULL};
     const char *const no_node[] = {node_ctl(), "-S", "/nowhere/admin.sock", "status", NULL};
@@ -231,7 +231,7 @@ Test(admin, log_level_takes_effect_everywhere)
     node_finish(&node);
 }
 
-Test(admin, stop_is_an_orderly_stop)
+Test(admin, stop_command_shuts_down_gracefully)
 {
     node_start(&node, NULL);
     ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
@@ -256,7 +256,7 @@ Test(admin, another_path_can_be_chosen_and_a_stale_socket_is_replaced)
     node_finish(&node);
 }
 
-Test(admin, one_node_is_its_own_cluster)
+Test(admin, single_node_is_sole_member_and_leader)
 {
     json_t *json;
 
@@ -309,7 +309,7 @@ Test(admin, invalid_membership_changes_are_rejected_without_effect)
 }
 
 /* A learner counts for no quorum: it can be added before it runs, and taken away again. */
-Test(admin, a_learner_comes_and_goes)
+Test(admin, learner_can_be_added_updated_and_removed)
 {
     /* Others can join only where the peer port is free; the usual one may be another node's. */
     char url[64];

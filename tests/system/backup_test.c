@@ -56,19 +56,19 @@ struct pairs {
 static void *write_pairs(void *ctx)
 {
     struct pairs *pairs = ctx;
-    struct http_response response = {0};
+    struct http_response reply = {0};
 
     for (long n = 1; !atomic_load(&pairs->stopping); n++) {
         char value[32];
 
         (void)snprintf(value, sizeof(value), "%ld", n);
-        if (http_put(pairs->client, "/pair/first", value, &response) != 204 ||
-            http_put(pairs->client, "/pair/second", value, &response) != 204) {
+        if (http_put(pairs->client, "/pair/first", value, &reply) != 204 ||
+            http_put(pairs->client, "/pair/second", value, &reply) != 204) {
             break;
         }
         atomic_store(&pairs->acked, n);
     }
-    http_response_fini(&response);
+    http_response_fini(&reply);
     return NULL;
 }
 
@@ -100,12 +100,12 @@ static void pairs_stop(struct pairs *pairs)
 static long read_number(const char *url, const char *path)
 {
     struct http_client *reader = http_client_create(url);
-    struct http_response response = {0};
+    struct http_response reply = {0};
     long number;
 
-    cr_assert_eq(http_get(reader, path, &response), 200, "%s: %s", path, response.error);
-    number = strtol(response.body, NULL, 10);
-    http_response_fini(&response);
+    cr_assert_eq(http_get(reader, path, &reply), 200, "%s: %s", path, reply.error);
+    number = strtol(reply.body, NULL, 10);
+    http_response_fini(&reply);
     http_client_destroy(reader);
     return number;
 }
@@ -124,7 +124,7 @@ static void expect_pairs(const char *url, long acked_before, long acked_after)
 
 /* ---- from one to one ------------------------------------------------------------------------- */
 
-Test(backup, a_new_node_has_what_the_old_one_had)
+Test(backup, restored_node_has_the_original_data)
 {
     struct node other;
     struct pairs pairs;
@@ -206,7 +206,7 @@ static uint64_t revision_after_restore(const char *value)
  * old store, not after a restore, a second one of the same file, or one of a store that was
  * restored.
  */
-Test(backup, no_revision_is_given_twice)
+Test(backup, revisions_are_never_reused)
 {
     char first_backup[FILES_PATH_BYTES];
     char condition[64];
@@ -244,7 +244,7 @@ Test(backup, no_revision_is_given_twice)
 }
 
 /* Through the plain socket, where the node writes the file itself. */
-Test(backup, the_socket_alone_will_do)
+Test(backup, backup_works_without_metastorectl)
 {
     char line[FILES_PATH_BYTES + 32];
 
@@ -283,13 +283,13 @@ Test(backup, a_restore_warns_of_a_clock_that_is_behind)
 
 static struct cluster cluster;
 
-static void list_urls(const struct cluster *of, char *dst, size_t dst_bytes)
+static void list_urls(const struct cluster *source, char *dst, size_t dst_bytes)
 {
     size_t used = 0;
 
     for (size_t i = 0; i < NODES; i++) {
         used += (size_t)snprintf(dst + used, dst_bytes - used, "%s%s", i > 0 ? "," : "",
-                                 of->nodes[i].peer_url);
+                                 source->nodes[i].peer_url);
     }
 }
 
@@ -358,7 +358,7 @@ static void wait_leader_at(size_t position)
  * Two nodes of a cluster are restored in place; the third comes back with the data of the cluster
  * that was. It is refused, and nothing of it gets in.
  */
-Test(backup, a_node_of_the_old_cluster_is_kept_out)
+Test(backup, node_of_the_old_cluster_is_rejected)
 {
     const char *const arguments[] = {NULL};
     char urls[NODES * CLUSTER_URL_BYTES];
@@ -416,7 +416,7 @@ Test(backup, a_node_of_the_old_cluster_is_kept_out)
 /* ---- dying in the middle --------------------------------------------------------------------- */
 
 /* Whenever storaged is killed: a whole backup, or an error and no file. */
-Test(backup, a_storaged_that_is_killed_costs_the_backup_at_most)
+Test(backup, killing_storaged_yields_a_complete_backup_or_no_file)
 {
     const char *const argv[] = {node_ctl(), "-S", node.admin_path, "backup", backup_path, NULL};
     uint64_t random = test_seed("killed");

@@ -61,7 +61,7 @@ static inline size_t cluster_start(void)
         traffic_start_writer(&writers[i], cluster.nodes[i].node.url, name);
     }
     for (size_t i = 0; i < NODES; i++) {
-        cr_assert_geq(traffic_wait_done(&writers[i], since, WAIT_TIMEOUT_MS), 0, "no write at node %zu",
+        cr_assert_geq(traffic_wait_success(&writers[i], since, WAIT_TIMEOUT_MS), 0, "no write at node %zu",
                       i + 1);
     }
     return cluster_state_wait_leader(&cluster);
@@ -74,17 +74,17 @@ static inline size_t cluster_begin(const char *const *arguments)
 }
 
 /* The shortest time after since in which a write sent later was acknowledged, by whom ever. */
-static inline int wait_done_by_others(size_t but, struct ms_instant since)
+static inline int wait_success_on_others(size_t except, struct ms_instant since)
 {
     int shortest_ms = -1;
 
     for (size_t i = 0; i < NODES; i++) {
         int after_ms;
 
-        if (i == but) {
+        if (i == except) {
             continue;
         }
-        after_ms = traffic_wait_done(&writers[i], since, WAIT_TIMEOUT_MS);
+        after_ms = traffic_wait_success(&writers[i], since, WAIT_TIMEOUT_MS);
         cr_assert_geq(after_ms, 0, "no write at node %zu", i + 1);
         if (shortest_ms < 0 || after_ms < shortest_ms) {
             shortest_ms = after_ms;
@@ -98,7 +98,7 @@ static inline void wait_all_serve(void)
 {
     const struct ms_instant since = ms_clock_now();
 
-    (void)wait_done_by_others(NODES, since);
+    (void)wait_success_on_others(NODES, since);
 }
 
 /* Reads at a node what is written at another, so that answers of a leader that was are stale. */
@@ -107,13 +107,13 @@ static inline void start_reader(struct traffic *reader, size_t at)
     const struct ms_instant since = ms_clock_now();
 
     traffic_start_reader(reader, cluster.nodes[at].node.url, &writers[next_of(at)]);
-    cr_assert_geq(traffic_wait_done(reader, since, WAIT_TIMEOUT_MS), 0);
+    cr_assert_geq(traffic_wait_success(reader, since, WAIT_TIMEOUT_MS), 0);
 }
 
 /* Once the node reads again; all that it read must have been fresh. */
 static inline void finish_reader(struct traffic *reader)
 {
-    cr_assert_geq(traffic_wait_done(reader, ms_clock_now(), WAIT_TIMEOUT_MS), 0);
+    cr_assert_geq(traffic_wait_success(reader, ms_clock_now(), WAIT_TIMEOUT_MS), 0);
     traffic_stop(reader);
     cr_assert_eq(traffic_count_stale(reader), 0, "stale reads");
     traffic_fini(reader);
@@ -125,7 +125,7 @@ static inline void wait_until(struct ms_instant until)
     const struct timespec pause = {.tv_nsec = 20 * 1000 * 1000};
 
     while (ms_clock_now().ns < until.ns) {
-        cluster_hear(&cluster);
+        cluster_drain_notifications(&cluster);
         (void)nanosleep(&pause, NULL);
     }
 }

@@ -21,7 +21,7 @@ enum {
 static char value[VALUE_BYTES + 1];
 
 /* A new log makes the segments that it has in reserve in the background. */
-static void wait_stocked(unsigned i)
+static void wait_segments_preallocated(unsigned i)
 {
     const struct ms_instant since = ms_clock_now();
     char pattern[FILES_PATH_BYTES];
@@ -52,7 +52,7 @@ static bool start_three_on_small_disks(void)
     memset(value, 'v', VALUE_BYTES);
     start_three();
     for (unsigned i = 1; i <= 3; i++) {
-        wait_stocked(i);
+        wait_segments_preallocated(i);
     }
     return true;
 }
@@ -120,7 +120,7 @@ Test(cluster_full, full_follower_rejects_linearizable_reads_until_space_is_freed
 }
 
 /* It needs no hand for that: it gets a snapshot of what is left, not the one that did not fit. */
-Test(cluster_full, follower_that_the_data_has_outgrown_is_back_after_a_delete)
+Test(cluster_full, follower_with_too_small_a_disk_recovers_after_a_delete)
 {
     char text[256];
     unsigned leader;

@@ -42,7 +42,7 @@ static void assert_header_has(const char *name, const char *part)
     cr_assert_not_null(strstr(value, part), "%s: %s", name, value);
 }
 
-Test(console, the_page_is_confined_and_asked_for_each_time)
+Test(console, page_has_a_strict_csp_and_is_not_cached)
 {
     start_and_get_page();
     assert_header_has("content-type", "text/html");
@@ -58,7 +58,7 @@ Test(console, the_page_is_confined_and_asked_for_each_time)
     node_finish(&node);
 }
 
-Test(console, every_source_is_served_for_good_and_all_fit_the_budget)
+Test(console, assets_are_immutable_and_fit_the_size_budget)
 {
     static const struct {
         const char *pattern;

@@ -13,7 +13,7 @@ static void readd_member(unsigned leader, unsigned member)
     ASSERT_CTL(ctl(leader, "member remove %u", member), 0);
     ASSERT_CTL(ctl(leader, "member add %u %s", member, peers[member].url), 0);
     cr_assert(files_remove_tree(peers[member].node.node_dir));
-    spawn(member, list(1, 2, 3, 0), true);
+    spawn(member, peer_urls(1, 2, 3, 0), true);
     node_wait_ready(&peers[member].node);
 }
 
@@ -27,8 +27,8 @@ Test(data_dirs, member_with_lost_data_dir_is_rejected_until_readded)
     wait_caught_up(lost, leader);
     node_stop(&peers[lost].node);
     cr_assert(files_remove_tree(peers[lost].node.node_dir));
-    spawn(lost, list(1, 2, 3, 0), false);
-    expect_end(lost, 1);
+    spawn(lost, peer_urls(1, 2, 3, 0), false);
+    expect_exit(lost, 1);
     cr_assert(node_log_has(&peers[lost].node, "lost or replaced"));
     put(leader, "/k", "w");
 
@@ -50,7 +50,7 @@ Test(data_dirs, rolled_back_data_dir_is_detected_and_the_fix_is_logged)
     node_stop(&peers[old].node);
     files_path(copy, sizeof(copy), "%s/copy", peers[old].node.dir);
     files_copy_tree(peers[old].node.node_dir, copy);
-    spawn(old, list(1, 2, 3, 0), false);
+    spawn(old, peer_urls(1, 2, 3, 0), false);
     node_wait_ready(&peers[old].node);
     put(leader, "/k", "w");
     wait_caught_up(old, leader);
@@ -58,8 +58,8 @@ Test(data_dirs, rolled_back_data_dir_is_detected_and_the_fix_is_logged)
 
     cr_assert(files_remove_tree(peers[old].node.node_dir));
     files_copy_tree(copy, peers[old].node.node_dir);
-    spawn(old, list(1, 2, 3, 0), false);
-    expect_end(old, 1);
+    spawn(old, peer_urls(1, 2, 3, 0), false);
+    expect_exit(old, 1);
     cr_assert(node_log_has(&peers[old].node, "put back to an older copy"));
     cr_assert(node_log_has(&peers[old].node, "remove the member, add it anew"));
     put(leader, "/k", "x");
@@ -72,7 +72,7 @@ Test(data_dirs, rolled_back_data_dir_is_detected_and_the_fix_is_logged)
 /* The copy runs with a peer port of its own, or it could not run at all. */
 Test(data_dirs, second_process_with_a_copied_data_dir_is_rejected)
 {
-    struct peer *twin = &peers[4];
+    struct peer *duplicate = &peers[4];
     unsigned leader;
     unsigned copied;
 
@@ -80,24 +80,24 @@ Test(data_dirs, second_process_with_a_copied_data_dir_is_rejected)
     copied = leader % 3 + 1;
     wait_caught_up(copied, leader);
     node_stop(&peers[copied].node);
-    (void)snprintf(twin->id, sizeof(twin->id), "%u", copied);
-    files_path(twin->node.node_dir, sizeof(twin->node.node_dir), "%s/%u", twin->node.data_dir,
+    (void)snprintf(duplicate->id, sizeof(duplicate->id), "%u", copied);
+    files_path(duplicate->node.node_dir, sizeof(duplicate->node.node_dir), "%s/%u", duplicate->node.data_dir,
                copied);
-    cr_assert_eq(mkdir(twin->node.data_dir, 0700), 0);
-    files_copy_tree(peers[copied].node.node_dir, twin->node.node_dir);
-    files_path(twin->node.admin_path, sizeof(twin->node.admin_path), "%s/admin.sock",
-               twin->node.node_dir);
-    spawn(copied, list(1, 2, 3, 0), false);
+    cr_assert_eq(mkdir(duplicate->node.data_dir, 0700), 0);
+    files_copy_tree(peers[copied].node.node_dir, duplicate->node.node_dir);
+    files_path(duplicate->node.admin_path, sizeof(duplicate->node.admin_path), "%s/admin.sock",
+               duplicate->node.node_dir);
+    spawn(copied, peer_urls(1, 2, 3, 0), false);
     node_wait_ready(&peers[copied].node);
 
-    spawn(4, list(copied == 1 ? 4 : 1, copied == 2 ? 4 : 2, copied == 3 ? 4 : 3, 0), false);
+    spawn(4, peer_urls(copied == 1 ? 4 : 1, copied == 2 ? 4 : 2, copied == 3 ? 4 : 3, 0), false);
     wait_log(leader, "two processes run with one data dir");
     wait_log(4, "another process runs with this data dir");
     put(copied, "/k", "w");
     expect_value(copied, "/k", "w", false);
-    cr_assert_neq(http_put(twin->client, "/k", "twin", &response), 204);
+    cr_assert_neq(http_put(duplicate->client, "/k", "twin", &response), 204);
     cr_assert_eq(leader_at(copied), leader);
-    node_stop(&twin->node);
+    node_stop(&duplicate->node);
     expect_value(leader, "/k", "w", false);
     finish(1, 2, 3, 0);
 }
@@ -115,7 +115,7 @@ Test(data_dirs, moved_member_started_with_its_old_url_logs_the_mismatch)
     wait_log(moved, "the others look for this node at another peer URL");
     node_kill_all(&peers[moved].node);
     cr_assert_eq(truncate(peers[moved].node.log_path, 0), 0);
-    spawn(moved, list(1, 2, 3, 0), false);
+    spawn(moved, peer_urls(1, 2, 3, 0), false);
     wait_log(moved, "the others look for this node at another peer URL");
     cr_assert(node_log_has(&peers[moved].node, new_url));
     cr_assert(node_log_has(&peers[moved].node, peers[moved].url));
@@ -123,7 +123,7 @@ Test(data_dirs, moved_member_started_with_its_old_url_logs_the_mismatch)
 
     (void)snprintf(peers[moved].url, sizeof(peers[moved].url), "%s", new_url);
     cr_assert_eq(truncate(peers[moved].node.log_path, 0), 0);
-    spawn(moved, list(1, 2, 3, 0), false);
+    spawn(moved, peer_urls(1, 2, 3, 0), false);
     node_wait_ready(&peers[moved].node);
     expect_value(moved, "/k", "v", false);
     cr_assert_not(node_log_has(&peers[moved].node, "the others look for this node"));

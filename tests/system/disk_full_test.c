@@ -43,7 +43,7 @@ enum {
 #define MEMORY_LIMIT_TEXT "33554432"
 
 /* What frees room has a low priority: on a busy machine writers wait long for it. */
-#define PATIENT_TIMEOUT "60000"
+#define LONG_REQUEST_TIMEOUT "60000"
 
 static char value[VALUE_BYTES + 1];
 
@@ -250,7 +250,7 @@ Test(disk_full, worker_start_is_retried_until_space_is_freed, .timeout = 200)
 }
 
 /* Little data, however often it is written: log, history and snapshots go in time. */
-Test(disk_full, what_is_written_again_and_again_never_keeps_the_disk_full, .timeout = 200)
+Test(disk_full, overwriting_one_key_never_fills_the_disk, .timeout = 200)
 {
     uint64_t space;
 
@@ -259,7 +259,7 @@ Test(disk_full, what_is_written_again_and_again_never_keeps_the_disk_full, .time
     }
     space = free_disk_bytes();
     make_value();
-    node_start(&node, "--request-timeout", PATIENT_TIMEOUT, NULL);
+    node_start(&node, "--request-timeout", LONG_REQUEST_TIMEOUT, NULL);
     for (uint64_t written = 0; written < space * 3 / 2; written += VALUE_BYTES) {
         ASSERT_STATUS(http_put(client, "/one", value, &response), 204);
     }
@@ -424,7 +424,7 @@ static long state_megabytes(void)
 }
 
 /* With room to spare, and though nothing is written afterwards that would push it out. */
-Test(disk_full, what_is_deleted_leaves_the_disk)
+Test(disk_full, deleted_data_is_reclaimed_from_disk)
 {
     struct ms_instant since;
     char text[256];
@@ -523,7 +523,7 @@ Test(disk_full_by_default, a_full_memory_survives_kills, .timeout = 200)
 }
 
 /* After an error ext4 takes no writes any more; reads need none. */
-static void assert_read_only_disk_leaves_the_reads(bool has_flushed)
+static void assert_read_only_disk_serves_reads(bool has_flushed)
 {
     char image_path[FILES_PATH_BYTES];
     const char *reason = NULL;
@@ -561,15 +561,15 @@ static void assert_read_only_disk_leaves_the_reads(bool has_flushed)
     disk_destroy(&disk);
 }
 
-Test(disk_full, a_disk_that_becomes_read_only_leaves_the_reads)
+Test(disk_full, read_only_disk_still_serves_reads)
 {
-    assert_read_only_disk_leaves_the_reads(false);
+    assert_read_only_disk_serves_reads(false);
 }
 
-Test(disk_full, a_disk_that_becomes_read_only_after_a_flush_leaves_the_reads)
+Test(disk_full, read_only_disk_still_serves_reads_after_a_flush)
 {
     if (on_rocksdb()) {
-        assert_read_only_disk_leaves_the_reads(true);
+        assert_read_only_disk_serves_reads(true);
     } else {
         node_finish(&node); /* the memory engine does not flush */
     }

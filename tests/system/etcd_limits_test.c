@@ -114,7 +114,7 @@ static const char *range_after_longest_key(void)
     return repeat("{\"key\":\"", "fn5+", MS_KEY_BYTES_MAX / 3, "fn4A\",\"range_end\":\"AA==\"}");
 }
 
-static void go_on_behind_the_longest_key(void)
+static void check_range_after_longest_key(void)
 {
     ASSERT_STATUS(
         call("/v3/kv/put", repeat("{\"key\":\"", "fn5+", MS_KEY_BYTES_MAX / 3, "fn4=\"}")), 200);
@@ -125,29 +125,29 @@ static void go_on_behind_the_longest_key(void)
     cr_assert_not_null(strstr(response.body, "\"deleted\":\"1\""), "%s", response.body);
 }
 
-Test(etcd_limits, much_is_read_from_memory)
+Test(etcd_limits, large_reads_from_memory)
 {
     node_start(&node, "--request-timeout", "60s", NULL);
     scan_many_keys();
     read_large_values();
-    go_on_behind_the_longest_key();
+    check_range_after_longest_key();
     node_finish(&node);
 }
 
 #if MS_ROCKSDB
-Test(etcd_limits, much_is_read_from_rocksdb)
+Test(etcd_limits, large_reads_from_rocksdb)
 {
     node_start(&node, "--request-timeout", "60s", "--storage", "rocksdb", NULL);
     scan_many_keys();
     read_large_values();
-    go_on_behind_the_longest_key();
+    check_range_after_longest_key();
     node_finish(&node);
 }
 #endif
 
 /* ---- streams --------------------------------------------------------------------------------- */
 
-Test(etcd_limits, a_stream_of_many_requests_lets_others_in)
+Test(etcd_limits, busy_stream_does_not_starve_other_clients)
 {
     unsigned served = 0;
     int fd;
@@ -204,7 +204,7 @@ static void check_first_events(void)
     (void)fclose(stream);
 }
 
-Test(etcd_limits, watches_begin_right_behind_the_revision_they_name_while_others_write)
+Test(etcd_limits, watches_start_right_after_their_created_revision_under_writes)
 {
     struct traffic writer;
 
@@ -230,7 +230,7 @@ Test(etcd_limits, idle_watch_stream_is_freed_on_disconnect)
     node_finish(&node);
 }
 
-Test(etcd_limits, who_leaves_while_getting_in_line_is_taken_out)
+Test(etcd_limits, lock_waiter_that_disconnects_is_dequeued)
 {
     node_start(&node, NULL);
     ASSERT_STATUS(call("/v3/lock/lock", "{\"name\":\"TA==\"}"), 200);
@@ -241,7 +241,7 @@ Test(etcd_limits, who_leaves_while_getting_in_line_is_taken_out)
     node_finish(&node);
 }
 
-Test(etcd_limits, renewals_without_a_pause_do_not_delay_a_stop)
+Test(etcd_limits, continuous_keepalives_do_not_delay_shutdown)
 {
     static char reply[16 << 20]; /* far less than all answers */
     bool closed;

@@ -114,7 +114,7 @@ Test(etcd, a_saved_snapshot_can_be_restored)
     node_finish(&node);
 }
 
-Test(etcd, leases_are_listed_as_they_run_out)
+Test(etcd, leases_are_listed_in_order_of_expiry)
 {
     node_start(&node, NULL);
     ASSERT_STATUS(call("/v3/lease/grant", "{\"TTL\":90,\"ID\":1}"), 200);
@@ -148,7 +148,7 @@ Test(etcd, an_alarm_outlives_a_crash_of_storaged)
     node_finish(&node);
 }
 
-Test(etcd, all_of_a_transaction_or_nothing)
+Test(etcd, transactions_are_atomic)
 {
     node_start(&node, NULL);
     ASSERT_STATUS(call("/v3/kv/txn", "{\"success\":[{\"request_put\":{\"key\":\"L3g=\"}},"
@@ -164,7 +164,7 @@ Test(etcd, all_of_a_transaction_or_nothing)
     node_finish(&node);
 }
 
-Test(etcd, requests_that_make_no_sense_change_nothing)
+Test(etcd, invalid_requests_change_nothing)
 {
     static const struct {
         const char *path;
@@ -233,7 +233,7 @@ static void await_watches(const char *count)
     } while (strstr(response.body, line) == NULL);
 }
 
-Test(etcd, a_lock_goes_to_the_next_who_still_waits)
+Test(etcd, lock_passes_to_the_next_remaining_waiter)
 {
     const int events = start_lock_test();
     int second;
@@ -316,7 +316,7 @@ static bool may_be_read_by(const char *origin)
     return strstr(reply, " 200 ") != NULL && strstr(reply, "access-control-allow-origin: ") != NULL;
 }
 
-Test(etcd, only_the_origins_that_are_named_are_served)
+Test(etcd, cors_allows_only_configured_origins)
 {
     char own[128];
 

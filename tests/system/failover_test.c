@@ -23,7 +23,7 @@ static int kill_worker(size_t leader, const char *name)
     int after_ms;
 
     cr_assert(cluster_signal_worker(&cluster, leader, name, SIGKILL), "no %s to kill", name);
-    after_ms = traffic_wait_done(&writers[leader], since, WAIT_TIMEOUT_MS);
+    after_ms = traffic_wait_success(&writers[leader], since, WAIT_TIMEOUT_MS);
     cr_assert_geq(after_ms, 0, "node %zu acknowledges nothing without its %s", leader + 1, name);
     wait_all_serve();
     return after_ms;
@@ -39,7 +39,7 @@ static size_t count_failed(struct ms_instant since)
     return failed;
 }
 
-Test(failover, leader_without_raftd_is_missed_for_a_moment)
+Test(failover, killing_the_leaders_raftd_causes_only_a_brief_pause)
 {
     int times_ms[WORKER_ROUNDS];
     struct ms_instant since;
@@ -61,7 +61,7 @@ Test(failover, leader_without_raftd_is_missed_for_a_moment)
     cluster_end();
 }
 
-Test(failover, leader_without_storaged_goes_on_leading)
+Test(failover, leader_keeps_leadership_when_storaged_is_killed)
 {
     int times_ms[WORKER_ROUNDS];
     struct ms_instant since;
@@ -93,7 +93,7 @@ Test(failover, others_take_over_from_a_killed_leader)
         const struct ms_instant since = ms_clock_now();
 
         cluster_kill(&cluster, leader, false);
-        times_ms[i] = wait_done_by_others(leader, since);
+        times_ms[i] = wait_success_on_others(leader, since);
         cluster_spawn(&cluster, leader);
         cluster_wait_ready(&cluster, leader);
         wait_all_serve();
@@ -104,7 +104,7 @@ Test(failover, others_take_over_from_a_killed_leader)
     cluster_end();
 }
 
-Test(failover, leader_that_is_stopped_hands_over_first)
+Test(failover, stopping_leader_transfers_leadership_first)
 {
     int times_ms[STOP_ROUNDS];
 
@@ -116,7 +116,7 @@ Test(failover, leader_that_is_stopped_hands_over_first)
         uint64_t longest_ms = 0;
 
         node_stop(&cluster.nodes[leader].node);
-        (void)wait_done_by_others(leader, ms_clock_now());
+        (void)wait_success_on_others(leader, ms_clock_now());
         until = ms_clock_now();
         for (size_t at = 0; at < NODES; at++) {
             uint64_t gap_ms;

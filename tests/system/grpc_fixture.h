@@ -116,7 +116,7 @@ struct grpc_call {
     bool is_last;
     uint8_t response[4 * GRPC_MESSAGE_BYTES];
     size_t response_bytes;
-    bool is_over;
+    bool is_closed;
     char status[8]; /* "" without trailers */
     char text[128];
 };
@@ -184,7 +184,7 @@ static inline int grpc_on_close(nghttp2_session *session, int32_t id, uint32_t c
 
     (void)code;
     (void)ctx;
-    call->is_over = true;
+    call->is_closed = true;
     return 0;
 }
 

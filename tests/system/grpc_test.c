@@ -25,7 +25,7 @@ struct caller {
 };
 
 /* A lease that is renewed by one call, as often as that is answered. */
-struct keeper {
+struct keepalive {
     struct grpc_call call;
     unsigned done;
     uint64_t lease;
@@ -88,107 +88,107 @@ static void check(struct caller *caller)
     caller->done++;
 }
 
-static void renew(struct keeper *keeper, bool is_first)
+static void renew(struct keepalive *keepalive, bool is_first)
 {
     struct grpc_message request = {0};
 
-    grpc_add_number(&request, 1, keeper->lease);
-    keeper->sent = ms_clock_now();
+    grpc_add_number(&request, 1, keepalive->lease);
+    keepalive->sent = ms_clock_now();
     if (is_first) {
-        grpc_begin(&grpc, &keeper->call, "Lease/LeaseKeepAlive", &request, false);
+        grpc_begin(&grpc, &keepalive->call, "Lease/LeaseKeepAlive", &request, false);
     } else {
-        grpc_send(&grpc, &keeper->call, &request, false);
+        grpc_send(&grpc, &keepalive->call, &request, false);
     }
 }
 
 /* A lease is there for its whole time, counted from when its last renewal was sent. */
-static void check_renewal(struct keeper *keeper, struct grpc_field message)
+static void check_renewal(struct keepalive *keepalive, struct grpc_field message)
 {
-    const uint64_t passed_ms = ms_clock_elapsed_ms(keeper->renewed, ms_clock_now());
+    const uint64_t passed_ms = ms_clock_elapsed_ms(keepalive->renewed, ms_clock_now());
 
     if (grpc_field(message, 3).number == TTL_S) {
-        keeper->renewed = keeper->sent;
+        keepalive->renewed = keepalive->sent;
     } else {
         cr_assert_geq(passed_ms, TTL_S * 1000, "the lease is gone too early");
     }
-    keeper->done++;
+    keepalive->done++;
 }
 
-static void handle_responses(struct caller *callers, struct keeper *keeper)
+static void handle_responses(struct caller *callers, struct keepalive *keepalive)
 {
     struct grpc_field message;
 
     grpc_exchange(&grpc);
     for (size_t i = 0; i < CALLERS; i++) {
-        if (callers[i].call.is_over) {
+        if (callers[i].call.is_closed) {
             check(&callers[i]);
             begin(&callers[i]);
         }
     }
-    cr_assert_not(keeper->call.is_over, "renewals ended: %s", keeper->call.text);
-    if (grpc_next_response(&keeper->call, &message)) {
-        check_renewal(keeper, message);
-        renew(keeper, false);
+    cr_assert_not(keepalive->call.is_closed, "renewals ended: %s", keepalive->call.text);
+    if (grpc_next_response(&keepalive->call, &message)) {
+        check_renewal(keepalive, message);
+        renew(keepalive, false);
     }
 }
 
 /* Until each has had two more answers: the second one's request was sent after now. */
-static void serve_all(struct caller *callers, struct keeper *keeper)
+static void serve_all(struct caller *callers, struct keepalive *keepalive)
 {
-    const unsigned renewals = keeper->done + 2;
+    const unsigned renewals = keepalive->done + 2;
     unsigned wanted[CALLERS];
     size_t served = 0;
 
     for (size_t i = 0; i < CALLERS; i++) {
         wanted[i] = callers[i].done + 2;
     }
-    while (served < CALLERS || keeper->done < renewals) {
-        handle_responses(callers, keeper);
+    while (served < CALLERS || keepalive->done < renewals) {
+        handle_responses(callers, keepalive);
         while (served < CALLERS && callers[served].done >= wanted[served]) {
             served++;
         }
     }
 }
 
-static void grant(struct keeper *keeper)
+static void grant(struct keepalive *keepalive)
 {
     struct grpc_message request = {0};
     struct grpc_field message = {0};
 
-    keeper->renewed = ms_clock_now();
+    keepalive->renewed = ms_clock_now();
     grpc_add_number(&request, 1, TTL_S);
-    grpc_begin(&grpc, &keeper->call, "Lease/LeaseGrant", &request, true);
-    while (!keeper->call.is_over) {
+    grpc_begin(&grpc, &keepalive->call, "Lease/LeaseGrant", &request, true);
+    while (!keepalive->call.is_closed) {
         grpc_exchange(&grpc);
     }
-    cr_assert(grpc_next_response(&keeper->call, &message), "%s", keeper->call.text);
-    keeper->lease = grpc_field(message, 2).number;
+    cr_assert(grpc_next_response(&keepalive->call, &message), "%s", keepalive->call.text);
+    keepalive->lease = grpc_field(message, 2).number;
 }
 
 Test(grpc, calls_outlive_the_workers_that_serve_them)
 {
     static struct caller callers[CALLERS];
-    static struct keeper keeper;
+    static struct keepalive keepalive;
     /* Longer than the lease lasts by itself. */
     const uint64_t killing_ms = getenv("MS_LONG") != NULL ? 60000 : 2 * TTL_S * 1000;
     struct ms_instant start;
 
     node_start(&node, "--request-timeout", "60s", NULL);
     grpc_connect(&grpc);
-    grant(&keeper);
-    start = keeper.renewed;
-    renew(&keeper, true);
+    grant(&keepalive);
+    start = keepalive.renewed;
+    renew(&keepalive, true);
     for (size_t i = 0; i < CALLERS; i++) {
         (void)snprintf(callers[i].key, sizeof(callers[i].key), "/grpc/%zu", i);
         begin(&callers[i]);
     }
     while (ms_clock_elapsed_ms(start, ms_clock_now()) < killing_ms) {
-        serve_all(callers, &keeper);
+        serve_all(callers, &keepalive);
         (void)admin_kill_worker(&node, "storaged", SIGKILL);
-        serve_all(callers, &keeper);
+        serve_all(callers, &keepalive);
         (void)admin_kill_worker(&node, "raftd", SIGKILL);
     }
-    serve_all(callers, &keeper);
+    serve_all(callers, &keepalive);
     grpc_disconnect(&grpc);
     node_finish(&node);
 }

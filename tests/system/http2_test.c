@@ -77,7 +77,7 @@ static bool send_request(int fd, const char *method, size_t method_bytes, const 
 }
 
 /* A connection with these SETTINGS. */
-static int greet(const void *settings, size_t len_bytes)
+static int connect_h2(const void *settings, size_t len_bytes)
 {
     int fd = http_raw_connect(node.port);
 
@@ -92,7 +92,7 @@ static void assert_unharmed_within(long max_kb)
     const struct admin_worker apid = admin_worker(&node, "apid");
     char path[64];
     char line[256];
-    long most_kb = 0;
+    long peak_kb = 0;
     FILE *file;
 
     ASSERT_STATUS(http_put(client, "/unharmed", "yes", &response), 204);
@@ -102,11 +102,11 @@ static void assert_unharmed_within(long max_kb)
     file = fopen(path, "re");
     cr_assert_not_null(file);
     while (fgets(line, sizeof(line), file) != NULL) {
-        (void)sscanf(line, "VmHWM: %ld", &most_kb);
+        (void)sscanf(line, "VmHWM: %ld", &peak_kb);
     }
     (void)fclose(file);
 #ifndef MS_SANITIZED
-    cr_assert_leq(most_kb, max_kb, "apid has held %ld kB", most_kb);
+    cr_assert_leq(peak_kb, max_kb, "apid has held %ld kB", peak_kb);
 #else
     (void)max_kb;
 #endif
@@ -118,7 +118,7 @@ static void assert_unharmed(void)
 }
 
 /* The node ends the connection with a GOAWAY of this code. */
-static void assert_sent_away(int fd, uint8_t code)
+static void assert_goaway(int fd, uint8_t code)
 {
     static char reply[1 << 20];
     bool closed;
@@ -138,7 +138,7 @@ Test(http2, windows_that_close_and_open_again)
     int fd;
 
     node_start(&node, NULL);
-    fd = greet("", 0);
+    fd = connect_h2("", 0);
     for (uint32_t id = 1; id < 2000; id += 2) { /* and nothing is read */
         (void)send_request(fd, get, sizeof(get) - 1, "/metrics", END_STREAM, id);
     }
@@ -150,14 +150,14 @@ Test(http2, windows_that_close_and_open_again)
 }
 
 /* One byte on the wire is one header in memory. */
-Test(http2, heads_that_expand)
+Test(http2, header_expansion_is_bounded)
 {
     static char references[16384];
     int fd;
 
     node_start(&node, NULL);
     for (int i = 0; i < 20; i++) {
-        fd = greet("", 0);
+        fd = connect_h2("", 0);
         memset(references, 0xbe, sizeof(references));
         memcpy(references,
                "\x83\x86\x01\x01x\x04\x02/k\x40\x01"
@@ -184,7 +184,7 @@ Test(http2, unread_responses_are_bounded)
     memset(value, 'v', sizeof(value) - 1);
     ASSERT_STATUS(http_put(client, "/big", value, &response), 204);
     for (size_t i = 0; i < sizeof(fds) / sizeof(fds[0]); i++) {
-        fds[i] = greet(window_closed, 6);
+        fds[i] = connect_h2(window_closed, 6);
         for (uint32_t id = 1; id < 200; id += 2) {
             (void)send_request(fds[i], get, sizeof(get) - 1, "/big", END_STREAM, id);
         }
@@ -200,13 +200,13 @@ Test(http2, unread_responses_are_bounded)
 }
 
 /* Bodies that never end: the windows stay closed when there are many. */
-Test(http2, bodies_that_never_end)
+Test(http2, unfinished_bodies_are_bounded)
 {
     static const char part[16384];
     int fd;
 
     node_start(&node, NULL);
-    fd = greet("", 0);
+    fd = connect_h2("", 0);
     for (uint32_t id = 1; id < 2000; id += 2) {
         (void)send_request(fd, put, sizeof(put) - 1, "/never", 0, id);
         (void)send_frame(fd, DATA, 0, id, part, sizeof(part));
@@ -216,13 +216,13 @@ Test(http2, bodies_that_never_end)
     node_finish(&node);
 }
 
-Test(http2, requests_that_are_taken_back)
+Test(http2, rapid_reset_is_harmless)
 {
     int fd;
     uint32_t id = 1;
 
     node_start(&node, NULL);
-    fd = greet("", 0);
+    fd = connect_h2("", 0);
     while (id < 100000 && send_request(fd, put, sizeof(put) - 1, "/back", END_STREAM, id) &&
            send_frame(fd, RST_STREAM, 0, id, "\0\0\0\x08", 4)) {
         id += 2;
@@ -233,7 +233,7 @@ Test(http2, requests_that_are_taken_back)
 }
 
 /* Frames that cost the client nothing and bring it nothing. */
-Test(http2, idle_frames)
+Test(http2, flood_of_no_op_frames_gets_goaway)
 {
     static const struct {
         int type;
@@ -248,7 +248,7 @@ Test(http2, idle_frames)
 
     node_start(&node, NULL);
     for (size_t i = 0; i < sizeof(floods) / sizeof(floods[0]); i++) {
-        int fd = greet("", 0);
+        int fd = connect_h2("", 0);
         size_t len_bytes = 0;
 
         (void)send_request(fd, put, sizeof(put) - 1, "/idle", 0, 1);
@@ -257,7 +257,7 @@ Test(http2, idle_frames)
                                      floods[i].payload, floods[i].len_bytes);
         }
         (void)http_raw_send(fd, frames, len_bytes);
-        assert_sent_away(fd, 11); /* ENHANCE_YOUR_CALM */
+        assert_goaway(fd, 11); /* ENHANCE_YOUR_CALM */
     }
     assert_unharmed();
     node_finish(&node);
@@ -283,7 +283,7 @@ static bool await_frame(int fd, int type)
 }
 
 /* Waits until the node has seen all that was sent, or has had enough of it. */
-static void await_seen(int fd)
+static void await_ping_ack(int fd)
 {
     (void)send_frame(fd, PING, 0, 0, "8 bytes.", 8);
     (void)await_frame(fd, PING);
@@ -305,7 +305,7 @@ static void put_megabyte(void)
 }
 
 /* Each is within the limit of one head, and waits for its body. */
-Test(http2, heads_that_expand_on_all_streams)
+Test(http2, header_expansion_on_all_streams_is_bounded)
 {
     static const char start[] = "\x83\x86\x01\x01x\x04\x02/k\x40\x01z";
     char header[1800];
@@ -315,11 +315,11 @@ Test(http2, heads_that_expand_on_all_streams)
     memcpy(header, start, sizeof(start));
     node_start(&node, NULL);
     for (size_t i = 0; i < sizeof(fds) / sizeof(fds[0]); i++) {
-        fds[i] = greet("", 0);
+        fds[i] = connect_h2("", 0);
         for (uint32_t id = 1; id < 2000; id += 2) {
             (void)send_frame(fds[i], HEADERS, END_HEADERS, id, header, sizeof(header));
         }
-        await_seen(fds[i]);
+        await_ping_ack(fds[i]);
     }
     assert_unharmed();
     close_all(fds, sizeof(fds) / sizeof(fds[0]));
@@ -329,7 +329,7 @@ Test(http2, heads_that_expand_on_all_streams)
 /* A connection with as many calls as there may be, and no window for their answers. */
 static int call_without_window(const char *path, const char *body)
 {
-    const int fd = greet(window_closed, 6);
+    const int fd = connect_h2(window_closed, 6);
 
     for (uint32_t id = 1; id < 2000; id += 2) {
         (void)send_request(fd, post, sizeof(post) - 1, path, 0, id);
@@ -346,7 +346,7 @@ Test(http2, unread_range_responses_are_bounded)
     node_start(&node, NULL);
     put_megabyte();
     fd = call_without_window("/v3/kv/range", "{\"key\":\"Lw==\",\"range_end\":\"MA==\"}");
-    await_seen(fd);
+    await_ping_ack(fd);
     do {
         ASSERT_STATUS(http_get(client, "/metrics", &response), 200);
     } while (strstr(response.body, "\nmetastore_http_requests_in_flight 0\n") == NULL);

@@ -113,7 +113,7 @@ Test(http_limits, random_bytes_do_no_harm)
 }
 
 /* Cut anywhere, a request is no request: what was not sent whole must have no effect. */
-Test(http_limits, a_request_cut_anywhere_has_no_effect)
+Test(http_limits, truncated_request_has_no_effect)
 {
     static const char request[] =
         "PUT /cut HTTP/1.1\r\nHost: h\r\nContent-Length: 10\r\n\r\n0123456789";
@@ -246,7 +246,7 @@ Test(http_limits, pipelined_responses_are_in_order)
  * Frames of types that nobody knows are ignored (RFC 9113 4.1), and nobody hears of them: a client
  * must not be able to fill the log.
  */
-Test(http_limits, unknown_http2_frames_leave_no_trace)
+Test(http_limits, unknown_http2_frames_are_not_logged)
 {
     static const char preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
                                   "\0\0\0\4\0\0\0\0\0"; /* SETTINGS */

@@ -22,7 +22,7 @@ enum {
     NEW_BLOCKS_MAX = 16 /* that a repair writes */
 };
 
-enum death {
+enum failure {
     STORAGED_KILLED,
     POWER_CUT
 };
@@ -53,7 +53,7 @@ static bool is_done(const void *ctx)
 {
     const struct step *step = ctx;
     const int fd = open(step->path, O_RDONLY | O_CLOEXEC);
-    uint8_t record[WAL_RECORD_BYTES + sizeof(raft_index)];
+    uint8_t record[WAL_RECORD_HEADER_BYTES + sizeof(raft_index)];
     bool found = false;
 
     for (off_t block = 1; block < NEW_BLOCKS_MAX && !found; block++) {
@@ -62,7 +62,7 @@ static bool is_done(const void *ctx)
         found = pread(fd, record, sizeof(record), offset) == sizeof(record) &&
                 ms_le_get_u32(record) == step->record &&
                 (step->record == WAL_RECORD_CHECKPOINT ||
-                 ms_le_get_u64(record + WAL_RECORD_BYTES) >= step->index);
+                 ms_le_get_u64(record + WAL_RECORD_HEADER_BYTES) >= step->index);
     }
     (void)close(fd);
     return found;
@@ -100,7 +100,7 @@ static void flip_bits(void)
     free(log);
 }
 
-static void die_after(enum wal_record_type record, enum death death)
+static void fail_after(enum wal_record_type record, enum failure failure)
 {
     static const char add[] = "member add 2 http://127.0.0.1:1 --learner\n";
     struct step step = {.record = record, .index = admin_status_number(&node, "applied") + 1};
@@ -114,7 +114,7 @@ static void die_after(enum wal_record_type record, enum death death)
     /* With a second member raftd asks for the terms. The answer to this may never come. */
     cr_assert_gt(write(admin_fd, add, strlen(add)), 0);
     halt_wait(&halt);
-    if (death == POWER_CUT) {
+    if (failure == POWER_CUT) {
         node_power_cut(&node);
     } else {
         (void)admin_kill_worker(&node, "storaged", SIGKILL);
@@ -142,7 +142,7 @@ static void await_old_segment_gone(void)
     }
 }
 
-static void interrupt_repair(enum wal_record_type record, enum death death)
+static void interrupt_repair(enum wal_record_type record, enum failure failure)
 {
     (void)snprintf(peer_url, sizeof(peer_url), "http://127.0.0.1:%u", free_port());
     start_node();
@@ -150,15 +150,15 @@ static void interrupt_repair(enum wal_record_type record, enum death death)
         ASSERT_STATUS(http_put(client, key_of(i), "value", &response), 204);
     }
     flip_bits();
-    die_after(record, death);
-    if (death == POWER_CUT) {
+    fail_after(record, failure);
+    if (failure == POWER_CUT) {
         spawn_node();
     }
 }
 
-static void expect_rejection_after(enum wal_record_type record, enum death death)
+static void expect_rejection_after(enum wal_record_type record, enum failure failure)
 {
-    interrupt_repair(record, death);
+    interrupt_repair(record, failure);
     cr_assert_eq(node_wait_exit(&node, NODE_DEADLINE_MS), 1);
     cr_assert(node_log_has(&node, "\"cannot start\" error=\"log segment " OLD_SEGMENT ", offset"));
     flip_bits();
@@ -167,10 +167,10 @@ static void expect_rejection_after(enum wal_record_type record, enum death death
     node_finish(&node);
 }
 
-static void expect_healing_after(enum wal_record_type record, enum death death)
+static void expect_recovery_after(enum wal_record_type record, enum failure failure)
 {
-    interrupt_repair(record, death);
-    if (death == POWER_CUT) {
+    interrupt_repair(record, failure);
+    if (failure == POWER_CUT) {
         node_wait_ready(&node);
     }
     expect_all_keys();
@@ -181,32 +181,32 @@ static void expect_healing_after(enum wal_record_type record, enum death death)
     node_finish(&node);
 }
 
-Test(log_repair, after_the_seal_a_kill_destroys_nothing)
+Test(log_repair, kill_after_rotation_loses_no_data)
 {
     expect_rejection_after(WAL_RECORD_CHECKPOINT, STORAGED_KILLED);
 }
 
-Test(log_repair, after_the_seal_a_power_cut_destroys_nothing)
+Test(log_repair, power_cut_after_rotation_loses_no_data)
 {
     expect_rejection_after(WAL_RECORD_CHECKPOINT, POWER_CUT);
 }
 
-Test(log_repair, after_the_mark_of_the_snapshot_a_kill_is_outlived)
+Test(log_repair, recovers_from_kill_after_snapshot_record)
 {
-    expect_healing_after(WAL_RECORD_SNAPSHOT, STORAGED_KILLED);
+    expect_recovery_after(WAL_RECORD_SNAPSHOT, STORAGED_KILLED);
 }
 
-Test(log_repair, after_the_mark_of_the_snapshot_a_power_cut_is_outlived)
+Test(log_repair, recovers_from_power_cut_after_snapshot_record)
 {
-    expect_healing_after(WAL_RECORD_SNAPSHOT, POWER_CUT);
+    expect_recovery_after(WAL_RECORD_SNAPSHOT, POWER_CUT);
 }
 
-Test(log_repair, after_the_compaction_a_kill_is_outlived)
+Test(log_repair, recovers_from_kill_after_compaction_record)
 {
-    expect_healing_after(WAL_RECORD_COMPACT, STORAGED_KILLED);
+    expect_recovery_after(WAL_RECORD_COMPACT, STORAGED_KILLED);
 }
 
-Test(log_repair, after_the_compaction_a_power_cut_is_outlived)
+Test(log_repair, recovers_from_power_cut_after_compaction_record)
 {
-    expect_healing_after(WAL_RECORD_COMPACT, POWER_CUT);
+    expect_recovery_after(WAL_RECORD_COMPACT, POWER_CUT);
 }

@@ -41,7 +41,7 @@ struct peer {
 
 static struct peer peers[PEERS + 1];
 static struct http_response response;
-static char printed[16384];
+static char ctl_output[16384];
 static char key_path[FILES_PATH_BYTES]; /* "": none */
 static bool short_log;                  /* snapshots come early and little of the log is kept */
 static const char *request_limits[PEERS + 1]; /* --max-request-bytes; NULL: the default */
@@ -80,7 +80,7 @@ static inline void fini(void)
 /* ---- nodes ----------------------------------------------------------------------------------- */
 
 /* "URL,URL": the peer URLs of these nodes, ended by 0. */
-static inline const char *list(unsigned first, ...)
+static inline const char *peer_urls(unsigned first, ...)
 {
     static char text[LIST_BYTES];
     va_list arguments;
@@ -126,7 +126,7 @@ static inline void spawn(unsigned i, const char *urls, bool join)
 static inline void start_three(void)
 {
     for (unsigned i = 1; i <= 3; i++) {
-        spawn(i, list(1, 2, 3, 0), false);
+        spawn(i, peer_urls(1, 2, 3, 0), false);
     }
     for (unsigned i = 1; i <= 3; i++) {
         node_wait_ready(&peers[i].node);
@@ -175,7 +175,7 @@ static inline void expect_value(unsigned at, const char *path, const char *value
     }
 }
 
-static inline uint64_t number_at(unsigned at, const char *name)
+static inline uint64_t status_number_at(unsigned at, const char *name)
 {
     return admin_status_number(&peers[at].node, name);
 }
@@ -186,7 +186,7 @@ static inline unsigned leader_at(unsigned at)
     struct ms_instant since = ms_clock_now();
     uint64_t leader;
 
-    while ((leader = number_at(at, "leader")) == 0) {
+    while ((leader = status_number_at(at, "leader")) == 0) {
         cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), WAIT_TIMEOUT_MS, "no leader");
         pause_briefly();
     }
@@ -207,7 +207,7 @@ static inline void wait_caught_up(unsigned at, unsigned with)
 {
     struct ms_instant since = ms_clock_now();
 
-    while (number_at(at, "applied") < number_at(with, "commit")) {
+    while (status_number_at(at, "applied") < status_number_at(with, "commit")) {
         cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), WAIT_TIMEOUT_MS,
                      "node %u does not catch up", at);
         pause_briefly();
@@ -262,7 +262,7 @@ static inline int ctl(unsigned at, const char *format, ...)
     while (rest != NULL && count < 11) {
         argv[count++] = strsep(&rest, " ");
     }
-    return node_command(argv, printed, sizeof(printed));
+    return node_command(argv, ctl_output, sizeof(ctl_output));
 }
 
 #define ASSERT_STATUS(expression, wanted)                                                          \
@@ -275,7 +275,7 @@ static inline int ctl(unsigned at, const char *format, ...)
 #define ASSERT_CTL(expression, wanted)                                                            \
     do {                                                                                          \
         int status_ = (expression);                                                               \
-        cr_assert_eq(status_, (wanted), "%s: exit status %d: %s", #expression, status_, printed); \
+        cr_assert_eq(status_, (wanted), "%s: exit status %d: %s", #expression, status_, ctl_output); \
     } while (0)
 
 /* The role that a node shows for a member, or "" if it shows none; free nothing. */
@@ -325,7 +325,7 @@ static inline void wait_role(unsigned at, unsigned id, const char *role)
 }
 
 /* Ends as a removed node does: by itself, as if it had been asked to. */
-static inline void expect_end(unsigned i, int status)
+static inline void expect_exit(unsigned i, int status)
 {
     cr_assert_eq(node_wait_exit(&peers[i].node, NODE_DEADLINE_MS), status);
 }

@@ -12,18 +12,18 @@ MEMBERS_SUITE(membership);
 
 Test(membership, new_nodes_join_one_that_has_data_and_all_keep_everything)
 {
-    spawn(1, list(1, 0), false);
+    spawn(1, peer_urls(1, 0), false);
     node_wait_ready(&peers[1].node);
     put(1, "/before", "1");
 
     ASSERT_STATUS(post(1, 2, peers[2].url), 204);
-    spawn(2, list(1, 2, 0), true);
+    spawn(2, peer_urls(1, 2, 0), true);
     node_wait_ready(&peers[2].node);
     expect_value(2, "/before", "1", false);
     wait_role(2, 2, "voter");
     ASSERT_STATUS(post(2, 3, peers[3].url), 204);
     cr_assert_str_eq(role_at(2, 3), "voter", "who got the answer sees the member");
-    spawn(3, list(1, 2, 3, 0), true);
+    spawn(3, peer_urls(1, 2, 3, 0), true);
     node_wait_ready(&peers[3].node);
     expect_value(3, "/before", "1", true);
 
@@ -39,9 +39,9 @@ Test(membership, new_nodes_join_one_that_has_data_and_all_keep_everything)
     for (unsigned i = 1; i <= 3; i++) {
         node_stop(&peers[i].node);
     }
-    spawn(1, list(1, 0), false);
-    spawn(2, list(1, 2, 0), true);
-    spawn(3, list(1, 2, 3, 0), false);
+    spawn(1, peer_urls(1, 0), false);
+    spawn(2, peer_urls(1, 2, 0), true);
+    spawn(3, peer_urls(1, 2, 3, 0), false);
     for (unsigned i = 1; i <= 3; i++) {
         node_wait_ready(&peers[i].node);
     }
@@ -79,7 +79,7 @@ static void wait_listed(unsigned at, const char *url)
     }
 }
 
-Test(membership, clients_learn_from_any_member_where_the_others_are)
+Test(membership, every_member_lists_all_client_urls)
 {
     start_three();
     for (unsigned at = 1; at <= 3; at++) {
@@ -90,7 +90,7 @@ Test(membership, clients_learn_from_any_member_where_the_others_are)
     ASSERT_STATUS(post(1, 4, peers[4].url), 204);
     cr_assert_eq(count_in_list(1, "clientURLs"), 3, "%s", response.body);
     cr_assert_eq(count_in_list(1, "name"), 3, "one that never ran has no name");
-    spawn(4, list(1, 2, 3, 4, 0), true);
+    spawn(4, peer_urls(1, 2, 3, 4, 0), true);
     node_wait_ready(&peers[4].node);
     wait_listed(2, peers[4].node.url);
     node_stop(&peers[3].node);
@@ -99,7 +99,7 @@ Test(membership, clients_learn_from_any_member_where_the_others_are)
 }
 
 /* What the log has no more of comes as a snapshot, to old members and to new ones. */
-Test(membership, node_that_is_behind_the_log_gets_a_snapshot)
+Test(membership, node_lagging_past_log_compaction_gets_a_snapshot)
 {
     static char value[20000];
     char path[32];
@@ -115,12 +115,12 @@ Test(membership, node_that_is_behind_the_log_gets_a_snapshot)
     wait_caught_up(away, leader);
     node_stop(&peers[away].node);
     /* More than stays in memory for those that lag, and until the log does not begin with it. */
-    for (int i = 0; i < 1500 || (i < 6000 && number_at(leader, "first_index") < 500); i++) {
+    for (int i = 0; i < 1500 || (i < 6000 && status_number_at(leader, "first_index") < 500); i++) {
         (void)snprintf(path, sizeof(path), "/key-%d", i % 50);
         put(leader, path, value);
     }
     put(leader, "/after", "2");
-    spawn(away, list(1, 2, 3, 0), false);
+    spawn(away, peer_urls(1, 2, 3, 0), false);
     node_wait_ready(&peers[away].node);
     expect_value(away, "/after", "2", false);
     expect_value(away, "/before", "1", true);
@@ -128,7 +128,7 @@ Test(membership, node_that_is_behind_the_log_gets_a_snapshot)
     cr_assert(node_log_has(&peers[away].node, "snapshot installed"));
 
     ASSERT_STATUS(post(leader, 4, peers[4].url), 204);
-    spawn(4, list(1, 2, 3, 4, 0), true);
+    spawn(4, peer_urls(1, 2, 3, 4, 0), true);
     node_wait_ready(&peers[4].node);
     expect_value(4, "/before", "1", false);
     expect_value(4, "/key-0", value, true);
@@ -152,7 +152,7 @@ Test(membership, new_member_is_ready_when_it_has_the_data)
         put(1, path, value);
     }
     ASSERT_STATUS(post(1, 4, peers[4].url), 204);
-    spawn(4, list(1, 2, 3, 4, 0), true);
+    spawn(4, peer_urls(1, 2, 3, 4, 0), true);
     expect_value(4, "/readyz", "ok\n", false);
     ASSERT_STATUS(http_get(peers[4].client, "/key-59?consistency=serializable", &response), 200);
     finish(1, 2, 3, 4, 0);
@@ -166,10 +166,10 @@ Test(membership, learner_is_promoted_when_it_has_caught_up)
     ASSERT_CTL(ctl(leader % 3 + 1, "member add 4 %s --learner", peers[4].url), 0);
     cr_assert_str_eq(role_at(leader % 3 + 1, 4), "learner");
     ASSERT_CTL(ctl(1, "member promote 4"), 1);
-    cr_assert_not_null(strstr(printed, "error: "), "%s", printed);
+    cr_assert_not_null(strstr(ctl_output, "error: "), "%s", ctl_output);
     cr_assert_str_eq(role_at(1, 4), "learner", "nothing changes");
 
-    spawn(4, list(1, 2, 3, 4, 0), true);
+    spawn(4, peer_urls(1, 2, 3, 4, 0), true);
     node_wait_ready(&peers[4].node);
     wait_caught_up(4, leader);
     expect_value(4, "/k", "v", true);
@@ -183,16 +183,16 @@ Test(membership, learner_is_promoted_when_it_has_caught_up)
 /*
  * With a wrong URL it may take for ever until the second one is there; it says itself where it is.
  */
-Test(membership, single_node_goes_on_until_a_second_one_is_there)
+Test(membership, single_node_stays_available_until_the_second_joins)
 {
     char wrong_url[URL_BYTES];
 
-    spawn(1, list(1, 0), false);
+    spawn(1, peer_urls(1, 0), false);
     node_wait_ready(&peers[1].node);
     (void)snprintf(wrong_url, sizeof(wrong_url), "http://127.0.0.1:%u", free_port());
     ASSERT_STATUS(post(1, 2, wrong_url), 204);
     ASSERT_STATUS(http_put(peers[1].client, "/k", "v", &response), 204);
-    spawn(2, list(1, 2, 0), true);
+    spawn(2, peer_urls(1, 2, 0), true);
     node_wait_ready(&peers[2].node);
     expect_value(2, "/k", "v", false);
     wait_role(1, 2, "voter");
@@ -202,13 +202,13 @@ Test(membership, single_node_goes_on_until_a_second_one_is_there)
 /* A backup of a single node, as README advises; either of them may have been restarted. */
 Test(membership, learner_of_a_single_node_gets_all_and_catches_up_again)
 {
-    spawn(1, list(1, 0), false);
+    spawn(1, peer_urls(1, 0), false);
     node_wait_ready(&peers[1].node);
     put(1, "/k", "v");
     (void)admin_kill_worker(&peers[1].node, "raftd", SIGKILL);
     put(1, "/k", "w");
     ASSERT_CTL(ctl(1, "member add 2 %s --learner", peers[2].url), 0);
-    spawn(2, list(1, 2, 0), true);
+    spawn(2, peer_urls(1, 2, 0), true);
     node_wait_ready(&peers[2].node);
     expect_value(2, "/k", "w", false);
 
@@ -216,18 +216,18 @@ Test(membership, learner_of_a_single_node_gets_all_and_catches_up_again)
     put(1, "/k", "x");
     (void)admin_kill_worker(&peers[1].node, "raftd", SIGKILL);
     put(1, "/other", "y");
-    spawn(2, list(1, 2, 0), true);
+    spawn(2, peer_urls(1, 2, 0), true);
     node_wait_ready(&peers[2].node);
     expect_value(2, "/k", "x", false);
     expect_value(2, "/other", "y", true);
     finish(1, 2, 0);
 }
 
-Test(membership, node_that_was_not_added_waits_outside)
+Test(membership, joining_node_waits_until_it_is_added)
 {
     start_three();
     put(1, "/k", "v");
-    spawn(4, list(1, 2, 3, 4, 0), true);
+    spawn(4, peer_urls(1, 2, 3, 4, 0), true);
     wait_log(4, "has to be added first");
     ASSERT_STATUS(post(1, 4, peers[4].url), 204);
     node_wait_ready(&peers[4].node);
@@ -308,7 +308,7 @@ Test(membership, members_follow_one_that_accepts_larger_requests)
 
 /* ---- removing -------------------------------------------------------------------------------- */
 
-Test(membership, removed_follower_ends_and_stays_out)
+Test(membership, removed_follower_exits_and_cannot_rejoin)
 {
     unsigned leader;
     unsigned follower;
@@ -316,13 +316,13 @@ Test(membership, removed_follower_ends_and_stays_out)
     leader = start_three_with_data();
     follower = leader % 3 + 1;
     ASSERT_STATUS(delete (leader, follower), 204);
-    expect_end(follower, 0);
+    expect_exit(follower, 0);
     cr_assert_not(node_log_has(&peers[follower].node, "another cluster key"));
     cr_assert_str_eq(role_at(leader, follower), "");
     put(leader, "/k", "w");
 
     /* It knows by itself that it has no business there (1), or is told so (0). */
-    spawn(follower, list(1, 2, 3, 0), false);
+    spawn(follower, peer_urls(1, 2, 3, 0), false);
     cr_assert_leq(node_wait_exit(&peers[follower].node, NODE_DEADLINE_MS), 1);
     cr_assert(node_log_has(&peers[follower].node, "removed from the cluster"));
     finish(leader, follower % 3 + 1, 0);
@@ -336,24 +336,24 @@ Test(membership, follower_removes_itself)
     put(1, "/k", "v");
     follower = leader_at(1) % 3 + 1;
     ASSERT_STATUS(delete (follower, follower), 204);
-    expect_end(follower, 0);
+    expect_exit(follower, 0);
     finish(follower % 3 + 1, (follower + 1) % 3 + 1, 0);
 }
 
-Test(membership, removed_leader_ends_and_the_others_go_on)
+Test(membership, removed_leader_exits_and_the_cluster_continues)
 {
     unsigned leader;
 
     leader = start_three_with_data();
     ASSERT_STATUS(delete (leader, leader), 204);
-    expect_end(leader, 0);
+    expect_exit(leader, 0);
     put(leader % 3 + 1, "/k", "w");
     expect_value((leader + 1) % 3 + 1, "/k", "w", false);
     cr_assert_str_eq(role_at(leader % 3 + 1, leader), "");
     finish(leader % 3 + 1, (leader + 1) % 3 + 1, 0);
 }
 
-Test(membership, node_that_was_removed_while_it_was_away_learns_it)
+Test(membership, node_removed_while_down_exits_on_restart)
 {
     unsigned leader;
     unsigned away;
@@ -362,8 +362,8 @@ Test(membership, node_that_was_removed_while_it_was_away_learns_it)
     away = leader % 3 + 1;
     node_stop(&peers[away].node);
     ASSERT_CTL(ctl(leader, "member remove %u", away), 0);
-    spawn(away, list(1, 2, 3, 0), false);
-    expect_end(away, 0);
+    spawn(away, peer_urls(1, 2, 3, 0), false);
+    expect_exit(away, 0);
     finish(leader, away % 3 + 1, 0);
 }
 
@@ -374,9 +374,9 @@ Test(membership, different_lists_do_not_become_two_clusters)
     char urls[LIST_BYTES];
     struct ms_instant since;
 
-    spawn(1, list(1, 2, 3, 0), false);
-    spawn(2, list(1, 2, 4, 0), false);
-    spawn(3, list(1, 2, 3, 0), false);
+    spawn(1, peer_urls(1, 2, 3, 0), false);
+    spawn(2, peer_urls(1, 2, 4, 0), false);
+    spawn(3, peer_urls(1, 2, 3, 0), false);
     for (unsigned i = 1; i <= 3; i++) {
         wait_log(i, "a peer belongs to another cluster");
     }
@@ -388,7 +388,7 @@ Test(membership, different_lists_do_not_become_two_clusters)
     }
 
     /* The wrong one begins again with the list of the others. */
-    (void)snprintf(urls, sizeof(urls), "%s", list(1, 2, 3, 0));
+    (void)snprintf(urls, sizeof(urls), "%s", peer_urls(1, 2, 3, 0));
     node_stop(&peers[2].node);
     cr_assert(files_remove_tree(peers[2].node.node_dir));
     spawn(2, urls, false);
@@ -402,12 +402,12 @@ Test(membership, different_lists_do_not_become_two_clusters)
 
 Test(membership, bootstrap_with_another_list_does_not_disturb_a_running_cluster)
 {
-    spawn(1, list(1, 2, 0), false);
-    spawn(2, list(1, 2, 0), false);
+    spawn(1, peer_urls(1, 2, 0), false);
+    spawn(2, peer_urls(1, 2, 0), false);
     node_wait_ready(&peers[1].node);
     node_wait_ready(&peers[2].node);
     put(1, "/k", "v");
-    spawn(3, list(1, 2, 3, 0), false);
+    spawn(3, peer_urls(1, 2, 3, 0), false);
     wait_log(3, "a peer belongs to another cluster");
     put(1, "/k", "w");
     cr_assert_neq(http_put(peers[3].client, "/k", "x", &response), 204);
@@ -415,7 +415,7 @@ Test(membership, bootstrap_with_another_list_does_not_disturb_a_running_cluster)
     finish(1, 2, 3, 0);
 }
 
-Test(membership, node_with_another_key_stays_outside)
+Test(membership, node_with_the_wrong_cluster_key_cannot_join)
 {
     static const uint8_t keys[2][32] = {{1, 2, 3}, {1, 2, 4}};
     char paths[2][FILES_PATH_BYTES];
@@ -430,13 +430,13 @@ Test(membership, node_with_another_key_stays_outside)
     put(1, "/k", "v");
     ASSERT_STATUS(post(1, 4, peers[4].url), 204);
     (void)snprintf(key_path, sizeof(key_path), "%s", paths[1]);
-    spawn(4, list(1, 2, 3, 4, 0), true);
+    spawn(4, peer_urls(1, 2, 3, 4, 0), true);
     wait_log(4, "storage recovered");
     put(2, "/k", "w");
     cr_assert_neq(http_get(peers[4].client, "/k?consistency=serializable", &response), 200);
     node_stop(&peers[4].node);
     (void)snprintf(key_path, sizeof(key_path), "%s", paths[0]);
-    spawn(4, list(1, 2, 3, 4, 0), true);
+    spawn(4, peer_urls(1, 2, 3, 4, 0), true);
     expect_value(4, "/k", "w", true);
     finish(1, 2, 3, 4, 0);
 }
@@ -454,7 +454,7 @@ Test(membership, member_moves_to_another_url)
     (void)snprintf(peers[moved].url, sizeof(peers[moved].url), "http://127.0.0.1:%u", free_port());
     ASSERT_CTL(ctl(leader, "member update %u %s", moved, peers[moved].url), 0);
     put(leader, "/k", "w");
-    spawn(moved, list(1, 2, 3, 0), false);
+    spawn(moved, peer_urls(1, 2, 3, 0), false);
     node_wait_ready(&peers[moved].node);
     expect_value(moved, "/k", "w", false);
     finish(1, 2, 3, 0);
@@ -491,7 +491,7 @@ Test(membership, leadership_is_transferred_on_request)
     cr_assert_eq(leader_at((leader + 1) % 3 + 1), next);
     put(leader, "/k", "w");
     ASSERT_CTL(ctl(leader, "leader transfer 9"), 1);
-    cr_assert_not_null(strstr(printed, "no member 9"), "%s", printed);
+    cr_assert_not_null(strstr(ctl_output, "no member 9"), "%s", ctl_output);
     finish(1, 2, 3, 0);
 }
 
@@ -499,7 +499,7 @@ Test(membership, leadership_is_transferred_on_request)
 
 Test(membership, impossible_changes_are_rejected_and_change_nothing)
 {
-    spawn(1, list(1, 0), false);
+    spawn(1, peer_urls(1, 0), false);
     node_wait_ready(&peers[1].node);
     ASSERT_STATUS(delete (1, 1), 409);
     cr_assert_not_null(strstr(response.body, "last voter"), "%s", response.body);
@@ -511,7 +511,7 @@ Test(membership, impossible_changes_are_rejected_and_change_nothing)
     ASSERT_STATUS(post(1, 2, "http://192.0.2.7:9021"), 400);
     ASSERT_STATUS(delete (1, 7), 404);
     ASSERT_CTL(ctl(1, "member promote 1"), 1);
-    cr_assert_not_null(strstr(printed, "voter already"), "%s", printed);
+    cr_assert_not_null(strstr(ctl_output, "voter already"), "%s", ctl_output);
     ASSERT_CTL(ctl(1, "member update 7 %s", peers[2].url), 1);
     ASSERT_CTL(ctl(1, "leader transfer"), 1);
     cr_assert_str_eq(role_at(1, 2), "");

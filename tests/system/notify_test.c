@@ -13,7 +13,7 @@
 
 SYSTEM_SUITE(notify);
 
-Test(notify, ready_comes_when_requests_are_served_and_stopping_before_the_end)
+Test(notify, ready_and_stopping_are_notified)
 {
     char text[1024];
 
@@ -106,11 +106,11 @@ Test(notify, watchdog_is_notified_only_while_all_workers_respond)
     node_finish(&node);
 }
 
-Test(notify, a_passed_socket_is_the_api)
+Test(notify, activated_socket_serves_the_api)
 {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     socklen_t len = sizeof(address);
-    struct node_launch launch = {.keep_port_closed = true};
+    struct node_launch launch = {.socket_activation = true};
     struct http_client *passed;
     char url[64];
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
@@ -165,7 +165,7 @@ static void install_unit(const char *name, char *path, size_t path_bytes)
     free(bin_dir);
 }
 
-Test(notify, the_units_are_what_systemd_understands)
+Test(notify, unit_files_pass_systemd_analyze)
 {
     const char *const probe[] = {"systemd-analyze", "--version", NULL};
     char service[FILES_PATH_BYTES];
@@ -189,7 +189,7 @@ Test(notify, a_client_that_came_before_the_start_is_served)
 {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     socklen_t len = sizeof(address);
-    struct node_launch launch = {.keep_port_closed = true};
+    struct node_launch launch = {.socket_activation = true};
     static const char request[] = "GET /early HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n";
     char reply[1024];
     bool closed;

@@ -32,9 +32,9 @@ static void cut(size_t leader, enum direction direction, bool cut_now)
     }
     for (size_t i = 0; i < NODES; i++) {
         if (i != leader && direction == TO_THE_LEADER) {
-            cluster_network_cut_way(&cluster.network, i, leader, cut_now);
+            cluster_network_cut_one_way(&cluster.network, i, leader, cut_now);
         } else if (i != leader) {
-            cluster_network_cut_way(&cluster.network, leader, i, cut_now);
+            cluster_network_cut_one_way(&cluster.network, leader, i, cut_now);
         }
     }
 }
@@ -51,13 +51,13 @@ static int get_status(size_t at, const char *path)
 }
 
 /* What the old leader may still say, and what not. */
-static void assert_alone(size_t leader, struct traffic *reader, struct ms_instant since)
+static void assert_isolated(size_t leader, struct traffic *reader, struct ms_instant since)
 {
     const struct ms_instant until = ms_clock_now();
 
-    cr_assert_eq(traffic_count_done(&writers[leader], since, until), 0,
+    cr_assert_eq(traffic_count_succeeded(&writers[leader], since, until), 0,
                  "acknowledged without the others");
-    cr_assert_eq(traffic_count_done(reader, since, until), 0, "read without the others");
+    cr_assert_eq(traffic_count_succeeded(reader, since, until), 0, "read without the others");
     cr_assert_eq(get_status(leader, "/traffic/at-1/00000001?consistency=serializable"), 200);
     cr_assert_eq(get_status(leader, "/health"), 503);
     cr_assert_eq(get_status(leader, "/livez"), 200);
@@ -68,7 +68,7 @@ static void run(enum direction direction)
     struct traffic reader;
     struct ms_instant since;
     size_t leader;
-    size_t heir;
+    size_t new_leader;
 
     cluster_init(&cluster, NODES, NODES, NULL);
     if (!cluster_can_cut(&cluster)) {
@@ -83,13 +83,13 @@ static void run(enum direction direction)
     (void)printf("the old leader gave up after %llu ms\n",
                  (unsigned long long)ms_clock_elapsed_ms(since, ms_clock_now()));
     cr_assert_leq(ms_clock_elapsed_ms(since, ms_clock_now()), STEP_DOWN_MS);
-    heir = cluster_state_wait_other_leader(&cluster, next_of(leader), leader, WAIT_TIMEOUT_MS);
-    (void)printf("node %zu leads after %llu ms\n", heir + 1,
+    new_leader = cluster_state_wait_other_leader(&cluster, next_of(leader), leader, WAIT_TIMEOUT_MS);
+    (void)printf("node %zu leads after %llu ms\n", new_leader + 1,
                  (unsigned long long)ms_clock_elapsed_ms(since, ms_clock_now()));
-    (void)printf("writes at the others after %d ms\n", wait_done_by_others(leader, since));
+    (void)printf("writes at the others after %d ms\n", wait_success_on_others(leader, since));
     (void)fflush(stdout);
     wait_until(ms_clock_add_ms(since, CUT_MS));
-    assert_alone(leader, &reader, since);
+    assert_isolated(leader, &reader, since);
 
     cut(leader, direction, false);
     wait_all_serve();
@@ -97,7 +97,7 @@ static void run(enum direction direction)
     cluster_end();
 }
 
-Test(partition, leader_that_is_cut_off_gives_up)
+Test(partition, partitioned_leader_steps_down)
 {
     run(BOTH_WAYS);
 }
@@ -115,7 +115,7 @@ Test(partition, leader_that_cannot_send_steps_down)
 static const char *const with_lease[] = {"--read-mode", "lease", NULL};
 
 /* As a virtual machine that is not scheduled: it wakes up in the belief that it leads. */
-static void let_leader_sleep(const char *const *arguments)
+static void suspend_leader(const char *const *arguments)
 {
     (void)cluster_begin(arguments);
     for (int i = 0; i < SLEEPS; i++) {
@@ -126,7 +126,7 @@ static void let_leader_sleep(const char *const *arguments)
         start_reader(&reader, leader);
         since = ms_clock_now();
         cluster_signal_all(&cluster, leader, SIGSTOP);
-        (void)wait_done_by_others(leader, since);
+        (void)wait_success_on_others(leader, since);
         wait_until(ms_clock_add_ms(since, SLEEP_MS));
         cluster_signal_all(&cluster, leader, SIGCONT);
         wait_all_serve();
@@ -135,12 +135,12 @@ static void let_leader_sleep(const char *const *arguments)
     cluster_end();
 }
 
-Test(partition, leader_that_sleeps_wakes_up_without_saying_anything_stale)
+Test(partition, suspended_leader_serves_no_stale_reads_after_resuming)
 {
-    let_leader_sleep(NULL);
+    suspend_leader(NULL);
 }
 
-Test(partition, leader_that_sleeps_wakes_up_without_a_lease)
+Test(partition, suspended_leader_loses_its_leader_lease)
 {
-    let_leader_sleep(with_lease);
+    suspend_leader(with_lease);
 }

@@ -145,7 +145,7 @@ Test(recovery_by_default, snapshots_are_written_and_recovered_from)
     node_finish(&node);
 }
 
-Test(recovery, the_log_is_compacted_behind_a_snapshot)
+Test(recovery, log_is_compacted_after_a_snapshot)
 {
     node_start(&node, "--snapshot-count", "100", "--snapshot-catch-up-entries", "10", NULL);
     for (int i = 0; i < 60 && admin_status_number(&node, "first_index") <= 1; i++) {
@@ -157,7 +157,7 @@ Test(recovery, the_log_is_compacted_behind_a_snapshot)
     node_finish(&node);
 }
 
-Test(recovery, history_is_compacted_by_itself)
+Test(recovery, history_is_compacted_automatically)
 {
     const char *line = NULL;
 
@@ -193,13 +193,13 @@ static void in_memory_dir(const char *line)
  * systemd-logind removes what a user has in /dev/shm when he logs out. Whoever notices first,
  * whatever is removed: the node goes on with all it has, and a new apid finds the data.
  */
-static void expect_healing(const char *removal, const char *dies)
+static void expect_rebuild(const char *removal, const char *victim)
 {
     pid_t storaged = admin_worker(&node, "storaged").pid;
 
     in_memory_dir(removal);
-    if (dies != NULL) {
-        (void)admin_kill_worker(&node, dies, SIGKILL);
+    if (victim != NULL) {
+        (void)admin_kill_worker(&node, victim, SIGKILL);
     }
     cr_assert(node_wait_gone(storaged, NODE_DEADLINE_MS), "%s is not noticed", removal);
     (void)admin_kill_worker(&node, "apid", SIGKILL);
@@ -225,7 +225,7 @@ Test(recovery_by_default, removed_memory_engine_files_are_rebuilt)
     put_numbers(0, 20);
     for (size_t i = 0; i < sizeof(removals) / sizeof(removals[0]); i++) {
         for (size_t k = 0; k < sizeof(victims) / sizeof(victims[0]); k++) {
-            expect_healing(removals[i], victims[k]);
+            expect_rebuild(removals[i], victims[k]);
         }
     }
     cr_assert(node_log_has(&node, "removed the memory engine's files"));
@@ -296,7 +296,7 @@ static void restore_copy(const char *copy)
  * The file ends somewhere inside the last record, as after a crash of a file system that lost the
  * tail: everything before it must be there, the torn record must not be half there.
  */
-Test(recovery_by_default, a_log_that_ends_inside_its_last_record_is_cut, .timeout = 300)
+Test(recovery_by_default, torn_last_record_is_truncated, .timeout = 300)
 {
     char copy[FILES_PATH_BYTES];
     char path[FILES_PATH_BYTES];
@@ -419,7 +419,7 @@ Test(recovery_by_default, a_corrupt_newest_snapshot_is_not_trusted)
     node_finish(&node);
 }
 
-Test(recovery_by_default, left_overs_in_memory_of_a_node_that_is_gone_are_removed)
+Test(recovery_by_default, memory_files_of_a_deleted_node_are_removed)
 {
     struct node other;
     char names[NAMES_MAX][256];
@@ -442,7 +442,7 @@ Test(recovery_by_default, left_overs_in_memory_of_a_node_that_is_gone_are_remove
 }
 
 /* It looks like a log that was never written, but the identity file knows better. */
-Test(recovery_by_default, a_log_that_is_gone_as_a_whole_is_missed)
+Test(recovery_by_default, missing_log_directory_fails_startup)
 {
     char kept[FILES_PATH_BYTES];
 
@@ -529,7 +529,7 @@ static int cut_power_and_hold_storaged(void)
     return fd;
 }
 
-Test(recovery, a_stop_ends_a_replay_and_the_next_start_goes_on_from_there)
+Test(recovery, interrupted_replay_resumes_at_the_next_start)
 {
     static char large[600000]; /* a batch of the replay has one */
     const int puts = 8;
@@ -557,7 +557,7 @@ Test(recovery, a_stop_ends_a_replay_and_the_next_start_goes_on_from_there)
     first = last_replayed();
     cr_assert(first > 0 && first < puts, "%ld entries", first);
 
-    node_forget_memory(&node);
+    node_clear_memory_dir(&node);
     node_start(&node, NULL);
     reconnect();
     assert_numbers(0, 1);
@@ -565,7 +565,7 @@ Test(recovery, a_stop_ends_a_replay_and_the_next_start_goes_on_from_there)
     node_finish(&node);
 }
 
-Test(recovery_by_default, a_lease_ends_however_often_storaged_is_killed_and_not_early)
+Test(recovery_by_default, lease_expires_despite_storaged_kills_and_not_early)
 {
     struct ms_instant since;
 

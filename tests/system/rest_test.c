@@ -153,7 +153,7 @@ Test(rest, a_percent_encoded_key_may_be_8_kib_as_well)
     node_finish(&node);
 }
 
-Test(rest, if_match_changes_only_what_was_read)
+Test(rest, if_match_requires_the_current_revision)
 {
     char condition[64];
 
@@ -312,7 +312,7 @@ Test(rest, a_prefix_is_listed_in_byte_order)
     node_finish(&node);
 }
 
-Test(rest, a_listing_is_cut_and_continued)
+Test(rest, listings_are_paginated)
 {
     json_t *json;
     size_t seen = 0;
@@ -411,7 +411,7 @@ Test(rest, all_keys_with_a_prefix_are_deleted_at_once)
     node_finish(&node);
 }
 
-Test(rest, a_patch_changes_all_its_names_or_none)
+Test(rest, patch_is_atomic)
 {
     static const char condition[] = "If-Match: \"3\"";
     json_t *json;
@@ -440,7 +440,7 @@ Test(rest, a_patch_changes_all_its_names_or_none)
     node_finish(&node);
 }
 
-Test(rest, the_past_is_readable_until_it_is_compacted)
+Test(rest, old_revisions_are_readable_until_compacted)
 {
     json_t *json;
 
@@ -464,7 +464,7 @@ Test(rest, the_past_is_readable_until_it_is_compacted)
     node_finish(&node);
 }
 
-Test(rest, a_key_with_a_ttl_goes_unless_it_is_written_again)
+Test(rest, key_with_ttl_expires_unless_overwritten)
 {
     node_start(&node, NULL);
     ASSERT_STATUS(http_put(client, "/gone?ttl=1", "1", &response), 204);
@@ -487,7 +487,7 @@ Test(rest, a_key_with_a_ttl_goes_unless_it_is_written_again)
 }
 
 /* Who deletes /2 may mean the key or the member: only one of them must be there. */
-Test(rest, a_key_with_the_name_of_a_member_has_to_go_first)
+Test(rest, delete_of_numeric_path_conflicts_while_the_key_exists)
 {
     node_start(&node, NULL);
     ASSERT_STATUS(http_put(client, "/2", "1", &response), 204);
@@ -523,7 +523,7 @@ Test(rest, status_endpoints_respond)
     node_finish(&node);
 }
 
-Test(rest, reserved_names_are_no_keys)
+Test(rest, reserved_paths_are_not_keys)
 {
     static const char *const reserved[] = {"/health", "/livez", "/readyz", "/metrics", "/version"};
 

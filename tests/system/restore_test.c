@@ -73,7 +73,7 @@ Test(restore, invalid_backup_file_is_rejected)
     node_finish(&node);
 }
 
-Test(restore, a_directory_with_something_in_it_is_left_alone)
+Test(restore, non_empty_directory_is_not_overwritten)
 {
     char node_dir[FILES_PATH_BYTES];
     char path[FILES_PATH_BYTES];
@@ -95,7 +95,7 @@ Test(restore, a_directory_with_something_in_it_is_left_alone)
 }
 
 /* As whom the node runs, root knows from the directory. */
-Test(restore, what_root_restores_is_the_directorys_owners)
+Test(restore, files_restored_by_root_belong_to_the_directory_owner)
 {
     char data_dir[FILES_PATH_BYTES];
     char state[FILES_PATH_BYTES];

@@ -108,7 +108,7 @@ Test(rocksdb, missing_library_exits_1_and_is_logged)
 }
 
 /* A node that does not use it does not need it. */
-Test(rocksdb, without_it_other_nodes_run)
+Test(rocksdb, memory_engine_runs_without_the_library)
 {
     char library[FILES_PATH_BYTES];
     char path[FILES_PATH_BYTES];
@@ -153,7 +153,7 @@ Test(rocksdb, data_of_another_backend_is_rejected)
 }
 
 /* A flush is enough: no snapshot is written, and none is needed after a power cut. */
-Test(rocksdb, the_log_is_compacted_behind_flushes)
+Test(rocksdb, log_is_compacted_after_flushes)
 {
     char names[NAMES_MAX][256];
     char snap_dir[FILES_PATH_BYTES];
@@ -324,7 +324,7 @@ Test(rocksdb, values_of_any_size_that_is_allowed_are_read)
     node_finish(&node);
 }
 
-Test(rocksdb, a_reload_changes_what_can_change)
+Test(rocksdb, reload_applies_dynamic_options)
 {
     char path[FILES_PATH_BYTES];
     char out[1024];

@@ -22,9 +22,9 @@ enum {
 CLUSTER_SUITE(stall);
 
 /* Workers that do not answer are left alone. */
-static const char *const patient[] = {"--liveness-deadline", "600000", NULL};
+static const char *const no_liveness_kill[] = {"--liveness-deadline", "600000", NULL};
 static const char *const with_lease[] = {"--read-mode", "lease", NULL};
-static const char *const patient_with_lease[] = {"--liveness-deadline", "600000", "--read-mode",
+static const char *const no_liveness_kill_with_lease[] = {"--liveness-deadline", "600000", "--read-mode",
                                                  "lease", NULL};
 
 static uint64_t stall_ms(void)
@@ -45,28 +45,28 @@ static size_t expect_take_over(size_t old_leader, struct ms_instant since)
     return leader;
 }
 
-Test(stall, leader_whose_storage_stands_still_is_replaced_and_acknowledges_nothing)
+Test(stall, leader_with_stalled_storaged_is_replaced_and_acknowledges_nothing)
 {
-    const size_t old_leader = cluster_begin(patient);
+    const size_t old_leader = cluster_begin(no_liveness_kill);
     struct ms_instant since;
     struct ms_instant until;
 
     cr_assert(cluster_signal_worker(&cluster, old_leader, "storaged", SIGSTOP));
     since = ms_clock_now();
     (void)expect_take_over(old_leader, since);
-    (void)wait_done_by_others(old_leader, ms_clock_now());
+    (void)wait_success_on_others(old_leader, ms_clock_now());
     wait_until(ms_clock_add_ms(since, stall_ms()));
     cr_assert_neq(cluster_state_leader(&cluster, old_leader), old_leader);
     until = ms_clock_now();
     cr_assert(cluster_signal_worker(&cluster, old_leader, "storaged", SIGCONT));
-    cr_assert_eq(traffic_count_done(&writers[old_leader], since, until), 0,
+    cr_assert_eq(traffic_count_succeeded(&writers[old_leader], since, until), 0,
                  "acknowledged by a node that can store nothing");
-    cr_assert_gt(traffic_count_done(&writers[next_of(old_leader)], since, until), 0);
+    cr_assert_gt(traffic_count_succeeded(&writers[next_of(old_leader)], since, until), 0);
     cluster_end();
 }
 
 /* Makes the first node lead: it is the one with the disk. */
-static void make_lead(size_t position)
+static void make_leader(size_t position)
 {
     char command[64];
     char text[512];
@@ -99,7 +99,7 @@ static void wait_marked_in_use(const struct node *node)
 }
 
 /* The supervisor sees nothing of it: the storage answers, only its writes do not return. */
-Test(stall, leader_whose_disk_stands_still_is_replaced_and_acknowledges_nothing)
+Test(stall, leader_with_stalled_disk_is_replaced_and_acknowledges_nothing)
 {
     const size_t old_leader = 0;
     struct node *node = &cluster.nodes[old_leader].node;
@@ -116,25 +116,25 @@ Test(stall, leader_whose_disk_stands_still_is_replaced_and_acknowledges_nothing)
         cr_skip_test("disks cannot be frozen here (%s)", reason);
     }
     (void)cluster_start();
-    make_lead(old_leader);
+    make_leader(old_leader);
     wait_marked_in_use(node);
     disk_freeze(&disk);
     since = ms_clock_now();
     (void)expect_take_over(old_leader, since);
-    (void)wait_done_by_others(old_leader, ms_clock_now());
+    (void)wait_success_on_others(old_leader, ms_clock_now());
     wait_until(ms_clock_add_ms(since, stall_ms()));
     cr_assert_neq(cluster_state_leader(&cluster, old_leader), old_leader);
     until = ms_clock_now();
     disk_thaw(&disk);
-    cr_assert_eq(traffic_count_done(&writers[old_leader], since, until), 0,
+    cr_assert_eq(traffic_count_succeeded(&writers[old_leader], since, until), 0,
                  "acknowledged by a node that can store nothing");
-    cr_assert_gt(traffic_count_done(&writers[next_of(old_leader)], since, until), 0);
+    cr_assert_gt(traffic_count_succeeded(&writers[next_of(old_leader)], since, until), 0);
     cluster_end();
     disk_destroy(&disk);
 }
 
 /* How often apid asked raftd from where on it may read. */
-static double rounds_at(size_t at)
+static double read_index_count(size_t at)
 {
     static const char name[] = "\nmetastore_raft_read_index_total ";
     struct http_client *client = http_client_create(cluster.nodes[at].node.url);
@@ -166,10 +166,10 @@ static void wait_lease(struct traffic *reader, size_t leader)
     do {
         since = ms_clock_now();
         cr_assert_lt(ms_clock_elapsed_ms(began, since), WAIT_TIMEOUT_MS, "no lease");
-        rounds = rounds_at(leader);
+        rounds = read_index_count(leader);
         wait_until(ms_clock_add_ms(since, ELECTION_TIMEOUT_MS / 2));
-        reads = traffic_count_done(reader, since, ms_clock_now());
-    } while (rounds_at(leader) > rounds || reads == 0);
+        reads = traffic_count_succeeded(reader, since, ms_clock_now());
+    } while (read_index_count(leader) > rounds || reads == 0);
 }
 
 Test(stall, leader_serves_no_stale_reads_after_stalled_storaged_is_replaced)
@@ -186,7 +186,7 @@ Test(stall, leader_serves_no_stale_reads_after_stalled_storaged_is_replaced)
     cluster_end();
 }
 
-Test(stall, lease_spares_reads_the_question_to_the_others)
+Test(stall, leader_lease_avoids_read_index_requests)
 {
     const size_t leader = cluster_begin(with_lease);
     struct traffic reader;
@@ -197,9 +197,9 @@ Test(stall, lease_spares_reads_the_question_to_the_others)
     cluster_end();
 }
 
-Test(stall, lease_ends_with_the_consensus_process_that_stands_still)
+Test(stall, leader_lease_expires_when_raftd_stalls)
 {
-    const size_t old_leader = cluster_begin(patient_with_lease);
+    const size_t old_leader = cluster_begin(no_liveness_kill_with_lease);
     struct ms_instant stopped;
     struct ms_instant until;
     struct traffic reader;
@@ -208,12 +208,12 @@ Test(stall, lease_ends_with_the_consensus_process_that_stands_still)
     wait_lease(&reader, old_leader);
     stopped = ms_clock_now();
     cr_assert(cluster_signal_worker(&cluster, old_leader, "raftd", SIGSTOP));
-    (void)wait_done_by_others(old_leader, ms_clock_now());
+    (void)wait_success_on_others(old_leader, ms_clock_now());
     wait_until(ms_clock_add_ms(stopped, STALL_MS));
     until = ms_clock_now();
     cr_assert(cluster_signal_worker(&cluster, old_leader, "raftd", SIGCONT));
     (void)printf("%zu reads by lease after the stop\n",
-                 traffic_count_done(&reader, stopped, until));
+                 traffic_count_succeeded(&reader, stopped, until));
     finish_reader(&reader);
     cluster_end();
 }

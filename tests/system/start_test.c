@@ -24,7 +24,7 @@ static void assert_rejected(int status, const char *named, const char *const *ar
 
 #define ARGUMENTS(...) ((const char *const[]){__VA_ARGS__, NULL})
 
-Test(start, wrong_usage_is_2_and_names_the_option)
+Test(start, usage_error_exits_2_and_names_the_option)
 {
     assert_rejected(2, "--prot", ARGUMENTS("--prot", "1"));
     assert_rejected(2, "--port", ARGUMENTS("--port", "99999"));
@@ -50,7 +50,7 @@ Test(start, invalid_config_file_is_rejected_with_line_number)
     node_finish(&node);
 }
 
-Test(start, help_and_version_are_no_start)
+Test(start, help_and_version_do_not_start_a_node)
 {
     char out[8192];
 
@@ -61,7 +61,7 @@ Test(start, help_and_version_are_no_start)
     node_finish(&node);
 }
 
-Test(start, a_port_in_use_is_1)
+Test(start, port_in_use_exits_1)
 {
     struct sockaddr_in address = {.sin_family = AF_INET,
                                   .sin_port = htons(node.port),
@@ -77,7 +77,7 @@ Test(start, a_port_in_use_is_1)
     node_finish(&node);
 }
 
-Test(start, an_address_that_is_not_ours_is_1)
+Test(start, non_local_listen_address_exits_1)
 {
     assert_rejected(1, "192.0.2.1", ARGUMENTS("--listen", "192.0.2.1"));
     node_finish(&node);
@@ -96,7 +96,7 @@ Test(start, ipv6_is_served)
     node_finish(&node);
 }
 
-Test(start, twice_on_one_data_dir_is_1_and_leaves_the_first_alone)
+Test(start, second_start_on_a_data_dir_exits_1_without_affecting_the_first)
 {
     struct node second;
     const char *arguments[] = {"--data-dir", node.data_dir, NULL};
@@ -116,7 +116,7 @@ Test(start, twice_on_one_data_dir_is_1_and_leaves_the_first_alone)
     node_finish(&node);
 }
 
-Test(start, another_nodes_or_engines_data_is_1)
+Test(start, data_of_another_node_or_engine_exits_1)
 {
     char moved[FILES_PATH_BYTES];
 
@@ -137,14 +137,14 @@ Test(start, another_nodes_or_engines_data_is_1)
     node_finish(&node);
 }
 
-Test(start, a_data_dir_that_is_a_file_is_1)
+Test(start, file_in_place_of_data_dir_exits_1)
 {
     files_write(node.data_dir, "x", 1);
     assert_rejected(1, node.data_dir, ARGUMENTS("--log-level", "info"));
     node_finish(&node);
 }
 
-Test(start, a_log_that_is_no_directory_is_1)
+Test(start, file_in_place_of_log_dir_exits_1)
 {
     char path[FILES_PATH_BYTES];
 
@@ -157,7 +157,7 @@ Test(start, a_log_that_is_no_directory_is_1)
 }
 
 /* Root may write everywhere but where the kernel itself refuses. */
-Test(start, a_read_only_data_dir_is_1)
+Test(start, read_only_data_dir_exits_1)
 {
     const char *read_only = "/proc/metastore";
     char locked[FILES_PATH_BYTES];
@@ -171,7 +171,7 @@ Test(start, a_read_only_data_dir_is_1)
     node_finish(&node);
 }
 
-Test(start, a_memory_dir_that_is_no_directory_is_1)
+Test(start, invalid_memory_dir_exits_1)
 {
     char path[FILES_PATH_BYTES];
 
@@ -183,7 +183,7 @@ Test(start, a_memory_dir_that_is_no_directory_is_1)
     node_finish(&node);
 }
 
-Test(start, a_key_file_that_is_not_there_is_1)
+Test(start, missing_key_file_exits_1)
 {
     assert_rejected(1, "/nowhere.key: No such file or directory",
                    ARGUMENTS("--cluster-key-file", "/nowhere.key"));
@@ -203,7 +203,7 @@ Test(start, the_identity_file_is_checked)
 }
 
 /* Whoever opens a FIFO waits for its other end: a start that did would never say what is wrong. */
-Test(start, a_fifo_in_place_of_a_file_is_1)
+Test(start, fifo_in_place_of_a_file_exits_1)
 {
     static const char *const names[] = {"wal/0000000000000001.wal", "identity"};
 

@@ -27,7 +27,7 @@ static void assert_stored(const char *path, const char *value)
     assert_body(value);
 }
 
-Test(supervise, a_killed_worker_costs_no_request)
+Test(supervise, killed_worker_fails_no_request)
 {
     static const char *const names[] = {"raftd", "storaged"};
 
@@ -66,7 +66,7 @@ Test(supervise, kills_from_outside_are_not_counted)
     node_finish(&node);
 }
 
-Test(supervise, all_workers_at_once)
+Test(supervise, node_survives_killing_all_workers_at_once)
 {
     node_start(&node, NULL);
     ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
@@ -88,7 +88,7 @@ Test(supervise, all_workers_at_once)
 }
 
 /* A worker that dies of its own fault, again and again: the supervisor gives up, with status 3. */
-Test(supervise, a_worker_that_keeps_crashing_ends_the_node_with_3)
+Test(supervise, crash_loop_stops_the_node_with_status_3)
 {
     int status = -1;
 
@@ -299,18 +299,18 @@ static bool stop_among_busy_clients(void)
  */
 Test(supervise, shutdown_sends_connection_close_to_active_clients)
 {
-    bool is_shown = false;
+    bool is_conclusive = false;
 
-    for (int tries = 0; tries < 20 && !is_shown; tries++) {
+    for (int tries = 0; tries < 20 && !is_conclusive; tries++) {
         node_start(&node, NULL);
-        is_shown = stop_among_busy_clients();
+        is_conclusive = stop_among_busy_clients();
     }
-    cr_assert(is_shown, "this machine is too busy");
+    cr_assert(is_conclusive, "this machine is too busy");
     node_finish(&node);
 }
 
 /* What was accepted is waited for, unless somebody is in a hurry; the exit status is 0. */
-Test(supervise, a_second_signal_hurries_the_stop)
+Test(supervise, second_signal_forces_shutdown)
 {
     node_start(&node, "--liveness-deadline", "30000", NULL);
     (void)admin_kill_worker(&node, "storaged", SIGSTOP);
@@ -322,7 +322,7 @@ Test(supervise, a_second_signal_hurries_the_stop)
 }
 
 /* Ctrl-C is often pressed until something happens: each signal may be the last thing that does. */
-Test(supervise, signals_up_to_the_end_leave_the_exit_status)
+Test(supervise, repeated_signals_do_not_change_the_exit_status)
 {
     for (int round = 0; round < 10; round++) {
         struct pollfd end;

@@ -21,7 +21,7 @@ enum {
 static struct cluster cluster;
 
 /* Without a leader nobody knows what is committed; what a node has can still be saved. */
-Test(survivor, without_a_leader_a_backup_is_of_what_the_node_has)
+Test(survivor, local_backup_works_without_a_leader)
 {
     const char *const arguments[] = {"--request-timeout", "1000", NULL};
     struct node *last;
@@ -77,7 +77,7 @@ static void put_at(size_t position, const char *key)
  * know that it was committed: both its data dir and a backup of it have that, and of several
  * survivors the one that knows most is found.
  */
-Test(survivor, a_survivor_has_all_that_is_in_its_log)
+Test(survivor, restore_includes_the_whole_log_of_a_surviving_member)
 {
     struct node *best;
     char dirs[2][FILES_PATH_BYTES];
@@ -133,7 +133,7 @@ static int put_if(const char *value, uint64_t revision)
 }
 
 /* From the second round on, the log begins with the leap of the restore before. */
-Test(survivor, conditions_in_the_log_of_a_survivor_come_out_as_they_did)
+Test(survivor, replayed_conditional_writes_keep_their_outcome)
 {
     char survivor[FILES_PATH_BYTES];
 

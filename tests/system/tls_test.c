@@ -54,7 +54,7 @@ static void assert_served(const char *ca_file)
     http_client_destroy(tls);
 }
 
-static void make_usual_files(void)
+static void make_default_certificate(void)
 {
     files_path(cert, sizeof(cert), "%s/cert.pem", node.dir);
     files_path(key, sizeof(key), "%s/key.pem", node.dir);
@@ -65,7 +65,7 @@ Test(tls, requests_are_served_over_https_and_not_over_http)
 {
     struct http_client *tls;
 
-    make_usual_files();
+    make_default_certificate();
     node_start(&node, "--tls-cert", cert, "--tls-key", key, NULL);
     tls = tls_client(cert);
     ASSERT_STATUS(http_put(tls, "/k", "v", &response), 204);
@@ -81,7 +81,7 @@ Test(tls, http2_is_negotiated)
 {
     struct http_client *tls;
 
-    make_usual_files();
+    make_default_certificate();
     node_start(&node, "--tls-cert", cert, "--tls-key", key, NULL);
     tls = tls_client(cert);
     http_client_set_http2(tls);
@@ -101,7 +101,7 @@ Test(tls, a_reload_takes_the_new_certificate_and_keeps_connections)
     char second[FILES_PATH_BYTES];
     char second_key[FILES_PATH_BYTES];
 
-    make_usual_files();
+    make_default_certificate();
     files_path(second, sizeof(second), "%s/second.pem", node.dir);
     files_path(second_key, sizeof(second_key), "%s/second-key.pem", node.dir);
     make_certificate("second", second, second_key);
@@ -133,7 +133,7 @@ Test(tls, a_reload_with_a_bad_certificate_keeps_the_old_one)
     char *pem;
     size_t len_bytes;
 
-    make_usual_files();
+    make_default_certificate();
     files_path(copy, sizeof(copy), "%s/copy.pem", node.dir);
     pem = files_read(cert, &len_bytes);
     files_write(copy, pem, len_bytes);
@@ -160,7 +160,7 @@ Test(tls, client_certificates_are_required_when_configured)
     struct http_client *known;
     char client_key[FILES_PATH_BYTES];
 
-    make_usual_files();
+    make_default_certificate();
     files_path(ca, sizeof(ca), "%s/client.pem", node.dir);
     files_path(client_key, sizeof(client_key), "%s/client-key.pem", node.dir);
     make_certificate("client", ca, client_key);
@@ -175,11 +175,11 @@ Test(tls, client_certificates_are_required_when_configured)
     node_finish(&node);
 }
 
-Test(tls, files_that_are_no_certificates_stop_the_start)
+Test(tls, invalid_certificate_fails_startup)
 {
     int status;
 
-    make_usual_files();
+    make_default_certificate();
     files_write(cert, "rubbish\n", 8);
     status =
         node_run(&node, &(struct node_launch){.arguments = (const char *const[]){
@@ -201,7 +201,7 @@ Test(tls, the_last_good_pair_outlives_apid)
     char first[FILES_PATH_BYTES];
     char out[1024];
 
-    make_usual_files();
+    make_default_certificate();
     files_path(first, sizeof(first), "%s/first.pem", node.dir);
     files_path(second, sizeof(second), "%s/second.pem", node.dir);
     files_path(second_key, sizeof(second_key), "%s/second-key.pem", node.dir);
@@ -226,7 +226,7 @@ Test(tls, noise_instead_of_a_handshake_does_no_harm)
     struct http_client *tls;
     uint64_t state = test_seed("tls");
 
-    make_usual_files();
+    make_default_certificate();
     node_start(&node, "--tls-cert", cert, "--tls-key", key, NULL);
     for (int i = 0; i < 50; i++) {
         uint8_t bytes[512];

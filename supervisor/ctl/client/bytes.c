@@ -24,34 +24,34 @@ int bytes_compare(struct bytes left, struct bytes right)
                       : (left.len_bytes > right.len_bytes) - (left.len_bytes < right.len_bytes);
 }
 
-int spool_add(struct spool *spool, struct bytes more, struct ms_err *err)
+int buffer_add(struct buffer *buffer, struct bytes more, struct ms_err *err)
 {
-    if (spool->taken > 0) {
-        spool->end -= spool->taken;
-        spool->searched -= spool->taken;
-        memmove(spool->data, spool->data + spool->taken, spool->end);
-        spool->taken = 0;
+    if (buffer->taken > 0) {
+        buffer->end -= buffer->taken;
+        buffer->searched -= buffer->taken;
+        memmove(buffer->data, buffer->data + buffer->taken, buffer->end);
+        buffer->taken = 0;
     }
-    if (more.len_bytes > spool->limit_bytes - spool->end) {
+    if (more.len_bytes > buffer->limit_bytes - buffer->end) {
         return ms_err_set(err, MS_ERANGE, 0, "more than %zu bytes in one piece",
-                          spool->limit_bytes);
+                          buffer->limit_bytes);
     }
-    if (more.len_bytes >= spool->capacity_bytes - spool->end) {
-        const size_t capacity_bytes = 2 * (spool->end + more.len_bytes) + 1;
-        char *data = realloc(spool->data, capacity_bytes);
+    if (more.len_bytes >= buffer->capacity_bytes - buffer->end) {
+        const size_t capacity_bytes = 2 * (buffer->end + more.len_bytes) + 1;
+        char *data = realloc(buffer->data, capacity_bytes);
 
         if (data == NULL) {
             return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
         }
-        spool->data = data;
-        spool->capacity_bytes = capacity_bytes;
+        buffer->data = data;
+        buffer->capacity_bytes = capacity_bytes;
     }
-    memcpy(spool->data + spool->end, more.data, more.len_bytes);
-    spool->end += more.len_bytes;
+    memcpy(buffer->data + buffer->end, more.data, more.len_bytes);
+    buffer->end += more.len_bytes;
     return MS_OK;
 }
 
-int spool_read(struct spool *spool, int fd, bool *is_at_end, struct ms_err *err)
+int buffer_read(struct buffer *buffer, int fd, bool *is_at_end, struct ms_err *err)
 {
     char chunk[READ_BYTES];
     const ssize_t got = TEMP_FAILURE_RETRY(read(fd, chunk, sizeof(chunk)));
@@ -60,37 +60,37 @@ int spool_read(struct spool *spool, int fd, bool *is_at_end, struct ms_err *err)
         return ms_err_set(err, MS_EIO, errno, "read the input");
     }
     *is_at_end = got == 0;
-    return spool_add(spool, (struct bytes){chunk, (size_t)got}, err);
+    return buffer_add(buffer, (struct bytes){chunk, (size_t)got}, err);
 }
 
-bool spool_take_line(struct spool *spool, struct bytes *line)
+bool buffer_take_line(struct buffer *buffer, struct bytes *line)
 {
-    const size_t left_bytes = spool->end - spool->searched;
+    const size_t left_bytes = buffer->end - buffer->searched;
     const char *end =
-        left_bytes > 0 ? memchr(spool->data + spool->searched, '\n', left_bytes) : NULL;
+        left_bytes > 0 ? memchr(buffer->data + buffer->searched, '\n', left_bytes) : NULL;
 
     if (end == NULL) {
-        spool->searched = spool->end;
+        buffer->searched = buffer->end;
         return false;
     }
-    line->data = spool->data + spool->taken;
+    line->data = buffer->data + buffer->taken;
     line->len_bytes = (size_t)(end - line->data);
-    spool->taken += line->len_bytes + 1;
-    spool->searched = spool->taken;
+    buffer->taken += line->len_bytes + 1;
+    buffer->searched = buffer->taken;
     return true;
 }
 
-struct bytes spool_take_rest(struct spool *spool)
+struct bytes buffer_take_rest(struct buffer *buffer)
 {
-    const struct bytes rest = {spool->data != NULL ? spool->data + spool->taken : "",
-                               spool->end - spool->taken};
+    const struct bytes rest = {buffer->data != NULL ? buffer->data + buffer->taken : "",
+                               buffer->end - buffer->taken};
 
-    spool->taken = spool->end;
-    spool->searched = spool->end;
+    buffer->taken = buffer->end;
+    buffer->searched = buffer->end;
     return rest;
 }
 
-void spool_fini(struct spool *spool)
+void buffer_fini(struct buffer *buffer)
 {
-    free(spool->data);
+    free(buffer->data);
 }

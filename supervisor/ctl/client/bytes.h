@@ -22,7 +22,7 @@ struct bytes bytes_of(const char *text);
 int bytes_compare(struct bytes left, struct bytes right);
 
 /* Begins as all zero but for its limit. */
-struct spool {
+struct buffer {
     size_t limit_bytes; /* of what is added and not taken */
     char *data;
     size_t capacity_bytes;
@@ -32,17 +32,17 @@ struct spool {
 };
 
 /* MS_ERANGE: beyond the limit; MS_ENOMEM. Whatever was taken before is invalid afterwards. */
-int spool_add(struct spool *spool, struct bytes more, struct ms_err *err);
+int buffer_add(struct buffer *buffer, struct bytes more, struct ms_err *err);
 
 /* Adds what one read() gives. Errors as above, or MS_EIO. */
-int spool_read(struct spool *spool, int fd, bool *is_at_end, struct ms_err *err);
+int buffer_read(struct buffer *buffer, int fd, bool *is_at_end, struct ms_err *err);
 
 /* Takes the next complete line, without its end. False: there is none. */
-bool spool_take_line(struct spool *spool, struct bytes *line);
+bool buffer_take_line(struct buffer *buffer, struct bytes *line);
 
 /* Takes all that is left. */
-struct bytes spool_take_rest(struct spool *spool);
+struct bytes buffer_take_rest(struct buffer *buffer);
 
-void spool_fini(struct spool *spool);
+void buffer_fini(struct buffer *buffer);
 
 #endif

@@ -13,33 +13,33 @@
 #include "supervisor/ctl/client/tenure.h"
 
 /* The owner sets the first three, and the rest to zero. */
-struct claim {
+struct client_mutex {
     struct client *client;
     const char *prefix;  /* "NAME/"; borrowed */
     struct client_lease lease; /* its ttl_s */
 
     char *key;
     uint64_t revision; /* at which it was made; grows from holder to holder */
-    bool is_first;
-    bool knows_place; /* else the queue is to be read again */
+    bool is_holder;
+    bool position_known; /* else the queue is to be read again */
     struct client_watcher watcher;
 };
 
 /* Joins the queue. Whatever this returns, claim_release follows. Errors as client_call. */
-int claim_enter(struct claim *claim, struct bytes value, struct ms_err *err);
+int client_mutex_enqueue(struct client_mutex *mutex, struct bytes value, struct ms_err *err);
 
 /*
  * Keeps the claim up: renews its lease and follows the queue. Returns when something has happened,
  * so the owner calls it in a loop. MS_EPEER: the claim is lost, or will be at lease.ends_at.
  * MS_EAGAIN: until has passed. MS_EINTR.
  */
-int claim_tend(struct claim *claim, struct ms_instant until, struct ms_err *err);
+int client_mutex_poll(struct client_mutex *mutex, struct ms_instant until, struct ms_err *err);
 
 /* Leaves the queue and frees the claim. After an error the key stays until its lease ends. */
-int claim_release(struct claim *claim, struct ms_err *err);
+int client_mutex_release(struct client_mutex *mutex, struct ms_err *err);
 
 /* Reads the key that holds, if there is one, into *page. */
-int claim_read_holder(struct client *client, const char *prefix, struct page *page,
+int client_mutex_read_holder(struct client *client, const char *prefix, struct page *page,
                       struct ms_err *err);
 
 #endif

@@ -72,7 +72,7 @@ int client_pause(const struct client *client, struct ms_instant until, struct ms
 /* ---- options --------------------------------------------------------------------------------- */
 
 /* The colons of an IPv6 address stand in brackets. */
-static bool names_port(const char *host, size_t host_bytes)
+static bool has_port(const char *host, size_t host_bytes)
 {
     return memchr(host, ':', host_bytes) != NULL && host[host_bytes - 1] != ']';
 }
@@ -89,7 +89,7 @@ static int add_endpoint(struct client *client, const char *text, struct ms_err *
     const char *end = host + host_bytes + (host[host_bytes] == '/');
     /* A URL without a port means that of its scheme, as everywhere. */
     const char *port =
-        is_http || is_https || names_port(host, host_bytes) ? "" : ":" MS_DEFAULT_PORT;
+        is_http || is_https || has_port(host, host_bytes) ? "" : ":" MS_DEFAULT_PORT;
 
     if (client->endpoint_count == MS_STATUS_MEMBERS_MAX) {
         return ms_err_set(err, MS_EUSAGE, 0, "more than %d endpoints", MS_STATUS_MEMBERS_MAX);
@@ -164,7 +164,7 @@ static int exchange(struct client *client, const struct call *call, struct ms_in
     if (rc == MS_OK) {
         rc = message_parse(text, response, err);
     }
-    client->has_met_node |= rc != MS_EUNAVAILABLE;
+    client->has_reached_node |= rc != MS_EUNAVAILABLE;
     if (rc == MS_EAGAIN || rc == MS_EUNAVAILABLE) {
         return call->kind == CLIENT_ONCE && http_client_was_sent(client->http) ? MS_ETIMEDOUT
                                                                         : MS_EUNAVAILABLE;
@@ -179,7 +179,7 @@ static int log_in(struct client *client, struct ms_instant until, struct ms_err 
     json_t *request =
         json_pack("{ss% ss}", "name", user, name_bytes, "password", user + name_bytes + 1);
     char *body = json_dumps(request, JSON_COMPACT);
-    const struct call call = {.kind = CLIENT_REPEATABLE, .path = "auth/authenticate", .body = body};
+    const struct call call = {.kind = CLIENT_IDEMPOTENT, .path = "auth/authenticate", .body = body};
     json_t *response = NULL;
     const char *token;
     int rc;
@@ -214,16 +214,16 @@ static int call_node(struct client *client, const struct call *call, struct ms_i
             rc = exchange(client, call, until, response, err);
         }
     }
-    client->is_proven |= rc == MS_OK && call->kind != CLIENT_LOCAL;
+    client->endpoint_verified |= rc == MS_OK && call->kind != CLIENT_LOCAL;
     return rc;
 }
 
-static const struct call probe = {.kind = CLIENT_REPEATABLE, .path = "kv/range", .body = PROBE};
+static const struct call probe = {.kind = CLIENT_IDEMPOTENT, .path = "kv/range", .body = PROBE};
 
-static int prove_node(struct client *client, struct ms_instant until, struct ms_err *err)
+static int verify_endpoint(struct client *client, struct ms_instant until, struct ms_err *err)
 {
     json_t *response = NULL;
-    int rc = client->is_proven ? MS_OK : call_node(client, &probe, until, &response, err);
+    int rc = client->endpoint_verified ? MS_OK : call_node(client, &probe, until, &response, err);
 
     json_decref(response);
     return rc == MS_EPERM ? MS_OK : rc; /* a user need not have a right to that key */
@@ -231,32 +231,32 @@ static int prove_node(struct client *client, struct ms_instant until, struct ms_
 
 /* ---- all nodes ------------------------------------------------------------------------------- */
 
-void client_move_on(struct client *client)
+void client_next_endpoint(struct client *client)
 {
     client->current = (client->current + 1) % client->endpoint_count;
-    client->is_proven = false;
+    client->endpoint_verified = false;
 }
 
 /* Tries each node once. With MS_EUNAVAILABLE err tells of all of them. */
-static int go_round(struct client *client, const struct call *call, uint64_t attempt_ms,
+static int try_endpoints(struct client *client, const struct call *call, uint64_t attempt_ms,
                     struct ms_instant deadline, json_t **response, struct ms_err *err)
 {
     struct ms_err all = {0};
 
     for (size_t i = 0; i < client->endpoint_count && !client_has_passed(deadline); i++) {
         const char *endpoint = client->endpoints[client->current];
-        const struct ms_instant soon = within(attempt_ms, deadline);
+        const struct ms_instant attempt_deadline = within(attempt_ms, deadline);
         const bool is_once = call->kind == CLIENT_ONCE;
         struct ms_err why;
-        int rc = is_once ? prove_node(client, soon, &why) : MS_OK;
+        int rc = is_once ? verify_endpoint(client, attempt_deadline, &why) : MS_OK;
 
         if (rc == MS_OK) {
-            rc = call_node(client, call, is_once ? deadline : soon, response, &why);
+            rc = call_node(client, call, is_once ? deadline : attempt_deadline, response, &why);
         }
         if (rc != MS_EUNAVAILABLE && rc != MS_ETIMEDOUT) {
             return rc == MS_OK ? MS_OK : ms_err_set(err, rc, 0, "%s", why.text);
         }
-        client_move_on(client);
+        client_next_endpoint(client);
         if (rc == MS_ETIMEDOUT) {
             return ms_err_set(err, rc, 0, "the write may or may not have been carried out: %s: %s",
                               endpoint, why.text);
@@ -277,10 +277,10 @@ static int call_cluster(struct client *client, const struct call *call, json_t *
 
     (void)ms_err_set(err, MS_EUNAVAILABLE, 0, "no answer in time");
     for (;; attempt_ms = MIN(2 * attempt_ms, share_ms)) {
-        int rc = go_round(client, call, attempt_ms, deadline, response, err);
+        int rc = try_endpoints(client, call, attempt_ms, deadline, response, err);
 
         /* A round that the deadline cuts short would only hide what this one has found out. */
-        if (rc != MS_EUNAVAILABLE || !client->has_met_node ||
+        if (rc != MS_EUNAVAILABLE || !client->has_reached_node ||
             ms_clock_elapsed_ms(ms_clock_now(), deadline) / 2 < ROUND_PAUSE_MS) {
             return rc;
         }
@@ -322,7 +322,7 @@ int client_begin_stream(const struct client *client, const char *path, struct ht
                         const char *body, struct ms_err *err)
 {
     const struct call call = {
-        .kind = CLIENT_REPEATABLE, .path = path, .body = body, .is_stream = true};
+        .kind = CLIENT_IDEMPOTENT, .path = path, .body = body, .is_stream = true};
 
     return begin(client, http, &call, err);
 }

@@ -28,7 +28,7 @@ struct client_options {
 };
 
 enum client_call {
-    CLIENT_REPEATABLE, /* a read, or a write of which a second copy changes nothing */
+    CLIENT_IDEMPOTENT, /* a read, or a write of which a second copy changes nothing */
     CLIENT_LOCAL,      /* a read that needs no leader */
     CLIENT_ONCE,       /* any other write */
 };
@@ -42,8 +42,8 @@ struct client {
     char endpoints[MS_STATUS_MEMBERS_MAX][MS_CLIENT_URLS_BYTES];
     size_t endpoint_count;
     size_t current;
-    bool is_proven;      /* the current one has answered, with a leader behind it */
-    bool has_met_node;   /* else nodes that cannot be reached are not waited for */
+    bool endpoint_verified;      /* the current one has answered, with a leader behind it */
+    bool has_reached_node;   /* else nodes that cannot be reached are not waited for */
     char *authorization; /* the header, after a login */
     struct http_client *http;
 };
@@ -72,7 +72,7 @@ int client_begin_stream(const struct client *client, const char *path, struct ht
                         const char *body, struct ms_err *err);
 
 /* Makes the next node the current one. */
-void client_move_on(struct client *client);
+void client_next_endpoint(struct client *client);
 
 /* Lets time pass until then. MS_EINTR. */
 int client_pause(const struct client *client, struct ms_instant until, struct ms_err *err);

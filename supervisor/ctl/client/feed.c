@@ -11,7 +11,7 @@
 #include "common/clock.h"
 #include "supervisor/ctl/client/message.h"
 
-#define SILENCE_MS_MAX 5000
+#define IDLE_MS_MAX 5000
 
 /* Of watches that break at once, at nodes which do answer reads. */
 #define FAILURES_MAX     20
@@ -32,7 +32,7 @@ void client_watcher_fini(struct client_watcher *watcher)
 static void schedule_check(struct client_watcher *watcher)
 {
     watcher->check_at =
-        ms_clock_add_ms(ms_clock_now(), MIN(watcher->client->options.timeout_ms / 2, SILENCE_MS_MAX));
+        ms_clock_add_ms(ms_clock_now(), MIN(watcher->client->options.timeout_ms / 2, IDLE_MS_MAX));
 }
 
 static int open_watch(struct client_watcher *watcher, struct ms_err *err)
@@ -79,7 +79,7 @@ static int ensure_watch(struct client_watcher *watcher, struct ms_err *err)
 }
 
 /* MS_EAGAIN: there is nothing in it for the owner. */
-static int digest(struct client_watcher *watcher, const json_t *message, struct ms_err *err)
+static int handle_message(struct client_watcher *watcher, const json_t *message, struct ms_err *err)
 {
     const struct records *changes = &watcher->changes;
     uint64_t delivered = message_revision(message);
@@ -119,7 +119,7 @@ static int on_broken(struct client_watcher *watcher, struct ms_err *err)
     int rc;
 
     watcher->is_open = false;
-    client_move_on(watcher->client);
+    client_next_endpoint(watcher->client);
     if (watcher->failures == FAILURES_MAX) {
         watcher->failures = 0;
         return MS_EUNAVAILABLE;
@@ -139,7 +139,7 @@ static int receive(struct client_watcher *watcher, struct ms_instant until, stru
         rc = line.len_bytes > 0 ? message_parse(line, &message, err) : MS_EAGAIN;
     }
     if (rc == MS_OK) {
-        rc = digest(watcher, message, err);
+        rc = handle_message(watcher, message, err);
     }
     json_decref(message);
     return rc == MS_EUNAVAILABLE || rc == MS_EDROPPED ? on_broken(watcher, err) : rc;

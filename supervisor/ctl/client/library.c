@@ -7,7 +7,7 @@
 
 #define LIBRARY "libcurl.so.4"
 
-int client_library_load(struct client_library *out, struct ms_err *err)
+int curl_loader_load(struct curl_loader *out, struct ms_err *err)
 {
     static const char *const names[] = {
 #define LIBRARY_NAME(name) "curl_" #name,
@@ -17,7 +17,7 @@ int client_library_load(struct client_library *out, struct ms_err *err)
     struct ms_err why;
 
     _Static_assert(sizeof(names) == sizeof(*out), "one pointer for each call");
-    if (ms_library_load(LIBRARY, names, sizeof(names) / sizeof(names[0]), out, &why) != MS_OK) {
+    if (ms_dynlib_load(LIBRARY, names, sizeof(names) / sizeof(names[0]), out, &why) != MS_OK) {
         return ms_err_set(err, MS_EIO, 0, "this command needs libcurl: %s", why.text);
     }
     return MS_OK;

@@ -15,13 +15,13 @@
     X(multi_poll) X(multi_remove_handle) X(multi_strerror) X(slist_append) X(slist_free_all)
 // clang-format on
 
-struct client_library {
+struct curl_loader {
 #define CLIENT_LIBRARY_POINTER(name) __typeof__(&curl_##name) name;
     CLIENT_LIBRARY_CALLS(CLIENT_LIBRARY_POINTER)
 #undef CLIENT_LIBRARY_POINTER
 };
 
 /* Loads it for good, if that has not been done. MS_EIO: it is not installed, or too old. */
-int client_library_load(struct client_library *out, struct ms_err *err);
+int curl_loader_load(struct curl_loader *out, struct ms_err *err);
 
 #endif

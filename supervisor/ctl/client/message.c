@@ -115,7 +115,7 @@ json_t *message_put(struct bytes key, struct bytes value, uint64_t lease)
                      "lease", message_number(lease));
 }
 
-json_t *message_is_at(struct bytes key, uint64_t revision)
+json_t *message_compare_revision(struct bytes key, uint64_t revision)
 {
     return json_pack("{so ss so}", "key", message_bytes(key), "target", "MOD", "mod_revision",
                      message_number(revision));
@@ -200,7 +200,7 @@ uint64_t message_revision(const json_t *response)
     return message_get(json_object_get(response, "header"), "revision");
 }
 
-const json_t *message_response(const json_t *response, size_t position, const char *kind)
+const json_t *message_txn_result(const json_t *response, size_t position, const char *kind)
 {
     return json_object_get(json_array_get(json_object_get(response, "responses"), position), kind);
 }

@@ -28,7 +28,7 @@ json_t *message_prefix(struct bytes prefix);
 json_t *message_put(struct bytes key, struct bytes value, uint64_t lease);
 
 /* The comparison "key last changed at this revision"; 0: "there is no such key". */
-json_t *message_is_at(struct bytes key, uint64_t revision);
+json_t *message_compare_revision(struct bytes key, uint64_t revision);
 
 /*
  * An answer, or one message of a stream. On MS_OK *out is the caller's. Else the server's error:
@@ -58,6 +58,6 @@ bool message_is(const json_t *object, const char *name);
 uint64_t message_revision(const json_t *response);
 
 /* What a transaction answers to its operation at this position; borrowed. NULL: nothing such. */
-const json_t *message_response(const json_t *response, size_t position, const char *kind);
+const json_t *message_txn_result(const json_t *response, size_t position, const char *kind);
 
 #endif

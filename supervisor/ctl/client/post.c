@@ -13,18 +13,18 @@
 #define RESPONSE_BYTES_MAX ((size_t)256 << 20)
 
 struct http_client {
-    struct client_library curl;
+    struct curl_loader curl;
     CURLM *multi;
     CURL *easy;
     struct curl_slist *headers;
     bool is_stream;
     bool was_sent;
     bool got_response; /* ever, also in an earlier request */
-    bool is_over;
+    bool is_done;
     CURLcode result; /* once it is over */
     char result_text[CURL_ERROR_SIZE];
     struct ms_err aborted; /* why a callback has ended it */
-    struct spool response;
+    struct buffer response;
 };
 
 #define SET(http_client, option, value) \
@@ -36,7 +36,7 @@ static size_t on_body(char *data, size_t size, size_t count, void *ctx)
     const struct bytes chunk = {data, size * count};
 
     http->got_response = true;
-    return spool_add(&http->response, chunk, &http->aborted) == MS_OK ? chunk.len_bytes : 0;
+    return buffer_add(&http->response, chunk, &http->aborted) == MS_OK ? chunk.len_bytes : 0;
 }
 
 /*
@@ -74,9 +74,9 @@ static bool configure(struct http_client *http, const struct http_client_tls *tl
 
 int http_client_create(const struct http_client_tls *tls, struct http_client **out, struct ms_err *err)
 {
-    struct client_library curl;
+    struct curl_loader curl;
     struct http_client *http;
-    int rc = client_library_load(&curl, err);
+    int rc = curl_loader_load(&curl, err);
 
     if (rc != MS_OK) {
         return rc;
@@ -106,9 +106,9 @@ static void abandon(struct http_client *http)
     http->curl.slist_free_all(http->headers);
     http->headers = NULL;
     http->was_sent = false;
-    http->is_over = false;
+    http->is_done = false;
     http->aborted.status = MS_OK;
-    (void)spool_take_rest(&http->response);
+    (void)buffer_take_rest(&http->response);
 }
 
 void http_client_destroy(struct http_client *http)
@@ -120,7 +120,7 @@ void http_client_destroy(struct http_client *http)
     http->curl.easy_cleanup(http->easy);
     (void)http->curl.multi_cleanup(http->multi);
     http->curl.global_cleanup();
-    spool_fini(&http->response);
+    buffer_fini(&http->response);
     free(http);
 }
 
@@ -165,15 +165,15 @@ static int advance(struct http_client *http, uint64_t wait_ms, int interrupt_fd,
     }
     msg = http->curl.multi_info_read(http->multi, &count);
     if (msg != NULL && msg->msg == CURLMSG_DONE) {
-        http->is_over = true;
+        http->is_done = true;
         http->result = msg->data.result;
     }
     return MS_OK;
 }
 
-static int conclude(struct http_client *http, struct bytes *out, struct ms_err *err)
+static int finish(struct http_client *http, struct bytes *out, struct ms_err *err)
 {
-    const struct bytes rest = spool_take_rest(&http->response);
+    const struct bytes rest = buffer_take_rest(&http->response);
 
     if (http->aborted.status != MS_OK) {
         return ms_err_set(err, http->aborted.status, 0, "%s", http->aborted.text);
@@ -202,11 +202,11 @@ int http_client_receive(struct http_client *http, struct ms_instant until, int i
         const struct ms_instant now = ms_clock_now();
         int rc;
 
-        if (http->is_stream && spool_take_line(&http->response, out)) {
+        if (http->is_stream && buffer_take_line(&http->response, out)) {
             return MS_OK;
         }
-        if (http->is_over) {
-            return conclude(http, out, err);
+        if (http->is_done) {
+            return finish(http, out, err);
         }
         if (is_late) {
             return ms_err_set(err, MS_EAGAIN, 0, "no answer in time");

@@ -15,7 +15,7 @@
 int scan_page(struct client *client, json_t *request, struct page *page, struct ms_err *err)
 {
     const enum client_call kind =
-        message_is(request, "serializable") ? CLIENT_LOCAL : CLIENT_REPEATABLE;
+        message_is(request, "serializable") ? CLIENT_LOCAL : CLIENT_IDEMPOTENT;
     json_t *response = NULL;
     int rc = client_call(client, kind, "kv/range", request, &response, err);
 

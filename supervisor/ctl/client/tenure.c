@@ -22,7 +22,7 @@ static int extend(struct client_lease *lease, struct client *client, const char 
 {
     const struct ms_instant sent_at = ms_clock_now();
     json_t *response = NULL;
-    const int rc = client_call(client, CLIENT_REPEATABLE, path, request, &response, err);
+    const int rc = client_call(client, CLIENT_IDEMPOTENT, path, request, &response, err);
     const uint64_t ttl_s = message_get(response, "TTL");
     const uint64_t quarter_ms = ttl_s * 1000 / 4;
 
@@ -36,14 +36,14 @@ static int extend(struct client_lease *lease, struct client *client, const char 
     lease->ttl_s = ttl_s;
     lease->renew_at = ms_clock_add_ms(sent_at, quarter_ms);
     lease->give_up_at = ms_clock_add_ms(sent_at, 3 * quarter_ms);
-    lease->ends_at = ms_clock_add_ms(sent_at, 4 * quarter_ms);
+    lease->expires_at = ms_clock_add_ms(sent_at, 4 * quarter_ms);
     return MS_OK;
 }
 
 int client_lease_grant(struct client_lease *lease, struct client *client, struct ms_err *err)
 {
     /* The search for a node is not to count against the lease. */
-    int rc = client->is_proven ? MS_OK : client_find_node(client, err);
+    int rc = client->endpoint_verified ? MS_OK : client_find_node(client, err);
 
     if (rc != MS_OK) {
         return rc;
@@ -67,7 +67,7 @@ int client_lease_renew(struct client_lease *lease, struct client *client, struct
 
 int client_lease_revoke(const struct client_lease *lease, struct client *client, struct ms_err *err)
 {
-    int rc = client_call(client, CLIENT_REPEATABLE, "lease/revoke", client_lease_request(lease->id),
+    int rc = client_call(client, CLIENT_IDEMPOTENT, "lease/revoke", client_lease_request(lease->id),
                          NULL, err);
 
     return rc == MS_ENOENT ? MS_OK : rc;
@@ -76,7 +76,7 @@ int client_lease_revoke(const struct client_lease *lease, struct client *client,
 int client_lease_get_ttl(struct client *client, uint64_t id, uint64_t *ttl_s, struct ms_err *err)
 {
     json_t *response = NULL;
-    int rc = client_call(client, CLIENT_REPEATABLE, "lease/timetolive", client_lease_request(id), &response,
+    int rc = client_call(client, CLIENT_IDEMPOTENT, "lease/timetolive", client_lease_request(id), &response,
                          err);
 
     if (rc == MS_OK) {

@@ -14,7 +14,7 @@ struct client_lease {
     uint64_t ttl_s;
     struct ms_instant renew_at;   /* after a quarter of its time */
     struct ms_instant give_up_at; /* after three quarters: the last is for ending the work */
-    struct ms_instant ends_at;
+    struct ms_instant expires_at;
 };
 
 /*

@@ -46,20 +46,20 @@ static int import_line(struct import *import, struct bytes line, struct ms_err *
 
 static int import_lines(struct import *import, int fd, struct ms_err *err)
 {
-    struct spool input = {.limit_bytes = COMMAND_INPUT_BYTES_MAX};
+    struct buffer input = {.limit_bytes = COMMAND_INPUT_BYTES_MAX};
     bool is_at_end = false;
     int rc = MS_OK;
 
     while (rc == MS_OK && !is_at_end) {
         struct bytes line;
 
-        rc = spool_take_line(&input, &line) ? import_line(import, line, err)
-                                            : spool_read(&input, fd, &is_at_end, err);
+        rc = buffer_take_line(&input, &line) ? import_line(import, line, err)
+                                            : buffer_read(&input, fd, &is_at_end, err);
     }
     if (rc == MS_OK) {
-        rc = import_line(import, spool_take_rest(&input), err);
+        rc = import_line(import, buffer_take_rest(&input), err);
     }
-    spool_fini(&input);
+    buffer_fini(&input);
     return rc == MS_OK ? batch_flush(&import->batch, err) : rc;
 }
 

@@ -143,7 +143,7 @@ static int compare(struct mirror *mirror, const char *what, difference_fn *on_di
     return rc;
 }
 
-static int mend(struct mirror *mirror, const struct record *change, struct ms_err *err)
+static int fix_difference(struct mirror *mirror, const struct record *change, struct ms_err *err)
 {
     return apply(mirror, change, 1, err);
 }
@@ -155,7 +155,7 @@ static int copy(struct mirror *mirror, struct ms_err *err)
     batch_fini(&mirror->batch);
     mirror->revision = 0;
     mirror->is_equal = false;
-    rc = compare(mirror, "copying", mend, err);
+    rc = compare(mirror, "copying", fix_difference, err);
     return rc == MS_OK ? batch_flush(&mirror->batch, err) : rc;
 }
 
@@ -242,12 +242,12 @@ static int check_equal(struct mirror *mirror, struct ms_err *err)
  * with. */
 static int follow_once(struct mirror *mirror, struct client_watcher *watcher, struct ms_err *err)
 {
-    const bool has_gathered = mirror->batch.operations != NULL;
-    int rc = client_watcher_next(watcher, ms_clock_add_ms(ms_clock_now(), has_gathered ? 0 : QUIET_MS), err);
+    const bool has_pending = mirror->batch.operations != NULL;
+    int rc = client_watcher_next(watcher, ms_clock_add_ms(ms_clock_now(), has_pending ? 0 : QUIET_MS), err);
 
     if (rc == MS_OK) {
         rc = apply_revisions(mirror, watcher, err);
-    } else if (rc == MS_EAGAIN && has_gathered) {
+    } else if (rc == MS_EAGAIN && has_pending) {
         rc = batch_flush(&mirror->batch, err);
     } else if (rc == MS_EAGAIN) {
         rc = mirror->is_equal ? MS_OK : check_equal(mirror, err);
@@ -259,7 +259,7 @@ static int follow_once(struct mirror *mirror, struct client_watcher *watcher, st
 static int catch_up(struct mirror *mirror, struct client_watcher *watcher, struct ms_err *err)
 {
     const uint64_t timeout_ms = mirror->source.options.timeout_ms;
-    struct ms_instant moved = ms_clock_now();
+    struct ms_instant last_change = ms_clock_now();
     struct page now = {0};
     int rc = count_keys(mirror, &mirror->source, &now, err);
 
@@ -267,8 +267,8 @@ static int catch_up(struct mirror *mirror, struct client_watcher *watcher, struc
     while (rc == MS_OK && mirror->revision < now.revision) {
         rc = follow_once(mirror, watcher, err);
         if (watcher->changes.count > 0) {
-            moved = ms_clock_now();
-        } else if (client_has_passed(ms_clock_add_ms(moved, timeout_ms))) {
+            last_change = ms_clock_now();
+        } else if (client_has_passed(ms_clock_add_ms(last_change, timeout_ms))) {
             mirror->revision = now.revision; /* nothing more comes: verify tells what differs */
         }
     }
@@ -285,7 +285,7 @@ static int follow(struct mirror *mirror, struct ms_err *err)
     if (rc == MS_OK) {
         rc = report(mirror, "copied", err);
     }
-    while (rc == MS_OK && !ctl_signals_came(mirror->signal_fd)) {
+    while (rc == MS_OK && !ctl_signals_pending(mirror->signal_fd)) {
         rc = follow_once(mirror, &watcher, err);
     }
     if (rc == MS_OK) {

@@ -9,7 +9,7 @@
 #include "supervisor/ctl/client/tenure.h"
 
 /* For a key whose lease has ended at the source since: its deletion is on the way. */
-#define ENDED_TTL_S 30
+#define EXPIRED_TTL_S 30
 
 static int schedule(struct lease_mirror *leases, const struct client_lease *lease, struct ms_err *err)
 {
@@ -34,7 +34,7 @@ int lease_mirror_ensure(struct lease_mirror *leases, uint64_t id, const uint64_t
     }
     rc = ttl_s == NULL ? client_lease_get_ttl(leases->source, id, &lease.ttl_s, err) : MS_OK;
     if (rc == MS_OK) {
-        lease.ttl_s = lease.ttl_s != 0 ? lease.ttl_s : ENDED_TTL_S;
+        lease.ttl_s = lease.ttl_s != 0 ? lease.ttl_s : EXPIRED_TTL_S;
         rc = client_lease_grant(&lease, leases->target, err);
     }
     return rc == MS_OK ? schedule(leases, &lease, err) : rc;

@@ -84,7 +84,7 @@ int ctl_watch(struct command_context *ctx, struct ms_err *err)
  */
 struct history {
     struct command_context *ctx;
-    uint64_t floor; /* as far as is known, the revision at which history begins */
+    uint64_t oldest; /* as far as is known, the revision at which history begins */
     uint64_t shown; /* the revision of the last line */
 };
 
@@ -98,10 +98,10 @@ static void show(struct history *history, const struct records *changes)
     }
 }
 
-static int show_floor(struct history *history, struct ms_err *err)
+static int show_oldest(struct history *history, struct ms_err *err)
 {
     json_t *request =
-        message_with(command_context_range(history->ctx, false), "revision", message_number(history->floor));
+        message_with(command_context_range(history->ctx, false), "revision", message_number(history->oldest));
     struct page page = {0};
     int rc = scan_page(&history->ctx->client, request, &page, err);
 
@@ -111,19 +111,19 @@ static int show_floor(struct history *history, struct ms_err *err)
 }
 
 /* MS_EAGAIN: the floor has risen. */
-static int show_since_floor(struct history *history, struct ms_err *err)
+static int show_since_oldest(struct history *history, struct ms_err *err)
 {
     struct client_watcher watcher;
     int rc;
 
-    client_watcher_init(&watcher, &history->ctx->client, command_context_range(history->ctx, false), history->floor);
+    client_watcher_init(&watcher, &history->ctx->client, command_context_range(history->ctx, false), history->oldest);
     watcher.request_progress = true;
     do {
         rc = client_watcher_next(&watcher, CLIENT_NEVER, err);
         show(history, &watcher.changes);
     } while (watcher.changes.count > 0);
-    if (rc == MS_ECOMPACTED && watcher.compact_revision > history->floor) {
-        history->floor = watcher.compact_revision;
+    if (rc == MS_ECOMPACTED && watcher.compact_revision > history->oldest) {
+        history->oldest = watcher.compact_revision;
         rc = MS_EAGAIN;
     }
     client_watcher_fini(&watcher);
@@ -132,18 +132,18 @@ static int show_since_floor(struct history *history, struct ms_err *err)
 
 int ctl_history(struct command_context *ctx, struct ms_err *err)
 {
-    struct history history = {.ctx = ctx, .floor = 1};
+    struct history history = {.ctx = ctx, .oldest = 1};
     int rc;
 
     do {
-        rc = show_floor(&history, err);
+        rc = show_oldest(&history, err);
         if (rc == MS_OK) {
-            rc = show_since_floor(&history, err);
+            rc = show_since_oldest(&history, err);
         }
     } while (rc == MS_EAGAIN);
     if (rc == MS_OK && history.shown == 0) {
         rc = ms_err_set(err, MS_ENOENT, 0, "no key %s since revision %" PRIu64,
-                        ctx->arguments->operands[0], history.floor);
+                        ctx->arguments->operands[0], history.oldest);
     }
     return rc;
 }

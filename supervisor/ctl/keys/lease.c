@@ -50,7 +50,7 @@ int ctl_lease_keep_alive(struct command_context *ctx, struct ms_err *err)
     if (arguments_has(ctx->arguments, OPTION_ONCE)) {
         return rc;
     }
-    while (rc == MS_OK || (rc == MS_EUNAVAILABLE && !client_has_passed(lease.ends_at))) {
+    while (rc == MS_OK || (rc == MS_EUNAVAILABLE && !client_has_passed(lease.expires_at))) {
         rc = client_pause(&ctx->client, lease.renew_at, err);
         if (rc == MS_OK) {
             rc = client_lease_renew(&lease, &ctx->client, err);
@@ -64,7 +64,7 @@ static int show_lease(struct command_context *ctx, uint64_t id, bool with_keys, 
     json_t *request = message_with(client_lease_request(id), "keys", json_boolean(with_keys));
     json_t *response = NULL;
     int rc =
-        client_call(&ctx->client, CLIENT_REPEATABLE, "lease/timetolive", request, &response, err);
+        client_call(&ctx->client, CLIENT_IDEMPOTENT, "lease/timetolive", request, &response, err);
     const struct client_lease lease = {.id = id, .ttl_s = message_get(response, "grantedTTL")};
     struct records keys = {0};
 
@@ -101,7 +101,7 @@ int ctl_lease_list(struct command_context *ctx, struct ms_err *err)
 {
     json_t *response = NULL;
     int rc =
-        client_call(&ctx->client, CLIENT_REPEATABLE, "lease/leases", json_object(), &response, err);
+        client_call(&ctx->client, CLIENT_IDEMPOTENT, "lease/leases", json_object(), &response, err);
     const json_t *leases = json_object_get(response, "leases");
 
     for (size_t i = 0; rc == MS_OK && i < json_array_size(leases); i++) {

@@ -22,17 +22,17 @@
 
 /* ---- holding --------------------------------------------------------------------------------- */
 
-static int wait_for_turn(struct command_context *ctx, struct claim *claim, struct ms_err *err)
+static int acquire(struct command_context *ctx, struct client_mutex *mutex, struct ms_err *err)
 {
     const struct arguments *arguments = ctx->arguments;
     const struct ms_instant until =
         arguments_has(arguments, OPTION_WAIT)
             ? ms_clock_add_ms(ms_clock_now(), arguments->number[OPTION_WAIT] * 1000)
             : CLIENT_NEVER;
-    int rc = claim_enter(claim, bytes_of(arguments->operands[1]), err);
+    int rc = client_mutex_enqueue(mutex, bytes_of(arguments->operands[1]), err);
 
-    while (rc == MS_OK && !claim->is_first) {
-        rc = claim_tend(claim, until, err);
+    while (rc == MS_OK && !mutex->is_holder) {
+        rc = client_mutex_poll(mutex, until, err);
         progress_show(&ctx->progress, "waiting for the holder", 0, 0);
     }
     progress_end(&ctx->progress);
@@ -41,51 +41,51 @@ static int wait_for_turn(struct command_context *ctx, struct claim *claim, struc
 }
 
 /* MS_OK: a signal has come, and *number is which. */
-static int hold_until_signal(struct claim *claim, int *number, struct ms_err *err)
+static int hold_until_signal(struct client_mutex *mutex, int *number, struct ms_err *err)
 {
     int rc;
 
     do {
-        rc = claim_tend(claim, CLIENT_NEVER, err);
+        rc = client_mutex_poll(mutex, CLIENT_NEVER, err);
     } while (rc == MS_OK);
-    *number = ctl_signals_read(claim->client->interrupt_fd);
+    *number = ctl_signals_read(mutex->client->interrupt_fd);
     return rc == MS_EINTR ? MS_OK : rc;
 }
 
-static int hold_alone(struct command_context *ctx, struct claim *claim, struct ms_err *err)
+static int hold_without_program(struct command_context *ctx, struct client_mutex *mutex, struct ms_err *err)
 {
     const struct record own = {
-        .key = bytes_of(claim->key), .mod_revision = claim->revision, .lease = claim->lease.id};
+        .key = bytes_of(mutex->key), .mod_revision = mutex->revision, .lease = mutex->lease.id};
     int number;
     int rc;
 
     if (ctx->output.format == OUTPUT_JSON) {
         output_row(&ctx->output, &own, false);
     } else {
-        (void)puts(claim->key);
+        (void)puts(mutex->key);
     }
     rc = output_flush(&ctx->output, err);
-    return rc == MS_OK ? hold_until_signal(claim, &number, err) : rc;
+    return rc == MS_OK ? hold_until_signal(mutex, &number, err) : rc;
 }
 
-static void stop_program(const struct claim *claim, const struct child *child)
+static void stop_program(const struct client_mutex *mutex, const struct child *child)
 {
     child_signal(child, SIGTERM);
-    while (!child_has_ended(child) &&
-           client_pause(claim->client, claim->lease.ends_at, NULL) == MS_EINTR) {
-        (void)ctl_signals_read(claim->client->interrupt_fd);
+    while (!child_has_exited(child) &&
+           client_pause(mutex->client, mutex->lease.expires_at, NULL) == MS_EINTR) {
+        (void)ctl_signals_read(mutex->client->interrupt_fd);
     }
     child_signal(child, SIGKILL); /* also for what is left of its group */
 }
 
-static int hold_for_program(struct command_context *ctx, struct claim *claim, struct ms_err *err)
+static int hold_for_program(struct command_context *ctx, struct client_mutex *mutex, struct ms_err *err)
 {
     const struct child_options options = {
         .argv = ctx->arguments->program,
         .event = ctx->arguments->syntax->name,
-        .key = claim->key,
-        .revision = claim->revision,
-        .leads_group = isatty(STDIN_FILENO) != 1, /* only our group may read the terminal */
+        .key = mutex->key,
+        .revision = mutex->revision,
+        .new_process_group = isatty(STDIN_FILENO) != 1, /* only our group may read the terminal */
     };
     struct child child;
     int reaped;
@@ -97,19 +97,19 @@ static int hold_for_program(struct command_context *ctx, struct claim *claim, st
     if (rc != MS_OK) {
         return rc;
     }
-    while (rc == MS_OK && !child_has_ended(&child)) {
+    while (rc == MS_OK && !child_has_exited(&child)) {
         int number;
 
-        rc = hold_until_signal(claim, &number, err);
+        rc = hold_until_signal(mutex, &number, err);
         if (rc != MS_OK) {
-            stop_program(claim, &child);
+            stop_program(mutex, &child);
         } else if (number != SIGCHLD) {
             child_signal(&child, number);
         }
     }
     /* This process may have been stopped, and the program have run on without the lock. */
-    if (rc == MS_OK && client_has_passed(claim->lease.ends_at)) {
-        rc = ms_err_set(err, MS_EPEER, 0, "lost %s: its lease has run out", claim->key);
+    if (rc == MS_OK && client_has_passed(mutex->lease.expires_at)) {
+        rc = ms_err_set(err, MS_EPEER, 0, "lost %s: its lease has run out", mutex->key);
     }
     reaped = child_reap(&child, rc == MS_OK ? err : NULL);
     ctx->exit_status = child.status;
@@ -120,7 +120,7 @@ static int contend(struct command_context *ctx, const char *prefix, struct ms_er
 {
     const struct arguments *arguments = ctx->arguments;
     struct client *client = &ctx->client;
-    struct claim claim = {
+    struct client_mutex mutex = {
         .client = client,
         .prefix = prefix,
         .lease.ttl_s =
@@ -130,18 +130,18 @@ static int contend(struct command_context *ctx, const char *prefix, struct ms_er
     int rc = ctl_signals_open(&client->interrupt_fd, err);
 
     if (rc == MS_OK) {
-        rc = wait_for_turn(ctx, &claim, err);
+        rc = acquire(ctx, &mutex, err);
     }
     if (rc == MS_EINTR) {
         ctx->exit_status = EXIT_OF_SIGNAL(ctl_signals_read(client->interrupt_fd));
         rc = MS_OK;
     } else if (rc == MS_OK) {
-        rc = arguments->program != NULL ? hold_for_program(ctx, &claim, err)
-                                        : hold_alone(ctx, &claim, err);
+        rc = arguments->program != NULL ? hold_for_program(ctx, &mutex, err)
+                                        : hold_without_program(ctx, &mutex, err);
     }
     ms_file_close(client->interrupt_fd);
     client->interrupt_fd = -1;
-    if (claim_release(&claim, &why) != MS_OK && rc != MS_EPEER) {
+    if (client_mutex_release(&mutex, &why) != MS_OK && rc != MS_EPEER) {
         (void)fprintf(stderr, "warning: not released before its lease ends: %s\n", why.text);
     }
     return rc;
@@ -169,7 +169,7 @@ static int observe(struct command_context *ctx, const char *prefix, struct ms_er
     int rc;
 
     do {
-        rc = claim_read_holder(&ctx->client, prefix, &page, err);
+        rc = client_mutex_read_holder(&ctx->client, prefix, &page, err);
         if (rc == MS_OK && page.records.count > 0 && page.records.at[0].mod_revision != shown) {
             shown = page.records.at[0].mod_revision;
             output_value(&ctx->output, &page.records.at[0]);

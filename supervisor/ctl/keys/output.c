@@ -33,13 +33,13 @@ void output_init(struct output *output, enum output_format format)
     (void)setlocale(LC_CTYPE, "C.UTF-8"); /* without it, columns are ragged at worst */
     *output = (struct output){.format = format,
                               .is_terminal = is_terminal,
-                              .has_colours = is_terminal && !wants_plain,
+                              .has_colors = is_terminal && !wants_plain,
                               .key_width = strlen("KEY")};
 }
 
-static const char *colour(const struct output *output, const char *sequence)
+static const char *color(const struct output *output, const char *sequence)
 {
-    return output->has_colours ? sequence : "";
+    return output->has_colors ? sequence : "";
 }
 
 static void print_bytes(struct bytes bytes, const char *end)
@@ -61,8 +61,8 @@ static void print_cell(const struct output *output, struct bytes value)
     (void)fputs("  ", stdout);
     (void)quote_print(stdout, shown);
     if (shown.len_bytes < value.len_bytes) {
-        (void)printf("%s ... (%zu bytes)%s", colour(output, FAINT), value.len_bytes,
-                     colour(output, PLAIN));
+        (void)printf("%s ... (%zu bytes)%s", color(output, FAINT), value.len_bytes,
+                     color(output, PLAIN));
     }
 }
 
@@ -82,15 +82,15 @@ void output_fields(struct output *output, json_t *fields)
         return;
     }
     for (void *at = json_object_iter(fields); at != NULL; at = json_object_iter_next(fields, at)) {
-        const json_t *fact = json_object_iter_value(at);
+        const json_t *field = json_object_iter_value(at);
 
         if (output->format == OUTPUT_TABLE) {
             (void)printf("%s%s ", separator, json_object_iter_key(at));
         }
-        if (json_is_string(fact)) {
-            (void)fputs(json_string_value(fact), stdout);
+        if (json_is_string(field)) {
+            (void)fputs(json_string_value(field), stdout);
         } else {
-            (void)printf("%" JSON_INTEGER_FORMAT, json_integer_value(fact));
+            (void)printf("%" JSON_INTEGER_FORMAT, json_integer_value(field));
         }
         if (output->format == OUTPUT_RAW) {
             break;
@@ -140,8 +140,8 @@ static void print_table_row(struct output *output, const struct record *record, 
     size_t width;
 
     if (!output->has_heading) {
-        (void)printf("%s%-*s  REVISION%s%s\n", colour(output, BOLD), (int)output->key_width, "KEY",
-                     with_value ? "  VALUE" : "", colour(output, PLAIN));
+        (void)printf("%s%-*s  REVISION%s%s\n", color(output, BOLD), (int)output->key_width, "KEY",
+                     with_value ? "  VALUE" : "", color(output, PLAIN));
         output->has_heading = true;
     }
     width = quote_print(stdout, record->key);
@@ -183,7 +183,7 @@ void output_change(struct output *output, const struct record *change)
         break;
     case OUTPUT_TABLE:
         (void)printf("%8" PRIu64 "  %s%-6s%s  ", change->mod_revision,
-                     colour(output, is_put ? GREEN : RED), event, colour(output, PLAIN));
+                     color(output, is_put ? GREEN : RED), event, color(output, PLAIN));
         (void)quote_print(stdout, change->key);
         if (is_put) {
             print_cell(output, change->value);

@@ -20,7 +20,7 @@ enum output_format {
 struct output {
     enum output_format format;
     bool is_terminal;
-    bool has_colours;
+    bool has_colors;
     bool has_failed;
     bool has_heading;
     size_t key_width;

@@ -20,21 +20,21 @@ struct line {
 };
 
 /* A word of the script and the API's for it. A table ends in a row without one. */
-struct term {
+struct keyword {
     const char *token;
     const char *name;
     const char *operand; /* of a target: the member that it is compared with */
     bool is_prefix;      /* of an operation */
 };
 
-static const struct term parts[] = {
+static const struct keyword parts[] = {
     {"if", .name = "compare"},
     {"then", .name = "success"},
     {"else", .name = "failure"},
     {0},
 };
 
-static const struct term targets[] = {
+static const struct keyword targets[] = {
     {"value", "VALUE", .operand = "value"},
     {"version", "VERSION", .operand = "version"},
     {"create", "CREATE", .operand = "create_revision"},
@@ -43,7 +43,7 @@ static const struct term targets[] = {
     {0},
 };
 
-static const struct term relations[] = {
+static const struct keyword relations[] = {
     {"=", .name = "EQUAL"},
     {"!=", .name = "NOT_EQUAL"},
     {"<", .name = "LESS"},
@@ -51,7 +51,7 @@ static const struct term relations[] = {
     {0},
 };
 
-static const struct term operations[] = {
+static const struct keyword operations[] = {
     {"get", "request_range", .is_prefix = false},
     {"list", "request_range", .is_prefix = true},
     {"del", "request_delete_range", .is_prefix = false},
@@ -64,7 +64,7 @@ static bool token_is(const struct line *line, size_t position, const char *token
     return position < line->count && bytes_compare(line->tokens[position], bytes_of(token)) == 0;
 }
 
-static const struct term *find(const struct line *line, size_t position, const struct term *table)
+static const struct keyword *find(const struct line *line, size_t position, const struct keyword *table)
 {
     while (table->token != NULL && !token_is(line, position, table->token)) {
         table++;
@@ -95,8 +95,8 @@ static bool parse_operand(const struct line *line, json_t **out)
 
 static int parse_condition(const struct line *line, json_t **out, struct ms_err *err)
 {
-    const struct term *target = find(line, 1, targets);
-    const struct term *relation = find(line, 3, relations);
+    const struct keyword *target = find(line, 1, targets);
+    const struct keyword *relation = find(line, 3, relations);
     json_t *operand;
 
     if (line->count != 5 || target == NULL || relation == NULL || !parse_operand(line, &operand)) {
@@ -110,7 +110,7 @@ static int parse_condition(const struct line *line, json_t **out, struct ms_err 
 
 static int parse_operation(const struct line *line, json_t **out, struct ms_err *err)
 {
-    const struct term *operation = find(line, 1, operations);
+    const struct keyword *operation = find(line, 1, operations);
     const struct bytes key = line->tokens[2];
     uint64_t lease = 0;
 
@@ -148,7 +148,7 @@ static bool split(struct bytes text, char *buf, struct line *line)
 
 static int add_line(json_t *request, const struct line *line, struct ms_err *err)
 {
-    const struct term *part = find(line, 0, parts);
+    const struct keyword *part = find(line, 0, parts);
     json_t *item = NULL;
     json_t *list;
     int rc;
@@ -194,7 +194,7 @@ static int add_lines(json_t *request, struct bytes text, char *buf, struct ms_er
     return is_empty ? ms_err_set(err, MS_EUSAGE, 0, "the transaction is empty") : MS_OK;
 }
 
-int script_parse(struct bytes text, json_t **request, struct ms_err *err)
+int txn_parser_parse(struct bytes text, json_t **request, struct ms_err *err)
 {
     json_t *made = json_pack("{s[] s[] s[]}", "compare", "success", "failure");
     char *buf = malloc(text.len_bytes + 1);

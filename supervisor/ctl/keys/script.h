@@ -13,6 +13,6 @@
 #include "supervisor/ctl/client/bytes.h"
 
 /* On MS_OK *request is the caller's. MS_EUSAGE names the line; MS_ENOMEM. */
-int script_parse(struct bytes text, json_t **request, struct ms_err *err);
+int txn_parser_parse(struct bytes text, json_t **request, struct ms_err *err);
 
 #endif

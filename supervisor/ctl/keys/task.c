@@ -97,17 +97,17 @@ json_t *command_context_range(const struct command_context *ctx, bool is_prefix)
     return request;
 }
 
-int command_context_read_input(struct spool *input, struct ms_err *err)
+int command_context_read_input(struct buffer *input, struct ms_err *err)
 {
     bool is_at_end = false;
     int rc = MS_OK;
 
-    *input = (struct spool){.limit_bytes = COMMAND_INPUT_BYTES_MAX};
+    *input = (struct buffer){.limit_bytes = COMMAND_INPUT_BYTES_MAX};
     if (isatty(STDIN_FILENO) == 1) {
         (void)fputs("reading standard input; end it with Ctrl-D\n", stderr);
     }
     while (rc == MS_OK && !is_at_end) {
-        rc = spool_read(input, STDIN_FILENO, &is_at_end, err);
+        rc = buffer_read(input, STDIN_FILENO, &is_at_end, err);
     }
     return rc;
 }
@@ -131,7 +131,7 @@ int command_context_write(struct command_context *ctx, json_t *operation, json_t
 
     if (revision != 0 || arguments_has(arguments, OPTION_IF_ABSENT)) {
         request = message_with(request, "compare",
-                               json_pack("[o]", message_is_at(bytes_of(key), revision)));
+                               json_pack("[o]", message_compare_revision(bytes_of(key), revision)));
     }
     rc = client_call(&ctx->client, CLIENT_ONCE, "kv/txn", request, response, err);
     if (rc != MS_OK || message_is(*response, "succeeded")) {

@@ -30,7 +30,7 @@ int command_context_run(data_command_fn *command, const struct arguments *argume
 json_t *command_context_range(const struct command_context *ctx, bool is_prefix);
 
 /* Reads standard input to its end into *input, which is the caller's also after an error. */
-int command_context_read_input(struct spool *input, struct ms_err *err);
+int command_context_read_input(struct buffer *input, struct ms_err *err);
 
 /* A lease's id from the command line. MS_EUSAGE. */
 int command_context_parse_lease(const char *text, uint64_t *out, struct ms_err *err);

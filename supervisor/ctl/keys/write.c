@@ -52,7 +52,7 @@ int ctl_put(struct command_context *ctx, struct ms_err *err)
 {
     const struct arguments *arguments = ctx->arguments;
     struct bytes value = bytes_of(arguments->operands[1]);
-    struct spool input = {0};
+    struct buffer input = {0};
     uint64_t lease = 0;
     int rc = MS_OK;
 
@@ -61,13 +61,13 @@ int ctl_put(struct command_context *ctx, struct ms_err *err)
     }
     if (rc == MS_OK && arguments->operands[1] == NULL) {
         rc = command_context_read_input(&input, err);
-        value = spool_take_rest(&input);
+        value = buffer_take_rest(&input);
     }
     if (rc == MS_OK) {
         rc = arguments_has(arguments, OPTION_TTL) ? put_with_new_lease(ctx, value, err)
                                                   : put(ctx, value, lease, err);
     }
-    spool_fini(&input);
+    buffer_fini(&input);
     return rc;
 }
 
@@ -86,7 +86,7 @@ int ctl_del(struct command_context *ctx, struct ms_err *err)
     }
     rc = command_context_write(ctx, json_pack("{so}", "request_delete_range", command_context_range(ctx, false)),
                     &response, err);
-    deleted = message_get(message_response(response, 0, "response_delete_range"), "deleted");
+    deleted = message_get(message_txn_result(response, 0, "response_delete_range"), "deleted");
     if (rc == MS_OK && deleted == 0 && !arguments_has(ctx->arguments, OPTION_PREFIX)) {
         rc = ms_err_set(err, MS_ENOENT, 0, "no key %s", key);
     }
@@ -107,7 +107,7 @@ static int print_reads(struct command_context *ctx, const json_t *response, stru
     int rc = MS_OK;
 
     for (size_t i = 0; rc == MS_OK && i < count; i++) {
-        rc = records_decode(&found, message_response(response, i, "response_range"), err);
+        rc = records_decode(&found, message_txn_result(response, i, "response_range"), err);
         output_fit(&ctx->output, &found);
         for (size_t j = 0; j < found.count; j++) {
             output_row(&ctx->output, &found.at[j], true);
@@ -121,11 +121,11 @@ int ctl_txn(struct command_context *ctx, struct ms_err *err)
 {
     json_t *request = NULL;
     json_t *response = NULL;
-    struct spool input;
+    struct buffer input;
     int rc = command_context_read_input(&input, err);
 
     if (rc == MS_OK) {
-        rc = script_parse(spool_take_rest(&input), &request, err);
+        rc = txn_parser_parse(buffer_take_rest(&input), &request, err);
     }
     if (rc == MS_OK) {
         rc = client_call(&ctx->client, CLIENT_ONCE, "kv/txn", request, &response, err);
@@ -140,6 +140,6 @@ int ctl_txn(struct command_context *ctx, struct ms_err *err)
         rc = ms_err_set(err, MS_EBUSY, 0, "a condition does not hold");
     }
     json_decref(response);
-    spool_fini(&input);
+    buffer_fini(&input);
     return rc;
 }

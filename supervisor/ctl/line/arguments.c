@@ -53,7 +53,7 @@ static int add_option(struct arguments *arguments, char *const argv[], int *at, 
     if (id == OPTION_END) {
         return ms_err_set(err, MS_EUSAGE, 0, "unknown option %.64s", argv[*at]);
     }
-    wants_value = options_row(id)->shape[0] != '\0';
+    wants_value = options_row(id)->metavar[0] != '\0';
     if (wants_value && value == NULL) {
         value = argv[++*at];
     }
@@ -85,7 +85,7 @@ int arguments_read(struct arguments *arguments, int argc, char *const argv[], st
 
 static bool find_choice(const struct option_row *row, const char *text, uint64_t *position)
 {
-    const char *choice = row->shape;
+    const char *choice = row->metavar;
 
     for (*position = 0; *choice != '\0'; ++*position) {
         const size_t choice_bytes = strcspn(choice, "|");
@@ -103,7 +103,7 @@ static int bind_option(struct arguments *arguments, enum option_id id, struct ms
     const struct option_row *row = options_row(id);
     const char *inherited = row->variable != NULL ? getenv(row->variable) : NULL;
     const char *source = row->flag;
-    const char *text = row->fallback;
+    const char *text = row->default_value;
     uint64_t *number = &arguments->number[id];
 
     if (arguments_has(arguments, id)) {
@@ -120,8 +120,8 @@ static int bind_option(struct arguments *arguments, enum option_id id, struct ms
                           "%s is a number from %" PRIu64 " to %" PRIu64 ", not \"%.64s\"", source,
                           row->min, row->max, text);
     }
-    if (text != NULL && strchr(row->shape, '|') != NULL && !find_choice(row, text, number)) {
-        return ms_err_set(err, MS_EUSAGE, 0, "%s is one of %s, not \"%.64s\"", source, row->shape,
+    if (text != NULL && strchr(row->metavar, '|') != NULL && !find_choice(row, text, number)) {
+        return ms_err_set(err, MS_EUSAGE, 0, "%s is one of %s, not \"%.64s\"", source, row->metavar,
                           text);
     }
     return arguments_has(arguments, id) ? arguments_forbid(arguments, row->excludes, row->flag, err)
@@ -131,7 +131,7 @@ static int bind_option(struct arguments *arguments, enum option_id id, struct ms
 static int bind_operands(struct arguments *arguments, struct ms_err *err)
 {
     const struct syntax *syntax = arguments->syntax;
-    const size_t name_count = syntax->verb != NULL && arguments->positional_count > 1 ? 2 : 1;
+    const size_t name_count = syntax->subcommand != NULL && arguments->positional_count > 1 ? 2 : 1;
 
     if (arguments->program != NULL && !syntax->takes_program) {
         for (char *const *arg = arguments->program; *arg != NULL; arg++) {

@@ -17,7 +17,7 @@
 /* How a command is written. */
 struct syntax {
     const char *name;
-    const char *verb; /* its second word, or NULL */
+    const char *subcommand; /* its second word, or NULL */
     size_t operands_min;
     size_t operands_max;
     const char *usage;

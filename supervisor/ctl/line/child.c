@@ -40,7 +40,7 @@ static bool set_variables(const struct child_options *options)
 static _Noreturn void become_program(const struct child_options *options, pid_t parent)
 {
     sigset_t none;
-    int why;
+    int saved_errno;
 
     /* Undoes ctl_signals_open. None of these fails with such arguments. */
     (void)sigemptyset(&none);
@@ -48,13 +48,13 @@ static _Noreturn void become_program(const struct child_options *options, pid_t 
     (void)signal(SIGPIPE, SIG_DFL);
     (void)signal(SIGXFSZ, SIG_DFL);
     if (prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent &&
-        (!options->leads_group || setpgid(0, 0) == 0) &&
+        (!options->new_process_group || setpgid(0, 0) == 0) &&
         (options->input == NULL || set_input(options)) && set_variables(options)) {
         (void)execvp(options->argv[0], options->argv);
     }
-    why = errno;
-    (void)dprintf(STDERR_FILENO, "error: run %s: %s\n", options->argv[0], strerror(why));
-    _exit(why == ENOENT ? EXIT_NO_PROGRAM : EXIT_CANNOT_EXECUTE);
+    saved_errno = errno;
+    (void)dprintf(STDERR_FILENO, "error: run %s: %s\n", options->argv[0], strerror(saved_errno));
+    _exit(saved_errno == ENOENT ? EXIT_NO_PROGRAM : EXIT_CANNOT_EXECUTE);
 }
 
 int child_start(struct child *child, const struct child_options *options, struct ms_err *err)
@@ -70,22 +70,22 @@ int child_start(struct child *child, const struct child_options *options, struct
     if (pid == 0) {
         become_program(options, parent);
     }
-    if (options->leads_group) {
+    if (options->new_process_group) {
         (void)setpgid(pid, pid); /* fails only when the child was quicker to do it */
     }
-    *child = (struct child){.pid = pid, .addressee = options->leads_group ? -pid : pid};
+    *child = (struct child){.pid = pid, .kill_target = options->new_process_group ? -pid : pid};
     return MS_OK;
 }
 
 void child_signal(const struct child *child, int number)
 {
     assert(child->pid > 0);
-    if (kill(child->addressee, number) != 0 && errno != ESRCH) {
+    if (kill(child->kill_target, number) != 0 && errno != ESRCH) {
         (void)fprintf(stderr, "warning: signal process %d: %s\n", child->pid, strerror(errno));
     }
 }
 
-bool child_has_ended(const struct child *child)
+bool child_has_exited(const struct child *child)
 {
     siginfo_t info = {0};
 

@@ -18,13 +18,13 @@ struct child_options {
     uint64_t revision;
     const void *input; /* its standard input; NULL: ours */
     size_t input_bytes;
-    bool leads_group; /* of its own, so that signals reach what it starts */
+    bool new_process_group; /* of its own, so that signals reach what it starts */
 };
 
 /* All zero: none was started. */
 struct child {
     pid_t pid;       /* 0 once it is reaped */
-    pid_t addressee; /* for kill() */
+    pid_t kill_target; /* for kill() */
     int status;      /* once it is reaped, as a shell has it */
 };
 
@@ -35,7 +35,7 @@ int child_start(struct child *child, const struct child_options *options, struct
 void child_signal(const struct child *child, int number);
 
 /* Whether it has ended. It is not reaped, so that its group can still be signalled. */
-bool child_has_ended(const struct child *child);
+bool child_has_exited(const struct child *child);
 
 /* Waits for its end, and sets status. */
 int child_reap(struct child *child, struct ms_err *err);

@@ -16,7 +16,7 @@
 #define SERVICE_CONFIG "/etc/metastore/metastore.ini"
 #define SERVICE_SOCKET "/run/metastore/admin.sock"
 
-static bool means_service(void)
+static bool default_is_service(void)
 {
     return access(DEFAULT_SOCKET, F_OK) != 0 && access(SERVICE_CONFIG, F_OK) == 0;
 }
@@ -26,11 +26,11 @@ const char *local_socket(const struct arguments *arguments)
     if (arguments->text[OPTION_SOCKET] != NULL) {
         return arguments->text[OPTION_SOCKET];
     }
-    return means_service() ? SERVICE_SOCKET : DEFAULT_SOCKET;
+    return default_is_service() ? SERVICE_SOCKET : DEFAULT_SOCKET;
 }
 
 /* An address at which a node that listens there is reached. */
-static const char *reachable(const char *listen)
+static const char *connect_address(const char *listen)
 {
     if (strcmp(listen, "0.0.0.0") == 0) {
         return "127.0.0.1";
@@ -45,13 +45,13 @@ int local_endpoints(char dst[static LOCAL_ENDPOINTS_BYTES], struct ms_err *err)
     struct ms_config config;
     struct ms_err why;
 
-    if (ms_config_load(means_service() ? 2 : 1, argv, NULL, &config, &action, &why) != MS_OK) {
+    if (ms_config_load(default_is_service() ? 2 : 1, argv, NULL, &config, &action, &why) != MS_OK) {
         return ms_err_set(err, MS_EIO, 0, "%s; name a node with --endpoints", why.text);
     }
     if (config.advertise[0] != '\0') {
         (void)snprintf(dst, LOCAL_ENDPOINTS_BYTES, "%s", config.advertise);
     } else {
-        const char *host = reachable(config.listen);
+        const char *host = connect_address(config.listen);
         const bool needs_brackets = host[0] != '[' && strchr(host, ':') != NULL;
 
         (void)snprintf(dst, LOCAL_ENDPOINTS_BYTES,

@@ -73,11 +73,11 @@ _Static_assert(OPTION_END <= 64, "a bit for each option");
 
 struct option_row {
     const char *flag;     /* with its dashes */
-    const char *shape;    /* of its value; "": it has none; "a|b": one of these words */
+    const char *metavar;    /* of its value; "": it has none; "a|b": one of these words */
     const char *help;     /* NULL: only the usage of its command tells of it */
     char letter;          /* the short form, or 0 */
     const char *variable; /* in the environment, or NULL */
-    const char *fallback; /* the default, or NULL */
+    const char *default_value; /* the default, or NULL */
     uint64_t min;
     uint64_t max;      /* 0: the value is no number */
     uint64_t excludes; /* options that contradict it */

@@ -54,7 +54,7 @@ int ctl_signals_read(int fd)
     return read(fd, &info, sizeof(info)) == sizeof(info) ? (int)info.ssi_signo : 0;
 }
 
-bool ctl_signals_came(int fd)
+bool ctl_signals_pending(int fd)
 {
     struct pollfd pfd = {.fd = fd, .events = POLLIN};
 

@@ -18,7 +18,7 @@ int ctl_signals_open(int *out_fd, struct ms_err *err);
 int ctl_signals_add_child(int fd, struct ms_err *err);
 
 /* Whether one is pending; it stays so. */
-bool ctl_signals_came(int fd);
+bool ctl_signals_pending(int fd);
 
 /* Consumes a pending signal and returns its number; 0 if there is none. Never blocks. */
 int ctl_signals_read(int fd);

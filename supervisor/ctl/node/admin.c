@@ -141,7 +141,7 @@ int ctl_admin(const struct arguments *arguments)
     }
     /* The next command may need its data dir or its ports. The node has deadlines for its stop. */
     if (strcmp(arguments->positional[0], "stop") == 0 && node != 0) {
-        (void)process_ends_within(node, -1);
+        (void)process_exits_within(node, -1);
     }
     return MS_EXIT_OK;
 }

@@ -40,12 +40,12 @@ struct response {
 
 static void keep_descriptor(struct response *response, const struct msghdr *message)
 {
-    const struct cmsghdr *part = CMSG_FIRSTHDR(message);
+    const struct cmsghdr *cmsg = CMSG_FIRSTHDR(message);
 
-    if (part != NULL && part->cmsg_level == SOL_SOCKET && part->cmsg_type == SCM_RIGHTS &&
-        part->cmsg_len == CMSG_LEN(sizeof(int))) {
+    if (cmsg != NULL && cmsg->cmsg_level == SOL_SOCKET && cmsg->cmsg_type == SCM_RIGHTS &&
+        cmsg->cmsg_len == CMSG_LEN(sizeof(int))) {
         ms_file_close(response->fd);
-        memcpy(&response->fd, CMSG_DATA(part), sizeof(int));
+        memcpy(&response->fd, CMSG_DATA(cmsg), sizeof(int));
     }
 }
 
@@ -118,19 +118,19 @@ struct writing {
     uint64_t total_bytes;
 };
 
-static bool go_on(void *ctx, uint64_t done_bytes)
+static bool should_continue(void *ctx, uint64_t done_bytes)
 {
     struct writing *writing = ctx;
 
     progress_show(&writing->progress, "writing", done_bytes, writing->total_bytes);
-    return !ctl_signals_came(writing->signal_fd);
+    return !ctl_signals_pending(writing->signal_fd);
 }
 
 static int write_backup(const struct arguments *arguments, int signal_fd,
                         const struct response *response, const json_t *info, struct ms_err *err)
 {
     struct writing writing = {.signal_fd = signal_fd};
-    const struct backup_file_progress progress = {.go_on = go_on, .ctx = &writing};
+    const struct backup_file_progress progress = {.should_continue = should_continue, .ctx = &writing};
     const json_t *bytes = json_object_get(info, "bytes");
     int rc;
 
@@ -144,7 +144,7 @@ static int write_backup(const struct arguments *arguments, int signal_fd,
     return rc;
 }
 
-static json_int_t fact(const json_t *info, const char *name)
+static json_int_t get_integer(const json_t *info, const char *name)
 {
     return json_integer_value(json_object_get(info, name));
 }
@@ -160,8 +160,8 @@ static int report(const struct arguments *arguments, json_t *info, struct ms_err
     } else {
         done = printf("%s: index %" JSON_INTEGER_FORMAT ", term %" JSON_INTEGER_FORMAT
                       ", revision %" JSON_INTEGER_FORMAT ", %" JSON_INTEGER_FORMAT " bytes\n",
-                      arguments->operands[0], fact(info, "index"), fact(info, "term"),
-                      fact(info, "revision"), fact(info, "bytes"));
+                      arguments->operands[0], get_integer(info, "index"), get_integer(info, "term"),
+                      get_integer(info, "revision"), get_integer(info, "bytes"));
     }
     if (done < 0 || fflush(stdout) != 0) {
         return ms_err_set(err, MS_EIO, errno, "the backup is written, but not the answer");

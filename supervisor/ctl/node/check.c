@@ -27,7 +27,7 @@
 
 #define ROW "%-10s %-52s %-9s %s\n"
 
-struct checking {
+struct check {
     bool json;
     bool corrupt;
     int signal_fd;
@@ -56,34 +56,34 @@ static const char *state_name(uint32_t state)
 }
 
 /* Appends item (stolen); NULL: there was no memory for it. */
-static void add(struct checking *checking, json_t *array, json_t *item)
+static void add(struct check *check, json_t *array, json_t *item)
 {
-    checking->incomplete = json_array_append_new(array, item) != 0 || checking->incomplete;
+    check->incomplete = json_array_append_new(array, item) != 0 || check->incomplete;
 }
 
-static void show(struct checking *checking, uint32_t state, const char *part, const char *name,
+static void show(struct check *check, uint32_t state, const char *part, const char *name,
                  const char *text)
 {
-    checking->corrupt = checking->corrupt || state == MS_OFFLINE_CORRUPT;
-    progress_end(&checking->progress);
-    if (!checking->json) {
+    check->corrupt = check->corrupt || state == MS_OFFLINE_CORRUPT;
+    progress_end(&check->progress);
+    if (!check->json) {
         (void)printf(ROW, part, name, state_name(state), text);
         return;
     }
-    add(checking, checking->findings,
+    add(check, check->findings,
         json_pack("{s:s, s:o, s:s, s:o}", "part", part, "name", ctl_json_name(name), "state",
                   state == MS_OFFLINE_CORRUPT ? "damaged" : state_name(state), "detail",
                   ctl_json_name(text)));
 }
 
 /* A line above the rows, or an object around them. */
-static void begin_rows(struct checking *checking, const char *path)
+static void begin_rows(struct check *check, const char *path)
 {
-    if (checking->json) {
-        json_decref(checking->findings);
-        checking->findings = json_array();
-        add(checking, checking->nodes,
-            json_pack("{s:o, s:O}", "dir", ctl_json_name(path), "findings", checking->findings));
+    if (check->json) {
+        json_decref(check->findings);
+        check->findings = json_array();
+        add(check, check->nodes,
+            json_pack("{s:o, s:O}", "dir", ctl_json_name(path), "findings", check->findings));
     } else {
         (void)printf("%s\n" ROW, path, "PART", "NAME", "STATE", "DETAIL");
     }
@@ -91,9 +91,9 @@ static void begin_rows(struct checking *checking, const char *path)
 
 static void on_progress(void *ctx, const struct ms_offline_response *event)
 {
-    struct checking *checking = ctx;
+    struct check *check = ctx;
 
-    progress_show(&checking->progress, event->text, event->done_bytes, event->total_bytes);
+    progress_show(&check->progress, event->text, event->done_bytes, event->total_bytes);
 }
 
 static void on_finding(void *ctx, const struct ms_offline_response *event)
@@ -101,27 +101,27 @@ static void on_finding(void *ctx, const struct ms_offline_response *event)
     show(ctx, event->state, event->part, event->name, event->text);
 }
 
-static int run_request(struct checking *checking, enum ms_offline_work work, int file_fd,
+static int run_request(struct check *check, enum ms_offline_work work, int file_fd,
                  struct ms_err *err)
 {
     const struct offline_events events = {.progress = on_progress,
                                           .finding = on_finding,
-                                          .ctx = checking,
-                                          .signal_fd = checking->signal_fd};
+                                          .ctx = check,
+                                          .signal_fd = check->signal_fd};
     int rc;
 
-    checking->request.work = (uint32_t)work;
-    progress_begin(&checking->progress);
-    rc = offline_run(&checking->offline, &checking->request, file_fd, &events, &checking->event, err);
-    progress_end(&checking->progress);
+    check->request.work = (uint32_t)work;
+    progress_begin(&check->progress);
+    rc = offline_run(&check->offline, &check->request, file_fd, &events, &check->event, err);
+    progress_end(&check->progress);
     return rc;
 }
 
 /* ---- one thing to check ---------------------------------------------------------------------- */
 
-static int check_node_dir(struct checking *checking, const char *path, struct ms_err *err)
+static int check_node_dir(struct check *check, const char *path, struct ms_err *err)
 {
-    struct ms_config *config = &checking->request.config;
+    struct ms_config *config = &check->request.config;
     struct datadir_info info;
     struct ms_err fault = {0};
     char text[128];
@@ -130,10 +130,10 @@ static int check_node_dir(struct checking *checking, const char *path, struct ms
     if (rc == MS_EBUSY || rc == MS_EIO) {
         return ms_err_set(err, rc, fault.sys_errno, "%s", fault.text);
     }
-    begin_rows(checking, path);
+    begin_rows(check, path);
     if (rc != MS_OK) {
         /* Without the identity it is unknown which files belong here. */
-        show(checking, MS_OFFLINE_CORRUPT, "identity", "identity", fault.text);
+        show(check, MS_OFFLINE_CORRUPT, "identity", "identity", fault.text);
         return MS_OK;
     }
     (void)snprintf(text, sizeof(text),
@@ -141,19 +141,19 @@ static int check_node_dir(struct checking *checking, const char *path, struct ms
                    info.data_id, info.storage == MS_STORAGE_ROCKSDB ? "rocksdb" : "memory",
                    info.raft_log == MS_RAFT_LOG_ROCKSDB ? "rocksdb" : "wal",
                    info.was_used ? ", with data" : ", new");
-    show(checking, MS_OFFLINE_OK, "identity", "identity", text);
+    show(check, MS_OFFLINE_OK, "identity", "identity", text);
     (void)snprintf(config->node_dir, sizeof(config->node_dir), "%s", path);
     config->storage = info.storage;
     config->raft_log = info.raft_log;
-    checking->request.data_was_used = info.was_used;
-    rc = run_request(checking, MS_OFFLINE_CHECK_NODE, -1, err);
+    check->request.data_was_used = info.was_used;
+    rc = run_request(check, MS_OFFLINE_CHECK_NODE, -1, err);
     ms_file_close(info.lock_fd);
     return rc;
 }
 
-static int check_backup(struct checking *checking, const char *path, struct ms_err *err)
+static int check_backup(struct check *check, const char *path, struct ms_err *err)
 {
-    const struct ms_offline_response *event = &checking->event;
+    const struct ms_offline_response *event = &check->event;
     struct ms_err fault = {0};
     char log[64] = "";
     char text[320];
@@ -163,12 +163,12 @@ static int check_backup(struct checking *checking, const char *path, struct ms_e
     if (fd < 0) {
         return ms_err_set(err, MS_EIO, errno, "open %s", path);
     }
-    (void)snprintf(checking->request.file, sizeof(checking->request.file), "%s", path);
-    begin_rows(checking, path);
-    rc = run_request(checking, MS_OFFLINE_CHECK_FILE, fd, &fault);
+    (void)snprintf(check->request.file, sizeof(check->request.file), "%s", path);
+    begin_rows(check, path);
+    rc = run_request(check, MS_OFFLINE_CHECK_FILE, fd, &fault);
     (void)close(fd);
     if (rc == MS_ECORRUPT) {
-        show(checking, MS_OFFLINE_CORRUPT, "backup", ".", fault.text);
+        show(check, MS_OFFLINE_CORRUPT, "backup", ".", fault.text);
         return MS_OK;
     }
     if (rc != MS_OK) {
@@ -182,7 +182,7 @@ static int check_backup(struct checking *checking, const char *path, struct ms_e
                    " keys%s, format %" PRIu32 "%s%s, cluster %016" PRIx64,
                    event->index, event->term, event->revision, event->keys, log, event->format,
                    event->engine[0] != '\0' ? ", from " : "", event->engine, event->cluster_id);
-    show(checking, MS_OFFLINE_OK, "backup", ".", text);
+    show(check, MS_OFFLINE_OK, "backup", ".", text);
     return MS_OK;
 }
 
@@ -211,7 +211,7 @@ static int is_id(const struct dirent *entry)
     return len > 0 && entry->d_name[0] != '0' && strspn(entry->d_name, "0123456789") == len;
 }
 
-static int check_data_dir(struct checking *checking, const char *path, struct ms_err *err)
+static int check_data_dir(struct check *check, const char *path, struct ms_err *err)
 {
     struct dirent **entries = NULL;
     int count = scandir(path, &entries, is_id, versionsort);
@@ -227,7 +227,7 @@ static int check_data_dir(struct checking *checking, const char *path, struct ms
 
         if (rc == MS_OK && len > 0 && (size_t)len < sizeof(node_dir) && is_node_dir(node_dir)) {
             node_count++;
-            rc = check_node_dir(checking, node_dir, err);
+            rc = check_node_dir(check, node_dir, err);
         }
         free(entries[i]);
     }
@@ -237,7 +237,7 @@ static int check_data_dir(struct checking *checking, const char *path, struct ms
                : rc;
 }
 
-static int check_path(struct checking *checking, const char *path, struct ms_err *err)
+static int check_path(struct check *check, const char *path, struct ms_err *err)
 {
     char absolute[PATH_MAX];
     struct stat st;
@@ -249,27 +249,27 @@ static int check_path(struct checking *checking, const char *path, struct ms_err
         return ms_err_set(err, MS_EINVAL, 0, "the path %s is too long", absolute);
     }
     if (S_ISREG(st.st_mode)) {
-        return check_backup(checking, absolute, err);
+        return check_backup(check, absolute, err);
     }
-    return is_node_dir(absolute) ? check_node_dir(checking, absolute, err)
-                                 : check_data_dir(checking, absolute, err);
+    return is_node_dir(absolute) ? check_node_dir(check, absolute, err)
+                                 : check_data_dir(check, absolute, err);
 }
 
-static int print_result(struct checking *checking, struct ms_err *err)
+static int print_result(struct check *check, struct ms_err *err)
 {
     int done;
 
-    if (checking->incomplete) {
+    if (check->incomplete) {
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
-    if (checking->json) {
+    if (check->json) {
         json_t *whole =
-            json_pack("{s:b, s:O}", "sound", !checking->corrupt, "nodes", checking->nodes);
+            json_pack("{s:b, s:O}", "sound", !check->corrupt, "nodes", check->nodes);
 
         done = ctl_json_print(whole);
         json_decref(whole);
     } else {
-        done = printf("%s\n", checking->corrupt ? "damaged" : "sound");
+        done = printf("%s\n", check->corrupt ? "damaged" : "sound");
     }
     if (done < 0 || fflush(stdout) != 0) {
         return ms_err_set(err, MS_EIO, errno, "write the answer");
@@ -277,42 +277,42 @@ static int print_result(struct checking *checking, struct ms_err *err)
     return MS_OK;
 }
 
-static int run(struct checking *checking, const char *path, struct ms_err *err)
+static int run(struct check *check, const char *path, struct ms_err *err)
 {
-    int rc = ctl_signals_open(&checking->signal_fd, err);
+    int rc = ctl_signals_open(&check->signal_fd, err);
 
     if (rc == MS_OK) {
-        rc = offline_start(&checking->offline, err);
+        rc = offline_start(&check->offline, err);
     }
     if (rc != MS_OK) {
         return rc;
     }
-    rc = check_path(checking, path, err);
-    offline_stop(&checking->offline);
-    return rc == MS_OK ? print_result(checking, err) : rc;
+    rc = check_path(check, path, err);
+    offline_stop(&check->offline);
+    return rc == MS_OK ? print_result(check, err) : rc;
 }
 
 int ctl_check(const struct arguments *arguments)
 {
-    struct checking *checking;
+    struct check *check;
     struct ms_err err = {0};
     bool corrupt;
     int rc;
 
-    checking = calloc(1, sizeof(*checking));
-    if (checking == NULL) {
+    check = calloc(1, sizeof(*check));
+    if (check == NULL) {
         (void)ms_err_set(&err, MS_ENOMEM, 0, "out of memory");
         return ctl_failure(&err);
     }
-    checking->json = arguments_has(arguments, OPTION_JSON);
-    checking->signal_fd = -1;
-    checking->nodes = json_array();
-    rc = run(checking, arguments->operands[0], &err);
-    corrupt = checking->corrupt;
-    json_decref(checking->findings);
-    json_decref(checking->nodes);
-    ms_file_close(checking->signal_fd);
-    free(checking);
+    check->json = arguments_has(arguments, OPTION_JSON);
+    check->signal_fd = -1;
+    check->nodes = json_array();
+    rc = run(check, arguments->operands[0], &err);
+    corrupt = check->corrupt;
+    json_decref(check->findings);
+    json_decref(check->nodes);
+    ms_file_close(check->signal_fd);
+    free(check);
     if (rc != MS_OK) {
         return ctl_failure(&err);
     }

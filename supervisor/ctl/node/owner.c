@@ -14,7 +14,7 @@
 #include "common/file.h"
 
 /* One file or directory. *out_fd is it, opened. */
-static int give_one(int dir_fd, const char *name, const struct stat *owner, int *out_fd,
+static int chown_one(int dir_fd, const char *name, const struct stat *owner, int *out_fd,
                     struct ms_err *err)
 {
     int fd = openat(dir_fd, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
@@ -29,12 +29,12 @@ static int give_one(int dir_fd, const char *name, const struct stat *owner, int 
     return MS_OK;
 }
 
-static int give_tree(int dir_fd, const char *name, const struct stat *owner, struct ms_err *err)
+static int chown_tree(int dir_fd, const char *name, const struct stat *owner, struct ms_err *err)
 {
     const struct dirent *entry;
     DIR *dir;
     int fd;
-    int rc = give_one(dir_fd, name, owner, &fd, err);
+    int rc = chown_one(dir_fd, name, owner, &fd, err);
 
     if (rc != MS_OK) {
         return rc;
@@ -46,14 +46,14 @@ static int give_tree(int dir_fd, const char *name, const struct stat *owner, str
     }
     while (rc == MS_OK && (entry = readdir(dir)) != NULL) {
         if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0) {
-            rc = give_tree(fd, entry->d_name, owner, err);
+            rc = chown_tree(fd, entry->d_name, owner, err);
         }
     }
     (void)closedir(dir);
     return rc;
 }
 
-int owner_give(const char *path, size_t present_bytes, const struct stat *owner, struct ms_err *err)
+int file_owner_set(const char *path, size_t present_bytes, const struct stat *owner, struct ms_err *err)
 {
     char text[MS_CONFIG_PATH_BYTES];
     char *rest = text + present_bytes;
@@ -74,8 +74,8 @@ int owner_give(const char *path, size_t present_bytes, const struct stat *owner,
     while (rc == MS_OK && (name = strsep(&rest, "/")) != NULL) {
         int fd = -1;
 
-        rc = rest == NULL ? give_tree(dir_fd, name, owner, err)
-                          : give_one(dir_fd, name, owner, &fd, err);
+        rc = rest == NULL ? chown_tree(dir_fd, name, owner, err)
+                          : chown_one(dir_fd, name, owner, &fd, err);
         (void)close(dir_fd);
         dir_fd = fd;
     }

@@ -15,7 +15,7 @@
  * bytes (an existing directory), to owner's user and group, durably. Follows no links: others may
  * write to that directory. Does nothing unless called by root for somebody else. MS_EIO: refused.
  */
-int owner_give(const char *path, size_t present_bytes, const struct stat *owner,
+int file_owner_set(const char *path, size_t present_bytes, const struct stat *owner,
                struct ms_err *err);
 
 #endif

@@ -117,7 +117,7 @@ static int check_build(const struct ms_config *config, struct ms_err *err)
 }
 
 /* The final directory must not be there, or be empty. */
-static int check_free(const char *node_dir, struct ms_err *err)
+static int check_empty(const char *node_dir, struct ms_err *err)
 {
     const struct dirent *entry;
     DIR *dir = opendir(node_dir);
@@ -216,13 +216,13 @@ static int run_request(void *ctx, const struct ms_offline_request *request, int 
 }
 
 /* Revisions go on from the time of the restore, which cannot lie before that of these files. */
-static void warn_of_clock(const struct source *source)
+static void warn_if_clock_behind(const struct source *source)
 {
-    const time_t soon = (time_t)(ms_clock_wall_ms() / 1000) + CLOCK_SLACK_S;
+    const time_t limit = (time_t)(ms_clock_wall_ms() / 1000) + CLOCK_SLACK_S;
     struct stat file;
 
-    if ((fstat(source->fd, &file) == 0 && file.st_mtime > soon) ||
-        (stat("/proc/self/exe", &file) == 0 && file.st_mtime > soon)) {
+    if ((fstat(source->fd, &file) == 0 && file.st_mtime > limit) ||
+        (stat("/proc/self/exe", &file) == 0 && file.st_mtime > limit)) {
         (void)fprintf(stderr, "warning: this machine's clock is behind, so revisions of an earlier "
                               "restore may be given again: set it, and restore anew\n");
     }
@@ -232,12 +232,12 @@ static void warn_of_clock(const struct source *source)
 static int open_source(struct restore *restore, struct ms_err *err)
 {
     char scratch_dir[MS_CONFIG_PATH_BYTES];
-    const struct source_work work = {.run = run_request, .ctx = restore, .scratch_dir = scratch_dir};
+    const struct restore_source_env work = {.run = run_request, .ctx = restore, .scratch_dir = scratch_dir};
     int rc;
 
     (void)snprintf(scratch_dir, sizeof(scratch_dir), "%.*s", (int)restore->present_bytes,
                    restore->parent);
-    rc = source_open_best(&work, restore->arguments->operands,
+    rc = restore_source_open_best(&work, restore->arguments->operands,
                           (int)restore->arguments->operand_count, &restore->source, err);
     if (rc == MS_OK && restore->source.is_dir && restore->request.conf.member_count > 1) {
         rc = ms_err_set(err, MS_EUSAGE, 0,
@@ -245,7 +245,7 @@ static int open_source(struct restore *restore, struct ms_err *err)
                         restore->source.name);
     }
     if (rc == MS_OK) {
-        warn_of_clock(&restore->source);
+        warn_if_clock_behind(&restore->source);
     }
     return rc;
 }
@@ -264,7 +264,7 @@ static int remove_tree(const char *path)
 }
 
 /* What an earlier restore left when it was killed goes, unless that restore still works. */
-static int remove_left_over(const char *work_dir, struct ms_err *err)
+static int remove_leftover(const char *work_dir, struct ms_err *err)
 {
     struct datadir_info info = {.lock_fd = -1};
     int rc = datadir_inspect(work_dir, &info, err);
@@ -299,7 +299,7 @@ static int rename_into_place(const struct restore *restore, struct ms_err *err)
     }
     if (rename(restore->work_dir, restore->config.node_dir) != 0) {
         if (errno == ENOTEMPTY || errno == EEXIST) {
-            return check_free(restore->config.node_dir, err);
+            return check_empty(restore->config.node_dir, err);
         }
         return ms_err_set(err, MS_EIO, errno, "rename %s to %s", restore->work_dir,
                           restore->config.node_dir);
@@ -308,11 +308,11 @@ static int rename_into_place(const struct restore *restore, struct ms_err *err)
 }
 
 /* Makes the directory, with all that is in it. */
-static int make(struct restore *restore, struct ms_err *err)
+static int build_data_dir(struct restore *restore, struct ms_err *err)
 {
     struct ms_config *config = &restore->request.config;
     struct datadir datadir = {.dir_fd = -1, .lock_fd = -1};
-    int rc = remove_left_over(restore->work_dir, err);
+    int rc = remove_leftover(restore->work_dir, err);
 
     if (rc != MS_OK) {
         return rc;
@@ -328,7 +328,7 @@ static int make(struct restore *restore, struct ms_err *err)
         rc = run_request(restore, &restore->request, restore->source.fd, &restore->event, err);
     }
     if (rc == MS_OK) {
-        rc = owner_give(restore->work_dir, restore->present_bytes, &restore->owner, err);
+        rc = file_owner_set(restore->work_dir, restore->present_bytes, &restore->owner, err);
     }
     if (rc == MS_OK) {
         rc = rename_into_place(restore, err);
@@ -400,7 +400,7 @@ static int run(struct restore *restore, struct ms_err *err)
         rc = name_directories(restore, err);
     }
     if (rc == MS_OK) {
-        rc = check_free(restore->config.node_dir, err);
+        rc = check_empty(restore->config.node_dir, err);
     }
     if (rc == MS_OK) {
         rc = ctl_signals_open(&restore->signal_fd, err);
@@ -417,7 +417,7 @@ static int run(struct restore *restore, struct ms_err *err)
                        restore->source.name);
         (void)snprintf(restore->request.token, sizeof(restore->request.token), "%s", restore->token);
         restore->request.digest = restore->source.info.digest;
-        rc = make(restore, err);
+        rc = build_data_dir(restore, err);
     }
     return rc == MS_OK ? report(restore, err) : rc;
 }

@@ -31,7 +31,7 @@ static int open_scratch(const char *dir, int *out, struct ms_err *err)
 }
 
 /* Has a backup made of a data dir, and keeps nodes away from it meanwhile. */
-static int extract(const struct source_work *work, struct ms_offline_request *request,
+static int extract(const struct restore_source_env *env, struct ms_offline_request *request,
                    struct source *source, struct ms_err *err)
 {
     struct datadir_info info = {.lock_fd = -1};
@@ -42,7 +42,7 @@ static int extract(const struct source_work *work, struct ms_offline_request *re
                           source->name);
     }
     if (rc == MS_OK) {
-        rc = open_scratch(work->scratch_dir, &source->fd, err);
+        rc = open_scratch(env->scratch_dir, &source->fd, err);
     }
     if (rc == MS_OK) {
         request->work = MS_OFFLINE_EXTRACT;
@@ -50,14 +50,14 @@ static int extract(const struct source_work *work, struct ms_offline_request *re
         request->config.storage = info.storage;
         request->config.raft_log = info.raft_log;
         (void)snprintf(request->config.node_dir, sizeof(request->config.node_dir), "%s", source->name);
-        rc = work->run(work->ctx, request, source->fd, &source->info, err);
+        rc = env->run(env->ctx, request, source->fd, &source->info, err);
     }
     ms_file_close(info.lock_fd);
     return rc;
 }
 
 /* Opens it, and reads all of it. */
-static int open_source(const struct source_work *work, const char *name, struct source *out,
+static int open_source(const struct restore_source_env *env, const char *name, struct source *out,
                        struct ms_err *err)
 {
     struct ms_offline_request *request = calloc(1, sizeof(*request));
@@ -70,7 +70,7 @@ static int open_source(const struct source_work *work, const char *name, struct 
     }
     out->is_dir = stat(name, &st) == 0 && S_ISDIR(st.st_mode);
     if (out->is_dir) {
-        rc = extract(work, request, out, err);
+        rc = extract(env, request, out, err);
     } else {
         out->fd = ms_file_open(AT_FDCWD, name, O_RDONLY);
         if (out->fd < 0) {
@@ -84,7 +84,7 @@ static int open_source(const struct source_work *work, const char *name, struct 
     if (rc == MS_OK) {
         request->work = MS_OFFLINE_CHECK_FILE;
         (void)snprintf(request->file, sizeof(request->file), "%s", name);
-        rc = work->run(work->ctx, request, out->fd, &out->info, err);
+        rc = env->run(env->ctx, request, out->fd, &out->info, err);
     }
     free(request);
     if (rc != MS_OK) {
@@ -94,7 +94,7 @@ static int open_source(const struct source_work *work, const char *name, struct 
     return rc;
 }
 
-static bool knows_more(const struct source *source, const struct source *than)
+static bool is_more_up_to_date(const struct source *source, const struct source *than)
 {
     const struct ms_offline_response *a = &source->info;
     const struct ms_offline_response *b = &than->info;
@@ -113,7 +113,7 @@ static int compare(struct source *next, struct source *best, struct ms_err *err)
     if (best->fd >= 0 && next->info.cluster_id != best->info.cluster_id) {
         rc = ms_err_set(err, MS_EINVAL, 0, "%s and %s are of different clusters", best->name,
                         next->name);
-    } else if (best->fd < 0 || knows_more(next, best)) {
+    } else if (best->fd < 0 || is_more_up_to_date(next, best)) {
         struct source worse = *best;
 
         *best = *next;
@@ -123,19 +123,19 @@ static int compare(struct source *next, struct source *best, struct ms_err *err)
     return rc;
 }
 
-int source_open_best(const struct source_work *work, char *const names[], int count,
+int restore_source_open_best(const struct restore_source_env *env, char *const names[], int count,
                      struct source *out, struct ms_err *err)
 {
     struct source best = {.fd = -1};
     int rc = MS_OK;
 
     if (count == 1) {
-        return open_source(work, names[0], out, err);
+        return open_source(env, names[0], out, err);
     }
     for (int i = 0; rc == MS_OK && i < count; i++) {
         struct source next;
 
-        rc = open_source(work, names[i], &next, err);
+        rc = open_source(env, names[i], &next, err);
         if (rc == MS_OK) {
             rc = compare(&next, &best, err);
         } else if (rc == MS_ECORRUPT) { /* another one may be sound */

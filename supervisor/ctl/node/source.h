@@ -21,7 +21,7 @@ struct source {
 };
 
 /* How orders about a source are carried out. */
-struct source_work {
+struct restore_source_env {
     /* Carries out *order, with a descriptor; *done is the last news. */
     int (*run)(void *ctx, const struct ms_offline_request *request, int fd,
                struct ms_offline_response *done, struct ms_err *err);
@@ -34,7 +34,7 @@ struct source_work {
  * where each ends, and leaves out the damaged ones. MS_EINVAL: they are of different clusters, or
  * one is no source; MS_EBUSY: a node runs on it; others are those of the work.
  */
-int source_open_best(const struct source_work *work, char *const names[], int count,
+int restore_source_open_best(const struct restore_source_env *env, char *const names[], int count,
                      struct source *out, struct ms_err *err);
 
 #endif

@@ -6,7 +6,7 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
-Test(base64, what_is_encoded_can_be_decoded_in_place)
+Test(base64, round_trip_decodes_in_place)
 {
     for (size_t length = 0; length < 300; length++) {
         uint8_t data[300];
@@ -34,7 +34,7 @@ static bool decodes_to(const char *text, const char *expected)
            memcmp(data, expected, length) == 0;
 }
 
-Test(base64, both_alphabets_padding_or_not_and_line_ends)
+Test(base64, accepts_both_alphabets_optional_padding_and_newlines)
 {
     cr_assert(decodes_to("Zm9vYg==", "foob"));
     cr_assert(decodes_to("Zm9vYg", "foob"));

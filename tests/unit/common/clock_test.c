@@ -11,7 +11,7 @@
 #include <time.h>
 #include <unistd.h>
 
-Test(clock, now_never_goes_back)
+Test(clock, now_is_monotonic)
 {
     struct ms_instant before = ms_clock_now();
 
@@ -24,7 +24,7 @@ Test(clock, now_never_goes_back)
 }
 
 /* As after a sleep: in a time namespace whose other clock has not gone on. */
-Test(clock, now_counts_the_time_that_the_machine_slept)
+Test(clock, now_includes_suspended_time)
 {
     static const char offset[] = "boottime 1000 0";
     struct ms_instant before = ms_clock_now();
@@ -46,7 +46,7 @@ Test(clock, now_counts_the_time_that_the_machine_slept)
     cr_assert_eq(status, 0);
 }
 
-Test(clock, wall_is_the_calendar)
+Test(clock, wall_clock_matches_time)
 {
     time_t before_s = time(NULL);
     uint64_t now_ms = ms_clock_wall_ms();
@@ -69,7 +69,7 @@ Test(clock, elapsed_is_zero_when_later_is_earlier)
     cr_assert_eq(ms_clock_elapsed_ns(early, early), 0);
 }
 
-Test(clock, add_stops_at_the_end_of_time)
+Test(clock, add_saturates_on_overflow)
 {
     struct ms_instant at = {7};
 

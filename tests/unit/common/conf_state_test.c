@@ -34,7 +34,7 @@ Test(conf_state, round_trip_keeps_every_member)
     cr_assert_eq(memcmp(&in, &out, sizeof(in)), 0);
 }
 
-Test(conf_state, no_members_and_the_most_members_fit)
+Test(conf_state, round_trip_with_zero_and_maximum_members)
 {
     struct ms_conf_state in = {0};
     struct ms_conf_state out;
@@ -72,7 +72,7 @@ Test(conf_state, every_shorter_or_longer_input_is_corrupt)
     }
 }
 
-Test(conf_state, impossible_fields_are_corrupt)
+Test(conf_state, invalid_fields_are_corrupt)
 {
     static const struct {
         size_t offset;

@@ -6,7 +6,7 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
-Test(decimal, digits_are_a_number)
+Test(decimal, parses_digits)
 {
     static const struct {
         const char *text;
@@ -26,7 +26,7 @@ Test(decimal, digits_are_a_number)
     cr_assert_eq(value, 12, "only so many bytes count");
 }
 
-Test(decimal, anything_else_is_none_and_changes_nothing)
+Test(decimal, invalid_input_leaves_output_unchanged)
 {
     static const char *const bad[] = {"",    "+1",  "-1",
                                       " 1",  "1 ",  "1a",

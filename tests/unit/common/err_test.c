@@ -17,7 +17,7 @@ Test(err, set_returns_the_status_it_was_given)
     cr_assert_str_eq(err.text, "no room for 7");
 }
 
-Test(err, set_without_a_struct_only_returns)
+Test(err, set_accepts_null_err)
 {
     cr_assert_eq(ms_err_set(NULL, MS_EIO, EIO, "nobody listens"), MS_EIO);
 }
@@ -31,7 +31,7 @@ Test(err, set_appends_errno_description)
     cr_assert_str_eq(err.text, "open x: No such file or directory");
 }
 
-Test(err, set_names_an_errno_without_a_text_by_number)
+Test(err, set_prints_unknown_errno_as_number)
 {
     struct ms_err err;
 
@@ -39,7 +39,7 @@ Test(err, set_names_an_errno_without_a_text_by_number)
     cr_assert_str_eq(err.text, "strange: errno 99999");
 }
 
-Test(err, set_cuts_a_text_that_is_too_long)
+Test(err, set_truncates_long_text)
 {
     struct ms_err err;
     char text[2 * MS_ERR_TEXT_BYTES];

@@ -27,7 +27,7 @@ static int open_temporary(int flags)
     return again;
 }
 
-Test(file, only_a_regular_file_is_opened_and_nothing_waited_for)
+Test(file, open_accepts_only_regular_files_and_never_blocks)
 {
     char dir[] = "/tmp/metastore-file-XXXXXX";
     int dir_fd;
@@ -65,7 +65,7 @@ Test(file, is_special_detects_non_regular_files)
     cr_assert_not(ms_file_is_special("/proc/none"), "opening it says what is wrong");
 }
 
-Test(file, a_descriptor_that_is_none_needs_no_closing)
+Test(file, close_ignores_negative_fd)
 {
     int fd = open_temporary(O_RDWR);
 
@@ -76,7 +76,7 @@ Test(file, a_descriptor_that_is_none_needs_no_closing)
     cr_assert_eq(errno, 0);
 }
 
-Test(file, what_was_written_is_read_up_to_the_end)
+Test(file, read_returns_written_data_up_to_eof)
 {
     int fd = open_temporary(O_RDWR);
     char data[16] = {0};

@@ -55,9 +55,9 @@ Test(log, text_line_is_as_documented)
     line = read_line();
     /* 2026-11-21T02:20:00.123Z */
     for (size_t i = 0; i < 24; i++) {
-        char shape = "dddd-dd-ddTdd:dd:dd.dddZ"[i];
+        char pattern = "dddd-dd-ddTdd:dd:dd.dddZ"[i];
 
-        cr_assert(shape == 'd' ? isdigit((unsigned char)line[i]) : line[i] == shape, "%s", line);
+        cr_assert(pattern == 'd' ? isdigit((unsigned char)line[i]) : line[i] == pattern, "%s", line);
     }
     cr_assert_str_eq(line + 24, " info raftd msg=\"became leader\" term=2 delta=-6\n");
 }
@@ -78,7 +78,7 @@ Test(log, text_values_are_quoted_only_when_needed)
                                   "d=\"q\\\"\\\\\" e=\"\" f=null\n");
 }
 
-Test(log, text_values_cannot_forge_a_line_or_command_a_terminal)
+Test(log, text_values_escape_control_characters)
 {
     capture(MS_LOG_TEXT, MS_LOG_INFO);
     ms_log(MS_LOG_INFO, "m", MS_F_STR("a", "x\ny"), MS_F_STR("b", "\x1b[2J"),
@@ -223,7 +223,7 @@ Test(log, long_line_is_truncated_and_marked)
     cr_assert_not_null(strstr(read_line(), "aaa truncated=true\n"));
 }
 
-Test(log, a_message_alone_can_be_too_long)
+Test(log, long_message_is_truncated)
 {
     char value[6000];
     const char *line;
@@ -262,7 +262,7 @@ Test(log, level_names_can_be_parsed_back)
     cr_assert_eq(level, MS_LOG_ERROR, "an error must leave *out alone");
 }
 
-Test(log, err_line_has_the_text_or_else_the_status)
+Test(log, err_line_falls_back_to_status_text)
 {
     struct ms_err err;
 

@@ -6,7 +6,7 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
-Test(utf8, every_code_point_but_surrogates_is_a_sequence)
+Test(utf8, all_code_points_except_surrogates_are_valid)
 {
     for (uint32_t point = 0; point < 0x110000; point++) {
         uint8_t bytes[4];
@@ -19,7 +19,7 @@ Test(utf8, every_code_point_but_surrogates_is_a_sequence)
     }
 }
 
-Test(utf8, other_bytes_are_not_valid)
+Test(utf8, rejects_invalid_sequences)
 {
     static const char *const texts[] = {
         "a\x80",

@@ -31,8 +31,8 @@ struct cluster {
      * After this many more messages that the node's storaged handles, on_accident is called (once);
      * 0: never.
      */
-    unsigned fuse[CLUSTER_NODES_MAX + 1];
-    void (*on_accident)(struct cluster *cluster, node_id id);
+    unsigned fault_countdown[CLUSTER_NODES_MAX + 1];
+    void (*on_fault)(struct cluster *cluster, node_id id);
     bool stalled[CLUSTER_NODES_MAX + 1];    /* storaged does nothing */
     bool slow_apply[CLUSTER_NODES_MAX + 1]; /* its disk works, but it applies nothing */
     bool blocked[CLUSTER_NODES_MAX + 1][CLUSTER_NODES_MAX + 1]; /* [from][to] */
@@ -136,62 +136,62 @@ static inline void cluster_lose(struct cluster *cluster, peers_transfer transfer
 }
 
 /* The connection of a transfer breaks. */
-static inline void cluster_break(struct cluster *cluster, struct cluster_transfer *way)
+static inline void cluster_break(struct cluster *cluster, struct cluster_transfer *conn)
 {
-    const struct cluster_transfer broken = *way;
+    const struct cluster_transfer broken = *conn;
 
-    way->transfer = 0;
+    conn->transfer = 0;
     cluster_lose(cluster, broken.transfer, broken.to);
     cluster_lose(cluster, broken.transfer, broken.from);
 }
 
 static inline void cluster_offer(struct cluster *cluster, node_id id,
-                                 const struct fake_transfer *one)
+                                 const struct fake_transfer *event)
 {
-    struct cluster_transfer *way = cluster_find_transfer(cluster, 0);
-    const struct peers_events *events = &cluster->events[one->offer.to];
+    struct cluster_transfer *conn = cluster_find_transfer(cluster, 0);
+    const struct peers_events *events = &cluster->events[event->offer.to];
 
-    cr_assert_not_null(way);
-    *way = (struct cluster_transfer){.transfer = one->transfer, .from = id, .to = one->offer.to};
-    if (cluster->blocked[id][way->to] || !cluster_is_up(cluster, way->to) ||
-        events->snapshot_offered(events->ctx, one->transfer, &one->offer, one->size_bytes) !=
+    cr_assert_not_null(conn);
+    *conn = (struct cluster_transfer){.transfer = event->transfer, .from = id, .to = event->offer.to};
+    if (cluster->blocked[id][conn->to] || !cluster_is_up(cluster, conn->to) ||
+        events->snapshot_offered(events->ctx, event->transfer, &event->offer, event->size_bytes) !=
             MS_OK) {
-        cluster_break(cluster, way);
+        cluster_break(cluster, conn);
     }
 }
 
 /* Brings the other end what one end of a transfer has said. */
 static inline void cluster_do_transfer(struct cluster *cluster, node_id id,
-                                       const struct fake_transfer *one)
+                                       const struct fake_transfer *event)
 {
     static uint8_t chunk[PEERS_SNAPSHOT_CHUNK_BYTES];
-    struct cluster_transfer *way;
-    struct peers_snapshot_frame frame = one->frame;
+    struct cluster_transfer *conn;
+    struct peers_snapshot_frame frame = event->frame;
     const struct peers_events *events;
     node_id other;
 
-    if (one->offer.type == RAFT_MSG_SNAP) {
-        cluster_offer(cluster, id, one);
+    if (event->offer.type == RAFT_MSG_SNAP) {
+        cluster_offer(cluster, id, event);
         return;
     }
-    way = cluster_find_transfer(cluster, one->transfer);
-    if (way == NULL) {
+    conn = cluster_find_transfer(cluster, event->transfer);
+    if (conn == NULL) {
         return; /* broken meanwhile */
     }
-    other = id == way->from ? way->to : way->from;
-    if (one->aborted) {
-        way->transfer = 0;
-        cluster_lose(cluster, one->transfer, other);
+    other = id == conn->from ? conn->to : conn->from;
+    if (event->aborted) {
+        conn->transfer = 0;
+        cluster_lose(cluster, event->transfer, other);
         return;
     }
-    memset(chunk, one->fill, frame.len_bytes);
+    memset(chunk, event->fill, frame.len_bytes);
     frame.data = chunk;
     events = &cluster->events[other];
-    if (events->snapshot_frame(events->ctx, one->transfer, &frame) != MS_OK) {
-        cluster_break(cluster, way);
+    if (events->snapshot_frame(events->ctx, event->transfer, &frame) != MS_OK) {
+        cluster_break(cluster, conn);
     } else if (frame.type == PEER_FRAME_FINISH) {
         cluster->snapshots++;
-        way->transfer = 0;
+        conn->transfer = 0;
     }
 }
 
@@ -207,19 +207,19 @@ static inline bool cluster_is_open(const struct cluster *cluster, node_id from, 
 static inline bool cluster_admits(struct cluster *cluster, node_id from, node_id to)
 {
     const struct peers_events *caller = &cluster->events[from];
-    const struct peers_events *called = &cluster->events[to];
+    const struct peers_events *callee = &cluster->events[to];
     struct peers_hello hello;
     struct peers_hello response;
     enum peers_rejection rejection;
     char text[128] = "";
 
     caller->fill_hello(caller->ctx, &hello);
-    called->fill_hello(called->ctx, &response);
+    callee->fill_hello(callee->ctx, &response);
     hello.to = to;
     hello.is_new = !cluster->connected[from][to];
     response.to = from;
     response.is_new = hello.is_new;
-    rejection = called->validate(called->ctx, &hello, text, sizeof(text));
+    rejection = callee->validate(callee->ctx, &hello, text, sizeof(text));
     if (rejection != PEERS_ADMITTED) {
         caller->rejected(caller->ctx, &response, rejection, text);
         return false;
@@ -256,10 +256,10 @@ static inline void cluster_connect(struct cluster *cluster)
         }
     }
     for (size_t i = 0; i < CLUSTER_TRANSFERS_MAX; i++) {
-        struct cluster_transfer *way = &cluster->transfers[i];
+        struct cluster_transfer *conn = &cluster->transfers[i];
 
-        if (way->transfer != 0 && (!cluster_is_open(cluster, way->from, way->to))) {
-            cluster_break(cluster, way);
+        if (conn->transfer != 0 && (!cluster_is_open(cluster, conn->from, conn->to))) {
+            cluster_break(cluster, conn);
         }
     }
 }
@@ -303,20 +303,20 @@ static inline bool cluster_deliver_from(struct cluster *cluster, node_id from)
 /* How many messages storaged may handle before the accident. */
 static inline unsigned cluster_limit(const struct cluster *cluster, node_id id)
 {
-    return cluster->fuse[id] > 0 ? cluster->fuse[id] : 1000;
+    return cluster->fault_countdown[id] > 0 ? cluster->fault_countdown[id] : 1000;
 }
 
 /* Tells whether the accident happened. */
-static inline bool cluster_burn(struct cluster *cluster, node_id id, unsigned count)
+static inline bool cluster_advance_fault(struct cluster *cluster, node_id id, unsigned count)
 {
-    if (cluster->fuse[id] == 0 || count == 0) {
+    if (cluster->fault_countdown[id] == 0 || count == 0) {
         return false;
     }
-    cluster->fuse[id] -= count;
-    if (cluster->fuse[id] > 0) {
+    cluster->fault_countdown[id] -= count;
+    if (cluster->fault_countdown[id] > 0) {
         return false;
     }
-    cluster->on_accident(cluster, id);
+    cluster->on_fault(cluster, id);
     return true;
 }
 
@@ -334,7 +334,7 @@ static inline bool cluster_work(struct cluster *cluster, node_id id)
     written = ms_link_is_open(&world->store.log)
                   ? store_write(&world->store, cluster_limit(cluster, id))
                   : 0;
-    if (cluster_burn(cluster, id, written)) {
+    if (cluster_advance_fault(cluster, id, written)) {
         return true;
     }
     if (written > 0) {
@@ -343,7 +343,7 @@ static inline bool cluster_work(struct cluster *cluster, node_id id)
     applied = ms_link_is_open(&world->store.apply) && !cluster->slow_apply[id]
                   ? store_apply(&world->store, cluster_limit(cluster, id))
                   : 0;
-    if (cluster_burn(cluster, id, applied)) {
+    if (cluster_advance_fault(cluster, id, applied)) {
         return true;
     }
     if (applied > 0) {
@@ -357,7 +357,7 @@ static inline bool cluster_work(struct cluster *cluster, node_id id)
 /* Everybody works and talks until nobody has anything left to do. */
 static inline void cluster_settle(struct cluster *cluster)
 {
-    unsigned rounds = 0;
+    unsigned iterations = 0;
     bool busy;
 
     do {
@@ -373,7 +373,7 @@ static inline void cluster_settle(struct cluster *cluster)
                 busy = cluster_deliver_from(cluster, id) || busy;
             }
         }
-        cr_assert(++rounds < 10000, "the cluster never comes to rest");
+        cr_assert(++iterations < 10000, "the cluster never comes to rest");
     } while (busy);
 }
 
@@ -580,7 +580,7 @@ static inline uint64_t cluster_propose(struct cluster *cluster, node_id id)
 }
 
 /* What a node has told another to do, MsgTimeoutNow, gets lost. */
-static inline unsigned lose_orders(struct cluster *cluster, node_id from, node_id to)
+static inline unsigned drop_timeout_now(struct cluster *cluster, node_id from, node_id to)
 {
     struct fake_network *network = &cluster->worlds[from]->network;
     unsigned lost = 0;

@@ -114,39 +114,39 @@ static inline void network_revalidate(struct peers *peers)
 static inline struct fake_transfer *network_transfer(struct peers *peers, peers_transfer transfer)
 {
     struct fake_network *network = (struct fake_network *)peers;
-    struct fake_transfer *one = &network->transfers[network->transfer_count];
+    struct fake_transfer *event = &network->transfers[network->transfer_count];
 
     cr_assert(network->transfer_count < sizeof(network->transfers) / sizeof(network->transfers[0]));
     network->transfer_count++;
-    *one = (struct fake_transfer){.transfer = transfer};
-    return one;
+    *event = (struct fake_transfer){.transfer = transfer};
+    return event;
 }
 
 static inline int network_snapshot_offer(struct peers *peers, const struct raft_message *message,
                                          uint64_t size_bytes, peers_transfer *out)
 {
     struct fake_network *network = (struct fake_network *)peers;
-    struct fake_transfer *one;
+    struct fake_transfer *event;
 
     if (!network->connected[message->to]) {
         return MS_EPEER;
     }
     *out = network->self * 1000 + ++network->last_transfer;
-    one = network_transfer(peers, *out);
-    one->offer = *message;
-    one->offer.snapshot = raft_snapshot_ref(message->snapshot);
-    one->size_bytes = size_bytes;
+    event = network_transfer(peers, *out);
+    event->offer = *message;
+    event->offer.snapshot = raft_snapshot_ref(message->snapshot);
+    event->size_bytes = size_bytes;
     return MS_OK;
 }
 
 static inline void network_snapshot_put(struct peers *peers, peers_transfer transfer,
                                         const struct peers_snapshot_frame *frame)
 {
-    struct fake_transfer *one = network_transfer(peers, transfer);
+    struct fake_transfer *event = network_transfer(peers, transfer);
 
-    one->frame = *frame;
-    one->frame.data = NULL;
-    one->fill = frame->len_bytes > 0 ? frame->data[0] : 0;
+    event->frame = *frame;
+    event->frame.data = NULL;
+    event->fill = frame->len_bytes > 0 ? frame->data[0] : 0;
 }
 
 static inline void network_snapshot_abort(struct peers *peers, peers_transfer transfer)

@@ -14,12 +14,12 @@ static inline void *heap_alloc(void *ctx, size_t len_bytes)
     return malloc(len_bytes);
 }
 
-static inline void heap_give(void *ctx, void *memory)
+static inline void heap_free(void *ctx, void *memory)
 {
     (void)ctx;
     free(memory);
 }
 
-static const struct raft_alloc heap = {.alloc = heap_alloc, .free = heap_give};
+static const struct raft_alloc heap = {.alloc = heap_alloc, .free = heap_free};
 
 #endif

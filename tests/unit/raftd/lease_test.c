@@ -16,29 +16,29 @@ static const struct raft_basic_status leading = {
     .state = RAFT_STATE_LEADER, .lead = 1, .term = 4, .term_committed = true};
 
 /* As if a question had been put at the time. */
-static void simulate_request(struct lease *lease, uint64_t at_ms)
+static void simulate_request(struct read_lease *lease, uint64_t at_ms)
 {
     lease->last_seq++;
-    lease->requests[lease->last_seq % LEASE_QUESTIONS_MAX] =
-        (struct lease_question){.at.ns = at_ms * MS, .promise_ms = lease->promise_ms};
+    lease->requests[lease->last_seq % READ_LEASE_REQUESTS_MAX] =
+        (struct read_lease_request){.sent_at.ns = at_ms * MS, .guarantee_ms = lease->guarantee_ms};
 }
 
-static void deliver_result(struct lease *lease, uint64_t seq)
+static void deliver_result(struct read_lease *lease, uint64_t seq)
 {
     const struct raft_read_state state = {.id = {.client_id = REQUESTER_ID, .seq = seq}};
 
     cr_assert(read_lease_handle_read_state(lease, &state));
 }
 
-static void start(struct lease *lease)
+static void start(struct read_lease *lease)
 {
-    lease_init(lease, REQUESTER_ID, TICK_MS, TICKS);
-    lease_follow(lease, &leading);
+    read_lease_init(lease, REQUESTER_ID, TICK_MS, TICKS);
+    read_lease_update(lease, &leading);
 }
 
 Test(lease, starts_when_request_is_sent)
 {
-    struct lease lease;
+    struct read_lease lease;
 
     start(&lease);
     cr_assert_eq(lease.end.ns, 0);
@@ -50,7 +50,7 @@ Test(lease, starts_when_request_is_sent)
 
 Test(lease, late_response_does_not_shorten_lease)
 {
-    struct lease lease;
+    struct read_lease lease;
 
     start(&lease);
     simulate_request(&lease, 1000);
@@ -63,7 +63,7 @@ Test(lease, late_response_does_not_shorten_lease)
 Test(lease, ignores_results_of_other_requesters)
 {
     const struct raft_read_state state = {.id = {.client_id = REQUESTER_ID + 1, .seq = 1}};
-    struct lease lease;
+    struct read_lease lease;
 
     start(&lease);
     simulate_request(&lease, 1000);
@@ -74,18 +74,18 @@ Test(lease, ignores_results_of_other_requesters)
 Test(lease, ends_with_leadership_and_ignores_older_responses)
 {
     struct raft_basic_status basic = leading;
-    struct lease lease;
+    struct read_lease lease;
 
     start(&lease);
     simulate_request(&lease, 1000);
     deliver_result(&lease, 1);
     simulate_request(&lease, 1100);
     basic.state = RAFT_STATE_FOLLOWER;
-    lease_follow(&lease, &basic);
+    read_lease_update(&lease, &basic);
     cr_assert_eq(lease.end.ns, 0);
     basic = leading;
     basic.term = 5;
-    lease_follow(&lease, &basic);
+    read_lease_update(&lease, &basic);
     deliver_result(&lease, 2);
     cr_assert_eq(lease.end.ns, 0);
     simulate_request(&lease, 1200);
@@ -94,29 +94,29 @@ Test(lease, ends_with_leadership_and_ignores_older_responses)
 }
 
 /* Who was ordered to campaign may do so any time, also after the transfer was given up. */
-Test(lease, transfer_ends_it_for_the_rest_of_the_term)
+Test(lease, transfer_revokes_lease_for_rest_of_term)
 {
     struct raft_basic_status basic = leading;
-    struct lease lease;
+    struct read_lease lease;
 
     start(&lease);
     simulate_request(&lease, 1000);
     deliver_result(&lease, 1);
     basic.lead_transferee = 2;
-    lease_follow(&lease, &basic);
+    read_lease_update(&lease, &basic);
     cr_assert_eq(lease.end.ns, 0);
-    lease_follow(&lease, &leading);
+    read_lease_update(&lease, &leading);
     cr_assert_eq(read_lease_renew(&lease, NULL, &leading, (struct ms_instant){0}), 0, "it must not ask");
     simulate_request(&lease, 1200);
     deliver_result(&lease, 2);
-    lease_follow(&lease, &leading);
+    read_lease_update(&lease, &leading);
     cr_assert_eq(lease.end.ns, 0);
 }
 
 Test(lease, is_not_renewed_when_node_cannot_hold_it)
 {
     struct raft_basic_status basic = leading;
-    struct lease lease;
+    struct read_lease lease;
 
     start(&lease);
     basic.term_committed = false;
@@ -130,16 +130,16 @@ Test(lease, is_not_renewed_when_node_cannot_hold_it)
     cr_assert_eq(lease.last_seq, 0);
 }
 
-Test(lease, question_that_was_forgotten_is_no_proof)
+Test(lease, ignores_response_to_evicted_request)
 {
-    struct lease lease;
+    struct read_lease lease;
 
     start(&lease);
-    for (unsigned i = 0; i <= LEASE_QUESTIONS_MAX; i++) {
+    for (unsigned i = 0; i <= READ_LEASE_REQUESTS_MAX; i++) {
         simulate_request(&lease, 1000 + i);
     }
     deliver_result(&lease, 1);
     cr_assert_eq(lease.end.ns, 0);
-    deliver_result(&lease, LEASE_QUESTIONS_MAX + 9);
+    deliver_result(&lease, READ_LEASE_REQUESTS_MAX + 9);
     cr_assert_eq(lease.end.ns, 0);
 }

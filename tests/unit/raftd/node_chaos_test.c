@@ -32,14 +32,14 @@ static uint64_t seed(void)
     return value | 1;
 }
 
-static bool store_lives(const struct world *world)
+static bool store_is_running(const struct world *world)
 {
     return ms_link_is_open(&world->store.log);
 }
 
 static void kill_store(struct world *world)
 {
-    if (!store_lives(world)) {
+    if (!store_is_running(world)) {
         return;
     }
     world_kill_store(world);
@@ -63,7 +63,7 @@ static void restart_raftd(struct world *world)
     world_link_api(world, 0);
     world_link_api(world, 1);
     /* storaged survives: it writes and applies what the dead raftd had published. */
-    if (store_lives(world)) {
+    if (store_is_running(world)) {
         (void)store_write(&world->store, UINT32_MAX);
         (void)store_apply(&world->store, UINT32_MAX);
         world_start_store(world);
@@ -84,23 +84,23 @@ static void step(struct world *world, bool raftd_dies)
         break;
     case 3:
     case 4:
-        if (store_lives(world)) {
+        if (store_is_running(world)) {
             (void)store_write(store, 1 + (uint32_t)choose(4));
         }
         break;
     case 5:
-        if (store_lives(world) && store->received_seq > 0) {
+        if (store_is_running(world) && store->received_seq > 0) {
             store_send_durable(store);
         }
         break;
     case 6:
     case 7:
-        if (store_lives(world)) {
+        if (store_is_running(world)) {
             (void)store_apply(&world->store, 1 + (uint32_t)choose(4));
         }
         break;
     case 8:
-        if (store_lives(world)) {
+        if (store_is_running(world)) {
             store_send_done(store);
         }
         break;
@@ -111,7 +111,7 @@ static void step(struct world *world, bool raftd_dies)
         if (choose(10) == 0) {
             kill_store(world);
         }
-        if (!store_lives(world) && choose(2) == 0) {
+        if (!store_is_running(world) && choose(2) == 0) {
             world_start_store(world);
         }
         break;
@@ -133,7 +133,7 @@ static uint64_t finish(struct world *world)
     uint64_t last_op[FIXTURE_APIS] = {0};
     uint64_t commands = 0;
 
-    if (!store_lives(world)) {
+    if (!store_is_running(world)) {
         world_start_store(world);
     }
     if (store->received_seq > 0) {
@@ -182,7 +182,7 @@ static void run(uint64_t from, bool raftd_dies)
     world_destroy(world);
 }
 
-Test(node_chaos, deaths_at_random_instants_break_no_promise)
+Test(node_chaos, random_crashes_preserve_invariants)
 {
     uint64_t first = seed();
 
@@ -191,7 +191,7 @@ Test(node_chaos, deaths_at_random_instants_break_no_promise)
     }
 }
 
-Test(node_chaos, deaths_of_storaged_lose_and_double_nothing)
+Test(node_chaos, storaged_crashes_never_lose_or_duplicate_commands)
 {
     uint64_t first = seed();
 

@@ -49,16 +49,16 @@ static void check_applied(struct chaos *chaos, node_id id)
     }
 }
 
-static bool store_lives(const struct world *world)
+static bool store_is_running(const struct world *world)
 {
     return ms_link_is_open(&world->store.log);
 }
 
-static void store_works(struct chaos *chaos, node_id id)
+static void step_store(struct chaos *chaos, node_id id)
 {
     struct world *world = chaos->cluster->worlds[id];
 
-    if (!store_lives(world)) {
+    if (!store_is_running(world)) {
         return;
     }
     (void)store_write(&world->store, 1 + (unsigned)choose(chaos, 4));
@@ -78,13 +78,13 @@ static void store_works(struct chaos *chaos, node_id id)
 
 static void send_acks(struct world *world)
 {
-    if (store_lives(world)) {
+    if (store_is_running(world)) {
         store_send_durable(&world->store);
         store_send_done(&world->store);
     }
 }
 
-static void one_accident(struct chaos *chaos, node_id id)
+static void inject_fault(struct chaos *chaos, node_id id)
 {
     struct cluster *cluster = chaos->cluster;
     struct world *world = cluster->worlds[id];
@@ -98,7 +98,7 @@ static void one_accident(struct chaos *chaos, node_id id)
         }
         break;
     case 1: /* raftd alone */
-        if (cluster_is_up(cluster, id) && store_lives(world)) {
+        if (cluster_is_up(cluster, id) && store_is_running(world)) {
             cluster_kill_raftd(cluster, id);
             cluster_restart_raftd(cluster, id);
         }
@@ -122,7 +122,7 @@ static void one_accident(struct chaos *chaos, node_id id)
 }
 
 /* What died comes back, what was cut off is connected again. */
-static void one_repair(struct chaos *chaos, node_id id)
+static void repair_fault(struct chaos *chaos, node_id id)
 {
     struct cluster *cluster = chaos->cluster;
 
@@ -130,7 +130,7 @@ static void one_repair(struct chaos *chaos, node_id id)
         memset(cluster->blocked, 0, sizeof(cluster->blocked));
     } else if (!cluster_is_up(cluster, id)) {
         cluster_restart_raftd(cluster, id);
-    } else if (!store_lives(cluster->worlds[id])) {
+    } else if (!store_is_running(cluster->worlds[id])) {
         world_start_store(cluster->worlds[id]);
     }
 }
@@ -143,10 +143,10 @@ static void one_step(struct chaos *chaos)
     const uint64_t what = choose(chaos, 1000);
 
     if (what < 4) {
-        one_accident(chaos, id);
+        inject_fault(chaos, id);
     } else if (what < 14) {
-        one_repair(chaos, id);
-    } else if (what < 17 && store_lives(world) &&
+        repair_fault(chaos, id);
+    } else if (what < 17 && store_is_running(world) &&
                world->store.applied > world->store.snapshot.index && cluster_is_up(cluster, id)) {
         store_make_snapshot(&world->store, choose(chaos, 10));
     } else if (what < 60) {
@@ -154,7 +154,7 @@ static void one_step(struct chaos *chaos)
             (void)cluster_propose(cluster, id);
         }
     } else if (what < 360) {
-        store_works(chaos, id);
+        step_store(chaos, id);
     } else if (what < 640) {
         if (cluster_is_up(cluster, id)) {
             (void)cluster_deliver_from(cluster, id);
@@ -184,7 +184,7 @@ static void heal(struct chaos *chaos)
     for (node_id id = 1; id <= cluster->size; id++) {
         if (!cluster_is_up(cluster, id)) {
             cluster_restart_raftd(cluster, id);
-        } else if (!store_lives(cluster->worlds[id])) {
+        } else if (!store_is_running(cluster->worlds[id])) {
             world_start_store(cluster->worlds[id]);
         }
         send_acks(cluster->worlds[id]);
@@ -225,7 +225,7 @@ static void run(uint64_t seed)
     free(chaos);
 }
 
-Test(node_cluster_chaos, nothing_is_applied_twice_lost_or_different)
+Test(node_cluster_chaos, entries_are_never_lost_duplicated_or_divergent)
 {
     uint64_t seed = test_seed("node_cluster_chaos");
 

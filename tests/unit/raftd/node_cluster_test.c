@@ -89,7 +89,7 @@ Test(node_cluster, entry_is_committed_by_two_disks_of_three)
     cluster_destroy(cluster);
 }
 
-Test(node_cluster, one_disk_of_three_commits_nothing)
+Test(node_cluster, entry_is_not_committed_by_one_disk_of_three)
 {
     struct cluster *cluster = cluster_create(3);
     uint64_t op;
@@ -104,7 +104,7 @@ Test(node_cluster, one_disk_of_three_commits_nothing)
     cluster_destroy(cluster);
 }
 
-Test(node_cluster, follower_passes_proposals_on)
+Test(node_cluster, follower_forwards_proposals)
 {
     struct cluster *cluster = cluster_create(3);
     uint64_t op;
@@ -135,7 +135,7 @@ Test(node_cluster, read_at_a_follower_is_confirmed_by_a_quorum)
 
 /* ---- storaged away, or stuck ---- */
 
-Test(node_cluster, leader_whose_storaged_died_goes_on_leading)
+Test(node_cluster, leader_survives_storaged_restart)
 {
     struct cluster *cluster = cluster_create(3);
     raft_term term;
@@ -198,7 +198,7 @@ Test(node_cluster, stalled_leader_without_transferee_steps_down)
 
 static void report_space(struct cluster *cluster, node_id id, bool full)
 {
-    const struct ms_log_space space = {.full = full ? MS_LOG_SPACE_FULL : MS_LOG_SPACE_OK};
+    const struct ms_log_space space = {.level = full ? MS_LOG_SPACE_FULL : MS_LOG_SPACE_OK};
 
     cr_assert_eq(ms_link_send(&cluster->worlds[id]->store.log, MS_IPC_LOG_SPACE, &space), MS_OK);
     ms_link_flush(&cluster->worlds[id]->store.log);
@@ -223,7 +223,7 @@ static void drain_api(struct world *world)
 }
 
 /* Its own commit index grows with its log, and would tell a node without any that it has all. */
-Test(node_cluster, node_that_comes_back_knows_how_much_it_lacks)
+Test(node_cluster, restarted_node_learns_catch_up_index)
 {
     struct cluster *cluster = cluster_create(3);
     raft_index committed;
@@ -249,7 +249,7 @@ Test(node_cluster, node_that_comes_back_knows_how_much_it_lacks)
     cluster_destroy(cluster);
 }
 
-Test(node_cluster, leader_with_a_full_disk_hands_over)
+Test(node_cluster, leader_with_full_disk_transfers_leadership)
 {
     struct cluster *cluster = cluster_create(3);
     node_id leader;
@@ -275,8 +275,8 @@ Test(node_cluster, full_leader_rejects_forwarded_proposals)
     report_disk_full(cluster, 1);
     for (unsigned i = 0; i < 8; i++) {
         world_tick(cluster->worlds[1], CLUSTER_TICK_MS);
-        (void)lose_orders(cluster, 1, 2); /* nobody takes over */
-        (void)lose_orders(cluster, 1, 3);
+        (void)drop_timeout_now(cluster, 1, 2); /* nobody takes over */
+        (void)drop_timeout_now(cluster, 1, 3);
         cluster_settle(cluster);
     }
     cr_assert_eq(cluster_leader(cluster), 1);
@@ -288,7 +288,7 @@ Test(node_cluster, full_leader_rejects_forwarded_proposals)
 }
 
 /* While it is being handed over, they are made again, and the next leader takes them. */
-Test(node_cluster, proposals_passed_on_before_a_hand_over_find_the_next_leader)
+Test(node_cluster, proposals_forwarded_during_transfer_are_retried)
 {
     struct cluster *cluster = cluster_create(3);
     struct ms_ipc_message message;
@@ -308,7 +308,7 @@ Test(node_cluster, proposals_passed_on_before_a_hand_over_find_the_next_leader)
     cluster_destroy(cluster);
 }
 
-Test(node_cluster, follower_with_a_full_disk_serves_what_it_has)
+Test(node_cluster, up_to_date_follower_with_full_disk_serves_reads)
 {
     struct cluster *cluster = cluster_create(3);
 
@@ -325,7 +325,7 @@ Test(node_cluster, follower_with_a_full_disk_serves_what_it_has)
 }
 
 /* What the others have committed without it cannot be read here before there is room. */
-Test(node_cluster, follower_with_a_full_disk_sends_readers_elsewhere_when_it_lags)
+Test(node_cluster, lagging_follower_with_full_disk_rejects_reads)
 {
     struct cluster *cluster = cluster_create(3);
     struct ms_read_ready ready;
@@ -353,7 +353,7 @@ Test(node_cluster, follower_with_a_full_disk_sends_readers_elsewhere_when_it_lag
 }
 
 /* However much waits for its disk. */
-Test(node_cluster, reads_at_a_full_disk_are_not_held_back)
+Test(node_cluster, backpressure_does_not_block_reads_on_full_disk)
 {
     struct cluster *cluster = cluster_create(3);
 
@@ -373,7 +373,7 @@ Test(node_cluster, reads_at_a_full_disk_are_not_held_back)
 }
 
 /* It would go round and round for nothing. */
-Test(node_cluster, leadership_does_not_circle_where_all_disks_are_full)
+Test(node_cluster, leadership_is_stable_when_all_disks_are_full)
 {
     struct cluster *cluster = cluster_create(3);
     raft_term term;
@@ -419,18 +419,18 @@ Test(node_cluster, stalled_follower_does_not_affect_cluster)
 Test(node_cluster, commit_is_not_published_for_entries_that_are_about_to_be_replaced)
 {
     struct cluster *cluster = cluster_create(3);
-    raft_index certain;
+    raft_index stable_index;
 
     cr_assert_eq(cluster_await_leader(cluster), 1);
     cluster_tick(cluster, 5);
     /* The first appends what nobody else gets, and dies. */
     cluster_isolate(cluster, 1, true);
-    certain = cluster->worlds[1]->store.last;
+    stable_index = cluster->worlds[1]->store.last;
     for (unsigned i = 0; i < 5; i++) {
         (void)cluster_propose(cluster, 1);
     }
     cluster_settle(cluster);
-    cr_assert_eq(cluster->worlds[1]->store.last, certain + 5);
+    cr_assert_eq(cluster->worlds[1]->store.last, stable_index + 5);
     cluster_kill_raftd(cluster, 1);
     cluster_tick(cluster, 100);
     (void)cluster_propose(cluster, cluster_leader(cluster));
@@ -441,8 +441,8 @@ Test(node_cluster, commit_is_not_published_for_entries_that_are_about_to_be_repl
     cluster->stalled[1] = true;
     cluster_isolate(cluster, 1, false);
     cluster_tick(cluster, 3);
-    cr_assert_leq(ms_status_page_commit(cluster->worlds[1]->page), certain, "%ju, certain %ju",
-                  (uintmax_t)ms_status_page_commit(cluster->worlds[1]->page), (uintmax_t)certain);
+    cr_assert_leq(ms_status_page_commit(cluster->worlds[1]->page), stable_index, "%ju, certain %ju",
+                  (uintmax_t)ms_status_page_commit(cluster->worlds[1]->page), (uintmax_t)stable_index);
     /* A new start of everything takes what is on the disk for what it is. */
     cluster_kill_raftd(cluster, 1);
     cluster_kill_store(cluster, 1);
@@ -488,7 +488,7 @@ Test(node_cluster, apid_is_notified_when_proposals_may_be_lost)
 
 Test(node_cluster, apid_is_notified_when_leader_drops_proposal)
 {
-    const struct ms_log_space full = {.full = MS_LOG_SPACE_FULL};
+    const struct ms_log_space full = {.level = MS_LOG_SPACE_FULL};
     struct cluster *cluster = cluster_create(3);
 
     cr_assert_eq(cluster_await_leader(cluster), 1);
@@ -504,7 +504,7 @@ Test(node_cluster, apid_is_notified_when_leader_drops_proposal)
     cluster_destroy(cluster);
 }
 
-Test(node_cluster, connection_to_the_leader_that_broke_may_have_cost_proposals)
+Test(node_cluster, reconnect_to_leader_reports_proposals_lost)
 {
     struct cluster *cluster = cluster_create(3);
 
@@ -524,7 +524,7 @@ Test(node_cluster, connection_to_the_leader_that_broke_may_have_cost_proposals)
 
 /* ---- members that lag ---- */
 
-Test(node_cluster, follower_gets_from_the_log_what_the_leader_no_longer_keeps)
+Test(node_cluster, leader_reads_uncached_entries_from_log)
 {
     struct cluster *cluster = cluster_create(3);
 

@@ -16,7 +16,7 @@ static struct cluster *with_learner(void)
     return cluster;
 }
 
-Test(node_health, nodes_that_cannot_campaign_give_up_a_silent_leader)
+Test(node_health, non_campaigning_nodes_forget_silent_leader)
 {
     struct cluster *cluster = with_learner();
 
@@ -87,7 +87,7 @@ Test(node_health, initial_member_is_ready_only_after_data_ids_are_registered)
     cluster_destroy(cluster);
 }
 
-Test(node_health, leader_with_another_history_is_not_followed)
+Test(node_health, leader_with_diverged_log_is_not_followed)
 {
     struct cluster *cluster = with_learner();
     const struct ms_raft_status status = cluster_status(cluster, 2);
@@ -109,7 +109,7 @@ Test(node_health, leader_with_another_history_is_not_followed)
     cluster_destroy(cluster);
 }
 
-Test(node_health, leader_that_has_committed_less_is_not_followed)
+Test(node_health, leader_with_lower_commit_index_is_not_followed)
 {
     struct cluster *cluster = with_learner();
     const struct ms_raft_status status = cluster_status(cluster, 2);

@@ -58,27 +58,27 @@ static void both_die(struct cluster *cluster, node_id id)
 }
 
 /* Once more for each message that storaged handles, until a run has fewer of them. */
-static void survive(void (*accident)(struct cluster *cluster, node_id id), node_id victim)
+static void survive(void (*fault)(struct cluster *cluster, node_id id), node_id victim)
 {
-    unsigned fuse = 0;
-    bool happened;
+    unsigned countdown = 0;
+    bool triggered;
 
     do {
         struct cluster *cluster = create_with_laggard();
 
-        fuse++;
-        cluster->on_accident = accident;
-        cluster->fuse[victim] = fuse;
+        countdown++;
+        cluster->on_fault = fault;
+        cluster->fault_countdown[victim] = countdown;
         reconnect(cluster);
-        happened = cluster->fuse[victim] == 0;
-        cluster->fuse[victim] = 0;
+        triggered = cluster->fault_countdown[victim] == 0;
+        cluster->fault_countdown[victim] = 0;
         assert_caught_up(cluster);
         cluster_destroy(cluster);
-    } while (happened);
-    cr_assert_gt(fuse, 5, "only %u steps", fuse);
+    } while (triggered);
+    cr_assert_gt(countdown, 5, "only %u steps", countdown);
 }
 
-Test(node_install, snapshot_takes_the_place_of_log_and_membership)
+Test(node_install, snapshot_replaces_log_and_membership)
 {
     struct cluster *cluster = create_with_laggard();
     struct world *laggard = cluster->worlds[3];
@@ -136,7 +136,7 @@ Test(node_install, storaged_of_the_sender_dies_at_any_step)
 }
 
 /* What waits to be applied when a snapshot comes is part of it, and never applied twice. */
-Test(node_install, changes_of_the_membership_that_wait_are_part_of_the_snapshot)
+Test(node_install, snapshot_supersedes_pending_membership_changes)
 {
     struct cluster *cluster = cluster_create(3);
 

@@ -38,7 +38,7 @@ static void check_leases(const struct cluster *cluster)
     }
 }
 
-Test(node_lease, leader_has_one_and_renews_it)
+Test(node_lease, leader_holds_and_renews_lease)
 {
     struct cluster *cluster = create();
 
@@ -51,7 +51,7 @@ Test(node_lease, leader_has_one_and_renews_it)
     cluster_destroy(cluster);
 }
 
-Test(node_lease, none_is_published_in_safe_mode)
+Test(node_lease, no_lease_is_published_in_safe_mode)
 {
     struct cluster *cluster = cluster_create(3);
 
@@ -61,7 +61,7 @@ Test(node_lease, none_is_published_in_safe_mode)
     cluster_destroy(cluster);
 }
 
-Test(node_lease, ends_before_another_can_lead)
+Test(node_lease, lease_expires_before_new_leader_is_elected)
 {
     struct cluster *cluster = create();
 
@@ -94,7 +94,7 @@ static struct cluster *create_mixed(bool all_lease)
     return cluster;
 }
 
-Test(node_lease, is_no_longer_than_the_voters_promise)
+Test(node_lease, lease_does_not_exceed_voter_guarantee)
 {
     struct cluster *cluster = create_mixed(true);
 
@@ -108,7 +108,7 @@ Test(node_lease, is_no_longer_than_the_voters_promise)
     cluster_destroy(cluster);
 }
 
-Test(node_lease, voters_without_lease_reads_grant_none)
+Test(node_lease, voters_without_lease_reads_grant_no_lease)
 {
     struct cluster *cluster = create_mixed(false);
 
@@ -139,7 +139,7 @@ Test(node_lease, restarted_follower_honors_guarantee)
  * The third's late refusal of a pre-vote brings the second a later term, in which its core protects
  * no leader. Then the third asks for its vote.
  */
-static void tempt_second(struct cluster *cluster)
+static void request_vote_from_node_2(struct cluster *cluster)
 {
     const struct ms_raft_status status = cluster_status(cluster, 2);
     const struct peers_events *events = &cluster->events[2];
@@ -160,14 +160,14 @@ static void tempt_second(struct cluster *cluster)
     world_run_ok(cluster->worlds[2]);
 }
 
-Test(node_lease, follower_that_hears_of_a_later_term_keeps_its_promise)
+Test(node_lease, follower_honors_guarantee_in_later_term)
 {
     struct cluster *cluster = create();
 
     cluster_tick(cluster, 3);
     cluster_isolate(cluster, 1, true);
     cluster_tick(cluster, 5);
-    tempt_second(cluster);
+    request_vote_from_node_2(cluster);
     cr_assert(has_lease(cluster, 1));
     cr_assert_eq(cluster->worlds[2]->node->basic.vote, 0);
     cluster_tick(cluster, 60);
@@ -175,7 +175,7 @@ Test(node_lease, follower_that_hears_of_a_later_term_keeps_its_promise)
     cluster_destroy(cluster);
 }
 
-Test(node_lease, follower_that_has_voted_since_the_heartbeat_promises_nothing)
+Test(node_lease, follower_gives_no_guarantee_after_voting)
 {
     struct cluster *cluster = create();
     const struct world *second = cluster->worlds[2];
@@ -187,20 +187,20 @@ Test(node_lease, follower_that_has_voted_since_the_heartbeat_promises_nothing)
     cluster_isolate(cluster, 2, false);
     cluster_settle(cluster);
     cluster->events[2].message(cluster->events[2].ctx, &heartbeat);
-    tempt_second(cluster);
+    request_vote_from_node_2(cluster);
     cr_assert_eq(second->node->basic.vote, 3);
     cr_assert_eq(second->network.messages[0].type, RAFT_MSG_HEARTBEAT_RESP);
-    cr_assert_eq(second->network.messages[0].promise_ms, 0);
+    cr_assert_eq(second->network.messages[0].lease_guarantee_ms, 0);
     cluster_destroy(cluster);
 }
 
-Test(node_lease, is_given_up_before_leadership_is)
+Test(node_lease, lease_is_revoked_before_leadership_transfer)
 {
     struct cluster *cluster = create();
 
     cluster_tick(cluster, 3);
     cr_assert(has_lease(cluster, 1));
-    raftd_node_leave(cluster->worlds[1]->node, cluster->worlds[1]->now);
+    raftd_node_begin_shutdown(cluster->worlds[1]->node, cluster->worlds[1]->now);
     world_run_ok(cluster->worlds[1]);
     cr_assert_gt(cluster->worlds[1]->network.message_count, 0);
     cr_assert_not(has_lease(cluster, 1), "the order to campaign is on its way");
@@ -224,7 +224,7 @@ Test(node_lease, lease_is_revoked_when_disk_stalls)
     cluster_destroy(cluster);
 }
 
-Test(node_lease, raftd_that_takes_over_publishes_none_before_it_leads_again)
+Test(node_lease, restarted_leader_has_no_lease_until_reelected)
 {
     struct cluster *cluster = create();
 
@@ -261,7 +261,7 @@ Test(node_lease, no_other_leader_exists_during_lease)
         } else if (what == 8) {
             cluster->stalled[id] = !cluster->stalled[id];
         } else if (what == 9) {
-            raftd_node_leave(cluster->worlds[id]->node, cluster->worlds[id]->now);
+            raftd_node_begin_shutdown(cluster->worlds[id]->node, cluster->worlds[id]->now);
         }
         cluster_tick(cluster, 1);
         check_leases(cluster);
@@ -273,7 +273,7 @@ Test(node_lease, no_other_leader_exists_during_lease)
  * The second founder's disk has nothing of the first leader yet, when it confirms that leader and
  * dies; then the third, who has lost the leader, asks for its vote.
  */
-static void forget_early(unsigned ticks)
+static void restart_before_first_append(unsigned ticks)
 {
     struct cluster *cluster = cluster_allocate(3);
 
@@ -295,7 +295,7 @@ static void forget_early(unsigned ticks)
     cluster_start_node(cluster, 2);
     cluster_settle(cluster);
     /* Something between them refuses the connection, so it does not wait for the first founder. */
-    cluster->events[2].absent(cluster->events[2].ctx, 1);
+    cluster->events[2].node_down(cluster->events[2].ctx, 1);
     for (unsigned i = 0; i < 12; i++) {
         check_leases(cluster);
         cluster_tick(cluster, 1);
@@ -306,14 +306,14 @@ static void forget_early(unsigned ticks)
 Test(node_lease, restarted_initial_member_honors_guarantee)
 {
     for (unsigned ticks = 8; ticks < 24; ticks++) {
-        forget_early(ticks);
+        restart_before_first_append(ticks);
     }
 }
 
 /* A lone founder that leads, started anew by a supervisor that knows nothing of it. */
 static struct world *restart_single_node(void (*change)(struct fake_conf *conf))
 {
-    const struct ms_raft_status forgotten = {.self = 1};
+    const struct ms_raft_status blank_status = {.self = 1};
     struct world *world = world_create();
 
     world->config.read_mode = MS_READ_LEASE;
@@ -329,7 +329,7 @@ static struct world *restart_single_node(void (*change)(struct fake_conf *conf))
     cr_assert_eq(world_status(world).role, MS_RAFT_LEADER, "nobody else has led meanwhile");
 
     raftd_node_destroy(world->node);
-    ms_status_page_write(world->page, &forgotten, true);
+    ms_status_page_write(world->page, &blank_status, true);
     if (change != NULL) {
         change(&world->store.conf);
     }
@@ -344,7 +344,7 @@ static void had_another_member(struct fake_conf *conf)
 
     cr_assert_eq(ms_conf_state_decode(conf->bytes, conf->len_bytes, &state), MS_OK);
     cr_assert_eq(state.member_count, 1);
-    state.members[0].flags &= ~(uint32_t)MS_CONF_ALONE;
+    state.members[0].flags &= ~(uint32_t)MS_CONF_SOLE_MEMBER;
     ms_conf_state_encode(&state, conf->bytes);
 }
 
@@ -376,7 +376,7 @@ Test(node_lease, node_that_never_had_peers_does_not_wait)
 
 /* ---- founding ---- */
 
-Test(node_lease, nodes_with_different_lists_found_nothing_together)
+Test(node_lease, different_cluster_lists_prevent_bootstrap)
 {
     struct cluster *cluster = cluster_allocate(2);
     struct world *other;

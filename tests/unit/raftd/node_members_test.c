@@ -53,7 +53,7 @@ Test(node_members, new_member_gets_the_whole_log_and_votes)
 }
 
 /* The request has waited for the election, and is the first thing that its winner decides. */
-Test(node_members, leader_that_was_just_elected_waits_to_hear_of_the_others)
+Test(node_members, new_leader_waits_for_contact_with_members)
 {
     struct cluster *cluster = cluster_create(3);
     const struct world *leader;
@@ -86,7 +86,7 @@ Test(node_members, new_member_reads_as_soon_as_it_has_the_log)
 }
 
 /* Nobody may ever answer at the second one's URL; until it does, the first one needs it not. */
-Test(node_members, lone_node_does_not_depend_on_a_second_one_before_it_has_caught_up)
+Test(node_members, second_voter_is_learner_until_caught_up)
 {
     struct cluster *cluster = cluster_create(1);
     uint64_t op;
@@ -109,7 +109,7 @@ Test(node_members, lone_node_does_not_depend_on_a_second_one_before_it_has_caugh
 }
 
 /* It has nearly all of the log, and would still stop the cluster. */
-Test(node_members, learner_that_takes_nothing_more_gets_no_vote)
+Test(node_members, stalled_learner_is_not_promoted)
 {
     struct cluster *cluster = cluster_create(1);
     struct world *voter = cluster->worlds[1];
@@ -135,7 +135,7 @@ Test(node_members, learner_that_takes_nothing_more_gets_no_vote)
     cluster_destroy(cluster);
 }
 
-Test(node_members, learner_whose_disk_froze_in_an_idle_cluster_gets_no_vote)
+Test(node_members, stalled_learner_in_idle_cluster_is_not_promoted)
 {
     struct cluster *cluster = cluster_create(1);
     raft_index last;
@@ -157,7 +157,7 @@ Test(node_members, learner_whose_disk_froze_in_an_idle_cluster_gets_no_vote)
 }
 
 /* After its restart the voter has the older entries on its disk only. */
-Test(node_members, learner_of_a_sole_voter_gets_what_is_older_than_its_raftd)
+Test(node_members, learner_gets_entries_from_before_leader_restart)
 {
     struct cluster *cluster = cluster_create(1);
 
@@ -210,7 +210,7 @@ Test(node_members, replacement_for_initial_member_does_not_elect_itself)
 }
 
 /* A snapshot that was made before it was added lacks it; the leader makes another. */
-Test(node_members, new_member_gets_a_snapshot_that_knows_it)
+Test(node_members, new_member_gets_snapshot_that_includes_it)
 {
     struct cluster *cluster = cluster_create(3);
     raft_index before;
@@ -241,7 +241,7 @@ Test(node_members, new_member_gets_a_snapshot_that_knows_it)
     cluster_destroy(cluster);
 }
 
-Test(node_members, removed_follower_learns_it_and_ends)
+Test(node_members, removed_follower_exits)
 {
     struct cluster *cluster = cluster_create(3);
 
@@ -255,7 +255,7 @@ Test(node_members, removed_follower_learns_it_and_ends)
 }
 
 /* Nobody would tell its apid the result of what it passes on, nor of what it has passed on. */
-Test(node_members, removed_follower_takes_no_more_proposals)
+Test(node_members, removed_follower_rejects_proposals)
 {
     struct cluster *cluster = cluster_create(3);
     struct ms_ipc_message message;
@@ -279,7 +279,7 @@ Test(node_members, removed_follower_takes_no_more_proposals)
     cluster_destroy(cluster);
 }
 
-Test(node_members, removed_leader_hands_over_first)
+Test(node_members, leader_transfers_leadership_before_removal)
 {
     struct cluster *cluster = cluster_create(3);
     node_id leader;
@@ -296,7 +296,7 @@ Test(node_members, removed_leader_hands_over_first)
     cluster_destroy(cluster);
 }
 
-Test(node_members, last_two_become_one)
+Test(node_members, two_node_cluster_shrinks_to_one)
 {
     struct cluster *cluster = cluster_create(2);
     uint64_t op;
@@ -362,7 +362,7 @@ Test(node_members, data_dir_of_a_removed_member_is_rejected_at_the_next_start)
 }
 
 /* A raftd that dies while its node is on its way out is replaced; that one goes on with it. */
-Test(node_members, removed_member_whose_raftd_dies_still_ends_in_order)
+Test(node_members, removed_member_exits_gracefully_after_raftd_crash)
 {
     struct cluster *cluster = cluster_create(3);
 
@@ -378,7 +378,7 @@ Test(node_members, removed_member_whose_raftd_dies_still_ends_in_order)
 }
 
 /* It was started with --join, and must not take itself for one that has yet to be added. */
-Test(node_members, removed_joiner_whose_raftd_dies_still_ends_in_order)
+Test(node_members, removed_joiner_exits_gracefully_after_raftd_crash)
 {
     struct cluster *cluster = cluster_create(3);
 
@@ -401,7 +401,7 @@ Test(node_members, removed_joiner_whose_raftd_dies_still_ends_in_order)
 /*
  * The log was to tell it, on a connection that ended with its raftd; the new one is told at once.
  */
-Test(node_members, member_whose_raftd_dies_before_it_knows_of_its_removal_learns_it)
+Test(node_members, member_learns_of_removal_after_raftd_crash)
 {
     struct cluster *cluster = cluster_create(3);
 
@@ -421,7 +421,7 @@ Test(node_members, member_whose_raftd_dies_before_it_knows_of_its_removal_learns
 }
 
 /* It knows neither the leader nor its URL, and must answer it all the same. */
-Test(node_members, member_that_was_away_while_all_others_changed_finds_the_new_leader)
+Test(node_members, lagging_member_follows_leader_outside_its_membership)
 {
     struct cluster *cluster = cluster_create(2);
 
@@ -453,7 +453,7 @@ Test(node_members, member_that_was_away_while_all_others_changed_finds_the_new_l
 }
 
 /* What its disk does not know, the next start would not know either; but it waits not for ever. */
-Test(node_members, removed_member_gives_its_disk_time_to_learn_it)
+Test(node_members, removed_member_waits_for_removal_to_be_applied)
 {
     struct cluster *cluster = cluster_create(3);
 
@@ -474,10 +474,10 @@ static void storaged_stalls(struct cluster *cluster, node_id id)
 }
 
 /* Its log tells of the removal of one that had the same id before. */
-Test(node_members, member_that_was_added_again_outlives_the_removal_of_its_predecessor)
+Test(node_members, readded_member_ignores_removal_of_predecessor)
 {
-    unsigned fuse = 0;
-    bool happened;
+    unsigned countdown = 0;
+    bool triggered;
 
     do {
         struct cluster *cluster = cluster_create(3);
@@ -489,21 +489,21 @@ Test(node_members, member_that_was_added_again_outlives_the_removal_of_its_prede
         cluster->worlds[3] = NULL;
         cluster_tick(cluster, 1);
         cr_assert_eq(cluster_change(cluster, 1, MS_MEMBER_ADD_VOTER, 3), MS_MEMBER_OK);
-        cluster->on_accident = storaged_stalls;
-        cluster->fuse[3] = ++fuse;
+        cluster->on_fault = storaged_stalls;
+        cluster->fault_countdown[3] = ++countdown;
         cluster_join(cluster, 3);
         cluster_tick(cluster, 8);
-        happened = cluster->fuse[3] == 0;
-        cluster->fuse[3] = 0;
+        triggered = cluster->fault_countdown[3] == 0;
+        cluster->fault_countdown[3] = 0;
         cluster->stalled[3] = false;
         store_send_durable(&cluster->worlds[3]->store);
         store_send_done(&cluster->worlds[3]->store);
         cluster_tick(cluster, 20);
-        cr_assert_eq(cluster->worlds[3]->removed_calls, 0, "stalled after %u messages", fuse);
+        cr_assert_eq(cluster->worlds[3]->removed_calls, 0, "stalled after %u messages", countdown);
         cluster_assert_equal(cluster);
         cluster_destroy(cluster);
-    } while (happened);
-    cr_assert_gt(fuse, 5, "only %u steps", fuse);
+    } while (triggered);
+    cr_assert_gt(countdown, 5, "only %u steps", countdown);
 }
 
 /* A lone node starts although somebody else has its peer port, but stays alone. */

@@ -5,7 +5,7 @@
 #include "raftd/node_private.h"
 #include "tests/unit/raftd/cluster_fixture.h"
 
-static struct cluster *led_by_one(void)
+static struct cluster *create_with_leader_1(void)
 {
     struct cluster *cluster = cluster_create(3);
 
@@ -31,7 +31,7 @@ static struct raft_progress_status progress_of(struct cluster *cluster, node_id 
 /* What was streamed into a connection that broke is not counted on. */
 Test(node_peers, lost_connection_is_reported_to_the_core)
 {
-    struct cluster *cluster = led_by_one();
+    struct cluster *cluster = create_with_leader_1();
 
     cr_assert_eq(progress_of(cluster, 2).state, RAFT_PROGRESS_REPLICATE);
     cluster->events[1].disconnected(cluster->events[1].ctx, 2);
@@ -42,9 +42,9 @@ Test(node_peers, lost_connection_is_reported_to_the_core)
     cluster_destroy(cluster);
 }
 
-Test(node_peers, message_that_finds_no_connection_is_reported_to_the_core)
+Test(node_peers, failed_send_is_reported_to_the_core)
 {
-    struct cluster *cluster = led_by_one();
+    struct cluster *cluster = create_with_leader_1();
 
     cluster->worlds[1]->network.connected[3] = false; /* and nobody has noticed yet */
     (void)cluster_propose(cluster, 1);
@@ -54,9 +54,9 @@ Test(node_peers, message_that_finds_no_connection_is_reported_to_the_core)
     cluster_destroy(cluster);
 }
 
-Test(node_peers, member_that_has_moved_is_found_through_a_third)
+Test(node_peers, moved_member_is_found_through_gossip)
 {
-    struct cluster *cluster = led_by_one();
+    struct cluster *cluster = create_with_leader_1();
     struct ms_config *config = &cluster->worlds[3]->config;
     const struct peers_member *contact = &cluster->worlds[1]->network.members[1];
 
@@ -68,7 +68,7 @@ Test(node_peers, member_that_has_moved_is_found_through_a_third)
     cluster_tick(cluster, 12);
     cr_assert_eq(contact->id, 3);
     cr_assert_str_eq(contact->url, "http://127.0.0.1:9023");
-    cr_assert_str_eq(contact->other_url, "http://127.0.0.1:9033");
+    cr_assert_str_eq(contact->fallback_url, "http://127.0.0.1:9033");
     cluster_destroy(cluster);
 }
 
@@ -80,9 +80,9 @@ static void receive(struct cluster *cluster, node_id at, const struct raft_messa
 }
 
 /* Entries that a node has acknowledged are gone: its data dir is an older copy. */
-Test(node_peers, leader_that_knows_of_more_than_there_is_ends_the_node_with_advice)
+Test(node_peers, missing_acknowledged_entries_are_fatal)
 {
-    struct cluster *cluster = led_by_one();
+    struct cluster *cluster = create_with_leader_1();
     struct world *world = cluster->worlds[2];
     const struct ms_raft_status status = cluster_status(cluster, 2);
     const struct raft_message message = {.type = RAFT_MSG_HEARTBEAT,
@@ -108,9 +108,9 @@ static struct raft_basic_status core_of(struct cluster *cluster, node_id id)
 }
 
 /* From whom ever it comes, it is dropped; the node stays what it was. */
-Test(node_peers, messages_that_make_no_sense_change_nothing)
+Test(node_peers, invalid_raft_messages_are_ignored)
 {
-    struct cluster *cluster = led_by_one();
+    struct cluster *cluster = create_with_leader_1();
     const struct raft_basic_status before = core_of(cluster, 2);
     const struct raft_message messages[] = {
         {.type = RAFT_MSG_HUP, .from = 1, .to = 2, .term = before.term + 1},
@@ -143,8 +143,8 @@ Test(node_peers, malformed_control_messages_are_ignored)
     static const uint8_t garbage[PEERS_CONTROL_BYTES_MAX] = {0xff, 1, 2, 3, 4, 5, 6, 7, 8};
     static const enum peers_control kinds[] = {PEERS_CONTROL_MEMBER_REQUEST, PEERS_CONTROL_MEMBER_RESPONSE,
                                             PEERS_CONTROL_ADDRESS,        PEERS_CONTROL_PROPOSALS_REJECTED,
-                                            PEERS_CONTROL_DISK_SPACE,           PEERS_NOTE_HEARSAY};
-    struct cluster *cluster = led_by_one();
+                                            PEERS_CONTROL_DISK_SPACE,           PEERS_CONTROL_ADDRESS_GOSSIP};
+    struct cluster *cluster = create_with_leader_1();
     const struct raft_basic_status before = core_of(cluster, 1);
     struct raft_basic_status after;
 

@@ -43,7 +43,7 @@ Test(node_restart, unacknowledged_entries_are_resent)
     world_destroy(world);
 }
 
-Test(node_restart, what_log_state_has_already_is_not_sent_again)
+Test(node_restart, entries_covered_by_log_state_are_not_resent)
 {
     struct world *world = world_create_leader();
     struct ms_ipc_message message;
@@ -69,7 +69,7 @@ Test(node_restart, what_log_state_has_already_is_not_sent_again)
     world_destroy(world);
 }
 
-Test(node_restart, record_of_which_a_part_is_durable_continues_after_it)
+Test(node_restart, partly_durable_batch_resumes_after_durable_part)
 {
     struct world *world = world_create_leader();
 
@@ -208,7 +208,7 @@ Test(node_restart, raftd_leads_again_at_once)
     world_destroy(world);
 }
 
-Test(node_restart, raftd_reads_back_what_is_not_applied)
+Test(node_restart, raftd_loads_unapplied_entries)
 {
     struct world *world = world_create_leader();
 
@@ -243,7 +243,7 @@ Test(node_restart, applied_index_counts_as_committed)
     world_destroy(world);
 }
 
-Test(node_restart, storaged_that_dies_while_raftd_loads_starts_it_over)
+Test(node_restart, storaged_crash_restarts_loading)
 {
     struct world *world = world_create_leader();
 
@@ -263,7 +263,7 @@ Test(node_restart, storaged_that_dies_while_raftd_loads_starts_it_over)
     world_destroy(world);
 }
 
-Test(node_restart, first_start_cut_short_after_the_first_entry_goes_on)
+Test(node_restart, interrupted_bootstrap_resumes)
 {
     struct world *world = world_create();
 
@@ -377,7 +377,7 @@ Test(node_restart, second_log_state_is_reported)
     assert_recovers(world);
 }
 
-Test(node_restart, unasked_entries_are_reported)
+Test(node_restart, unrequested_entries_are_reported)
 {
     struct world *world = world_create_leader();
     struct ms_log_entries body = {.request = 1, .first_index = 1};

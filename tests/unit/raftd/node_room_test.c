@@ -23,7 +23,7 @@ static void set_write_stall(struct cluster *cluster, node_id id, bool stalled)
     cluster_settle(cluster);
 }
 
-static void expect_call_to_propose_again(struct world *world)
+static void expect_proposals_lost(struct world *world)
 {
     struct ms_ipc_message message;
 
@@ -31,7 +31,7 @@ static void expect_call_to_propose_again(struct world *world)
     cr_assert_eq(message.type, MS_IPC_PROPOSALS_LOST);
 }
 
-Test(node_space, stalled_leader_puts_off_puts_and_goes_on_with_the_rest)
+Test(node_space, stalled_leader_defers_puts_but_serves_deletes_and_reads)
 {
     struct cluster *cluster = cluster_led_by_first();
     struct world *leader = cluster->worlds[1];
@@ -48,11 +48,11 @@ Test(node_space, stalled_leader_puts_off_puts_and_goes_on_with_the_rest)
     cluster_settle(cluster);
     cr_assert_eq(api_expect_read(leader, 0, 5).index, before + 1);
     set_write_stall(cluster, 1, false);
-    expect_call_to_propose_again(leader);
+    expect_proposals_lost(leader);
     cluster_destroy(cluster);
 }
 
-Test(node_space, stalled_leader_puts_off_what_followers_pass_on)
+Test(node_space, stalled_leader_defers_forwarded_puts)
 {
     struct cluster *cluster = cluster_led_by_first();
     uint64_t op;
@@ -61,7 +61,7 @@ Test(node_space, stalled_leader_puts_off_what_followers_pass_on)
     op = cluster_propose(cluster, 2);
     cluster_tick(cluster, 3);
     cr_assert_eq(cluster_count_op(cluster, 1, op), 0);
-    expect_call_to_propose_again(cluster->worlds[2]);
+    expect_proposals_lost(cluster->worlds[2]);
     cluster_destroy(cluster);
 }
 

@@ -32,7 +32,7 @@ Test(node_succession, entries_of_a_deposed_leader_are_replaced)
     cluster_destroy(cluster);
 }
 
-Test(node_succession, raftd_that_led_leads_again_at_once)
+Test(node_succession, restarted_leader_is_reelected_immediately)
 {
     struct cluster *cluster = cluster_create(3);
     raft_term term;
@@ -68,37 +68,37 @@ Test(node_succession, follower_restart_causes_no_election)
     cluster_destroy(cluster);
 }
 
-Test(node_succession, leader_that_stops_hands_over)
+Test(node_succession, stopping_leader_transfers_leadership)
 {
     struct cluster *cluster = cluster_create(3);
     node_id leader;
 
     cr_assert_eq(cluster_await_leader(cluster), 1);
-    cr_assert_not(raftd_node_may_leave(cluster->worlds[1]->node));
-    raftd_node_leave(cluster->worlds[1]->node, cluster->worlds[1]->now);
+    cr_assert_not(raftd_node_can_exit(cluster->worlds[1]->node));
+    raftd_node_begin_shutdown(cluster->worlds[1]->node, cluster->worlds[1]->now);
     cluster_settle(cluster);
     leader = cluster_leader(cluster);
     cr_assert_neq(leader, 1);
     cr_assert_neq(leader, 0);
-    cr_assert(raftd_node_may_leave(cluster->worlds[1]->node));
+    cr_assert(raftd_node_can_exit(cluster->worlds[1]->node));
     cluster_destroy(cluster);
 }
 
-Test(node_succession, leader_that_stops_asks_again)
+Test(node_succession, stopping_leader_repeats_lost_timeout_now)
 {
     struct cluster *cluster = cluster_create(3);
 
     cr_assert_eq(cluster_await_leader(cluster), 1);
     cluster_tick(cluster, 3);
-    raftd_node_leave(cluster->worlds[1]->node, cluster->worlds[1]->now);
+    raftd_node_begin_shutdown(cluster->worlds[1]->node, cluster->worlds[1]->now);
     world_run_ok(cluster->worlds[1]);
-    cr_assert_eq(lose_orders(cluster, 1, 2) + lose_orders(cluster, 1, 3), 1);
+    cr_assert_eq(drop_timeout_now(cluster, 1, 2) + drop_timeout_now(cluster, 1, 3), 1);
     cluster_settle(cluster);
     cr_assert_eq(cluster_leader(cluster), 1);
     cluster_tick(cluster, 1);
     cr_assert_neq(cluster_leader(cluster), 1);
     cr_assert_neq(cluster_leader(cluster), 0);
-    cr_assert(raftd_node_may_leave(cluster->worlds[1]->node));
+    cr_assert(raftd_node_can_exit(cluster->worlds[1]->node));
     cluster_destroy(cluster);
 }
 
@@ -110,7 +110,7 @@ Test(node_succession, requested_transfer_repeats_lost_timeout_now)
     cluster_tick(cluster, 3);
     cluster_request_change(cluster, 1, MS_MEMBER_TRANSFER, 3);
     world_run_ok(cluster->worlds[1]);
-    cr_assert_eq(lose_orders(cluster, 1, 3), 1);
+    cr_assert_eq(drop_timeout_now(cluster, 1, 3), 1);
     cluster_settle(cluster);
     cr_assert_eq(cluster_leader(cluster), 1);
     cluster_tick(cluster, 2);
@@ -121,7 +121,7 @@ Test(node_succession, requested_transfer_repeats_lost_timeout_now)
 }
 
 /* The time that it has is not prolonged by that. */
-Test(node_succession, transfer_to_who_never_takes_over_ends_after_an_election_timeout)
+Test(node_succession, unsuccessful_transfer_fails_after_election_timeout)
 {
     struct cluster *cluster = cluster_create(3);
 
@@ -130,7 +130,7 @@ Test(node_succession, transfer_to_who_never_takes_over_ends_after_an_election_ti
     cluster_request_change(cluster, 1, MS_MEMBER_TRANSFER, 3);
     for (unsigned i = 0; i < 12; i++) {
         world_tick(cluster->worlds[1], CLUSTER_TICK_MS);
-        (void)lose_orders(cluster, 1, 3);
+        (void)drop_timeout_now(cluster, 1, 3);
         cluster_settle(cluster);
     }
     cr_assert_eq(cluster_leader(cluster), 1);
@@ -140,27 +140,27 @@ Test(node_succession, transfer_to_who_never_takes_over_ends_after_an_election_ti
 }
 
 /* One that is asked twice in vain is not the only one that there is. */
-Test(node_succession, leader_that_stops_asks_another)
+Test(node_succession, stopping_leader_tries_another_transferee)
 {
     struct cluster *cluster = cluster_create(3);
 
     cr_assert_eq(cluster_await_leader(cluster), 1);
     cluster_tick(cluster, 3);
-    raftd_node_leave(cluster->worlds[1]->node, cluster->worlds[1]->now);
+    raftd_node_begin_shutdown(cluster->worlds[1]->node, cluster->worlds[1]->now);
     for (unsigned i = 0; i < 3; i++) {
         world_run_ok(cluster->worlds[1]);
-        (void)lose_orders(cluster, 1, 2);
+        (void)drop_timeout_now(cluster, 1, 2);
         cluster_settle(cluster);
         world_tick(cluster->worlds[1], CLUSTER_TICK_MS);
     }
     cluster_settle(cluster);
     cr_assert_eq(cluster_leader(cluster), 3);
-    cr_assert(raftd_node_may_leave(cluster->worlds[1]->node));
+    cr_assert(raftd_node_can_exit(cluster->worlds[1]->node));
     cluster_destroy(cluster);
 }
 
 /* Right after a change the member asked may still have to apply it, and must not campaign. */
-Test(node_succession, leader_that_stops_waits_for_a_successor_with_a_change_to_apply)
+Test(node_succession, stopping_leader_waits_for_transferee_to_apply_change)
 {
     struct cluster *cluster = cluster_create(3);
 
@@ -171,7 +171,7 @@ Test(node_succession, leader_that_stops_waits_for_a_successor_with_a_change_to_a
     cluster_request_change(cluster, 1, MS_MEMBER_ADD_LEARNER, 4);
     cluster_tick(cluster, 2);
     cr_assert_lt(cluster->worlds[2]->store.applied, cluster_status(cluster, 2).commit);
-    raftd_node_leave(cluster->worlds[1]->node, cluster->worlds[1]->now);
+    raftd_node_begin_shutdown(cluster->worlds[1]->node, cluster->worlds[1]->now);
     cluster_settle(cluster);
     cr_assert_eq(cluster_leader(cluster), 1);
     cluster->slow_apply[2] = false;
@@ -180,6 +180,6 @@ Test(node_succession, leader_that_stops_waits_for_a_successor_with_a_change_to_a
     cluster_tick(cluster, 1);
     cr_assert_neq(cluster_leader(cluster), 1);
     cr_assert_neq(cluster_leader(cluster), 0);
-    cr_assert(raftd_node_may_leave(cluster->worlds[1]->node));
+    cr_assert(raftd_node_can_exit(cluster->worlds[1]->node));
     cluster_destroy(cluster);
 }

@@ -56,7 +56,7 @@ Test(node, first_start_ends_as_leader_and_sole_voter)
     world_destroy(world);
 }
 
-Test(node, first_start_survives_a_storaged_that_dies_in_it)
+Test(node, first_start_survives_storaged_crash)
 {
     struct world *world = world_create();
 
@@ -134,7 +134,7 @@ Test(node, nothing_is_applied_before_it_is_durable)
     world_destroy(world);
 }
 
-Test(node, what_waits_in_the_ring_becomes_one_record)
+Test(node, waiting_proposals_are_batched_into_one_record)
 {
     struct world *world = world_create_leader();
     uint64_t before = world->store.appends;
@@ -151,7 +151,7 @@ Test(node, what_waits_in_the_ring_becomes_one_record)
 }
 
 /* A sync for each commit index would double the disk's work. */
-Test(node, commit_index_rides_with_the_next_record)
+Test(node, commit_index_is_written_with_next_record)
 {
     struct world *world = world_create_leader();
     uint64_t appends;
@@ -185,7 +185,7 @@ Test(node, both_apids_are_served)
 Test(node, full_disk_rejects_proposals_until_space_is_freed)
 {
     struct world *world = world_create_leader();
-    struct ms_log_space space = {.full = MS_LOG_SPACE_FULL};
+    struct ms_log_space space = {.level = MS_LOG_SPACE_FULL};
 
     cr_assert_eq(ms_link_send(&world->store.log, MS_IPC_LOG_SPACE, &space), MS_OK);
     world_run_ok(world);
@@ -197,7 +197,7 @@ Test(node, full_disk_rejects_proposals_until_space_is_freed)
     cr_assert_eq(world->store.applied, 2);
     cr_assert_eq(world_metric(world, MS_METRIC_RAFT_PROPOSALS_REJECTED), 2);
 
-    space.full = 0;
+    space.level = 0;
     cr_assert_eq(ms_link_send(&world->store.log, MS_IPC_LOG_SPACE, &space), MS_OK);
     world_run_ok(world);
     api_propose(world, 1);
@@ -211,7 +211,7 @@ Test(node, full_disk_rejects_proposals_until_space_is_freed)
 Test(node, low_disk_space_allows_deletes)
 {
     struct world *world = world_create_leader();
-    struct ms_log_space space = {.full = MS_LOG_SPACE_LOW};
+    struct ms_log_space space = {.level = MS_LOG_SPACE_LOW};
     uint64_t rejected;
 
     cr_assert_eq(ms_link_send(&world->store.log, MS_IPC_LOG_SPACE, &space), MS_OK);
@@ -225,7 +225,7 @@ Test(node, low_disk_space_allows_deletes)
     world_settle(world);
     api_expect_rejection(world, 0, rejected, MS_REJECTED_NO_SPACE);
 
-    space.full = MS_LOG_SPACE_FULL;
+    space.level = MS_LOG_SPACE_FULL;
     cr_assert_eq(ms_link_send(&world->store.log, MS_IPC_LOG_SPACE, &space), MS_OK);
     world_run_ok(world);
     rejected = api_propose_delete(world, 0);
@@ -250,18 +250,18 @@ Test(node, command_too_large_for_the_rings_to_storaged_is_rejected)
     world_destroy(world);
 }
 
-Test(node, suggestion_is_proposed)
+Test(node, internal_proposal_is_proposed)
 {
     struct world *world = world_create_leader();
-    struct ms_suggest suggest = {0};
+    struct ms_internal_proposal proposal = {0};
     struct ms_command command = {.kind = MS_COMMAND_COMPACT, .revision = 7};
     void *body = NULL;
     void *payload = NULL;
 
-    cr_assert_eq(ms_link_begin(&world->store.apply, MS_IPC_SUGGEST,
+    cr_assert_eq(ms_link_begin(&world->store.apply, MS_IPC_INTERNAL_PROPOSAL,
                                ms_command_encoded_bytes(&command), &body, &payload),
                  MS_OK);
-    memcpy(body, &suggest, sizeof(suggest));
+    memcpy(body, &proposal, sizeof(proposal));
     ms_command_encode(&command, payload);
     ms_link_commit(&world->store.apply);
     world_settle(world);
@@ -272,7 +272,7 @@ Test(node, suggestion_is_proposed)
 
 /* ---- back-pressure ---- */
 
-Test(node, storaged_that_does_not_read_stops_the_apid_and_loses_nothing)
+Test(node, blocked_storaged_causes_lossless_backpressure)
 {
     struct world *world = world_create_leader();
     const size_t len_bytes = 8192;
@@ -313,7 +313,7 @@ Test(node, storaged_that_does_not_read_stops_the_apid_and_loses_nothing)
 Test(node, responses_are_queued_while_ring_is_full)
 {
     struct world *world = world_create_leader();
-    struct ms_log_space space = {.full = MS_LOG_SPACE_FULL};
+    struct ms_log_space space = {.level = MS_LOG_SPACE_FULL};
     unsigned proposed = 0;
     unsigned responded = 0;
     struct ms_ipc_message message;
@@ -398,10 +398,10 @@ Test(node, response_to_an_apid_that_was_replaced_is_dropped)
 /* An administrator's question is one like any other, and refused at once where nobody can ask. */
 Test(node, admin_read_index_returns_commit_index)
 {
-    struct ms_read_index question = {.request = 8, .deadline_ns = UINT64_MAX};
+    struct ms_read_index request = {.request = 8, .deadline_ns = UINT64_MAX};
     struct world *world = world_create_leader();
 
-    raftd_node_request_read_index(world->node, &question, world->now);
+    raftd_node_request_read_index(world->node, &request, world->now);
     cr_assert(raftd_node_has_events(world->node));
     world_run_ok(world);
     cr_assert_eq(world->admin_reads, 1);
@@ -410,8 +410,8 @@ Test(node, admin_read_index_returns_commit_index)
     cr_assert_eq(world->admin_read.reason, 0);
     raftd_node_destroy(world->node);
     world_create_node(world);
-    question.request = 9;
-    raftd_node_request_read_index(world->node, &question, world->now);
+    request.request = 9;
+    raftd_node_request_read_index(world->node, &request, world->now);
     cr_assert_eq(world->admin_reads, 2, "its core is not there yet");
     cr_assert_eq(world->admin_read.request, 9);
     cr_assert_eq(world->admin_read.reason, MS_REJECTED_NO_LEADER);
@@ -445,7 +445,7 @@ Test(node, requests_without_leader_are_rejected_at_deadline)
 
 /* ---- ending ---- */
 
-Test(node, drained_node_takes_nothing_more_and_finishes_what_it_took)
+Test(node, draining_node_finishes_only_accepted_proposals)
 {
     struct world *world = world_create_leader();
 

@@ -5,7 +5,7 @@
 #include "raftd/node_private.h"
 #include "tests/unit/raftd/cluster_fixture.h"
 
-static struct cluster *led_by_one(enum ms_read_mode read_mode)
+static struct cluster *create_with_leader_1(enum ms_read_mode read_mode)
 {
     struct cluster *cluster = cluster_allocate(3);
 
@@ -22,12 +22,12 @@ static struct cluster *led_by_one(enum ms_read_mode read_mode)
 /* The host of the peer says that nobody listens there. */
 static void report_absent(struct cluster *cluster, node_id to, node_id peer)
 {
-    cluster->events[to].absent(cluster->events[to].ctx, peer);
+    cluster->events[to].node_down(cluster->events[to].ctx, peer);
 }
 
 Test(node_time, absent_leader_is_replaced_without_timeout)
 {
-    struct cluster *cluster = led_by_one(MS_READ_SAFE);
+    struct cluster *cluster = create_with_leader_1(MS_READ_SAFE);
 
     cluster_kill_store(cluster, 1);
     cluster_kill_raftd(cluster, 1);
@@ -41,7 +41,7 @@ Test(node_time, absent_leader_is_replaced_without_timeout)
 }
 
 /* Who is first in turn may be unable to win; then it is the next one's turn. */
-Test(node_time, next_in_turn_campaigns_when_the_first_is_gone_too)
+Test(node_time, next_voter_campaigns_if_first_is_also_down)
 {
     struct cluster *cluster = cluster_create(5);
 
@@ -60,9 +60,9 @@ Test(node_time, next_in_turn_campaigns_when_the_first_is_gone_too)
 }
 
 /* Something between two hosts refuses connections: the others know better. */
-Test(node_time, false_alarm_costs_no_election)
+Test(node_time, false_absence_report_causes_no_election)
 {
-    struct cluster *cluster = led_by_one(MS_READ_SAFE);
+    struct cluster *cluster = create_with_leader_1(MS_READ_SAFE);
     const raft_term term = cluster_status(cluster, 1).term;
 
     report_absent(cluster, 2, 1);
@@ -77,7 +77,7 @@ Test(node_time, false_alarm_costs_no_election)
 /* Leases rest on the followers' patience. */
 Test(node_time, lease_reads_keep_the_timeout)
 {
-    struct cluster *cluster = led_by_one(MS_READ_LEASE);
+    struct cluster *cluster = create_with_leader_1(MS_READ_LEASE);
 
     cluster_kill_store(cluster, 1);
     cluster_kill_raftd(cluster, 1);
@@ -89,18 +89,18 @@ Test(node_time, lease_reads_keep_the_timeout)
     cluster_destroy(cluster);
 }
 
-Test(node_time, peer_counts_as_there_while_it_is_heard_of)
+Test(node_time, peer_is_active_while_messages_arrive)
 {
-    struct cluster *cluster = led_by_one(MS_READ_SAFE);
+    struct cluster *cluster = create_with_leader_1(MS_READ_SAFE);
     struct raftd_node *node = cluster->worlds[1]->node;
 
-    cr_assert(raftd_node_is_there(node, 2));
-    cr_assert_not(raftd_node_is_there(node, 4), "nobody of this name was ever heard of");
+    cr_assert(raftd_node_peer_is_active(node, 2));
+    cr_assert_not(raftd_node_peer_is_active(node, 4), "nobody of this name was ever heard of");
     for (unsigned i = 0; i < 11;
          i++) { /* one more than an election timeout, and all others frozen */
         world_tick(cluster->worlds[1], CLUSTER_TICK_MS);
     }
     cr_assert(cluster->worlds[1]->network.connected[2], "the connection stands");
-    cr_assert_not(raftd_node_is_there(node, 2));
+    cr_assert_not(raftd_node_peer_is_active(node, 2));
     cluster_destroy(cluster);
 }

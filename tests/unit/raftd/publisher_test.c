@@ -37,7 +37,7 @@ static struct ms_raft_status published(struct fixture *f)
     return status;
 }
 
-Test(status_writer, leader_publishes_what_a_quorum_has)
+Test(status_writer, leader_publishes_full_commit_index)
 {
     struct fixture f;
 
@@ -53,7 +53,7 @@ Test(status_writer, leader_publishes_what_a_quorum_has)
 }
 
 /* Its disk may still end in entries that the leader has replaced. */
-Test(status_writer, follower_publishes_only_what_is_durable_here)
+Test(status_writer, follower_publishes_only_locally_durable_commit)
 {
     struct fixture f;
 
@@ -69,7 +69,7 @@ Test(status_writer, follower_publishes_only_what_is_durable_here)
 }
 
 /* Who was a member until a moment ago may have answered writes that are not applied here yet. */
-Test(status_writer, sole_voter_is_alone_once_that_is_applied)
+Test(status_writer, sole_voter_requires_applied_membership)
 {
     struct fixture f;
 

@@ -20,12 +20,12 @@ static void start(void)
     struct ms_apply_state apply;
     struct ms_store_opened opened;
     struct ms_store_space space;
-    struct ms_link near_end;
+    struct ms_link local_end;
 
     fixture_init(&f);
     fixture_connect_raftd(&f, &log, &apply);
-    link_fixture_make_sized(MS_LINK_API_STORE, MS_ROLE_APID, CLIENT_ID, RING_BYTES, &near_end, &f.api);
-    cr_assert_eq(store_node_take_link(f.node, &near_end, &err), MS_OK, "%s", err.text);
+    link_fixture_make_sized(MS_LINK_API_STORE, MS_ROLE_APID, CLIENT_ID, RING_BYTES, &local_end, &f.api);
+    cr_assert_eq(store_node_take_link(f.node, &local_end, &err), MS_OK, "%s", err.text);
     fixture_expect(&f, &f.api, MS_IPC_STORE_OPENED, &opened, sizeof(opened));
     fixture_expect(&f, &f.api, MS_IPC_STORE_SPACE, &space, sizeof(space));
     for (uint64_t i = 1; i <= PUTS; i++) {
@@ -108,7 +108,7 @@ Test(node_backup, concurrent_backups_are_limited)
 }
 
 /* What the orders of a dead one come to is nobody's, and the places are free again. */
-Test(node_backup, those_of_an_apid_that_died_end)
+Test(node_backup, backups_end_when_their_apid_dies)
 {
     const struct ms_control_peer_down down = {.role = MS_ROLE_APID};
     static struct fixture_payload payload;
@@ -121,7 +121,7 @@ Test(node_backup, those_of_an_apid_that_died_end)
 
         fixture_send(&f.api, MS_IPC_BACKUP_READ, &read);
     }
-    fixture_settle(&f);
+    fixture_run_until_idle(&f);
     store_node_peer_down(f.node, &down);
     fixture_connect_apid(&f, &opened);
     do { /* the snapshot that was ordered may still be being written */

@@ -9,7 +9,7 @@
 #define FIRST_SEGMENT "0000000000000001.wal"
 
 /* Entries that reach into the second segment, for each takes a block. */
-#define MANY (wal_segment_bytes_for(0) / WAL_BLOCK_BYTES)
+#define TWO_SEGMENTS_OF_ENTRIES (wal_segment_bytes_for(0) / WAL_BLOCK_BYTES)
 
 TestSuite(node_corruption, .timeout = 120);
 
@@ -29,7 +29,7 @@ static void begin(struct node_fixture *f, uint64_t count)
 }
 
 /* Spoils a byte of the entry at index. */
-static void rot(const struct node_fixture *f, raft_index index)
+static void corrupt_entry(const struct node_fixture *f, raft_index index)
 {
     const off_t batch = (off_t)(WAL_BATCHES_AT + (index - 1) * WAL_BLOCK_BYTES);
     char path[FIXTURE_PATH_BYTES + 64];
@@ -50,7 +50,7 @@ static void request_all_entries(struct node_fixture *f)
     fixture_send(&f->apply, MS_IPC_LOG_READ, &read);
 }
 
-static void expect_gone(struct node_fixture *f)
+static void expect_compacted(struct node_fixture *f)
 {
     struct ms_log_entries entries;
 
@@ -71,7 +71,7 @@ static void await_log_compaction(struct node_fixture *f, raft_index index)
 }
 
 /* The log forgets all entries; a start that checks every byte then finds state, term and vote. */
-static void expect_healed(struct node_fixture *f)
+static void expect_recovered(struct node_fixture *f)
 {
     const raft_index last = f->index;
     struct ms_apply_state apply;
@@ -89,14 +89,14 @@ static void expect_healed(struct node_fixture *f)
     cr_assert_eq(log.hard_state.vote, 1);
 }
 
-Test(node_corruption, a_read_for_a_member_sheds_it)
+Test(node_corruption, a_log_read_discards_the_corrupt_prefix)
 {
     struct node_fixture f;
 
     begin(&f, 10);
-    rot(&f, 8);
-    expect_gone(&f);
-    expect_healed(&f);
+    corrupt_entry(&f, 8);
+    expect_compacted(&f);
+    expect_recovered(&f);
     fixture_fini(&f);
 }
 
@@ -107,65 +107,65 @@ Test(node_corruption, entries_after_the_corruption_stay_until_applied)
 
     begin(&f, 10);
     fixture_append(&f, 11);
-    rot(&f, 10);
-    expect_gone(&f);
+    corrupt_entry(&f, 10);
+    expect_compacted(&f);
     store_node_take_snapshot(f.node, &request); /* of the damaged entry itself */
     await_log_compaction(&f, 10);
     cr_assert_eq(fixture_metric(&f, MS_METRIC_LOG_FIRST_INDEX), 11);
     fixture_send_apply(&f, 11, 11);
-    expect_healed(&f);
+    expect_recovered(&f);
     fixture_fini(&f);
 }
 
-Test(node_corruption, a_search_for_terms_sheds_it)
+Test(node_corruption, a_term_lookup_discards_the_corrupt_prefix)
 {
     const struct ms_log_terms_read read = {.request = 1};
     struct ms_log_terms terms;
     struct node_fixture f;
 
     begin(&f, 10);
-    rot(&f, 5);
+    corrupt_entry(&f, 5);
     fixture_send(&f.apply, MS_IPC_LOG_TERMS_READ, &read);
     fixture_expect(&f, &f.apply, MS_IPC_LOG_TERMS, &terms, sizeof(terms));
     cr_assert_gt(terms.first_index, 5);
     cr_assert_eq(terms.last_index, 10);
-    expect_healed(&f);
+    expect_recovered(&f);
     fixture_fini(&f);
 }
 
-Test(node_corruption, a_compaction_sheds_it)
+Test(node_corruption, log_compaction_discards_the_corrupt_prefix)
 {
     struct node_fixture f;
 
     begin(&f, 10);
-    rot(&f, 10 - f.config.snapshot_catch_up_entries);
+    corrupt_entry(&f, 10 - f.config.snapshot_catch_up_entries);
     f.config.snapshot_count = 10;
-    expect_healed(&f);
+    expect_recovered(&f);
     fixture_fini(&f);
 }
 
-Test(node_corruption, a_start_sheds_a_segment_that_the_snapshot_covers)
+Test(node_corruption, startup_discards_a_corrupt_segment_covered_by_a_snapshot)
 {
     struct node_fixture f;
 
-    begin(&f, MANY);
+    begin(&f, TWO_SEGMENTS_OF_ENTRIES);
     f.config.snapshot_catch_up_entries = 100;
-    f.config.snapshot_count = MANY;
+    f.config.snapshot_count = TWO_SEGMENTS_OF_ENTRIES;
     await_log_compaction(&f, 1);
-    rot(&f, MANY - 50);
+    corrupt_entry(&f, TWO_SEGMENTS_OF_ENTRIES - 50);
     fixture_restart(&f, MS_END_NONE);
-    expect_healed(&f);
+    expect_recovered(&f);
     fixture_fini(&f);
 }
 
-Test(node_corruption, in_an_entry_that_is_not_applied_it_ends_the_node)
+Test(node_corruption, corruption_in_an_unapplied_entry_is_fatal)
 {
     struct ms_err err = {.status = MS_OK};
     struct node_fixture f;
 
     begin(&f, 2);
     fixture_append(&f, 3);
-    rot(&f, 3);
+    corrupt_entry(&f, 3);
     request_all_entries(&f);
     cr_assert_eq(store_node_run(f.node, ms_clock_now(), &err), MS_ECORRUPT);
     cr_assert_eq(store_node_exit(f.node), MS_EXIT_CANNOT_RUN);

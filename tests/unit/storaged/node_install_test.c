@@ -191,7 +191,7 @@ static void send_log_snapshot(struct node_fixture *f, const struct shipped_snaps
     ms_link_flush(&f->log);
 }
 
-static void begin_log(struct node_fixture *f, const struct shipped_snapshot *shipped_snapshot)
+static void reset_log_to_snapshot(struct node_fixture *f, const struct shipped_snapshot *shipped_snapshot)
 {
     struct ms_log_durable durable;
 
@@ -219,7 +219,7 @@ static void expect_done(struct node_fixture *f, raft_index applied)
 }
 
 /* The next write of the leader arrives as it does on a follower: nobody here waits for it. */
-static void follow(struct node_fixture *f, uint64_t number)
+static void replicate_put(struct node_fixture *f, uint64_t number)
 {
     fixture_append(f, number);
     fixture_send_apply(f, f->index, number);
@@ -259,7 +259,7 @@ Test(node_install, a_snapshot_from_another_node_replaces_log_and_state)
     fixture_append(&f, 1);
     fixture_append(&f, 2);
     transfer_all(&f, 1, &shipped_snapshot);
-    begin_log(&f, &shipped_snapshot);
+    reset_log_to_snapshot(&f, &shipped_snapshot);
     send_apply_snapshot(&f, &shipped_snapshot);
     expect_done(&f, 40);
     cr_assert_eq(fixture_metric(&f, MS_METRIC_SNAPSHOT_INDEX), 40);
@@ -277,7 +277,7 @@ Test(node_install, a_snapshot_from_another_node_replaces_log_and_state)
         cr_assert_eq(result.code, MS_RESULT_OK);
         cr_assert_eq(result.revision, i + 1);
     }
-    follow(&f, 41);
+    replicate_put(&f, 41);
     fixture_restart(&f, MS_END_KILLED);
     expect_states(&f, 41, 41, 41);
     fixture_restart(&f, MS_END_CRASHED);
@@ -287,7 +287,7 @@ Test(node_install, a_snapshot_from_another_node_replaces_log_and_state)
 }
 
 /* raftd must not hear that it is done before every apid has been told of the new file. */
-Test(node_install, apids_know_the_new_state_before_raftd_does)
+Test(node_install, apids_are_notified_before_raftd)
 {
     struct shipped_snapshot shipped_snapshot;
     struct node_fixture f;
@@ -301,7 +301,7 @@ Test(node_install, apids_know_the_new_state_before_raftd_does)
     fixture_init(&f);
     fixture_connect_raftd(&f, &log, &apply);
     fixture_connect_apid(&f, &opened);
-    follow(&f, 1);
+    replicate_put(&f, 1);
     {
         struct ms_apply_result result;
 
@@ -310,11 +310,11 @@ Test(node_install, apids_know_the_new_state_before_raftd_does)
     /* Its apid asks and asks, and reads no answer: the ring fills up. */
     while (ms_link_send(&f.api, MS_IPC_WAIT_APPLIED, &wait) == MS_OK && requests < 5000) {
         ms_link_flush(&f.api);
-        fixture_settle(&f);
+        fixture_run_until_idle(&f);
         wait.request = ++requests;
     }
     transfer_all(&f, 1, &shipped_snapshot);
-    begin_log(&f, &shipped_snapshot);
+    reset_log_to_snapshot(&f, &shipped_snapshot);
     send_apply_snapshot(&f, &shipped_snapshot);
     for (int i = 0; i < 50; i++) {
         struct pollfd node = {.fd = store_node_fd(f.node), .events = POLLIN};
@@ -339,45 +339,45 @@ Test(node_install, apids_know_the_new_state_before_raftd_does)
 }
 
 /* Where storaged or raftd dies, and what must be there afterwards. */
-enum death {
-    DEATH_IN_TRANSFER,
-    DEATH_COMPLETE,
-    DEATH_LOG_BEGUN,
-    DEATH_IN_INSTALL,
-    DEATH_INSTALLED,
-    DEATHS,
+enum crash_point {
+    CRASH_IN_TRANSFER,
+    CRASH_AFTER_TRANSFER,
+    CRASH_AFTER_LOG_RESET,
+    CRASH_IN_INSTALL,
+    CRASH_AFTER_INSTALL,
+    CRASH_POINTS,
 };
 
-static void get_to(struct node_fixture *f, enum death death, const struct shipped_snapshot *shipped_snapshot)
+static void advance_to(struct node_fixture *f, enum crash_point crash_point, const struct shipped_snapshot *shipped_snapshot)
 {
     struct ms_snap_progress progress;
 
-    if (death == DEATH_IN_TRANSFER) {
+    if (crash_point == CRASH_IN_TRANSFER) {
         begin_transfer(f, 1, shipped_snapshot, &progress);
         send_up_to(f, 1, shipped_snapshot, shipped_snapshot->size_bytes / 2, &progress);
         return;
     }
     transfer_all(f, 1, shipped_snapshot);
-    if (death >= DEATH_LOG_BEGUN) {
-        begin_log(f, shipped_snapshot);
+    if (crash_point >= CRASH_AFTER_LOG_RESET) {
+        reset_log_to_snapshot(f, shipped_snapshot);
     }
-    if (death >= DEATH_IN_INSTALL) {
+    if (crash_point >= CRASH_IN_INSTALL) {
         send_apply_snapshot(f, shipped_snapshot);
-        fixture_settle(f);
+        fixture_run_until_idle(f);
     }
-    if (death >= DEATH_INSTALLED) {
+    if (crash_point >= CRASH_AFTER_INSTALL) {
         expect_done(f, shipped_snapshot->index);
     }
 }
 
 /* What raftd does after it has connected: the rest of what it was at. */
-static void go_on(struct node_fixture *f, enum death death, const struct shipped_snapshot *shipped_snapshot)
+static void resume_install(struct node_fixture *f, enum crash_point crash_point, const struct shipped_snapshot *shipped_snapshot)
 {
     struct ms_snap_progress progress;
 
-    if (death <= DEATH_COMPLETE) {
+    if (crash_point <= CRASH_AFTER_TRANSFER) {
         begin_transfer(f, 2, shipped_snapshot, &progress);
-        if (death == DEATH_COMPLETE) {
+        if (crash_point == CRASH_AFTER_TRANSFER) {
             while (progress.complete == 0) {
                 cr_assert_eq(progress.offset, shipped_snapshot->size_bytes);
                 expect_progress(f, 2, &progress);
@@ -388,16 +388,16 @@ static void go_on(struct node_fixture *f, enum death death, const struct shipped
                 expect_progress(f, 2, &progress);
             }
         }
-        begin_log(f, shipped_snapshot);
+        reset_log_to_snapshot(f, shipped_snapshot);
         send_apply_snapshot(f, shipped_snapshot);
         expect_done(f, shipped_snapshot->index);
     }
-    follow(f, shipped_snapshot->index + 1);
+    replicate_put(f, shipped_snapshot->index + 1);
 }
 
-static void die_at(enum death death, enum ms_worker_end end, const struct shipped_snapshot *shipped_snapshot)
+static void crash_at(enum crash_point crash_point, enum ms_worker_end end, const struct shipped_snapshot *shipped_snapshot)
 {
-    bool begun = death >= DEATH_LOG_BEGUN;
+    bool log_was_reset = crash_point >= CRASH_AFTER_LOG_RESET;
     struct node_fixture f;
     struct ms_log_state log;
     struct ms_apply_state apply;
@@ -405,30 +405,30 @@ static void die_at(enum death death, enum ms_worker_end end, const struct shippe
     fixture_init(&f);
     fixture_connect_raftd(&f, &log, &apply);
     fixture_append(&f, 1);
-    get_to(&f, death, shipped_snapshot);
+    advance_to(&f, crash_point, shipped_snapshot);
     fixture_restart(&f, end);
-    expect_states(&f, begun ? shipped_snapshot->index + 1 : 1, begun ? shipped_snapshot->index : 1,
-                  begun ? shipped_snapshot->index : 0);
-    go_on(&f, death, shipped_snapshot);
+    expect_states(&f, log_was_reset ? shipped_snapshot->index + 1 : 1, log_was_reset ? shipped_snapshot->index : 1,
+                  log_was_reset ? shipped_snapshot->index : 0);
+    resume_install(&f, crash_point, shipped_snapshot);
     fixture_restart(&f, MS_END_CRASHED);
     expect_states(&f, shipped_snapshot->index + 1, shipped_snapshot->index + 1,
                   shipped_snapshot->index + (FIXTURE_ON_DISK ? 1 : 0));
     fixture_fini(&f);
 }
 
-Test(node_install, a_storaged_that_dies_anywhere_ends_in_a_consistent_state)
+Test(node_install, storaged_recovers_from_a_crash_at_any_step)
 {
     struct shipped_snapshot shipped_snapshot;
 
     make_shipped_snapshot(40, &shipped_snapshot);
-    for (int death = 0; death < DEATHS; death++) {
-        die_at((enum death)death, MS_END_KILLED, &shipped_snapshot);
-        die_at((enum death)death, MS_END_CRASHED, &shipped_snapshot);
+    for (int crash_point = 0; crash_point < CRASH_POINTS; crash_point++) {
+        crash_at((enum crash_point)crash_point, MS_END_KILLED, &shipped_snapshot);
+        crash_at((enum crash_point)crash_point, MS_END_CRASHED, &shipped_snapshot);
     }
     free_shipped_snapshot(&shipped_snapshot);
 }
 
-Test(node_install, an_orderly_stop_in_the_middle_leaves_what_the_next_start_needs)
+Test(node_install, a_graceful_stop_during_installation_is_recoverable)
 {
     struct shipped_snapshot shipped_snapshot;
     struct node_fixture f;
@@ -438,27 +438,27 @@ Test(node_install, an_orderly_stop_in_the_middle_leaves_what_the_next_start_need
     make_shipped_snapshot(40, &shipped_snapshot);
     fixture_init(&f);
     fixture_connect_raftd(&f, &log, &apply);
-    get_to(&f, DEATH_IN_INSTALL, &shipped_snapshot);
+    advance_to(&f, CRASH_IN_INSTALL, &shipped_snapshot);
     store_node_stop(f.node);
     f.node = NULL;
     cr_assert(rmdir(f.config.memory_dir) == 0, "the memory directory is not empty");
     cr_assert(mkdir(f.config.memory_dir, 0700) == 0);
     fixture_start(&f, MS_END_STOPPED);
     expect_states(&f, 41, 40, 40);
-    follow(&f, 41);
+    replicate_put(&f, 41);
     fixture_fini(&f);
     free_shipped_snapshot(&shipped_snapshot);
 }
 
 /* The new raftd hears nothing before what the old one began is done. */
-Test(node_install, a_raftd_that_dies_anywhere_finds_log_and_state_together)
+Test(node_install, log_and_state_match_after_raftd_dies_at_any_step)
 {
     const struct ms_control_peer_down down = {.role = MS_ROLE_RAFTD};
     struct shipped_snapshot shipped_snapshot;
 
     make_shipped_snapshot(40, &shipped_snapshot);
-    for (int death = 0; death < DEATHS; death++) {
-        bool begun = death >= DEATH_LOG_BEGUN;
+    for (int crash_point = 0; crash_point < CRASH_POINTS; crash_point++) {
+        bool log_was_reset = crash_point >= CRASH_AFTER_LOG_RESET;
         struct node_fixture f;
         struct ms_log_state log;
         struct ms_apply_state apply;
@@ -466,17 +466,17 @@ Test(node_install, a_raftd_that_dies_anywhere_finds_log_and_state_together)
         fixture_init(&f);
         fixture_connect_raftd(&f, &log, &apply);
         fixture_append(&f, 1);
-        if (death == DEATH_LOG_BEGUN) {
+        if (crash_point == CRASH_AFTER_LOG_RESET) {
             /* It dies right after it said so: the log thread has not even seen it. */
             transfer_all(&f, 1, &shipped_snapshot);
             send_log_snapshot(&f, &shipped_snapshot);
         } else {
-            get_to(&f, (enum death)death, &shipped_snapshot);
+            advance_to(&f, (enum crash_point)crash_point, &shipped_snapshot);
         }
         store_node_peer_down(f.node, &down);
-        expect_states(&f, begun ? shipped_snapshot.index + 1 : 1, begun ? shipped_snapshot.index : 1,
-                      begun ? shipped_snapshot.index : 0);
-        go_on(&f, (enum death)death, &shipped_snapshot);
+        expect_states(&f, log_was_reset ? shipped_snapshot.index + 1 : 1, log_was_reset ? shipped_snapshot.index : 1,
+                      log_was_reset ? shipped_snapshot.index : 0);
+        resume_install(&f, (enum crash_point)crash_point, &shipped_snapshot);
         fixture_fini(&f);
     }
     free_shipped_snapshot(&shipped_snapshot);
@@ -497,14 +497,14 @@ Test(node_install, a_missing_snapshot_is_rejected)
         struct pollfd node = {.fd = store_node_fd(f.node), .events = POLLIN};
 
         (void)poll(&node, 1, 50);
-        fixture_settle(&f);
+        fixture_run_until_idle(&f);
     }
     cr_assert_eq(f.reports, 1);
     cr_assert_eq(f.reported, MS_LINK_RAFT_LOG);
     store_node_peer_down(f.node, &down);
     expect_states(&f, 1, 0, 0);
     send_apply_snapshot(&f, &shipped_snapshot);
-    fixture_settle(&f);
+    fixture_run_until_idle(&f);
     cr_assert_eq(f.reports, 2);
     cr_assert_eq(f.reported, MS_LINK_RAFT_APPLY);
     store_node_peer_down(f.node, &down);
@@ -512,7 +512,7 @@ Test(node_install, a_missing_snapshot_is_rejected)
     fixture_fini(&f);
 }
 
-Test(node_install, a_snapshot_that_is_being_written_gives_way)
+Test(node_install, installation_cancels_a_snapshot_in_progress)
 {
     struct shipped_snapshot shipped_snapshot;
     struct node_fixture f;
@@ -523,16 +523,16 @@ Test(node_install, a_snapshot_that_is_being_written_gives_way)
     make_shipped_snapshot(40, &shipped_snapshot);
     fixture_init(&f);
     fixture_connect_raftd(&f, &log, &apply);
-    follow(&f, 1);
+    replicate_put(&f, 1);
     transfer_all(&f, 1, &shipped_snapshot);
-    begin_log(&f, &shipped_snapshot);
+    reset_log_to_snapshot(&f, &shipped_snapshot);
     fixture_send(&f.apply, MS_IPC_SNAP_OPEN, &open);
     send_apply_snapshot(&f, &shipped_snapshot);
     for (int i = 0; i < 2; i++) {
         struct ms_ipc_message message;
         struct pollfd node = {.fd = store_node_fd(f.node), .events = POLLIN};
 
-        fixture_settle(&f);
+        fixture_run_until_idle(&f);
         if (ms_link_receive(&f.apply, &message) != MS_OK) {
             (void)poll(&node, 1, 1000);
             i--;
@@ -542,7 +542,7 @@ Test(node_install, a_snapshot_that_is_being_written_gives_way)
         ms_link_release(&f.apply);
         ms_link_flush(&f.apply);
     }
-    follow(&f, 41);
+    replicate_put(&f, 41);
     fixture_fini(&f);
     free_shipped_snapshot(&shipped_snapshot);
 }

@@ -33,7 +33,7 @@ Test(node, nothing_is_applied_before_it_is_durable)
     fixture_init(&f);
     fixture_connect_raftd(&f, &log, &apply);
     fixture_send_apply(&f, 1, 1);
-    fixture_settle(&f);
+    fixture_run_until_idle(&f);
     cr_assert_eq(f.reports, 1);
     cr_assert_eq(f.reported, MS_LINK_RAFT_APPLY);
     store_node_peer_down(f.node, &down);
@@ -54,17 +54,17 @@ static void send_long_put(struct node_fixture *f, raft_index index, uint64_t num
                                        .value = value,
                                        .value_bytes = sizeof(value)};
     const struct ms_apply_entries message = {.first_index = index, .count = count};
-    const struct log_entry like = {
+    const struct log_entry entry = {
         .term = 1, .data = data, .data_bytes = (uint32_t)ms_command_encoded_bytes(&command)};
 
     ms_command_encode(&command, data);
     cr_assert_eq(link_fixture_entries(&f->apply, MS_IPC_APPLY_ENTRIES, &message, sizeof(message),
-                                      index, 1, &like),
+                                      index, 1, &entry),
                  MS_OK);
 }
 
 /* The link goes, and with it the memory where the value lies that was to be applied. */
-Test(node, a_long_value_in_a_broken_message_is_not_applied)
+Test(node, a_large_value_in_a_malformed_message_is_not_applied)
 {
     const struct ms_control_peer_down down = {.role = MS_ROLE_RAFTD};
     struct node_fixture f;
@@ -81,7 +81,7 @@ Test(node, a_long_value_in_a_broken_message_is_not_applied)
         fixture_append(&f, i);
     }
     send_long_put(&f, 1, 1, 2);
-    fixture_settle(&f);
+    fixture_run_until_idle(&f);
     cr_assert_eq(f.reports, 1);
     store_node_peer_down(f.node, &down);
     fixture_connect_raftd(&f, &log, &apply);
@@ -150,7 +150,7 @@ Test(node, waits_end_when_the_index_is_applied)
     fixture_fini(&f);
 }
 
-Test(node, a_new_raftd_finds_what_the_old_one_published)
+Test(node, messages_from_a_dead_raftd_are_still_processed)
 {
     struct node_fixture f;
     struct ms_log_state log;
@@ -204,7 +204,7 @@ Test(node, the_log_can_be_read_back)
     fixture_fini(&f);
 }
 
-Test(node, killed_it_continues_and_after_a_fault_of_its_own_it_rebuilds)
+Test(node, state_is_reused_after_a_kill_and_rebuilt_after_a_crash)
 {
     struct ms_raft_status status = {.commit = 10};
     struct node_fixture f;
@@ -277,14 +277,14 @@ Test(node, snapshots_are_taken_and_the_log_is_compacted)
     fixture_fini(&f);
 }
 
-Test(node, long_history_makes_it_suggest_a_compaction)
+Test(node, long_history_triggers_a_compaction_proposal)
 {
     struct node_fixture f;
     struct ms_log_state log;
     struct ms_apply_state apply;
     struct ms_store_opened opened;
     struct ms_apply_done done;
-    struct ms_suggest suggest;
+    struct ms_internal_proposal proposal;
 
     fixture_init(&f);
     f.config.history = 10;
@@ -296,11 +296,11 @@ Test(node, long_history_makes_it_suggest_a_compaction)
     fixture_append(&f, 12);
     fixture_send_apply(&f, 12, 12);
     fixture_expect(&f, &f.apply, MS_IPC_APPLY_DONE, &done, sizeof(done));
-    fixture_expect(&f, &f.apply, MS_IPC_SUGGEST, &suggest, sizeof(suggest));
+    fixture_expect(&f, &f.apply, MS_IPC_INTERNAL_PROPOSAL, &proposal, sizeof(proposal));
     fixture_fini(&f);
 }
 
-Test(node, an_orderly_stop_leaves_nothing_in_memory_and_everything_on_disk)
+Test(node, a_graceful_stop_frees_memory_and_keeps_data_on_disk)
 {
     struct node_fixture f;
     struct ms_log_state log;
@@ -412,7 +412,7 @@ Test(node, a_change_whose_configuration_is_not_recorded_waits_for_raftd)
 }
 
 /* Results that find apid's ring full wait, and nothing more is applied meanwhile. */
-Test(node, a_full_ring_to_apid_holds_applying_back_and_loses_nothing)
+Test(node, a_full_ring_to_apid_pauses_applying_without_losing_results)
 {
     struct node_fixture f;
     struct ms_log_state log;
@@ -430,7 +430,7 @@ Test(node, a_full_ring_to_apid_holds_applying_back_and_loses_nothing)
         fixture_append(&f, i);
         fixture_send_apply(&f, i, i);
         sent++;
-        fixture_settle(&f);
+        fixture_run_until_idle(&f);
         while (ms_link_receive(&f.apply, &message) == MS_OK) {
             ms_link_release(&f.apply);
             ms_link_flush(&f.apply);
@@ -488,7 +488,7 @@ Test(node, a_commit_index_of_another_term_is_not_applied)
 }
 
 /* Entries that replace others must not be mistaken for those. */
-Test(node, a_conflict_cuts_the_log_and_nothing_beyond_is_applied)
+Test(node, truncated_entries_cannot_be_applied)
 {
     struct node_fixture f;
     struct ms_log_state log;
@@ -512,7 +512,7 @@ Test(node, a_conflict_cuts_the_log_and_nothing_beyond_is_applied)
     fixture_send_apply(&f, 3, 3);
     fixture_expect(&f, &f.apply, MS_IPC_APPLY_DONE, &done, sizeof(done));
     fixture_send_apply(&f, 4, 4);
-    fixture_settle(&f);
+    fixture_run_until_idle(&f);
     cr_assert_eq(f.reports, 1, "entry 4 is gone");
     fixture_fini(&f);
 }

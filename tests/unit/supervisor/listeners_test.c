@@ -42,7 +42,7 @@ Test(listeners, binding_a_used_port_fails)
     listener_set_close(&second);
 }
 
-Test(listeners, ipv6_any_takes_ipv4_as_well)
+Test(listeners, ipv6_wildcard_accepts_ipv4)
 {
     struct listen_address address = {.host = "::"};
     struct sockaddr_in target = {.sin_family = AF_INET};
@@ -76,7 +76,7 @@ static void set_cluster(struct ms_config *config, const char *cluster)
     (void)snprintf(config->cluster, sizeof(config->cluster), "%s", cluster);
 }
 
-Test(listeners, peers_are_awaited_at_the_own_url)
+Test(listeners, peer_socket_binds_to_own_url)
 {
     static struct ms_config config = {.id = 2, .port = 0, .listen = "127.0.0.1"};
     struct listen_address any = {.host = "127.0.0.1"};
@@ -103,7 +103,7 @@ Test(listeners, peers_are_awaited_at_the_own_url)
 }
 
 /* Somebody who tries out two nodes that have nothing to do with each other meets no error. */
-Test(listeners, a_node_that_is_alone_does_without_its_port_for_peers)
+Test(listeners, single_node_starts_without_peer_port)
 {
     static struct ms_config config = {.id = 1, .port = 0, .listen = "127.0.0.1"};
     struct listen_address any = {.host = "127.0.0.1"};

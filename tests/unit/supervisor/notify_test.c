@@ -47,7 +47,7 @@ static const char *received(void)
 
 TestSuite(notify, .init = listen_abstract, .fini = close_receiver, .timeout = 60);
 
-Test(notify, states_arrive_as_systemd_writes_them)
+Test(notify, messages_use_systemd_format)
 {
     struct ms_err err = {0};
 
@@ -75,7 +75,7 @@ Test(notify, unset_notify_socket_is_not_an_error)
     cr_assert_eq(notify_ready(&err), MS_OK);
 }
 
-Test(notify, a_broken_address_is_an_error)
+Test(notify, invalid_address_is_an_error)
 {
     struct ms_err err = {0};
     char path[200];
@@ -91,7 +91,7 @@ Test(notify, a_broken_address_is_an_error)
 }
 
 /* sd_notify() itself would hang here for ever. */
-Test(notify, one_who_does_not_read_cannot_stop_us)
+Test(notify, full_socket_does_not_block)
 {
     struct ms_instant began;
     struct ms_err err = {0};
@@ -106,7 +106,7 @@ Test(notify, one_who_does_not_read_cannot_stop_us)
     cr_assert_lt(ms_clock_elapsed_ms(began, ms_clock_now()), 10000);
 }
 
-Test(notify, the_watchdog_is_due_at_half_its_time)
+Test(notify, watchdog_interval_is_half_the_timeout)
 {
     char pid[24];
 

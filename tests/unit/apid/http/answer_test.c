@@ -17,7 +17,7 @@ Test(response, errors_have_constant_json)
     cr_assert_eq(response.body_bytes, strlen(body));
     cr_assert_arr_eq(response.body, body, strlen(body));
     cr_assert_str_eq(response_error(API_ERROR_KEY_METHOD).allow, "GET, HEAD, PUT, PATCH, DELETE");
-    cr_assert_str_eq(response_error(API_ERROR_PAGE_METHOD).allow, "GET, HEAD");
+    cr_assert_str_eq(response_error(API_ERROR_ENDPOINT_METHOD).allow, "GET, HEAD");
     cr_assert(response_error(API_ERROR_NO_LEADER).retry_after);
     cr_assert_not(response_error(API_ERROR_WRITE_TIMEOUT).retry_after);
 }
@@ -60,7 +60,7 @@ Test(response, every_error_has_a_reason_phrase)
 #undef CHECK_CODE
 }
 
-Test(response, errors_made_by_others_keep_their_status)
+Test(response, libh2o_errors_keep_their_status)
 {
     static const int statuses[] = {400, 404, 413, 417, 431, 503};
 

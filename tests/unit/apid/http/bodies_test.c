@@ -82,24 +82,24 @@ static void expect_stalled_are_rejected(const char *framing)
     (void)close(small);
 }
 
-Test(http_bodies, stalled_bodies_get_503)
+Test(request_limits, stalled_bodies_get_503)
 {
     expect_stalled_are_rejected("Content-Length: 1000000\r\n\r\n");
 }
 
-Test(http_bodies, stalled_chunked_bodies_get_503)
+Test(request_limits, stalled_chunked_bodies_get_503)
 {
     expect_stalled_are_rejected("Transfer-Encoding: chunked\r\n\r\nfffff\r\n");
 }
 
-Test(http_bodies, stalled_heads_get_503)
+Test(request_limits, stalled_headers_get_503)
 {
     memset(stalled_body, 'h', sizeof(stalled_body));
     expect_stalled_are_rejected("X-Long: ");
 }
 
 /* Within the bound, but for long: room is made, and only as much as is needed. */
-Test(http_bodies, slow_bodies_may_hold_half)
+Test(request_limits, slow_bodies_are_limited_to_half_of_the_memory)
 {
     enum {
         SLOW_COUNT = 6
@@ -127,19 +127,19 @@ Test(http_bodies, slow_bodies_may_hold_half)
 }
 
 /* A pause between two requests is not a slow request, and the wall clock is neither's. */
-Test(http_bodies, slow_requests_get_408_despite_wall_clock_jumps)
+Test(request_limits, slow_requests_get_408_despite_wall_clock_jumps)
 {
     static const char request[] = "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n";
     /* Back; ahead; to 1970, as on a board without a battery; and right again. */
     const int64_t steps_s[] = {-3600, -7200, 40000000, 60 - time(NULL), 0};
     const char *response;
-    int pausing;
+    int idle;
     int slow;
 
-    fixture.arrival_ms = 50;
+    fixture.arrival_timeout_ms = 50;
     fixture_start(1000);
-    pausing = fixture_connect(fixture.port);
-    fixture_expect_start(fixture_request(pausing, request), "HTTP/1.1 200");
+    idle = fixture_connect(fixture.port);
+    fixture_expect_start(fixture_request(idle, request), "HTTP/1.1 200");
     for (size_t i = 0; i < sizeof(steps_s) / sizeof(steps_s[0]); i++) {
         slow = fixture_connect(fixture.port);
         fixture_send(slow, "PUT /a HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\nv");
@@ -149,16 +149,16 @@ Test(http_bodies, slow_requests_get_408_despite_wall_clock_jumps)
         fixture_expect_start(response, "HTTP/1.1 408 Request Timeout\r\n");
         fixture_expect_part(response, "connection: close\r\n");
         (void)close(slow);
-        fixture_expect_start(fixture_request(pausing, request), "HTTP/1.1 200");
+        fixture_expect_start(fixture_request(idle, request), "HTTP/1.1 200");
     }
-    (void)close(pausing);
+    (void)close(idle);
 }
 
-Test(http_bodies, long_pauses_end_the_connection)
+Test(request_limits, idle_timeout_closes_the_connection)
 {
     int fd;
 
-    fixture.pause_ms = 50;
+    fixture.idle_timeout_ms = 50;
     fixture_start(1000);
     fd = fixture_connect(fixture.port);
     fixture_expect_start(fixture_request(fd, "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
@@ -178,7 +178,7 @@ static void send_frame(int fd, uint8_t type, uint8_t flags, uint8_t stream, cons
 }
 
 /* RFC 9113 6: the types and flags of frames; RFC 7541 6: how the head is encoded. */
-Test(http_bodies, stalled_streams_get_503)
+Test(request_limits, stalled_streams_get_503)
 {
     static const char head[] =
         "\x02\x03PUT\x86\x01\x01x\x04\x02/a"; /* :method, :scheme http, :authority, :path */

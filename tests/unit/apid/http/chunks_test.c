@@ -14,13 +14,13 @@ static size_t decode(char *buffer, const char *text, size_t step, ssize_t *rest)
     const size_t text_bytes = strlen(text);
     size_t data_bytes = 0;
 
-    *rest = CHUNKS_INCOMPLETE;
-    for (size_t at = 0; at < text_bytes && *rest == CHUNKS_INCOMPLETE; at += step) {
+    *rest = CHUNKED_DECODER_INCOMPLETE;
+    for (size_t at = 0; at < text_bytes && *rest == CHUNKED_DECODER_INCOMPLETE; at += step) {
         size_t len_bytes = text_bytes - at < step ? text_bytes - at : step;
 
         memcpy(buffer + data_bytes, text + at, len_bytes);
         *rest = phr_decode_chunked(&decoder, buffer + data_bytes, &len_bytes);
-        data_bytes += *rest == CHUNKS_BROKEN ? 0 : len_bytes;
+        data_bytes += *rest == CHUNKED_DECODER_INVALID ? 0 : len_bytes;
     }
     return data_bytes;
 }
@@ -42,7 +42,7 @@ static void check_data(const char *text, const char *data, const char *following
     }
 }
 
-Test(chunks, only_the_data_is_left_and_what_follows_the_body)
+Test(chunked_decoder, decodes_data_and_preserves_following_bytes)
 {
     check_data("0\r\n\r\n", "", "");
     check_data("5\r\nhello\r\n0\r\n\r\n", "hello", "");
@@ -52,7 +52,7 @@ Test(chunks, only_the_data_is_left_and_what_follows_the_body)
                "\r\nb", "next");
 }
 
-Test(chunks, ambiguous_input_is_rejected)
+Test(chunked_decoder, ambiguous_input_is_rejected)
 {
     static const char *const texts[] = {
         "0x5\r\nhello\r\n0\r\n\r\n",
@@ -81,12 +81,12 @@ Test(chunks, ambiguous_input_is_rejected)
             ssize_t rest;
 
             (void)decode(buffer, texts[i], step, &rest);
-            cr_assert_eq(rest, CHUNKS_BROKEN, "%s by %zu: %zd", texts[i], step, rest);
+            cr_assert_eq(rest, CHUNKED_DECODER_INVALID, "%s by %zu: %zd", texts[i], step, rest);
         }
     }
 }
 
-Test(chunks, overlong_lines_are_rejected)
+Test(chunked_decoder, overlong_lines_are_rejected)
 {
     static char buffer[20000];
     char text[20000];
@@ -94,11 +94,11 @@ Test(chunks, overlong_lines_are_rejected)
 
     (void)snprintf(text, sizeof(text), "1;%0*d", 200, 0);
     (void)decode(buffer, text, sizeof(text), &rest);
-    cr_assert_eq(rest, CHUNKS_BROKEN);
+    cr_assert_eq(rest, CHUNKED_DECODER_INVALID);
     (void)snprintf(text, sizeof(text), "0\r\n%0*d", 8000, 0);
     (void)decode(buffer, text, sizeof(text), &rest);
-    cr_assert_eq(rest, CHUNKS_INCOMPLETE);
+    cr_assert_eq(rest, CHUNKED_DECODER_INCOMPLETE);
     (void)snprintf(text, sizeof(text), "0\r\n%0*d", 9000, 0);
     (void)decode(buffer, text, sizeof(text), &rest);
-    cr_assert_eq(rest, CHUNKS_BROKEN);
+    cr_assert_eq(rest, CHUNKED_DECODER_INVALID);
 }

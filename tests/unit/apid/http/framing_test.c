@@ -26,7 +26,7 @@ Test(framing, ordinary_requests_are_valid)
                  FRAMING_VALID);
 }
 
-Test(framing, what_follows_the_head_does_not_count)
+Test(framing, body_is_not_scanned)
 {
     cr_assert_eq(CHECK("PUT /k HTTP/1.1\r\nHost: h\r\nContent-Length: 20\r\n\r\n"
                        "Host: h\r\nContent-Length: 4\r\n",
@@ -36,7 +36,7 @@ Test(framing, what_follows_the_head_does_not_count)
 
 Test(framing, conflicting_length_headers_are_detected)
 {
-    static const char *const heads[] = {
+    static const char *const requests[] = {
         "PUT /k HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\nContent-Length: 4\r\n\r\n",
         "PUT /k HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\ncontent-length: 3\r\n\r\n",
         "PUT /k HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n",
@@ -45,14 +45,14 @@ Test(framing, conflicting_length_headers_are_detected)
         "\nPUT /k HTTP/1.1\nHost: h\nContent-Length:3\nContent-Length:3\n\n",
     };
 
-    for (size_t i = 0; i < sizeof(heads) / sizeof(heads[0]); i++) {
-        cr_assert_eq(CHECK(heads[i], true), FRAMING_LENGTH, "%s", heads[i]);
+    for (size_t i = 0; i < sizeof(requests) / sizeof(requests[0]); i++) {
+        cr_assert_eq(CHECK(requests[i], true), FRAMING_LENGTH, "%s", requests[i]);
     }
     cr_assert_eq(CHECK("PUT /k HTTP/1.0\r\nTransfer-Encoding: chunked\r\n\r\n", false),
                  FRAMING_LENGTH);
 }
 
-Test(framing, a_header_is_one_line)
+Test(framing, folded_header_is_detected)
 {
     cr_assert_eq(CHECK("PUT /k HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n 0\r\n\r\n", true),
                  FRAMING_FOLDED);
@@ -67,7 +67,7 @@ Test(framing, missing_or_duplicate_host_is_detected)
 }
 
 /* h2o has parsed the head before; here no byte past its end may be touched all the same. */
-Test(framing, a_cut_head_is_read_to_its_end_only)
+Test(framing, truncated_headers_are_not_overread)
 {
     static const char request[] = "PUT /k HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n\r\n";
 

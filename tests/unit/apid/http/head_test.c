@@ -28,7 +28,7 @@ static struct h2_header_check *add(const char *text)
 
 Test(head, ordinary_requests_are_valid)
 {
-    static const char *const heads[] = {
+    static const char *const requests[] = {
         GET,
         GET "|accept=*/*|te=trailers|cookie=a|cookie=b|x=",
         ":path=/|:scheme=https|:method=GET|host=h",
@@ -36,8 +36,8 @@ Test(head, ordinary_requests_are_valid)
         ":method=CONNECT|:authority=h:80",
     };
 
-    for (size_t i = 0; i < sizeof(heads) / sizeof(heads[0]); i++) {
-        cr_assert(h2_header_check_finish(add(heads[i])), "%s", heads[i]);
+    for (size_t i = 0; i < sizeof(requests) / sizeof(requests[0]); i++) {
+        cr_assert(h2_header_check_finish(add(requests[i])), "%s", requests[i]);
     }
 }
 
@@ -49,9 +49,9 @@ Test(head, an_authority_may_be_any_text)
     cr_assert_not(h2_header_check_finish(add(":method=POST|:scheme=http|:path=/k|:authority=h\r\nx: y")));
 }
 
-Test(head, others_are_malformed)
+Test(head, invalid_headers_are_malformed)
 {
-    static const char *const heads[] = {
+    static const char *const requests[] = {
         "",
         ":scheme=http|:path=/k|:authority=h",
         ":method=GET|:path=/k|:authority=h",
@@ -86,8 +86,8 @@ Test(head, others_are_malformed)
         POST "|content-length=18446744073709551619",
     };
 
-    for (size_t i = 0; i < sizeof(heads) / sizeof(heads[0]); i++) {
-        cr_assert_not(h2_header_check_finish(add(heads[i])), "%s", heads[i]);
+    for (size_t i = 0; i < sizeof(requests) / sizeof(requests[0]); i++) {
+        cr_assert_not(h2_header_check_finish(add(requests[i])), "%s", requests[i]);
     }
 }
 
@@ -100,7 +100,7 @@ Test(head, content_length_is_parsed)
     cr_assert_not(add(POST)->has_length);
 }
 
-Test(head, trailers_are_plain_headers)
+Test(head, trailers_may_not_contain_pseudo_headers)
 {
     struct h2_header_check *check = add(POST);
 

@@ -121,7 +121,7 @@ static inline int http2_on_data(nghttp2_session *session, uint8_t flags, int32_t
     return 0;
 }
 
-static inline ssize_t http2_on_body_wanted(nghttp2_session *session, int32_t id, uint8_t *buf,
+static inline ssize_t http2_read_request_body(nghttp2_session *session, int32_t id, uint8_t *buf,
                                            size_t buf_bytes, uint32_t *flags,
                                            nghttp2_data_source *source, void *ctx)
 {
@@ -169,7 +169,7 @@ static inline void http2_client_start(struct http2_client *client,
 static inline int32_t http2_request(struct http2_client *client, const char *method,
                                     const char *path, bool has_body)
 {
-    const nghttp2_data_provider provider = {.read_callback = http2_on_body_wanted};
+    const nghttp2_data_provider provider = {.read_callback = http2_read_request_body};
 #define FIELD(name_, value_)                                                      \
     {                                                                             \
         (uint8_t *)(name_), (uint8_t *)(value_), strlen(name_), strlen(value_), 0 \

@@ -16,7 +16,7 @@ static void expect_part(const char *response, const char *part)
     cr_assert_not_null(strcasestr(response, part), "no %s in: %s", part, response);
 }
 
-Test(http, pages_and_keep_alive)
+Test(http, status_endpoints_share_a_keep_alive_connection)
 {
     const char *response;
     int fd;
@@ -95,7 +95,7 @@ Test(http, pipelined_responses_are_in_order)
 }
 
 /* The second one is longer than the room behind the first, which is needed again meanwhile. */
-Test(http, what_comes_while_a_request_waits_leaves_it_alone_and_is_served_next)
+Test(http, read_ahead_preserves_the_pending_request)
 {
     static char next[20000];
     struct ms_command command;
@@ -161,7 +161,7 @@ Test(http, an_encoded_value_is_rejected)
 }
 
 /* Such a request could bring others past a proxy that looks at HTTP/1 only. */
-Test(http, an_upgrade_to_http2_is_not_made)
+Test(http, upgrade_to_http2_is_ignored)
 {
     const char *response;
     int fd;
@@ -212,7 +212,7 @@ Test(http, long_keys_get_414)
     (void)close(fd);
 }
 
-Test(http, large_bodies_get_413_that_arrives)
+Test(http, client_receives_413_for_a_large_body)
 {
     const size_t body_bytes = 8 << 20; /* past what is read to its end */
     char *request = malloc(body_bytes + 256);
@@ -274,7 +274,7 @@ Test(http, broken_chunks_get_400)
 }
 
 /* The bytes behind such a request may be its body or another request: nobody may act on them. */
-Test(http, doubtful_framing_gets_400_and_the_connection_ends)
+Test(http, ambiguous_framing_gets_400_and_closes_the_connection)
 {
     static const char *const requests[] = {
         "PUT /a HTTP/1.1\r\nHost: x\r\nContent-Length: 4\r\nTransfer-Encoding: chunked\r\n\r\n"
@@ -305,7 +305,7 @@ Test(http, doubtful_framing_gets_400_and_the_connection_ends)
 }
 
 /* What is checked on a connection's first request is checked on those behind it. */
-Test(http, framing_is_looked_at_in_each_request)
+Test(http, framing_is_checked_for_every_request)
 {
     int fd;
 
@@ -325,7 +325,7 @@ Test(http, framing_is_looked_at_in_each_request)
 }
 
 /* What no library sends, and RFC 9112 has a word on. */
-Test(http, requests_written_by_hand)
+Test(http, unusual_requests_follow_rfc_9112)
 {
     static const struct {
         const char *request;
@@ -360,7 +360,7 @@ Test(http, requests_written_by_hand)
     }
 }
 
-Test(http, garbage_costs_one_connection_and_nothing_else)
+Test(http, garbage_closes_only_its_own_connection)
 {
     static const char *const garbage[] = {"\x16\x03\x01\x02", "GET\r\n\r\n", "\r\n\r\n\r\n\r\n\r\n",
                                           "GET / HTTP/9.9\r\n\r\n", "PRI * HTTP/2.0\r\n\r\nxx"};
@@ -418,20 +418,20 @@ Test(http, idle_connections_are_closed_at_the_limit)
     }
 }
 
-Test(http, a_storaged_that_never_gets_to_serve_is_bad_health)
+Test(http, health_fails_if_storaged_never_starts_serving)
 {
-    static const char question[] = "GET /health HTTP/1.1\r\nHost: x\r\n\r\n";
+    static const char request[] = "GET /health HTTP/1.1\r\nHost: x\r\n\r\n";
     const struct ms_instant start = ms_clock_now();
     int fd;
 
     fixture_start(1000);
     fixture_status(1, 0);
-    fixture.apid.rest.away_limit_ms = 100;
+    fixture.apid.rest.down_limit_ms = 100;
     fd = fixture_connect(fixture.port);
     do {
         cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_TIMEOUT_MS);
         fixture_link_storaged();
-    } while (strstr(fixture_request(fd, question), "{\"health\":\"false\"}") == NULL);
+    } while (strstr(fixture_request(fd, request), "{\"health\":\"false\"}") == NULL);
     cr_assert_geq(ms_clock_elapsed_ms(start, ms_clock_now()), 100, "a restart is none");
     (void)close(fd);
 }
@@ -445,7 +445,7 @@ Test(http, connection_with_unread_input_is_not_closed_as_idle)
         fds[i] = fixture_connect(fixture.port);
         expect_start(fixture_request(fds[i], "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
     }
-    http_bodies_watch(fixture.apid.http, fixture.apid.http->check_at); /* notes that they pause */
+    http_request_limits_enforce(fixture.apid.http, fixture.apid.http->check_at); /* notes that they pause */
     /* One turn finds all of this, and serves the listener first. */
     fds[63] = fixture_connect(fixture.port);
     fds[64] = fixture_connect(fixture.port);

@@ -22,7 +22,7 @@ static const char *capture(void (*print)(void))
     cr_assert_geq(saved_fd, 0);
     cr_assert_eq(pipe2(fds, O_CLOEXEC | O_NONBLOCK), 0);
     cr_assert_geq(dup2(fds[1], STDERR_FILENO), 0);
-    cr_assert_eq(library_log_take(), MS_OK);
+    cr_assert_eq(stderr_capture_start(), MS_OK);
     print();
     (void)fclose(stderr);
     stderr = saved;
@@ -41,7 +41,7 @@ static void print_two_lines(void)
     (void)fflush(stderr);
 }
 
-Test(library_log, text_becomes_lines)
+Test(stderr_capture, each_line_becomes_a_log_record)
 {
     const char *text = capture(print_two_lines);
 
@@ -58,7 +58,7 @@ static void print_long_line(void)
     }
 }
 
-Test(library_log, long_lines_are_truncated)
+Test(stderr_capture, long_lines_are_truncated)
 {
     const char *text = capture(print_long_line);
 

@@ -16,13 +16,13 @@ struct call {
 };
 
 static const struct response headers = {.status = 200, .type = RESPONSE_JSON};
-static const struct response_trailer fine = {.name = "x-code", .value = "0"};
-static const struct response end = {.trailers = &fine, .trailer_count = 1};
+static const struct response_trailer ok_trailer = {.name = "x-code", .value = "0"};
+static const struct response end = {.trailers = &ok_trailer, .trailer_count = 1};
 static struct call *last_call;
 static unsigned gone_count;
 static unsigned large_count;
 static bool is_echo_partial;
-static uint64_t arrival_ms = 10000;
+static uint64_t arrival_timeout_ms = 10000;
 static size_t connections_max = CONNECTIONS_MAX;
 
 /* Each line comes back by itself. */
@@ -44,7 +44,7 @@ static size_t echo(void *memory, const uint8_t *body, size_t len_bytes, bool is_
     return used_bytes;
 }
 
-static void count_on(void *memory)
+static void send_next_digit(void *memory)
 {
     struct call *call = memory;
     char digit = (char)('0' + ++call->count);
@@ -74,7 +74,7 @@ static const struct http_stream_events stall_events = {.on_stalled = on_stalled,
                                                        .on_gone = on_gone};
 static const struct http_stream_events echo_events = {.on_body = echo, .on_gone = on_gone};
 static const struct http_stream_events wait_events = {.on_gone = on_gone};
-static const struct http_stream_events count_events = {.on_sent = count_on, .on_gone = on_gone};
+static const struct http_stream_events count_events = {.on_sent = send_next_digit, .on_gone = on_gone};
 
 static struct call *start_call(struct http_exchange exchange,
                                const struct http_stream_events *events)
@@ -111,7 +111,7 @@ static void on_request(void *ctx, struct http_exchange exchange, const struct re
             (void)echo(last_call, (const uint8_t *)input->body.data, input->body.len_bytes, true);
         }
     } else if (is_for(input, "/count")) {
-        count_on(start_call(exchange, &count_events));
+        send_next_digit(start_call(exchange, &count_events));
     } else if (is_for(input, "/wait")) {
         start_call(exchange, &wait_events);
     } else if (is_for(input, "/stall")) {
@@ -123,7 +123,7 @@ static void on_request(void *ctx, struct http_exchange exchange, const struct re
         http_respond(exchange, &response);
     } else {
         /* A whole answer with trailers, and one that has nothing else. */
-        response.trailers = &fine;
+        response.trailers = &ok_trailer;
         response.trailer_count = 1;
         if (is_for(input, "/whole")) {
             response.body = input->is_too_large ? "too large" : input->body.data;
@@ -142,8 +142,8 @@ static void start(struct http2_client *client)
                                          .bodies_max = 1 << 20,
                                          .responses_max = 1 << 20,
                                          .connections_max = connections_max,
-                                         .arrival_ms = arrival_ms,
-                                         .pause_ms = 300000,
+                                         .arrival_timeout_ms = arrival_timeout_ms,
+                                         .idle_timeout_ms = 300000,
                                          .on_request = on_request,
                                          .wants_stream = wants_stream};
 
@@ -160,7 +160,7 @@ static void set_body(struct http2_client *client, const char *body, bool ends)
     client->body_ends = ends;
 }
 
-Test(stream, trailers_follow_the_body_or_are_all_there_is)
+Test(stream, trailers_are_sent_with_and_without_a_body)
 {
     struct http2_client client;
 
@@ -331,7 +331,7 @@ Test(stream, arrival_timeout_does_not_end_a_streaming_response)
     int fd;
     int slow;
 
-    arrival_ms = 50;
+    arrival_timeout_ms = 50;
     start(NULL);
     fd = fixture_connect(fixture.port);
     fixture_send(fd, "GET /wait HTTP/1.1\r\nHost: x\r\n\r\nGET /early");
@@ -441,7 +441,7 @@ Test(stream, stalled_http1_stream_ends_with_a_final_message)
 /*
  * Clients hear that they shall go, requests on their way are served, open calls come to their end.
  */
-Test(stream, a_stop_fails_no_request)
+Test(stream, drain_fails_no_request)
 {
     struct http2_client client;
 
@@ -512,13 +512,13 @@ Test(stream, closed_windows_hold_back_requests)
 }
 
 /* As nginx is one: headers that the server remembers would be lost on it. */
-Test(stream, clients_may_remember_no_headers)
+Test(stream, header_table_size_zero_is_supported)
 {
-    static const nghttp2_settings_entry forgetful = {NGHTTP2_SETTINGS_HEADER_TABLE_SIZE, 0};
+    static const nghttp2_settings_entry no_header_table = {NGHTTP2_SETTINGS_HEADER_TABLE_SIZE, 0};
     struct http2_client client;
 
     start(NULL);
-    http2_client_start(&client, &forgetful, 1);
+    http2_client_start(&client, &no_header_table, 1);
     for (int i = 0; i < 3; i++) {
         (void)http2_request(&client, "GET", "/nothing", false);
         http2_expect(&client, "[:status=200 x-code=0 ]end");

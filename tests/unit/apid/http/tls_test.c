@@ -128,7 +128,7 @@ static const char *get_livez(struct client *client)
 
     text[0] = '\0';
     cr_assert_gt(SSL_write(client->ssl, request, sizeof(request) - 1), 0);
-    while (!fixture_is_whole(text, len_bytes, false)) {
+    while (!fixture_is_complete(text, len_bytes, false)) {
         int got = SSL_read(client->ssl, text + len_bytes, (int)(sizeof(text) - 1 - len_bytes));
 
         cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_TIMEOUT_MS);
@@ -173,7 +173,7 @@ static void expect_unusable(const struct tls_files *files, const char *part)
     cr_assert_not_null(strstr(err.text, part), "%s", err.text);
 }
 
-Test(tls, unusable_files_are_named)
+Test(tls, errors_name_the_unusable_file)
 {
     struct tls_files files;
 

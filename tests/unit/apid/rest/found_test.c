@@ -16,11 +16,11 @@ Test(read_response, existing_key_gets_200_304_or_412)
     cr_assert_eq(response.status, 200);
     cr_assert_eq(response.body_bytes, 1);
     cr_assert_eq(response.revision, 7);
-    request.unless_revision = 6;
+    request.if_none_match_revision = 6;
     cr_assert_eq(read_response_for_key(&request, &version).status, 200);
-    request.unless_revision = 7;
+    request.if_none_match_revision = 7;
     cr_assert_eq(read_response_for_key(&request, &version).status, 304);
-    request = (struct api_request){.kind = API_GET, .unless_any = true};
+    request = (struct api_request){.kind = API_GET, .if_none_match_any = true};
     cr_assert_eq(read_response_for_key(&request, &version).status, 304);
     request = (struct api_request){
         .kind = API_GET, .condition = MS_CONDITION_MOD_REVISION, .revision = 6};
@@ -29,11 +29,11 @@ Test(read_response, existing_key_gets_200_304_or_412)
     cr_assert_eq(read_response_for_key(&request, &version).status, 200);
 }
 
-Test(read_response, nothing_is_404_or_a_condition_that_does_not_hold)
+Test(read_response, missing_key_gets_404_or_412)
 {
     struct api_request request = {.kind = API_GET};
 
-    cr_assert_eq(found_nothing(&request).status, 404);
+    cr_assert_eq(read_response_not_found(&request).status, 404);
     request.condition = MS_CONDITION_PRESENT;
-    cr_assert_eq(found_nothing(&request).status, 412);
+    cr_assert_eq(read_response_not_found(&request).status, 412);
 }

@@ -8,10 +8,10 @@
 
 #include "common/kv/alarm.h"
 
-static struct health_state good(void)
+static struct health_state healthy_state(void)
 {
     return (struct health_state){
-        .has_leader = true, .store_open = true, .commit = 10, .applied = 10, .gone_limit_ms = 1000};
+        .has_leader = true, .store_open = true, .commit = 10, .applied = 10, .down_limit_ms = 1000};
 }
 
 static void expect(struct response response, int status, const char *body)
@@ -23,15 +23,15 @@ static void expect(struct response response, int status, const char *body)
 
 Test(health, health_matches_etcd)
 {
-    struct health_state state = good();
+    struct health_state state = healthy_state();
 
     expect(health_response(&state, 0), 200, "{\"health\":\"true\"}");
     state.has_leader = false;
     expect(health_response(&state, 0), 503, "{\"health\":\"false\"}");
-    state = good();
+    state = healthy_state();
     state.log_full = true;
     expect(health_response(&state, 0), 503, "{\"health\":\"false\"}");
-    state = good();
+    state = healthy_state();
     state.memory_full = true;
     expect(health_response(&state, 0), 503, "{\"health\":\"false\"}");
 }
@@ -39,7 +39,7 @@ Test(health, health_matches_etcd)
 Test(health, alarms_count_unless_they_are_excluded)
 {
     const uint32_t no_space = MS_ALARM_BIT(MS_ALARM_NO_SPACE);
-    struct health_state state = good();
+    struct health_state state = healthy_state();
 
     state.alarms = no_space;
     expect(health_response(&state, 0), 503, "{\"health\":\"false\"}");
@@ -53,29 +53,29 @@ Test(health, alarms_count_unless_they_are_excluded)
     expect(health_response(&state, no_space), 503, "{\"health\":\"false\"}");
 }
 
-Test(health, leaderless_is_alive)
+Test(health, node_without_a_leader_is_live)
 {
-    struct health_state state = {.gone_limit_ms = 1000};
+    struct health_state state = {.down_limit_ms = 1000};
 
     expect(livez_response(&state), 200, "ok\n");
 }
 
-Test(health, restart_is_no_death_but_absence_is)
+Test(health, livez_fails_only_after_the_downtime_limit)
 {
-    struct health_state state = good();
+    struct health_state state = healthy_state();
 
-    state.raftd_gone_ms = 1000;
+    state.raftd_down_ms = 1000;
     expect(livez_response(&state), 200, "ok\n");
-    state.raftd_gone_ms = 1001;
+    state.raftd_down_ms = 1001;
     expect(livez_response(&state), 503, "raftd is not running\n");
-    state = good();
-    state.storaged_gone_ms = 1001;
+    state = healthy_state();
+    state.storaged_down_ms = 1001;
     expect(livez_response(&state), 503, "storaged is not running\n");
 }
 
-Test(health, ready_is_able_to_commit_and_caught_up)
+Test(health, readyz_requires_commit_ability_and_catch_up)
 {
-    struct health_state state = good();
+    struct health_state state = healthy_state();
 
     expect(readyz_response(&state), 200, "ok\n");
     state.commit = state.applied + HEALTH_LAG_MAX;

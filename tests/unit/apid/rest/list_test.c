@@ -96,9 +96,9 @@ Test(list, listing_is_truncated_only_beyond_the_limit)
     list_init(&list, 2);
     cr_assert(list_add(&list, &kv));
     cr_assert(list_add(&list, &kv));
-    cr_assert_not(list.more);
+    cr_assert_not(list.is_truncated);
     cr_assert_not(list_add(&list, &kv));
-    cr_assert(list.more);
+    cr_assert(list.is_truncated);
     cr_assert_eq(list_finish(&list), MS_OK);
     json = parsed(&list);
     cr_assert_eq(json_array_size(json), 2);
@@ -117,7 +117,7 @@ Test(list, size_is_bounded)
     while (list_add(&list, &kv)) {
         cr_assert_leq(list.len_bytes, LIST_BYTES_MAX);
     }
-    cr_assert(list.more);
+    cr_assert(list.is_truncated);
     cr_assert_eq(list.count, 5, "six times four thirds of an eighth fill it, less the frames");
     cr_assert_eq(list_finish(&list), MS_OK);
     json_decref(parsed(&list));
@@ -125,7 +125,7 @@ Test(list, size_is_bounded)
     free(value);
 }
 
-Test(list, first_entry_comes_whatever_its_size)
+Test(list, first_entry_is_included_at_any_size)
 {
     const size_t value_bytes = LIST_BYTES_MAX;
     char *value = calloc(1, value_bytes);
@@ -135,7 +135,7 @@ Test(list, first_entry_comes_whatever_its_size)
     list_init(&list, 1000);
     cr_assert(list_add(&list, &kv));
     cr_assert_not(list_add(&list, &kv));
-    cr_assert(list.more);
+    cr_assert(list.is_truncated);
     cr_assert_eq(list_finish(&list), MS_OK);
     list_fini(&list);
     free(value);
@@ -163,13 +163,13 @@ static void expect_range(const char *prefix, const uint8_t *after, size_t after_
     cr_assert_arr_eq(op.range.end, end, strlen(end));
 }
 
-Test(list, its_range_is_what_begins_with_the_prefix)
+Test(list, range_covers_the_prefix)
 {
     expect_range("/a/", NULL, 0, "/a/", 3, "/a0");
     expect_range("/a\xff\xff", NULL, 0, "/a\xff\xff", 4, "/b");
 }
 
-Test(list, its_range_begins_behind_the_last_key_that_is_known)
+Test(list, range_starts_after_the_given_key)
 {
     static uint8_t longest[MS_KEY_BYTES_MAX];
 

@@ -23,7 +23,7 @@ static int patch(const char *prefix, const char *body, struct patched *out)
                                         .value_bytes = strlen(body)};
 
     *out = (struct patched){.txn = {.kind = MS_OP_TXN}, .buf = malloc(patch_buffer_bytes(&request))};
-    return patch_read(&request, out->buf, &out->txn.txn.success, &out->error);
+    return patch_parse(&request, out->buf, &out->txn.txn.success, &out->error);
 }
 
 static void expect_key(const struct ms_op *op, enum ms_op_kind kind, const char *key)
@@ -95,7 +95,7 @@ Test(patch, invalid_patches_are_rejected)
 }
 
 /* More than one transaction may hold, and no more than are promised. */
-Test(patch, a_thousand_names_pass_the_check_of_operations)
+Test(patch, largest_patch_passes_ms_op_check)
 {
     static const size_t counts[] = {1, 128, 129, PATCH_NAMES_MAX - 1, PATCH_NAMES_MAX};
     static char body[16 * (PATCH_NAMES_MAX + 1)];

@@ -53,7 +53,7 @@ static void expect_key(const struct translated *t, const char *key, size_t key_b
     cr_assert_arr_eq(t->request.key, key, key_bytes);
 }
 
-Test(request, get_names_the_key_with_its_slash)
+Test(request, key_includes_the_leading_slash)
 {
     struct translated *t = simple("HEAD", "/config/db/host");
 
@@ -65,7 +65,7 @@ Test(request, get_names_the_key_with_its_slash)
     cr_assert_not(t->request.serializable);
 }
 
-Test(request, put_takes_the_body_as_it_is)
+Test(request, put_value_is_the_unmodified_body)
 {
     struct request_input input = {
         .method = text("PUT"), .target = text("/a"), .body = {.data = "v\0w", .len_bytes = 3}};
@@ -107,7 +107,7 @@ Test(request, any_byte_can_be_escaped)
     expect_key(simple("GET", "/a%3Fb?consistency=linearizable"), "/a?b", 4);
 }
 
-Test(request, path_is_not_normalised)
+Test(request, path_is_not_normalized)
 {
     expect_key(simple("GET", "/a/../b"), "/a/../b", 7);
     expect_key(simple("GET", "//a//"), "//a//", 5);
@@ -158,7 +158,7 @@ Test(request, key_is_measured_after_decoding)
     free(target);
 }
 
-Test(request, consistency_is_one_of_two_words)
+Test(request, consistency_is_linearizable_or_serializable)
 {
     cr_assert(simple("GET", "/a?consistency=serializable")->request.serializable);
     cr_assert_not(simple("GET", "/a?consistency=linearizable")->request.serializable);
@@ -180,7 +180,7 @@ Test(request, listing_takes_limit_and_after)
 }
 
 /* Ignored, a parameter would be a request for something else. */
-Test(request, parameters_are_known_single_and_in_their_place)
+Test(request, unknown_duplicate_and_misplaced_parameters_are_rejected)
 {
     static const struct {
         const char *method;
@@ -306,7 +306,7 @@ Test(request, repeated_conditions_are_rejected_on_a_write_and_ignored_on_a_read)
     cr_assert_eq(translate(&input)->error, API_ERROR_BAD_IF_NONE_MATCH);
     input.method = text("GET");
     cr_assert_eq(translate(&input)->rc, MS_OK);
-    cr_assert_not(translate(&input)->request.unless_any);
+    cr_assert_not(translate(&input)->request.if_none_match_any);
 }
 
 Test(request, a_target_in_absolute_form_is_its_path)
@@ -324,15 +324,15 @@ Test(request, a_target_in_absolute_form_is_its_path)
 
 Test(request, read_conditions)
 {
-    cr_assert_eq(conditional("GET", NULL, "\"5\"")->request.unless_revision, 5);
-    cr_assert_eq(conditional("GET", NULL, "W/\"5\"")->request.unless_revision, 5);
-    cr_assert(conditional("GET", NULL, "*")->request.unless_any);
+    cr_assert_eq(conditional("GET", NULL, "\"5\"")->request.if_none_match_revision, 5);
+    cr_assert_eq(conditional("GET", NULL, "W/\"5\"")->request.if_none_match_revision, 5);
+    cr_assert(conditional("GET", NULL, "*")->request.if_none_match_any);
     cr_assert_eq(conditional("GET", NULL, "\"abc\"")->rc, MS_OK, "it just never matches");
-    cr_assert_eq(conditional("GET", NULL, "\"abc\"")->request.unless_revision, 0);
+    cr_assert_eq(conditional("GET", NULL, "\"abc\"")->request.if_none_match_revision, 0);
     cr_assert_eq(conditional("GET", "\"5\"", NULL)->request.condition, MS_CONDITION_MOD_REVISION);
 }
 
-Test(request, pages_take_get_and_head)
+Test(request, status_endpoints_accept_get_and_head)
 {
     cr_assert_eq(simple("GET", "/health")->request.kind, API_HEALTH);
     cr_assert_eq(simple("HEAD", "/livez")->request.kind, API_LIVEZ);
@@ -348,8 +348,8 @@ Test(request, pages_take_get_and_head)
     expect_error("GET", "/health?serializable=1", API_ERROR_BAD_SERIALIZABLE);
     expect_error("GET", "/health?exclude=nospace", API_ERROR_BAD_EXCLUDE);
     expect_error("GET", "/readyz?exclude=NOSPACE", API_ERROR_BAD_PARAMETER);
-    expect_error("PUT", "/health", API_ERROR_PAGE_METHOD);
-    expect_error("DELETE", "/version", API_ERROR_PAGE_METHOD);
+    expect_error("PUT", "/health", API_ERROR_ENDPOINT_METHOD);
+    expect_error("DELETE", "/version", API_ERROR_ENDPOINT_METHOD);
 }
 
 Test(request, reserved_names_are_not_keys)
@@ -362,7 +362,7 @@ Test(request, reserved_names_are_not_keys)
     cr_assert_eq(simple("GET", "/a/v3/")->rc, MS_OK);
 }
 
-Test(request, methods_that_keys_do_not_take)
+Test(request, unsupported_methods_on_keys_are_rejected)
 {
     expect_error("POST", "/a", API_ERROR_KEY_METHOD);
     expect_error("OPTIONS", "/a", API_ERROR_KEY_METHOD);
@@ -371,7 +371,7 @@ Test(request, methods_that_keys_do_not_take)
     expect_error("GETX", "/a", API_ERROR_KEY_METHOD);
 }
 
-Test(request, digits_are_members_to_post_and_delete_only)
+Test(request, numeric_path_is_a_member_only_for_post_and_delete)
 {
     cr_assert_eq(simple("DELETE", "/123")->request.kind, API_MEMBER_REMOVE);
     cr_assert_eq(simple("DELETE", "/%31")->request.member, 1);

@@ -55,7 +55,7 @@ Test(rest, results_become_status_codes)
     cr_assert_eq(command.revision, 9);
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 412");
     fixture_send(fd, "DELETE /a HTTP/1.1\r\nHost: x\r\n\r\n");
-    fixture_apply(fixture_expect_proposal("/a", &command), MS_RESULT_FORGOTTEN, 3);
+    fixture_apply(fixture_expect_proposal("/a", &command), MS_RESULT_ALREADY_ACKED, 3);
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 500");
     (void)close(fd);
 }
@@ -104,7 +104,7 @@ Test(rest, result_sent_before_storaged_died_is_delivered)
     (void)close(fd);
 }
 
-Test(rest, requests_wait_while_raftd_is_away)
+Test(rest, requests_wait_while_raftd_is_down)
 {
     const struct ms_control_peer_down down = {.role = MS_ROLE_RAFTD, .end = MS_END_KILLED};
     struct ms_command command;
@@ -122,7 +122,7 @@ Test(rest, requests_wait_while_raftd_is_away)
     (void)close(fd);
 }
 
-Test(rest, proposals_larger_than_the_link_takes_are_too_large)
+Test(rest, proposal_larger_than_the_link_gets_413)
 {
     static char value[FIXTURE_BODY_MAX + 1];
     char *request = malloc(3 * MS_KEY_BYTES_MAX + sizeof(value) + 256);
@@ -169,7 +169,7 @@ Test(rest, full_memory_rejects_puts_and_accepts_deletes)
     (void)close(fd);
 }
 
-Test(rest, a_state_on_disk_lacks_disk_and_not_memory)
+Test(rest, full_rocksdb_store_is_reported_as_full_disk)
 {
     int fd;
 
@@ -218,7 +218,7 @@ Test(rest, reads_without_a_store_wait_until_their_deadline)
 }
 
 /* Starts apid on a node that is the only member, over the store that was sealed. */
-static int start_alone(void)
+static int start_single_node(void)
 {
     struct ms_raft_status status = {.self = 1, .leader = 1, .sole_voter = 1, .member_count = 1};
 
@@ -238,7 +238,7 @@ static const char *get(int fd, const char *target, const char *header)
 }
 
 /* Whoever sends HEAD reads the next answer right behind the head of this one. */
-Test(rest, nothing_follows_the_head_that_was_asked_for)
+Test(rest, head_response_never_has_a_body)
 {
     static const char *const targets[] = {"/%", "/k?x", "/v3/x", "/livez", "*"};
     int fd;
@@ -277,7 +277,7 @@ Test(rest, conditions_of_a_get)
     memory_create();
     cr_assert_eq(memory_put("/a", "v", 1), 2);
     memory_close_writer();
-    fd = start_alone();
+    fd = start_single_node();
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         response = get(fd, rows[i].target, rows[i].header);
         fixture_expect_start(response, rows[i].start);
@@ -302,7 +302,7 @@ Test(rest, listing_keeps_prefix_order_and_limit)
     (void)memory_put("/b", "b", 1);
     (void)memory_put("/a/2", "2", 1);
     memory_close_writer();
-    fd = start_alone();
+    fd = start_single_node();
     response = get(fd, "/a/?prefix=true&limit=2", "");
     fixture_expect_start(response, "HTTP/1.1 200");
     fixture_expect_part(response, "content-type: application/json");
@@ -392,7 +392,7 @@ Test(rest, read_waits_for_the_store_to_catch_up)
     (void)close(fd);
 }
 
-Test(rest, reads_go_on_without_storaged_unless_it_died_of_its_own_fault)
+Test(rest, reads_continue_without_storaged_unless_it_crashed)
 {
     static const char request[] = "GET /a?consistency=serializable HTTP/1.1\r\nHost: x\r\n\r\n";
     struct ms_control_peer_down down = {.role = MS_ROLE_STORAGED, .end = MS_END_KILLED};
@@ -420,7 +420,7 @@ Test(rest, reads_go_on_without_storaged_unless_it_died_of_its_own_fault)
 }
 
 /* Many who ask for much at once are served by and by, not in one turn as long as a hang. */
-Test(rest, one_turn_reads_only_so_much)
+Test(rest, reads_per_iteration_are_bounded)
 {
     enum {
         CLIENTS = 20
@@ -453,7 +453,7 @@ Test(rest, one_turn_reads_only_so_much)
 }
 
 /* A follower that was brought back by a snapshot reads from another file. */
-Test(rest, reads_move_over_when_the_store_becomes_another_one)
+Test(rest, reads_switch_to_a_new_store_epoch)
 {
     static const char request[] = "GET /a?consistency=serializable HTTP/1.1\r\nHost: x\r\n\r\n";
     int fd;
@@ -531,7 +531,7 @@ Test(rest, unread_responses_are_bounded)
 }
 
 /* HTTP/2 frames, RFC 9113 4.1 and RFC 7541: PUT /a on stream 1, then its cancellation. */
-Test(rest, client_that_resets_its_stream_is_forgotten)
+Test(rest, stream_reset_cancels_the_request)
 {
     static const uint8_t preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
     static const uint8_t settings[] = {0, 0, 0, 4, 0, 0, 0, 0, 0};

@@ -72,7 +72,7 @@ static bool world_wait(void *ctx, uint64_t request, raft_index index)
     return world->can_send;
 }
 
-static bool world_has_time(void *ctx)
+static bool world_has_budget(void *ctx)
 {
     return !((struct world *)ctx)->is_busy;
 }
@@ -81,7 +81,7 @@ static void world_serve(void *ctx, struct barrier_read *op)
 {
     struct world *world = ctx;
 
-    cr_assert_not(ms_queue_holds(&op->node));
+    cr_assert_not(ms_queue_is_linked(&op->node));
     cr_assert_not(world->served[op - world->ops], "served twice");
     world->served[op - world->ops] = true;
 }
@@ -90,7 +90,7 @@ static void world_reject(void *ctx, struct barrier_read *op, uint32_t reason)
 {
     struct world *world = ctx;
 
-    cr_assert_not(ms_queue_holds(&op->node));
+    cr_assert_not(ms_queue_is_linked(&op->node));
     world->rejected[op - world->ops] = reason;
 }
 
@@ -104,7 +104,7 @@ static void world_start(enum ms_read_mode mode)
                                       .applied = world_applied,
                                       .request_index = world_request_index,
                                       .wait_applied = world_wait,
-                                      .has_time = world_has_time,
+                                      .has_budget = world_has_budget,
                                       .serve = world_serve,
                                       .reject = world_reject};
 
@@ -128,7 +128,7 @@ static void arrive(size_t i, bool serializable)
 }
 
 /* What finds no time is served by and by, without asking anybody. */
-Test(barrier, wait_for_another_turn_when_there_is_no_time)
+Test(barrier, reads_wait_when_the_budget_is_used_up)
 {
     world_start(MS_READ_SAFE);
     arrive(0, true);
@@ -216,7 +216,7 @@ Test(barrier, sole_voter_with_a_learner_waits_for_what_is_committed)
     cr_assert(world.served[2]);
 }
 
-Test(barrier, sole_voter_that_is_not_leader_asks)
+Test(barrier, sole_voter_needs_read_index_unless_leader)
 {
     world_start(MS_READ_SAFE);
     world.status.leader = 0;
@@ -258,7 +258,7 @@ Test(barrier, lease_is_not_used_in_safe_mode)
     cr_assert_not(world.served[0]);
 }
 
-Test(barrier, one_question_serves_all_that_waited_when_it_was_asked)
+Test(barrier, one_read_index_serves_all_earlier_reads)
 {
     world_start(MS_READ_SAFE);
     barrier_on_store_opened(&world.barrier, 0, true);
@@ -322,7 +322,7 @@ Test(barrier, stale_responses_are_ignored)
     cr_assert_not(world.served[0]);
 }
 
-Test(barrier, new_raftd_is_asked_again_for_all)
+Test(barrier, read_index_is_resent_after_raftd_restart)
 {
     uint64_t old;
 
@@ -341,7 +341,7 @@ Test(barrier, new_raftd_is_asked_again_for_all)
     cr_assert(world.served[0] && world.served[1]);
 }
 
-Test(barrier, new_storaged_is_asked_again)
+Test(barrier, applied_index_is_rechecked_after_storaged_restart)
 {
     world_start(MS_READ_SAFE);
     barrier_on_store_opened(&world.barrier, 0, true);
@@ -356,7 +356,7 @@ Test(barrier, new_storaged_is_asked_again)
     cr_assert(world.served[0]);
 }
 
-Test(barrier, lost_store_sends_them_back_to_the_start)
+Test(barrier, closing_the_store_requeues_reads)
 {
     world_start(MS_READ_SAFE);
     barrier_on_store_opened(&world.barrier, 0, true);
@@ -380,7 +380,7 @@ Test(barrier, lost_store_sends_them_back_to_the_start)
     }
 }
 
-Test(barrier, full_links_are_tried_again)
+Test(barrier, send_is_retried_after_a_full_ring)
 {
     world_start(MS_READ_SAFE);
     barrier_on_store_opened(&world.barrier, 0, true);
@@ -393,7 +393,7 @@ Test(barrier, full_links_are_tried_again)
     cr_assert_eq(world.index_request_count, 1);
 }
 
-Test(barrier, no_status_means_asking)
+Test(barrier, unreadable_status_requires_read_index)
 {
     world_start(MS_READ_SAFE);
     world.status.leader = 1;

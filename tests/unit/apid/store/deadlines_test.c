@@ -8,11 +8,11 @@
 
 #define COUNT 500
 
-Test(deadlines, come_in_order_and_leave_from_anywhere)
+Test(deadlines, stay_ordered_after_arbitrary_removals)
 {
     struct deadlines deadlines;
     uint64_t at[COUNT];
-    size_t places[COUNT];
+    size_t heap_indexes[COUNT];
     size_t left = COUNT;
     uint64_t last = 0;
 
@@ -21,16 +21,16 @@ Test(deadlines, come_in_order_and_leave_from_anywhere)
     cr_assert_null(deadlines_first(&deadlines));
     for (size_t i = 0; i < COUNT; i++) {
         at[i] = (uint64_t)rand() % 100; /* many are the same */
-        cr_assert_eq(deadlines_add(&deadlines, (struct ms_instant){at[i]}, &places[i]), MS_OK);
+        cr_assert_eq(deadlines_add(&deadlines, (struct ms_instant){at[i]}, &heap_indexes[i]), MS_OK);
     }
-    cr_assert_eq(deadlines_add(&deadlines, (struct ms_instant){0}, &places[0]), MS_EFULL);
+    cr_assert_eq(deadlines_add(&deadlines, (struct ms_instant){0}, &heap_indexes[0]), MS_EFULL);
     for (size_t i = 0; i < COUNT; i += 3) {
-        cr_assert_eq(deadlines.items[places[i]].heap_index, &places[i]);
-        deadlines_remove(&deadlines, places[i]);
+        cr_assert_eq(deadlines.items[heap_indexes[i]].heap_index, &heap_indexes[i]);
+        deadlines_remove(&deadlines, heap_indexes[i]);
         left--;
     }
     for (const struct deadline *first; (first = deadlines_first(&deadlines)) != NULL; left--) {
-        size_t i = (size_t)(first->heap_index - places);
+        size_t i = (size_t)(first->heap_index - heap_indexes);
 
         cr_assert_neq(i % 3, 0, "it had left");
         cr_assert_eq(first->at.ns, at[i]);

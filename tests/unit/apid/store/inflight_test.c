@@ -58,7 +58,7 @@ Test(inflight, limit_is_enforced_and_removal_frees_a_slot)
     inflight_fini(&table);
 }
 
-Test(inflight, ack_is_the_lowest_open_number)
+Test(inflight, ack_is_the_lowest_pending_seq)
 {
     struct inflight table;
     struct inflight_op ops[3];
@@ -118,7 +118,7 @@ Test(inflight, removing_the_next_unsent_moves_on)
     inflight_fini(&table);
 }
 
-Test(inflight, the_old_ones_are_sent_again_behind_the_new)
+Test(inflight, old_operations_are_resent_after_unsent_ones)
 {
     struct inflight table;
     struct inflight_op ops[4];

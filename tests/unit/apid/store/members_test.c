@@ -156,7 +156,7 @@ Test(members, a_raftd_that_dies_leaves_the_outcome_unknown)
     (void)close(fd);
 }
 
-Test(members, what_was_not_sent_waits_for_the_next_raftd)
+Test(members, unsent_change_waits_for_the_next_raftd)
 {
     const struct ms_control_peer_down down = {.role = MS_ROLE_RAFTD, .end = MS_END_KILLED};
     char url[256];
@@ -194,7 +194,7 @@ Test(members, a_deadline_leaves_the_outcome_unknown)
     (void)close(fd);
 }
 
-Test(members, only_so_many_wait_at_a_time)
+Test(members, pending_changes_are_limited)
 {
     char url[256];
     int fds[STORE_MEMBER_CHANGES_MAX];

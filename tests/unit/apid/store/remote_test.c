@@ -129,7 +129,7 @@ static void reject_list(uint64_t request, int status)
     ms_link_flush(&fixture.storaged);
 }
 
-Test(remote, a_get_is_one_message_and_one_back)
+Test(remote, get_takes_one_round_trip)
 {
     struct ms_store_get get;
     const char *response;
@@ -154,7 +154,7 @@ Test(remote, a_get_is_one_message_and_one_back)
     (void)close(fd);
 }
 
-Test(remote, what_storaged_finds_decides_the_status)
+Test(remote, lookup_result_determines_http_status)
 {
     static const struct {
         const char *header;
@@ -241,7 +241,7 @@ Test(remote, responses_may_arrive_in_any_order)
 }
 
 /* What is not answered is asked for anew, once the next storaged says from where on it is safe. */
-Test(remote, requests_outlive_storaged)
+Test(remote, reads_survive_a_storaged_restart)
 {
     const struct ms_control_peer_down down = {.role = MS_ROLE_STORAGED, .end = MS_END_KILLED};
     struct ms_store_get get;
@@ -286,7 +286,7 @@ Test(remote, requests_outlive_storaged)
     (void)close(third);
 }
 
-Test(remote, a_listing_is_put_together_from_pages_of_one_revision)
+Test(remote, listing_is_assembled_from_pages_at_one_revision)
 {
     struct bounds bounds;
     const char *response;
@@ -385,7 +385,7 @@ Test(remote, value_too_large_for_a_page_is_fetched_separately)
     (void)close(fd);
 }
 
-Test(remote, only_so_many_listings_are_put_together_at_a_time)
+Test(remote, concurrent_listings_are_limited)
 {
     struct bounds bounds[STORE_PAGED_MAX];
     struct bounds next;
@@ -415,7 +415,7 @@ Test(remote, only_so_many_listings_are_put_together_at_a_time)
     (void)close(other);
 }
 
-Test(remote, a_full_ring_is_waited_for)
+Test(remote, reads_wait_for_ring_space)
 {
     struct ms_store_get get;
     int fds[8];
@@ -520,7 +520,7 @@ Test(remote, an_invalid_status_is_rejected)
     cr_assert_not(page_is_accepted((struct ms_store_keys){.status = MS_ENOENT}, "", 0));
 }
 
-Test(remote, a_revision_that_was_not_asked_for_cannot_be_gone)
+Test(remote, compacted_status_without_a_revision_is_rejected)
 {
     cr_assert_not(page_is_accepted((struct ms_store_keys){.status = MS_ECOMPACTED}, "", 0));
 }

@@ -116,7 +116,7 @@ static void write_previous(struct ms_result_writer *writer)
         &(struct ms_result_summary){.flags = MS_OP_RESULT_PREV_KV, .revision = 7, .count = 1});
 }
 
-Test(store, an_operation_is_proposed_and_its_result_taken_apart)
+Test(store, operation_is_proposed_and_its_result_decoded)
 {
     static struct ms_op_tree tree;
     const struct ms_op op = {.kind = MS_OP_PUT,
@@ -215,7 +215,7 @@ Test(store, every_call_has_its_own_deadline)
 
 /* ---- reads that storaged carries out --------------------------------------------------------- */
 
-static void start_asking(void)
+static void start_with_rocksdb(void)
 {
     const struct ms_store_opened opened = {.epoch = 1, .read_floor = 5};
     struct ms_raft_status status = {.self = 1, .leader = 1, .sole_voter = 1, .member_count = 1};
@@ -286,7 +286,7 @@ static bool visit(void *ctx, const struct ms_kv *kv)
     return true;
 }
 
-Test(store, any_operation_that_reads_can_be_asked_of_storaged)
+Test(store, storaged_serves_any_read_only_operation)
 {
     static const struct store_visitor visitor = {.begin = begin, .visit = visit};
     static struct ms_op_tree tree;
@@ -297,7 +297,7 @@ Test(store, any_operation_that_reads_can_be_asked_of_storaged)
     uint8_t data[512];
     uint64_t request;
 
-    start_asking();
+    start_with_rocksdb();
     op.get.order = MS_ORDER_DESCEND;
     req.call = call_for(&outcome, 5000);
     cr_assert_not(store_read_now(fixture.apid.store, &req));
@@ -333,7 +333,7 @@ Test(store, read_survives_a_storaged_restart_mid_result)
     struct store_read_request req = {.op = &op};
     uint8_t data[512];
 
-    start_asking();
+    start_with_rocksdb();
     req.call = call_for(&outcome, 5000);
     store_read(fixture.apid.store, &req);
     write_range(&body);
@@ -360,7 +360,7 @@ Test(store, explicit_compacted_revision_is_reported)
     struct store_read_request req = {.op = &ops[0]};
     struct ms_ipc_message message;
 
-    start_asking();
+    start_with_rocksdb();
     ops[0].get.revision = 3;
     ops[1].get.revision = 3;
     req.call = call_for(&outcome, 5000);
@@ -441,12 +441,12 @@ Test(store, lease_reads_pass_the_read_barrier)
 /* ---- calls that end each other --------------------------------------------------------------- */
 
 /* One answer of raftd releases both; the first one takes the other with it. */
-Test(store, done_may_cancel_what_is_released_with_it)
+Test(store, done_may_cancel_a_read_released_at_the_same_time)
 {
     const struct ms_op op = range_of("/a", "");
     struct ms_read_ready ready = {.index = MEMORY_APPLIED};
     struct outcome outcomes[2] = {{.count = 0}};
-    struct store_read_request readings[2];
+    struct store_read_request reqs[2];
     struct ms_ipc_message message;
 
     memory_create();
@@ -455,10 +455,10 @@ Test(store, done_may_cancel_what_is_released_with_it)
     fixture_status(2, MEMORY_APPLIED);
     fixture_open_store(1, 0);
     for (size_t i = 0; i < 2; i++) {
-        readings[i] = (struct store_read_request){.call = call_for(&outcomes[i], 5000), .op = &op};
-        store_read(fixture.apid.store, &readings[i]);
+        reqs[i] = (struct store_read_request){.call = call_for(&outcomes[i], 5000), .op = &op};
+        store_read(fixture.apid.store, &reqs[i]);
     }
-    outcomes[0].cancels = &readings[1].call;
+    outcomes[0].cancels = &reqs[1].call;
     message = fixture_message(&fixture.raftd, MS_IPC_READ_INDEX);
     memcpy(&ready.request, message.body, sizeof(ready.request));
     ms_link_release(&fixture.raftd);
@@ -477,15 +477,15 @@ Test(store, done_may_cancel_the_call_that_is_next)
 {
     const struct ms_op op = range_of("/a", "");
     struct outcome outcomes[2] = {{.count = 0}};
-    struct store_read_request readings[2];
+    struct store_read_request reqs[2];
 
     fixture_start(1000);
     for (size_t i = 0; i < 2; i++) {
-        readings[i] = (struct store_read_request){
+        reqs[i] = (struct store_read_request){
             .call = call_for(&outcomes[i], 20), .op = &op, .serializable = true};
-        store_read(fixture.apid.store, &readings[i]);
+        store_read(fixture.apid.store, &reqs[i]);
     }
-    outcomes[0].cancels = &readings[1].call;
+    outcomes[0].cancels = &reqs[1].call;
     wait_for(&outcomes[0], 1);
     cr_assert_eq(outcomes[0].status, STORE_READ_TIMEOUT);
     fixture_run_once();

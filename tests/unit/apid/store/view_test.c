@@ -117,7 +117,7 @@ Test(view, a_key_comes_with_value_and_revisions)
     memory_remove();
 }
 
-Test(view, a_range_comes_as_the_operation_wants_it)
+Test(view, range_honors_order_limit_and_flags)
 {
     struct ms_op op = range_of("/a", "/c");
     struct view view;
@@ -167,7 +167,7 @@ static bool visit_two(void *ctx, const struct ms_kv *kv)
     return true;
 }
 
-Test(view, a_visitor_takes_as_many_keys_as_it_likes)
+Test(view, visitor_can_stop_the_read)
 {
     static const struct store_visitor visitor = {.begin = begin, .visit = visit_two};
     struct ms_op op = range_of("/a", "/z");
@@ -193,7 +193,7 @@ Test(view, a_visitor_takes_as_many_keys_as_it_likes)
     memory_remove();
 }
 
-Test(view, same_epoch_stays_open_and_another_is_opened)
+Test(view, reopens_only_when_the_epoch_changes)
 {
     const struct ms_op op = range_of("/a", "");
     struct ms_memdb *before;

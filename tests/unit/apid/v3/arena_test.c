@@ -7,7 +7,7 @@
 #include <stdint.h>
 #include <string.h>
 
-Test(v3_arena, no_more_than_the_limit_can_be_taken)
+Test(v3_arena, allocation_stops_at_the_limit)
 {
     struct v3_arena arena;
 

@@ -98,7 +98,7 @@ Test(v3_descriptor, files_describe_every_call_and_message)
     cr_assert_eq(calls, V3_CALL_COUNT);
 }
 
-Test(v3_descriptor, symbols_lead_to_files)
+Test(v3_descriptor, symbols_resolve_to_files)
 {
     static const char *const known[] = {"etcdserverpb.KV", "etcdserverpb.KV.Put",
                                         "etcdserverpb.PutRequest",
@@ -122,7 +122,7 @@ Test(v3_descriptor, symbols_lead_to_files)
 }
 
 /* As protoc has it: a number, a label and a type, and that the first of a one-of is number 0. */
-Test(v3_descriptor, a_field_is_described_in_protobufs_words)
+Test(v3_descriptor, field_descriptor_matches_protoc)
 {
     const struct v3_file_descriptor described = describe(v3_file_by_name(V3_TEXT("rpc.proto")));
 
@@ -130,7 +130,7 @@ Test(v3_descriptor, a_field_is_described_in_protobufs_words)
         const struct v3_message_descriptor *message = &described.message_type.items[i];
 
         if (span_is(message->name, "Compare")) {
-            cr_assert(is_written(&v3_proto, &v3_field_descriptor_type, &message->field.items[3],
+            cr_assert(encodes_as(&v3_proto, &v3_field_descriptor_type, &message->field.items[3],
                                  V3_TEXT("\n\x07version\x18\x04\x20\x01\x28\x03\x48\0")));
             cr_assert(span_is(message->oneof_decl.items[0].name, "target_union"));
             cr_assert_eq(message->enum_type.count, 2);

@@ -14,7 +14,7 @@
 static struct v3_arena arena = {.limit_bytes = 1 << 20};
 
 /* Reads beyond the text are seen by a sanitizer: it has memory of its own. */
-static inline int read_span(const struct v3_codec *codec, const struct v3_type *type,
+static inline int decode_span(const struct v3_codec *codec, const struct v3_type *type,
                             struct v3_span text, void *message)
 {
     uint8_t *copy = v3_arena_alloc(&arena, text.len_bytes);
@@ -24,10 +24,10 @@ static inline int read_span(const struct v3_codec *codec, const struct v3_type *
     return codec->decode(type, &text, &arena, message, NULL);
 }
 
-#define READ(codec, type, literal, message) read_span((codec), (type), V3_TEXT(literal), (message))
+#define READ(codec, type, literal, message) decode_span((codec), (type), V3_TEXT(literal), (message))
 
 /* Whether the message is written as exactly that. */
-static inline bool is_written(const struct v3_codec *codec, const struct v3_type *type,
+static inline bool encodes_as(const struct v3_codec *codec, const struct v3_type *type,
                               const void *message, struct v3_span expected)
 {
     size_t capacity = codec->max_encoded_bytes(type, message);

@@ -67,7 +67,7 @@ Test(grpc, unary_response_is_one_message_and_trailers)
     EXPECT("[grpc-status=0 ]end");
 }
 
-Test(grpc, an_error_is_one_frame_of_headers)
+Test(grpc, error_is_a_trailers_only_response)
 {
     START("\0\0\0\0\0");
     call("/etcdserverpb.KV/Put");
@@ -75,7 +75,7 @@ Test(grpc, an_error_is_one_frame_of_headers)
                  "[:status=200 grpc-status=3 grpc-message=etcdserver: key is not provided ]end");
 }
 
-Test(grpc, calls_that_are_not_there_are_unimplemented)
+Test(grpc, unknown_method_is_unimplemented)
 {
     START("\0\0\0\0\0");
     call("/etcdserverpb.KV/Nothing");
@@ -83,7 +83,7 @@ Test(grpc, calls_that_are_not_there_are_unimplemented)
                  "[:status=200 grpc-status=12 grpc-message=unknown service or method ]end");
 }
 
-Test(grpc, clients_may_want_a_leader_or_an_error)
+Test(grpc, hasleader_fails_without_a_leader)
 {
     START("\0\0\0\0\3\n\1a");
     fixture_status(0, 1);
@@ -93,7 +93,7 @@ Test(grpc, clients_may_want_a_leader_or_an_error)
     http2_expect(&client, "[:status=200 grpc-status=14 grpc-message=etcdserver: no leader ]end");
 }
 
-Test(grpc, others_wait_for_a_leader)
+Test(grpc, call_without_hasleader_waits_for_a_leader)
 {
     struct ms_command command;
 
@@ -105,7 +105,7 @@ Test(grpc, others_wait_for_a_leader)
 }
 
 /* The shorter one says all there is to say. */
-Test(grpc, a_put_of_a_value_is_the_command_for_that)
+Test(grpc, plain_put_uses_the_put_command)
 {
     struct ms_command command;
 
@@ -138,7 +138,7 @@ static size_t frames_bytes;
 static void add_compressed(const char *text, size_t text_bytes, size_t count)
 {
     char *frame = frames + frames_bytes;
-    const size_t compressed_bytes = pack(text, text_bytes, count, frame + REPLY_FRAME_BYTES,
+    const size_t compressed_bytes = gzip_repeated(text, text_bytes, count, frame + REPLY_FRAME_BYTES,
                                      sizeof(frames) - frames_bytes - REPLY_FRAME_BYTES);
 
     frame[0] = 1;
@@ -185,7 +185,7 @@ Test(grpc, compressed_and_plain_requests_follow_each_other)
     EXPECT("[grpc-status=0 ]end");
 }
 
-Test(grpc, a_small_message_does_not_become_a_large_one)
+Test(grpc, decompressed_size_is_limited)
 {
     add_compressed("0123456789", 10, 1000000);
     start_compressed("gzip");
@@ -193,21 +193,21 @@ Test(grpc, a_small_message_does_not_become_a_large_one)
     http2_expect(&client, "grpc-status=8 grpc-message=grpc: received message larger than max ]end");
 }
 
-Test(grpc, what_takes_long_to_unpack_waits_for_the_next_turn)
+Test(grpc, decompression_over_budget_waits_for_the_next_iteration)
 {
     struct ms_command command;
 
     add_compressed("\x08\5", 2, 1);
     start_compressed("gzip");
-    fixture.apid.v3.unpacked_in_turn = SIZE_MAX; /* by others */
+    fixture.apid.v3.decompressed_in_iteration = SIZE_MAX; /* by others */
     call("/etcdserverpb.Lease/LeaseKeepAlive");
     fixture_apply(expect_command(&command), MS_RESULT_LEASE_NOT_FOUND, 7);
     EXPECT("[grpc-status=0 ]end");
-    cr_assert_eq(fixture.apid.v3.unpacked_in_turn, 0);
-    cr_assert_eq(fixture.apid.v3.unpacked_bytes, 0);
+    cr_assert_eq(fixture.apid.v3.decompressed_in_iteration, 0);
+    cr_assert_eq(fixture.apid.v3.decompressed_bytes, 0);
 }
 
-Test(grpc, of_unknown_compressions_a_client_hears_which_are_known)
+Test(grpc, unknown_encoding_error_lists_supported_encodings)
 {
     add_compressed("\n\1a", 3, 1);
     start_compressed("snappy");
@@ -216,7 +216,7 @@ Test(grpc, of_unknown_compressions_a_client_hears_which_are_known)
                           "this grpc-encoding grpc-accept-encoding=identity,gzip ]end");
 }
 
-Test(grpc, compressed_messages_need_a_name_for_that)
+Test(grpc, compressed_message_requires_grpc_encoding)
 {
     add_compressed("\n\1a", 3, 1);
     start_compressed("identity");
@@ -233,7 +233,7 @@ Test(grpc, a_request_that_ends_early_is_an_error)
     http2_expect(&client, "grpc-status=13 ");
 }
 
-Test(grpc, a_length_that_lies_costs_no_memory)
+Test(grpc, huge_length_prefix_is_rejected_immediately)
 {
     START("\0\xff\xff\xff\xff\n\1a");
     call("/etcdserverpb.Lease/LeaseKeepAlive");
@@ -282,7 +282,7 @@ Test(grpc, renewals_are_pipelined_and_responses_stay_in_order)
 }
 
 /* Far more than a stream may hold: the client waits for its window, and nothing is refused. */
-Test(grpc, a_client_that_sends_faster_than_it_is_served_is_held_back)
+Test(grpc, fast_client_is_slowed_by_flow_control)
 {
     enum {
         COUNT = 20000,
@@ -307,9 +307,9 @@ Test(grpc, a_client_that_sends_faster_than_it_is_served_is_held_back)
     EXPECT("[grpc-status=0 ]end");
 }
 
-Test(grpc, half_a_message_of_a_stream_has_its_time_to_arrive)
+Test(grpc, partial_stream_message_times_out)
 {
-    fixture.arrival_ms = 50;
+    fixture.arrival_timeout_ms = 50;
     START("\0\0\0\0\2\x08");
     client.body_ends = false;
     call("/etcdserverpb.Lease/LeaseKeepAlive");
@@ -324,7 +324,7 @@ Test(grpc, a_stream_ends_at_its_deadline)
     EXPECT("grpc-status=4 ");
 }
 
-Test(grpc, a_stream_that_wants_a_leader_hears_of_none_before_it_asks)
+Test(grpc, hasleader_stream_fails_before_its_first_request)
 {
     START("");
     client.body_ends = false;
@@ -334,11 +334,11 @@ Test(grpc, a_stream_that_wants_a_leader_hears_of_none_before_it_asks)
     EXPECT("grpc-message=etcdserver: no leader");
 }
 
-Test(grpc, a_stream_that_is_not_read_hears_why_it_ends)
+Test(grpc, unread_stream_ends_with_an_error)
 {
     nghttp2_settings_entry window = {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, 0};
 
-    fixture.stall_ms = 50;
+    fixture.stall_timeout_ms = 50;
     START("\0\0\0\0\0");
     cr_assert_eq(nghttp2_submit_settings(client.session, 0, &window, 1), 0);
     call("/grpc.health.v1.Health/Watch");
@@ -351,7 +351,7 @@ Test(grpc, a_stream_that_is_not_read_hears_why_it_ends)
     EXPECT("grpc-status=14 grpc-message=etcdserver: the stream was not read for too long");
 }
 
-Test(grpc, a_client_that_leaves_ends_its_stream)
+Test(grpc, stream_reset_ends_the_call)
 {
     struct ms_command command;
 
@@ -376,7 +376,7 @@ static void lose_leader(uint64_t since_ms)
     ms_status_page_write(fixture.status_page, &status, true);
 }
 
-Test(grpc, a_watch_of_the_health_hears_of_changes)
+Test(grpc, health_watch_reports_changes)
 {
     START("\0\0\0\0\0");
     fixture_status(1, 1);
@@ -398,7 +398,7 @@ Test(grpc, an_unknown_service_may_be_watched)
     EXPECT("(\0\0\0\0\2\x08\3)");
 }
 
-Test(grpc, its_health_is_not_known)
+Test(grpc, health_check_of_unknown_service_fails)
 {
     START("\0\0\0\0\3\n\1a");
     fixture_status(1, 1);
@@ -406,7 +406,7 @@ Test(grpc, its_health_is_not_known)
     http2_expect(&client, "[:status=200 grpc-status=5 grpc-message=unknown service ]end");
 }
 
-Test(grpc, streams_that_want_a_leader_end_when_there_is_none_for_long)
+Test(grpc, hasleader_stream_ends_after_prolonged_leader_loss)
 {
     struct ms_command command;
 
@@ -422,7 +422,7 @@ Test(grpc, streams_that_want_a_leader_end_when_there_is_none_for_long)
     cr_assert_eq(fixture.apid.store->deadlines.count, 0);
 }
 
-Test(grpc, a_downgrade_that_there_is_not_can_be_cancelled)
+Test(grpc, canceling_a_nonexistent_downgrade_succeeds)
 {
     START("\0\0\0\0\2\x08\2"); /* cancel */
     fixture_status(1, 1);
@@ -432,7 +432,7 @@ Test(grpc, a_downgrade_that_there_is_not_can_be_cancelled)
 
 /* ---- reflection ------------------------------------------------------------------------------ */
 
-Test(grpc, a_client_may_ask_what_there_is)
+Test(grpc, reflection_lists_services_and_reports_unknown_symbols)
 {
     START("\0\0\0\0\2\x3a\0\0\0\0\0\3\x22\1x"); /* the services, and a symbol */
     call("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo");
@@ -471,7 +471,7 @@ static void start_snapshot(void)
     http2_run_once(&client);
 }
 
-Test(grpc, a_snapshot_comes_in_pieces_and_with_their_sum)
+Test(grpc, snapshot_is_streamed_with_its_sha256)
 {
     struct ms_backup_read read;
 
@@ -502,7 +502,7 @@ Test(grpc, a_snapshot_that_storaged_cannot_finish_ends_with_an_error)
     EXPECT("[grpc-status=14 grpc-message=etcdserver: server stopped ]end");
 }
 
-Test(grpc, nothing_is_read_for_a_client_that_has_left)
+Test(grpc, client_disconnect_ends_the_backup)
 {
     struct ms_backup_read read;
 

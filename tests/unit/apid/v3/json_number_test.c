@@ -11,7 +11,7 @@ static struct v3_span text_of(const char *text)
     return (struct v3_span){(const uint8_t *)text, strlen(text)};
 }
 
-Test(v3_json_number, whole_numbers_are_exact_however_they_are_written)
+Test(v3_json_number, integers_are_exact_in_any_notation)
 {
     static const struct {
         const char *text;
@@ -72,7 +72,7 @@ Test(v3_json_number, fractional_and_out_of_range_numbers_are_rejected)
     cr_assert_eq(number, UINT64_MAX);
 }
 
-Test(v3_json_number, other_text_is_no_number)
+Test(v3_json_number, invalid_syntax_is_rejected)
 {
     static const char *const texts[] = {"",   "-",   "+1", "01", "1.",   ".5",
                                         "1e", "1e+", "1x", " 1", "0x10", "--1"};

@@ -16,17 +16,17 @@ Test(v3_json, zeros_are_left_out_and_long_numbers_are_strings)
     struct v3_range_response range = {.header = &header, .more = true};
     struct v3_hash_response hash = {.hash = UINT32_MAX};
 
-    cr_assert(is_written(&v3_json, &v3_range_response_type, &(struct v3_range_response){0},
+    cr_assert(encodes_as(&v3_json, &v3_range_response_type, &(struct v3_range_response){0},
                          V3_TEXT("{}")));
     range.kvs.items = kvs;
     range.kvs.count = 2;
-    cr_assert(is_written(
+    cr_assert(encodes_as(
         &v3_json, &v3_range_response_type, &range,
         V3_TEXT("{\"header\":{\"cluster_id\":\"18446744073709551615\",\"member_id\":\"1\","
                 "\"revision\":\"-9223372036854775808\"},\"kvs\":[{\"key\":\"Zm9v\","
                 "\"mod_revision\":\"7\",\"value\":\"//4=\"},{\"key\":\"Yg==\"}],\"more\":true}")));
     cr_assert(
-        is_written(&v3_json, &v3_hash_response_type, &hash, V3_TEXT("{\"hash\":4294967295}")));
+        encodes_as(&v3_json, &v3_hash_response_type, &hash, V3_TEXT("{\"hash\":4294967295}")));
 }
 
 Test(v3_json, selected_oneof_case_is_encoded_even_if_zero)
@@ -35,9 +35,9 @@ Test(v3_json, selected_oneof_case_is_encoded_even_if_zero)
     struct v3_response_header none = {0};
     struct v3_put_response put = {.header = &none};
 
-    cr_assert(is_written(&v3_json, &v3_compare_type, &compare,
+    cr_assert(encodes_as(&v3_json, &v3_compare_type, &compare,
                          V3_TEXT("{\"target\":\"CREATE\",\"create_revision\":\"0\"}")));
-    cr_assert(is_written(&v3_json, &v3_put_response_type, &put, V3_TEXT("{\"header\":{}}")));
+    cr_assert(encodes_as(&v3_json, &v3_put_response_type, &put, V3_TEXT("{\"header\":{}}")));
 }
 
 Test(v3_json, text_is_escaped_and_always_utf8)
@@ -45,7 +45,7 @@ Test(v3_json, text_is_escaped_and_always_utf8)
     struct v3_watch_response watch = {.cancel_reason = V3_TEXT("\"\\\n\x1f/\xc3\xa9\xff\x7f")};
     struct v3_watch_response again;
 
-    cr_assert(is_written(
+    cr_assert(encodes_as(
         &v3_json, &v3_watch_response_type, &watch,
         V3_TEXT("{\"cancel_reason\":\"\\\"\\\\\\u000a\\u001f/\xc3\xa9\xef\xbf\xbd\x7f\"}")));
     cr_assert_eq(READ(&v3_json, &v3_watch_response_type,
@@ -55,7 +55,7 @@ Test(v3_json, text_is_escaped_and_always_utf8)
     cr_assert(span_is(again.cancel_reason, "\"\\/\b\f\n\r\t\xc3\xa9\xf0\x9f\x98\x80"));
 }
 
-Test(v3_json, both_names_of_a_field_are_known_and_others_ignored)
+Test(v3_json, both_field_name_styles_are_accepted_and_unknown_fields_ignored)
 {
     struct v3_request_op op;
 
@@ -136,7 +136,7 @@ Test(v3_json, malformed_input_is_rejected)
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
         struct v3_span text = {(const uint8_t *)texts[i], strlen(texts[i])};
 
-        cr_assert_eq(read_span(&v3_json, &v3_range_request_type, text, &range), MS_EINVAL, "%s",
+        cr_assert_eq(decode_span(&v3_json, &v3_range_request_type, text, &range), MS_EINVAL, "%s",
                      texts[i]);
     }
     cr_assert_eq(READ(&v3_json, &v3_txn_request_type, "{\"success\":{\"request_range\":{}}}", &txn),
@@ -161,7 +161,7 @@ Test(v3_json, one_message_is_decoded_at_a_time)
     cr_assert(span_is(text, "{\"ID\":"), "it is there for the next try");
 }
 
-Test(v3_json, nothing_is_the_empty_message)
+Test(v3_json, empty_input_is_the_empty_message)
 {
     struct v3_put_request put;
 
@@ -182,7 +182,7 @@ Test(v3_json, truncated_input_returns_eagain)
     for (size_t length = 1; length < sizeof(whole); length++) {
         struct v3_span text = {(const uint8_t *)whole, length};
 
-        cr_assert_eq(read_span(&v3_json, &v3_txn_request_type, text, &txn),
+        cr_assert_eq(decode_span(&v3_json, &v3_txn_request_type, text, &txn),
                      length < sizeof(whole) - 1 ? MS_EAGAIN : MS_OK, "%.*s", (int)length, whole);
     }
 }

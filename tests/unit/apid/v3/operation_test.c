@@ -30,7 +30,7 @@ Test(operation, a_lease_may_be_a_negative_number)
     cr_assert_eq((int64_t)op.put.lease, -7);
 }
 
-Test(operation, an_operand_of_another_name_counts_as_none)
+Test(operation, operand_that_does_not_match_the_target_is_zero)
 {
     struct v3_compare compare = {
         .key = V3_TEXT("a"), .target = V3_COMPARE_MOD, .which = V3_OPERAND_VERSION, .version = 3};
@@ -47,7 +47,7 @@ Test(operation, an_operand_of_another_name_counts_as_none)
     cr_assert_eq(v3_txn_operation(&request, &arena, &op), V3_ERROR_BAD_COMPARE);
 }
 
-Test(operation, too_many_operations_cost_nothing)
+Test(operation, too_many_operations_are_rejected_without_allocating)
 {
     struct v3_request_op *ops = calloc(MS_TXN_OPS_MAX + 1, sizeof(*ops));
     const struct v3_txn_request request = {.failure = {.items = ops, .count = MS_TXN_OPS_MAX + 1}};

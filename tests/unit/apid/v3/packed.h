@@ -9,7 +9,7 @@
 #include <zlib.h>
 
 /* One member that has the text count times, written to dst; returns its length. */
-static inline size_t pack(const char *text, size_t text_bytes, size_t count, char *dst,
+static inline size_t gzip_repeated(const char *text, size_t text_bytes, size_t count, char *dst,
                           size_t capacity_bytes)
 {
     z_stream stream = {.next_out = (uint8_t *)dst, .avail_out = (uInt)capacity_bytes};

@@ -24,7 +24,7 @@ Test(v3_proto, a_transaction_is_read_and_written_as_protoc_does)
     const struct v3_compare *compare;
     const struct v3_txn_request *inner;
 
-    cr_assert_eq(read_span(&v3_proto, &v3_txn_request_type, text, &txn), MS_OK);
+    cr_assert_eq(decode_span(&v3_proto, &v3_txn_request_type, text, &txn), MS_OK);
     cr_assert(txn.compare.count == 1 && txn.success.count == 2 && txn.failure.count == 1);
     compare = &txn.compare.items[0];
     cr_assert(compare->result == V3_COMPARE_GREATER && compare->target == V3_COMPARE_MOD);
@@ -36,10 +36,10 @@ Test(v3_proto, a_transaction_is_read_and_written_as_protoc_does)
     inner = txn.success.items[1].request_txn;
     cr_assert_eq(inner->failure.items[0].request_range->limit, 5);
     cr_assert_eq(txn.failure.items[0].which, V3_REQUEST_DELETE_RANGE);
-    cr_assert(is_written(&v3_proto, &v3_txn_request_type, &txn, text));
+    cr_assert(encodes_as(&v3_proto, &v3_txn_request_type, &txn, text));
 }
 
-Test(v3_proto, lists_of_numbers_are_packed_or_not)
+Test(v3_proto, repeated_numbers_may_be_packed_or_unpacked)
 {
     struct v3_watch_create_request watch;
 
@@ -48,11 +48,11 @@ Test(v3_proto, lists_of_numbers_are_packed_or_not)
     cr_assert_eq(watch.filters.count, 3);
     cr_assert_eq(watch.filters.items[0], V3_FILTER_NODELETE);
     cr_assert_eq(watch.filters.items[1], V3_FILTER_NOPUT);
-    cr_assert(is_written(&v3_proto, &v3_watch_create_request_type, &watch,
+    cr_assert(encodes_as(&v3_proto, &v3_watch_create_request_type, &watch,
                          V3_TEXT("\x2a\x03\x01\x00\x01")));
 }
 
-Test(v3_proto, of_doubled_fields_the_last_counts_and_messages_merge)
+Test(v3_proto, last_duplicate_field_wins_and_messages_merge)
 {
     struct v3_range_response range;
     struct v3_request_op op;
@@ -81,7 +81,7 @@ Test(v3_proto, unknown_fields_are_skipped)
                       &put),
                  MS_OK);
     cr_assert(span_is(put.key, "k"));
-    cr_assert(is_written(&v3_proto, &v3_put_request_type, &put, V3_TEXT("\x0a\x01k")));
+    cr_assert(encodes_as(&v3_proto, &v3_put_request_type, &put, V3_TEXT("\x0a\x01k")));
 }
 
 Test(v3_proto, malformed_input_is_rejected)
@@ -104,7 +104,7 @@ Test(v3_proto, malformed_input_is_rejected)
     struct v3_put_request put;
 
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
-        cr_assert_eq(read_span(&v3_proto, &v3_put_request_type, texts[i], &put), MS_EINVAL, "%zu",
+        cr_assert_eq(decode_span(&v3_proto, &v3_put_request_type, texts[i], &put), MS_EINVAL, "%zu",
                      i);
     }
     cr_assert_eq(READ(&v3_proto, &v3_put_request_type, "\x0a\x01\xff", &put), MS_OK);

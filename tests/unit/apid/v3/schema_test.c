@@ -43,7 +43,7 @@ static size_t aligned(size_t offset, size_t size_bytes)
 }
 
 /* A line of messages.def that names another message than the one it stands in would show here. */
-Test(v3_schema, fields_lie_one_behind_the_other)
+Test(v3_schema, field_offsets_match_the_struct_layout)
 {
     for (size_t i = 0; i < sizeof(types) / sizeof(types[0]); i++) {
         size_t end = 0;
@@ -96,7 +96,7 @@ static const struct v3_call *by_json(const char *path)
     return v3_call_by_json(path, strlen(path));
 }
 
-Test(v3_schema, paths_lead_to_calls)
+Test(v3_schema, paths_resolve_to_calls)
 {
     const char *put = "/etcdserverpb.KV/Put";
 

@@ -30,7 +30,7 @@ struct tracked {
     char end[12];
     uint64_t from;
     unsigned flags;
-    bool takes_parts;
+    bool allows_fragments;
     unsigned fragments;     /* before the last one */
     size_t at;          /* the change that comes next */
     uint64_t compacted; /* it has ended so */
@@ -73,7 +73,7 @@ static void on_events(void *ctx, const struct watch_message *message)
 
     message_count++;
     cr_assert_gt(message->count, 0);
-    cr_assert(!message->is_fragment || tracked->takes_parts);
+    cr_assert(!message->is_fragment || tracked->allows_fragments);
     tracked->fragments += message->is_fragment;
     for (size_t i = 0; i < message->count; i++) {
         const struct ms_event *event = &message->events[i]->event;
@@ -312,7 +312,7 @@ Test(hub, revision_at_a_page_boundary_is_sent_immediately)
     disconnect(&clients[0]);
 }
 
-Test(hub, progress_never_leads_back_before_the_start_of_a_watch)
+Test(hub, progress_never_precedes_the_start_of_a_watch)
 {
     begin();
     watch(&watches[0], &clients[0], "a", "", 3, WATCH_PROGRESS);
@@ -329,7 +329,7 @@ Test(hub, progress_never_leads_back_before_the_start_of_a_watch)
 }
 
 /* The limit is passed with the last event that the watch wants, and the revision goes on. */
-Test(hub, a_revision_in_parts_has_a_last_part)
+Test(hub, fragmented_revision_has_a_final_message)
 {
     static const uint8_t large[1 << 20];
 
@@ -343,7 +343,7 @@ Test(hub, a_revision_in_parts_has_a_last_part)
         run_iteration();
     }
     watch(&watches[0], &clients[0], "a", "", 2, 0);
-    watches[0].takes_parts = true;
+    watches[0].allows_fragments = true;
     while (clients[0].stream.unsynced_count > 0) {
         run_iteration();
     }
@@ -352,14 +352,14 @@ Test(hub, a_revision_in_parts_has_a_last_part)
     disconnect(&clients[0]);
 }
 
-Test(hub, streams_hear_of_the_end)
+Test(hub, drain_ends_all_streams)
 {
     begin();
     watch(&watches[0], &clients[0], "a", "", 0, 0);
     watch_drain(fixture.apid.watches);
     run_iteration();
     cr_assert(clients[0].has_ended);
-    cr_assert_eq(clients[0].end, WATCH_STOPS);
+    cr_assert_eq(clients[0].end, WATCH_END_SHUTDOWN);
     connect_client(&clients[1]);
     run_iteration();
     cr_assert(clients[1].has_ended);

@@ -18,31 +18,31 @@ struct allocated {
 
 static struct allocated allocated[SLOTS];
 
-static size_t count_blocks(const struct pool *pool)
+static size_t count_blocks(const struct slab *slab)
 {
     size_t count = 0;
 
-    for (size_t i = 0; i < POOL_SIZES; i++) {
-        struct ms_queue_node *node = ms_queue_first(&pool->blocks[i]);
+    for (size_t i = 0; i < SLAB_SIZES; i++) {
+        struct ms_queue_node *node = ms_queue_first(&slab->blocks[i]);
 
-        for (; node != NULL; node = ms_queue_next(&pool->blocks[i], node)) {
+        for (; node != NULL; node = ms_queue_next(&slab->blocks[i], node)) {
             count++;
         }
     }
     return count;
 }
 
-Test(pool, slots_do_not_overlap_and_blocks_go_back)
+Test(slab, slots_do_not_overlap_and_empty_blocks_are_released)
 {
     uint64_t state = test_seed("pool");
-    struct pool pool;
+    struct slab slab;
 
-    pool_init(&pool);
+    slab_init(&slab);
     for (int round = 0; round < 5; round++) {
         for (size_t i = 0; i < SLOTS; i++) {
             if (allocated[i].memory == NULL) {
                 allocated[i].bytes = 16 + (size_t)test_random_below(&state, i % 100 == 0 ? 9000 : 200);
-                allocated[i].memory = pool_take(&pool, allocated[i].bytes);
+                allocated[i].memory = slab_alloc(&slab, allocated[i].bytes);
                 cr_assert_not_null(allocated[i].memory);
                 cr_assert_eq((uintptr_t)allocated[i].memory % 8, 0);
                 memset(allocated[i].memory, (int)(i % 251), allocated[i].bytes);
@@ -53,10 +53,10 @@ Test(pool, slots_do_not_overlap_and_blocks_go_back)
                 cr_assert_eq(allocated[i].memory[at], i % 251, "%zu of %zu", at, i);
             }
             if (round == 4 || test_random_below(&state, 2) == 0) {
-                pool_give(&pool, allocated[i].memory, allocated[i].bytes);
+                slab_free(&slab, allocated[i].memory, allocated[i].bytes);
                 allocated[i] = (struct allocated){.bytes = 0};
             }
         }
     }
-    cr_assert_eq(count_blocks(&pool), 0);
+    cr_assert_eq(count_blocks(&slab), 0);
 }

@@ -13,7 +13,7 @@
 #define KEYS   100
 
 struct item {
-    struct ranges_node node;
+    struct interval_tree_node node;
     char key[8];
     char end[8];
     bool is_in;
@@ -22,7 +22,7 @@ struct item {
 
 static struct item items[RANGES];
 
-static bool on_found(void *ctx, struct ranges_node *node)
+static bool on_found(void *ctx, struct interval_tree_node *node)
 {
     unsigned *count = ctx;
 
@@ -31,7 +31,7 @@ static bool on_found(void *ctx, struct ranges_node *node)
     return true;
 }
 
-static bool stop(void *ctx, struct ranges_node *node)
+static bool stop(void *ctx, struct interval_tree_node *node)
 {
     (void)node;
     ++*(unsigned *)ctx;
@@ -52,7 +52,7 @@ static void make(struct item *item, uint64_t *state)
                                              .end_bytes = is_open ? 1 : 3};
 }
 
-static void check(const struct ranges *ranges)
+static void check(const struct interval_tree *interval_tree)
 {
     for (unsigned at = 0; at < KEYS; at++) {
         unsigned count = 0;
@@ -60,7 +60,7 @@ static void check(const struct ranges *ranges)
         char key[8];
 
         (void)snprintf(key, sizeof(key), "%03u", at);
-        cr_assert(ranges_find(ranges, (const uint8_t *)key, 3, on_found, &count));
+        cr_assert(interval_tree_find(interval_tree, (const uint8_t *)key, 3, on_found, &count));
         for (unsigned i = 0; i < RANGES; i++) {
             const unsigned wanted =
                 items[i].is_in && ms_key_range_has(&items[i].node.range, (const uint8_t *)key, 3);
@@ -68,28 +68,28 @@ static void check(const struct ranges *ranges)
             cr_assert_eq(items[i].found, wanted, "%s in %s..%s", key, items[i].key, items[i].end);
             items[i].found = 0;
         }
-        cr_assert_eq(ranges_find(ranges, (const uint8_t *)key, 3, stop, &first), count == 0);
+        cr_assert_eq(interval_tree_find(interval_tree, (const uint8_t *)key, 3, stop, &first), count == 0);
         cr_assert_eq(first, count > 0);
     }
 }
 
-Test(ranges, a_key_finds_exactly_the_ranges_that_have_it)
+Test(interval_tree, lookup_finds_exactly_the_ranges_that_contain_the_key)
 {
     uint64_t state = test_seed("ranges");
-    struct ranges ranges;
+    struct interval_tree interval_tree;
 
-    ranges_init(&ranges, state);
+    interval_tree_init(&interval_tree, state);
     for (int round = 0; round < 30; round++) {
         for (unsigned i = 0; i < RANGES; i++) {
             if (items[i].is_in && test_random_below(&state, 2) == 0) {
-                ranges_remove(&ranges, &items[i].node);
+                interval_tree_remove(&interval_tree, &items[i].node);
                 items[i].is_in = false;
             } else if (!items[i].is_in && test_random_below(&state, 2) == 0) {
                 make(&items[i], &state);
-                ranges_add(&ranges, &items[i].node);
+                interval_tree_add(&interval_tree, &items[i].node);
                 items[i].is_in = true;
             }
         }
-        check(&ranges);
+        check(&interval_tree);
     }
 }

@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-Test(client_urls, are_one_or_several)
+Test(client_urls, validates_url_lists)
 {
     static const struct {
         const char *text;
@@ -39,7 +39,7 @@ static void expect(const struct ms_config *config, const char *wanted)
     cr_assert_str_eq(urls, wanted);
 }
 
-Test(client_urls, are_where_the_node_listens_unless_they_are_given)
+Test(client_urls, default_to_the_listen_address)
 {
     struct ms_config config = {.id = 2,
                                .port = 9121,

@@ -112,14 +112,14 @@ Test(config, defaults_match_the_manual)
     cr_assert_str_eq(config.admin_socket, want);
 }
 
-Test(config, both_forms_of_an_argument_and_the_last_one_wins)
+Test(config, last_argument_wins_in_either_syntax)
 {
     cr_assert_eq(load("--port", "80", "--port=81", "--log-level=warn", NULL), MS_OK);
     cr_assert_eq(config.port, 81);
     cr_assert_eq(config.log_level, MS_LOG_WARN);
 }
 
-Test(config, command_line_before_environment_before_file)
+Test(config, command_line_overrides_environment_overrides_file)
 {
     write_file("port = 1\nlisten = file\n[metastore]\nhistory: 1 ; comment\n# comment\n");
     environment[0] = (char *)"METASTORE_PORT=2";
@@ -162,7 +162,7 @@ Test(config, rocksdb_can_be_tuned_within_limits)
 {
     cr_assert_eq(load("--rocksdb-cache", "1048576", "--rocksdb-compression", "none", NULL), MS_OK);
     cr_assert_eq(config.rocks_cache_bytes, 1048576);
-    cr_assert_eq(config.rocks_compression, MS_ROCKSDB_PLAIN);
+    cr_assert_eq(config.rocks_compression, MS_ROCKSDB_NO_COMPRESSION);
     cr_assert_eq(load("--rocksdb-compression=zstd", "--rocksdb-bloom-bits=0", NULL), MS_OK);
     cr_assert_eq(config.rocks_compression, MS_ROCKSDB_ZSTD);
     cr_assert_eq(config.rocks_bloom_bits, 0);
@@ -292,7 +292,7 @@ Test(config, inconsistent_options_are_rejected)
     cr_assert_eq(load("--id", "2", "--join", NULL), MS_OK, "%s", err.text);
 }
 
-Test(config, mistakes_in_the_environment_name_the_variable)
+Test(config, environment_error_names_the_variable)
 {
     environment[0] = (char *)"METASTORE_DATA_DIR=/x";
     environment[1] = (char *)"METASTORE_REQUEST_TIMEOUT=soon";
@@ -315,7 +315,7 @@ Test(config, unknown_variable_is_rejected_except_kubernetes_service_links)
     assert_rejected(load(NULL), "METASTORE_PORTS");
 }
 
-Test(config, mistakes_in_the_file_name_file_and_line)
+Test(config, file_error_names_file_and_line)
 {
     static const struct {
         const char *text;
@@ -369,7 +369,7 @@ Test(config, a_pipe_is_read_to_its_end)
     file_path[0] = '\0';
 }
 
-Test(config, long_lines_and_values_have_a_bound)
+Test(config, line_and_value_lengths_are_limited)
 {
     static char text[20000];
     static char path[3000];
@@ -422,7 +422,7 @@ Test(config, cluster_urls_are_split_and_checked)
     cr_assert_eq(ms_config_cluster_url(&config, 1, url, 3), MS_EINVAL);
 }
 
-Test(config, peers_elsewhere_need_a_key)
+Test(config, non_loopback_peers_require_a_cluster_key)
 {
     assert_rejected(load("--cluster", "http://127.0.0.1:1,http://10.0.0.1:1", NULL),
                    "--cluster-key-file");
@@ -447,7 +447,7 @@ Test(config, a_node_finds_its_own_url)
     cr_assert_str_eq(url, "http://[::1]:2");
 }
 
-Test(config, the_node_directory_is_absolute_and_plain)
+Test(config, node_directory_is_absolute_and_normalized)
 {
     cr_assert_eq(load("--data-dir", "/srv//meta/./store/", "--id", "3", "--join", NULL), MS_OK);
     cr_assert_str_eq(config.node_dir, "/srv/meta/store/3");
@@ -457,22 +457,22 @@ Test(config, the_node_directory_is_absolute_and_plain)
     cr_assert_str_eq(config.admin_socket, "/run/x.sock");
 }
 
-Test(config, an_error_leaves_the_result_alone)
+Test(config, error_leaves_config_unchanged)
 {
     cr_assert_eq(load("--port", "77", NULL), MS_OK);
     (void)load("--port", "78", "--id", "0", NULL);
     cr_assert_eq(config.port, 77);
 }
 
-Test(config, reload_changes_what_can_change_and_names_the_rest)
+Test(config, reload_applies_reloadable_options_and_lists_the_others)
 {
     char *argv[] = {(char *)"metastore", (char *)"--config", file_path};
-    char fixed[MS_CONFIG_NAMES_BYTES] = "?";
+    char ignored[MS_CONFIG_NAMES_BYTES] = "?";
 
     write_file("log-level = info\nport = 1\nhistory = 5\n");
     cr_assert_eq(load("--config", file_path, NULL), MS_OK);
-    cr_assert_eq(ms_config_reload(3, argv, environment, &config, fixed, &err), MS_OK);
-    cr_assert_str_eq(fixed, "");
+    cr_assert_eq(ms_config_reload(3, argv, environment, &config, ignored, &err), MS_OK);
+    cr_assert_str_eq(ignored, "");
 
     remove_file();
     {
@@ -484,9 +484,9 @@ Test(config, reload_changes_what_can_change_and_names_the_rest)
             file);
         (void)fclose(file);
     }
-    cr_assert_eq(ms_config_reload(3, argv, environment, &config, fixed, &err), MS_OK, "%s",
+    cr_assert_eq(ms_config_reload(3, argv, environment, &config, ignored, &err), MS_OK, "%s",
                  err.text);
-    cr_assert_str_eq(fixed, "port, listen, tls-cert, tls-key", "all of them");
+    cr_assert_str_eq(ignored, "port, listen, tls-cert, tls-key", "all of them");
     cr_assert_eq(config.log_level, MS_LOG_DEBUG);
     cr_assert_eq(config.history, 6);
     cr_assert_eq(config.port, 1);
@@ -497,13 +497,13 @@ Test(config, reload_changes_what_can_change_and_names_the_rest)
 Test(config, reload_does_not_wait_for_a_fifo)
 {
     char *argv[] = {(char *)"metastore", (char *)"--config", file_path};
-    char fixed[MS_CONFIG_NAMES_BYTES] = "?";
+    char ignored[MS_CONFIG_NAMES_BYTES] = "?";
 
     write_file("history = 5\n");
     cr_assert_eq(load("--config", file_path, NULL), MS_OK);
     cr_assert_eq(unlink(file_path), 0);
     cr_assert_eq(mkfifo(file_path, 0600), 0);
-    cr_assert_eq(ms_config_reload(3, argv, environment, &config, fixed, &err), MS_EINVAL);
+    cr_assert_eq(ms_config_reload(3, argv, environment, &config, ignored, &err), MS_EINVAL);
     cr_assert_not_null(strstr(err.text, file_path), "%s", err.text);
     cr_assert_eq(config.history, 5);
     remove_file();
@@ -513,14 +513,14 @@ Test(config, reload_accepts_new_certificates_and_rejects_invalid_options)
 {
     char *argv[] = {(char *)"metastore", (char *)"--tls-cert=c", (char *)"--tls-key=k"};
     char *bad[] = {(char *)"metastore", (char *)"--port=x"};
-    char fixed[MS_CONFIG_NAMES_BYTES] = "?";
+    char ignored[MS_CONFIG_NAMES_BYTES] = "?";
 
     cr_assert_eq(load("--tls-cert=a", "--tls-key=b", NULL), MS_OK);
-    cr_assert_eq(ms_config_reload(3, argv, environment, &config, fixed, &err), MS_OK);
-    cr_assert_str_eq(fixed, "");
+    cr_assert_eq(ms_config_reload(3, argv, environment, &config, ignored, &err), MS_OK);
+    cr_assert_str_eq(ignored, "");
     cr_assert_str_eq(config.tls_cert, "c");
     cr_assert_str_eq(config.tls_key, "k");
-    cr_assert_eq(ms_config_reload(2, bad, environment, &config, fixed, &err), MS_EUSAGE);
+    cr_assert_eq(ms_config_reload(2, bad, environment, &config, ignored, &err), MS_EUSAGE);
     cr_assert_str_eq(config.tls_cert, "c");
 }
 

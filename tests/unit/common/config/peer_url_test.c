@@ -11,7 +11,7 @@ static int parse(const char *url, struct ms_peer_url *out)
     return ms_peer_url_parse(url, strlen(url), out);
 }
 
-Test(peer_url, is_taken_apart)
+Test(peer_url, parses_host_and_port)
 {
     static const struct {
         const char *url;
@@ -33,7 +33,7 @@ Test(peer_url, is_taken_apart)
     }
 }
 
-Test(peer_url, a_slash_at_the_end_is_not_kept)
+Test(peer_url, trailing_slash_is_removed)
 {
     struct ms_peer_url url;
 
@@ -85,7 +85,7 @@ Test(peer_url, invalid_url_leaves_output_unchanged)
     cr_assert_eq(ms_peer_url_parse(long_url, MS_PEER_URL_BYTES - 1, &url), MS_OK);
 }
 
-Test(peer_url, loopback_is_what_can_be_nothing_else)
+Test(peer_url, detects_loopback_hosts)
 {
     static const struct {
         const char *url;
@@ -106,7 +106,7 @@ Test(peer_url, loopback_is_what_can_be_nothing_else)
     }
 }
 
-Test(peer_url, https_is_another_spelling)
+Test(peer_url, https_is_equivalent_to_http)
 {
     struct ms_peer_url url;
 

@@ -72,7 +72,7 @@ static void forge(int fd, uint32_t type, size_t payload_bytes, size_t fd_count)
     cr_assert_eq(sendmsg(fd, &message, MSG_NOSIGNAL), (ssize_t)part.iov_len);
 }
 
-Test(control, every_row_passes_with_its_payload_and_descriptors)
+Test(control, every_message_type_is_delivered_with_payload_and_fds)
 {
     static const struct {
         enum ms_control_type type;
@@ -83,7 +83,7 @@ Test(control, every_row_passes_with_its_payload_and_descriptors)
 #define FROM_S                             true
 #define FROM_W                             false
 #define CASE(id, name, from, payload, fds) {MS_CONTROL_##name, sizeof(payload), (fds), FROM_##from},
-        MS_CONTROL_CATALOGUE(CASE)
+        MS_CONTROL_CATALOG(CASE)
 #undef CASE
     };
     static uint8_t payload[MS_CONTROL_PAYLOAD_MAX];
@@ -139,7 +139,7 @@ Test(control, close_is_reported_after_pending_messages)
 }
 
 /* Closing with unread messages inside resets the channel instead of ending it. */
-Test(control, reset_channel_is_gone_too)
+Test(control, reset_is_reported_as_closed)
 {
     const struct ms_control_ping ping = {.seq = 1};
     struct control_fixture f;
@@ -221,7 +221,7 @@ Test(control, wrong_length_is_a_violation)
     assert_violation(MS_CONTROL_WELCOME, MS_CONTROL_PAYLOAD_MAX + 1000, 3);
 }
 
-Test(control, datagram_shorter_than_its_head_is_a_violation)
+Test(control, datagram_shorter_than_header_is_a_violation)
 {
     struct ms_control_message got;
     struct control_fixture f;
@@ -247,7 +247,7 @@ Test(control, wrong_number_of_descriptors_is_a_violation)
 Test(control, every_message_has_its_name)
 {
 #define CHECK(id, name, from, payload, fds) cr_assert_str_eq(ms_control_name(id), #name);
-    MS_CONTROL_CATALOGUE(CHECK)
+    MS_CONTROL_CATALOG(CHECK)
 #undef CHECK
     cr_assert_str_eq(ms_control_name(0), "unknown");
     cr_assert_str_eq(ms_control_name(63), "unknown");

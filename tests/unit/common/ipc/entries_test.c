@@ -6,7 +6,7 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
-Test(entries, what_was_put_comes_out)
+Test(entries, round_trip)
 {
     _Alignas(8) uint8_t payload[256];
     const struct ms_ipc_entry first = {.term = 2, .index = 7, .type = 1, .len_bytes = 3};

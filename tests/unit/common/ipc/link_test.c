@@ -55,7 +55,7 @@ static size_t open_descriptors(void)
     return count;
 }
 
-static bool is_rung(const struct ms_link *link)
+static bool is_signaled(const struct ms_link *link)
 {
     struct pollfd wait = {.fd = link->doorbell_fd, .events = POLLIN};
 
@@ -120,7 +120,7 @@ Test(link, message_with_a_payload_arrives_whole)
     link_fixture_fini(&f);
 }
 
-Test(link, begin_zeroes_the_fixed_part)
+Test(link, begin_zeroes_the_body)
 {
     struct link_fixture f;
     struct ms_ipc_message message;
@@ -178,7 +178,7 @@ Test(link, longest_payload_fits_and_one_byte_more_is_rejected)
     link_fixture_fini(&f);
 }
 
-Test(link, what_was_published_outlives_its_sender)
+Test(link, committed_message_survives_sender_exit)
 {
     struct link_fixture f;
     struct ms_ipc_message message;
@@ -267,7 +267,7 @@ static void settle(struct link_fixture *f)
     ms_link_flush(&f->raftd);
 }
 
-Test(link, flush_rings_only_for_one_who_sleeps)
+Test(link, flush_signals_only_a_sleeping_receiver)
 {
     struct link_fixture f;
 
@@ -275,7 +275,7 @@ Test(link, flush_rings_only_for_one_who_sleeps)
     settle(&f);
     cr_assert_eq(propose(&f.apid, 1, 8), MS_OK);
     ms_link_flush(&f.apid);
-    cr_assert_not(is_rung(&f.raftd), "it is awake");
+    cr_assert_not(is_signaled(&f.raftd), "it is awake");
     cr_assert_not(ms_link_prepare_sleep(&f.raftd), "it has something to do");
     link_fixture_fini(&f);
 
@@ -283,11 +283,11 @@ Test(link, flush_rings_only_for_one_who_sleeps)
     settle(&f);
     cr_assert(ms_link_prepare_sleep(&f.raftd));
     cr_assert_eq(propose(&f.apid, 1, 8), MS_OK);
-    cr_assert_not(is_rung(&f.raftd), "sending makes no system call");
+    cr_assert_not(is_signaled(&f.raftd), "sending makes no system call");
     ms_link_flush(&f.apid);
-    cr_assert(is_rung(&f.raftd));
+    cr_assert(is_signaled(&f.raftd));
     ms_link_clear_doorbell(&f.raftd);
-    cr_assert_not(is_rung(&f.raftd));
+    cr_assert_not(is_signaled(&f.raftd));
     ms_link_clear_doorbell(&f.raftd); /* does not block */
     link_fixture_fini(&f);
 }
@@ -300,7 +300,7 @@ static int events_of(int epoll_fd)
 }
 
 /* Others hold the eventfd, so without unwatching it would ring for ever. */
-Test(link, watched_doorbell_rings_once_and_needs_no_reading)
+Test(link, watched_doorbell_is_edge_triggered)
 {
     struct link_fixture f;
     struct ms_err err;
@@ -342,19 +342,19 @@ Test(link, idle_ends_do_not_keep_each_other_awake)
     cr_assert(ms_link_prepare_sleep(&f.raftd));
     cr_assert_eq(propose(&f.apid, 1, 8), MS_OK);
     ms_link_flush(&f.apid);
-    cr_assert(is_rung(&f.raftd));
+    cr_assert(is_signaled(&f.raftd));
     ms_link_clear_doorbell(&f.raftd);
     cr_assert_eq(ms_link_receive(&f.raftd, &message), MS_OK);
     ms_link_release(&f.raftd);
     ms_link_flush(&f.raftd);
     cr_assert(ms_link_prepare_sleep(&f.raftd));
-    cr_assert_not(is_rung(&f.apid), "nobody waits for room, nothing was sent");
+    cr_assert_not(is_signaled(&f.apid), "nobody waits for room, nothing was sent");
     for (int round = 0; round < 3; round++) {
         ms_link_flush(&f.apid);
         ms_link_flush(&f.raftd);
     }
-    cr_assert_not(is_rung(&f.apid));
-    cr_assert_not(is_rung(&f.raftd));
+    cr_assert_not(is_signaled(&f.apid));
+    cr_assert_not(is_signaled(&f.raftd));
     link_fixture_fini(&f);
 }
 
@@ -374,9 +374,9 @@ Test(link, full_link_signals_when_space_is_freed)
     cr_assert(ms_link_prepare_sleep(&f.apid));
     cr_assert_eq(ms_link_receive(&f.raftd, &message), MS_OK);
     ms_link_release(&f.raftd);
-    cr_assert_not(is_rung(&f.apid));
+    cr_assert_not(is_signaled(&f.apid));
     ms_link_flush(&f.raftd);
-    cr_assert(is_rung(&f.apid));
+    cr_assert(is_signaled(&f.apid));
     cr_assert_eq(propose(&f.apid, sent, 100), MS_OK);
     link_fixture_fini(&f);
 }
@@ -403,7 +403,7 @@ Test(link, closed_link_rejects_everything)
     ms_link_fini(&link);
 }
 
-Test(link, fini_gives_everything_back)
+Test(link, fini_closes_all_descriptors)
 {
     size_t before = open_descriptors();
     struct link_fixture f;
@@ -488,7 +488,7 @@ Test(link, create_rejects_invalid_arguments)
 Test(link, every_message_has_its_name)
 {
 #define CHECK(id, name, link, from, to, body, payload) cr_assert_str_eq(ms_ipc_name(id), #name);
-    MS_IPC_CATALOGUE(CHECK)
+    MS_IPC_CATALOG(CHECK)
 #undef CHECK
     cr_assert_str_eq(ms_ipc_name(0), "unknown");
     cr_assert_str_eq(ms_ipc_name(0x01ff), "unknown");

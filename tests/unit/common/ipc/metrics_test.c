@@ -105,7 +105,7 @@ Test(metrics, values_outlive_the_mapping_that_wrote_them)
     metrics_fixture_fini(&f);
 }
 
-Test(metrics, every_slot_knows_its_page)
+Test(metrics, page_can_be_found_from_any_slot)
 {
     struct metrics_fixture f;
 
@@ -133,7 +133,7 @@ Test(metrics, several_api_processes_are_shown_as_their_sum)
     metrics_fixture_fini(&f);
 }
 
-Test(metrics, a_histogram_counts_up_to_each_bound)
+Test(metrics, histogram_buckets_are_cumulative)
 {
     struct metrics_fixture f;
     struct ms_metrics *slot;
@@ -155,7 +155,7 @@ Test(metrics, a_histogram_counts_up_to_each_bound)
     metrics_fixture_fini(&f);
 }
 
-Test(metrics, labels_and_bounds_share_the_braces)
+Test(metrics, histogram_combines_labels_with_le)
 {
     struct metrics_fixture f;
 
@@ -183,7 +183,7 @@ Test(metrics, request_latency_is_recorded_by_route)
 
 /* The format's rules: each name has one HELP and one TYPE, before its first sample, and all samples
  * of a name stand together. */
-Test(metrics, each_name_is_described_once_and_stands_together)
+Test(metrics, each_name_has_one_help_line_and_adjacent_samples)
 {
     struct metrics_fixture f;
     char seen[128][96];

@@ -33,7 +33,7 @@ static void clean_up(void)
 
 TestSuite(offline, .init = set_up, .fini = clean_up);
 
-Test(offline, an_order_comes_with_its_file)
+Test(offline, request_carries_its_descriptor)
 {
     int fd = -1;
 

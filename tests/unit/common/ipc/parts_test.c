@@ -57,10 +57,10 @@ static void expect_message(struct fixture *f, uint64_t number, size_t len_bytes)
     cr_assert_eq(message.payload_bytes, len_bytes);
     cr_assert_eq(memcmp(message.payload, f->data, len_bytes), 0);
     ms_link_release(&f->raftd);
-    cr_assert_null(f->raftd.coming.data, "memory for a long tail is given back");
+    cr_assert_null(f->raftd.incoming.data, "memory for a long tail is given back");
 }
 
-Test(parts, a_long_tail_arrives_whole_with_other_messages_in_between)
+Test(parts, long_payload_is_reassembled_despite_interleaved_messages)
 {
     const struct ms_apply_done done = {.applied = 7};
     struct ms_ipc_message message;
@@ -83,7 +83,7 @@ Test(parts, a_long_tail_arrives_whole_with_other_messages_in_between)
     fini(&f);
 }
 
-Test(parts, another_tail_takes_the_place_of_one_that_was_given_up)
+Test(parts, new_payload_replaces_an_abandoned_one)
 {
     struct ms_ipc_message message;
     struct fixture f;
@@ -154,6 +154,6 @@ Test(parts, oversized_payload_is_rejected)
         cr_assert_leq(offset, MS_REASSEMBLY_BYTES_MAX);
     }
     cr_assert_eq(offset, MS_REASSEMBLY_BYTES_MAX / part_bytes * part_bytes);
-    cr_assert_lt(f.raftd.coming.capacity_bytes, 2 * MS_REASSEMBLY_BYTES_MAX);
+    cr_assert_lt(f.raftd.incoming.capacity_bytes, 2 * MS_REASSEMBLY_BYTES_MAX);
     fini(&f);
 }

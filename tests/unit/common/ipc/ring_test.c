@@ -208,7 +208,7 @@ Test(ring, peek_is_repeatable_until_consume)
     ring_fixture_fini(&f);
 }
 
-Test(ring, attaching_again_continues_where_the_indices_stand)
+Test(ring, reattach_continues_from_shared_indexes)
 {
     struct ring_fixture f;
 
@@ -298,7 +298,7 @@ Test(ring, sleeping_consumer_is_woken_once)
     ring_fixture_fini(&f);
 }
 
-Test(ring, consumer_does_not_sleep_over_a_record)
+Test(ring, consumer_does_not_sleep_with_pending_records)
 {
     struct ring_fixture f;
 
@@ -328,7 +328,7 @@ Test(ring, no_wakeup_without_progress)
 }
 
 /* Whoever had the side before may have died between publishing and waking. */
-Test(ring, attached_side_speaks_for_its_predecessor)
+Test(ring, new_producer_sends_a_missed_wakeup)
 {
     struct ring_fixture f;
 
@@ -343,7 +343,7 @@ Test(ring, attached_side_speaks_for_its_predecessor)
 
 /* ---- a corrupt far side -------------------------------------------------------------------- */
 
-Test(ring, impossible_tail_is_corrupt)
+Test(ring, invalid_tail_is_corrupt)
 {
     /* Relative to a consumer that stands at 48. */
     static const uint64_t tails[] = {0, 40, 49, 52, 48 + CAPACITY + 8, UINT64_MAX - 7};
@@ -364,7 +364,7 @@ Test(ring, impossible_tail_is_corrupt)
     }
 }
 
-Test(ring, impossible_head_is_corrupt)
+Test(ring, invalid_head_is_corrupt)
 {
     /* Relative to a full ring of a producer that has seen 16. */
     static const uint64_t heads[] = {0, 8, 17, CAPACITY + 24, UINT64_MAX - 7};
@@ -378,7 +378,7 @@ Test(ring, impossible_head_is_corrupt)
         }
         assert_pops(&f.consumer, 8, 0);
         cr_assert_eq(push(&f.producer, 8, 0), MS_OK);
-        cr_assert_eq(f.producer.seen, 16);
+        cr_assert_eq(f.producer.peer_position, 16);
         atomic_store(&f.region->head, heads[i]);
         cr_assert_eq(ms_ring_reserve(&f.producer, 8, &record), MS_ECORRUPT, "head %zu", i);
         cr_assert_eq(record, &f, "an error must leave *out alone");
@@ -386,7 +386,7 @@ Test(ring, impossible_head_is_corrupt)
     }
 }
 
-Test(ring, impossible_length_is_corrupt)
+Test(ring, invalid_length_is_corrupt)
 {
     /* Of a record that takes 16 of the 16 bytes published. */
     static const uint64_t lengths[] = {0,        9,          RECORD_MAX,    RECORD_MAX + 1,
@@ -603,7 +603,7 @@ Test(ring, no_wake_up_is_lost_between_processes)
     ring_fixture_fini(&f);
 }
 
-Test(ring, used_bytes_are_what_the_consumer_has_not_taken)
+Test(ring, used_bytes_counts_unconsumed_records)
 {
     struct ring_fixture f;
     const void *record;

@@ -42,7 +42,7 @@ static void page_fixture_fini(struct page_fixture *f)
     (void)close(f->fd);
 }
 
-Test(status_page, a_new_page_knows_nothing)
+Test(status_page, new_page_is_empty)
 {
     struct page_fixture f;
     struct ms_raft_status status;
@@ -76,7 +76,7 @@ Test(status_page, a_write_is_read_with_and_without_members)
     page_fixture_fini(&f);
 }
 
-Test(status_page, a_commit_alone_leaves_the_members_as_they_were)
+Test(status_page, commit_update_keeps_the_members)
 {
     struct page_fixture f;
     struct ms_raft_status in = {.commit = 4, .member_count = 1};
@@ -94,7 +94,7 @@ Test(status_page, a_commit_alone_leaves_the_members_as_they_were)
     page_fixture_fini(&f);
 }
 
-Test(status_page, the_commit_index_never_goes_back)
+Test(status_page, commit_index_never_decreases)
 {
     struct page_fixture f;
     struct ms_raft_status status = {.commit = 10};
@@ -107,7 +107,7 @@ Test(status_page, the_commit_index_never_goes_back)
     page_fixture_fini(&f);
 }
 
-Test(status_page, a_writer_that_died_inside_costs_a_status_and_the_next_one_repairs)
+Test(status_page, interrupted_write_fails_reads_until_the_next_write)
 {
     struct page_fixture f;
     struct ms_raft_status in = {.commit = 4, .member_count = 1};
@@ -127,7 +127,7 @@ Test(status_page, a_writer_that_died_inside_costs_a_status_and_the_next_one_repa
     page_fixture_fini(&f);
 }
 
-Test(status_page, an_impossible_number_of_members_is_cut)
+Test(status_page, invalid_member_count_is_clamped)
 {
     struct page_fixture f;
     struct ms_raft_status in = {.member_count = 1000000};
@@ -153,7 +153,7 @@ Test(status_page, map_rejects_other_memory)
 #define MEMBERS 5
 
 /* A child that writes as fast as it can, every word the same; no read may mix two writes. */
-Test(status_page, reads_beside_a_busy_writer_are_whole)
+Test(status_page, concurrent_reads_are_consistent)
 {
     struct page_fixture f;
     struct ms_instant began = ms_clock_now();

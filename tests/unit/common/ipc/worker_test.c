@@ -41,9 +41,9 @@ struct seen {
 
 /* ---- the worker's side --------------------------------------------------------------------- */
 
-static void expect(bool fact)
+static void expect(bool condition)
 {
-    if (!fact) {
+    if (!condition) {
         _exit(EXIT_WRONG);
     }
 }
@@ -167,7 +167,7 @@ static void create_worker(struct seen *seen)
 }
 
 /* A worker that does all that is asked of it and counts nothing. */
-static void obedient_worker(void)
+static void basic_worker(void)
 {
     struct seen seen;
 
@@ -335,7 +335,7 @@ static void check_identity(void)
     run_until_stopped(&seen);
 }
 
-Test(worker, start_gives_name_identity_configuration_and_pages)
+Test(worker, startup_sets_name_identity_config_and_pages)
 {
     struct worker_fixture f;
     const struct ms_control_hello *hello;
@@ -365,7 +365,7 @@ static void check_early(void)
     run_until_stopped(&seen);
 }
 
-Test(worker, what_came_before_go_is_delivered_by_the_first_dispatch)
+Test(worker, messages_before_go_are_delivered_by_the_first_dispatch)
 {
     const struct ms_control_peer_down down = {.role = MS_ROLE_STORAGED, .end = MS_END_KILLED};
     struct worker_fixture f;
@@ -472,7 +472,7 @@ Test(worker, responds_to_every_ping)
 {
     struct worker_fixture f;
 
-    fork_worker(&f, obedient_worker);
+    fork_worker(&f, basic_worker);
     send_start(&f);
     (void)await(&f, MS_CONTROL_READY);
     for (uint64_t seq = 1; seq <= 3; seq++) {
@@ -529,9 +529,9 @@ Test(worker, every_request_reaches_its_handler)
     assert_exits(&f, MS_EXIT_OK);
 }
 
-Test(worker, snapshots_travel_as_descriptors)
+Test(worker, snapshot_is_returned_as_a_descriptor)
 {
-    const struct ms_read_index question = {.request = 3, .deadline_ns = 77};
+    const struct ms_read_index index_request = {.request = 3, .deadline_ns = 77};
     const struct ms_control_take_snapshot snapshot_request = {.request = 4, .min_index = 5};
     const struct ms_control_snapshot_failed *failed;
     const struct ms_read_ready *ready;
@@ -539,10 +539,10 @@ Test(worker, snapshots_travel_as_descriptors)
     struct worker_fixture f;
     char word[8] = "";
 
-    fork_worker(&f, obedient_worker);
+    fork_worker(&f, basic_worker);
     send_start(&f);
     (void)await(&f, MS_CONTROL_READY);
-    send_message(&f, MS_CONTROL_READ_INDEX, &question, NULL);
+    send_message(&f, MS_CONTROL_READ_INDEX, &index_request, NULL);
     ready = await(&f, MS_CONTROL_READ_READY);
     cr_assert(ready->request == 3 && ready->index == 12);
     send_message(&f, MS_CONTROL_TAKE_SNAPSHOT, &snapshot_request, NULL);
@@ -579,7 +579,7 @@ static void check_without_handlers(void)
     expect(dup(STDERR_FILENO) == first_free); /* what nobody took was closed */
 }
 
-Test(worker, what_has_no_handler_is_closed)
+Test(worker, unhandled_descriptors_are_closed)
 {
     struct worker_fixture f;
 
@@ -622,35 +622,35 @@ Test(worker, corrupt_peer_is_reported)
 
 /* ---- ends ---------------------------------------------------------------------------------- */
 
-Test(worker, end_of_the_channel_ends_the_process)
+Test(worker, exits_when_the_channel_closes)
 {
     struct worker_fixture f;
 
-    fork_worker(&f, obedient_worker);
+    fork_worker(&f, basic_worker);
     send_start(&f);
     (void)await(&f, MS_CONTROL_READY);
     (void)shutdown(f.fd, SHUT_RDWR);
     assert_exits(&f, MS_EXIT_ORPHANED);
 }
 
-Test(worker, violation_by_the_supervisor_ends_the_process)
+Test(worker, exits_on_protocol_violation)
 {
     const struct ms_control_log_level level = {.level = 99};
     struct worker_fixture f;
 
-    fork_worker(&f, obedient_worker);
+    fork_worker(&f, basic_worker);
     send_start(&f);
     (void)await(&f, MS_CONTROL_READY);
     send_plain(&f, MS_CONTROL_GO);
     assert_exits(&f, MS_EXIT_INTERNAL);
 
-    fork_worker(&f, obedient_worker);
+    fork_worker(&f, basic_worker);
     send_start(&f);
     (void)await(&f, MS_CONTROL_READY);
     send_message(&f, MS_CONTROL_LOG_LEVEL, &level, NULL);
     assert_exits(&f, MS_EXIT_INTERNAL);
 
-    fork_worker(&f, obedient_worker);
+    fork_worker(&f, basic_worker);
     send_start(&f);
     (void)await(&f, MS_CONTROL_READY);
     cr_assert_eq(send(f.fd, "garbage", 7, 0), 7);
@@ -661,7 +661,7 @@ Test(worker, violation_by_the_supervisor_ends_the_process)
  * A supervisor that is killed leaves no worker behind, not even one that does not dispatch. The
  * write end of a pipe stays open as long as one of the two lives.
  */
-Test(worker, killed_supervisor_takes_its_worker_along)
+Test(worker, worker_dies_with_its_supervisor)
 {
     struct pollfd wait = {.events = POLLIN};
     int ends[2];
@@ -675,7 +675,7 @@ Test(worker, killed_supervisor_takes_its_worker_along)
         struct worker_fixture f;
 
         (void)close(ends[0]);
-        fork_worker(&f, obedient_worker);
+        fork_worker(&f, basic_worker);
         send_start(&f);
         (void)await(&f, MS_CONTROL_READY);
         expect(kill(f.pid, SIGSTOP) == 0);

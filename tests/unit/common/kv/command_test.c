@@ -67,7 +67,7 @@ Test(command, prefix_of_a_put_ends_before_the_value)
     cr_assert_eq(ms_command_prefix_bytes(data, len_bytes), len_bytes);
 }
 
-Test(command, bytes_are_little_endian_as_drawn)
+Test(command, encoding_matches_the_documented_format)
 {
     struct ms_command in = put_command();
     uint8_t data[128];
@@ -131,7 +131,7 @@ Test(command, the_longest_key_passes_and_one_more_byte_does_not)
     cr_assert_eq(ms_command_decode(data, sizeof(data), &out), MS_ECORRUPT);
 }
 
-Test(command, impossible_fields_are_corrupt)
+Test(command, invalid_fields_are_corrupt)
 {
     static const struct {
         size_t offset;
@@ -219,7 +219,7 @@ Test(command, lease_commands_survive_their_encoding)
     }
 }
 
-Test(command, checkpoints_come_several_at_a_time)
+Test(command, one_command_holds_multiple_checkpoints)
 {
     static uint8_t body[(MS_COMMAND_CHECKPOINTS_MAX + 1) * MS_COMMAND_CHECKPOINT_BYTES];
     struct ms_command in = {.kind = MS_COMMAND_LEASE_CHECKPOINT, .body = body};
@@ -266,7 +266,7 @@ Test(command, alarms_have_a_known_kind_and_action)
     }
 }
 
-Test(command, operations_are_carried_as_they_are)
+Test(command, operation_body_is_opaque)
 {
     static const uint8_t body[] = "whatever it says";
     const struct ms_command in = {
@@ -278,7 +278,7 @@ Test(command, operations_are_carried_as_they_are)
     cr_assert_eq(memcmp(out.body, body, sizeof(body)), 0);
 }
 
-Test(command, formats_have_their_own_kinds)
+Test(command, kind_must_match_format)
 {
     const struct ms_command in = {.kind = MS_COMMAND_LEASE_RENEW, .lease = {.lease = 1}};
     struct ms_command out;
@@ -297,7 +297,7 @@ Test(command, formats_have_their_own_kinds)
     cr_assert_eq(ms_command_decode(data, sizeof(data), &out), MS_ECORRUPT);
 }
 
-Test(command, a_ttl_is_raised_to_what_an_election_may_take)
+Test(command, short_ttl_is_raised_to_the_minimum)
 {
     cr_assert_eq(ms_lease_ttl(1, 1000), 2);
     cr_assert_eq(ms_lease_ttl(0, 1000), 2);

@@ -59,7 +59,7 @@ static void fill(void)
     fake_put(&fake, "w", "4");
 }
 
-Test(events, those_of_a_range_come_in_order)
+Test(events, events_are_returned_in_order)
 {
     struct ms_events_request request = {.range = fake_range("w", ""), .from = {.revision = 2}};
 
@@ -76,7 +76,7 @@ Test(events, those_of_a_range_come_in_order)
     (void)expect(&request, "+w+x-w+w");
 }
 
-Test(events, what_was_before_comes_along_if_it_can_be_read)
+Test(events, prev_kv_is_included_unless_compacted)
 {
     struct ms_events_request request = {
         .range = fake_range("w", "z"), .from = {.revision = 2}, .prev_kv = true};
@@ -137,7 +137,7 @@ Test(events, pages_are_bounded)
 }
 
 /* One that is larger than a page goes through all the same. */
-Test(events, a_large_event_is_a_page)
+Test(events, oversized_event_gets_its_own_page)
 {
     static uint8_t value[2 * MS_EVENTS_PAGE_BYTES];
     const struct ms_kv_reader kv_reader = fake_kv_reader(&fake);

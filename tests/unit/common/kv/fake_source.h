@@ -128,7 +128,7 @@ static inline int fake_walk(void *ctx, const struct ms_scan *range, ms_kv_visit 
              ms_key_compare(kv.key, kv.key_bytes, range->to, range->to_bytes) >= 0)) {
             continue;
         }
-        if (range->bare) {
+        if (range->keys_only) {
             kv = (struct ms_kv){
                 .key = kv.key, .key_bytes = kv.key_bytes, .mod_revision = kv.mod_revision};
         }

@@ -207,7 +207,7 @@ Test(memdb, finds_each_version_at_its_revision)
 }
 
 /* A view stays as it is until it is renewed. */
-Test(memdb, a_view_is_one_commit)
+Test(memdb, read_transaction_sees_one_commit)
 {
     struct ms_store_meta meta;
     struct fixture f;
@@ -352,9 +352,9 @@ static bool record_revision(void *ctx, const struct ms_kv *kv)
     return true;
 }
 
-Test(memdb, bare_walks_know_keys_and_revisions)
+Test(memdb, keys_only_walk_returns_keys_and_revisions)
 {
-    const struct ms_scan range = {.bare = true};
+    const struct ms_scan range = {.keys_only = true};
     struct fixture f;
     uint64_t sum = 0;
 
@@ -369,7 +369,7 @@ Test(memdb, bare_walks_know_keys_and_revisions)
 }
 
 /* A long key in its parts: the root's chunk and marker, then a branch. */
-Test(memdb, long_keys_lie_in_branches)
+Test(memdb, long_keys_are_stored_in_branches)
 {
     uint8_t key[600];
     uint8_t part[MS_MEMDB_LMDB_KEY_MAX];
@@ -417,7 +417,7 @@ static void expect_corrupt(struct fixture *f, const char *key)
     fixture_fini(f);
 }
 
-Test(memdb, contradictions_are_found)
+Test(memdb, corrupt_records_are_detected)
 {
     static const struct ms_memdb_change_header huge = {.key_bytes = 100};
     static const struct ms_memdb_change_header strange = {.key_bytes = 1, .tombstone = 2};
@@ -464,7 +464,7 @@ Test(memdb, contradictions_are_found)
 }
 
 /* Branches that lead nowhere, or round in a circle, end in a status. */
-Test(memdb, impossible_branches_are_found)
+Test(memdb, corrupt_branches_are_detected)
 {
     uint8_t key[1200];
     uint8_t part[MS_MEMDB_LMDB_KEY_MAX];
@@ -553,7 +553,7 @@ Test(memdb, opens_by_path)
 }
 
 /* Others may remove the files: who opens the directory then must not make new ones. */
-Test(memdb, knows_whether_its_files_are_in_place)
+Test(memdb, detects_removed_or_replaced_files)
 {
     static const char *const names[] = {MS_MEMDB_DATA_FILE, MS_MEMDB_LOCK_FILE};
 
@@ -569,7 +569,7 @@ Test(memdb, knows_whether_its_files_are_in_place)
         (void)snprintf(path, sizeof(path), "%s/%s", f.dir, names[i]);
         cr_assert_eq(unlink(path), 0);
         cr_assert(!ms_memdb_is_in_place(db), "%s is gone", names[i]);
-        cr_assert_eq(ms_memdb_find(f.dir, NULL), MS_ENOENT);
+        cr_assert_eq(ms_memdb_check_files(f.dir, NULL), MS_ENOENT);
         cr_assert_neq(access(path, F_OK), 0, "%s was made anew", names[i]);
         (void)close(open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600));
         cr_assert(!ms_memdb_is_in_place(db), "%s is another one", names[i]);

@@ -104,7 +104,7 @@ Test(op, every_kind_survives_its_encoding)
     cr_assert_eq(get->get.filter.max_create_revision, 4);
 }
 
-Test(op, bytes_that_encode_would_not_write_are_corrupt)
+Test(op, invalid_encoding_is_corrupt)
 {
     static const size_t fixed[] = {0, 1, 2, 3};
     const struct ms_op op = PUT("key", "value");
@@ -166,7 +166,7 @@ Test(op, keys_and_flags_are_checked)
     cr_assert_eq(ms_op_check(&range), MS_RESULT_KEY_TOO_LONG);
 }
 
-Test(op, a_range_may_begin_behind_the_longest_key)
+Test(op, range_may_start_after_the_longest_key)
 {
     static uint8_t long_key[MS_KEY_BYTES_MAX + 2];
     struct ms_op op = RANGE("", "b");
@@ -267,7 +267,7 @@ Test(op, depth_is_limited)
     free(data);
 }
 
-Test(op, ranges_hold_what_etcds_hold)
+Test(op, key_ranges_match_etcd_semantics)
 {
     const struct ms_key_range one = KEYS("b", "");
     const struct ms_key_range some = KEYS("b", "d");

@@ -10,21 +10,21 @@
 static struct fake_kv_reader fake;
 
 /* Keys of an answer, one after the other, each with a space behind it. */
-struct shown {
+struct emitted {
     char keys[4096];
     size_t bytes;
     size_t values_bytes;
 };
 
-static int on_shown(void *ctx, const struct ms_kv *kv)
+static int on_emit(void *ctx, const struct ms_kv *kv)
 {
-    struct shown *shown = ctx;
-    int written = snprintf(shown->keys + shown->bytes, sizeof(shown->keys) - shown->bytes, "%.*s ",
+    struct emitted *emitted = ctx;
+    int written = snprintf(emitted->keys + emitted->bytes, sizeof(emitted->keys) - emitted->bytes, "%.*s ",
                            (int)kv->key_bytes, (const char *)kv->key);
 
-    shown->bytes += (size_t)written;
-    shown->values_bytes += kv->value_bytes;
-    cr_assert_lt(shown->bytes, sizeof(shown->keys));
+    emitted->bytes += (size_t)written;
+    emitted->values_bytes += kv->value_bytes;
+    cr_assert_lt(emitted->bytes, sizeof(emitted->keys));
     return MS_OK;
 }
 
@@ -33,10 +33,10 @@ static struct ms_range_summary expect(const struct ms_op *op, const char *keys, 
 {
     const struct ms_kv_reader kv_reader = fake_kv_reader(&fake);
     struct ms_range_summary summary = {0};
-    struct shown shown = {.bytes = 0};
+    struct emitted emitted = {.bytes = 0};
 
-    cr_assert_eq(ms_range_read(&kv_reader, op, on_shown, &shown, &summary), MS_OK);
-    cr_assert_str_eq(shown.keys, keys);
+    cr_assert_eq(ms_range_read(&kv_reader, op, on_emit, &emitted, &summary), MS_OK);
+    cr_assert_str_eq(emitted.keys, keys);
     cr_assert_eq(summary.count, count, "count %llu", (unsigned long long)summary.count);
     cr_assert_eq(summary.more, more);
     return summary;
@@ -59,7 +59,7 @@ static struct ms_op prefix(void)
     return (struct ms_op){.kind = MS_OP_RANGE, .range = fake_range("a/", "a0")};
 }
 
-Test(range, holds_the_keys_between)
+Test(range, returns_the_keys_in_the_range)
 {
     struct ms_op op = prefix();
 
@@ -77,7 +77,7 @@ Test(range, holds_the_keys_between)
     (void)expect(&op, "", 0, false);
 }
 
-Test(range, limit_leaves_the_count_alone)
+Test(range, limit_does_not_affect_count)
 {
     struct ms_op op = prefix();
 
@@ -125,19 +125,19 @@ Test(range, keys_only_have_no_values)
 {
     const struct ms_kv_reader kv_reader = fake_kv_reader(&fake);
     struct ms_range_summary summary;
-    struct shown shown = {.bytes = 0};
+    struct emitted emitted = {.bytes = 0};
     struct ms_op op = prefix();
 
     fill();
     op.flags = MS_OP_KEYS_ONLY;
-    cr_assert_eq(ms_range_read(&kv_reader, &op, on_shown, &shown, &summary), MS_OK);
-    cr_assert_eq(shown.values_bytes, 0);
+    cr_assert_eq(ms_range_read(&kv_reader, &op, on_emit, &emitted, &summary), MS_OK);
+    cr_assert_eq(emitted.values_bytes, 0);
     op.flags = 0;
-    cr_assert_eq(ms_range_read(&kv_reader, &op, on_shown, &shown, &summary), MS_OK);
-    cr_assert_eq(shown.values_bytes, 11);
+    cr_assert_eq(ms_range_read(&kv_reader, &op, on_emit, &emitted, &summary), MS_OK);
+    cr_assert_eq(emitted.values_bytes, 11);
 }
 
-Test(range, filters_come_before_the_limit_and_leave_the_count_alone)
+Test(range, filters_apply_before_the_limit_and_do_not_affect_count)
 {
     struct ms_op op = prefix();
 
@@ -161,7 +161,7 @@ Test(range, past_revisions_can_be_read_unless_compacted)
 {
     const struct ms_kv_reader kv_reader = fake_kv_reader(&fake);
     struct ms_range_summary summary = {.count = 99};
-    struct shown shown = {.bytes = 0};
+    struct emitted emitted = {.bytes = 0};
     struct ms_op op = prefix();
 
     fill();
@@ -170,13 +170,13 @@ Test(range, past_revisions_can_be_read_unless_compacted)
     fake.compact_revision = 9;
     (void)expect(&op, "a/1 a/2 a/3 ", 3, false);
     fake.compact_revision = 10;
-    cr_assert_eq(ms_range_read(&kv_reader, &op, on_shown, &shown, &summary), MS_ECOMPACTED);
+    cr_assert_eq(ms_range_read(&kv_reader, &op, on_emit, &emitted, &summary), MS_ECOMPACTED);
     op.get.revision = 13;
-    cr_assert_eq(ms_range_read(&kv_reader, &op, on_shown, &shown, &summary), MS_EUNAVAILABLE);
+    cr_assert_eq(ms_range_read(&kv_reader, &op, on_emit, &emitted, &summary), MS_EUNAVAILABLE);
     cr_assert_eq(summary.count, 99, "an error leaves the summary alone");
 }
 
-Test(range, a_start_longer_than_any_key_finds_what_is_behind_it)
+Test(range, overlong_start_key_selects_later_keys)
 {
     static char longest[MS_KEY_BYTES_MAX + 2];
     struct ms_op op = {.kind = MS_OP_RANGE};
@@ -231,7 +231,7 @@ Test(range, small_value_does_not_overtake_an_evicted_large_value)
 }
 
 /* Values of several times the memory are sorted in several walks; nothing is lost or doubled. */
-Test(range, what_is_sorted_may_be_larger_than_memory)
+Test(range, sorts_more_data_than_fits_in_memory)
 {
     static uint8_t value[MS_RANGE_SORT_BYTES / 100];
     static char keys[350][16];

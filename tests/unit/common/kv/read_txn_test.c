@@ -52,7 +52,7 @@ Test(read_txn, compares_hold_for_all_keys_of_a_range)
     cr_assert(!holds(compare));
 }
 
-Test(read_txn, a_read_is_what_changes_nothing_in_any_branch)
+Test(read_txn, is_read_checks_every_branch)
 {
     const struct ms_op put = {.kind = MS_OP_PUT, .range = fake_range("a", "")};
     const struct ms_op range = range_of("a", "");

@@ -86,7 +86,7 @@ static void read_all(const uint8_t *body, size_t bytes)
     cr_assert(!ms_result_list_next(&txn.list, &one));
 }
 
-Test(result, what_is_written_can_be_read)
+Test(result, round_trip)
 {
     struct ms_result_writer writer = {.limit = MS_RESULT_BODY_MAX};
     struct ms_op_result out;
@@ -99,7 +99,7 @@ Test(result, what_is_written_can_be_read)
     ms_result_writer_fini(&writer);
 }
 
-Test(result, a_limit_is_not_passed)
+Test(result, writer_enforces_its_limit)
 {
     const struct ms_kv kv = kv_of("key", "value");
     struct ms_result_writer writer = {.limit = 60};
@@ -127,7 +127,7 @@ Test(result, lease_result_round_trip)
     cr_assert_eq(ms_lease_result_decode(body, sizeof(body) - 1, &out), MS_ECORRUPT);
 }
 
-Test(result, parts_make_a_whole)
+Test(result, parts_are_reassembled)
 {
     struct ms_result_reassembly reassembly = {.id = {0}};
     struct ms_apply_result result = {.id = {1, 2}};

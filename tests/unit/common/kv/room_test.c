@@ -18,7 +18,7 @@ static bool grows_store(const struct ms_command *command)
     return ms_command_grows_store(data, bytes);
 }
 
-Test(room, is_needed_by_what_stores_something_new)
+Test(room, puts_and_lease_grants_grow_the_store)
 {
     const struct ms_command put = {
         .kind = MS_COMMAND_PUT, .key = (const uint8_t *)"k", .key_bytes = 1};
@@ -36,7 +36,7 @@ Test(room, is_needed_by_what_stores_something_new)
     cr_assert(ms_command_grows_store((const uint8_t *)"no command", 10));
 }
 
-Test(room, is_needed_by_a_transaction_that_may_put)
+Test(room, transaction_with_a_put_grows_the_store)
 {
     const struct ms_key_range key = {.key = (const uint8_t *)"k", .key_bytes = 1};
     const struct ms_op put = {.kind = MS_OP_PUT, .range = key};

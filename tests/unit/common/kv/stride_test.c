@@ -9,7 +9,7 @@
 static struct fake_kv_reader fake;
 
 /* Keys change between any two pieces. */
-static void expect_the_same(const struct ms_op *op, size_t allowed_bytes)
+static void expect_same_result(const struct ms_op *op, size_t allowed_bytes)
 {
     static const char *const keys[] = {"c", "a", "e", "b", "d", "a", "f"};
     const struct ms_kv_reader kv_reader = fake_kv_reader(&fake);
@@ -17,7 +17,7 @@ static void expect_the_same(const struct ms_op *op, size_t allowed_bytes)
     struct ms_result_writer incremental = whole;
     struct ms_op_reader reader;
     enum ms_result_code code;
-    struct ms_stride stride;
+    struct ms_incremental_scan scan;
     struct ms_kv_reader step_reader;
     size_t steps = 0;
     int rc;
@@ -27,10 +27,10 @@ static void expect_the_same(const struct ms_op *op, size_t allowed_bytes)
         fake_put(&fake, keys[i], keys[i + 1]);
     }
     cr_assert_eq(ms_op_read(&kv_reader, op, &whole, &code), MS_OK);
-    ms_stride_init(&stride);
+    ms_incremental_scan_init(&scan);
     ms_op_reader_init(&reader, op, &incremental);
     do {
-        cr_assert_eq(ms_stride_begin(&stride, &kv_reader, allowed_bytes, &step_reader), MS_OK);
+        cr_assert_eq(ms_incremental_scan_begin(&scan, &kv_reader, allowed_bytes, &step_reader), MS_OK);
         rc = ms_op_reader_run(&reader, &step_reader, &code);
         fake_delete(&fake, keys[steps++ % 7]);
         fake_put(&fake, keys[steps % 7], "new");
@@ -62,6 +62,6 @@ Test(stride, an_operation_may_pause_anywhere)
     const struct ms_op txn = {.kind = MS_OP_TXN, .txn = {compares, 1, .success = {inner, 2}}};
 
     for (size_t keys = 1; keys < 20; keys++) {
-        expect_the_same(&txn, keys * MS_KEY_COST_BYTES);
+        expect_same_result(&txn, keys * MS_KEY_COST_BYTES);
     }
 }

@@ -87,7 +87,7 @@ Test(api_client, rejections_by_other_nodes_are_bounded)
         api_clients_reject(&f.clients, (struct ms_op_id){.client_id = 77, .seq = i},
                            MS_REJECTED_NO_SPACE);
     }
-    for (uint64_t i = 0; i < API_CLIENT_RESPONSES_MAX - API_CLIENT_FOREIGN_MAX; i++) {
+    for (uint64_t i = 0; i < API_CLIENT_RESPONSES_MAX - API_CLIENT_REMOTE_REJECTIONS_MAX; i++) {
         respond(&f, f.ref, i);
     }
     while (responses_next(&f, &message)) {

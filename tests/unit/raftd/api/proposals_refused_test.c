@@ -29,16 +29,16 @@ static struct raft_slice make_entries(size_t count)
     return (struct raft_slice){.entries = entries, .count = count};
 }
 
-Test(proposals_rejected, all_operations_are_named_in_as_many_notes_as_it_takes)
+Test(proposals_rejected, operations_are_split_across_messages)
 {
     const struct raft_slice slice = make_entries(200);
     struct proposals_rejected rejected = {.reason = MS_REJECTED_NO_SPACE};
     struct proposals_rejected decoded;
     uint8_t bytes[PROPOSALS_REJECTED_BYTES_MAX];
     uint64_t seq = 0;
-    size_t at = 0;
+    size_t pos = 0;
 
-    while (proposals_rejected_fill(&rejected, &slice, &at)) {
+    while (proposals_rejected_fill(&rejected, &slice, &pos)) {
         size_t len_bytes = proposals_rejected_encode(&rejected, bytes);
 
         cr_assert_leq(len_bytes, PEERS_CONTROL_BYTES_MAX);
@@ -51,19 +51,19 @@ Test(proposals_rejected, all_operations_are_named_in_as_many_notes_as_it_takes)
         }
     }
     cr_assert_eq(seq, 199);
-    cr_assert_eq(at, 200);
+    cr_assert_eq(pos, 200);
 }
 
-Test(proposals_rejected, entries_without_an_operation_make_no_note)
+Test(proposals_rejected, entries_without_operation_produce_no_message)
 {
     struct raft_slice slice = make_entries(3);
     struct proposals_rejected rejected;
-    size_t at = 0;
+    size_t pos = 0;
 
     entries[0].len_bytes = 0;
     entries[1].len_bytes = 7;
     entries[2].type = RAFT_ENTRY_CONF_CHANGE;
-    cr_assert_not(proposals_rejected_fill(&rejected, &slice, &at));
+    cr_assert_not(proposals_rejected_fill(&rejected, &slice, &pos));
 }
 
 Test(proposals_rejected, malformed_messages_are_rejected)

@@ -49,7 +49,7 @@ Test(read_queue, later_result_completes_earlier_requests)
 }
 
 /* The node's own question is answered like any other, and once. */
-Test(read_queue, node_learns_where_the_cluster_stands)
+Test(read_queue, local_request_stores_read_index)
 {
     struct responses_fixture f;
     struct raft_read_state state = {.id = {.client_id = 5, .seq = 1}, .index = 40};
@@ -67,7 +67,7 @@ Test(read_queue, node_learns_where_the_cluster_stands)
     read_queue_add_local(&queue);
     cr_assert_eq(queue.count, 0, "it knows");
 
-    read_queue_forget_own(&queue);
+    read_queue_reset_local(&queue);
     read_queue_add_local(&queue);
     read_queue_reject(&queue, (struct ms_instant){.ns = 1}, true, &f.clients);
     cr_assert_eq(queue.local_index, READ_QUEUE_UNKNOWN);
@@ -104,7 +104,7 @@ Test(read_queue, result_for_other_incarnation_is_ignored)
     responses_fini(&f);
 }
 
-Test(read_queue, old_question_is_forgotten_when_asked_again)
+Test(read_queue, retry_discards_old_request)
 {
     struct responses_fixture f;
     struct raft_read_state state = {.id = {.client_id = 5, .seq = 1}, .index = 40};
@@ -146,9 +146,9 @@ static void on_admin(void *ctx, const struct ms_read_ready *response)
     admin_ready = *response;
 }
 
-Test(read_queue, administrators_have_a_way_of_their_own)
+Test(read_queue, admin_responses_use_callback)
 {
-    const struct ms_read_index question = {.request = 9, .deadline_ns = 900};
+    const struct ms_read_index request = {.request = 9, .deadline_ns = 900};
     struct raft_read_state state = {.id = {.client_id = 5, .seq = 1}, .index = 40};
     struct responses_fixture f;
 
@@ -156,7 +156,7 @@ Test(read_queue, administrators_have_a_way_of_their_own)
     read_queue_init(&queue, 5);
     queue.on_admin_response = on_admin;
     queue.ctx = &queue;
-    read_queue_add_admin(&queue, &question);
+    read_queue_add_admin(&queue, &request);
     queue.waiters[0].sent_seq = 1;
     add(&f, 1, 1);
     read_queue_complete(&queue, &state, 0, &f.clients);
@@ -164,7 +164,7 @@ Test(read_queue, administrators_have_a_way_of_their_own)
     cr_assert_eq(admin_ready.request, 9);
     cr_assert_eq(admin_ready.index, 40);
     cr_assert_eq(admin_ready.reason, 0);
-    read_queue_add_admin(&queue, &question);
+    read_queue_add_admin(&queue, &request);
     read_queue_reject(&queue, (struct ms_instant){.ns = 901}, false, &f.clients);
     cr_assert_eq(admin_ready.index, 0);
     cr_assert_eq(admin_ready.reason, MS_REJECTED_NO_LEADER);

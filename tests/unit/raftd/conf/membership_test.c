@@ -47,7 +47,7 @@ Test(membership, bootstrap_entries_add_every_member_with_its_url)
     raft_slice_release(&slice);
 }
 
-Test(membership, who_founds_alone_registers_his_data_dir)
+Test(membership, single_node_bootstrap_registers_data_id)
 {
     struct ms_config config = {.id = 1, .cluster = "http://127.0.0.1:9021"};
     struct raft_conf_change change;
@@ -63,7 +63,7 @@ Test(membership, who_founds_alone_registers_his_data_dir)
     raft_slice_release(&slice);
 }
 
-Test(membership, malformed_cluster_is_named)
+Test(membership, malformed_cluster_option_is_reported)
 {
     struct ms_config config = {.id = 1};
     struct raft_slice slice;
@@ -109,7 +109,7 @@ Test(membership, attributes_persist_across_changes)
 
 static bool is_alone(const struct membership *membership)
 {
-    return (membership->conf.members[0].flags & MS_CONF_ALONE) != 0;
+    return (membership->conf.members[0].flags & MS_CONF_SOLE_MEMBER) != 0;
 }
 
 Test(membership, alone_flag_is_cleared_permanently_by_second_member)
@@ -131,7 +131,7 @@ Test(membership, alone_flag_is_cleared_permanently_by_second_member)
     cr_assert_not(is_alone(&membership), "there was another one");
 }
 
-Test(membership, member_that_comes_back_starts_with_another_data_dir)
+Test(membership, readded_member_has_no_data_id)
 {
     struct membership membership;
     struct raft_conf_state conf = {.voters = {.count = 2, .ids = {1, 2}}};
@@ -160,7 +160,7 @@ Test(membership, joint_configuration_survives_storing)
     const struct member_context context = {0};
     struct membership membership;
     struct membership copy;
-    struct raft_conf_state back;
+    struct raft_conf_state decoded;
     struct conf_record record;
 
     membership_init(&membership);
@@ -170,8 +170,8 @@ Test(membership, joint_configuration_survives_storing)
     cr_assert_eq(membership_encode(&membership, &heap, &record), MS_OK);
     cr_assert_eq(record.index, 12);
     cr_assert_eq(membership_decode(&copy, 12, record.bytes, record.len_bytes), MS_OK);
-    membership_to_core(&copy, &back);
-    cr_assert_eq(memcmp(&back, &conf, sizeof(conf)), 0);
+    membership_to_core(&copy, &decoded);
+    cr_assert_eq(memcmp(&decoded, &conf, sizeof(conf)), 0);
     raft_buffer_release(record.buffer);
 }
 

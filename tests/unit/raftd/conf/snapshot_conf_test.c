@@ -24,7 +24,7 @@ Test(snapshot_conf, lives_as_long_as_the_snapshot)
     raft_snapshot_release(snapshot);
 }
 
-Test(snapshot_conf, snapshot_without_one_has_none)
+Test(snapshot_conf, snapshot_without_conf_returns_null)
 {
     const struct raft_conf_state conf = {.voters = {.count = 1, .ids = {1}}};
     struct raft_snapshot *snapshot = NULL;
@@ -43,12 +43,12 @@ Test(snapshot_conf, oversized_conf_is_rejected)
     cr_assert_null(data);
 }
 
-Test(snapshot_conf, travels_with_an_offer)
+Test(snapshot_conf, conf_is_sent_with_snapshot_offer)
 {
     static const uint8_t bytes[] = {9, 8, 7, 6};
     const struct raft_conf_state conf = {.voters = {.count = 2, .ids = {1, 2}}};
     struct raft_message message = {.type = RAFT_MSG_SNAP, .from = 1, .to = 2, .term = 3};
-    struct raft_message back = {0};
+    struct raft_message decoded = {0};
     struct raft_buffer *data = NULL;
     uint8_t offer[PEER_CODEC_OFFER_BYTES_MAX];
     uint64_t size_bytes = 0;
@@ -58,11 +58,11 @@ Test(snapshot_conf, travels_with_an_offer)
     cr_assert_eq(raft_snapshot_create(&heap, 5, 2, &conf, data, &message.snapshot), MS_OK);
     raft_buffer_release(data);
     len_bytes = peer_codec_put_offer(&message, 77, offer);
-    cr_assert_eq(peer_codec_get_offer(&heap, offer, len_bytes, 1, 2, &back, &size_bytes), MS_OK);
+    cr_assert_eq(peer_codec_get_offer(&heap, offer, len_bytes, 1, 2, &decoded, &size_bytes), MS_OK);
     cr_assert_eq(size_bytes, 77);
-    cr_assert_eq(back.snapshot->conf.voters.count, 2);
-    cr_assert_eq(snapshot_conf_of(back.snapshot)->len_bytes, sizeof(bytes));
-    cr_assert_arr_eq(snapshot_conf_of(back.snapshot)->bytes, bytes, sizeof(bytes));
+    cr_assert_eq(decoded.snapshot->conf.voters.count, 2);
+    cr_assert_eq(snapshot_conf_of(decoded.snapshot)->len_bytes, sizeof(bytes));
+    cr_assert_arr_eq(snapshot_conf_of(decoded.snapshot)->bytes, bytes, sizeof(bytes));
     raft_message_release(&heap, &message);
-    raft_message_release(&heap, &back);
+    raft_message_release(&heap, &decoded);
 }

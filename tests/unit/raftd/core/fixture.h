@@ -41,7 +41,7 @@ static inline void *fixture_alloc(void *ctx, size_t len_bytes)
     return result;
 }
 
-static inline void fixture_give(void *ctx, void *bytes)
+static inline void fixture_free(void *ctx, void *bytes)
 {
     struct fixture_memory *memory = ctx;
 
@@ -90,7 +90,7 @@ static inline uint64_t fixture_random(uint64_t *seed)
     return z ^ (z >> 31);
 }
 
-static inline uint32_t fixture_draw(void *ctx, uint32_t n)
+static inline uint32_t fixture_random_below(void *ctx, uint32_t n)
 {
     return (uint32_t)(fixture_random(ctx) % n);
 }
@@ -174,16 +174,16 @@ static inline void fixture_truncate_log(struct fixture_node *node, size_t keep)
 /* Forgets the log up to index, which must be in it. */
 static inline void fixture_compact(struct fixture_node *node, raft_index index)
 {
-    size_t gone = (size_t)(index - node->dummy_index);
+    size_t compacted = (size_t)(index - node->dummy_index);
 
-    cr_assert(index > node->dummy_index && gone <= node->count);
-    node->dummy_term = node->entries[gone - 1].term;
+    cr_assert(index > node->dummy_index && compacted <= node->count);
+    node->dummy_term = node->entries[compacted - 1].term;
     node->dummy_index = index;
-    for (size_t i = 0; i < gone; i++) {
+    for (size_t i = 0; i < compacted; i++) {
         raft_buffer_release(node->entries[i].owner);
     }
-    node->count -= gone;
-    memmove(node->entries, node->entries + gone, node->count * sizeof(node->entries[0]));
+    node->count -= compacted;
+    memmove(node->entries, node->entries + compacted, node->count * sizeof(node->entries[0]));
 }
 
 /* ---- life ---- */
@@ -208,7 +208,7 @@ static inline void fixture_prepare(struct fixture *f, size_t count)
             .heartbeat_ticks = 1,
             .max_message_bytes = RAFT_NO_LIMIT,
             .max_inflight_messages = 256,
-            .alloc = {.alloc = fixture_alloc, .free = fixture_give, .ctx = &node->memory},
+            .alloc = {.alloc = fixture_alloc, .free = fixture_free, .ctx = &node->memory},
             .storage = {.initial_state = fixture_initial,
                         .entries = fixture_entries,
                         .term = fixture_term,
@@ -216,8 +216,8 @@ static inline void fixture_prepare(struct fixture *f, size_t count)
                         .last_index = fixture_last,
                         .snapshot = fixture_snapshot,
                         .ctx = node},
-            .draw = fixture_draw,
-            .draw_ctx = &f->seed,
+            .random_below = fixture_random_below,
+            .random_ctx = &f->seed,
         };
     }
 }

@@ -54,7 +54,7 @@ Test(raft_limits, dropped_batch_leaves_no_pending_conf_change)
     fixture_fini(&f);
 }
 
-Test(raft_limits, inflight_bytes_stop_the_stream)
+Test(raft_limits, inflight_byte_limit_pauses_replication)
 {
     fixture_prepare(&f, 3);
     f.nodes[0].options.max_message_bytes = 20;
@@ -72,7 +72,7 @@ Test(raft_limits, inflight_bytes_stop_the_stream)
     fixture_fini(&f);
 }
 
-Test(raft_limits, messages_are_cut_to_size)
+Test(raft_limits, messages_respect_max_message_bytes)
 {
     fixture_prepare(&f, 3);
     f.nodes[0].options.max_message_bytes = 40;
@@ -127,7 +127,7 @@ static struct raft_message append_one(struct raft_entry *entry)
                                  .entries = {.entries = entry, .count = 1}};
 }
 
-Test(raft_limits, what_waits_for_the_disk_is_bounded)
+Test(raft_limits, unstable_bytes_are_bounded)
 {
     struct raft_entry entry = {.term = 1, .index = 1, .data = "12345", .len_bytes = 5};
     struct raft_message message = append_one(&entry);
@@ -263,7 +263,7 @@ Test(raft_limits, 7_delivered_snapshot_is_probed_after_it)
 
 /* ---- entries that are not in memory ---- */
 
-Test(raft_limits, entries_being_fetched_are_sent_when_they_are_there)
+Test(raft_limits, entries_are_sent_once_storage_has_loaded_them)
 {
     fixture_prepare(&f, 3);
     start();
@@ -284,7 +284,7 @@ Test(raft_limits, entries_being_fetched_are_sent_when_they_are_there)
     fixture_fini(&f);
 }
 
-Test(raft_limits, committed_entries_being_fetched_are_applied_when_they_are_there)
+Test(raft_limits, committed_entries_are_applied_once_storage_has_loaded_them)
 {
     fixture_prepare(&f, 1);
     fixture_start_all(&f);
@@ -393,7 +393,7 @@ Test(raft_limits, malformed_changes_are_rejected)
     fixture_fini(&f);
 }
 
-Test(raft_limits, changes_survive_encoding)
+Test(raft_limits, conf_change_encoding_round_trips)
 {
     struct raft_conf_change change = {.transition = RAFT_TRANSITION_EXPLICIT,
                                       .count = 3,

@@ -7,7 +7,7 @@
 static struct fixture f;
 
 /* All that an event may change, in comparable form. */
-struct picture {
+struct node_state {
     struct raft_status status;
     size_t messages;
     size_t after_append;
@@ -25,41 +25,41 @@ struct picture {
     const void *snapshot;
 };
 
-static struct picture capture_state(const struct raft *raft)
+static struct node_state capture_state(const struct raft *raft)
 {
-    struct picture picture;
+    struct node_state node_state;
 
-    memset(&picture, 0, sizeof(picture));
-    raft_status(raft, &picture.status);
-    picture.messages = raft->messages.count;
-    picture.after_append = raft->after_append.count;
-    picture.read_states = raft->read_state_count;
-    picture.reads = raft->reads.count;
-    picture.unstable = raft->log.unstable.count;
-    picture.offset = raft->log.unstable.offset;
-    picture.in_progress = raft->log.unstable.offset_in_progress;
-    picture.applying = raft->log.applying;
-    picture.pending_conf = raft->pending_conf_index;
-    picture.uncommitted = raft->uncommitted_bytes;
-    picture.election_elapsed = raft->election_elapsed;
-    picture.heartbeat_elapsed = raft->heartbeat_elapsed;
-    picture.advanced = raft->advanced;
-    picture.snapshot = raft->log.unstable.snapshot;
-    return picture;
+    memset(&node_state, 0, sizeof(node_state));
+    raft_status(raft, &node_state.status);
+    node_state.messages = raft->messages.count;
+    node_state.after_append = raft->after_append.count;
+    node_state.read_states = raft->read_state_count;
+    node_state.reads = raft->reads.count;
+    node_state.unstable = raft->log.unstable.count;
+    node_state.offset = raft->log.unstable.offset;
+    node_state.in_progress = raft->log.unstable.offset_in_progress;
+    node_state.applying = raft->log.applying;
+    node_state.pending_conf = raft->pending_conf_index;
+    node_state.uncommitted = raft->uncommitted_bytes;
+    node_state.election_elapsed = raft->election_elapsed;
+    node_state.heartbeat_elapsed = raft->heartbeat_elapsed;
+    node_state.advanced = raft->advanced;
+    node_state.snapshot = raft->log.unstable.snapshot;
+    return node_state;
 }
 
 /*
  * Does something to node 1 with its nth allocation refused, n growing until it succeeds; each
  * refusal must leave the node as it was. Returns how many refusals there were.
  */
-static unsigned insist(int (*event)(void *arg), void *arg)
+static unsigned retry_with_failures(int (*event)(void *arg), void *arg)
 {
     struct fixture_node *node = &f.nodes[0];
     unsigned failures = 0;
 
     for (long n = 0;; n++) {
-        struct picture before = capture_state(node->raft);
-        struct picture after;
+        struct node_state before = capture_state(node->raft);
+        struct node_state after;
         int rc;
 
         node->memory.countdown = n;
@@ -130,7 +130,7 @@ static int do_advance(void *arg)
 }
 
 /* Deals with what node 1 has to do, refusing each allocation once on the way. */
-static unsigned insist_on_ready(void)
+static unsigned process_ready_with_failures(void)
 {
     struct fixture_node *node = &f.nodes[0];
     unsigned failures = 0;
@@ -138,7 +138,7 @@ static unsigned insist_on_ready(void)
     while (raft_has_ready(node->raft)) {
         struct raft_ready ready;
 
-        failures += insist(do_ready, &ready);
+        failures += retry_with_failures(do_ready, &ready);
         if (!node->options.async_storage) {
             fixture_write(node, &ready.hard_state, ready.snapshot, &ready.entries);
             fixture_apply(&f, node, &ready.committed);
@@ -155,21 +155,21 @@ static unsigned insist_on_ready(void)
         raft_ready_release(node->raft, &ready);
         if (!node->options.async_storage) {
             /* Steps one by one: a refusal in the middle keeps those that are done. */
-            failures += insist(do_advance, NULL);
+            failures += retry_with_failures(do_advance, NULL);
         }
     }
     return failures;
 }
 
 /* Delivers everything; what goes to node 1 is refused on the way. */
-static unsigned insist_on_run(void)
+static unsigned run_with_failures(void)
 {
-    unsigned failures = insist_on_ready();
+    unsigned failures = process_ready_with_failures();
 
     while (f.queued > 0 || fixture_work(&f, &f.nodes[0])) {
         struct raft_message message;
 
-        failures += insist_on_ready();
+        failures += process_ready_with_failures();
         if (f.queued == 0) {
             continue;
         }
@@ -186,15 +186,15 @@ static unsigned insist_on_run(void)
         raft_message_take(&message, &f.queue[0]);
         f.queued--;
         memmove(&f.queue[0], &f.queue[1], f.queued * sizeof(f.queue[0]));
-        failures += insist(do_step, &message);
+        failures += retry_with_failures(do_step, &message);
         raft_message_release(&f.nodes[0].options.alloc, &message);
-        failures += insist_on_ready();
+        failures += process_ready_with_failures();
     }
     return failures;
 }
 
 /* A whole life under refusals: elected, writes, changes members, reads, is deposed. */
-static void live(bool async_storage)
+static void run_scenario(bool async_storage)
 {
     struct raft_conf_change change = {.count = 2,
                                       .changes = {{RAFT_ADD_LEARNER, 4}, {RAFT_ADD_LEARNER, 5}}};
@@ -206,17 +206,17 @@ static void live(bool async_storage)
         f.nodes[i].options.pre_vote = true;
     }
     fixture_start_all(&f);
-    failures += insist(do_campaign, NULL);
-    failures += insist_on_run();
+    failures += retry_with_failures(do_campaign, NULL);
+    failures += run_with_failures();
     cr_assert_eq(fixture_status(&f, 1).state, RAFT_STATE_LEADER);
-    failures += insist(do_propose, NULL);
-    failures += insist_on_run();
-    failures += insist(do_read, NULL);
-    failures += insist(do_tick, NULL);
-    failures += insist_on_run();
+    failures += retry_with_failures(do_propose, NULL);
+    failures += run_with_failures();
+    failures += retry_with_failures(do_read, NULL);
+    failures += retry_with_failures(do_tick, NULL);
+    failures += run_with_failures();
     cr_assert_eq(raft_has_ready(f.nodes[0].raft), false);
-    failures += insist(do_propose_change, &change);
-    failures += insist_on_run();
+    failures += retry_with_failures(do_propose_change, &change);
+    failures += run_with_failures();
     cr_assert_eq(f.nodes[0].conf.learners.count, 2);
     cr_assert_eq(f.nodes[0].conf.voters_outgoing.count, 0, "left the joint configuration");
     fixture_elect(&f, 2);
@@ -228,12 +228,12 @@ static void live(bool async_storage)
 
 Test(raft_memory, allocation_failures_change_nothing_with_asynchronous_storage)
 {
-    live(true);
+    run_scenario(true);
 }
 
 Test(raft_memory, allocation_failures_change_nothing_with_synchronous_storage)
 {
-    live(false);
+    run_scenario(false);
 }
 
 Test(raft_memory, failed_creation_leaks_nothing)
@@ -265,7 +265,7 @@ Test(raft_memory, failed_conflict_resolution_keeps_the_old_entries)
     fixture_prepare(&f, 3);
     f.nodes[0].options.async_storage = true;
     fixture_start_all(&f);
-    cr_assert_gt(insist(do_step, &message), 0);
+    cr_assert_gt(retry_with_failures(do_step, &message), 0);
     fixture_flush(&f, 1); /* handed out, not stable: slices of it are outside */
     message = (struct raft_message){.type = RAFT_MSG_APP,
                                     .to = 1,
@@ -274,7 +274,7 @@ Test(raft_memory, failed_conflict_resolution_keeps_the_old_entries)
                                     .index = 1,
                                     .log_term = 1,
                                     .entries = {.entries = &other, .count = 1}};
-    cr_assert_gt(insist(do_step, &message), 0);
+    cr_assert_gt(retry_with_failures(do_step, &message), 0);
     cr_assert_eq(fixture_status(&f, 1).last_index, 2);
     cr_assert_eq(f.nodes[0].work[0].entries.count, 3);
     cr_assert_eq(f.nodes[0].work[0].entries.entries[2].term, 1, "what was handed out stays");
@@ -292,7 +292,7 @@ Test(raft_memory, failed_conf_change_keeps_the_old_configuration)
     fixture_prepare(&f, 3);
     fixture_start_all(&f);
     fixture_elect(&f, 1);
-    cr_assert_gt(insist(do_apply_change, &change), 0);
+    cr_assert_gt(retry_with_failures(do_apply_change, &change), 0);
     cr_assert_eq(fixture_progress(&f, 1, 5).state, RAFT_PROGRESS_PROBE);
     fixture_fini(&f);
 }

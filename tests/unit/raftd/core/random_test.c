@@ -66,7 +66,7 @@ static void check_leaders(void)
 
 static uint32_t below(uint32_t n)
 {
-    return fixture_draw(&f.seed, n);
+    return fixture_random_below(&f.seed, n);
 }
 
 static void random_change(struct fixture_node *node)
@@ -309,7 +309,7 @@ static void run_again(const struct regression *runs, size_t count)
  * Nobody could be elected any more: who knew that a change was committed had been removed or
  * demoted by it, and the rest needed votes of those whose logs were longer.
  */
-Test(raft_random, thesis_4_2_2_leaders_that_remove_themselves_leave_an_electable_rest,
+Test(raft_random, thesis_4_2_2_election_succeeds_after_a_leader_removes_itself,
      .timeout = 120)
 {
     static const struct regression runs[] = {

@@ -146,9 +146,9 @@ Test(raft_reads, sole_voter_responds_at_once_after_its_first_commit)
  * Node 1 leads on after it has given its vote away. Node 2, the only voter now, leads and has
  * committed more; 1 and the learner 3 have not heard of that.
  */
-static void start_with_heir(enum raft_change_type goes)
+static void start_with_stale_leader(enum raft_change_type change_type)
 {
-    struct raft_conf_change change = {.count = 2, .changes = {{goes, 1}, {RAFT_ADD_LEARNER, 3}}};
+    struct raft_conf_change change = {.count = 2, .changes = {{change_type, 1}, {RAFT_ADD_LEARNER, 3}}};
 
     start(3);
     fixture_elect(&f, 1);
@@ -164,12 +164,12 @@ static void start_with_heir(enum raft_change_type goes)
     fixture_run(&f);
 }
 
-Test(raft_reads, thesis_6_4_leader_without_a_vote_asks_the_only_voter)
+Test(raft_reads, thesis_6_4_non_voting_leader_needs_confirmation_from_the_only_voter)
 {
-    static const enum raft_change_type goes[] = {RAFT_REMOVE_MEMBER, RAFT_ADD_LEARNER};
+    static const enum raft_change_type change_type[] = {RAFT_REMOVE_MEMBER, RAFT_ADD_LEARNER};
 
-    for (size_t i = 0; i < sizeof(goes) / sizeof(goes[0]); i++) {
-        start_with_heir(goes[i]);
+    for (size_t i = 0; i < sizeof(change_type) / sizeof(change_type[0]); i++) {
+        start_with_stale_leader(change_type[i]);
         cr_assert_eq(read_on(1, 1), MS_OK);
         cr_assert_eq(read_on(3, 2), MS_OK);
         fixture_run(&f);
@@ -214,7 +214,7 @@ Test(raft_reads, thesis_6_4_1_lease_responds_without_a_round)
     fixture_fini(&f);
 }
 
-Test(raft_reads, thesis_6_4_1_lease_ends_with_an_ordered_election)
+Test(raft_reads, thesis_6_4_1_leadership_transfer_revokes_the_lease)
 {
     start_lease();
     cr_assert_eq(raft_transfer_leader(fixture_node(&f, 1)->raft, 2), MS_OK);
@@ -258,7 +258,7 @@ Test(raft_reads, waiting_reads_are_bounded)
     fixture_fini(&f);
 }
 
-Test(raft_reads, a_round_that_never_was_is_corrupt)
+Test(raft_reads, confirming_an_unknown_round_is_corrupt)
 {
     struct raft_message message = {
         .type = RAFT_MSG_HEARTBEAT_RESP, .to = 1, .from = 2, .term = 1, .read_round = 1000};
@@ -269,7 +269,7 @@ Test(raft_reads, a_round_that_never_was_is_corrupt)
     fixture_fini(&f);
 }
 
-Test(raft_reads, reads_are_forgotten_when_leadership_ends)
+Test(raft_reads, reads_are_dropped_when_leadership_ends)
 {
     start(3);
     fixture_elect(&f, 1);

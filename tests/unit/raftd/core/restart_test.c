@@ -37,7 +37,7 @@ Test(raft_restart, figure_2_term_vote_commit_and_log_survive)
     fixture_fini(&f);
 }
 
-Test(raft_restart, figure_2_committed_entries_are_applied_again_from_applied_on)
+Test(raft_restart, figure_2_committed_entries_after_the_applied_index_are_replayed)
 {
     fixture_prepare(&f, 1);
     fixture_start_all(&f);
@@ -117,7 +117,7 @@ Test(raft_restart, thesis_6_2_3_lease_holds_against_the_leader_itself)
     fixture_fini(&f);
 }
 
-Test(raft_restart, restarted_leader_may_come_back_if_allowed)
+Test(raft_restart, restarted_leader_is_reelected_if_allowed)
 {
     restart_leader(true);
     cr_assert_eq(fixture_status(&f, 1).state, RAFT_STATE_LEADER);

@@ -54,7 +54,7 @@ static void prepare_removed_leader(bool pre_vote)
     store(2, &remove, CHANGE_AT, CHANGE_AT - 1, &before);
 }
 
-static void check_successor(bool pre_vote)
+static void check_remaining_voter_is_elected(bool pre_vote)
 {
     prepare_removed_leader(pre_vote);
 
@@ -71,12 +71,12 @@ static void check_successor(bool pre_vote)
 
 Test(raft_votes, thesis_4_2_2_vote_rejection_from_a_removed_leader_carries_the_commit_index)
 {
-    check_successor(false);
+    check_remaining_voter_is_elected(false);
 }
 
 Test(raft_votes, thesis_9_6_pre_vote_rejection_carries_the_commit_index)
 {
-    check_successor(true);
+    check_remaining_voter_is_elected(true);
 }
 
 /* Nothing raises the term of a node that may not campaign and refuses pre-votes. */
@@ -94,7 +94,7 @@ Test(raft_votes, thesis_9_6_commit_index_is_adopted_from_a_lower_term_rejection)
 }
 
 /* Nodes 1 and 2 are a majority of three; 3, 4 and 5 are one of the five that there are by now. */
-Test(raft_votes, thesis_4_1_a_forgotten_commit_index_does_not_bring_back_old_members)
+Test(raft_votes, thesis_4_1_lost_commit_index_does_not_revive_an_old_configuration)
 {
     static const struct raft_conf_change add_4 = {.count = 1, .changes = {{RAFT_ADD_VOTER, 4}}};
     static const struct raft_conf_change add_5 = {.count = 1, .changes = {{RAFT_ADD_VOTER, 5}}};
@@ -120,7 +120,7 @@ Test(raft_votes, thesis_4_1_a_forgotten_commit_index_does_not_bring_back_old_mem
 }
 
 /* The longest log is that of a voter who does not know that it is one; who asks it does. */
-Test(raft_votes, thesis_4_2_1_a_new_voter_learns_from_a_request_that_it_may_lead)
+Test(raft_votes, thesis_4_2_1_new_voter_learns_of_its_promotion_from_a_vote_request)
 {
     static const struct raft_conf_change promote = {.count = 1, .changes = {{RAFT_ADD_VOTER, 3}}};
     static const struct raft_conf_state before = {.voters = {.count = 2, .ids = {1, 2}},

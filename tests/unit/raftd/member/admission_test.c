@@ -75,33 +75,33 @@ static struct peers_hello hello_to(const struct admission *admission, node_id to
     return hello;
 }
 
-static enum peers_rejection check_hello_at(struct admission *me, const struct peers_hello *theirs,
+static enum peers_rejection check_hello_at(struct admission *local, const struct peers_hello *peer_hello,
                                    uint64_t ms)
 {
     char text[200] = "";
-    enum peers_rejection result = admission_check_hello(me, theirs, after_ms(ms), text, sizeof(text));
+    enum peers_rejection result = admission_check_hello(local, peer_hello, after_ms(ms), text, sizeof(text));
 
     cr_assert_eq(result == PEERS_ADMITTED, text[0] == '\0', "a refusal says why: %s", text);
     return result;
 }
 
-static enum peers_rejection check_hello(struct admission *me, const struct admission *them)
+static enum peers_rejection check_hello(struct admission *local, const struct admission *peer)
 {
-    const struct peers_hello hello = hello_to(them, me->self);
+    const struct peers_hello hello = hello_to(peer, local->self);
 
-    return check_hello_at(me, &hello, 0);
+    return check_hello_at(local, &hello, 0);
 }
 
 /* One tells the other that it is refused, if so. */
-static enum peers_rejection meet(struct admission *acceptor, struct admission *dialler, uint64_t ms)
+static enum peers_rejection dial(struct admission *acceptor, struct admission *dialer, uint64_t ms)
 {
-    const struct peers_hello hello = hello_to(dialler, acceptor->self);
-    const struct peers_hello response = hello_to(acceptor, dialler->self);
+    const struct peers_hello hello = hello_to(dialer, acceptor->self);
+    const struct peers_hello response = hello_to(acceptor, dialer->self);
     char text[200] = "";
     enum peers_rejection result = admission_check_hello(acceptor, &hello, after_ms(ms), text, sizeof(text));
 
     if (result != PEERS_ADMITTED) {
-        admission_handle_rejection(dialler, &response, result, text, after_ms(ms));
+        admission_handle_rejection(dialer, &response, result, text, after_ms(ms));
     }
     return result;
 }
@@ -120,7 +120,7 @@ static void remove_member(struct ms_conf_state *conf, node_id id)
 
 /* ---- the cluster's id ---- */
 
-Test(admission, same_list_same_cluster_and_no_other)
+Test(admission, cluster_id_depends_only_on_cluster_list)
 {
     struct admission a;
     struct admission b;
@@ -208,7 +208,7 @@ Test(admission, bootstrap_does_not_wait_for_absent_peers)
     admission_absent(&a, 2);
     admission_absent(&a, 3);
     cr_assert(!admission_elections_disabled(&a, start));
-    cr_assert_eq(meet(&a, &b, 0), PEERS_REJECTED_CLUSTER);
+    cr_assert_eq(dial(&a, &b, 0), PEERS_REJECTED_CLUSTER);
     cr_assert(admission_elections_disabled(&a, start), "it has come and contradicts");
 }
 
@@ -232,7 +232,7 @@ Test(admission, single_node_bootstrap_does_not_wait)
     cr_assert(!admission_elections_disabled(&a, start));
 }
 
-Test(admission, different_lists_found_nothing_until_the_conflict_is_gone)
+Test(admission, conflicting_lists_block_bootstrap_until_resolved)
 {
     struct admission a;
     struct admission b;
@@ -244,8 +244,8 @@ Test(admission, different_lists_found_nothing_until_the_conflict_is_gone)
     admission_set_bootstrapping(&a, true);
     admission_set_bootstrapping(&b, true);
     admission_set_bootstrapping(&c, true);
-    cr_assert_eq(meet(&a, &b, 0), PEERS_REJECTED_CLUSTER);
-    cr_assert_eq(meet(&b, &a, 0), PEERS_REJECTED_CLUSTER);
+    cr_assert_eq(dial(&a, &b, 0), PEERS_REJECTED_CLUSTER);
+    cr_assert_eq(dial(&b, &a, 0), PEERS_REJECTED_CLUSTER);
     admission_connected(&a, 3);
     cr_assert(admission_elections_disabled(&a, after_ms(2 * ELECTION_MS)), "the refuser");
     cr_assert(admission_elections_disabled(&b, after_ms(2 * ELECTION_MS)), "the refused");
@@ -253,11 +253,11 @@ Test(admission, different_lists_found_nothing_until_the_conflict_is_gone)
     /* The wrong one is started again with an empty data dir and the right list. */
     init(&b, 2, THREE, false);
     admission_set_bootstrapping(&b, true);
-    cr_assert_eq(meet(&a, &b, 3 * ELECTION_MS), PEERS_ADMITTED);
+    cr_assert_eq(dial(&a, &b, 3 * ELECTION_MS), PEERS_ADMITTED);
     cr_assert(!admission_elections_disabled(&a, after_ms(3 * ELECTION_MS)));
 }
 
-Test(admission, conflict_with_who_is_not_heard_of_any_more_is_forgotten)
+Test(admission, conflict_expires)
 {
     struct admission a;
     struct admission b;
@@ -265,7 +265,7 @@ Test(admission, conflict_with_who_is_not_heard_of_any_more_is_forgotten)
     init(&a, 1, THREE, false);
     init(&b, 2, OTHER, false);
     admission_set_bootstrapping(&a, true);
-    cr_assert_eq(meet(&a, &b, 0), PEERS_REJECTED_CLUSTER);
+    cr_assert_eq(dial(&a, &b, 0), PEERS_REJECTED_CLUSTER);
     cr_assert(admission_elections_disabled(&a, after_ms(9000)));
     cr_assert(!admission_elections_disabled(&a, after_ms(60000)));
 }
@@ -278,11 +278,11 @@ Test(admission, running_cluster_ignores_conflicting_bootstrap)
     init_member(&a, 1, true, 7);
     init(&b, 2, OTHER, false);
     admission_set_bootstrapping(&b, true);
-    cr_assert_eq(meet(&a, &b, 0), PEERS_REJECTED_CLUSTER);
+    cr_assert_eq(dial(&a, &b, 0), PEERS_REJECTED_CLUSTER);
     cr_assert(!admission_elections_disabled(&a, start));
     cr_assert(admission_elections_disabled(&b, after_ms(2 * ELECTION_MS)));
-    cr_assert_eq(meet(&b, &a, 0), PEERS_REJECTED_CLUSTER);
-    cr_assert_eq(admission_member_status(&a, after_ms(60000)), ADMISSION_GOES_ON);
+    cr_assert_eq(dial(&b, &a, 0), PEERS_REJECTED_CLUSTER);
+    cr_assert_eq(admission_member_status(&a, after_ms(60000)), ADMISSION_ACTIVE);
 }
 
 /* ---- members ---- */
@@ -301,7 +301,7 @@ Test(admission, members_are_admitted_and_unknown_peers_rejected)
     cr_assert_eq(check_hello_at(&a, &hello, 0), PEERS_REJECTED_UNKNOWN_PEER);
 }
 
-Test(admission, who_is_who_must_be_clear)
+Test(admission, invalid_identities_are_rejected)
 {
     struct admission a;
     struct admission b;
@@ -335,7 +335,7 @@ Test(admission, contacts_are_the_other_members)
 
 /* ---- removal ---- */
 
-Test(admission, removed_node_learns_it_when_it_comes_back)
+Test(admission, removed_node_learns_of_removal_on_reconnect)
 {
     struct admission a;
     struct admission c;
@@ -347,8 +347,8 @@ Test(admission, removed_node_learns_it_when_it_comes_back)
     remove_member(&conf, 3);
     admission_connected(&a, 3);
     admission_set_membership(&a, &conf, 9);
-    cr_assert_eq(meet(&a, &c, 0), PEERS_ADMITTED, "on the connection that it has");
-    cr_assert_eq(meet(&a, &c, 1000), PEERS_REJECTED_REMOVED);
+    cr_assert_eq(dial(&a, &c, 0), PEERS_ADMITTED, "on the connection that it has");
+    cr_assert_eq(dial(&a, &c, 1000), PEERS_REJECTED_REMOVED);
     cr_assert_eq(admission_member_status(&c, start), ADMISSION_REMOVED);
 }
 
@@ -366,11 +366,11 @@ Test(admission, member_removed_while_offline_gets_no_grace_period)
     admission_connected(&a, 3);
     admission_disconnected(&a, 3);
     admission_set_membership(&a, &conf, 9);
-    cr_assert_eq(meet(&a, &c, 0), PEERS_REJECTED_REMOVED);
+    cr_assert_eq(dial(&a, &c, 0), PEERS_REJECTED_REMOVED);
     cr_assert_eq(admission_member_status(&c, start), ADMISSION_REMOVED);
 }
 
-Test(admission, member_that_lags_admits_who_it_does_not_know_yet)
+Test(admission, lagging_member_admits_peer_with_newer_membership)
 {
     struct admission a;
     struct admission d;
@@ -385,26 +385,26 @@ Test(admission, member_that_lags_admits_who_it_does_not_know_yet)
     conf.member_count = 4;
     admission_set_membership(&d, &conf, 9);
     cr_assert_eq(check_hello(&a, &d), PEERS_ADMITTED);
-    cr_assert_eq(meet(&d, &a, 0), PEERS_ADMITTED);
+    cr_assert_eq(dial(&d, &a, 0), PEERS_ADMITTED);
 }
 
-Test(admission, being_called_removed_by_one_that_knows_less_means_nothing)
+Test(admission, removal_claim_from_lagging_peer_is_ignored)
 {
     struct admission a;
     struct admission c;
-    struct peers_hello theirs;
+    struct peers_hello peer_hello;
 
     init_member(&a, 1, true, 7);
     init_member(&c, 3, true, 9);
-    theirs = hello_to(&a, 3);
-    admission_handle_rejection(&c, &theirs, PEERS_REJECTED_REMOVED, "", start);
-    cr_assert_eq(admission_member_status(&c, start), ADMISSION_GOES_ON);
-    theirs.conf_index = 12;
-    theirs.cluster_id++;
-    admission_handle_rejection(&c, &theirs, PEERS_REJECTED_REMOVED, "", start);
-    cr_assert_eq(admission_member_status(&c, start), ADMISSION_GOES_ON, "another cluster's word");
-    theirs.cluster_id--;
-    admission_handle_rejection(&c, &theirs, PEERS_REJECTED_REMOVED, "", start);
+    peer_hello = hello_to(&a, 3);
+    admission_handle_rejection(&c, &peer_hello, PEERS_REJECTED_REMOVED, "", start);
+    cr_assert_eq(admission_member_status(&c, start), ADMISSION_ACTIVE);
+    peer_hello.conf_index = 12;
+    peer_hello.cluster_id++;
+    admission_handle_rejection(&c, &peer_hello, PEERS_REJECTED_REMOVED, "", start);
+    cr_assert_eq(admission_member_status(&c, start), ADMISSION_ACTIVE, "another cluster's word");
+    peer_hello.cluster_id--;
+    admission_handle_rejection(&c, &peer_hello, PEERS_REJECTED_REMOVED, "", start);
     cr_assert_eq(admission_member_status(&c, start), ADMISSION_REMOVED);
 }
 
@@ -420,8 +420,8 @@ Test(admission, removed_initial_member_that_never_started_is_unknown)
     admission_set_membership(&a, &conf, 9);
     init(&c, 3, THREE, false);
     admission_set_bootstrapping(&c, true);
-    cr_assert_eq(meet(&a, &c, 0), PEERS_REJECTED_UNKNOWN_PEER);
-    cr_assert_eq(admission_member_status(&c, after_ms(60000)), ADMISSION_GOES_ON);
+    cr_assert_eq(dial(&a, &c, 0), PEERS_REJECTED_UNKNOWN_PEER);
+    cr_assert_eq(admission_member_status(&c, after_ms(60000)), ADMISSION_ACTIVE);
 }
 
 /* ---- data dirs ---- */
@@ -437,10 +437,10 @@ Test(admission, lost_data_dir_is_rejected_and_the_node_stops)
     init(&c, 3, THREE, false);
     c.data_id = 0xeeee;
     admission_set_bootstrapping(&c, true);
-    cr_assert_eq(meet(&a, &c, 0), PEERS_REJECTED_DATA);
+    cr_assert_eq(dial(&a, &c, 0), PEERS_REJECTED_DATA);
     cr_assert(admission_elections_disabled(&c, after_ms(2 * ELECTION_MS)));
-    cr_assert_eq(admission_member_status(&c, after_ms(ELECTION_MS)), ADMISSION_GOES_ON);
-    cr_assert_eq(meet(&b, &c, ELECTION_MS), PEERS_REJECTED_DATA);
+    cr_assert_eq(admission_member_status(&c, after_ms(ELECTION_MS)), ADMISSION_ACTIVE);
+    cr_assert_eq(dial(&b, &c, ELECTION_MS), PEERS_REJECTED_DATA);
     cr_assert_eq(admission_member_status(&c, after_ms(2 * ELECTION_MS)), ADMISSION_DATA_LOST);
 }
 
@@ -458,17 +458,17 @@ Test(admission, readded_node_survives_rejection_by_lagging_member)
     admission_set_membership(&b, &conf, 12);
     init(&c, 3, THREE, true);
     c.data_id = 0xeeee;
-    cr_assert_eq(meet(&a, &c, 0), PEERS_REJECTED_DATA);
-    cr_assert_eq(meet(&b, &c, 0), PEERS_ADMITTED);
+    cr_assert_eq(dial(&a, &c, 0), PEERS_REJECTED_DATA);
+    cr_assert_eq(dial(&b, &c, 0), PEERS_ADMITTED);
     admission_connected(&c, 2);
     conf = three(&b, true);
     admission_set_membership(&c, &conf, 9); /* further than a, but that is still its predecessor */
-    cr_assert_eq(meet(&b, &c, 100), PEERS_ADMITTED);
-    cr_assert_eq(meet(&a, &c, 100), PEERS_REJECTED_DATA);
-    cr_assert_eq(admission_member_status(&c, after_ms(60000)), ADMISSION_GOES_ON);
+    cr_assert_eq(dial(&b, &c, 100), PEERS_ADMITTED);
+    cr_assert_eq(dial(&a, &c, 100), PEERS_REJECTED_DATA);
+    cr_assert_eq(admission_member_status(&c, after_ms(60000)), ADMISSION_ACTIVE);
     admission_disconnected(&c, 2);
     admission_connected(&c, 2);
-    cr_assert_eq(admission_member_status(&c, after_ms(60000)), ADMISSION_GOES_ON);
+    cr_assert_eq(admission_member_status(&c, after_ms(60000)), ADMISSION_ACTIVE);
 }
 
 Test(admission, first_data_id_is_pinned_until_one_is_registered)
@@ -540,15 +540,15 @@ Test(admission, joining_node_must_have_been_added)
 
     init_member(&a, 1, true, 7);
     init(&d, 4, THREE ",http://127.0.0.1:9024", true);
-    cr_assert_eq(meet(&a, &d, 0), PEERS_REJECTED_UNKNOWN_PEER);
-    cr_assert_eq(admission_member_status(&d, after_ms(60000)), ADMISSION_GOES_ON, "it waits");
+    cr_assert_eq(dial(&a, &d, 0), PEERS_REJECTED_UNKNOWN_PEER);
+    cr_assert_eq(admission_member_status(&d, after_ms(60000)), ADMISSION_ACTIVE, "it waits");
     conf = three(&a, true);
     conf.members[3] = conf.members[2];
     conf.members[3].id = 4;
     conf.members[3].data_id = 0;
     conf.member_count = 4;
     admission_set_membership(&a, &conf, 9);
-    cr_assert_eq(meet(&a, &d, 0), PEERS_ADMITTED);
+    cr_assert_eq(dial(&a, &d, 0), PEERS_ADMITTED);
     cr_assert_eq(admission_data_id(&a, 4), data_of(4));
 }
 
@@ -576,7 +576,7 @@ Test(admission, joining_node_stays_with_the_cluster_that_admitted_it_first)
 }
 
 /* The log tells the joining node of the time before it was added. */
-Test(admission, joining_node_that_replays_history_is_not_taken_for_a_removed_one)
+Test(admission, joining_node_replaying_log_is_not_treated_as_removed)
 {
     struct admission a;
     struct admission d;
@@ -609,11 +609,11 @@ Test(admission, joining_node_that_replays_history_is_not_taken_for_a_removed_one
 Test(admission, unknown_reasons_of_later_versions_are_ignored)
 {
     struct admission a;
-    struct peers_hello theirs;
+    struct peers_hello peer_hello;
 
     init_member(&a, 1, true, 7);
-    theirs = hello_to(&a, 2);
-    admission_handle_rejection(&a, &theirs, (enum peers_rejection)99, "", start);
-    admission_handle_rejection(&a, &theirs, PEERS_ADMITTED, "", start);
-    cr_assert_eq(admission_member_status(&a, after_ms(60000)), ADMISSION_GOES_ON);
+    peer_hello = hello_to(&a, 2);
+    admission_handle_rejection(&a, &peer_hello, (enum peers_rejection)99, "", start);
+    admission_handle_rejection(&a, &peer_hello, PEERS_ADMITTED, "", start);
+    cr_assert_eq(admission_member_status(&a, after_ms(60000)), ADMISSION_ACTIVE);
 }

@@ -101,7 +101,7 @@ static inline const struct ms_conf_state *fixture_membership(void *ctx)
     return &node->conf;
 }
 
-static inline bool fixture_has_settled(void *ctx)
+static inline bool fixture_is_established(void *ctx)
 {
     (void)ctx;
     return true;
@@ -203,7 +203,7 @@ static inline void world_init(struct world *world, bool registered)
             .calls = {.status = fixture_status,
                       .membership = fixture_membership,
                       .is_connected = fixture_is_connected,
-                      .has_settled = fixture_has_settled,
+                      .is_established = fixture_is_established,
                       .data_id = fixture_data_id,
                       .client_urls = fixture_client_urls,
                       .propose = fixture_propose,

@@ -63,7 +63,7 @@ Test(member_leader, transfer_that_fails_is_rejected)
     world_fini(&world);
 }
 
-Test(member_leader, lead_that_goes_elsewhere_is_no_success)
+Test(member_leader, transfer_fails_if_another_member_wins)
 {
     struct world world;
 
@@ -109,7 +109,7 @@ Test(member_leader, leader_registers_data_dirs_one_by_one_itself_first)
     world_fini(&world);
 }
 
-Test(member_leader, leader_registers_where_clients_find_members)
+Test(member_leader, leader_registers_client_urls)
 {
     struct world world;
 

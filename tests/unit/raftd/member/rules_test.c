@@ -57,7 +57,7 @@ static enum ms_member_code goal(struct world *world, enum ms_member_operation op
 {
     const struct member_rules_inputs inputs = {.status = &world->status,
                                        .conf = &world->conf,
-                                       .has_settled = !world->is_new,
+                                       .is_established = !world->is_new,
                                        .round_index = world->round_index,
                                        .is_connected = is_connected,
                                        .ctx = world};
@@ -124,7 +124,7 @@ Test(member_rules, unusable_ids_and_urls_are_rejected)
     cr_assert_eq(goal(&world, (enum ms_member_operation)7, 2, ""), MS_MEMBER_INVALID);
 }
 
-Test(member_rules, with_a_key_members_may_be_anywhere)
+Test(member_rules, cluster_key_allows_non_loopback_urls)
 {
     struct member_goal wanted = {
         .operation = MS_MEMBER_ADD_VOTER, .id = 2, .peer_url = "http://10.0.0.7:9021/"};
@@ -142,12 +142,12 @@ Test(member_rules, healthy_cluster_may_grow)
 
         init(&world, voters);
         cr_assert_eq(goal(&world, MS_MEMBER_ADD_VOTER, 8, "http://127.0.0.1:9028"), MS_MEMBER_OK);
-        cr_assert_eq(world.decision.votes_soon, voters == 1);
+        cr_assert_eq(world.decision.auto_promote, voters == 1);
         cr_assert_eq(world.decision.change.type, voters == 1 ? RAFT_ADD_LEARNER : RAFT_ADD_VOTER);
     }
 }
 
-Test(member_rules, voter_that_would_cost_the_quorum_is_not_added)
+Test(member_rules, voter_that_would_break_quorum_is_not_added)
 {
     struct world world;
 
@@ -182,7 +182,7 @@ Test(member_rules, new_leader_returns_busy_for_unreachable_members)
     cr_assert_eq(goal(&world, MS_MEMBER_ADD_VOTER, 5, "http://127.0.0.1:9025"), MS_MEMBER_OK);
 }
 
-Test(member_rules, cluster_has_a_largest_size)
+Test(member_rules, cluster_size_is_limited)
 {
     struct world world;
 
@@ -239,7 +239,7 @@ Test(member_rules, members_can_be_removed_and_so_can_the_leader)
     cr_assert_eq(goal(&world, MS_MEMBER_REMOVE, 5, ""), MS_MEMBER_NOT_FOUND);
 }
 
-Test(member_rules, last_voter_stays)
+Test(member_rules, last_voter_cannot_be_removed)
 {
     struct world world;
 
@@ -262,7 +262,7 @@ Test(member_rules, removal_leaves_a_quorum_that_can_be_reached)
 
 /* ---- URLs ---- */
 
-Test(member_rules, url_changes_to_one_that_is_free)
+Test(member_rules, url_update_requires_unused_url)
 {
     struct world world;
 
@@ -315,7 +315,7 @@ Test(member_rules, without_a_target_the_most_up_to_date_is_chosen)
 
 /* ---- one at a time ---- */
 
-Test(member_rules, change_or_transfer_under_way_makes_others_wait)
+Test(member_rules, pending_change_or_transfer_returns_busy)
 {
     struct world world;
 

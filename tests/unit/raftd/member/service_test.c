@@ -135,7 +135,7 @@ Test(member_service, change_that_stays_busy_is_rejected_at_the_deadline)
     world_fini(&world);
 }
 
-Test(member_service, table_is_bounded)
+Test(member_service, pending_requests_are_bounded)
 {
     struct world world;
 
@@ -202,7 +202,7 @@ Test(member_service, response_to_earlier_attempt_is_ignored)
     world_fini(&world);
 }
 
-Test(member_service, new_leader_is_asked_again_only_when_the_old_proposal_is_lost_for_sure)
+Test(member_service, request_is_retried_only_after_proposal_is_known_lost)
 {
     struct world world;
 
@@ -294,7 +294,7 @@ Test(member_service, unreachable_leader_returns_no_leader)
     world_fini(&world);
 }
 
-Test(member_service, node_that_asks_one_that_leads_no_more_asks_again)
+Test(member_service, request_to_former_leader_is_retried)
 {
     struct world world;
 

@@ -12,7 +12,7 @@
 #define FROM ((node_id)3)
 #define TO   ((node_id)9)
 
-static const enum raft_message_type travelling[] = {
+static const enum raft_message_type sendable_types[] = {
     RAFT_MSG_PROP,
     RAFT_MSG_APP,
     RAFT_MSG_APP_RESP,
@@ -27,7 +27,7 @@ static const enum raft_message_type travelling[] = {
     RAFT_MSG_READ_INDEX_RESP,
     RAFT_MSG_TRANSFER_LEADER,
 };
-#define TRAVELLING (sizeof(travelling) / sizeof(travelling[0]))
+#define SENDABLE (sizeof(sendable_types) / sizeof(sendable_types[0]))
 
 /* The encoded message in one piece; the caller frees it. */
 static uint8_t *encode(const struct raft_message *message, size_t *len_bytes)
@@ -109,7 +109,7 @@ static void add_entries(struct raft_message *message, size_t count, uint64_t *ra
 static struct raft_message random_message(uint64_t *random)
 {
     struct raft_message message = {
-        .type = travelling[test_random_below(random, TRAVELLING)],
+        .type = sendable_types[test_random_below(random, SENDABLE)],
         .reject = test_random_below(random, 2) == 1,
         .by_transfer = test_random_below(random, 2) == 1,
         .from = FROM,
@@ -128,7 +128,7 @@ static struct raft_message random_message(uint64_t *random)
     return message;
 }
 
-Test(peer_codec, what_goes_in_comes_out)
+Test(peer_codec, messages_round_trip)
 {
     uint64_t random = test_seed("peer_codec");
 
@@ -160,7 +160,7 @@ Test(peer_codec, what_goes_in_comes_out)
     }
 }
 
-Test(peer_codec, no_prefix_of_a_message_is_a_message)
+Test(peer_codec, truncated_messages_are_rejected)
 {
     uint64_t random = test_seed("peer_codec");
 
@@ -227,30 +227,30 @@ Test(peer_codec, invalid_fields_are_rejected)
     cr_assert_eq(get(bytes, sizeof(bytes)), MS_EPROTO, "more entries than bytes");
 }
 
-Test(peer_codec, only_some_types_travel)
+Test(peer_codec, local_message_types_are_rejected)
 {
     for (unsigned type = 0; type < 256; type++) {
         uint8_t bytes[PEER_CODEC_MESSAGE_BYTES] = {0};
-        bool travels = false;
+        bool sendable = false;
 
         bytes[0] = (uint8_t)type;
         bytes[8] = FROM;
-        for (size_t i = 0; i < TRAVELLING; i++) {
-            travels = travels || travelling[i] == type;
+        for (size_t i = 0; i < SENDABLE; i++) {
+            sendable = sendable || sendable_types[i] == type;
         }
-        cr_assert_eq(get(bytes, sizeof(bytes)) == MS_OK, travels, "type %u", type);
+        cr_assert_eq(get(bytes, sizeof(bytes)) == MS_OK, sendable, "type %u", type);
         if (type <= RAFT_MSG_FORGET_LEADER) {
-            cr_assert_eq(peer_codec_travels((enum raft_message_type)type), travels);
+            cr_assert_eq(peer_codec_is_sendable((enum raft_message_type)type), sendable);
         }
     }
 }
 
-Test(peer_codec, only_requests_may_come_in_anothers_name)
+Test(peer_codec, only_forwarded_requests_may_name_another_sender)
 {
-    for (size_t i = 0; i < TRAVELLING; i++) {
-        uint8_t bytes[PEER_CODEC_MESSAGE_BYTES] = {(uint8_t)travelling[i]};
-        bool may = travelling[i] == RAFT_MSG_PROP || travelling[i] == RAFT_MSG_READ_INDEX ||
-                   travelling[i] == RAFT_MSG_TRANSFER_LEADER;
+    for (size_t i = 0; i < SENDABLE; i++) {
+        uint8_t bytes[PEER_CODEC_MESSAGE_BYTES] = {(uint8_t)sendable_types[i]};
+        bool may = sendable_types[i] == RAFT_MSG_PROP || sendable_types[i] == RAFT_MSG_READ_INDEX ||
+                   sendable_types[i] == RAFT_MSG_TRANSFER_LEADER;
 
         bytes[8] = FROM + 1;
         cr_assert_eq(get(bytes, sizeof(bytes)) == MS_OK, may);
@@ -268,7 +268,7 @@ static void *fail_nth_alloc(void *ctx, size_t len_bytes)
     return (*left)-- > 0 ? malloc(len_bytes) : NULL;
 }
 
-static void give_back(void *ctx, void *memory)
+static void free_memory(void *ctx, void *memory)
 {
     (void)ctx;
     free(memory);
@@ -288,7 +288,7 @@ Test(peer_codec, allocation_failure_returns_enomem)
     bytes = encode(&message, &len_bytes);
     do {
         int left = failures;
-        const struct raft_alloc alloc = {.alloc = fail_nth_alloc, .free = give_back, .ctx = &left};
+        const struct raft_alloc alloc = {.alloc = fail_nth_alloc, .free = free_memory, .ctx = &left};
 
         rc = peer_codec_get_message(&alloc, bytes, len_bytes, NULL, FROM, TO, &out);
         if (rc != MS_OK) {
@@ -327,7 +327,7 @@ static struct raft_message random_offer(uint64_t *random)
     return message;
 }
 
-Test(peer_codec, an_offer_comes_out_as_it_went_in)
+Test(peer_codec, offers_round_trip)
 {
     uint64_t random = test_seed("peer_codec");
 
@@ -367,17 +367,17 @@ Test(peer_codec, invalid_offers_are_rejected)
     uint8_t bytes[PEER_CODEC_OFFER_BYTES_MAX];
     size_t len_bytes = peer_codec_put_offer(&message, 10, bytes);
     /* type; auto_leave; too many voters; not zero */
-    static const size_t places[] = {8, 112, 113, 117};
+    static const size_t offsets[] = {8, 112, 113, 117};
     struct raft_message out;
     uint64_t size_bytes;
 
-    for (size_t i = 0; i < sizeof(places) / sizeof(places[0]); i++) {
-        uint8_t kept = bytes[places[i]];
+    for (size_t i = 0; i < sizeof(offsets) / sizeof(offsets[0]); i++) {
+        uint8_t kept = bytes[offsets[i]];
 
-        bytes[places[i]] = 0xff;
+        bytes[offsets[i]] = 0xff;
         cr_assert_eq(peer_codec_get_offer(&heap, bytes, len_bytes, FROM, TO, &out, &size_bytes),
                      MS_EPROTO);
-        bytes[places[i]] = kept;
+        bytes[offsets[i]] = kept;
     }
     memset(bytes + 96, 0, 8); /* index */
     cr_assert_eq(peer_codec_get_offer(&heap, bytes, len_bytes, FROM, TO, &out, &size_bytes),

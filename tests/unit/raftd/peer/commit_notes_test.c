@@ -109,7 +109,7 @@ Test(commit_coalescer, heartbeat_with_the_same_commit_supersedes_the_update)
     cr_assert_eq(commit_coalescer_wait_ms(&coalescer, start), -1);
 }
 
-Test(commit_coalescer, goes_before_what_does_not_contain_it)
+Test(commit_coalescer, update_is_sent_before_a_message_that_does_not_supersede_it)
 {
     struct raft_message heartbeat = {
         .type = RAFT_MSG_HEARTBEAT, .to = 2, .from = 1, .term = 5, .commit = 9};
@@ -130,7 +130,7 @@ Test(commit_coalescer, goes_before_what_does_not_contain_it)
     cr_assert_eq(expect_sent(later_term), 13);
 }
 
-Test(commit_coalescer, others_notes_are_not_concerned)
+Test(commit_coalescer, followers_are_independent)
 {
     struct raft_message out;
 
@@ -143,7 +143,7 @@ Test(commit_coalescer, others_notes_are_not_concerned)
 }
 
 /* A client of that follower waits for its answer. */
-Test(commit_coalescer, who_proposed_hears_at_once)
+Test(commit_coalescer, proposing_follower_is_updated_immediately)
 {
     commit_coalescer_expedite(&coalescer, 2, 11);
     cr_assert_eq(expect_sent(app(2, 10, 10)), 0, "part of what it proposed may be in it");
@@ -152,7 +152,7 @@ Test(commit_coalescer, who_proposed_hears_at_once)
     expect_held(app(2, 12, 12));
 }
 
-Test(commit_coalescer, wish_frees_what_is_held_by_the_next_note)
+Test(commit_coalescer, expedited_update_replaces_the_held_update)
 {
     struct raft_message out;
 

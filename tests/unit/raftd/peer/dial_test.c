@@ -15,7 +15,7 @@ static struct peer_target parse(const char *url)
     return target;
 }
 
-Test(peer_dial, addresses_and_names_are_understood)
+Test(peer_dial, addresses_and_host_names_are_parsed)
 {
     struct peer_target target = parse("http://127.0.0.1:9021");
     char text[PEER_ADDRESS_TEXT_BYTES];
@@ -92,7 +92,7 @@ static void on_done(struct peer_dial *dial, int status)
     attempt->status = status;
 }
 
-static int dial(struct attempt *attempt, const char *url, bool give_up)
+static int dial(struct attempt *attempt, const char *url, bool cancel)
 {
     struct peer_target target = parse(url);
     uv_loop_t loop;
@@ -103,8 +103,8 @@ static int dial(struct attempt *attempt, const char *url, bool give_up)
     cr_assert_eq(uv_loop_init(&loop), 0);
     cr_assert_eq(uv_tcp_init(&loop, &tcp), 0);
     rc = peer_dial_start(&attempt->dial, &loop, &target);
-    if (give_up) {
-        peer_dial_give_up(&attempt->dial);
+    if (cancel) {
+        peer_dial_cancel(&attempt->dial);
     }
     while (rc == MS_OK && attempt->done_calls == 0) {
         (void)uv_run(&loop, UV_RUN_ONCE);

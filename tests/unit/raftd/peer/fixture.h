@@ -42,7 +42,7 @@ struct fixture_node {
     /* what it was told */
     unsigned connected[FIXTURE_IDS];
     unsigned disconnected[FIXTURE_IDS];
-    unsigned absent[FIXTURE_IDS];
+    unsigned node_down[FIXTURE_IDS];
     unsigned validated[FIXTURE_IDS];
     unsigned validated_new[FIXTURE_IDS]; /* of them for the first time on a connection */
     struct peers_hello theirs[FIXTURE_IDS];
@@ -125,12 +125,12 @@ static inline void fixture_disconnected(void *ctx, node_id peer)
     node->disconnected[peer]++;
 }
 
-static inline void fixture_absent(void *ctx, node_id peer)
+static inline void fixture_node_down(void *ctx, node_id peer)
 {
     struct fixture_node *node = ctx;
 
     cr_assert_not(peers_is_connected(node->peers, peer));
-    node->absent[peer]++;
+    node->node_down[peer]++;
 }
 
 /* Keeps the message, by reference to its entries. */
@@ -250,7 +250,7 @@ static inline struct peers_member network_member(struct network *network, node_i
 }
 
 /* Tells a node of the nodes 1 .. count, itself included. */
-static inline void network_introduce(struct network *network, node_id id, size_t count)
+static inline void network_set_members(struct network *network, node_id id, size_t count)
 {
     struct peers_member members[FIXTURE_NODES];
     struct ms_err err = {0};
@@ -293,7 +293,7 @@ static inline struct network *network_create_idle(bool has_key)
             .rejected = fixture_rejected,
             .connected = fixture_connected,
             .disconnected = fixture_disconnected,
-            .absent = fixture_absent,
+            .node_down = fixture_node_down,
             .message = fixture_message,
             .control_message = fixture_control,
             .ctx = node,
@@ -320,7 +320,7 @@ static inline struct network *network_create(bool has_key, size_t count)
         network_start(network, id);
     }
     for (node_id id = 1; id <= count; id++) {
-        network_introduce(network, id, count);
+        network_set_members(network, id, count);
     }
     for (node_id a = 1; a <= count; a++) {
         for (node_id b = 1; b < a; b++) {
@@ -330,7 +330,7 @@ static inline struct network *network_create(bool has_key, size_t count)
     return network;
 }
 
-static inline void network_forget_messages(struct fixture_node *node)
+static inline void network_clear_messages(struct fixture_node *node)
 {
     for (size_t i = 0; i < node->message_count; i++) {
         raft_message_release(&heap, &node->messages[i]);
@@ -346,7 +346,7 @@ static inline void network_destroy(struct network *network)
         if (node->peers != NULL) {
             network_stop(network, id);
         }
-        network_forget_messages(node);
+        network_clear_messages(node);
     }
     uv_close((uv_handle_t *)&network->timer, NULL);
     (void)uv_run(&network->loop, UV_RUN_DEFAULT);
@@ -357,7 +357,7 @@ static inline void network_destroy(struct network *network)
 /* ---- what is sent ---- */
 
 /* A heartbeat that says its number. */
-static inline int network_send_beat(struct network *network, node_id from, node_id to,
+static inline int network_send_heartbeat(struct network *network, node_id from, node_id to,
                                     uint64_t number)
 {
     struct raft_message message = {

@@ -84,14 +84,14 @@ Test(peer_frame, frames_come_out_of_chunks_of_any_size)
             uint8_t chunk[70000];
             size_t direct_bytes = 0;
             uint8_t *direct = peer_frame_read_buffer(&reader, &direct_bytes);
-            size_t most = test_random_below(&random, sizeof(chunk)) + 1;
+            size_t max_bytes = test_random_below(&random, sizeof(chunk)) + 1;
 
             if (direct != NULL) { /* without a copy in between */
-                size_t got = peer_queue_take(&queue, direct, most < direct_bytes ? most : direct_bytes);
+                size_t got = peer_queue_take(&queue, direct, max_bytes < direct_bytes ? max_bytes : direct_bytes);
 
                 cr_assert_eq(peer_frame_filled(&reader, got), MS_OK);
             } else {
-                size_t got = peer_queue_take(&queue, chunk, most);
+                size_t got = peer_queue_take(&queue, chunk, max_bytes);
 
                 cr_assert_eq(peer_frame_feed(&reader, chunk, got), MS_OK);
             }
@@ -147,7 +147,7 @@ Test(peer_frame, malformed_header_is_rejected)
     }
 }
 
-Test(peer_frame, a_handler_ends_the_feeding)
+Test(peer_frame, handler_error_stops_parsing)
 {
     static const uint8_t stream[16] = {[4] = PEER_FRAME_PING, [12] = PEER_FRAME_PING};
     struct peer_frame_reader reader;

@@ -47,7 +47,7 @@ static void raw_client_send_preamble(int fd)
 {
     struct peer_preamble preamble;
 
-    peer_handshake_open(false, &preamble);
+    peer_handshake_codec_make_preamble(false, &preamble);
     raw_client_send(fd, preamble.bytes, sizeof(preamble.bytes));
 }
 
@@ -68,7 +68,7 @@ static void raw_client_pose_as(int fd, node_id id, enum peer_channel channel)
     uint8_t bytes[PEER_HANDSHAKE_HELLO_BYTES];
 
     raw_client_send_preamble(fd);
-    peer_handshake_put_hello(&hello, channel, bytes);
+    peer_handshake_codec_put_hello(&hello, channel, bytes);
     raw_client_send_header(fd, PEER_FRAME_HELLO, sizeof(bytes));
     raw_client_send(fd, bytes, sizeof(bytes));
 }
@@ -88,21 +88,21 @@ static void check_unharmed(struct network *network)
 
     cr_assert_eq(network_node(network, 1)->disconnected[2], 0);
     cr_assert_eq(network_node(network, 2)->disconnected[1], 0);
-    cr_assert_eq(network_send_beat(network, 2, 1, 1), MS_OK);
+    cr_assert_eq(network_send_heartbeat(network, 2, 1, 1), MS_OK);
     peers_flush(network_node(network, 2)->peers);
     network_until(network, network_node(network, 1)->message_count == before + 1);
 }
 
 /* ---- garbage ---- */
 
-static void check_garbage(bool has_key, const void *data, size_t len_bytes)
+static void check_protocol_error(bool has_key, const void *data, size_t len_bytes)
 {
     struct network *network = network_create(has_key, 2);
     int fd = raw_client_connect(network_node(network, 1)->port);
 
     raw_client_send(fd, data, len_bytes);
     network_until(network, raw_client_is_closed(fd));
-    cr_assert_eq(stats_of(network, 1).garbage, 1);
+    cr_assert_eq(stats_of(network, 1).protocol_errors, 1);
     check_unharmed(network);
     (void)close(fd);
     network_destroy(network);
@@ -110,17 +110,17 @@ static void check_garbage(bool has_key, const void *data, size_t len_bytes)
 
 static const char http[] = "GET / HTTP/1.1\r\nHost: somebody\r\nAccept: everything\r\n\r\n";
 
-Test(peers_untrusted, another_protocol_is_cut)
+Test(peers_untrusted, foreign_protocol_is_disconnected)
 {
-    check_garbage(false, http, sizeof(http));
+    check_protocol_error(false, http, sizeof(http));
 }
 
-Test(peers_untrusted, another_protocol_is_cut_with_a_key)
+Test(peers_untrusted, foreign_protocol_is_disconnected_with_a_key)
 {
-    check_garbage(true, http, sizeof(http));
+    check_protocol_error(true, http, sizeof(http));
 }
 
-Test(peers_untrusted, random_bytes_are_cut)
+Test(peers_untrusted, random_bytes_close_the_connection)
 {
     uint64_t random = test_seed("peers_strangers");
     struct network *network = network_create(true, 2);
@@ -136,19 +136,19 @@ Test(peers_untrusted, random_bytes_are_cut)
         if (round % 2 == 0) {
             struct peer_preamble preamble;
 
-            peer_handshake_open(true, &preamble);
+            peer_handshake_codec_make_preamble(true, &preamble);
             memcpy(bytes, preamble.bytes, sizeof(preamble.bytes));
         }
         raw_client_send(fd, bytes, sizeof(bytes));
         network_until(network, raw_client_is_closed(fd));
         (void)close(fd);
     }
-    cr_assert_eq(stats_of(network, 1).garbage + stats_of(network, 1).connections_rejected, 50);
+    cr_assert_eq(stats_of(network, 1).protocol_errors + stats_of(network, 1).connections_rejected, 50);
     check_unharmed(network);
     network_destroy(network);
 }
 
-Test(peers_untrusted, a_frame_out_of_turn_is_cut)
+Test(peers_untrusted, unexpected_frame_closes_the_connection)
 {
     static const uint8_t types[] = {
         0, PEER_FRAME_WELCOME, PEER_FRAME_PING, PEER_FRAME_MESSAGE, PEER_FRAME_OFFER, 14, 255};
@@ -160,7 +160,7 @@ Test(peers_untrusted, a_frame_out_of_turn_is_cut)
         raw_client_send_preamble(fd);
         raw_client_send_header(fd, types[i], 0);
         network_until(network, raw_client_is_closed(fd));
-        cr_assert_eq(stats_of(network, 1).garbage, 1);
+        cr_assert_eq(stats_of(network, 1).protocol_errors, 1);
         check_unharmed(network);
         (void)close(fd);
         network_destroy(network);
@@ -180,32 +180,32 @@ static void check_oversized(enum peer_channel channel, uint8_t type, uint32_t le
     raw_client_send_header(fd, type, len_bytes);
     network_until(network, raw_client_is_closed(fd));
     cr_assert_eq(one->validated[2], 1);
-    cr_assert_eq(stats_of(network, 1).garbage, 1);
+    cr_assert_eq(stats_of(network, 1).protocol_errors, 1);
     (void)close(fd);
     network_destroy(network);
 }
 
-Test(peers_untrusted, an_oversized_message_is_cut)
+Test(peers_untrusted, oversized_message_closes_the_connection)
 {
     check_oversized(PEER_CHANNEL_MESSAGES, PEER_FRAME_MESSAGE, PEERS_MESSAGE_BYTES_MAX + 1);
 }
 
-Test(peers_untrusted, an_oversized_note_is_cut)
+Test(peers_untrusted, oversized_control_message_closes_the_connection)
 {
     check_oversized(PEER_CHANNEL_MESSAGES, PEER_FRAME_CONTROL, 4 + PEERS_CONTROL_BYTES_MAX + 1);
 }
 
-Test(peers_untrusted, an_oversized_offer_is_cut)
+Test(peers_untrusted, oversized_offer_closes_the_connection)
 {
     check_oversized(PEER_CHANNEL_SNAPSHOT, PEER_FRAME_OFFER, 1000000);
 }
 
-Test(peers_untrusted, data_without_an_offer_is_cut)
+Test(peers_untrusted, data_without_an_offer_closes_the_connection)
 {
     check_oversized(PEER_CHANNEL_SNAPSHOT, PEER_FRAME_DATA, 9);
 }
 
-Test(peers_untrusted, a_message_in_anothers_name_is_cut)
+Test(peers_untrusted, forged_sender_closes_the_connection)
 {
     struct network *network = network_create_idle(false);
     struct fixture_node *one = network_node(network, 1);
@@ -224,7 +224,7 @@ Test(peers_untrusted, a_message_in_anothers_name_is_cut)
     raw_client_send(fd, message, sizeof(message));
     network_until(network, raw_client_is_closed(fd));
     cr_assert_eq(one->message_count, 1);
-    cr_assert_eq(stats_of(network, 1).garbage, 1);
+    cr_assert_eq(stats_of(network, 1).protocol_errors, 1);
     (void)close(fd);
     network_destroy(network);
 }
@@ -263,7 +263,7 @@ Test(peers_untrusted, handshake_times_out)
     network_destroy(network);
 }
 
-Test(peers_untrusted, who_stops_talking_is_cut)
+Test(peers_untrusted, idle_connection_times_out)
 {
     struct network *network = network_create_idle(false);
     struct fixture_node *one = network_node(network, 1);
@@ -278,7 +278,7 @@ Test(peers_untrusted, who_stops_talking_is_cut)
     network_destroy(network);
 }
 
-Test(peers_untrusted, who_asks_without_listening_is_cut)
+Test(peers_untrusted, peer_that_pings_without_reading_is_disconnected)
 {
     struct network *network = network_create_idle(false);
     struct fixture_node *one = network_node(network, 1);
@@ -294,7 +294,7 @@ Test(peers_untrusted, who_asks_without_listening_is_cut)
     for (size_t i = 0; i < sizeof(pings); i += PEER_FRAME_HEADER_BYTES) {
         pings[i + 4] = PEER_FRAME_PING;
     }
-    while (stats_of(network, 1).garbage == 0) {
+    while (stats_of(network, 1).protocol_errors == 0) {
         (void)send(fd, pings, sizeof(pings), MSG_NOSIGNAL); /* whole pings or nothing, mostly */
         (void)uv_run(&network->loop, UV_RUN_NOWAIT);
         cr_assert_lt(++rounds, 100000);
@@ -318,8 +318,8 @@ Test(peers_untrusted, connection_flood_does_not_lock_out_members)
         (void)uv_run(&network->loop, UV_RUN_NOWAIT);
     }
     cr_assert_geq(stats_of(network, 1).connections_rejected, CROWD / 2, "only so many may wait");
-    network_introduce(network, 1, 2);
-    network_introduce(network, 2, 2);
+    network_set_members(network, 1, 2);
+    network_set_members(network, 2, 2);
     network_until(network, network_linked(network, 1, 2));
     for (size_t i = 0; i < CROWD; i++) {
         (void)close(fds[i]);
@@ -361,8 +361,8 @@ struct wiretap {
     int fds[2];
     uint16_t port;
     uint16_t target_port;
-    uint8_t heard[WIRE_BYTES_MAX]; /* from the dialling side */
-    size_t heard_bytes;
+    uint8_t recorded[WIRE_BYTES_MAX]; /* from the dialling side */
+    size_t recorded_bytes;
     uint64_t pause_ms; /* between two pieces from the dialling side; 0: none */
     uv_timer_t pause;
     size_t flip_at; /* this byte arrives changed; SIZE_MAX: none */
@@ -410,19 +410,19 @@ static void wiretap_on_bytes(uv_poll_t *handle, int status, int events)
         (void)uv_poll_stop(handle);
         (void)uv_timer_start(&tap->pause, wiretap_on_pause, tap->pause_ms, 0);
     } else if (side == 0) {
-        cr_assert_leq(tap->heard_bytes + (size_t)got, (size_t)WIRE_BYTES_MAX);
-        memcpy(tap->heard + tap->heard_bytes, bytes, (size_t)got);
-        if (tap->flip_at >= tap->heard_bytes && tap->flip_at < tap->heard_bytes + (size_t)got) {
-            bytes[tap->flip_at - tap->heard_bytes] ^= 1;
+        cr_assert_leq(tap->recorded_bytes + (size_t)got, (size_t)WIRE_BYTES_MAX);
+        memcpy(tap->recorded + tap->recorded_bytes, bytes, (size_t)got);
+        if (tap->flip_at >= tap->recorded_bytes && tap->flip_at < tap->recorded_bytes + (size_t)got) {
+            bytes[tap->flip_at - tap->recorded_bytes] ^= 1;
         }
-        tap->heard_bytes += (size_t)got;
+        tap->recorded_bytes += (size_t)got;
     }
     if (send(tap->fds[1 - side], bytes, (size_t)got, MSG_NOSIGNAL) != got) {
         wiretap_disconnect(tap);
     }
 }
 
-static void wiretap_on_call(uv_poll_t *handle, int status, int events)
+static void wiretap_on_accept(uv_poll_t *handle, int status, int events)
 {
     struct wiretap *tap = handle->data;
     int fd = accept4(tap->listen_fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
@@ -436,7 +436,7 @@ static void wiretap_on_call(uv_poll_t *handle, int status, int events)
         return;
     }
     tap->open = true;
-    tap->heard_bytes = 0;
+    tap->recorded_bytes = 0;
     tap->fds[0] = fd;
     tap->fds[1] = raw_client_connect(tap->target_port);
     for (size_t i = 0; i < 2; i++) {
@@ -455,7 +455,7 @@ static struct network *wiretap_create(struct wiretap *tap)
     tap->listen_fd = fixture_listen(&tap->port);
     cr_assert_eq(uv_poll_init(&network->loop, &tap->listener, tap->listen_fd), 0);
     tap->listener.data = tap;
-    cr_assert_eq(uv_poll_start(&tap->listener, UV_READABLE, wiretap_on_call), 0);
+    cr_assert_eq(uv_poll_start(&tap->listener, UV_READABLE, wiretap_on_accept), 0);
     cr_assert_eq(uv_timer_init(&network->loop, &tap->pause), 0);
     tap->pause.data = tap;
     network_start(network, 1);
@@ -482,7 +482,7 @@ static void wiretap_destroy(struct wiretap *tap, struct network *network)
     network_destroy(network);
 }
 
-Test(peers_untrusted, a_recorded_connection_cannot_be_played_again)
+Test(peers_untrusted, recorded_connection_cannot_be_replayed)
 {
     struct wiretap tap;
     struct network *network = wiretap_create(&tap);
@@ -492,12 +492,12 @@ Test(peers_untrusted, a_recorded_connection_cannot_be_played_again)
 
     wiretap_begin(&tap, network);
     network_until(network, peers_is_connected(one->peers, 2));
-    cr_assert_eq(network_send_beat(network, 1, 2, 1), MS_OK);
+    cr_assert_eq(network_send_heartbeat(network, 1, 2, 1), MS_OK);
     peers_flush(one->peers);
     network_until(network, two->message_count == 1);
 
     fd = raw_client_connect(two->port);
-    raw_client_send(fd, tap.heard, tap.heard_bytes);
+    raw_client_send(fd, tap.recorded, tap.recorded_bytes);
     network_until(network, raw_client_is_closed(fd));
     cr_assert_eq(stats_of(network, 2).connections_rejected, 1);
     cr_assert_eq(two->validated[1], 1);
@@ -522,19 +522,19 @@ Test(peers_untrusted, a_changed_byte_ends_the_connection)
 
         tap.flip_at = first ? SIZE_MAX : at;
         wiretap_begin(&tap, network);
-        network_until(network, one->connected[2] == 1 || (tap.heard_bytes > 0 && !tap.open));
+        network_until(network, one->connected[2] == 1 || (tap.recorded_bytes > 0 && !tap.open));
         if (one->connected[2] == 1) {
-            (void)network_send_beat(network, 1, 2, 1);
+            (void)network_send_heartbeat(network, 1, 2, 1);
             peers_flush(one->peers);
             network_until(network, two->message_count == 1 || !tap.open);
         }
         if (first) {
             cr_assert_eq(two->message_count, 1, "unchanged, it must arrive");
-            length = tap.heard_bytes;
+            length = tap.recorded_bytes;
             at = 0;
         } else {
             cr_assert_eq(two->message_count, 0, "byte %zu was changed", at);
-            cr_assert_eq(stats_of(network, 2).connections_rejected + stats_of(network, 2).garbage, 1);
+            cr_assert_eq(stats_of(network, 2).connections_rejected + stats_of(network, 2).protocol_errors, 1);
             flips++;
         }
         wiretap_destroy(&tap, network);
@@ -553,13 +553,13 @@ Test(peers_untrusted, nothing_readable_is_on_the_wire)
     cr_assert_eq(network_send_entry(network, 1, 2, 5000, 'x'), MS_OK);
     peers_flush(one->peers);
     network_until(network, network_node(network, 2)->message_count == 1);
-    cr_assert_gt(tap.heard_bytes, 5000);
-    cr_assert_null(memmem(tap.heard, tap.heard_bytes, "xxxxxxxx", 8));
+    cr_assert_gt(tap.recorded_bytes, 5000);
+    cr_assert_null(memmem(tap.recorded, tap.recorded_bytes, "xxxxxxxx", 8));
     wiretap_destroy(&tap, network);
 }
 
 /* The tap stops passing anything on, and keeps the connections open. */
-Test(peers_untrusted, a_connection_through_which_nothing_comes_is_given_up)
+Test(peers_untrusted, stalled_connection_times_out)
 {
     struct wiretap tap;
     struct network *network = wiretap_create(&tap);
@@ -576,7 +576,7 @@ Test(peers_untrusted, a_connection_through_which_nothing_comes_is_given_up)
 }
 
 /* For seconds nothing comes back, because the answer stands behind all that is under way. */
-Test(peers_untrusted, a_slow_connection_is_not_given_up)
+Test(peers_untrusted, slow_connection_does_not_time_out)
 {
     struct wiretap tap;
     struct network *network = wiretap_create(&tap);

@@ -15,7 +15,7 @@ static void check_messages_arrive(bool has_key)
     struct peers_stats stats;
 
     for (uint64_t i = 0; i < 1000; i++) {
-        cr_assert_eq(network_send_beat(network, 1, 2, i), MS_OK);
+        cr_assert_eq(network_send_heartbeat(network, 1, 2, i), MS_OK);
     }
     peers_flush(network_node(network, 1)->peers);
     network_until(network, two->message_count == 1000);
@@ -89,7 +89,7 @@ Test(peers, a_batch_is_one_write_and_read_in_one_go)
     size_t rounds = 0;
 
     for (uint64_t i = 0; i < 100; i++) {
-        cr_assert_eq(network_send_beat(network, 1, 2, i), MS_OK);
+        cr_assert_eq(network_send_heartbeat(network, 1, 2, i), MS_OK);
     }
     peers_flush(network_node(network, 1)->peers);
     while (two->message_count == 0) {
@@ -107,7 +107,7 @@ Test(peers, three_nodes_talk_to_each_other)
     for (node_id from = 1; from <= 3; from++) {
         for (node_id to = 1; to <= 3; to++) {
             if (from != to) {
-                cr_assert_eq(network_send_beat(network, from, to, from), MS_OK);
+                cr_assert_eq(network_send_heartbeat(network, from, to, from), MS_OK);
             }
         }
         peers_flush(network_node(network, from)->peers);
@@ -144,25 +144,25 @@ Test(peers, control_messages_arrive)
     network_destroy(network);
 }
 
-Test(peers, nothing_is_sent_to_who_is_not_there)
+Test(peers, sending_to_an_unconnected_peer_fails)
 {
     struct network *network = network_create_idle(false);
     struct ms_err err = {0};
     struct peers_member member;
 
     network_start(network, 1);
-    cr_assert_eq(network_send_beat(network, 1, 2, 1), MS_EPEER, "no member");
+    cr_assert_eq(network_send_heartbeat(network, 1, 2, 1), MS_EPEER, "no member");
     network_node(network, 2)->port = 1; /* nobody listens there */
     member = network_member(network, 2);
     cr_assert_eq(peers_set_members(network_node(network, 1)->peers, &member, 1, &err), MS_OK);
     network_run_ms(network, 50);
-    cr_assert_eq(network_send_beat(network, 1, 2, 1), MS_EPEER, "not connected");
+    cr_assert_eq(network_send_heartbeat(network, 1, 2, 1), MS_EPEER, "not connected");
     cr_assert_not(peers_is_connected(network_node(network, 1)->peers, 2));
     network_destroy(network);
 }
 
 /* Only where it was found does a refused connection say that it is gone. */
-Test(peers, member_that_is_elsewhere_is_found)
+Test(peers, member_is_reached_at_its_fallback_url)
 {
     struct network *network = network_create_idle(false);
     struct fixture_node *one = network_node(network, 1);
@@ -172,17 +172,17 @@ Test(peers, member_that_is_elsewhere_is_found)
     network_start(network, 1);
     network_start(network, 2);
     member = network_member(network, 2);
-    memcpy(member.other_url, member.url, sizeof(member.url));
+    memcpy(member.fallback_url, member.url, sizeof(member.url));
     (void)snprintf(member.url, sizeof(member.url), "http://127.0.0.1:1");
     cr_assert_eq(peers_set_members(one->peers, &member, 1, &err), MS_OK);
     network_until(network, peers_is_connected(one->peers, 2));
-    cr_assert_eq(one->absent[2], 1);
+    cr_assert_eq(one->node_down[2], 1);
 
-    memcpy(member.url, member.other_url, sizeof(member.url)); /* now everybody knows it */
-    (void)snprintf(member.other_url, sizeof(member.other_url), "http://127.0.0.1:1");
+    memcpy(member.url, member.fallback_url, sizeof(member.url)); /* now everybody knows it */
+    (void)snprintf(member.fallback_url, sizeof(member.fallback_url), "http://127.0.0.1:1");
     cr_assert_eq(peers_set_members(one->peers, &member, 1, &err), MS_OK);
     network_until(network, one->connected[2] == 2);
-    cr_assert_eq(one->absent[2], 1);
+    cr_assert_eq(one->node_down[2], 1);
     network_destroy(network);
 }
 
@@ -199,7 +199,7 @@ Test(peers, full_queue_rejects_messages_without_blocking_other_peers)
     for (node_id id = 1; id <= 3; id++) {
         network_start(network, id);
     }
-    network_introduce(network, 1, 3);
+    network_set_members(network, 1, 3);
     network_until(network, peers_is_connected(one->peers, 2) && peers_is_connected(one->peers, 3));
     /* Node 2 gets no turn while the loop does not run. */
     while (rc == MS_OK) {
@@ -211,15 +211,15 @@ Test(peers, full_queue_rejects_messages_without_blocking_other_peers)
     cr_assert_eq(sent, PEERS_QUEUE_BYTES_MAX / (1024 * 1024));
     peers_stats(one->peers, &stats);
     cr_assert_eq(stats.messages_rejected, 1);
-    cr_assert_eq(network_send_beat(network, 1, 3, 5), MS_OK);
+    cr_assert_eq(network_send_heartbeat(network, 1, 3, 5), MS_OK);
     peers_flush(one->peers);
     network_until(network, network_node(network, 3)->message_count == 1);
     network_until(network, network_node(network, 2)->message_count == sent);
-    cr_assert_eq(network_send_beat(network, 1, 2, 5), MS_OK, "there is room again");
+    cr_assert_eq(network_send_heartbeat(network, 1, 2, 5), MS_OK, "there is room again");
     network_destroy(network);
 }
 
-Test(peers, who_takes_nothing_in_counts_as_dead)
+Test(peers, unresponsive_peer_is_neither_connected_nor_reported_down)
 {
     struct network *network = network_create_idle(false);
     struct fixture_node *one = network_node(network, 1);
@@ -235,7 +235,7 @@ Test(peers, who_takes_nothing_in_counts_as_dead)
     cr_assert_eq(peers_set_members(one->peers, &member, 1, &err), MS_OK, "%s", err.text);
     network_run_ms(network, 1500); /* and once more, after giving up */
     cr_assert_eq(one->connected[2], 0);
-    cr_assert_eq(one->absent[2], 0, "it may be busy");
+    cr_assert_eq(one->node_down[2], 0, "it may be busy");
     network_destroy(network);
     (void)close(fd);
 }
@@ -255,27 +255,27 @@ Test(peers, local_pause_does_not_time_out_peers)
 
 /* ---- coming and going ---- */
 
-Test(peers, a_node_that_comes_back_is_found_again)
+Test(peers, restarted_node_is_reconnected)
 {
     struct network *network = network_create(true, 2);
     struct fixture_node *one = network_node(network, 1);
 
     network_stop(network, 2);
-    cr_assert_eq(one->absent[2], 0);
+    cr_assert_eq(one->node_down[2], 0);
     network_until(network, one->disconnected[2] == 1);
-    cr_assert_eq(network_send_beat(network, 1, 2, 1), MS_EPEER);
-    network_until(network, one->absent[2] > 0);
+    cr_assert_eq(network_send_heartbeat(network, 1, 2, 1), MS_EPEER);
+    network_until(network, one->node_down[2] > 0);
     network_start(network, 2);
-    network_introduce(network, 2, 2);
+    network_set_members(network, 2, 2);
     network_until(network, one->connected[2] == 2 && network_linked(network, 1, 2));
-    cr_assert_eq(network_send_beat(network, 1, 2, 9), MS_OK);
+    cr_assert_eq(network_send_heartbeat(network, 1, 2, 9), MS_OK);
     peers_flush(one->peers);
     network_until(network, network_node(network, 2)->message_count == 1);
     network_destroy(network);
 }
 
 /* A member that is down for long is not dialled without end. */
-Test(peers, a_member_that_is_down_is_dialled_ever_less)
+Test(peers, redial_uses_exponential_backoff)
 {
     struct network *network = network_create(false, 1);
     const struct fixture_node *node = network_node(network, 1);
@@ -285,17 +285,17 @@ Test(peers, a_member_that_is_down_is_dialled_ever_less)
     uint64_t many_ms;
 
     (void)close(fd); /* the port is known, and nobody listens there */
-    network_introduce(network, 1, 2);
-    network_until(network, node->absent[2] >= 3);
+    network_set_members(network, 1, 2);
+    network_until(network, node->node_down[2] >= 3);
     few_ms = uv_hrtime() / 1000000 - start_ms;
-    network_until(network, node->absent[2] >= 16);
+    network_until(network, node->node_down[2] >= 16);
     many_ms = uv_hrtime() / 1000000 - start_ms;
     cr_assert_geq(many_ms, 1200, "pauses of 100 to 200 ms from the fifth on");
     cr_assert_lt(few_ms, many_ms - few_ms, "the first attempts follow each other soon");
     network_destroy(network);
 }
 
-Test(peers, what_was_queued_for_a_lost_connection_is_gone)
+Test(peers, queued_messages_are_dropped_with_their_connection)
 {
     struct network *network = network_create(false, 2);
     struct fixture_node *one = network_node(network, 1);
@@ -304,14 +304,14 @@ Test(peers, what_was_queued_for_a_lost_connection_is_gone)
     network_stop(network, 2); /* nothing was flushed */
     network_until(network, one->disconnected[2] == 1);
     network_start(network, 2);
-    network_introduce(network, 2, 2);
+    network_set_members(network, 2, 2);
     network_until(network, network_linked(network, 1, 2));
     network_run_ms(network, 50);
     cr_assert_eq(network_node(network, 2)->message_count, 0);
     network_destroy(network);
 }
 
-Test(peers, a_member_that_moves_is_dialled_at_its_new_address)
+Test(peers, a_member_that_moves_is_dialed_at_its_new_address)
 {
     struct network *network = network_create(false, 2);
     struct fixture_node *one = network_node(network, 1);
@@ -324,12 +324,12 @@ Test(peers, a_member_that_moves_is_dialled_at_its_new_address)
     cr_assert_neq(two->port, old_port);
     network_run_ms(network, 50);
     cr_assert_not(peers_is_connected(one->peers, 2));
-    network_introduce(network, 1, 2);
+    network_set_members(network, 1, 2);
     network_until(network, peers_is_connected(one->peers, 2));
     network_destroy(network);
 }
 
-Test(peers, a_removed_member_gets_what_was_queued_for_it)
+Test(peers, removed_member_receives_its_queued_messages)
 {
     struct network *network = network_create(false, 2);
     struct fixture_node *one = network_node(network, 1);
@@ -338,9 +338,9 @@ Test(peers, a_removed_member_gets_what_was_queued_for_it)
     for (uint64_t i = 0; i < 20; i++) {
         cr_assert_eq(network_send_entry(network, 1, 2, 1024 * 1024, 1), MS_OK);
     }
-    cr_assert_eq(network_send_beat(network, 1, 2, 77), MS_OK);
-    network_introduce(network, 1, 1);
-    cr_assert_eq(network_send_beat(network, 1, 2, 78), MS_EPEER);
+    cr_assert_eq(network_send_heartbeat(network, 1, 2, 77), MS_OK);
+    network_set_members(network, 1, 1);
+    cr_assert_eq(network_send_heartbeat(network, 1, 2, 78), MS_EPEER);
     network_until(network, two->message_count == 21);
     cr_assert_eq(two->messages[20].commit, 77);
     network_until(network, one->disconnected[2] == 1);
@@ -348,7 +348,7 @@ Test(peers, a_removed_member_gets_what_was_queued_for_it)
     network_destroy(network);
 }
 
-Test(peers, closing_in_the_middle_of_everything_leaves_nothing_behind)
+Test(peers, closing_at_any_time_leaks_nothing)
 {
     uint64_t random = test_seed("peers");
 
@@ -357,8 +357,8 @@ Test(peers, closing_in_the_middle_of_everything_leaves_nothing_behind)
 
         network_start(network, 1);
         network_start(network, 2);
-        network_introduce(network, 1, 2);
-        network_introduce(network, 2, 2);
+        network_set_members(network, 1, 2);
+        network_set_members(network, 2, 2);
         for (uint64_t i = test_random_below(&random, 20); i > 0; i--) {
             (void)uv_run(&network->loop, UV_RUN_NOWAIT);
             (void)network_send_entry(network, 1, 2, test_random_below(&random, 1000000), 1);
@@ -380,7 +380,7 @@ Test(peers, rejected_node_receives_the_reason)
     network_start(network, 2);
     two->admission[1] = PEERS_REJECTED_REMOVED;
     one->conf_index = 12;
-    network_introduce(network, 1, 2);
+    network_set_members(network, 1, 2);
     network_until(network, one->rejections == 1);
     cr_assert_eq(one->rejection, PEERS_REJECTED_REMOVED);
     cr_assert_eq(one->rejected_by.from, 2);
@@ -395,7 +395,7 @@ Test(peers, rejected_node_receives_the_reason)
     network_destroy(network);
 }
 
-Test(peers, the_dialling_side_judges_too)
+Test(peers, dialing_side_also_validates_the_peer)
 {
     struct network *network = network_create_idle(true);
     struct fixture_node *one = network_node(network, 1);
@@ -404,7 +404,7 @@ Test(peers, the_dialling_side_judges_too)
     network_start(network, 1);
     network_start(network, 2);
     one->admission[2] = PEERS_REJECTED_DATA;
-    network_introduce(network, 1, 2);
+    network_set_members(network, 1, 2);
     network_until(network, two->rejections == 1);
     cr_assert_eq(two->rejection, PEERS_REJECTED_DATA);
     cr_assert_eq(two->rejected_by.from, 1);
@@ -421,7 +421,7 @@ Test(peers, another_cluster_is_rejected)
     network_start(network, 1);
     network_start(network, 2);
     one->cluster_id = 8;
-    network_introduce(network, 1, 2);
+    network_set_members(network, 1, 2);
     network_until(network, one->rejections == 1);
     cr_assert_eq(one->rejection, PEERS_REJECTED_CLUSTER);
     network_destroy(network);
@@ -467,7 +467,7 @@ Test(peers, copy_of_a_live_member_is_rejected)
     struct network *network = create_with_copy();
     struct fixture_node *copy = network_node(network, 3);
 
-    network_introduce(network, 3, 1);
+    network_set_members(network, 3, 1);
     network_until(network, copy->rejections > 0);
     cr_assert_eq(copy->rejection, PEERS_REJECTED_DUPLICATE);
     cr_assert_not_null(strstr(copy->rejection_text, "member 2 is here already, at 127.0.0.1:"), "%s",
@@ -496,13 +496,13 @@ Test(peers, dialed_copy_of_a_live_member_is_rejected)
     network_destroy(network);
 }
 
-Test(peers, a_process_that_takes_anothers_place_is_admitted)
+Test(peers, replacement_process_is_admitted)
 {
     struct network *network = create_with_copy();
     struct fixture_node *copy = network_node(network, 3);
 
     network_stop(network, 2);
-    network_introduce(network, 3, 1);
+    network_set_members(network, 3, 1);
     network_until(network, copy->connected[1] == 1);
     network_destroy(network);
 }
@@ -524,7 +524,7 @@ Test(peers, a_node_does_not_talk_to_itself)
     network_destroy(network);
 }
 
-Test(peers, judging_again_ends_what_is_no_longer_admitted)
+Test(peers, revalidation_closes_connections_that_are_now_rejected)
 {
     struct network *network = network_create(true, 2);
     struct fixture_node *one = network_node(network, 1);
@@ -584,8 +584,8 @@ Test(peers, another_key_keeps_nodes_apart)
     two->options.key[0] ^= 1;
     network_start(network, 1);
     network_start(network, 2);
-    network_introduce(network, 1, 2);
-    network_introduce(network, 2, 2);
+    network_set_members(network, 1, 2);
+    network_set_members(network, 2, 2);
     network_until(network, has_rejected_connections(one) && has_rejected_connections(two));
     cr_assert_eq(one->connected[2] + two->connected[1], 0);
     cr_assert_eq(one->validated[2] + two->validated[1], 0, "nothing is said before the key is shown");
@@ -601,8 +601,8 @@ Test(peers, a_key_on_one_side_only_keeps_nodes_apart)
     two->options.has_key = false;
     network_start(network, 1);
     network_start(network, 2);
-    network_introduce(network, 1, 2);
-    network_introduce(network, 2, 2);
+    network_set_members(network, 1, 2);
+    network_set_members(network, 2, 2);
     network_until(network, has_rejected_connections(one) && has_rejected_connections(two));
     cr_assert_eq(one->connected[2] + two->connected[1], 0);
     cr_assert_eq(one->validated[2] + two->validated[1], 0);
@@ -611,7 +611,7 @@ Test(peers, a_key_on_one_side_only_keeps_nodes_apart)
 
 /* ---- URLs ---- */
 
-Test(peers, an_url_that_cannot_be_used_does_not_keep_the_others_out)
+Test(peers, invalid_url_does_not_affect_other_members)
 {
     struct network *network = network_create_idle(false);
     struct peers_member members[2];

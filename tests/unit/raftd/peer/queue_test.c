@@ -115,7 +115,7 @@ static void *maybe_fail_alloc(void *ctx, size_t len_bytes)
     return *(bool *)ctx ? NULL : malloc(len_bytes);
 }
 
-static void give_back(void *ctx, void *memory)
+static void free_memory(void *ctx, void *memory)
 {
     (void)ctx;
     free(memory);
@@ -124,7 +124,7 @@ static void give_back(void *ctx, void *memory)
 Test(peer_queue, allocation_failure_leaves_the_queue_unchanged)
 {
     bool none_left = true;
-    const struct raft_alloc alloc = {.alloc = maybe_fail_alloc, .free = give_back, .ctx = &none_left};
+    const struct raft_alloc alloc = {.alloc = maybe_fail_alloc, .free = free_memory, .ctx = &none_left};
     struct raft_buffer owner = {.refs = 1};
     static const uint8_t bytes[100000];
     struct peer_queue queue;

@@ -31,7 +31,7 @@ struct end {
     unsigned failed;    /* sender: so often it did not */
     unsigned lost;      /* connections that broke during a transfer */
     int status;         /* why it was over last */
-    peers_transfer at_peers;
+    peers_transfer peers_transfer_id;
 };
 
 static struct end ends[FIXTURE_NODES + 1]; /* [id] */
@@ -179,13 +179,13 @@ static struct end *end_of(void *ctx)
 static int on_offered(void *ctx, peers_transfer transfer, const struct raft_message *message,
                       uint64_t size_bytes)
 {
-    end_of(ctx)->at_peers = transfer;
+    end_of(ctx)->peers_transfer_id = transfer;
     return snapshot_exchange_offered(end_of(ctx)->exchange, transfer, message, size_bytes);
 }
 
 static int on_frame(void *ctx, peers_transfer transfer, const struct peers_snapshot_frame *frame)
 {
-    end_of(ctx)->at_peers = transfer;
+    end_of(ctx)->peers_transfer_id = transfer;
     end_of(ctx)->status = frame->status;
     return snapshot_exchange_frame(end_of(ctx)->exchange, transfer, frame);
 }
@@ -208,7 +208,7 @@ static void start(struct network *network, node_id id)
                                                                 .report = report,
                                                                 .step = step,
                                                                 .basic_status = basic_status,
-                                                                .has_gone_on = has_gone_on,
+                                                                .has_caught_up = has_gone_on,
                                                                 .ctx = end}};
 
     end->node = network_node(network, id);
@@ -275,7 +275,7 @@ static void offer(node_id to)
 }
 
 /* The second node has the first bytes of it from an attempt before. */
-static void have(uint64_t len_bytes)
+static void preload_receiver(uint64_t len_bytes)
 {
     ends[2].bytes = calloc(1, ends[1].size_bytes);
     memcpy(ends[2].bytes, ends[1].bytes, len_bytes);
@@ -324,7 +324,7 @@ Test(peer_snapshot, resumes_at_the_receivers_offset)
 {
     struct network *network = prepare(true, 1000000);
 
-    have(999000);
+    preload_receiver(999000);
     offer(2);
     network_until(network, work() && ends[1].delivered == 1);
     check_arrived();
@@ -332,11 +332,11 @@ Test(peer_snapshot, resumes_at_the_receivers_offset)
     finish(network);
 }
 
-Test(peer_snapshot, needs_no_bytes_when_all_are_there)
+Test(peer_snapshot, sends_no_data_if_the_receiver_has_everything)
 {
     struct network *network = prepare(true, 1000);
 
-    have(1000);
+    preload_receiver(1000);
     offer(2);
     network_until(network, work() && ends[1].delivered == 1);
     check_arrived();
@@ -353,7 +353,7 @@ static bool is_sending(void)
  * The receiving raftd is killed again and again; its storaged keeps what it has. A transfer that
  * fails by itself is made again, as the core does.
  */
-Test(peer_snapshot, gets_through_in_spite_of_lost_connections)
+Test(peer_snapshot, completes_despite_lost_connections)
 {
     struct network *network = prepare(true, 20 * 1024 * 1024);
     unsigned kills = 0;
@@ -375,7 +375,7 @@ Test(peer_snapshot, gets_through_in_spite_of_lost_connections)
     finish(network);
 }
 
-Test(peer_snapshot, no_more_than_the_window_is_under_way)
+Test(peer_snapshot, data_in_flight_is_limited_to_the_window)
 {
     struct network *network = prepare(false, 4 * SNAPSHOT_WINDOW_BYTES);
 
@@ -393,7 +393,7 @@ Test(peer_snapshot, no_more_than_the_window_is_under_way)
     finish(network);
 }
 
-Test(peer_snapshot, only_members_are_offered_any)
+Test(peer_snapshot, offer_to_a_non_member_fails)
 {
     struct network *network = prepare(false, 1000);
 
@@ -452,28 +452,28 @@ static struct network *prepare_endless(void)
     return network;
 }
 
-Test(peer_snapshot, giving_up_the_sender_loses_it_for_the_receiver)
+Test(peer_snapshot, sender_abort_is_reported_to_the_receiver)
 {
     struct network *network = prepare_endless();
     const struct peers_snapshot_frame late = {.type = PEER_FRAME_END};
     struct peers *peers = ends[1].node->peers;
 
-    peers_snapshot_abort(peers, ends[1].at_peers);
+    peers_snapshot_abort(peers, ends[1].peers_transfer_id);
     network_until(network, ends[2].lost == 1);
     network_run_ms(network, 20);
     cr_assert_eq(ends[1].lost, 0, "no more events after giving up");
     cr_assert_not(snapshot_exchange_is_receiving(ends[2].exchange));
     /* An owner that has not heard of it yet does no harm. */
-    peers_snapshot_put(peers, ends[1].at_peers, &late);
-    peers_snapshot_abort(peers, ends[1].at_peers);
+    peers_snapshot_put(peers, ends[1].peers_transfer_id, &late);
+    peers_snapshot_abort(peers, ends[1].peers_transfer_id);
     finish(network);
 }
 
-Test(peer_snapshot, giving_up_the_receiver_fails_it_for_the_sender)
+Test(peer_snapshot, receiver_abort_is_reported_to_the_sender)
 {
     struct network *network = prepare_endless();
 
-    peers_snapshot_abort(ends[2].node->peers, ends[2].at_peers);
+    peers_snapshot_abort(ends[2].node->peers, ends[2].peers_transfer_id);
     network_until(network, ends[1].failed == 1);
     cr_assert_eq(ends[1].status, MS_EPEER);
     cr_assert_eq(ends[2].lost, 0);
@@ -487,7 +487,7 @@ Test(peer_snapshot, a_second_offer_replaces_the_first)
 
     stop(network, 1);
     restart(network, 1);
-    network_introduce(network, 1, 2);
+    network_set_members(network, 1, 2);
     network_until(network, work() && ends[2].lost == 1);
     ends[2].hold = false;
     offer(2);
@@ -496,18 +496,18 @@ Test(peer_snapshot, a_second_offer_replaces_the_first)
     finish(network);
 }
 
-Test(peer_snapshot, a_removed_member_gets_none)
+Test(peer_snapshot, removing_a_member_aborts_its_transfer)
 {
     struct network *network = prepare_endless();
 
-    network_introduce(network, 1, 1);
+    network_set_members(network, 1, 1);
     network_until(network, ends[1].failed == 1 && ends[2].lost == 1);
     cr_assert_eq(ends[1].status, MS_EPEER);
     finish(network);
 }
 
 /* Each frame is in order by its length and its side, but not by what was said before. */
-Test(peer_snapshot, frame_that_makes_no_sense_ends_the_transfer)
+Test(peer_snapshot, unexpected_frame_ends_the_transfer)
 {
     const struct {
         node_id from;
@@ -521,7 +521,7 @@ Test(peer_snapshot, frame_that_makes_no_sense_ends_the_transfer)
         struct network *network = prepare_endless();
         struct end *end = &ends[bad[i].from];
 
-        peers_snapshot_put(end->node->peers, end->at_peers, &bad[i].frame);
+        peers_snapshot_put(end->node->peers, end->peers_transfer_id, &bad[i].frame);
         network_until(network, ends[1].lost == 1 && ends[2].lost == 1);
         cr_assert_eq(ends[1].failed, 1);
         cr_assert_eq(ends[bad[i].from == 1 ? 2 : 1].status, MS_EPROTO);

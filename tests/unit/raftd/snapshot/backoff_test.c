@@ -30,7 +30,7 @@ Test(snapshot_backoff, delay_starts_at_zero_and_doubles)
     }
 }
 
-Test(snapshot_backoff, what_is_put_off_comes_once_when_it_is_due)
+Test(snapshot_backoff, delayed_failure_is_returned_once_when_due)
 {
     struct snapshot_backoff backoff = {0};
 
@@ -46,16 +46,16 @@ Test(snapshot_backoff, what_is_put_off_comes_once_when_it_is_due)
     cr_assert_eq(snapshot_backoff_due(&backoff, after(9000)), 0);
 }
 
-Test(snapshot_backoff, transfer_that_begins_takes_back_what_was_put_off)
+Test(snapshot_backoff, new_transfer_cancels_delayed_failure)
 {
     struct snapshot_backoff backoff = {0};
 
     (void)fail_at(&backoff, 2, 0);
     (void)fail_at(&backoff, 2, 0);
-    snapshot_backoff_begun(&backoff, 2);
+    snapshot_backoff_started(&backoff, 2);
     cr_assert_eq(snapshot_backoff_due(&backoff, after(9000)), 0);
     cr_assert_eq(fail_at(&backoff, 2, 300), 400, "the row goes on");
-    snapshot_backoff_worked(&backoff, 2);
+    snapshot_backoff_succeeded(&backoff, 2);
     cr_assert_eq(fail_at(&backoff, 2, 300), 0);
 }
 
@@ -71,7 +71,7 @@ Test(snapshot_backoff, progress_resets_backoff)
     cr_assert_eq(snapshot_backoff_failed(&backoff, 2, 9, start).pause_ms, 400);
 }
 
-Test(snapshot_backoff, same_members_failures_are_logged_now_and_then)
+Test(snapshot_backoff, logging_is_rate_limited_per_member)
 {
     struct snapshot_backoff backoff = {0};
     unsigned logged = 0;

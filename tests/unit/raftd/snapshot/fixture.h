@@ -66,7 +66,7 @@ struct world {
     size_t stepped;
     raft_index stepped_index;
     struct raft_basic_status basic;
-    bool gone_on;
+    bool caught_up;
     struct ms_instant now;
 };
 
@@ -92,28 +92,28 @@ static inline void fixture_peer_put(struct peers *peers, peers_transfer transfer
                                     const struct peers_snapshot_frame *frame)
 {
     struct world *world = (struct world *)peers;
-    struct transfer *one = &world->transfers[transfer];
+    struct transfer *record = &world->transfers[transfer];
 
-    cr_assert(!one->finished && !one->aborted);
+    cr_assert(!record->finished && !record->aborted);
     if (frame->type == PEER_FRAME_ACCEPT) {
-        cr_assert(!one->accepted);
-        one->accepted = true;
-        one->offset = frame->offset;
+        cr_assert(!record->accepted);
+        record->accepted = true;
+        record->offset = frame->offset;
     } else if (frame->type == PEER_FRAME_DATA) {
-        cr_assert_eq(frame->offset, one->written);
-        cr_assert_leq(one->written + frame->len_bytes, FILE_BYTES);
-        memcpy(one->bytes + one->written, frame->data, frame->len_bytes);
-        one->written += frame->len_bytes;
+        cr_assert_eq(frame->offset, record->written);
+        cr_assert_leq(record->written + frame->len_bytes, FILE_BYTES);
+        memcpy(record->bytes + record->written, frame->data, frame->len_bytes);
+        record->written += frame->len_bytes;
     } else if (frame->type == PEER_FRAME_CONSUMED) {
-        cr_assert_gt(frame->offset, one->consumed);
-        one->consumed = frame->offset;
+        cr_assert_gt(frame->offset, record->consumed);
+        record->consumed = frame->offset;
     } else if (frame->type == PEER_FRAME_END) {
-        cr_assert_eq(one->written, FILE_BYTES);
-        one->ended = true;
+        cr_assert_eq(record->written, FILE_BYTES);
+        record->ended = true;
     } else {
         cr_assert_eq(frame->type, PEER_FRAME_FINISH);
-        one->finished = true;
-        one->status = frame->status;
+        record->finished = true;
+        record->status = frame->status;
     }
 }
 
@@ -172,13 +172,13 @@ static inline void fixture_basic_status(void *ctx, struct raft_basic_status *out
     *out = world->basic;
 }
 
-static inline bool fixture_has_gone_on(void *ctx, node_id peer, raft_index index)
+static inline bool fixture_has_caught_up(void *ctx, node_id peer, raft_index index)
 {
     const struct world *world = ctx;
 
     (void)peer;
     (void)index;
-    return world->gone_on;
+    return world->caught_up;
 }
 
 /* ---- the world ---- */
@@ -194,7 +194,7 @@ static inline void world_init_limited(struct world *world, uint64_t bytes_per_se
                   .report = fixture_report,
                   .step = fixture_step,
                   .basic_status = fixture_basic_status,
-                  .has_gone_on = fixture_has_gone_on,
+                  .has_caught_up = fixture_has_caught_up,
                   .ctx = world}};
 
     memset(world, 0, sizeof(*world));

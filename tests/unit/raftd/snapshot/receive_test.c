@@ -48,7 +48,7 @@ static int progress(uint64_t number, uint64_t offset, bool complete)
     return world_from_storaged(&world, MS_IPC_SNAP_PROGRESS, &body, sizeof(body), NULL, 0);
 }
 
-static int bring(peers_transfer transfer, uint64_t offset, size_t len_bytes)
+static int send_data(peers_transfer transfer, uint64_t offset, size_t len_bytes)
 {
     return world_from_peer(&world, transfer,
                            &(struct peers_snapshot_frame){.type = PEER_FRAME_DATA,
@@ -81,12 +81,12 @@ static void acknowledge_writes(uint64_t number)
     }
 }
 
-static void bring_rest(peers_transfer transfer, uint64_t number, uint64_t offset)
+static void send_remaining_data(peers_transfer transfer, uint64_t number, uint64_t offset)
 {
     while (offset < FILE_BYTES) {
         size_t len = FILE_BYTES - offset < 100000 ? (size_t)(FILE_BYTES - offset) : (size_t)100000;
 
-        cr_assert_eq(bring(transfer, offset, len), MS_OK);
+        cr_assert_eq(send_data(transfer, offset, len), MS_OK);
         acknowledge_writes(number);
         offset += len;
     }
@@ -108,7 +108,7 @@ Test(snapshot_receive, incoming_snapshot_is_stored_and_stepped)
     cr_assert(!world.transfers[transfer].accepted);
     cr_assert_eq(progress(sent.body.receive.transfer, 0, false), MS_OK);
     cr_assert(world.transfers[transfer].accepted);
-    bring_rest(transfer, sent.body.receive.transfer, 0);
+    send_remaining_data(transfer, sent.body.receive.transfer, 0);
     cr_assert_eq(world.stepped, 1);
     cr_assert_eq(world.stepped_index, 50);
     cr_assert(world.transfers[transfer].finished);
@@ -120,7 +120,7 @@ Test(snapshot_receive, incoming_snapshot_is_stored_and_stepped)
     world_fini(&world);
 }
 
-Test(snapshot_receive, transfer_goes_on_where_the_file_ends)
+Test(snapshot_receive, transfer_resumes_at_end_of_partial_file)
 {
     peers_transfer transfer;
     struct sent sent;
@@ -130,7 +130,7 @@ Test(snapshot_receive, transfer_goes_on_where_the_file_ends)
     sent = world_next_sent(&world, MS_IPC_SNAP_RECEIVE);
     cr_assert_eq(progress(sent.body.receive.transfer, 4096, false), MS_OK);
     cr_assert_eq(world.transfers[transfer].offset, 4096);
-    bring_rest(transfer, sent.body.receive.transfer, 4096);
+    send_remaining_data(transfer, sent.body.receive.transfer, 4096);
     cr_assert_eq(world.stepped, 1);
 
     transfer = offer(2, 3, 60);
@@ -142,7 +142,7 @@ Test(snapshot_receive, transfer_goes_on_where_the_file_ends)
     world_fini(&world);
 }
 
-Test(snapshot_receive, what_does_not_fit_into_the_ring_waits)
+Test(snapshot_receive, chunks_are_buffered_while_ring_is_full)
 {
     peers_transfer transfer;
     struct sent sent;
@@ -152,8 +152,8 @@ Test(snapshot_receive, what_does_not_fit_into_the_ring_waits)
     sent = world_next_sent(&world, MS_IPC_SNAP_RECEIVE);
     cr_assert_eq(progress(sent.body.receive.transfer, 0, false), MS_OK);
     world.ring_slots = 1;
-    cr_assert_eq(bring(transfer, 0, 1000), MS_OK);
-    cr_assert_eq(bring(transfer, 1000, 1000), MS_OK);
+    cr_assert_eq(send_data(transfer, 0, 1000), MS_OK);
+    cr_assert_eq(send_data(transfer, 1000, 1000), MS_OK);
     cr_assert_eq(world.sent_count, 1);
     cr_assert_eq(world.transfers[transfer].consumed, 0);
     world.ring_slots = SIZE_MAX;
@@ -172,7 +172,7 @@ static peers_transfer begin(void)
     return transfer;
 }
 
-Test(snapshot_receive, sender_beyond_the_window_is_cut_off)
+Test(snapshot_receive, out_of_window_data_is_protocol_error)
 {
     peers_transfer transfer;
     uint64_t offset = 0;
@@ -181,7 +181,7 @@ Test(snapshot_receive, sender_beyond_the_window_is_cut_off)
 
     world_init(&world);
     transfer = begin();
-    cr_assert_eq(bring(transfer, 5, 10), MS_EPROTO, "a gap");
+    cr_assert_eq(send_data(transfer, 5, 10), MS_EPROTO, "a gap");
     (void)world_next_sent(&world, MS_IPC_SNAP_ABANDON);
     transfer = begin();
     cr_assert_eq(end(transfer), MS_EPROTO, "nothing has come");
@@ -189,15 +189,15 @@ Test(snapshot_receive, sender_beyond_the_window_is_cut_off)
 
     transfer = begin();
     for (; offset + len <= SNAPSHOT_WINDOW_BYTES; offset += len) {
-        cr_assert_eq(bring(transfer, offset, len), MS_OK);
+        cr_assert_eq(send_data(transfer, offset, len), MS_OK);
     }
-    cr_assert_eq(bring(transfer, offset, 1), MS_EPROTO, "nothing is stored yet");
+    cr_assert_eq(send_data(transfer, offset, 1), MS_EPROTO, "nothing is stored yet");
     world.sent_count = 0;
 
     transfer = offer(2, 3, 50);
     number = world_next_sent(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
     cr_assert_eq(progress(number, FILE_BYTES - 10, false), MS_OK);
-    cr_assert_eq(bring(transfer, FILE_BYTES - 10, 11), MS_EPROTO, "beyond the size");
+    cr_assert_eq(send_data(transfer, FILE_BYTES - 10, 11), MS_EPROTO, "beyond the size");
     world_fini(&world);
 }
 
@@ -210,7 +210,7 @@ Test(snapshot_receive, lost_peer_abandons_the_transfer)
     transfer = offer(2, 3, 50);
     number = world_next_sent(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
     cr_assert_eq(progress(number, 0, false), MS_OK);
-    cr_assert_eq(bring(transfer, 0, 1000), MS_OK);
+    cr_assert_eq(send_data(transfer, 0, 1000), MS_OK);
     (void)world_next_sent(&world, MS_IPC_SNAP_WRITE);
     snapshot_exchange_lost(world.exchange, transfer, MS_EPEER);
     world_pump(&world);
@@ -293,7 +293,7 @@ Test(snapshot_receive, storaged_error_ends_transfer)
     world_fini(&world);
 }
 
-Test(snapshot_receive, storaged_that_is_replaced_gets_what_it_has_not_acknowledged)
+Test(snapshot_receive, unacknowledged_chunks_are_resent_after_storaged_restart)
 {
     peers_transfer transfer;
     uint64_t number;
@@ -302,26 +302,26 @@ Test(snapshot_receive, storaged_that_is_replaced_gets_what_it_has_not_acknowledg
     transfer = offer(2, 3, 50);
     number = world_next_sent(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
     cr_assert_eq(progress(number, 0, false), MS_OK);
-    cr_assert_eq(bring(transfer, 0, 1000), MS_OK);
+    cr_assert_eq(send_data(transfer, 0, 1000), MS_OK);
     acknowledge_writes(number);
-    cr_assert_eq(bring(transfer, 1000, 1000), MS_OK);
-    cr_assert_eq(bring(transfer, 2000, 1000), MS_OK);
+    cr_assert_eq(send_data(transfer, 1000, 1000), MS_OK);
+    cr_assert_eq(send_data(transfer, 2000, 1000), MS_OK);
     memset(world.stored + 1000, 0, 2000);
     world_replace_storaged(&world);
     number = world_next_sent(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
-    cr_assert_eq(bring(transfer, 3000, 1000), MS_OK);
+    cr_assert_eq(send_data(transfer, 3000, 1000), MS_OK);
     cr_assert_eq(world.sent_count, 0, "where to go on is not known yet");
     cr_assert_eq(progress(number, 1500, false), MS_OK);
     cr_assert_eq(world.transfers[transfer].consumed, 1500);
     acknowledge_writes(number);
     cr_assert_eq(world.transfers[transfer].consumed, 4000);
-    bring_rest(transfer, number, 4000);
+    send_remaining_data(transfer, number, 4000);
     cr_assert_eq(world.stepped, 1);
     cr_assert_arr_eq(world.stored + 1500, world.file + 1500, FILE_BYTES - 1500);
     world_fini(&world);
 }
 
-Test(snapshot_receive, storaged_that_lost_more_makes_the_sender_start_again)
+Test(snapshot_receive, loss_of_acknowledged_data_aborts_transfer)
 {
     peers_transfer transfer;
     uint64_t number;
@@ -330,7 +330,7 @@ Test(snapshot_receive, storaged_that_lost_more_makes_the_sender_start_again)
     transfer = offer(2, 3, 50);
     number = world_next_sent(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
     cr_assert_eq(progress(number, 0, false), MS_OK);
-    cr_assert_eq(bring(transfer, 0, 1000), MS_OK);
+    cr_assert_eq(send_data(transfer, 0, 1000), MS_OK);
     acknowledge_writes(number);
     world_replace_storaged(&world);
     number = world_next_sent(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
@@ -339,7 +339,7 @@ Test(snapshot_receive, storaged_that_lost_more_makes_the_sender_start_again)
     world_fini(&world);
 }
 
-Test(snapshot_receive, core_without_memory_is_asked_again)
+Test(snapshot_receive, step_is_retried_after_enomem)
 {
     peers_transfer transfer;
     uint64_t number;
@@ -349,7 +349,7 @@ Test(snapshot_receive, core_without_memory_is_asked_again)
     transfer = offer(2, 3, 50);
     number = world_next_sent(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
     cr_assert_eq(progress(number, 0, false), MS_OK);
-    bring_rest(transfer, number, 0);
+    send_remaining_data(transfer, number, 0);
     cr_assert(!world.transfers[transfer].finished);
     world.step_status = MS_OK;
     world_pump(&world);
@@ -369,7 +369,7 @@ Test(snapshot_receive, progress_beyond_what_was_sent_is_reported)
     cr_assert_eq(progress(number, FILE_BYTES + 1, false), MS_EPROTO);
     cr_assert_eq(progress(number, 0, true), MS_EPROTO);
     cr_assert_eq(progress(number, 0, false), MS_OK);
-    cr_assert_eq(bring(transfer, 0, 1000), MS_OK);
+    cr_assert_eq(send_data(transfer, 0, 1000), MS_OK);
     cr_assert_eq(progress(number, 1001, false), MS_EPROTO);
     cr_assert_eq(progress(number, 1000, false), MS_OK);
     cr_assert_eq(progress(number, 999, false), MS_EPROTO);

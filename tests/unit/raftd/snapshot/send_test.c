@@ -83,17 +83,17 @@ static void serve_reads(struct world *world)
 /* Sends all that is left to the peer, which stores it as it comes. */
 static void send_rest(struct world *world, peers_transfer transfer)
 {
-    const struct transfer *one = &world->transfers[transfer];
+    const struct transfer *record = &world->transfers[transfer];
 
-    while (one->written < FILE_BYTES) {
-        const uint64_t before = one->written;
+    while (record->written < FILE_BYTES) {
+        const uint64_t before = record->written;
 
         serve_reads(world);
-        cr_assert_gt(one->written, before);
-        cr_assert_eq(peer_sends(world, transfer, PEER_FRAME_CONSUMED, one->written), MS_OK);
+        cr_assert_gt(record->written, before);
+        cr_assert_eq(peer_sends(world, transfer, PEER_FRAME_CONSUMED, record->written), MS_OK);
     }
-    cr_assert(one->ended);
-    cr_assert_arr_eq(one->bytes, world->file, FILE_BYTES);
+    cr_assert(record->ended);
+    cr_assert_arr_eq(record->bytes, world->file, FILE_BYTES);
 }
 
 static void tick_ms(struct world *world, uint64_t ms)
@@ -150,7 +150,7 @@ Test(snapshot_send, snapshot_is_opened_sent_and_closed)
     /* The peer installs it; meanwhile the log behind it must stay. */
     tick_ms(&world, 10000);
     cr_assert_eq(world.sent_count, 0);
-    world.gone_on = true;
+    world.caught_up = true;
     tick_ms(&world, 100);
     tick_ms(&world, 9000);
     cr_assert_eq(world_next_sent(&world, MS_IPC_SNAP_CLOSE).body.close.session, 1);
@@ -183,7 +183,7 @@ Test(snapshot_send, transfer_starts_at_requested_offset)
     world_fini(&world);
 }
 
-Test(snapshot_send, no_more_than_the_window_is_under_way)
+Test(snapshot_send, data_in_flight_is_limited_by_window)
 {
     struct raft_snapshot *snapshot;
     peers_transfer transfer;
@@ -231,7 +231,7 @@ Test(snapshot_send, transfers_share_the_rate_limit)
     world_fini(&world);
 }
 
-Test(snapshot_send, nothing_waits_for_the_rate_limit_while_storaged_is_away)
+Test(snapshot_send, no_rate_limit_timer_while_storaged_is_down)
 {
     struct raft_snapshot *snapshot;
     peers_transfer transfer;
@@ -249,7 +249,7 @@ Test(snapshot_send, nothing_waits_for_the_rate_limit_while_storaged_is_away)
     world_fini(&world);
 }
 
-Test(snapshot_send, peer_that_makes_things_up_ends_the_transfer)
+Test(snapshot_send, invalid_frame_ends_transfer)
 {
     const struct peers_snapshot_frame bad[] = {
         {.type = PEER_FRAME_ACCEPT, .offset = FILE_BYTES + 1},
@@ -298,7 +298,7 @@ Test(snapshot_send, peers_share_a_session)
     (void)peer_sends(&world, to_3, PEER_FRAME_CONSUMED, world.transfers[to_3].written);
     send_rest(&world, to_3);
     cr_assert_eq(finish(&world, to_2, MS_OK), MS_OK);
-    world.gone_on = true;
+    world.caught_up = true;
     tick_ms(&world, 100);
     tick_ms(&world, 9000);
     cr_assert_eq(world.sent_count, 0, "member 3 still uses it");
@@ -306,7 +306,7 @@ Test(snapshot_send, peers_share_a_session)
     world_fini(&world);
 }
 
-Test(snapshot_send, snapshot_that_the_log_does_not_continue_is_no_use)
+Test(snapshot_send, snapshot_must_be_contiguous_with_log)
 {
     struct raft_snapshot *snapshot;
     struct raft_snapshot *newer = NULL;
@@ -343,7 +343,7 @@ Test(snapshot_send, unused_stale_session_is_replaced)
     world_fini(&world);
 }
 
-Test(snapshot_send, no_snapshot_yet_is_asked_for_again)
+Test(snapshot_send, failed_open_is_retried)
 {
     struct raft_snapshot *snapshot = NULL;
 
@@ -379,7 +379,7 @@ Test(snapshot_send, full_ring_loses_nothing)
     world_fini(&world);
 }
 
-Test(snapshot_send, peer_that_fails_is_reported_and_may_come_again)
+Test(snapshot_send, failed_transfer_is_reported_and_can_be_retried)
 {
     struct raft_snapshot *snapshot;
     peers_transfer transfer;
@@ -523,7 +523,7 @@ Test(snapshot_send, corrupt_snapshot_is_reverified_and_replaced)
     world_fini(&world);
 }
 
-Test(snapshot_send, storaged_that_is_replaced_goes_on_with_the_same_snapshot)
+Test(snapshot_send, transfer_continues_after_storaged_restart)
 {
     struct raft_snapshot *snapshot;
     peers_transfer transfer;
@@ -569,7 +569,7 @@ Test(snapshot_send, transfer_of_a_snapshot_that_is_gone_fails)
     world_fini(&world);
 }
 
-Test(snapshot_send, storaged_that_makes_things_up_is_reported)
+Test(snapshot_send, invalid_storaged_response_is_protocol_error)
 {
     struct raft_snapshot *snapshot;
     struct ms_snap_opened bad = {.session = 2, .index = 20, .term = 2, .size_bytes = FILE_BYTES};

@@ -161,7 +161,7 @@ Test(apply_client, change_without_effect_has_no_configuration)
     fini(&f);
 }
 
-Test(apply_client, returned_storaged_gets_the_configuration_again_but_the_core_does_not)
+Test(apply_client, conf_is_resent_to_storaged_but_applied_to_core_once)
 {
     struct fixture f;
 
@@ -177,7 +177,7 @@ Test(apply_client, returned_storaged_gets_the_configuration_again_but_the_core_d
     fini(&f);
 }
 
-Test(apply_client, storaged_that_went_ahead_is_believed)
+Test(apply_client, higher_applied_index_after_restart_is_accepted)
 {
     struct fixture f;
 
@@ -229,7 +229,7 @@ static void expect_snapshot(struct fixture *f)
     ms_link_release(&f->store);
 }
 
-Test(apply_client, what_waits_when_a_snapshot_comes_is_not_sent_but_done_with_it)
+Test(apply_client, queued_entries_are_superseded_by_snapshot)
 {
     struct fixture f;
 
@@ -262,7 +262,7 @@ Test(apply_client, change_that_is_part_of_a_snapshot_does_not_reach_the_core)
     fini(&f);
 }
 
-Test(apply_client, announced_configuration_is_followed_by_its_entry_all_the_same)
+Test(apply_client, superseded_entry_is_sent_after_its_apply_conf)
 {
     struct fixture f;
 
@@ -276,7 +276,7 @@ Test(apply_client, announced_configuration_is_followed_by_its_entry_all_the_same
     fini(&f);
 }
 
-Test(apply_client, storaged_that_installed_the_snapshot_by_itself_is_believed)
+Test(apply_client, snapshot_installed_during_restart_is_not_resent)
 {
     struct fixture f;
 

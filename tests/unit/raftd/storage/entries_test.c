@@ -16,7 +16,7 @@ static const struct raft_entry sample[] = {
 };
 #define SAMPLE_COUNT (sizeof(sample) / sizeof(sample[0]))
 
-static size_t pack_sample(uint8_t *dst)
+static size_t encode_sample(uint8_t *dst)
 {
     size_t payload_bytes = 0;
 
@@ -31,14 +31,14 @@ static size_t pack_sample(uint8_t *dst)
     return payload_bytes;
 }
 
-Test(entries, what_was_packed_is_unpacked)
+Test(entries, entries_round_trip)
 {
     uint8_t payload[512];
-    size_t payload_bytes = pack_sample(payload);
+    size_t payload_bytes = encode_sample(payload);
     struct raft_slice slice;
 
     cr_assert_eq(payload_bytes, 3 * sizeof(struct ms_ipc_entry) + 16 + 8);
-    cr_assert_eq(entries_unpack(&heap, payload, payload_bytes, 8, SAMPLE_COUNT, &slice), MS_OK);
+    cr_assert_eq(entries_decode(&heap, payload, payload_bytes, 8, SAMPLE_COUNT, &slice), MS_OK);
     cr_assert_eq(slice.count, SAMPLE_COUNT);
     for (size_t i = 0; i < SAMPLE_COUNT; i++) {
         cr_assert_eq(slice.entries[i].term, sample[i].term);
@@ -51,7 +51,7 @@ Test(entries, what_was_packed_is_unpacked)
     raft_slice_release(&slice);
 }
 
-Test(entries, fit_takes_one_entry_at_least_and_stops_at_the_limit)
+Test(entries, fit_returns_at_least_one_entry_and_respects_limit)
 {
     size_t first = ms_entry_bytes(9);
 
@@ -65,11 +65,11 @@ Test(entries, fit_takes_one_entry_at_least_and_stops_at_the_limit)
 Test(entries, truncated_payload_is_rejected)
 {
     uint8_t payload[512];
-    size_t payload_bytes = pack_sample(payload);
+    size_t payload_bytes = encode_sample(payload);
     struct raft_slice slice;
 
     for (size_t cut = 0; cut < payload_bytes; cut++) {
-        cr_assert_eq(entries_unpack(&heap, payload, cut, 8, SAMPLE_COUNT, &slice), MS_EPROTO);
+        cr_assert_eq(entries_decode(&heap, payload, cut, 8, SAMPLE_COUNT, &slice), MS_EPROTO);
     }
 }
 
@@ -77,11 +77,11 @@ static void assert_rejected(size_t offset, const void *bytes, size_t len_bytes, 
                            size_t count)
 {
     uint8_t payload[512];
-    size_t payload_bytes = pack_sample(payload);
+    size_t payload_bytes = encode_sample(payload);
     struct raft_slice slice;
 
     memcpy(payload + offset, bytes, len_bytes);
-    cr_assert_eq(entries_unpack(&heap, payload, payload_bytes, first, count, &slice), MS_EPROTO);
+    cr_assert_eq(entries_decode(&heap, payload, payload_bytes, first, count, &slice), MS_EPROTO);
 }
 
 Test(entries, invalid_entries_are_rejected)

@@ -20,14 +20,14 @@ static void *counting_alloc(void *ctx, size_t len_bytes)
     return malloc(len_bytes);
 }
 
-static void give(void *ctx, void *memory)
+static void counting_free(void *ctx, void *memory)
 {
     (void)ctx;
     live--;
     free(memory);
 }
 
-static const struct raft_alloc alloc = {.alloc = counting_alloc, .free = give};
+static const struct raft_alloc alloc = {.alloc = counting_alloc, .free = counting_free};
 
 /* Appends count entries of the term, each with its own data. */
 static void append(struct entry_store *store, raft_index first, size_t count, raft_term term)
@@ -94,7 +94,7 @@ Test(entry_store, append_discards_what_it_replaces)
     cr_assert_eq(live, 0);
 }
 
-Test(entry_store, applied_entries_go_when_the_bound_is_reached)
+Test(entry_store, applied_entries_are_evicted_at_limit)
 {
     struct entry_store store;
     const uint64_t per_entry = 100 + sizeof(struct raft_entry);
@@ -111,7 +111,7 @@ Test(entry_store, applied_entries_go_when_the_bound_is_reached)
     cr_assert_eq(live, 0);
 }
 
-Test(entry_store, terms_of_entries_that_went_stay_known_until_the_log_forgets_them)
+Test(entry_store, terms_of_evicted_entries_are_kept_until_log_compaction)
 {
     struct entry_store store;
     struct raft_slice slice;
@@ -159,7 +159,7 @@ Test(entry_store, terms_of_the_log_before_its_base_can_be_learned)
     entry_store_fini(&store);
 }
 
-Test(entry_store, entries_are_cut_to_the_limit_but_never_to_nothing)
+Test(entry_store, size_limit_returns_at_least_one_entry)
 {
     struct entry_store store;
     struct raft_slice slice;
@@ -196,7 +196,7 @@ Test(entry_store, out_of_range_requests_return_distinct_errors)
     entry_store_fini(&store);
 }
 
-Test(entry_store, long_life_needs_bounded_memory)
+Test(entry_store, memory_stays_bounded)
 {
     struct entry_store store;
 

@@ -125,7 +125,7 @@ static void send_durable(struct fixture *f, uint64_t seq)
 }
 
 /* Raft 5.3: entries 4 and 5 of term 2 are replaced by one of term 3. */
-Test(log_client, replaced_entries_are_recognised_by_their_term)
+Test(log_client, overwritten_entries_are_recognized_by_term)
 {
     struct fixture f;
     struct ms_log_append body;
@@ -153,7 +153,7 @@ Test(log_client, replaced_entries_are_recognised_by_their_term)
     fini(&f);
 }
 
-Test(log_client, nothing_arrived_means_everything_again)
+Test(log_client, all_items_are_resent_if_none_was_written)
 {
     struct fixture f;
     struct ms_log_append body;
@@ -173,7 +173,7 @@ Test(log_client, nothing_arrived_means_everything_again)
 }
 
 /* The ring takes a part of it only. */
-Test(log_client, storaged_that_dies_in_the_middle_of_a_long_entry_gets_it_whole)
+Test(log_client, partly_sent_long_entry_is_resent_in_full)
 {
     static uint8_t data[300000];
     const struct raft_entry entry = {
@@ -191,7 +191,7 @@ Test(log_client, storaged_that_dies_in_the_middle_of_a_long_entry_gets_it_whole)
     cr_assert_eq(log_client_append(&f.client, &write, (struct ms_instant){0}), MS_OK);
     cr_assert_eq(log_client_pump(&f.client), MS_OK);
     cr_assert_eq(ms_link_receive(&f.store, &message), MS_EAGAIN);
-    cr_assert_gt(f.store.coming.used_bytes, 0);
+    cr_assert_gt(f.store.incoming.used_bytes, 0);
     cr_assert_eq(log_client_pump(&f.client), MS_OK);
 
     connect(&f, log_at(3, 1, 1));
@@ -210,7 +210,7 @@ Test(log_client, storaged_that_dies_in_the_middle_of_a_long_entry_gets_it_whole)
 }
 
 /* On disk the commit index never points behind the entries, at whatever record power fails. */
-Test(log_client, commit_index_never_leads_beyond_the_entries_of_a_record)
+Test(log_client, commit_index_never_exceeds_last_entry_of_record)
 {
     struct fixture f;
     struct ms_log_append body;
@@ -248,7 +248,7 @@ Test(log_client, vote_is_written_without_entries)
 }
 
 /* Storaged wrote the vote and died before it said so. */
-Test(log_client, vote_that_is_on_disk_is_not_taken_back)
+Test(log_client, durable_vote_is_not_overwritten)
 {
     struct fixture f;
     struct ms_log_append body;
@@ -267,7 +267,7 @@ Test(log_client, vote_that_is_on_disk_is_not_taken_back)
     fini(&f);
 }
 
-Test(log_client, records_are_numbered_together)
+Test(log_client, appends_and_confs_share_sequence_numbers)
 {
     struct fixture f;
     struct ms_log_append body;
@@ -309,18 +309,18 @@ Test(log_client, stable_index_excludes_entries_being_overwritten)
     struct fixture f;
 
     init(&f, log_at(6, 1, 1));
-    cr_assert_eq(log_client_certain_index(&f.client), 6);
+    cr_assert_eq(log_client_stable_index(&f.client), 6);
     append(&f, 7, 8, 1, 0);
-    cr_assert_eq(log_client_certain_index(&f.client), 6);
+    cr_assert_eq(log_client_stable_index(&f.client), 6);
     append(&f, 4, 5, 3, 0);
-    cr_assert_eq(log_client_certain_index(&f.client), 3);
+    cr_assert_eq(log_client_stable_index(&f.client), 3);
     append(&f, 6, 9, 3, 0);
     send_durable(&f, 1);
-    cr_assert_eq(log_client_certain_index(&f.client), 3, "8 entries are durable, 3 will stay");
+    cr_assert_eq(log_client_stable_index(&f.client), 3, "8 entries are durable, 3 will stay");
     send_durable(&f, 2);
-    cr_assert_eq(log_client_certain_index(&f.client), 5);
+    cr_assert_eq(log_client_stable_index(&f.client), 5);
     send_durable(&f, 3);
-    cr_assert_eq(log_client_certain_index(&f.client), 9);
+    cr_assert_eq(log_client_stable_index(&f.client), 9);
     fini(&f);
 }
 
@@ -330,14 +330,14 @@ Test(log_client, pending_time_is_age_of_oldest_item)
     struct fixture f;
 
     init(&f, log_at(3, 1, 1));
-    cr_assert_eq(log_client_waits_ms(&f.client, later), 0);
+    cr_assert_eq(log_client_pending_ms(&f.client, later), 0);
     append(&f, 4, 4, 1, 0); /* at 0 */
-    cr_assert_eq(log_client_waits_ms(&f.client, later), 5000);
+    cr_assert_eq(log_client_pending_ms(&f.client, later), 5000);
     log_client_close(&f.client); /* that storaged died is no answer */
-    cr_assert_eq(log_client_waits_ms(&f.client, later), 5000);
+    cr_assert_eq(log_client_pending_ms(&f.client, later), 5000);
     connect(&f, log_at(4, 1, 1));
     cr_assert_eq(log_client_pump(&f.client), MS_OK);
-    cr_assert_eq(log_client_waits_ms(&f.client, later), 0);
+    cr_assert_eq(log_client_pending_ms(&f.client, later), 0);
     fini(&f);
 }
 
@@ -383,14 +383,14 @@ static void expect_snapshot(struct fixture *f, uint64_t seq)
     ms_link_release(&f->store);
 }
 
-Test(log_client, snapshot_comes_before_the_entries_behind_it)
+Test(log_client, snapshot_is_sent_before_following_entries)
 {
     struct fixture f;
     struct ms_log_append body;
 
     init(&f, log_at(3, 1, 1));
     append_snapshot(&f);
-    cr_assert_eq(log_client_certain_index(&f.client), 0);
+    cr_assert_eq(log_client_stable_index(&f.client), 0);
     expect_snapshot(&f, 1);
     cr_assert(next(&f, &body));
     cr_assert_eq(body.seq, 2);
@@ -400,11 +400,11 @@ Test(log_client, snapshot_comes_before_the_entries_behind_it)
     cr_assert_eq(f.written, 0);
     send_durable(&f, 2);
     cr_assert_eq(f.written, 1);
-    cr_assert_eq(log_client_certain_index(&f.client), 22);
+    cr_assert_eq(log_client_stable_index(&f.client), 22);
     fini(&f);
 }
 
-Test(log_client, returned_storaged_gets_the_snapshot_again_unless_it_has_it)
+Test(log_client, snapshot_is_resent_unless_already_durable)
 {
     struct fixture f;
     struct ms_log_append body;

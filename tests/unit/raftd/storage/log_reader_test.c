@@ -84,7 +84,7 @@ static void serve(struct fixture *f, uint32_t count)
                         &out),
                  MS_OK);
     cr_assert(out.available);
-    cr_assert_eq(out.first_gone, 0);
+    cr_assert_eq(out.compacted_index, 0);
 }
 
 static int get(struct fixture *f, raft_index first, raft_index end, size_t *count)
@@ -122,7 +122,7 @@ Test(log_reader, requested_entries_are_cached_after_response)
     fini(&f);
 }
 
-Test(log_reader, several_stretches_are_kept_and_the_least_used_goes)
+Test(log_reader, least_recently_used_window_is_evicted)
 {
     struct fixture f;
     size_t count = 0;
@@ -158,7 +158,7 @@ Test(log_reader, outstanding_requests_are_bounded)
     fini(&f);
 }
 
-Test(log_reader, new_storaged_is_asked_again)
+Test(log_reader, requests_are_resent_after_link_loss)
 {
     struct fixture f;
     struct ms_log_read first;
@@ -190,7 +190,7 @@ Test(log_reader, compacted_entries_are_reported_gone)
                         &out),
                  MS_OK);
     cr_assert_not(out.available);
-    cr_assert_eq(out.first_gone, 10);
+    cr_assert_eq(out.compacted_index, 10);
     fini(&f);
 }
 

@@ -35,23 +35,23 @@ Test(term_runs, entry_has_the_term_of_its_run)
     cr_assert_eq(term_runs_at(&terms, 21), 6);
 }
 
-Test(term_runs, what_is_forgotten_is_forgotten_in_the_middle_of_a_run_too)
+Test(term_runs, compaction_can_split_a_run)
 {
     static struct term_runs terms;
 
     fill(&terms);
-    term_runs_forget(&terms, 15);
+    term_runs_compact(&terms, 15);
     cr_assert_eq(term_runs_first_index(&terms), 15);
     cr_assert_eq(term_runs_at(&terms, 15), 5);
     cr_assert_eq(term_runs_at(&terms, 21), 6);
-    term_runs_forget(&terms, 3); /* gone already */
+    term_runs_compact(&terms, 3); /* gone already */
     cr_assert_eq(term_runs_first_index(&terms), 15);
-    term_runs_forget(&terms, 21);
+    term_runs_compact(&terms, 21);
     cr_assert_eq(terms.count, 1);
     cr_assert_eq(term_runs_at(&terms, 21), 6);
 }
 
-Test(term_runs, more_runs_than_fit_cost_the_oldest)
+Test(term_runs, oldest_runs_are_dropped_when_full)
 {
     static struct term_runs terms;
 
@@ -65,7 +65,7 @@ Test(term_runs, more_runs_than_fit_cost_the_oldest)
     cr_assert_eq(term_runs_at(&terms, TERM_RUNS_MAX + 5), TERM_RUNS_MAX + 5);
 }
 
-Test(term_runs, older_runs_join_at_what_is_known)
+Test(term_runs, older_runs_are_prepended)
 {
     const struct ms_log_term_run older[] = {{.index = 0, .term = 0},
                                             {.index = 1, .term = 1},
@@ -87,14 +87,14 @@ Test(term_runs, conflicting_runs_are_rejected_and_redundant_runs_ignored)
 {
     const struct ms_log_term_run other[] = {{.index = 1, .term = 1}, {.index = 11, .term = 4}};
     const struct ms_log_term_run falling[] = {{.index = 1, .term = 3}, {.index = 11, .term = 2}};
-    const struct ms_log_term_run short_of_it[] = {{.index = 1, .term = 1}};
+    const struct ms_log_term_run too_short[] = {{.index = 1, .term = 1}};
     const struct ms_log_term_run newer[] = {{.index = 15, .term = 5}};
     static struct term_runs terms;
 
     term_runs_reset(&terms, 15, 5);
     cr_assert_eq(term_runs_learn(&terms, other, 2, 50), MS_EPROTO);
     cr_assert_eq(term_runs_learn(&terms, falling, 2, 50), MS_EPROTO);
-    cr_assert_eq(term_runs_learn(&terms, short_of_it, 1, 14), MS_OK);
+    cr_assert_eq(term_runs_learn(&terms, too_short, 1, 14), MS_OK);
     cr_assert_eq(term_runs_learn(&terms, newer, 1, 50), MS_OK);
     cr_assert_eq(term_runs_learn(&terms, NULL, 0, 50), MS_OK);
     cr_assert_eq(term_runs_first_index(&terms), 15);

@@ -13,13 +13,13 @@ Test(api_reads, key_reads_are_rejected_for_a_directly_read_engine)
         .type = MS_IPC_STORE_GET, .payload = (const uint8_t *)"k", .payload_bytes = 1};
     struct api_reads_deferred deferred = {.count = 0};
     struct api_reads reads = {.engine = NULL, .applied = 5};
-    struct ms_link near;
+    struct ms_link local;
     struct ms_link remote;
     size_t work = 0;
 
-    link_fixture_make(MS_LINK_API_STORE, MS_ROLE_APID, 1, &near, &remote);
-    cr_assert_eq(api_reads_handle(&reads, &message, &deferred, &near, &work), MS_EPROTO);
-    ms_link_fini(&near);
+    link_fixture_make(MS_LINK_API_STORE, MS_ROLE_APID, 1, &local, &remote);
+    cr_assert_eq(api_reads_handle(&reads, &message, &deferred, &local, &work), MS_EPROTO);
+    ms_link_fini(&local);
     ms_link_fini(&remote);
 }
 
@@ -40,21 +40,21 @@ Test(api_reads, lease_reads_wait_for_their_index_with_any_engine)
     struct api_reads_deferred deferred = {.count = 0};
     static struct api_reads reads = {.applied = 5, .lease_read = one_lease};
     struct ms_lease_info info;
-    struct ms_link near;
+    struct ms_link local;
     struct ms_link remote;
     size_t work = 0;
 
-    link_fixture_make(MS_LINK_API_STORE, MS_ROLE_APID, 1, &near, &remote);
+    link_fixture_make(MS_LINK_API_STORE, MS_ROLE_APID, 1, &local, &remote);
     memcpy(message.body, &read, sizeof(read));
-    cr_assert_eq(api_reads_handle(&reads, &message, &deferred, &near, &work), MS_OK);
+    cr_assert_eq(api_reads_handle(&reads, &message, &deferred, &local, &work), MS_OK);
     cr_assert_eq(deferred.count, 1);
     reads.applied = 6;
-    cr_assert_eq(api_reads_run_deferred(&reads, &deferred, &near, 10, &work), MS_OK);
-    ms_link_flush(&near);
+    cr_assert_eq(api_reads_run_deferred(&reads, &deferred, &local, 10, &work), MS_OK);
+    ms_link_flush(&local);
     link_fixture_expect(&remote, MS_IPC_LEASE_INFO, &info, sizeof(info));
     cr_assert_eq(info.request, 3);
     cr_assert_eq(info.ttl_s, 60);
-    ms_link_fini(&near);
+    ms_link_fini(&local);
     ms_link_fini(&remote);
 }
 
@@ -66,7 +66,7 @@ struct world {
     struct apply *apply;
     struct api_reads reads;
     struct api_reads_deferred deferred;
-    struct ms_link near;
+    struct ms_link local;
     struct ms_link remote;
     uint64_t seq;
     size_t work;
@@ -79,7 +79,7 @@ static void world_init(struct world *world)
     MUST(create_rocks(world->dir, &world->engine, err));
     MUST(apply_create(world->engine, &world->apply, err));
     world->reads.engine = world->engine;
-    link_fixture_make(MS_LINK_API_STORE, MS_ROLE_APID, 1, &world->near, &world->remote);
+    link_fixture_make(MS_LINK_API_STORE, MS_ROLE_APID, 1, &world->local, &world->remote);
 }
 
 static void world_fini(struct world *world)
@@ -87,7 +87,7 @@ static void world_fini(struct world *world)
     api_reads_deferred_fini(&world->deferred);
     apply_destroy(world->apply);
     engine_close(world->engine);
-    ms_link_fini(&world->near);
+    ms_link_fini(&world->local);
     ms_link_fini(&world->remote);
     fixture_remove_dir(world->dir);
 }
@@ -128,10 +128,10 @@ static int send_request(struct world *world, enum ms_ipc_type type, const void *
         memcpy(data, payload, payload_bytes);
     }
     ms_link_commit(&world->remote);
-    cr_assert_eq(ms_link_receive(&world->near, &message), MS_OK);
-    rc = api_reads_handle(&world->reads, &message, &world->deferred, &world->near, &world->work);
-    ms_link_release(&world->near);
-    ms_link_flush(&world->near);
+    cr_assert_eq(ms_link_receive(&world->local, &message), MS_OK);
+    rc = api_reads_handle(&world->reads, &message, &world->deferred, &world->local, &world->work);
+    ms_link_release(&world->local);
+    ms_link_flush(&world->local);
     return rc;
 }
 
@@ -182,7 +182,7 @@ Test(api_reads, a_key_is_read_at_any_revision)
 }
 
 /* The ring of this link is short: a value that was written under another limit. */
-Test(api_reads, a_value_longer_than_the_ring_comes_alone_and_in_parts)
+Test(api_reads, a_value_larger_than_the_ring_is_sent_in_parts)
 {
     static uint8_t value[3 * LINK_FIXTURE_RING];
     const struct ms_store_list list = {.request = 2, .limit = 10};
@@ -212,7 +212,7 @@ Test(api_reads, a_value_longer_than_the_ring_comes_alone_and_in_parts)
     world_fini(&world);
 }
 
-Test(api_reads, requests_for_a_later_state_do_not_hold_up_others)
+Test(api_reads, deferred_requests_do_not_block_other_requests)
 {
     struct world world;
 
@@ -223,16 +223,16 @@ Test(api_reads, requests_for_a_later_state_do_not_hold_up_others)
     cr_assert_eq(request_get(&world, 3, 1, "/k"), MS_OK);
     expect_value(&world, 3, MS_OK, "one");
     cr_assert_eq(world.deferred.count, 2);
-    cr_assert_eq(api_reads_run_deferred(&world.reads, &world.deferred, &world.near, 100, &world.work),
+    cr_assert_eq(api_reads_run_deferred(&world.reads, &world.deferred, &world.local, 100, &world.work),
                  MS_OK);
     cr_assert_eq(world.deferred.count, 2);
     put(&world, "/k", "two");
-    cr_assert_eq(api_reads_run_deferred(&world.reads, &world.deferred, &world.near, 100, &world.work),
+    cr_assert_eq(api_reads_run_deferred(&world.reads, &world.deferred, &world.local, 100, &world.work),
                  MS_OK);
     expect_value(&world, 2, MS_OK, "two");
     cr_assert_eq(world.deferred.count, 1);
     put(&world, "/k", "three");
-    cr_assert_eq(api_reads_run_deferred(&world.reads, &world.deferred, &world.near, 100, &world.work),
+    cr_assert_eq(api_reads_run_deferred(&world.reads, &world.deferred, &world.local, 100, &world.work),
                  MS_OK);
     expect_value(&world, 1, MS_OK, "three");
     cr_assert_eq(world.deferred.count, 0);
@@ -259,7 +259,7 @@ Test(api_reads, deferred_requests_are_limited_and_served_incrementally)
         struct ms_ipc_message message;
 
         world.work = 0;
-        rc = api_reads_run_deferred(&world.reads, &world.deferred, &world.near, 10, &world.work);
+        rc = api_reads_run_deferred(&world.reads, &world.deferred, &world.local, 10, &world.work);
         cr_assert(rc == MS_OK || rc == MS_EAGAIN);
         cr_assert_leq(world.work, 10);
         while (ms_link_receive(&world.remote, &message) == MS_OK) {
@@ -272,7 +272,7 @@ Test(api_reads, deferred_requests_are_limited_and_served_incrementally)
     world_fini(&world);
 }
 
-Test(api_reads, a_full_ring_makes_them_wait)
+Test(api_reads, a_full_ring_delays_responses)
 {
     static uint8_t value[3000];
     struct ms_ipc_message message;
@@ -400,7 +400,7 @@ Test(api_reads, pages_make_up_the_whole_listing)
 }
 
 /* Keys that are no more are looked at as well: a page may have none of those that are. */
-Test(api_reads, a_page_looks_at_so_many_keys_and_no_more)
+Test(api_reads, a_page_examines_a_limited_number_of_keys)
 {
     static struct listing listing;
     struct world world;
@@ -440,7 +440,7 @@ Test(api_reads, a_long_value_has_a_page_of_its_own)
     world_fini(&world);
 }
 
-Test(api_reads, bounds_are_kept)
+Test(api_reads, range_bounds_are_respected)
 {
     struct ms_store_list list = {.request = 1, .from_bytes = 2, .to_bytes = 2, .limit = 9};
     struct ms_store_keys keys;
@@ -519,7 +519,7 @@ static struct ms_op all_keys(void)
                                     .end_bytes = 1}};
 }
 
-Test(api_reads, an_operation_is_carried_out_when_its_state_is_there)
+Test(api_reads, an_operation_runs_once_its_index_is_applied)
 {
     struct ms_result_writer body = {.limit = MS_RESULT_BODY_MAX};
     struct ms_op op = all_keys();
@@ -535,7 +535,7 @@ Test(api_reads, an_operation_is_carried_out_when_its_state_is_there)
     cr_assert_eq(request_op(&world, 1, 2, &op), MS_OK);
     cr_assert_eq(world.deferred.count, 1);
     put(&world, "/b", "two");
-    cr_assert_eq(api_reads_run_deferred(&world.reads, &world.deferred, &world.near, 100, &world.work),
+    cr_assert_eq(api_reads_run_deferred(&world.reads, &world.deferred, &world.local, 100, &world.work),
                  MS_OK);
     cr_assert(take_parts(&world, 1, &body));
     cr_assert_eq(ms_op_result_decode(body.data, body.used, &result), MS_OK);
@@ -567,11 +567,11 @@ Test(api_reads, a_long_result_comes_in_parts)
     }
     cr_assert_eq(request_op(&world, 1, 0, &op), MS_OK);
     while (world.deferred.long_reads.count > 0) {
-        cr_assert_eq(api_reads_step(&world.reads, &world.deferred, &world.near), MS_OK);
+        cr_assert_eq(api_reads_step(&world.reads, &world.deferred, &world.local), MS_OK);
     }
     cr_assert_eq(request_get(&world, 2, 0, "/none"), MS_EAGAIN);
     while (!take_parts(&world, 1, &body)) {
-        (void)api_reads_run_deferred(&world.reads, &world.deferred, &world.near, 100, &world.work);
+        (void)api_reads_run_deferred(&world.reads, &world.deferred, &world.local, 100, &world.work);
         cr_assert_lt(++rounds, 100);
     }
     cr_assert_eq(ms_op_result_decode(body.data, body.used, &result), MS_OK);
@@ -582,7 +582,7 @@ Test(api_reads, a_long_result_comes_in_parts)
     world_fini(&world);
 }
 
-Test(api_reads, only_operations_that_read_are_taken)
+Test(api_reads, only_read_operations_are_accepted)
 {
     const struct ms_op put_op = {.kind = MS_OP_PUT,
                                  .range = {.key = (const uint8_t *)"/a", .key_bytes = 2}};
@@ -606,7 +606,7 @@ Test(api_reads, invalid_requests_are_rejected)
         {.limit = 1, .from_bytes = MS_KEY_BYTES_MAX + 1},
         {.limit = 1, .from_bytes = 1, .to_bytes = 1},
     };
-    static const size_t tails[] = {0, 5, 4, MS_KEY_BYTES_MAX + 1, 4};
+    static const size_t payloads[] = {0, 5, 4, MS_KEY_BYTES_MAX + 1, 4};
     const struct ms_store_get get = {.request = 1};
     struct world world;
 
@@ -616,7 +616,7 @@ Test(api_reads, invalid_requests_are_rejected)
     cr_assert_eq(send_request(&world, MS_IPC_STORE_GET, &get, sizeof(get), payload, MS_KEY_BYTES_MAX + 1),
                  MS_EPROTO);
     for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
-        cr_assert_eq(send_request(&world, MS_IPC_STORE_LIST, &lists[i], sizeof(lists[i]), payload, tails[i]),
+        cr_assert_eq(send_request(&world, MS_IPC_STORE_LIST, &lists[i], sizeof(lists[i]), payload, payloads[i]),
                      MS_EPROTO, "%zu", i);
     }
     world_fini(&world);

@@ -7,7 +7,7 @@
 
 #include "storaged/api/waiters.h"
 
-Test(waiters, come_out_by_index)
+Test(waiters, are_returned_in_index_order)
 {
     struct waiters waiters = {0};
     struct waiter waiter;
@@ -29,7 +29,7 @@ Test(waiters, come_out_by_index)
     waiters_fini(&waiters);
 }
 
-Test(waiters, no_more_than_the_bound_wait)
+Test(waiters, the_queue_size_is_limited)
 {
     struct waiters waiters = {0};
     struct waiter waiter = {.index = 1};

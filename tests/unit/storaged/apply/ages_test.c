@@ -9,7 +9,7 @@
 
 #define STEP_MS UINT64_C(100)
 
-static struct ages ages;
+static struct apply_times apply_times;
 
 static struct ms_instant at_ms(uint64_t ms)
 {
@@ -21,22 +21,22 @@ Test(ages, an_age_is_a_close_lower_bound_however_old)
     const raft_index last = 1000000;
 
     for (raft_index index = 1; index <= last; index++) {
-        ages_note(&ages, index, at_ms(index * STEP_MS));
+        apply_times_record(&apply_times, index, at_ms(index * STEP_MS));
     }
     for (uint64_t back = 0; back < last; back += 1 + back / 10) {
-        cr_assert_leq(ages_of_ms(&ages, last - back), back * STEP_MS);
-        cr_assert_geq(ages_of_ms(&ages, last - back), back * STEP_MS * 9 / 10);
+        cr_assert_leq(apply_times_age_ms(&apply_times, last - back), back * STEP_MS);
+        cr_assert_geq(apply_times_age_ms(&apply_times, last - back), back * STEP_MS * 9 / 10);
     }
-    cr_assert_eq(ages_of_ms(&ages, last + 1), 0);
+    cr_assert_eq(apply_times_age_ms(&apply_times, last + 1), 0);
 }
 
 Test(ages, a_long_absence_counts_little_and_another_term_not_at_all)
 {
-    ages_lead(&ages, 1);
-    ages_note(&ages, 5, at_ms(1000));
-    ages_lead(&ages, 1);
-    ages_note(&ages, 5, at_ms(90000));
-    cr_assert_eq(ages_of_ms(&ages, 5), AGES_GAP_MS);
-    ages_lead(&ages, 2);
-    cr_assert_eq(ages_of_ms(&ages, 5), 0);
+    apply_times_set_term(&apply_times, 1);
+    apply_times_record(&apply_times, 5, at_ms(1000));
+    apply_times_set_term(&apply_times, 1);
+    apply_times_record(&apply_times, 5, at_ms(90000));
+    cr_assert_eq(apply_times_age_ms(&apply_times, 5), APPLY_TIMES_GAP_MAX_MS);
+    apply_times_set_term(&apply_times, 2);
+    cr_assert_eq(apply_times_age_ms(&apply_times, 5), 0);
 }

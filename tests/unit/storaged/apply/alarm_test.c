@@ -72,7 +72,7 @@ static void run_results(struct machine *m)
 
 Test(apply_alarm, results_match_etcd)
 {
-    on_each(run_results);
+    for_each_engine(run_results);
 }
 
 static void run_no_space(struct machine *m)
@@ -106,9 +106,9 @@ static void run_no_space(struct machine *m)
     cr_assert_eq(CODE_OF(m, .kind = MS_COMMAND_LEASE_GRANT), MS_RESULT_OK);
 }
 
-Test(apply_alarm, without_space_only_what_needs_none_is_done)
+Test(apply_alarm, no_space_rejects_only_commands_that_grow_the_store)
 {
-    on_each(run_no_space);
+    for_each_engine(run_no_space);
 }
 
 static void run_corrupt(struct machine *m)
@@ -132,7 +132,7 @@ static void run_corrupt(struct machine *m)
     cr_assert_eq(revision_of(m), 3, "leases run out all the same");
 }
 
-Test(apply_alarm, a_corrupt_cluster_changes_nothing_for_clients)
+Test(apply_alarm, corrupt_rejects_all_client_changes)
 {
-    on_each(run_corrupt);
+    for_each_engine(run_corrupt);
 }

@@ -184,7 +184,7 @@ Test(apply, compaction_moves_forward_only)
 }
 
 /* The same id again: the same answer, no second effect; also after the process was replaced. */
-Test(apply, repeated_operations_are_done_once)
+Test(apply, duplicate_operations_are_applied_once)
 {
     struct machine m;
     struct ms_command put;
@@ -215,7 +215,7 @@ Test(apply, repeated_operations_are_done_once)
 }
 
 /* Twice within one batch is twice as well. */
-Test(apply, repetitions_inside_a_batch_are_recognised)
+Test(apply, duplicates_within_a_batch_are_detected)
 {
     struct machine m;
     struct apply_entry entries[3];
@@ -240,7 +240,7 @@ Test(apply, repetitions_inside_a_batch_are_recognised)
 }
 
 /* Below the acknowledged watermark an id is not done again, even when its answer is gone. */
-Test(apply, acknowledged_operations_are_not_done_again)
+Test(apply, acknowledged_operations_are_not_applied_again)
 {
     struct machine m;
     struct ms_command first;
@@ -252,13 +252,13 @@ Test(apply, acknowledged_operations_are_not_done_again)
     later = command_of(&m, MS_COMMAND_DELETE, "k", NULL);
     later.ack_seq = later.id.seq;
     expect_result(fixture_apply(m.engine, m.apply, &later), MS_RESULT_OK, 3);
-    expect_result(fixture_apply(m.engine, m.apply, &first), MS_RESULT_FORGOTTEN, 3);
+    expect_result(fixture_apply(m.engine, m.apply, &first), MS_RESULT_ALREADY_ACKED, 3);
     expect_absent(&m, "k");
     machine_fini(&m);
 }
 
 /* What comes again after a restart is skipped, a gap is refused, and neither changes anything. */
-Test(apply, entries_continue_where_the_state_stands)
+Test(apply, old_entries_are_skipped_and_gaps_are_rejected)
 {
     struct machine m;
     struct apply_entry entries[3];
@@ -293,7 +293,7 @@ Test(apply, entries_continue_where_the_state_stands)
 }
 
 /* Empty entries, configuration changes and nonsense move the applied index and nothing else. */
-Test(apply, entries_without_a_command_only_count)
+Test(apply, entries_without_a_command_only_advance_the_index)
 {
     static const uint8_t nonsense[60] = {9, 9, 9};
     const struct apply_entry entries[] = {
@@ -348,7 +348,7 @@ static void expect_conf(struct machine *machine, node_id member)
 }
 
 /* A configuration takes effect with the entry it belongs to, not before. */
-Test(apply, configurations_come_with_their_entries)
+Test(apply, configurations_take_effect_with_their_entries)
 {
     struct apply_entry entries[4];
     struct apply_result results[4];

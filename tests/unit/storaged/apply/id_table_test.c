@@ -24,7 +24,7 @@ static void count_in(void *ctx, struct id_node *node)
     ++*(size_t *)ctx;
 }
 
-Test(id_table, holds_what_was_put_in)
+Test(id_table, finds_exactly_the_inserted_nodes)
 {
     uint64_t random = test_seed("holds_what_was_put_in");
     static struct thing things[IDS];

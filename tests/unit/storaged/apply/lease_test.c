@@ -105,7 +105,7 @@ static void run_like_etcd(struct machine *m)
 
 Test(apply_lease, results_match_etcd)
 {
-    on_each(run_like_etcd);
+    for_each_engine(run_like_etcd);
 }
 
 /* One revision, in the order of the keys, however they were attached. */
@@ -127,7 +127,7 @@ static void run_order(struct machine *m)
 
 Test(apply_lease, a_revoke_deletes_in_key_order)
 {
-    on_each(run_order);
+    for_each_engine(run_order);
 }
 
 /* Whoever changes a key takes it from its lease: the plain commands, transactions, deletes. */
@@ -146,7 +146,7 @@ static void run_detach(struct machine *m)
         struct ms_op op = PUT_WITH("?", "", 0, 7);
 
         op.range.key = (const uint8_t *)key;
-        (void)apply_as(m, &op, ++m->seq);
+        (void)apply_with_seq(m, &op, ++m->seq);
     }
     expect_keys(m, 7, "a b c d e f ");
     cr_assert_eq(fixture_apply(m->engine, m->apply, &put).code, MS_RESULT_OK);
@@ -166,9 +166,9 @@ static void run_detach(struct machine *m)
     EXPECT(m, "range 13 n=3 a=@2/8/2 c=@4/10/2&8 z=@12/12/1", RANGE("\0", "\0"));
 }
 
-Test(apply_lease, changed_keys_leave_their_lease)
+Test(apply_lease, changing_a_key_detaches_it)
 {
-    on_each(run_detach);
+    for_each_engine(run_detach);
 }
 
 /* A lease of a key's own: nobody else gets it, and nothing of it is left behind the key. */
@@ -209,9 +209,9 @@ static void run_key_owned(struct machine *m)
     EXPECT(m, "code 19", PUT_WITH("k", "", MS_OP_OWN_LEASE, 0));
 }
 
-Test(apply_lease, a_lease_of_a_keys_own_ends_with_it)
+Test(apply_lease, a_key_owned_lease_ends_with_its_key)
 {
-    on_each(run_key_owned);
+    for_each_engine(run_key_owned);
 }
 
 /* What expires is what had that stamp; a renewal that came in between wins. */
@@ -239,7 +239,7 @@ static void run_expire(struct machine *m)
 
 Test(apply_lease, a_renewal_wins_over_an_expiry)
 {
-    on_each(run_expire);
+    for_each_engine(run_expire);
 }
 
 static void run_checkpoint(struct machine *m)
@@ -272,9 +272,9 @@ static void run_checkpoint(struct machine *m)
     cr_assert_eq(lease_table_count(apply_leases(m->apply)), 2);
 }
 
-Test(apply_lease, what_is_left_is_noted_and_survives)
+Test(apply_lease, checkpoints_survive_a_restart)
 {
-    on_each(run_checkpoint);
+    for_each_engine(run_checkpoint);
 }
 
 /* An id that was chosen is told again; the lease is not granted a second time. */
@@ -295,9 +295,9 @@ static void run_repeated(struct machine *m)
     cr_assert_eq(lease_table_count(apply_leases(m->apply)), 1);
 }
 
-Test(apply_lease, a_repeated_grant_grants_nothing)
+Test(apply_lease, a_duplicate_grant_returns_the_same_lease)
 {
-    on_each(run_repeated);
+    for_each_engine(run_repeated);
 }
 
 /* More keys than one walk gathers, with long ones among them: all go, in order. */
@@ -332,9 +332,9 @@ static void run_many_keys(struct machine *m)
     expect_keys(m, 7, "");
 }
 
-Test(apply_lease, a_lease_may_have_more_keys_than_memory_holds)
+Test(apply_lease, a_revoke_handles_more_keys_than_fit_in_its_buffer)
 {
-    on_each(run_many_keys);
+    for_each_engine(run_many_keys);
 }
 
 /* ---- hashes and snapshots ------------------------------------------------------------------- */
@@ -355,29 +355,29 @@ static void run_hash(struct machine *m)
     cr_assert_eq(before, after, "of a revision of the past only keys count");
 }
 
-Test(apply_lease, leases_count_in_the_hash)
+Test(apply_lease, leases_are_included_in_the_hash)
 {
-    on_each(run_hash);
+    for_each_engine(run_hash);
 }
 
 static void run_corrupt(struct machine *m)
 {
     static const uint8_t name[] = {ENGINE_RECORD_LEASE, 0, 0, 0, 0, 0, 0, 0, 9};
-    const struct engine_volume volume = {.operations = 1, .bytes = 100};
+    const struct engine_batch_size batch_size = {.operations = 1, .bytes = 100};
     struct apply *apply = NULL;
     struct ms_store_meta meta;
     uint8_t value[32] = {LEASE_RECORD_FORMAT + 1};
 
     engine_meta(m->engine, &meta);
-    MUST(engine_begin(m->engine, &volume, err));
+    MUST(engine_begin(m->engine, &batch_size, err));
     MUST(engine_record_put(m->engine, name, sizeof(name), value, sizeof(value), err));
     MUST(engine_commit(m->engine, &meta, err));
     cr_assert_eq(apply_create(m->engine, &apply, NULL), MS_ECORRUPT);
 }
 
-Test(apply_lease, records_that_were_not_written_so_are_corrupt)
+Test(apply_lease, invalid_lease_records_are_corrupt)
 {
-    on_each(run_corrupt);
+    for_each_engine(run_corrupt);
 }
 
 /* ---- listing -------------------------------------------------------------------------------- */
@@ -402,5 +402,5 @@ static void run_list(struct machine *m)
 
 Test(apply_lease, ids_are_listed_in_order_and_in_pages)
 {
-    on_each(run_list);
+    for_each_engine(run_list);
 }

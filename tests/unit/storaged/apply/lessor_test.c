@@ -112,7 +112,7 @@ Test(lessor, only_the_primary_reports_due_leases)
     lessor_destroy(lessor);
 }
 
-Test(lessor, what_is_left_of_long_leases_is_noted)
+Test(lessor, long_leases_are_checkpointed)
 {
     const uint64_t interval_ms = LESSOR_CHECKPOINT_S * 1000;
     struct lessor *lessor = create_primary(0);
@@ -141,7 +141,7 @@ Test(lessor, what_is_left_of_long_leases_is_noted)
     lessor_destroy(lessor);
 }
 
-Test(lessor, a_follower_believes_notes)
+Test(lessor, a_follower_adopts_checkpoints)
 {
     struct lessor *lessor = NULL;
     struct lease lease = lease_of(1, 1000, 5);
@@ -167,7 +167,7 @@ Test(lessor, a_checkpoint_never_exceeds_the_ttl)
     lessor_destroy(lessor);
 }
 
-Test(lessor, a_round_is_bounded_and_the_rest_comes_next)
+Test(lessor, due_leases_are_returned_in_bounded_batches)
 {
     struct lessor *lessor = create_primary(0);
     struct lessor_due due[MAX];

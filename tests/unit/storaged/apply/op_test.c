@@ -9,7 +9,7 @@ static void expect_compare(struct machine *machine, struct ms_compare compare, b
 {
     const struct ms_op op =
         txn_of(&compare, 1, (struct ms_op_list){NULL, 0}, (struct ms_op_list){NULL, 0});
-    struct apply_result result = apply_as(machine, &op, ++machine->seq);
+    struct apply_result result = apply_with_seq(machine, &op, ++machine->seq);
     struct ms_op_result decoded;
 
     cr_assert_eq(ms_op_result_decode(result.body, result.body_bytes, &decoded), MS_OK);
@@ -67,7 +67,7 @@ static void run_single_operations(struct machine *m)
 
 Test(apply_op, single_operations_match_etcd)
 {
-    on_each(run_single_operations);
+    for_each_engine(run_single_operations);
 }
 
 /* The recorded group "txn". */
@@ -110,7 +110,7 @@ static void run_transactions(struct machine *m)
 
 Test(apply_op, transactions_match_etcd)
 {
-    on_each(run_transactions);
+    for_each_engine(run_transactions);
 }
 
 static void run_nested(struct machine *m)
@@ -138,7 +138,7 @@ static void run_nested(struct machine *m)
 
 Test(apply_op, nested_transactions_match_etcd)
 {
-    on_each(run_nested);
+    for_each_engine(run_nested);
 }
 
 static void run_compares(struct machine *m)
@@ -170,9 +170,9 @@ static void run_compares(struct machine *m)
     COMPARES(m, true, COMPARE("z", "y", MS_COMPARE_CREATE, MS_RELATION_EQUAL, 0));
 }
 
-Test(apply_op, compares_stand_as_in_etcd)
+Test(apply_op, compares_match_etcd)
 {
-    on_each(run_compares);
+    for_each_engine(run_compares);
 }
 
 static bool count_change(void *ctx, const struct ms_change *change)
@@ -198,7 +198,7 @@ static void run_order(struct machine *m)
 
 Test(apply_op, changes_of_a_transaction_are_in_order)
 {
-    on_each(run_order);
+    for_each_engine(run_order);
 }
 
 /* Whatever is wrong with it: nothing changes, and the answer says what it is. */
@@ -243,7 +243,7 @@ static void run_rejected(struct machine *m)
 
 Test(apply_op, a_rejected_operation_changes_nothing)
 {
-    on_each(run_rejected);
+    for_each_engine(run_rejected);
 }
 
 /* ---- exactly once --------------------------------------------------------------------------- */
@@ -252,7 +252,7 @@ Test(apply_op, a_rejected_operation_changes_nothing)
 static void expect_again(struct machine *m, const struct ms_op *op, uint64_t seq,
                          const struct apply_result *first, const uint8_t *body)
 {
-    struct apply_result again = apply_as(m, op, seq);
+    struct apply_result again = apply_with_seq(m, op, seq);
 
     cr_assert(again.duplicate);
     cr_assert_eq(again.code, first->code);
@@ -272,7 +272,7 @@ static void run_repeated(struct machine *m)
 
     EXPECT(m, "put 2", PUT("a", "1"));
     EXPECT(m, "put 3", PUT("b", "1"));
-    first = apply_as(m, &op, 50);
+    first = apply_with_seq(m, &op, 50);
     cr_assert_lt(first.body_bytes, sizeof(body));
     memcpy(body, first.body, first.body_bytes);
     EXPECT(m, "put 5", PUT("a", "3"));
@@ -284,7 +284,7 @@ static void run_repeated(struct machine *m)
 
 Test(apply_op, a_duplicate_operation_returns_the_original_result)
 {
-    on_each(run_repeated);
+    for_each_engine(run_repeated);
 }
 
 /* The original and its copy in one batch, with others around them. */
@@ -293,7 +293,7 @@ static void run_repeated_in_a_batch(struct machine *m)
     const struct ms_op ops[] = {PUT_WITH("a", "2", MS_OP_PREV_KV, 0), RANGE("a", "")};
     const struct ms_op txn =
         txn_of(NULL, 0, (struct ms_op_list)LIST(ops), (struct ms_op_list){NULL, 0});
-    const struct ms_op wide = DELETE_WITH("a", "b", MS_OP_PREV_KV);
+    const struct ms_op range_delete = DELETE_WITH("a", "b", MS_OP_PREV_KV);
     struct apply_entry entries[6];
     struct apply_result results[6];
     struct text texts[6];
@@ -303,7 +303,7 @@ static void run_repeated_in_a_batch(struct machine *m)
     for (size_t i = 0; i < 6; i++) {
         const struct ms_op_id id = {CLIENT_ID, 100 + (i < 3 ? i / 2 : i / 3 + 1)};
 
-        entries[i] = fixture_op_entry(next_index(m) + i, id, 1, i < 3 ? &txn : &wide);
+        entries[i] = fixture_op_entry(next_index(m) + i, id, 1, i < 3 ? &txn : &range_delete);
     }
     MUST(apply_entries(m->apply, entries, 6, results, &count, err));
     cr_assert_eq(count, 6);
@@ -320,9 +320,9 @@ static void run_repeated_in_a_batch(struct machine *m)
     cr_assert(!results[0].duplicate && results[1].duplicate && results[5].duplicate);
 }
 
-Test(apply_op, a_copy_may_be_in_the_same_batch)
+Test(apply_op, duplicates_within_a_batch_are_detected)
 {
-    on_each(run_repeated_in_a_batch);
+    for_each_engine(run_repeated_in_a_batch);
 }
 
 /* An answer that is too long to be kept is found again in history, until that is compacted. */
@@ -350,13 +350,13 @@ static void run_long_results(struct machine *m)
         put.range.key_bytes = 2;
         put.put.value = (const uint8_t *)value;
         put.put.value_bytes = sizeof(value) - i;
-        (void)apply_as(m, &put, ++m->seq);
+        (void)apply_with_seq(m, &put, ++m->seq);
     }
-    first = apply_as(m, &op, 50);
+    first = apply_with_seq(m, &op, 50);
     cr_assert_eq(first.code, MS_RESULT_OK);
     cr_assert(first.body_bytes > SESSIONS_BODY_MAX && first.body_bytes < sizeof(body));
     memcpy(body, first.body, first.body_bytes);
-    second = apply_as(m, &read_only, 51);
+    second = apply_with_seq(m, &read_only, 51);
     cr_assert_gt(second.body_bytes, SESSIONS_BODY_MAX);
     memcpy(second_body, second.body, second.body_bytes);
     m->seq = 51;
@@ -371,7 +371,7 @@ static void run_long_results(struct machine *m)
     cr_assert_eq(first.id.seq, 52);
     fixture_apply(m->engine, m->apply,
                   &(struct ms_command){.kind = MS_COMMAND_COMPACT, .revision = 10});
-    first = apply_as(m, &op, 50);
+    first = apply_with_seq(m, &op, 50);
     cr_assert_eq(first.code, MS_RESULT_BODY_LOST);
     cr_assert_eq(first.revision, 10);
     cr_assert_eq(first.body_bytes, 0);
@@ -380,7 +380,7 @@ static void run_long_results(struct machine *m)
 
 Test(apply_op, large_results_are_recomputed_from_history)
 {
-    on_each(run_long_results);
+    for_each_engine(run_long_results);
 }
 
 /* One that would be longer than a result may be is refused before anything is done. */
@@ -396,7 +396,7 @@ static void run_too_large(struct machine *m)
         const uint8_t key[] = {'k', (uint8_t)i};
 
         put.range.key = key;
-        (void)apply_as(m, &put, ++m->seq);
+        (void)apply_with_seq(m, &put, ++m->seq);
     }
     expect_txn(m, "code 14", ops, 2);
     EXPECT(m, "range 9 n=0", RANGE("z", ""));
@@ -406,7 +406,7 @@ static void run_too_large(struct machine *m)
 
 Test(apply_op, too_large_results_are_rejected)
 {
-    on_each(run_too_large);
+    for_each_engine(run_too_large);
 }
 
 /* Results wait for their receiver in bounded memory: the entries behind them are left for later. */
@@ -423,7 +423,7 @@ static void run_large_results(struct machine *m)
 
     put.put.value = value;
     put.put.value_bytes = sizeof(value);
-    (void)apply_as(m, &put, ++m->seq);
+    (void)apply_with_seq(m, &put, ++m->seq);
     for (size_t i = 0; i < 8; i++) {
         entries[i] =
             fixture_op_entry(next_index(m) + i, (struct ms_op_id){CLIENT_ID, 100 + i}, 1, &get);
@@ -449,7 +449,7 @@ static void run_large_results(struct machine *m)
 
 Test(apply_op, results_are_bounded_in_memory)
 {
-    on_each(run_large_results);
+    for_each_engine(run_large_results);
 }
 
 /* So many keys that they do not fit into the memory of one walk. */
@@ -481,7 +481,7 @@ static void run_many_deleted(struct machine *m)
             fixture_free_entry(&entries[i]);
         }
     }
-    result = apply_as(m, &op, ++m->seq);
+    result = apply_with_seq(m, &op, ++m->seq);
     text_of(&result, &text);
     cr_assert_str_eq(text.data, "delete 20002 n=20000");
     engine_meta(m->engine, &meta);
@@ -489,9 +489,9 @@ static void run_many_deleted(struct machine *m)
     cr_assert_eq(meta.revision, keys + 2);
 }
 
-Test(apply_op, a_delete_may_be_larger_than_memory)
+Test(apply_op, a_range_delete_handles_more_keys_than_fit_in_its_buffer)
 {
-    on_each(run_many_deleted);
+    for_each_engine(run_many_deleted);
 }
 
 /*
@@ -536,7 +536,7 @@ static int empty_full_store(size_t key_bytes)
         }
         engine_stats(m.engine, &stats);
     } while (!stats.memory_full);
-    result = apply_as(&m, &op, ++m.seq);
+    result = apply_with_seq(&m, &op, ++m.seq);
     cr_assert_eq(result.code, MS_RESULT_OK);
     engine_meta(m.engine, &meta);
     cr_assert_eq(meta.keys, 0);

@@ -122,7 +122,7 @@ static size_t body_of(uint64_t seq, uint8_t dst[512])
 }
 
 /* Records the answer of a new operation, or again that of a known one. */
-static void record_in(struct sessions *sessions, struct fake *fake, struct sessions_entry entry,
+static void record_entry(struct sessions *sessions, struct fake *fake, struct sessions_entry entry,
                       bool with_body)
 {
     uint8_t body[512];
@@ -140,7 +140,7 @@ static void record_in(struct sessions *sessions, struct fake *fake, struct sessi
 static void record(struct sessions *sessions, uint64_t client_id, uint64_t seq, uint64_t ack_seq,
                    raft_index index)
 {
-    record_in(sessions, NULL,
+    record_entry(sessions, NULL,
               (struct sessions_entry){.id = {client_id, seq}, .ack_seq = ack_seq, .log_index = index},
               false);
 }
@@ -152,7 +152,7 @@ static void expect(const struct sessions *sessions, uint64_t client_id, uint64_t
 
     cr_assert_eq(sessions_find(sessions, (struct ms_op_id){client_id, seq}, &outcome), lookup,
                  "origin %llu seq %llu", (unsigned long long)client_id, (unsigned long long)seq);
-    if (lookup == SESSIONS_KNOWN) {
+    if (lookup == SESSIONS_DUPLICATE) {
         cr_assert_eq(outcome.revision, 1000 + seq);
         cr_assert_eq(outcome.code, seq % 3);
     }
@@ -172,8 +172,8 @@ Test(sessions, outcomes_are_kept_until_acknowledged)
         record(sessions, 5, seq, 1, seq);
     }
     for (int round = 0; round < 2; round++) {
-        expect(sessions, 5, 1, SESSIONS_KNOWN);
-        expect(sessions, 5, 200, SESSIONS_KNOWN);
+        expect(sessions, 5, 1, SESSIONS_DUPLICATE);
+        expect(sessions, 5, 200, SESSIONS_DUPLICATE);
         expect(sessions, 5, 201, SESSIONS_NEW);
         expect(sessions, 6, 1, SESSIONS_NEW);
         reload(&sessions, &fake);
@@ -182,7 +182,7 @@ Test(sessions, outcomes_are_kept_until_acknowledged)
     record(sessions, 5, 201, 150, 201);
     for (int round = 0; round < 2; round++) {
         expect(sessions, 5, 149, SESSIONS_FORGOTTEN);
-        expect(sessions, 5, 150, SESSIONS_KNOWN);
+        expect(sessions, 5, 150, SESSIONS_DUPLICATE);
         reload(&sessions, &fake);
     }
     cr_assert_eq(fake.count, 2);
@@ -191,19 +191,19 @@ Test(sessions, outcomes_are_kept_until_acknowledged)
 }
 
 /* An origin cannot acknowledge what was not answered: its own operation stays findable. */
-Test(sessions, acknowledgements_end_at_the_operation_itself)
+Test(sessions, an_operation_cannot_acknowledge_itself)
 {
     struct sessions *sessions = NULL;
 
     cr_assert_eq(sessions_create(&sessions), MS_OK);
     record(sessions, 5, 10, UINT64_MAX, 1);
-    expect(sessions, 5, 10, SESSIONS_KNOWN);
+    expect(sessions, 5, 10, SESSIONS_DUPLICATE);
     expect(sessions, 5, 9, SESSIONS_FORGOTTEN);
     sessions_destroy(sessions);
 }
 
 /* An origin that never acknowledges is bounded, and so is one that jumps as far as it can. */
-Test(sessions, of_one_origin_are_bounded)
+Test(sessions, outcomes_per_client_are_limited)
 {
     const uint64_t span = (uint64_t)SESSIONS_CHUNK * SESSIONS_CHUNKS_MAX;
     struct sessions *sessions = NULL;
@@ -220,13 +220,13 @@ Test(sessions, of_one_origin_are_bounded)
     reload(&sessions, &fake);
     expect(sessions, 5, 1, SESSIONS_FORGOTTEN);
     record(sessions, 5, UINT64_MAX, 0, 4 * span);
-    expect(sessions, 5, UINT64_MAX, SESSIONS_KNOWN);
+    expect(sessions, 5, UINT64_MAX, SESSIONS_DUPLICATE);
     expect(sessions, 5, 3 * span - SESSIONS_CHUNK, SESSIONS_FORGOTTEN);
     reload(&sessions, &fake);
     cr_assert_eq(fake.count, 1);
-    expect(sessions, 5, UINT64_MAX, SESSIONS_KNOWN);
+    expect(sessions, 5, UINT64_MAX, SESSIONS_DUPLICATE);
     record(sessions, 6, UINT64_MAX - 1, 0, 4 * span + 1); /* a first one, from far out */
-    expect(sessions, 6, UINT64_MAX - 1, SESSIONS_KNOWN);
+    expect(sessions, 6, UINT64_MAX - 1, SESSIONS_DUPLICATE);
     sessions_destroy(sessions);
     fake_engine_fini(&fake);
 }
@@ -248,9 +248,9 @@ Test(sessions, the_number_of_clients_is_limited)
     record(sessions, 100000, 1, 1, ++index);
     cr_assert_eq(sessions_count(sessions), SESSIONS_MAX);
     expect(sessions, 2, 1, SESSIONS_NEW);
-    expect(sessions, 1, 1, SESSIONS_KNOWN);
-    expect(sessions, 3, 1, SESSIONS_KNOWN);
-    expect(sessions, 100000, 1, SESSIONS_KNOWN);
+    expect(sessions, 1, 1, SESSIONS_DUPLICATE);
+    expect(sessions, 3, 1, SESSIONS_DUPLICATE);
+    expect(sessions, 100000, 1, SESSIONS_DUPLICATE);
     reload(&sessions, &fake);
     cr_assert_eq(sessions_count(sessions), SESSIONS_MAX);
     cr_assert_eq(fake.count, SESSIONS_MAX);
@@ -263,14 +263,14 @@ Test(sessions, the_number_of_clients_is_limited)
 Test(sessions, reloading_preserves_the_table)
 {
     struct fixture_random random = fixture_random_init("records_say_everything");
-    struct sessions *living = NULL;
+    struct sessions *in_memory = NULL;
     struct sessions *reloaded = NULL;
     struct fake fake;
     struct fake other;
 
     fake_engine_init(&fake);
     fake_engine_init(&other);
-    cr_assert_eq(sessions_create(&living), MS_OK);
+    cr_assert_eq(sessions_create(&in_memory), MS_OK);
     cr_assert_eq(sessions_create(&reloaded), MS_OK);
     for (raft_index index = 1; index <= 4000; index++) {
         uint64_t client_id = 1 + fixture_below(&random, SESSIONS_MAX + 20);
@@ -279,7 +279,7 @@ Test(sessions, reloading_preserves_the_table)
         struct op_outcome a = {0};
         struct op_outcome b = {0};
         struct ms_op_id id = {client_id, seq};
-        enum sessions_lookup lookup = sessions_find(living, id, &a);
+        enum sessions_lookup lookup = sessions_find(in_memory, id, &a);
 
         cr_assert_eq(sessions_find(reloaded, id, &b), lookup);
         cr_assert_eq(a.revision, b.revision);
@@ -288,14 +288,14 @@ Test(sessions, reloading_preserves_the_table)
         if (lookup != SESSIONS_FORGOTTEN) {
             const struct sessions_entry entry = {.id = id, .ack_seq = ack, .log_index = index};
 
-            record_in(living, &other, entry, true);
-            record_in(reloaded, &fake, entry, true);
+            record_entry(in_memory, &other, entry, true);
+            record_entry(reloaded, &fake, entry, true);
         }
         if (fixture_below(&random, 40) == 0) {
             reload(&reloaded, &fake);
         }
     }
-    MUST(sessions_flush(living, &other.base, err));
+    MUST(sessions_flush(in_memory, &other.base, err));
     MUST(sessions_flush(reloaded, &fake.base, err));
     cr_assert_eq(fake.count, other.count);
     for (size_t i = 0; i < fake.count; i++) {
@@ -305,7 +305,7 @@ Test(sessions, reloading_preserves_the_table)
         cr_assert_not_null(same);
         cr_assert_eq(memcmp(mine->value, same->value, mine->value_bytes), 0);
     }
-    sessions_destroy(living);
+    sessions_destroy(in_memory);
     sessions_destroy(reloaded);
     fake_engine_fini(&fake);
     fake_engine_fini(&other);
@@ -356,7 +356,7 @@ static void expect_body(struct sessions *sessions, struct fake *fake, uint64_t c
     uint8_t body[512];
     size_t bytes = body_of(seq, body);
 
-    cr_assert_eq(sessions_find(sessions, id, &outcome), SESSIONS_KNOWN);
+    cr_assert_eq(sessions_find(sessions, id, &outcome), SESSIONS_DUPLICATE);
     cr_assert_eq(outcome.flags, OUTCOME_BODY_STORED);
     MUST(sessions_body(&fake->base, id, &out, err));
     cr_assert_eq(out.used, bytes);
@@ -384,7 +384,7 @@ Test(sessions, bodies_are_kept_as_long_as_their_outcomes)
     cr_assert_eq(sessions_create(&sessions), MS_OK);
     for (entry.id.seq = 5; entry.id.seq <= 3 * SESSIONS_CHUNK; entry.id.seq += 5) {
         entry.log_index++;
-        record_in(sessions, &fake, entry, true);
+        record_entry(sessions, &fake, entry, true);
     }
     reload(&sessions, &fake);
     expect_body(sessions, &fake, 1, 5);
@@ -392,14 +392,14 @@ Test(sessions, bodies_are_kept_as_long_as_their_outcomes)
     /* The same operation again keeps what there is. */
     entry.id.seq = 190;
     entry.log_index++;
-    record_in(sessions, &fake, entry, true);
+    record_entry(sessions, &fake, entry, true);
     expect_body(sessions, &fake, 1, 190);
     cr_assert_eq(count_bodies(&fake), 38);
     /* Two chunks are acknowledged. */
     entry.id.seq = 3 * SESSIONS_CHUNK + 1;
     entry.ack_seq = 2 * SESSIONS_CHUNK;
     entry.log_index++;
-    record_in(sessions, &fake, entry, true);
+    record_entry(sessions, &fake, entry, true);
     cr_assert_eq(count_bodies(&fake), 38 - 127 / 5);
     expect_body(sessions, &fake, 1, 190);
     reload(&sessions, &fake);
@@ -417,33 +417,33 @@ Test(sessions, long_bodies_are_not_kept)
     struct engine *engine = NULL;
     char dir[256];
     struct sessions_entry entry = {.id = {1, 1}, .log_index = 1, .body = body};
-    const struct engine_volume volume = {.operations = 1000,
+    const struct engine_batch_size batch_size = {.operations = 1000,
                                          .bytes = 2 * SESSIONS_BODIES_BYTES_MAX};
     const struct ms_store_meta meta = {.revision = 1, .applied = 1};
 
     fixture_make_dir(dir);
     MUST(memory_engine_create(dir, FIXTURE_LIMIT_BYTES, &engine, err));
     cr_assert_eq(sessions_create(&sessions), MS_OK);
-    MUST(engine_begin(engine, &volume, err));
+    MUST(engine_begin(engine, &batch_size, err));
     entry.body_bytes = SESSIONS_BODY_MAX + 1;
     MUST(sessions_record(sessions, engine, &entry, err));
-    cr_assert_eq(sessions_find(sessions, entry.id, &outcome), SESSIONS_KNOWN);
+    cr_assert_eq(sessions_find(sessions, entry.id, &outcome), SESSIONS_DUPLICATE);
     cr_assert_eq(outcome.flags, OUTCOME_BODY_OMITTED);
     entry.body_bytes = SESSIONS_BODY_MAX;
     for (size_t i = 0; i < SESSIONS_BODIES_BYTES_MAX / SESSIONS_BODY_MAX; i++) {
         entry.id.seq++;
         MUST(sessions_record(sessions, engine, &entry, err));
-        cr_assert_eq(sessions_find(sessions, entry.id, &outcome), SESSIONS_KNOWN);
+        cr_assert_eq(sessions_find(sessions, entry.id, &outcome), SESSIONS_DUPLICATE);
         cr_assert_eq(outcome.flags, OUTCOME_BODY_STORED);
     }
     entry.body_bytes = 1;
     entry.id.seq++;
     MUST(sessions_record(sessions, engine, &entry, err));
-    cr_assert_eq(sessions_find(sessions, entry.id, &outcome), SESSIONS_KNOWN);
+    cr_assert_eq(sessions_find(sessions, entry.id, &outcome), SESSIONS_DUPLICATE);
     cr_assert_eq(outcome.flags, OUTCOME_BODY_OMITTED);
     entry.id.client_id++;
     MUST(sessions_record(sessions, engine, &entry, err));
-    cr_assert_eq(sessions_find(sessions, entry.id, &outcome), SESSIONS_KNOWN);
+    cr_assert_eq(sessions_find(sessions, entry.id, &outcome), SESSIONS_DUPLICATE);
     cr_assert_eq(outcome.flags, OUTCOME_BODY_STORED);
     MUST(sessions_flush(sessions, engine, err));
     MUST(engine_commit(engine, &meta, err));
@@ -451,10 +451,10 @@ Test(sessions, long_bodies_are_not_kept)
     sessions_destroy(sessions);
     cr_assert_eq(sessions_create(&sessions), MS_OK);
     MUST(sessions_load(sessions, engine, err));
-    MUST(engine_begin(engine, &volume, err));
+    MUST(engine_begin(engine, &batch_size, err));
     entry.id = (struct ms_op_id){1, 1000};
     MUST(sessions_record(sessions, engine, &entry, err));
-    cr_assert_eq(sessions_find(sessions, entry.id, &outcome), SESSIONS_KNOWN);
+    cr_assert_eq(sessions_find(sessions, entry.id, &outcome), SESSIONS_DUPLICATE);
     cr_assert_eq(outcome.flags, OUTCOME_BODY_OMITTED);
     MUST(engine_commit(engine, &meta, err));
     sessions_destroy(sessions);

@@ -8,7 +8,7 @@
 #include "storaged/disk/dir.h"
 #include "tests/unit/storaged/store_fixture.h"
 
-Test(disk_dir, it_is_made_for_its_owner_alone_and_found_again)
+Test(disk_dir, creates_a_private_directory_and_reopens_it)
 {
     char root[FIXTURE_PATH_BYTES];
     char path[FIXTURE_PATH_BYTES + 8];
@@ -48,7 +48,7 @@ Test(disk_dir, errors_include_the_path)
     fixture_remove_dir(root);
 }
 
-Test(disk_dir, what_would_hold_a_library_is_found)
+Test(disk_dir, check_rejects_special_files)
 {
     char root[FIXTURE_PATH_BYTES];
     char path[FIXTURE_PATH_BYTES + 8];

@@ -41,7 +41,7 @@ static void work_init(struct work *work)
     MUST(work_thread_init(&work->thread, run, work, err));
 }
 
-static bool is_over(const struct work *work, int timeout_ms)
+static bool is_finished(const struct work *work, int timeout_ms)
 {
     struct pollfd wait = {.fd = work->thread.done_fd, .events = POLLIN};
 
@@ -58,10 +58,10 @@ Test(work_thread, signals_when_a_job_finishes)
         work_thread_start(&work.thread);
         (void)sem_wait(&work.begun);
         cr_assert(work.thread.busy);
-        cr_assert(!is_over(&work, 0));
+        cr_assert(!is_finished(&work, 0));
         cr_assert(!work_thread_collect(&work.thread));
         (void)sem_post(&work.may_end);
-        cr_assert(is_over(&work, TEST_TIMEOUT_MS));
+        cr_assert(is_finished(&work, TEST_TIMEOUT_MS));
         cr_assert(work_thread_collect(&work.thread));
         cr_assert(!work_thread_collect(&work.thread), "it ended once");
         cr_assert_eq(work.runs, round);
@@ -85,7 +85,7 @@ Test(work_thread, starts_during_a_job_cause_one_more_run)
 }
 
 /* Work owns things: it has to see that it is called off even when it had not begun. */
-Test(work_thread, its_end_calls_work_off_and_waits_for_it)
+Test(work_thread, fini_cancels_the_job_and_waits)
 {
     struct work work;
 
@@ -99,7 +99,7 @@ Test(work_thread, its_end_calls_work_off_and_waits_for_it)
     work_thread_fini(&work.thread); /* was never made */
 }
 
-Test(work_thread, leaves_signals_and_the_processor_to_others)
+Test(work_thread, blocks_signals_and_runs_at_low_priority)
 {
     struct work work;
 

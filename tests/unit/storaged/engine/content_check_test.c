@@ -38,7 +38,7 @@ static int finish(uint64_t keys)
     return content_check_finish(&check, &info, NULL);
 }
 
-Test(content_check, nothing_at_all_is_a_store)
+Test(content_check, an_empty_store_is_valid)
 {
     begin();
     cr_assert_eq(finish(0), MS_OK);
@@ -59,7 +59,7 @@ Test(content_check, matching_revisions_and_changes_are_valid)
     cr_assert_eq(finish(1), MS_ECORRUPT, "a change beyond the revision of the store");
 }
 
-Test(content_check, order_counts)
+Test(content_check, wrong_order_is_corrupt)
 {
     begin();
     cr_assert_eq(key("b", 2, false), MS_OK);
@@ -72,7 +72,7 @@ Test(content_check, order_counts)
     cr_assert_eq(change("b", 2, false), MS_ECORRUPT);
 }
 
-Test(content_check, lengths_count)
+Test(content_check, invalid_lengths_are_corrupt)
 {
     static uint8_t name[MS_KEY_BYTES_MAX + 1];
     const struct engine_rev rev = {.revision = 2};

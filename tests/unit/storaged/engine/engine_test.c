@@ -5,7 +5,7 @@
 #include "tests/unit/storaged/store_of_engine.h"
 
 /* Runs a case once on each kind of engine. */
-static void on_each(void (*run)(const struct engine_kind *kind))
+static void for_each_engine(void (*run)(const struct engine_kind *kind))
 {
     for (size_t i = 0; i < ENGINE_KINDS; i++) {
         (void)fprintf(stderr, "engine: %s\n", engine_kinds[i]->name);
@@ -252,7 +252,7 @@ static void run_compaction_removes_what_cannot_be_read(const struct engine_kind 
 }
 
 /* Nothing is removed while a snapshot could still need it. */
-static void run_snapshots_hold_compaction_back(const struct engine_kind *kind)
+static void run_an_open_snapshot_pauses_compaction(const struct engine_kind *kind)
 {
     struct store store = {0};
     struct engine_snapshot *snapshot;
@@ -393,7 +393,7 @@ static void expect_records(struct engine *engine, const char *prefix, const char
 {
     struct seen seen = {.bytes = 0};
 
-    MUST(engine_records_under(engine, (const uint8_t *)prefix, strlen(prefix), append_record, &seen,
+    MUST(engine_records_with_prefix(engine, (const uint8_t *)prefix, strlen(prefix), append_record, &seen,
                               err));
     cr_assert_str_eq(seen.text, text);
 }
@@ -402,7 +402,7 @@ static void expect_records(struct engine *engine, const char *prefix, const char
 static void run_reads_see_the_newest_commit(const struct engine_kind *kind)
 {
     static const char *const names[] = {"x1", "x2", "y", "x"};
-    const struct engine_volume volume = {.operations = 10, .bytes = 1000};
+    const struct engine_batch_size batch_size = {.operations = 10, .bytes = 1000};
     const struct engine_change change = {.kv = {.key = (const uint8_t *)"a",
                                                 .key_bytes = 1,
                                                 .mod_revision = 3,
@@ -415,7 +415,7 @@ static void run_reads_see_the_newest_commit(const struct engine_kind *kind)
     store_init(&store, kind, "reads_see_the_newest_commit");
     command_on(&store, MS_COMMAND_PUT, "a");
     engine_meta(store.engine, &meta);
-    MUST(engine_begin(store.engine, &volume, err));
+    MUST(engine_begin(store.engine, &batch_size, err));
     for (size_t i = 0; i < 4; i++) {
         MUST(engine_record_put(store.engine, (const uint8_t *)names[i], strlen(names[i]),
                                (const uint8_t *)"v", 1, err));
@@ -508,35 +508,35 @@ static void run_history_from_a_snapshot_is_compacted_as_well(const struct engine
 
 Test(engine, history_from_a_snapshot_is_compacted_as_well)
 {
-    on_each(run_history_from_a_snapshot_is_compacted_as_well);
+    for_each_engine(run_history_from_a_snapshot_is_compacted_as_well);
 }
 
 Test(engine, random_operations_agree_with_the_model)
 {
-    on_each(run_random_operations_agree_with_the_model);
+    for_each_engine(run_random_operations_agree_with_the_model);
 }
 
 Test(engine, compaction_removes_what_cannot_be_read)
 {
-    on_each(run_compaction_removes_what_cannot_be_read);
+    for_each_engine(run_compaction_removes_what_cannot_be_read);
 }
 
-Test(engine, snapshots_hold_compaction_back)
+Test(engine, an_open_snapshot_pauses_compaction)
 {
-    on_each(run_snapshots_hold_compaction_back);
+    for_each_engine(run_an_open_snapshot_pauses_compaction);
 }
 
 Test(engine, hot_keys_keep_a_long_history)
 {
-    on_each(run_hot_keys_keep_a_long_history);
+    for_each_engine(run_hot_keys_keep_a_long_history);
 }
 
 Test(engine, history_begins_at_the_compacted_revision)
 {
-    on_each(run_history_begins_at_the_compacted_revision);
+    for_each_engine(run_history_begins_at_the_compacted_revision);
 }
 
 Test(engine, reads_see_the_newest_commit)
 {
-    on_each(run_reads_see_the_newest_commit);
+    for_each_engine(run_reads_see_the_newest_commit);
 }

@@ -36,7 +36,7 @@ static void make_file(const struct test_dir *test_dir, const char *dir, uint64_t
     (void)close(fd);
 }
 
-static bool is_there(const struct test_dir *test_dir, const char *dir, uint64_t epoch)
+static bool exists(const struct test_dir *test_dir, const char *dir, uint64_t epoch)
 {
     char path[400];
 
@@ -44,7 +44,7 @@ static bool is_there(const struct test_dir *test_dir, const char *dir, uint64_t 
     return faccessat(test_dir->fd, path, F_OK, 0) == 0;
 }
 
-Test(state_epochs, each_is_newer_than_all_before)
+Test(state_epochs, epochs_always_increase)
 {
     struct test_dir test_dir;
     uint64_t first = 0;
@@ -55,15 +55,15 @@ Test(state_epochs, each_is_newer_than_all_before)
     test_dir_init(&test_dir);
     MUST(state_epochs_scan(test_dir.fd, false, 0, &newest, err));
     cr_assert_eq(newest, 0);
-    MUST(state_epochs_make(test_dir.fd, 0, &first, err));
-    MUST(state_epochs_make(test_dir.fd, UINT64_MAX / 2, &second, err));
+    MUST(state_epochs_create(test_dir.fd, 0, &first, err));
+    MUST(state_epochs_create(test_dir.fd, UINT64_MAX / 2, &second, err));
     cr_assert_gt(first, 0);
     cr_assert_gt(second, UINT64_MAX / 2, "above the floor");
-    MUST(state_epochs_make(test_dir.fd, 0, &third, err));
+    MUST(state_epochs_create(test_dir.fd, 0, &third, err));
     cr_assert_gt(third, second);
     MUST(state_epochs_scan(test_dir.fd, false, 0, &newest, err));
     cr_assert_eq(newest, third);
-    cr_assert(is_there(&test_dir, "epoch", first));
+    cr_assert(exists(&test_dir, "epoch", first));
     test_dir_fini(&test_dir);
 }
 
@@ -75,39 +75,39 @@ Test(state_epochs, a_scan_can_remove_all_but_one)
 
     test_dir_init(&test_dir);
     for (size_t i = 0; i < 3; i++) {
-        MUST(state_epochs_make(test_dir.fd, 0, &epochs[i], err));
+        MUST(state_epochs_create(test_dir.fd, 0, &epochs[i], err));
         make_file(&test_dir, "epoch", epochs[i], "data");
         make_file(&test_dir, "epoch", epochs[i], "other");
     }
     cr_assert_eq(mkdirat(test_dir.fd, "epoch-07", 0700), 0, "not how we write numbers");
     MUST(state_epochs_scan(test_dir.fd, true, epochs[1], &newest, err));
-    cr_assert_not(is_there(&test_dir, "epoch", epochs[0]));
-    cr_assert(is_there(&test_dir, "epoch", epochs[1]));
-    cr_assert_not(is_there(&test_dir, "epoch", epochs[2]));
+    cr_assert_not(exists(&test_dir, "epoch", epochs[0]));
+    cr_assert(exists(&test_dir, "epoch", epochs[1]));
+    cr_assert_not(exists(&test_dir, "epoch", epochs[2]));
     cr_assert_eq(faccessat(test_dir.fd, "epoch-07", F_OK, 0), 0, "somebody else's");
     MUST(state_epochs_remove(test_dir.fd, epochs[1], err));
     MUST(state_epochs_remove(test_dir.fd, epochs[1], err)); /* it is not there: that is all right */
-    cr_assert_not(is_there(&test_dir, "epoch", epochs[1]));
+    cr_assert_not(exists(&test_dir, "epoch", epochs[1]));
     test_dir_fini(&test_dir);
 }
 
 /* As a crash in the middle of a removal leaves it: renamed, and some of its files gone. */
-Test(state_epochs, an_interrupted_removal_is_no_state_and_is_finished_later)
+Test(state_epochs, an_interrupted_removal_is_ignored_and_finished_later)
 {
     struct test_dir test_dir;
     uint64_t epoch = 0;
     uint64_t newest = 0;
 
     test_dir_init(&test_dir);
-    MUST(state_epochs_make(test_dir.fd, 0, &epoch, err));
+    MUST(state_epochs_create(test_dir.fd, 0, &epoch, err));
     cr_assert_eq(mkdirat(test_dir.fd, "gone-5", 0700), 0);
     make_file(&test_dir, "gone", 5, "data");
     MUST(state_epochs_scan(test_dir.fd, false, 0, &newest, err));
     cr_assert_eq(newest, epoch);
-    cr_assert(is_there(&test_dir, "gone", 5));
+    cr_assert(exists(&test_dir, "gone", 5));
     MUST(state_epochs_scan(test_dir.fd, true, epoch, &newest, err));
-    cr_assert_not(is_there(&test_dir, "gone", 5));
-    cr_assert(is_there(&test_dir, "epoch", epoch));
+    cr_assert_not(exists(&test_dir, "gone", 5));
+    cr_assert(exists(&test_dir, "epoch", epoch));
     test_dir_fini(&test_dir);
 }
 
@@ -119,7 +119,7 @@ Test(state_epochs, a_failed_removal_is_reported)
     char path[300];
 
     test_dir_init(&test_dir);
-    MUST(state_epochs_make(test_dir.fd, 0, &epoch, err));
+    MUST(state_epochs_create(test_dir.fd, 0, &epoch, err));
     (void)snprintf(path, sizeof(path), "epoch-%llu/dir", (unsigned long long)epoch);
     cr_assert_eq(mkdirat(test_dir.fd, path, 0700), 0);
     cr_assert_eq(state_epochs_remove(test_dir.fd, epoch, &cause), MS_EIO);

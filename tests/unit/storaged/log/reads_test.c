@@ -14,7 +14,7 @@ struct fixture {
     char path[FIXTURE_PATH_BYTES];
     struct log_store *store;
     struct log_reads reads;
-    struct ms_link near_end;
+    struct ms_link storaged_end;
     struct ms_link raftd_end;
 };
 
@@ -27,9 +27,9 @@ static void on_each(void (*run)(struct fixture *f))
         fixture_make_dir(f.path);
         cr_assert_eq(implementations[i].open(f.path, &f.store, &err), MS_OK, "%s", err.text);
         log_reads_init(&f.reads, f.store);
-        link_fixture_make(MS_LINK_RAFT_APPLY, MS_ROLE_RAFTD, 1, &f.near_end, &f.raftd_end);
+        link_fixture_make(MS_LINK_RAFT_APPLY, MS_ROLE_RAFTD, 1, &f.storaged_end, &f.raftd_end);
         run(&f);
-        ms_link_fini(&f.near_end);
+        ms_link_fini(&f.storaged_end);
         ms_link_fini(&f.raftd_end);
         log_reads_fini(&f.reads);
         log_store_destroy(f.store);
@@ -52,7 +52,7 @@ static struct ms_log_terms read_terms(struct fixture *f, struct ms_log_term_run 
     struct ms_ipc_message message;
     struct ms_log_terms terms;
 
-    cr_assert_eq(log_reads_terms(&f->reads, &read, &f->near_end, NULL), MS_OK);
+    cr_assert_eq(log_reads_terms(&f->reads, &read, &f->storaged_end, NULL), MS_OK);
     cr_assert_eq(ms_link_receive(&f->raftd_end, &message), MS_OK);
     cr_assert_eq(message.type, MS_IPC_LOG_TERMS);
     memcpy(&terms, message.body, sizeof(terms));
@@ -145,7 +145,7 @@ static struct ms_log_entries read_entries(struct fixture *f, raft_index low, raf
     struct ms_entries walk;
     const uint8_t *data;
 
-    cr_assert_eq(log_reads_entries(&f->reads, &read, &f->near_end, NULL), MS_OK);
+    cr_assert_eq(log_reads_entries(&f->reads, &read, &f->storaged_end, NULL), MS_OK);
     cr_assert_eq(ms_link_receive(&f->raftd_end, &message), MS_OK);
     cr_assert_eq(message.type, MS_IPC_LOG_ENTRIES);
     memcpy(&response, message.body, sizeof(response));
@@ -177,7 +177,7 @@ static void run_entries(struct fixture *f)
     cr_assert_eq(read_entries(f, 100, 110, 1 << 20, &last).count, 10);
 }
 
-Test(log_reads, entries_come_within_limits)
+Test(log_reads, entry_reads_respect_range_and_size_limits)
 {
     on_each(run_entries);
 }
@@ -191,16 +191,16 @@ static void run_large_entry(struct fixture *f)
     const uint8_t *bytes;
     struct ms_ipc_entry last;
 
-    ms_link_fini(&f->near_end);
+    ms_link_fini(&f->storaged_end);
     ms_link_fini(&f->raftd_end);
     link_fixture_make_sized(MS_LINK_RAFT_APPLY, MS_ROLE_RAFTD, 1, MS_RING_CAPACITY_MIN,
-                            &f->near_end, &f->raftd_end);
+                            &f->storaged_end, &f->raftd_end);
     memset(data, 'x', sizeof(data) - 1);
     put_term(f, 1, 2, 1);
     cr_assert_eq(fixture_put(f->store, 3, 1, data), MS_OK);
     cr_assert_eq(fixture_sync(f->store, NULL), MS_OK);
     cr_assert_eq(read_entries(f, 1, 4, 1 << 20, &last).count, 2);
-    while (log_reads_entries(&f->reads, &read, &f->near_end, NULL) == MS_EAGAIN) {
+    while (log_reads_entries(&f->reads, &read, &f->storaged_end, NULL) == MS_EAGAIN) {
         cr_assert_eq(ms_link_receive(&f->raftd_end, &message), MS_EAGAIN);
     }
     cr_assert_eq(ms_link_receive(&f->raftd_end, &message), MS_OK);
@@ -212,7 +212,7 @@ static void run_large_entry(struct fixture *f)
     cr_assert_eq(read_entries(f, 1, 4, 1 << 20, &last).count, 2, "and others after it");
 }
 
-Test(log_reads, entry_that_fits_no_ring_comes_in_parts)
+Test(log_reads, entry_larger_than_the_ring_is_sent_in_parts)
 {
     on_each(run_large_entry);
 }

@@ -19,7 +19,7 @@
 
 #define LOG_SCRIPT_ENTRIES_MAX 8192
 #define LOG_SCRIPT_CONF_BYTES  100
-#define LOG_SCRIPT_WHY_BYTES   200
+#define LOG_SCRIPT_MESSAGE_BYTES   200
 
 struct log_script {
     uint64_t step;
@@ -114,7 +114,7 @@ static inline void log_script_next(struct log_script *script)
 }
 
 /* True if a step of that number fits into the tables. */
-static inline bool log_script_has(const struct log_script *script)
+static inline bool log_script_has_next(const struct log_script *script)
 {
     return script->last_index + 16 < LOG_SCRIPT_ENTRIES_MAX;
 }
@@ -206,14 +206,14 @@ static inline int log_script_snapshot(struct log_store *store, const struct log_
 static inline void log_script_seek(struct log_script *script, const struct log_state *state)
 {
     log_script_init(script);
-    while (script->step < state->hard_state.commit && log_script_has(script)) {
+    while (script->step < state->hard_state.commit && log_script_has_next(script)) {
         log_script_next(script);
     }
 }
 
 struct log_script_reader {
     const struct log_script *script;
-    raft_index wrong; /* 0: nothing is */
+    raft_index mismatch_index; /* 0: nothing is */
 };
 
 static inline bool log_script_read(void *ctx, const struct log_entry *entry)
@@ -224,9 +224,9 @@ static inline bool log_script_read(void *ctx, const struct log_entry *entry)
         entry->data_bytes != log_script_bytes(entry->index, entry->term) ||
         (entry->data_bytes > 0 &&
          memcmp(entry->data, log_script_data(entry->index), entry->data_bytes) != 0)) {
-        reader->wrong = entry->index;
+        reader->mismatch_index = entry->index;
     }
-    return reader->wrong == 0;
+    return reader->mismatch_index == 0;
 }
 
 static inline const char *log_script_check_conf(struct log_store *store,
@@ -261,12 +261,12 @@ static inline const char *log_script_check_conf(struct log_store *store,
 static inline const char *log_script_check(struct log_store *store, struct log_script *script,
                                            bool *snapshot_recorded)
 {
-    static char why[LOG_SCRIPT_WHY_BYTES];
+    static char message[LOG_SCRIPT_MESSAGE_BYTES];
     struct log_script_reader reader = {.script = script};
     struct log_store_range range = {.max_bytes = UINT64_MAX};
     struct ms_err err = {.status = MS_OK};
     struct log_state state;
-    const char *wrong;
+    const char *mismatch;
 
     log_store_state(store, &state);
     log_script_seek(script, &state);
@@ -278,12 +278,12 @@ static inline const char *log_script_check(struct log_store *store, struct log_s
          state.snapshot_index != script->next_snapshot_index) ||
         (state.last_index > 0 &&
          (state.hard_state.term != script->term || state.last_term != script->term))) {
-        (void)snprintf(why, sizeof(why),
+        (void)snprintf(message, sizeof(message),
                        "step %" PRIu64 ": a log of %" PRIu64 " to %" PRIu64
                        " with a snapshot at %" PRIu64 " in term %" PRIu64,
                        state.hard_state.commit, state.first_index, state.last_index,
                        state.snapshot_index, state.hard_state.term);
-        return why;
+        return message;
     }
     if (state.last_index == 0) {
         return NULL;
@@ -292,17 +292,17 @@ static inline const char *log_script_check(struct log_store *store, struct log_s
     range.high = state.last_index + 1;
     if (range.low < range.high &&
         log_store_entries(store, &range, log_script_read, &reader, &err) != MS_OK) {
-        (void)snprintf(why, sizeof(why), "reading entries: %.150s", err.text);
-        return why;
+        (void)snprintf(message, sizeof(message), "reading entries: %.150s", err.text);
+        return message;
     }
-    if (reader.wrong != 0) {
-        (void)snprintf(why, sizeof(why), "entry %" PRIu64 " is another one", reader.wrong);
-        return why;
+    if (reader.mismatch_index != 0) {
+        (void)snprintf(message, sizeof(message), "entry %" PRIu64 " is another one", reader.mismatch_index);
+        return message;
     }
-    wrong = log_script_check_conf(store, script, state.first_index);
-    if (wrong != NULL) {
-        (void)snprintf(why, sizeof(why), "step %" PRIu64 ": %s", script->step, wrong);
-        return why;
+    mismatch = log_script_check_conf(store, script, state.first_index);
+    if (mismatch != NULL) {
+        (void)snprintf(message, sizeof(message), "step %" PRIu64 ": %s", script->step, mismatch);
+        return message;
     }
     return NULL;
 }

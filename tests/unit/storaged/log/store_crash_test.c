@@ -12,7 +12,7 @@
 #define STEPS_MAX 1500
 
 /* Goes on with the script until it is killed; a byte to acks_fd for each step that is durable. */
-static void write_on(const struct implementation *implementation, const char *path, int acks_fd)
+static void write_until_killed(const struct implementation *implementation, const char *path, int acks_fd)
 {
     static struct log_script script;
     struct log_state state;
@@ -21,7 +21,7 @@ static void write_on(const struct implementation *implementation, const char *pa
     cr_assert_eq(implementation->open(path, &store, NULL), MS_OK);
     log_store_state(store, &state);
     log_script_seek(&script, &state);
-    while (log_script_has(&script)) {
+    while (log_script_has_next(&script)) {
         cr_assert_eq(log_script_snapshot(store, &script, NULL), MS_OK);
         log_script_next(&script);
         cr_assert_eq(log_script_do(store, &script, NULL), MS_OK);
@@ -35,12 +35,12 @@ static void check_store(const struct implementation *implementation, const char 
     static struct log_script script;
     struct ms_err err = {.status = MS_OK};
     struct log_store *store;
-    const char *wrong;
+    const char *mismatch;
     bool snapshot_recorded;
 
     cr_assert_eq(implementation->open(path, &store, &err), MS_OK, "%s", err.text);
-    wrong = log_script_check(store, &script, &snapshot_recorded);
-    cr_assert_null(wrong, "%s", wrong);
+    mismatch = log_script_check(store, &script, &snapshot_recorded);
+    cr_assert_null(mismatch, "%s", mismatch);
     cr_assert_eq(write(steps_fd, &script.step, sizeof(script.step)), sizeof(script.step));
     log_store_destroy(store);
 }
@@ -86,7 +86,7 @@ static uint64_t kill_writer(const struct implementation *implementation, const c
     cr_assert_geq(child, 0);
     if (child == 0) {
         (void)close(fds[0]);
-        write_on(implementation, path, fds[1]);
+        write_until_killed(implementation, path, fds[1]);
         _exit(1);
     }
     (void)close(fds[1]);
@@ -126,7 +126,7 @@ static void run_killed(const struct implementation *implementation)
     fixture_remove_dir(path);
 }
 
-Test(log_store_crash, killed_writer_leaves_what_it_acknowledged)
+Test(log_store_crash, acknowledged_writes_survive_sigkill)
 {
     fixture_seed("log_store_crash");
     for (size_t i = 0; i < IMPLEMENTATIONS; i++) {

@@ -120,7 +120,7 @@ static void run_append(struct fixture *f)
     }
 }
 
-Test(log_store, what_was_synced_is_there_after_reopening)
+Test(log_store, synced_data_survives_reopening)
 {
     on_each(run_append);
 }
@@ -134,7 +134,7 @@ static void run_unsynced(struct fixture *f)
     cr_assert_eq(state_of(f->store).last_index, 1);
 }
 
-Test(log_store, what_was_not_synced_is_not)
+Test(log_store, unsynced_data_is_lost_on_reopening)
 {
     on_each(run_unsynced);
 }
@@ -249,7 +249,7 @@ static void run_compact(struct fixture *f)
     expect_entries(f->store, 11, 12, "next@10 ");
 }
 
-Test(log_store, compaction_forgets_entries_but_not_the_term_before_the_first)
+Test(log_store, compaction_removes_entries_but_keeps_the_last_compacted_term)
 {
     on_each(run_compact);
 }
@@ -411,33 +411,33 @@ static void run_confs_truncated(struct fixture *f)
     cr_assert_arr_eq(conf, "FIVE", 4);
 }
 
-Test(log_store, configurations_of_discarded_entries_are_forgotten)
+Test(log_store, configurations_of_truncated_entries_are_ignored)
 {
     on_each(run_confs_truncated);
 }
 
-static void run_cuts(struct fixture *f)
+static void run_truncations(struct fixture *f)
 {
     struct log_store_install install = snapshot_of(20, 4);
-    uint64_t cuts = state_of(f->store).cuts;
+    uint64_t truncations = state_of(f->store).truncations;
 
     for (raft_index i = 1; i <= 3; i++) {
         cr_assert_eq(fixture_put(f->store, i, 1, "e"), MS_OK);
     }
     cr_assert_eq(fixture_sync(f->store, NULL), MS_OK);
-    cr_assert_eq(state_of(f->store).cuts, cuts, "nothing was discarded");
+    cr_assert_eq(state_of(f->store).truncations, truncations, "nothing was discarded");
     cr_assert_eq(fixture_put(f->store, 3, 2, "f"), MS_OK);
-    cr_assert_eq(state_of(f->store).cuts, cuts, "it is not durable yet");
+    cr_assert_eq(state_of(f->store).truncations, truncations, "it is not durable yet");
     cr_assert_eq(fixture_sync(f->store, NULL), MS_OK);
-    cr_assert_neq(state_of(f->store).cuts, cuts);
-    cuts = state_of(f->store).cuts;
+    cr_assert_neq(state_of(f->store).truncations, truncations);
+    truncations = state_of(f->store).truncations;
     cr_assert_eq(fixture_install(f->store, &install), MS_OK);
-    cr_assert_neq(state_of(f->store).cuts, cuts);
+    cr_assert_neq(state_of(f->store).truncations, truncations);
 }
 
-Test(log_store, discarded_entries_can_be_noticed)
+Test(log_store, truncation_changes_the_truncation_counter)
 {
-    on_each(run_cuts);
+    on_each(run_truncations);
 }
 
 /* ---- against a model ------------------------------------------------------------------------ */

@@ -151,7 +151,7 @@ static bool send_long(struct thread_fixture *f, const uint8_t *data, size_t len_
 }
 
 /* It is longer than the ring, and than a segment of the log. */
-Test(log_thread, raftd_that_dies_in_the_middle_of_a_long_entry_leaves_nothing_of_it)
+Test(log_thread, partial_large_entry_from_a_dead_raftd_is_discarded)
 {
     static uint8_t data[3 << 20];
     struct thread_fixture f;
@@ -217,22 +217,22 @@ Test(log_thread, entries_from_a_dead_raftd_are_kept_and_reported_to_the_next)
     fixture_fini(&f);
 }
 
-static void expect_fault(struct thread_fixture *f)
+static void expect_protocol_error(struct thread_fixture *f)
 {
     struct log_thread_events events;
     struct ms_log_state state;
 
     do {
         collect(f, &events);
-    } while (!events.peer_corrupt);
+    } while (!events.protocol_error);
     cr_assert_eq(events.peer.kind, MS_LINK_RAFT_LOG);
-    cr_assert_not_null(events.peer_fault);
+    cr_assert_not_null(events.protocol_error_text);
     connect_raftd(f, &state); /* and life goes on */
 }
 
-Test(log_thread, violations_cost_the_link_and_nothing_else)
+Test(log_thread, protocol_violations_only_close_the_link)
 {
-    const struct log_entry like = {.term = 1};
+    const struct log_entry model = {.term = 1};
     struct ms_log_append append = {.seq = 1, .first_index = 1, .count = 2};
     struct thread_fixture f;
     struct ms_log_state state;
@@ -241,14 +241,14 @@ Test(log_thread, violations_cost_the_link_and_nothing_else)
     fixture_init(&f);
     connect_raftd(&f, &state);
     cr_assert_eq(link_fixture_append(&f.raftd, 2, 1, 1), MS_OK); /* seq 1 is missing */
-    expect_fault(&f);
+    expect_protocol_error(&f);
     cr_assert_eq(link_fixture_append(&f.raftd, 1, 5, 1), MS_OK); /* a gap */
-    expect_fault(&f);
+    expect_protocol_error(&f);
     /* Says two, brings three. */
     cr_assert_eq(
-        link_fixture_entries(&f.raftd, MS_IPC_LOG_APPEND, &append, sizeof(append), 1, 3, &like),
+        link_fixture_entries(&f.raftd, MS_IPC_LOG_APPEND, &append, sizeof(append), 1, 3, &model),
         MS_OK);
-    expect_fault(&f);
+    expect_protocol_error(&f);
     cr_assert_eq(link_fixture_append(&f.raftd, 1, 1, 1), MS_OK);
     link_fixture_expect(&f.raftd, MS_IPC_LOG_DURABLE, &durable, sizeof(durable));
     cr_assert_eq(durable.last_index, 1);
@@ -284,7 +284,7 @@ Test(log_thread, a_full_disk_is_reported_and_no_accepted_entry_is_lost)
     cr_assert_eq(link_fixture_append(&f.raftd, 1, 1, 50), MS_OK);
     wait_for_prealloc(&f);
     __atomic_store_n(&f.disk_full, true, __ATOMIC_SEQ_CST);
-    while (space.full == 0) {
+    while (space.level == 0) {
         if (link_fixture_append(&f.raftd, sent + 1, sent * 50 + 1, 50) == MS_OK) {
             sent++;
         }
@@ -302,13 +302,13 @@ Test(log_thread, a_full_disk_is_reported_and_no_accepted_entry_is_lost)
     sent++;
     collect(&f, &events);
     cr_assert(events.space_changed && events.full);
-    cr_assert_eq(events.full_why.status, MS_ENOSPC, "%s", events.full_why.text);
+    cr_assert_eq(events.full_reason.status, MS_ENOSPC, "%s", events.full_reason.text);
 
     /* A snapshot makes room without a byte more of disk. */
     request = (struct log_thread_snapshot_done){
         .snapshot_index = durable * 50, .snapshot_term = 1, .compact_index = durable * 50};
     log_thread_snapshot_done(f.thread, &request);
-    while (space.full != 0 || durable < sent) {
+    while (space.level != 0 || durable < sent) {
         cr_assert(link_fixture_receive(&f.raftd, &message, TEST_TIMEOUT_MS));
         if (message.type == MS_IPC_LOG_SPACE) {
             memcpy(&space, message.body, sizeof(space));
@@ -321,7 +321,7 @@ Test(log_thread, a_full_disk_is_reported_and_no_accepted_entry_is_lost)
     fixture_fini(&f);
 }
 
-Test(log_thread, a_failing_disk_ends_it)
+Test(log_thread, a_disk_error_stops_the_thread)
 {
     struct thread_fixture f;
     struct ms_log_state state;
@@ -367,7 +367,7 @@ static void expect_durable(struct thread_fixture *f, uint64_t seq, raft_index la
     cr_assert_eq(durable.last_index, last_index);
 }
 
-Test(log_thread, a_snapshot_takes_its_place_between_appends)
+Test(log_thread, a_snapshot_is_installed_in_order_with_appends)
 {
     struct thread_fixture f;
     struct ms_log_state state;
@@ -417,7 +417,7 @@ Test(log_thread, an_outdated_snapshot_request_is_ignored)
     fixture_fini(&f);
 }
 
-Test(log_thread, the_log_never_begins_behind_a_snapshot_that_is_not_there)
+Test(log_thread, installing_a_missing_snapshot_is_a_protocol_error)
 {
     struct thread_fixture f;
     struct ms_log_state state;
@@ -425,14 +425,14 @@ Test(log_thread, the_log_never_begins_behind_a_snapshot_that_is_not_there)
     fixture_init(&f);
     connect_raftd(&f, &state);
     send_snapshot(&f, 1, 50);
-    expect_fault(&f);
+    expect_protocol_error(&f);
     connect_raftd(&f, &state);
     cr_assert_eq(state.first_index, 1);
     cr_assert_eq(state.last_index, 0);
     fixture_fini(&f);
 }
 
-Test(log_thread, the_owner_hears_when_a_dropped_link_is_done_with)
+Test(log_thread, dropping_a_link_is_reported_once_it_is_drained)
 {
     struct thread_fixture f;
     struct ms_log_state state;

@@ -32,14 +32,14 @@ static void write_until_killed(const char *dir, int begun_fd)
 Test(memory, killed_writer_leaves_whole_commits)
 {
     struct store killed = {0};
-    struct store calm = {0};
+    struct store reference = {0};
     struct ms_store_meta meta = {0};
     int begun[2];
 
     cr_assert_eq(pipe(begun), 0);
     store_init(&killed, &memory_kind, "killed_writer_leaves_whole_commits");
     store_close(&killed);
-    store_init(&calm, &memory_kind, "killed_writer_leaves_whole_commits, undisturbed");
+    store_init(&reference, &memory_kind, "killed_writer_leaves_whole_commits, undisturbed");
     for (size_t round = 0; round < 25; round++) {
         pid_t child = fork();
         struct ms_store_meta now;
@@ -61,14 +61,14 @@ Test(memory, killed_writer_leaves_whole_commits)
         MUST(memory_engine_open(killed.dir, FIXTURE_LIMIT_BYTES, &killed.engine, err));
         MUST(apply_create(killed.engine, &killed.apply, err));
         engine_meta(killed.engine, &meta);
-        for (engine_meta(calm.engine, &now); now.applied < meta.applied;
-             engine_meta(calm.engine, &now)) {
-            apply_numbered(calm.engine, calm.apply);
+        for (engine_meta(reference.engine, &now); now.applied < meta.applied;
+             engine_meta(reference.engine, &now)) {
+            apply_numbered(reference.engine, reference.apply);
         }
         cr_assert_eq(memcmp(&now, &meta, sizeof(now)), 0);
         for (uint64_t back = 0; back < 100 && back < now.revision; back += 25) {
             MUST(engine_hash(killed.engine, now.revision - back, &left, err));
-            MUST(engine_hash(calm.engine, now.revision - back, &right, err));
+            MUST(engine_hash(reference.engine, now.revision - back, &right, err));
             cr_assert_eq(left, right);
         }
         (void)history_length(killed.engine);
@@ -77,7 +77,7 @@ Test(memory, killed_writer_leaves_whole_commits)
     cr_assert_gt(meta.applied, 25, "the writer hardly got to write");
     (void)close(begun[0]);
     (void)close(begun[1]);
-    store_fini(&calm);
+    store_fini(&reference);
     store_fini(&killed);
 }
 
@@ -266,7 +266,7 @@ Test(memory, limit_is_reported_and_recovered_from)
  * LMDB's file never becomes shorter. Where it cannot become longer either, what was deleted from it
  * has to do, and does not only for one write.
  */
-Test(memory, free_pages_serve_where_the_file_cannot_grow)
+Test(memory, free_pages_are_reused_when_the_file_cannot_grow)
 {
     pid_t child = fork();
     int status;
@@ -316,7 +316,7 @@ Test(memory, free_pages_serve_where_the_file_cannot_grow)
 }
 
 /* A file system that gives no more room shows as memory_full, then as a status; never as SIGBUS. */
-Test(memory, exhausted_file_system_is_a_status)
+Test(memory, a_full_file_system_returns_enospc)
 {
     pid_t child = fork();
     int status;

@@ -119,7 +119,7 @@ Test(memory_state_dir, state_of_a_healthy_writer_is_reused)
     fixture_fini(&fixture);
 }
 
-Test(memory_state_dir, what_a_faulty_writer_left_is_not)
+Test(memory_state_dir, state_of_a_crashed_writer_is_discarded)
 {
     struct state_dir *dir;
     struct fixture fixture;
@@ -143,7 +143,7 @@ Test(memory_state_dir, what_a_faulty_writer_left_is_not)
     fixture_fini(&fixture);
 }
 
-Test(memory_state_dir, another_boot_is_another_world)
+Test(memory_state_dir, state_from_another_boot_is_discarded)
 {
     struct fixture fixture;
 
@@ -170,7 +170,7 @@ Test(memory_state_dir, has_one_owner_at_a_time)
 }
 
 /* Only directories of nodes that neither run nor have a data directory go. */
-Test(memory_state_dir, leftovers_of_gone_nodes_are_removed)
+Test(memory_state_dir, directories_of_deleted_nodes_are_removed)
 {
     struct state_dir *running;
     struct state_dir *dir;
@@ -220,7 +220,7 @@ Test(memory_state_dir, a_memory_dir_that_is_not_a_directory_is_rejected)
 }
 
 /* Where others have taken our name, the data directory serves, and the reason is told. */
-Test(memory_state_dir, falls_back_below_the_data_directory)
+Test(memory_state_dir, falls_back_to_the_data_directory)
 {
     struct state_dir *dir;
     struct engine *engine;
@@ -258,7 +258,7 @@ static void expect_fallback(struct fixture *fixture, const char *expected_text)
 }
 
 /* A container may have no /dev/shm, or one that it may not write to. */
-Test(memory_state_dir, a_default_directory_that_is_missing_or_read_only_is_done_without)
+Test(memory_state_dir, falls_back_if_the_default_directory_is_missing_or_read_only)
 {
     struct fixture fixture;
     char path[400];
@@ -297,13 +297,13 @@ static void expect_kept(struct fixture *fixture, bool kept, bool from_copy)
 
     MUST(state_dir_open_existing(dir, &engine, &invalid_reason, err));
     cr_assert_eq(engine != NULL, kept, "%s", invalid_reason);
-    cr_assert_eq(dir->from_copy, from_copy);
+    cr_assert_eq(dir->from_checkpoint, from_copy);
     engine_close(engine);
     state_dir_close(dir, true);
     cr_assert_eq(entries_of(fixture->memory), 0);
 }
 
-Test(memory_state_dir, an_orderly_end_leaves_a_copy)
+Test(memory_state_dir, a_graceful_shutdown_writes_a_checkpoint)
 {
     struct state_location part;
     struct state_dir *dir;
@@ -336,7 +336,7 @@ Test(memory_state_dir, an_orderly_end_leaves_a_copy)
 }
 
 /* The mark may have been what was removed. */
-Test(memory_state_dir, a_state_without_its_mark_is_not_trusted)
+Test(memory_state_dir, state_without_a_crash_marker_file_is_discarded)
 {
     struct state_dir *dir;
     struct fixture fixture;
@@ -385,7 +385,7 @@ Test(memory_state_dir, existing_state_is_kept_when_space_is_insufficient)
 }
 
 /* A directory that others can write to, or a link, is not used, whoever made it. */
-Test(memory_state_dir, directories_of_others_are_not_used)
+Test(memory_state_dir, insecure_directories_are_not_used)
 {
     struct state_dir *dir;
     struct fixture fixture;
@@ -436,7 +436,7 @@ Test(memory_state_dir, older_epochs_are_removed)
 }
 
 /* A state that is built aside does not touch the one in use; dying in between leaves both. */
-Test(memory_state_dir, another_environment_is_made_aside_and_switched_to)
+Test(memory_state_dir, a_new_epoch_is_built_separately_and_then_activated)
 {
     struct state_location staged;
     struct state_dir *dir;
@@ -474,7 +474,7 @@ static void die_by(int number, int marker_fd)
     if (child == 0) {
         /* As a program starts: a test runner's handlers are none of its business. */
         (void)signal(number, SIG_DFL);
-        if (fatal_arm(marker_fd, NULL) == MS_OK) {
+        if (crash_marker_install(marker_fd, NULL) == MS_OK) {
             (void)raise(number);
         }
         _exit(0);
@@ -484,7 +484,7 @@ static void die_by(int number, int marker_fd)
     cr_assert_eq(WTERMSIG(status), number);
 }
 
-Test(memory_state_dir, a_fatal_signal_leaves_its_mark)
+Test(memory_state_dir, a_fatal_signal_sets_the_crash_marker)
 {
     static const int fatal[] = {SIGSEGV, SIGBUS, SIGABRT, SIGILL, SIGFPE};
     struct state_dir *dir;

@@ -95,14 +95,14 @@ Test(rocks_check, restored_directory_is_valid_and_not_modified)
     }
     log_store_destroy(store);
     make_state("epoch-12345");
-    site_remember(site.node_dir, before, sizeof(before));
-    cr_assert(site_check(&site, true), "%s", site_story(&site));
-    site_remember(site.node_dir, after, sizeof(after));
+    site_describe_tree(site.node_dir, before, sizeof(before));
+    cr_assert(site_check(&site, true), "%s", site_findings_text(&site));
+    site_describe_tree(site.node_dir, after, sizeof(after));
     cr_assert_str_eq(before, after);
     cr_assert_not_null(site_find(&site, MS_OFFLINE_OK, "log", "entries 502 to 506"), "%s",
-                       site_story(&site));
+                       site_findings_text(&site));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_OK, "state", "index 501"), "%s",
-                       site_story(&site));
+                       site_findings_text(&site));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_OK, "snapshot", "from rocksdb"));
 }
 
@@ -113,12 +113,12 @@ Test(rocks_check, a_state_on_disk_needs_no_snapshot)
 
     restore();
     make_state("epoch-12345");
-    site_snapshot(&site, path);
+    site_snapshot_path(&site, path);
     cr_assert_eq(unlink(path), 0);
-    cr_assert(site_check(&site, true), "%s", site_story(&site));
+    cr_assert(site_check(&site, true), "%s", site_findings_text(&site));
     (void)snprintf(path, sizeof(path), "%s/" NODE_DIR_ROCKS_STATE, site.node_dir);
     fixture_remove_dir(path);
-    cr_assert_not(site_check(&site, true), "%s", site_story(&site));
+    cr_assert_not(site_check(&site, true), "%s", site_findings_text(&site));
 }
 
 static void flip_largest(const char *dir_path, const char *suffix)
@@ -143,7 +143,7 @@ static void flip_largest(const char *dir_path, const char *suffix)
     }
     (void)closedir(dir);
     cr_assert_gt(size, 0, "no %s in %s", suffix, dir_path);
-    site_flip(largest, size / 3);
+    site_flip_bit(largest, size / 3);
 }
 
 Test(rocks_check, corruption_finding_names_the_database)
@@ -154,13 +154,13 @@ Test(rocks_check, corruption_finding_names_the_database)
     make_state("epoch-12345");
     (void)snprintf(path, sizeof(path), "%s/" NODE_DIR_ROCKS_STATE "/epoch-12345", site.node_dir);
     flip_largest(path, ".sst");
-    cr_assert_not(site_check(&site, true), "%s", site_story(&site));
+    cr_assert_not(site_check(&site, true), "%s", site_findings_text(&site));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "state", path), "%s",
-                       site_story(&site));
+                       site_findings_text(&site));
 }
 
 /* States that were not finished, or are on their way out, are of no use and no harm. */
-Test(rocks_check, half_states_are_noted)
+Test(rocks_check, incomplete_states_are_reported_as_harmless)
 {
     struct rocks_engine_options options;
     struct engine_sink sink;
@@ -176,11 +176,11 @@ Test(rocks_check, half_states_are_noted)
     engine_close(engine);
     (void)snprintf(path, sizeof(path), "%s/" NODE_DIR_ROCKS_STATE "/gone-7", site.node_dir);
     cr_assert_eq(mkdir(path, 0700), 0);
-    cr_assert(site_check(&site, true), "%s", site_story(&site));
+    cr_assert(site_check(&site, true), "%s", site_findings_text(&site));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "left-over", "never completed"), "%s",
-                       site_story(&site));
+                       site_findings_text(&site));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "left-over", "the next start removes it"),
-                       "%s", site_story(&site));
+                       "%s", site_findings_text(&site));
 }
 
 Test(rocks_check, unreadable_log_is_reported_as_corrupt)
@@ -191,7 +191,7 @@ Test(rocks_check, unreadable_log_is_reported_as_corrupt)
     log_path(path);
     (void)strcat(path, "/CURRENT");
     cr_assert_eq(truncate(path, 0), 0);
-    cr_assert_not(site_check(&site, true), "%s", site_story(&site));
+    cr_assert_not(site_check(&site, true), "%s", site_findings_text(&site));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "log", NODE_DIR_ROCKS_LOG), "%s",
-                       site_story(&site));
+                       site_findings_text(&site));
 }

@@ -70,15 +70,15 @@ Test(check, valid_directory_passes_and_is_not_modified)
     static char before[65536];
     static char after[65536];
 
-    site_remember(site.node_dir, before, sizeof(before));
-    cr_assert(site_check(&site, true), "%s", site_story(&site));
-    site_remember(site.node_dir, after, sizeof(after));
+    site_describe_tree(site.node_dir, before, sizeof(before));
+    cr_assert(site_check(&site, true), "%s", site_findings_text(&site));
+    site_describe_tree(site.node_dir, after, sizeof(after));
     cr_assert_str_eq(before, after);
     cr_assert_not_null(site_find(&site, MS_OFFLINE_OK, "log", "entries 502 to 521, 6000 bytes"),
-                       "%s", site_story(&site));
+                       "%s", site_findings_text(&site));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_OK, "snapshot", "from memory"));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_OK, "whole", "a state of entry 501"));
-    cr_assert_eq(site.finding_count, 3, "%s", site_story(&site));
+    cr_assert_eq(site.finding_count, 3, "%s", site_findings_text(&site));
 }
 
 Test(check, log_corruption_is_reported_with_file_and_offset)
@@ -86,18 +86,18 @@ Test(check, log_corruption_is_reported_with_file_and_offset)
     char path[500];
 
     segment_path(path);
-    site_flip(path, block(6) + 60);
+    site_flip_bit(path, block(6) + 60);
     cr_assert_not(site_check(&site, true));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "log", "0000000000000001.wal"), "%s",
-                       site_story(&site));
+                       site_findings_text(&site));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "log", "offset 24576"), "%s",
-                       site_story(&site));
+                       site_findings_text(&site));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_OK, "snapshot", "index 501"),
                        "it goes on with what is left");
 }
 
 /* What a crash in the middle of a write leaves is no damage. */
-Test(check, a_torn_end_is_noted_and_left_alone)
+Test(check, torn_write_is_reported_and_not_repaired)
 {
     char path[500];
     struct stat before;
@@ -114,18 +114,18 @@ Test(check, a_torn_end_is_noted_and_left_alone)
     }
     cr_assert_gt(last, MORE_ENTRIES);
     (void)close(fd);
-    site_flip(path, block(last + 1) + 100);
+    site_flip_bit(path, block(last + 1) + 100);
     cr_assert_eq(stat(path, &before), 0);
-    cr_assert(site_check(&site, true), "%s", site_story(&site));
+    cr_assert(site_check(&site, true), "%s", site_findings_text(&site));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "log", "a torn batch at the end"), "%s",
-                       site_story(&site));
+                       site_findings_text(&site));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_OK, "log", "entries 502 to 520"), "%s",
-                       site_story(&site));
+                       site_findings_text(&site));
     cr_assert_eq(stat(path, &after), 0);
     cr_assert_eq(before.st_mtim.tv_nsec, after.st_mtim.tv_nsec);
 }
 
-Test(check, a_segment_that_is_gone_or_no_segment_is_named)
+Test(check, missing_segment_or_foreign_file_is_reported)
 {
     char path[500];
     FILE *file;
@@ -136,38 +136,38 @@ Test(check, a_segment_that_is_gone_or_no_segment_is_named)
     (void)fclose(file);
     cr_assert_not(site_check(&site, true));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "log", "notes.txt"), "%s",
-                       site_story(&site));
+                       site_findings_text(&site));
     cr_assert_eq(unlink(path), 0);
-    cr_assert(site_check(&site, true), "%s", site_story(&site));
+    cr_assert(site_check(&site, true), "%s", site_findings_text(&site));
     segment_path(path);
     cr_assert_eq(unlink(path), 0);
-    cr_assert_not(site_check(&site, true), "%s", site_story(&site));
+    cr_assert_not(site_check(&site, true), "%s", site_findings_text(&site));
 }
 
 Test(check, snapshot_corruption_is_reported_with_file_and_offset)
 {
     char path[500];
 
-    site_snapshot(&site, path);
-    site_flip(path, 2000);
+    site_snapshot_path(&site, path);
+    site_flip_bit(path, 2000);
     cr_assert_not(site_check(&site, true));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "snapshot", "at byte "), "%s",
-                       site_story(&site));
+                       site_findings_text(&site));
     cr_assert_not_null(strstr(site_find(&site, MS_OFFLINE_CORRUPT, "snapshot", "at byte ")->name,
                               "snap/00000000000000000501-"));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "whole", "the log begins at entry 502"),
-                       "%s", site_story(&site));
+                       "%s", site_findings_text(&site));
 }
 
-Test(check, a_snapshot_that_is_missing_is_missed)
+Test(check, missing_snapshot_is_reported)
 {
     char path[500];
 
-    site_snapshot(&site, path);
+    site_snapshot_path(&site, path);
     cr_assert_eq(unlink(path), 0);
     cr_assert_not(site_check(&site, true));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "whole", "no sound state"), "%s",
-                       site_story(&site));
+                       site_findings_text(&site));
 }
 
 /* One of another log, and one under a wrong name, are none to begin with. */
@@ -178,17 +178,17 @@ Test(check, misnamed_snapshot_is_reported)
     char from[500];
     char to[500];
 
-    site_snapshot(&site, from);
+    site_snapshot_path(&site, from);
     snapshot_files_name(&wrong, name);
     (void)snprintf(to, sizeof(to), "%s/" NODE_DIR_SNAPSHOTS "/%s", site.node_dir, name);
     cr_assert_eq(rename(from, to), 0);
     cr_assert_not(site_check(&site, true));
     cr_assert_not_null(
         site_find(&site, MS_OFFLINE_CORRUPT, "snapshot", "it is one of index 501 and term 1"), "%s",
-        site_story(&site));
+        site_findings_text(&site));
 }
 
-Test(check, a_log_that_ends_before_a_snapshot_has_lost_its_end)
+Test(check, log_that_ends_before_a_snapshot_is_corrupt)
 {
     const struct snapshot_file later = {.index = 9000, .term = 2};
     char name[SNAPSHOT_NAME_BYTES];
@@ -199,7 +199,7 @@ Test(check, a_log_that_ends_before_a_snapshot_has_lost_its_end)
     (void)close(open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600));
     cr_assert_not(site_check(&site, true));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "whole", "entry 9000, but the log"),
-                       "%s", site_story(&site));
+                       "%s", site_findings_text(&site));
 }
 
 Test(check, missing_log_is_corruption_only_if_the_directory_was_used)
@@ -210,14 +210,14 @@ Test(check, missing_log_is_corruption_only_if_the_directory_was_used)
     fixture_remove_dir(path);
     cr_assert_not(site_check(&site, true));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "log", "there is no log"), "%s",
-                       site_story(&site));
+                       site_findings_text(&site));
     fixture_remove_dir(site.node_dir);
     cr_assert_eq(mkdir(site.node_dir, 0700), 0);
-    cr_assert(site_check(&site, false), "%s", site_story(&site));
+    cr_assert(site_check(&site, false), "%s", site_findings_text(&site));
     cr_assert_not(site_check(&site, true));
 }
 
-Test(check, left_overs_are_noted_and_do_no_harm)
+Test(check, leftover_files_are_reported_as_harmless)
 {
     static const char *const names[] = {
         "identity.new",
@@ -236,8 +236,8 @@ Test(check, left_overs_are_noted_and_do_no_harm)
         cr_assert_not_null(file);
         (void)fclose(file);
     }
-    cr_assert(site_check(&site, true), "%s", site_story(&site));
-    cr_assert_eq(site.finding_count, 3 + sizeof(names) / sizeof(names[0]), "%s", site_story(&site));
+    cr_assert(site_check(&site, true), "%s", site_findings_text(&site));
+    cr_assert_eq(site.finding_count, 3 + sizeof(names) / sizeof(names[0]), "%s", site_findings_text(&site));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "left-over", "not finished"));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "left-over", "from another member"));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "left-over", "of a start"));
@@ -250,28 +250,28 @@ Test(check, left_overs_are_noted_and_do_no_harm)
 }
 
 /* A received snapshot that the log does not know yet is checked like any other. */
-Test(check, a_received_snapshot_is_read)
+Test(check, received_snapshot_is_verified)
 {
     char from[500];
     char to[500];
 
-    site_snapshot(&site, from);
+    site_snapshot_path(&site, from);
     (void)snprintf(to, sizeof(to), "%s/" NODE_DIR_SNAPSHOTS "/%020d-%020d.received", site.node_dir,
                    501, 1);
     cr_assert_eq(rename(from, to), 0);
-    cr_assert(site_check(&site, true), "%s", site_story(&site));
-    site_flip(to, 700);
-    cr_assert_not(site_check(&site, true), "%s", site_story(&site));
+    cr_assert(site_check(&site, true), "%s", site_findings_text(&site));
+    site_flip_bit(to, 700);
+    cr_assert_not(site_check(&site, true), "%s", site_findings_text(&site));
 }
 
-Test(check, a_backup_is_checked_by_its_bytes)
+Test(check, corrupt_or_truncated_backup_is_detected)
 {
     struct ms_err cause;
 
-    site_flip(site.backup, 1234);
+    site_flip_bit(site.backup, 1234);
     cr_assert_eq(site_check_backup(&site, &cause), MS_ECORRUPT);
     cr_assert_not_null(strstr(cause.text, site.backup));
-    site_flip(site.backup, 1234);
+    site_flip_bit(site.backup, 1234);
     cr_assert_eq(site_check_backup(&site, &cause), MS_OK);
     cr_assert_eq(truncate(site.backup, 3000), 0);
     cr_assert_eq(site_check_backup(&site, &cause), MS_ECORRUPT);

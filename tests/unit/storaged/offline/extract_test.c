@@ -60,7 +60,7 @@ static int extract(struct site *site, struct ms_err *cause)
     return rc;
 }
 
-Test(extract, the_log_is_applied_in_what_is_restored)
+Test(extract, restore_applies_the_extracted_log_suffix)
 {
     static struct engine_snapshot_info info;
     static struct site site;
@@ -77,7 +77,7 @@ Test(extract, the_log_is_applied_in_what_is_restored)
     MUST(extract(&site, err));
     MUST(site_check_backup(&site, err));
     MUST(site_restore(&site, &cluster_id, err));
-    cr_assert(site_check(&site, true), "%s", site_story(&site));
+    cr_assert(site_check(&site, true), "%s", site_findings_text(&site));
 
     store = open_log(&site);
     log_store_state(store, &state);
@@ -107,8 +107,8 @@ Test(extract, fails_without_a_valid_log_or_state)
 
     site_init(&site, &memory_kind);
     MUST(site_restore(&site, &cluster_id, err));
-    site_snapshot(&site, path);
-    site_flip(path, 100);
+    site_snapshot_path(&site, path);
+    site_flip_bit(path, 100);
     cr_assert_eq(extract(&site, &cause), MS_ECORRUPT);
     cr_assert_not_null(strstr(cause.text, "no sound state"), "%s", cause.text);
     cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "snapshot", ""));

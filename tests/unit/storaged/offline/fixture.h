@@ -223,29 +223,29 @@ site_find(const struct site *site, enum ms_offline_state state, const char *part
 }
 
 /* All findings as lines, for the text of a failed test. */
-static inline const char *site_story(const struct site *site)
+static inline const char *site_findings_text(const struct site *site)
 {
-    static char story[32768];
+    static char report[32768];
     size_t used = 0;
 
-    story[0] = '\0';
-    for (size_t i = 0; i < site->finding_count && used < sizeof(story) - 1024; i++) {
-        used += (size_t)snprintf(story + used, sizeof(story) - used, "%d %s %s: %s\n",
+    report[0] = '\0';
+    for (size_t i = 0; i < site->finding_count && used < sizeof(report) - 1024; i++) {
+        used += (size_t)snprintf(report + used, sizeof(report) - used, "%d %s %s: %s\n",
                                  (int)site->findings[i].state, site->findings[i].part,
                                  site->findings[i].name, site->findings[i].text);
     }
-    return story;
+    return report;
 }
 
 /* Names, sizes and times of everything below a directory, added to a story. */
-static inline void site_remember(const char *path, char *story, size_t story_bytes)
+static inline void site_describe_tree(const char *path, char *report, size_t report_bytes)
 {
     DIR *dir = opendir(path);
     const struct dirent *entry;
 
     cr_assert_not_null(dir);
     while ((entry = readdir(dir)) != NULL) {
-        size_t used = strlen(story);
+        size_t used = strlen(report);
         struct stat found;
         char inner[1024];
 
@@ -254,20 +254,20 @@ static inline void site_remember(const char *path, char *story, size_t story_byt
         }
         (void)snprintf(inner, sizeof(inner), "%s/%s", path, entry->d_name);
         cr_assert_eq(lstat(inner, &found), 0);
-        cr_assert_lt(used + 600, story_bytes);
-        (void)snprintf(story + used, story_bytes - used, "%s %lld %lld.%09ld %lld.%09ld\n", inner,
+        cr_assert_lt(used + 600, report_bytes);
+        (void)snprintf(report + used, report_bytes - used, "%s %lld %lld.%09ld %lld.%09ld\n", inner,
                        (long long)found.st_size, (long long)found.st_mtim.tv_sec,
                        found.st_mtim.tv_nsec, (long long)found.st_ctim.tv_sec,
                        found.st_ctim.tv_nsec);
         if (S_ISDIR(found.st_mode) && strcmp(entry->d_name, ".") != 0) {
-            site_remember(inner, story, story_bytes);
+            site_describe_tree(inner, report, report_bytes);
         }
     }
     (void)closedir(dir);
 }
 
 /* Turns a bit of a file. */
-static inline void site_flip(const char *path, off_t at)
+static inline void site_flip_bit(const char *path, off_t at)
 {
     uint8_t byte;
     int fd = open(path, O_RDWR | O_CLOEXEC);
@@ -280,7 +280,7 @@ static inline void site_flip(const char *path, off_t at)
 }
 
 /* The restored snapshot's path. */
-static inline void site_snapshot(const struct site *site, char path[500])
+static inline void site_snapshot_path(const struct site *site, char path[500])
 {
     const struct snapshot_file file = {.index = site->meta.applied,
                                        .term = site->meta.applied_term};

@@ -118,7 +118,7 @@ static void expect_results(struct site *site, const struct engine_kind *kind)
     close_copy(site, engine);
 }
 
-Test(restore, any_engine_takes_up_the_state_of_any_other)
+Test(restore, backup_of_any_engine_restores_into_any_engine)
 {
     for (size_t from = 0; from < ENGINE_KINDS; from++) {
         for (size_t to = 0; to < ENGINE_KINDS; to++) {
@@ -135,7 +135,7 @@ Test(restore, any_engine_takes_up_the_state_of_any_other)
 }
 
 /* The first entry of what was restored, at one time and another, and from what was restored. */
-Test(restore, revisions_go_on_where_none_was_given)
+Test(restore, revisions_continue_in_an_unused_range)
 {
     static struct site site;
     static struct engine_snapshot_info info;
@@ -154,8 +154,8 @@ Test(restore, revisions_go_on_where_none_was_given)
         apply_destroy(apply);
         close_copy(&site, engine);
     }
-    cr_assert_gt(revisions[0], site.meta.revision + RESTORED_REVISIONS_JUMP);
-    cr_assert_gt(revisions[1], revisions[0] + RESTORED_REVISIONS_PER_TERM);
+    cr_assert_gt(revisions[0], site.meta.revision + REVISION_BUMP_FALLBACK);
+    cr_assert_gt(revisions[1], revisions[0] + REVISION_BUMP_PER_TERM);
     site_fini(&site);
 }
 
@@ -228,7 +228,7 @@ Test(restore, backup_modified_after_verification_is_rejected)
     cr_assert_eq(site_restore(&site, &cluster_id, &cause), MS_ECORRUPT);
     cr_assert_not_null(strstr(cause.text, "was changed"), "%s", cause.text);
     site.digest--;
-    site_flip(site.backup, 3000);
+    site_flip_bit(site.backup, 3000);
     cr_assert_eq(site_restore(&site, &cluster_id, &cause), MS_ECORRUPT);
     cr_assert_not_null(strstr(cause.text, "at byte"), "%s", cause.text);
     site_fini(&site);
@@ -239,39 +239,39 @@ static off_t add_sha256_trailer(const struct site *site)
 {
     uint8_t sum[SNAPSHOT_SHA256_BYTES];
     int fd = open(site->backup, O_RDWR | O_CLOEXEC);
-    const off_t sealed_bytes = (off_t)snapshot_sealed_bytes((uint64_t)lseek(fd, 0, SEEK_END));
-    uint8_t *bytes = malloc((size_t)sealed_bytes);
+    const off_t padded_bytes = (off_t)snapshot_padded_bytes((uint64_t)lseek(fd, 0, SEEK_END));
+    uint8_t *bytes = malloc((size_t)padded_bytes);
 
-    cr_assert_eq(ftruncate(fd, sealed_bytes), 0); /* zeros */
-    cr_assert_eq(pread(fd, bytes, (size_t)sealed_bytes, 0), sealed_bytes);
-    cr_assert_eq(EVP_Digest(bytes, (size_t)sealed_bytes, sum, NULL, EVP_sha256(), NULL), 1);
-    cr_assert_eq(pwrite(fd, sum, sizeof(sum), sealed_bytes), sizeof(sum));
+    cr_assert_eq(ftruncate(fd, padded_bytes), 0); /* zeros */
+    cr_assert_eq(pread(fd, bytes, (size_t)padded_bytes, 0), padded_bytes);
+    cr_assert_eq(EVP_Digest(bytes, (size_t)padded_bytes, sum, NULL, EVP_sha256(), NULL), 1);
+    cr_assert_eq(pwrite(fd, sum, sizeof(sum), padded_bytes), sizeof(sum));
     free(bytes);
     (void)close(fd);
-    return sealed_bytes;
+    return padded_bytes;
 }
 
-Test(restore, what_clients_of_etcd_save_is_a_backup)
+Test(restore, snapshot_saved_by_etcd_client_can_be_restored)
 {
     static struct site site;
     struct ms_err cause;
     uint64_t plain_id = 0;
     uint64_t cluster_id = 0;
-    off_t sealed_bytes;
+    off_t padded_bytes;
 
     site_init(&site, &memory_kind);
     MUST(site_restore(&site, &plain_id, err));
-    sealed_bytes = add_sha256_trailer(&site);
+    padded_bytes = add_sha256_trailer(&site);
     MUST(site_check_backup(&site, err));
     MUST(site_restore(&site, &cluster_id, err));
     cr_assert_eq(cluster_id, plain_id, "it is the same content");
-    site_flip(site.backup, sealed_bytes - 1);
+    site_flip_bit(site.backup, padded_bytes - 1);
     cr_assert_eq(site_check_backup(&site, &cause), MS_ECORRUPT);
     cr_assert_not_null(strstr(cause.text, "SHA-256"), "%s", cause.text);
-    cr_assert_eq(truncate(site.backup, sealed_bytes), 0, "a copy without the sum");
+    cr_assert_eq(truncate(site.backup, padded_bytes), 0, "a copy without the sum");
     MUST(site_check_backup(&site, err));
     MUST(site_restore(&site, &cluster_id, err));
-    cr_assert_eq(truncate(site.backup, sealed_bytes - 1), 0);
+    cr_assert_eq(truncate(site.backup, padded_bytes - 1), 0);
     cr_assert_eq(site_check_backup(&site, &cause), MS_ECORRUPT);
     site_fini(&site);
 }

@@ -107,7 +107,7 @@ static void finish(struct world *world, struct installer_outcome *out)
     cr_assert(!installer_is_busy(world->installer));
 }
 
-Test(installer, builds_a_state_beside_the_one_in_use_and_takes_the_old_one_away)
+Test(installer, builds_a_new_state_and_removes_an_old_state)
 {
     struct pollfd wait;
     struct installer_outcome outcome;
@@ -190,7 +190,7 @@ Test(installer, a_missing_or_corrupt_snapshot_is_reported)
 }
 
 /* Given up in the middle, it leaves nothing open: the leak detector would say so. */
-Test(installer, can_be_given_up_at_any_time)
+Test(installer, can_be_canceled_at_any_time)
 {
     for (useconds_t delay_us = 0; delay_us < 10000; delay_us += 700) {
         struct world world;

@@ -32,27 +32,27 @@ static void log_compact(struct site *site, raft_index index)
     site->log->log.snapshot_term = site->log->entries[index].term;
 }
 
-Test(rocks_rebuild, continues_and_catches_up_whoever_was_at_fault)
+Test(rocks_rebuild, the_state_is_reused_even_after_a_crash)
 {
     struct site site;
 
     rocks_site_init(&site);
     log_extend(&site, 200, 200);
     start(&site, MS_END_NONE);
-    cr_assert(!site.result.kept);
+    cr_assert(!site.result.reused);
     expect_state(&site, 200);
     stop(&site);
     log_compact(&site, 180);
     log_extend(&site, 250, 240);
     start(&site, MS_END_CRASHED);
-    cr_assert(site.result.kept);
+    cr_assert(site.result.reused);
     cr_assert_eq(site.result.entries, 40);
     expect_state(&site, 240);
     site_fini(&site);
 }
 
 /* A process that is killed leaves the state of its last flush; the log leads on from there. */
-Test(rocks_rebuild, a_killed_process_is_continued_from_its_last_flush)
+Test(rocks_rebuild, a_killed_process_resumes_from_its_last_flush)
 {
     struct site site;
     int status = 0;
@@ -72,7 +72,7 @@ Test(rocks_rebuild, a_killed_process_is_continued_from_its_last_flush)
     cr_assert_eq(waitpid(pid, &status, 0), pid);
     cr_assert(WIFSIGNALED(status));
     start(&site, MS_END_KILLED);
-    cr_assert(site.result.kept);
+    cr_assert(site.result.reused);
     cr_assert_eq(site.result.entries, 50);
     expect_state(&site, 150);
     site_fini(&site);
@@ -99,13 +99,13 @@ Test(rocks_rebuild, a_log_that_does_not_match_the_state_is_rejected)
     stop(&site);
     site.log->entries[200].term = 3; /* the log that was here is back, and all is well */
     start(&site, MS_END_KILLED);
-    cr_assert(site.result.kept);
+    cr_assert(site.result.reused);
     expect_state(&site, 220);
     site_fini(&site);
 }
 
 /* As after a crash between LOG_SNAPSHOT and the end of the installation. */
-Test(rocks_rebuild, a_log_that_begins_behind_a_snapshot_gets_its_state_from_that)
+Test(rocks_rebuild, a_stale_state_is_rebuilt_from_the_snapshot)
 {
     struct ms_err cause = {0};
     struct site site;
@@ -128,13 +128,13 @@ Test(rocks_rebuild, a_log_that_begins_behind_a_snapshot_gets_its_state_from_that
     log_compact(&site, 300);
     log_extend(&site, 320, 310);
     start(&site, MS_END_KILLED);
-    cr_assert(!site.result.kept);
+    cr_assert(!site.result.reused);
     cr_assert_str_eq(site.result.invalid_reason, "the log begins behind a later state");
     cr_assert_eq(site.result.snapshot_index, 300);
     expect_state(&site, 310);
     stop(&site);
     start(&site, MS_END_KILLED);
-    cr_assert(site.result.kept);
+    cr_assert(site.result.reused);
     expect_state(&site, 310);
     stop(&site);
     /* And with a log that begins where nothing leads: the state stays for whoever mends that. */
@@ -146,6 +146,6 @@ Test(rocks_rebuild, a_log_that_begins_behind_a_snapshot_gets_its_state_from_that
     stop(&site);
     log_compact(&site, 300);
     start(&site, MS_END_KILLED);
-    cr_assert(site.result.kept);
+    cr_assert(site.result.reused);
     site_fini(&site);
 }

@@ -30,7 +30,7 @@ Test(rebuild, starts_from_nothing_and_applies_what_is_committed)
 
     site_init(&site);
     start(&site, MS_END_NONE);
-    cr_assert(!site.result.kept);
+    cr_assert(!site.result.reused);
     expect_state(&site, 0);
     stop(&site);
     log_extend(&site, 320, 300); /* 20 of them may never be committed */
@@ -44,7 +44,7 @@ Test(rebuild, starts_from_nothing_and_applies_what_is_committed)
     site_fini(&site);
 }
 
-Test(rebuild, keeps_what_a_killed_process_left)
+Test(rebuild, reuses_the_state_of_a_killed_process)
 {
     struct site site;
 
@@ -53,21 +53,21 @@ Test(rebuild, keeps_what_a_killed_process_left)
     start(&site, MS_END_NONE);
     stop(&site);
     start(&site, MS_END_KILLED);
-    cr_assert(site.result.kept);
+    cr_assert(site.result.reused);
     cr_assert_null(site.result.invalid_reason);
     cr_assert_eq(site.result.entries, 0);
     expect_state(&site, 200);
     stop(&site);
     log_extend(&site, 250, 240);
     start(&site, MS_END_KILLED);
-    cr_assert(site.result.kept);
+    cr_assert(site.result.reused);
     cr_assert_eq(site.result.entries, 40);
     expect_state(&site, 240);
     site_fini(&site);
 }
 
 /* A commit index may reach the disk before the configuration that it commits. */
-Test(rebuild, waits_for_raftd_where_a_configuration_is_not_recorded_yet)
+Test(rebuild, replay_stops_at_an_unrecorded_configuration)
 {
     struct site site;
 
@@ -79,12 +79,12 @@ Test(rebuild, waits_for_raftd_where_a_configuration_is_not_recorded_yet)
     cr_assert_eq(site.result.entries, 299);
     stop(&site);
     start(&site, MS_END_KILLED);
-    cr_assert(site.result.kept);
+    cr_assert(site.result.reused);
     expect_state(&site, 299);
     stop(&site);
     site.log->log.conf_index = 300;
     start(&site, MS_END_KILLED);
-    cr_assert(site.result.kept);
+    cr_assert(site.result.reused);
     expect_state(&site, 320);
     stop(&site);
     site.log->log.conf_index = 0;
@@ -94,7 +94,7 @@ Test(rebuild, waits_for_raftd_where_a_configuration_is_not_recorded_yet)
 }
 
 /* Memory that is not of this log, as after the data directory was replaced, is not used. */
-Test(rebuild, memory_must_fit_the_log)
+Test(rebuild, a_state_that_does_not_match_the_log_is_rebuilt)
 {
     struct site site;
 
@@ -104,14 +104,14 @@ Test(rebuild, memory_must_fit_the_log)
     stop(&site);
     log_extend(&site, 150, 150);
     start(&site, MS_END_KILLED);
-    cr_assert(!site.result.kept);
+    cr_assert(!site.result.reused);
     cr_assert_not_null(strstr(site.result.invalid_reason, "ahead of the log"));
     expect_state(&site, 150);
     stop(&site);
     site.log->entries[150].term = 9;
     log_extend(&site, 160, 160);
     start(&site, MS_END_KILLED);
-    cr_assert(!site.result.kept);
+    cr_assert(!site.result.reused);
     cr_assert_not_null(strstr(site.result.invalid_reason, "not of this log"));
     cr_assert_eq(applied_of(&site), 160);
     site_fini(&site);
@@ -205,7 +205,7 @@ Test(rebuild, a_corrupt_snapshot_is_skipped_or_fails_startup)
     site_fini(&site);
 }
 
-Test(rebuild, a_log_without_its_beginning_needs_a_snapshot)
+Test(rebuild, a_compacted_log_needs_a_snapshot)
 {
     struct ms_err cause = {0};
     struct site site;

@@ -22,10 +22,10 @@ static struct engine_change change_of(char key[16], unsigned n, const uint8_t *v
 Test(rocks_batch_index, newest_change_of_each_key_is_found)
 {
     static const uint8_t value[2000] = {1, 2, 3};
-    struct rocks_batch_index overlay = {0};
+    struct rocks_batch_index index = {0};
 
     for (int round = 0; round < 3; round++) {
-        cr_assert_null(rocks_batch_index_find(&overlay, (const uint8_t *)"key-1", 5));
+        cr_assert_null(rocks_batch_index_find(&index, (const uint8_t *)"key-1", 5));
         for (unsigned i = 0; i < 2 * KEYS; i++) {
             char key[16];
             /* The second time a tombstone for every third. */
@@ -33,13 +33,13 @@ Test(rocks_batch_index, newest_change_of_each_key_is_found)
                                               ? change_of(key, i % KEYS, NULL, 0)
                                               : change_of(key, i % KEYS, value, i % 1000);
 
-            cr_assert_eq(rocks_batch_index_put(&overlay, &change), MS_OK);
+            cr_assert_eq(rocks_batch_index_put(&index, &change), MS_OK);
         }
         for (unsigned i = 0; i < KEYS; i++) {
             char key[16];
             struct engine_change wanted = change_of(key, i, value, (i + KEYS) % 1000);
             const struct engine_change *found =
-                rocks_batch_index_find(&overlay, wanted.kv.key, wanted.kv.key_bytes);
+                rocks_batch_index_find(&index, wanted.kv.key, wanted.kv.key_bytes);
 
             cr_assert_not_null(found);
             cr_assert_eq(found->tombstone, (i + KEYS) % 3 == 0);
@@ -50,8 +50,8 @@ Test(rocks_batch_index, newest_change_of_each_key_is_found)
                 cr_assert_eq(memcmp(found->kv.value, value, found->kv.value_bytes), 0);
             }
         }
-        cr_assert_null(rocks_batch_index_find(&overlay, (const uint8_t *)"key-9999", 8));
-        rocks_batch_index_clear(&overlay);
+        cr_assert_null(rocks_batch_index_find(&index, (const uint8_t *)"key-9999", 8));
+        rocks_batch_index_clear(&index);
     }
-    rocks_batch_index_fini(&overlay);
+    rocks_batch_index_fini(&index);
 }

@@ -9,10 +9,10 @@
 enum {
     MARKER,
     DATA,
-    FAMILIES
+    CF_COUNT
 };
 
-static const struct rocks_family families[FAMILIES] = {
+static const struct rocks_cf cfs[CF_COUNT] = {
     {.name = "marker"},
     {.name = "data", .filtered = true, .suffix_bytes = 1},
 };
@@ -22,31 +22,31 @@ static int open_db(const char *dir, enum rocks_durability durability, struct roc
 {
     const struct rocks_options options = {
         .directory = dir,
-        .families = families,
-        .family_count = FAMILIES,
+        .cfs = cfs,
+        .cf_count = CF_COUNT,
         .durability = durability,
         .tuning = {.cache_bytes = 1 << 20, .write_buffer_bytes = 1 << 20, .background_jobs = 1}};
 
     return rocks_open(&options, out, err);
 }
 
-static void put(struct rocks *db, size_t family, const char *key, const char *value)
+static void put(struct rocks *db, size_t cf, const char *key, const char *value)
 {
     const struct rocks_slice slices[] = {{value, strlen(value)}, {"!", 1}};
     struct rocks_batch *batch;
 
     MUST(rocks_batch_create(db, &batch, err));
     cr_assert_eq(rocks_batch_bytes(batch), 0);
-    rocks_batch_put(batch, family, (const uint8_t *)key, strlen(key), slices, 2);
+    rocks_batch_put(batch, cf, (const uint8_t *)key, strlen(key), slices, 2);
     cr_assert_gt(rocks_batch_bytes(batch), strlen(key) + strlen(value));
     MUST(rocks_write(db, batch, err));
     rocks_batch_destroy(batch);
 }
 
-static bool has(struct rocks *db, const struct rocks_view *view, size_t family, const char *key,
+static bool has(struct rocks *db, const struct rocks_view *view, size_t cf, const char *key,
                 const char *value)
 {
-    const struct rocks_key name = {family, (const uint8_t *)key, strlen(key)};
+    const struct rocks_key name = {cf, (const uint8_t *)key, strlen(key)};
     struct rocks_value found = {0};
     int rc = rocks_get(db, view, &name, &found, NULL);
     bool same =
@@ -57,9 +57,9 @@ static bool has(struct rocks *db, const struct rocks_view *view, size_t family, 
     return same;
 }
 
-static bool has_durably(struct rocks *db, size_t family, const char *key)
+static bool has_durably(struct rocks *db, size_t cf, const char *key)
 {
-    const struct rocks_key name = {family, (const uint8_t *)key, strlen(key)};
+    const struct rocks_key name = {cf, (const uint8_t *)key, strlen(key)};
     struct rocks_value found = {0};
     int rc = rocks_get_durable(db, &name, &found, NULL);
 
@@ -97,8 +97,8 @@ Test(rocks, batches_views_and_flushes)
 
 Test(rocks, prefix_iterators_stay_within_the_prefix)
 {
-    const struct rocks_iter_options all = {.family = DATA};
-    const struct rocks_iter_options within = {.family = DATA, .within_suffix = true};
+    const struct rocks_iter_options all = {.cf = DATA};
+    const struct rocks_iter_options within = {.cf = DATA, .same_prefix = true};
     struct rocks_iter *iter;
     struct rocks *db;
     size_t bytes;
@@ -161,10 +161,10 @@ Test(rocks, removals_and_clearing)
 
 Test(rocks, different_column_families_are_rejected)
 {
-    static const struct rocks_family others[] = {{.name = "marker"}};
+    static const struct rocks_cf others[] = {{.name = "marker"}};
     const struct rocks_options fewer = {
-        .families = others,
-        .family_count = 1,
+        .cfs = others,
+        .cf_count = 1,
         .tuning = {.cache_bytes = 1 << 20, .write_buffer_bytes = 1 << 20, .background_jobs = 1}};
     struct rocks_options options = fewer;
     struct ms_err cause = {0};

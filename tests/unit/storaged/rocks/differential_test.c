@@ -131,7 +131,7 @@ static bool next_entry(struct pair *pair, raft_index index, struct apply_entry *
                                   .body_bytes = result.body_bytes,
                                   .body_hash = XXH3_64bits(result.body, result.body_bytes)};
     pair->codes[result.code]++;
-    pair->long_again += result.duplicate && result.body_bytes > SESSIONS_BODY_MAX;
+    pair->large_duplicates += result.duplicate && result.body_bytes > SESSIONS_BODY_MAX;
     pair->repeat_next =
         !result.duplicate && result.body_bytes > SESSIONS_BODY_MAX && one_in(&pair->random, 3);
     pair->last_client = client;
@@ -169,12 +169,12 @@ static void apply_on_side(struct side *side, const struct apply_entry *entries, 
     int rc;
 
     do {
-        size_t some = 0;
+        size_t batch_count = 0;
 
-        rc = apply_entries(side->apply, entries, count, results, &some, &err);
+        rc = apply_entries(side->apply, entries, count, results, &batch_count, &err);
         cr_assert(rc == MS_OK || rc == MS_EAGAIN, "%s: %s", side->kind->name, err.text);
-        expect_results(side, results, some, expected + result_count);
-        result_count += some;
+        expect_results(side, results, batch_count, expected + result_count);
+        result_count += batch_count;
     } while (rc == MS_EAGAIN);
     cr_assert_eq(result_count, expected_count);
 }
@@ -238,7 +238,7 @@ static void restart(struct pair *pair)
     }
 }
 
-static void keep_house(struct pair *pair)
+static void run_housekeeping(struct pair *pair)
 {
     for (size_t i = 0; i < SIDES; i++) {
         struct engine *engine = pair->sides[i].engine;
@@ -262,7 +262,7 @@ static void expect_variety(const struct pair *pair)
                                                  MS_RESULT_NOT_FOUND,
                                                  MS_RESULT_CONDITION_FAILED,
                                                  MS_RESULT_INVALID,
-                                                 MS_RESULT_FORGOTTEN,
+                                                 MS_RESULT_ALREADY_ACKED,
                                                  MS_RESULT_KEY_NOT_FOUND,
                                                  MS_RESULT_COMPACTED,
                                                  MS_RESULT_FUTURE_REVISION,
@@ -277,7 +277,7 @@ static void expect_variety(const struct pair *pair)
     for (size_t i = 0; i < sizeof(wanted) / sizeof(wanted[0]); i++) {
         cr_assert_gt(pair->codes[wanted[i]], 0, "code %d was never answered", (int)wanted[i]);
     }
-    cr_assert_gt(pair->long_again, 0);
+    cr_assert_gt(pair->large_duplicates, 0);
 }
 
 static void pair_fini(struct pair *pair)
@@ -313,7 +313,7 @@ Test(rocks_differential, both_engines_give_the_same_results)
     while (pair.operations < wanted) {
         apply_on_both(&pair);
         compare(&pair);
-        keep_house(&pair);
+        run_housekeeping(&pair);
         if (one_in(&pair.random, 500)) {
             swap_kinds(&pair);
             compare_thoroughly(&pair);

@@ -11,13 +11,13 @@
 #include "tests/unit/storaged/store_of_engine.h"
 
 /* What a process that opened the engine tells of it. */
-struct finding {
+struct summary {
     struct ms_store_meta meta;
     uint64_t hashes[4];
     raft_index durable;
 };
 
-static void summarize(struct engine *engine, struct finding *out)
+static void summarize(struct engine *engine, struct summary *out)
 {
     struct engine_stats stats;
 
@@ -61,9 +61,9 @@ static void write_until_killed(const char *dir, int durable_fd)
 }
 
 /* In a process of its own, for the threads of an open database do not survive a fork. */
-static struct finding summarize_in_child(const char *dir)
+static struct summary summarize_in_child(const char *dir)
 {
-    struct finding finding;
+    struct summary summary;
     int fds[2];
     int status;
     pid_t child;
@@ -75,19 +75,19 @@ static struct finding summarize_in_child(const char *dir)
         struct engine *engine;
 
         MUST(rocks_kind.open(dir, &engine, err));
-        summarize(engine, &finding);
+        summarize(engine, &summary);
         (void)history_length(engine); /* index and history fit together */
         engine_close(engine);
-        cr_assert_eq(write(fds[1], &finding, sizeof(finding)), sizeof(finding));
+        cr_assert_eq(write(fds[1], &summary, sizeof(summary)), sizeof(summary));
         _exit(0);
     }
     (void)close(fds[1]);
-    cr_assert_eq(read(fds[0], &finding, sizeof(finding)), sizeof(finding),
+    cr_assert_eq(read(fds[0], &summary, sizeof(summary)), sizeof(summary),
                  "the store is not sound");
     (void)close(fds[0]);
     cr_assert_eq(waitpid(child, &status, 0), child);
     cr_assert(WIFEXITED(status) && WEXITSTATUS(status) == 0);
-    return finding;
+    return summary;
 }
 
 /* The highest index that the writer said to be durable before it was killed. */
@@ -125,34 +125,34 @@ static raft_index kill_writer(const char *dir, struct fixture_random *random)
  * SIGKILL at any moment leaves the state of one commit, not older than what was said to be durable,
  * the same in all families: that of a store in which the same entries were applied undisturbed.
  */
-Test(rocks_engine, killed_writer_leaves_a_whole_commit_and_what_was_durable)
+Test(rocks_engine, sigkill_leaves_a_whole_commit_with_all_durable_data)
 {
-    struct store calm = {0};
+    struct store reference = {0};
     struct ms_store_meta now;
     char dir[300];
 
-    store_init(&calm, &memory_kind, "killed_writer_leaves_a_whole_commit_and_what_was_durable");
-    (void)snprintf(dir, sizeof(dir), "%s/rocks", calm.dir);
+    store_init(&reference, &memory_kind, "killed_writer_leaves_a_whole_commit_and_what_was_durable");
+    (void)snprintf(dir, sizeof(dir), "%s/rocks", reference.dir);
     for (size_t round = 0; round < 12; round++) {
-        raft_index durable = kill_writer(dir, &calm.random);
-        struct finding found = summarize_in_child(dir);
-        struct finding expected;
+        raft_index durable = kill_writer(dir, &reference.random);
+        struct summary found = summarize_in_child(dir);
+        struct summary expected;
 
         cr_assert_geq(found.meta.applied, durable);
         cr_assert_geq(found.durable, durable);
-        for (engine_meta(calm.engine, &now); now.applied < found.meta.applied;
-             engine_meta(calm.engine, &now)) {
-            apply_numbered(calm.engine, calm.apply);
+        for (engine_meta(reference.engine, &now); now.applied < found.meta.applied;
+             engine_meta(reference.engine, &now)) {
+            apply_numbered(reference.engine, reference.apply);
         }
-        summarize(calm.engine, &expected);
+        summarize(reference.engine, &expected);
         cr_assert_eq(memcmp(&found.meta, &expected.meta, sizeof(found.meta)), 0);
         cr_assert_arr_eq(found.hashes, expected.hashes, sizeof(found.hashes));
     }
-    store_fini(&calm);
+    store_fini(&reference);
 }
 
 /* An orderly end leaves everything, flushed or not; a flush shows in a later tick. */
-Test(rocks_engine, flushes_make_what_was_applied_durable)
+Test(rocks_engine, flushes_make_applied_entries_durable)
 {
     struct store store = {0};
     struct engine_stats stats;
@@ -180,7 +180,7 @@ Test(rocks_engine, flushes_make_what_was_applied_durable)
 }
 
 /* The engine asks for flushes itself, by number of entries. */
-Test(rocks_engine, enough_entries_are_flushed_unasked)
+Test(rocks_engine, flushes_automatically_after_flush_entries)
 {
     struct rocks_engine_options options;
     struct engine_stats stats = {0};
@@ -281,7 +281,7 @@ Test(rocks_engine, missing_incomplete_and_corrupt_stores_are_rejected)
 /* A file system with little room shows as memory_full, and later as a status. */
 Test(rocks_engine, low_disk_space_returns_enospc)
 {
-    const struct engine_volume volume = {.operations = 1, .bytes = 100};
+    const struct engine_batch_size batch_size = {.operations = 1, .bytes = 100};
     struct rocks_engine_options options;
     struct engine_stats stats;
     struct engine *engine;
@@ -293,12 +293,12 @@ Test(rocks_engine, low_disk_space_returns_enospc)
     MUST(rocks_engine_create(&options, &engine, err));
     engine_stats(engine, &stats);
     cr_assert(stats.memory_full);
-    cr_assert_eq(engine_begin(engine, &volume, NULL), MS_ENOSPC);
+    cr_assert_eq(engine_begin(engine, &batch_size, NULL), MS_ENOSPC);
     engine_close(engine);
     fixture_remove_dir(dir);
 }
 
-Test(rocks_engine, tuning_changes_while_it_is_open)
+Test(rocks_engine, tuning_can_change_while_open)
 {
     const struct rocks_tuning tuning = {.compression = ROCKS_ZSTD,
                                         .cache_bytes = UINT64_C(32) << 20,

@@ -58,7 +58,7 @@ static bool has(struct engine *engine, const char *key)
     return engine_get(engine, (const uint8_t *)key, strlen(key), 0, &kv, NULL) == MS_OK;
 }
 
-Test(rocks_state_dir, what_was_closed_in_order_is_found_again)
+Test(rocks_state_dir, a_gracefully_closed_state_is_reopened)
 {
     const char *invalid_reason = NULL;
     struct state_dir *state_dir;
@@ -120,7 +120,7 @@ static void make_state_and_begin_another(const char *dir)
     MUST(engine_install_begin(other, &sink, err));
 }
 
-Test(rocks_state_dir, a_state_that_was_never_completed_does_not_count)
+Test(rocks_state_dir, an_incomplete_state_is_ignored)
 {
     const char *invalid_reason = NULL;
     struct state_dir *state_dir;
@@ -149,7 +149,7 @@ static void make_state_without_a_flush(const char *dir)
     put(engine, "k");
 }
 
-Test(rocks_state_dir, a_state_that_was_never_flushed_is_none)
+Test(rocks_state_dir, a_state_that_was_never_flushed_is_discarded)
 {
     const char *invalid_reason = NULL;
     struct state_dir *state_dir;
@@ -168,7 +168,7 @@ Test(rocks_state_dir, a_state_that_was_never_flushed_is_none)
 }
 
 /* A crash between the last step of an installation and the removal of the state it replaces. */
-Test(rocks_state_dir, the_newest_complete_one_counts_and_the_start_removes_the_others)
+Test(rocks_state_dir, the_newest_complete_state_is_used_and_others_are_removed)
 {
     const char *invalid_reason = NULL;
     struct state_dir *state_dir;

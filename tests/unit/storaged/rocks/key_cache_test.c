@@ -19,7 +19,7 @@ static struct engine_change change_of(const struct fixture_key *key, const uint8
 
 Test(rocks_key_cache, last_version_that_was_put_is_found)
 {
-    struct rocks_key_cache newest;
+    struct rocks_key_cache cache;
     struct engine_change found;
     struct engine_change change;
     struct fixture_key key;
@@ -29,87 +29,87 @@ Test(rocks_key_cache, last_version_that_was_put_is_found)
     memset(value, 'v', sizeof(value));
     fixture_key_of(1, &key);
     fixture_key_of(2, &other);
-    MUST(rocks_key_cache_init(&newest, BYTES));
-    cr_assert_not(rocks_key_cache_find(&newest, key.data, key.bytes, &found));
+    MUST(rocks_key_cache_init(&cache, BYTES));
+    cr_assert_not(rocks_key_cache_find(&cache, key.data, key.bytes, &found));
     for (size_t bytes = 0; bytes <= sizeof(value); bytes += 60) { /* growing and shrinking */
         change = change_of(&key, value, sizeof(value) - bytes, 10 + bytes);
-        rocks_key_cache_put(&newest, &change);
+        rocks_key_cache_put(&cache, &change);
         change = change_of(&key, value, bytes, 1000 + bytes);
-        rocks_key_cache_put(&newest, &change);
-        cr_assert(rocks_key_cache_find(&newest, key.data, key.bytes, &found));
+        rocks_key_cache_put(&cache, &change);
+        cr_assert(rocks_key_cache_find(&cache, key.data, key.bytes, &found));
         cr_assert_eq(found.kv.mod_revision, 1000 + bytes);
         cr_assert_eq(found.kv.value_bytes, bytes);
         cr_assert_eq(memcmp(found.kv.value, value, bytes), 0);
         cr_assert_eq(found.kv.key_bytes, key.bytes);
         cr_assert_eq(memcmp(found.kv.key, key.data, key.bytes), 0);
     }
-    cr_assert_not(rocks_key_cache_find(&newest, other.data, other.bytes, &found));
+    cr_assert_not(rocks_key_cache_find(&cache, other.data, other.bytes, &found));
     change = change_of(&key, NULL, 0, 5000);
     change.tombstone = true;
-    rocks_key_cache_put(&newest, &change);
-    cr_assert(rocks_key_cache_find(&newest, key.data, key.bytes, &found));
+    rocks_key_cache_put(&cache, &change);
+    cr_assert(rocks_key_cache_find(&cache, key.data, key.bytes, &found));
     cr_assert(found.tombstone);
-    rocks_key_cache_fini(&newest);
+    rocks_key_cache_fini(&cache);
 }
 
 /* A version that is too long to be kept must not leave an older one behind. */
-Test(rocks_key_cache, long_values_are_forgotten)
+Test(rocks_key_cache, large_values_are_not_cached)
 {
     static uint8_t value[ROCKS_KEY_CACHE_VALUE_BYTES_MAX + 1];
-    struct rocks_key_cache newest;
+    struct rocks_key_cache cache;
     struct engine_change found;
     struct engine_change change;
     struct fixture_key key;
 
     fixture_key_of(1, &key);
-    MUST(rocks_key_cache_init(&newest, BYTES));
+    MUST(rocks_key_cache_init(&cache, BYTES));
     change = change_of(&key, value, sizeof(value) - 1, 2);
-    rocks_key_cache_put(&newest, &change);
-    cr_assert(rocks_key_cache_find(&newest, key.data, key.bytes, &found));
+    rocks_key_cache_put(&cache, &change);
+    cr_assert(rocks_key_cache_find(&cache, key.data, key.bytes, &found));
     change = change_of(&key, value, sizeof(value), 3);
-    rocks_key_cache_put(&newest, &change);
-    cr_assert_not(rocks_key_cache_find(&newest, key.data, key.bytes, &found));
-    cr_assert_eq(newest.bytes, 0);
-    rocks_key_cache_fini(&newest);
+    rocks_key_cache_put(&cache, &change);
+    cr_assert_not(rocks_key_cache_find(&cache, key.data, key.bytes, &found));
+    cr_assert_eq(cache.bytes, 0);
+    rocks_key_cache_fini(&cache);
 }
 
-Test(rocks_key_cache, it_stays_within_its_bound)
+Test(rocks_key_cache, stays_within_its_size_limit)
 {
     struct fixture_random random = fixture_random_init("it_stays_within_its_bound");
-    struct rocks_key_cache newest;
+    struct rocks_key_cache cache;
     struct engine_change found;
     struct engine_change change;
     uint64_t revisions[4000] = {0};
-    size_t known = 0;
+    size_t cached = 0;
     uint8_t value[500];
 
     memset(value, 'v', sizeof(value));
-    MUST(rocks_key_cache_init(&newest, BYTES));
+    MUST(rocks_key_cache_init(&cache, BYTES));
     for (uint64_t revision = 1; revision < 40000; revision++) {
         size_t number = fixture_below(&random, 4000);
         struct fixture_key key;
 
         fixture_key_of(number, &key);
         change = change_of(&key, value, fixture_below(&random, sizeof(value)), revision);
-        rocks_key_cache_put(&newest, &change);
+        rocks_key_cache_put(&cache, &change);
         revisions[number] = revision;
-        cr_assert_leq(newest.bytes, BYTES);
+        cr_assert_leq(cache.bytes, BYTES);
     }
     for (size_t number = 0; number < 4000; number++) {
         struct fixture_key key;
 
         fixture_key_of(number, &key);
-        if (rocks_key_cache_find(&newest, key.data, key.bytes, &found)) {
+        if (rocks_key_cache_find(&cache, key.data, key.bytes, &found)) {
             cr_assert_eq(found.kv.mod_revision, revisions[number], "an older version");
-            known++;
+            cached++;
         }
     }
-    cr_assert_gt(known, 10);
-    cr_assert_eq(newest.hits, known);
-    cr_assert_eq(newest.misses, 4000 - known);
-    rocks_key_cache_resize(&newest, BYTES / 8);
-    cr_assert_leq(newest.bytes, BYTES / 8);
-    rocks_key_cache_resize(&newest, 0);
-    cr_assert_eq(newest.bytes, 0);
-    rocks_key_cache_fini(&newest);
+    cr_assert_gt(cached, 10);
+    cr_assert_eq(cache.hits, cached);
+    cr_assert_eq(cache.misses, 4000 - cached);
+    rocks_key_cache_resize(&cache, BYTES / 8);
+    cr_assert_leq(cache.bytes, BYTES / 8);
+    rocks_key_cache_resize(&cache, 0);
+    cr_assert_eq(cache.bytes, 0);
+    rocks_key_cache_fini(&cache);
 }

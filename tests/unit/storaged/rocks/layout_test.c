@@ -54,7 +54,7 @@ static int sign(int number)
     return (number > 0) - (number < 0);
 }
 
-Test(rocks_layout, written_order_is_key_order_and_newest_first)
+Test(rocks_layout, encoded_keys_sort_by_key_then_newest_first)
 {
     uint64_t state = test_seed("rocks_layout");
     static struct rocks_layout_key x;
@@ -75,7 +75,7 @@ Test(rocks_layout, written_order_is_key_order_and_newest_first)
         written = memcmp(x.data, y.data, common);
         cr_assert_eq(sign(written), sign(order(&a, &b)));
         /* What is behind all versions of a key is before every key that comes after it. */
-        rocks_layout_pass_key(&x);
+        rocks_layout_skip_key(&x);
         written = rocks_layout_compare(x.data, x.prefix_bytes, y.data, rocks_layout_bytes(&y));
         a.revision = 0;
         a.sub = 0;
@@ -156,7 +156,7 @@ Test(rocks_layout, records_round_trip_and_malformed_records_are_rejected)
 
 Test(rocks_layout, history_values_round_trip)
 {
-    static const struct rocks_layout_prev pasts[] = {
+    static const struct rocks_layout_prev cases[] = {
         {.is_known = true},
         {.is_known = true, .revision = 5, .sub = 7},
         {.is_known = true, .tombstone = true, .revision = UINT64_MAX, .sub = UINT32_MAX},
@@ -168,14 +168,14 @@ Test(rocks_layout, history_values_round_trip)
     const uint8_t *key = NULL;
     size_t key_bytes = 0;
 
-    for (size_t i = 0; i < sizeof(pasts) / sizeof(pasts[0]); i++) {
-        rocks_layout_encode_prev(&pasts[i], data);
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        rocks_layout_encode_prev(&cases[i], data);
         memcpy(data + ROCKS_LAYOUT_PREV_BYTES, "key", 3);
         cr_assert_eq(rocks_layout_decode_prev(data, sizeof(data), &found, &key, &key_bytes), MS_OK);
-        cr_assert_eq(found.tombstone, pasts[i].tombstone);
-        cr_assert_eq(found.is_known, pasts[i].is_known);
-        cr_assert_eq(found.revision, pasts[i].revision);
-        cr_assert_eq(found.sub, pasts[i].sub);
+        cr_assert_eq(found.tombstone, cases[i].tombstone);
+        cr_assert_eq(found.is_known, cases[i].is_known);
+        cr_assert_eq(found.revision, cases[i].revision);
+        cr_assert_eq(found.sub, cases[i].sub);
         cr_assert_eq(key_bytes, 3);
         cr_assert_eq(memcmp(key, "key", 3), 0);
     }

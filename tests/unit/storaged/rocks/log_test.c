@@ -90,7 +90,7 @@ static void flip(const char *path, off_t offset)
 }
 
 /* A write that a crash cut short is as if it had never begun; all before it is there. */
-Test(rocks_log, torn_end_is_cut)
+Test(rocks_log, a_torn_write_is_truncated)
 {
     char path[FIXTURE_PATH_BYTES];
     char wal[FIXTURE_PATH_BYTES + 64];
@@ -110,7 +110,7 @@ Test(rocks_log, torn_end_is_cut)
 }
 
 /* Nor need a power cut leave the beginning of a write: the sectors of it come in any order. */
-Test(rocks_log, a_hole_in_the_last_write_is_cut)
+Test(rocks_log, a_last_write_with_a_hole_is_truncated)
 {
     char path[FIXTURE_PATH_BYTES];
     char wal[FIXTURE_PATH_BYTES + 64];
@@ -242,7 +242,7 @@ Test(rocks_log, batches_are_bounded)
 }
 
 /* A configuration goes with its entry; an installed one stays. */
-Test(rocks_log, configurations_go_with_their_entries)
+Test(rocks_log, configurations_are_removed_with_their_entries)
 {
     const struct log_store_install install = {.index = 50,
                                               .term = 3,

@@ -161,10 +161,10 @@ static inline void random_compare(struct random_commands *random, bool single,
     }
 }
 
-static inline void random_op(struct random_commands *random, bool narrow, unsigned depth,
+static inline void random_op(struct random_commands *random, bool point_only, unsigned depth,
                              struct ms_op *op);
 
-static inline struct ms_op_list random_list(struct random_commands *random, bool narrow,
+static inline struct ms_op_list random_list(struct random_commands *random, bool point_only,
                                             unsigned depth)
 {
     struct ms_op_list list = {&random->ops[random->op_count], below(random, depth == 0 ? 5 : 3)};
@@ -172,12 +172,12 @@ static inline struct ms_op_list random_list(struct random_commands *random, bool
 
     random->op_count += list.count;
     for (size_t i = 0; i < list.count; i++) {
-        random_op(random, narrow, depth + 1, &ops[i]);
+        random_op(random, point_only, depth + 1, &ops[i]);
     }
     return list;
 }
 
-static inline void random_txn(struct random_commands *random, bool narrow, unsigned depth,
+static inline void random_txn(struct random_commands *random, bool point_only, unsigned depth,
                               struct ms_op *op)
 {
     struct ms_compare *compares = &random->compares[random->compare_count];
@@ -187,13 +187,13 @@ static inline void random_txn(struct random_commands *random, bool narrow, unsig
     op->txn.compare_count = below(random, 3);
     random->compare_count += op->txn.compare_count;
     for (size_t i = 0; i < op->txn.compare_count; i++) {
-        random_compare(random, narrow, &compares[i]);
+        random_compare(random, point_only, &compares[i]);
     }
-    op->txn.success = random_list(random, narrow, depth);
-    op->txn.failure = random_list(random, narrow, depth);
+    op->txn.success = random_list(random, point_only, depth);
+    op->txn.failure = random_list(random, point_only, depth);
 }
 
-static inline void random_op(struct random_commands *random, bool narrow, unsigned depth,
+static inline void random_op(struct random_commands *random, bool point_only, unsigned depth,
                              struct ms_op *op)
 {
     *op = (struct ms_op){.kind = MS_OP_DELETE_RANGE};
@@ -207,16 +207,16 @@ static inline void random_op(struct random_commands *random, bool narrow, unsign
     case 4:
     case 5:
         op->flags = one_in(random, 2) ? MS_OP_PREV_KV : 0;
-        random_range(random, narrow || one_in(random, 2), &op->range);
+        random_range(random, point_only || one_in(random, 2), &op->range);
         if (op->range.end_bytes == 1 && op->range.end[0] == 0 && !one_in(random, 20)) {
             op->range.end_bytes = 0; /* all keys from one on are not often deleted */
         }
         break;
     case 8:
-        random_txn(random, narrow, depth, op);
+        random_txn(random, point_only, depth, op);
         break;
     default:
-        random_get(random, narrow, op);
+        random_get(random, point_only, op);
         break;
     }
 }

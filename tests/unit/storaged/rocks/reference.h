@@ -41,7 +41,7 @@ reference_key_command(struct reference *reference, const struct ms_command *comm
     }
     reference_add(reference, key,
                   (struct reference_version){.value = command->kind == MS_COMMAND_PUT ? seed : 0});
-    reference_settle(reference, true);
+    reference_finish(reference, true);
     return MS_RESULT_OK;
 }
 
@@ -92,7 +92,7 @@ static inline enum ms_result_code reference_revoke(struct reference *reference,
         }
     }
     lease->id = 0;
-    reference_settle(reference, true);
+    reference_finish(reference, true);
     return MS_RESULT_OK;
 }
 
@@ -206,7 +206,7 @@ static inline bool reference_has_put(const struct ms_op *op)
 }
 
 /* What the alarms say of a command: MS_RESULT_OK, nothing. */
-static inline enum ms_result_code reference_alarmed(const struct reference *reference,
+static inline enum ms_result_code reference_check_alarms(const struct reference *reference,
                                                     const struct ms_command *command,
                                                     const struct ms_op *op)
 {
@@ -237,13 +237,13 @@ struct reference_command {
     uint64_t seed; /* of a plain PUT's value */
 };
 
-static inline enum ms_result_code reference_carry_out(struct reference *reference,
+static inline enum ms_result_code reference_execute(struct reference *reference,
                                                       const struct reference_command *wanted,
                                                       raft_index index,
                                                       uint64_t (*seed_of)(const struct ms_op *op))
 {
     const struct ms_command *command = &wanted->command;
-    enum ms_result_code alarmed = reference_alarmed(reference, command, wanted->op);
+    enum ms_result_code alarmed = reference_check_alarms(reference, command, wanted->op);
 
     if (alarmed != MS_RESULT_OK) {
         return alarmed;
@@ -293,14 +293,14 @@ static inline void reference_apply(struct reference *reference,
     *out = (struct reference_result){.has_result = command->id.client_id != 0, .code = MS_RESULT_OK};
     reference->body.used = 0;
     reference->body.limit = MS_RESULT_BODY_MAX;
-    reference->needs = reference->revision;
+    reference->oldest_revision = reference->revision;
     if (!out->has_result) {
-        (void)reference_carry_out(reference, wanted, index, seed_of);
+        (void)reference_execute(reference, wanted, index, seed_of);
         return;
     }
     if (command->id.seq < client->watermark) {
         out->duplicate = true;
-        out->code = MS_RESULT_FORGOTTEN;
+        out->code = MS_RESULT_ALREADY_ACKED;
         out->revision = reference->revision;
         return;
     }
@@ -310,9 +310,9 @@ static inline void reference_apply(struct reference *reference,
     out->duplicate = saved->seq == command->id.seq;
     if (!out->duplicate) {
         saved->seq = command->id.seq;
-        saved->code = reference_carry_out(reference, wanted, index, seed_of);
+        saved->code = reference_execute(reference, wanted, index, seed_of);
         saved->revision = reference->revision;
-        saved->needs = reference->needs;
+        saved->oldest_revision = reference->oldest_revision;
         saved->body_bytes = reference->body.used;
         saved->body = realloc(saved->body, saved->body_bytes + 1);
         cr_assert_not_null(saved->body);
@@ -325,7 +325,7 @@ static inline void reference_apply(struct reference *reference,
     out->body = saved->body;
     out->body_bytes = saved->body_bytes;
     if (out->duplicate && saved->body_bytes > SESSIONS_BODY_MAX &&
-        saved->needs < reference->compact_revision) {
+        saved->oldest_revision < reference->compact_revision) {
         out->code = MS_RESULT_BODY_LOST;
         out->body_bytes = 0;
     }

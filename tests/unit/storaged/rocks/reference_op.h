@@ -42,7 +42,7 @@ struct reference_saved_result {
     uint64_t seq; /* 0: none */
     enum ms_result_code code;
     uint64_t revision;
-    uint64_t needs; /* the oldest revision that went into it */
+    uint64_t oldest_revision; /* the oldest revision that went into it */
     uint8_t *body;
     size_t body_bytes;
 };
@@ -66,7 +66,7 @@ struct reference {
     size_t touched_count;
     struct reference_key *touched[REFERENCE_TOUCHED];
     struct ms_result_writer body;
-    uint64_t needs;
+    uint64_t oldest_revision;
     size_t decided_count;
     bool decided[MS_TXN_TREE_MAX + 1];
     uint8_t value[16384];
@@ -165,9 +165,9 @@ static inline void reference_add(struct reference *reference, struct reference_k
 }
 
 /* The operation is over: its changes stay, as one revision, or go. */
-static inline void reference_settle(struct reference *reference, bool stays)
+static inline void reference_finish(struct reference *reference, bool commit)
 {
-    if (stays) {
+    if (commit) {
         reference->revision += reference->touched_count > 0;
     } else {
         while (reference->touched_count > 0) {
@@ -215,7 +215,7 @@ static inline struct reference_lease *reference_lease(struct reference *referenc
 
 /* ---- compares ------------------------------------------------------------------------------ */
 
-static inline bool reference_stands(const struct ms_compare *compare, int order)
+static inline bool reference_relation_holds(const struct ms_compare *compare, int order)
 {
     switch (compare->relation) {
     case MS_RELATION_EQUAL:
@@ -256,12 +256,12 @@ static inline bool reference_holds_for(struct reference *reference,
         if (version != NULL) {
             struct ms_kv kv = reference_kv(reference, key, version);
 
-            return reference_stands(compare, ms_key_compare(kv.value, kv.value_bytes,
+            return reference_relation_holds(compare, ms_key_compare(kv.value, kv.value_bytes,
                                                             compare->value, compare->value_bytes));
         }
         return false;
     }
-    return reference_stands(compare, ((int64_t)number > (int64_t)compare->number) -
+    return reference_relation_holds(compare, ((int64_t)number > (int64_t)compare->number) -
                                          ((int64_t)number < (int64_t)compare->number));
 }
 
@@ -441,8 +441,8 @@ static inline enum ms_result_code reference_range(struct reference *reference,
     if (op->get.revision != 0 && op->get.revision < reference->compact_revision) {
         return MS_RESULT_COMPACTED;
     }
-    if (op->get.revision != 0 && op->get.revision < reference->needs) {
-        reference->needs = op->get.revision;
+    if (op->get.revision != 0 && op->get.revision < reference->oldest_revision) {
+        reference->oldest_revision = op->get.revision;
     }
     for (size_t n = 0; n < REFERENCE_KEYS; n++) {
         const struct reference_key *key = &reference->keys[n];
@@ -524,7 +524,7 @@ static inline enum ms_result_code reference_op(struct reference *reference, cons
         reference_decide(reference, op);
         code = reference_do(reference, op, &decided, seed_of);
     }
-    reference_settle(reference, code == MS_RESULT_OK);
+    reference_finish(reference, code == MS_RESULT_OK);
     return code;
 }
 

@@ -91,7 +91,7 @@ Test(rocks_tail, a_short_log_is_torn_and_a_complete_log_is_not)
 }
 
 /* Any hole in the last write is an end, one in a write before it is damage. */
-Test(rocks_tail, a_hole_is_an_end_in_the_last_write_only)
+Test(rocks_tail, a_hole_is_a_torn_write_only_in_the_last_write)
 {
     static struct log_file log;
     uint8_t kept;
@@ -112,7 +112,7 @@ Test(rocks_tail, a_hole_is_an_end_in_the_last_write_only)
 }
 
 /* Several writes may be torn, but not more than can have waited for one sync. */
-Test(rocks_tail, all_behind_a_hole_is_an_end_of_several_writes)
+Test(rocks_tail, multiple_rule_truncates_everything_after_a_hole)
 {
     static struct log_file log;
     size_t at = 0;

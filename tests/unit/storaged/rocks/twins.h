@@ -41,7 +41,7 @@ struct pair {
     uint64_t operations;
     uint64_t batches;
     uint64_t codes[MS_RESULT_CODE_MAX + 1]; /* how often each was answered */
-    uint64_t long_again;                    /* answers found again that had not been kept */
+    uint64_t large_duplicates;                    /* answers found again that had not been kept */
 };
 
 /* ---- comparing ---- */

@@ -17,13 +17,13 @@
 struct world {
     char dir[256];
     char memory[280];
-    char theirs[280];
-    char ours[280];
+    char leader_dir[280];
+    char receiver_dir[280];
     struct snapshot_file file;
     uint8_t *data;
     struct received_files *files;
-    struct snapshot_in *in;
-    struct ms_link near_end;
+    struct snapshot_incoming *in;
+    struct ms_link local_end;
     struct ms_link remote_end;
     struct fixture_random random;
 };
@@ -63,12 +63,12 @@ static void make_snapshot(struct world *world)
     MUST(memory_engine_create(world->memory, FIXTURE_LIMIT_BYTES, &engine, err));
     MUST(apply_create(engine, &apply, err));
     write_values(engine, apply, 40);
-    MUST(snapshot_files_open(world->theirs, &files, err));
+    MUST(snapshot_files_open(world->leader_dir, &files, err));
     MUST(engine_snapshot_begin(engine, &snapshot, err));
     MUST(snapshot_files_write(files, engine, snapshot, NULL, &world->file, err));
     engine_snapshot_end(engine, snapshot);
     snapshot_files_name(&world->file, name);
-    (void)snprintf(path, sizeof(path), "%s/%s", world->theirs, name);
+    (void)snprintf(path, sizeof(path), "%s/%s", world->leader_dir, name);
     world->data = malloc(world->file.size_bytes);
     cr_assert_not_null(world->data);
     fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -79,18 +79,18 @@ static void make_snapshot(struct world *world)
     engine_close(engine);
 }
 
-static void open_ours(struct world *world, raft_index log_snapshot, raft_term log_snapshot_term)
+static void open_receiver(struct world *world, raft_index log_snapshot, raft_term log_snapshot_term)
 {
-    MUST(received_files_open(world->ours, log_snapshot, log_snapshot_term, &world->files, err));
-    MUST(snapshot_in_create(world->files, &world->in, err));
-    link_fixture_make(MS_LINK_RAFT_APPLY, MS_ROLE_RAFTD, 1, &world->near_end, &world->remote_end);
+    MUST(received_files_open(world->receiver_dir, log_snapshot, log_snapshot_term, &world->files, err));
+    MUST(snapshot_incoming_create(world->files, &world->in, err));
+    link_fixture_make(MS_LINK_RAFT_APPLY, MS_ROLE_RAFTD, 1, &world->local_end, &world->remote_end);
 }
 
-static void close_ours(struct world *world)
+static void close_receiver(struct world *world)
 {
-    snapshot_in_destroy(world->in);
+    snapshot_incoming_destroy(world->in);
     received_files_close(world->files);
-    ms_link_fini(&world->near_end);
+    ms_link_fini(&world->local_end);
     ms_link_fini(&world->remote_end);
 }
 
@@ -100,17 +100,17 @@ static void world_init(struct world *world, const char *test)
     ms_log_init("test", MS_LOG_TEXT, MS_LOG_ERROR);
     fixture_make_dir(world->dir);
     (void)snprintf(world->memory, sizeof(world->memory), "%s/memory", world->dir);
-    (void)snprintf(world->theirs, sizeof(world->theirs), "%s/theirs", world->dir);
-    (void)snprintf(world->ours, sizeof(world->ours), "%s/ours", world->dir);
+    (void)snprintf(world->leader_dir, sizeof(world->leader_dir), "%s/theirs", world->dir);
+    (void)snprintf(world->receiver_dir, sizeof(world->receiver_dir), "%s/ours", world->dir);
     cr_assert_eq(mkdir(world->memory, 0700), 0);
     make_snapshot(world);
     cr_assert_gt(world->file.size_bytes, 4 * SNAPSHOT_CHUNK_BYTES);
-    open_ours(world, 0, 0);
+    open_receiver(world, 0, 0);
 }
 
 static void world_fini(struct world *world)
 {
-    close_ours(world);
+    close_receiver(world);
     free(world->data);
     fixture_remove_dir(world->dir);
 }
@@ -121,13 +121,13 @@ static struct ms_snap_progress next_progress(struct world *world)
     struct ms_snap_progress progress = {0};
     struct ms_ipc_message message;
 
-    while (!snapshot_in_is_due(world->in)) {
-        struct pollfd wait = {.fd = snapshot_in_fd(world->in), .events = POLLIN};
+    while (!snapshot_incoming_is_due(world->in)) {
+        struct pollfd wait = {.fd = snapshot_incoming_fd(world->in), .events = POLLIN};
 
         cr_assert(poll(&wait, 1, TEST_TIMEOUT_MS) == 1, "no progress");
-        snapshot_in_collect(world->in);
+        snapshot_incoming_collect(world->in);
     }
-    cr_assert_eq(snapshot_incoming_send_progress(world->in, &world->near_end), MS_OK);
+    cr_assert_eq(snapshot_incoming_send_progress(world->in, &world->local_end), MS_OK);
     cr_assert_eq(ms_link_receive(&world->remote_end, &message), MS_OK);
     cr_assert_eq(message.type, MS_IPC_SNAP_PROGRESS);
     memcpy(&progress, message.body, sizeof(progress));
@@ -143,7 +143,7 @@ static struct ms_snap_progress begin(struct world *world, uint64_t transfer)
                                             .size_bytes = world->file.size_bytes};
     struct ms_snap_progress progress;
 
-    snapshot_in_receive(world->in, &receive);
+    snapshot_incoming_receive(world->in, &receive);
     progress = next_progress(world);
     cr_assert_eq(progress.transfer, transfer);
     return progress;
@@ -162,7 +162,7 @@ static struct ms_snap_progress feed(struct world *world, struct ms_snap_progress
             size_t chunk = 1 + fixture_below(&world->random, 200000);
 
             chunk = end - sent < chunk ? end - sent : chunk;
-            snapshot_in_write(world->in, &write, world->data + sent, chunk);
+            snapshot_incoming_write(world->in, &write, world->data + sent, chunk);
             sent += chunk;
             continue;
         }
@@ -190,7 +190,7 @@ static size_t files_in(const char *dir, const char *suffix)
     return count;
 }
 
-Test(snapshot_in, what_is_complete_can_be_adopted_and_loaded)
+Test(snapshot_in, complete_snapshot_can_be_adopted_and_loaded)
 {
     struct ms_snap_progress progress;
     struct engine_snapshot_info *info = malloc(sizeof(*info));
@@ -208,7 +208,7 @@ Test(snapshot_in, what_is_complete_can_be_adopted_and_loaded)
     cr_assert(received_files_have(world.files, world.file.index, world.file.term, NULL));
     MUST(received_files_adopt(world.files, world.file.index, world.file.term, &file, err));
     cr_assert_eq(file.size_bytes, world.file.size_bytes);
-    MUST(snapshot_files_open(world.ours, &own, err));
+    MUST(snapshot_files_open(world.receiver_dir, &own, err));
     cr_assert_eq(snapshot_files_get(own, 0, &file), MS_OK);
     cr_assert_eq(file.index, world.file.index);
     (void)snprintf(copy, sizeof(copy), "%s/copy", world.dir);
@@ -230,13 +230,13 @@ Test(snapshot_in, interrupted_transfer_resumes_after_last_valid_chunk)
     world_init(&world, "one_that_was_interrupted_goes_on_where_it_is_sound");
     half = world.file.size_bytes / 2;
     (void)feed(&world, begin(&world, 1), half);
-    snapshot_in_abandon(world.in, &(struct ms_snap_abandon){.transfer = 1});
+    snapshot_incoming_abandon(world.in, &(struct ms_snap_abandon){.transfer = 1});
     progress = begin(&world, 2);
     cr_assert_leq(progress.offset, half);
     cr_assert_gt(progress.offset + 2 * SNAPSHOT_CHUNK_BYTES, half, "whole chunks are kept");
     progress = feed(&world, progress, half + 300000);
-    close_ours(&world);
-    open_ours(&world, 0, 0);
+    close_receiver(&world);
+    open_receiver(&world, 0, 0);
     progress = begin(&world, 3);
     cr_assert_gt(progress.offset, half, "also over the end of the process");
     progress = feed(&world, progress, world.file.size_bytes);
@@ -259,15 +259,15 @@ Test(snapshot_in, corrupt_partial_file_is_truncated)
 
     world_init(&world, "damage_in_the_beginning_is_cut_off");
     (void)feed(&world, begin(&world, 1), world.file.size_bytes - 1000);
-    close_ours(&world);
-    (void)snprintf(path, sizeof(path), "%s/%020llu-%020llu-%020llu.part", world.ours,
+    close_receiver(&world);
+    (void)snprintf(path, sizeof(path), "%s/%020llu-%020llu-%020llu.part", world.receiver_dir,
                    (unsigned long long)world.file.index, (unsigned long long)world.file.term,
                    (unsigned long long)world.file.size_bytes);
     fd = open(path, O_WRONLY | O_CLOEXEC);
     cr_assert(fd >= 0);
     cr_assert_eq(pwrite(fd, "damage", 6, 2 * SNAPSHOT_CHUNK_BYTES + 5000), 6);
     (void)close(fd);
-    open_ours(&world, 0, 0);
+    open_receiver(&world, 0, 0);
     progress = begin(&world, 2);
     cr_assert_eq(progress.offset, 2 * (SNAPSHOT_CHUNK_BYTES + SNAPSHOT_CHUNK_HEADER_BYTES));
     progress = feed(&world, progress, world.file.size_bytes);
@@ -289,8 +289,8 @@ Test(snapshot_in, corruption_in_transit_is_detected_and_discarded)
         progress = feed_all(&world, transfer);
         cr_assert_eq(progress.status, MS_ECORRUPT, "byte %zu", at);
         cr_assert_eq(progress.complete, 0);
-        cr_assert_eq(files_in(world.ours, "part"), 0);
-        cr_assert_eq(files_in(world.ours, "received"), 0);
+        cr_assert_eq(files_in(world.receiver_dir, "part"), 0);
+        cr_assert_eq(files_in(world.receiver_dir, "received"), 0);
         world.data[at] ^= mask;
     }
     cr_assert_eq(feed_all(&world, 100).complete, 1);
@@ -299,27 +299,27 @@ Test(snapshot_in, corruption_in_transit_is_detected_and_discarded)
 
 Test(snapshot_in, snapshot_that_differs_from_announcement_is_rejected)
 {
-    struct snapshot_file truth;
+    struct snapshot_file original;
     struct world world;
 
     world_init(&world, "another_than_was_announced_is_refused");
-    truth = world.file;
+    original = world.file;
     world.file.index++;
     cr_assert_eq(feed_all(&world, 1).status, MS_ECORRUPT);
-    world.file = truth;
+    world.file = original;
     world.file.size_bytes -= 10; /* it ends in the middle */
     cr_assert_eq(feed_all(&world, 2).status, MS_ECORRUPT);
-    world.file = truth;
-    world.data = realloc(world.data, truth.size_bytes + 10);
-    memset(world.data + truth.size_bytes, 0, 10);
+    world.file = original;
+    world.data = realloc(world.data, original.size_bytes + 10);
+    memset(world.data + original.size_bytes, 0, 10);
     world.file.size_bytes += 10; /* and something behind the end */
     cr_assert_eq(feed_all(&world, 3).status, MS_ECORRUPT);
-    world.file = truth;
+    world.file = original;
     cr_assert_eq(feed_all(&world, 4).complete, 1);
     world_fini(&world);
 }
 
-Test(snapshot_in, gaps_and_floods_end_the_transfer)
+Test(snapshot_in, gap_or_overflow_fails_the_transfer)
 {
     struct ms_snap_write write = {.transfer = 1, .offset = 10};
     static const uint8_t zeros[MS_SNAP_WINDOW_BYTES + 1];
@@ -327,26 +327,26 @@ Test(snapshot_in, gaps_and_floods_end_the_transfer)
 
     world_init(&world, "gaps_and_floods_end_the_transfer");
     (void)begin(&world, 1);
-    snapshot_in_write(world.in, &write, world.data, 10);
+    snapshot_incoming_write(world.in, &write, world.data, 10);
     cr_assert_eq(next_progress(&world).status, MS_EINVAL, "a gap");
     (void)begin(&world, 2);
     write = (struct ms_snap_write){.transfer = 2};
-    snapshot_in_write(world.in, &write, zeros, sizeof(zeros));
+    snapshot_incoming_write(world.in, &write, zeros, sizeof(zeros));
     cr_assert_eq(next_progress(&world).status, MS_EINVAL, "more than the window");
-    snapshot_in_receive(world.in, &(struct ms_snap_receive){
+    snapshot_incoming_receive(world.in, &(struct ms_snap_receive){
                                       .transfer = 3, .size_bytes = 100, .index = 9, .term = 1});
     cr_assert_eq(next_progress(&world).offset, 0);
     write = (struct ms_snap_write){.transfer = 3};
-    snapshot_in_write(world.in, &write, zeros, 101);
+    snapshot_incoming_write(world.in, &write, zeros, 101);
     cr_assert_eq(next_progress(&world).status, MS_EINVAL, "beyond the size");
     /* Late words of a transfer that is over are nobody's business. */
-    snapshot_in_write(world.in, &write, zeros, 10);
-    snapshot_in_abandon(world.in, &(struct ms_snap_abandon){.transfer = 2});
+    snapshot_incoming_write(world.in, &write, zeros, 10);
+    snapshot_incoming_abandon(world.in, &(struct ms_snap_abandon){.transfer = 2});
     cr_assert_eq(feed_all(&world, 4).complete, 1);
     world_fini(&world);
 }
 
-Test(snapshot_in, a_new_one_takes_the_place_of_the_old)
+Test(snapshot_in, new_transfer_replaces_old_partial_file)
 {
     struct snapshot_file first;
     struct world world;
@@ -355,11 +355,11 @@ Test(snapshot_in, a_new_one_takes_the_place_of_the_old)
     first = world.file;
     world.file = (struct snapshot_file){.index = 5, .term = 1, .size_bytes = 5000000};
     (void)feed(&world, begin(&world, 1), 100000);
-    cr_assert_eq(files_in(world.ours, "part"), 1);
+    cr_assert_eq(files_in(world.receiver_dir, "part"), 1);
     world.file = first;
     cr_assert_eq(feed_all(&world, 2).complete, 1);
-    cr_assert_eq(files_in(world.ours, "part"), 0);
-    cr_assert_eq(files_in(world.ours, "received"), 1);
+    cr_assert_eq(files_in(world.receiver_dir, "part"), 0);
+    cr_assert_eq(files_in(world.receiver_dir, "received"), 1);
     world_fini(&world);
 }
 
@@ -379,7 +379,7 @@ Test(snapshot_in, full_disk_is_reported_and_retry_succeeds)
     progress = feed_all(&world, 1);
     cr_assert_eq(setrlimit(RLIMIT_FSIZE, &before), 0);
     cr_assert_eq(progress.status, MS_ENOSPC);
-    cr_assert_eq(files_in(world.ours, "part"), 0, "what is there takes room only");
+    cr_assert_eq(files_in(world.receiver_dir, "part"), 0, "what is there takes room only");
     cr_assert_eq(feed_all(&world, 2).complete, 1);
     world_fini(&world);
 }
@@ -392,8 +392,8 @@ static unsigned kill_until_complete(struct world *world)
 
     while (!complete) {
         /* However slow the disk is, the time it takes is reached before long. */
-        uint64_t most_us = 2000 + 50 * (uint64_t)kills + 2 * (uint64_t)kills * kills;
-        useconds_t delay_us = (useconds_t)fixture_below(&world->random, most_us);
+        uint64_t max_delay_us = 2000 + 50 * (uint64_t)kills + 2 * (uint64_t)kills * kills;
+        useconds_t delay_us = (useconds_t)fixture_below(&world->random, max_delay_us);
         int status;
         pid_t child = fork();
 
@@ -401,7 +401,7 @@ static unsigned kill_until_complete(struct world *world)
         if (child == 0) {
             struct ms_snap_progress progress;
 
-            open_ours(world, 0, 0);
+            open_receiver(world, 0, 0);
             progress = feed_all(world, 1);
             _exit(progress.complete != 0 ? 0 : 1);
         }
@@ -415,7 +415,7 @@ static unsigned kill_until_complete(struct world *world)
     return kills;
 }
 
-Test(snapshot_in, killed_at_any_time_it_ends_with_the_whole, .timeout = 60)
+Test(snapshot_in, transfer_completes_despite_repeated_kills, .timeout = 60)
 {
     struct world world;
     unsigned kills = 0;
@@ -424,13 +424,13 @@ Test(snapshot_in, killed_at_any_time_it_ends_with_the_whole, .timeout = 60)
     for (int round = 0; round < 10; round++) {
         struct snapshot_file file;
 
-        close_ours(&world);
-        fixture_remove_dir(world.ours);
+        close_receiver(&world);
+        fixture_remove_dir(world.receiver_dir);
         kills += kill_until_complete(&world);
-        open_ours(&world, world.file.index, world.file.term);
+        open_receiver(&world, world.file.index, world.file.term);
         MUST(received_files_adopt(world.files, world.file.index, world.file.term, &file, err));
-        cr_assert_eq(files_in(world.ours, "snap"), 1, "the log began behind it: it is ours");
-        cr_assert_eq(files_in(world.ours, "part"), 0);
+        cr_assert_eq(files_in(world.receiver_dir, "snap"), 1, "the log began behind it: it is ours");
+        cr_assert_eq(files_in(world.receiver_dir, "part"), 0);
     }
     (void)fprintf(stderr, "killed %u times\n", kills);
     world_fini(&world);

@@ -55,7 +55,7 @@ Test(snapshot, copy_equals_the_original)
     world_fini(&world);
 }
 
-Test(snapshot, of_an_empty_store_works)
+Test(snapshot, empty_store_round_trips)
 {
     struct world world;
     struct snapshot_file file;
@@ -72,7 +72,7 @@ Test(snapshot, of_an_empty_store_works)
 }
 
 /* The job writes the state of its start, while the owner goes on writing and compacting. */
-Test(snapshot, is_of_the_moment_it_was_begun)
+Test(snapshot, captures_the_state_at_job_start)
 {
     static struct snapshot_outcome outcome;
     struct world world;
@@ -115,7 +115,7 @@ Test(snapshot, is_of_the_moment_it_was_begun)
     world_fini(&world);
 }
 
-static size_t file_names(const char *dir, const char *suffix)
+static size_t count_files(const char *dir, const char *suffix)
 {
     char command[512];
     char line[32] = "";
@@ -144,7 +144,7 @@ Test(snapshot, files_are_kept_and_removed)
         write_some(&world, 5);
         file = take_snapshot(&world);
     }
-    cr_assert_eq(file_names(world.snap, "snap"), SNAPSHOT_FILES_KEPT);
+    cr_assert_eq(count_files(world.snap, "snap"), SNAPSHOT_FILES_KEPT);
     MUST(snapshot_files_get(world.files, 1, &second));
     cr_assert_eq(second.index + 5, file.index);
     cr_assert_eq(snapshot_files_get(world.files, 2, &second), MS_ENOENT);
@@ -162,15 +162,15 @@ Test(snapshot, files_are_kept_and_removed)
     cr_assert_geq(fd, 0);
     (void)close(fd);
     MUST(snapshot_files_open(world.snap, &world.files, err));
-    cr_assert_eq(file_names(world.snap, "tmp"), 0);
-    cr_assert_eq(file_names(world.snap, "txt"), 1);
+    cr_assert_eq(count_files(world.snap, "tmp"), 0);
+    cr_assert_eq(count_files(world.snap, "txt"), 1);
     MUST(snapshot_files_get(world.files, 0, &second));
     cr_assert_eq(second.index, file.index);
     cr_assert_eq(second.size_bytes, file.size_bytes);
     world_fini(&world);
 }
 
-Test(snapshot, files_that_the_log_has_left_behind_are_trimmed)
+Test(snapshot, files_not_contiguous_with_the_log_are_trimmed)
 {
     struct snapshot_file first;
     struct snapshot_file second;
@@ -183,24 +183,24 @@ Test(snapshot, files_that_the_log_has_left_behind_are_trimmed)
     write_some(&world, 5);
     second = take_snapshot(&world);
     MUST(snapshot_files_trim(world.files, first.index + 1, false, err));
-    cr_assert_eq(file_names(world.snap, "snap"), 2, "the log leads on from both");
+    cr_assert_eq(count_files(world.snap, "snap"), 2, "the log leads on from both");
     MUST(snapshot_files_trim(world.files, first.index + 2, false, err));
-    cr_assert_eq(file_names(world.snap, "snap"), 1);
+    cr_assert_eq(count_files(world.snap, "snap"), 1);
     MUST(snapshot_files_trim(world.files, second.index + 2, false, err));
-    cr_assert_eq(file_names(world.snap, "snap"), 1, "the newest stays in any case");
+    cr_assert_eq(count_files(world.snap, "snap"), 1, "the newest stays in any case");
     MUST(snapshot_files_get(world.files, 0, &found));
     cr_assert_eq(found.index, second.index);
     MUST(snapshot_files_add(world.files, &second, err));
     cr_assert_eq(snapshot_files_get(world.files, 1, &found), MS_ENOENT, "it is known already");
     MUST(snapshot_files_trim(world.files, second.index + 1, true, err));
-    cr_assert_eq(file_names(world.snap, "snap"), 1, "the log leads on from it");
+    cr_assert_eq(count_files(world.snap, "snap"), 1, "the log leads on from it");
     MUST(snapshot_files_trim(world.files, second.index + 2, true, err));
-    cr_assert_eq(file_names(world.snap, "snap"), 0);
+    cr_assert_eq(count_files(world.snap, "snap"), 0);
     world_fini(&world);
 }
 
 /* A file under another one's name is not taken for it. */
-Test(snapshot, names_must_match)
+Test(snapshot, file_name_must_match_header)
 {
     struct snapshot_file file;
     struct snapshot_file wrong;
@@ -228,7 +228,7 @@ Test(snapshot, names_must_match)
 }
 
 /* Without room on disk: a status, nothing left behind, and the next one works. */
-Test(snapshot, full_disk_leaves_nothing_behind)
+Test(snapshot, full_disk_leaves_no_partial_file)
 {
     struct engine_snapshot *snapshot;
     struct snapshot_file file;
@@ -248,8 +248,8 @@ Test(snapshot, full_disk_leaves_nothing_behind)
                  MS_ENOSPC);
     cr_assert_eq(setrlimit(RLIMIT_FSIZE, &old), 0);
     engine_snapshot_end(world.engine, snapshot);
-    cr_assert_eq(file_names(world.snap, "tmp"), 0);
-    cr_assert_eq(file_names(world.snap, "snap"), 0);
+    cr_assert_eq(count_files(world.snap, "tmp"), 0);
+    cr_assert_eq(count_files(world.snap, "snap"), 0);
     file = take_snapshot(&world);
     cr_assert_gt(file.size_bytes, 10000);
     world_fini(&world);

@@ -25,15 +25,15 @@ static void await_responses(struct node_fixture *f, unsigned responses)
 {
     struct ms_instant deadline = ms_clock_add_ms(ms_clock_now(), WAIT_TIMEOUT_MS);
 
-    fixture_settle(f);
-    while (f->taken + f->not_taken < responses) {
+    fixture_run_until_idle(f);
+    while (f->taken + f->failed < responses) {
         struct pollfd wait = {.fd = store_node_fd(f->node), .events = POLLIN};
 
         cr_assert_lt(ms_clock_now().ns, deadline.ns, "no answer");
         (void)poll(&wait, 1, 100);
-        fixture_settle(f);
+        fixture_run_until_idle(f);
     }
-    cr_assert_eq(f->taken + f->not_taken, responses);
+    cr_assert_eq(f->taken + f->failed, responses);
 }
 
 /* Whatever the node has to say to raftd and apid: it is not what is tested here. */
@@ -52,7 +52,7 @@ static void put(struct node_fixture *f, uint64_t number)
 {
     fixture_append(f, number);
     fixture_send_apply(f, f->index, number);
-    fixture_settle(f);
+    fixture_run_until_idle(f);
     cr_assert_eq(fixture_metric(f, MS_METRIC_STORE_APPLIED), f->index);
     drain(&f->apply);
     drain(&f->api);
@@ -99,7 +99,7 @@ static void expect_snapshot(struct node_fixture *f, raft_index index)
     free(info);
 }
 
-Test(snapshot_orders, an_order_gets_a_snapshot_of_now)
+Test(snapshot_orders, request_gets_a_current_snapshot)
 {
     struct node_fixture f;
 
@@ -110,7 +110,7 @@ Test(snapshot_orders, an_order_gets_a_snapshot_of_now)
     }
     request_snapshot(&f, 1, 0);
     await_responses(&f, 1);
-    cr_assert_eq(f.taken, 1, "%s", f.why.text);
+    cr_assert_eq(f.taken, 1, "%s", f.last_error.text);
     cr_assert_eq(f.last_taken.request, 1);
     expect_snapshot(&f, 7);
     request_snapshot(&f, 2, 3);
@@ -134,7 +134,7 @@ Test(snapshot_orders, concurrent_requests_each_get_a_recent_enough_snapshot)
     connect(&f);
     put(&f, 1);
     request_snapshot(&f, 1, 0);
-    fixture_settle(&f); /* begins it */
+    fixture_run_until_idle(&f); /* begins it */
     put(&f, 2);
     for (uint64_t request = 2; request <= 5; request++) {
         request_snapshot(&f, request, 0);
@@ -146,7 +146,7 @@ Test(snapshot_orders, concurrent_requests_each_get_a_recent_enough_snapshot)
     fixture_fini(&f);
 }
 
-Test(snapshot_orders, an_order_waits_for_what_is_committed_and_not_for_ever)
+Test(snapshot_orders, request_waits_for_its_index_until_the_deadline)
 {
     const struct ms_control_take_snapshot late = {.request = 2, .min_index = 9, .deadline_ns = 1};
     struct node_fixture f;
@@ -155,14 +155,14 @@ Test(snapshot_orders, an_order_waits_for_what_is_committed_and_not_for_ever)
     connect(&f);
     put(&f, 1);
     request_snapshot(&f, 1, 3);
-    fixture_settle(&f);
+    fixture_run_until_idle(&f);
     put(&f, 2);
-    cr_assert_eq(f.taken + f.not_taken, 0, "entry 3 is not applied yet");
+    cr_assert_eq(f.taken + f.failed, 0, "entry 3 is not applied yet");
     store_node_take_snapshot(f.node, &late);
     await_responses(&f, 1);
-    cr_assert_eq(f.why.status, MS_ETIMEDOUT);
-    cr_assert_not_null(strstr(f.why.text, "it stands at entry 2, 9 is committed"), "%s",
-                       f.why.text);
+    cr_assert_eq(f.last_error.status, MS_ETIMEDOUT);
+    cr_assert_not_null(strstr(f.last_error.text, "it stands at entry 2, 9 is committed"), "%s",
+                       f.last_error.text);
     put(&f, 3);
     await_responses(&f, 2);
     expect_snapshot(&f, 3);
@@ -170,7 +170,7 @@ Test(snapshot_orders, an_order_waits_for_what_is_committed_and_not_for_ever)
 }
 
 /* Entry 3 is in the log, and nobody says that it is committed. */
-Test(snapshot_orders, with_the_log_it_is_a_file_of_its_own)
+Test(snapshot_orders, backup_with_log_suffix_is_a_separate_file)
 {
     const struct ms_control_take_snapshot message = {.request = 2, .with_log = 1};
     static struct snapshot_summary summary;
@@ -187,7 +187,7 @@ Test(snapshot_orders, with_the_log_it_is_a_file_of_its_own)
     fixture_append(&f, 3);
     store_node_take_snapshot(f.node, &message);
     await_responses(&f, 2);
-    cr_assert_eq(f.taken, 2, "%s", f.why.text);
+    cr_assert_eq(f.taken, 2, "%s", f.last_error.text);
     expect_snapshot(&f, 2);
     cr_assert_eq(lseek(f.taken_fd, 0, SEEK_SET), 0);
     cr_assert_eq(snapshot_verify(&(struct snapshot_verify_options){.input = &input}, &summary, &err),
@@ -197,14 +197,14 @@ Test(snapshot_orders, with_the_log_it_is_a_file_of_its_own)
     fixture_fini(&f);
 }
 
-Test(snapshot_orders, there_is_none_of_nothing)
+Test(snapshot_orders, request_fails_if_nothing_was_applied)
 {
     struct node_fixture f;
 
     fixture_init(&f);
     request_snapshot(&f, 1, 0);
     await_responses(&f, 1);
-    cr_assert_eq(f.why.status, MS_EUNAVAILABLE);
+    cr_assert_eq(f.last_error.status, MS_EUNAVAILABLE);
     fixture_fini(&f);
 }
 
@@ -218,8 +218,8 @@ Test(snapshot_orders, requests_over_the_limit_are_rejected)
     for (uint64_t request = 1; request <= SNAPSHOT_REQUESTS_MAX + 1; request++) {
         request_snapshot(&f, request, 2);
     }
-    cr_assert_eq(f.not_taken, 1);
-    cr_assert_eq(f.why.status, MS_EFULL);
+    cr_assert_eq(f.failed, 1);
+    cr_assert_eq(f.last_error.status, MS_EFULL);
     put(&f, 2);
     await_responses(&f, SNAPSHOT_REQUESTS_MAX + 1);
     cr_assert_eq(f.taken, SNAPSHOT_REQUESTS_MAX);
@@ -260,7 +260,7 @@ Test(snapshot_orders, full_disk_is_reported)
     cr_assert_eq(setrlimit(RLIMIT_FSIZE, &small), 0);
     request_snapshot(&f, 1, 0);
     await_responses(&f, 1);
-    cr_assert_eq(f.why.status, MS_ENOSPC, "%s", f.why.text);
+    cr_assert_eq(f.last_error.status, MS_ENOSPC, "%s", f.last_error.text);
     cr_assert_eq(setrlimit(RLIMIT_FSIZE, &old), 0);
     request_snapshot(&f, 2, 0);
     await_responses(&f, 2);

@@ -18,7 +18,7 @@ struct world {
     struct apply *apply;
     struct snapshot_files *files;
     struct snapshot_outgoing *out;
-    struct ms_link near_end;
+    struct ms_link local_end;
     struct ms_link remote_end;
 };
 
@@ -47,12 +47,12 @@ static void world_init(struct world *world)
     MUST(apply_create(world->engine, &world->apply, err));
     MUST(snapshot_files_open(world->snap, &world->files, err));
     MUST(snapshot_outgoing_create(world->files, &world->out, err));
-    link_fixture_make(MS_LINK_RAFT_APPLY, MS_ROLE_RAFTD, 1, &world->near_end, &world->remote_end);
+    link_fixture_make(MS_LINK_RAFT_APPLY, MS_ROLE_RAFTD, 1, &world->local_end, &world->remote_end);
 }
 
 static void world_fini(struct world *world)
 {
-    ms_link_fini(&world->near_end);
+    ms_link_fini(&world->local_end);
     ms_link_fini(&world->remote_end);
     snapshot_outgoing_destroy(world->out);
     snapshot_files_close(world->files);
@@ -87,16 +87,16 @@ static int open_session(struct world *world, uint64_t session, raft_index min_in
 {
     const struct ms_snap_open open = {.session = session, .min_index = min_index};
 
-    return snapshot_outgoing_open(world->out, &open, &world->near_end);
+    return snapshot_outgoing_open(world->out, &open, &world->local_end);
 }
 
 static struct ms_snap_opened expect_opened(struct world *world, uint64_t session)
 {
     struct ms_snap_opened opened;
 
-    cr_assert_eq(snapshot_outgoing_send_opened(world->out, &world->near_end), MS_OK);
+    cr_assert_eq(snapshot_outgoing_send_opened(world->out, &world->local_end), MS_OK);
     cr_assert(!snapshot_outgoing_is_due(world->out));
-    ms_link_flush(&world->near_end);
+    ms_link_flush(&world->local_end);
     link_fixture_expect(&world->remote_end, MS_IPC_SNAP_OPENED, &opened, sizeof(opened));
     cr_assert_eq(opened.session, session);
     return opened;
@@ -109,7 +109,7 @@ static struct ms_snap_data read_chunk(struct world *world, uint64_t session, uin
     struct ms_ipc_message message;
     struct ms_snap_data data;
 
-    cr_assert_eq(snapshot_outgoing_read(world->out, &read, &world->near_end), MS_OK);
+    cr_assert_eq(snapshot_outgoing_read(world->out, &read, &world->local_end), MS_OK);
     cr_assert_eq(ms_link_receive(&world->remote_end, &message), MS_OK);
     memcpy(&data, message.body, sizeof(data));
     *got = message.payload_bytes;
@@ -153,7 +153,7 @@ Test(snapshot_out, a_session_outlives_its_file)
     world_fini(&world);
 }
 
-Test(snapshot_out, who_needs_a_newer_one_waits_for_it)
+Test(snapshot_out, session_waits_for_a_recent_enough_snapshot)
 {
     struct snapshot_file file;
     struct world world;
@@ -195,7 +195,7 @@ Test(snapshot_out, sessions_are_bounded)
         cr_assert_eq(expect_opened(&world, session).status, MS_OK);
     }
     cr_assert_eq(open_session(&world, 100, 0), MS_OK);
-    ms_link_flush(&world.near_end);
+    ms_link_flush(&world.local_end);
     link_fixture_expect(&world.remote_end, MS_IPC_SNAP_OPENED, &opened, sizeof(opened));
     cr_assert_eq(opened.session, 100);
     cr_assert_eq(opened.status, MS_EFULL);
@@ -206,7 +206,7 @@ Test(snapshot_out, sessions_are_bounded)
 }
 
 /* A ring without room costs nothing: the answer is given when there is some. */
-Test(snapshot_out, a_full_ring_only_delays)
+Test(snapshot_out, full_ring_only_delays_responses)
 {
     struct ms_snap_read read = {.session = 1, .len_bytes = 1000};
     struct ms_ipc_message message;
@@ -218,15 +218,15 @@ Test(snapshot_out, a_full_ring_only_delays)
     (void)make_snapshot(&world);
     cr_assert_eq(open_session(&world, 1, 0), MS_OK);
     (void)expect_opened(&world, 1);
-    while (snapshot_outgoing_read(world.out, &read, &world.near_end) == MS_OK) {
+    while (snapshot_outgoing_read(world.out, &read, &world.local_end) == MS_OK) {
         sent++;
     }
     cr_assert_gt(sent, 10);
     cr_assert_eq(open_session(&world, 2, 0), MS_OK);
-    while (ms_link_send(&world.near_end, MS_IPC_APPLY_DONE, &(struct ms_apply_done){0}) == MS_OK) {
+    while (ms_link_send(&world.local_end, MS_IPC_APPLY_DONE, &(struct ms_apply_done){0}) == MS_OK) {
         sent++;
     }
-    cr_assert_eq(snapshot_outgoing_send_opened(world.out, &world.near_end), MS_EAGAIN);
+    cr_assert_eq(snapshot_outgoing_send_opened(world.out, &world.local_end), MS_EAGAIN);
     cr_assert(snapshot_outgoing_is_due(world.out));
     while (ms_link_receive(&world.remote_end, &message) == MS_OK) {
         ms_link_release(&world.remote_end);
@@ -257,10 +257,10 @@ static void corrupt_file(const struct world *world, const struct snapshot_file *
 /* A member says that it cannot read the snapshot of the session; waits until it was looked at. */
 static void report_corruption(struct world *world, uint64_t session)
 {
-    struct pollfd looked = {.fd = snapshot_outgoing_fd(world->out), .events = POLLIN};
+    struct pollfd verified = {.fd = snapshot_outgoing_fd(world->out), .events = POLLIN};
 
     snapshot_outgoing_reverify(world->out, &(struct ms_snap_reverify){.session = session});
-    cr_assert_eq(poll(&looked, 1, TEST_TIMEOUT_MS), 1);
+    cr_assert_eq(poll(&verified, 1, TEST_TIMEOUT_MS), 1);
     snapshot_outgoing_collect(world->out);
 }
 
@@ -300,24 +300,24 @@ Test(snapshot_out, corrupt_snapshot_is_no_longer_served)
 }
 
 /* Whoever gets a backup does not read it before it is needed. */
-Test(snapshot_out, backup_is_looked_through_each_time)
+Test(snapshot_out, backup_is_verified_each_time)
 {
-    struct pollfd looked = {.events = POLLIN};
+    struct pollfd verified = {.events = POLLIN};
     struct snapshot_file file;
     struct world world;
 
     world_init(&world);
     file = make_snapshot(&world);
-    looked.fd = snapshot_outgoing_fd(world.out);
+    verified.fd = snapshot_outgoing_fd(world.out);
     for (unsigned i = 0; i < 2; i++) {
-        cr_assert(!snapshot_out_vouches(world.out, &file));
-        cr_assert_eq(poll(&looked, 1, TEST_TIMEOUT_MS), 1);
+        cr_assert(!snapshot_outgoing_ensure_verified(world.out, &file));
+        cr_assert_eq(poll(&verified, 1, TEST_TIMEOUT_MS), 1);
         snapshot_outgoing_collect(world.out);
-        cr_assert(snapshot_out_vouches(world.out, &file));
+        cr_assert(snapshot_outgoing_ensure_verified(world.out, &file));
     }
     corrupt_file(&world, &file);
-    cr_assert(!snapshot_out_vouches(world.out, &file));
-    cr_assert_eq(poll(&looked, 1, TEST_TIMEOUT_MS), 1);
+    cr_assert(!snapshot_outgoing_ensure_verified(world.out, &file));
+    cr_assert_eq(poll(&verified, 1, TEST_TIMEOUT_MS), 1);
     snapshot_outgoing_collect(world.out);
     cr_assert(snapshot_outgoing_needs_replacement(world.out));
     world_fini(&world);

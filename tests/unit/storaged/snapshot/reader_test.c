@@ -140,13 +140,13 @@ Test(snapshot_reader, corruption_is_detected_at_any_offset)
 static uint8_t *stream_of(const uint8_t *data, size_t len_bytes, size_t *stream_bytes,
                           size_t *compressed_chunks)
 {
-    struct snapshot_unpacker *unpacker;
+    struct snapshot_decompressor *decompressor;
     uint8_t *stream = NULL;
     size_t capacity = 0;
 
     *stream_bytes = 0;
     *compressed_chunks = 0;
-    MUST(snapshot_unpacker_create(&unpacker, err));
+    MUST(snapshot_decompressor_create(&decompressor, err));
     for (size_t at = 0; at < len_bytes;) {
         size_t length = snapshot_chunk_length(data + at);
         const uint8_t *stored = data + at + SNAPSHOT_CHUNK_HEADER_BYTES;
@@ -157,7 +157,7 @@ static uint8_t *stream_of(const uint8_t *data, size_t len_bytes, size_t *stream_
         cr_assert_not_null(stream);
         if (snapshot_chunk_is_compressed(data + at)) {
             cr_assert_eq(
-                snapshot_unpack(unpacker, stored, length, stream + *stream_bytes, &payload_bytes),
+                snapshot_decompress(decompressor, stored, length, stream + *stream_bytes, &payload_bytes),
                 MS_OK);
             (*compressed_chunks)++;
         } else {
@@ -166,7 +166,7 @@ static uint8_t *stream_of(const uint8_t *data, size_t len_bytes, size_t *stream_
         *stream_bytes += payload_bytes;
         at += SNAPSHOT_CHUNK_HEADER_BYTES + length;
     }
-    snapshot_unpacker_destroy(unpacker);
+    snapshot_decompressor_destroy(decompressor);
     return stream;
 }
 
@@ -181,7 +181,7 @@ static uint8_t *frame_stream(const uint8_t *stream, size_t stream_bytes, size_t 
     for (uint32_t number = 0; stream_bytes > 0; number++) {
         size_t part = stream_bytes < SNAPSHOT_CHUNK_BYTES ? stream_bytes : SNAPSHOT_CHUNK_BYTES;
 
-        snapshot_chunk_frame(framed + fill, number, false, stream, part);
+        snapshot_chunk_encode_header(framed + fill, number, false, stream, part);
         memcpy(framed + fill + SNAPSHOT_CHUNK_HEADER_BYTES, stream, part);
         fill += SNAPSHOT_CHUNK_HEADER_BYTES + part;
         stream += part;
@@ -192,7 +192,7 @@ static uint8_t *frame_stream(const uint8_t *stream, size_t stream_bytes, size_t 
 }
 
 /* What the format before had: no name of an engine, chunks as they are. */
-static uint8_t *make_unpacked(const uint8_t *data, size_t len_bytes, size_t *out_bytes)
+static uint8_t *make_uncompressed(const uint8_t *data, size_t len_bytes, size_t *out_bytes)
 {
     const size_t engine_name_end = SNAPSHOT_HEADER_BYTES + SNAPSHOT_ENGINE_NAME_BYTES;
     size_t stream_bytes;
@@ -201,7 +201,7 @@ static uint8_t *make_unpacked(const uint8_t *data, size_t len_bytes, size_t *out
     uint8_t *framed;
     uint8_t *digest;
 
-    ms_le_put_u32(stream + 8, SNAPSHOT_FORMAT_UNPACKED);
+    ms_le_put_u32(stream + 8, SNAPSHOT_FORMAT_UNCOMPRESSED);
     memmove(stream + SNAPSHOT_HEADER_BYTES, stream + engine_name_end, stream_bytes - engine_name_end);
     stream_bytes -= SNAPSHOT_ENGINE_NAME_BYTES;
     digest = stream + stream_bytes - sizeof(uint64_t);
@@ -258,7 +258,7 @@ Test(snapshot_reader, chunks_are_compressed_where_that_makes_them_smaller)
     world_fini(&world);
 }
 
-Test(snapshot_reader, the_format_before_is_still_read)
+Test(snapshot_reader, previous_format_is_still_readable)
 {
     struct snapshot_file file;
     struct world world;
@@ -273,7 +273,7 @@ Test(snapshot_reader, the_format_before_is_still_read)
     write_some(&world, 2000);
     file = take_snapshot(&world);
     data = load_file(&world, &file);
-    old = make_unpacked(data, file.size_bytes, &old_bytes);
+    old = make_uncompressed(data, file.size_bytes, &old_bytes);
     write_file(&world, &file, old, old_bytes);
     MUST(install(&world, &file, &copy, err));
     engine_meta(world.engine, &meta);
@@ -285,10 +285,10 @@ Test(snapshot_reader, the_format_before_is_still_read)
 }
 
 /* A packed chunk in a stream that says it has none, and formats that are yet to come. */
-Test(snapshot_reader, a_format_is_held_to_what_it_has)
+Test(snapshot_reader, format_version_is_enforced)
 {
     struct snapshot_file file;
-    struct snapshot_packer *packer;
+    struct snapshot_compressor *compressor;
     struct world world;
     struct ms_err cause;
     static uint8_t framed[SNAPSHOT_CHUNK_HEADER_BYTES + SNAPSHOT_COMPRESS_BOUND];
@@ -301,24 +301,24 @@ Test(snapshot_reader, a_format_is_held_to_what_it_has)
     write_some(&world, 20);
     file = take_snapshot(&world);
     data = load_file(&world, &file);
-    old = make_unpacked(data, file.size_bytes, &old_bytes);
+    old = make_uncompressed(data, file.size_bytes, &old_bytes);
     cr_assert_eq(read_through(old, old_bytes, &cause), MS_OK, "%s", cause.text);
 
-    MUST(snapshot_packer_create(&packer, err));
-    MUST(snapshot_pack(packer, old + SNAPSHOT_CHUNK_HEADER_BYTES,
+    MUST(snapshot_compressor_create(&compressor, err));
+    MUST(snapshot_compress(compressor, old + SNAPSHOT_CHUNK_HEADER_BYTES,
                        old_bytes - SNAPSHOT_CHUNK_HEADER_BYTES, framed + SNAPSHOT_CHUNK_HEADER_BYTES,
                        &compressed_bytes, err));
-    snapshot_chunk_frame(framed, 0, true, framed + SNAPSHOT_CHUNK_HEADER_BYTES, compressed_bytes);
+    snapshot_chunk_encode_header(framed, 0, true, framed + SNAPSHOT_CHUNK_HEADER_BYTES, compressed_bytes);
     cr_assert_eq(read_through(framed, SNAPSHOT_CHUNK_HEADER_BYTES + compressed_bytes, &cause),
                  MS_ECORRUPT);
     cr_assert_not_null(strstr(cause.text, "a packed chunk"), "%s", cause.text);
 
     ms_le_put_u32(old + SNAPSHOT_CHUNK_HEADER_BYTES + 8, SNAPSHOT_FORMAT + 1);
-    snapshot_chunk_frame(old, 0, false, old + SNAPSHOT_CHUNK_HEADER_BYTES,
+    snapshot_chunk_encode_header(old, 0, false, old + SNAPSHOT_CHUNK_HEADER_BYTES,
                          old_bytes - SNAPSHOT_CHUNK_HEADER_BYTES);
     cr_assert_eq(read_through(old, old_bytes, &cause), MS_ECORRUPT);
     cr_assert_not_null(strstr(cause.text, "does not know"), "%s", cause.text);
-    snapshot_packer_destroy(packer);
+    snapshot_compressor_destroy(compressor);
     free(old);
     free(data);
     world_fini(&world);
@@ -340,7 +340,7 @@ Test(snapshot_reader, decompression_bomb_is_rejected)
                                      zeros, sizes[i], 1);
         cr_assert_not(ZSTD_isError(compressed_bytes));
         cr_assert_leq(compressed_bytes, SNAPSHOT_CHUNK_BYTES);
-        snapshot_chunk_frame(bomb, 0, true, bomb + SNAPSHOT_CHUNK_HEADER_BYTES, compressed_bytes);
+        snapshot_chunk_encode_header(bomb, 0, true, bomb + SNAPSHOT_CHUNK_HEADER_BYTES, compressed_bytes);
         cr_assert_eq(read_through(bomb, SNAPSHOT_CHUNK_HEADER_BYTES + compressed_bytes, &cause),
                      MS_ECORRUPT);
         cr_assert_not_null(strstr(cause.text, "cannot be unpacked"), "%s", cause.text);

@@ -54,7 +54,7 @@ static void receive(struct world *world, raft_index index, bool complete)
     (void)close(fd);
 }
 
-static bool is_there(const struct world *world, const char *name)
+static bool file_exists(const struct world *world, const char *name)
 {
     char path[FIXTURE_PATH_BYTES + 128];
 
@@ -68,24 +68,24 @@ static bool is_there(const struct world *world, const char *name)
 #define RECEIVED_20 "00000000000000000020-00000000000000000003.received"
 #define SNAP_10     "00000000000000000010-00000000000000000003.snap"
 
-Test(received_files, a_beginning_stays_until_another_one_begins)
+Test(received_files, partial_file_is_kept_until_another_transfer_begins)
 {
     struct world world;
 
     world_init(&world);
     receive(&world, 10, false);
-    cr_assert(is_there(&world, PART_10));
+    cr_assert(file_exists(&world, PART_10));
     reopen(&world, 5, 1);
-    cr_assert(is_there(&world, PART_10));
+    cr_assert(file_exists(&world, PART_10));
     receive(&world, 20, false);
-    cr_assert(!is_there(&world, PART_10));
-    cr_assert(is_there(&world, PART_20));
+    cr_assert(!file_exists(&world, PART_10));
+    cr_assert(file_exists(&world, PART_20));
     reopen(&world, 20, 2);
-    cr_assert(!is_there(&world, PART_20), "the log is beyond it");
+    cr_assert(!file_exists(&world, PART_20), "the log is beyond it");
     world_fini(&world);
 }
 
-Test(received_files, a_complete_one_becomes_ours_when_the_log_begins_behind_it)
+Test(received_files, complete_file_is_adopted_when_the_log_starts_after_it)
 {
     struct snapshot_file file;
     struct world world;
@@ -93,13 +93,13 @@ Test(received_files, a_complete_one_becomes_ours_when_the_log_begins_behind_it)
 
     world_init(&world);
     receive(&world, 10, true);
-    cr_assert(is_there(&world, RECEIVED_10));
-    cr_assert(!is_there(&world, PART_10));
+    cr_assert(file_exists(&world, RECEIVED_10));
+    cr_assert(!file_exists(&world, PART_10));
     reopen(&world, 0, 0);
-    cr_assert(is_there(&world, RECEIVED_10), "the log may still get to it");
+    cr_assert(file_exists(&world, RECEIVED_10), "the log may still get to it");
     reopen(&world, 10, 3);
-    cr_assert(is_there(&world, SNAP_10));
-    cr_assert(!is_there(&world, RECEIVED_10));
+    cr_assert(file_exists(&world, SNAP_10));
+    cr_assert(!file_exists(&world, RECEIVED_10));
     cr_assert(received_files_have(world.files, 10, 3, &size_bytes));
     cr_assert_eq(size_bytes, 4);
     cr_assert(!received_files_have(world.files, 10, 4, NULL));
@@ -109,7 +109,7 @@ Test(received_files, a_complete_one_becomes_ours_when_the_log_begins_behind_it)
     world_fini(&world);
 }
 
-Test(received_files, what_the_log_has_left_behind_goes_and_of_others_the_newest_stays)
+Test(received_files, open_keeps_only_the_newest_file_ahead_of_the_log)
 {
     struct world world;
 
@@ -117,17 +117,17 @@ Test(received_files, what_the_log_has_left_behind_goes_and_of_others_the_newest_
     receive(&world, 10, true);
     cr_assert(received_files_claim(world.files, 10, 3));
     receive(&world, 20, true);
-    cr_assert(is_there(&world, RECEIVED_10), "claimed");
-    cr_assert(is_there(&world, RECEIVED_20));
+    cr_assert(file_exists(&world, RECEIVED_10), "claimed");
+    cr_assert(file_exists(&world, RECEIVED_20));
     reopen(&world, 0, 0);
-    cr_assert(!is_there(&world, RECEIVED_10));
-    cr_assert(is_there(&world, RECEIVED_20));
+    cr_assert(!file_exists(&world, RECEIVED_10));
+    cr_assert(file_exists(&world, RECEIVED_20));
     reopen(&world, 20, 7);
-    cr_assert(!is_there(&world, RECEIVED_20), "of another term: not what the log begins behind");
+    cr_assert(!file_exists(&world, RECEIVED_20), "of another term: not what the log begins behind");
     world_fini(&world);
 }
 
-Test(received_files, what_is_claimed_is_not_discarded)
+Test(received_files, claimed_file_is_not_discarded)
 {
     struct world world;
 
@@ -137,15 +137,15 @@ Test(received_files, what_is_claimed_is_not_discarded)
     cr_assert(!received_files_claim(world.files, 10, 2));
     cr_assert(received_files_claim(world.files, 10, 3));
     received_files_discard(world.files);
-    cr_assert(is_there(&world, RECEIVED_10));
+    cr_assert(file_exists(&world, RECEIVED_10));
     receive(&world, 20, true);
     received_files_discard(world.files);
-    cr_assert(is_there(&world, RECEIVED_10));
-    cr_assert(!is_there(&world, RECEIVED_20));
+    cr_assert(file_exists(&world, RECEIVED_10));
+    cr_assert(!file_exists(&world, RECEIVED_20));
     world_fini(&world);
 }
 
-Test(received_files, names_of_others_are_left_alone)
+Test(received_files, unrelated_files_are_not_removed)
 {
     static const char *const names[] = {"notes.txt", "10-3.received", "x.part",
                                         "00000000000000000010-00000000000000000003.part"};
@@ -164,7 +164,7 @@ Test(received_files, names_of_others_are_left_alone)
     reopen(&world, 100, 9);
     receive(&world, 200, true);
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
-        cr_assert(is_there(&world, names[i]), "%s", names[i]);
+        cr_assert(file_exists(&world, names[i]), "%s", names[i]);
     }
     world_fini(&world);
 }

@@ -43,7 +43,7 @@ static void find_last_batch(const char *dir, uint64_t *sequence, uint64_t *offse
             }
             *sequence = s;
             *offset = at;
-            at += wal_blocks_up(len);
+            at += wal_round_to_blocks(len);
         }
     }
     cr_assert_neq(*sequence, 0);
@@ -76,7 +76,7 @@ static uint64_t fingerprint(const char *path)
 }
 
 /* Opening must fail, name what, and change nothing. */
-static void expect_rejected(const char *dir, int status, const char *named)
+static void expect_rejected(const char *dir, int status, const char *expected_text)
 {
     for (int verify_all = 1; verify_all >= 0; verify_all--) {
         struct log_store *store = NULL;
@@ -89,7 +89,7 @@ static void expect_rejected(const char *dir, int status, const char *named)
             return;
         }
         cr_assert_eq(rc, status, "got %d (%s)", rc, err.text);
-        cr_assert_not_null(strstr(err.text, named), "%s does not name %s", err.text, named);
+        cr_assert_not_null(strstr(err.text, expected_text), "%s does not name %s", err.text, expected_text);
         cr_assert_eq(fingerprint(dir), before, "something was changed");
     }
 }
@@ -172,7 +172,7 @@ Test(wal_recover, a_write_torn_at_the_end_of_its_data_is_truncated)
     tear_range(5040, WAL_BATCH_HEADER_BYTES + wal_record_bytes(WAL_ENTRY_BYTES + 5000), 1);
 }
 
-Test(wal_recover, a_file_that_ends_behind_the_last_batch_is_filled_up)
+Test(wal_recover, a_file_truncated_after_the_last_batch_is_extended)
 {
     struct wal_fixture f;
     struct wal_report report;
@@ -204,13 +204,13 @@ Test(wal_recover, a_file_that_ends_behind_the_last_batch_is_filled_up)
 /* ---- damage --------------------------------------------------------------------------------- */
 
 /* Flips one bit per case and says what must come of it. */
-Test(wal_recover, flipped_bits_are_noticed_and_named)
+Test(wal_recover, flipped_bits_are_reported_with_file_and_offset)
 {
     static const struct {
         uint64_t sequence;
         uint64_t offset;
         int status;
-        const char *named;
+        const char *expected_text;
     } cases[] = {
         {1, 0, MS_EINVAL, "0000000000000001.wal, offset 0"},              /* magic */
         {1, 8, MS_EINVAL, "0000000000000001.wal, offset 0"},              /* version */
@@ -232,7 +232,7 @@ Test(wal_recover, flipped_bits_are_noticed_and_named)
     (void)wal_fixture_make_log(f.dir, 22, 1000);
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         flip_bit(f.dir, cases[i].sequence, cases[i].offset);
-        expect_rejected(f.dir, cases[i].status, cases[i].named);
+        expect_rejected(f.dir, cases[i].status, cases[i].expected_text);
         flip_bit(f.dir, cases[i].sequence, cases[i].offset);
     }
     log_store_destroy(wal_fixture_open(f.dir, NULL));
@@ -270,7 +270,7 @@ Test(wal_recover, a_random_bit_never_changes_what_is_read)
     wal_fixture_fini(&f);
 }
 
-Test(wal_recover, a_missing_segment_is_named)
+Test(wal_recover, a_missing_segment_is_reported_by_name)
 {
     struct wal_fixture f;
     char path[FIXTURE_PATH_BYTES + 64];
@@ -289,7 +289,7 @@ Test(wal_recover, a_missing_segment_is_named)
 }
 
 /* Nobody writes to it: opening it as a file is opened would wait for ever. */
-Test(wal_recover, a_fifo_in_the_place_of_a_segment_is_named, .timeout = 30)
+Test(wal_recover, a_fifo_in_place_of_a_segment_is_reported_by_name, .timeout = 30)
 {
     struct log_store *store = NULL;
     struct ms_err err = {.status = MS_OK};
@@ -365,9 +365,9 @@ Test(wal_recover, a_commit_index_beyond_the_log_is_corruption)
 }
 
 /* An entry could not come after it, and what begins behind it would begin at 0. */
-Test(wal_recover, a_log_cannot_begin_behind_the_last_index_there_can_be)
+Test(wal_recover, a_reset_to_the_maximum_index_is_rejected)
 {
-    struct wal_item reset = {.type = WAL_RECORD_RESET, .position = {.index = UINT64_MAX, .term = 1}};
+    struct wal_record reset = {.type = WAL_RECORD_RESET, .position = {.index = UINT64_MAX, .term = 1}};
     struct log_state state;
     struct log_state before;
 

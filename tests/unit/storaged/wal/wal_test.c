@@ -12,7 +12,7 @@
 
 /* ---- recycling ------------------------------------------------------------------------------ */
 
-Test(wal, segments_are_used_again_and_what_was_in_them_is_never_seen)
+Test(wal, recycled_segments_never_expose_stale_data)
 {
     struct wal_fixture f;
     struct log_store *store;
@@ -40,7 +40,7 @@ Test(wal, segments_are_used_again_and_what_was_in_them_is_never_seen)
     wal_fixture_fini(&f);
 }
 
-Test(wal, another_segment_size_is_taken_up)
+Test(wal, the_segment_size_can_change_between_opens)
 {
     struct wal_fixture f;
     struct wal_options options = {.segment_bytes = 2 * SEGMENT, .verify_all = true};
@@ -65,7 +65,7 @@ Test(wal, another_segment_size_is_taken_up)
 }
 
 /* Another member accepts larger requests: its entries have to be stored all the same. */
-Test(wal, an_entry_longer_than_a_segment_makes_them_grow)
+Test(wal, segments_grow_to_fit_an_oversized_entry)
 {
     static uint8_t data[5 * SEGMENT];
     struct log_entry entry = {
@@ -330,7 +330,7 @@ Test(wal, a_limit_on_file_sizes_is_a_full_disk)
 }
 
 /* A process that is killed in the middle: what it was told to be durable is. */
-Test(wal, killed_at_any_time_it_keeps_what_was_synced)
+Test(wal, synced_entries_survive_sigkill)
 {
     fixture_seed("wal");
     for (int round = 0; round < 10; round++) {

@@ -21,7 +21,7 @@ static void feed(struct admin_input *input, const char *bytes, size_t len)
     admin_input_added(input, len);
 }
 
-Test(admin_input, lines_come_out_one_by_one_however_they_arrive)
+Test(admin_input, lines_are_split_for_any_chunk_size)
 {
     static const char text[] = "status\nworkers --json\r\n\nhelp\n";
     static const char *const expected[] = {"status", "workers --json", "", "help"};
@@ -78,7 +78,7 @@ Test(admin_input, the_longest_line_fits)
     cr_assert_eq(admin_input_line(&input, &line, &len), MS_EAGAIN);
 }
 
-Test(admin_input, what_is_left_at_the_end_is_a_line)
+Test(admin_input, remaining_input_at_eof_is_a_line)
 {
     struct admin_input input = {0};
     size_t len;
@@ -170,7 +170,7 @@ static void expect_error(const char *text, const char *part)
     cr_assert_eq(strchr(response, '\n'), response + strlen(response) - 2, "more than one line");
 }
 
-Test(admin_execute, wrong_commands_get_one_line_of_error)
+Test(admin_execute, invalid_commands_get_one_error_line)
 {
     expect_error("", "no command");
     expect_error("   \t ", "no command");
@@ -190,7 +190,7 @@ Test(admin_execute, wrong_commands_get_one_line_of_error)
     cr_assert_str_eq(calls, "", "none of them did anything");
 }
 
-Test(admin_execute, a_long_unknown_word_is_cut)
+Test(admin_execute, long_unknown_command_is_truncated)
 {
     char line[ADMIN_LINE_BYTES_MAX];
 
@@ -354,7 +354,7 @@ Test(admin_backup_words, invalid_arguments_are_rejected)
     expect_error(line, "too long");
 }
 
-Test(admin_backup_words, outcomes_become_text)
+Test(admin_backup_words, results_are_formatted)
 {
     const struct ms_control_snapshot_taken taken = {
         .index = 9, .term = 2, .revision = 7, .size_bytes = 1234};
@@ -463,7 +463,7 @@ Test(admin_status, text_is_aligned, .init = show_a_leader)
     cr_assert_not_null(strstr(run("status"), "1               voter  http://127.0.0.1:9021\n"));
 }
 
-Test(admin_status, members_and_leader_can_be_had_alone, .init = show_a_leader)
+Test(admin_status, member_list_and_leader_output, .init = show_a_leader)
 {
     shown.status.members[1] =
         (struct ms_status_member){.id = 3, .role = MS_MEMBER_LEARNER, .peer_url = "http://h:1"};
@@ -481,7 +481,7 @@ Test(admin_status, members_and_leader_can_be_had_alone, .init = show_a_leader)
     cr_assert_str_eq(run("leader --json"), "{\"leader\":0,\"term\":2}\n\n");
 }
 
-Test(admin_status, states_have_their_names)
+Test(admin_status, raft_states_are_named)
 {
     static const struct {
         uint32_t role;
@@ -500,7 +500,7 @@ Test(admin_status, states_have_their_names)
 }
 
 /* The page is raftd's; a corrupt raftd must cost us at most a wrong answer. */
-Test(admin_status, a_page_full_of_garbage_is_survived)
+Test(admin_status, tolerates_garbage_in_status_page)
 {
     static const int fillings[] = {0xff, 'x', '\n', '"', 0x80};
 

@@ -23,18 +23,18 @@ static struct {
     char dir[64];
     char path[96];
     int source;
-    uint64_t give_up_at; /* 0: never */
+    uint64_t cancel_at; /* 0: never */
     unsigned calls;
 } world;
 
-static bool go_on(void *ctx, uint64_t done_bytes)
+static bool should_continue(void *ctx, uint64_t done_bytes)
 {
     cr_assert_eq(ctx, &world);
     world.calls++;
-    return world.give_up_at == 0 || done_bytes < world.give_up_at;
+    return world.cancel_at == 0 || done_bytes < world.cancel_at;
 }
 
-static const struct backup_file_progress progress = {.go_on = go_on, .ctx = &world};
+static const struct backup_file_progress progress = {.should_continue = should_continue, .ctx = &world};
 
 static uint8_t byte_at(size_t at)
 {
@@ -102,7 +102,7 @@ static void expect_copy(const char *path)
 
 TestSuite(backup_file, .init = set_up, .fini = clean_up, .timeout = 60);
 
-Test(backup_file, holds_all_and_belongs_to_its_owner_alone)
+Test(backup_file, is_complete_and_has_mode_0600)
 {
     mode_t before = umask(0);
     struct ms_err err;
@@ -137,9 +137,9 @@ static bool put_something_there(void *ctx, uint64_t done_bytes)
     return true;
 }
 
-Test(backup_file, takes_no_other_ones_place)
+Test(backup_file, never_replaces_an_existing_file)
 {
-    const struct backup_file_progress meddler = {.go_on = put_something_there, .ctx = &world};
+    const struct backup_file_progress meddler = {.should_continue = put_something_there, .ctx = &world};
     struct ms_err err;
     struct stat found;
 
@@ -170,17 +170,17 @@ Test(backup_file, a_full_disk_leaves_nothing)
     cr_assert_eq(count_files(), 0);
 }
 
-Test(backup_file, one_that_is_given_up_leaves_nothing)
+Test(backup_file, canceled_copy_leaves_nothing)
 {
     struct ms_err err;
 
-    world.give_up_at = SIZE_BYTES / 2;
+    world.cancel_at = SIZE_BYTES / 2;
     cr_assert_eq(backup_file_write(world.source, SIZE_BYTES, world.path, &progress, &err),
                  MS_EAGAIN);
     cr_assert_eq(count_files(), 0);
 }
 
-Test(backup_file, fewer_bytes_than_promised_leave_nothing)
+Test(backup_file, truncated_source_leaves_nothing)
 {
     struct ms_err err;
 
@@ -190,7 +190,7 @@ Test(backup_file, fewer_bytes_than_promised_leave_nothing)
     cr_assert_eq(count_files(), 0);
 }
 
-Test(backup_file, impossible_places_are_named)
+Test(backup_file, invalid_paths_are_rejected)
 {
     struct ms_err err;
     char path[128];
@@ -216,7 +216,7 @@ static bool die_half_way(void *ctx, uint64_t done_bytes)
 
 Test(backup_file, a_killed_process_leaves_nothing)
 {
-    const struct backup_file_progress deadly = {.go_on = die_half_way, .ctx = &world};
+    const struct backup_file_progress deadly = {.should_continue = die_half_way, .ctx = &world};
     int status;
     pid_t pid = fork();
 

@@ -63,7 +63,7 @@ static const char *backup_line(const char *option)
 
 TestSuite(admin_backup, .init = set_up, .fini = clean_up, .timeout = 120);
 
-Test(admin_backup, a_snapshot_is_of_what_this_node_has)
+Test(admin_backup, snapshot_uses_local_state)
 {
     start_ready(NULL);
     expect_response("snapshot", "index 1, term 3, revision 7, 29 bytes");
@@ -72,7 +72,7 @@ Test(admin_backup, a_snapshot_is_of_what_this_node_has)
 }
 
 /* The node writes the file: of what is committed, complete, and never in place of another. */
-Test(admin_backup, a_plain_client_has_the_node_write_the_file)
+Test(admin_backup, node_writes_file_for_plain_client)
 {
     char expected[256];
     char content[64] = "";
@@ -100,7 +100,7 @@ Test(admin_backup, a_plain_client_has_the_node_write_the_file)
     stop();
 }
 
-Test(admin_backup, what_this_node_has_needs_no_leader)
+Test(admin_backup, local_backup_needs_no_leader)
 {
     char expected[256];
 

@@ -94,7 +94,7 @@ Test(ctl, prints_the_response_up_to_the_empty_line)
     cr_assert_stdout_eq_str("one\ntwo\n");
 }
 
-Test(ctl, an_error_goes_to_standard_error_and_is_1)
+Test(ctl, error_goes_to_stderr_and_exits_with_1)
 {
     respond_with("error: no such thing\n\n");
     cr_assert_eq(RUN((char[]){"--socket"}, server.path, (char[]){"restart"}, (char[]){"nobody"}), 1);
@@ -112,7 +112,7 @@ Test(ctl, learner_option_is_forwarded_to_node)
     expect_line("member add 4 http://h:1 --learner\n");
 }
 
-Test(ctl, json_may_stand_on_either_side_and_the_environment_names_the_socket)
+Test(ctl, accepts_trailing_json_and_socket_from_environment)
 {
     (void)setenv(SOCKET_VARIABLE, server.path, 1);
     respond_with("[]\n\n");
@@ -127,7 +127,7 @@ Test(ctl, a_node_that_hangs_up_is_an_error)
     expect_line("status\n");
 }
 
-Test(ctl, a_node_that_is_not_there_is_an_error)
+Test(ctl, unreachable_node_is_an_error)
 {
     cr_assert_eq(RUN((char[]){"-S"}, (char[]){"/nonexistent/sock"}, (char[]){"status"}), 1);
 }
@@ -142,7 +142,7 @@ Test(ctl, a_socket_path_that_is_too_long_is_an_error)
 }
 
 /* What is sent, and what becomes of an answer without a descriptor. */
-Test(ctl, snapshot_waits_and_backup_wants_a_descriptor)
+Test(ctl, snapshot_prints_result_and_backup_requires_descriptor)
 {
     char file[128];
 
@@ -164,7 +164,7 @@ Test(ctl, snapshot_waits_and_backup_wants_a_descriptor)
     cr_assert_neq(access(file, F_OK), 0);
 }
 
-Test(ctl, wrong_usage_is_2)
+Test(ctl, usage_error_exits_with_2)
 {
     char word[5000];
 
@@ -191,7 +191,7 @@ Test(ctl, wrong_usage_is_2)
     cr_assert_eq(RUN(word), 2);
 }
 
-Test(ctl, help_and_version_are_0)
+Test(ctl, help_and_version_exit_with_0)
 {
     cr_assert_eq(RUN((char[]){"--help"}), 0);
     cr_assert_eq(RUN((char[]){"--version"}), 0);

@@ -52,7 +52,7 @@ static void expect_error(int status, const char *part)
 
 TestSuite(cluster_key, .init = set_up, .fini = clean_up);
 
-Test(cluster_key, is_bytes_or_hex_digits)
+Test(cluster_key, accepts_raw_bytes_or_hex)
 {
     static const char hex[] = "000102030405060708090a0b0c0d0e0f101112131415161718191A1B1C1D1E1F";
     static const char *const ends[] = {"", "\n", "\r\n"};
@@ -92,7 +92,7 @@ Test(cluster_key, other_contents_are_rejected)
     expect_error(MS_EINVAL, "neither");
 }
 
-Test(cluster_key, what_others_can_read_is_no_secret)
+Test(cluster_key, file_accessible_to_others_is_rejected)
 {
     static const mode_t modes[] = {0604, 0602, 0620, 0610, 0644, 0666};
 
@@ -103,7 +103,7 @@ Test(cluster_key, what_others_can_read_is_no_secret)
 }
 
 /* 0640 root:service is how secrets are handed to a service. */
-Test(cluster_key, the_group_may_read_what_belongs_to_root)
+Test(cluster_key, group_may_read_root_owned_file)
 {
     uint8_t key[MS_CLUSTER_KEY_BYTES];
 
@@ -117,7 +117,7 @@ Test(cluster_key, the_group_may_read_what_belongs_to_root)
     expect_error(MS_EPERM, "chmod 600");
 }
 
-Test(cluster_key, no_file_is_no_key)
+Test(cluster_key, missing_or_non_regular_file_is_rejected)
 {
     expect_error(MS_ENOENT, "open");
     cr_assert_eq(mkdir(path, 0700), 0);

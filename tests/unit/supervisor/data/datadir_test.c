@@ -73,7 +73,7 @@ static void expect_error(int status, const char *part)
 
 TestSuite(datadir, .init = set_up, .fini = clean_up);
 
-Test(datadir, is_made_with_parents_for_its_owner_alone)
+Test(datadir, is_created_with_parents_and_mode_0700)
 {
     struct stat found;
 
@@ -84,7 +84,7 @@ Test(datadir, is_made_with_parents_for_its_owner_alone)
 }
 
 /* A directory that is made anew is another one, whatever its name. */
-Test(datadir, has_a_name_of_its_own_for_life)
+Test(datadir, data_id_is_stable_until_recreated)
 {
     char path[MS_CONFIG_PATH_BYTES + 16];
     struct datadir d;
@@ -176,7 +176,7 @@ Test(datadir, oversized_identity_is_rejected)
     expect_error(MS_ECORRUPT, "not an identity file");
 }
 
-Test(datadir, something_else_in_its_place_is_named)
+Test(datadir, wrong_file_type_error_names_path)
 {
     char path[MS_CONFIG_PATH_BYTES + 16];
     int fd;
@@ -196,7 +196,7 @@ Test(datadir, something_else_in_its_place_is_named)
 }
 
 /* Nobody writes to it: opening it as a file is opened would wait for ever. */
-Test(datadir, a_fifo_in_the_place_of_the_identity_is_named, .timeout = 30)
+Test(datadir, fifo_as_identity_is_rejected, .timeout = 30)
 {
     char path[MS_CONFIG_PATH_BYTES + 16];
 
@@ -207,7 +207,7 @@ Test(datadir, a_fifo_in_the_place_of_the_identity_is_named, .timeout = 30)
     expect_error(MS_EIO, path);
 }
 
-Test(datadir, a_node_dir_that_is_a_file_is_named)
+Test(datadir, regular_file_as_node_dir_is_rejected)
 {
     int fd;
 
@@ -263,7 +263,7 @@ Test(datadir, workers_of_a_dead_supervisor_are_waited_for, .init = set_up, .fini
 }
 
 /* A mark that survives, so that a log that is lost as a whole is missed. */
-Test(datadir, remembers_that_it_is_in_use)
+Test(datadir, in_use_marker_persists)
 {
     struct datadir d;
     struct ms_err err = {0};

@@ -19,8 +19,8 @@
 
 static pthread_mutex_t disk_lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t disk_changed = PTHREAD_COND_INITIALIZER;
-static bool disk_stands_still;
-static bool disk_waits; /* somebody does, for it to go on */
+static bool disk_stalled;
+static bool has_waiter; /* somebody does, for it to go on */
 static int disk_failures;
 
 /* In the place of libc's. */
@@ -29,8 +29,8 @@ int fsync(int fd)
     bool fails;
 
     (void)pthread_mutex_lock(&disk_lock);
-    while (disk_stands_still) {
-        disk_waits = true;
+    while (disk_stalled) {
+        has_waiter = true;
         (void)pthread_cond_broadcast(&disk_changed);
         (void)pthread_cond_wait(&disk_changed, &disk_lock);
     }
@@ -44,10 +44,10 @@ int fsync(int fd)
     return (int)syscall(SYS_fsync, fd);
 }
 
-static void set_still(bool still)
+static void set_stalled(bool stalled)
 {
     (void)pthread_mutex_lock(&disk_lock);
-    disk_stands_still = still;
+    disk_stalled = stalled;
     (void)pthread_cond_broadcast(&disk_changed);
     (void)pthread_mutex_unlock(&disk_lock);
 }
@@ -55,7 +55,7 @@ static void set_still(bool still)
 static void await_waiter(void)
 {
     (void)pthread_mutex_lock(&disk_lock);
-    while (!disk_waits) {
+    while (!has_waiter) {
         (void)pthread_cond_wait(&disk_changed, &disk_lock);
     }
     (void)pthread_mutex_unlock(&disk_lock);
@@ -63,14 +63,14 @@ static void await_waiter(void)
 
 /* ---- a supervisor's part of it --------------------------------------------------------------- */
 
-struct use_fixture {
+struct marker_fixture {
     char root[64];
     struct ms_config config;
     struct datadir datadir;
     uv_loop_t loop;
     uv_timer_t timer;
     int ticks;
-    struct used_mark marker;
+    struct in_use_marker marker;
 };
 
 static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *where)
@@ -81,7 +81,7 @@ static int remove_entry(const char *path, const struct stat *st, int type, struc
     return remove(path);
 }
 
-static void fixture_init(struct use_fixture *f)
+static void fixture_init(struct marker_fixture *f)
 {
     memset(f, 0, sizeof(*f));
     ms_log_init("test", MS_LOG_TEXT, MS_LOG_ERROR);
@@ -91,10 +91,10 @@ static void fixture_init(struct use_fixture *f)
     (void)snprintf(f->config.node_dir, sizeof(f->config.node_dir), "%s/1", f->root);
     cr_assert_eq(datadir_open(&f->config, &f->datadir, NULL), MS_OK);
     cr_assert_eq(uv_loop_init(&f->loop), 0);
-    used_mark_init(&f->marker, &f->loop, &f->datadir, &f->config);
+    in_use_marker_init(&f->marker, &f->loop, &f->datadir, &f->config);
 }
 
-static void fixture_fini(struct use_fixture *f)
+static void fixture_fini(struct marker_fixture *f)
 {
     cr_assert_eq(uv_loop_close(&f->loop), 0);
     datadir_close(&f->datadir);
@@ -102,7 +102,7 @@ static void fixture_fini(struct use_fixture *f)
 }
 
 /* What the next start would see. */
-static bool is_marked(const struct use_fixture *f)
+static bool is_marked(const struct marker_fixture *f)
 {
     char path[sizeof(f->config.node_dir) + 16];
     char text[512];
@@ -120,22 +120,22 @@ static bool is_marked(const struct use_fixture *f)
 
 static void on_tick(uv_timer_t *timer)
 {
-    struct use_fixture *f = timer->data;
+    struct marker_fixture *f = timer->data;
 
-    used_mark_write(&f->marker); /* as often as the supervisor says so */
+    in_use_marker_write(&f->marker); /* as often as the supervisor says so */
     if (++f->ticks == 5) {
         (void)uv_close((uv_handle_t *)timer, NULL);
-        set_still(false);
+        set_stalled(false);
     }
 }
 
-Test(used_mark, the_loop_goes_on_while_the_disk_stands_still)
+Test(used_mark, stalled_disk_does_not_block_loop)
 {
-    struct use_fixture f;
+    struct marker_fixture f;
 
     fixture_init(&f);
-    set_still(true);
-    used_mark_write(&f.marker);
+    set_stalled(true);
+    in_use_marker_write(&f.marker);
     await_waiter();
     cr_assert_eq(uv_timer_init(&f.loop, &f.timer), 0);
     f.timer.data = &f;
@@ -148,53 +148,53 @@ Test(used_mark, the_loop_goes_on_while_the_disk_stands_still)
     fixture_fini(&f);
 }
 
-Test(used_mark, a_failure_is_tried_again)
+Test(used_mark, failed_write_is_retried)
 {
-    struct use_fixture f;
+    struct marker_fixture f;
 
     fixture_init(&f);
     disk_failures = 1;
-    used_mark_write(&f.marker);
+    in_use_marker_write(&f.marker);
     cr_assert_eq(uv_run(&f.loop, UV_RUN_DEFAULT), 0);
     cr_assert_not(f.datadir.was_used);
-    used_mark_write(&f.marker);
+    in_use_marker_write(&f.marker);
     cr_assert_eq(uv_run(&f.loop, UV_RUN_DEFAULT), 0);
     cr_assert(f.datadir.was_used);
     cr_assert(is_marked(&f));
-    used_mark_write(&f.marker);
+    in_use_marker_write(&f.marker);
     cr_assert_not(f.marker.running, "once is enough");
     fixture_fini(&f);
 }
 
-Test(used_mark, the_end_waits_for_the_mark)
+Test(used_mark, finish_waits_for_background_write)
 {
-    struct use_fixture f;
+    struct marker_fixture f;
 
     fixture_init(&f);
-    used_mark_write(&f.marker);
-    used_mark_finish(&f.marker, false);
+    in_use_marker_write(&f.marker);
+    in_use_marker_finish(&f.marker, false);
     cr_assert(f.datadir.was_used);
     cr_assert(is_marked(&f));
     fixture_fini(&f);
 }
 
-Test(used_mark, without_entries_there_is_nothing_to_mark)
+Test(used_mark, finish_writes_nothing_if_not_due)
 {
-    struct use_fixture f;
+    struct marker_fixture f;
 
     fixture_init(&f);
-    used_mark_finish(&f.marker, false);
+    in_use_marker_finish(&f.marker, false);
     cr_assert_not(f.datadir.was_used);
     cr_assert_not(is_marked(&f));
     fixture_fini(&f);
 }
 
-Test(used_mark, a_life_too_short_for_a_tick_is_marked_at_its_end)
+Test(used_mark, finish_writes_marker_if_due)
 {
-    struct use_fixture f;
+    struct marker_fixture f;
 
     fixture_init(&f);
-    used_mark_finish(&f.marker, true);
+    in_use_marker_finish(&f.marker, true);
     cr_assert(f.datadir.was_used);
     cr_assert(is_marked(&f));
     fixture_fini(&f);

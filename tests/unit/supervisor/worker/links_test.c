@@ -24,10 +24,10 @@ Test(links, rings_hold_two_of_the_largest_requests)
     static const uint64_t requests[] = {1, 1572864, 2031616, 2031617, 67108864};
 
     for (size_t i = 0; i < sizeof(requests) / sizeof(requests[0]); i++) {
-        const struct links_needs needs = {.max_request_bytes = requests[i]};
+        const struct links_sizing sizing = {.max_request_bytes = requests[i]};
         uint64_t capacity = 0;
 
-        cr_assert_eq(links_capacity_bytes(link_of(MS_LINK_RAFT_LOG), &needs, &capacity, NULL),
+        cr_assert_eq(links_capacity_bytes(link_of(MS_LINK_RAFT_LOG), &sizing, &capacity, NULL),
                      MS_OK);
         cr_assert_geq(capacity, 2 * (requests[i] + 65536));
         cr_assert_geq(capacity, 4u << 20);
@@ -38,13 +38,13 @@ Test(links, rings_hold_two_of_the_largest_requests)
 
 Test(links, store_link_grows_only_if_reads_use_storaged)
 {
-    struct links_needs needs = {.max_request_bytes = 67108864};
+    struct links_sizing sizing = {.max_request_bytes = 67108864};
     uint64_t capacity = 0;
 
-    cr_assert_eq(links_capacity_bytes(link_of(MS_LINK_API_STORE), &needs, &capacity, NULL), MS_OK);
+    cr_assert_eq(links_capacity_bytes(link_of(MS_LINK_API_STORE), &sizing, &capacity, NULL), MS_OK);
     cr_assert_eq(capacity, 1u << 20);
-    needs.values_are_asked_for = true;
-    cr_assert_eq(links_capacity_bytes(link_of(MS_LINK_API_STORE), &needs, &capacity, NULL), MS_OK);
+    sizing.reads_via_storaged = true;
+    cr_assert_eq(links_capacity_bytes(link_of(MS_LINK_API_STORE), &sizing, &capacity, NULL), MS_OK);
     cr_assert_geq(capacity, 2u * 67108864);
 }
 
@@ -53,10 +53,10 @@ Test(links, requests_larger_than_any_ring_are_rejected)
     static const uint64_t requests[] = {MS_RING_CAPACITY_MAX, UINT64_MAX, UINT64_MAX / 2};
 
     for (size_t i = 0; i < sizeof(requests) / sizeof(requests[0]); i++) {
-        const struct links_needs needs = {.max_request_bytes = requests[i]};
+        const struct links_sizing sizing = {.max_request_bytes = requests[i]};
         uint64_t capacity = 7;
 
-        cr_assert_eq(links_capacity_bytes(link_of(MS_LINK_API_RAFT), &needs, &capacity, NULL),
+        cr_assert_eq(links_capacity_bytes(link_of(MS_LINK_API_RAFT), &sizing, &capacity, NULL),
                      MS_ERANGE);
         cr_assert_eq(capacity, 7);
     }

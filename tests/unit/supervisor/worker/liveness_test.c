@@ -15,14 +15,14 @@ Test(liveness, unresponsive_time_is_age_of_outstanding_ping)
     struct liveness l;
 
     liveness_reset(&l);
-    cr_assert_eq(liveness_silence_ms(&l, at_ms(5000)), 0, "nothing was asked yet");
-    cr_assert(liveness_wants_ping(&l));
+    cr_assert_eq(liveness_unresponsive_ms(&l, at_ms(5000)), 0, "nothing was asked yet");
+    cr_assert(liveness_ping_due(&l));
     cr_assert_eq(liveness_sent(&l, at_ms(5000)), 1);
-    cr_assert_not(liveness_wants_ping(&l), "one ping at a time");
-    cr_assert_eq(liveness_silence_ms(&l, at_ms(7500)), 2500);
+    cr_assert_not(liveness_ping_due(&l), "one ping at a time");
+    cr_assert_eq(liveness_unresponsive_ms(&l, at_ms(7500)), 2500);
     liveness_on_pong(&l, 1);
-    cr_assert_eq(liveness_silence_ms(&l, at_ms(9000)), 0);
-    cr_assert(liveness_wants_ping(&l));
+    cr_assert_eq(liveness_unresponsive_ms(&l, at_ms(9000)), 0);
+    cr_assert(liveness_ping_due(&l));
 }
 
 Test(liveness, pong_for_another_ping_is_ignored)
@@ -36,9 +36,9 @@ Test(liveness, pong_for_another_ping_is_ignored)
     liveness_on_pong(&l, 1);
     liveness_on_pong(&l, 3);
     liveness_on_pong(&l, UINT64_MAX);
-    cr_assert_eq(liveness_silence_ms(&l, at_ms(110)), 100);
+    cr_assert_eq(liveness_unresponsive_ms(&l, at_ms(110)), 100);
     liveness_on_pong(&l, 2);
-    cr_assert_eq(liveness_silence_ms(&l, at_ms(110)), 0);
+    cr_assert_eq(liveness_unresponsive_ms(&l, at_ms(110)), 0);
 }
 
 /* The supervisor was stopped itself: that nobody answered it proves nothing. */
@@ -48,23 +48,23 @@ Test(liveness, restart_resets_ping_age)
 
     liveness_reset(&l);
     liveness_restart(&l, at_ms(0));
-    cr_assert(liveness_wants_ping(&l));
+    cr_assert(liveness_ping_due(&l));
     (void)liveness_sent(&l, at_ms(0));
     liveness_restart(&l, at_ms(60000));
-    cr_assert_eq(liveness_silence_ms(&l, at_ms(60010)), 10);
+    cr_assert_eq(liveness_unresponsive_ms(&l, at_ms(60010)), 10);
 }
 
-Test(liveness, work_excuses_silence_but_not_for_ever)
+Test(liveness, busy_extension_is_limited)
 {
     struct liveness l;
 
     liveness_reset(&l);
     (void)liveness_sent(&l, at_ms(0));
-    liveness_excuse(&l, at_ms(LIVENESS_WORK_MS));
-    liveness_excuse(&l, at_ms(LIVENESS_WORK_MS + 10));
-    cr_assert_eq(liveness_silence_ms(&l, at_ms(LIVENESS_WORK_MS + 10)), 10);
+    liveness_extend(&l, at_ms(LIVENESS_BUSY_MAX_MS));
+    liveness_extend(&l, at_ms(LIVENESS_BUSY_MAX_MS + 10));
+    cr_assert_eq(liveness_unresponsive_ms(&l, at_ms(LIVENESS_BUSY_MAX_MS + 10)), 10);
     liveness_on_pong(&l, 1);
-    (void)liveness_sent(&l, at_ms(LIVENESS_WORK_MS + 20));
-    liveness_excuse(&l, at_ms(LIVENESS_WORK_MS + 30));
-    cr_assert_eq(liveness_silence_ms(&l, at_ms(LIVENESS_WORK_MS + 30)), 0, "each ping anew");
+    (void)liveness_sent(&l, at_ms(LIVENESS_BUSY_MAX_MS + 20));
+    liveness_extend(&l, at_ms(LIVENESS_BUSY_MAX_MS + 30));
+    cr_assert_eq(liveness_unresponsive_ms(&l, at_ms(LIVENESS_BUSY_MAX_MS + 30)), 0, "each ping anew");
 }

@@ -52,7 +52,7 @@ Test(process, frozen_means_stopped)
     (void)close(pidfd);
 }
 
-Test(process, work_shows_as_processor_time)
+Test(process, cpu_ticks_increase_while_running)
 {
     uint64_t before = process_cpu_ticks(getpid());
 
@@ -60,7 +60,7 @@ Test(process, work_shows_as_processor_time)
     }
 }
 
-Test(process, memory_in_use_shows)
+Test(process, resident_bytes_reflect_allocations)
 {
     const size_t more_bytes = (size_t)32 << 20;
     const uint64_t before = process_resident_bytes(getpid());
@@ -72,7 +72,7 @@ Test(process, memory_in_use_shows)
     free(more);
 }
 
-Test(process, the_program_is_out_of_the_way_of_fixed_descriptors)
+Test(process, executable_fd_is_above_fixed_descriptors)
 {
     struct ms_err err = {0};
     struct stat mine;
@@ -118,7 +118,7 @@ Test(process, a_failing_exec_is_an_exit)
     (void)close(fd);
 }
 
-Test(process, a_child_that_was_not_waited_for_is_gone)
+Test(process, zombie_counts_as_exited)
 {
     siginfo_t info;
     pid_t pid = fork();
@@ -126,9 +126,9 @@ Test(process, a_child_that_was_not_waited_for_is_gone)
     if (pid == 0) {
         _exit(0);
     }
-    cr_assert_not(process_ends_within(getpid(), 10));
+    cr_assert_not(process_exits_within(getpid(), 10));
     cr_assert_eq(waitid(P_PID, (id_t)pid, &info, WEXITED | WNOWAIT), 0);
-    cr_assert(process_ends_within(pid, TEST_TIMEOUT_MS), "a zombie");
+    cr_assert(process_exits_within(pid, TEST_TIMEOUT_MS), "a zombie");
     cr_assert_eq(waitpid(pid, NULL, 0), pid);
-    cr_assert(process_ends_within(pid, 0));
+    cr_assert(process_exits_within(pid, 0));
 }

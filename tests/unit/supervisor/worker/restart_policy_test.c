@@ -28,22 +28,22 @@ static int exited(int status)
     return W_EXITCODE(status, 0);
 }
 
-static int signalled(int signo)
+static int signaled(int signo)
 {
     return W_EXITCODE(0, signo);
 }
 
-Test(restart_policy, signals_from_outside_are_no_fault)
+Test(restart_policy, external_signals_are_not_crashes)
 {
     static const int outside[] = {SIGKILL, SIGTERM, SIGINT, SIGHUP, SIGUSR1, SIGPIPE, SIGALRM};
 
     for (size_t i = 0; i < sizeof(outside) / sizeof(outside[0]); i++) {
-        struct death death = classify(signalled(outside[i]), true, false, KILL_NONE);
+        struct death death = classify(signaled(outside[i]), true, false, KILL_NONE);
 
-        cr_assert_eq(death.class, DEATH_OUTSIDE, "signal %d", outside[i]);
+        cr_assert_eq(death.class, DEATH_EXTERNAL, "signal %d", outside[i]);
         cr_assert_eq(death.end, MS_END_KILLED);
     }
-    cr_assert_str_eq(classify(signalled(9), true, false, KILL_NONE).cause, "signal 9");
+    cr_assert_str_eq(classify(signaled(9), true, false, KILL_NONE).cause, "signal 9");
 }
 
 Test(restart_policy, crash_signals_are_crashes)
@@ -51,7 +51,7 @@ Test(restart_policy, crash_signals_are_crashes)
     static const int crash[] = {SIGSEGV, SIGBUS, SIGABRT, SIGILL, SIGFPE, SIGTRAP, SIGSYS};
 
     for (size_t i = 0; i < sizeof(crash) / sizeof(crash[0]); i++) {
-        struct death death = classify(signalled(crash[i]), true, false, KILL_NONE);
+        struct death death = classify(signaled(crash[i]), true, false, KILL_NONE);
 
         cr_assert_eq(death.class, DEATH_CRASH, "signal %d", crash[i]);
         cr_assert_eq(death.end, MS_END_CRASHED);
@@ -68,7 +68,7 @@ Test(restart_policy, unexpected_exits_are_crashes)
     cr_assert_str_eq(classify(exited(70), true, false, KILL_NONE).cause, "exit status 70");
 }
 
-Test(restart_policy, leaving_when_asked_is_no_death)
+Test(restart_policy, exit_after_stop_is_requested)
 {
     struct death death = classify(exited(0), true, true, KILL_NONE);
 
@@ -92,30 +92,30 @@ Test(restart_policy, a_disk_failure_counts_but_leaves_memory_trusted)
 }
 
 /* Somebody else removed its files: no fault of its own, however often. */
-Test(restart_policy, what_others_have_taken_is_no_fault)
+Test(restart_policy, lack_of_memory_or_space_is_not_a_crash)
 {
     static const int statuses[] = {MS_EXIT_MEMORY, MS_EXIT_NO_SPACE};
 
     for (size_t i = 0; i < sizeof(statuses) / sizeof(statuses[0]); i++) {
         struct death death = classify(exited(statuses[i]), true, false, KILL_NONE);
 
-        cr_assert_eq(death.class, DEATH_OUTSIDE);
+        cr_assert_eq(death.class, DEATH_EXTERNAL);
         cr_assert_eq(death.end, MS_END_KILLED);
     }
 }
 
-Test(restart_policy, what_the_supervisor_did_itself_decides)
+Test(restart_policy, kill_reason_determines_class)
 {
-    cr_assert_eq(classify(signalled(SIGKILL), true, false, KILL_FROZEN).class, DEATH_OUTSIDE);
-    cr_assert_eq(classify(signalled(SIGTERM), true, false, KILL_ADMIN).class, DEATH_OUTSIDE);
-    cr_assert_eq(classify(signalled(SIGABRT), true, false, KILL_HUNG).class, DEATH_CRASH);
-    cr_assert_eq(classify(signalled(SIGKILL), true, false, KILL_HUNG).class, DEATH_CRASH);
-    cr_assert_eq(classify(signalled(SIGKILL), true, false, KILL_HUNG).end, MS_END_CRASHED);
-    cr_assert_eq(classify(signalled(SIGABRT), true, false, KILL_PROTOCOL).class, DEATH_CRASH);
-    cr_assert_eq(classify(signalled(SIGKILL), false, false, KILL_UNCONNECTED).class,
+    cr_assert_eq(classify(signaled(SIGKILL), true, false, KILL_FROZEN).class, DEATH_EXTERNAL);
+    cr_assert_eq(classify(signaled(SIGTERM), true, false, KILL_ADMIN).class, DEATH_EXTERNAL);
+    cr_assert_eq(classify(signaled(SIGABRT), true, false, KILL_HUNG).class, DEATH_CRASH);
+    cr_assert_eq(classify(signaled(SIGKILL), true, false, KILL_HUNG).class, DEATH_CRASH);
+    cr_assert_eq(classify(signaled(SIGKILL), true, false, KILL_HUNG).end, MS_END_CRASHED);
+    cr_assert_eq(classify(signaled(SIGABRT), true, false, KILL_PROTOCOL).class, DEATH_CRASH);
+    cr_assert_eq(classify(signaled(SIGKILL), false, false, KILL_UNCONNECTED).class,
                  DEATH_CRASH);
-    cr_assert_eq(classify(signalled(SIGKILL), false, false, KILL_UNCONNECTED).end, MS_END_KILLED);
-    cr_assert_eq(classify(signalled(SIGKILL), true, true, KILL_STOP_DEADLINE).end, MS_END_KILLED);
+    cr_assert_eq(classify(signaled(SIGKILL), false, false, KILL_UNCONNECTED).end, MS_END_KILLED);
+    cr_assert_eq(classify(signaled(SIGKILL), true, true, KILL_STOP_DEADLINE).end, MS_END_KILLED);
 }
 
 struct policy_fixture {
@@ -142,32 +142,32 @@ static struct restart_decision after(struct policy_fixture *f, enum death_class 
                                                          .now = f->now});
 }
 
-Test(restart_policy, killed_when_ready_restarts_at_once_however_often)
+Test(restart_policy, kill_after_ready_always_restarts_immediately)
 {
     struct policy_fixture f;
 
     policy_init(&f, 3);
     for (int i = 0; i < 1000; i++) {
-        cr_assert_eq(after(&f, DEATH_OUTSIDE, true, 1).action, RESTART_NOW);
+        cr_assert_eq(after(&f, DEATH_EXTERNAL, true, 1).action, RESTART_NOW);
     }
 }
 
-Test(restart_policy, killed_before_ready_waits_longer_each_time_and_is_not_counted)
+Test(restart_policy, kill_before_ready_backs_off_without_counting)
 {
     static const uint64_t expected[] = {10, 20, 40, 80, 160, 320, 640, 1280, 2560, 5000, 5000};
     struct policy_fixture f;
 
     policy_init(&f, 0);
     for (size_t i = 0; i < sizeof(expected) / sizeof(expected[0]); i++) {
-        struct restart_decision decision = after(&f, DEATH_OUTSIDE, false, 0);
+        struct restart_decision decision = after(&f, DEATH_EXTERNAL, false, 0);
 
         cr_assert_eq(decision.action, RESTART_DELAYED);
         cr_assert_eq(decision.delay_ms, expected[i], "death %zu: %ju", i,
                      (uintmax_t)decision.delay_ms);
     }
     /* One READY ends that run of bad luck. */
-    cr_assert_eq(after(&f, DEATH_OUTSIDE, true, 1).action, RESTART_NOW);
-    cr_assert_eq(after(&f, DEATH_OUTSIDE, false, 0).delay_ms, 10);
+    cr_assert_eq(after(&f, DEATH_EXTERNAL, true, 1).action, RESTART_NOW);
+    cr_assert_eq(after(&f, DEATH_EXTERNAL, false, 0).delay_ms, 10);
 }
 
 Test(restart_policy, crash_backoff_resets_after_stable_run)
@@ -212,7 +212,7 @@ Test(restart_policy, intensity_zero_gives_up_at_the_first_fault)
     cr_assert_eq(after(&f, DEATH_CRASH, true, 1).action, RESTART_GIVE_UP);
 }
 
-Test(restart_policy, an_enormous_intensity_is_bounded)
+Test(restart_policy, intensity_is_clamped)
 {
     struct policy_fixture f;
     int tolerated = 0;
@@ -233,7 +233,7 @@ Test(restart_policy, cannot_run_ends_the_node)
 }
 
 /* Somebody mends the file that it lacks, sooner or later: that is no fault to be counted. */
-Test(restart_policy, cannot_run_is_tried_again_where_it_may_recover)
+Test(restart_policy, recoverable_cannot_run_is_retried)
 {
     const struct death death = {.class = DEATH_CANNOT_RUN};
     struct policy_fixture f;
@@ -244,8 +244,8 @@ Test(restart_policy, cannot_run_is_tried_again_where_it_may_recover)
             restart_policy_decide(&f.window, &f.backoff, &death,
                                   &(struct restart_inputs){.may_recover = true, .now = f.now});
 
-        cr_assert_eq(decision.action, RESTART_UNABLE);
+        cr_assert_eq(decision.action, RESTART_KEEP_RETRYING);
         cr_assert_eq(decision.delay_ms, RESTART_DELAY_MAX_MS);
     }
-    cr_assert_eq(after(&f, DEATH_OUTSIDE, true, 1).action, RESTART_NOW);
+    cr_assert_eq(after(&f, DEATH_EXTERNAL, true, 1).action, RESTART_NOW);
 }

@@ -27,7 +27,7 @@ Test(worker_table, one_of_each_by_default)
     cr_assert_null(worker_table_by_name(&table, ""));
 }
 
-Test(worker_table, several_api_workers_have_names_of_their_own)
+Test(worker_table, api_workers_have_distinct_names)
 {
     struct worker *worker;
 
@@ -41,7 +41,7 @@ Test(worker_table, several_api_workers_have_names_of_their_own)
     cr_assert_null(worker_table_by_role(&table, 77, 0));
 }
 
-Test(worker_table, a_pid_finds_its_worker_and_none_is_nobodys)
+Test(worker_table, lookup_by_pid_ignores_pid_0)
 {
     make(1);
     cr_assert_null(worker_table_by_pid(&table, 0), "workers without a process have pid 0");
@@ -66,7 +66,7 @@ Test(worker_table, raftd_and_storaged_have_two_links)
     cr_assert_not(worker_table_linked(MS_ROLE_APID, MS_ROLE_APID));
 }
 
-Test(worker_table, requests_stop_before_proposals_before_storage)
+Test(worker_table, stop_phases_are_apid_raftd_storaged)
 {
     unsigned api, raft, store;
 

@@ -49,7 +49,7 @@ Test(progress, is_one_line_on_a_terminal)
     (void)close(master);
 }
 
-Test(progress, is_nothing_elsewhere)
+Test(progress, prints_nothing_without_a_terminal)
 {
     int fds[2];
 

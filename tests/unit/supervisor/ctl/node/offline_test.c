@@ -57,7 +57,7 @@ static int work(void)
 
 /* ---- the near side --------------------------------------------------------------------------- */
 
-struct heard {
+struct seen {
     unsigned progress;
     unsigned findings;
     char last[MS_ERR_TEXT_BYTES];
@@ -65,20 +65,20 @@ struct heard {
 
 static void on_progress(void *ctx, const struct ms_offline_response *received_event)
 {
-    ((struct heard *)ctx)->progress++;
+    ((struct seen *)ctx)->progress++;
     cr_assert_str_eq(received_event->text, "working");
 }
 
 static void on_finding(void *ctx, const struct ms_offline_response *received_event)
 {
-    struct heard *heard = ctx;
+    struct seen *seen = ctx;
 
-    heard->findings++;
-    (void)snprintf(heard->last, sizeof(heard->last), "%s", received_event->text);
+    seen->findings++;
+    (void)snprintf(seen->last, sizeof(seen->last), "%s", received_event->text);
 }
 
 static struct offline offline;
-static struct heard heard;
+static struct seen seen;
 static struct ms_err err;
 static int signal_fd;
 
@@ -99,12 +99,12 @@ static void clean_up(void)
 static int run(const char *what)
 {
     const struct offline_events events = {
-        .progress = on_progress, .finding = on_finding, .ctx = &heard, .signal_fd = signal_fd};
+        .progress = on_progress, .finding = on_finding, .ctx = &seen, .signal_fd = signal_fd};
 
     memset(&request, 0, sizeof(request));
     request.work = MS_OFFLINE_CHECK_NODE;
     (void)strcpy(request.file, what);
-    heard = (struct heard){0};
+    seen = (struct seen){0};
     return offline_run(&offline, &request, -1, &events, &event, &err);
 }
 
@@ -113,9 +113,9 @@ TestSuite(offline, .init = set_up, .fini = clean_up, .timeout = 60);
 Test(offline, requests_run_sequentially)
 {
     cr_assert_eq(run("work"), MS_OK, "%s", err.text);
-    cr_assert_eq(heard.progress, 1);
-    cr_assert_eq(heard.findings, 2);
-    cr_assert_str_eq(heard.last, "two");
+    cr_assert_eq(seen.progress, 1);
+    cr_assert_eq(seen.findings, 2);
+    cr_assert_str_eq(seen.last, "two");
     cr_assert_eq(run("fail"), MS_ENOSPC);
     cr_assert_str_eq(err.text, "no room");
     cr_assert_eq(run("work"), MS_OK, "%s", err.text);
@@ -133,7 +133,7 @@ Test(offline, malformed_message_is_rejected)
 }
 
 /* Its master is told to stop: it does not wait for the work, and ends it. */
-Test(offline, one_that_hangs_can_be_given_up)
+Test(offline, hung_helper_can_be_interrupted)
 {
     const uint64_t one = 1;
 
