@@ -11,7 +11,7 @@
  * propose again, and the leader sends again. The log has no write to answer, so it does not look
  * stuck, and reads, deletes and renewals of leases go on.
  */
-#include "common/kv/room.h"
+#include "common/kv/space_policy.h"
 #include "common/log.h"
 #include "raftd/node_private.h"
 

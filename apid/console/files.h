@@ -6,7 +6,7 @@
 
 #include <stddef.h>
 
-#include "apid/http/answer.h"
+#include "apid/http/response.h"
 
 struct console_file {
     const char *name;

@@ -12,7 +12,7 @@
 #ifndef METASTORE_APID_HTTP_HTTP2_H
 #define METASTORE_APID_HTTP_HTTP2_H
 
-#include "apid/http/head.h"
+#include "apid/http/h2_header_check.h"
 #include "apid/http/private.h"
 #include "common/types.h"
 

@@ -12,7 +12,7 @@
 
 #include <stddef.h>
 
-#include "apid/http/answer.h"
+#include "apid/http/response.h"
 #include "apid/rest/request.h"
 #include "common/err.h"
 #include "common/kv/op.h"

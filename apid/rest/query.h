@@ -11,8 +11,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "apid/http/answer.h"
-#include "apid/http/input.h"
+#include "apid/http/response.h"
+#include "apid/http/request.h"
 
 enum query_parameter {
     QUERY_CONSISTENCY = 1,

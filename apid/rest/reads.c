@@ -1,7 +1,7 @@
 /*
  * reads: GET of one key, or of a listing.
  */
-#include "apid/rest/found.h"
+#include "apid/rest/read_response.h"
 #include "apid/rest/list.h"
 #include "apid/rest/private.h"
 

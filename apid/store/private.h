@@ -21,7 +21,7 @@
 #include "apid/store/deadlines.h"
 #include "apid/store/store.h"
 #include "apid/store/view.h"
-#include "common/ipc/result_parts.h"
+#include "common/ipc/result_reassembly.h"
 
 /* Readings in pages at a time: each has a buffer of its dialect. Further ones wait. */
 #define STORE_PAGED_MAX 16

@@ -13,7 +13,7 @@
 #include <string.h>
 
 #include "apid/store/private.h"
-#include "common/ipc/store_page.h"
+#include "common/ipc/list_codec.h"
 #include "common/kv/events_page.h"
 #include "common/kv/range.h"
 

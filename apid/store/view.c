@@ -6,7 +6,7 @@
 #include "apid/store/private.h"
 #include "common/kv/range.h"
 #include "common/kv/read_txn.h"
-#include "common/kv/source.h"
+#include "common/kv/kv_reader.h"
 
 int view_open(struct view *view, const char *directory, uint64_t epoch, struct ms_err *err)
 {

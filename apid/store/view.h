@@ -12,7 +12,7 @@
 
 #include "apid/store/store.h"
 #include "common/err.h"
-#include "common/kv/long_reads.h"
+#include "common/kv/read_scheduler.h"
 #include "common/kv/memdb.h"
 #include "common/kv/result.h"
 #include "common/types.h"

@@ -2,7 +2,7 @@
  * election: the service Election: what the first in a line (line.h) may do, and how others hear of
  * it. Getting there is lock.c's.
  */
-#include "apid/v3/line.h"
+#include "apid/v3/wait_queue.h"
 #include "apid/v3/operation.h"
 #include "apid/v3/services.h"
 

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "apid/v3/line.h"
+#include "apid/v3/wait_queue.h"
 #include "apid/v3/services.h"
 
 /* Of the lease that a client gets which names none, as in etcd. */

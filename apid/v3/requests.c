@@ -8,7 +8,7 @@
 
 #include "apid/v3/proto.h"
 #include "apid/v3/streams.h"
-#include "apid/v3/unpack.h"
+#include "apid/v3/decompress.h"
 #include "common/be.h"
 
 /*

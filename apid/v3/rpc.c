@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "apid/v3/unpack.h"
+#include "apid/v3/decompress.h"
 #include "common/clock.h"
 #include "common/kv/read_txn.h"
 

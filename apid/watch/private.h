@@ -14,9 +14,9 @@
 #ifndef METASTORE_APID_WATCH_PRIVATE_H
 #define METASTORE_APID_WATCH_PRIVATE_H
 
-#include "apid/watch/pool.h"
-#include "apid/watch/ranges.h"
-#include "apid/watch/table.h"
+#include "apid/watch/slab.h"
+#include "apid/watch/interval_tree.h"
+#include "apid/watch/hash_table.h"
 #include "apid/watch/watch.h"
 #include "common/ipc/metrics.h"
 

@@ -11,7 +11,7 @@
 #include <stdint.h>
 
 #include "common/err.h"
-#include "common/ipc/catalogue.h"
+#include "common/ipc/catalog.h"
 
 /* Bytes that an entry with so much data takes in a tail. */
 size_t ms_entry_bytes(size_t data_bytes);

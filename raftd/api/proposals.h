@@ -12,7 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/ipc/catalogue.h"
+#include "common/ipc/catalog.h"
 #include "common/types.h"
 #include "raftd/api/client.h"
 #include "raftd/core/raft.h"

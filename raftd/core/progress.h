@@ -7,7 +7,7 @@
 
 #include "raftd/core/quorum.h"
 #include "raftd/core/raft.h"
-#include "raftd/core/text.h"
+#include "raftd/core/log_format.h"
 
 #define PROGRESS_TEXT_MAX 192 /* bytes that progress_text() may need */
 

@@ -9,7 +9,7 @@
 
 #include "raftd/core/memory.h"
 #include "raftd/core/raft.h"
-#include "raftd/core/text.h"
+#include "raftd/core/log_format.h"
 
 /*
  * Invariants: the entries offset .. offset + count - 1 are block->entries[start ..];

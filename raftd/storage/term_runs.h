@@ -14,7 +14,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/ipc/catalogue.h"
+#include "common/ipc/catalog.h"
 #include "common/types.h"
 
 /* With more changes of term than this in the log, the oldest are forgotten. */

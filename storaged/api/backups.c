@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "common/file.h"
-#include "storaged/snapshot/seal.h"
+#include "storaged/snapshot/sha256_trailer.h"
 
 /* The kernel reads so much ahead. */
 #define READ_AHEAD_BYTES (1 << 20)

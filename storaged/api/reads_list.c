@@ -4,7 +4,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "common/ipc/store_page.h"
+#include "common/ipc/list_codec.h"
 #include "common/kv/op.h"
 #include "storaged/api/reads_private.h"
 

@@ -40,7 +40,7 @@
 #include <stdint.h>
 
 #include "common/err.h"
-#include "common/ipc/catalogue.h"
+#include "common/ipc/catalog.h"
 #include "common/kv/result.h"
 #include "common/types.h"
 #include "storaged/engine/engine.h"

@@ -5,7 +5,7 @@
 #define METASTORE_STORAGED_ENGINE_SOURCE_H
 
 #include "common/err.h"
-#include "common/kv/source.h"
+#include "common/kv/kv_reader.h"
 #include "storaged/engine/engine.h"
 
 /* Both borrowed while the source is used; err may be NULL. */

@@ -17,7 +17,7 @@
 #include "common/err.h"
 #include "common/ipc/link.h"
 #include "common/ipc/metrics.h"
-#include "storaged/log/intake.h"
+#include "storaged/log/append_staging.h"
 #include "storaged/log/store.h"
 
 struct log_thread;

@@ -14,7 +14,7 @@
 #include "storaged/disk/io.h"
 #include "storaged/disk/node_dirs.h"
 #include "storaged/offline/check_private.h"
-#include "storaged/snapshot/tail.h"
+#include "storaged/snapshot/log_suffix.h"
 #include "storaged/snapshot/writer.h"
 
 struct extract {

@@ -13,10 +13,10 @@
 #include "common/file.h"
 #include "common/kv/memdb_layout.h"
 #include "storaged/apply/apply.h"
-#include "storaged/apply/restored.h"
+#include "storaged/apply/revision_bump.h"
 #include "storaged/disk/dir.h"
 #include "storaged/memory/engine.h"
-#include "storaged/snapshot/tail.h"
+#include "storaged/snapshot/log_suffix.h"
 
 /* However large the disk is: the engine takes address space in proportion. */
 #define STATE_BYTES_MAX (UINT64_C(256) << 30)

@@ -11,7 +11,7 @@
 #include "common/log.h"
 #include "storaged/disk/dir.h"
 #include "storaged/rocks/engine.h"
-#include "storaged/rocks/home.h"
+#include "storaged/rocks/state_dir.h"
 #include "storaged/rocks/log.h"
 
 /* Write buffers that must find room on disk when it gets short: two of each large family. */

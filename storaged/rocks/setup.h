@@ -11,7 +11,7 @@
 #include "common/err.h"
 #include "common/ipc/metrics.h"
 #include "storaged/engine/engine.h"
-#include "storaged/engine/state_home.h"
+#include "storaged/engine/state_dir.h"
 #include "storaged/log/store.h"
 
 /* Counters as of the last time they were shown. */

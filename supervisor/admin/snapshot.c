@@ -13,7 +13,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "common/handover.h"
+#include "common/tsan_annotations.h"
 #include "supervisor/admin/backup_file.h"
 #include "supervisor/admin/private.h"
 

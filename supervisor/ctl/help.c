@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "common/exit_codes.h"
-#include "supervisor/ctl/line/exits.h"
+#include "supervisor/ctl/cli/exits.h"
 #include "supervisor/ctl/manual.h"
 
 #define LEFT_WIDTH 34

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "common/config/options.h"
-#include "supervisor/ctl/line/exits.h"
+#include "supervisor/ctl/cli/exits.h"
 
 /* Markup as it is, then text up to its first line end, then more markup. */
 static void print(const char *before, const char *text, const char *after)

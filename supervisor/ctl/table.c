@@ -8,7 +8,7 @@
 #include "supervisor/ctl/copy/commands.h"
 #include "supervisor/ctl/keys/commands.h"
 #include "supervisor/ctl/manual.h"
-#include "supervisor/ctl/node/commands.h"
+#include "supervisor/ctl/admin/commands.h"
 
 #define ANY        ARGUMENTS_MAX
 #define READ_OPTIONS    (OPTIONS_DATA | OPTION(REVISION) | OPTION(LOCAL))

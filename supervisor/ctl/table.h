@@ -4,8 +4,8 @@
 #ifndef METASTORE_SUPERVISOR_CTL_TABLE_H
 #define METASTORE_SUPERVISOR_CTL_TABLE_H
 
-#include "supervisor/ctl/keys/task.h"
-#include "supervisor/ctl/line/arguments.h"
+#include "supervisor/ctl/keys/command_context.h"
+#include "supervisor/ctl/cli/arguments.h"
 
 /* Rows of one name stand together. */
 struct ctl_command {

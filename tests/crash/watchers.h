@@ -16,7 +16,7 @@
 #include <stdint.h>
 
 #include "common/types.h"
-#include "tests/crash/chronicle.h"
+#include "tests/crash/event_history.h"
 #include "tests/crash/cluster_client.h"
 
 enum {

@@ -7,7 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "supervisor/data/datadir.h"
+#include "supervisor/datadir/datadir.h"
 #include "tests/faults/layer.h"
 
 #define STEP_MADE 1 /* the directory is somebody's */

@@ -7,8 +7,8 @@
 
 #include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/client/record.h"
-#include "supervisor/ctl/keys/script.h"
-#include "supervisor/ctl/keys/word.h"
+#include "supervisor/ctl/keys/txn_parser.h"
+#include "supervisor/ctl/keys/quote.h"
 
 #define LINE_BYTES_MAX 2048
 #define CHUNK_BYTES    7

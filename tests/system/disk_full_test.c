@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "tests/patience.h"
+#include "tests/timeouts.h"
 #include "tests/support/disk.h"
 #include "tests/system/fixture.h"
 

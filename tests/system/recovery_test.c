@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "tests/patience.h"
+#include "tests/timeouts.h"
 #include "tests/seed.h"
 #include "tests/system/fixture.h"
 

@@ -15,7 +15,7 @@
 
 #include "common/err.h"
 #include "common/types.h"
-#include "supervisor/ctl/client/post.h"
+#include "supervisor/ctl/client/http_client.h"
 
 #define CLIENT_NEVER ((struct ms_instant){.ns = UINT64_MAX})
 

@@ -4,7 +4,7 @@
 #ifndef METASTORE_SUPERVISOR_CTL_COPY_COMMANDS_H
 #define METASTORE_SUPERVISOR_CTL_COPY_COMMANDS_H
 
-#include "supervisor/ctl/keys/task.h"
+#include "supervisor/ctl/keys/command_context.h"
 
 data_command_fn ctl_export;
 data_command_fn ctl_import;

@@ -5,7 +5,7 @@
 
 #include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/client/scan.h"
-#include "supervisor/ctl/client/tenure.h"
+#include "supervisor/ctl/client/lease.h"
 #include "supervisor/ctl/copy/commands.h"
 
 /* last: the lease of the key before, which is often this one's. */

@@ -11,7 +11,7 @@
 #include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/copy/batch.h"
 #include "supervisor/ctl/copy/commands.h"
-#include "supervisor/ctl/copy/twins.h"
+#include "supervisor/ctl/copy/lease_mirror.h"
 
 struct import {
     struct command_context *ctx;

@@ -14,14 +14,14 @@
 
 #include "common/clock.h"
 #include "common/file.h"
-#include "supervisor/ctl/client/feed.h"
+#include "supervisor/ctl/client/watcher.h"
 #include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/client/scan.h"
 #include "supervisor/ctl/copy/batch.h"
 #include "supervisor/ctl/copy/commands.h"
-#include "supervisor/ctl/copy/twins.h"
-#include "supervisor/ctl/keys/word.h"
-#include "supervisor/ctl/line/signals.h"
+#include "supervisor/ctl/copy/lease_mirror.h"
+#include "supervisor/ctl/keys/quote.h"
+#include "supervisor/ctl/cli/signals.h"
 
 /* So long without a change, and the two are probably equal. */
 #define QUIET_MS 200

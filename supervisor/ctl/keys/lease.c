@@ -7,9 +7,9 @@
 
 #include "common/decimal.h"
 #include "supervisor/ctl/client/message.h"
-#include "supervisor/ctl/client/tenure.h"
+#include "supervisor/ctl/client/lease.h"
 #include "supervisor/ctl/keys/commands.h"
-#include "supervisor/ctl/keys/word.h"
+#include "supervisor/ctl/keys/quote.h"
 
 static json_t *fields_of(const struct client_lease *lease)
 {

@@ -11,12 +11,12 @@
 
 #include "common/clock.h"
 #include "common/file.h"
-#include "supervisor/ctl/client/claim.h"
+#include "supervisor/ctl/client/mutex.h"
 #include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/keys/commands.h"
-#include "supervisor/ctl/line/child.h"
-#include "supervisor/ctl/line/exits.h"
-#include "supervisor/ctl/line/signals.h"
+#include "supervisor/ctl/cli/child.h"
+#include "supervisor/ctl/cli/exits.h"
+#include "supervisor/ctl/cli/signals.h"
 
 #define DEFAULT_TTL_S 10
 

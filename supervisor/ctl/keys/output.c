@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "supervisor/ctl/client/message.h"
-#include "supervisor/ctl/keys/word.h"
+#include "supervisor/ctl/keys/quote.h"
 
 #define KEY_WIDTH_MAX  60
 #define CELL_BYTES_MAX 60 /* of a value in a table */

@@ -4,9 +4,9 @@
 #include <stdio.h>
 
 #include "supervisor/ctl/client/message.h"
-#include "supervisor/ctl/client/tenure.h"
+#include "supervisor/ctl/client/lease.h"
 #include "supervisor/ctl/keys/commands.h"
-#include "supervisor/ctl/keys/script.h"
+#include "supervisor/ctl/keys/txn_parser.h"
 
 static json_t *with_revision(json_t *fields, const json_t *response)
 {

@@ -5,7 +5,7 @@
 
 #include <criterion/criterion.h>
 
-#include "common/ipc/catalogue.h"
+#include "common/ipc/catalog.h"
 
 Test(roles, every_process_has_its_name)
 {

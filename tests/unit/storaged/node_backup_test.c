@@ -3,7 +3,7 @@
  */
 #include "storaged/api/backups.h"
 #include "storaged/offline/check.h"
-#include "storaged/snapshot/seal.h"
+#include "storaged/snapshot/sha256_trailer.h"
 #include "tests/unit/storaged/node_fixture.h"
 
 #define PUTS 300

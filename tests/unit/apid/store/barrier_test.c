@@ -5,7 +5,7 @@
 
 #include <criterion/criterion.h>
 
-#include "common/ipc/catalogue.h"
+#include "common/ipc/catalog.h"
 
 #define READS_MAX 8
 

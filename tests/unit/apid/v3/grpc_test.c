@@ -2,7 +2,7 @@
 #include "apid/v3/reply.h"
 #include "common/be.h"
 #include "tests/unit/apid/http/http2_fixture.h"
-#include "tests/unit/apid/v3/packed.h"
+#include "tests/unit/apid/v3/gzip_fixture.h"
 
 static struct http2_client client;
 

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "common/err.h"
-#include "tests/unit/apid/v3/packed.h"
+#include "tests/unit/apid/v3/gzip_fixture.h"
 
 static char compressed[65536];
 

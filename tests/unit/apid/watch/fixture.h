@@ -6,7 +6,7 @@
 
 #include "common/kv/events_page.h"
 #include "tests/unit/apid/api_fixture.h"
-#include "tests/unit/common/kv/fake_source.h"
+#include "tests/unit/common/kv/fake_kv_reader.h"
 
 #define PENDING   256
 #define CHUNK_MAX 2048

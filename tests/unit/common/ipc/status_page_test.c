@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "tests/patience.h"
+#include "tests/timeouts.h"
 
 /* Where status_page.c keeps its sequence number: a writer's death is played by making it odd. */
 enum {

@@ -5,7 +5,7 @@
 
 #include <stdio.h>
 
-#include "tests/unit/common/kv/fake_source.h"
+#include "tests/unit/common/kv/fake_kv_reader.h"
 
 static struct fake_kv_reader fake;
 

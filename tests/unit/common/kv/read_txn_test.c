@@ -3,7 +3,7 @@
  */
 #include "common/kv/read_txn.h"
 
-#include "tests/unit/common/kv/fake_source.h"
+#include "tests/unit/common/kv/fake_kv_reader.h"
 
 static struct fake_kv_reader fake;
 

@@ -6,7 +6,7 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
-#include "common/ipc/result_parts.h"
+#include "common/ipc/result_reassembly.h"
 
 static struct ms_kv kv_of(const char *key, const char *value)
 {

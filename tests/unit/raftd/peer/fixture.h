@@ -17,7 +17,7 @@
 
 #include "common/log.h"
 #include "raftd/peer/peers.h"
-#include "tests/patience.h"
+#include "tests/timeouts.h"
 #include "tests/unit/raftd/heap_fixture.h"
 
 #define FIXTURE_NODES        3

@@ -2,7 +2,7 @@
  * work_thread: work begins when it is asked for, is told when it ends, and can be called off.
  */
 #include "storaged/disk/work_thread.h"
-#include "tests/patience.h"
+#include "tests/timeouts.h"
 
 #include <poll.h>
 #include <signal.h>

@@ -6,8 +6,8 @@
 
 #include <openssl/evp.h>
 
-#include "storaged/apply/restored.h"
-#include "storaged/snapshot/seal.h"
+#include "storaged/apply/revision_bump.h"
+#include "storaged/snapshot/sha256_trailer.h"
 #include "tests/unit/storaged/offline/fixture.h"
 
 /* An engine of that kind with what was restored; its directory goes with close_copy. */

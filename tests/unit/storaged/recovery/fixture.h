@@ -4,7 +4,7 @@
 #ifndef METASTORE_TESTS_UNIT_STORAGED_RECOVERY_FIXTURE_H
 #define METASTORE_TESTS_UNIT_STORAGED_RECOVERY_FIXTURE_H
 
-#include "storaged/memory/home.h"
+#include "storaged/memory/state_dir.h"
 #include "storaged/recovery/rebuild.h"
 #include "tests/unit/storaged/engine_fixture.h"
 

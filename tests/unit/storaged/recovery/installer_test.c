@@ -7,9 +7,9 @@
 #include <sys/resource.h>
 
 #include "common/log.h"
-#include "storaged/memory/home.h"
+#include "storaged/memory/state_dir.h"
 #include "storaged/recovery/installer.h"
-#include "tests/patience.h"
+#include "tests/timeouts.h"
 #include "tests/unit/storaged/engine_fixture.h"
 
 struct world {

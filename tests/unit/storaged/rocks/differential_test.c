@@ -6,7 +6,7 @@
  *
  * MS_OPERATIONS sets how many operations there are.
  */
-#include "tests/unit/storaged/rocks/twins.h"
+#include "tests/unit/storaged/rocks/engine_pair.h"
 
 #ifdef MS_SANITIZED
 #define OPERATIONS_DEFAULT 40000

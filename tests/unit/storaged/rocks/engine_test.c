@@ -7,7 +7,7 @@
 #include <sys/wait.h>
 
 #include "common/clock.h"
-#include "tests/patience.h"
+#include "tests/timeouts.h"
 #include "tests/unit/storaged/store_of_engine.h"
 
 /* What a process that opened the engine tells of it. */

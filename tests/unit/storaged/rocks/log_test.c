@@ -5,7 +5,7 @@
 #include <sys/wait.h>
 
 #include "storaged/rocks/log.h"
-#include "tests/patience.h"
+#include "tests/timeouts.h"
 #include "tests/unit/storaged/store_fixture.h"
 
 #define ENTRIES 20

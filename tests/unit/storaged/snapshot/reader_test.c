@@ -10,7 +10,7 @@
 
 #include "common/le.h"
 #include "storaged/snapshot/chunk.h"
-#include "storaged/snapshot/pack.h"
+#include "storaged/snapshot/compress.h"
 #include "tests/unit/storaged/snapshot/fixture.h"
 
 /* ---- damage ---- */

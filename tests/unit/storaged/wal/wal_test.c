@@ -7,7 +7,7 @@
 #include <sys/resource.h>
 #include <sys/wait.h>
 
-#include "tests/patience.h"
+#include "tests/timeouts.h"
 #include "tests/unit/storaged/wal/fixture.h"
 
 /* ---- recycling ------------------------------------------------------------------------------ */

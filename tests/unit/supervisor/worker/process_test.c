@@ -14,7 +14,7 @@
 
 #include "common/exit_codes.h"
 #include "supervisor/worker/process.h"
-#include "tests/patience.h"
+#include "tests/timeouts.h"
 
 /* A child that waits to be killed. */
 static pid_t start_child(void)

@@ -1,0 +1,136 @@
+/*
+ * head: see head.h.
+ */
+#include "apid/http/h2_header_check.h"
+
+#include <string.h>
+#include <strings.h>
+
+#include <nghttp2/nghttp2.h>
+
+/* What a request may have once. */
+#define METHOD    1u
+#define SCHEME    2u
+#define PATH      4u
+#define AUTHORITY 8u
+#define HOST      16u
+#define LENGTH    32u
+#define ONCE      (METHOD | SCHEME | PATH | AUTHORITY | HOST | LENGTH)
+/* What else there is to know. */
+#define REGULAR   64u  /* there was another header: no pseudo header may follow */
+#define CONNECT   128u /* is the method */
+#define OPTIONS   256u
+#define ASTERISK  512u  /* is the path: OPTIONS for the server as a whole */
+#define TE        1024u /* may say one thing only */
+#define FORBIDDEN 2048u /* belongs to HTTP/1 */
+
+static unsigned flag_for_name(const uint8_t *name, size_t name_bytes)
+{
+#define ROW(name_, part_)                                                 \
+    {                                                                     \
+        .name = (name_), .name_bytes = sizeof(name_) - 1, .flag = (part_) \
+    }
+    static const struct {
+        const char *name;
+        size_t name_bytes;
+        unsigned flag;
+    } rows[] = {
+        ROW(":method", METHOD),
+        ROW(":scheme", SCHEME),
+        ROW(":path", PATH),
+        ROW(":authority", AUTHORITY),
+        ROW("host", HOST),
+        ROW("content-length", LENGTH),
+        ROW("te", TE),
+        ROW("connection", FORBIDDEN),
+        ROW("keep-alive", FORBIDDEN),
+        ROW("proxy-connection", FORBIDDEN),
+        ROW("transfer-encoding", FORBIDDEN),
+        ROW("upgrade", FORBIDDEN),
+    };
+#undef ROW
+
+    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+        if (rows[i].name_bytes == name_bytes && memcmp(rows[i].name, name, name_bytes) == 0) {
+            return rows[i].flag;
+        }
+    }
+    return 0;
+}
+
+static bool is_text(const uint8_t *value, size_t value_bytes, const char *text)
+{
+    return value_bytes == strlen(text) && memcmp(value, text, value_bytes) == 0;
+}
+
+/* At most 18 digits, which any length has that could be meant. */
+static bool read_length(struct h2_header_check *check, const uint8_t *value, size_t value_bytes)
+{
+    uint64_t length_bytes = 0;
+
+    for (size_t i = 0; i < value_bytes; i++) {
+        if (value[i] < '0' || value[i] > '9') {
+            return false;
+        }
+        length_bytes = 10 * length_bytes + (uint64_t)(value[i] - '0');
+    }
+    check->length_bytes = length_bytes;
+    check->has_length = value_bytes > 0 && value_bytes <= 18;
+    return check->has_length;
+}
+
+static bool read_value(struct h2_header_check *check, unsigned flag, const uint8_t *value, size_t value_bytes)
+{
+    switch (flag) {
+    case METHOD:
+        check->flags |= is_text(value, value_bytes, "CONNECT") ? CONNECT : 0;
+        check->flags |= is_text(value, value_bytes, "OPTIONS") ? OPTIONS : 0;
+        return nghttp2_check_method(value, value_bytes) != 0;
+    case PATH:
+        check->flags |= is_text(value, value_bytes, "*") ? ASTERISK : 0;
+        return value_bytes > 0 && nghttp2_check_path(value, value_bytes) != 0 &&
+               (value[0] == '/' || (check->flags & ASTERISK) != 0);
+    case LENGTH:
+        return read_length(check, value, value_bytes);
+    case TE:
+        return value_bytes == 8 && strncasecmp((const char *)value, "trailers", 8) == 0;
+    case FORBIDDEN:
+        return false;
+    default:
+        return nghttp2_check_header_value(value, value_bytes) != 0;
+    }
+}
+
+static bool may_add(const struct h2_header_check *check, unsigned flag, bool is_pseudo)
+{
+    return (flag & ONCE & check->flags) == 0 &&
+           (!is_pseudo || (flag != 0 && (check->flags & REGULAR) == 0));
+}
+
+void h2_header_check_add(struct h2_header_check *check, const uint8_t *name, size_t name_bytes, const uint8_t *value,
+              size_t value_bytes)
+{
+    const unsigned flag = flag_for_name(name, name_bytes);
+    const bool is_pseudo = name_bytes > 0 && name[0] == ':';
+
+    if (nghttp2_check_header_name(name, name_bytes) == 0 || !may_add(check, flag, is_pseudo) ||
+        !read_value(check, flag, value, value_bytes)) {
+        check->is_malformed = true;
+    }
+    check->flags |= flag | (is_pseudo ? 0 : REGULAR);
+}
+
+bool h2_header_check_finish(struct h2_header_check *check)
+{
+    const unsigned flags = check->flags;
+
+    check->flags |= REGULAR;
+    if (check->is_malformed) {
+        return false;
+    }
+    if ((flags & CONNECT) != 0) {
+        return (flags & (AUTHORITY | SCHEME | PATH)) == AUTHORITY;
+    }
+    return (flags & METHOD) != 0 && (flags & SCHEME) != 0 && (flags & PATH) != 0 &&
+           (flags & (AUTHORITY | HOST)) != 0 && (flags & (ASTERISK | OPTIONS)) != ASTERISK;
+}

@@ -1,0 +1,116 @@
+/*
+ * stride: see stride.h.
+ */
+#include "common/kv/incremental_scan.h"
+
+#include <string.h>
+
+#include "common/err.h"
+
+static bool budget_exhausted(const struct ms_incremental_scan *scan)
+{
+    return scan->cost_bytes >= scan->allowed_bytes;
+}
+
+/* The newest is cheaper to find than one that is named. */
+static uint64_t revision_for(const struct ms_incremental_scan *scan, uint64_t wanted)
+{
+    return wanted != 0 || scan->revision == scan->meta.revision ? wanted : scan->revision;
+}
+
+static int scan_meta(void *ctx, struct ms_store_meta *out)
+{
+    const struct ms_incremental_scan *scan = ctx;
+
+    *out = scan->meta;
+    out->revision = scan->revision;
+    return MS_OK;
+}
+
+static int scan_get(void *ctx, const uint8_t *key, size_t key_bytes, uint64_t revision,
+                      struct ms_kv *out)
+{
+    struct ms_incremental_scan *scan = ctx;
+    int rc;
+
+    if (budget_exhausted(scan)) {
+        return MS_EAGAIN;
+    }
+    rc = scan->inner.get(scan->inner.ctx, key, key_bytes, revision_for(scan, revision), out);
+    scan->cost_bytes += MS_KEY_COST_BYTES + (rc == MS_OK ? out->value_bytes : 0);
+    return rc;
+}
+
+struct walk_state {
+    struct ms_incremental_scan *scan;
+    ms_kv_visit *visit;
+    void *ctx;
+};
+
+static bool on_key(void *ctx, const struct ms_kv *kv)
+{
+    const struct walk_state *walk_state = ctx;
+    struct ms_incremental_scan *scan = walk_state->scan;
+
+    scan->cost_bytes += MS_KEY_COST_BYTES + kv->key_bytes + kv->value_bytes;
+    if (kv->mod_revision != 0 && !walk_state->visit(walk_state->ctx, kv)) {
+        return false;
+    }
+    if (budget_exhausted(scan)) {
+        memcpy(scan->last, kv->key, kv->key_bytes);
+        scan->last_bytes = kv->key_bytes;
+        return false;
+    }
+    return true;
+}
+
+static int scan_walk(void *ctx, const struct ms_scan *range, ms_kv_visit *visit, void *visit_ctx)
+{
+    struct ms_incremental_scan *scan = ctx;
+    struct walk_state walk_state = {.scan = scan, .visit = visit, .ctx = visit_ctx};
+    struct ms_scan rest = *range;
+    int rc;
+
+    if (budget_exhausted(scan)) {
+        return MS_EAGAIN;
+    }
+    rest.revision = revision_for(scan, range->revision);
+    rest.include_deleted = true;
+    if (scan->last_bytes > 0) {
+        rest.from = scan->last;
+        rest.from_bytes = scan->last_bytes;
+        rest.after = true;
+    }
+    scan->last_bytes = 0;
+    scan->cost_bytes += MS_KEY_COST_BYTES;
+    rc = scan->inner.walk(scan->inner.ctx, &rest, on_key, &walk_state);
+    return rc == MS_OK && scan->last_bytes > 0 ? MS_EAGAIN : rc;
+}
+
+void ms_incremental_scan_init(struct ms_incremental_scan *scan)
+{
+    scan->revision = 0;
+    scan->last_bytes = 0;
+}
+
+int ms_incremental_scan_begin(struct ms_incremental_scan *scan, const struct ms_kv_reader *inner, size_t allowed_bytes,
+                    struct ms_kv_reader *out)
+{
+    int rc = inner->meta(inner->ctx, &scan->meta);
+
+    scan->inner = *inner;
+    scan->allowed_bytes = allowed_bytes;
+    scan->cost_bytes = 0;
+    if (rc != MS_OK) {
+        return rc;
+    }
+    if (scan->revision == 0) {
+        scan->revision = scan->meta.revision;
+    } else if (scan->revision < scan->meta.compact_revision ||
+               scan->revision > scan->meta.revision) {
+        return MS_ECOMPACTED;
+    }
+    *out = (struct ms_kv_reader){
+        .meta = scan_meta, .get = scan_get, .walk = scan_walk, .ctx = scan};
+    return MS_OK;
+}

@@ -1,0 +1,102 @@
+/*
+ * long_reads: see long_reads.h.
+ */
+#include "common/kv/read_scheduler.h"
+
+#define STEP_BYTES ((size_t)512 << 10)
+
+/* A try is in vain for a long one. In a crowd of those, less is spent on finding that out. */
+#define TRY_BYTES       ((size_t)128 << 10)
+#define BUSY_TRY_BYTES ((size_t)8 << 10)
+#define BUSY_QUEUE_LENGTH     16
+
+/* While all but the oldest hold so much together, they wait. */
+#define HELD_BYTES_MAX ((size_t)64 << 20)
+
+int ms_read_scheduler_try(const struct ms_read_scheduler *scheduler, const struct ms_kv_reader *reader,
+                      const struct ms_op *op, struct ms_result_writer *writer,
+                      enum ms_result_code *code, size_t *cost_bytes)
+{
+    const size_t allowed_bytes = scheduler->count < BUSY_QUEUE_LENGTH ? TRY_BYTES : BUSY_TRY_BYTES;
+    struct ms_incremental_scan scan;
+    struct ms_kv_reader step_reader;
+    int rc;
+
+    writer->used = 0;
+    writer->limit = MS_READ_BODY_MAX;
+    ms_incremental_scan_init(&scan);
+    rc = ms_incremental_scan_begin(&scan, reader, allowed_bytes, &step_reader);
+    if (rc == MS_OK) {
+        rc = ms_op_read(&step_reader, op, writer, code);
+    }
+    *cost_bytes += scan.cost_bytes;
+    return rc == MS_EAGAIN && scheduler->count >= MS_LONG_READS_MAX ? MS_EBUSY : rc;
+}
+
+static void restart_read(struct ms_long_read *read, const struct ms_op *op)
+{
+    read->result.used = 0;
+    ms_op_reader_init(&read->op_reader, op, &read->result);
+    ms_incremental_scan_init(&read->scan);
+}
+
+void ms_read_scheduler_add(struct ms_read_scheduler *scheduler, struct ms_long_read *read,
+                       const struct ms_op *op)
+{
+    if (scheduler->count++ == 0) {
+        ms_queue_init(&scheduler->by_age);
+        ms_queue_init(&scheduler->round_robin);
+    }
+    *read = (struct ms_long_read){.result.limit = MS_READ_BODY_MAX};
+    restart_read(read, op);
+    ms_queue_append(&scheduler->by_age, &read->age_node);
+    ms_queue_append(&scheduler->round_robin, &read->round_robin_node);
+}
+
+void ms_read_scheduler_remove(struct ms_read_scheduler *scheduler, struct ms_long_read *read)
+{
+    ms_queue_remove(&read->age_node);
+    ms_queue_remove(&read->round_robin_node);
+    scheduler->count--;
+    scheduler->held_bytes -= read->held_bytes;
+    ms_op_reader_fini(&read->op_reader);
+    ms_result_writer_fini(&read->result);
+}
+
+struct ms_long_read *ms_read_scheduler_next(struct ms_read_scheduler *scheduler)
+{
+    struct ms_long_read *oldest;
+    struct ms_queue_node *node;
+
+    if (scheduler->count == 0) {
+        return NULL;
+    }
+    oldest = MS_QUEUE_OWNER(ms_queue_first(&scheduler->by_age), struct ms_long_read, age_node);
+    scheduler->is_for_oldest = !scheduler->is_for_oldest;
+    if (scheduler->is_for_oldest || scheduler->held_bytes - oldest->held_bytes >= HELD_BYTES_MAX) {
+        return oldest;
+    }
+    node = ms_queue_first(&scheduler->round_robin);
+    ms_queue_remove(node);
+    ms_queue_append(&scheduler->round_robin, node);
+    return MS_QUEUE_OWNER(node, struct ms_long_read, round_robin_node);
+}
+
+int ms_read_scheduler_step(struct ms_read_scheduler *scheduler, struct ms_long_read *read,
+                       const struct ms_kv_reader *reader)
+{
+    struct ms_kv_reader step_reader;
+    int rc = ms_incremental_scan_begin(&read->scan, reader, STEP_BYTES, &step_reader);
+
+    if (rc == MS_OK) {
+        rc = ms_op_reader_run(&read->op_reader, &step_reader, &read->code);
+    } else if (rc == MS_ECOMPACTED) {
+        ms_op_reader_fini(&read->op_reader);
+        restart_read(read, read->op_reader.op);
+        rc = MS_EAGAIN;
+    }
+    scheduler->held_bytes -= read->held_bytes;
+    read->held_bytes = read->result.capacity + ms_range_reader_bytes(read->op_reader.range);
+    scheduler->held_bytes += read->held_bytes;
+    return rc;
+}

@@ -1,0 +1,63 @@
+/*
+ * member_note: requests and answers about the membership, as notes between nodes.
+ *
+ *   MEMBER_REQUEST                              MEMBER_ANSWER
+ *   offset size (little-endian)                 offset size (little-endian)
+ *        0    1  format, MEMBER_NOTE_FORMAT          0    1  format, MEMBER_NOTE_FORMAT
+ *        1    1  enum ms_member_operation            1    1  enum ms_member_code
+ *        2    2  length of the URL                   2    2  length of the text
+ *        4    4  attempt                             4    4  attempt
+ *        8    8  origin of the request               8    8  origin of the request
+ *       16    8  number within its origin           16    8  number within its origin
+ *       24    8  term of the leader that is asked   24    8  index: OK once this is applied
+ *       32    8  member                             32    .  text, printable ASCII
+ *       40    .  peer URL, printable ASCII
+ */
+#ifndef METASTORE_RAFTD_MEMBER_REQUEST_CODEC_H
+#define METASTORE_RAFTD_MEMBER_REQUEST_CODEC_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/ipc/member_request.h"
+#include "common/ipc/status_page.h"
+#include "common/types.h"
+#include "raftd/conf/member_context.h"
+#include "raftd/peer/peers.h"
+
+#define MEMBER_CODEC_FORMAT    1
+#define MEMBER_CODEC_BYTES_MAX (40 + MS_PEER_URL_BYTES - 1)
+_Static_assert(MEMBER_CODEC_BYTES_MAX <= PEERS_CONTROL_BYTES_MAX, "a request fits into a note");
+_Static_assert(32 + MS_MEMBER_TEXT_BYTES - 1 <= MEMBER_CODEC_BYTES_MAX, "so does an answer");
+
+/* What a request wants to be true of a member, or of the leader. */
+struct member_goal {
+    enum ms_member_operation operation;
+    node_id id;
+    char peer_url[MS_PEER_URL_BYTES]; /* "" where none is needed */
+};
+
+struct member_peer_request {
+    struct member_request_id id;
+    uint32_t attempt; /* the asker's; an answer counts only for the last one */
+    raft_term term;
+    struct member_goal goal;
+};
+
+struct member_peer_response {
+    struct member_request_id id;
+    uint32_t attempt;
+    enum ms_member_code code;
+    raft_index index;
+    char text[MS_MEMBER_TEXT_BYTES];
+};
+
+/* Write to dst (MEMBER_NOTE_BYTES_MAX long). Return the length. */
+size_t member_codec_encode_request(const struct member_peer_request *request, uint8_t *dst);
+size_t member_codec_encode_response(const struct member_peer_response *response, uint8_t *dst);
+
+/* MS_EPROTO: malformed, an unknown number, or bytes left over. */
+int member_codec_decode_request(const uint8_t *data, size_t len_bytes, struct member_peer_request *out);
+int member_codec_decode_response(const uint8_t *data, size_t len_bytes, struct member_peer_response *out);
+
+#endif

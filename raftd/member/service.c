@@ -1,0 +1,521 @@
+/*
+ * member_asker: see service.h.
+ */
+#include "raftd/member/service.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "raftd/conf/membership.h"
+#include "raftd/member/leader.h"
+#include "raftd/member/request_codec.h"
+#include "raftd/member/rules.h"
+
+/*
+ * Pauses: before a request is made again that was refused for a reason that may pass, and between
+ * two looks at the registered members.
+ */
+#define PAUSES_PER_TIMEOUT 10u
+
+/*
+ * A request of this node. asked_term != 0: the leader asked of that term may have proposed it, and
+ * what became of that is not known yet. done_index != 0: it is in effect once that is applied.
+ */
+struct request {
+    bool used;
+    struct member_requester requester;
+    uint64_t number; /* the asker's own */
+    struct member_request_id id;
+    struct member_goal goal;
+    struct ms_instant deadline;
+    uint32_t attempt;
+    node_id sent_to;
+    raft_term sent_term;
+    struct ms_instant sent_at;
+    raft_index done_index;
+    struct ms_instant retry_at;
+    enum ms_member_code code; /* of the last refusal that may pass */
+    char text[MS_MEMBER_TEXT_BYTES];
+};
+
+struct member_service {
+    struct member_service_options options;
+    uint64_t supervisor_seq; /* numbers of the supervisor's requests */
+    size_t count;
+    struct request requests[MEMBER_SERVICE_REQUESTS_MAX];
+    struct member_leader leader;
+    raft_index applied;
+    raft_term applied_term;
+    raft_index changed; /* index of the last change of the membership */
+    bool leaderless;
+    struct ms_instant leaderless_since;
+    struct ms_instant register_at;
+};
+
+/* ---- creation ---- */
+
+int member_service_create(const struct member_service_options *options, struct member_service **out)
+{
+    struct member_service *service = calloc(1, sizeof(*service));
+
+    if (service == NULL) {
+        return MS_ENOMEM;
+    }
+    service->options = *options;
+    member_leader_init(&service->leader, &service->options);
+    *out = service;
+    return MS_OK;
+}
+
+void member_service_destroy(struct member_service *service)
+{
+    free(service);
+}
+
+static uint64_t pause_ms(const struct member_service *service)
+{
+    uint64_t ms = service->options.election_timeout_ms / PAUSES_PER_TIMEOUT;
+
+    return ms > 0 ? ms : 1;
+}
+
+/* The core's status, as of the last look. */
+static const struct raft_basic_status *basic_of(const struct member_service *service)
+{
+    return &service->leader.status.basic;
+}
+
+static bool same_id(const struct member_request_id *a, const struct member_request_id *b)
+{
+    return a->client_id == b->client_id && a->seq == b->seq;
+}
+
+static struct request *find_request(struct member_service *service,
+                                    const struct member_request_id *id)
+{
+    for (size_t i = 0; i < MEMBER_SERVICE_REQUESTS_MAX; i++) {
+        if (service->requests[i].used && same_id(&service->requests[i].id, id)) {
+            return &service->requests[i];
+        }
+    }
+    return NULL;
+}
+
+/* ---- answers to requests made at this node ---- */
+
+static void send_response(struct member_service *service, const struct member_requester *requester, uint64_t number,
+                enum ms_member_code code, const char *text)
+{
+    const struct ms_member_response response = {.request = number, .code = (uint32_t)code};
+
+    service->options.calls.respond(service->options.calls.ctx, requester, &response, text);
+}
+
+static void finish_request(struct member_service *service, struct request *request,
+                   enum ms_member_code code, const char *text)
+{
+    const struct request done = *request;
+    char copy[MS_MEMBER_TEXT_BYTES];
+
+    (void)snprintf(copy, sizeof(copy), "%s", text); /* it may lie in the request */
+    *request = (struct request){0};
+    service->count--;
+    send_response(service, &done.requester, done.number, code, copy);
+}
+
+/* It was refused for now. */
+static void postpone(struct member_service *service, struct request *request,
+                     enum ms_member_code code, const char *text, struct ms_instant now)
+{
+    request->sent_term = 0;
+    request->retry_at = ms_clock_add_ms(now, pause_ms(service));
+    request->code = code;
+    (void)snprintf(request->text, sizeof(request->text), "%s", text);
+}
+
+/* What the asked leader, this node or another one, says to the last attempt. */
+static void handle_outcome(struct member_service *service, struct request *request,
+                         const struct member_outcome *outcome, struct ms_instant now)
+{
+    if (outcome->code == MS_MEMBER_BUSY || outcome->code == MS_MEMBER_NO_LEADER) {
+        postpone(service, request, outcome->code, outcome->text, now);
+    } else if (outcome->code != MS_MEMBER_OK) {
+        finish_request(service, request, outcome->code, outcome->text);
+    } else if (outcome->index != 0) {
+        if (outcome->index <= service->applied) {
+            finish_request(service, request, MS_MEMBER_OK, "");
+        } else {
+            request->done_index = outcome->index;
+        }
+    }
+}
+
+/* ---- the leader's part ---- */
+
+static void send_peer_response(struct member_service *service, node_id to,
+                       const struct member_request_id *id, uint32_t attempt,
+                       const struct member_outcome *outcome)
+{
+    struct member_peer_response peer_response = {
+        .id = *id, .attempt = attempt, .code = outcome->code, .index = outcome->index};
+    uint8_t bytes[MEMBER_CODEC_BYTES_MAX];
+
+    (void)snprintf(peer_response.text, sizeof(peer_response.text), "%s", outcome->text);
+    /* If it gets lost, the request is repeated. */
+    (void)service->options.calls.send_control(service->options.calls.ctx, to, PEERS_CONTROL_MEMBER_RESPONSE,
+                                           bytes, member_codec_encode_response(&peer_response, bytes));
+}
+
+/* The leader that was to give the leadership away answers a transfer that failed. */
+static void check_transfer(struct member_service *service, struct ms_instant now)
+{
+    struct member_transfer transfer;
+    struct member_outcome outcome;
+    struct request *request;
+
+    if (!member_leader_transfer_failed(&service->leader, &transfer)) {
+        return;
+    }
+    member_outcome_set(&outcome, MS_MEMBER_NOT_READY,
+                       "member %" PRIu64 " did not take over within an election timeout",
+                       transfer.target);
+    if (transfer.requester != service->options.self) {
+        send_peer_response(service, transfer.requester, &transfer.id, transfer.attempt, &outcome);
+        return;
+    }
+    request = find_request(service, &transfer.id);
+    if (request != NULL) {
+        handle_outcome(service, request, &outcome, now);
+    }
+}
+
+/* ---- the asker's part ---- */
+
+void member_service_submit(struct member_service *service, const struct member_requester *requester,
+                        uint64_t client_id, const struct ms_member_request *request, const char *url,
+                        size_t url_bytes, struct ms_instant now)
+{
+    struct request pending = {
+        .used = true,
+        .requester = *requester,
+        .number = request->request,
+        .goal = {.operation = (enum ms_member_operation)request->operation, .id = request->id},
+        .deadline = {.ns = request->deadline_ns},
+        .retry_at = now,
+        .code = MS_MEMBER_NO_LEADER,
+        .text = "no leader is known"};
+    char text[MS_MEMBER_TEXT_BYTES];
+
+    if (url_bytes >= sizeof(pending.goal.peer_url) ||
+        !member_context_is_text((const uint8_t *)url, url_bytes, false)) {
+        send_response(service, requester, request->request, MS_MEMBER_INVALID,
+            "the peer URL is too long or has bytes that no URL has");
+        return;
+    }
+    memcpy(pending.goal.peer_url, url, url_bytes);
+    if (member_rules_check(&pending.goal, service->options.has_key, text) != MS_MEMBER_OK) {
+        send_response(service, requester, request->request, MS_MEMBER_INVALID, text);
+        return;
+    }
+    pending.id = (struct member_request_id){.client_id = client_id, .seq = request->request};
+    if (client_id == 0) {
+        pending.id.client_id = service->options.incarnation_id;
+        pending.id.seq = ++service->supervisor_seq;
+    }
+    if (find_request(service, &pending.id) != NULL) {
+        return; /* sent again on a new link; answered once it is known */
+    }
+    for (size_t i = 0; i < MEMBER_SERVICE_REQUESTS_MAX; i++) {
+        if (!service->requests[i].used) {
+            service->requests[i] = pending;
+            service->count++;
+            return;
+        }
+    }
+    send_response(service, requester, request->request, MS_MEMBER_BUSY,
+        "too many requests about the membership wait already");
+}
+
+static void send_to_leader(struct member_service *service, struct request *request,
+                       struct ms_instant now)
+{
+    const struct raft_basic_status *basic = basic_of(service);
+    struct member_peer_request peer_request;
+    uint8_t bytes[MEMBER_CODEC_BYTES_MAX];
+    char text[MS_MEMBER_TEXT_BYTES];
+    bool repeated = request->sent_term != 0;
+
+    request->attempt++;
+    request->sent_to = basic->lead;
+    request->sent_term = basic->term;
+    request->sent_at = now;
+    peer_request = (struct member_peer_request){
+        .id = request->id, .attempt = request->attempt, .term = basic->term, .goal = request->goal};
+    if (basic->lead == service->options.self) {
+        struct member_outcome outcome;
+
+        member_leader_decide(&service->leader, service->options.self, &peer_request, service->applied,
+                             &outcome);
+        handle_outcome(service, request, &outcome, now);
+        member_leader_refresh(&service->leader, now);
+        return;
+    }
+    if (service->options.calls.send_control(service->options.calls.ctx, basic->lead,
+                                         PEERS_CONTROL_MEMBER_REQUEST, bytes,
+                                         member_codec_encode_request(&peer_request, bytes)) != MS_OK &&
+        !repeated) {
+        (void)snprintf(text, sizeof(text), "the leader, member %" PRIu64 ", cannot be reached",
+                       basic->lead);
+        postpone(service, request, MS_MEMBER_NO_LEADER, text, now);
+    }
+}
+
+/* The term in which a transfer was asked for is over: has the right member taken over? */
+static void check_new_leader(struct member_service *service, struct request *request)
+{
+    const struct raft_basic_status *basic = basic_of(service);
+    char text[MS_MEMBER_TEXT_BYTES];
+
+    if (basic->lead == 0) {
+        return; /* not yet known */
+    }
+    if (basic->lead == request->goal.id ||
+        (request->goal.id == 0 && basic->lead != request->sent_to)) {
+        finish_request(service, request, MS_MEMBER_OK, "");
+        return;
+    }
+    (void)snprintf(text, sizeof(text), "member %" PRIu64 " leads now", basic->lead);
+    finish_request(service, request, MS_MEMBER_NOT_READY, text);
+}
+
+static void expire(struct member_service *service, struct request *request)
+{
+    if (request->sent_term != 0) {
+        finish_request(service, request, MS_MEMBER_UNKNOWN,
+               "the deadline passed: the change may or may not take effect");
+    } else {
+        finish_request(service, request, request->code, request->text);
+    }
+}
+
+/* What is due for one request. */
+static void advance(struct member_service *service, struct request *request, struct ms_instant now)
+{
+    const struct raft_basic_status *basic = basic_of(service);
+    uint64_t timeout_ms = service->options.election_timeout_ms;
+
+    if (request->deadline.ns <= now.ns) {
+        expire(service, request);
+        return;
+    }
+    if (request->done_index != 0) {
+        return;
+    }
+    if (request->sent_term != 0 && request->goal.operation == MS_MEMBER_TRANSFER &&
+        basic->term > request->sent_term) {
+        check_new_leader(service, request);
+        return;
+    }
+    if (request->sent_term != 0 && service->applied_term > request->sent_term) {
+        request->sent_term = 0; /* what that leader proposed and is not here is lost */
+        request->retry_at = now;
+    }
+    if (request->sent_term != 0) {
+        if (basic->lead == request->sent_to && basic->term == request->sent_term &&
+            ms_clock_elapsed_ms(request->sent_at, now) >= timeout_ms) {
+            send_to_leader(service, request, now); /* the note or its answer may be lost */
+        }
+        return;
+    }
+    if (basic->lead != 0) {
+        if (request->retry_at.ns <= now.ns) {
+            send_to_leader(service, request, now);
+        }
+    } else if (ms_clock_elapsed_ms(service->leaderless_since, now) >= timeout_ms) {
+        finish_request(service, request, MS_MEMBER_NO_LEADER, "the cluster has no leader");
+    }
+}
+
+void member_service_run(struct member_service *service, struct ms_instant now)
+{
+    bool register_now = service->register_at.ns <= now.ns;
+
+    if (service->count == 0 && !service->leader.transfer.in_progress && !register_now) {
+        return;
+    }
+    member_leader_refresh(&service->leader, now);
+    if (basic_of(service)->lead != 0) {
+        service->leaderless = false;
+    } else if (!service->leaderless) {
+        service->leaderless = true;
+        service->leaderless_since = now;
+    }
+    check_transfer(service, now);
+    for (size_t i = 0; i < MEMBER_SERVICE_REQUESTS_MAX; i++) {
+        if (service->requests[i].used) {
+            advance(service, &service->requests[i], now);
+        }
+    }
+    if (register_now) {
+        service->register_at = ms_clock_add_ms(now, pause_ms(service));
+        member_leader_register(&service->leader);
+    }
+}
+
+/* ---- notes ---- */
+
+int member_service_handle_control(struct member_service *service, node_id from, enum peers_control kind,
+                        const uint8_t *data, size_t len_bytes, struct ms_instant now)
+{
+    struct member_peer_request peer_request;
+    struct member_peer_response peer_response;
+    struct member_outcome outcome;
+    struct request *request;
+    int rc;
+
+    if (kind == PEERS_CONTROL_MEMBER_REQUEST) {
+        rc = member_codec_decode_request(data, len_bytes, &peer_request);
+        if (rc != MS_OK) {
+            return rc;
+        }
+        member_leader_refresh(&service->leader, now);
+        member_leader_decide(&service->leader, from, &peer_request, service->applied, &outcome);
+        if (outcome.code != MS_MEMBER_OK || outcome.index != 0) {
+            send_peer_response(service, from, &peer_request.id, peer_request.attempt, &outcome);
+        }
+        return MS_OK;
+    }
+    rc = member_codec_decode_response(data, len_bytes, &peer_response);
+    if (rc != MS_OK) {
+        return rc;
+    }
+    request = find_request(service, &peer_response.id);
+    if (request == NULL || request->sent_to != from || request->attempt != peer_response.attempt ||
+        request->sent_term == 0 || request->done_index != 0) {
+        return MS_OK; /* settled, or said of an earlier attempt */
+    }
+    outcome.code = peer_response.code;
+    outcome.index = peer_response.index;
+    memcpy(outcome.text, peer_response.text, sizeof(outcome.text));
+    handle_outcome(service, request, &outcome, now);
+    return MS_OK;
+}
+
+/* ---- what is applied ---- */
+
+void member_service_changed(struct member_service *service, raft_index index,
+                            const struct member_context *context, const char *reject_reason)
+{
+    struct request *request;
+
+    service->register_at = (struct ms_instant){0};
+    service->changed = index;
+    if (context->request.client_id == 0) {
+        return;
+    }
+    member_leader_changed(&service->leader, &context->request, index, reject_reason == NULL);
+    request = find_request(service, &context->request);
+    if (request == NULL) {
+        return;
+    }
+    if (reject_reason != NULL) {
+        finish_request(service, request, MS_MEMBER_CONFLICT, reject_reason);
+    } else {
+        request->done_index = index;
+    }
+}
+
+void member_service_applied(struct member_service *service, raft_index index, raft_term term)
+{
+    /* The core takes the next change now, and a data dir is unprotected until it is registered. */
+    if (term != service->applied_term || service->applied < service->changed) {
+        service->register_at = (struct ms_instant){0};
+    }
+    service->applied = index;
+    service->applied_term = term;
+    for (size_t i = 0; service->count > 0 && i < MEMBER_SERVICE_REQUESTS_MAX; i++) {
+        struct request *request = &service->requests[i];
+
+        if (request->used && request->done_index != 0 && request->done_index <= index) {
+            finish_request(service, request, MS_MEMBER_OK, "");
+        }
+    }
+}
+
+/* Whether the membership is as the request wants it. */
+static bool is_fulfilled(const struct ms_conf_state *conf, const struct member_goal *goal)
+{
+    const struct ms_conf_member *member = membership_find(conf, goal->id);
+    bool voter;
+    bool url;
+
+    if (goal->operation == MS_MEMBER_REMOVE) {
+        return member == NULL;
+    }
+    voter = member != NULL && (member->flags & MS_CONF_VOTER) != 0;
+    url = member != NULL && strcmp(member->peer_url, goal->peer_url) == 0;
+    switch (goal->operation) {
+    case MS_MEMBER_ADD_VOTER:
+        return (voter || (member != NULL && (member->flags & MS_CONF_AUTO_PROMOTE) != 0)) && url;
+    case MS_MEMBER_ADD_LEARNER:
+    case MS_MEMBER_UPDATE_URL:
+        return url;
+    case MS_MEMBER_PROMOTE:
+        return voter;
+    case MS_MEMBER_REMOVE:
+    case MS_MEMBER_TRANSFER:
+        break;
+    }
+    return false;
+}
+
+void member_service_restored(struct member_service *service, raft_index index, raft_term term)
+{
+    const struct member_service_callbacks *calls = &service->options.calls;
+    const struct ms_conf_state *conf = calls->membership(calls->ctx);
+
+    service->register_at = (struct ms_instant){0};
+    for (size_t i = 0; i < MEMBER_SERVICE_REQUESTS_MAX; i++) {
+        struct request *request = &service->requests[i];
+
+        if (!request->used || request->sent_term == 0 || request->done_index != 0 ||
+            request->goal.operation == MS_MEMBER_TRANSFER) {
+            continue;
+        }
+        if (is_fulfilled(conf, &request->goal)) {
+            request->done_index = index;
+        } else {
+            finish_request(service, request, MS_MEMBER_UNKNOWN,
+                   "this node lagged behind: look at the membership");
+        }
+    }
+    member_service_applied(service, index, term);
+}
+
+void member_service_removed(struct member_service *service)
+{
+    for (size_t i = 0; i < MEMBER_SERVICE_REQUESTS_MAX; i++) {
+        struct request *request = &service->requests[i];
+
+        if (!request->used) {
+            continue;
+        }
+        if (request->goal.operation == MS_MEMBER_REMOVE &&
+            request->goal.id == service->options.self) {
+            finish_request(service, request, MS_MEMBER_OK, "");
+        } else {
+            finish_request(service, request,
+                   request->sent_term != 0 ? MS_MEMBER_UNKNOWN : MS_MEMBER_NO_LEADER,
+                   "this node was removed from the cluster");
+        }
+    }
+}
+
+bool member_service_is_idle(const struct member_service *service)
+{
+    return service->count == 0;
+}

@@ -1,0 +1,150 @@
+/*
+ * commit_notes: see commit_notes.h.
+ */
+#include "raftd/peer/commit_coalescer.h"
+
+#include <string.h>
+
+void commit_coalescer_init(struct commit_coalescer *coalescer, const struct raft_alloc *alloc,
+                       uint64_t delay_ms)
+{
+    memset(coalescer, 0, sizeof(*coalescer));
+    coalescer->alloc = alloc;
+    coalescer->delay_ms = delay_ms;
+}
+
+void commit_coalescer_fini(struct commit_coalescer *coalescer)
+{
+    for (size_t i = 0; i < coalescer->used; i++) {
+        raft_message_release(coalescer->alloc, &coalescer->slots[i].message);
+    }
+    coalescer->held = 0;
+}
+
+static bool is_held(const struct commit_slot *slot)
+{
+    return slot->message.to != RAFT_NONE;
+}
+
+/* The peer's slot; with make, a free one becomes it. NULL: there is none. */
+static struct commit_slot *find(struct commit_coalescer *coalescer, node_id peer, bool create)
+{
+    struct commit_slot *unused = NULL;
+
+    for (size_t i = 0; i < coalescer->used; i++) {
+        struct commit_slot *slot = &coalescer->slots[i];
+
+        if (slot->peer == peer) {
+            return slot;
+        }
+        if (unused == NULL && !is_held(slot) && slot->urgent_index == 0) {
+            unused = slot;
+        }
+    }
+    if (!create) {
+        return NULL;
+    }
+    if (unused == NULL && coalescer->used < MS_STATUS_MEMBERS_MAX) {
+        unused = &coalescer->slots[coalescer->used++];
+    }
+    if (unused != NULL) {
+        unused->peer = peer;
+    }
+    return unused;
+}
+
+void commit_coalescer_expedite(struct commit_coalescer *coalescer, node_id peer, raft_index index)
+{
+    struct commit_slot *slot = coalescer->delay_ms > 0 ? find(coalescer, peer, true) : NULL;
+
+    if (slot != NULL && index > slot->urgent_index) {
+        slot->urgent_index = index;
+    }
+}
+
+/* MsgApp without entries. One that asks where the logs agree (5.3) looks the same, and may wait. */
+static bool is_commit_update(const struct raft_message *message)
+{
+    return message->type == RAFT_MSG_APP && message->entries.count == 0;
+}
+
+/* Whether the receiver of the message learns all that the note says. */
+static bool supersedes(const struct raft_message *message, const struct raft_message *update)
+{
+    return message->term == update->term && message->commit >= update->commit &&
+           (message->type == RAFT_MSG_HEARTBEAT ||
+            (message->type == RAFT_MSG_APP && message->index >= update->index));
+}
+
+static void take(struct commit_coalescer *coalescer, struct commit_slot *slot, struct raft_message *out)
+{
+    raft_message_take(out, &slot->message);
+    coalescer->held--;
+}
+
+bool commit_coalescer_hold(struct commit_coalescer *coalescer, struct raft_message *message,
+                       struct ms_instant now, struct raft_message *before)
+{
+    const bool carries_commit = message->type == RAFT_MSG_APP || message->type == RAFT_MSG_HEARTBEAT;
+    struct commit_slot *slot;
+
+    memset(before, 0, sizeof(*before));
+    if (coalescer->delay_ms == 0) {
+        return false;
+    }
+    slot = find(coalescer, message->to, is_commit_update(message));
+    if (slot == NULL) {
+        return false;
+    }
+    if (is_held(slot) && supersedes(message, &slot->message)) {
+        raft_message_release(coalescer->alloc, &slot->message);
+        coalescer->held--;
+        if (is_commit_update(message) && slot->urgent_index == 0) {
+            /* The older one's patience counts. */
+            raft_message_take(&slot->message, message);
+            coalescer->held++;
+            return true;
+        }
+    } else if (is_held(slot)) {
+        take(coalescer, slot, before);
+    } else if (is_commit_update(message) && slot->urgent_index == 0) {
+        raft_message_take(&slot->message, message);
+        slot->due = ms_clock_add_ms(now, coalescer->delay_ms);
+        coalescer->held++;
+        return true;
+    }
+    if (carries_commit && message->commit >= slot->urgent_index) {
+        slot->urgent_index = 0;
+    }
+    return false;
+}
+
+bool commit_coalescer_next(struct commit_coalescer *coalescer, struct ms_instant now, bool all,
+                       struct raft_message *out)
+{
+    for (size_t i = 0; i < coalescer->used && coalescer->held > 0; i++) {
+        struct commit_slot *slot = &coalescer->slots[i];
+
+        if (is_held(slot) && (all || slot->due.ns <= now.ns)) {
+            take(coalescer, slot, out);
+            return true;
+        }
+    }
+    return false;
+}
+
+int commit_coalescer_wait_ms(const struct commit_coalescer *coalescer, struct ms_instant now)
+{
+    int wait_ms = -1;
+
+    for (size_t i = 0; i < coalescer->used && coalescer->held > 0; i++) {
+        const struct commit_slot *slot = &coalescer->slots[i];
+
+        if (is_held(slot)) {
+            int left_ms = slot->due.ns <= now.ns ? 0 : (int)((slot->due.ns - now.ns) / 1000000) + 1;
+
+            wait_ms = wait_ms < 0 || left_ms < wait_ms ? left_ms : wait_ms;
+        }
+    }
+    return wait_ms;
+}

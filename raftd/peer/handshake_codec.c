@@ -1,0 +1,202 @@
+/*
+ * peer_handshake: see handshake.h.
+ */
+#include "raftd/peer/handshake_codec.h"
+
+#include <assert.h>
+#include <string.h>
+
+#include "common/le.h"
+#include "raftd/core/raft.h"
+
+enum preamble_offset {
+    OFFSET_MAGIC = 0,
+    OFFSET_VERSION = 4,
+    OFFSET_PREAMBLE_FLAGS = 6,
+    OFFSET_PUBLIC_KEY = 8,
+};
+
+enum hello_offset {
+    OFFSET_CHANNEL = 0,
+    OFFSET_HELLO_FLAGS = 1,
+    OFFSET_ZERO = 2,
+    OFFSET_CLUSTER_ID = 8,
+    OFFSET_FROM = 16,
+    OFFSET_TO = 24,
+    OFFSET_DATA_ID = 32,
+    OFFSET_CONF_INDEX = 40,
+    OFFSET_RUN_ID = 48,
+};
+
+enum result_offset {
+    OFFSET_REASON = 0,
+    OFFSET_TEXT = 4,
+};
+
+#define FLAG_ENCRYPTED   1u
+#define FLAG_BOOTSTRAPPING 1u
+
+_Static_assert(crypto_scalarmult_BYTES == PEER_HANDSHAKE_PREAMBLE_BYTES - 8u, "public key");
+_Static_assert(MS_CLUSTER_KEY_BYTES >= crypto_generichash_KEYBYTES_MIN &&
+                   MS_CLUSTER_KEY_BYTES <= crypto_generichash_KEYBYTES_MAX,
+               "the cluster key is a key of the hash");
+
+void peer_handshake_codec_make_preamble(bool encrypted, struct peer_preamble *out)
+{
+    *out = (struct peer_preamble){0};
+    memcpy(out->bytes + OFFSET_MAGIC, PEER_HANDSHAKE_MAGIC, 4);
+    ms_le_put_u16(out->bytes + OFFSET_VERSION, PEER_HANDSHAKE_VERSION);
+    if (encrypted) {
+        ms_le_put_u16(out->bytes + OFFSET_PREAMBLE_FLAGS, FLAG_ENCRYPTED);
+        randombytes_buf(out->secret, sizeof(out->secret));
+        /* Fails for no secret. */
+        (void)crypto_scalarmult_base(out->bytes + OFFSET_PUBLIC_KEY, out->secret);
+    }
+}
+
+int peer_handshake_codec_check_preamble(const uint8_t *preamble, bool encrypted)
+{
+    uint16_t flags = ms_le_get_u16(preamble + OFFSET_PREAMBLE_FLAGS);
+
+    if (memcmp(preamble + OFFSET_MAGIC, PEER_HANDSHAKE_MAGIC, 4) != 0) {
+        return MS_EPROTO;
+    }
+    /* What follows may mean something else in another version. */
+    if (ms_le_get_u16(preamble + OFFSET_VERSION) != PEER_HANDSHAKE_VERSION) {
+        return MS_EUNAVAILABLE;
+    }
+    if ((flags & ~FLAG_ENCRYPTED) != 0) {
+        return MS_EPROTO;
+    }
+    return ((flags & FLAG_ENCRYPTED) != 0) == encrypted ? MS_OK : MS_EPERM;
+}
+
+int peer_handshake_codec_derive_keys(const uint8_t cluster_key[MS_CLUSTER_KEY_BYTES], struct peer_preamble *mine,
+                        const uint8_t *theirs, bool dialed, struct peer_encryption_keys *out)
+{
+    static const uint8_t purpose[] = "metastore peers: two keys of one connection";
+    const uint8_t *dialing = dialed ? mine->bytes : theirs;
+    const uint8_t *accepting = dialed ? theirs : mine->bytes;
+    uint8_t shared[crypto_scalarmult_BYTES];
+    uint8_t keys[2 * PEER_ENCRYPTION_KEY_BYTES]; /* first of what the dialling side sends */
+    crypto_generichash_state hash;
+    int rc = MS_OK;
+
+    if (crypto_scalarmult(shared, mine->secret, theirs + OFFSET_PUBLIC_KEY) != 0) {
+        rc = MS_EPROTO;
+        goto out;
+    }
+    /* These fail only for lengths out of range, which are constants here. */
+    (void)crypto_generichash_init(&hash, cluster_key, MS_CLUSTER_KEY_BYTES, sizeof(keys));
+    (void)crypto_generichash_update(&hash, purpose, sizeof(purpose));
+    (void)crypto_generichash_update(&hash, dialing, PEER_HANDSHAKE_PREAMBLE_BYTES);
+    (void)crypto_generichash_update(&hash, accepting, PEER_HANDSHAKE_PREAMBLE_BYTES);
+    (void)crypto_generichash_update(&hash, shared, sizeof(shared));
+    (void)crypto_generichash_final(&hash, keys, sizeof(keys));
+    memcpy(out->tx, dialed ? keys : keys + PEER_ENCRYPTION_KEY_BYTES, PEER_ENCRYPTION_KEY_BYTES);
+    memcpy(out->rx, dialed ? keys + PEER_ENCRYPTION_KEY_BYTES : keys, PEER_ENCRYPTION_KEY_BYTES);
+
+out:
+    sodium_memzero(mine->secret, sizeof(mine->secret));
+    sodium_memzero(shared, sizeof(shared));
+    sodium_memzero(keys, sizeof(keys));
+    sodium_memzero(&hash, sizeof(hash));
+    return rc;
+}
+
+/* ---- hello ---- */
+
+void peer_handshake_codec_put_hello(const struct peers_hello *hello, enum peer_channel channel,
+                              uint8_t *dst)
+{
+    memset(dst, 0, PEER_HANDSHAKE_HELLO_BYTES);
+    dst[OFFSET_CHANNEL] = (uint8_t)channel;
+    dst[OFFSET_HELLO_FLAGS] = hello->bootstrapping ? FLAG_BOOTSTRAPPING : 0;
+    ms_le_put_u64(dst + OFFSET_CLUSTER_ID, hello->cluster_id);
+    ms_le_put_u64(dst + OFFSET_FROM, hello->from);
+    ms_le_put_u64(dst + OFFSET_TO, hello->to);
+    ms_le_put_u64(dst + OFFSET_DATA_ID, hello->data_id);
+    ms_le_put_u64(dst + OFFSET_CONF_INDEX, hello->conf_index);
+    ms_le_put_u64(dst + OFFSET_RUN_ID, hello->run_id);
+}
+
+int peer_handshake_codec_get_hello(const uint8_t *bytes, size_t len_bytes, struct peers_hello *out,
+                             enum peer_channel *channel)
+{
+    struct peers_hello hello;
+
+    if (len_bytes != PEER_HANDSHAKE_HELLO_BYTES || bytes[OFFSET_CHANNEL] > PEER_CHANNEL_SNAPSHOT ||
+        (bytes[OFFSET_HELLO_FLAGS] & ~FLAG_BOOTSTRAPPING) != 0) {
+        return MS_EPROTO;
+    }
+    for (size_t i = OFFSET_ZERO; i < OFFSET_CLUSTER_ID; i++) {
+        if (bytes[i] != 0) {
+            return MS_EPROTO;
+        }
+    }
+    hello = (struct peers_hello){
+        .cluster_id = ms_le_get_u64(bytes + OFFSET_CLUSTER_ID),
+        .from = ms_le_get_u64(bytes + OFFSET_FROM),
+        .to = ms_le_get_u64(bytes + OFFSET_TO),
+        .data_id = ms_le_get_u64(bytes + OFFSET_DATA_ID),
+        .conf_index = ms_le_get_u64(bytes + OFFSET_CONF_INDEX),
+        .bootstrapping = bytes[OFFSET_HELLO_FLAGS] != 0,
+        .run_id = ms_le_get_u64(bytes + OFFSET_RUN_ID),
+    };
+    if (hello.from == RAFT_NONE || hello.from == RAFT_APPEND_THREAD ||
+        hello.from == RAFT_APPLY_THREAD) {
+        return MS_EPROTO;
+    }
+    *out = hello;
+    *channel = (enum peer_channel)bytes[OFFSET_CHANNEL];
+    return MS_OK;
+}
+
+/* ---- verdict ---- */
+
+static bool reason_is_known(uint32_t reason)
+{
+    switch ((enum peers_rejection)reason) {
+    case PEERS_ADMITTED:
+    case PEERS_REJECTED_VERSION:
+    case PEERS_REJECTED_CLUSTER:
+    case PEERS_REJECTED_IDENTITY:
+    case PEERS_REJECTED_UNKNOWN_PEER:
+    case PEERS_REJECTED_REMOVED:
+    case PEERS_REJECTED_DATA:
+    case PEERS_REJECTED_DUPLICATE:
+        return true;
+    }
+    return false;
+}
+
+size_t peer_handshake_codec_put_result(const struct peer_handshake_result *result, uint8_t *dst)
+{
+    size_t len_text = strnlen(result->text, PEER_HANDSHAKE_TEXT_MAX);
+
+    ms_le_put_u32(dst + OFFSET_REASON, (uint32_t)result->reason);
+    memcpy(dst + OFFSET_TEXT, result->text, len_text);
+    return OFFSET_TEXT + len_text;
+}
+
+int peer_handshake_codec_get_result(const uint8_t *bytes, size_t len_bytes, struct peer_handshake_result *out)
+{
+    uint32_t reason;
+    size_t len_text;
+
+    if (len_bytes < OFFSET_TEXT || len_bytes > PEER_HANDSHAKE_RESULT_MAX) {
+        return MS_EPROTO;
+    }
+    reason = ms_le_get_u32(bytes + OFFSET_REASON);
+    if (!reason_is_known(reason)) {
+        return MS_EPROTO;
+    }
+    len_text = len_bytes - OFFSET_TEXT;
+    *out = (struct peer_handshake_result){.reason = (enum peers_rejection)reason};
+    for (size_t i = 0; i < len_text; i++) {
+        uint8_t c = bytes[OFFSET_TEXT + i];
+
+        out->text[i] = c >= ' ' && c <= '~' ? (char)c : '.';
+    }
+    return MS_OK;
+}

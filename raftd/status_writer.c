@@ -1,0 +1,164 @@
+/*
+ * publisher: see publisher.h.
+ */
+#include "raftd/status_writer.h"
+
+#include <string.h>
+
+#include "common/clock.h"
+
+void status_writer_init(struct status_writer *status_writer, struct ms_status_page *page,
+                    struct ms_metrics *metrics)
+{
+    memset(status_writer, 0, sizeof(*status_writer));
+    status_writer->page = page;
+    status_writer->metrics = metrics;
+}
+
+void status_writer_set_members(struct status_writer *status_writer, const struct membership *membership)
+{
+    membership_to_status(membership, &status_writer->status);
+    status_writer->members_changed = true;
+}
+
+void status_writer_set_fallback_client_urls(struct status_writer *status_writer, node_id id,
+                                   const char urls[static MS_CLIENT_URLS_BYTES])
+{
+    for (uint32_t i = 0; i < status_writer->status.member_count; i++) {
+        struct ms_status_member *member = &status_writer->status.members[i];
+
+        if (member->id == id && member->client_urls[0] == '\0') {
+            memcpy(member->client_urls, urls, sizeof(member->client_urls));
+            status_writer->members_changed = true;
+        }
+    }
+}
+
+static enum ms_raft_role role_of(enum raft_state state)
+{
+    switch (state) {
+    case RAFT_STATE_FOLLOWER:
+        return MS_RAFT_FOLLOWER;
+    case RAFT_STATE_PRE_CANDIDATE:
+        return MS_RAFT_PRE_CANDIDATE;
+    case RAFT_STATE_CANDIDATE:
+        return MS_RAFT_CANDIDATE;
+    case RAFT_STATE_LEADER:
+        return MS_RAFT_LEADER;
+    }
+    return MS_RAFT_NONE;
+}
+
+/*
+ * The commit index that outlives this process. After both raftd and storaged died, it is held
+ * against the log on disk: a follower's log may still end in entries of an older term that the
+ * leader has replaced, so there only what is durable here counts. A leader never replaces entries.
+ */
+static raft_index commit_to_publish(const struct raft_basic_status *basic,
+                                    const struct status_writer_inputs *inputs, raft_index published)
+{
+    if (basic->state == RAFT_STATE_LEADER || basic->commit <= inputs->durable_index) {
+        return basic->commit;
+    }
+    /* A snapshot replaces everything, but what was committed stays so. */
+    return inputs->durable_index > published ? inputs->durable_index : published;
+}
+
+/* A term has one leader, so the time holds for all of it, also for the next raftd. */
+static void update_leader_since(struct ms_metrics *metrics, const struct raft_basic_status *basic)
+{
+    if (ms_metrics_get(metrics, MS_METRIC_RAFT_TERM) != basic->term) {
+        ms_metrics_set(metrics, MS_METRIC_RAFT_LEADER_SINCE, 0);
+    }
+    if (basic->lead != 0 && ms_metrics_get(metrics, MS_METRIC_RAFT_LEADER_SINCE) == 0) {
+        ms_metrics_set(metrics, MS_METRIC_RAFT_LEADER_SINCE, ms_clock_wall_ms() / 1000);
+    }
+}
+
+static void update_metrics(struct status_writer *status_writer, const struct raft_basic_status *basic)
+{
+    if (status_writer->metrics == NULL) {
+        return;
+    }
+    update_leader_since(status_writer->metrics, basic);
+    ms_metrics_set(status_writer->metrics, MS_METRIC_RAFT_TERM, basic->term);
+    ms_metrics_set(status_writer->metrics, MS_METRIC_RAFT_COMMIT, basic->commit);
+    ms_metrics_set(status_writer->metrics, MS_METRIC_RAFT_IS_LEADER,
+                   basic->state == RAFT_STATE_LEADER ? 1 : 0);
+    ms_metrics_set(status_writer->metrics, MS_METRIC_RAFT_HAS_LEADER, basic->lead != 0 ? 1 : 0);
+}
+
+/* Takes the new value; tells whether it differs. */
+#define REPLACE(field, value, changed) \
+    do {                               \
+        if ((field) != (value)) {      \
+            (field) = (value);         \
+            (changed) = true;          \
+        }                              \
+    } while (0)
+
+void status_writer_update(struct status_writer *status_writer, const struct raft_basic_status *basic,
+                      const struct status_writer_inputs *inputs)
+{
+    struct ms_raft_status *status = &status_writer->status;
+    bool changed = status_writer->members_changed || !status_writer->written;
+    raft_index commit = commit_to_publish(basic, inputs, status->commit);
+    uint32_t role = (uint32_t)role_of(basic->state);
+    uint64_t leaderless_since_ns = basic->lead != 0 ? 0 : inputs->leaderless_since.ns;
+    /*
+     * The only voter answers reads without asking anybody, but not before an entry of its own term
+     * is committed: until then what it acknowledged in an earlier life may lie above its commit.
+     * Nor before the state machine knows that it is alone: a node that was a member until then may
+     * have answered writes that are not applied here yet.
+     */
+    bool sole_voter = basic->sole_voter && basic->state == RAFT_STATE_LEADER &&
+                      basic->term_committed && inputs->conf_applied;
+
+    REPLACE(status->self, basic->id, changed);
+    REPLACE(status->leader, basic->lead, changed);
+    REPLACE(status->term, basic->term, changed);
+    REPLACE(status->commit, commit, changed);
+    REPLACE(status->first_index, inputs->log_first_index, changed);
+    REPLACE(status->last_index, basic->last_index, changed);
+    REPLACE(status->catch_up_index, inputs->catch_up_index, changed);
+    REPLACE(status->lease_end_ns, inputs->lease_end.ns, changed);
+    REPLACE(status->leaderless_since_ns, leaderless_since_ns, changed);
+    REPLACE(status->role, role, changed);
+    REPLACE(status->is_learner, basic->is_learner ? 1u : 0u, changed);
+    REPLACE(status->sole_voter, sole_voter ? 1u : 0u, changed);
+    REPLACE(status->log_full, inputs->log_full ? 1u : 0u, changed);
+    REPLACE(status->log_stalled, inputs->log_stalled ? 1u : 0u, changed);
+    REPLACE(status->quorum_stalled, inputs->quorum_stalled ? 1u : 0u, changed);
+    REPLACE(status->removed, inputs->removed ? 1u : 0u, changed);
+    if (!changed) {
+        return;
+    }
+    ms_status_page_write(status_writer->page, status, status_writer->members_changed);
+    status_writer->members_changed = false;
+    status_writer->written = true;
+    update_metrics(status_writer, basic);
+    status_writer_gauge(status_writer, MS_METRIC_LOG_STALLED, status->log_stalled);
+    status_writer_gauge(status_writer, MS_METRIC_RAFT_QUORUM_STALLED, status->quorum_stalled);
+}
+
+void status_writer_set_progress(struct status_writer *status_writer, const struct ms_member_metrics *members,
+                             size_t count)
+{
+    if (status_writer->metrics != NULL) {
+        ms_metrics_set_members(status_writer->metrics, members, count);
+    }
+}
+
+void status_writer_count(struct status_writer *status_writer, enum ms_metric metric, uint64_t delta)
+{
+    if (status_writer->metrics != NULL) {
+        ms_metrics_add(status_writer->metrics, metric, delta);
+    }
+}
+
+void status_writer_gauge(struct status_writer *status_writer, enum ms_metric metric, uint64_t value)
+{
+    if (status_writer->metrics != NULL) {
+        ms_metrics_set(status_writer->metrics, metric, value);
+    }
+}

@@ -1,0 +1,58 @@
+/*
+ * ages: marks that lie the further apart the older they are.
+ */
+#include "storaged/apply/apply_times.h"
+
+#include <stddef.h>
+
+#include "common/clock.h"
+
+#define SAMPLES ((size_t)APPLY_TIMES_LEVELS * APPLY_TIMES_LEVEL_SAMPLES)
+
+void apply_times_set_term(struct apply_times *apply_times, raft_term term)
+{
+    if (apply_times->term != term) {
+        for (size_t i = 0; i < SAMPLES; i++) {
+            apply_times->samples[i].applied = 0;
+        }
+        apply_times->term = term;
+    }
+}
+
+/* Every second note goes to the first level, every second of the rest to the next, and so on. */
+static struct apply_times_sample *next_sample(struct apply_times *apply_times)
+{
+    uint64_t number = apply_times->record_count++;
+    size_t level = 0;
+
+    while (number % 2 == 0 && level + 1 < APPLY_TIMES_LEVELS) {
+        number /= 2;
+        level++;
+    }
+    return &apply_times->samples[level * APPLY_TIMES_LEVEL_SAMPLES + number / 2 % APPLY_TIMES_LEVEL_SAMPLES];
+}
+
+void apply_times_record(struct apply_times *apply_times, raft_index applied, struct ms_instant now)
+{
+    const uint64_t now_ms = now.ns / MS_CLOCK_NS_PER_MS;
+    const uint64_t gap_ms = now_ms - atomic_exchange(&apply_times->last_recorded_ms, now_ms);
+    struct apply_times_sample *sample = next_sample(apply_times);
+
+    apply_times->clock_ms += gap_ms < APPLY_TIMES_GAP_MAX_MS ? gap_ms : APPLY_TIMES_GAP_MAX_MS;
+    sample->clock_ms = apply_times->clock_ms; /* first: the older index is true of the later time, too */
+    sample->applied = applied;
+}
+
+uint64_t apply_times_age_ms(const struct apply_times *apply_times, raft_index index)
+{
+    uint64_t since_ms = apply_times->clock_ms;
+
+    for (size_t i = 0; i < SAMPLES; i++) {
+        const struct apply_times_sample *sample = &apply_times->samples[i];
+
+        if (sample->applied >= index && sample->clock_ms < since_ms) {
+            since_ms = sample->clock_ms;
+        }
+    }
+    return apply_times->clock_ms - since_ms;
+}

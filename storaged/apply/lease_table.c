@@ -1,0 +1,318 @@
+/*
+ * leases: a table in memory, written through.
+ */
+#include "storaged/apply/lease_table.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/be.h"
+#include "common/kv/command.h"
+#include "common/le.h"
+
+#define LEASE_NAME_BYTES    9
+#define LEASE_VALUE_BYTES   32
+#define ATTACHED_NAME_BYTES 21
+
+struct lease_table {
+    struct id_table by_id;
+    const struct lease_table_listener *listener;
+};
+
+int lease_table_create(struct lease_table **out)
+{
+    struct lease_table *lease_table = calloc(1, sizeof(*lease_table));
+
+    if (lease_table == NULL) {
+        return MS_ENOMEM;
+    }
+    *out = lease_table;
+    return MS_OK;
+}
+
+static void free_lease(void *ctx, struct id_node *node)
+{
+    (void)ctx;
+    free(ID_TABLE_OWNER(node, struct lease, node));
+}
+
+void lease_table_destroy(struct lease_table *lease_table)
+{
+    if (lease_table != NULL) {
+        id_table_each(&lease_table->by_id, free_lease, NULL);
+        id_table_fini(&lease_table->by_id);
+        free(lease_table);
+    }
+}
+
+void lease_table_set_listener(struct lease_table *lease_table, const struct lease_table_listener *listener)
+{
+    lease_table->listener = listener;
+}
+
+size_t lease_table_count(const struct lease_table *lease_table)
+{
+    return lease_table->by_id.count;
+}
+
+static struct lease *find(const struct lease_table *lease_table, uint64_t id)
+{
+    struct id_node *node = id_table_find(&lease_table->by_id, id);
+
+    return node == NULL ? NULL : ID_TABLE_OWNER(node, struct lease, node);
+}
+
+const struct lease *lease_table_find(const struct lease_table *lease_table, uint64_t id)
+{
+    return find(lease_table, id);
+}
+
+struct each {
+    void (*visit)(void *ctx, const struct lease *lease);
+    void *ctx;
+};
+
+static void on_each(void *ctx, struct id_node *node)
+{
+    const struct each *each = ctx;
+
+    each->visit(each->ctx, ID_TABLE_OWNER(node, struct lease, node));
+}
+
+void lease_table_each(const struct lease_table *lease_table, void (*visit)(void *ctx, const struct lease *lease),
+                 void *ctx)
+{
+    struct each each = {visit, ctx};
+
+    id_table_each(&lease_table->by_id, on_each, &each);
+}
+
+struct listing {
+    uint64_t after;
+    uint64_t *ids;
+    size_t count;
+};
+
+static void on_list(void *ctx, const struct lease *lease)
+{
+    struct listing *listing = ctx;
+
+    if (lease->node.id > listing->after) {
+        listing->ids[listing->count++] = lease->node.id;
+    }
+}
+
+static int compare_ids(const void *a, const void *b)
+{
+    uint64_t left = *(const uint64_t *)a;
+    uint64_t right = *(const uint64_t *)b;
+
+    return (left > right) - (left < right);
+}
+
+int lease_table_list(const struct lease_table *lease_table, uint64_t after, uint64_t *ids, size_t max,
+                size_t *count)
+{
+    struct listing listing = {.after = after};
+
+    if (lease_table->by_id.count == 0) {
+        *count = 0;
+        return MS_OK;
+    }
+    listing.ids = malloc(lease_table->by_id.count * sizeof(listing.ids[0]));
+    if (listing.ids == NULL) {
+        return MS_ENOMEM;
+    }
+    lease_table_each(lease_table, on_list, &listing);
+    qsort(listing.ids, listing.count, sizeof(listing.ids[0]), compare_ids);
+    *count = listing.count < max ? listing.count : max;
+    memcpy(ids, listing.ids, *count * sizeof(ids[0]));
+    free(listing.ids);
+    return MS_OK;
+}
+
+/* ---- records ------------------------------------------------------------------------------- */
+
+static void lease_name(uint64_t id, uint8_t dst[LEASE_NAME_BYTES])
+{
+    dst[0] = ENGINE_RECORD_LEASE;
+    ms_be_put_u64(dst + 1, id);
+}
+
+static void attached_name(const struct ms_kv *kv, uint8_t dst[ATTACHED_NAME_BYTES])
+{
+    dst[0] = ENGINE_RECORD_ATTACHED;
+    ms_be_put_u64(dst + 1, kv->lease);
+    ms_be_put_u64(dst + 9, kv->mod_revision);
+    ms_be_put_u32(dst + 17, kv->sub);
+}
+
+static int store(struct lease_table *lease_table, struct engine *engine, const struct lease *lease,
+                 struct ms_err *err)
+{
+    uint8_t name[LEASE_NAME_BYTES];
+    uint8_t value[LEASE_VALUE_BYTES] = {LEASE_RECORD_FORMAT, lease->is_key_owned};
+
+    lease_name(lease->node.id, name);
+    ms_le_put_u64(value + 8, lease->ttl_s);
+    ms_le_put_u64(value + 16, lease->remaining_s);
+    ms_le_put_u64(value + 24, lease->renewal_index);
+    if (lease_table->listener != NULL) {
+        lease_table->listener->changed(lease_table->listener->ctx, lease);
+    }
+    return engine_record_put(engine, name, sizeof(name), value, sizeof(value), err);
+}
+
+static int load_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                       size_t value_bytes, struct ms_err *err)
+{
+    static const uint8_t zeros[6];
+    struct lease_table *lease_table = ctx;
+    struct lease *lease;
+
+    if (name_bytes != LEASE_NAME_BYTES || value_bytes != LEASE_VALUE_BYTES ||
+        value[0] != LEASE_RECORD_FORMAT || value[1] > 1 || memcmp(value + 2, zeros, sizeof(zeros)) != 0) {
+        return ms_err_set(err, MS_ECORRUPT, 0, "leases: a record that cannot be decoded");
+    }
+    lease = malloc(sizeof(*lease));
+    if (lease == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "leases: out of memory");
+    }
+    *lease = (struct lease){.node = {.id = ms_be_get_u64(name + 1)},
+                            .ttl_s = ms_le_get_u64(value + 8),
+                            .remaining_s = ms_le_get_u64(value + 16),
+                            .renewal_index = ms_le_get_u64(value + 24),
+                            .is_key_owned = value[1] != 0};
+    if (lease->node.id == 0 || lease->ttl_s == 0 || lease->ttl_s > MS_LEASE_TTL_MAX_S ||
+        lease->remaining_s > lease->ttl_s || lease_table->by_id.count == LEASES_MAX) {
+        free(lease);
+        return ms_err_set(err, MS_ECORRUPT, 0, "leases: an impossible lease");
+    }
+    if (id_table_add(&lease_table->by_id, &lease->node) != MS_OK) {
+        free(lease);
+        return ms_err_set(err, MS_ENOMEM, 0, "leases: out of memory");
+    }
+    return MS_OK;
+}
+
+int lease_table_load(struct lease_table *lease_table, struct engine *engine, struct ms_err *err)
+{
+    static const uint8_t tag = ENGINE_RECORD_LEASE;
+
+    assert(lease_table->by_id.count == 0);
+    return engine_records_with_prefix(engine, &tag, sizeof(tag), load_record, lease_table, err);
+}
+
+/* ---- changes ------------------------------------------------------------------------------- */
+
+int lease_table_grant(struct lease_table *lease_table, struct engine *engine, const struct lease *lease,
+                 struct ms_err *err)
+{
+    struct lease *copy = malloc(sizeof(*copy));
+
+    assert(lease_table->by_id.count < LEASES_MAX && lease->node.id != 0);
+    if (copy == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "leases: out of memory");
+    }
+    *copy = *lease;
+    if (id_table_add(&lease_table->by_id, &copy->node) != MS_OK) {
+        free(copy);
+        return ms_err_set(err, MS_ENOMEM, 0, "leases: out of memory");
+    }
+    return store(lease_table, engine, copy, err);
+}
+
+int lease_table_renew(struct lease_table *lease_table, struct engine *engine, uint64_t id, raft_index renewal_index,
+                 struct ms_err *err)
+{
+    struct lease *lease = find(lease_table, id);
+
+    assert(lease != NULL);
+    lease->remaining_s = 0;
+    lease->renewal_index = renewal_index;
+    return store(lease_table, engine, lease, err);
+}
+
+int lease_table_checkpoint(struct lease_table *lease_table, struct engine *engine, uint64_t id,
+                      uint64_t remaining_s, struct ms_err *err)
+{
+    struct lease *lease = find(lease_table, id);
+
+    assert(lease != NULL && remaining_s <= lease->ttl_s);
+    lease->remaining_s = remaining_s;
+    return store(lease_table, engine, lease, err);
+}
+
+int lease_table_revoke(struct lease_table *lease_table, struct engine *engine, uint64_t id, struct ms_err *err)
+{
+    struct lease *lease = find(lease_table, id);
+    uint8_t name[LEASE_NAME_BYTES];
+
+    assert(lease != NULL);
+    id_table_remove(&lease_table->by_id, &lease->node);
+    free(lease);
+    if (lease_table->listener != NULL) {
+        lease_table->listener->removed(lease_table->listener->ctx, id);
+    }
+    lease_name(id, name);
+    return engine_record_remove(engine, name, sizeof(name), err);
+}
+
+int lease_table_attach(struct engine *engine, const struct ms_kv *kv, struct ms_err *err)
+{
+    uint8_t name[ATTACHED_NAME_BYTES];
+
+    assert(kv->lease != 0);
+    attached_name(kv, name);
+    return engine_record_put(engine, name, sizeof(name), kv->key, kv->key_bytes, err);
+}
+
+int lease_table_detach(struct engine *engine, const struct ms_kv *kv, struct ms_err *err)
+{
+    uint8_t name[ATTACHED_NAME_BYTES];
+
+    assert(kv->lease != 0);
+    attached_name(kv, name);
+    return engine_record_remove(engine, name, sizeof(name), err);
+}
+
+/* ---- keys ---------------------------------------------------------------------------------- */
+
+struct key_scan {
+    const struct ms_history_pos *from;
+    bool (*visit)(void *ctx, const struct ms_kv *kv);
+    void *ctx;
+};
+
+static int on_attached(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                       size_t value_bytes, struct ms_err *err)
+{
+    const struct key_scan *scan = ctx;
+    struct ms_kv kv = {.key = value, .key_bytes = value_bytes};
+
+    if (name_bytes != ATTACHED_NAME_BYTES || value_bytes == 0 || value_bytes > MS_KEY_BYTES_MAX) {
+        return ms_err_set(err, MS_ECORRUPT, 0, "leases: a record of a key cannot be decoded");
+    }
+    kv.lease = ms_be_get_u64(name + 1);
+    kv.mod_revision = ms_be_get_u64(name + 9);
+    kv.sub = ms_be_get_u32(name + 17);
+    if (kv.mod_revision < scan->from->revision ||
+        (kv.mod_revision == scan->from->revision && kv.sub < scan->from->sub)) {
+        return MS_OK;
+    }
+    return scan->visit(scan->ctx, &kv) ? MS_OK : MS_EAGAIN;
+}
+
+int lease_table_keys(struct engine *engine, uint64_t id, const struct ms_history_pos *from,
+                bool (*visit)(void *ctx, const struct ms_kv *kv), void *ctx, struct ms_err *err)
+{
+    struct key_scan scan = {from, visit, ctx};
+    uint8_t prefix[LEASE_NAME_BYTES];
+    int rc;
+
+    lease_name(id, prefix);
+    prefix[0] = ENGINE_RECORD_ATTACHED;
+    rc = engine_records_with_prefix(engine, prefix, sizeof(prefix), on_attached, &scan, err);
+    return rc == MS_EAGAIN ? MS_OK : rc; /* enough was seen */
+}

@@ -1,0 +1,73 @@
+/*
+ * restored: see restored.h.
+ */
+#include "storaged/apply/revision_bump.h"
+
+#include "storaged/apply/private.h"
+
+/* 2020-01-01 in milliseconds: terms, and revisions with them, stay below 2^53 for a long time. */
+#define EPOCH_MS UINT64_C(1577836800000)
+
+/* Terms that can be the time of a restore: from 2025 on, and not too far for a revision. */
+#define TERM_MIN UINT64_C(157766400000)
+#define TERM_MAX (UINT64_C(1) << 48)
+
+/* How far terms go ahead where the clock is behind an earlier restore: a day. */
+#define TERM_STEP UINT64_C(86400000)
+
+static const uint8_t record_name[] = {ENGINE_RECORD_RESTORED};
+
+static bool is_time_based(raft_term term)
+{
+    return term >= TERM_MIN && term < TERM_MAX;
+}
+
+raft_term revision_bump_first_term(uint64_t wall_ms, raft_term last_term)
+{
+    uint64_t now = wall_ms > EPOCH_MS ? wall_ms - EPOCH_MS : 0;
+
+    if (now > last_term) {
+        return now;
+    }
+    return is_time_based(last_term) ? last_term + TERM_STEP : last_term;
+}
+
+uint64_t revision_bump_next_revision(raft_term term, uint64_t revision)
+{
+    uint64_t next = is_time_based(term) ? term * REVISION_BUMP_PER_TERM : 0;
+
+    return next > revision ? next : revision + REVISION_BUMP_FALLBACK;
+}
+
+static int load(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                size_t value_bytes, struct ms_err *err)
+{
+    struct apply *apply = ctx;
+
+    (void)name;
+    if (name_bytes != sizeof(record_name) || value_bytes != REVISION_BUMP_RECORD_BYTES) {
+        return ms_err_set(err, MS_ECORRUPT, 0, "the record of a restore cannot be decoded");
+    }
+    apply->restored = true;
+    apply->restored_term = ms_le_get_u64(value);
+    return MS_OK;
+}
+
+int apply_revision_bump_load(struct apply *apply, struct ms_err *err)
+{
+    return engine_records_with_prefix(apply->engine, record_name, sizeof(record_name), load, apply, err);
+}
+
+int apply_first_of_term(struct apply_step *step, raft_term term)
+{
+    struct apply *apply = step->apply;
+    struct ms_store_meta *meta = step->meta;
+
+    if (!apply->restored || term <= apply->restored_term) {
+        return MS_OK;
+    }
+    meta->revision = revision_bump_next_revision(term, meta->revision);
+    meta->compact_revision = meta->revision;
+    apply->restored = false;
+    return engine_record_remove(apply->engine, record_name, sizeof(record_name), step->err);
+}

@@ -1,0 +1,396 @@
+/*
+ * budget: measuring, and shares of it.
+ */
+#include "storaged/disk_budget.h"
+
+#include "storaged/apply/history_size.h"
+
+/* How much is applied before the log's length is looked at again: that costs some system calls. */
+#define MEASURE_INTERVAL_ENTRIES 256
+#define MEASURE_INTERVAL_BYTES   (UINT64_C(1) << 20)
+
+static uint64_t min(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static uint64_t max(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+/* What is left of a when b is taken away. */
+static uint64_t sub_saturating(uint64_t a, uint64_t b)
+{
+    return a > b ? a - b : 0;
+}
+
+static bool is_on_disk(const struct disk_budget *budget)
+{
+    return engine_is_on_disk(budget->options.engine);
+}
+
+static uint64_t used_bytes(const struct disk_budget *budget)
+{
+    struct engine_stats stats;
+
+    engine_stats(budget->options.engine, &stats);
+    return stats.used_bytes;
+}
+
+/* One part in so many of the state with its history, but at least so much. */
+static uint64_t share_of_state(const struct disk_budget *budget, uint64_t share, uint64_t bytes_min)
+{
+    uint64_t bytes = is_on_disk(budget) ? min(used_bytes(budget), budget->needed_bytes)
+                                        : budget->newest.content_bytes;
+
+    return max(bytes / share, bytes_min);
+}
+
+static uint64_t history_bytes_max(const struct disk_budget *budget)
+{
+    return budget->options.config->history == 0
+               ? UINT64_MAX
+               : share_of_state(budget, DISK_BUDGET_HISTORY_SHARE, DISK_BUDGET_HISTORY_BYTES);
+}
+
+/* What keys and values have gained since the start, without history; modulo 2^64. */
+static uint64_t live_bytes(const struct disk_budget *budget)
+{
+    const struct history_size *history_size = applier_history_size(budget->options.applier);
+
+    return history_size->stored_bytes - history_size_replaced_bytes(history_size);
+}
+
+/* ---- waste in an engine on disk ------------------------------------------------------------- */
+
+/* The engine drops dead history by itself, too: only what it has grown by counts as waste. */
+static void update_needed_bytes(struct disk_budget *budget)
+{
+    const uint64_t dropped = applier_history_size(budget->options.applier)->dropped_bytes;
+    struct engine_stats stats;
+
+    engine_stats(budget->options.engine, &stats);
+    if (budget->compacting && !stats.manual_compaction_running) {
+        budget->compacting = false;
+        budget->dropped_at_finished_compaction = budget->dropped_at_compaction;
+        budget->needed_bytes = 0;
+    }
+    budget->needed_bytes =
+        max(budget->needed_bytes, sub_saturating(stats.used_bytes, dropped - budget->dropped_at_finished_compaction));
+}
+
+/* Whether there is so many times the waste that makes a sweep due. */
+static bool has_waste(const struct disk_budget *budget, uint64_t times)
+{
+    return sub_saturating(used_bytes(budget), budget->needed_bytes) >=
+           times * max(budget->needed_bytes, DISK_BUDGET_WASTE_BYTES);
+}
+
+bool disk_budget_compaction_is_overdue(const struct disk_budget *budget)
+{
+    return is_on_disk(budget) && has_waste(budget, DISK_BUDGET_OVERDUE_FACTOR);
+}
+
+/* ---- snapshots ------------------------------------------------------------------------------ */
+
+static bool is_much_larger(uint64_t old_bytes, uint64_t new_bytes)
+{
+    return old_bytes > new_bytes * DISK_BUDGET_SHRUNK_FACTOR + DISK_BUDGET_CATCH_UP_BYTES;
+}
+
+/* What has come to the state since the start, less the history that has gone; modulo 2^64. */
+static uint64_t net_growth_bytes(const struct disk_budget *budget)
+{
+    return applier_bytes(budget->options.applier) -
+           applier_history_size(budget->options.applier)->dropped_bytes;
+}
+
+/* By how much the state is smaller than it has been since the last sweep. */
+static uint64_t shrunk_bytes(const struct disk_budget *budget)
+{
+    const int64_t lost = (int64_t)(budget->net_growth_peak - net_growth_bytes(budget));
+
+    return lost > 0 ? (uint64_t)lost : 0;
+}
+
+/* How long a snapshot would be now, at most: several things bound it. */
+static uint64_t next_snapshot_bytes(const struct disk_budget *budget)
+{
+    uint64_t bytes = min(budget->newest.size_bytes + budget->growth.bytes, used_bytes(budget));
+
+    return budget->newest_content_known ? min(bytes, budget->newest.content_bytes +
+                                                    net_growth_bytes(budget) - budget->net_growth_at_newest)
+                                 : bytes;
+}
+
+/*
+ * How much of the disk must not go to the log. While a snapshot is written that is what it has not
+ * taken yet, and what the one after it needs beyond the room that is free by then.
+ */
+static uint64_t reserve_bytes(const struct disk_budget *budget)
+{
+    const struct disk_budget_pending_snapshot *pending = &budget->pending;
+
+    if (is_on_disk(budget)) {
+        struct engine_stats stats;
+
+        engine_stats(budget->options.engine, &stats);
+        /* A log in RocksDB keeps such a reserve by itself. */
+        return stats.scratch_bytes +
+               (budget->options.config->raft_log == MS_RAFT_LOG_WAL ? stats.reserve_bytes : 0);
+    }
+    if (pending->file.index == 0) {
+        return next_snapshot_bytes(budget) + DISK_BUDGET_IN_FLIGHT_BYTES;
+    }
+    return sub_saturating(pending->bytes, snapshot_files_allocated_bytes(budget->options.files, &pending->file)) +
+           sub_saturating(budget->growth.bytes + DISK_BUDGET_IN_FLIGHT_BYTES, pending->freed_bytes);
+}
+
+/* ---- the log -------------------------------------------------------------------------------- */
+
+static void measure_log(struct disk_budget *budget)
+{
+    struct disk_budget_log_growth *growth = &budget->growth;
+
+    growth->bytes =
+        sub_saturating(log_store_disk_bytes(budget->options.store, growth->since), growth->baseline_bytes);
+    growth->measured_at_index = applier_meta(budget->options.applier)->applied;
+    growth->measured_at_bytes = applier_bytes(budget->options.applier);
+    if (!is_on_disk(budget)) {
+        /* A log in RocksDB can only guess, and too little while it gives room back. */
+        uint64_t before = budget->pending.file.index != 0 ? budget->pending.applied_bytes
+                                                         : budget->applied_at_newest;
+
+        growth->bytes = max(growth->bytes, growth->measured_at_bytes - before);
+    }
+    budget->reserve_bytes = reserve_bytes(budget);
+    log_store_reserve(budget->options.store, budget->reserve_bytes);
+}
+
+/* before: what the log had behind that entry already. */
+static void measure_from(struct disk_budget *budget, raft_index since, uint64_t baseline_bytes)
+{
+    budget->growth.since = since;
+    budget->growth.baseline_bytes = baseline_bytes;
+    measure_log(budget);
+}
+
+/* In proportion to the state, for writing that again costs; and so that there is room for both. */
+static void update_growth_limit(struct disk_budget *budget)
+{
+    const struct snapshot_file *newest = &budget->newest;
+    uint64_t wanted =
+        max(sub_saturating(newest->content_bytes, budget->excess_in_newest) * DISK_BUDGET_LOG_FACTOR,
+                 DISK_BUDGET_LOG_BYTES);
+    uint64_t available = sub_saturating(snapshot_files_free_bytes(budget->options.files), newest->size_bytes) / 2;
+
+    budget->growth_max = min(wanted, max(available, DISK_BUDGET_LOG_BYTES_MIN));
+}
+
+void disk_budget_init(struct disk_budget *budget, const struct disk_budget_options *options,
+                  const struct snapshot_file *newest, raft_index durable_index)
+{
+    *budget = (struct disk_budget){.options = *options,
+                              .dropped_at_compaction = applier_history_size(options->applier)->dropped_bytes};
+    if (!is_on_disk(budget)) {
+        budget->newest = *newest;
+    }
+    budget->net_growth_peak = net_growth_bytes(budget);
+    budget->applied_at_newest = applier_bytes(options->applier);
+    budget->live_at_newest = live_bytes(budget);
+    budget->dropped_at_finished_compaction = budget->dropped_at_compaction;
+    budget->needed_bytes = used_bytes(budget);
+    update_growth_limit(budget);
+    measure_from(budget, durable_index, 0);
+}
+
+void disk_budget_update(struct disk_budget *budget)
+{
+    const struct applier *applier = budget->options.applier;
+
+    budget->net_growth_peak = net_growth_bytes(budget) + shrunk_bytes(budget);
+    if (is_on_disk(budget)) {
+        update_needed_bytes(budget);
+    }
+    if (applier_meta(applier)->applied - budget->growth.measured_at_index >= MEASURE_INTERVAL_ENTRIES ||
+        applier_bytes(applier) - budget->growth.measured_at_bytes >= MEASURE_INTERVAL_BYTES ||
+        (is_on_disk(budget) && reserve_bytes(budget) != budget->reserve_bytes)) {
+        measure_log(budget);
+    }
+}
+
+bool disk_budget_log_is_long(const struct disk_budget *budget)
+{
+    return budget->growth.bytes >= budget->growth_max;
+}
+
+bool disk_budget_log_is_overdue(const struct disk_budget *budget)
+{
+    const int64_t grown = (int64_t)(live_bytes(budget) - budget->live_at_newest);
+    uint64_t bytes = budget->growth.bytes;
+    uint64_t due = budget->growth_max;
+
+    if (budget->pending.file.index != 0) {
+        bytes += budget->pending.log_bytes;
+    } else if (applier_meta(budget->options.applier)->applied <= budget->growth.since) {
+        return false; /* nothing can go before more is committed, and that may take more entries */
+    }
+    if (is_on_disk(budget)) {
+        due = max(due, budget->needed_bytes); /* a snapshot for a member keeps the log */
+    } else if (grown > 0) {
+        due += (uint64_t)grown * DISK_BUDGET_LOG_FACTOR; /* who only adds keys never waits */
+    }
+    return bytes >= due * DISK_BUDGET_OVERDUE_FACTOR;
+}
+
+void disk_budget_snapshot_started(struct disk_budget *budget)
+{
+    const struct ms_store_meta *meta = applier_meta(budget->options.applier);
+    struct log_store *store = budget->options.store;
+    uint64_t unapplied_bytes = log_store_disk_bytes(store, meta->applied);
+    uint64_t bytes;
+
+    if (is_on_disk(budget)) {
+        return; /* it is for followers, and frees nothing */
+    }
+    measure_log(budget);
+    bytes = next_snapshot_bytes(budget);
+    budget->pending = (struct disk_budget_pending_snapshot){
+        .file = {.index = meta->applied, .term = meta->applied_term},
+        .bytes = bytes,
+        .freed_bytes =
+            sub_saturating(budget->newest.size_bytes + sub_saturating(log_store_disk_bytes(store, 0), unapplied_bytes), bytes),
+        .net_growth = net_growth_bytes(budget),
+        .log_bytes = budget->growth.bytes,
+        .live_bytes = live_bytes(budget),
+        .excess_bytes =
+            sub_saturating(applier_history_size(budget->options.applier)->bytes, history_bytes_max(budget)),
+        .applied_bytes = applier_bytes(budget->options.applier),
+    };
+    measure_from(budget, meta->applied, unapplied_bytes);
+}
+
+void disk_budget_snapshot_written(struct disk_budget *budget, const struct snapshot_file *file)
+{
+    if (!is_on_disk(budget)) {
+        budget->newest_is_much_smaller = is_much_larger(budget->newest.size_bytes, file->size_bytes);
+        budget->newest = *file;
+        budget->net_growth_at_newest = budget->pending.net_growth;
+        budget->applied_at_newest = budget->pending.applied_bytes;
+        budget->live_at_newest = budget->pending.live_bytes;
+        budget->excess_in_newest = budget->pending.excess_bytes;
+        budget->pending.log_bytes = 0; /* the log thread cuts before it takes another entry */
+        budget->newest_content_known = true;
+        update_growth_limit(budget);
+    }
+}
+
+void disk_budget_snapshot_failed(struct disk_budget *budget)
+{
+    if (!is_on_disk(budget)) {
+        budget->pending.file.index = 0;
+        measure_from(budget, budget->newest.index, 0);
+    }
+}
+
+void disk_budget_flushed(struct disk_budget *budget, raft_index index)
+{
+    measure_from(budget, index, log_store_disk_bytes(budget->options.store, index));
+}
+
+void disk_budget_log_compacted(struct disk_budget *budget, bool busy)
+{
+    if (!busy) {
+        budget->pending.file.index = 0;
+    }
+    update_growth_limit(budget);
+    measure_log(budget);
+}
+
+/* ---- what may go ---------------------------------------------------------------------------- */
+
+raft_index disk_budget_log_compact_index(const struct disk_budget *budget, raft_index index)
+{
+    struct log_store *store = budget->options.store;
+    uint64_t bytes_max = log_store_disk_bytes(store, index) +
+                         min(share_of_state(budget, DISK_BUDGET_CATCH_UP_SHARE, DISK_BUDGET_CATCH_UP_BYTES),
+                               budget->growth_max / 2);
+    raft_index low = sub_saturating(index, budget->options.config->snapshot_catch_up_entries);
+    raft_index high = index;
+
+    while (low < high) {
+        raft_index middle = low + (high - low) / 2;
+
+        if (log_store_disk_bytes(store, middle) <= bytes_max) {
+            high = middle;
+        } else {
+            low = middle + 1;
+        }
+    }
+    return high;
+}
+
+bool disk_budget_has_shrunk(const struct disk_budget *budget)
+{
+    return budget->newest.size_bytes + budget->growth.bytes >
+           next_snapshot_bytes(budget) * DISK_BUDGET_SHRUNK_FACTOR + DISK_BUDGET_SHRUNK_BYTES;
+}
+
+bool disk_budget_has_stale_snapshot(const struct disk_budget *budget, const struct snapshot_file *newest)
+{
+    return is_on_disk(budget) ? is_much_larger(newest->size_bytes, used_bytes(budget))
+                              : budget->newest_is_much_smaller;
+}
+
+uint64_t disk_budget_dead_bytes(const struct disk_budget *budget)
+{
+    return applier_history_size(budget->options.applier)->dropped_bytes - budget->dropped_at_compaction;
+}
+
+bool disk_budget_compaction_is_due(const struct disk_budget *budget, bool is_full)
+{
+    const uint64_t dead = disk_budget_dead_bytes(budget);
+    struct engine_stats stats;
+
+    if (is_full) {
+        return dead > 0 || !budget->has_compacted;
+    }
+    engine_stats(budget->options.engine, &stats);
+    /* What is written over the engine finds by itself, if there is room to wait for that. */
+    return has_waste(budget, 1) ||
+           stats.used_bytes > sub_saturating(stats.used_bytes, shrunk_bytes(budget)) * DISK_BUDGET_SHRUNK_FACTOR +
+                                  DISK_BUDGET_SHRUNK_BYTES ||
+           dead > max(sub_saturating(stats.limit_bytes, stats.used_bytes) / 2,
+                           stats.used_bytes / DISK_BUDGET_COMPACTION_SHARE);
+}
+
+uint64_t disk_budget_take_compaction_retry(struct disk_budget *budget)
+{
+    if (budget->compaction_retries == 0 ||
+        used_bytes(budget) + budget->expected_reclaim_bytes / 2 <= budget->used_at_compaction) {
+        budget->compaction_retries = 0;
+        return 0;
+    }
+    budget->compaction_retries--;
+    return budget->expected_reclaim_bytes;
+}
+
+void disk_budget_compaction_started(struct disk_budget *budget)
+{
+    budget->used_at_compaction = used_bytes(budget);
+    budget->expected_reclaim_bytes = min(disk_budget_dead_bytes(budget), budget->used_at_compaction);
+    budget->compaction_retries = DISK_BUDGET_COMPACTION_RETRIES;
+    budget->has_compacted = true;
+    budget->compacting = true;
+    budget->net_growth_peak = net_growth_bytes(budget);
+    budget->dropped_at_compaction = applier_history_size(budget->options.applier)->dropped_bytes;
+}
+
+uint64_t disk_budget_history_compact_revision(const struct disk_budget *budget)
+{
+    const struct history_size *history_size = applier_history_size(budget->options.applier);
+    uint64_t bytes_max = history_bytes_max(budget);
+
+    return history_size->bytes > bytes_max ? history_size_compaction_target(history_size, bytes_max / 2) : 0;
+}

@@ -1,0 +1,100 @@
+/*
+ * state_home: one directory a state, whatever the engine.
+ */
+#include "storaged/engine/state_dir.h"
+
+#include <stdio.h>
+
+#include "storaged/engine/state_epochs.h"
+
+static void epoch_location(const struct state_dir *state_dir, uint64_t epoch, struct state_location *out)
+{
+    out->epoch = epoch;
+    (void)snprintf(out->path, sizeof(out->path), "%s/" STATE_EPOCH_FORMAT, state_dir->directory, epoch);
+}
+
+void state_dir_close(struct state_dir *state_dir, bool stopped)
+{
+    if (state_dir != NULL) {
+        state_dir->ops->close(state_dir, stopped);
+    }
+}
+
+int state_dir_checkpoint(const struct state_dir *state_dir, struct engine *engine, uint64_t budget_ms,
+                     struct ms_err *err)
+{
+    return state_dir->ops->checkpoint == NULL ? MS_OK : state_dir->ops->checkpoint(state_dir, engine, budget_ms, err);
+}
+
+int state_dir_open_existing(struct state_dir *state_dir, struct engine **out, const char **invalid_reason,
+                         struct ms_err *err)
+{
+    return state_dir->ops->open_existing(state_dir, out, invalid_reason, err);
+}
+
+int state_dir_new_epoch(struct state_dir *state_dir, struct state_location *out, struct ms_err *err)
+{
+    uint64_t epoch;
+    int rc = state_epochs_create(state_dir->dir_fd, state_dir->in_use.epoch, &epoch, err);
+
+    if (rc == MS_OK) {
+        epoch_location(state_dir, epoch, out);
+    }
+    return rc;
+}
+
+int state_dir_create_engine(const struct state_dir *state_dir, const struct state_location *location,
+                      struct engine **out, struct ms_err *err)
+{
+    return state_dir->ops->create(state_dir, location->path, out, err);
+}
+
+uint64_t state_dir_switch(struct state_dir *state_dir, const struct state_location *location)
+{
+    uint64_t before = state_dir->in_use.epoch;
+
+    state_dir->in_use = *location;
+    return before;
+}
+
+int state_dir_remove_unused(struct state_dir *state_dir, struct ms_err *err)
+{
+    uint64_t newest;
+
+    return state_epochs_scan(state_dir->dir_fd, true, state_dir->in_use.epoch, &newest, err);
+}
+
+int state_dir_reset(struct state_dir *state_dir, struct engine **out, struct ms_err *err)
+{
+    struct state_location location;
+    int rc = state_dir_new_epoch(state_dir, &location, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    (void)state_dir_switch(state_dir, &location);
+    if (!state_dir->ops->durable) {
+        rc = state_dir_remove_unused(state_dir, err); /* nobody goes back to the old one, which takes memory */
+    }
+    return rc == MS_OK ? state_dir_create_engine(state_dir, &location, out, err) : rc;
+}
+
+int state_dir_remove(const struct state_dir *state_dir, uint64_t epoch, struct ms_err *err)
+{
+    return state_epochs_remove(state_dir->dir_fd, epoch, err);
+}
+
+uint64_t state_dir_epoch(const struct state_dir *state_dir)
+{
+    return state_dir->in_use.epoch;
+}
+
+const char *state_dir_path(const struct state_dir *state_dir)
+{
+    return state_dir->ops->shared ? state_dir->in_use.path : "";
+}
+
+void state_dir_use(struct state_dir *state_dir, uint64_t epoch)
+{
+    epoch_location(state_dir, epoch, &state_dir->in_use);
+}

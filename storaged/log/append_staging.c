@@ -1,0 +1,135 @@
+/*
+ * log_intake: checking and staging.
+ */
+#include "storaged/log/append_staging.h"
+
+#include "common/conf_state.h"
+
+void append_staging_begin(struct append_staging *staging, uint64_t *seq)
+{
+    const struct ms_ipc_message *message = &staging->message;
+
+    staging->busy = true;
+    staging->entries_left = 0;
+    staging->has_chunk = false;
+    if (message->type == MS_IPC_LOG_APPEND) {
+        const struct ms_log_append *append = (const void *)message->body;
+
+        *seq = append->seq;
+        staging->entries_left = append->count;
+        staging->next_index = append->first_index;
+        staging->entries =
+            (struct ms_entries){.payload = message->payload, .payload_bytes = message->payload_bytes};
+    } else if (message->type == MS_IPC_LOG_SNAPSHOT) {
+        *seq = ((const struct ms_log_snapshot *)(const void *)message->body)->seq;
+    } else {
+        /* The catalogue lets nothing else in but LOG_CONF. */
+        *seq = ((const struct ms_log_conf *)(const void *)message->body)->seq;
+    }
+}
+
+/* Reads the next entries of the message into the piece. */
+static int decode_chunk(struct append_staging *staging)
+{
+    staging->chunk_count = 0;
+    while (staging->entries_left > 0 && staging->chunk_count < APPEND_STAGING_CHUNK_ENTRIES) {
+        struct ms_ipc_entry header;
+        const uint8_t *data;
+
+        if (ms_entries_next(&staging->entries, &header, &data) != MS_OK ||
+            header.index != staging->next_index) {
+            return MS_EPROTO;
+        }
+        staging->chunk[staging->chunk_count] = (struct log_entry){.term = header.term,
+                                                                .index = header.index,
+                                                                .type = header.type,
+                                                                .data_bytes = header.len_bytes,
+                                                                .data = data};
+        staging->next_index++;
+        staging->entries_left--;
+        staging->chunk_count++;
+    }
+    if (staging->entries_left == 0 && staging->entries.offset != staging->entries.payload_bytes) {
+        return MS_EPROTO;
+    }
+    staging->has_chunk = true;
+    return MS_OK;
+}
+
+static int stage_append(struct append_staging *staging, struct log_store *store, struct ms_err *err)
+{
+    const struct ms_log_append *append = (const void *)staging->message.body;
+
+    for (;;) {
+        const struct ms_hard_state *hard_state;
+        int rc = staging->has_chunk ? MS_OK : decode_chunk(staging);
+
+        if (rc != MS_OK) {
+            return rc;
+        }
+        /* Behind the last entry: its commit index may name it. */
+        hard_state = staging->entries_left == 0 && append->has_hard_state != 0 ? &append->hard_state : NULL;
+        rc = log_store_append(store, staging->chunk, staging->chunk_count, hard_state, err);
+        if (rc != MS_OK) {
+            return rc;
+        }
+        staging->has_chunk = false;
+        if (staging->entries_left == 0) {
+            return MS_OK;
+        }
+    }
+}
+
+static int stage_snapshot(struct append_staging *staging, struct log_store *store, struct ms_err *err)
+{
+    const struct ms_ipc_message *message = &staging->message;
+    const struct ms_log_snapshot *snapshot = (const void *)message->body;
+    const struct log_store_install install = {.index = snapshot->index,
+                                              .term = snapshot->term,
+                                              .hard_state = snapshot->hard_state,
+                                              .conf = message->payload,
+                                              .conf_bytes = message->payload_bytes};
+    int rc;
+
+    if (message->payload_bytes > MS_CONF_STATE_BYTES_MAX || snapshot->index == 0 ||
+        !staging->claim(staging->ctx, snapshot->index, snapshot->term)) {
+        return MS_EPROTO;
+    }
+    rc = log_store_install(store, &install, err);
+    switch (rc) {
+    case MS_EBUSY:
+        return MS_EAGAIN;
+    case MS_EAGAIN:
+        return MS_EBUSY;
+    default:
+        return rc;
+    }
+}
+
+static int stage_conf(const struct append_staging *staging, struct log_store *store, struct ms_err *err)
+{
+    const struct ms_ipc_message *message = &staging->message;
+    const struct ms_log_conf *conf = (const void *)message->body;
+
+    if (message->payload_bytes > MS_CONF_STATE_BYTES_MAX) {
+        return MS_EPROTO;
+    }
+    return log_store_put_conf(store, conf->index, message->payload, message->payload_bytes, err);
+}
+
+int append_staging_stage(struct append_staging *staging, struct log_store *store, struct ms_err *err)
+{
+    int rc;
+
+    if (staging->message.type == MS_IPC_LOG_APPEND) {
+        rc = stage_append(staging, store, err);
+    } else if (staging->message.type == MS_IPC_LOG_SNAPSHOT) {
+        rc = stage_snapshot(staging, store, err);
+    } else {
+        rc = stage_conf(staging, store, err);
+    }
+    if (rc == MS_OK) {
+        staging->busy = false;
+    }
+    return rc;
+}

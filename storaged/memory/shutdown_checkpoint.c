@@ -1,0 +1,260 @@
+/*
+ * memory_image: one header block, then the engine's file as it is. Little-endian:
+ *
+ *   offset  bytes
+ *   0       8      "MSIMAGE1"
+ *   8       8      length of the file
+ *   16      8      XXH3-64 of the file
+ *   24      8      id of the data directory
+ *   32      8      XXH3-64 of the header before this field
+ *   4096           the file
+ *
+ * The header is written last: without it there is no image.
+ */
+#include "storaged/memory/shutdown_checkpoint.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include <xxhash.h>
+
+#include "common/clock.h"
+#include "common/file.h"
+#include "common/kv/memdb_layout.h"
+#include "common/le.h"
+#include "storaged/disk/io.h"
+
+#define MAGIC        UINT64_C(0x314547414d49534d)
+#define HEADER_WORDS 5
+#define HEADER_BYTES (HEADER_WORDS * sizeof(uint64_t))
+#define CONTENT_AT   4096
+#define PART_FILE    "image.part"
+#define CHUNK_BYTES  (UINT64_C(1) << 20) /* stays in the processor's cache between its two uses */
+
+/* A copy is given up early when the first part of the budget shows that the whole will not do. */
+#define ESTIMATE_AFTER_DIVISOR 8
+
+struct header {
+    uint64_t len_bytes;
+    uint64_t checksum;
+    uint64_t data_id;
+};
+
+static void encode(const struct header *header, uint8_t dst[HEADER_BYTES])
+{
+    const uint64_t words[HEADER_WORDS - 1] = {MAGIC, header->len_bytes, header->checksum,
+                                              header->data_id};
+
+    for (size_t i = 0; i < HEADER_WORDS - 1; i++) {
+        ms_le_put_u64(dst + i * sizeof(uint64_t), words[i]);
+    }
+    ms_le_put_u64(dst + HEADER_BYTES - sizeof(uint64_t),
+                  XXH3_64bits(dst, HEADER_BYTES - sizeof(uint64_t)));
+}
+
+/* ---- copying ------------------------------------------------------------------------------- */
+
+struct copy {
+    int from;
+    off_t from_at;
+    int to;
+    off_t to_at;
+    uint64_t len_bytes;
+    uint64_t budget_ms; /* 0: as long as it takes */
+};
+
+static bool is_too_slow(const struct copy *copy, uint64_t done, struct ms_instant began)
+{
+    uint64_t elapsed_ms = ms_clock_elapsed_ms(began, ms_clock_now());
+
+    return copy->budget_ms != 0 && elapsed_ms > copy->budget_ms / ESTIMATE_AFTER_DIVISOR &&
+           elapsed_ms * (copy->len_bytes / CHUNK_BYTES) > copy->budget_ms * (done / CHUNK_BYTES);
+}
+
+/* Copies, and gives the checksum of what was copied. */
+static int copy_all(const struct copy *copy, uint64_t *checksum, struct ms_err *err)
+{
+    struct ms_instant began = ms_clock_now();
+    XXH3_state_t *hash = XXH3_createState();
+    uint8_t *chunk = malloc(CHUNK_BYTES);
+    uint64_t done = 0;
+    int rc = MS_OK;
+
+    if (hash == NULL || chunk == NULL) {
+        rc = ms_err_set(err, MS_ENOMEM, 0, "memory for an image");
+        goto out;
+    }
+    (void)XXH3_64bits_reset(hash);
+    while (done < copy->len_bytes) {
+        uint64_t left = copy->len_bytes - done;
+        size_t wanted = left < CHUNK_BYTES ? left : CHUNK_BYTES;
+        ssize_t got = ms_file_read_at(copy->from, chunk, wanted, copy->from_at + (off_t)done);
+
+        if (got != (ssize_t)wanted) {
+            rc = ms_err_set(err, got < 0 ? MS_EIO : MS_ECORRUPT, got < 0 ? errno : 0,
+                            "read an image at %" PRIu64, done);
+            goto out;
+        }
+        (void)XXH3_64bits_update(hash, chunk, wanted);
+        if (!ms_file_write_at(copy->to, chunk, wanted, copy->to_at + (off_t)done)) {
+            rc = ms_err_set(err, disk_io_status(errno), errno, "write an image at %" PRIu64, done);
+            goto out;
+        }
+        done += wanted;
+        if (is_too_slow(copy, done, began)) {
+            rc = ms_err_set(err, MS_EAGAIN, 0,
+                            "an image of %" PRIu64 " bytes takes longer than %" PRIu64 " ms",
+                            copy->len_bytes, copy->budget_ms);
+            goto out;
+        }
+    }
+    *checksum = XXH3_64bits_digest(hash);
+
+out:
+    free(chunk);
+    (void)XXH3_freeState(hash);
+    return rc;
+}
+
+/* ---- out ----------------------------------------------------------------------------------- */
+
+/* The disk is for the log: half of what is free stays free. */
+static int check_space(int fd, uint64_t len_bytes, struct ms_err *err)
+{
+    struct statvfs fs;
+
+    if (fstatvfs(fd, &fs) != 0) {
+        return ms_err_set(err, MS_EIO, errno, "look for room for an image");
+    }
+    if ((uint64_t)fs.f_bavail * fs.f_frsize / 2 < len_bytes) {
+        return ms_err_set(err, MS_ENOSPC, 0, "no room for an image of %" PRIu64 " bytes",
+                          len_bytes);
+    }
+    return MS_OK;
+}
+
+int shutdown_checkpoint_write(const char *path, const struct shutdown_checkpoint_source *source,
+                       struct ms_err *err)
+{
+    struct header header = {.len_bytes = source->len_bytes, .data_id = source->data_id};
+    struct copy copy = {.from = source->fd,
+                        .to_at = CONTENT_AT,
+                        .len_bytes = source->len_bytes,
+                        .budget_ms = source->budget_ms};
+    uint8_t encoded[HEADER_BYTES];
+    int rc;
+
+    (void)unlink(path); /* what cannot be removed cannot be made anew either */
+    copy.to = open(path, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
+    if (copy.to < 0) {
+        return ms_err_set(err, disk_io_status(errno), errno, "create %s", path);
+    }
+    rc = check_space(copy.to, source->len_bytes, err);
+    if (rc == MS_OK) {
+        rc = copy_all(&copy, &header.checksum, err);
+    }
+    if (rc == MS_OK) {
+        encode(&header, encoded);
+        if (!ms_file_write_at(copy.to, encoded, sizeof(encoded), 0)) {
+            rc = ms_err_set(err, disk_io_status(errno), errno, "write %s", path);
+        }
+    }
+    (void)close(copy.to);
+    if (rc != MS_OK) {
+        (void)unlink(path); /* without a header it is none */
+    }
+    return rc;
+}
+
+/* ---- in ------------------------------------------------------------------------------------ */
+
+/* header->data_id says whose image it must be; the rest is set. */
+static int read_header(int fd, const char *path, struct header *header, struct ms_err *err)
+{
+    uint8_t found[HEADER_BYTES];
+    uint8_t expected[HEADER_BYTES];
+    ssize_t got = ms_file_read_at(fd, found, sizeof(found), 0);
+
+    if (got < 0) {
+        return ms_err_set(err, MS_EIO, errno, "read %s", path);
+    }
+    if (got == (ssize_t)sizeof(found)) {
+        header->len_bytes = ms_le_get_u64(found + sizeof(uint64_t));
+        header->checksum = ms_le_get_u64(found + 2 * sizeof(uint64_t));
+        encode(header, expected);
+        if (memcmp(found, expected, sizeof(found)) == 0) {
+            return MS_OK;
+        }
+    }
+    return ms_err_set(err, MS_ECORRUPT, 0, "%s is no whole image of this state", path);
+}
+
+/* LMDB fills an empty file when it opens the environment. */
+static int create_in(int dir_fd, const char *name, int *out, struct ms_err *err)
+{
+    *out = openat(dir_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
+    return *out >= 0 ? MS_OK : ms_err_set(err, disk_io_status(errno), errno, "create %s", name);
+}
+
+/*
+ * The file gets its name when it is whole: an end on the way leaves nothing that could be opened.
+ */
+static int read_content(int from, const struct header *header, int dir_fd, struct ms_err *err)
+{
+    struct copy copy = {.from = from, .from_at = CONTENT_AT, .len_bytes = header->len_bytes};
+    uint64_t checksum = 0;
+    int rc = create_in(dir_fd, PART_FILE, &copy.to, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    rc = copy_all(&copy, &checksum, err);
+    if (rc == MS_OK && checksum != header->checksum) {
+        rc = ms_err_set(err, MS_ECORRUPT, 0, "the image is damaged");
+    }
+    if (rc == MS_OK && renameat(dir_fd, PART_FILE, dir_fd, MS_MEMDB_DATA_FILE) != 0) {
+        rc = ms_err_set(err, MS_EIO, errno, "rename " PART_FILE);
+    }
+    (void)close(copy.to);
+    return rc;
+}
+
+int shutdown_checkpoint_read(const char *path, uint64_t data_id, const char *directory, struct ms_err *err)
+{
+    struct header header = {.data_id = data_id};
+    int from = ms_file_open(AT_FDCWD, path, O_RDONLY | O_NOFOLLOW);
+    int dir_fd = -1;
+    int lock_fd = -1;
+    int rc;
+
+    if (from < 0) {
+        return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EIO, errno, "open %s", path);
+    }
+    (void)posix_fadvise(from, 0, 0, POSIX_FADV_SEQUENTIAL); /* only a hint */
+    rc = read_header(from, path, &header, err);
+    if (rc != MS_OK) {
+        goto out;
+    }
+    dir_fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (dir_fd < 0) {
+        rc = ms_err_set(err, MS_EIO, errno, "open %s", directory);
+        goto out;
+    }
+    rc = create_in(dir_fd, MS_MEMDB_LOCK_FILE, &lock_fd, err);
+    if (rc == MS_OK) {
+        rc = read_content(from, &header, dir_fd, err);
+    }
+
+out:
+    ms_file_close(lock_fd);
+    ms_file_close(dir_fd);
+    (void)close(from);
+    return rc;
+}

@@ -1,0 +1,564 @@
+/*
+ * memory_home: finding, locking, judging and tidying the memory engine's directory.
+ *
+ * Others may write to the directory that ours lies in (/dev/shm is everybody's), so ours is only
+ * used when it is a directory, belongs to us and is closed to all others, and is then only reached
+ * through its descriptor.
+ */
+#include "storaged/memory/state_dir.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include <xxhash.h>
+
+#include "common/file.h"
+#include "common/kv/memdb_layout.h"
+#include "storaged/disk/dir.h"
+#include "storaged/disk/io.h"
+#include "storaged/disk/node_dirs.h"
+#include "storaged/engine/state_epochs.h"
+#include "storaged/memory/engine.h"
+#include "storaged/memory/shutdown_checkpoint.h"
+
+#define BOOT_ID_FILE    "/proc/sys/kernel/random/boot_id"
+#define BOOT_ID_BYTES   64
+#define OWNER_FILE      "owner"
+#define MARKER_FILE     "poisoned"
+#define NODE_DIR_LINE   "\nnode_dir="
+#define NAME_BYTES      64
+#define PATH_BYTES      4096
+#define OWNER_BYTES_MAX (PATH_BYTES + 256)
+
+/* Locking starts over when the directory was removed under our hands, but not for ever. */
+#define LOCK_TRIES 8
+
+struct memory_state_dir {
+    struct state_dir base;
+    int parent_fd; /* what its directory lies in */
+    int owner_fd; /* locked */
+    int marker_fd;
+    bool marker_is_new;
+    char name[NAME_BYTES]; /* of its directory */
+    uint64_t limit_bytes;
+    const char *invalid_reason;
+    const char *fallback_reason;
+    char checkpoint_path[STATE_DIR_PATH_BYTES];
+    bool checkpoint_is_suspect; /* the fault may have come from there */
+    uint64_t data_id;
+};
+
+/* ---- small parts --------------------------------------------------------------------------- */
+
+static int read_text(int fd, char *dst, size_t dst_bytes, struct ms_err *err)
+{
+    ssize_t got = ms_file_read_at(fd, dst, dst_bytes - 1, 0);
+
+    if (got < 0) {
+        return ms_err_set(err, MS_EIO, errno, "memory directory: read");
+    }
+    dst[got] = '\0';
+    return MS_OK;
+}
+
+static int read_boot_id(const char *path, char dst[BOOT_ID_BYTES], struct ms_err *err)
+{
+    int fd = open(path == NULL ? BOOT_ID_FILE : path, O_RDONLY | O_CLOEXEC);
+    int rc;
+
+    if (fd < 0) {
+        return ms_err_set(err, MS_EIO, errno, "open %s", path == NULL ? BOOT_ID_FILE : path);
+    }
+    rc = read_text(fd, dst, BOOT_ID_BYTES, err);
+    dst[strcspn(dst, "\n")] = '\0';
+    (void)close(fd);
+    return rc;
+}
+
+/* What the owner file says while it is ours and of this boot. */
+static int owner_text(const struct memory_state_dir_options *options, char *dst, struct ms_err *err)
+{
+    char boot_id[BOOT_ID_BYTES];
+    int rc = read_boot_id(options->boot_id_file, boot_id, err);
+    int length;
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    length = snprintf(dst, OWNER_BYTES_MAX, "format=1\nboot_id=%s" NODE_DIR_LINE "%s\n", boot_id,
+                      options->node_dir);
+    if (length < 0 || length >= OWNER_BYTES_MAX) {
+        return ms_err_set(err, MS_EINVAL, 0, "path of the data directory is too long");
+    }
+    return MS_OK;
+}
+
+/* ---- epochs -------------------------------------------------------------------------------- */
+
+/* Bytes that the environments in the directory take. */
+static uint64_t occupied_bytes(const struct memory_state_dir *dir)
+{
+    char path[NAME_BYTES + sizeof("/" MS_MEMDB_DATA_FILE)];
+    struct stat st;
+
+    (void)snprintf(path, sizeof(path), STATE_EPOCH_FORMAT "/" MS_MEMDB_DATA_FILE,
+                   dir->base.in_use.epoch);
+    if (dir->base.in_use.epoch == 0 ||
+        fstatat(dir->base.dir_fd, path, &st, AT_SYMLINK_NOFOLLOW) != 0) {
+        return 0;
+    }
+    return (uint64_t)st.st_blocks * 512;
+}
+
+/* ---- the directory and its lock ------------------------------------------------------------ */
+
+static void close_all(struct memory_state_dir *dir)
+{
+    int *const fds[] = {&dir->marker_fd, &dir->owner_fd, &dir->base.dir_fd, &dir->parent_fd};
+
+    for (size_t i = 0; i < sizeof(fds) / sizeof(fds[0]); i++) {
+        if (*fds[i] >= 0) {
+            (void)close(*fds[i]);
+            *fds[i] = -1;
+        }
+    }
+}
+
+/* Opens a directory that is ours alone. */
+static int open_private(int base_fd, const char *name, int *out, struct ms_err *err)
+{
+    int fd = openat(base_fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    struct stat st;
+
+    if (fd < 0) {
+        return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EPERM, errno, "open %s", name);
+    }
+    if (fstat(fd, &st) != 0 || st.st_uid != geteuid() || (st.st_mode & 077) != 0) {
+        (void)close(fd);
+        return ms_err_set(err, MS_EPERM, 0, "%s is open to other users", name);
+    }
+    *out = fd;
+    return MS_OK;
+}
+
+/* Opens and locks the owner file. MS_EBUSY: locked by another; MS_EAGAIN: removed meanwhile. */
+static int lock_owner(int dir_fd, int flags, int *out, struct ms_err *err)
+{
+    int fd = openat(dir_fd, OWNER_FILE, O_RDWR | O_NOFOLLOW | O_CLOEXEC | flags, 0600);
+    struct stat opened;
+    struct stat named;
+    int rc = MS_OK;
+
+    if (fd < 0) {
+        rc = errno == ENOENT ? MS_EAGAIN : errno == ENOSPC ? MS_ENOSPC : MS_EIO;
+        return ms_err_set(err, rc, errno, "memory directory: open " OWNER_FILE);
+    }
+    if (flock(fd, LOCK_EX | LOCK_NB) != 0) {
+        rc = ms_err_set(err, errno == EWOULDBLOCK ? MS_EBUSY : MS_EIO, errno,
+                        "memory directory: lock " OWNER_FILE);
+    } else if (fstat(fd, &opened) != 0 ||
+               fstatat(dir_fd, OWNER_FILE, &named, AT_SYMLINK_NOFOLLOW) != 0 ||
+               opened.st_ino != named.st_ino) {
+        rc = ms_err_set(err, MS_EAGAIN, 0, "memory directory: " OWNER_FILE " was replaced");
+    }
+    if (rc != MS_OK) {
+        (void)close(fd);
+        return rc;
+    }
+    *out = fd;
+    return MS_OK;
+}
+
+static int open_and_lock(struct memory_state_dir *dir, struct ms_err *err)
+{
+    int rc = MS_EAGAIN;
+
+    for (int i = 0; i < LOCK_TRIES && rc == MS_EAGAIN; i++) {
+        if (dir->base.dir_fd >= 0) {
+            (void)close(dir->base.dir_fd);
+            dir->base.dir_fd = -1;
+        }
+        if (mkdirat(dir->parent_fd, dir->name, 0700) != 0 && errno != EEXIST) {
+            return ms_err_set(err, disk_io_status(errno), errno, "make %s", dir->base.directory);
+        }
+        rc = open_private(dir->parent_fd, dir->name, &dir->base.dir_fd, err);
+        if (rc == MS_OK) {
+            rc = lock_owner(dir->base.dir_fd, O_CREAT, &dir->owner_fd, err);
+        }
+    }
+    if (rc != MS_OK) {
+        return rc == MS_EAGAIN ? MS_EIO : rc;
+    }
+    dir->marker_fd = openat(dir->base.dir_fd, MARKER_FILE, O_RDWR | O_NOFOLLOW | O_CLOEXEC);
+    dir->marker_is_new = dir->marker_fd < 0 && errno == ENOENT;
+    if (dir->marker_is_new) {
+        dir->marker_fd =
+            openat(dir->base.dir_fd, MARKER_FILE, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+    }
+    return dir->marker_fd >= 0 ? MS_OK
+                                : ms_err_set(err, disk_io_status(errno), errno,
+                                             "memory directory: open " MARKER_FILE);
+}
+
+/* ---- judging ------------------------------------------------------------------------------- */
+
+/* *out: why what was left cannot be used; NULL when it can. */
+static int find_invalid_reason(const struct memory_state_dir *dir, const struct memory_state_dir_options *options,
+                         const char *expected, const char **out, struct ms_err *err)
+{
+    char text[OWNER_BYTES_MAX];
+    struct stat marker;
+    int rc = read_text(dir->owner_fd, text, sizeof(text), err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    if (fstat(dir->marker_fd, &marker) != 0) {
+        return ms_err_set(err, MS_EIO, errno, "memory directory: stat " MARKER_FILE);
+    }
+    *out = NULL;
+    if (dir->base.in_use.epoch == 0) {
+        *out = "nothing was left";
+    } else if (strcmp(text, expected) != 0) {
+        *out = "it is of another boot";
+    } else if (options->previous_end == MS_END_CRASHED) {
+        *out = "its writer died of its own fault";
+    } else if (dir->marker_is_new) {
+        *out = "its " MARKER_FILE " file was removed"; /* it may have said so */
+    } else if (marker.st_size > 0) {
+        *out = "its writer marked it before it died";
+    }
+    return MS_OK;
+}
+
+/* Nothing of what was left may ever be taken for sound: it goes before the owner file says that
+ * all is well. */
+static int reset_directory(struct memory_state_dir *dir, const char *expected, struct ms_err *err)
+{
+    size_t length = strlen(expected);
+    uint64_t newest;
+    int rc = state_epochs_scan(dir->base.dir_fd, true, 0, &newest, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    if (ftruncate(dir->owner_fd, 0) != 0 ||
+        !ms_file_write_at(dir->owner_fd, expected, length, 0) ||
+        ftruncate(dir->marker_fd, 0) != 0) {
+        return ms_err_set(err, disk_io_status(errno), errno, "memory directory: write " OWNER_FILE);
+    }
+    return MS_OK;
+}
+
+/* ---- left-overs of others ------------------------------------------------------------------ */
+
+static bool node_is_gone(int owner_fd)
+{
+    char text[OWNER_BYTES_MAX];
+    char *node_dir;
+    struct stat st;
+
+    if (read_text(owner_fd, text, sizeof(text), NULL) != MS_OK) {
+        return false;
+    }
+    node_dir = strstr(text, NODE_DIR_LINE);
+    if (node_dir == NULL) {
+        return false;
+    }
+    node_dir += strlen(NODE_DIR_LINE);
+    node_dir[strcspn(node_dir, "\n")] = '\0';
+    return node_dir[0] == '/' && stat(node_dir, &st) != 0 && (errno == ENOENT || errno == ENOTDIR);
+}
+
+static int remove_content(int base_fd, int dir_fd, const char *name, struct ms_err *err)
+{
+    uint64_t newest;
+    int rc = state_epochs_scan(dir_fd, true, 0, &newest, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    if ((unlinkat(dir_fd, MARKER_FILE, 0) != 0 && errno != ENOENT) ||
+        unlinkat(dir_fd, OWNER_FILE, 0) != 0 || unlinkat(base_fd, name, AT_REMOVEDIR) != 0) {
+        return ms_err_set(err, MS_EIO, errno, "memory directory: remove %s", name);
+    }
+    return MS_OK;
+}
+
+/*
+ * Removes directories of our user whose owner no longer runs and whose data directory is gone. One
+ * without an owner file may be in the making. What cannot be removed stays: it only takes room.
+ */
+static void remove_leftovers(const struct memory_state_dir *dir)
+{
+    char prefix[NAME_BYTES];
+    DIR *list = disk_dir_list(dir->parent_fd);
+    const struct dirent *entry;
+
+    if (list == NULL) {
+        return;
+    }
+    (void)snprintf(prefix, sizeof(prefix), "metastore-%u-", (unsigned)geteuid());
+    while ((entry = readdir(list)) != NULL) {
+        int dir_fd;
+        int owner_fd;
+
+        if (strncmp(entry->d_name, prefix, strlen(prefix)) != 0 ||
+            strcmp(entry->d_name, dir->name) == 0 ||
+            open_private(dir->parent_fd, entry->d_name, &dir_fd, NULL) != MS_OK) {
+            continue;
+        }
+        if (lock_owner(dir_fd, 0, &owner_fd, NULL) == MS_OK) {
+            if (node_is_gone(owner_fd)) {
+                (void)remove_content(dir->parent_fd, dir_fd, entry->d_name, NULL);
+            }
+            (void)close(owner_fd);
+        }
+        (void)close(dir_fd);
+    }
+    (void)closedir(list);
+}
+
+/* ---- opening ------------------------------------------------------------------------------- */
+
+static uint64_t free_bytes(int fd)
+{
+    struct statvfs fs;
+
+    return fstatvfs(fd, &fs) == 0 ? (uint64_t)fs.f_bavail * fs.f_frsize : 0;
+}
+
+static const char not_enough_space[] = "it has too little room";
+
+/* Why another directory serves, after this one refused what we wanted; NULL: none would. */
+static const char *fallback_reason_for(int rc, int sys_errno)
+{
+    if (rc == MS_EPERM) {
+        return "our name in it is taken by somebody else";
+    }
+    if (sys_errno == EROFS || sys_errno == EACCES || sys_errno == EPERM) {
+        return "it cannot be written to";
+    }
+    return rc == MS_ENOSPC ? not_enough_space : NULL;
+}
+
+/* Opens, locks and judges our directory below `above`. *unfit: why it should lie elsewhere. */
+static int open_in(struct memory_state_dir *dir, const struct memory_state_dir_options *options,
+                   const char *parent, const char **unusable_reason, struct ms_err *err)
+{
+    char expected[OWNER_BYTES_MAX];
+    struct ms_err local_err = {0};
+    uint64_t occupied;
+    uint64_t available;
+    int rc = owner_text(options, expected, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    *unusable_reason = NULL;
+    err = err == NULL ? &local_err : err; /* decisions need it */
+    if (snprintf(dir->base.directory, sizeof(dir->base.directory), "%s/%s", parent, dir->name) >=
+        (int)sizeof(dir->base.directory)) {
+        return ms_err_set(err, MS_EINVAL, 0, "path of the memory directory is too long");
+    }
+    dir->parent_fd = open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (dir->parent_fd < 0) {
+        if (options->dir_is_default) {
+            *unusable_reason = "it is not there";
+        }
+        return ms_err_set(err, MS_EIO, errno, "open memory directory %s", parent);
+    }
+    rc = open_and_lock(dir, err);
+    if (rc == MS_OK) {
+        rc = state_epochs_scan(dir->base.dir_fd, false, 0, &dir->base.in_use.epoch, err);
+    }
+    if (rc == MS_OK) {
+        rc = find_invalid_reason(dir, options, expected, &dir->invalid_reason, err);
+    }
+    if (rc == MS_OK && dir->invalid_reason != NULL) {
+        rc = reset_directory(dir, expected, err);
+        dir->base.in_use.epoch = 0;
+    }
+    if (rc != MS_OK) {
+        *unusable_reason = fallback_reason_for(rc, err->sys_errno);
+        return rc;
+    }
+    occupied = occupied_bytes(dir);
+    available = free_bytes(dir->parent_fd) + occupied;
+    dir->limit_bytes = options->limit_bytes != 0 ? options->limit_bytes : available / 2;
+    if (dir->base.in_use.epoch != 0) {
+        /* A state that is there stays: it may be full, but it can be read, and emptied. */
+        dir->limit_bytes = dir->limit_bytes > occupied ? dir->limit_bytes : occupied;
+    } else if (available < (options->limit_bytes != 0 ? options->limit_bytes : MEMORY_STATE_DIR_BYTES_MIN)) {
+        *unusable_reason = not_enough_space;
+        (void)remove_content(dir->parent_fd, dir->base.dir_fd, dir->name, NULL);
+        return ms_err_set(err, MS_ENOSPC, 0, "%s has room for %" PRIu64 " bytes", parent, available);
+    }
+    *unusable_reason = NULL;
+    return MS_OK;
+}
+
+static void close_state_dir(struct memory_state_dir *dir)
+{
+    close_all(dir);
+    free(dir);
+}
+
+static void memory_state_dir_close(struct state_dir *base, bool stopped)
+{
+    struct memory_state_dir *dir = (struct memory_state_dir *)base;
+
+    if (stopped) {
+        /* Whatever stays is found, and judged, by the next start. */
+        (void)remove_content(dir->parent_fd, base->dir_fd, dir->name, NULL);
+    }
+    close_state_dir(dir);
+}
+
+static int memory_state_dir_create(const struct state_dir *base, const char *path, struct engine **out,
+                              struct ms_err *err)
+{
+    return memory_engine_create(path, memory_state_dir_limit_bytes(base), out, err);
+}
+
+static int memory_state_dir_checkpoint(const struct state_dir *base, struct engine *engine,
+                             uint64_t budget_ms, struct ms_err *err)
+{
+    const struct memory_state_dir *dir = (const struct memory_state_dir *)base;
+    struct shutdown_checkpoint_source source = {.data_id = dir->data_id, .budget_ms = budget_ms};
+
+    memory_engine_file(engine, &source.fd, &source.len_bytes);
+    return shutdown_checkpoint_write(dir->checkpoint_path, &source, err);
+}
+
+/*
+ * Makes the state in use out of the copy of an orderly end. Without one that can be used *out is
+ * NULL, and *distrust says why if there is more to it than that there is none.
+ */
+static int open_checkpoint(struct memory_state_dir *dir, struct engine **out, const char **invalid_reason,
+                      struct ms_err *err)
+{
+    struct state_location location;
+    int rc;
+
+    if (dir->checkpoint_is_suspect || access(dir->checkpoint_path, F_OK) != 0) {
+        return MS_OK;
+    }
+    dir->base.in_use.epoch = 0; /* what is there is of no use, and takes room */
+    rc = state_dir_remove_unused(&dir->base, err);
+    if (rc == MS_OK) {
+        rc = state_dir_new_epoch(&dir->base, &location, err);
+    }
+    if (rc != MS_OK) {
+        return rc;
+    }
+    rc = shutdown_checkpoint_read(dir->checkpoint_path, dir->data_id, location.path, err);
+    if (rc == MS_OK) {
+        rc = memory_engine_open(location.path, dir->limit_bytes, out, err);
+    }
+    if (rc == MS_OK) {
+        dir->base.from_checkpoint = true;
+        (void)state_dir_switch(&dir->base, &location);
+        return MS_OK;
+    }
+    *out = NULL;
+    *invalid_reason = "its image could not be used";
+    return state_dir_remove(&dir->base, location.epoch, err);
+}
+
+static int memory_state_dir_open_existing(struct state_dir *base, struct engine **out,
+                                 const char **invalid_reason, struct ms_err *err)
+{
+    struct ms_err cause = {0};
+
+    *out = NULL;
+    *invalid_reason = memory_state_dir_invalid_reason(base);
+    if (*invalid_reason == NULL) {
+        int rc = memory_engine_open(base->in_use.path, memory_state_dir_limit_bytes(base), out, &cause);
+
+        if (rc != MS_ENOENT && rc != MS_ECORRUPT) {
+            return rc == MS_OK ? MS_OK : ms_err_set(err, rc, cause.sys_errno, "%s", cause.text);
+        }
+        *out = NULL;
+        *invalid_reason = rc == MS_ENOENT ? "it was never completed" : "its layout does not hold";
+    }
+    return open_checkpoint((struct memory_state_dir *)base, out, invalid_reason, err);
+}
+
+static const struct state_dir_ops memory_state_dir_ops = {
+    .close = memory_state_dir_close,
+    .open_existing = memory_state_dir_open_existing,
+    .create = memory_state_dir_create,
+    .checkpoint = memory_state_dir_checkpoint,
+    .shared = true,
+};
+
+int memory_state_dir_open(const struct memory_state_dir_options *options, struct state_dir **out,
+                     struct ms_err *err)
+{
+    struct memory_state_dir *dir = calloc(1, sizeof(*dir));
+    uint64_t hash = XXH3_64bits(options->node_dir, strlen(options->node_dir));
+    const char *unusable_reason = NULL;
+    int rc;
+
+    if (dir == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "memory directory: out of memory");
+    }
+    dir->base.ops = &memory_state_dir_ops;
+    dir->data_id = options->data_id;
+    dir->checkpoint_is_suspect = options->previous_end == MS_END_CRASHED;
+    (void)snprintf(dir->checkpoint_path, sizeof(dir->checkpoint_path), "%s/" NODE_FILE_CHECKPOINT,
+                   options->node_dir);
+    dir->base.dir_fd = dir->parent_fd = dir->owner_fd = dir->marker_fd = -1;
+    (void)snprintf(dir->name, sizeof(dir->name), "metastore-%u-%016" PRIx64, (unsigned)geteuid(),
+                   hash);
+    rc = open_in(dir, options, options->memory_dir, &unusable_reason, err);
+    if (rc == MS_OK) {
+        remove_leftovers(dir);
+    } else if (unusable_reason != NULL) {
+        close_all(dir);
+        dir->fallback_reason = unusable_reason;
+        dir->base.in_use.epoch = 0;
+        (void)snprintf(dir->name, sizeof(dir->name), NODE_DIR_MEMORY);
+        rc = open_in(dir, options, options->node_dir, &unusable_reason, err);
+    }
+    if (rc == MS_OK && dir->base.in_use.epoch != 0) {
+        state_dir_use(&dir->base, dir->base.in_use.epoch);
+        rc = state_dir_remove_unused(&dir->base, err);
+    }
+    if (rc != MS_OK) {
+        close_state_dir(dir);
+        return rc;
+    }
+    *out = &dir->base;
+    return MS_OK;
+}
+
+const char *memory_state_dir_invalid_reason(const struct state_dir *dir)
+{
+    return ((const struct memory_state_dir *)dir)->invalid_reason;
+}
+
+uint64_t memory_state_dir_limit_bytes(const struct state_dir *dir)
+{
+    return ((const struct memory_state_dir *)dir)->limit_bytes;
+}
+
+const char *memory_state_dir_fallback_reason(const struct state_dir *dir)
+{
+    return ((const struct memory_state_dir *)dir)->fallback_reason;
+}
+
+int memory_state_dir_marker_fd(const struct state_dir *dir)
+{
+    return ((const struct memory_state_dir *)dir)->marker_fd;
+}

@@ -1,0 +1,103 @@
+/*
+ * rocks_home: finding the state that counts, and making others.
+ */
+#include "storaged/rocks/state_dir.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "storaged/disk/dir.h"
+#include "storaged/engine/state_epochs.h"
+
+struct rocks_state_dir {
+    struct state_dir base;
+    struct rocks_engine_options engine;
+};
+
+static void rocks_state_dir_close(struct state_dir *base, bool stopped)
+{
+    (void)stopped; /* the next start goes on from here */
+    (void)close(base->dir_fd);
+    free(base);
+}
+
+static int rocks_state_dir_create(const struct state_dir *base, const char *path, struct engine **out,
+                             struct ms_err *err)
+{
+    struct rocks_engine_options options = ((const struct rocks_state_dir *)base)->engine;
+
+    options.directory = path;
+    return rocks_engine_create(&options, out, err);
+}
+
+static int rocks_state_dir_open_existing(struct state_dir *base, struct engine **out, const char **invalid_reason,
+                                struct ms_err *err)
+{
+    struct rocks_engine_options options = ((const struct rocks_state_dir *)base)->engine;
+
+    *out = NULL;
+    *invalid_reason = "there was none";
+    for (;;) {
+        struct engine *engine = NULL;
+        struct ms_err cause = {0};
+        uint64_t newest = 0;
+        int rc = state_epochs_scan(base->dir_fd, false, 0, &newest, err);
+
+        if (rc != MS_OK || newest == 0) {
+            return rc;
+        }
+        state_dir_use(base, newest);
+        options.directory = base->in_use.path;
+        rc = rocks_engine_open(&options, &engine, &cause);
+        if (rc == MS_OK) {
+            *out = engine;
+            *invalid_reason = NULL;
+            return MS_OK;
+        }
+        if (rc != MS_ENOENT) {
+            return ms_err_set(err, rc, cause.sys_errno, "%s", cause.text);
+        }
+        *invalid_reason = "it was never completed";
+        rc = state_dir_remove(base, newest, err);
+        if (rc != MS_OK) {
+            return rc;
+        }
+    }
+}
+
+static const struct state_dir_ops rocks_state_dir_ops = {
+    .close = rocks_state_dir_close,
+    .open_existing = rocks_state_dir_open_existing,
+    .create = rocks_state_dir_create,
+    .durable = true,
+};
+
+int rocks_state_dir_open(const char *directory, const struct rocks_engine_options *engine,
+                    struct state_dir **out, struct ms_err *err)
+{
+    struct rocks_state_dir *dir = calloc(1, sizeof(*dir));
+    int len;
+    int rc = MS_OK;
+
+    if (dir == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "memory for a home of states");
+    }
+    dir->base.ops = &rocks_state_dir_ops;
+    dir->engine = *engine;
+    len = snprintf(dir->base.directory, sizeof(dir->base.directory), "%s", directory);
+    if (len < 0 || (size_t)len >= sizeof(dir->base.directory)) {
+        rc = ms_err_set(err, MS_EINVAL, 0, "the path %s is too long", directory);
+        goto out;
+    }
+    rc = disk_dir_open(directory, &dir->base.dir_fd, err);
+    if (rc != MS_OK) {
+        goto out;
+    }
+    *out = &dir->base;
+    dir = NULL;
+
+out:
+    free(dir);
+    return rc;
+}

@@ -1,0 +1,314 @@
+/*
+ * rocks_tail: the format of these files (the library's log_format.h), as far as an end has to be
+ * told from damage.
+ *
+ *   blocks of 32768 bytes; in each, records one behind the other:
+ *
+ *   offset size
+ *        0    4  CRC-32C of type and data, masked
+ *        4    2  length of the data, little-endian
+ *        6    1  type: FULL, or FIRST, MIDDLE ..., LAST of a write that goes over several blocks
+ *        7    .  data
+ *
+ *   zeros where fewer than 7 bytes are left in a block
+ */
+#include "storaged/rocks/torn_write_repair.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/file.h"
+#include "common/le.h"
+#include "storaged/disk/dir.h"
+#include "storaged/disk/io.h"
+
+#define BLOCK_BYTES  32768u
+#define HEADER_BYTES 7u
+#define NAME_BYTES   64
+
+#define LOG_SUFFIX      ".log"
+#define CURRENT_NAME    "CURRENT"
+#define MANIFEST_PREFIX "MANIFEST-"
+
+enum record_type {
+    RECORD_FULL = 1,
+    RECORD_FIRST = 2,
+    RECORD_MIDDLE = 3,
+    RECORD_LAST = 4,
+};
+
+#define CRC32C_POLYNOMIAL UINT32_C(0x82f63b78)
+#define CRC32C_MASK       UINT32_C(0xa282ead8)
+
+/* The bytes of a log, and what is needed to check them. */
+struct log_bytes {
+    const uint8_t *data;
+    size_t len_bytes;
+    uint32_t crc_table[256];
+};
+
+static void init_crc(struct log_bytes *log)
+{
+    for (uint32_t i = 0; i < 256; i++) {
+        uint32_t crc = i;
+
+        for (int bit = 0; bit < 8; bit++) {
+            crc = (crc >> 1) ^ ((crc & 1) != 0 ? CRC32C_POLYNOMIAL : 0);
+        }
+        log->crc_table[i] = crc;
+    }
+}
+
+static uint32_t masked_crc(const struct log_bytes *log, size_t at, size_t end)
+{
+    uint32_t crc = UINT32_MAX;
+
+    for (size_t i = at; i < end; i++) {
+        crc = (crc >> 8) ^ log->crc_table[(crc ^ log->data[i]) & 0xff];
+    }
+    crc = ~crc;
+    return ((crc >> 15) | (crc << 17)) + CRC32C_MASK;
+}
+
+static size_t block_end(size_t at)
+{
+    return at / BLOCK_BYTES * BLOCK_BYTES + BLOCK_BYTES;
+}
+
+/* Where the record at offset at ends; 0: there is no sound one. */
+static size_t record_end(const struct log_bytes *log, size_t at)
+{
+    size_t end;
+    uint8_t type;
+
+    if (at + HEADER_BYTES > log->len_bytes) {
+        return 0;
+    }
+    end = at + HEADER_BYTES + ms_le_get_u16(log->data + at + 4);
+    type = log->data[at + 6];
+    return end <= block_end(at) && end <= log->len_bytes && type >= RECORD_FULL &&
+                   type <= RECORD_LAST &&
+                   ms_le_get_u32(log->data + at) == masked_crc(log, at + 6, end)
+               ? end
+               : 0;
+}
+
+/* Over the rest of a block that is too short for a record. */
+static size_t next_record(size_t at)
+{
+    return block_end(at) - at < HEADER_BYTES ? block_end(at) : at;
+}
+
+/* A record of its own, or the first of several. */
+static bool begins_write(const struct log_bytes *log, size_t at)
+{
+    return log->data[at + 6] == RECORD_FULL || log->data[at + 6] == RECORD_FIRST;
+}
+
+/* True if there is a sound beginning of a write in the block of at, behind at. */
+static bool begins_in_block(const struct log_bytes *log, size_t at)
+{
+    while (++at + HEADER_BYTES <= log->len_bytes && at % BLOCK_BYTES != 0) {
+        if (begins_write(log, at) && record_end(log, at) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The same among the records that stand one behind the other from at on. */
+static bool begins_from(const struct log_bytes *log, size_t at)
+{
+    size_t end;
+
+    for (at = next_record(at); (end = record_end(log, at)) != 0; at = next_record(end)) {
+        if (begins_write(log, at)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool rocks_torn_write_find(const uint8_t *data, size_t len_bytes, enum rocks_torn_write_rule rule, size_t *at)
+{
+    struct log_bytes log = {.data = data, .len_bytes = len_bytes};
+    size_t torn = 0;
+    size_t end;
+
+    init_crc(&log);
+    while ((end = record_end(&log, torn)) != 0) {
+        torn = next_record(end);
+    }
+    if (torn >= len_bytes) {
+        return false;
+    }
+    if (rule == ROCKS_TORN_WRITE_MULTIPLE) {
+        if (len_bytes - torn > ROCKS_TORN_WRITE_BYTES_MAX) {
+            return false;
+        }
+        *at = torn;
+        return true;
+    }
+    /*
+     * Records are found again where a block begins. Before that any offset is tried, for the length
+     * of this one may be what is wrong; a client that knew when power fails could make an end look
+     * like damage, but never damage like an end.
+     */
+    if (begins_in_block(&log, torn)) {
+        return false;
+    }
+    for (size_t block = block_end(torn); block < len_bytes; block += BLOCK_BYTES) {
+        if (begins_from(&log, block)) {
+            return false;
+        }
+    }
+    *at = torn;
+    return true;
+}
+
+/* ---- files ----------------------------------------------------------------------------------- */
+
+/* The log with the highest number that has anything in it; "" if there is none. */
+static int newest_log(int dir_fd, char name[NAME_BYTES], struct ms_err *err)
+{
+    DIR *dir = disk_dir_list(dir_fd);
+    unsigned long long newest = 0;
+    const struct dirent *entry;
+
+    if (dir == NULL) {
+        return ms_err_set(err, MS_EIO, errno, "list the files of a database");
+    }
+    name[0] = '\0';
+    while ((entry = readdir(dir)) != NULL) {
+        char *end;
+        unsigned long long number = strtoull(entry->d_name, &end, 10);
+        struct stat st;
+
+        if (end != entry->d_name && strcmp(end, LOG_SUFFIX) == 0 && number >= newest &&
+            strlen(entry->d_name) < NAME_BYTES &&
+            fstatat(dir_fd, entry->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0 && st.st_size > 0) {
+            newest = number;
+            memcpy(name, entry->d_name, strlen(entry->d_name) + 1);
+        }
+    }
+    (void)closedir(dir);
+    return MS_OK;
+}
+
+/* The name that CURRENT holds; "" if it holds none. */
+static int current_manifest(int dir_fd, char name[NAME_BYTES], struct ms_err *err)
+{
+    int fd = ms_file_open(dir_fd, CURRENT_NAME, O_RDONLY | O_NOFOLLOW);
+    ssize_t got;
+
+    name[0] = '\0';
+    if (fd < 0) {
+        return errno == ENOENT ? MS_OK : ms_err_set(err, MS_EIO, errno, "open " CURRENT_NAME);
+    }
+    got = ms_file_read_at(fd, name, NAME_BYTES - 1, 0);
+    (void)close(fd);
+    if (got < 0) {
+        return ms_err_set(err, MS_EIO, errno, "read " CURRENT_NAME);
+    }
+    name[got] = '\0';
+    name[strcspn(name, "\n")] = '\0';
+    if (strncmp(name, MANIFEST_PREFIX, strlen(MANIFEST_PREFIX)) != 0 || strchr(name, '/') != NULL) {
+        name[0] = '\0';
+    }
+    return MS_OK;
+}
+
+/* Which ends are wanted off, and whether they are only looked for. */
+struct repair_options {
+    enum rocks_torn_write_rule rule;
+    bool detect_only;
+};
+
+static int repair_fd(int fd, const char *name, const struct repair_options *options, bool *torn,
+                    struct ms_err *err)
+{
+    uint8_t *data = NULL;
+    size_t at = 0;
+    struct stat st;
+    int rc = MS_OK;
+
+    if (fstat(fd, &st) != 0) {
+        return ms_err_set(err, MS_EIO, errno, "stat %s", name);
+    }
+    data = malloc((size_t)st.st_size + 1);
+    if (data == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "memory to look at %s", name);
+    }
+    if (ms_file_read_at(fd, data, (size_t)st.st_size, 0) != (ssize_t)st.st_size) {
+        rc = ms_err_set(err, MS_EIO, errno, "read %s", name);
+    } else if (rocks_torn_write_find(data, (size_t)st.st_size, options->rule, &at)) {
+        if (!options->detect_only && (ftruncate(fd, (off_t)at) != 0 || fsync(fd) != 0)) {
+            rc = ms_err_set(err, disk_io_status(errno), errno, "cut %s at %zu", name, at);
+        } else {
+            *torn = true;
+        }
+    }
+    free(data);
+    return rc;
+}
+
+static int repair_file(int dir_fd, const char *name, const struct repair_options *options, bool *torn,
+                    struct ms_err *err)
+{
+    int fd;
+    int rc;
+
+    if (name[0] == '\0') {
+        return MS_OK;
+    }
+    fd = ms_file_open(dir_fd, name, (options->detect_only ? O_RDONLY : O_RDWR) | O_NOFOLLOW);
+    if (fd < 0) {
+        return errno == ENOENT ? MS_OK : ms_err_set(err, MS_EIO, errno, "open %s", name);
+    }
+    rc = repair_fd(fd, name, options, torn, err);
+    (void)close(fd);
+    return rc;
+}
+
+static int repair_log_and_manifest(const char *directory, enum rocks_torn_write_rule rule, bool detect_only, bool *torn,
+                    struct ms_err *err)
+{
+    const struct repair_options log_options = {.rule = ROCKS_TORN_WRITE_SINGLE, .detect_only = detect_only};
+    const struct repair_options manifest_options = {.rule = rule, .detect_only = detect_only};
+    int dir_fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    char name[NAME_BYTES];
+    int rc;
+
+    *torn = false;
+    if (dir_fd < 0) {
+        return ms_err_set(err, MS_EIO, errno, "open %s", directory);
+    }
+    rc = newest_log(dir_fd, name, err);
+    if (rc == MS_OK) {
+        rc = repair_file(dir_fd, name, &log_options, torn, err);
+    }
+    if (rc == MS_OK) {
+        rc = current_manifest(dir_fd, name, err);
+    }
+    if (rc == MS_OK) {
+        rc = repair_file(dir_fd, name, &manifest_options, torn, err);
+    }
+    (void)close(dir_fd);
+    return rc;
+}
+
+int rocks_torn_write_repair(const char *directory, enum rocks_torn_write_rule rule, bool *repaired, struct ms_err *err)
+{
+    return repair_log_and_manifest(directory, rule, false, repaired, err);
+}
+
+int rocks_torn_write_detect(const char *directory, enum rocks_torn_write_rule rule, bool *torn,
+                    struct ms_err *err)
+{
+    return repair_log_and_manifest(directory, rule, true, torn, err);
+}

@@ -1,0 +1,105 @@
+/*
+ * snapshot_pack: zstd at a fast level, one frame a chunk.
+ */
+#include "storaged/snapshot/compress.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <zstd.h>
+
+/*
+ * Snapshots are written beside the node's real work, so the level is the one from which on more
+ * processor time hardly makes them smaller.
+ */
+#define LEVEL 1
+
+_Static_assert(SNAPSHOT_COMPRESS_BOUND >= ZSTD_COMPRESSBOUND(SNAPSHOT_CHUNK_BYTES), "room to pack");
+
+struct snapshot_compressor {
+    ZSTD_CCtx *context;
+};
+
+struct snapshot_decompressor {
+    ZSTD_DCtx *context;
+};
+
+static int no_memory(struct ms_err *err)
+{
+    return ms_err_set(err, MS_ENOMEM, 0, "snapshot: out of memory");
+}
+
+int snapshot_compressor_create(struct snapshot_compressor **out, struct ms_err *err)
+{
+    struct snapshot_compressor *compressor = calloc(1, sizeof(*compressor));
+
+    if (compressor != NULL) {
+        compressor->context = ZSTD_createCCtx();
+    }
+    if (compressor == NULL || compressor->context == NULL) {
+        free(compressor);
+        return no_memory(err);
+    }
+    *out = compressor;
+    return MS_OK;
+}
+
+void snapshot_compressor_destroy(struct snapshot_compressor *compressor)
+{
+    if (compressor != NULL) {
+        (void)ZSTD_freeCCtx(compressor->context);
+        free(compressor);
+    }
+}
+
+int snapshot_compress(struct snapshot_compressor *compressor, const uint8_t *payload, size_t payload_bytes,
+                  uint8_t *dst, size_t *compressed, struct ms_err *err)
+{
+    size_t done;
+
+    assert(payload_bytes > 0 && payload_bytes <= SNAPSHOT_CHUNK_BYTES);
+    done =
+        ZSTD_compressCCtx(compressor->context, dst, SNAPSHOT_COMPRESS_BOUND, payload, payload_bytes, LEVEL);
+    if (ZSTD_isError(done)) {
+        return no_memory(err); /* there is room for the worst case: nothing else can fail */
+    }
+    *compressed = done;
+    return MS_OK;
+}
+
+int snapshot_decompressor_create(struct snapshot_decompressor **out, struct ms_err *err)
+{
+    struct snapshot_decompressor *decompressor = calloc(1, sizeof(*decompressor));
+
+    if (decompressor != NULL) {
+        decompressor->context = ZSTD_createDCtx();
+    }
+    if (decompressor == NULL || decompressor->context == NULL) {
+        free(decompressor);
+        return no_memory(err);
+    }
+    *out = decompressor;
+    return MS_OK;
+}
+
+void snapshot_decompressor_destroy(struct snapshot_decompressor *decompressor)
+{
+    if (decompressor != NULL) {
+        (void)ZSTD_freeDCtx(decompressor->context);
+        free(decompressor);
+    }
+}
+
+int snapshot_decompress(struct snapshot_decompressor *decompressor, const uint8_t *compressed, size_t compressed_bytes,
+                    uint8_t *dst, size_t *payload_bytes)
+{
+    /* One call for the whole: it writes to dst, whose size it keeps to, and to no window of its
+     * own. */
+    size_t done =
+        ZSTD_decompressDCtx(decompressor->context, dst, SNAPSHOT_CHUNK_BYTES, compressed, compressed_bytes);
+
+    if (ZSTD_isError(done) || done == 0) {
+        return MS_ECORRUPT;
+    }
+    *payload_bytes = done;
+    return MS_OK;
+}

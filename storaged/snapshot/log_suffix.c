@@ -1,0 +1,152 @@
+/*
+ * snapshot_tail: see tail.h.
+ */
+#include "storaged/snapshot/log_suffix.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/le.h"
+
+#define NAME_BYTES 9
+#define HEADER_BYTES 16
+
+/* Data of entries read at a time. */
+#define READ_BYTES (UINT64_C(1) << 20)
+
+struct suffix_writer {
+    const struct engine_sink *sink;
+    uint64_t created_ms;
+    raft_index next;
+    uint8_t *value; /* of the record at hand; grows */
+    size_t capacity;
+    int status;
+    struct ms_err *err;
+};
+
+/* Big-endian, so that records in the order of their names are in that of the log. */
+static void encode_name(raft_index index, uint8_t name[NAME_BYTES])
+{
+    name[0] = ENGINE_RECORD_LOG_SUFFIX;
+    for (size_t i = 1; i < NAME_BYTES; i++) {
+        name[i] = (uint8_t)(index >> (8 * (NAME_BYTES - 1 - i)));
+    }
+}
+
+static int reserve_value(struct suffix_writer *suffix_writer, size_t bytes)
+{
+    uint8_t *grown;
+
+    if (bytes <= suffix_writer->capacity) {
+        return MS_OK;
+    }
+    grown = realloc(suffix_writer->value, bytes);
+    if (grown == NULL) {
+        return ms_err_set(suffix_writer->err, MS_ENOMEM, 0, "memory for an entry of the log");
+    }
+    suffix_writer->value = grown;
+    suffix_writer->capacity = bytes;
+    return MS_OK;
+}
+
+static bool write_entry(void *ctx, const struct log_entry *entry)
+{
+    struct suffix_writer *suffix_writer = ctx;
+    const struct engine_sink *sink = suffix_writer->sink;
+    size_t data_bytes = entry->type == MS_ENTRY_NORMAL ? entry->data_bytes : 0;
+    uint8_t name[NAME_BYTES];
+
+    suffix_writer->status = reserve_value(suffix_writer, HEADER_BYTES + data_bytes);
+    if (suffix_writer->status != MS_OK) {
+        return false;
+    }
+    encode_name(entry->index, name);
+    ms_le_put_u64(suffix_writer->value, entry->term);
+    ms_le_put_u64(suffix_writer->value + 8, suffix_writer->created_ms);
+    if (data_bytes > 0) {
+        memcpy(suffix_writer->value + HEADER_BYTES, entry->data, data_bytes);
+    }
+    suffix_writer->next = entry->index + 1;
+    suffix_writer->status = sink->record(sink->ctx, name, sizeof(name), suffix_writer->value,
+                                   HEADER_BYTES + data_bytes, suffix_writer->err);
+    return suffix_writer->status == MS_OK;
+}
+
+int snapshot_log_suffix_write(struct log_store *log, raft_index applied, const struct engine_sink *sink,
+                        struct ms_err *err)
+{
+    struct suffix_writer suffix_writer = {
+        .sink = sink, .created_ms = ms_clock_wall_ms(), .next = applied + 1, .err = err};
+    struct log_state before;
+    struct log_state after;
+    int rc = MS_OK;
+
+    log_store_state(log, &before);
+    while (rc == MS_OK && suffix_writer.next <= before.last_index) {
+        const struct log_store_range range = {
+            .low = suffix_writer.next, .high = before.last_index + 1, .max_bytes = READ_BYTES};
+
+        rc = log_store_entries(log, &range, write_entry, &suffix_writer, err);
+        rc = rc == MS_OK ? suffix_writer.status : rc;
+    }
+    free(suffix_writer.value);
+    log_store_state(log, &after);
+    return before.truncations == after.truncations
+               ? rc
+               : ms_err_set(err, MS_EAGAIN, 0,
+                            "a leader replaced the end of the log meanwhile: try again");
+}
+
+static bool copy_first_entry(void *ctx, const struct log_entry *entry)
+{
+    *(struct log_entry *)ctx = *entry;
+    return false;
+}
+
+int snapshot_log_suffix_base(struct log_store *log, struct engine_snapshot_info *info, struct ms_err *err)
+{
+    const struct log_store_range range = {.low = 1, .high = 2, .max_bytes = 1};
+    struct log_entry first = {.index = 0};
+    struct log_state state;
+    int rc;
+
+    if (info->meta.applied > 0) {
+        return MS_OK;
+    }
+    log_store_state(log, &state);
+    if (state.last_index == 0) {
+        return ms_err_set(err, MS_EUNAVAILABLE, 0, "nothing has been written yet");
+    }
+    rc = log_store_entries(log, &range, copy_first_entry, &first, err);
+    if (rc == MS_OK && first.type == MS_ENTRY_NORMAL && first.data_bytes > 0) {
+        rc = ms_err_set(err, MS_ECORRUPT, 0, "the log begins with an operation");
+    }
+    if (rc == MS_OK) {
+        info->meta =
+            (struct ms_store_meta){.applied = 1, .applied_term = first.term, .revision = 1};
+    }
+    return rc;
+}
+
+int snapshot_log_suffix_decode(const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                         size_t value_bytes, struct snapshot_log_suffix_entry *out, struct ms_err *err)
+{
+    raft_index index = 0;
+
+    if (name_bytes != NAME_BYTES || value_bytes < HEADER_BYTES ||
+        value_bytes - HEADER_BYTES > UINT32_MAX) {
+        return ms_err_set(err, MS_ECORRUPT, 0, "an entry of the log cannot be decoded");
+    }
+    for (size_t i = 1; i < NAME_BYTES; i++) {
+        index = index << 8 | name[i];
+    }
+    *out =
+        (struct snapshot_log_suffix_entry){.entry = {.term = ms_le_get_u64(value),
+                                               .index = index,
+                                               .type = MS_ENTRY_NORMAL,
+                                               .data_bytes = (uint32_t)(value_bytes - HEADER_BYTES),
+                                               .data = value + HEADER_BYTES},
+                                     .created_ms = ms_le_get_u64(value + 8)};
+    return MS_OK;
+}

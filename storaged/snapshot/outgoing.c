@@ -1,0 +1,404 @@
+/*
+ * snapshot_out: the sessions.
+ */
+#include "storaged/snapshot/outgoing.h"
+
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/file.h"
+#include "common/log.h"
+#include "storaged/snapshot/reverify.h"
+
+/* The kernel reads so much ahead. */
+#define READ_AHEAD_BYTES (1 << 20)
+
+enum session_state {
+    SESSION_FREE = 0,
+    SESSION_WAITING,   /* for a snapshot */
+    SESSION_REJECTED, /* SNAP_OPENED with a status is due, then it is free */
+    SESSION_OPEN,
+};
+
+struct session {
+    enum session_state state;
+    uint64_t id;
+    raft_index min_index;
+    int status; /* when refused */
+    bool due;   /* when open: SNAP_OPENED was not sent yet */
+    bool corrupt;  /* when open: its snapshot is damaged */
+    int fd;     /* when open, as is the rest */
+    struct snapshot_file file;
+    size_t conf_bytes;
+    uint8_t conf[MS_CONF_STATE_BYTES_MAX];
+};
+
+struct snapshot_outgoing {
+    struct snapshot_files *files; /* borrowed */
+    struct snapshot_reverify *reverify;
+    bool needs_replacement; /* see snapshot_out_has_lost */
+    struct session sessions[SNAPSHOT_OUTGOING_SESSIONS_MAX];
+    struct engine_snapshot_info info; /* of the one looked at last: too large for a stack */
+};
+
+int snapshot_outgoing_create(struct snapshot_files *files, struct snapshot_outgoing **out, struct ms_err *err)
+{
+    struct snapshot_outgoing *outgoing = calloc(1, sizeof(*outgoing));
+    int rc;
+
+    if (outgoing == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "memory for the sending of snapshots");
+    }
+    rc = snapshot_reverify_create(&outgoing->reverify, err);
+    if (rc != MS_OK) {
+        free(outgoing);
+        return rc;
+    }
+    outgoing->files = files;
+    *out = outgoing;
+    return MS_OK;
+}
+
+static void free_session(struct session *session)
+{
+    if (session->state == SESSION_OPEN) {
+        (void)close(session->fd);
+    }
+    session->state = SESSION_FREE;
+}
+
+void snapshot_outgoing_reset(struct snapshot_outgoing *out)
+{
+    for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
+        free_session(&out->sessions[i]);
+    }
+}
+
+void snapshot_outgoing_destroy(struct snapshot_outgoing *out)
+{
+    if (out != NULL) {
+        snapshot_outgoing_reset(out);
+        snapshot_reverify_destroy(out->reverify);
+        free(out);
+    }
+}
+
+int snapshot_outgoing_fd(const struct snapshot_outgoing *out)
+{
+    return snapshot_reverify_fd(out->reverify);
+}
+
+static struct session *find(struct snapshot_outgoing *out, uint64_t id)
+{
+    for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
+        if (out->sessions[i].state != SESSION_FREE && out->sessions[i].id == id) {
+            return &out->sessions[i];
+        }
+    }
+    return NULL;
+}
+
+static struct session *find_free(struct snapshot_outgoing *out)
+{
+    for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
+        if (out->sessions[i].state == SESSION_FREE) {
+            return &out->sessions[i];
+        }
+    }
+    return NULL;
+}
+
+/* ---- damage -------------------------------------------------------------------------------- */
+
+/* No session begins with this snapshot any more, and none goes on with it. */
+static void quarantine_snapshot(struct snapshot_outgoing *out, const struct snapshot_file *file,
+                 const struct ms_err *why)
+{
+    struct ms_err err = {.status = MS_OK};
+
+    ms_log_err(MS_LOG_ERROR, "a snapshot is damaged, another one is made", why);
+    if (snapshot_files_quarantine(out->files, file, &err) != MS_OK) {
+        ms_log_err(MS_LOG_WARN, "a damaged snapshot stays", &err);
+    }
+    for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
+        struct session *session = &out->sessions[i];
+
+        if (session->state == SESSION_OPEN && session->file.index == file->index &&
+            session->file.term == file->term) {
+            session->corrupt = true;
+        }
+    }
+    out->needs_replacement = true;
+}
+
+void snapshot_outgoing_reverify(struct snapshot_outgoing *out, const struct ms_snap_reverify *message)
+{
+    const struct session *session = find(out, message->session);
+
+    if (session != NULL && session->state == SESSION_OPEN && !session->corrupt) {
+        snapshot_reverify_start(out->reverify, &session->file, session->fd);
+    }
+}
+
+void snapshot_outgoing_collect(struct snapshot_outgoing *out)
+{
+    struct snapshot_file corrupt;
+    struct ms_err why;
+
+    if (snapshot_reverify_found_corrupt(out->reverify, &corrupt, &why)) {
+        quarantine_snapshot(out, &corrupt, &why);
+    }
+}
+
+bool snapshot_outgoing_ensure_verified(struct snapshot_outgoing *out, const struct snapshot_file *file)
+{
+    struct ms_err err = {.status = MS_OK};
+    int fd = -1;
+
+    if (snapshot_reverify_take_valid(out->reverify, file)) {
+        return true;
+    }
+    if (snapshot_reverify_is_busy(out->reverify)) {
+        return false;
+    }
+    if (snapshot_files_read(out->files, file, &fd, &err) != MS_OK) {
+        return true; /* the next reader meets the same, and says so */
+    }
+    snapshot_reverify_start(out->reverify, file, fd);
+    (void)close(fd);
+    return false;
+}
+
+bool snapshot_outgoing_needs_replacement(struct snapshot_outgoing *out)
+{
+    const bool needs_replacement = out->needs_replacement;
+
+    out->needs_replacement = false;
+    return needs_replacement;
+}
+
+/* ---- opening ------------------------------------------------------------------------------- */
+
+static void reject(struct session *session, int status)
+{
+    session->state = SESSION_REJECTED;
+    session->status = status;
+}
+
+/* Opens the newest snapshot if it reaches far enough; else the session goes on waiting. */
+static void try_open(struct snapshot_outgoing *out, struct session *session)
+{
+    struct ms_err err = {.status = MS_OK};
+    struct snapshot_file newest;
+    int fd = -1;
+    int rc;
+
+    if (snapshot_files_get(out->files, 0, &newest) != MS_OK || newest.index < session->min_index) {
+        return;
+    }
+    rc = snapshot_files_info(out->files, &newest, &out->info, &err);
+    if (rc == MS_OK) {
+        rc = snapshot_files_read(out->files, &newest, &fd, &err);
+    }
+    if (rc == MS_ECORRUPT || rc == MS_ENOENT) {
+        quarantine_snapshot(out, &newest, &err); /* and wait for the next one */
+        return;
+    }
+    if (rc != MS_OK) {
+        ms_log_err(MS_LOG_ERROR, "cannot open a snapshot for a follower", &err);
+        reject(session, MS_ENOENT);
+        return;
+    }
+    session->state = SESSION_OPEN;
+    session->fd = fd;
+    session->file = newest;
+    session->conf_bytes = out->info.conf_bytes;
+    memcpy(session->conf, out->info.conf, out->info.conf_bytes);
+    session->due = true;
+    session->corrupt = false;
+}
+
+int snapshot_outgoing_open(struct snapshot_outgoing *out, const struct ms_snap_open *message,
+                      struct ms_link *link)
+{
+    struct session *session;
+
+    if (find(out, message->session) != NULL) {
+        return MS_EPROTO;
+    }
+    session = find_free(out);
+    if (session == NULL) {
+        const struct ms_snap_opened full = {.session = message->session, .status = MS_EFULL};
+
+        return ms_link_send(link, MS_IPC_SNAP_OPENED, &full);
+    }
+    session->state = SESSION_WAITING;
+    session->id = message->session;
+    session->min_index = message->min_index;
+    try_open(out, session);
+    return MS_OK;
+}
+
+void snapshot_outgoing_close(struct snapshot_outgoing *out, const struct ms_snap_close *message)
+{
+    struct session *session = find(out, message->session);
+
+    if (session != NULL) {
+        free_session(session);
+    }
+}
+
+bool snapshot_outgoing_needs_snapshot(const struct snapshot_outgoing *out, raft_index *min_index)
+{
+    bool any_waiting = false;
+
+    *min_index = 0;
+    for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
+        const struct session *session = &out->sessions[i];
+
+        if (session->state == SESSION_WAITING) {
+            any_waiting = true;
+            *min_index = session->min_index > *min_index ? session->min_index : *min_index;
+        }
+    }
+    return any_waiting;
+}
+
+void snapshot_outgoing_on_created(struct snapshot_outgoing *out)
+{
+    for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
+        if (out->sessions[i].state == SESSION_WAITING) {
+            try_open(out, &out->sessions[i]);
+        }
+    }
+}
+
+void snapshot_outgoing_reject_waiting(struct snapshot_outgoing *out)
+{
+    for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
+        if (out->sessions[i].state == SESSION_WAITING) {
+            reject(&out->sessions[i], MS_ENOENT);
+        }
+    }
+}
+
+/* Whether the log behind this session's snapshot is worth its place. */
+static bool retains_log(const struct session *session, struct log_store *store)
+{
+    uint64_t bytes_max = session->file.size_bytes * SNAPSHOT_OUTGOING_LOG_FACTOR;
+
+    if (bytes_max < SNAPSHOT_OUTGOING_LOG_BYTES_MIN) {
+        bytes_max = SNAPSHOT_OUTGOING_LOG_BYTES_MIN;
+    }
+    return session->state == SESSION_OPEN && !session->corrupt &&
+           log_store_disk_bytes(store, session->file.index) <= bytes_max;
+}
+
+raft_index snapshot_outgoing_lowest_index(const struct snapshot_outgoing *out, struct log_store *store)
+{
+    raft_index lowest = 0;
+
+    for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
+        const struct session *session = &out->sessions[i];
+
+        if (retains_log(session, store) && (lowest == 0 || session->file.index < lowest)) {
+            lowest = session->file.index;
+        }
+    }
+    return lowest;
+}
+
+/* ---- answers ------------------------------------------------------------------------------- */
+
+static bool session_is_due(const struct session *session)
+{
+    return session->state == SESSION_REJECTED || (session->state == SESSION_OPEN && session->due);
+}
+
+bool snapshot_outgoing_is_due(const struct snapshot_outgoing *out)
+{
+    for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
+        if (session_is_due(&out->sessions[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static int send_opened(struct session *session, struct ms_link *link)
+{
+    bool is_open = session->state == SESSION_OPEN;
+    size_t conf_bytes = is_open ? session->conf_bytes : 0;
+    struct ms_snap_opened opened = {.session = session->id, .status = session->status};
+    int rc;
+
+    if (is_open) {
+        opened.status = MS_OK;
+        opened.index = session->file.index;
+        opened.term = session->file.term;
+        opened.size_bytes = session->file.size_bytes;
+    }
+    rc = ms_link_send_payload(link, MS_IPC_SNAP_OPENED, &opened, session->conf, conf_bytes);
+    if (rc == MS_OK && is_open) {
+        session->due = false;
+    } else if (rc == MS_OK) {
+        free_session(session);
+    }
+    return rc;
+}
+
+int snapshot_outgoing_send_opened(struct snapshot_outgoing *out, struct ms_link *link)
+{
+    int rc = MS_OK;
+
+    for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX && rc == MS_OK; i++) {
+        if (session_is_due(&out->sessions[i])) {
+            rc = send_opened(&out->sessions[i], link);
+        }
+    }
+    return rc;
+}
+
+int snapshot_outgoing_read(struct snapshot_outgoing *out, const struct ms_snap_read *message,
+                      struct ms_link *link)
+{
+    struct session *session = find(out, message->session);
+    struct ms_snap_data data = {.session = message->session, .offset = message->offset};
+    size_t len_bytes = 0;
+    void *body;
+    void *payload;
+    int rc;
+
+    if (session == NULL || session->state != SESSION_OPEN) {
+        data.status = MS_ENOENT;
+    } else if (session->corrupt) {
+        data.status = MS_ECORRUPT;
+    } else if (message->offset > session->file.size_bytes || message->len_bytes == 0 ||
+               message->len_bytes > MS_SNAP_CHUNK_BYTES ||
+               message->len_bytes > ms_link_payload_max(link, MS_IPC_SNAP_DATA)) {
+        data.status = MS_ERANGE;
+    } else {
+        uint64_t rest = session->file.size_bytes - message->offset;
+
+        len_bytes = message->len_bytes < rest ? message->len_bytes : rest;
+    }
+    rc = ms_link_begin(link, MS_IPC_SNAP_DATA, len_bytes, &body, &payload);
+    if (rc == MS_OK && len_bytes > 0) {
+        if (ms_file_read_at(session->fd, payload, len_bytes, (off_t)message->offset) !=
+            (ssize_t)len_bytes) {
+            data.status = MS_EIO;
+            snapshot_reverify_start(out->reverify, &session->file, session->fd);
+            rc = ms_link_begin(link, MS_IPC_SNAP_DATA, 0, &body, &payload);
+        } else {
+            (void)posix_fadvise(session->fd, (off_t)(message->offset + len_bytes), READ_AHEAD_BYTES,
+                                POSIX_FADV_WILLNEED); /* a hint */
+        }
+    }
+    if (rc == MS_OK) {
+        memcpy(body, &data, sizeof(data));
+        ms_link_commit(link);
+    }
+    return rc;
+}

@@ -1,0 +1,425 @@
+/*
+ * wal_stock: the thread that makes segments.
+ *
+ * The lock guards counters and is never held over a system call on a file.
+ */
+#include "storaged/wal/prealloc.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "storaged/disk/dir.h"
+
+struct wal_prealloc {
+    struct wal_disk disk; /* the thread's own */
+    pthread_t thread;
+    pthread_mutex_t lock;
+    pthread_cond_t changed;
+    int event_fd;
+
+    /* Under the lock. ready[0 .. ready_count) ascend without a gap up to next_sequence - 1. */
+    struct wal_header ready[WAL_PREALLOC_READY_MAX];
+    size_t ready_count;
+    uint64_t next_sequence;
+    uint64_t segment_bytes; /* of those to be made */
+    uint64_t release_end;   /* segments below are no longer needed */
+    uint64_t no_reuse_end;  /* segments below are not used again */
+    uint64_t reserve_bytes; /* of the disk, for others */
+    struct ms_err failure;  /* status MS_OK: none */
+    bool stop;
+
+    /* The thread's own. */
+    uint64_t oldest; /* segments below are gone from the directory */
+    char retired[WAL_PREALLOC_RETIRED_MAX][WAL_NAME_BYTES];
+    size_t retired_count;
+};
+
+static void prealloc_signal(struct wal_prealloc *prealloc)
+{
+    uint64_t one = 1;
+    ssize_t n = write(prealloc->event_fd, &one, sizeof(one));
+
+    /* The only failure of a non-blocking eventfd is a full counter: it is readable then. */
+    assert(n == (ssize_t)sizeof(one) || errno == EAGAIN);
+    (void)n;
+}
+
+static void prealloc_remove_temporary(const struct wal_prealloc *prealloc)
+{
+    DIR *dir = disk_dir_list(prealloc->disk.dir_fd);
+    const struct dirent *file;
+
+    if (dir == NULL) {
+        return; /* left-overs cost room, nothing else */
+    }
+    while ((file = readdir(dir)) != NULL) {
+        if (wal_segment_is_temporary(file->d_name)) {
+            (void)unlinkat(prealloc->disk.dir_fd, file->d_name, 0);
+        }
+    }
+    (void)closedir(dir);
+}
+
+/* A file of another size (the limit on requests was changed) is of no use. */
+static bool prealloc_size_fits(const struct wal_prealloc *prealloc, const char *name)
+{
+    struct stat st;
+
+    return fstatat(prealloc->disk.dir_fd, name, &st, 0) == 0 &&
+           (uint64_t)st.st_size == prealloc->disk.segment_bytes;
+}
+
+static bool prealloc_may_reuse(struct wal_prealloc *prealloc, uint64_t sequence)
+{
+    bool may_reuse;
+
+    (void)pthread_mutex_lock(&prealloc->lock);
+    may_reuse = sequence >= prealloc->no_reuse_end;
+    (void)pthread_mutex_unlock(&prealloc->lock);
+    return may_reuse;
+}
+
+/* Gives up segments [oldest, end), oldest first, so that no gap is ever left between two. */
+static void prealloc_retire(struct wal_prealloc *prealloc, uint64_t end)
+{
+    for (; prealloc->oldest < end; prealloc->oldest++) {
+        char name[WAL_NAME_BYTES];
+
+        if (wal_segment_retire(&prealloc->disk, prealloc->oldest, name, NULL) != MS_OK) {
+            /* Gone already, or it stays until the next start gives it up. */
+            continue;
+        }
+        if (prealloc->retired_count < WAL_PREALLOC_RETIRED_MAX && prealloc_may_reuse(prealloc, prealloc->oldest) &&
+            prealloc_size_fits(prealloc, name)) {
+            memcpy(prealloc->retired[prealloc->retired_count++], name, WAL_NAME_BYTES);
+        } else {
+            (void)unlinkat(prealloc->disk.dir_fd, name, 0);
+        }
+    }
+}
+
+/* Given-up files of the size before are of no more use. */
+static void prealloc_change_size(struct wal_prealloc *prealloc, uint64_t segment_bytes)
+{
+    if (prealloc->disk.segment_bytes != segment_bytes) {
+        prealloc->disk.segment_bytes = segment_bytes;
+        while (prealloc->retired_count > 0) {
+            (void)unlinkat(prealloc->disk.dir_fd, prealloc->retired[--prealloc->retired_count], 0);
+        }
+    }
+}
+
+/* What one round has to do, as taken from under the lock. */
+struct prealloc_task {
+    uint64_t release_end;
+    uint64_t reserve_bytes;
+    uint64_t sequence;
+    uint64_t segment_bytes;
+    bool needs_segment;    /* a segment is to be made */
+    bool was_low; /* after the round before */
+};
+
+/*
+ * Whether others find the room on the disk that is theirs, also when a segment has been made. Files
+ * kept for later use go for that, but for one that is wanted now.
+ */
+static int prealloc_ensure_reserve(struct wal_prealloc *prealloc, const struct prealloc_task *task,
+                            struct ms_err *err)
+{
+    size_t keep = task->needs_segment ? 1 : 0;
+    uint64_t min_free = task->reserve_bytes;
+
+    if (task->reserve_bytes == WAL_PREALLOC_RESERVE_ALL) {
+        return MS_OK; /* the first segment has to be there in any case */
+    }
+    if (task->needs_segment && prealloc->retired_count == 0) {
+        min_free += prealloc->disk.segment_bytes;
+    }
+    if (task->was_low) {
+        min_free += prealloc->disk.segment_bytes; /* or it would be short again at once */
+    }
+    while (disk_dir_free_bytes(prealloc->disk.dir_fd) < min_free) {
+        if (prealloc->retired_count <= keep) {
+            return ms_err_set(err, MS_ENOSPC, ENOSPC,
+                              "the log leaves %" PRIu64 " bytes of the disk to snapshots",
+                              task->reserve_bytes);
+        }
+        (void)unlinkat(prealloc->disk.dir_fd, prealloc->retired[--prealloc->retired_count], 0);
+    }
+    return MS_OK;
+}
+
+/* Makes one segment and publishes it. Called without the lock, like all above. */
+static int prealloc_create_segment(struct wal_prealloc *prealloc, uint64_t sequence, struct ms_err *err)
+{
+    struct wal_header header = {0};
+    const char *retired = prealloc->retired_count > 0 ? prealloc->retired[prealloc->retired_count - 1] : NULL;
+    int rc = wal_segment_create(&prealloc->disk, sequence, retired, &header, err);
+
+    if (retired != NULL) {
+        prealloc->retired_count--; /* became the segment, or was removed */
+    }
+    if (rc == MS_OK) {
+        (void)pthread_mutex_lock(&prealloc->lock);
+        assert(prealloc->ready_count < WAL_PREALLOC_READY_MAX);
+        prealloc->ready[prealloc->ready_count++] = header;
+        prealloc->next_sequence = sequence + 1;
+        (void)pthread_mutex_unlock(&prealloc->lock);
+    }
+    return rc;
+}
+
+/* Publishes whether the disk has room. */
+static void prealloc_publish_status(struct wal_prealloc *prealloc, const struct ms_err *failure)
+{
+    (void)pthread_mutex_lock(&prealloc->lock);
+    prealloc->failure = *failure;
+    (void)pthread_cond_broadcast(&prealloc->changed);
+    (void)pthread_mutex_unlock(&prealloc->lock);
+    prealloc_signal(prealloc);
+}
+
+/* With the lock. Waits for a change, or for a while when the last attempt failed. */
+static void prealloc_wait(struct wal_prealloc *prealloc, bool failed)
+{
+    struct timespec until;
+
+    if (!failed) {
+        (void)pthread_cond_wait(&prealloc->changed, &prealloc->lock);
+        return;
+    }
+    (void)clock_gettime(CLOCK_MONOTONIC, &until);
+    until.tv_nsec += WAL_PREALLOC_RETRY_MS * 1000000L;
+    until.tv_sec += until.tv_nsec / 1000000000L;
+    until.tv_nsec %= 1000000000L;
+    (void)pthread_cond_timedwait(&prealloc->changed, &prealloc->lock, &until);
+}
+
+/* Whether a segment is to be made; with the lock. */
+static bool prealloc_needs_segment(const struct wal_prealloc *prealloc)
+{
+    return prealloc->ready_count < WAL_PREALLOC_READY &&
+           (prealloc->reserve_bytes != WAL_PREALLOC_RESERVE_ALL || prealloc->next_sequence == 1);
+}
+
+static struct prealloc_task prealloc_next_task(const struct wal_prealloc *prealloc, bool was_low)
+{
+    return (struct prealloc_task){
+        .release_end = prealloc->release_end,
+        .reserve_bytes = prealloc->reserve_bytes,
+        .sequence = prealloc->next_sequence,
+        .segment_bytes = prealloc->segment_bytes,
+        .needs_segment = prealloc_needs_segment(prealloc),
+        .was_low = was_low,
+    };
+}
+
+/* One round, without the lock. Tells, and returns, whether the disk has room. */
+static int prealloc_work(struct wal_prealloc *prealloc, const struct prealloc_task *task)
+{
+    struct ms_err err = {.status = MS_OK};
+    int rc;
+
+    prealloc_change_size(prealloc, task->segment_bytes);
+    prealloc_retire(prealloc, task->release_end);
+    rc = prealloc_ensure_reserve(prealloc, task, &err);
+    if (task->needs_segment && rc == MS_OK) {
+        rc = prealloc_create_segment(prealloc, task->sequence, &err);
+    } else if (task->needs_segment && prealloc->retired_count > 0) {
+        (void)prealloc_create_segment(prealloc, task->sequence, NULL); /* what is there already costs no room */
+    }
+    if (rc == MS_OK) {
+        err.status = MS_OK; /* an old file may have been of no use */
+    }
+    prealloc_publish_status(prealloc, &err);
+    return rc;
+}
+
+static void *prealloc_run(void *arg)
+{
+    struct wal_prealloc *prealloc = arg;
+    int rc = MS_OK;
+
+    prealloc_remove_temporary(prealloc);
+    (void)pthread_mutex_lock(&prealloc->lock);
+    while (!prealloc->stop) {
+        struct prealloc_task task = prealloc_next_task(prealloc, rc != MS_OK);
+
+        (void)pthread_mutex_unlock(&prealloc->lock);
+        rc = prealloc_work(prealloc, &task);
+        (void)pthread_mutex_lock(&prealloc->lock);
+        if (!prealloc->stop && task.release_end == prealloc->release_end &&
+            task.reserve_bytes == prealloc->reserve_bytes && (rc != MS_OK || !prealloc_needs_segment(prealloc))) {
+            prealloc_wait(prealloc, rc != MS_OK);
+        }
+    }
+    (void)pthread_mutex_unlock(&prealloc->lock);
+    return NULL;
+}
+
+int wal_prealloc_create(const struct wal_prealloc_options *options, struct wal_prealloc **out,
+                     struct ms_err *err)
+{
+    struct wal_prealloc *prealloc = calloc(1, sizeof(*prealloc));
+    pthread_condattr_t attributes;
+    int failed;
+
+    assert(options->ready_count <= WAL_PREALLOC_READY_MAX);
+    if (prealloc == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "memory for the stock of segments");
+    }
+    prealloc->disk = options->disk;
+    prealloc->segment_bytes = options->disk.segment_bytes;
+    prealloc->next_sequence = options->next_sequence;
+    prealloc->oldest = options->oldest;
+    prealloc->reserve_bytes = options->reserve_bytes;
+    prealloc->ready_count = options->ready_count;
+    for (size_t i = 0; i < options->ready_count; i++) {
+        prealloc->ready[i] = options->ready[i];
+    }
+    prealloc->event_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
+    if (prealloc->event_fd < 0) {
+        int rc = ms_err_set(err, MS_EIO, errno, "eventfd of the stock of segments");
+
+        free(prealloc);
+        return rc;
+    }
+    (void)pthread_mutex_init(&prealloc->lock, NULL);
+    (void)pthread_condattr_init(&attributes);
+    (void)pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
+    (void)pthread_cond_init(&prealloc->changed, &attributes);
+    (void)pthread_condattr_destroy(&attributes);
+    failed = pthread_create(&prealloc->thread, NULL, prealloc_run, prealloc);
+    if (failed != 0) {
+        int rc = ms_err_set(err, MS_ENOMEM, failed, "thread for the stock of segments");
+
+        (void)pthread_cond_destroy(&prealloc->changed);
+        (void)pthread_mutex_destroy(&prealloc->lock);
+        (void)close(prealloc->event_fd);
+        free(prealloc);
+        return rc;
+    }
+    *out = prealloc;
+    return MS_OK;
+}
+
+void wal_prealloc_destroy(struct wal_prealloc *prealloc)
+{
+    if (prealloc == NULL) {
+        return;
+    }
+    (void)pthread_mutex_lock(&prealloc->lock);
+    prealloc->stop = true;
+    (void)pthread_cond_broadcast(&prealloc->changed);
+    (void)pthread_mutex_unlock(&prealloc->lock);
+    (void)pthread_join(prealloc->thread, NULL);
+    (void)pthread_cond_destroy(&prealloc->changed);
+    (void)pthread_mutex_destroy(&prealloc->lock);
+    (void)close(prealloc->event_fd);
+    free(prealloc);
+}
+
+int wal_prealloc_take(struct wal_prealloc *prealloc, struct wal_header *out)
+{
+    int rc = MS_EAGAIN;
+
+    (void)pthread_mutex_lock(&prealloc->lock);
+    if (prealloc->ready_count > 0) {
+        *out = prealloc->ready[0];
+        prealloc->ready_count--;
+        memmove(prealloc->ready, prealloc->ready + 1, prealloc->ready_count * sizeof(prealloc->ready[0]));
+        (void)pthread_cond_broadcast(&prealloc->changed);
+        rc = MS_OK;
+    }
+    (void)pthread_mutex_unlock(&prealloc->lock);
+    return rc;
+}
+
+void wal_prealloc_resize(struct wal_prealloc *prealloc, uint64_t segment_bytes)
+{
+    (void)pthread_mutex_lock(&prealloc->lock);
+    prealloc->segment_bytes = segment_bytes;
+    (void)pthread_mutex_unlock(&prealloc->lock);
+}
+
+void wal_prealloc_reserve(struct wal_prealloc *prealloc, uint64_t bytes)
+{
+    (void)pthread_mutex_lock(&prealloc->lock);
+    if (bytes != prealloc->reserve_bytes) {
+        prealloc->reserve_bytes = bytes;
+        (void)pthread_cond_broadcast(&prealloc->changed);
+    }
+    (void)pthread_mutex_unlock(&prealloc->lock);
+}
+
+void wal_prealloc_release(struct wal_prealloc *prealloc, uint64_t sequence)
+{
+    (void)pthread_mutex_lock(&prealloc->lock);
+    if (sequence > prealloc->release_end) {
+        prealloc->release_end = sequence;
+        (void)pthread_cond_broadcast(&prealloc->changed);
+    }
+    (void)pthread_mutex_unlock(&prealloc->lock);
+}
+
+void wal_prealloc_forbid_reuse(struct wal_prealloc *prealloc, uint64_t sequence)
+{
+    (void)pthread_mutex_lock(&prealloc->lock);
+    prealloc->no_reuse_end = sequence;
+    (void)pthread_mutex_unlock(&prealloc->lock);
+}
+
+int wal_prealloc_event_fd(const struct wal_prealloc *prealloc)
+{
+    return prealloc->event_fd;
+}
+
+void wal_prealloc_clear(struct wal_prealloc *prealloc)
+{
+    uint64_t count;
+
+    /* EAGAIN: nothing to reset. */
+    (void)!read(prealloc->event_fd, &count, sizeof(count));
+}
+
+enum ms_log_space_level wal_prealloc_space(struct wal_prealloc *prealloc, struct ms_err *reason)
+{
+    enum ms_log_space_level level = MS_LOG_SPACE_OK;
+
+    (void)pthread_mutex_lock(&prealloc->lock);
+    if (prealloc->failure.status != MS_OK) {
+        level = prealloc->ready_count > 0 ? MS_LOG_SPACE_LOW : MS_LOG_SPACE_FULL;
+        if (reason != NULL) {
+            *reason = prealloc->failure;
+        }
+    }
+    (void)pthread_mutex_unlock(&prealloc->lock);
+    return level;
+}
+
+int wal_prealloc_wait(struct wal_prealloc *prealloc, struct ms_err *err)
+{
+    int rc = MS_OK;
+
+    (void)pthread_mutex_lock(&prealloc->lock);
+    while (prealloc->ready_count == 0 && prealloc->failure.status == MS_OK) {
+        (void)pthread_cond_wait(&prealloc->changed, &prealloc->lock);
+    }
+    if (prealloc->ready_count == 0) {
+        rc = prealloc->failure.status;
+        if (err != NULL) {
+            *err = prealloc->failure;
+        }
+    }
+    (void)pthread_mutex_unlock(&prealloc->lock);
+    return rc;
+}

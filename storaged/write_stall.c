@@ -1,0 +1,102 @@
+/*
+ * node_room: whether writers go on, wait or are refused.
+ *
+ * They wait while they are too far ahead of what frees room; the checkpointer knows that. A disk
+ * that gets full while they replace data has room again soon, as a rule, so they wait for that,
+ * too, but only for so long that a refusal still reaches them in time.
+ */
+#include "common/log.h"
+#include "storaged/apply/history_size.h"
+#include "storaged/node_private.h"
+
+/* So much must have been replaced since the last refusal for waiting to be worth it. */
+#define REPLACED_BYTES_MIN (UINT64_C(4) << 20)
+
+/* Says where room is lacking. */
+static const char *engine_full_message(const struct store_node *node, const struct engine_stats *stats)
+{
+    if (node->parts.state_dir->ops->durable) {
+        return "the disk has no room left for the state: puts are refused";
+    }
+    return stats->used_bytes > stats->limit_bytes
+               ? "the memory limit is reached: puts are refused"
+               : "the memory directory has no room left: puts are refused";
+}
+
+/* Has the apids refuse puts, or take them again. */
+static void set_engine_rejects(struct store_node *node, const struct engine_stats *stats,
+                              bool rejects)
+{
+    if (rejects == node->api.memory_full) {
+        return;
+    }
+    node->api.memory_full = rejects;
+    if (rejects) {
+        ms_log(MS_LOG_ERROR, engine_full_message(node, stats), MS_F_U64("used_bytes", stats->used_bytes),
+               MS_F_U64("limit_bytes", stats->limit_bytes));
+    } else {
+        ms_log_plain(MS_LOG_INFO, node->parts.state_dir->ops->durable ? "there is room on the disk again"
+                                                                 : "there is room in memory again");
+    }
+}
+
+/* The log thread tells raftd; this tells the operator. */
+static void set_log_rejects(struct store_node *node, bool rejects)
+{
+    if (node->options.metrics != NULL) {
+        ms_metrics_set(node->options.metrics, MS_METRIC_WAL_FULL, rejects ? 1 : 0);
+    }
+    if (rejects && !node->write_stall.log_rejects) {
+        ms_log_err(MS_LOG_ERROR, "no room for the log: writes are refused", &node->write_stall.log_full_reason);
+    } else if (!rejects && node->write_stall.log_rejects) {
+        ms_log_plain(MS_LOG_INFO, "there is room for the log again");
+    }
+    node->write_stall.log_rejects = rejects;
+}
+
+/* Whether writers wait for a disk that is full, or gets full before the next call. */
+static bool should_wait_for_space(struct store_node *node, bool is_full, struct ms_instant now)
+{
+    const uint64_t replaced = history_size_replaced_bytes(applier_history_size(node->applier));
+    struct write_stall *state = &node->write_stall;
+
+    if (!is_full) {
+        state->last_had_space_at = now;
+        return replaced - state->replaced_at_rejection >= REPLACED_BYTES_MIN;
+    }
+    if (state->stall.waits_for_space && ms_clock_elapsed_ms(state->last_had_space_at, now) <
+                                      node->options.config->request_timeout_ms / 2) {
+        return true;
+    }
+    state->replaced_at_rejection = replaced;
+    return false;
+}
+
+void write_stall_update(struct store_node *node, struct ms_instant now)
+{
+    const bool on_disk = engine_is_on_disk(node->parts.engine);
+    struct write_stall *state = &node->write_stall;
+    struct log_thread_write_stall stall;
+    struct engine_stats stats;
+    bool is_full;
+
+    engine_stats(node->parts.engine, &stats);
+    state->engine_full = stats.memory_full;
+    is_full = state->log_full || (on_disk && state->engine_full);
+    stall.waits_for_space = should_wait_for_space(node, is_full, now);
+    stall.stalls = is_full ? stall.waits_for_space : checkpointer_needs_write_stall(node->checkpointer, now);
+    if (stall.stalls != state->stall.stalls || stall.waits_for_space != state->stall.waits_for_space) {
+        if (stall.stalls && !state->stall.stalls && node->options.metrics != NULL) {
+            ms_metrics_add(node->options.metrics, MS_METRIC_WRITE_STALLS, 1);
+        }
+        state->stall = stall;
+        log_thread_set_write_stall(node->log, stall);
+    }
+    set_engine_rejects(node, &stats, state->engine_full && !(on_disk && stall.waits_for_space));
+    set_log_rejects(node, state->log_full && !stall.waits_for_space);
+}
+
+uint64_t store_node_tick_ms(const struct store_node *node)
+{
+    return node->write_stall.stall.stalls ? STORE_NODE_STALL_TICK_MS : STORE_NODE_TICK_MS;
+}

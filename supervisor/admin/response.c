@@ -1,0 +1,32 @@
+/*
+ * admin_answer: see answer.h.
+ */
+#include "supervisor/admin/response.h"
+
+#include <stdio.h>
+
+static char *join(const char *start, const char *text, const char *notices)
+{
+    char *response = NULL;
+
+    if (asprintf(&response, "%s%s%s%s\n\n", start, text, notices[0] != '\0' ? "; " : "", notices) <
+        0) {
+        return NULL;
+    }
+    for (char *at = response; at[2] != '\0'; at++) { /* up to the line's end */
+        if (*at < ' ' || *at > '~') {
+            *at = '?';
+        }
+    }
+    return response;
+}
+
+char *admin_response_text(const char *text, const char *notices)
+{
+    return join("", text, notices);
+}
+
+char *admin_response_error(const char *text, const char *notices)
+{
+    return join("error: ", text, notices);
+}

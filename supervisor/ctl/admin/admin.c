@@ -1,0 +1,147 @@
+/*
+ * admin: commands that the node carries out. Their words go to its admin socket as they are.
+ */
+#include <errno.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "common/err.h"
+#include "common/exit_codes.h"
+#include "supervisor/admin/command.h"
+#include "supervisor/ctl/cli/local.h"
+#include "supervisor/ctl/admin/commands.h"
+#include "supervisor/ctl/admin/private.h"
+#include "supervisor/worker/process.h"
+
+#define TIMEOUT_S 30
+
+/* The words as one line. MS_EINVAL: a word that the line could not carry; MS_ERANGE: too long. */
+static int make_line(const struct arguments *arguments, char *line, size_t line_bytes)
+{
+    char *const *args = arguments->positional;
+    size_t used = 0;
+
+    if (arguments_has(arguments, OPTION_JSON)) {
+        used = (size_t)snprintf(line, line_bytes, "--json");
+    }
+    for (size_t i = 0; i < arguments->positional_count; i++) {
+        int len;
+
+        if (args[i][0] == '\0' || strpbrk(args[i], " \t\r\n") != NULL) {
+            return MS_EINVAL;
+        }
+        len = snprintf(line + used, line_bytes - used, "%s%s", used > 0 ? " " : "", args[i]);
+        if ((size_t)len + 1 >= line_bytes - used) {
+            return MS_ERANGE;
+        }
+        used += (size_t)len;
+    }
+    if (arguments_has(arguments, OPTION_LEARNER)) {
+        int len = snprintf(line + used, line_bytes - used, " --learner");
+
+        if ((size_t)len + 1 >= line_bytes - used) {
+            return MS_ERANGE;
+        }
+        used += (size_t)len;
+    }
+    line[used++] = '\n';
+    line[used] = '\0';
+    return MS_OK;
+}
+
+/* Prints the lines up to the empty one. MS_EPERM: the node answered with an error, in err. */
+static int print_response(FILE *in, struct ms_err *err)
+{
+    static const char error_prefix[] = "error: ";
+    char *line = NULL;
+    size_t capacity = 0;
+    int rc = MS_OK;
+    bool first = true;
+    ssize_t len;
+
+    while ((len = getline(&line, &capacity, in)) > 0 && strcmp(line, "\n") != 0) {
+        if (first && strncmp(line, error_prefix, sizeof(error_prefix) - 1) == 0) {
+            line[strcspn(line, "\n")] = '\0';
+            rc = ms_err_set(err, MS_EPERM, 0, "%s", line + sizeof(error_prefix) - 1);
+            goto out;
+        }
+        first = false;
+        (void)fputs(line, stdout);
+    }
+    if (len <= 0) {
+        rc = ferror(in) ? ms_err_set(err, MS_EIO, errno, "no answer")
+                        : ms_err_set(err, MS_EPEER, 0, "the node hung up");
+    } else if (fflush(stdout) != 0) {
+        rc = ms_err_set(err, MS_EIO, errno, "write the answer");
+    }
+
+out:
+    free(line);
+    return rc;
+}
+
+/* The supervisor at the other end; 0 if it is in a PID namespace that this process cannot see. */
+static pid_t node_pid(int fd)
+{
+    struct ucred peer = {.pid = 0};
+    socklen_t peer_bytes = sizeof(peer);
+
+    return getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &peer_bytes) == 0 ? peer.pid : 0;
+}
+
+/* Sends a line and prints the answer. *node is the pid of the node, or 0. */
+static int send_command(const char *socket_path, const char *line, pid_t *node, struct ms_err *err)
+{
+    struct ms_err why;
+    FILE *in = NULL;
+    int fd = -1;
+    int rc;
+
+    rc = ctl_connect(socket_path, TIMEOUT_S, &fd, err);
+    if (rc != MS_OK) {
+        return rc;
+    }
+    *node = node_pid(fd);
+    in = fdopen(fd, "r");
+    if (in == NULL) {
+        rc = ms_err_set(err, MS_ENOMEM, errno, "read the answer");
+        (void)close(fd);
+        return rc;
+    }
+    rc = ctl_send_all(fd, line, err);
+    if (rc == MS_OK) {
+        rc = print_response(in, err);
+    } else if (err->sys_errno == EPIPE) {
+        /* The node closed first, and has said why. */
+        if (print_response(in, &why) == MS_EPERM) {
+            *err = why;
+            rc = MS_EPERM;
+        }
+    }
+    (void)fclose(in);
+    return rc;
+}
+
+int ctl_admin(const struct arguments *arguments)
+{
+    char line[ADMIN_LINE_BYTES_MAX];
+    struct ms_err err = {0};
+    pid_t node = 0;
+
+    if (make_line(arguments, line, sizeof(line)) != MS_OK) {
+        return arguments_usage_error(
+            arguments, "a command's words are not empty, without blanks, and not too long");
+    }
+    if (send_command(local_socket(arguments), line, &node, &err) != MS_OK) {
+        return ctl_failure(&err);
+    }
+    /* The next command may need its data dir or its ports. The node has deadlines for its stop. */
+    if (strcmp(arguments->positional[0], "stop") == 0 && node != 0) {
+        (void)process_exits_within(node, -1);
+    }
+    return MS_EXIT_OK;
+}

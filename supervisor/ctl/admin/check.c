@@ -1,0 +1,320 @@
+/*
+ * ctl_check: metastorectl check.
+ *
+ * Finds the nodes' directories, keeps nodes away from them meanwhile, and shows what a process in
+ * storaged's role finds in them (offline.h). Nothing is changed.
+ */
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <jansson.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/exit_codes.h"
+#include "common/file.h"
+#include "supervisor/ctl/cli/progress.h"
+#include "supervisor/ctl/cli/signals.h"
+#include "supervisor/ctl/admin/commands.h"
+#include "supervisor/ctl/admin/offline.h"
+#include "supervisor/ctl/admin/private.h"
+#include "supervisor/datadir/datadir.h"
+
+#define ROW "%-10s %-52s %-9s %s\n"
+
+struct check {
+    bool json;
+    bool corrupt;
+    int signal_fd;
+    struct offline offline;
+    struct progress progress;
+    struct ms_offline_request request;
+    struct ms_offline_response event;
+    json_t *nodes;    /* of all, with --json */
+    json_t *findings; /* of the node at hand */
+    bool incomplete;  /* there was no memory for some of that */
+};
+
+/* ---- showing --------------------------------------------------------------------------------- */
+
+static const char *state_name(uint32_t state)
+{
+    switch ((enum ms_offline_state)state) {
+    case MS_OFFLINE_OK:
+        return "ok";
+    case MS_OFFLINE_NOTICE:
+        return "note";
+    case MS_OFFLINE_CORRUPT:
+        break;
+    }
+    return "DAMAGED";
+}
+
+/* Appends item (stolen); NULL: there was no memory for it. */
+static void add(struct check *check, json_t *array, json_t *item)
+{
+    check->incomplete = json_array_append_new(array, item) != 0 || check->incomplete;
+}
+
+static void show(struct check *check, uint32_t state, const char *part, const char *name,
+                 const char *text)
+{
+    check->corrupt = check->corrupt || state == MS_OFFLINE_CORRUPT;
+    progress_end(&check->progress);
+    if (!check->json) {
+        (void)printf(ROW, part, name, state_name(state), text);
+        return;
+    }
+    add(check, check->findings,
+        json_pack("{s:s, s:o, s:s, s:o}", "part", part, "name", ctl_json_name(name), "state",
+                  state == MS_OFFLINE_CORRUPT ? "damaged" : state_name(state), "detail",
+                  ctl_json_name(text)));
+}
+
+/* A line above the rows, or an object around them. */
+static void begin_rows(struct check *check, const char *path)
+{
+    if (check->json) {
+        json_decref(check->findings);
+        check->findings = json_array();
+        add(check, check->nodes,
+            json_pack("{s:o, s:O}", "dir", ctl_json_name(path), "findings", check->findings));
+    } else {
+        (void)printf("%s\n" ROW, path, "PART", "NAME", "STATE", "DETAIL");
+    }
+}
+
+static void on_progress(void *ctx, const struct ms_offline_response *event)
+{
+    struct check *check = ctx;
+
+    progress_show(&check->progress, event->text, event->done_bytes, event->total_bytes);
+}
+
+static void on_finding(void *ctx, const struct ms_offline_response *event)
+{
+    show(ctx, event->state, event->part, event->name, event->text);
+}
+
+static int run_request(struct check *check, enum ms_offline_work work, int file_fd,
+                 struct ms_err *err)
+{
+    const struct offline_events events = {.progress = on_progress,
+                                          .finding = on_finding,
+                                          .ctx = check,
+                                          .signal_fd = check->signal_fd};
+    int rc;
+
+    check->request.work = (uint32_t)work;
+    progress_begin(&check->progress);
+    rc = offline_run(&check->offline, &check->request, file_fd, &events, &check->event, err);
+    progress_end(&check->progress);
+    return rc;
+}
+
+/* ---- one thing to check ---------------------------------------------------------------------- */
+
+static int check_node_dir(struct check *check, const char *path, struct ms_err *err)
+{
+    struct ms_config *config = &check->request.config;
+    struct datadir_info info;
+    struct ms_err fault = {0};
+    char text[128];
+    int rc = datadir_inspect(path, &info, &fault);
+
+    if (rc == MS_EBUSY || rc == MS_EIO) {
+        return ms_err_set(err, rc, fault.sys_errno, "%s", fault.text);
+    }
+    begin_rows(check, path);
+    if (rc != MS_OK) {
+        /* Without the identity it is unknown which files belong here. */
+        show(check, MS_OFFLINE_CORRUPT, "identity", "identity", fault.text);
+        return MS_OK;
+    }
+    (void)snprintf(text, sizeof(text),
+                   "node %" PRIu64 ", data id %016" PRIx64 ", storage %s, raft-log %s%s", info.id,
+                   info.data_id, info.storage == MS_STORAGE_ROCKSDB ? "rocksdb" : "memory",
+                   info.raft_log == MS_RAFT_LOG_ROCKSDB ? "rocksdb" : "wal",
+                   info.was_used ? ", with data" : ", new");
+    show(check, MS_OFFLINE_OK, "identity", "identity", text);
+    (void)snprintf(config->node_dir, sizeof(config->node_dir), "%s", path);
+    config->storage = info.storage;
+    config->raft_log = info.raft_log;
+    check->request.data_was_used = info.was_used;
+    rc = run_request(check, MS_OFFLINE_CHECK_NODE, -1, err);
+    ms_file_close(info.lock_fd);
+    return rc;
+}
+
+static int check_backup(struct check *check, const char *path, struct ms_err *err)
+{
+    const struct ms_offline_response *event = &check->event;
+    struct ms_err fault = {0};
+    char log[64] = "";
+    char text[320];
+    int fd = ms_file_open(AT_FDCWD, path, O_RDONLY);
+    int rc;
+
+    if (fd < 0) {
+        return ms_err_set(err, MS_EIO, errno, "open %s", path);
+    }
+    (void)snprintf(check->request.file, sizeof(check->request.file), "%s", path);
+    begin_rows(check, path);
+    rc = run_request(check, MS_OFFLINE_CHECK_FILE, fd, &fault);
+    (void)close(fd);
+    if (rc == MS_ECORRUPT) {
+        show(check, MS_OFFLINE_CORRUPT, "backup", ".", fault.text);
+        return MS_OK;
+    }
+    if (rc != MS_OK) {
+        return ms_err_set(err, rc, 0, "%s", fault.text);
+    }
+    if (event->last_index > event->index) {
+        (void)snprintf(log, sizeof(log), ", and the log to index %" PRIu64, event->last_index);
+    }
+    (void)snprintf(text, sizeof(text),
+                   "index %" PRIu64 ", term %" PRIu64 ", revision %" PRIu64 ", %" PRIu64
+                   " keys%s, format %" PRIu32 "%s%s, cluster %016" PRIx64,
+                   event->index, event->term, event->revision, event->keys, log, event->format,
+                   event->engine[0] != '\0' ? ", from " : "", event->engine, event->cluster_id);
+    show(check, MS_OFFLINE_OK, "backup", ".", text);
+    return MS_OK;
+}
+
+/* ---- finding what there is ------------------------------------------------------------------- */
+
+static bool has_entry(const char *dir, const char *name)
+{
+    char path[PATH_MAX];
+    struct stat st;
+    int len = snprintf(path, sizeof(path), "%s/%s", dir, name);
+
+    return len > 0 && (size_t)len < sizeof(path) && lstat(path, &st) == 0;
+}
+
+/* A node's own directory, even if its identity is lost. */
+static bool is_node_dir(const char *path)
+{
+    return has_entry(path, "identity") || has_entry(path, "lock") || has_entry(path, "wal");
+}
+
+/* scandir's filter: names that are the id of a node. */
+static int is_id(const struct dirent *entry)
+{
+    size_t len = strlen(entry->d_name);
+
+    return len > 0 && entry->d_name[0] != '0' && strspn(entry->d_name, "0123456789") == len;
+}
+
+static int check_data_dir(struct check *check, const char *path, struct ms_err *err)
+{
+    struct dirent **entries = NULL;
+    int count = scandir(path, &entries, is_id, versionsort);
+    int node_count = 0;
+    int rc = MS_OK;
+
+    if (count < 0) {
+        return ms_err_set(err, MS_EIO, errno, "read directory %s", path);
+    }
+    for (int i = 0; i < count; i++) {
+        char node_dir[MS_CONFIG_PATH_BYTES];
+        int len = snprintf(node_dir, sizeof(node_dir), "%s/%s", path, entries[i]->d_name);
+
+        if (rc == MS_OK && len > 0 && (size_t)len < sizeof(node_dir) && is_node_dir(node_dir)) {
+            node_count++;
+            rc = check_node_dir(check, node_dir, err);
+        }
+        free(entries[i]);
+    }
+    free(entries);
+    return rc == MS_OK && node_count == 0
+               ? ms_err_set(err, MS_ENOENT, 0, "%s is no data dir, and has none in it", path)
+               : rc;
+}
+
+static int check_path(struct check *check, const char *path, struct ms_err *err)
+{
+    char absolute[PATH_MAX];
+    struct stat st;
+
+    if (realpath(path, absolute) == NULL || stat(absolute, &st) != 0) {
+        return ms_err_set(err, MS_EIO, errno, "%s", path);
+    }
+    if (strlen(absolute) >= MS_CONFIG_PATH_BYTES) {
+        return ms_err_set(err, MS_EINVAL, 0, "the path %s is too long", absolute);
+    }
+    if (S_ISREG(st.st_mode)) {
+        return check_backup(check, absolute, err);
+    }
+    return is_node_dir(absolute) ? check_node_dir(check, absolute, err)
+                                 : check_data_dir(check, absolute, err);
+}
+
+static int print_result(struct check *check, struct ms_err *err)
+{
+    int done;
+
+    if (check->incomplete) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    if (check->json) {
+        json_t *whole =
+            json_pack("{s:b, s:O}", "sound", !check->corrupt, "nodes", check->nodes);
+
+        done = ctl_json_print(whole);
+        json_decref(whole);
+    } else {
+        done = printf("%s\n", check->corrupt ? "damaged" : "sound");
+    }
+    if (done < 0 || fflush(stdout) != 0) {
+        return ms_err_set(err, MS_EIO, errno, "write the answer");
+    }
+    return MS_OK;
+}
+
+static int run(struct check *check, const char *path, struct ms_err *err)
+{
+    int rc = ctl_signals_open(&check->signal_fd, err);
+
+    if (rc == MS_OK) {
+        rc = offline_start(&check->offline, err);
+    }
+    if (rc != MS_OK) {
+        return rc;
+    }
+    rc = check_path(check, path, err);
+    offline_stop(&check->offline);
+    return rc == MS_OK ? print_result(check, err) : rc;
+}
+
+int ctl_check(const struct arguments *arguments)
+{
+    struct check *check;
+    struct ms_err err = {0};
+    bool corrupt;
+    int rc;
+
+    check = calloc(1, sizeof(*check));
+    if (check == NULL) {
+        (void)ms_err_set(&err, MS_ENOMEM, 0, "out of memory");
+        return ctl_failure(&err);
+    }
+    check->json = arguments_has(arguments, OPTION_JSON);
+    check->signal_fd = -1;
+    check->nodes = json_array();
+    rc = run(check, arguments->operands[0], &err);
+    corrupt = check->corrupt;
+    json_decref(check->findings);
+    json_decref(check->nodes);
+    ms_file_close(check->signal_fd);
+    free(check);
+    if (rc != MS_OK) {
+        return ctl_failure(&err);
+    }
+    return corrupt ? MS_EXIT_CANNOT_RUN : MS_EXIT_OK;
+}

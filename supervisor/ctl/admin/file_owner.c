@@ -1,0 +1,84 @@
+/*
+ * owner: see owner.h.
+ */
+#include "supervisor/ctl/admin/file_owner.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/config/config.h"
+#include "common/file.h"
+
+/* One file or directory. *out_fd is it, opened. */
+static int chown_one(int dir_fd, const char *name, const struct stat *owner, int *out_fd,
+                    struct ms_err *err)
+{
+    int fd = openat(dir_fd, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+
+    if (fd < 0 || fchown(fd, owner->st_uid, owner->st_gid) != 0 || fsync(fd) != 0) {
+        int rc = ms_err_set(err, MS_EIO, errno, "give %s to user %u", name, owner->st_uid);
+
+        ms_file_close(fd);
+        return rc;
+    }
+    *out_fd = fd;
+    return MS_OK;
+}
+
+static int chown_tree(int dir_fd, const char *name, const struct stat *owner, struct ms_err *err)
+{
+    const struct dirent *entry;
+    DIR *dir;
+    int fd;
+    int rc = chown_one(dir_fd, name, owner, &fd, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    dir = fdopendir(fd);
+    if (dir == NULL) { /* a file */
+        (void)close(fd);
+        return MS_OK;
+    }
+    while (rc == MS_OK && (entry = readdir(dir)) != NULL) {
+        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0) {
+            rc = chown_tree(fd, entry->d_name, owner, err);
+        }
+    }
+    (void)closedir(dir);
+    return rc;
+}
+
+int file_owner_set(const char *path, size_t present_bytes, const struct stat *owner, struct ms_err *err)
+{
+    char text[MS_CONFIG_PATH_BYTES];
+    char *rest = text + present_bytes;
+    char *name;
+    int rc = MS_OK;
+    int dir_fd;
+
+    if (geteuid() != 0 || owner->st_uid == 0) {
+        return MS_OK;
+    }
+    (void)snprintf(text, sizeof(text), "%.*s", (int)present_bytes, path);
+    dir_fd = open(text, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (dir_fd < 0) {
+        return ms_err_set(err, MS_EIO, errno, "open %s", text);
+    }
+    (void)snprintf(rest, sizeof(text) - present_bytes, "%s", path + present_bytes);
+    rest += strspn(rest, "/");
+    while (rc == MS_OK && (name = strsep(&rest, "/")) != NULL) {
+        int fd = -1;
+
+        rc = rest == NULL ? chown_tree(dir_fd, name, owner, err)
+                          : chown_one(dir_fd, name, owner, &fd, err);
+        (void)close(dir_fd);
+        dir_fd = fd;
+    }
+    ms_file_close(dir_fd);
+    return rc;
+}

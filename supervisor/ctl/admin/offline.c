@@ -1,0 +1,96 @@
+/*
+ * offline: see offline.h.
+ */
+#include "supervisor/ctl/admin/offline.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <signal.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "supervisor/worker/process.h"
+
+#define ROLE_NAME "offline"
+
+int offline_start(struct offline *out, struct ms_err *err)
+{
+    struct process_fds fds = {.program = -1, .control = -1, .lock = -1};
+    struct offline offline;
+    int pair[2];
+    int rc = ms_offline_pair(pair, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    rc = process_open_self(&fds.program, err);
+    if (rc == MS_OK) {
+        fds.control = pair[1];
+        rc = process_spawn(&fds, ROLE_NAME, &offline.pid, &offline.pidfd, err);
+        (void)close(fds.program);
+    }
+    (void)close(pair[1]);
+    if (rc != MS_OK) {
+        (void)close(pair[0]);
+        return rc;
+    }
+    offline.fd = pair[0];
+    *out = offline;
+    return MS_OK;
+}
+
+void offline_stop(struct offline *offline)
+{
+    (void)close(offline->fd);
+    (void)process_signal(offline->pidfd, SIGKILL, NULL);
+    while (waitpid(offline->pid, NULL, 0) < 0 && errno == EINTR) {
+    }
+    (void)close(offline->pidfd);
+}
+
+/* Waits for the next news. MS_EAGAIN: interrupted. */
+static int next_event(const struct offline *offline, const struct offline_events *events,
+                     struct ms_offline_response *out, struct ms_err *err)
+{
+    struct pollfd wait[2] = {{.fd = offline->fd, .events = POLLIN},
+                             {.fd = events->signal_fd, .events = POLLIN}};
+    int rc;
+
+    while (poll(wait, 2, -1) < 0) {
+        if (errno != EINTR) {
+            return ms_err_set(err, MS_EIO, errno, "wait for the work");
+        }
+    }
+    if (wait[1].revents != 0) {
+        return ms_err_set(err, MS_EAGAIN, 0, "interrupted");
+    }
+    rc = ms_offline_receive_response(offline->fd, out, err);
+    return rc == MS_EPEER ? ms_err_set(err, MS_EPEER, 0, "the process that does the work has died")
+                          : rc;
+}
+
+int offline_run(struct offline *offline, const struct ms_offline_request *request, int file_fd,
+                const struct offline_events *events, struct ms_offline_response *done,
+                struct ms_err *err)
+{
+    int rc = ms_offline_send_request(offline->fd, request, file_fd, err);
+
+    while (rc == MS_OK) {
+        rc = next_event(offline, events, done, err);
+        if (rc != MS_OK) {
+            break;
+        }
+        switch ((enum ms_offline_kind)done->kind) {
+        case MS_OFFLINE_PROGRESS:
+            events->progress(events->ctx, done);
+            break;
+        case MS_OFFLINE_FINDING:
+            events->finding(events->ctx, done);
+            break;
+        case MS_OFFLINE_DONE:
+            return done->status == MS_OK ? MS_OK
+                                         : ms_err_set(err, done->status, 0, "%s", done->text);
+        }
+    }
+    return rc;
+}

@@ -1,0 +1,460 @@
+/*
+ * ctl_restore: metastorectl restore.
+ *
+ * It makes the data dir under a temporary name beside the final one, holding the lock that a node
+ * would take, and renames it when it is complete and durable. A process in storaged's role writes
+ * the files that are storaged's (offline.h).
+ */
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <ftw.h>
+#include <inttypes.h>
+#include <jansson.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/exit_codes.h"
+#include "common/file.h"
+#include "supervisor/ctl/cli/progress.h"
+#include "supervisor/ctl/cli/signals.h"
+#include "supervisor/ctl/admin/commands.h"
+#include "supervisor/ctl/admin/offline.h"
+#include "supervisor/ctl/admin/file_owner.h"
+#include "supervisor/ctl/admin/private.h"
+#include "supervisor/ctl/admin/restore_source.h"
+#include "supervisor/datadir/datadir.h"
+
+/* Options that go to the configuration of a node as they are. */
+static const enum option_id node_options[] = {OPTION_DATA_DIR, OPTION_ID, OPTION_CLUSTER,
+                                              OPTION_STORAGE, OPTION_RAFT_LOG};
+
+#define NODE_OPTION_COUNT (sizeof(node_options) / sizeof(node_options[0]))
+
+/* By so much the clocks of two machines may differ. */
+#define CLOCK_SLACK_S 60
+
+struct restore {
+    const struct arguments *arguments;
+    const char *token;
+    struct ms_config config; /* of the node to be, under its final name */
+    struct source source;
+    int signal_fd;
+    struct offline offline;
+    struct progress progress;
+    struct ms_offline_request request;
+    struct ms_offline_response event;
+    char work_dir[MS_CONFIG_PATH_BYTES]; /* where it is made */
+    char parent[MS_CONFIG_PATH_BYTES];   /* --data-dir, absolute */
+    size_t present_bytes;                /* of parent: so much of it was there before */
+    struct stat owner;                   /* of what is there: whose the data dir is to be */
+};
+
+/* ---- what is to be made ---------------------------------------------------------------------- */
+
+/* The words of the command line as a node would take them, and nothing of the environment. */
+static int load_config(struct restore *restore, struct ms_err *err)
+{
+    const struct arguments *arguments = restore->arguments;
+    /* A key is needed by nodes that talk; here it only must not be missed. */
+    const char *argv[2 * NODE_OPTION_COUNT + 4] = {"metastorectl", "--cluster-key-file", "/"};
+    char *const none[] = {NULL};
+    enum ms_config_action action;
+    int argc = 3;
+
+    for (size_t i = 0; i < NODE_OPTION_COUNT; i++) {
+        if (arguments_has(arguments, node_options[i])) {
+            argv[argc++] = options_row(node_options[i])->flag;
+            argv[argc++] = arguments->text[node_options[i]];
+        }
+    }
+    return ms_config_load(argc, (char *const *)(uintptr_t)argv, none, &restore->config, &action,
+                          err);
+}
+
+static int list_members(const struct ms_config *config, struct ms_conf_state *out,
+                        struct ms_err *err)
+{
+    uint64_t count = ms_config_cluster_size(config);
+
+    if (count > MS_STATUS_MEMBERS_MAX) {
+        return ms_err_set(err, MS_EUSAGE, 0, "--cluster: %" PRIu64 " members, allowed are %d",
+                          count, MS_STATUS_MEMBERS_MAX);
+    }
+    memset(out, 0, sizeof(*out));
+    out->member_count = (uint32_t)count;
+    for (uint64_t i = 0; i < count; i++) {
+        struct ms_conf_member *member = &out->members[i];
+
+        member->id = i + 1;
+        member->flags = MS_CONF_VOTER;
+        if (ms_config_cluster_url(config, i + 1, member->peer_url, sizeof(member->peer_url)) !=
+            MS_OK) {
+            return ms_err_set(err, MS_EUSAGE, 0, "--cluster: member %" PRIu64 " has no usable URL",
+                              i + 1);
+        }
+    }
+    return MS_OK;
+}
+
+static int check_build(const struct ms_config *config, struct ms_err *err)
+{
+#if MS_ROCKSDB
+    (void)config;
+    (void)err;
+    return MS_OK;
+#else
+    bool wanted = config->storage == MS_STORAGE_ROCKSDB || config->raft_log == MS_RAFT_LOG_ROCKSDB;
+
+    return wanted ? ms_err_set(err, MS_EUNAVAILABLE, 0,
+                               "--storage or --raft-log rocksdb: this build has no RocksDB")
+                  : MS_OK;
+#endif
+}
+
+/* The final directory must not be there, or be empty. */
+static int check_empty(const char *node_dir, struct ms_err *err)
+{
+    const struct dirent *entry;
+    DIR *dir = opendir(node_dir);
+    bool empty = true;
+
+    if (dir == NULL) {
+        return errno == ENOENT ? MS_OK : ms_err_set(err, MS_EIO, errno, "open %s", node_dir);
+    }
+    while ((entry = readdir(dir)) != NULL) {
+        empty = empty && (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0);
+    }
+    (void)closedir(dir);
+    return empty
+               ? MS_OK
+               : ms_err_set(err, MS_EEXIST, 0,
+                            "%s is there and not empty: a restore makes a new data dir", node_dir);
+}
+
+/* The owner of the empty DIR/N, or else of what there is above it, gets what is restored. */
+static int find_owner(struct restore *restore, struct ms_err *err)
+{
+    char present[MS_CONFIG_PATH_BYTES];
+
+    (void)snprintf(present, sizeof(present), "%.*s", (int)restore->present_bytes, restore->parent);
+    if (stat(restore->config.node_dir, &restore->owner) != 0 &&
+        stat(present, &restore->owner) != 0) {
+        return ms_err_set(err, MS_EIO, errno, "find the owner of %s", present);
+    }
+    return MS_OK;
+}
+
+/* DIR and DIR/.N.restore out of DIR/N. */
+static int name_directories(struct restore *restore, struct ms_err *err)
+{
+    const char *node_dir = restore->config.node_dir;
+    const char *slash = strrchr(node_dir, '/'); /* it is absolute */
+    int parent_bytes = (int)(slash - node_dir);
+    int len = snprintf(restore->work_dir, sizeof(restore->work_dir), "%.*s/.%s.restore",
+                       parent_bytes, node_dir, slash + 1);
+    struct stat st;
+
+    if (len < 0 || (size_t)len >= sizeof(restore->work_dir)) {
+        return ms_err_set(err, MS_EUSAGE, 0, "--data-dir: %s is too long", node_dir);
+    }
+    (void)snprintf(restore->parent, sizeof(restore->parent), "%.*s",
+                   parent_bytes > 0 ? parent_bytes : 1, node_dir);
+    /* Directories that exist already stay, also when the restore fails. */
+    restore->present_bytes = strlen(restore->parent);
+    while (restore->present_bytes > 1) {
+        char path[MS_CONFIG_PATH_BYTES];
+
+        (void)snprintf(path, sizeof(path), "%.*s", (int)restore->present_bytes, restore->parent);
+        if (lstat(path, &st) == 0) {
+            break;
+        }
+        slash = strrchr(path, '/');
+        restore->present_bytes = slash > path ? (size_t)(slash - path) : 1;
+    }
+    return find_owner(restore, err);
+}
+
+/* ---- the work -------------------------------------------------------------------------------- */
+
+static void on_progress(void *ctx, const struct ms_offline_response *event)
+{
+    struct restore *restore = ctx;
+
+    progress_show(&restore->progress, event->text, event->done_bytes, event->total_bytes);
+}
+
+/* What is damaged in a survivor's data dir, and is done without. */
+static void on_finding(void *ctx, const struct ms_offline_response *event)
+{
+    struct restore *restore = ctx;
+
+    if (event->state == MS_OFFLINE_CORRUPT) {
+        progress_end(&restore->progress);
+        (void)fprintf(stderr, "damaged: %s: %s\n", event->name, event->text);
+    }
+}
+
+static int run_request(void *ctx, const struct ms_offline_request *request, int fd,
+                     struct ms_offline_response *done, struct ms_err *err)
+{
+    struct restore *restore = ctx;
+    const struct offline_events events = {.progress = on_progress,
+                                          .finding = on_finding,
+                                          .ctx = restore,
+                                          .signal_fd = restore->signal_fd};
+    int rc;
+
+    progress_begin(&restore->progress);
+    rc = offline_run(&restore->offline, request, fd, &events, done, err);
+    progress_end(&restore->progress);
+    return rc;
+}
+
+/* Revisions go on from the time of the restore, which cannot lie before that of these files. */
+static void warn_if_clock_behind(const struct source *source)
+{
+    const time_t limit = (time_t)(ms_clock_wall_ms() / 1000) + CLOCK_SLACK_S;
+    struct stat file;
+
+    if ((fstat(source->fd, &file) == 0 && file.st_mtime > limit) ||
+        (stat("/proc/self/exe", &file) == 0 && file.st_mtime > limit)) {
+        (void)fprintf(stderr, "warning: this machine's clock is behind, so revisions of an earlier "
+                              "restore may be given again: set it, and restore anew\n");
+    }
+}
+
+/* All of it is read before anything is made. */
+static int open_source(struct restore *restore, struct ms_err *err)
+{
+    char scratch_dir[MS_CONFIG_PATH_BYTES];
+    const struct restore_source_env work = {.run = run_request, .ctx = restore, .scratch_dir = scratch_dir};
+    int rc;
+
+    (void)snprintf(scratch_dir, sizeof(scratch_dir), "%.*s", (int)restore->present_bytes,
+                   restore->parent);
+    rc = restore_source_open_best(&work, restore->arguments->operands,
+                          (int)restore->arguments->operand_count, &restore->source, err);
+    if (rc == MS_OK && restore->source.is_dir && restore->request.conf.member_count > 1) {
+        rc = ms_err_set(err, MS_EUSAGE, 0,
+                        "--cluster: out of %s comes a cluster of one, which others can join",
+                        restore->source.name);
+    }
+    if (rc == MS_OK) {
+        warn_if_clock_behind(&restore->source);
+    }
+    return rc;
+}
+
+static int remove_one(const char *path, const struct stat *st, int type, struct FTW *walk)
+{
+    (void)st;
+    (void)type;
+    (void)walk;
+    return remove(path);
+}
+
+static int remove_tree(const char *path)
+{
+    return nftw(path, remove_one, 16, FTW_DEPTH | FTW_PHYS);
+}
+
+/* What an earlier restore left when it was killed goes, unless that restore still works. */
+static int remove_leftover(const char *work_dir, struct ms_err *err)
+{
+    struct datadir_info info = {.lock_fd = -1};
+    int rc = datadir_inspect(work_dir, &info, err);
+
+    ms_file_close(info.lock_fd);
+    if (rc == MS_EBUSY) {
+        return ms_err_set(err, MS_EBUSY, 0, "another restore works in %s", work_dir);
+    }
+    if (remove_tree(work_dir) != 0 && errno != ENOENT) {
+        return ms_err_set(err, MS_EIO, errno, "remove %s, of an earlier restore", work_dir);
+    }
+    return MS_OK;
+}
+
+/* Directories above it that were not there before, as far as they are empty. */
+static void remove_parents(const struct restore *restore)
+{
+    char path[MS_CONFIG_PATH_BYTES];
+
+    memcpy(path, restore->parent, sizeof(path));
+    while (strlen(path) > restore->present_bytes && rmdir(path) == 0) {
+        *strrchr(path, '/') = '\0';
+    }
+}
+
+static int rename_into_place(const struct restore *restore, struct ms_err *err)
+{
+    int rc = datadir_sync(restore->work_dir, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    if (rename(restore->work_dir, restore->config.node_dir) != 0) {
+        if (errno == ENOTEMPTY || errno == EEXIST) {
+            return check_empty(restore->config.node_dir, err);
+        }
+        return ms_err_set(err, MS_EIO, errno, "rename %s to %s", restore->work_dir,
+                          restore->config.node_dir);
+    }
+    return datadir_sync(restore->parent, err);
+}
+
+/* Makes the directory, with all that is in it. */
+static int build_data_dir(struct restore *restore, struct ms_err *err)
+{
+    struct ms_config *config = &restore->request.config;
+    struct datadir datadir = {.dir_fd = -1, .lock_fd = -1};
+    int rc = remove_leftover(restore->work_dir, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    *config = restore->config;
+    memcpy(config->node_dir, restore->work_dir, sizeof(config->node_dir));
+    rc = datadir_open(config, &datadir, err);
+    if (rc == MS_OK) {
+        rc = datadir_write_used(&datadir, config, err);
+    }
+    if (rc == MS_OK) {
+        restore->request.work = MS_OFFLINE_RESTORE;
+        rc = run_request(restore, &restore->request, restore->source.fd, &restore->event, err);
+    }
+    if (rc == MS_OK) {
+        rc = file_owner_set(restore->work_dir, restore->present_bytes, &restore->owner, err);
+    }
+    if (rc == MS_OK) {
+        rc = rename_into_place(restore, err);
+    }
+    if (rc != MS_OK) {
+        offline_stop(&restore->offline); /* it may still be at it */
+        restore->offline.pid = 0;
+        (void)remove_tree(restore->work_dir);
+        remove_parents(restore);
+    }
+    datadir_close(&datadir);
+    return rc;
+}
+
+/* Of entries that no leader committed before the survivor's eyes. */
+static int print_recovered_entries(const struct restore *restore)
+{
+    const struct ms_offline_response *info = &restore->source.info;
+
+    return printf("entries %" PRIu64 " to %" PRIu64 " come from the log of %s: they may have been "
+                  "acknowledged, and count now\n"
+                  "later writes, if there were any, are lost, unless another survivor has them\n",
+                  info->index + 1, info->last_index, restore->source.name);
+}
+
+static int report(const struct restore *restore, struct ms_err *err)
+{
+    const struct ms_offline_response *event = &restore->event;
+    char cluster[32];
+    json_t *info;
+    int done;
+
+    (void)snprintf(cluster, sizeof(cluster), "%016" PRIx64, event->cluster_id);
+    if (arguments_has(restore->arguments, OPTION_JSON)) {
+        info = json_pack(
+            "{s:I, s:o, s:o, s:I, s:I, s:I, s:I, s:I, s:s}", "id", (json_int_t)restore->config.id,
+            "dir", ctl_json_name(restore->config.node_dir), "source",
+            ctl_json_name(restore->source.name), "index", (json_int_t)event->index, "last_index",
+            (json_int_t)event->last_index, "term", (json_int_t)event->term, "revision",
+            (json_int_t)event->revision, "keys", (json_int_t)event->keys, "cluster_id", cluster);
+        done = ctl_json_print(info);
+        json_decref(info);
+    } else {
+        done = printf("node %" PRIu64 " is restored in %s: index %" PRIu64 ", term %" PRIu64
+                      ", revision %" PRIu64 ", %" PRIu64 " keys, of the new cluster %s\n",
+                      restore->config.id, restore->config.node_dir, event->index, event->term,
+                      event->revision, event->keys, cluster);
+        if (done >= 0 && restore->source.info.last_index > event->index) {
+            done = print_recovered_entries(restore);
+        }
+    }
+    if (done < 0 || fflush(stdout) != 0) {
+        return ms_err_set(err, MS_EIO, errno, "it is restored, but that could not be said");
+    }
+    return MS_OK;
+}
+
+static int run(struct restore *restore, struct ms_err *err)
+{
+    int rc = load_config(restore, err);
+
+    if (rc == MS_OK) {
+        rc = list_members(&restore->config, &restore->request.conf, err);
+    }
+    if (rc == MS_OK) {
+        rc = check_build(&restore->config, err);
+    }
+    if (rc == MS_OK) {
+        rc = name_directories(restore, err);
+    }
+    if (rc == MS_OK) {
+        rc = check_empty(restore->config.node_dir, err);
+    }
+    if (rc == MS_OK) {
+        rc = ctl_signals_open(&restore->signal_fd, err);
+    }
+    if (rc == MS_OK) {
+        rc = offline_start(&restore->offline, err);
+    }
+    if (rc != MS_OK) {
+        return rc;
+    }
+    rc = open_source(restore, err);
+    if (rc == MS_OK) {
+        (void)snprintf(restore->request.file, sizeof(restore->request.file), "%s",
+                       restore->source.name);
+        (void)snprintf(restore->request.token, sizeof(restore->request.token), "%s", restore->token);
+        restore->request.digest = restore->source.info.digest;
+        rc = build_data_dir(restore, err);
+    }
+    return rc == MS_OK ? report(restore, err) : rc;
+}
+
+/* ---- the command line ------------------------------------------------------------------------ */
+
+int ctl_restore(const struct arguments *arguments)
+{
+    const char *token = arguments_has(arguments, OPTION_TOKEN) ? arguments->text[OPTION_TOKEN] : "";
+    struct restore *restore;
+    struct ms_err err = {0};
+    int rc;
+
+    if (!arguments_has(arguments, OPTION_DATA_DIR)) {
+        return arguments_usage_error(arguments, "--data-dir is needed");
+    }
+    if (strlen(token) >= MS_OFFLINE_TOKEN_BYTES) {
+        return arguments_usage_error(arguments, "--token is too long");
+    }
+    restore = calloc(1, sizeof(*restore));
+    if (restore == NULL) {
+        (void)ms_err_set(&err, MS_ENOMEM, 0, "out of memory");
+        return ctl_failure(&err);
+    }
+    restore->arguments = arguments;
+    restore->token = token;
+    restore->source.fd = -1;
+    restore->signal_fd = -1;
+    rc = run(restore, &err);
+    if (restore->offline.pid != 0) {
+        offline_stop(&restore->offline);
+    }
+    ms_file_close(restore->source.fd);
+    ms_file_close(restore->signal_fd);
+    free(restore);
+    if (rc == MS_EUSAGE) {
+        return arguments_usage_error(arguments, err.text);
+    }
+    return rc == MS_OK ? MS_EXIT_OK : ctl_failure(&err);
+}

@@ -1,0 +1,155 @@
+/*
+ * ctl_source: see source.h.
+ */
+#include "supervisor/ctl/admin/restore_source.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/file.h"
+#include "supervisor/datadir/datadir.h"
+
+/* A file without a name, which goes with its descriptor. */
+static int open_scratch(const char *dir, int *out, struct ms_err *err)
+{
+    char path[PATH_MAX];
+
+    (void)snprintf(path, sizeof(path), "%s/.restore-XXXXXX", dir);
+    *out = mkostemp(path, O_CLOEXEC);
+    if (*out < 0) {
+        return ms_err_set(err, MS_EIO, errno, "create a file in %s", dir);
+    }
+    (void)unlink(path);
+    return MS_OK;
+}
+
+/* Has a backup made of a data dir, and keeps nodes away from it meanwhile. */
+static int extract(const struct restore_source_env *env, struct ms_offline_request *request,
+                   struct source *source, struct ms_err *err)
+{
+    struct datadir_info info = {.lock_fd = -1};
+    int rc = datadir_inspect(source->name, &info, err);
+
+    if (rc == MS_ENOENT) {
+        return ms_err_set(err, MS_EINVAL, 0, "%s is no node's own directory, as data/1 would be",
+                          source->name);
+    }
+    if (rc == MS_OK) {
+        rc = open_scratch(env->scratch_dir, &source->fd, err);
+    }
+    if (rc == MS_OK) {
+        request->work = MS_OFFLINE_EXTRACT;
+        request->data_was_used = info.was_used;
+        request->config.storage = info.storage;
+        request->config.raft_log = info.raft_log;
+        (void)snprintf(request->config.node_dir, sizeof(request->config.node_dir), "%s", source->name);
+        rc = env->run(env->ctx, request, source->fd, &source->info, err);
+    }
+    ms_file_close(info.lock_fd);
+    return rc;
+}
+
+/* Opens it, and reads all of it. */
+static int open_source(const struct restore_source_env *env, const char *name, struct source *out,
+                       struct ms_err *err)
+{
+    struct ms_offline_request *request = calloc(1, sizeof(*request));
+    struct stat st;
+    int rc = MS_OK;
+
+    *out = (struct source){.name = name, .fd = -1};
+    if (request == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    out->is_dir = stat(name, &st) == 0 && S_ISDIR(st.st_mode);
+    if (out->is_dir) {
+        rc = extract(env, request, out, err);
+    } else {
+        out->fd = ms_file_open(AT_FDCWD, name, O_RDONLY);
+        if (out->fd < 0) {
+            rc = errno == EISNAM ? ms_err_set(err, MS_EINVAL, 0, "%s is no file", name)
+                                 : ms_err_set(err, MS_EIO, errno, "open %s", name);
+        }
+    }
+    if (rc == MS_OK && lseek(out->fd, 0, SEEK_SET) != 0) {
+        rc = ms_err_set(err, MS_EIO, errno, "read %s", name);
+    }
+    if (rc == MS_OK) {
+        request->work = MS_OFFLINE_CHECK_FILE;
+        (void)snprintf(request->file, sizeof(request->file), "%s", name);
+        rc = env->run(env->ctx, request, out->fd, &out->info, err);
+    }
+    free(request);
+    if (rc != MS_OK) {
+        ms_file_close(out->fd);
+        out->fd = -1;
+    }
+    return rc;
+}
+
+static bool is_more_up_to_date(const struct source *source, const struct source *than)
+{
+    const struct ms_offline_response *a = &source->info;
+    const struct ms_offline_response *b = &than->info;
+
+    return a->last_term > b->last_term ||
+           (a->last_term == b->last_term && a->last_index > b->last_index);
+}
+
+/* Keeps the better one in *best, whose fd is -1 as long as there is none; closes the other. */
+static int compare(struct source *next, struct source *best, struct ms_err *err)
+{
+    int rc = MS_OK;
+
+    (void)fprintf(stderr, "%s ends with index %" PRIu64 ", term %" PRIu64 "\n", next->name,
+                  next->info.last_index, next->info.last_term);
+    if (best->fd >= 0 && next->info.cluster_id != best->info.cluster_id) {
+        rc = ms_err_set(err, MS_EINVAL, 0, "%s and %s are of different clusters", best->name,
+                        next->name);
+    } else if (best->fd < 0 || is_more_up_to_date(next, best)) {
+        struct source worse = *best;
+
+        *best = *next;
+        *next = worse;
+    }
+    ms_file_close(next->fd);
+    return rc;
+}
+
+int restore_source_open_best(const struct restore_source_env *env, char *const names[], int count,
+                     struct source *out, struct ms_err *err)
+{
+    struct source best = {.fd = -1};
+    int rc = MS_OK;
+
+    if (count == 1) {
+        return open_source(env, names[0], out, err);
+    }
+    for (int i = 0; rc == MS_OK && i < count; i++) {
+        struct source next;
+
+        rc = open_source(env, names[i], &next, err);
+        if (rc == MS_OK) {
+            rc = compare(&next, &best, err);
+        } else if (rc == MS_ECORRUPT) { /* another one may be sound */
+            (void)fprintf(stderr, "%s is left out: %s\n", names[i], err->text);
+            rc = MS_OK;
+        }
+    }
+    if (rc == MS_OK && best.fd < 0) {
+        rc = ms_err_set(err, MS_ECORRUPT, 0, "none of them is sound");
+    }
+    if (rc != MS_OK) {
+        ms_file_close(best.fd);
+        return rc;
+    }
+    *out = best;
+    return MS_OK;
+}

@@ -1,0 +1,193 @@
+/*
+ * arguments: see arguments.h.
+ */
+#include "supervisor/ctl/cli/arguments.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/decimal.h"
+#include "common/exit_codes.h"
+
+static int add_positional(struct arguments *arguments, char *arg, struct ms_err *err)
+{
+    if (arguments->positional_count == ARGUMENTS_MAX) {
+        return ms_err_set(err, MS_EUSAGE, 0, "more than %d arguments", ARGUMENTS_MAX);
+    }
+    arguments->positional[arguments->positional_count++] = arg;
+    return MS_OK;
+}
+
+/*
+ * The option that word names, or OPTION_END; *value is what is attached to it, or NULL. Unlike
+ * getopt_long this takes no abbreviations: the next new option would break a script that has one.
+ */
+static enum option_id find_option(const char *arg, const char **value)
+{
+    const size_t name_bytes = strcspn(arg, "=");
+
+    for (enum option_id id = 0; id < OPTION_END; id++) {
+        const struct option_row *row = options_row(id);
+
+        if (arg[1] == row->letter) {
+            *value = arg[2] != '\0' ? arg + 2 : NULL;
+            return id;
+        }
+        if (strncmp(arg, row->flag, name_bytes) == 0 && row->flag[name_bytes] == '\0') {
+            *value = arg[name_bytes] == '=' ? arg + name_bytes + 1 : NULL;
+            return id;
+        }
+    }
+    return OPTION_END;
+}
+
+/* Reads the option at argv[*at], and moves *at to its last word. */
+static int add_option(struct arguments *arguments, char *const argv[], int *at, struct ms_err *err)
+{
+    const char *value = NULL;
+    const enum option_id id = find_option(argv[*at], &value);
+    bool wants_value;
+
+    if (id == OPTION_END) {
+        return ms_err_set(err, MS_EUSAGE, 0, "unknown option %.64s", argv[*at]);
+    }
+    wants_value = options_row(id)->metavar[0] != '\0';
+    if (wants_value && value == NULL) {
+        value = argv[++*at];
+    }
+    if (wants_value != (value != NULL)) {
+        return ms_err_set(err, MS_EUSAGE, 0, "%s %s value", options_row(id)->flag,
+                          wants_value ? "needs a" : "takes no");
+    }
+    arguments->given |= OPTION_BIT(id);
+    arguments->text[id] = value;
+    return MS_OK;
+}
+
+int arguments_read(struct arguments *arguments, int argc, char *const argv[], struct ms_err *err)
+{
+    int rc = MS_OK;
+
+    *arguments = (struct arguments){.positional_count = 0};
+    for (int at = 1; rc == MS_OK && at < argc && arguments->program == NULL; at++) {
+        if (strcmp(argv[at], "--") == 0) {
+            arguments->program = argv + at + 1;
+        } else if (argv[at][0] == '-' && argv[at][1] != '\0') {
+            rc = add_option(arguments, argv, &at, err);
+        } else {
+            rc = add_positional(arguments, argv[at], err);
+        }
+    }
+    return rc;
+}
+
+static bool find_choice(const struct option_row *row, const char *text, uint64_t *position)
+{
+    const char *choice = row->metavar;
+
+    for (*position = 0; *choice != '\0'; ++*position) {
+        const size_t choice_bytes = strcspn(choice, "|");
+
+        if (strncmp(choice, text, choice_bytes) == 0 && text[choice_bytes] == '\0') {
+            return true;
+        }
+        choice += choice_bytes + (choice[choice_bytes] == '|');
+    }
+    return false;
+}
+
+static int bind_option(struct arguments *arguments, enum option_id id, struct ms_err *err)
+{
+    const struct option_row *row = options_row(id);
+    const char *inherited = row->variable != NULL ? getenv(row->variable) : NULL;
+    const char *source = row->flag;
+    const char *text = row->default_value;
+    uint64_t *number = &arguments->number[id];
+
+    if (arguments_has(arguments, id)) {
+        text = arguments->text[id];
+    } else if (inherited != NULL && inherited[0] != '\0') {
+        text = inherited;
+        source = row->variable;
+    }
+    arguments->text[id] = text;
+    if (text != NULL && row->max != 0 &&
+        (!ms_decimal_parse(text, strlen(text), number) || *number < row->min ||
+         *number > row->max)) {
+        return ms_err_set(err, MS_EUSAGE, 0,
+                          "%s is a number from %" PRIu64 " to %" PRIu64 ", not \"%.64s\"", source,
+                          row->min, row->max, text);
+    }
+    if (text != NULL && strchr(row->metavar, '|') != NULL && !find_choice(row, text, number)) {
+        return ms_err_set(err, MS_EUSAGE, 0, "%s is one of %s, not \"%.64s\"", source, row->metavar,
+                          text);
+    }
+    return arguments_has(arguments, id) ? arguments_forbid(arguments, row->excludes, row->flag, err)
+                                        : MS_OK;
+}
+
+static int bind_operands(struct arguments *arguments, struct ms_err *err)
+{
+    const struct syntax *syntax = arguments->syntax;
+    const size_t name_count = syntax->subcommand != NULL && arguments->positional_count > 1 ? 2 : 1;
+
+    if (arguments->program != NULL && !syntax->takes_program) {
+        for (char *const *arg = arguments->program; *arg != NULL; arg++) {
+            int rc = add_positional(arguments, *arg, err);
+
+            if (rc != MS_OK) {
+                return rc;
+            }
+        }
+        arguments->program = NULL;
+    }
+    arguments->operands = arguments->positional + name_count;
+    arguments->operand_count = arguments->positional_count - name_count;
+    if (arguments->operand_count < syntax->operands_min ||
+        arguments->operand_count > syntax->operands_max ||
+        (arguments->program != NULL && arguments->program[0] == NULL)) {
+        return ms_err_set(err, MS_EUSAGE, 0, "usage: metastorectl %s", syntax->usage);
+    }
+    return MS_OK;
+}
+
+int arguments_bind(struct arguments *arguments, const struct syntax *syntax, struct ms_err *err)
+{
+    int rc = arguments_forbid(arguments, ~syntax->options, syntax->name, err);
+
+    arguments->syntax = syntax;
+    for (enum option_id id = 0; rc == MS_OK && id < OPTION_END; id++) {
+        if ((syntax->options & OPTION_BIT(id)) != 0) {
+            rc = bind_option(arguments, id, err);
+        }
+    }
+    return rc == MS_OK ? bind_operands(arguments, err) : rc;
+}
+
+bool arguments_has(const struct arguments *arguments, enum option_id id)
+{
+    return (arguments->given & OPTION_BIT(id)) != 0;
+}
+
+int arguments_forbid(const struct arguments *arguments, uint64_t options, const char *what,
+                     struct ms_err *err)
+{
+    for (enum option_id id = 0; id < OPTION_END; id++) {
+        if ((arguments->given & options & OPTION_BIT(id)) != 0) {
+            return ms_err_set(err, MS_EUSAGE, 0, "%s does not go with %s", options_row(id)->flag,
+                              what);
+        }
+    }
+    return MS_OK;
+}
+
+int arguments_usage_error(const struct arguments *arguments, const char *text)
+{
+    const bool is_bound = arguments->syntax != NULL;
+
+    (void)fprintf(stderr, "error: %s\nTry 'metastorectl %s%s--help'.\n", text,
+                  is_bound ? arguments->syntax->name : "", is_bound ? " " : "");
+    return MS_EXIT_USAGE;
+}

@@ -1,0 +1,108 @@
+/*
+ * child: see child.h.
+ */
+#include "supervisor/ctl/cli/child.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "common/file.h"
+#include "supervisor/ctl/cli/exits.h"
+
+/* A file, not a pipe: nobody has to wait until the program has read it. */
+static bool set_input(const struct child_options *options)
+{
+    const int fd = memfd_create("value", MFD_CLOEXEC);
+
+    return fd >= 0 && ms_file_write_at(fd, options->input, options->input_bytes, 0) &&
+           dup2(fd, STDIN_FILENO) >= 0;
+}
+
+static bool set_variables(const struct child_options *options)
+{
+    char revision[sizeof("18446744073709551615")];
+
+    (void)snprintf(revision, sizeof(revision), "%" PRIu64, options->revision);
+    return setenv("METASTORECTL_EVENT", options->event, 1) == 0 &&
+           setenv("METASTORECTL_KEY", options->key, 1) == 0 &&
+           setenv("METASTORECTL_REVISION", revision, 1) == 0;
+}
+
+static _Noreturn void become_program(const struct child_options *options, pid_t parent)
+{
+    sigset_t none;
+    int saved_errno;
+
+    /* Undoes ctl_signals_open. None of these fails with such arguments. */
+    (void)sigemptyset(&none);
+    (void)sigprocmask(SIG_SETMASK, &none, NULL);
+    (void)signal(SIGPIPE, SIG_DFL);
+    (void)signal(SIGXFSZ, SIG_DFL);
+    if (prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent &&
+        (!options->new_process_group || setpgid(0, 0) == 0) &&
+        (options->input == NULL || set_input(options)) && set_variables(options)) {
+        (void)execvp(options->argv[0], options->argv);
+    }
+    saved_errno = errno;
+    (void)dprintf(STDERR_FILENO, "error: run %s: %s\n", options->argv[0], strerror(saved_errno));
+    _exit(saved_errno == ENOENT ? EXIT_NO_PROGRAM : EXIT_CANNOT_EXECUTE);
+}
+
+int child_start(struct child *child, const struct child_options *options, struct ms_err *err)
+{
+    const pid_t parent = getpid();
+    pid_t pid;
+
+    (void)signal(SIGCHLD, SIG_DFL); /* inherited as ignored, it would cost us the exit status */
+    pid = fork();
+    if (pid < 0) {
+        return ms_err_set(err, MS_EIO, errno, "start %s", options->argv[0]);
+    }
+    if (pid == 0) {
+        become_program(options, parent);
+    }
+    if (options->new_process_group) {
+        (void)setpgid(pid, pid); /* fails only when the child was quicker to do it */
+    }
+    *child = (struct child){.pid = pid, .kill_target = options->new_process_group ? -pid : pid};
+    return MS_OK;
+}
+
+void child_signal(const struct child *child, int number)
+{
+    assert(child->pid > 0);
+    if (kill(child->kill_target, number) != 0 && errno != ESRCH) {
+        (void)fprintf(stderr, "warning: signal process %d: %s\n", child->pid, strerror(errno));
+    }
+}
+
+bool child_has_exited(const struct child *child)
+{
+    siginfo_t info = {0};
+
+    /* A failure is for child_reap to report. */
+    return waitid(P_PID, (id_t)child->pid, &info, WEXITED | WNOHANG | WNOWAIT) != 0 ||
+           info.si_pid != 0;
+}
+
+int child_reap(struct child *child, struct ms_err *err)
+{
+    const pid_t pid = child->pid;
+    int status;
+
+    child->pid = 0;
+    if (TEMP_FAILURE_RETRY(waitpid(pid, &status, 0)) < 0) {
+        return ms_err_set(err, MS_EIO, errno, "wait for process %d", pid);
+    }
+    child->status = WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_OF_SIGNAL(WTERMSIG(status));
+    return MS_OK;
+}

@@ -1,0 +1,76 @@
+/*
+ * progress: see progress.h.
+ */
+#include "supervisor/ctl/cli/progress.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <unistd.h>
+
+/* From one line to the next. */
+#define INTERVAL_MS 100
+
+#define MEGABYTE 1e6
+
+void progress_begin(struct progress *progress)
+{
+    struct ms_instant now = ms_clock_now();
+
+    *progress = (struct progress){.on = isatty(STDERR_FILENO) == 1, .began = now, .shown = now};
+}
+
+/* True if a line is due, which the caller then writes; *seconds have passed since the beginning. */
+static bool begin_line(struct progress *progress, double *seconds)
+{
+    struct ms_instant now = ms_clock_now();
+
+    if (!progress->on || ms_clock_elapsed_ms(progress->shown, now) < INTERVAL_MS) {
+        return false;
+    }
+    progress->shown = now;
+    progress->written = true;
+    *seconds = (double)ms_clock_elapsed_ms(progress->began, now) / 1000;
+    return true;
+}
+
+void progress_show(struct progress *progress, const char *what, uint64_t done_bytes,
+                   uint64_t total_bytes)
+{
+    double seconds;
+
+    if (!begin_line(progress, &seconds)) {
+        return;
+    }
+    if (total_bytes == 0) {
+        (void)fprintf(stderr, "\r%s, %.0f s\033[K", what, seconds);
+    } else {
+        (void)fprintf(stderr, "\r%s, %3.0f %% of %.1f MB, %.0f MB/s\033[K", what,
+                      100 * (double)done_bytes / (double)total_bytes,
+                      (double)total_bytes / MEGABYTE, (double)done_bytes / MEGABYTE / seconds);
+    }
+    (void)fflush(stderr);
+}
+
+void progress_show_keys(struct progress *progress, const char *what, uint64_t done, uint64_t total)
+{
+    double seconds;
+
+    if (!begin_line(progress, &seconds)) {
+        return;
+    }
+    (void)fprintf(stderr, "\r%s, %" PRIu64, what, done);
+    if (total != 0) {
+        (void)fprintf(stderr, " of %" PRIu64, total);
+    }
+    (void)fprintf(stderr, " keys, %.0f s\033[K", seconds);
+    (void)fflush(stderr);
+}
+
+void progress_end(struct progress *progress)
+{
+    if (progress->written) {
+        (void)fputs("\r\033[K", stderr);
+        (void)fflush(stderr);
+    }
+    progress->written = false;
+}

@@ -1,0 +1,133 @@
+/*
+ * claim: see claim.h.
+ */
+#include "supervisor/ctl/client/mutex.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "supervisor/ctl/client/message.h"
+
+static json_t *by_create_revision(struct bytes prefix, const char *order, uint64_t limit)
+{
+    json_t *request = message_with(message_prefix(prefix), "sort_target", json_string("CREATE"));
+
+    request = message_with(request, "sort_order", json_string(order));
+    return message_with(request, "limit", message_number(limit));
+}
+
+int client_mutex_read_holder(struct client *client, const char *prefix, struct page *page,
+                      struct ms_err *err)
+{
+    return scan_page(client, by_create_revision(bytes_of(prefix), "ASCEND", 1), page, err);
+}
+
+/* Can be repeated: a second copy finds the key, or no lease. */
+static int make_key(struct client_mutex *mutex, struct bytes value, struct ms_err *err)
+{
+    const struct bytes key = bytes_of(mutex->key);
+    json_t *request = json_pack("{s[o] s[{so}] s[{so}]}", "compare", message_compare_revision(key, 0),
+                                "success", "request_put", message_put(key, value, mutex->lease.id),
+                                "failure", "request_range", message_key(key));
+    struct records found = {0};
+    json_t *response = NULL;
+    int rc = client_call(mutex->client, CLIENT_IDEMPOTENT, "kv/txn", request, &response, err);
+
+    if (rc == MS_OK) {
+        rc = records_decode(&found, message_txn_result(response, 0, "response_range"), err);
+    }
+    mutex->revision = found.count > 0 ? found.at[0].create_revision : message_revision(response);
+    records_fini(&found);
+    json_decref(response);
+    return rc;
+}
+
+int client_mutex_enqueue(struct client_mutex *mutex, struct bytes value, struct ms_err *err)
+{
+    int rc = client_lease_grant(&mutex->lease, mutex->client, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    if (asprintf(&mutex->key, "%s%" PRIx64, mutex->prefix, mutex->lease.id) < 0) {
+        mutex->key = NULL;
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    return make_key(mutex, value, err);
+}
+
+/* Reads the own key and the one before it, and watches the older of them from then on. */
+static int find_position(struct client_mutex *mutex, struct ms_err *err)
+{
+    json_t *request = message_with(by_create_revision(bytes_of(mutex->prefix), "DESCEND", 2),
+                                   "max_create_revision", message_number(mutex->revision));
+    struct page page = {0};
+    const struct records *queue = &page.records;
+    int rc = scan_page(mutex->client, request, &page, err);
+
+    if (queue->count > 0 && queue->at[0].create_revision == mutex->revision) {
+        mutex->is_holder = queue->count == 1;
+        mutex->position_known = true;
+        client_watcher_fini(&mutex->watcher);
+        client_watcher_init(&mutex->watcher, mutex->client, message_key(queue->at[queue->count - 1].key),
+                  page.revision + 1);
+    } else if (rc == MS_OK) {
+        rc = ms_err_set(err, MS_ENOENT, 0, "the key was deleted");
+    }
+    records_fini(&page.records);
+    return rc;
+}
+
+static int do_next(struct client_mutex *mutex, struct ms_instant until, struct ms_err *err)
+{
+    int rc;
+
+    if (client_has_passed(mutex->lease.renew_at)) {
+        return client_lease_renew(&mutex->lease, mutex->client, err);
+    }
+    if (!mutex->position_known) {
+        return find_position(mutex, err);
+    }
+    rc = client_watcher_next(&mutex->watcher, client_earlier(until, mutex->lease.renew_at), err);
+    mutex->position_known = rc != MS_OK && rc != MS_ECOMPACTED;
+    return rc == MS_EAGAIN || rc == MS_ECOMPACTED ? MS_OK : rc;
+}
+
+int client_mutex_poll(struct client_mutex *mutex, struct ms_instant until, struct ms_err *err)
+{
+    struct ms_err why;
+    int rc;
+
+    if (mutex->position_known && client_has_passed(until)) {
+        return ms_err_set(err, MS_EAGAIN, 0, "not first in time");
+    }
+    /* One that waits endangers nobody: it may try for as long as any call. */
+    mutex->client->not_after = mutex->is_holder ? mutex->lease.give_up_at : CLIENT_NEVER;
+    rc = do_next(mutex, until, &why);
+    mutex->client->not_after = CLIENT_NEVER;
+    if (rc == MS_EUNAVAILABLE && !client_has_passed(mutex->lease.give_up_at)) {
+        return MS_OK;
+    }
+    if (rc == MS_OK && mutex->is_holder && client_has_passed(mutex->lease.give_up_at)) {
+        rc = ms_err_set(&why, MS_ENOENT, 0, "its lease was not renewed in time");
+    }
+    if (rc == MS_ENOENT || (rc != MS_OK && rc != MS_EINTR && mutex->is_holder)) {
+        return ms_err_set(err, MS_EPEER, 0, "lost %s: %s", mutex->key, why.text);
+    }
+    return rc == MS_OK ? MS_OK : ms_err_set(err, rc, 0, "%s", why.text);
+}
+
+int client_mutex_release(struct client_mutex *mutex, struct ms_err *err)
+{
+    int rc = MS_OK;
+
+    client_watcher_fini(&mutex->watcher);
+    if (mutex->key != NULL) {
+        mutex->client->not_after = mutex->lease.expires_at;
+        rc = client_lease_revoke(&mutex->lease, mutex->client, err);
+        mutex->client->not_after = CLIENT_NEVER;
+    }
+    free(mutex->key);
+    return rc;
+}

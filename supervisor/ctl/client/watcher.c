@@ -1,0 +1,160 @@
+/*
+ * feed: see feed.h.
+ */
+#include "supervisor/ctl/client/watcher.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/clock.h"
+#include "supervisor/ctl/client/message.h"
+
+#define IDLE_MS_MAX 5000
+
+/* Of watches that break at once, at nodes which do answer reads. */
+#define FAILURES_MAX     20
+#define FAILURE_PAUSE_MS UINT64_C(20)
+
+void client_watcher_init(struct client_watcher *watcher, struct client *client, json_t *keys, uint64_t revision)
+{
+    *watcher = (struct client_watcher){.client = client, .keys = keys, .next_revision = revision};
+}
+
+void client_watcher_fini(struct client_watcher *watcher)
+{
+    http_client_destroy(watcher->http);
+    json_decref(watcher->keys);
+    records_fini(&watcher->changes);
+}
+
+static void schedule_check(struct client_watcher *watcher)
+{
+    watcher->check_at =
+        ms_clock_add_ms(ms_clock_now(), MIN(watcher->client->options.timeout_ms / 2, IDLE_MS_MAX));
+}
+
+static int open_watch(struct client_watcher *watcher, struct ms_err *err)
+{
+    const char *more = watcher->request_progress ? "{\"progress_request\":{}}" : "";
+    char *create;
+    char *body;
+    int rc;
+
+    watcher->keys = message_with(watcher->keys, "start_revision", message_number(watcher->next_revision));
+    watcher->keys = message_with(watcher->keys, "progress_notify", json_true());
+    create = json_dumps(watcher->keys, JSON_COMPACT);
+    if (create == NULL || asprintf(&body, "{\"create_request\":%s}%s", create, more) < 0) {
+        free(create);
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    rc = watcher->http != NULL ? MS_OK : http_client_create(&watcher->client->options.tls, &watcher->http, err);
+    if (rc == MS_OK) {
+        rc = client_begin_stream(watcher->client, "watch", watcher->http, body, err);
+    }
+    watcher->is_open = rc == MS_OK;
+    watcher->endpoint = watcher->client->current;
+    free(body);
+    free(create);
+    return rc;
+}
+
+static bool is_at_current_node(const struct client_watcher *watcher)
+{
+    return watcher->is_open && watcher->endpoint == watcher->client->current;
+}
+
+/* Sees to it that there is a watch, at a node that has shown life not long ago. */
+static int ensure_watch(struct client_watcher *watcher, struct ms_err *err)
+{
+    int rc;
+
+    if (is_at_current_node(watcher) && !client_has_passed(watcher->check_at)) {
+        return MS_OK;
+    }
+    rc = client_find_node(watcher->client, err);
+    schedule_check(watcher);
+    return rc == MS_OK && !is_at_current_node(watcher) ? open_watch(watcher, err) : rc;
+}
+
+/* MS_EAGAIN: there is nothing in it for the owner. */
+static int handle_message(struct client_watcher *watcher, const json_t *message, struct ms_err *err)
+{
+    const struct records *changes = &watcher->changes;
+    uint64_t delivered = message_revision(message);
+    int rc;
+
+    watcher->compact_revision = message_get(message, "compact_revision");
+    if (watcher->compact_revision != 0) {
+        return ms_err_set(err, MS_ECOMPACTED, 0,
+                          "revision %" PRIu64 " has been compacted; history begins at %" PRIu64,
+                          watcher->next_revision, watcher->compact_revision);
+    }
+    if (message_is(message, "canceled")) {
+        const char *why = json_string_value(json_object_get(message, "cancel_reason"));
+
+        return message_quote(bytes_of(why != NULL ? why : "the watch was canceled"), MS_EINVAL,
+                             err);
+    }
+    if (message_is(message, "created")) {
+        watcher->failures = 0;
+        watcher->next_revision = watcher->next_revision != 0 ? watcher->next_revision : delivered + 1;
+        return MS_EAGAIN;
+    }
+    rc = records_decode(&watcher->changes, message, err);
+    if (rc == MS_OK) {
+        /* While a watch catches up, the header is ahead of its events. */
+        delivered = changes->count > 0 ? changes->at[changes->count - 1].mod_revision : delivered;
+        watcher->next_revision = MAX(watcher->next_revision, delivered + 1);
+    }
+    return rc;
+}
+
+/* MS_EAGAIN: it is worth another try. */
+static int on_broken(struct client_watcher *watcher, struct ms_err *err)
+{
+    const struct ms_instant again =
+        ms_clock_add_ms(ms_clock_now(), ++watcher->failures * FAILURE_PAUSE_MS);
+    int rc;
+
+    watcher->is_open = false;
+    client_next_endpoint(watcher->client);
+    if (watcher->failures == FAILURES_MAX) {
+        watcher->failures = 0;
+        return MS_EUNAVAILABLE;
+    }
+    rc = client_pause(watcher->client, client_earlier(again, watcher->client->not_after), err);
+    return rc == MS_OK ? MS_EAGAIN : rc;
+}
+
+static int receive(struct client_watcher *watcher, struct ms_instant until, struct ms_err *err)
+{
+    json_t *message = NULL;
+    struct bytes line;
+    int rc = http_client_receive(watcher->http, until, watcher->client->interrupt_fd, &line, err);
+
+    if (rc == MS_OK) {
+        schedule_check(watcher);
+        rc = line.len_bytes > 0 ? message_parse(line, &message, err) : MS_EAGAIN;
+    }
+    if (rc == MS_OK) {
+        rc = handle_message(watcher, message, err);
+    }
+    json_decref(message);
+    return rc == MS_EUNAVAILABLE || rc == MS_EDROPPED ? on_broken(watcher, err) : rc;
+}
+
+int client_watcher_next(struct client_watcher *watcher, struct ms_instant until, struct ms_err *err)
+{
+    int rc;
+
+    records_fini(&watcher->changes);
+    do {
+        rc = ensure_watch(watcher, err);
+        if (rc == MS_OK) {
+            rc = receive(watcher, client_earlier(until, watcher->check_at), err);
+        }
+    } while (rc == MS_EAGAIN && !client_has_passed(until));
+    return rc;
+}

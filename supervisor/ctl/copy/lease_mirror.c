@@ -1,0 +1,85 @@
+/*
+ * twins: see twins.h.
+ */
+#include "supervisor/ctl/copy/lease_mirror.h"
+
+#include <string.h>
+
+#include "supervisor/ctl/client/message.h"
+#include "supervisor/ctl/client/lease.h"
+
+/* For a key whose lease has ended at the source since: its deletion is on the way. */
+#define EXPIRED_TTL_S 30
+
+static int schedule(struct lease_mirror *leases, const struct client_lease *lease, struct ms_err *err)
+{
+    if (leases->due == NULL) {
+        leases->due = json_object();
+    }
+    if (json_object_setn_new_nocheck(leases->due, (const char *)&lease->id, sizeof(lease->id),
+                                     message_number(lease->renew_at.ns)) != 0) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    leases->next_due = client_earlier(leases->next_due, lease->renew_at);
+    return MS_OK;
+}
+
+int lease_mirror_ensure(struct lease_mirror *leases, uint64_t id, const uint64_t *ttl_s, struct ms_err *err)
+{
+    struct client_lease lease = {.id = id, .ttl_s = ttl_s != NULL ? *ttl_s : 0};
+    int rc;
+
+    if (id == 0 || json_object_getn(leases->due, (const char *)&id, sizeof(id)) != NULL) {
+        return MS_OK;
+    }
+    rc = ttl_s == NULL ? client_lease_get_ttl(leases->source, id, &lease.ttl_s, err) : MS_OK;
+    if (rc == MS_OK) {
+        lease.ttl_s = lease.ttl_s != 0 ? lease.ttl_s : EXPIRED_TTL_S;
+        rc = client_lease_grant(&lease, leases->target, err);
+    }
+    return rc == MS_OK ? schedule(leases, &lease, err) : rc;
+}
+
+static int renew(struct lease_mirror *leases, uint64_t id, struct ms_err *err)
+{
+    struct client_lease lease = {.id = id};
+    int rc = client_lease_renew(&lease, leases->target, err);
+
+    if (rc == MS_OK && leases->source != NULL) {
+        rc = client_lease_get_ttl(leases->source, id, &lease.ttl_s, err);
+    }
+    if (rc == MS_OK && lease.ttl_s != 0) {
+        return schedule(leases, &lease, err);
+    }
+    (void)json_object_deln(leases->due, (const char *)&id, sizeof(id));
+    return rc;
+}
+
+int lease_mirror_renew(struct lease_mirror *leases, struct ms_err *err)
+{
+    int rc = MS_OK;
+
+    if (!client_has_passed(leases->next_due)) {
+        return MS_OK;
+    }
+    leases->next_due = CLIENT_NEVER;
+    for (void *at = json_object_iter(leases->due); rc == MS_OK && at != NULL;) {
+        const struct ms_instant due = {
+            .ns = (uint64_t)json_integer_value(json_object_iter_value(at))};
+        uint64_t id;
+
+        memcpy(&id, json_object_iter_key(at), sizeof(id));
+        at = json_object_iter_next(leases->due, at); /* before this one is perhaps removed */
+        if (client_has_passed(due)) {
+            rc = renew(leases, id, err);
+        } else {
+            leases->next_due = client_earlier(leases->next_due, due);
+        }
+    }
+    return rc;
+}
+
+void lease_mirror_fini(struct lease_mirror *leases)
+{
+    json_decref(leases->due);
+}

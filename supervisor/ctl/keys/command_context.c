@@ -1,0 +1,144 @@
+/*
+ * task: see task.h.
+ */
+#include "supervisor/ctl/keys/command_context.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "supervisor/ctl/client/message.h"
+#include "supervisor/ctl/keys/quote.h"
+#include "supervisor/ctl/cli/exits.h"
+#include "supervisor/ctl/cli/local.h"
+
+static int exit_status_of(int status)
+{
+    static const int statuses[] = {
+#define EXIT_STATUS(number, of, meaning) [number] = (of),
+        EXIT_LIST(EXIT_STATUS)
+#undef EXIT_STATUS
+    };
+
+    for (size_t number = 0; number < sizeof(statuses) / sizeof(statuses[0]); number++) {
+        if (statuses[number] == status) {
+            return (int)number;
+        }
+    }
+    return EXIT_FAILURE;
+}
+
+/* It may name a key, or repeat what a server has said. */
+static void print_error(const char *text)
+{
+    if (quote_is_text(bytes_of(text))) {
+        (void)fprintf(stderr, "error: %s\n", text);
+        return;
+    }
+    (void)fputs("error: ", stderr);
+    (void)quote_print(stderr, bytes_of(text));
+    (void)fputc('\n', stderr);
+}
+
+int command_context_run(data_command_fn *command, const struct arguments *arguments)
+{
+    const char *const *text = arguments->text;
+    char local[LOCAL_ENDPOINTS_BYTES] = "";
+    const struct client_options options = {
+        .endpoints = text[OPTION_ENDPOINTS] != NULL ? text[OPTION_ENDPOINTS] : local,
+        .tls = {.cacert = text[OPTION_CACERT], .cert = text[OPTION_CERT], .key = text[OPTION_KEY]},
+        .user = text[OPTION_USER],
+        .timeout_ms = arguments->number[OPTION_TIMEOUT] * 1000,
+    };
+    struct command_context ctx = {.arguments = arguments};
+    struct ms_err err = {0};
+    int rc = options.endpoints == local ? local_endpoints(local, &err) : MS_OK;
+
+    output_init(&ctx.output, arguments_has(arguments, OPTION_JSON)
+                                  ? OUTPUT_JSON
+                                  : (enum output_format)arguments->number[OPTION_OUTPUT]);
+    progress_begin(&ctx.progress);
+    if (rc == MS_OK) {
+        rc = client_init(&ctx.client, &options, &err);
+    }
+    if (rc == MS_OK) {
+        rc = command(&ctx, &err);
+    }
+    progress_end(&ctx.progress);
+    if (output_flush(&ctx.output, rc == MS_OK ? &err : NULL) != MS_OK && rc == MS_OK) {
+        rc = MS_EIO;
+    }
+    client_fini(&ctx.client);
+    if (rc == MS_OK) {
+        return ctx.exit_status;
+    }
+    if (rc == MS_EUSAGE) {
+        return arguments_usage_error(arguments, err.text);
+    }
+    print_error(err.text);
+    return exit_status_of(rc);
+}
+
+json_t *command_context_range(const struct command_context *ctx, bool is_prefix)
+{
+    const struct arguments *arguments = ctx->arguments;
+    const struct bytes key = bytes_of(arguments->operands[0]);
+    json_t *request = is_prefix || arguments_has(arguments, OPTION_PREFIX) ? message_prefix(key)
+                                                                           : message_key(key);
+
+    if (arguments_has(arguments, OPTION_REVISION)) {
+        request =
+            message_with(request, "revision", message_number(arguments->number[OPTION_REVISION]));
+    }
+    if (arguments_has(arguments, OPTION_LOCAL)) {
+        request = message_with(request, "serializable", json_true());
+    }
+    return request;
+}
+
+int command_context_read_input(struct buffer *input, struct ms_err *err)
+{
+    bool is_at_end = false;
+    int rc = MS_OK;
+
+    *input = (struct buffer){.limit_bytes = COMMAND_INPUT_BYTES_MAX};
+    if (isatty(STDIN_FILENO) == 1) {
+        (void)fputs("reading standard input; end it with Ctrl-D\n", stderr);
+    }
+    while (rc == MS_OK && !is_at_end) {
+        rc = buffer_read(input, STDIN_FILENO, &is_at_end, err);
+    }
+    return rc;
+}
+
+int command_context_parse_lease(const char *text, uint64_t *out, struct ms_err *err)
+{
+    if (!record_lease_parse(bytes_of(text), out)) {
+        return ms_err_set(err, MS_EUSAGE, 0, "\"%.64s\" is not the hexadecimal id of a lease",
+                          text);
+    }
+    return MS_OK;
+}
+
+int command_context_write(struct command_context *ctx, json_t *operation, json_t **response, struct ms_err *err)
+{
+    const struct arguments *arguments = ctx->arguments;
+    const char *key = arguments->operands[0];
+    const uint64_t revision = arguments->number[OPTION_IF_REVISION];
+    json_t *request = json_pack("{s[o]}", "success", operation);
+    int rc;
+
+    if (revision != 0 || arguments_has(arguments, OPTION_IF_ABSENT)) {
+        request = message_with(request, "compare",
+                               json_pack("[o]", message_compare_revision(bytes_of(key), revision)));
+    }
+    rc = client_call(&ctx->client, CLIENT_ONCE, "kv/txn", request, response, err);
+    if (rc != MS_OK || message_is(*response, "succeeded")) {
+        return rc;
+    }
+    if (revision == 0) {
+        return ms_err_set(err, MS_EBUSY, 0, "%s exists", key);
+    }
+    return ms_err_set(err, MS_EBUSY, 0, "%s is not at revision %" PRIu64, key, revision);
+}

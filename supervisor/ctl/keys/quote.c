@@ -1,0 +1,146 @@
+/*
+ * word: see word.h.
+ */
+#include "supervisor/ctl/keys/quote.h"
+
+#include <ctype.h>
+#include <stdint.h>
+#include <string.h>
+#include <wchar.h>
+
+#include "common/hex.h"
+#include "common/utf8.h"
+
+/* The bytes with an escape of their own, and the letters for them. */
+static const char escaped[] = "\\\"\n\t";
+static const char letters[] = "\\\"nt";
+
+/* The length of the character there; 0 for a control (C0, DEL, C1) and for what is no UTF-8. */
+static size_t printable_bytes(struct bytes bytes, size_t at)
+{
+    const uint8_t *data = (const uint8_t *)bytes.data + at;
+    const size_t len_bytes = ms_utf8_sequence(data, bytes.len_bytes - at);
+    const bool is_c1 = len_bytes == 2 && data[0] == 0xc2 && data[1] < 0xa0;
+
+    return iscntrl(data[0]) || is_c1 ? 0 : len_bytes;
+}
+
+bool quote_is_text(struct bytes bytes)
+{
+    for (size_t at = 0, step; at < bytes.len_bytes; at += step) {
+        step = bytes.data[at] == '\n' || bytes.data[at] == '\t' ? 1 : printable_bytes(bytes, at);
+        if (step == 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool needs_quotes(struct bytes bytes)
+{
+    for (size_t at = 0, step; at < bytes.len_bytes; at += step) {
+        step = printable_bytes(bytes, at);
+        if (step == 0 || bytes.data[at] == ' ') {
+            return true;
+        }
+    }
+    return bytes.len_bytes == 0 || bytes.data[0] == '"';
+}
+
+static size_t emit(FILE *out, const char *text)
+{
+    if (out != NULL) {
+        (void)fputs(text, out);
+    }
+    return strlen(text);
+}
+
+/* Of one character; one that the locale does not know is taken to be narrow. */
+static size_t columns_of(const char *text, size_t len_bytes)
+{
+    wchar_t wide;
+    const int columns =
+        mbrtowc(&wide, text, len_bytes, &(mbstate_t){0}) == len_bytes ? wcwidth(wide) : -1;
+
+    return columns < 0 ? 1 : (size_t)columns;
+}
+
+size_t quote_print(FILE *out, struct bytes bytes)
+{
+    const bool is_quoted = needs_quotes(bytes);
+    size_t width = emit(out, is_quoted ? "\"" : "");
+
+    for (size_t at = 0; at < bytes.len_bytes;) {
+        const char *special = is_quoted ? memchr(escaped, bytes.data[at], strlen(escaped)) : NULL;
+        const size_t len_bytes = printable_bytes(bytes, at);
+        char text[sizeof("\\xNN")] = "";
+
+        if (special != NULL) {
+            width += emit(out, (const char[]){'\\', letters[special - escaped], '\0'});
+            at++;
+        } else if (len_bytes == 0) {
+            (void)snprintf(text, sizeof(text), "\\x%02x", (uint8_t)bytes.data[at++]);
+            width += emit(out, text);
+        } else {
+            (void)emit(out, memcpy(text, bytes.data + at, len_bytes));
+            width += columns_of(text, len_bytes);
+            at += len_bytes;
+        }
+    }
+    return width + emit(out, is_quoted ? "\"" : "");
+}
+
+/* Decodes the escape behind a backslash. Returns where it ends; NULL if it is none. */
+static const char *unescape(const char *at, const char *end, char *dst)
+{
+    const char *letter = at < end ? memchr(letters, *at, strlen(letters)) : NULL;
+
+    if (letter != NULL) {
+        *dst = escaped[letter - letters];
+        return at + 1;
+    }
+    return end - at >= 3 && *at == 'x' && ms_hex_decode(at + 1, (uint8_t *)dst, 1) ? at + 3 : NULL;
+}
+
+/* Decodes what follows an opening quote. Returns the place behind the closing one, or NULL. */
+static const char *unquote(const char *at, const char *end, char *dst, size_t *len_bytes)
+{
+    for (; at != NULL && at < end; ++*len_bytes) {
+        const char next = *at++;
+
+        if (next == '"') {
+            return at == end || isspace((unsigned char)*at) ? at : NULL;
+        }
+        dst[*len_bytes] = next;
+        if (next == '\\') {
+            at = unescape(at, end, &dst[*len_bytes]);
+        }
+    }
+    return NULL;
+}
+
+int quote_next_token(struct bytes *line, char *dst, struct bytes *out)
+{
+    const char *end = line->data + line->len_bytes;
+    const char *at = line->data;
+    size_t len_bytes = 0;
+
+    while (at < end && isspace((unsigned char)*at)) {
+        at++;
+    }
+    if (at == end) {
+        return MS_ENOENT;
+    }
+    if (*at == '"') {
+        at = unquote(at + 1, end, dst, &len_bytes);
+        if (at == NULL) {
+            return MS_EINVAL;
+        }
+    }
+    while (at < end && !isspace((unsigned char)*at)) {
+        dst[len_bytes++] = *at++;
+    }
+    *line = (struct bytes){at, (size_t)(end - at)};
+    *out = (struct bytes){dst, len_bytes};
+    return MS_OK;
+}

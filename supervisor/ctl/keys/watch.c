@@ -1,0 +1,149 @@
+/*
+ * changes: metastorectl watch and history; those to come, and those that were.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "supervisor/ctl/client/watcher.h"
+#include "supervisor/ctl/client/message.h"
+#include "supervisor/ctl/client/scan.h"
+#include "supervisor/ctl/keys/commands.h"
+#include "supervisor/ctl/cli/child.h"
+
+/* ---- watch ----------------------------------------------------------------------------------- */
+
+static int run_program(struct command_context *ctx, const struct record *change, struct ms_err *err)
+{
+    const struct child_options options = {
+        .argv = ctx->arguments->program,
+        .event = change->is_deletion ? "delete" : "put",
+        .key = change->key.data,
+        .revision = change->mod_revision,
+        .input = change->value.data,
+        .input_bytes = change->value.len_bytes,
+    };
+    struct child child = {0};
+    int rc;
+
+    /* In the environment it would be cut short, and be taken for another key. */
+    if (strlen(change->key.data) < change->key.len_bytes) {
+        (void)fprintf(stderr, "warning: revision %" PRIu64 ": a key with a zero byte is skipped\n",
+                      change->mod_revision);
+        return MS_OK;
+    }
+    rc = child_start(&child, &options, err);
+    if (rc == MS_OK) {
+        rc = child_reap(&child, err);
+    }
+    ctx->exit_status = child.status;
+    return rc;
+}
+
+static int report_change(struct command_context *ctx, const struct record *change, struct ms_err *err)
+{
+    if (ctx->arguments->program != NULL) {
+        return run_program(ctx, change, err);
+    }
+    output_change(&ctx->output, change);
+    return output_flush(&ctx->output, err);
+}
+
+int ctl_watch(struct command_context *ctx, struct ms_err *err)
+{
+    const struct arguments *arguments = ctx->arguments;
+    uint64_t left =
+        arguments_has(arguments, OPTION_LIMIT) ? arguments->number[OPTION_LIMIT] : UINT64_MAX;
+    size_t position = 0;
+    struct client_watcher watcher;
+    int rc = MS_OK;
+
+    client_watcher_init(&watcher, &ctx->client, command_context_range(ctx, !arguments_has(arguments, OPTION_EXACT)),
+              arguments->number[OPTION_SINCE]);
+    while (rc == MS_OK && left > 0 && ctx->exit_status == 0) {
+        if (position < watcher.changes.count) {
+            rc = report_change(ctx, &watcher.changes.at[position++], err);
+            left--;
+        } else {
+            rc = client_watcher_next(&watcher, CLIENT_NEVER, err);
+            position = 0;
+        }
+    }
+    if (rc == MS_EUNAVAILABLE && watcher.next_revision != 0) {
+        (void)fprintf(stderr, "to go on without a gap: --since %" PRIu64 "\n", watcher.next_revision);
+    }
+    client_watcher_fini(&watcher);
+    return rc;
+}
+
+/* ---- history --------------------------------------------------------------------------------- */
+
+/*
+ * A watch from the first revision on tells it, deletions included. Where history is compacted, the
+ * version that was valid at that point is still there, but only for a read.
+ */
+struct history {
+    struct command_context *ctx;
+    uint64_t oldest; /* as far as is known, the revision at which history begins */
+    uint64_t shown; /* the revision of the last line */
+};
+
+static void show(struct history *history, const struct records *changes)
+{
+    for (size_t i = 0; i < changes->count; i++) {
+        if (changes->at[i].mod_revision > history->shown) {
+            history->shown = changes->at[i].mod_revision;
+            output_change(&history->ctx->output, &changes->at[i]);
+        }
+    }
+}
+
+static int show_oldest(struct history *history, struct ms_err *err)
+{
+    json_t *request =
+        message_with(command_context_range(history->ctx, false), "revision", message_number(history->oldest));
+    struct page page = {0};
+    int rc = scan_page(&history->ctx->client, request, &page, err);
+
+    show(history, &page.records);
+    records_fini(&page.records);
+    return rc == MS_ECOMPACTED ? MS_OK : rc; /* the watch will tell how far */
+}
+
+/* MS_EAGAIN: the floor has risen. */
+static int show_since_oldest(struct history *history, struct ms_err *err)
+{
+    struct client_watcher watcher;
+    int rc;
+
+    client_watcher_init(&watcher, &history->ctx->client, command_context_range(history->ctx, false), history->oldest);
+    watcher.request_progress = true;
+    do {
+        rc = client_watcher_next(&watcher, CLIENT_NEVER, err);
+        show(history, &watcher.changes);
+    } while (watcher.changes.count > 0);
+    if (rc == MS_ECOMPACTED && watcher.compact_revision > history->oldest) {
+        history->oldest = watcher.compact_revision;
+        rc = MS_EAGAIN;
+    }
+    client_watcher_fini(&watcher);
+    return rc;
+}
+
+int ctl_history(struct command_context *ctx, struct ms_err *err)
+{
+    struct history history = {.ctx = ctx, .oldest = 1};
+    int rc;
+
+    do {
+        rc = show_oldest(&history, err);
+        if (rc == MS_OK) {
+            rc = show_since_oldest(&history, err);
+        }
+    } while (rc == MS_EAGAIN);
+    if (rc == MS_OK && history.shown == 0) {
+        rc = ms_err_set(err, MS_ENOENT, 0, "no key %s since revision %" PRIu64,
+                        ctx->arguments->operands[0], history.oldest);
+    }
+    return rc;
+}

@@ -1,0 +1,168 @@
+/*
+ * The key exchange and what is said in it.
+ */
+#include "raftd/peer/handshake_codec.h"
+
+#include <criterion/criterion.h>
+#include <string.h>
+
+#include "raftd/core/raft.h"
+
+static const uint8_t cluster_key[MS_CLUSTER_KEY_BYTES] = {1, 2, 3};
+
+/* Both sides' keys; what each sees of the other's opening is given. */
+static bool keys_agree(struct peer_preamble a, struct peer_preamble b, const uint8_t *seen_by_a,
+                       const uint8_t *seen_by_b, const uint8_t *key_b)
+{
+    struct peer_encryption_keys keys_a;
+    struct peer_encryption_keys keys_b;
+
+    cr_assert_eq(peer_handshake_codec_derive_keys(cluster_key, &a, seen_by_a, true, &keys_a), MS_OK);
+    cr_assert_eq(peer_handshake_codec_derive_keys(key_b, &b, seen_by_b, false, &keys_b), MS_OK);
+    cr_assert_neq(memcmp(keys_a.tx, keys_a.rx, sizeof(keys_a.tx)), 0);
+    return memcmp(keys_a.tx, keys_b.rx, sizeof(keys_a.tx)) == 0 &&
+           memcmp(keys_a.rx, keys_b.tx, sizeof(keys_a.rx)) == 0;
+}
+
+Test(peer_handshake, both_sides_find_the_same_keys)
+{
+    struct peer_preamble a;
+    struct peer_preamble b;
+    struct peer_preamble c;
+    uint8_t other_key[MS_CLUSTER_KEY_BYTES] = {1, 2, 4};
+
+    cr_assert_geq(sodium_init(), 0);
+    peer_handshake_codec_make_preamble(true, &a);
+    peer_handshake_codec_make_preamble(true, &b);
+    peer_handshake_codec_make_preamble(true, &c);
+    cr_assert_neq(memcmp(a.bytes, b.bytes, sizeof(a.bytes)), 0);
+    cr_assert(keys_agree(a, b, b.bytes, a.bytes, cluster_key));
+    cr_assert_not(keys_agree(a, b, b.bytes, a.bytes, other_key), "another cluster key");
+    cr_assert_not(keys_agree(a, b, c.bytes, a.bytes, cluster_key), "somebody in between");
+}
+
+Test(peer_handshake, the_secret_is_wiped_after_use)
+{
+    static const uint8_t zero[32];
+    struct peer_preamble a;
+    struct peer_preamble b;
+    struct peer_encryption_keys keys;
+
+    cr_assert_geq(sodium_init(), 0);
+    peer_handshake_codec_make_preamble(true, &a);
+    peer_handshake_codec_make_preamble(true, &b);
+    cr_assert_eq(peer_handshake_codec_derive_keys(cluster_key, &a, b.bytes, true, &keys), MS_OK);
+    cr_assert_arr_eq(a.secret, zero, sizeof(zero));
+}
+
+/* Public keys that make the shared secret zero whatever ours is. */
+Test(peer_handshake, a_key_of_small_order_is_rejected)
+{
+    struct peer_preamble mine;
+    struct peer_preamble theirs;
+    struct peer_encryption_keys keys;
+
+    cr_assert_geq(sodium_init(), 0);
+    for (uint8_t low = 0; low < 2; low++) {
+        peer_handshake_codec_make_preamble(true, &mine);
+        peer_handshake_codec_make_preamble(true, &theirs);
+        memset(theirs.bytes + 8, 0, 32);
+        theirs.bytes[8] = low;
+        cr_assert_eq(peer_handshake_codec_derive_keys(cluster_key, &mine, theirs.bytes, true, &keys), MS_EPROTO);
+    }
+}
+
+Test(peer_handshake, preamble_mismatches_have_distinct_errors)
+{
+    struct peer_preamble plain;
+    struct peer_preamble encrypted;
+
+    cr_assert_geq(sodium_init(), 0);
+    peer_handshake_codec_make_preamble(false, &plain);
+    peer_handshake_codec_make_preamble(true, &encrypted);
+    cr_assert_eq(peer_handshake_codec_check_preamble(plain.bytes, false), MS_OK);
+    cr_assert_eq(peer_handshake_codec_check_preamble(encrypted.bytes, true), MS_OK);
+    cr_assert_eq(peer_handshake_codec_check_preamble(plain.bytes, true), MS_EPERM);
+    cr_assert_eq(peer_handshake_codec_check_preamble(encrypted.bytes, false), MS_EPERM);
+    encrypted.bytes[6] |= 2;
+    cr_assert_eq(peer_handshake_codec_check_preamble(encrypted.bytes, true), MS_EPROTO);
+    encrypted.bytes[4]++;
+    cr_assert_eq(peer_handshake_codec_check_preamble(encrypted.bytes, true), MS_EUNAVAILABLE);
+    encrypted.bytes[0]++;
+    cr_assert_eq(peer_handshake_codec_check_preamble(encrypted.bytes, true), MS_EPROTO);
+}
+
+Test(peer_handshake, hello_round_trips)
+{
+    const struct peers_hello hello = {
+        .cluster_id = UINT64_C(0x0102030405060708),
+        .from = 5,
+        .to = UINT64_MAX - 7,
+        .data_id = UINT64_MAX,
+        .conf_index = 1,
+        .run_id = UINT64_C(0x1122334455667788),
+        .bootstrapping = true,
+    };
+    struct peers_hello out;
+    enum peer_channel channel;
+    uint8_t bytes[PEER_HANDSHAKE_HELLO_BYTES];
+
+    peer_handshake_codec_put_hello(&hello, PEER_CHANNEL_SNAPSHOT, bytes);
+    cr_assert_eq(peer_handshake_codec_get_hello(bytes, sizeof(bytes), &out, &channel), MS_OK);
+    cr_assert_eq(channel, PEER_CHANNEL_SNAPSHOT);
+    cr_assert_eq(out.cluster_id, hello.cluster_id);
+    cr_assert_eq(out.from, hello.from);
+    cr_assert_eq(out.to, hello.to);
+    cr_assert_eq(out.data_id, hello.data_id);
+    cr_assert_eq(out.conf_index, hello.conf_index);
+    cr_assert_eq(out.run_id, hello.run_id);
+    cr_assert(out.bootstrapping);
+}
+
+Test(peer_handshake, invalid_hellos_are_rejected)
+{
+    const struct peers_hello hello = {.from = 5, .to = 6, .data_id = 7};
+    /* channel, flags, zero */
+    static const size_t offsets[] = {0, 1, 2, 7};
+    struct peers_hello out;
+    enum peer_channel channel;
+    uint8_t bytes[PEER_HANDSHAKE_HELLO_BYTES + 1];
+
+    peer_handshake_codec_put_hello(&hello, PEER_CHANNEL_MESSAGES, bytes);
+    cr_assert_eq(peer_handshake_codec_get_hello(bytes, sizeof(bytes), &out, &channel), MS_EPROTO);
+    cr_assert_eq(peer_handshake_codec_get_hello(bytes, sizeof(bytes) - 2, &out, &channel), MS_EPROTO);
+    for (size_t i = 0; i < sizeof(offsets) / sizeof(offsets[0]); i++) {
+        peer_handshake_codec_put_hello(&hello, PEER_CHANNEL_MESSAGES, bytes);
+        bytes[offsets[i]] = 9;
+        cr_assert_eq(peer_handshake_codec_get_hello(bytes, sizeof(bytes) - 1, &out, &channel), MS_EPROTO);
+    }
+    peer_handshake_codec_put_hello(&hello, PEER_CHANNEL_MESSAGES, bytes);
+    memset(bytes + 16, 0, 8);
+    cr_assert_eq(peer_handshake_codec_get_hello(bytes, sizeof(bytes) - 1, &out, &channel), MS_EPROTO,
+                 "from nobody");
+    memset(bytes + 16, 0xff, 8);
+    cr_assert_eq(peer_handshake_codec_get_hello(bytes, sizeof(bytes) - 1, &out, &channel), MS_EPROTO,
+                 "from the log's writer");
+}
+
+Test(peer_handshake, result_text_is_sanitized_and_bounded)
+{
+    struct peer_handshake_result result = {.reason = PEERS_REJECTED_DATA, .text = "lost\nits data\x7f"};
+    struct peer_handshake_result out;
+    uint8_t bytes[PEER_HANDSHAKE_RESULT_MAX + 1] = {0};
+    size_t len_bytes = peer_handshake_codec_put_result(&result, bytes);
+
+    cr_assert_eq(peer_handshake_codec_get_result(bytes, len_bytes, &out), MS_OK);
+    cr_assert_eq(out.reason, PEERS_REJECTED_DATA);
+    cr_assert_str_eq(out.text, "lost.its data.");
+    memset(result.text, 'x', sizeof(result.text) - 1);
+    result.text[sizeof(result.text) - 1] = '\0';
+    len_bytes = peer_handshake_codec_put_result(&result, bytes);
+    cr_assert_eq(len_bytes, PEER_HANDSHAKE_RESULT_MAX);
+    cr_assert_eq(peer_handshake_codec_get_result(bytes, len_bytes, &out), MS_OK);
+    cr_assert_eq(strlen(out.text), PEER_HANDSHAKE_TEXT_MAX);
+    cr_assert_eq(peer_handshake_codec_get_result(bytes, len_bytes + 1, &out), MS_EPROTO);
+    cr_assert_eq(peer_handshake_codec_get_result(bytes, 3, &out), MS_EPROTO);
+    bytes[0] = 99;
+    cr_assert_eq(peer_handshake_codec_get_result(bytes, len_bytes, &out), MS_EPROTO);
+}

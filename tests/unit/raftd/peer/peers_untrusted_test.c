@@ -1,0 +1,595 @@
+/*
+ * Whatever comes in on the peer port from whom it should not: it costs its sender the connection,
+ * and nobody anything else.
+ */
+#include "tests/unit/raftd/peer/fixture.h"
+
+#include <errno.h>
+#include <fcntl.h>
+
+#include "common/le.h"
+#include "raftd/peer/frame.h"
+#include "raftd/peer/handshake_codec.h"
+#include "tests/seed.h"
+
+/* ---- a stranger: a bare socket ---- */
+
+static int raw_client_connect(uint16_t port)
+{
+    const struct sockaddr_in address = {
+        .sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+    cr_assert_geq(fd, 0);
+    cr_assert_eq(connect(fd, (const struct sockaddr *)&address, sizeof(address)), 0);
+    cr_assert_eq(fcntl(fd, F_SETFL, O_NONBLOCK), 0);
+    return fd;
+}
+
+static void raw_client_send(int fd, const void *data, size_t len_bytes)
+{
+    cr_assert_eq(send(fd, data, len_bytes, MSG_NOSIGNAL), (ssize_t)len_bytes);
+}
+
+/* Whether the node has closed the connection; what it said is dropped. */
+static bool raw_client_is_closed(int fd)
+{
+    uint8_t bytes[4096];
+    ssize_t got;
+
+    do {
+        got = recv(fd, bytes, sizeof(bytes), 0);
+    } while (got > 0);
+    return got == 0 || errno != EAGAIN;
+}
+
+static void raw_client_send_preamble(int fd)
+{
+    struct peer_preamble preamble;
+
+    peer_handshake_codec_make_preamble(false, &preamble);
+    raw_client_send(fd, preamble.bytes, sizeof(preamble.bytes));
+}
+
+static void raw_client_send_header(int fd, uint8_t type, uint32_t len_bytes)
+{
+    uint8_t header[PEER_FRAME_HEADER_BYTES] = {0};
+
+    ms_le_put_u32(header, len_bytes);
+    header[4] = type;
+    raw_client_send(fd, header, sizeof(header));
+}
+
+/* Introduces itself as member id, on a node without a key. */
+static void raw_client_pose_as(int fd, node_id id, enum peer_channel channel)
+{
+    const struct peers_hello hello = {
+        .cluster_id = 7, .from = id, .to = 1, .data_id = 100 + id, .conf_index = 1};
+    uint8_t bytes[PEER_HANDSHAKE_HELLO_BYTES];
+
+    raw_client_send_preamble(fd);
+    peer_handshake_codec_put_hello(&hello, channel, bytes);
+    raw_client_send_header(fd, PEER_FRAME_HELLO, sizeof(bytes));
+    raw_client_send(fd, bytes, sizeof(bytes));
+}
+
+static struct peers_stats stats_of(struct network *network, node_id id)
+{
+    struct peers_stats stats;
+
+    peers_stats(network_node(network, id)->peers, &stats);
+    return stats;
+}
+
+/* The connection between the two nodes has seen nothing of it. */
+static void check_unharmed(struct network *network)
+{
+    size_t before = network_node(network, 1)->message_count;
+
+    cr_assert_eq(network_node(network, 1)->disconnected[2], 0);
+    cr_assert_eq(network_node(network, 2)->disconnected[1], 0);
+    cr_assert_eq(network_send_heartbeat(network, 2, 1, 1), MS_OK);
+    peers_flush(network_node(network, 2)->peers);
+    network_until(network, network_node(network, 1)->message_count == before + 1);
+}
+
+/* ---- garbage ---- */
+
+static void check_protocol_error(bool has_key, const void *data, size_t len_bytes)
+{
+    struct network *network = network_create(has_key, 2);
+    int fd = raw_client_connect(network_node(network, 1)->port);
+
+    raw_client_send(fd, data, len_bytes);
+    network_until(network, raw_client_is_closed(fd));
+    cr_assert_eq(stats_of(network, 1).protocol_errors, 1);
+    check_unharmed(network);
+    (void)close(fd);
+    network_destroy(network);
+}
+
+static const char http[] = "GET / HTTP/1.1\r\nHost: somebody\r\nAccept: everything\r\n\r\n";
+
+Test(peers_untrusted, foreign_protocol_is_disconnected)
+{
+    check_protocol_error(false, http, sizeof(http));
+}
+
+Test(peers_untrusted, foreign_protocol_is_disconnected_with_a_key)
+{
+    check_protocol_error(true, http, sizeof(http));
+}
+
+Test(peers_untrusted, random_bytes_close_the_connection)
+{
+    uint64_t random = test_seed("peers_strangers");
+    struct network *network = network_create(true, 2);
+
+    for (unsigned round = 0; round < 50; round++) {
+        int fd = raw_client_connect(network_node(network, 1)->port);
+        uint8_t bytes[200];
+
+        for (size_t i = 0; i < sizeof(bytes); i++) {
+            bytes[i] = (uint8_t)test_random(&random);
+        }
+        /* Some begin well. */
+        if (round % 2 == 0) {
+            struct peer_preamble preamble;
+
+            peer_handshake_codec_make_preamble(true, &preamble);
+            memcpy(bytes, preamble.bytes, sizeof(preamble.bytes));
+        }
+        raw_client_send(fd, bytes, sizeof(bytes));
+        network_until(network, raw_client_is_closed(fd));
+        (void)close(fd);
+    }
+    cr_assert_eq(stats_of(network, 1).protocol_errors + stats_of(network, 1).connections_rejected, 50);
+    check_unharmed(network);
+    network_destroy(network);
+}
+
+Test(peers_untrusted, unexpected_frame_closes_the_connection)
+{
+    static const uint8_t types[] = {
+        0, PEER_FRAME_WELCOME, PEER_FRAME_PING, PEER_FRAME_MESSAGE, PEER_FRAME_OFFER, 14, 255};
+
+    for (size_t i = 0; i < sizeof(types); i++) {
+        struct network *network = network_create(false, 2);
+        int fd = raw_client_connect(network_node(network, 1)->port);
+
+        raw_client_send_preamble(fd);
+        raw_client_send_header(fd, types[i], 0);
+        network_until(network, raw_client_is_closed(fd));
+        cr_assert_eq(stats_of(network, 1).protocol_errors, 1);
+        check_unharmed(network);
+        (void)close(fd);
+        network_destroy(network);
+    }
+}
+
+/* The length is refused before anything is allocated or read. */
+static void check_oversized(enum peer_channel channel, uint8_t type, uint32_t len_bytes)
+{
+    struct network *network = network_create_idle(false);
+    struct fixture_node *one = network_node(network, 1);
+    int fd;
+
+    network_start(network, 1);
+    fd = raw_client_connect(one->port);
+    raw_client_pose_as(fd, 2, channel);
+    raw_client_send_header(fd, type, len_bytes);
+    network_until(network, raw_client_is_closed(fd));
+    cr_assert_eq(one->validated[2], 1);
+    cr_assert_eq(stats_of(network, 1).protocol_errors, 1);
+    (void)close(fd);
+    network_destroy(network);
+}
+
+Test(peers_untrusted, oversized_message_closes_the_connection)
+{
+    check_oversized(PEER_CHANNEL_MESSAGES, PEER_FRAME_MESSAGE, PEERS_MESSAGE_BYTES_MAX + 1);
+}
+
+Test(peers_untrusted, oversized_control_message_closes_the_connection)
+{
+    check_oversized(PEER_CHANNEL_MESSAGES, PEER_FRAME_CONTROL, 4 + PEERS_CONTROL_BYTES_MAX + 1);
+}
+
+Test(peers_untrusted, oversized_offer_closes_the_connection)
+{
+    check_oversized(PEER_CHANNEL_SNAPSHOT, PEER_FRAME_OFFER, 1000000);
+}
+
+Test(peers_untrusted, data_without_an_offer_closes_the_connection)
+{
+    check_oversized(PEER_CHANNEL_SNAPSHOT, PEER_FRAME_DATA, 9);
+}
+
+Test(peers_untrusted, forged_sender_closes_the_connection)
+{
+    struct network *network = network_create_idle(false);
+    struct fixture_node *one = network_node(network, 1);
+    uint8_t message[88] = {RAFT_MSG_HEARTBEAT};
+    int fd;
+
+    network_start(network, 1);
+    fd = raw_client_connect(one->port);
+    raw_client_pose_as(fd, 2, PEER_CHANNEL_MESSAGES);
+    message[8] = 2;
+    raw_client_send_header(fd, PEER_FRAME_MESSAGE, sizeof(message));
+    raw_client_send(fd, message, sizeof(message));
+    network_until(network, one->message_count == 1);
+    message[8] = 3;
+    raw_client_send_header(fd, PEER_FRAME_MESSAGE, sizeof(message));
+    raw_client_send(fd, message, sizeof(message));
+    network_until(network, raw_client_is_closed(fd));
+    cr_assert_eq(one->message_count, 1);
+    cr_assert_eq(stats_of(network, 1).protocol_errors, 1);
+    (void)close(fd);
+    network_destroy(network);
+}
+
+Test(peers_untrusted, a_truncated_message_is_dropped)
+{
+    struct network *network = network_create_idle(false);
+    struct fixture_node *one = network_node(network, 1);
+    uint8_t message[88] = {RAFT_MSG_HEARTBEAT};
+    int fd;
+
+    network_start(network, 1);
+    fd = raw_client_connect(one->port);
+    raw_client_pose_as(fd, 2, PEER_CHANNEL_MESSAGES);
+    message[8] = 2;
+    raw_client_send_header(fd, PEER_FRAME_MESSAGE, sizeof(message));
+    raw_client_send(fd, message, sizeof(message) - 1);
+    network_run_ms(network, 20);
+    (void)close(fd);
+    network_run_ms(network, 20);
+    cr_assert_eq(one->message_count, 0);
+    network_destroy(network);
+}
+
+/* ---- connections that serve nothing ---- */
+
+Test(peers_untrusted, handshake_times_out)
+{
+    struct network *network = network_create(true, 2);
+    int fd = raw_client_connect(network_node(network, 1)->port);
+
+    network_until(network, raw_client_is_closed(fd));
+    cr_assert_eq(stats_of(network, 1).connections_rejected, 1);
+    check_unharmed(network);
+    (void)close(fd);
+    network_destroy(network);
+}
+
+Test(peers_untrusted, idle_connection_times_out)
+{
+    struct network *network = network_create_idle(false);
+    struct fixture_node *one = network_node(network, 1);
+    int fd;
+
+    network_start(network, 1);
+    fd = raw_client_connect(one->port);
+    raw_client_pose_as(fd, 2, PEER_CHANNEL_MESSAGES);
+    network_until(network, one->validated[2] == 1);
+    network_until(network, raw_client_is_closed(fd));
+    (void)close(fd);
+    network_destroy(network);
+}
+
+Test(peers_untrusted, peer_that_pings_without_reading_is_disconnected)
+{
+    struct network *network = network_create_idle(false);
+    struct fixture_node *one = network_node(network, 1);
+    uint8_t pings[8 * 1024] = {0};
+    const int small = 4096;
+    size_t rounds = 0;
+    int fd;
+
+    network_start(network, 1);
+    fd = raw_client_connect(one->port);
+    (void)setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &small, sizeof(small));
+    raw_client_pose_as(fd, 2, PEER_CHANNEL_MESSAGES);
+    for (size_t i = 0; i < sizeof(pings); i += PEER_FRAME_HEADER_BYTES) {
+        pings[i + 4] = PEER_FRAME_PING;
+    }
+    while (stats_of(network, 1).protocol_errors == 0) {
+        (void)send(fd, pings, sizeof(pings), MSG_NOSIGNAL); /* whole pings or nothing, mostly */
+        (void)uv_run(&network->loop, UV_RUN_NOWAIT);
+        cr_assert_lt(++rounds, 100000);
+    }
+    (void)close(fd);
+    network_destroy(network);
+}
+
+Test(peers_untrusted, connection_flood_does_not_lock_out_members)
+{
+    enum {
+        CROWD = 200
+    };
+    struct network *network = network_create_idle(true);
+    int fds[CROWD];
+
+    network_start(network, 1);
+    network_start(network, 2);
+    for (size_t i = 0; i < CROWD; i++) {
+        fds[i] = raw_client_connect(network_node(network, 1)->port);
+        (void)uv_run(&network->loop, UV_RUN_NOWAIT);
+    }
+    cr_assert_geq(stats_of(network, 1).connections_rejected, CROWD / 2, "only so many may wait");
+    network_set_members(network, 1, 2);
+    network_set_members(network, 2, 2);
+    network_until(network, network_linked(network, 1, 2));
+    for (size_t i = 0; i < CROWD; i++) {
+        (void)close(fds[i]);
+    }
+    network_destroy(network);
+}
+
+/* The newest connection of a peer counts: the other may be a ghost of its former life. */
+Test(peers_untrusted, a_second_connection_of_a_peer_replaces_the_first)
+{
+    struct network *network = network_create_idle(false);
+    struct fixture_node *one = network_node(network, 1);
+    int first;
+    int second;
+
+    network_start(network, 1);
+    first = raw_client_connect(one->port);
+    raw_client_pose_as(first, 2, PEER_CHANNEL_MESSAGES);
+    network_until(network, one->validated[2] == 1);
+    second = raw_client_connect(one->port);
+    raw_client_pose_as(second, 2, PEER_CHANNEL_MESSAGES);
+    network_until(network, one->validated[2] == 2);
+    network_until(network, raw_client_is_closed(first));
+    cr_assert_not(raw_client_is_closed(second));
+    (void)close(first);
+    (void)close(second);
+    network_destroy(network);
+}
+
+/* ---- a wire tapped in between ---- */
+
+#define WIRE_BYTES_MAX 65536
+
+/* Passes on what node 1 and node 2 say to each other, keeps it, and may change it. */
+struct wiretap {
+    uv_poll_t listener;
+    uv_poll_t sides[2]; /* 0: the dialling side, 1: node 2 */
+    int listen_fd;
+    int fds[2];
+    uint16_t port;
+    uint16_t target_port;
+    uint8_t recorded[WIRE_BYTES_MAX]; /* from the dialling side */
+    size_t recorded_bytes;
+    uint64_t pause_ms; /* between two pieces from the dialling side; 0: none */
+    uv_timer_t pause;
+    size_t flip_at; /* this byte arrives changed; SIZE_MAX: none */
+    bool open;
+};
+
+static void wiretap_disconnect(struct wiretap *tap)
+{
+    for (size_t i = 0; tap->open && i < 2; i++) {
+        (void)uv_poll_stop(&tap->sides[i]);
+        uv_close((uv_handle_t *)&tap->sides[i], NULL);
+        (void)close(tap->fds[i]);
+    }
+    tap->open = false;
+}
+
+static void wiretap_on_bytes(uv_poll_t *handle, int status, int events);
+
+static void wiretap_on_pause(uv_timer_t *timer)
+{
+    struct wiretap *tap = timer->data;
+
+    if (tap->open) {
+        (void)uv_poll_start(&tap->sides[0], UV_READABLE, wiretap_on_bytes);
+    }
+}
+
+static void wiretap_on_bytes(uv_poll_t *handle, int status, int events)
+{
+    struct wiretap *tap = handle->data;
+    size_t side = handle == &tap->sides[0] ? 0 : 1;
+    uint8_t bytes[4096];
+    ssize_t got = recv(tap->fds[side], bytes, sizeof(bytes), 0);
+
+    (void)status;
+    (void)events;
+    if (got < 0 && errno == EAGAIN) {
+        return;
+    }
+    if (got <= 0) {
+        wiretap_disconnect(tap);
+        return;
+    }
+    if (side == 0 && tap->pause_ms > 0) {
+        (void)uv_poll_stop(handle);
+        (void)uv_timer_start(&tap->pause, wiretap_on_pause, tap->pause_ms, 0);
+    } else if (side == 0) {
+        cr_assert_leq(tap->recorded_bytes + (size_t)got, (size_t)WIRE_BYTES_MAX);
+        memcpy(tap->recorded + tap->recorded_bytes, bytes, (size_t)got);
+        if (tap->flip_at >= tap->recorded_bytes && tap->flip_at < tap->recorded_bytes + (size_t)got) {
+            bytes[tap->flip_at - tap->recorded_bytes] ^= 1;
+        }
+        tap->recorded_bytes += (size_t)got;
+    }
+    if (send(tap->fds[1 - side], bytes, (size_t)got, MSG_NOSIGNAL) != got) {
+        wiretap_disconnect(tap);
+    }
+}
+
+static void wiretap_on_accept(uv_poll_t *handle, int status, int events)
+{
+    struct wiretap *tap = handle->data;
+    int fd = accept4(tap->listen_fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+
+    (void)status;
+    (void)events;
+    if (fd < 0 || tap->open || tap->target_port == 0) {
+        if (fd >= 0) {
+            (void)close(fd);
+        }
+        return;
+    }
+    tap->open = true;
+    tap->recorded_bytes = 0;
+    tap->fds[0] = fd;
+    tap->fds[1] = raw_client_connect(tap->target_port);
+    for (size_t i = 0; i < 2; i++) {
+        cr_assert_eq(uv_poll_init(handle->loop, &tap->sides[i], tap->fds[i]), 0);
+        tap->sides[i].data = tap;
+        cr_assert_eq(uv_poll_start(&tap->sides[i], UV_READABLE, wiretap_on_bytes), 0);
+    }
+}
+
+/* Two nodes with a key; node 1 reaches node 2 only through the tap. */
+static struct network *wiretap_create(struct wiretap *tap)
+{
+    struct network *network = network_create_idle(true);
+
+    *tap = (struct wiretap){.flip_at = SIZE_MAX};
+    tap->listen_fd = fixture_listen(&tap->port);
+    cr_assert_eq(uv_poll_init(&network->loop, &tap->listener, tap->listen_fd), 0);
+    tap->listener.data = tap;
+    cr_assert_eq(uv_poll_start(&tap->listener, UV_READABLE, wiretap_on_accept), 0);
+    cr_assert_eq(uv_timer_init(&network->loop, &tap->pause), 0);
+    tap->pause.data = tap;
+    network_start(network, 1);
+    network_start(network, 2);
+    tap->target_port = network_node(network, 2)->port;
+    return network;
+}
+
+static void wiretap_begin(struct wiretap *tap, struct network *network)
+{
+    struct peers_member member = {.id = 2};
+    struct ms_err err;
+
+    (void)snprintf(member.url, sizeof(member.url), "http://127.0.0.1:%u", tap->port);
+    cr_assert_eq(peers_set_members(network_node(network, 1)->peers, &member, 1, &err), MS_OK);
+}
+
+static void wiretap_destroy(struct wiretap *tap, struct network *network)
+{
+    wiretap_disconnect(tap);
+    uv_close((uv_handle_t *)&tap->listener, NULL);
+    uv_close((uv_handle_t *)&tap->pause, NULL);
+    (void)close(tap->listen_fd);
+    network_destroy(network);
+}
+
+Test(peers_untrusted, recorded_connection_cannot_be_replayed)
+{
+    struct wiretap tap;
+    struct network *network = wiretap_create(&tap);
+    struct fixture_node *one = network_node(network, 1);
+    struct fixture_node *two = network_node(network, 2);
+    int fd;
+
+    wiretap_begin(&tap, network);
+    network_until(network, peers_is_connected(one->peers, 2));
+    cr_assert_eq(network_send_heartbeat(network, 1, 2, 1), MS_OK);
+    peers_flush(one->peers);
+    network_until(network, two->message_count == 1);
+
+    fd = raw_client_connect(two->port);
+    raw_client_send(fd, tap.recorded, tap.recorded_bytes);
+    network_until(network, raw_client_is_closed(fd));
+    cr_assert_eq(stats_of(network, 2).connections_rejected, 1);
+    cr_assert_eq(two->validated[1], 1);
+    cr_assert_eq(two->message_count, 1);
+    cr_assert(peers_is_connected(one->peers, 2));
+    (void)close(fd);
+    wiretap_destroy(&tap, network);
+}
+
+/* Every single bit counts, wherever it is. */
+Test(peers_untrusted, a_changed_byte_ends_the_connection)
+{
+    size_t length = 0;
+    size_t flips = 0;
+
+    for (size_t at = 0; at == 0 || at < length; at += 1 + at / 40) {
+        struct wiretap tap;
+        struct network *network = wiretap_create(&tap);
+        struct fixture_node *one = network_node(network, 1);
+        struct fixture_node *two = network_node(network, 2);
+        bool first = length == 0;
+
+        tap.flip_at = first ? SIZE_MAX : at;
+        wiretap_begin(&tap, network);
+        network_until(network, one->connected[2] == 1 || (tap.recorded_bytes > 0 && !tap.open));
+        if (one->connected[2] == 1) {
+            (void)network_send_heartbeat(network, 1, 2, 1);
+            peers_flush(one->peers);
+            network_until(network, two->message_count == 1 || !tap.open);
+        }
+        if (first) {
+            cr_assert_eq(two->message_count, 1, "unchanged, it must arrive");
+            length = tap.recorded_bytes;
+            at = 0;
+        } else {
+            cr_assert_eq(two->message_count, 0, "byte %zu was changed", at);
+            cr_assert_eq(stats_of(network, 2).connections_rejected + stats_of(network, 2).protocol_errors, 1);
+            flips++;
+        }
+        wiretap_destroy(&tap, network);
+    }
+    cr_assert_gt(flips, 20);
+}
+
+Test(peers_untrusted, nothing_readable_is_on_the_wire)
+{
+    struct wiretap tap;
+    struct network *network = wiretap_create(&tap);
+    struct fixture_node *one = network_node(network, 1);
+
+    wiretap_begin(&tap, network);
+    network_until(network, peers_is_connected(one->peers, 2));
+    cr_assert_eq(network_send_entry(network, 1, 2, 5000, 'x'), MS_OK);
+    peers_flush(one->peers);
+    network_until(network, network_node(network, 2)->message_count == 1);
+    cr_assert_gt(tap.recorded_bytes, 5000);
+    cr_assert_null(memmem(tap.recorded, tap.recorded_bytes, "xxxxxxxx", 8));
+    wiretap_destroy(&tap, network);
+}
+
+/* The tap stops passing anything on, and keeps the connections open. */
+Test(peers_untrusted, stalled_connection_times_out)
+{
+    struct wiretap tap;
+    struct network *network = wiretap_create(&tap);
+    struct fixture_node *one = network_node(network, 1);
+
+    wiretap_begin(&tap, network);
+    network_until(network, peers_is_connected(one->peers, 2));
+    (void)uv_poll_stop(&tap.sides[0]);
+    (void)uv_poll_stop(&tap.sides[1]);
+    network_until(network, one->disconnected[2] == 1);
+    wiretap_disconnect(&tap);
+    network_until(network, one->connected[2] == 2);
+    wiretap_destroy(&tap, network);
+}
+
+/* For seconds nothing comes back, because the answer stands behind all that is under way. */
+Test(peers_untrusted, slow_connection_does_not_time_out)
+{
+    struct wiretap tap;
+    struct network *network = wiretap_create(&tap);
+    struct fixture_node *one = network_node(network, 1);
+    const int small = 8192;
+
+    cr_assert_eq(setsockopt(tap.listen_fd, SOL_SOCKET, SO_RCVBUF, &small, sizeof(small)), 0);
+    wiretap_begin(&tap, network);
+    network_until(network, peers_is_connected(one->peers, 2));
+    tap.pause_ms = 4;
+    cr_assert_eq(network_send_entry(network, 1, 2, 4 * 1024 * 1024, 'x'), MS_OK);
+    peers_flush(one->peers);
+    network_until(network, network_node(network, 2)->message_count == 1);
+    cr_assert_eq(one->disconnected[2], 0);
+    wiretap_destroy(&tap, network);
+}

@@ -1,0 +1,42 @@
+/*
+ * ages: never more than the truth, and not much less.
+ */
+#include "storaged/apply/apply_times.h"
+
+#include <criterion/criterion.h>
+
+#include "common/clock.h"
+
+#define STEP_MS UINT64_C(100)
+
+static struct apply_times apply_times;
+
+static struct ms_instant at_ms(uint64_t ms)
+{
+    return (struct ms_instant){.ns = ms * MS_CLOCK_NS_PER_MS};
+}
+
+Test(ages, an_age_is_a_close_lower_bound_however_old)
+{
+    const raft_index last = 1000000;
+
+    for (raft_index index = 1; index <= last; index++) {
+        apply_times_record(&apply_times, index, at_ms(index * STEP_MS));
+    }
+    for (uint64_t back = 0; back < last; back += 1 + back / 10) {
+        cr_assert_leq(apply_times_age_ms(&apply_times, last - back), back * STEP_MS);
+        cr_assert_geq(apply_times_age_ms(&apply_times, last - back), back * STEP_MS * 9 / 10);
+    }
+    cr_assert_eq(apply_times_age_ms(&apply_times, last + 1), 0);
+}
+
+Test(ages, a_long_absence_counts_little_and_another_term_not_at_all)
+{
+    apply_times_set_term(&apply_times, 1);
+    apply_times_record(&apply_times, 5, at_ms(1000));
+    apply_times_set_term(&apply_times, 1);
+    apply_times_record(&apply_times, 5, at_ms(90000));
+    cr_assert_eq(apply_times_age_ms(&apply_times, 5), APPLY_TIMES_GAP_MAX_MS);
+    apply_times_set_term(&apply_times, 2);
+    cr_assert_eq(apply_times_age_ms(&apply_times, 5), 0);
+}

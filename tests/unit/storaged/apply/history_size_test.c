@@ -1,0 +1,96 @@
+/*
+ * past_test: what is known of the history's size, and that it outlives a restart.
+ */
+#include "storaged/apply/history_size.h"
+
+#include "tests/unit/storaged/engine_fixture.h"
+
+#define CLIENT_ID 77
+
+Test(past, marks_add_up_and_are_dropped_by_revision)
+{
+    struct history_size history_size = {.count = 0};
+
+    cr_assert_eq(history_size_compaction_target(&history_size, 0), 0);
+    for (uint64_t revision = 1; revision <= 10; revision++) {
+        history_size_add(&history_size, revision, HISTORY_SIZE_BUCKET_BYTES);
+    }
+    cr_assert_eq(history_size.bytes, 10 * HISTORY_SIZE_BUCKET_BYTES);
+    cr_assert_eq(history_size_compaction_target(&history_size, 10 * HISTORY_SIZE_BUCKET_BYTES), 0);
+    cr_assert_eq(history_size_compaction_target(&history_size, 4 * HISTORY_SIZE_BUCKET_BYTES), 6);
+    cr_assert_eq(history_size_compaction_target(&history_size, 0), 10);
+    history_size_drop(&history_size, 6);
+    cr_assert_eq(history_size.bytes, 4 * HISTORY_SIZE_BUCKET_BYTES);
+    cr_assert_eq(history_size_compaction_target(&history_size, 3 * HISTORY_SIZE_BUCKET_BYTES), 7);
+}
+
+/* However much there is, the marks stay few, ascend, and none of them is most of it. */
+Test(past, many_marks_become_coarser)
+{
+    const uint64_t changes = 100000;
+    struct history_size history_size = {.count = 0};
+
+    for (uint64_t revision = 1; revision <= changes; revision++) {
+        history_size_add(&history_size, revision, HISTORY_SIZE_BUCKET_BYTES / 2 + revision % 7 * 1000);
+    }
+    cr_assert_leq(history_size.count, HISTORY_SIZE_BUCKETS_MAX);
+    for (size_t i = 0; i < history_size.count; i++) {
+        cr_assert(i == 0 || history_size.buckets[i].revision > history_size.buckets[i - 1].revision);
+        cr_assert_lt(history_size.buckets[i].bytes, history_size.bytes / 8);
+    }
+    cr_assert_eq(history_size.open.revision, changes);
+    history_size_drop(&history_size, history_size_compaction_target(&history_size, history_size.bytes / 2));
+    cr_assert_gt(history_size.count, 0);
+    history_size_drop(&history_size, changes);
+    cr_assert_eq(history_size.bytes, 0);
+}
+
+static void command(struct engine *engine, struct apply *apply, enum ms_command_kind kind,
+                    uint64_t revision)
+{
+    static uint8_t value[HISTORY_SIZE_BUCKET_BYTES];
+    static uint64_t seq;
+    const struct ms_command command = {.id = {.client_id = CLIENT_ID, .seq = ++seq},
+                                       .ack_seq = 1,
+                                       .kind = kind,
+                                       .revision = revision,
+                                       .key = (const uint8_t *)"key",
+                                       .key_bytes = kind == MS_COMMAND_COMPACT ? 0 : 3,
+                                       .value = value,
+                                       .value_bytes = kind == MS_COMMAND_PUT ? sizeof(value) : 0};
+
+    cr_assert_eq(fixture_apply(engine, apply, &command).code, MS_RESULT_OK);
+}
+
+/* Only what is replaced or deleted counts, and compaction takes it away; all of it is kept. */
+Test(past, follows_what_the_state_machine_does)
+{
+    struct engine *engine = NULL;
+    struct apply *apply = NULL;
+    uint64_t bytes;
+    char dir[256];
+
+    fixture_make_dir(dir);
+    MUST(memory_engine_create(dir, FIXTURE_LIMIT_BYTES, &engine, err));
+    MUST(apply_create(engine, &apply, err));
+    command(engine, apply, MS_COMMAND_PUT, 0);
+    cr_assert_eq(apply_history_size(apply)->bytes, 0, "all that there is is alive");
+    command(engine, apply, MS_COMMAND_PUT, 0);
+    command(engine, apply, MS_COMMAND_DELETE, 0);
+    bytes = apply_history_size(apply)->bytes;
+    cr_assert_geq(bytes, 2 * HISTORY_SIZE_BUCKET_BYTES);
+
+    apply_destroy(apply);
+    engine_close(engine);
+    MUST(memory_engine_open(dir, FIXTURE_LIMIT_BYTES, &engine, err));
+    MUST(apply_create(engine, &apply, err));
+    cr_assert_eq(apply_history_size(apply)->bytes, bytes);
+    command(engine, apply, MS_COMMAND_COMPACT, 3);
+    cr_assert_lt(apply_history_size(apply)->bytes, 2 * HISTORY_SIZE_BUCKET_BYTES);
+    command(engine, apply, MS_COMMAND_COMPACT, 4);
+    cr_assert_eq(apply_history_size(apply)->bytes, 0);
+
+    apply_destroy(apply);
+    engine_close(engine);
+    fixture_remove_dir(dir);
+}

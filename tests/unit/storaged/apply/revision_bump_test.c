@@ -1,0 +1,107 @@
+/*
+ * restored_test: where revisions go on after a restore.
+ */
+#include "storaged/apply/revision_bump.h"
+
+#include "tests/unit/storaged/engine_fixture.h"
+#include "tests/unit/storaged/engine_kinds.h"
+
+#define NOW_MS UINT64_C(1800000000000)
+
+struct machine {
+    char dir[256];
+    struct engine *engine;
+    struct apply *apply;
+};
+
+/* The state that a restore leaves: entry 1 of term 5, and the record that says so. */
+static void machine_init(struct machine *machine, const struct engine_kind *kind)
+{
+    static const struct engine_snapshot_info info = {
+        .meta = {.applied = 1, .applied_term = 5, .revision = 100, .compact_revision = 10}};
+    static const uint8_t name[] = {ENGINE_RECORD_RESTORED};
+    uint8_t value[REVISION_BUMP_RECORD_BYTES];
+    struct engine_sink sink;
+
+    fixture_make_dir(machine->dir);
+    MUST(kind->create(machine->dir, &machine->engine, err));
+    MUST(engine_install_begin(machine->engine, &sink, err));
+    revision_bump_encode_record(5, value);
+    MUST(sink.record(sink.ctx, name, sizeof(name), value, sizeof(value), err));
+    MUST(engine_install_finish(machine->engine, &info, err));
+    MUST(apply_create(machine->engine, &machine->apply, err));
+}
+
+static void machine_fini(struct machine *machine)
+{
+    apply_destroy(machine->apply);
+    engine_close(machine->engine);
+    fixture_remove_dir(machine->dir);
+}
+
+/* Applies an entry without data, as a leader begins its term with. */
+static struct ms_store_meta begin_term(struct machine *machine, raft_term term)
+{
+    struct ms_store_meta meta;
+    struct apply_entry entry;
+    size_t count;
+
+    engine_meta(machine->engine, &meta);
+    entry = (struct apply_entry){
+        .index = meta.applied + 1, .term = term, .type = MS_ENTRY_NORMAL, .data = NULL};
+    MUST(apply_entries(machine->apply, &entry, 1, NULL, &count, err));
+    engine_meta(machine->engine, &meta);
+    return meta;
+}
+
+Test(restored, the_first_entry_of_the_new_cluster_lets_revisions_go_on_behind_all_others)
+{
+    for (size_t kind = 0; kind < ENGINE_KINDS; kind++) {
+        raft_term term = revision_bump_first_term(NOW_MS, 5) + 1;
+        struct machine m;
+        struct ms_store_meta meta;
+        struct ms_kv kv;
+
+        machine_init(&m, engine_kinds[kind]);
+        meta = begin_term(&m, 5);
+        cr_assert_eq(meta.revision, 100, "an entry that was restored as well");
+        meta = begin_term(&m, term);
+        cr_assert_eq(meta.revision, term * REVISION_BUMP_PER_TERM);
+        cr_assert_eq(engine_get(m.engine, (const uint8_t *)"k", 1, meta.revision - 1, &kv, NULL),
+                     MS_ECOMPACTED, "one that the old cluster may have given");
+        cr_assert_eq(engine_get(m.engine, (const uint8_t *)"k", 1, 101, &kv, NULL), MS_ECOMPACTED);
+        /* That was all, also for the next process. */
+        cr_assert_eq(begin_term(&m, term + 1).revision, meta.revision);
+        apply_destroy(m.apply);
+        MUST(apply_create(m.engine, &m.apply, err));
+        cr_assert_eq(begin_term(&m, term + 9).revision, meta.revision);
+        machine_fini(&m);
+    }
+}
+
+/* A later restore begins behind whatever an earlier one could have written by then. */
+Test(restored, later_restores_begin_with_later_revisions)
+{
+    raft_term first = revision_bump_first_term(NOW_MS, 5);
+
+    cr_assert_gt(first, 5);
+    cr_assert_eq(revision_bump_first_term(NOW_MS + 10, 5), first + 10);
+    /* The clock was set back since an earlier restore: a step ahead of what that one wrote. */
+    cr_assert_gt(revision_bump_first_term(NOW_MS, first + 50), first + 50 + 1000000);
+    cr_assert_lt(revision_bump_first_term(NOW_MS, 5) * REVISION_BUMP_PER_TERM, UINT64_C(1) << 53);
+}
+
+/* A machine that does not know the time. */
+Test(restored, without_a_clock_revisions_jump)
+{
+    raft_term term = revision_bump_first_term(1000, 5) + 1;
+    struct machine m;
+
+    cr_assert_eq(term, 6);
+    machine_init(&m, &memory_kind);
+    cr_assert_eq(begin_term(&m, term).revision, 100 + REVISION_BUMP_FALLBACK);
+    machine_fini(&m);
+    machine_init(&m, &memory_kind);
+    cr_assert_eq(begin_term(&m, UINT64_MAX).revision, 100 + REVISION_BUMP_FALLBACK);
+    machine_fini(&m);
+}

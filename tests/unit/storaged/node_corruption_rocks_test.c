@@ -1,0 +1,7 @@
+/*
+ * node_damage_rocks_test: the log rots under a node whose state is in RocksDB.
+ */
+#define FIXTURE_STORAGE  MS_STORAGE_ROCKSDB
+#define FIXTURE_RAFT_LOG MS_RAFT_LOG_WAL
+
+#include "tests/unit/storaged/node_corruption_test.c" /* NOLINT(bugprone-suspicious-include) */

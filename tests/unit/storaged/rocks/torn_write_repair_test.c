@@ -1,0 +1,165 @@
+/*
+ * rocks_tail: ends and damages of a log that the library itself has written.
+ */
+#include "storaged/rocks/torn_write_repair.h"
+#include "tests/unit/storaged/log_stores.h"
+
+#define LOG_BYTES_MAX (1u << 20)
+#define ENTRIES       6
+#define ENTRY_BYTES   20000 /* several in a block, and some over two */
+
+struct log_file {
+    char root[FIXTURE_PATH_BYTES];
+    char path[2 * FIXTURE_PATH_BYTES]; /* of the newest log */
+    size_t bytes;
+    size_t ends[ENTRIES]; /* its length after each entry */
+    uint8_t data[LOG_BYTES_MAX];
+};
+
+static void find_log(struct log_file *log)
+{
+    char directory[FIXTURE_PATH_BYTES + 16];
+    const struct dirent *entry;
+    DIR *dir;
+
+    (void)snprintf(directory, sizeof(directory), "%s/rocks-log", log->root);
+    dir = opendir(directory);
+    cr_assert_not_null(dir);
+    while ((entry = readdir(dir)) != NULL) {
+        size_t len = strlen(entry->d_name);
+
+        if (len > 4 && strcmp(entry->d_name + len - 4, ".log") == 0) {
+            (void)snprintf(log->path, sizeof(log->path), "%s/%.100s", directory, entry->d_name);
+        }
+    }
+    (void)closedir(dir);
+}
+
+static size_t file_bytes(const char *path)
+{
+    struct stat st;
+
+    cr_assert_eq(stat(path, &st), 0);
+    return (size_t)st.st_size;
+}
+
+static void load(struct log_file *log)
+{
+    int fd = open(log->path, O_RDONLY | O_CLOEXEC);
+
+    cr_assert_geq(fd, 0);
+    log->bytes = (size_t)read(fd, log->data, sizeof(log->data));
+    (void)close(fd);
+}
+
+/* What the library has on disk while a store is open. */
+static void write_log(struct log_file *log)
+{
+    static uint8_t data[ENTRY_BYTES];
+    struct log_store *opened;
+
+    fixture_make_dir(log->root);
+    memset(data, 'd', sizeof(data));
+    cr_assert_eq(open_rocks_log(log->root, &opened, NULL), MS_OK);
+    find_log(log);
+    for (raft_index i = 1; i <= ENTRIES; i++) {
+        const struct log_entry entry = {
+            .index = i, .term = 1, .data = data, .data_bytes = sizeof(data)};
+
+        cr_assert_eq(log_store_append(opened, &entry, 1, NULL, NULL), MS_OK);
+        cr_assert_eq(log_store_sync(opened, NULL), MS_OK);
+        log->ends[i - 1] = file_bytes(log->path);
+    }
+    load(log); /* before the end of the store flushes it */
+    log_store_destroy(opened);
+}
+
+Test(rocks_tail, a_short_log_is_torn_and_a_complete_log_is_not)
+{
+    static struct log_file log;
+    size_t at = 7;
+
+    write_log(&log);
+    cr_assert_not(rocks_torn_write_find(log.data, log.bytes, ROCKS_TORN_WRITE_SINGLE, &at));
+    cr_assert_not(rocks_torn_write_find(log.data, 0, ROCKS_TORN_WRITE_SINGLE, &at));
+    cr_assert_eq(at, 7, "without an end to cut *at is untouched");
+    for (size_t bytes = log.ends[ENTRIES - 2] + 1; bytes < log.bytes; bytes += 997) {
+        cr_assert(rocks_torn_write_find(log.data, bytes, ROCKS_TORN_WRITE_SINGLE, &at));
+        cr_assert_geq(at, log.ends[ENTRIES - 2]);
+    }
+    fixture_remove_dir(log.root);
+}
+
+/* Any hole in the last write is an end, one in a write before it is damage. */
+Test(rocks_tail, a_hole_is_a_torn_write_only_in_the_last_write)
+{
+    static struct log_file log;
+    uint8_t kept;
+    size_t at = 0;
+
+    write_log(&log);
+    for (size_t hole = 0; hole < log.bytes; hole += 509) {
+        bool is_last = hole >= log.ends[ENTRIES - 2];
+
+        kept = log.data[hole];
+        log.data[hole] ^= 0x55;
+        cr_assert_eq(rocks_torn_write_find(log.data, log.bytes, ROCKS_TORN_WRITE_SINGLE, &at), is_last,
+                     "a hole at %zu", hole);
+        cr_assert(!is_last || (at <= hole && at >= log.ends[ENTRIES - 2]));
+        log.data[hole] = kept;
+    }
+    fixture_remove_dir(log.root);
+}
+
+/* Several writes may be torn, but not more than can have waited for one sync. */
+Test(rocks_tail, multiple_rule_truncates_everything_after_a_hole)
+{
+    static struct log_file log;
+    size_t at = 0;
+
+    write_log(&log);
+    for (size_t hole = 5; hole < log.bytes; hole += 5003) {
+        uint8_t kept = log.data[hole];
+        bool is_torn;
+
+        log.data[hole] ^= 0x55;
+        is_torn = rocks_torn_write_find(log.data, log.bytes, ROCKS_TORN_WRITE_MULTIPLE, &at);
+        cr_assert(is_torn ? at <= hole && log.bytes - at <= ROCKS_TORN_WRITE_BYTES_MAX
+                         : log.bytes - hole > ROCKS_TORN_WRITE_BYTES_MAX - ENTRY_BYTES,
+                  "a hole at %zu", hole);
+        log.data[hole] = kept;
+    }
+    cr_assert_not(rocks_torn_write_find(log.data, log.bytes, ROCKS_TORN_WRITE_MULTIPLE, &at));
+    fixture_remove_dir(log.root);
+}
+
+/* Looking changes nothing; the next start cuts what is torn, and only that. */
+Test(rocks_tail, read_only_open_reports_a_torn_write_without_repairing_it)
+{
+    static struct log_file log;
+    struct log_store *store = NULL;
+    char directory[FIXTURE_PATH_BYTES + 16];
+    struct rocks_log_options options = {.directory = directory,
+                                        .batch_bytes = ROCKS_LOG_BATCH_BYTES_MIN,
+                                        .background_jobs = ROCKS_LOG_JOBS,
+                                        .read_only = true};
+    struct log_state state;
+    struct ms_err err = {.status = MS_OK};
+    int fd;
+
+    write_log(&log);
+    (void)snprintf(directory, sizeof(directory), "%s/rocks-log", log.root);
+    log.data[log.ends[ENTRIES - 2] + 100] ^= 0x55;
+    find_log(&log);
+    fd = open(log.path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    cr_assert_eq(write(fd, log.data, log.bytes), (ssize_t)log.bytes);
+    (void)close(fd);
+
+    cr_assert_eq(rocks_log_open(&options, &store, &err), MS_EUNAVAILABLE, "%s", err.text);
+    cr_assert_eq(file_bytes(log.path), log.bytes);
+    cr_assert_eq(open_rocks_log(log.root, &store, &err), MS_OK, "%s", err.text);
+    log_store_state(store, &state);
+    cr_assert_eq(state.last_index, ENTRIES - 1);
+    log_store_destroy(store);
+    fixture_remove_dir(log.root);
+}

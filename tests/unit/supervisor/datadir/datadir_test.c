@@ -1,0 +1,333 @@
+/*
+ * datadir: made, locked, and known to be this node's.
+ */
+#include <criterion/criterion.h>
+#include <fcntl.h>
+#include <ftw.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "supervisor/datadir/datadir.h"
+
+static char base[256];
+static struct ms_config config;
+
+static int remove_one(const char *path, const struct stat *found, int type, struct FTW *walk)
+{
+    (void)found;
+    (void)type;
+    (void)walk;
+    return remove(path);
+}
+
+static void set_up(void)
+{
+    const char *tmp = getenv("TMPDIR");
+
+    (void)snprintf(base, sizeof(base), "%s/datadir_test.XXXXXX", tmp != NULL ? tmp : "/tmp");
+    cr_assert_not_null(mkdtemp(base));
+    memset(&config, 0, sizeof(config));
+    config.id = 3;
+    (void)snprintf(config.node_dir, sizeof(config.node_dir), "%s/a/b/3", base);
+}
+
+static void clean_up(void)
+{
+    (void)nftw(base, remove_one, 16, FTW_DEPTH | FTW_PHYS);
+}
+
+static void write_identity(const char *text)
+{
+    char path[MS_CONFIG_PATH_BYTES + 16];
+    FILE *file;
+
+    (void)snprintf(path, sizeof(path), "%s/identity", config.node_dir);
+    file = fopen(path, "w");
+    cr_assert_not_null(file);
+    (void)fputs(text, file);
+    (void)fclose(file);
+}
+
+static void make(void)
+{
+    struct datadir d;
+    struct ms_err err = {0};
+
+    cr_assert_eq(datadir_open(&config, &d, &err), MS_OK, "%s", err.text);
+    datadir_close(&d);
+}
+
+static void expect_error(int status, const char *part)
+{
+    struct datadir d;
+    struct ms_err err = {0};
+
+    cr_assert_eq(datadir_open(&config, &d, &err), status, "%s", err.text);
+    cr_assert_not_null(strstr(err.text, part), "\"%s\" lacks \"%s\"", err.text, part);
+}
+
+TestSuite(datadir, .init = set_up, .fini = clean_up);
+
+Test(datadir, is_created_with_parents_and_mode_0700)
+{
+    struct stat found;
+
+    make();
+    cr_assert_eq(stat(config.node_dir, &found), 0);
+    cr_assert_eq(found.st_mode & 0777, 0700);
+    make(); /* and once more */
+}
+
+/* A directory that is made anew is another one, whatever its name. */
+Test(datadir, data_id_is_stable_until_recreated)
+{
+    char path[MS_CONFIG_PATH_BYTES + 16];
+    struct datadir d;
+    struct ms_err err = {0};
+    uint64_t first;
+
+    cr_assert_eq(datadir_open(&config, &d, &err), MS_OK, "%s", err.text);
+    first = d.data_id;
+    cr_assert_neq(first, 0);
+    datadir_close(&d);
+    cr_assert_eq(datadir_open(&config, &d, &err), MS_OK, "%s", err.text);
+    cr_assert_eq(d.data_id, first);
+    datadir_close(&d);
+    (void)snprintf(path, sizeof(path), "%s/identity", config.node_dir);
+    cr_assert_eq(unlink(path), 0);
+    cr_assert_eq(datadir_open(&config, &d, &err), MS_OK, "%s", err.text);
+    cr_assert_neq(d.data_id, first);
+    datadir_close(&d);
+}
+
+Test(datadir, second_open_fails_and_names_holder_pid)
+{
+    struct datadir d;
+    struct ms_err err = {0};
+    char part[64];
+
+    cr_assert_eq(datadir_open(&config, &d, &err), MS_OK, "%s", err.text);
+    (void)snprintf(part, sizeof(part), "is locked by pid %d", (int)getpid());
+    expect_error(MS_EBUSY, part);
+    expect_error(MS_EBUSY, config.node_dir);
+    datadir_close(&d);
+    make();
+}
+
+Test(datadir, config_mismatch_reports_both_values)
+{
+    make();
+    config.id = 4;
+    expect_error(MS_EINVAL, "belongs to --id 3, not to --id 4");
+    config.id = 3;
+    config.storage = MS_STORAGE_ROCKSDB;
+    expect_error(MS_EINVAL, "made with --storage memory, not rocksdb");
+    config.storage = MS_STORAGE_MEMORY;
+    config.raft_log = MS_RAFT_LOG_ROCKSDB;
+    expect_error(MS_EINVAL, "made with --raft-log wal, not rocksdb");
+    config.raft_log = MS_RAFT_LOG_WAL;
+    make();
+}
+
+Test(datadir, malformed_identity_is_rejected)
+{
+    static const struct {
+        const char *text;
+        const char *part;
+    } cases[] = {
+        {"", "format 0"},
+        {"format = 1\n", "incomplete"},
+        {"format = 1\nid = 3\nstorage = memory\n", "incomplete"},
+        {"format = 1\nid = 3\nstorage = memory\nraft-log = wal\n", "incomplete"},
+        {"format = 2\nid = 3\nstorage = memory\nraft-log = wal\n", "format 2"},
+        {"format = 1\nid = three\n", "line 2"},
+        {"format = 1\nid = -3\n", "line 2"},
+        {"format = 1\nid = 99999999999999999999999\n", "line 2"},
+        {"format = 1\nid = 3\ndata-id = 0000000000000000\n", "line 3"},
+        {"format = 1\nid = 3\ndata-id = 5e0c1d3f92a7b84\n", "line 3"},
+        {"format = 1\nid = 3\ndata-id = 5E0C1D3F92A7B846\n", "line 3"},
+        {"format = 1\nid = 3\nstorage = aVeryLongNameOfAnEngine\n", "line 3"},
+        {"format = 1\nid = 3\nstorage = \n", "line 3"},
+        {"format = 1\ncolour = red\n", "line 2"},
+        {"\x01\x02\x03", "line 1"},
+    };
+
+    make();
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        write_identity(cases[i].text);
+        expect_error(MS_ECORRUPT, cases[i].part);
+        expect_error(MS_ECORRUPT, "identity");
+    }
+}
+
+Test(datadir, oversized_identity_is_rejected)
+{
+    char text[2048];
+
+    make();
+    memset(text, 'x', sizeof(text) - 1);
+    text[sizeof(text) - 1] = '\0';
+    write_identity(text);
+    expect_error(MS_ECORRUPT, "not an identity file");
+}
+
+Test(datadir, wrong_file_type_error_names_path)
+{
+    char path[MS_CONFIG_PATH_BYTES + 16];
+    int fd;
+
+    (void)snprintf(path, sizeof(path), "%s/a", base);
+    fd = open(path, O_CREAT | O_WRONLY | O_CLOEXEC, 0600);
+    cr_assert_geq(fd, 0);
+    (void)close(fd);
+    expect_error(MS_EIO, path);
+
+    cr_assert_eq(unlink(path), 0);
+    make();
+    (void)snprintf(path, sizeof(path), "%s/lock", config.node_dir);
+    cr_assert_eq(unlink(path), 0);
+    cr_assert_eq(mkdir(path, 0700), 0);
+    expect_error(MS_EIO, config.node_dir);
+}
+
+/* Nobody writes to it: opening it as a file is opened would wait for ever. */
+Test(datadir, fifo_as_identity_is_rejected, .timeout = 30)
+{
+    char path[MS_CONFIG_PATH_BYTES + 16];
+
+    make();
+    (void)snprintf(path, sizeof(path), "%s/identity", config.node_dir);
+    cr_assert_eq(unlink(path), 0);
+    cr_assert_eq(mkfifo(path, 0600), 0);
+    expect_error(MS_EIO, path);
+}
+
+Test(datadir, regular_file_as_node_dir_is_rejected)
+{
+    int fd;
+
+    (void)snprintf(config.node_dir, sizeof(config.node_dir), "%s/3", base);
+    fd = open(config.node_dir, O_CREAT | O_WRONLY | O_CLOEXEC, 0600);
+    cr_assert_geq(fd, 0);
+    (void)close(fd);
+    expect_error(MS_EIO, config.node_dir);
+}
+
+/* A crash between writing and renaming leaves the temporary file behind: it means nothing. */
+Test(datadir, a_left_over_temporary_identity_is_ignored)
+{
+    char path[MS_CONFIG_PATH_BYTES + 16];
+    FILE *file;
+
+    make();
+    (void)snprintf(path, sizeof(path), "%s/identity", config.node_dir);
+    cr_assert_eq(unlink(path), 0);
+    (void)snprintf(path, sizeof(path), "%s/identity.new", config.node_dir);
+    file = fopen(path, "w");
+    cr_assert_not_null(file);
+    (void)fputs("format = 1\nid = 9", file);
+    (void)fclose(file);
+    make();
+    make();
+}
+
+/* A supervisor that was killed leaves workers that are dying; they hold its lock until they are
+ * dead. */
+Test(datadir, workers_of_a_dead_supervisor_are_waited_for, .init = set_up, .fini = clean_up)
+{
+    struct datadir d;
+    struct ms_err err = {0};
+    siginfo_t info;
+    pid_t supervisor = fork();
+
+    if (supervisor == 0) {
+        if (datadir_open(&config, &d, &err) != MS_OK) {
+            _exit(1);
+        }
+        if (fork() == 0) { /* the worker: its dying takes a while */
+            (void)poll(NULL, 0, 100);
+        }
+        _exit(0);
+    }
+    /* Ended, and not yet waited for: its number is still taken. */
+    cr_assert_eq(waitid(P_PID, (id_t)supervisor, &info, WEXITED | WNOWAIT), 0);
+    cr_assert_eq(info.si_status, 0);
+    cr_assert_eq(datadir_open(&config, &d, &err), MS_OK, "%s", err.text);
+    datadir_close(&d);
+    cr_assert_eq(waitpid(supervisor, NULL, 0), supervisor);
+}
+
+/* A mark that survives, so that a log that is lost as a whole is missed. */
+Test(datadir, in_use_marker_persists)
+{
+    struct datadir d;
+    struct ms_err err = {0};
+    uint64_t data_id;
+
+    cr_assert_eq(datadir_open(&config, &d, &err), MS_OK, "%s", err.text);
+    cr_assert_not(d.was_used);
+    data_id = d.data_id;
+    datadir_close(&d);
+    cr_assert_eq(datadir_open(&config, &d, &err), MS_OK, "%s", err.text);
+    cr_assert_not(d.was_used, "opening it is no use");
+    cr_assert_eq(datadir_write_used(&d, &config, &err), MS_OK, "%s", err.text);
+    datadir_close(&d);
+    cr_assert_eq(datadir_open(&config, &d, &err), MS_OK, "%s", err.text);
+    cr_assert(d.was_used);
+    cr_assert_eq(d.data_id, data_id);
+    datadir_close(&d);
+}
+
+/* ---- looking --------------------------------------------------------------------------------- */
+
+Test(datadir, inspect_reads_identity_without_changes)
+{
+    struct datadir_info info;
+    struct stat before;
+    struct stat after;
+    struct datadir d;
+    struct ms_err err;
+    uint64_t data_id;
+
+    cr_assert_eq(datadir_inspect(config.node_dir, &info, &err), MS_ENOENT);
+    cr_assert_neq(access(config.node_dir, F_OK), 0, "nothing is made");
+    config.raft_log = MS_RAFT_LOG_ROCKSDB;
+    cr_assert_eq(datadir_open(&config, &d, &err), MS_OK, "%s", err.text);
+    data_id = d.data_id;
+    cr_assert_eq(datadir_write_used(&d, &config, &err), MS_OK);
+    cr_assert_eq(datadir_inspect(config.node_dir, &info, &err), MS_EBUSY);
+    cr_assert_not_null(strstr(err.text, "in use by a running node, pid "), "%s", err.text);
+    datadir_close(&d);
+    cr_assert_eq(stat(config.node_dir, &before), 0);
+    cr_assert_eq(datadir_inspect(config.node_dir, &info, &err), MS_OK, "%s", err.text);
+    cr_assert_eq(stat(config.node_dir, &after), 0);
+    cr_assert_eq(before.st_mtim.tv_nsec, after.st_mtim.tv_nsec);
+    cr_assert_eq(info.id, 3);
+    cr_assert_eq(info.data_id, data_id);
+    cr_assert_eq(info.storage, MS_STORAGE_MEMORY);
+    cr_assert_eq(info.raft_log, MS_RAFT_LOG_ROCKSDB);
+    cr_assert(info.was_used);
+    cr_assert_geq(info.lock_fd, 0);
+    (void)close(info.lock_fd);
+    make();
+}
+
+Test(datadir, inspect_reports_malformed_identity)
+{
+    struct datadir_info info;
+    struct ms_err err;
+
+    make();
+    write_identity("format = 1\nid = 3\ndata-id = 0000000000000001\nstorage = paper\n"
+                   "raft-log = wal\n");
+    cr_assert_eq(datadir_inspect(config.node_dir, &info, &err), MS_ECORRUPT);
+    cr_assert_not_null(strstr(err.text, "storage paper"), "%s", err.text);
+    write_identity("format = 1\nid = three\n");
+    cr_assert_eq(datadir_inspect(config.node_dir, &info, &err), MS_ECORRUPT);
+    cr_assert_not_null(strstr(err.text, "line 2"), "%s", err.text);
+}
