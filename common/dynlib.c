@@ -19,7 +19,7 @@ int ms_dynlib_load(const char *file, const char *const *names, size_t count, voi
         void *function = dlsym(handle, names[i]);
 
         if (function == NULL) {
-            rc = ms_err_set(err, MS_EUNAVAILABLE, 0, "%s has no %s", file, names[i]);
+            rc = ms_err_set(err, MS_EUNAVAILABLE, 0, "shared library %s does not define symbol %s", file, names[i]);
             break;
         }
         memcpy((char *)functions + i * sizeof(function), &function, sizeof(function));

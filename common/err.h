@@ -13,21 +13,21 @@
 #define MS_STATUS_LIST(X)                   \
     X(MS_OK, 0, "ok")                       \
     X(MS_EAGAIN, -1, "try again")           \
-    X(MS_ERANGE, -2, "does not fit")        \
+    X(MS_ERANGE, -2, "out of range")        \
     X(MS_ECORRUPT, -3, "corrupt")           \
     X(MS_EINVAL, -4, "invalid argument")    \
     X(MS_ENOMEM, -5, "out of memory")       \
     X(MS_EIO, -6, "input/output error")     \
     X(MS_ENOSPC, -7, "no space left")       \
     X(MS_ENOENT, -8, "not found")           \
-    X(MS_EEXIST, -9, "exists already")      \
+    X(MS_EEXIST, -9, "already exists")      \
     X(MS_EBUSY, -10, "in use")              \
     X(MS_ECOMPACTED, -11, "compacted")      \
     X(MS_EUNAVAILABLE, -12, "unavailable")  \
     X(MS_EPROTO, -13, "protocol violation") \
-    X(MS_EPEER, -14, "peer is gone")        \
+    X(MS_EPEER, -14, "peer disconnected")        \
     X(MS_ETIMEDOUT, -15, "timed out")       \
-    X(MS_EUSAGE, -16, "wrong usage")        \
+    X(MS_EUSAGE, -16, "invalid usage")        \
     X(MS_EDROPPED, -17, "proposal dropped") \
     X(MS_EPERM, -18, "not permitted")       \
     X(MS_EFULL, -19, "limit reached")       \

@@ -30,19 +30,19 @@ int ms_shm_create(const char *name, size_t size_bytes, const void *header, size_
 
     fd = memfd_create(name, MFD_CLOEXEC | MFD_ALLOW_SEALING);
     if (fd < 0) {
-        return ms_err_set(err, status_of(errno), errno, "create shared memory %s", name);
+        return ms_err_set(err, status_of(errno), errno, "cannot create shared memory %s", name);
     }
     if (ftruncate(fd, (off_t)size_bytes) != 0) {
-        rc = ms_err_set(err, status_of(errno), errno, "size %zu for shared memory %s", size_bytes,
+        rc = ms_err_set(err, status_of(errno), errno, "cannot allocate %zu bytes for shared memory %s", size_bytes,
                         name);
         goto out;
     }
     if (pwrite(fd, header, header_bytes, 0) != (ssize_t)header_bytes) {
-        rc = ms_err_set(err, status_of(errno), errno, "write shared memory %s", name);
+        rc = ms_err_set(err, status_of(errno), errno, "cannot write to shared memory %s", name);
         goto out;
     }
     if (fcntl(fd, F_ADD_SEALS, SEALS) != 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "seal shared memory %s", name);
+        rc = ms_err_set(err, MS_EIO, errno, "cannot seal shared memory %s", name);
         goto out;
     }
     *out_fd = fd;
@@ -59,13 +59,13 @@ static int check_sealed(int fd, size_t size_bytes, struct ms_err *err)
     int seals = fcntl(fd, F_GET_SEALS);
 
     if (seals < 0 || (seals & SEALS) != SEALS) {
-        return ms_err_set(err, MS_ECORRUPT, 0, "shared memory: not sealed");
+        return ms_err_set(err, MS_ECORRUPT, 0, "shared memory is not sealed against resizing");
     }
     if (fstat(fd, &st) != 0) {
-        return ms_err_set(err, MS_EIO, errno, "shared memory: stat");
+        return ms_err_set(err, MS_EIO, errno, "cannot stat shared memory");
     }
     if (st.st_size != (off_t)size_bytes) {
-        return ms_err_set(err, MS_ECORRUPT, 0, "shared memory: %jd bytes instead of %zu",
+        return ms_err_set(err, MS_ECORRUPT, 0, "shared memory has size %jd, expected %zu bytes",
                           (intmax_t)st.st_size, size_bytes);
     }
     return MS_OK;
@@ -87,7 +87,7 @@ int ms_shm_map(int fd, size_t size_bytes, bool writable, void **out, struct ms_e
     }
     memory = mmap(NULL, size_bytes, protection(writable), MAP_SHARED, fd, 0);
     if (memory == MAP_FAILED) {
-        return ms_err_set(err, status_of(errno), errno, "map %zu bytes of shared memory",
+        return ms_err_set(err, status_of(errno), errno, "cannot map %zu bytes of shared memory",
                           size_bytes);
     }
     *out = memory;
@@ -109,14 +109,14 @@ int ms_shm_map_aligned(int fd, size_t size_bytes, bool writable, void **out, str
     }
     reserved = mmap(NULL, 2 * size_bytes, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     if (reserved == MAP_FAILED) {
-        return ms_err_set(err, status_of(errno), errno, "reserve %zu bytes of addresses",
+        return ms_err_set(err, status_of(errno), errno, "cannot reserve %zu bytes of address space",
                           2 * size_bytes);
     }
     before_bytes = -(uintptr_t)reserved & (size_bytes - 1);
     aligned = reserved + before_bytes;
     if (mmap(aligned, size_bytes, protection(writable), MAP_SHARED | MAP_FIXED, fd, 0) ==
         MAP_FAILED) {
-        rc = ms_err_set(err, status_of(errno), errno, "map %zu bytes of shared memory", size_bytes);
+        rc = ms_err_set(err, status_of(errno), errno, "cannot map %zu bytes of shared memory", size_bytes);
         (void)munmap(reserved, 2 * size_bytes);
         return rc;
     }

@@ -97,7 +97,7 @@ void raftd_node_set_contacts(struct raftd_node *node)
         }
     }
     if (network->set_members(network->peers, contacts, count, &err) != MS_OK) {
-        ms_log_err(MS_LOG_WARN, "a member cannot be reached", &err);
+        ms_log_err(MS_LOG_WARN, "cannot set up the connection to a member", &err);
     }
 }
 
@@ -154,7 +154,7 @@ void raftd_node_handle_address(struct raftd_node *node, node_id from, const uint
     struct node_address advertised = {.id = from};
 
     if (parse_address(data, len_bytes, &advertised) != MS_OK) {
-        ms_log(MS_LOG_WARN, "malformed note", MS_F_U64("member", from));
+        ms_log(MS_LOG_WARN, "malformed peer control message", MS_F_U64("member", from));
         return;
     }
     address = address_for(node, from);
@@ -218,7 +218,7 @@ void raftd_node_handle_gossip(struct raftd_node *node, node_id from, const uint8
 
     if (url_bytes == 0 || url_bytes >= MS_PEER_URL_BYTES ||
         !member_context_is_text(data + ADDRESS_URL_AT, url_bytes, false)) {
-        ms_log(MS_LOG_WARN, "malformed note", MS_F_U64("member", from));
+        ms_log(MS_LOG_WARN, "malformed peer control message", MS_F_U64("member", from));
         return;
     }
     id = ms_le_get_u64(data);

@@ -28,7 +28,7 @@ static void check_leader(struct raftd_node *node)
     if (node->basic.state != RAFT_STATE_FOLLOWER || node->basic.lead == 0) {
         health->silent_ticks = 0;
     } else if (++health->silent_ticks > SILENT_TIMEOUTS * node->election_ticks) {
-        ms_log(MS_LOG_WARN, "the leader is silent", MS_F_U64("leader", node->basic.lead),
+        ms_log(MS_LOG_WARN, "no messages received from the leader", MS_F_U64("leader", node->basic.lead),
                MS_F_U64("term", node->basic.term));
         (void)raft_forget_leader(node->raft); /* or the next tick tries again */
     }
@@ -58,10 +58,11 @@ static void check_commit(struct raftd_node *node)
     health->waiting_ticks = !moved && awaits_majority(node) ? health->waiting_ticks + 1 : 0;
     stalled = health->waiting_ticks > COMMIT_TIMEOUTS * node->election_ticks;
     if (stalled && !health->quorum_stalled) {
-        ms_log(MS_LOG_WARN, "no majority stores writes: look at the disks of the other voters",
+        ms_log(MS_LOG_WARN, "cannot commit writes: no quorum is persisting entries; check the "
+                            "disks of the other voters",
                MS_F_U64("commit", health->commit), MS_F_U64("last_index", node->basic.last_index));
     } else if (moved && health->quorum_stalled) {
-        ms_log_plain(MS_LOG_INFO, "a majority stores writes again");
+        ms_log_plain(MS_LOG_INFO, "a quorum is persisting entries again");
     }
     health->quorum_stalled = stalled;
 }
@@ -134,8 +135,9 @@ bool raftd_node_check_leader_message(struct raftd_node *node, const struct raft_
     if (leader_lacks_commits(node, message->term) ||
         (message->type == RAFT_MSG_APP && conflicts_with_applied(node, message))) {
         ms_log(MS_LOG_ERROR,
-               "the leader lacks writes that are committed here, so this node does not follow it: "
-               "did another member lose its data dir? Back this one up before you replace it",
+               "not following the leader because it lacks writes that are committed on this "
+               "node; another member may have lost its data directory; back up this node "
+               "before replacing it",
                MS_F_U64("leader", message->from), MS_F_U64("term", message->term),
                MS_F_U64("applied", node->apply.applied));
         node->health.diverged_term = message->term;

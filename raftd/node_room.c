@@ -160,7 +160,7 @@ void raftd_node_check_space(struct raftd_node *node)
     struct node_space *space = &node->space;
 
     if (level != MS_LOG_SPACE_OK && space->quorum_level == MS_LOG_SPACE_OK) {
-        ms_log(MS_LOG_ERROR, "no majority has room on its disks: writes are refused",
+        ms_log(MS_LOG_ERROR, "rejecting writes: too many voters are out of disk space",
                MS_F_U64("full_members", space->count));
     }
     space->quorum_level = level;
@@ -200,7 +200,7 @@ void raftd_node_handle_space(struct raftd_node *node, node_id from, const uint8_
     struct node_space *space = &node->space;
 
     if (len_bytes != 1 || data[0] > MS_LOG_SPACE_FULL) {
-        ms_log(MS_LOG_WARN, "malformed note", MS_F_U64("member", from));
+        ms_log(MS_LOG_WARN, "malformed peer control message", MS_F_U64("member", from));
         return;
     }
     raftd_node_clear_peer_space(node, from);

@@ -42,7 +42,7 @@ static void bootstrap_cluster(struct raftd_node *node)
         rc = log_client_append(&node->log, &message, node->now);
     }
     if (rc != MS_OK) {
-        (void)raftd_node_fail(node, rc, "first entries");
+        (void)raftd_node_fail(node, rc, "cannot queue the bootstrap entries");
         raft_message_release(&node->alloc, &message);
         return;
     }
@@ -71,7 +71,7 @@ static void start_with_empty_log(struct raftd_node *node)
         bootstrap_cluster(node);
     } else {
         (void)raftd_node_fail(node, MS_EINVAL,
-                              "this node was started with --join and has not joined yet: start it "
+                              "this node was first started with --join and has not joined yet; start it "
                               "with --join again");
     }
 }
@@ -92,18 +92,18 @@ static int check_consistency(struct raftd_node *node)
     if (applied > state->last_index || applied + 1 < state->first_index) {
         return raftd_node_fail(
             node, MS_ECORRUPT,
-            "the state machine stands at %ju, the log has %ju to %ju: was the data dir put back to "
-            "an older copy? In a cluster, remove the member, add it anew, and start it with an "
-            "empty data dir and --join",
+            "the state machine is at index %ju, but the log contains entries %ju to %ju; the "
+            "data directory may have been restored from an older copy; in a cluster, remove "
+            "the member, add it again, and start it with an empty data directory and --join",
             (uintmax_t)applied, (uintmax_t)state->first_index, (uintmax_t)state->last_index);
     }
     if (applied == state->last_index && node->apply.applied_term != state->last_term) {
         return raftd_node_fail(
-            node, MS_ECORRUPT, "entry %ju is of term %ju in the log, %ju in the state machine",
+            node, MS_ECORRUPT, "entry %ju has term %ju in the log but term %ju in the state machine",
             (uintmax_t)applied, (uintmax_t)state->last_term, (uintmax_t)node->apply.applied_term);
     }
     if (state->hard_state.commit > state->last_index) {
-        return raftd_node_fail(node, MS_ECORRUPT, "%ju is committed, but the log ends at %ju",
+        return raftd_node_fail(node, MS_ECORRUPT, "the commit index is %ju, but the log ends at index %ju",
                                (uintmax_t)state->hard_state.commit, (uintmax_t)state->last_index);
     }
     return MS_OK;
@@ -151,9 +151,9 @@ static bool may_run(struct raftd_node *node)
     }
     (void)raftd_node_fail(
         node, MS_EINVAL,
-        "member %ju was removed from the cluster: to add it again, use another "
-        "data dir and --join. If it has left a single voter that finds no leader, "
-        "start it once with this data dir and --join",
+        "member %ju was removed from the cluster; to add it again, start it with a new data "
+        "directory and --join; if the removal left a single voter that cannot elect a leader, "
+        "start this member once with the current data directory and --join",
         (uintmax_t)node->config.id);
     return false;
 }
@@ -204,7 +204,7 @@ void raftd_node_start(struct raftd_node *node)
     rc = membership_decode(&node->membership, node->apply.applied, node->log.conf,
                            node->log.conf_bytes);
     if (rc != MS_OK) {
-        (void)raftd_node_fail(node, MS_ECORRUPT, "the stored membership cannot be read");
+        (void)raftd_node_fail(node, MS_ECORRUPT, "cannot decode the stored membership");
         return;
     }
     if (log_is_empty(node)) {

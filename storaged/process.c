@@ -38,7 +38,7 @@ static void request_exit(struct process *process, int exit_status)
 
 static void fail(struct process *process, int exit_status, const struct ms_err *err)
 {
-    ms_log_err(MS_LOG_ERROR, "cannot go on", err);
+    ms_log_err(MS_LOG_ERROR, "exiting after a fatal error", err);
     request_exit(process, exit_status);
 }
 
@@ -166,8 +166,8 @@ static void on_protocol_violation(void *ctx, const struct ms_link_info *peer, co
 {
     struct process *process = ctx;
 
-    ms_log(MS_LOG_ERROR, "neighbour broke the protocol",
-           MS_F_STR("peer", ms_role_name((enum ms_role)peer->peer_role)), MS_F_STR("detail", text));
+    ms_log(MS_LOG_ERROR, "IPC protocol violation by worker",
+           MS_F_STR("worker", ms_role_name((enum ms_role)peer->peer_role)), MS_F_STR("detail", text));
     ms_worker_report_peer(process->worker, peer, text);
 }
 
@@ -204,7 +204,7 @@ static int map_apply_times(struct process *process, struct ms_err *err)
     if (fd >= 0 && ms_worker_identity(process->worker)->previous_end != MS_END_CRASHED) {
         return ms_shm_map(fd, sizeof(struct apply_times), true, &process->apply_times, err);
     }
-    rc = ms_shm_create("metastore-ages", sizeof(struct apply_times), "", 0, &fd, err);
+    rc = ms_shm_create("metastore-apply-times", sizeof(struct apply_times), "", 0, &fd, err);
     if (rc == MS_OK) {
         ms_worker_store_fd(process->worker, fd);
         rc = ms_shm_map(fd, sizeof(struct apply_times), true, &process->apply_times, err);
@@ -285,7 +285,7 @@ static void run(struct process *process)
     if (rc != 0) {
         struct ms_err err;
 
-        (void)ms_err_set(&err, MS_EIO, -rc, "watch descriptors");
+        (void)ms_err_set(&err, MS_EIO, -rc, "cannot register descriptors with the event loop");
         fail(process, MS_EXIT_INTERNAL, &err);
         return;
     }
@@ -306,7 +306,7 @@ int storaged_process_run(struct ms_worker *worker)
     int rc = uv_loop_init(&process.loop);
 
     if (rc != 0) {
-        (void)ms_err_set(&err, MS_EIO, -rc, "create the event loop");
+        (void)ms_err_set(&err, MS_EIO, -rc, "cannot create the event loop");
         ms_log_err(MS_LOG_ERROR, "cannot start", &err);
         return MS_EXIT_INTERNAL;
     }

@@ -16,11 +16,11 @@
 static const char *engine_full_message(const struct store_node *node, const struct engine_stats *stats)
 {
     if (node->parts.state_dir->ops->durable) {
-        return "the disk has no room left for the state: puts are refused";
+        return "rejecting puts: not enough disk space for the state";
     }
     return stats->used_bytes > stats->limit_bytes
-               ? "the memory limit is reached: puts are refused"
-               : "the memory directory has no room left: puts are refused";
+               ? "rejecting puts: the memory limit has been reached"
+               : "rejecting puts: the memory directory is out of space";
 }
 
 /* Has the apids refuse puts, or take them again. */
@@ -35,8 +35,8 @@ static void set_engine_rejects(struct store_node *node, const struct engine_stat
         ms_log(MS_LOG_ERROR, engine_full_message(node, stats), MS_F_U64("used_bytes", stats->used_bytes),
                MS_F_U64("limit_bytes", stats->limit_bytes));
     } else {
-        ms_log_plain(MS_LOG_INFO, node->parts.state_dir->ops->durable ? "there is room on the disk again"
-                                                                 : "there is room in memory again");
+        ms_log_plain(MS_LOG_INFO, node->parts.state_dir->ops->durable ? "accepting puts again: disk space is available"
+                                                                 : "accepting puts again: memory is available");
     }
 }
 
@@ -47,9 +47,9 @@ static void set_log_rejects(struct store_node *node, bool rejects)
         ms_metrics_set(node->options.metrics, MS_METRIC_WAL_FULL, rejects ? 1 : 0);
     }
     if (rejects && !node->write_stall.log_rejects) {
-        ms_log_err(MS_LOG_ERROR, "no room for the log: writes are refused", &node->write_stall.log_full_reason);
+        ms_log_err(MS_LOG_ERROR, "rejecting writes: not enough disk space for the log", &node->write_stall.log_full_reason);
     } else if (!rejects && node->write_stall.log_rejects) {
-        ms_log_plain(MS_LOG_INFO, "there is room for the log again");
+        ms_log_plain(MS_LOG_INFO, "accepting writes again: disk space is available for the log");
     }
     node->write_stall.log_rejects = rejects;
 }

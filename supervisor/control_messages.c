@@ -17,7 +17,7 @@
 
 static void on_protocol_error(struct worker *worker, const char *what)
 {
-    ms_log(MS_LOG_ERROR, "worker broke the control protocol", MS_F_STR("worker", worker->name),
+    ms_log(MS_LOG_ERROR, "control protocol violation by worker", MS_F_STR("worker", worker->name),
            MS_F_STR("error", what));
     worker_replace(worker, KILL_PROTOCOL);
 }
@@ -29,7 +29,7 @@ static void on_hello(struct worker *worker, const void *payload)
     memcpy(&hello, payload, sizeof(hello));
     if (hello.protocol != MS_CONTROL_PROTOCOL || hello.role != (uint32_t)worker->role->role ||
         hello.pid != (uint64_t)worker->pid) {
-        on_protocol_error(worker, "HELLO of somebody else");
+        on_protocol_error(worker, "HELLO has the wrong protocol version, role or pid");
     }
 }
 
@@ -44,7 +44,7 @@ static void on_ready(struct supervisor *s, struct worker *worker)
     case WORKER_RUNNING:
     case WORKER_DRAINING:
     case WORKER_STOPPED:
-        on_protocol_error(worker, "READY twice");
+        on_protocol_error(worker, "unexpected READY from a worker that is not starting");
         return;
     }
     worker->state = WORKER_RUNNING;
@@ -72,10 +72,10 @@ static void on_peer_corrupt(struct supervisor *s, struct worker *reporter, const
     report.text[sizeof(report.text) - 1] = '\0';
     offender = worker_table_by_role(&s->workers, report.role, report.instance);
     if (offender == NULL || !worker_table_linked(offender->role->role, reporter->role->role)) {
-        on_protocol_error(reporter, "PEER_CORRUPT about no neighbour");
+        on_protocol_error(reporter, "PEER_CORRUPT names a worker that is not linked to the sender");
         return;
     }
-    ms_log(MS_LOG_ERROR, "worker broke the protocol of a link", MS_F_STR("worker", offender->name),
+    ms_log(MS_LOG_ERROR, "IPC protocol violation by worker", MS_F_STR("worker", offender->name),
            MS_F_STR("reporter", reporter->name), MS_F_STR("error", report.text));
     worker_replace(offender, KILL_PROTOCOL);
 }
@@ -85,7 +85,7 @@ static void on_member_response(struct supervisor *s, struct worker *worker, cons
     struct ms_control_member_response response;
 
     if (worker->role->role != MS_ROLE_RAFTD) {
-        on_protocol_error(worker, "MEMBER_ANSWER of another than raftd");
+        on_protocol_error(worker, "only raftd may send a membership response");
         return;
     }
     memcpy(&response, payload, sizeof(response));
@@ -98,7 +98,7 @@ static void on_read_ready(struct supervisor *s, struct worker *worker, const voi
     struct ms_read_ready response;
 
     if (worker->role->role != MS_ROLE_RAFTD) {
-        on_protocol_error(worker, "READ_READY of another than raftd");
+        on_protocol_error(worker, "only raftd may send READ_READY");
         return;
     }
     memcpy(&response, payload, sizeof(response));
@@ -112,7 +112,7 @@ static void on_snapshot_taken(struct supervisor *s, struct worker *worker, const
 
     if (worker->role->role != MS_ROLE_STORAGED) {
         (void)close(fd);
-        on_protocol_error(worker, "SNAPSHOT_TAKEN of another than storaged");
+        on_protocol_error(worker, "only storaged may send SNAPSHOT_TAKEN");
         return;
     }
     memcpy(&taken, payload, sizeof(taken));
@@ -124,7 +124,7 @@ static void on_snapshot_failed(struct supervisor *s, struct worker *worker, cons
     struct ms_control_snapshot_failed failed;
 
     if (worker->role->role != MS_ROLE_STORAGED) {
-        on_protocol_error(worker, "SNAPSHOT_FAILED of another than storaged");
+        on_protocol_error(worker, "only storaged may send SNAPSHOT_FAILED");
         return;
     }
     memcpy(&failed, payload, sizeof(failed));
@@ -135,7 +135,7 @@ static void on_snapshot_failed(struct supervisor *s, struct worker *worker, cons
 static void on_removed(struct supervisor *s, struct worker *worker)
 {
     if (worker->role->role != MS_ROLE_RAFTD) {
-        on_protocol_error(worker, "REMOVED of another than raftd");
+        on_protocol_error(worker, "only raftd may send REMOVED");
         return;
     }
     stop_removed(s);

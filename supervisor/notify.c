@@ -59,7 +59,7 @@ static int send_state(const char *state, enum urgency urgency, struct ms_err *er
         sendto(fd, state, strlen(state), MSG_NOSIGNAL | (urgency == REQUIRED ? 0 : MSG_DONTWAIT),
                (const struct sockaddr *)&address,
                (socklen_t)(offsetof(struct sockaddr_un, sun_path) + path_bytes)) < 0) {
-        rc = ms_err_set(err, errno == EAGAIN ? MS_EAGAIN : MS_EIO, errno, "tell %s \"%s\"", path,
+        rc = ms_err_set(err, errno == EAGAIN ? MS_EAGAIN : MS_EIO, errno, "cannot write to notify socket %s: \"%s\"", path,
                         state);
     }
     ms_file_close(fd);

@@ -10,7 +10,7 @@
 void service_status_log_failure(int rc, const struct ms_err *err)
 {
     if (rc != MS_OK) {
-        ms_log_err(MS_LOG_WARN, "service manager not told", err);
+        ms_log_err(MS_LOG_WARN, "failed to notify the service manager", err);
     }
 }
 

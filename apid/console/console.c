@@ -15,7 +15,7 @@
 
 /* Stands in the page wherever the version belongs. */
 #define VERSION_PLACEHOLDER "VERSION-OF-FILES"
-_Static_assert(sizeof(VERSION_PLACEHOLDER) - 1 == CONSOLE_VERSION_DIGITS, "replaced in place");
+_Static_assert(sizeof(VERSION_PLACEHOLDER) - 1 == CONSOLE_VERSION_DIGITS, "the placeholder must be as long as the version hash");
 
 /*
  * Keys and values are written by strangers. With Trusted Types required and none permitted, the

@@ -21,7 +21,7 @@
     X(keys, js, SCRIPT)    \
     X(metrics, js, SCRIPT) \
     X(monitor, js, SCRIPT) \
-    X(now, js, SCRIPT)     \
+    X(overview, js, SCRIPT)     \
     X(plot, js, SCRIPT)    \
     X(store, js, SCRIPT)   \
     X(tree, js, SCRIPT)    \
@@ -37,7 +37,7 @@
     extern const char web_##name##_begin[], web_##name##_end[];
 
 #define DESCRIBE(name, extension, type) \
-    {#name "." #extension, ANSWER_##type, web_##name##_begin, web_##name##_end}
+    {#name "." #extension, RESPONSE_##type, web_##name##_begin, web_##name##_end}
 #define ROW(name, extension, type) DESCRIBE(name, extension, type),
 /* clang-format on */
 

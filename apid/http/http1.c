@@ -93,7 +93,7 @@ static void restore_request_buffer(void *memory)
         char *buf = h2o_buffer_reserve(&socket->input, read_ahead->size).base;
 
         if (buf == NULL) {
-            h2o_fatal("no memory"); /* as wherever else h2o finds none */
+            h2o_fatal("out of memory"); /* as wherever else h2o finds none */
         }
         memcpy(buf, read_ahead->bytes, read_ahead->size);
         socket->input->size += read_ahead->size;

@@ -14,69 +14,69 @@
 /* X(name, HTTP status, text). The text goes into JSON as it is: no quotes, no backslashes. */
 #define API_ERROR_LIST(X)                                                              \
     X(BAD_PATH, 400, "the path must start with a slash")                               \
-    X(BAD_PERCENT, 400, "the URL has a malformed percent escape")                      \
+    X(BAD_PERCENT, 400, "the URL contains an invalid percent-encoded sequence")                      \
     X(EMPTY_KEY, 400, "the key is empty")                                              \
     X(BAD_CONSISTENCY, 400, "consistency must be linearizable or serializable")        \
     X(BAD_PREFIX, 400, "prefix must be true or false")                                 \
-    X(BAD_LIMIT, 400, "limit must be a whole number above 0")                          \
-    X(BAD_REVISION, 400, "revision must be a whole number above 0")                    \
+    X(BAD_LIMIT, 400, "limit must be a positive integer")                          \
+    X(BAD_REVISION, 400, "revision must be a positive integer")                    \
     X(BAD_SERIALIZABLE, 400, "serializable must be true or false")                     \
     X(BAD_WATCH, 400, "watch must be true or false")                                   \
-    X(BAD_FROM, 400, "from must be a revision, a whole number above 0")                \
-    X(BAD_EVENT_ID, 400, "Last-Event-ID must be the id of an event")                   \
-    X(BAD_TTL, 400, "ttl must be whole seconds, from 1 to 9000000000")                 \
-    X(BAD_LEASE, 400, "lease must be the number of one")                               \
+    X(BAD_FROM, 400, "from must be a revision (a positive integer)")                \
+    X(BAD_EVENT_ID, 400, "Last-Event-ID must be the id of a previously received event")                   \
+    X(BAD_TTL, 400, "ttl must be an integer number of seconds from 1 to 9000000000")                 \
+    X(BAD_LEASE, 400, "lease must be a lease ID (a decimal integer)")                               \
     X(BAD_EXCLUDE, 400, "exclude must be NOSPACE or CORRUPT")                          \
-    X(TTL_AND_LEASE, 400, "a key has a ttl or a lease, not both")                      \
-    X(BAD_PARAMETER, 400, "a query parameter is not known, or not for such a request") \
-    X(PARAMETER_TWICE, 400, "a query parameter is given twice")                        \
-    X(FUTURE_REVISION, 400, "the revision is yet to come")                             \
-    X(CONTENT_RANGE, 400, "a value is written as a whole, without Content-Range")      \
-    X(CONTENT_ENCODING, 400, "a value is sent as it is, without Content-Encoding")     \
-    X(BAD_PATCH, 400, "the body must be a JSON object with strings or null in it")     \
-    X(PATCH_SLASH, 400, "the path must end in a slash, or each name begin with one")   \
-    X(PATCH_TWICE, 400, "a name is in the object twice")                               \
-    X(PATCH_NAME, 400, "a name in the object is empty or reserved")                    \
+    X(TTL_AND_LEASE, 400, "ttl and lease cannot be used together")                      \
+    X(BAD_PARAMETER, 400, "a query parameter is unknown or does not apply to this request") \
+    X(PARAMETER_TWICE, 400, "a query parameter is specified more than once")                        \
+    X(FUTURE_REVISION, 400, "the requested revision is newer than the current revision")                             \
+    X(CONTENT_RANGE, 400, "Content-Range is not supported; send the complete value")      \
+    X(CONTENT_ENCODING, 400, "Content-Encoding is not supported; send the value unencoded")     \
+    X(BAD_PATCH, 400, "the body must be a JSON object whose values are strings or null")     \
+    X(PATCH_SLASH, 400, "the path must end with a slash, or every name in the object must start with one")   \
+    X(PATCH_TWICE, 400, "the JSON object contains a duplicate name")                               \
+    X(PATCH_NAME, 400, "a name in the JSON object is empty or forms a reserved path")                    \
     X(BAD_IF_MATCH, 400, "If-Match must be * or one revision in double quotes")        \
     X(BAD_IF_NONE_MATCH, 400, "If-None-Match must be * on a write")                    \
-    X(TWO_CONDITIONS, 400, "If-Match and If-None-Match exclude each other on a write") \
-    X(BAD_MEMBER_ID, 400, "a member's id is 1 to 9223372036854775807, no leading 0")   \
-    X(MEMBER_CONDITION, 400, "a number is a member, and members take no conditions")   \
-    X(BAD_MEMBER_URL, 400, "the body must be a peer URL like http://HOST:PORT")        \
-    X(BAD_FRAMING, 400, "the length of the body is told more than once")               \
+    X(TWO_CONDITIONS, 400, "If-Match and If-None-Match cannot be used together on a write") \
+    X(BAD_MEMBER_ID, 400, "a member ID must be from 1 to 9223372036854775807, without leading zeros")   \
+    X(MEMBER_CONDITION, 400, "a numeric path names a member; If-Match and If-None-Match do not apply to members")   \
+    X(BAD_MEMBER_URL, 400, "the body must be a peer URL such as http://HOST:PORT")        \
+    X(BAD_FRAMING, 400, "ambiguous body length: duplicate or invalid Content-Length or Transfer-Encoding")               \
     X(BAD_HOST, 400, "there must be exactly one Host header")                          \
     X(BAD_REQUEST, 400, "the request is malformed")                                    \
-    X(ORIGIN, 403, "pages of this origin are not served; see --cors")                  \
+    X(ORIGIN, 403, "requests from this origin are not allowed; see --cors")                  \
     X(NO_KEY, 404, "key not found")                                                    \
-    X(NO_LEASE, 404, "lease not found; nothing was done")                              \
-    X(RESERVED, 404, "this name is reserved and nothing is served there")              \
+    X(NO_LEASE, 404, "lease not found; the request was not applied")                              \
+    X(RESERVED, 404, "this path is reserved and cannot be used as a key")              \
     X(NOT_FOUND, 404, "not found")                                                     \
-    X(KEY_METHOD, 405, "keys take GET, HEAD, PUT, PATCH and DELETE")                   \
-    X(ENDPOINT_METHOD, 405, "this name takes GET and HEAD")                                \
-    X(SLOW, 408, "the request took too long to arrive")                                \
-    X(MEMBER_IS_KEY, 409, "a key has this name too; PATCH / with null deletes it")     \
-    X(COMPACTED, 410, "the revision was compacted")                                    \
-    X(CONDITION_FAILED, 412, "the condition does not hold")                            \
-    X(TOO_LARGE, 413, "the request is larger than this node accepts")                  \
-    X(PATCH_LENGTH, 413, "the object has more than 1000 names")                        \
+    X(KEY_METHOD, 405, "method not allowed; keys support GET, HEAD, PUT, PATCH and DELETE")                   \
+    X(ENDPOINT_METHOD, 405, "method not allowed; this endpoint supports GET and HEAD")                                \
+    X(SLOW, 408, "timed out while receiving the request")                                \
+    X(MEMBER_IS_KEY, 409, "a key has the same name as this member; delete the key first, with PATCH / and null")     \
+    X(COMPACTED, 410, "the requested revision has been compacted")                                    \
+    X(CONDITION_FAILED, 412, "the If-Match or If-None-Match condition failed")                            \
+    X(TOO_LARGE, 413, "the request is too large; see --max-request-bytes")                  \
+    X(PATCH_LENGTH, 413, "the JSON object has more than 1000 names")                        \
     X(KEY_TOO_LONG, 414, "the key is longer than 8192 bytes")                          \
-    X(EXPECTATION, 417, "the expectation cannot be met")                               \
-    X(HEADERS_TOO_LARGE, 431, "the request head is too large")                         \
+    X(EXPECTATION, 417, "the Expect header is not supported with this value")                               \
+    X(HEADERS_TOO_LARGE, 431, "the request headers are too large")                         \
     X(INTERNAL, 500, "internal error")                                                 \
-    X(ALARM_CORRUPT, 500, "the alarm CORRUPT is active; nothing was done")             \
-    X(NO_LEADER, 503, "no leader; nothing was done")                                   \
-    X(REMOVED, 503, "this member was removed from the cluster; nothing was done")      \
-    X(BUSY, 503, "too many requests are in progress; nothing was done")                \
+    X(ALARM_CORRUPT, 500, "the CORRUPT alarm is active; the request was not applied")             \
+    X(NO_LEADER, 503, "no leader; the request was not applied")                                   \
+    X(REMOVED, 503, "this member was removed from the cluster; the request was not applied")      \
+    X(BUSY, 503, "too many requests are in progress; the request was not applied")                \
     X(NO_STORE, 503, "the store is not available")                                     \
-    X(WRITE_TIMEOUT, 504, "deadline passed; the outcome is unknown")                   \
-    X(WRITE_REMOVED, 504, "this member was removed; the outcome is unknown")           \
-    X(MEMBER_UNKNOWN, 504, "raftd was replaced; the outcome is unknown")               \
-    X(READ_TIMEOUT, 504, "deadline passed; nothing was read")                          \
-    X(LOG_FULL, 507, "the disk is full or read-only; nothing was done")                \
-    X(LAGS_FULL, 507, "this member cannot keep up: its disk is full; ask another one") \
-    X(MEMORY_FULL, 507, "the memory limit is reached; nothing was done")               \
-    X(LEASES_FULL, 507, "there are too many leases; nothing was done")                 \
-    X(ALARM_NO_SPACE, 507, "the alarm NOSPACE is active; nothing was done")
+    X(WRITE_TIMEOUT, 504, "request timed out; the outcome is unknown")                   \
+    X(WRITE_REMOVED, 504, "this member was removed from the cluster; the outcome is unknown")           \
+    X(MEMBER_UNKNOWN, 504, "raftd restarted during the request; the outcome is unknown")               \
+    X(READ_TIMEOUT, 504, "read request timed out")                          \
+    X(LOG_FULL, 507, "the disk is full or read-only; the request was not applied")                \
+    X(LAGS_FULL, 507, "this member is lagging because its disk is full; use another member") \
+    X(MEMORY_FULL, 507, "the memory limit has been reached; the request was not applied")               \
+    X(LEASES_FULL, 507, "too many leases; the request was not applied")                 \
+    X(ALARM_NO_SPACE, 507, "the NOSPACE alarm is active; the request was not applied")
 
 enum api_error {
 #define API_ERROR_ENUM(name, status, text) API_ERROR_##name,

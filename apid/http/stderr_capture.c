@@ -22,7 +22,7 @@ static void log_text(const char *line, size_t len_bytes)
     }
     memcpy(text, line, len_bytes);
     text[len_bytes] = '\0';
-    ms_log(MS_LOG_WARN, "a library says", MS_F_STR("text", text));
+    ms_log(MS_LOG_WARN, "library wrote to standard error", MS_F_STR("text", text));
 }
 
 /* The stream is line-buffered, so this is whole lines, or what there is when somebody flushes. */

@@ -14,8 +14,8 @@
 
 #define GROUPS_OF(count) (((count) + GROUP_OPS - 1) / GROUP_OPS)
 
-_Static_assert(GROUPS_OF(PATCH_NAMES_MAX) + GROUP_OPS <= MS_TXN_OPS_MAX, "branches have room");
-_Static_assert(GROUPS_OF(PATCH_NAMES_MAX) + PATCH_NAMES_MAX <= MS_TXN_TREE_MAX, "and the tree");
+_Static_assert(GROUPS_OF(PATCH_NAMES_MAX) + GROUP_OPS <= MS_TXN_OPS_MAX, "a grouped patch must fit into a transaction branch");
+_Static_assert(GROUPS_OF(PATCH_NAMES_MAX) + PATCH_NAMES_MAX <= MS_TXN_TREE_MAX, "a grouped patch must fit into a transaction tree");
 
 struct reader {
     const char *at;

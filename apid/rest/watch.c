@@ -130,8 +130,8 @@ static void reject_compacted(struct event_stream *event_stream, uint64_t compact
     char text[128];
     const int len_bytes = snprintf(
         text, sizeof(text),
-        "{\"error\":\"the revision was compacted\",\"code\":410,\"compact_revision\":%" PRIu64
-        "}\n",
+        "{\"error\":\"the requested revision has been "
+        "compacted\",\"code\":410,\"compact_revision\":%" PRIu64 "}\n",
         compact_revision);
     const struct response response = {
         .status = 410, .type = RESPONSE_JSON, .body = text, .body_bytes = (size_t)len_bytes};
@@ -188,7 +188,7 @@ static void on_sent(void *memory)
 
 static void on_stalled(void *memory)
 {
-    send_text(memory, "event: error\ndata: {\"error\":\"the stream was not read for too long\"}\n\n");
+    send_text(memory, "event: error\ndata: {\"error\":\"the client stopped reading the stream\"}\n\n");
     finish(memory);
 }
 

@@ -172,8 +172,8 @@ static void replace_link(struct worker_link *sibling, struct ms_link *link)
     sibling->link = *link;
     sibling->doorbell = loop->watch(loop->loop, link->doorbell_fd, on_doorbell, sibling, &err);
     if (sibling->doorbell == NULL) {
-        ms_log_err(MS_LOG_ERROR, "cannot watch a link", &err);
-        worker_link_fail(sibling, "link cannot be watched");
+        ms_log_err(MS_LOG_ERROR, "cannot add an IPC link to the event loop", &err);
+        worker_link_fail(sibling, "cannot add the link to the event loop");
     }
 }
 

@@ -24,9 +24,9 @@ static struct store_read_request *request_of(struct barrier_read *gate)
 /* The engine's file is not what it should be: nothing more is read from it. */
 static void on_view_corrupt(struct store *store)
 {
-    ms_log_plain(MS_LOG_ERROR, "memory engine is damaged");
+    ms_log_plain(MS_LOG_ERROR, "memory engine is corrupt");
     reads_close_view(store);
-    worker_link_fail(&store->storaged, "memory engine is damaged");
+    worker_link_fail(&store->storaged, "memory engine is corrupt");
 }
 
 /* Ends a reading that is in no queue with an error of the view. */

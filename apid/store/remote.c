@@ -38,7 +38,7 @@ struct store_read_request *remote_find(struct store *store, uint64_t request)
 
 int remote_init(struct store *store)
 {
-    _Static_assert(MS_EVENTS_BODY_MAX <= MS_READ_BODY_MAX, "history comes the same way");
+    _Static_assert(MS_EVENTS_BODY_MAX <= MS_READ_BODY_MAX, "event pages must fit in the read reassembly buffer");
 
     store->read_reassembly.body_max = MS_READ_BODY_MAX;
     ms_queue_init(&store->paged_waiting);

@@ -64,7 +64,7 @@ int store_create(const struct store_options *options, struct store **out, struct
     struct store *store = calloc(1, sizeof(*store));
 
     if (store == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "store");
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory while creating the store");
     }
     store->options = *options;
     init_worker_link(store, &store->raftd);
@@ -77,7 +77,7 @@ int store_create(const struct store_options *options, struct store **out, struct
     if (deadlines_init(&store->deadlines, STORE_CALLS_MAX) != MS_OK ||
         inflight_init(&store->proposals, STORE_CALLS_MAX) != MS_OK || remote_init(store) != MS_OK) {
         store_destroy(store);
-        return ms_err_set(err, MS_ENOMEM, 0, "tables of calls");
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory while creating the store's call tables");
     }
     *out = store;
     return MS_OK;

@@ -25,7 +25,7 @@ void worker_link_fail(struct worker_link *sibling, const char *error)
     if (!ms_link_is_open(&sibling->link)) {
         return;
     }
-    ms_log(MS_LOG_ERROR, "neighbour broke the protocol",
+    ms_log(MS_LOG_ERROR, "IPC protocol violation by worker",
            MS_F_STR("worker", ms_role_name(sibling->link.info.peer_role)),
            MS_F_STR("error", error));
     ms_worker_report_peer(sibling->store->options.worker, &sibling->link.info, error);

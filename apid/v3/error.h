@@ -40,9 +40,9 @@ enum v3_code {
     X(DUPLICATE_KEY, INVALID_ARGUMENT, "etcdserver: duplicate key given in txn request")           \
     X(BAD_SORT, INVALID_ARGUMENT, "etcdserver: invalid sort option")                               \
     X(BAD_COMPARE, INVALID_ARGUMENT, "etcdserver: invalid compare in txn request")                 \
-    X(KEY_TOO_LONG, INVALID_ARGUMENT, "etcdserver: a key has at most 8192 bytes")                  \
+    X(KEY_TOO_LONG, INVALID_ARGUMENT, "etcdserver: key is longer than 8192 bytes")                  \
     X(TOO_LARGE, INVALID_ARGUMENT, "etcdserver: request is too large")                             \
-    X(RESPONSE_TOO_LARGE, RESOURCE_EXHAUSTED, "etcdserver: the answer is too large; use a limit")    \
+    X(RESPONSE_TOO_LARGE, RESOURCE_EXHAUSTED, "etcdserver: response is too large; use a limit")    \
     X(COMPACTED, OUT_OF_RANGE, "etcdserver: mvcc: required revision has been compacted")           \
     X(FUTURE_REVISION, OUT_OF_RANGE, "etcdserver: mvcc: required revision is a future revision")   \
     X(NO_SPACE, RESOURCE_EXHAUSTED, "etcdserver: mvcc: database space exceeded")                   \
@@ -71,8 +71,8 @@ enum v3_code {
     X(NOT_LEADER, FAILED_PRECONDITION, "etcdserver: not leader")                                   \
     X(NO_DOWNGRADE, INVALID_ARGUMENT, "etcdserver: invalid downgrade target version")              \
     X(NO_AUTH, FAILED_PRECONDITION, "etcdserver: authentication is not enabled")                   \
-    X(NOT_SERVED, UNIMPLEMENTED, "etcdserver: this call is not served yet")                        \
-    X(STALLED, UNAVAILABLE, "etcdserver: the stream was not read for too long")                    \
+    X(UNIMPLEMENTED, UNIMPLEMENTED, "etcdserver: unimplemented")                        \
+    X(STALLED, UNAVAILABLE, "etcdserver: the client stopped reading the stream")                    \
     X(NO_ELECTION_LEADER, UNKNOWN, "election: no leader")                                              \
     X(NOT_ELECTED, UNKNOWN, "election: not leader")                                                \
     X(NO_LEADER_KEY, UNKNOWN, "\"leader\" field must be provided")                                 \
@@ -81,9 +81,9 @@ enum v3_code {
     X(COMPRESSED, UNIMPLEMENTED, "grpc: Decompressor is not installed for this grpc-encoding")     \
     X(NOT_COMPRESSED, INTERNAL,                                                                    \
       "grpc: compressed flag set with identity or empty encoding")                                 \
-    X(DAMAGED, INTERNAL, "grpc: failed to decompress the received message")                        \
+    X(DECOMPRESS_FAILED, INTERNAL, "grpc: failed to decompress the received message")                        \
     X(MESSAGE_TOO_LARGE, RESOURCE_EXHAUSTED, "grpc: received message larger than max")             \
-    X(CUT_OFF, INTERNAL, "grpc: the request ends before its message does")                         \
+    X(TRUNCATED, INTERNAL, "grpc: request ended before a complete message was received")                         \
     X(FAILED, INTERNAL, "etcdserver: internal error")
 /* clang-format on */
 

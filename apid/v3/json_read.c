@@ -24,15 +24,15 @@ struct reader {
 static int reject(const struct reader *reader, const uint8_t *at, const char *reason)
 {
     if (at == reader->end) {
-        return ms_err_set(reader->err, MS_EAGAIN, 0, "the JSON ends too early");
+        return ms_err_set(reader->err, MS_EAGAIN, 0, "unexpected end of JSON input");
     }
-    return ms_err_set(reader->err, MS_EINVAL, 0, "JSON, byte %zu: %s",
+    return ms_err_set(reader->err, MS_EINVAL, 0, "invalid JSON at byte %zu: %s",
                       (size_t)(at - reader->start) + 1, reason);
 }
 
 static int reject_size(const struct reader *reader)
 {
-    return ms_err_set(reader->err, MS_EFULL, 0, "JSON: too much, or nested too deep");
+    return ms_err_set(reader->err, MS_EFULL, 0, "JSON message is too large or too deeply nested");
 }
 
 /* The next byte that is no white space; 0 at the end. */
@@ -157,11 +157,11 @@ static int scan_string(struct reader *reader, struct v3_span *out, bool *has_esc
 
     *has_escapes = false;
     if (!accept_char(reader, '"')) {
-        return reject(reader, reader->at, "a string is expected");
+        return reject(reader, reader->at, "expected a string");
     }
     for (at = reader->at; at < reader->end && *at != '"'; at++) {
         if (*at < ' ') {
-            return reject(reader, at, "a control character in a string");
+            return reject(reader, at, "unescaped control character in string");
         }
         if (*at == '\\') {
             *has_escapes = true;
@@ -198,7 +198,7 @@ static int read_string(struct reader *reader, struct v3_span *out, uint8_t **cop
             return reject_size(reader);
         }
         if (!unescape(*out, text, &out->len_bytes)) {
-            return reject(reader, out->data, "the string has an escape that does not exist");
+            return reject(reader, out->data, "invalid escape sequence in string");
         }
         out->data = text;
     }
@@ -224,7 +224,7 @@ static int read_bytes(struct reader *reader, struct v3_span *out)
         return reject_size(reader);
     }
     if (!ms_base64_decode((const char *)text.data, text.len_bytes, bytes, &out->len_bytes)) {
-        return reject(reader, reader->at - 1, "the string before is not base64");
+        return reject(reader, reader->at - 1, "the string that ends here is not valid base64");
     }
     out->data = bytes;
     return MS_OK;
@@ -268,7 +268,7 @@ static int read_number(struct reader *reader, const struct v3_field *field, void
         is_valid = v3_json_integer(text, field->kind, &number);
     }
     if (!is_valid) {
-        const char *reason = "the value does not fit the field";
+        const char *reason = "invalid value for the field's type";
 
         return is_string ? reject(reader, reader->at - 1, reason) : reject_token(reader, text, reason);
     }
@@ -306,7 +306,7 @@ static int read_value(struct reader *reader, const struct v3_field *field, void 
 static int read_list(struct reader *reader, const struct v3_field *field, void *list)
 {
     if (!accept_char(reader, '[')) {
-        return reject(reader, reader->at, "an array is expected");
+        return reject(reader, reader->at, "expected an array");
     }
     if (accept_char(reader, ']')) {
         return MS_OK;
@@ -318,7 +318,7 @@ static int read_list(struct reader *reader, const struct v3_field *field, void *
             return rc;
         }
     } while (accept_char(reader, ','));
-    return accept_char(reader, ']') ? MS_OK : reject(reader, reader->at, "a comma or ] is expected");
+    return accept_char(reader, ']') ? MS_OK : reject(reader, reader->at, "expected a comma or ]");
 }
 
 /* seen has a bit for each field, and one for all cases. */
@@ -335,7 +335,7 @@ static int read_member(struct reader *reader, const struct v3_type *type, void *
         return rc;
     }
     if (!accept_char(reader, ':')) {
-        return reject(reader, reader->at, "a colon is expected");
+        return reject(reader, reader->at, "expected a colon");
     }
     if (type != NULL) {
         field = v3_field_by_name(type, name);
@@ -346,7 +346,7 @@ static int read_member(struct reader *reader, const struct v3_type *type, void *
     bits = 1U << (field - type->fields) | (field->is_case ? 1U << 31 : 0);
     if ((*seen & bits) != 0) {
         return reject(reader, reader->at,
-                      "this field, or another one instead of it, is there already");
+                      "duplicate field, or more than one field of a oneof");
     }
     *seen |= bits;
     value = v3_field_set(field, message);
@@ -359,7 +359,7 @@ static int read_object(struct reader *reader, const struct v3_type *type, void *
     uint32_t seen = 0;
 
     if (!accept_char(reader, '{')) {
-        return reject(reader, reader->at, "an object is expected");
+        return reject(reader, reader->at, "expected an object");
     }
     if (++reader->depth > V3_DEPTH_MAX) {
         return reject_size(reader);
@@ -376,7 +376,7 @@ static int read_object(struct reader *reader, const struct v3_type *type, void *
         }
     } while (accept_char(reader, ','));
     reader->depth--;
-    return accept_char(reader, '}') ? MS_OK : reject(reader, reader->at, "a comma or } is expected");
+    return accept_char(reader, '}') ? MS_OK : reject(reader, reader->at, "expected a comma or }");
 }
 
 static int skip_value(struct reader *reader)
@@ -404,7 +404,7 @@ static int skip_value(struct reader *reader)
     return equals_text(text, "null") || equals_text(text, "true") || equals_text(text, "false") ||
                    v3_json_is_number(text)
                ? MS_OK
-               : reject_token(reader, text, "a value is expected");
+               : reject_token(reader, text, "expected a value");
 }
 
 int v3_json_decode(const struct v3_type *type, struct v3_span *text, struct v3_arena *arena,

@@ -46,7 +46,7 @@ static int reject(const struct reader *reader, const struct v3_type *type, const
 
 static int reject_size(const struct reader *reader, const struct v3_type *type)
 {
-    return ms_err_set(reader->err, MS_EFULL, 0, "%s: too much, or nested too deep", type->name);
+    return ms_err_set(reader->err, MS_EFULL, 0, "%s: message is too large or too deeply nested", type->name);
 }
 
 static bool read_long_varint(struct reader *reader, uint64_t *out)
@@ -156,7 +156,7 @@ static int read_packed(struct reader *reader, const struct v3_type *type,
     struct v3_span span;
 
     if (!read_span(reader, &span)) {
-        return reject(reader, type, "a list ends too early");
+        return reject(reader, type, "truncated packed field");
     }
     inner.at = span.data;
     inner.end = reader->at;
@@ -168,7 +168,7 @@ static int read_packed(struct reader *reader, const struct v3_type *type,
             return reject_size(reader, type);
         }
         if (!read_varint(&inner, &number)) {
-            return reject(reader, type, "a list ends too early");
+            return reject(reader, type, "truncated packed field");
         }
         v3_number_set(field, item, number);
     }
@@ -186,7 +186,7 @@ static int read_sub(struct reader *reader, const struct v3_type *type, void *mes
     struct v3_span span;
 
     if (!read_span(reader, &span)) {
-        return reject(reader, type, "it is longer than what holds it");
+        return reject(reader, type, "message length exceeds the enclosing data");
     }
     inner.at = span.data;
     inner.end = reader->at;
@@ -200,7 +200,7 @@ static int read_text(struct reader *reader, const struct v3_type *type,
                      const struct v3_field *field, struct v3_span *out)
 {
     if (!read_span(reader, out)) {
-        return reject(reader, type, "a value is longer than what holds it");
+        return reject(reader, type, "field length exceeds the enclosing message");
     }
     if (field->kind == V3_STRING && !ms_utf8_is_valid(out->data, out->len_bytes)) {
         return reject(reader, type, "a string is not valid UTF-8");
@@ -231,7 +231,7 @@ static int read_field(struct reader *reader, const struct v3_type *type,
         return read_text(reader, type, field, value);
     }
     if (!read_varint(reader, &number)) {
-        return reject(reader, type, "a number ends too early");
+        return reject(reader, type, "truncated or invalid varint");
     }
     v3_number_set(field, value, number);
     return MS_OK;
@@ -246,7 +246,7 @@ static int read_message(struct reader *reader, const struct v3_type *type, void 
         int rc;
 
         if (!read_tag(reader, &number, &wire_type)) {
-            return reject(reader, type, "a field has no valid number");
+            return reject(reader, type, "invalid field number");
         }
         field = v3_field_by_number(type, number);
         if (field == NULL) {

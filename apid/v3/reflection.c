@@ -56,7 +56,7 @@ static bool set_files(const struct v3_file *file, struct v3_arena *arena,
     bool ok;
 
     if (file == NULL) {
-        set_error(reflected, V3_NOT_FOUND, "there is no such file or symbol");
+        set_error(reflected, V3_NOT_FOUND, "file or symbol not found");
         return true;
     }
     reflected->files.file_descriptor_proto.items = reflected->texts;
@@ -85,7 +85,7 @@ static bool set_services(struct v3_arena *arena, struct reflected *reflected)
 static void set_extensions(struct v3_span type, struct reflected *reflected)
 {
     if (v3_file_by_symbol(type) == NULL) {
-        set_error(reflected, V3_NOT_FOUND, "there is no such type");
+        set_error(reflected, V3_NOT_FOUND, "type not found");
         return;
     }
     reflected->extensions.base_type_name = type;
@@ -107,13 +107,13 @@ static bool reflect(struct v3_reflection_request *request, struct v3_arena *aren
     case V3_REFLECT_SERVICES:
         return set_services(arena, reflected);
     case V3_REFLECT_EXTENSION:
-        set_error(reflected, V3_NOT_FOUND, "there is no such extension");
+        set_error(reflected, V3_NOT_FOUND, "extension not found");
         return true;
     case V3_REFLECT_EXTENSIONS:
         set_extensions(request->all_extension_numbers_of_type, reflected);
         return true;
     default:
-        set_error(reflected, V3_INVALID_ARGUMENT, "nothing that can be answered is asked");
+        set_error(reflected, V3_INVALID_ARGUMENT, "unsupported or empty reflection request");
         return true;
     }
 }

@@ -395,7 +395,7 @@ int watch_create(const struct watch_options *options, struct watch_hub **out, st
     struct watch_hub *hub = calloc(1, sizeof(*hub));
 
     if (hub == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "watches");
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate the watch hub");
     }
     hub->options = *options;
     if (getrandom(&hub->seed, sizeof(hub->seed), 0) != (ssize_t)sizeof(hub->seed)) {

@@ -32,7 +32,7 @@ enum ms_link_kind {
 /* A table reads better in columns. */
 /* clang-format off */
 #define MS_IPC_CATALOG(X)                                                                      \
-    /* id    name             link        from      to        fixed part               tail   */ \
+    /* id    name             link        from      to        body                  payload */ \
     X(0x0101, PROPOSE,        API_RAFT,   APID,     RAFTD,    struct ms_propose,         BYTES)  \
     X(0x0102, PROPOSE_REJECTED, API_RAFT,  RAFTD,    APID,     struct ms_propose_rejected, NONE)   \
     X(0x0103, READ_INDEX,     API_RAFT,   APID,     RAFTD,    struct ms_read_index,      NONE)   \

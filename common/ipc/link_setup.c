@@ -43,7 +43,7 @@ static int create_doorbell(int *out_fd, struct ms_err *err)
     int fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 
     if (fd < 0) {
-        return ms_err_set(err, MS_EIO, errno, "create doorbell");
+        return ms_err_set(err, MS_EIO, errno, "cannot create an eventfd for a link");
     }
     *out_fd = fd;
     return MS_OK;
@@ -54,7 +54,7 @@ static int duplicate(int fd, int *out_fd, struct ms_err *err)
     int copy = fcntl(fd, F_DUPFD_CLOEXEC, 0);
 
     if (copy < 0) {
-        return ms_err_set(err, MS_EIO, errno, "duplicate descriptor of a link");
+        return ms_err_set(err, MS_EIO, errno, "cannot duplicate a link descriptor");
     }
     *out_fd = copy;
     return MS_OK;
@@ -81,7 +81,7 @@ int ms_link_create(const struct ms_link_info *info, uint64_t capacity_bytes,
     int rc;
 
     if (!kind_is_known(info->kind)) {
-        return ms_err_set(err, MS_EINVAL, 0, "link of unknown kind %" PRIu32, info->kind);
+        return ms_err_set(err, MS_EINVAL, 0, "unknown link kind %" PRIu32, info->kind);
     }
     name = kinds[info->kind].ring_name;
     rc = ms_ring_create(name, &spec, &left[MS_LINK_FD_IN], err);
@@ -142,7 +142,7 @@ int ms_link_attach(struct ms_link *link, const struct ms_link_info *info, enum m
     attached.info = *info;
     if (!roles_match(info, self_role)) {
         rc = ms_err_set(err, MS_EINVAL, 0,
-                        "link of kind %" PRIu32 " cannot join %s and role %" PRIu32, info->kind,
+                        "a link of kind %" PRIu32 " cannot connect %s to role %" PRIu32, info->kind,
                         ms_role_name(self_role), info->peer_role);
         goto out;
     }

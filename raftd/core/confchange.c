@@ -340,7 +340,7 @@ int confchange_restore(struct tracker *tracker, raft_index last_index,
         !same_members(&conf->learners, &tracker->conf.learners) ||
         !same_members(&conf->learners_next, &tracker->conf.learners_next) ||
         conf->auto_leave != tracker->conf.auto_leave) {
-        *reason = "stored configuration contradicts itself";
+        *reason = "stored configuration is inconsistent";
         return MS_EINVAL;
     }
     return MS_OK;

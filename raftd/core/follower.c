@@ -99,7 +99,8 @@ static bool restore(struct raft *raft, struct raft_snapshot *snapshot)
     }
     if (!is_member(&snapshot->conf, raft->id)) {
         core_log(raft, WARN,
-                 "%lx refused a snapshot whose configuration it is not in [index: %lu, term: %lu]",
+                 "%lx rejected snapshot [index: %lu, term: %lu] because this node is not in "
+                 "its configuration",
                  raft->id, id.index, id.term);
         return false;
     }
@@ -112,7 +113,7 @@ static bool restore(struct raft *raft, struct raft_snapshot *snapshot)
         return false;
     }
     if (confchange_restore(&next, id.index, &snapshot->conf, &reason) != MS_OK) {
-        core_log(raft, WARN, "%lx refused a snapshot with an invalid configuration: %s", raft->id,
+        core_log(raft, WARN, "%lx rejected snapshot with an invalid configuration: %s", raft->id,
                  reason);
         return false;
     }

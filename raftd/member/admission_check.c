@@ -41,7 +41,7 @@ static enum peers_rejection check_while_joining(struct admission *admission,
                                               size_t text_bytes)
 {
     if (peer_hello->cluster_id == 0) {
-        (void)snprintf(text, text_bytes, "member %" PRIu64 " is joining itself", admission->self);
+        (void)snprintf(text, text_bytes, "member %" PRIu64 " is also still joining", admission->self);
         return PEERS_REJECTED_UNKNOWN_PEER;
     }
     if (admission->adopted_cluster_id != 0 && peer_hello->cluster_id != admission->adopted_cluster_id) {
@@ -75,7 +75,7 @@ static enum peers_rejection check_data_id(struct admission *admission,
         if (peer_hello->cluster_id != 0 && peer_hello->conf_index > admission->conf_index) {
             return PEERS_ADMITTED; /* it was added anew, and this node has still to learn that */
         }
-        (void)snprintf(text, text_bytes, "member %" PRIu64 " votes with another data dir",
+        (void)snprintf(text, text_bytes, "member %" PRIu64 " is registered with a different data directory",
                        member->id);
         return PEERS_REJECTED_DATA;
     }
@@ -134,7 +134,7 @@ enum peers_rejection admission_check_hello(struct admission *admission, const st
     enum peers_rejection result;
 
     if (peer_hello->from == 0 || peer_hello->from == admission->self || peer_hello->data_id == 0) {
-        (void)snprintf(text, text_bytes, "a node that says it is member %" PRIu64, peer_hello->from);
+        (void)snprintf(text, text_bytes, "invalid hello from a node that claims to be member %" PRIu64, peer_hello->from);
         return PEERS_REJECTED_IDENTITY;
     }
     if (peer_hello->to != admission->self) {

@@ -27,8 +27,8 @@
 
 #define MEMBER_CODEC_FORMAT    1
 #define MEMBER_CODEC_BYTES_MAX (40 + MS_PEER_URL_BYTES - 1)
-_Static_assert(MEMBER_CODEC_BYTES_MAX <= PEERS_CONTROL_BYTES_MAX, "a request fits into a note");
-_Static_assert(32 + MS_MEMBER_TEXT_BYTES - 1 <= MEMBER_CODEC_BYTES_MAX, "so does an answer");
+_Static_assert(MEMBER_CODEC_BYTES_MAX <= PEERS_CONTROL_BYTES_MAX, "a request must fit in a peer control message");
+_Static_assert(32 + MS_MEMBER_TEXT_BYTES - 1 <= MEMBER_CODEC_BYTES_MAX, "a response must fit in the codec buffer");
 
 /* What a request wants to be true of a member, or of the leader. */
 struct member_goal {

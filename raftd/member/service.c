@@ -181,7 +181,7 @@ static void check_transfer(struct member_service *service, struct ms_instant now
         return;
     }
     member_outcome_set(&outcome, MS_MEMBER_NOT_READY,
-                       "member %" PRIu64 " did not take over within an election timeout",
+                       "member %" PRIu64 " did not become leader within an election timeout",
                        transfer.target);
     if (transfer.requester != service->options.self) {
         send_peer_response(service, transfer.requester, &transfer.id, transfer.attempt, &outcome);
@@ -213,7 +213,7 @@ void member_service_submit(struct member_service *service, const struct member_r
     if (url_bytes >= sizeof(pending.goal.peer_url) ||
         !member_context_is_text((const uint8_t *)url, url_bytes, false)) {
         send_response(service, requester, request->request, MS_MEMBER_INVALID,
-            "the peer URL is too long or has bytes that no URL has");
+            "the peer URL is too long or contains invalid characters");
         return;
     }
     memcpy(pending.goal.peer_url, url, url_bytes);
@@ -237,7 +237,7 @@ void member_service_submit(struct member_service *service, const struct member_r
         }
     }
     send_response(service, requester, request->request, MS_MEMBER_BUSY,
-        "too many requests about the membership wait already");
+        "too many membership requests are pending");
 }
 
 static void send_to_leader(struct member_service *service, struct request *request,
@@ -288,7 +288,7 @@ static void check_new_leader(struct member_service *service, struct request *req
         finish_request(service, request, MS_MEMBER_OK, "");
         return;
     }
-    (void)snprintf(text, sizeof(text), "member %" PRIu64 " leads now", basic->lead);
+    (void)snprintf(text, sizeof(text), "member %" PRIu64 " became leader instead", basic->lead);
     finish_request(service, request, MS_MEMBER_NOT_READY, text);
 }
 
@@ -490,7 +490,8 @@ void member_service_restored(struct member_service *service, raft_index index, r
             request->done_index = index;
         } else {
             finish_request(service, request, MS_MEMBER_UNKNOWN,
-                   "this node lagged behind: look at the membership");
+                   "the result is unknown because this node fell behind and installed a "
+                   "snapshot; check the member list");
         }
     }
     member_service_applied(service, index, term);

@@ -88,8 +88,8 @@ enum offer_offset {
 #define FLAG_HAS_DATA    1u
 #define ID_LISTS         4
 
-_Static_assert((int)OFFSET_OFFER_IDS == PEER_CODEC_MESSAGE_BYTES + 32, "bound of an offer");
-_Static_assert(RAFT_MEMBERS_MAX <= UINT8_MAX, "list lengths are bytes");
+_Static_assert((int)OFFSET_OFFER_IDS == PEER_CODEC_MESSAGE_BYTES + 32, "PEER_CODEC_OFFER_BYTES_MAX must match the offer layout");
+_Static_assert(RAFT_MEMBERS_MAX <= UINT8_MAX, "a member count must fit in one byte");
 
 bool peer_codec_is_sendable(enum raft_message_type type)
 {

@@ -36,10 +36,10 @@ enum result_offset {
 #define FLAG_ENCRYPTED   1u
 #define FLAG_BOOTSTRAPPING 1u
 
-_Static_assert(crypto_scalarmult_BYTES == PEER_HANDSHAKE_PREAMBLE_BYTES - 8u, "public key");
+_Static_assert(crypto_scalarmult_BYTES == PEER_HANDSHAKE_PREAMBLE_BYTES - 8u, "the public key must fill the rest of the preamble");
 _Static_assert(MS_CLUSTER_KEY_BYTES >= crypto_generichash_KEYBYTES_MIN &&
                    MS_CLUSTER_KEY_BYTES <= crypto_generichash_KEYBYTES_MAX,
-               "the cluster key is a key of the hash");
+               "the cluster key must be a valid BLAKE2b key size");
 
 void peer_handshake_codec_make_preamble(bool encrypted, struct peer_preamble *out)
 {

@@ -47,6 +47,6 @@ void peers_warn_limited(struct peers *peers, enum peer_warning kind, const char 
     }
     peers->last_warning_ms[kind] = now_ms > 0 ? now_ms : 1;
     ms_log(MS_LOG_WARN, msg, MS_F_STR("address", address), MS_F_STR("detail", detail),
-           MS_F_U64("unsaid", peers->warnings_suppressed[kind]));
+           MS_F_U64("suppressed", peers->warnings_suppressed[kind]));
     peers->warnings_suppressed[kind] = 0;
 }

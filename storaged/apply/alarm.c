@@ -13,7 +13,7 @@
 /* One record has them all, encoded one after the other. */
 static const uint8_t record_name[] = {ENGINE_RECORD_ALARMS};
 
-_Static_assert(MS_ALARMS_MAX *MS_ALARM_BYTES <= SESSIONS_BODY_MAX, "an answer has all alarms");
+_Static_assert(MS_ALARMS_MAX *MS_ALARM_BYTES <= SESSIONS_BODY_MAX, "a result that lists all alarms must fit in a session body");
 
 static size_t encode(const struct apply_alarms *alarms, uint64_t kind,
                      uint8_t dst[MS_ALARMS_MAX * MS_ALARM_BYTES])
@@ -54,7 +54,7 @@ static int load(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t
         alarms->items[at / MS_ALARM_BYTES] = alarm;
     }
     if (!is_valid) {
-        return ms_err_set(err, MS_ECORRUPT, 0, "the record of alarms cannot be decoded");
+        return ms_err_set(err, MS_ECORRUPT, 0, "cannot decode the alarm record");
     }
     alarms->count = value_bytes / MS_ALARM_BYTES;
     update_kinds(alarms);
@@ -90,7 +90,7 @@ static int set_result_body(struct apply_step *step, const uint8_t *encoded, size
     bodies->limit = bodies->used + len_bytes;
     rc = ms_result_bytes(bodies, encoded, len_bytes);
     if (rc != MS_OK) {
-        return ms_err_set(step->err, rc, 0, "memory for a result");
+        return ms_err_set(step->err, rc, 0, "out of memory building an alarm result");
     }
     step->body_bytes = len_bytes;
     return MS_OK;

@@ -37,7 +37,7 @@ static int on_record(void *ctx, const uint8_t *name, size_t name_bytes, const ui
 
     if (name_bytes != sizeof(buckets_name) || value_bytes % BUCKET_BYTES != 0 ||
         count > (is_open ? 1 : HISTORY_SIZE_BUCKETS_MAX)) {
-        return ms_err_set(err, MS_ECORRUPT, 0, "a record of the past with %zu bytes", value_bytes);
+        return ms_err_set(err, MS_ECORRUPT, 0, "invalid history size record of %zu bytes", value_bytes);
     }
     for (size_t i = 0; i < count; i++) {
         struct history_size_bucket bucket = get_bucket(value + i * BUCKET_BYTES);

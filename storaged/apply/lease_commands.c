@@ -24,7 +24,7 @@ static int add_result(struct apply_step *step, uint64_t id, uint64_t ttl_s)
     bodies->limit = bodies->used + sizeof(encoded);
     rc = ms_result_bytes(bodies, encoded, sizeof(encoded));
     if (rc != MS_OK) {
-        return ms_err_set(step->err, rc, 0, "memory for a result");
+        return ms_err_set(step->err, rc, 0, "out of memory building a lease result");
     }
     step->body_bytes = sizeof(encoded);
     return MS_OK;
@@ -297,7 +297,7 @@ static int delete_attached(struct apply_step *step, const struct attached *item,
         (rc == MS_OK && (old.mod_revision != item->mod_revision || old.sub != item->sub ||
                          old.lease != step->command->lease.lease))) {
         return ms_err_set(step->err, MS_ECORRUPT, 0,
-                          "a key of %u bytes is not attached to lease %llx as that says",
+                          "a key of %u bytes does not match its attachment record for lease %llx",
                           item->key_bytes, (unsigned long long)step->command->lease.lease);
     }
     if (rc == MS_OK) {
@@ -320,7 +320,7 @@ static int delete_keys(struct apply_step *step, uint32_t *deleted)
         rc = lease_table_keys(step->apply->engine, step->command->lease.lease, &first_position, on_attached,
                          &key_batch, step->err);
         if (rc == MS_OK && key_batch.failed) {
-            rc = ms_err_set(step->err, MS_ENOMEM, 0, "memory for the keys of a lease");
+            rc = ms_err_set(step->err, MS_ENOMEM, 0, "out of memory collecting the keys of a lease");
         }
         if (rc == MS_OK && key_batch.count > 0) {
             qsort(key_batch.items, key_batch.count, sizeof(key_batch.items[0]), compare_items);

@@ -173,11 +173,11 @@ static int load_record(void *ctx, const uint8_t *name, size_t name_bytes, const 
 
     if (name_bytes != LEASE_NAME_BYTES || value_bytes != LEASE_VALUE_BYTES ||
         value[0] != LEASE_RECORD_FORMAT || value[1] > 1 || memcmp(value + 2, zeros, sizeof(zeros)) != 0) {
-        return ms_err_set(err, MS_ECORRUPT, 0, "leases: a record that cannot be decoded");
+        return ms_err_set(err, MS_ECORRUPT, 0, "cannot decode a lease record");
     }
     lease = malloc(sizeof(*lease));
     if (lease == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "leases: out of memory");
+        return ms_err_set(err, MS_ENOMEM, 0, "lease table: out of memory");
     }
     *lease = (struct lease){.node = {.id = ms_be_get_u64(name + 1)},
                             .ttl_s = ms_le_get_u64(value + 8),
@@ -187,11 +187,11 @@ static int load_record(void *ctx, const uint8_t *name, size_t name_bytes, const 
     if (lease->node.id == 0 || lease->ttl_s == 0 || lease->ttl_s > MS_LEASE_TTL_MAX_S ||
         lease->remaining_s > lease->ttl_s || lease_table->by_id.count == LEASES_MAX) {
         free(lease);
-        return ms_err_set(err, MS_ECORRUPT, 0, "leases: an impossible lease");
+        return ms_err_set(err, MS_ECORRUPT, 0, "a lease record has an invalid id or TTL, or exceeds the lease limit");
     }
     if (id_table_add(&lease_table->by_id, &lease->node) != MS_OK) {
         free(lease);
-        return ms_err_set(err, MS_ENOMEM, 0, "leases: out of memory");
+        return ms_err_set(err, MS_ENOMEM, 0, "lease table: out of memory");
     }
     return MS_OK;
 }
@@ -213,12 +213,12 @@ int lease_table_grant(struct lease_table *lease_table, struct engine *engine, co
 
     assert(lease_table->by_id.count < LEASES_MAX && lease->node.id != 0);
     if (copy == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "leases: out of memory");
+        return ms_err_set(err, MS_ENOMEM, 0, "lease table: out of memory");
     }
     *copy = *lease;
     if (id_table_add(&lease_table->by_id, &copy->node) != MS_OK) {
         free(copy);
-        return ms_err_set(err, MS_ENOMEM, 0, "leases: out of memory");
+        return ms_err_set(err, MS_ENOMEM, 0, "lease table: out of memory");
     }
     return store(lease_table, engine, copy, err);
 }
@@ -292,7 +292,7 @@ static int on_attached(void *ctx, const uint8_t *name, size_t name_bytes, const 
     struct ms_kv kv = {.key = value, .key_bytes = value_bytes};
 
     if (name_bytes != ATTACHED_NAME_BYTES || value_bytes == 0 || value_bytes > MS_KEY_BYTES_MAX) {
-        return ms_err_set(err, MS_ECORRUPT, 0, "leases: a record of a key cannot be decoded");
+        return ms_err_set(err, MS_ECORRUPT, 0, "cannot decode a lease attachment record");
     }
     kv.lease = ms_be_get_u64(name + 1);
     kv.mod_revision = ms_be_get_u64(name + 9);

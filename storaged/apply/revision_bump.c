@@ -46,7 +46,7 @@ static int load(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t
 
     (void)name;
     if (name_bytes != sizeof(record_name) || value_bytes != REVISION_BUMP_RECORD_BYTES) {
-        return ms_err_set(err, MS_ECORRUPT, 0, "the record of a restore cannot be decoded");
+        return ms_err_set(err, MS_ECORRUPT, 0, "cannot decode the restore marker record");
     }
     apply->restored = true;
     apply->restored_term = ms_le_get_u64(value);

@@ -13,7 +13,7 @@
 
 #define CODE_BITS 5
 #define CODE_MASK ((1u << CODE_BITS) - 1)
-_Static_assert(MS_RESULT_CODE_MAX < CODE_MASK, "a code must fit into its bits");
+_Static_assert(MS_RESULT_CODE_MAX < CODE_MASK, "every result code must fit in CODE_BITS");
 
 /* ---- one answer ---------------------------------------------------------------------------- */
 
@@ -90,7 +90,7 @@ static int copy_body(void *ctx, const uint8_t *name, size_t name_bytes, const ui
 
     (void)name;
     if (name_bytes != SESSIONS_NAME_BYTES) {
-        return ms_err_set(err, MS_ECORRUPT, 0, "sessions: a record of an impossible length");
+        return ms_err_set(err, MS_ECORRUPT, 0, "a result body record has an invalid name length");
     }
     copy->found = true;
     return ms_result_bytes(copy->out, value, value_bytes);
@@ -168,7 +168,7 @@ int sessions_flush(struct sessions *sessions, struct engine *engine, struct ms_e
 
 static int corrupt(struct ms_err *err, uint64_t client_id, const char *what)
 {
-    return ms_err_set(err, MS_ECORRUPT, 0, "sessions of origin %016llx: %s",
+    return ms_err_set(err, MS_ECORRUPT, 0, "corrupt session of client %016llx: %s",
                       (unsigned long long)client_id, what);
 }
 
@@ -196,7 +196,7 @@ static int load_chunk(struct sessions *sessions, struct session_chunk_name name,
         if (session == NULL) {
             free(chunk);
             return sessions->count == SESSIONS_MAX
-                       ? corrupt(err, name.client_id, "too many origins")
+                       ? corrupt(err, name.client_id, "too many sessions")
                        : ms_err_set(err, MS_ENOMEM, 0, "sessions: out of memory");
         }
         session->client_id = name.client_id;
@@ -204,7 +204,7 @@ static int load_chunk(struct sessions *sessions, struct session_chunk_name name,
     }
     if (*session_chunk_ref(session, name.number) != NULL) {
         free(chunk);
-        return corrupt(err, name.client_id, "too far apart");
+        return corrupt(err, name.client_id, "chunk numbers are too far apart");
     }
     *session_chunk_ref(session, name.number) = chunk;
     if (chunk->number > session->newest) {
@@ -225,7 +225,7 @@ static int load_record(void *ctx, const uint8_t *name, size_t name_bytes, const 
     struct sessions *sessions = ctx;
 
     if (name_bytes != SESSIONS_NAME_BYTES || value_bytes != SESSIONS_VALUE_BYTES) {
-        return ms_err_set(err, MS_ECORRUPT, 0, "sessions: a record of an impossible length");
+        return ms_err_set(err, MS_ECORRUPT, 0, "a session record has an invalid length");
     }
     return load_chunk(sessions, decode_name(name), value, err);
 }
@@ -241,7 +241,7 @@ static int load_body(void *ctx, const uint8_t *name, size_t name_bytes, const ui
 
     (void)value;
     if (name_bytes != SESSIONS_NAME_BYTES || value_bytes == 0 || value_bytes > SESSIONS_BODY_MAX) {
-        return ms_err_set(err, MS_ECORRUPT, 0, "sessions: a body of an impossible length");
+        return ms_err_set(err, MS_ECORRUPT, 0, "a result body record has an invalid length");
     }
     at = decode_name(name);
     session = sessions_get(sessions, at.client_id);
@@ -249,7 +249,7 @@ static int load_body(void *ctx, const uint8_t *name, size_t name_bytes, const ui
         chunk = session_chunk(session, at.number / SESSIONS_CHUNK);
     }
     if (chunk == NULL || !has_body(chunk->slots[at.number % SESSIONS_CHUNK])) {
-        return corrupt(err, at.client_id, "a body without its answer");
+        return corrupt(err, at.client_id, "a result body has no matching outcome");
     }
     chunk->body_bytes += value_bytes;
     session->body_bytes += value_bytes;
@@ -278,7 +278,7 @@ int sessions_load(struct sessions *sessions, struct engine *engine, struct ms_er
 
             if (chunk != NULL &&
                 (chunk->number < first || chunk->number - first >= SESSIONS_CHUNKS_MAX)) {
-                return corrupt(err, session->client_id, "outside of what is kept");
+                return corrupt(err, session->client_id, "a chunk is outside the retained range");
             }
         }
     }

@@ -13,7 +13,7 @@ int log_store_select_entries(const struct log_state *state, const struct log_ent
 
     for (size_t i = 1; i < n; i++) {
         if (first[i].index != first[0].index + i) {
-            return ms_err_set(err, MS_EINVAL, 0, "entry %" PRIu64 " follows entry %" PRIu64,
+            return ms_err_set(err, MS_EINVAL, 0, "log entries are not consecutive: entry %" PRIu64 " follows entry %" PRIu64,
                               first[i].index, first[i - 1].index);
         }
     }
@@ -23,7 +23,8 @@ int log_store_select_entries(const struct log_state *state, const struct log_ent
     }
     if (n > 0 && (first->index < state->first_index || first->index > state->last_index + 1)) {
         return ms_err_set(err, MS_EINVAL, 0,
-                          "entry %" PRIu64 " does not follow a log of %" PRIu64 " to %" PRIu64,
+                          "entry %" PRIu64 " is not contiguous with the log, which holds "
+                          "entries %" PRIu64 " to %" PRIu64,
                           first->index, state->first_index, state->last_index);
     }
     *entries = first;

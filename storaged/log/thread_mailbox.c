@@ -85,7 +85,8 @@ bool log_thread_discard_corrupt(struct log_thread *thread, const struct ms_err *
     if (!log_store_can_discard_corrupt(thread->store, cause->status)) {
         return false;
     }
-    ms_log_err(MS_LOG_ERROR, "the log is damaged in applied entries: check the disk", cause);
+    ms_log_err(MS_LOG_ERROR, "found corruption in log entries that were already applied; check "
+                             "the disk", cause);
     (void)pthread_mutex_lock(&thread->lock);
     thread->requests.rotate = true;
     (void)pthread_mutex_unlock(&thread->lock);

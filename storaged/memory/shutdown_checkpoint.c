@@ -88,7 +88,7 @@ static int copy_all(const struct copy *copy, uint64_t *checksum, struct ms_err *
     int rc = MS_OK;
 
     if (hash == NULL || chunk == NULL) {
-        rc = ms_err_set(err, MS_ENOMEM, 0, "memory for an image");
+        rc = ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory to copy the shutdown checkpoint");
         goto out;
     }
     (void)XXH3_64bits_reset(hash);
@@ -99,18 +99,19 @@ static int copy_all(const struct copy *copy, uint64_t *checksum, struct ms_err *
 
         if (got != (ssize_t)wanted) {
             rc = ms_err_set(err, got < 0 ? MS_EIO : MS_ECORRUPT, got < 0 ? errno : 0,
-                            "read an image at %" PRIu64, done);
+                            "shutdown checkpoint: cannot read at offset %" PRIu64, done);
             goto out;
         }
         (void)XXH3_64bits_update(hash, chunk, wanted);
         if (!ms_file_write_at(copy->to, chunk, wanted, copy->to_at + (off_t)done)) {
-            rc = ms_err_set(err, disk_io_status(errno), errno, "write an image at %" PRIu64, done);
+            rc = ms_err_set(err, disk_io_status(errno), errno, "shutdown checkpoint: cannot write at offset %" PRIu64, done);
             goto out;
         }
         done += wanted;
         if (is_too_slow(copy, done, began)) {
             rc = ms_err_set(err, MS_EAGAIN, 0,
-                            "an image of %" PRIu64 " bytes takes longer than %" PRIu64 " ms",
+                            "writing a shutdown checkpoint of %" PRIu64 " bytes would take "
+                            "longer than %" PRIu64 " ms",
                             copy->len_bytes, copy->budget_ms);
             goto out;
         }
@@ -131,10 +132,10 @@ static int check_space(int fd, uint64_t len_bytes, struct ms_err *err)
     struct statvfs fs;
 
     if (fstatvfs(fd, &fs) != 0) {
-        return ms_err_set(err, MS_EIO, errno, "look for room for an image");
+        return ms_err_set(err, MS_EIO, errno, "cannot determine free disk space for the shutdown checkpoint");
     }
     if ((uint64_t)fs.f_bavail * fs.f_frsize / 2 < len_bytes) {
-        return ms_err_set(err, MS_ENOSPC, 0, "no room for an image of %" PRIu64 " bytes",
+        return ms_err_set(err, MS_ENOSPC, 0, "not enough disk space for a shutdown checkpoint of %" PRIu64 " bytes",
                           len_bytes);
     }
     return MS_OK;
@@ -154,7 +155,7 @@ int shutdown_checkpoint_write(const char *path, const struct shutdown_checkpoint
     (void)unlink(path); /* what cannot be removed cannot be made anew either */
     copy.to = open(path, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (copy.to < 0) {
-        return ms_err_set(err, disk_io_status(errno), errno, "create %s", path);
+        return ms_err_set(err, disk_io_status(errno), errno, "cannot create %s", path);
     }
     rc = check_space(copy.to, source->len_bytes, err);
     if (rc == MS_OK) {
@@ -163,7 +164,7 @@ int shutdown_checkpoint_write(const char *path, const struct shutdown_checkpoint
     if (rc == MS_OK) {
         encode(&header, encoded);
         if (!ms_file_write_at(copy.to, encoded, sizeof(encoded), 0)) {
-            rc = ms_err_set(err, disk_io_status(errno), errno, "write %s", path);
+            rc = ms_err_set(err, disk_io_status(errno), errno, "cannot write %s", path);
         }
     }
     (void)close(copy.to);
@@ -183,7 +184,7 @@ static int read_header(int fd, const char *path, struct header *header, struct m
     ssize_t got = ms_file_read_at(fd, found, sizeof(found), 0);
 
     if (got < 0) {
-        return ms_err_set(err, MS_EIO, errno, "read %s", path);
+        return ms_err_set(err, MS_EIO, errno, "cannot read %s", path);
     }
     if (got == (ssize_t)sizeof(found)) {
         header->len_bytes = ms_le_get_u64(found + sizeof(uint64_t));
@@ -193,14 +194,14 @@ static int read_header(int fd, const char *path, struct header *header, struct m
             return MS_OK;
         }
     }
-    return ms_err_set(err, MS_ECORRUPT, 0, "%s is no whole image of this state", path);
+    return ms_err_set(err, MS_ECORRUPT, 0, "shutdown checkpoint %s is incomplete or belongs to another data directory", path);
 }
 
 /* LMDB fills an empty file when it opens the environment. */
 static int create_in(int dir_fd, const char *name, int *out, struct ms_err *err)
 {
     *out = openat(dir_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
-    return *out >= 0 ? MS_OK : ms_err_set(err, disk_io_status(errno), errno, "create %s", name);
+    return *out >= 0 ? MS_OK : ms_err_set(err, disk_io_status(errno), errno, "cannot create %s", name);
 }
 
 /*
@@ -217,10 +218,10 @@ static int read_content(int from, const struct header *header, int dir_fd, struc
     }
     rc = copy_all(&copy, &checksum, err);
     if (rc == MS_OK && checksum != header->checksum) {
-        rc = ms_err_set(err, MS_ECORRUPT, 0, "the image is damaged");
+        rc = ms_err_set(err, MS_ECORRUPT, 0, "the shutdown checkpoint is corrupt: checksum mismatch");
     }
     if (rc == MS_OK && renameat(dir_fd, PART_FILE, dir_fd, MS_MEMDB_DATA_FILE) != 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "rename " PART_FILE);
+        rc = ms_err_set(err, MS_EIO, errno, "cannot rename " PART_FILE PART_FILE);
     }
     (void)close(copy.to);
     return rc;
@@ -235,7 +236,7 @@ int shutdown_checkpoint_read(const char *path, uint64_t data_id, const char *dir
     int rc;
 
     if (from < 0) {
-        return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EIO, errno, "open %s", path);
+        return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EIO, errno, "cannot open %s", path);
     }
     (void)posix_fadvise(from, 0, 0, POSIX_FADV_SEQUENTIAL); /* only a hint */
     rc = read_header(from, path, &header, err);
@@ -244,7 +245,7 @@ int shutdown_checkpoint_read(const char *path, uint64_t data_id, const char *dir
     }
     dir_fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (dir_fd < 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "open %s", directory);
+        rc = ms_err_set(err, MS_EIO, errno, "cannot open %s", directory);
         goto out;
     }
     rc = create_in(dir_fd, MS_MEMDB_LOCK_FILE, &lock_fd, err);

@@ -41,10 +41,10 @@ int memory_read_conf(const struct ms_memdb *db, MDB_txn *txn, uint8_t *dst, size
         return MS_OK;
     }
     if (code != MDB_SUCCESS) {
-        return memory_fail(code, "read the configuration", err);
+        return memory_fail(code, "cannot read the cluster configuration", err);
     }
     if (value.mv_size > MS_CONF_STATE_BYTES_MAX) {
-        return ms_err_set(err, MS_ECORRUPT, 0, "memory engine: configuration of %zu bytes",
+        return ms_err_set(err, MS_ECORRUPT, 0, "memory engine: stored cluster configuration is too large (%zu bytes)",
                           value.mv_size);
     }
     memcpy(dst, value.mv_data, value.mv_size);
@@ -65,7 +65,7 @@ int memory_walk_records(const struct ms_memdb *db, MDB_txn *txn, const uint8_t *
     int code = mdb_cursor_open(txn, db->records, &cursor);
 
     if (code != MDB_SUCCESS) {
-        return memory_fail(code, "read the records", err);
+        return memory_fail(code, "cannot read the metadata records", err);
     }
     code = mdb_cursor_get(cursor, &key, &value, prefix_bytes > 0 ? MDB_SET_RANGE : MDB_FIRST);
     while (code == MDB_SUCCESS && rc == MS_OK) {
@@ -78,7 +78,7 @@ int memory_walk_records(const struct ms_memdb *db, MDB_txn *txn, const uint8_t *
         code = mdb_cursor_get(cursor, &key, &value, MDB_NEXT);
     }
     if (rc == MS_OK && code != MDB_NOTFOUND) {
-        rc = memory_fail(code, "read the records", err);
+        rc = memory_fail(code, "cannot read the metadata records", err);
     }
     mdb_cursor_close(cursor);
     return rc;
@@ -105,7 +105,7 @@ int memory_snapshot_begin(struct engine *base, struct engine_snapshot **out, str
         rc = ms_memdb_read_meta(snapshot->read, &snapshot->info.meta);
     }
     if (rc != MS_OK) {
-        (void)ms_err_set(err, rc, 0, "memory engine: begin a snapshot");
+        (void)ms_err_set(err, rc, 0, "memory engine: cannot begin a snapshot");
         goto out;
     }
     rc = memory_read_conf(engine->db, ms_memdb_read_txn(snapshot->read), snapshot->info.conf,
@@ -149,7 +149,7 @@ static int renew_read_view(struct engine_snapshot *snapshot, struct ms_err *err)
     if (rc == MS_OK && ms_memdb_read_cursors(snapshot->read) == NULL) {
         rc = MS_ECORRUPT;
     }
-    return rc == MS_OK ? MS_OK : ms_err_set(err, rc, 0, "memory engine: go on with a snapshot");
+    return rc == MS_OK ? MS_OK : ms_err_set(err, rc, 0, "memory engine: cannot renew the snapshot's read transaction");
 }
 
 /* The stamps of the key that the walker is at, up to the snapshot's revision. */
@@ -168,7 +168,7 @@ static int export_revs(const struct engine_snapshot *snapshot, struct ms_memdb_w
         struct ms_memdb_rev rev;
 
         if (ms_memdb_decode_rev(&value, &rev) != MS_OK) {
-            return ms_err_set(err, MS_ECORRUPT, 0, "memory engine: not a stamp");
+            return ms_err_set(err, MS_ECORRUPT, 0, "memory engine: invalid revision in the key index");
         }
         if (rev.revision > snapshot->info.meta.revision) {
             code = MDB_NOTFOUND;
@@ -185,7 +185,7 @@ static int export_revs(const struct engine_snapshot *snapshot, struct ms_memdb_w
         total++;
     }
     if (code != MDB_NOTFOUND) {
-        return memory_fail(code, "read stamps", err);
+        return memory_fail(code, "cannot read the revisions of a key", err);
     }
     *count = total;
     return buffered == 0
@@ -223,7 +223,7 @@ static int export_keys(struct engine_snapshot *snapshot, const struct engine_sin
         }
         rc = ms_memdb_walker_seek(&walker, last, walker.key_bytes, true);
     }
-    return rc == MS_ENOENT ? MS_OK : ms_err_set(err, rc, 0, "memory engine: walk over the keys");
+    return rc == MS_ENOENT ? MS_OK : ms_err_set(err, rc, 0, "memory engine: cannot iterate over the keys");
 }
 
 static int export_change(const struct engine_snapshot *snapshot, const MDB_val *key,
@@ -233,7 +233,7 @@ static int export_change(const struct engine_snapshot *snapshot, const MDB_val *
     struct engine_change change;
 
     if (ms_memdb_decode_change(key, value, last, &change.kv) != MS_OK) {
-        return ms_err_set(err, MS_ECORRUPT, 0, "memory engine: not a history record");
+        return ms_err_set(err, MS_ECORRUPT, 0, "memory engine: invalid history record");
     }
     if (last->revision > snapshot->info.meta.revision) {
         *end = true;
@@ -275,7 +275,7 @@ static int export_history(struct engine_snapshot *snapshot, const struct engine_
         if (code == MDB_NOTFOUND) {
             end = true;
         } else if (code != MDB_SUCCESS) {
-            return memory_fail(code, "read the history", err);
+            return memory_fail(code, "cannot read the history", err);
         }
         next.sub++; /* right behind the last one */
         rc = renew_read_view(snapshot, err);

@@ -64,7 +64,7 @@ static int read_text(int fd, char *dst, size_t dst_bytes, struct ms_err *err)
     ssize_t got = ms_file_read_at(fd, dst, dst_bytes - 1, 0);
 
     if (got < 0) {
-        return ms_err_set(err, MS_EIO, errno, "memory directory: read");
+        return ms_err_set(err, MS_EIO, errno, "memory directory: cannot read file");
     }
     dst[got] = '\0';
     return MS_OK;
@@ -76,7 +76,7 @@ static int read_boot_id(const char *path, char dst[BOOT_ID_BYTES], struct ms_err
     int rc;
 
     if (fd < 0) {
-        return ms_err_set(err, MS_EIO, errno, "open %s", path == NULL ? BOOT_ID_FILE : path);
+        return ms_err_set(err, MS_EIO, errno, "cannot open %s", path == NULL ? BOOT_ID_FILE : path);
     }
     rc = read_text(fd, dst, BOOT_ID_BYTES, err);
     dst[strcspn(dst, "\n")] = '\0';
@@ -140,11 +140,11 @@ static int open_private(int base_fd, const char *name, int *out, struct ms_err *
     struct stat st;
 
     if (fd < 0) {
-        return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EPERM, errno, "open %s", name);
+        return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EPERM, errno, "cannot open %s", name);
     }
     if (fstat(fd, &st) != 0 || st.st_uid != geteuid() || (st.st_mode & 077) != 0) {
         (void)close(fd);
-        return ms_err_set(err, MS_EPERM, 0, "%s is open to other users", name);
+        return ms_err_set(err, MS_EPERM, 0, "%s is accessible to other users", name);
     }
     *out = fd;
     return MS_OK;
@@ -160,11 +160,11 @@ static int lock_owner(int dir_fd, int flags, int *out, struct ms_err *err)
 
     if (fd < 0) {
         rc = errno == ENOENT ? MS_EAGAIN : errno == ENOSPC ? MS_ENOSPC : MS_EIO;
-        return ms_err_set(err, rc, errno, "memory directory: open " OWNER_FILE);
+        return ms_err_set(err, rc, errno, "memory directory: cannot open " OWNER_FILE OWNER_FILE);
     }
     if (flock(fd, LOCK_EX | LOCK_NB) != 0) {
         rc = ms_err_set(err, errno == EWOULDBLOCK ? MS_EBUSY : MS_EIO, errno,
-                        "memory directory: lock " OWNER_FILE);
+                        "memory directory: cannot lock " OWNER_FILE OWNER_FILE);
     } else if (fstat(fd, &opened) != 0 ||
                fstatat(dir_fd, OWNER_FILE, &named, AT_SYMLINK_NOFOLLOW) != 0 ||
                opened.st_ino != named.st_ino) {
@@ -188,7 +188,7 @@ static int open_and_lock(struct memory_state_dir *dir, struct ms_err *err)
             dir->base.dir_fd = -1;
         }
         if (mkdirat(dir->parent_fd, dir->name, 0700) != 0 && errno != EEXIST) {
-            return ms_err_set(err, disk_io_status(errno), errno, "make %s", dir->base.directory);
+            return ms_err_set(err, disk_io_status(errno), errno, "cannot create directory %s", dir->base.directory);
         }
         rc = open_private(dir->parent_fd, dir->name, &dir->base.dir_fd, err);
         if (rc == MS_OK) {
@@ -206,7 +206,7 @@ static int open_and_lock(struct memory_state_dir *dir, struct ms_err *err)
     }
     return dir->marker_fd >= 0 ? MS_OK
                                 : ms_err_set(err, disk_io_status(errno), errno,
-                                             "memory directory: open " MARKER_FILE);
+                                             "memory directory: cannot open " MARKER_FILE MARKER_FILE);
 }
 
 /* ---- judging ------------------------------------------------------------------------------- */
@@ -223,19 +223,19 @@ static int find_invalid_reason(const struct memory_state_dir *dir, const struct 
         return rc;
     }
     if (fstat(dir->marker_fd, &marker) != 0) {
-        return ms_err_set(err, MS_EIO, errno, "memory directory: stat " MARKER_FILE);
+        return ms_err_set(err, MS_EIO, errno, "memory directory: cannot stat " MARKER_FILE MARKER_FILE);
     }
     *out = NULL;
     if (dir->base.in_use.epoch == 0) {
-        *out = "nothing was left";
+        *out = "no previous state exists";
     } else if (strcmp(text, expected) != 0) {
-        *out = "it is of another boot";
+        *out = "the previous state is from an earlier boot";
     } else if (options->previous_end == MS_END_CRASHED) {
-        *out = "its writer died of its own fault";
+        *out = "the previous storaged crashed";
     } else if (dir->marker_is_new) {
-        *out = "its " MARKER_FILE " file was removed"; /* it may have said so */
+        *out = "the crash marker file " MARKER_FILE MARKER_FILE " was removed"; /* it may have said so */
     } else if (marker.st_size > 0) {
-        *out = "its writer marked it before it died";
+        *out = "the previous storaged left a crash marker";
     }
     return MS_OK;
 }
@@ -254,7 +254,7 @@ static int reset_directory(struct memory_state_dir *dir, const char *expected, s
     if (ftruncate(dir->owner_fd, 0) != 0 ||
         !ms_file_write_at(dir->owner_fd, expected, length, 0) ||
         ftruncate(dir->marker_fd, 0) != 0) {
-        return ms_err_set(err, disk_io_status(errno), errno, "memory directory: write " OWNER_FILE);
+        return ms_err_set(err, disk_io_status(errno), errno, "memory directory: cannot write " OWNER_FILE OWNER_FILE);
     }
     return MS_OK;
 }
@@ -289,7 +289,7 @@ static int remove_content(int base_fd, int dir_fd, const char *name, struct ms_e
     }
     if ((unlinkat(dir_fd, MARKER_FILE, 0) != 0 && errno != ENOENT) ||
         unlinkat(dir_fd, OWNER_FILE, 0) != 0 || unlinkat(base_fd, name, AT_REMOVEDIR) != 0) {
-        return ms_err_set(err, MS_EIO, errno, "memory directory: remove %s", name);
+        return ms_err_set(err, MS_EIO, errno, "memory directory: cannot remove %s", name);
     }
     return MS_OK;
 }
@@ -337,16 +337,16 @@ static uint64_t free_bytes(int fd)
     return fstatvfs(fd, &fs) == 0 ? (uint64_t)fs.f_bavail * fs.f_frsize : 0;
 }
 
-static const char not_enough_space[] = "it has too little room";
+static const char not_enough_space[] = "the memory directory has too little free space";
 
 /* Why another directory serves, after this one refused what we wanted; NULL: none would. */
 static const char *fallback_reason_for(int rc, int sys_errno)
 {
     if (rc == MS_EPERM) {
-        return "our name in it is taken by somebody else";
+        return "the state directory's name is in use by another user";
     }
     if (sys_errno == EROFS || sys_errno == EACCES || sys_errno == EPERM) {
-        return "it cannot be written to";
+        return "the memory directory is not writable";
     }
     return rc == MS_ENOSPC ? not_enough_space : NULL;
 }
@@ -373,9 +373,9 @@ static int open_in(struct memory_state_dir *dir, const struct memory_state_dir_o
     dir->parent_fd = open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (dir->parent_fd < 0) {
         if (options->dir_is_default) {
-            *unusable_reason = "it is not there";
+            *unusable_reason = "the memory directory does not exist";
         }
-        return ms_err_set(err, MS_EIO, errno, "open memory directory %s", parent);
+        return ms_err_set(err, MS_EIO, errno, "cannot open memory directory %s", parent);
     }
     rc = open_and_lock(dir, err);
     if (rc == MS_OK) {
@@ -401,7 +401,7 @@ static int open_in(struct memory_state_dir *dir, const struct memory_state_dir_o
     } else if (available < (options->limit_bytes != 0 ? options->limit_bytes : MEMORY_STATE_DIR_BYTES_MIN)) {
         *unusable_reason = not_enough_space;
         (void)remove_content(dir->parent_fd, dir->base.dir_fd, dir->name, NULL);
-        return ms_err_set(err, MS_ENOSPC, 0, "%s has room for %" PRIu64 " bytes", parent, available);
+        return ms_err_set(err, MS_ENOSPC, 0, "not enough space in %s: only %" PRIu64 " bytes are available", parent, available);
     }
     *unusable_reason = NULL;
     return MS_OK;
@@ -471,7 +471,7 @@ static int open_checkpoint(struct memory_state_dir *dir, struct engine **out, co
         return MS_OK;
     }
     *out = NULL;
-    *invalid_reason = "its image could not be used";
+    *invalid_reason = "the shutdown checkpoint could not be loaded";
     return state_dir_remove(&dir->base, location.epoch, err);
 }
 
@@ -489,7 +489,7 @@ static int memory_state_dir_open_existing(struct state_dir *base, struct engine 
             return rc == MS_OK ? MS_OK : ms_err_set(err, rc, cause.sys_errno, "%s", cause.text);
         }
         *out = NULL;
-        *invalid_reason = rc == MS_ENOENT ? "it was never completed" : "its layout does not hold";
+        *invalid_reason = rc == MS_ENOENT ? "the previous state is incomplete" : "the previous state has an invalid layout";
     }
     return open_checkpoint((struct memory_state_dir *)base, out, invalid_reason, err);
 }

@@ -30,7 +30,7 @@ static int write_out(void *ctx, const uint8_t *data, size_t len_bytes, struct ms
     const struct check_events *events = &extract->check.options->events;
 
     if (!ms_file_write_at(extract->fd, data, len_bytes, extract->written)) {
-        return ms_err_set(err, disk_io_status(errno), errno, "copy the data of a node");
+        return ms_err_set(err, disk_io_status(errno), errno, "cannot write the copy of the node's data");
     }
     extract->written += (off_t)len_bytes;
     events->progress(events->ctx, "copying", (uint64_t)extract->written, 0);
@@ -59,7 +59,7 @@ static int write_log_only(struct extract *extract, struct ms_err *err)
     int rc;
 
     if (summary == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "memory to copy a log");
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory while copying the log");
     }
     rc = log_store_conf(extract->check.log, extract->check.state.last_index, summary->info.conf,
                         sizeof(summary->info.conf), &summary->info.conf_bytes, &index, err);
@@ -81,7 +81,7 @@ static int read_file(const char *path, const struct snapshot_verify_options *opt
 
     source->fd = ms_file_open(AT_FDCWD, path, O_RDONLY | O_NOFOLLOW);
     if (source->fd < 0) {
-        return ms_err_set(err, MS_EIO, errno, "open %s", path);
+        return ms_err_set(err, MS_EIO, errno, "cannot open %s", path);
     }
     rc = snapshot_verify(options, summary, err);
     (void)close(source->fd);
@@ -100,7 +100,7 @@ static int write_state(struct extract *extract, const char *path, struct ms_err 
     int rc;
 
     if (summary == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "memory to copy a state");
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory while copying the state");
     }
 #if MS_ROCKSDB
     if (strncmp(extract->check.base_name, NODE_DIR_ROCKS_STATE, strlen(NODE_DIR_ROCKS_STATE)) ==
@@ -151,13 +151,13 @@ int extract_run(const struct check_options *options, int fd, struct ms_err *err)
 
     if (rc == MS_OK && check->log == NULL) {
         rc = ms_err_set(err, MS_ECORRUPT, 0,
-                        "%s has no log that can be read; what lies in its " NODE_DIR_SNAPSHOTS
-                        " are backups as well",
+                        "%s has no readable log; the files in its " NODE_DIR_SNAPSHOTS
+                        " directory can be used as backups instead",
                         options->config->node_dir);
     } else if (rc == MS_OK && check->base + 1 < check->state.first_index) {
         rc = ms_err_set(err, MS_ECORRUPT, 0,
-                        "the log of %s begins at entry %" PRIu64
-                        ", and no sound state reaches so far",
+                        "the log in %s begins at index %" PRIu64 ", but no valid snapshot or "
+                        "state covers the earlier entries",
                         options->config->node_dir, check->state.first_index);
     }
     if (rc == MS_OK) {

@@ -135,7 +135,7 @@ int replay_create(const char *directory, struct replay **out, struct engine_sink
     int rc;
 
     if (replay == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "memory to apply the entries of a backup");
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory while applying the log entries of the backup");
     }
     replay->dir_fd = -1;
     (void)snprintf(replay->directory, sizeof(replay->directory), "%s", directory);

@@ -41,7 +41,7 @@ int crash_marker_install(int marker_fd, struct ms_err *err)
     struct sigaction action;
 
     if (sigaltstack(&stack, NULL) != 0) {
-        return ms_err_set(err, MS_EIO, errno, "sigaltstack");
+        return ms_err_set(err, MS_EIO, errno, "cannot set the alternate signal stack");
     }
     marker = marker_fd;
     memset(&action, 0, sizeof(action));
@@ -50,7 +50,7 @@ int crash_marker_install(int marker_fd, struct ms_err *err)
     (void)sigemptyset(&action.sa_mask);
     for (size_t i = 0; i < SIGNAL_COUNT; i++) {
         if (sigaction(signals[i], &action, &previous_actions[i]) != 0) {
-            return ms_err_set(err, MS_EIO, errno, "sigaction of signal %d", signals[i]);
+            return ms_err_set(err, MS_EIO, errno, "cannot install the handler for signal %d", signals[i]);
         }
     }
     return MS_OK;

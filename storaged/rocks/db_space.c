@@ -17,7 +17,7 @@ int rocks_free_bytes(const struct rocks *db, uint64_t *out, struct ms_err *err)
     struct statvfs fs;
 
     if (statvfs(db->directory, &fs) != 0) {
-        return ms_err_set(err, MS_EIO, errno, "look for room in %s", db->directory);
+        return ms_err_set(err, MS_EIO, errno, "cannot determine free disk space in %s", db->directory);
     }
     *out = db->writes_files ? (uint64_t)fs.f_bavail * fs.f_frsize : 0;
     return MS_OK;
@@ -51,7 +51,7 @@ void rocks_drop_files(struct rocks *db, size_t cf, const uint8_t *first, size_t 
 
     db->lib.delete_file_in_range_cf(db->db, db->cfs[cf], (const char *)first, first_bytes,
                                     (const char *)last, last_bytes, &text);
-    (void)rocks_library_result(db, "drop files", text, NULL); /* a compaction finds what stays */
+    (void)rocks_library_result(db, "cannot delete files", text, NULL); /* a compaction finds what stays */
 }
 
 static void run_manual_compaction(void *ctx)

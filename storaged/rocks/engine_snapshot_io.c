@@ -32,7 +32,7 @@ int rocks_engine_snapshot_begin(struct engine *base, struct engine_snapshot **ou
 
     assert(!engine->in_batch);
     if (snapshot == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "memory for a snapshot");
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a snapshot");
     }
     snapshot->engine = engine;
     snapshot->view = rocks_view_take(engine->db);
@@ -103,7 +103,7 @@ static int send_backwards(const struct engine_snapshot *snapshot, const struct k
     int rc = MS_OK;
 
     if (iter == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "memory for a snapshot");
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a snapshot");
     }
     after_key.prefix_bytes = at->prefix_bytes;
     memcpy(after_key.data, at->prefix, at->prefix_bytes);
@@ -202,7 +202,7 @@ static int export_keys(const struct engine_snapshot *snapshot, const struct engi
     int rc;
 
     if (iter == NULL || at == NULL) {
-        rc = ms_err_set(err, MS_ENOMEM, 0, "memory for a snapshot");
+        rc = ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a snapshot");
     } else {
         rc = walk_keys(snapshot, iter, at, sink, err);
     }
@@ -240,7 +240,7 @@ static int export_history(const struct engine_snapshot *snapshot, const struct e
     int rc = MS_OK;
 
     if (iter == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "memory for a snapshot");
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a snapshot");
     }
     for (bool valid = rocks_iter_seek(iter, (const uint8_t *)"", 0); valid && rc == MS_OK;
          valid = rocks_iter_next(iter)) {
@@ -251,7 +251,7 @@ static int export_history(const struct engine_snapshot *snapshot, const struct e
 
         if (rocks_layout_decode_history_key(position, bytes, &change.kv.mod_revision,
                                             &change.kv.sub) != MS_OK) {
-            rc = rocks_engine_corrupt(snapshot->engine, "a place in the history", err);
+            rc = rocks_engine_corrupt(snapshot->engine, "a revision in the history", err);
             break;
         }
         position = rocks_iter_value(iter, &bytes);
@@ -339,7 +339,7 @@ int rocks_engine_install_begin(struct engine *base, struct engine_sink *out, str
     assert(engine->meta.meta.applied == 0 && engine->meta.meta.revision == 1);
     engine->install = calloc(1, sizeof(*engine->install));
     if (engine->install == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "memory to install a snapshot");
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory to install a snapshot");
     }
     engine->meta.complete = false;
     rc = rocks_engine_write_batch(engine, err);
@@ -385,7 +385,7 @@ int rocks_engine_install_finish(struct engine *base, const struct engine_snapsho
     rocks_flush(engine->db, ROCKS_LAYOUT_META);
     rc = rocks_engine_measure(engine, err);
     if (rc == MS_OK && engine->durable_applied < info->meta.applied) {
-        rc = ms_err_set(err, MS_EIO, 0, "%s: the installed snapshot could not be flushed",
+        rc = ms_err_set(err, MS_EIO, 0, "%s: cannot flush the installed snapshot",
                         rocks_directory(engine->db));
     }
     return rc;

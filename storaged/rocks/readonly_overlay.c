@@ -30,7 +30,7 @@ static int link_files(const struct rocks_overlay *overlay, const char *directory
     int rc = MS_OK;
 
     if (list == NULL) {
-        return ms_err_set(err, MS_EIO, errno, "read directory %s", directory);
+        return ms_err_set(err, MS_EIO, errno, "cannot read directory %s", directory);
     }
     while (rc == MS_OK && (file = readdir(list)) != NULL) {
         char target[PATH_MAX];
@@ -39,7 +39,7 @@ static int link_files(const struct rocks_overlay *overlay, const char *directory
         if (is_needed(file->d_name) &&
             (!join(target, absolute, file->d_name) || !join(name, overlay->path, file->d_name) ||
              symlink(target, name) != 0)) {
-            rc = ms_err_set(err, MS_EIO, errno, "link %s in %s", file->d_name, overlay->path);
+            rc = ms_err_set(err, MS_EIO, errno, "cannot create a link to %s in %s", file->d_name, overlay->path);
         }
     }
     (void)closedir(list);
@@ -53,7 +53,7 @@ int rocks_overlay_init(struct rocks_overlay *overlay, const struct rocks_options
 
     if (!join(overlay->path, options->overlay_dir, "metastore-shadow-XXXXXX") ||
         mkdtemp(overlay->path) == NULL) {
-        return ms_err_set(err, MS_EIO, errno, "make a directory in %s", options->overlay_dir);
+        return ms_err_set(err, MS_EIO, errno, "cannot create a directory in %s", options->overlay_dir);
     }
     rc = link_files(overlay, options->directory, err);
     if (rc != MS_OK) {

@@ -50,7 +50,7 @@ int rocks_setup_open_log(const struct ms_config *config, const char *directory,
     if (!options.read_only) {
         return rc;
     }
-    ms_log(MS_LOG_ERROR, "the disk is read-only, and so is this node", MS_F_STR("dir", directory));
+    ms_log(MS_LOG_ERROR, "the disk is read-only; this node will reject writes", MS_F_STR("dir", directory));
     return rc == MS_EUNAVAILABLE ? MS_EIO : rc; /* a torn end waits for the disk to be mended */
 }
 

@@ -50,7 +50,7 @@ static inline int rocks_setup_open_log(const struct ms_config *config, const cha
 {
     (void)config;
     (void)out;
-    return ms_err_set(err, MS_EUNAVAILABLE, 0, "%s: this build has no RocksDB", directory);
+    return ms_err_set(err, MS_EUNAVAILABLE, 0, "%s: this build does not include RocksDB support", directory);
 }
 
 static inline int rocks_setup_open_state_dir(const struct ms_config *config, const char *directory,
@@ -58,7 +58,7 @@ static inline int rocks_setup_open_state_dir(const struct ms_config *config, con
 {
     (void)config;
     (void)out;
-    return ms_err_set(err, MS_EUNAVAILABLE, 0, "%s: this build has no RocksDB", directory);
+    return ms_err_set(err, MS_EUNAVAILABLE, 0, "%s: this build does not include RocksDB support", directory);
 }
 
 static inline int rocks_setup_retune(struct engine *engine, const struct ms_config *config,
@@ -66,7 +66,7 @@ static inline int rocks_setup_retune(struct engine *engine, const struct ms_conf
 {
     (void)engine;
     (void)config;
-    return ms_err_set(err, MS_EUNAVAILABLE, 0, "this build has no RocksDB");
+    return ms_err_set(err, MS_EUNAVAILABLE, 0, "this build does not include RocksDB support");
 }
 
 static inline void rocks_setup_update_metrics(const struct engine *engine, struct rocks_setup_counters *reported,

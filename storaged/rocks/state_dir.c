@@ -37,7 +37,7 @@ static int rocks_state_dir_open_existing(struct state_dir *base, struct engine *
     struct rocks_engine_options options = ((const struct rocks_state_dir *)base)->engine;
 
     *out = NULL;
-    *invalid_reason = "there was none";
+    *invalid_reason = "no previous state exists";
     for (;;) {
         struct engine *engine = NULL;
         struct ms_err cause = {0};
@@ -58,7 +58,7 @@ static int rocks_state_dir_open_existing(struct state_dir *base, struct engine *
         if (rc != MS_ENOENT) {
             return ms_err_set(err, rc, cause.sys_errno, "%s", cause.text);
         }
-        *invalid_reason = "it was never completed";
+        *invalid_reason = "the previous state is incomplete";
         rc = state_dir_remove(base, newest, err);
         if (rc != MS_OK) {
             return rc;
@@ -81,7 +81,7 @@ int rocks_state_dir_open(const char *directory, const struct rocks_engine_option
     int rc = MS_OK;
 
     if (dir == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "memory for a home of states");
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for the state directory");
     }
     dir->base.ops = &rocks_state_dir_ops;
     dir->engine = *engine;

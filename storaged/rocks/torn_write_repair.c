@@ -181,7 +181,7 @@ static int newest_log(int dir_fd, char name[NAME_BYTES], struct ms_err *err)
     const struct dirent *entry;
 
     if (dir == NULL) {
-        return ms_err_set(err, MS_EIO, errno, "list the files of a database");
+        return ms_err_set(err, MS_EIO, errno, "cannot list the database directory");
     }
     name[0] = '\0';
     while ((entry = readdir(dir)) != NULL) {
@@ -208,12 +208,12 @@ static int current_manifest(int dir_fd, char name[NAME_BYTES], struct ms_err *er
 
     name[0] = '\0';
     if (fd < 0) {
-        return errno == ENOENT ? MS_OK : ms_err_set(err, MS_EIO, errno, "open " CURRENT_NAME);
+        return errno == ENOENT ? MS_OK : ms_err_set(err, MS_EIO, errno, "cannot open " CURRENT_NAME CURRENT_NAME);
     }
     got = ms_file_read_at(fd, name, NAME_BYTES - 1, 0);
     (void)close(fd);
     if (got < 0) {
-        return ms_err_set(err, MS_EIO, errno, "read " CURRENT_NAME);
+        return ms_err_set(err, MS_EIO, errno, "cannot read " CURRENT_NAME CURRENT_NAME);
     }
     name[got] = '\0';
     name[strcspn(name, "\n")] = '\0';
@@ -238,17 +238,17 @@ static int repair_fd(int fd, const char *name, const struct repair_options *opti
     int rc = MS_OK;
 
     if (fstat(fd, &st) != 0) {
-        return ms_err_set(err, MS_EIO, errno, "stat %s", name);
+        return ms_err_set(err, MS_EIO, errno, "cannot stat %s", name);
     }
     data = malloc((size_t)st.st_size + 1);
     if (data == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "memory to look at %s", name);
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory to read %s", name);
     }
     if (ms_file_read_at(fd, data, (size_t)st.st_size, 0) != (ssize_t)st.st_size) {
-        rc = ms_err_set(err, MS_EIO, errno, "read %s", name);
+        rc = ms_err_set(err, MS_EIO, errno, "cannot read %s", name);
     } else if (rocks_torn_write_find(data, (size_t)st.st_size, options->rule, &at)) {
         if (!options->detect_only && (ftruncate(fd, (off_t)at) != 0 || fsync(fd) != 0)) {
-            rc = ms_err_set(err, disk_io_status(errno), errno, "cut %s at %zu", name, at);
+            rc = ms_err_set(err, disk_io_status(errno), errno, "cannot truncate %s at offset %zu", name, at);
         } else {
             *torn = true;
         }
@@ -268,7 +268,7 @@ static int repair_file(int dir_fd, const char *name, const struct repair_options
     }
     fd = ms_file_open(dir_fd, name, (options->detect_only ? O_RDONLY : O_RDWR) | O_NOFOLLOW);
     if (fd < 0) {
-        return errno == ENOENT ? MS_OK : ms_err_set(err, MS_EIO, errno, "open %s", name);
+        return errno == ENOENT ? MS_OK : ms_err_set(err, MS_EIO, errno, "cannot open %s", name);
     }
     rc = repair_fd(fd, name, options, torn, err);
     (void)close(fd);
@@ -286,7 +286,7 @@ static int repair_log_and_manifest(const char *directory, enum rocks_torn_write_
 
     *torn = false;
     if (dir_fd < 0) {
-        return ms_err_set(err, MS_EIO, errno, "open %s", directory);
+        return ms_err_set(err, MS_EIO, errno, "cannot open %s", directory);
     }
     rc = newest_log(dir_fd, name, err);
     if (rc == MS_OK) {

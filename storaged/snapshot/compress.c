@@ -13,7 +13,7 @@
  */
 #define LEVEL 1
 
-_Static_assert(SNAPSHOT_COMPRESS_BOUND >= ZSTD_COMPRESSBOUND(SNAPSHOT_CHUNK_BYTES), "room to pack");
+_Static_assert(SNAPSHOT_COMPRESS_BOUND >= ZSTD_COMPRESSBOUND(SNAPSHOT_CHUNK_BYTES), "SNAPSHOT_COMPRESS_BOUND must cover zstd's worst case");
 
 struct snapshot_compressor {
     ZSTD_CCtx *context;
@@ -25,7 +25,7 @@ struct snapshot_decompressor {
 
 static int no_memory(struct ms_err *err)
 {
-    return ms_err_set(err, MS_ENOMEM, 0, "snapshot: out of memory");
+    return ms_err_set(err, MS_ENOMEM, 0, "out of memory for snapshot compression");
 }
 
 int snapshot_compressor_create(struct snapshot_compressor **out, struct ms_err *err)

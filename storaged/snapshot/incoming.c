@@ -36,12 +36,12 @@ int snapshot_incoming_create(struct received_files *files, struct snapshot_incom
     struct snapshot_incoming *in = calloc(1, sizeof(*in));
 
     if (in == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "memory to receive snapshots");
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate the state for receiving snapshots");
     }
     in->files = files;
     in->event_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (in->event_fd < 0) {
-        int rc = ms_err_set(err, MS_EIO, errno, "eventfd to receive snapshots");
+        int rc = ms_err_set(err, MS_EIO, errno, "cannot create an eventfd for receiving snapshots");
 
         free(in);
         return rc;
@@ -73,7 +73,7 @@ static void finish(struct snapshot_incoming *in, int status, const struct ms_err
     in->progress.complete = status == MS_OK;
     in->due = true;
     if (status != MS_OK) {
-        ms_log_err(MS_LOG_WARN, "a snapshot could not be received", err);
+        ms_log_err(MS_LOG_WARN, "failed to receive a snapshot", err);
     } else {
         ms_log(MS_LOG_INFO, "snapshot received", MS_F_U64("index", in->transfer.index),
                MS_F_U64("term", in->transfer.term), MS_F_U64("bytes", in->transfer.size_bytes));
@@ -170,8 +170,8 @@ void snapshot_incoming_write(struct snapshot_incoming *in, const struct ms_snap_
     }
     if (rc != MS_OK) {
         (void)ms_err_set(&err, rc, 0,
-                         "%zu bytes at %" PRIu64 " of a snapshot of %" PRIu64 ", of which %" PRIu64
-                         " are there",
+                         "unexpected write of %zu bytes at offset %" PRIu64 " into a snapshot "
+                         "of %" PRIu64 " bytes; %" PRIu64 " bytes received so far",
                          len_bytes, message->offset, in->transfer.size_bytes, in->next_offset);
         cancel_receiver(in);
         finish(in, rc, &err);

@@ -43,7 +43,7 @@ static int reserve_value(struct suffix_writer *suffix_writer, size_t bytes)
     }
     grown = realloc(suffix_writer->value, bytes);
     if (grown == NULL) {
-        return ms_err_set(suffix_writer->err, MS_ENOMEM, 0, "memory for an entry of the log");
+        return ms_err_set(suffix_writer->err, MS_ENOMEM, 0, "out of memory while copying a log entry into the backup");
     }
     suffix_writer->value = grown;
     suffix_writer->capacity = bytes;
@@ -95,7 +95,7 @@ int snapshot_log_suffix_write(struct log_store *log, raft_index applied, const s
     return before.truncations == after.truncations
                ? rc
                : ms_err_set(err, MS_EAGAIN, 0,
-                            "a leader replaced the end of the log meanwhile: try again");
+                            "a leader overwrote the end of the log during the backup; try again");
 }
 
 static bool copy_first_entry(void *ctx, const struct log_entry *entry)
@@ -116,11 +116,11 @@ int snapshot_log_suffix_base(struct log_store *log, struct engine_snapshot_info 
     }
     log_store_state(log, &state);
     if (state.last_index == 0) {
-        return ms_err_set(err, MS_EUNAVAILABLE, 0, "nothing has been written yet");
+        return ms_err_set(err, MS_EUNAVAILABLE, 0, "nothing to back up: the log is empty");
     }
     rc = log_store_entries(log, &range, copy_first_entry, &first, err);
     if (rc == MS_OK && first.type == MS_ENTRY_NORMAL && first.data_bytes > 0) {
-        rc = ms_err_set(err, MS_ECORRUPT, 0, "the log begins with an operation");
+        rc = ms_err_set(err, MS_ECORRUPT, 0, "the first log entry is unexpectedly a client command");
     }
     if (rc == MS_OK) {
         info->meta =
@@ -136,7 +136,7 @@ int snapshot_log_suffix_decode(const uint8_t *name, size_t name_bytes, const uin
 
     if (name_bytes != NAME_BYTES || value_bytes < HEADER_BYTES ||
         value_bytes - HEADER_BYTES > UINT32_MAX) {
-        return ms_err_set(err, MS_ECORRUPT, 0, "an entry of the log cannot be decoded");
+        return ms_err_set(err, MS_ECORRUPT, 0, "cannot decode a log entry in the backup");
     }
     for (size_t i = 1; i < NAME_BYTES; i++) {
         index = index << 8 | name[i];

@@ -49,7 +49,7 @@ int snapshot_outgoing_create(struct snapshot_files *files, struct snapshot_outgo
     int rc;
 
     if (outgoing == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "memory for the sending of snapshots");
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate the state for sending snapshots");
     }
     rc = snapshot_reverify_create(&outgoing->reverify, err);
     if (rc != MS_OK) {
@@ -118,9 +118,9 @@ static void quarantine_snapshot(struct snapshot_outgoing *out, const struct snap
 {
     struct ms_err err = {.status = MS_OK};
 
-    ms_log_err(MS_LOG_ERROR, "a snapshot is damaged, another one is made", why);
+    ms_log_err(MS_LOG_ERROR, "snapshot is corrupt; creating a new one", why);
     if (snapshot_files_quarantine(out->files, file, &err) != MS_OK) {
-        ms_log_err(MS_LOG_WARN, "a damaged snapshot stays", &err);
+        ms_log_err(MS_LOG_WARN, "failed to quarantine a corrupt snapshot", &err);
     }
     for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
         struct session *session = &out->sessions[i];

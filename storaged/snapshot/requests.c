@@ -37,7 +37,7 @@ void snapshot_requests_add(struct snapshot_requests *requests,
 
     requests->has_new = true;
     if (requests->count == SNAPSHOT_REQUESTS_MAX) {
-        (void)ms_err_set(&err, MS_EFULL, 0, "%d snapshots are waited for already",
+        (void)ms_err_set(&err, MS_EFULL, 0, "too many pending snapshot requests (limit %d); try again later",
                          SNAPSHOT_REQUESTS_MAX);
         fail(requests, req->request, &err);
         return;
@@ -60,7 +60,7 @@ static void respond(const struct snapshot_requests *requests, const struct snaps
     int rc;
 
     if (info == NULL) {
-        rc = ms_err_set(&err, MS_ENOMEM, 0, "memory to open a snapshot");
+        rc = ms_err_set(&err, MS_ENOMEM, 0, "out of memory while opening a snapshot");
     } else {
         rc = snapshot_files_info(files, file, info, &err);
     }
@@ -97,7 +97,7 @@ static bool try_complete(const struct snapshot_requests *requests, const struct 
         return true;
     }
     if (applied == 0) {
-        (void)ms_err_set(&err, MS_EUNAVAILABLE, 0, "nothing has been applied yet");
+        (void)ms_err_set(&err, MS_EUNAVAILABLE, 0, "cannot take a snapshot: no log entry has been applied yet");
         fail(requests, req->id, &err);
         return true;
     }
@@ -109,8 +109,8 @@ static bool try_complete(const struct snapshot_requests *requests, const struct 
         return false;
     }
     (void)ms_err_set(&err, MS_ETIMEDOUT, 0,
-                     "this node has not caught up: it stands at entry %" PRIu64 ", %" PRIu64
-                     " is committed",
+                     "this node has not caught up: applied index is %" PRIu64 ", commit index "
+                     "is %" PRIu64,
                      applied, req->min_index);
     fail(requests, req->id, &err);
     return true;

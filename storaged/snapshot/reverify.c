@@ -51,7 +51,7 @@ int snapshot_reverify_create(struct snapshot_reverify **out, struct ms_err *err)
     int rc;
 
     if (reverify == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "memory to look through snapshots");
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate the snapshot verifier");
     }
     reverify->fd = -1;
     rc = work_thread_init(&reverify->thread, run, reverify, err);
@@ -113,7 +113,7 @@ void snapshot_reverify_start(struct snapshot_reverify *reverify, const struct sn
     /* Others read at places that they name, so the position is the thread's alone. */
     reverify->fd = fcntl(fd, F_DUPFD_CLOEXEC, 0);
     if (reverify->fd < 0 || lseek(reverify->fd, 0, SEEK_SET) != 0) {
-        ms_log(MS_LOG_WARN, "cannot look through a snapshot", MS_F_U64("index", file->index),
+        ms_log(MS_LOG_WARN, "cannot start verifying a snapshot", MS_F_U64("index", file->index),
                MS_F_STR("reason", strerror(errno)));
         close_file(reverify);
         return; /* the next complaint tries again */

@@ -70,7 +70,7 @@ static int hash_source(struct snapshot_source *source, EVP_MD_CTX *sum, struct m
     do {
         rc = snapshot_source_read(source, chunk, sizeof(chunk), &got, err);
         if (rc == MS_OK && EVP_DigestUpdate(sum, chunk, got) != 1) {
-            rc = ms_err_set(err, MS_ENOMEM, 0, "memory for a checksum");
+            rc = ms_err_set(err, MS_ENOMEM, 0, "out of memory while computing a snapshot's SHA-256");
         }
     } while (rc == MS_OK && got > 0);
     return rc;
@@ -85,7 +85,7 @@ static int compare_sum(struct snapshot_source *source, uint64_t at, const char *
     EVP_MD_CTX *sum = EVP_MD_CTX_new();
     int rc = sum != NULL && EVP_DigestInit_ex(sum, EVP_sha256(), NULL) == 1
                  ? MS_OK
-                 : ms_err_set(err, MS_ENOMEM, 0, "memory for a checksum");
+                 : ms_err_set(err, MS_ENOMEM, 0, "out of memory while computing a snapshot's SHA-256");
 
     source->end_bytes = at;
     if (rc == MS_OK) {
@@ -94,11 +94,11 @@ static int compare_sum(struct snapshot_source *source, uint64_t at, const char *
     if (rc == MS_OK && (EVP_DigestFinal_ex(sum, found, NULL) != 1 ||
                         ms_file_read_at(source->fd, expected, sizeof(expected), (off_t)at) !=
                             (ssize_t)sizeof(expected))) {
-        rc = ms_err_set(err, MS_EIO, errno, "read the checksum of %s", name);
+        rc = ms_err_set(err, MS_EIO, errno, "cannot read the checksum of %s", name);
     }
     if (rc == MS_OK && memcmp(found, expected, sizeof(expected)) != 0) {
         rc = ms_err_set(err, MS_ECORRUPT, 0,
-                        "snapshot %s: the SHA-256 at its end is not that of what stands before it",
+                        "snapshot %s: SHA-256 checksum mismatch",
                         name);
     }
     EVP_MD_CTX_free(sum);
@@ -115,7 +115,7 @@ int snapshot_sha256_trailer_check(struct snapshot_source *source, const char *na
         rc = compare_sum(source, snapshot_padded_bytes(end), name, err);
         source->read_bytes = 0;
         if (rc == MS_OK && lseek(source->fd, 0, SEEK_SET) != 0) {
-            rc = ms_err_set(err, MS_EIO, errno, "read %s again", name);
+            rc = ms_err_set(err, MS_EIO, errno, "cannot seek to the start of %s", name);
         }
     }
     source->end_bytes = end;

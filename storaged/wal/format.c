@@ -43,11 +43,11 @@ int wal_header_decode(const uint8_t *block, struct wal_header *out, struct ms_er
     }
     format = ms_le_get_u32(block + 8);
     if (format != WAL_FORMAT) {
-        return ms_err_set(err, MS_EINVAL, 0, "log format %u, this program reads %d", format,
+        return ms_err_set(err, MS_EINVAL, 0, "unsupported log format version %u (expected %d)", format,
                           WAL_FORMAT);
     }
     if (ms_le_get_u64(block + WAL_HEADER_CHECKSUM_AT) != XXH3_64bits(block, WAL_HEADER_CHECKSUM_AT)) {
-        return ms_err_set(err, MS_ECORRUPT, 0, "damaged segment header (offset 0)");
+        return ms_err_set(err, MS_ECORRUPT, 0, "corrupt segment header (offset 0)");
     }
     recycled = ms_le_get_u32(block + 12);
     header.sequence = ms_le_get_u64(block + 16);
@@ -56,7 +56,7 @@ int wal_header_decode(const uint8_t *block, struct wal_header *out, struct ms_er
     header.recycled = recycled == 1;
     if (recycled > 1 || header.sequence == 0 || header.size_bytes % WAL_BLOCK_BYTES != 0 ||
         header.size_bytes < 2 * WAL_BLOCK_BYTES) {
-        return ms_err_set(err, MS_ECORRUPT, 0, "impossible segment header (offset 0)");
+        return ms_err_set(err, MS_ECORRUPT, 0, "invalid segment header (offset 0)");
     }
     *out = header;
     return MS_OK;

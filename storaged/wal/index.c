@@ -18,7 +18,8 @@ static int apply_entry(struct log_state *state, const struct log_entry *entry,
 {
     if (entry->index < state->first_index || entry->index > state->last_index + 1) {
         return ms_err_set(err, MS_ECORRUPT, 0,
-                          "entry %" PRIu64 " does not follow a log of %" PRIu64 " to %" PRIu64,
+                          "entry %" PRIu64 " is not contiguous with the log, which holds "
+                          "entries %" PRIu64 " to %" PRIu64,
                           entry->index, state->first_index, state->last_index);
     }
     state->truncations += entry->index <= state->last_index;
@@ -39,7 +40,8 @@ static int verify_checkpoint(const struct log_state *state, const struct log_sta
         state->snapshot_index != recorded->snapshot_index ||
         state->snapshot_term != recorded->snapshot_term) {
         return ms_err_set(err, MS_ECORRUPT, 0,
-                          "a segment begins at entry %" PRIu64 ", the one before ends at %" PRIu64,
+                          "checkpoint record (last index %" PRIu64 ") does not match the "
+                          "previous segment (last index %" PRIu64 ")",
                           recorded->last_index, state->last_index);
     }
     return MS_OK;
@@ -86,7 +88,8 @@ int wal_state_apply(struct log_state *state, const struct wal_record *record, st
         return MS_OK;
     }
     return ms_err_set(err, MS_ECORRUPT, 0,
-                      "mark %d at entry %" PRIu64 " does not fit a log of %" PRIu64 " to %" PRIu64,
+                      "record of type %d at index %" PRIu64 " is inconsistent with the log, "
+                      "which holds entries %" PRIu64 " to %" PRIu64,
                       (int)record->type, record->position.index, state->first_index, state->last_index);
 }
 
@@ -129,7 +132,7 @@ int wal_batch_apply(const struct wal_batch *batch, struct log_state *state,
         }
     }
     if (rc != MS_ENOENT) {
-        return ms_err_set(err, MS_ECORRUPT, 0, "unknown record in a valid batch");
+        return ms_err_set(err, MS_ECORRUPT, 0, "unknown record in a batch with a valid checksum");
     }
     return MS_OK;
 }
@@ -147,7 +150,7 @@ static int grow(void **array, size_t *capacity, size_t wanted, size_t element_by
     }
     grown = reallocarray(*array, new_capacity, element_bytes);
     if (grown == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "memory for the index of a segment");
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a WAL segment index");
     }
     *array = grown;
     *capacity = new_capacity;

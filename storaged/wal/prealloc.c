@@ -150,7 +150,8 @@ static int prealloc_ensure_reserve(struct wal_prealloc *prealloc, const struct p
     while (disk_dir_free_bytes(prealloc->disk.dir_fd) < min_free) {
         if (prealloc->retired_count <= keep) {
             return ms_err_set(err, MS_ENOSPC, ENOSPC,
-                              "the log leaves %" PRIu64 " bytes of the disk to snapshots",
+                              "cannot extend the log: %" PRIu64 " bytes of disk space are reserved for "
+                              "snapshots",
                               task->reserve_bytes);
         }
         (void)unlinkat(prealloc->disk.dir_fd, prealloc->retired[--prealloc->retired_count], 0);
@@ -275,7 +276,7 @@ int wal_prealloc_create(const struct wal_prealloc_options *options, struct wal_p
 
     assert(options->ready_count <= WAL_PREALLOC_READY_MAX);
     if (prealloc == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "memory for the stock of segments");
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for WAL segment preallocation");
     }
     prealloc->disk = options->disk;
     prealloc->segment_bytes = options->disk.segment_bytes;
@@ -288,7 +289,7 @@ int wal_prealloc_create(const struct wal_prealloc_options *options, struct wal_p
     }
     prealloc->event_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     if (prealloc->event_fd < 0) {
-        int rc = ms_err_set(err, MS_EIO, errno, "eventfd of the stock of segments");
+        int rc = ms_err_set(err, MS_EIO, errno, "cannot create an eventfd for WAL segment preallocation");
 
         free(prealloc);
         return rc;
@@ -300,7 +301,7 @@ int wal_prealloc_create(const struct wal_prealloc_options *options, struct wal_p
     (void)pthread_condattr_destroy(&attributes);
     failed = pthread_create(&prealloc->thread, NULL, prealloc_run, prealloc);
     if (failed != 0) {
-        int rc = ms_err_set(err, MS_ENOMEM, failed, "thread for the stock of segments");
+        int rc = ms_err_set(err, MS_ENOMEM, failed, "cannot start the WAL segment preallocation thread");
 
         (void)pthread_cond_destroy(&prealloc->changed);
         (void)pthread_mutex_destroy(&prealloc->lock);

@@ -17,7 +17,7 @@ int wal_window_init(struct wal_window *window, int fd, struct ms_err *err)
     struct stat st;
 
     if (fstat(fd, &st) != 0) {
-        return ms_err_set(err, MS_EIO, errno, "size of a segment");
+        return ms_err_set(err, MS_EIO, errno, "cannot determine the size of the segment");
     }
     *window = (struct wal_window){
         .fd = fd, .file_bytes = (uint64_t)st.st_size, .chunk_bytes = WAL_WINDOW_BYTES};
@@ -40,7 +40,7 @@ static int window_grow(struct wal_window *window, size_t len_bytes, struct ms_er
     }
     data = malloc(capacity);
     if (data == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "%zu bytes to read a segment", capacity);
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate %zu bytes to read a segment", capacity);
     }
     free(window->data);
     window->data = data;
@@ -66,7 +66,7 @@ int wal_window_get(struct wal_window *window, uint64_t offset, size_t len_bytes,
     window->len_bytes = 0;
     n = ms_file_read_at(window->fd, window->data, window->capacity_bytes, (off_t)offset);
     if (n < 0) {
-        (void)ms_err_set(err, MS_EIO, errno, "read at offset %ju", (uintmax_t)offset);
+        (void)ms_err_set(err, MS_EIO, errno, "cannot read at offset %ju", (uintmax_t)offset);
         return MS_EIO;
     }
     if ((size_t)n < window->capacity_bytes) {

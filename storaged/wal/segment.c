@@ -68,7 +68,7 @@ static int segment_fill(const struct wal_disk *disk, int fd, uint64_t from, uint
     int rc = MS_OK;
 
     if (posix_memalign(&zeros, WAL_BLOCK_BYTES, WAL_ZEROS_BYTES) != 0) {
-        return ms_err_set(err, MS_ENOMEM, 0, "memory to fill %s", name);
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory to zero-fill %s", name);
     }
     memset(zeros, 0, WAL_ZEROS_BYTES);
     while (rc == MS_OK && from < to) {
@@ -78,7 +78,7 @@ static int segment_fill(const struct wal_disk *disk, int fd, uint64_t from, uint
         from += chunk;
     }
     if (rc == MS_OK && disk->io->sync(disk->io->ctx, fd) != 0) {
-        rc = segment_sys_error(err, "sync", name);
+        rc = segment_sys_error(err, "cannot sync", name);
     }
     free(zeros);
     return rc;
@@ -92,7 +92,7 @@ static int segment_write_header(const struct wal_disk *disk, int fd,
     int rc;
 
     if (posix_memalign(&block, WAL_BLOCK_BYTES, WAL_BLOCK_BYTES) != 0) {
-        return ms_err_set(err, MS_ENOMEM, 0, "memory for a block");
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a segment header");
     }
     wal_header_encode(header, block);
     rc = disk_io_write_durably(disk->io, fd, disk->mode, block, WAL_BLOCK_BYTES, 0, name, err);
@@ -116,23 +116,23 @@ int wal_segment_create(const struct wal_disk *disk, uint64_t sequence, const cha
 
     wal_segment_name(sequence, final);
     if (getrandom(&header.salt, sizeof(header.salt), 0) != (ssize_t)sizeof(header.salt)) {
-        return ms_err_set(err, MS_EIO, errno, "random salt for %s", final);
+        return ms_err_set(err, MS_EIO, errno, "cannot generate a random salt for %s", final);
     }
     fd = openat(disk->dir_fd, name, O_RDWR | O_CLOEXEC | create | disk_io_open_flags(disk->mode),
                 0600);
     if (fd < 0) {
-        return segment_sys_error(err, "create", name);
+        return segment_sys_error(err, "cannot create", name);
     }
     /* Under the name that it had before, the new header would be taken for damage. */
     if (recycle != NULL && disk->io->sync(disk->io->ctx, disk->dir_fd) != 0) {
-        rc = segment_sys_error(err, "sync the directory of", name);
+        rc = segment_sys_error(err, "cannot sync the directory of", name);
         goto out;
     }
     if (recycle == NULL) {
         int failed = disk->io->allocate(disk->io->ctx, fd, (off_t)disk->segment_bytes);
 
         if (failed != 0) {
-            rc = ms_err_set(err, disk_io_status(failed), failed, "reserve %" PRIu64 " bytes for %s",
+            rc = ms_err_set(err, disk_io_status(failed), failed, "cannot reserve %" PRIu64 " bytes for %s",
                             disk->segment_bytes, final);
             goto out;
         }
@@ -146,13 +146,13 @@ int wal_segment_create(const struct wal_disk *disk, uint64_t sequence, const cha
         goto out;
     }
     if (renameat(disk->dir_fd, name, disk->dir_fd, final) != 0) {
-        rc = segment_sys_error(err, "rename to", final);
+        rc = segment_sys_error(err, "cannot rename the new segment to", final);
         goto out;
     }
     name = final;
     /* The name lives in the directory; without this the segment could be lost whole. */
     if (disk->io->sync(disk->io->ctx, disk->dir_fd) != 0) {
-        rc = segment_sys_error(err, "sync the directory of", final);
+        rc = segment_sys_error(err, "cannot sync the directory of", final);
         goto out;
     }
     *out = header;
@@ -174,9 +174,9 @@ int wal_segment_retire(const struct wal_disk *disk, uint64_t sequence, char name
     (void)snprintf(name, WAL_NAME_BYTES, "used-%016" PRIx64 WAL_TMP_SUFFIX, sequence);
     if (renameat(disk->dir_fd, from, disk->dir_fd, name) != 0) {
         if (errno == ENOENT) {
-            return ms_err_set(err, MS_ENOENT, 0, "no segment %s", from);
+            return ms_err_set(err, MS_ENOENT, 0, "segment %s does not exist", from);
         }
-        return segment_sys_error(err, "give up", from);
+        return segment_sys_error(err, "cannot rename retired segment", from);
     }
     return MS_OK;
 }
@@ -193,7 +193,7 @@ static int segment_open(const struct wal_disk *disk, uint64_t sequence, int flag
         return ms_err_set(err, MS_ENOENT, 0, "segment %s is missing", name);
     }
     if (fd < 0) {
-        return ms_err_set(err, MS_EIO, errno, "open %s", name);
+        return ms_err_set(err, MS_EIO, errno, "cannot open %s", name);
     }
     *out_fd = fd;
     return MS_OK;

@@ -25,7 +25,7 @@ int wal_segment_list_open_dir(const char *path, int *out_fd, struct ms_err *err)
     int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
     if (fd < 0) {
-        return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EIO, errno, "open directory %s",
+        return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EIO, errno, "cannot open directory %s",
                           path);
     }
     *out_fd = fd;
@@ -39,7 +39,7 @@ static int list_add(struct wal_segment_list *list, uint64_t sequence, struct ms_
         struct wal_segment_file *grown = reallocarray(list->files, capacity, sizeof(*grown));
 
         if (grown == NULL) {
-            return ms_err_set(err, MS_ENOMEM, 0, "memory for the list of segments");
+            return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for the WAL segment list");
         }
         list->files = grown;
         list->capacity = capacity;
@@ -63,7 +63,7 @@ static int list_directory(struct wal_segment_list *list, const char *path, struc
     int rc = MS_OK;
 
     if (dir == NULL) {
-        return ms_err_set(err, MS_EIO, errno, "list directory %s", path);
+        return ms_err_set(err, MS_EIO, errno, "cannot list directory %s", path);
     }
     while (rc == MS_OK && (errno = 0, file = readdir(dir)) != NULL) {
         const char *name = file->d_name;
@@ -74,13 +74,13 @@ static int list_directory(struct wal_segment_list *list, const char *path, struc
             continue;
         }
         if (!wal_segment_name_parse(name, &sequence)) {
-            rc = ms_err_set(err, MS_EINVAL, 0, "%s/%s is no file of the log", path, name);
+            rc = ms_err_set(err, MS_EINVAL, 0, "unexpected file %s/%s in the WAL directory", path, name);
         } else {
             rc = list_add(list, sequence, err);
         }
     }
     if (rc == MS_OK && errno != 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "list directory %s", path);
+        rc = ms_err_set(err, MS_EIO, errno, "cannot list directory %s", path);
     }
     (void)closedir(dir);
     if (list->count > 0) {
@@ -109,7 +109,7 @@ static int read_checkpoint(struct wal_segment_file *file, struct wal_window *win
         (record.checkpoint.previous_sequence != 0 &&
          record.checkpoint.previous_sequence + 1 != file->header.sequence)) {
         return wal_segment_error(err, MS_ECORRUPT, file->header.sequence, WAL_CHECKPOINT_AT,
-                                 "the segment does not begin as it must");
+                                 "invalid checkpoint record at the start of the segment");
     }
     file->used = true;
     file->checkpoint = record.checkpoint;
@@ -137,7 +137,7 @@ static int read_first_blocks(const struct wal_disk *disk, struct wal_segment_fil
         rc = wal_window_get(&window, 0, WAL_BLOCK_BYTES, &block, &inner);
     }
     if (rc == MS_OK && window.file_bytes < WAL_BLOCK_BYTES) {
-        rc = ms_err_set(&inner, MS_ECORRUPT, 0, "the file is shorter than its header (%ju bytes)",
+        rc = ms_err_set(&inner, MS_ECORRUPT, 0, "the file is too short to hold a segment header (%ju bytes)",
                         (uintmax_t)window.file_bytes);
     }
     if (rc == MS_OK) {
@@ -145,7 +145,7 @@ static int read_first_blocks(const struct wal_disk *disk, struct wal_segment_fil
     }
     if (rc == MS_OK && file->header.sequence != sequence) {
         file->header.sequence = sequence;
-        rc = ms_err_set(&inner, MS_ECORRUPT, 0, "the header is of another segment");
+        rc = ms_err_set(&inner, MS_ECORRUPT, 0, "the sequence number in the header does not match the file name");
     }
     if (rc != MS_OK) {
         rc = wal_segment_file_error(file, rc, 0, &inner, err);

@@ -83,8 +83,8 @@ void admin_snapshot_begin(struct client *client)
 static void reject_without_leader(struct client *client)
 {
     admin_reply_error(client,
-                      "no leader can be asked what is committed; with --local the backup is of "
-                      "what this node has");
+                      "cannot get the commit index: no leader is available; use --local to "
+                      "back up this node's data");
 }
 
 void admin_snapshot_expire(struct client *client)
@@ -144,12 +144,12 @@ static void reply_error_to_all(struct admin *admin, enum admin_snapshot_stage st
 
 void admin_snapshot_raftd_lost(struct admin *admin)
 {
-    reply_error_to_all(admin, SNAPSHOT_INDEX, "raftd was lost; nothing was written, try again");
+    reply_error_to_all(admin, SNAPSHOT_INDEX, "raftd died during the request; nothing was written, try again");
 }
 
 void admin_on_storaged_lost(struct admin *admin)
 {
-    reply_error_to_all(admin, SNAPSHOT_TAKE, "storaged was lost; nothing was written, try again");
+    reply_error_to_all(admin, SNAPSHOT_TAKE, "storaged died during the request; nothing was written, try again");
 }
 
 /* ---- to the client -------------------------------------------------------------------------- */
@@ -248,7 +248,7 @@ static void write_file(struct client *client, const struct ms_control_snapshot_t
     if (rc != 0) {
         (void)close(fd);
         free(copy);
-        admin_reply_error(client, "no memory to write the backup");
+        admin_reply_error(client, "cannot write the backup: out of memory");
         return;
     }
     client->snapshot.stage = SNAPSHOT_COPY;

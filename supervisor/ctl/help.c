@@ -14,7 +14,7 @@
 int ctl_manual_end(void)
 {
     if (fflush(stdout) != 0 || ferror(stdout)) {
-        (void)fprintf(stderr, "error: write the output: %s\n", strerror(errno));
+        (void)fprintf(stderr, "error: cannot write the output: %s\n", strerror(errno));
         return MS_EXIT_CANNOT_RUN;
     }
     return MS_EXIT_OK;
@@ -23,10 +23,10 @@ int ctl_manual_end(void)
 static const char *group_of(const struct ctl_command *command)
 {
     if (command->run_data != NULL) {
-        return "Data, over HTTP(S) to any node";
+        return "Data commands (over HTTP or HTTPS, to any node)";
     }
-    return (command->syntax.options & OPTION(SOCKET)) != 0 ? "A running node, over its admin socket"
-                                                           : "Without a node";
+    return (command->syntax.options & OPTION(SOCKET)) != 0 ? "Node commands (over the admin socket)"
+                                                           : "Offline commands";
 }
 
 const char *ctl_manual_heading(const struct ctl_command *command)
@@ -78,11 +78,11 @@ static void print_overview(void)
         (void)printf("  %-*s %s\n", LEFT_WIDTH - 2, command->syntax.usage, command->summary);
     }
     print_options(OPTIONS_GENERAL);
-    (void)puts("\nExit status (from 3 on: of commands for data):");
+    (void)puts("\nExit status (3 and above apply only to data commands):");
 #define PRINT_EXIT(number, status, meaning) (void)printf("  %d  %s\n", (number), (meaning));
     EXIT_LIST(PRINT_EXIT)
 #undef PRINT_EXIT
-    (void)puts("\n'metastorectl help COMMAND' tells more of each.");
+    (void)puts("\nRun 'metastorectl help COMMAND' for details.");
 }
 
 static void print_command(const struct ctl_command *first)

@@ -77,21 +77,21 @@ static void print_command(const struct ctl_command *command)
 int ctl_manual(const struct arguments *arguments)
 {
     (void)arguments;
-    (void)puts(".TH METASTORECTL 1 \"\" \"metastore " MS_VERSION "\"\n.nh\n.ad l\n"
-               ".SH NAME\nmetastorectl \\- read and write keys of metastore, and run its nodes\n"
-               ".SH SYNOPSIS\n.B metastorectl\n.RI [ OPTIONS \"] \" COMMAND\n"
-               ".SH DESCRIPTION\n"
-               "Unless a node is named, it talks to the one that runs on its defaults in the\n"
-               "working directory, else to the installed service. Commands for data go on with\n"
-               "the next endpoint when one fails, but never carry out a write twice.\n"
-               ".SH COMMANDS");
+    (void)puts(".TH METASTORECTL 1 \"\" \"metastore " MS_VERSION "\"\n.nh\n.ad l\n.SH NAME\nmetastorectl \\- command-line client for "
+                                                                 "metastore\n.SH SYNOPSIS\n.B metastorectl\n.RI [ OPTIONS \"] \" COMMAND\n.SH "
+                                                                 "DESCRIPTION\nmetastorectl reads and writes keys and administers metastore "
+                                                                 "nodes.\nBy default, it connects to a node that runs with default settings "
+                                                                 "in the\nworking directory, or else to the installed service. If an endpoint "
+                                                                 "fails, data\ncommands try the next endpoint, but they never apply a write "
+                                                                 "twice.\n.SH COMMANDS");
     for (const struct ctl_command *command = ctl_commands; command->syntax.name != NULL;
          command++) {
         print_command(command);
     }
-    (void)puts(".SH OPTIONS\nThe command line has precedence over the variables in brackets.");
+    (void)puts(".SH OPTIONS\nCommand-line options override the environment variables shown in "
+               "brackets.");
     print_options(OPTIONS_GENERAL);
-    (void)puts(".SH EXIT STATUS\nFrom 3 on they are of the commands for data.");
+    (void)puts(".SH EXIT STATUS\nStatuses 3 and above apply only to data commands.");
 #define PRINT_EXIT(number, status, meaning) print(".TP\n.B " #number "\n", (meaning), "\n");
     EXIT_LIST(PRINT_EXIT)
 #undef PRINT_EXIT
@@ -122,17 +122,13 @@ int ctl_node_manual(const struct arguments *arguments)
             (void)puts("[reloads]");
         }
     }
-    (void)puts(".SH SIGNALS\n"
-               "SIGTERM and SIGINT stop the node. SIGHUP reloads the options that are marked so.\n"
-               ".SH EXIT STATUS\n"
-               ".TP\n.B 0\nstopped on request\n"
-               ".TP\n.B 1\ncannot run: a port is in use, the data dir is locked or damaged\n"
-               ".TP\n.B 2\nwrong usage\n"
-               ".TP\n.B 3\na worker kept dying\n"
-               ".SH FILES\n"
-               ".TP\n.I /etc/metastore/metastore.ini\nthe service's configuration\n"
-               ".TP\n.I /var/lib/metastore\nits data\n"
-               ".TP\n.I /run/metastore/admin.sock\nits admin socket\n"
-               ".SH SEE ALSO\n.BR metastorectl (1)");
+    (void)puts(".SH SIGNALS\nSIGTERM and SIGINT stop the node. SIGHUP reloads the options "
+               "marked as reloadable.\n.SH EXIT STATUS\n.TP\n.B 0\nstopped on request\n.TP\n.B "
+               "1\ncannot run, for example because a port is in use or the data directory is "
+               "locked or corrupt\n.TP\n.B 2\nusage error\n.TP\n.B 3\nworker restart limit "
+               "reached\n.SH FILES\n.TP\n.I /etc/metastore/metastore.ini\nconfiguration file "
+               "of the service\n.TP\n.I /var/lib/metastore\ndata directory of the service\n"
+               ".TP\n.I /run/metastore/admin.sock\nadmin socket of the service\n.SH SEE ALSO\n"
+               ".BR metastorectl (1)");
     return ctl_manual_end();
 }

@@ -23,12 +23,13 @@ static int check_file(int fd, const char *path, struct ms_err *err)
     mode_t forbidden;
 
     if (fstat(fd, &st) != 0) {
-        return ms_err_set(err, MS_EIO, errno, "cluster key file %s", path);
+        return ms_err_set(err, MS_EIO, errno, "cannot stat cluster key file %s", path);
     }
     forbidden = st.st_uid == 0 ? S_IRWXO | S_IWGRP | S_IXGRP : S_IRWXO | S_IRWXG;
     if ((st.st_mode & forbidden) != 0) {
         return ms_err_set(err, MS_EPERM, 0,
-                          "cluster key file %s has mode %04o: others have access (chmod 600 it)",
+                          "cluster key file %s has mode %04o and is accessible to other users; "
+                          "run chmod 600 on it",
                           path, st.st_mode & 07777u);
     }
     return MS_OK;
@@ -64,7 +65,7 @@ int cluster_key_read(const char *path, uint8_t key[static MS_CLUSTER_KEY_BYTES],
     }
     if (fd < 0) {
         return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EIO, errno,
-                          "open cluster key file %s", path);
+                          "cannot open cluster key file %s", path);
     }
     rc = check_file(fd, path, err);
     if (rc != MS_OK) {
@@ -72,12 +73,12 @@ int cluster_key_read(const char *path, uint8_t key[static MS_CLUSTER_KEY_BYTES],
     }
     len = ms_file_read_at(fd, text, sizeof(text), 0);
     if (len < 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "read cluster key file %s", path);
+        rc = ms_err_set(err, MS_EIO, errno, "cannot read cluster key file %s", path);
         goto out;
     }
     rc = decode(text, (size_t)len, decoded);
     if (rc != MS_OK) {
-        rc = ms_err_set(err, rc, 0, "cluster key file %s holds neither %d bytes nor %d hex digits",
+        rc = ms_err_set(err, rc, 0, "cluster key file %s must contain exactly %d bytes or %d hex digits",
                         path, MS_CLUSTER_KEY_BYTES, HEX_BYTES);
         goto out;
     }

@@ -57,7 +57,7 @@ int datadir_sync(const char *path, struct ms_err *err)
         return MS_OK;
     }
     if (fd < 0 || fsync(fd) != 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "sync directory %s", path);
+        rc = ms_err_set(err, MS_EIO, errno, "cannot sync directory %s", path);
     }
     ms_file_close(fd);
     return rc;
@@ -66,7 +66,7 @@ int datadir_sync(const char *path, struct ms_err *err)
 static int make_dir(const char *path, struct ms_err *err)
 {
     if (mkdir(path, DIR_MODE) != 0 && errno != EEXIST) {
-        return ms_err_set(err, MS_EIO, errno, "create data dir %s", path);
+        return ms_err_set(err, MS_EIO, errno, "cannot create data dir %s", path);
     }
     return MS_OK;
 }
@@ -141,11 +141,11 @@ static int take_lock(int dir_fd, const char *node_dir, int *out_fd, struct ms_er
 
     fd = openat(dir_fd, LOCK_NAME, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, FILE_MODE);
     if (fd < 0) {
-        return ms_err_set(err, MS_EIO, errno, "data dir %s: open %s", node_dir, LOCK_NAME);
+        return ms_err_set(err, MS_EIO, errno, "data dir %s: cannot open %s", node_dir, LOCK_NAME);
     }
     if (flock(fd, LOCK_EX | LOCK_NB) != 0) {
         if (errno != EWOULDBLOCK) {
-            rc = ms_err_set(err, MS_EIO, errno, "data dir %s: lock", node_dir);
+            rc = ms_err_set(err, MS_EIO, errno, "cannot lock data dir %s", node_dir);
             goto out;
         }
         holder = read_holder(fd);
@@ -156,7 +156,8 @@ static int take_lock(int dir_fd, const char *node_dir, int *out_fd, struct ms_er
         }
         if (wait_for_lock(fd) != 0) {
             rc = ms_err_set(err, MS_EBUSY, 0,
-                            "data dir %s is locked: pid %d is gone, but not all of its workers are",
+                            "data dir %s is locked: pid %d has exited, but some of its workers "
+                            "are still running",
                             node_dir, (int)holder);
             goto out;
         }
@@ -164,7 +165,7 @@ static int take_lock(int dir_fd, const char *node_dir, int *out_fd, struct ms_er
     /* For the message above only: the lock itself is the kernel's. */
     len = snprintf(text, sizeof(text), "%d\n", (int)getpid());
     if (ftruncate(fd, 0) != 0 || !ms_file_write_at(fd, text, (size_t)len, 0)) {
-        rc = ms_err_set(err, MS_EIO, errno, "data dir %s: write %s", node_dir, LOCK_NAME);
+        rc = ms_err_set(err, MS_EIO, errno, "data dir %s: cannot write %s", node_dir, LOCK_NAME);
         goto out;
     }
     *out_fd = fd;
@@ -191,7 +192,7 @@ static int generate_data_id(uint64_t *out, struct ms_err *err)
 
     do {
         if (getrandom(&id, sizeof(id), 0) != (ssize_t)sizeof(id)) {
-            return ms_err_set(err, MS_EIO, errno, "draw a data id");
+            return ms_err_set(err, MS_EIO, errno, "cannot generate a random data id");
         }
     } while (id == 0);
     *out = id;
@@ -215,14 +216,14 @@ static int write_identity(const struct datadir *datadir, const struct ms_config 
     fd = openat(dir_fd, IDENTITY_TEMP, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW,
                 FILE_MODE);
     if (fd < 0) {
-        return ms_err_set(err, MS_EIO, errno, "create %s/%s", config->node_dir, IDENTITY_TEMP);
+        return ms_err_set(err, MS_EIO, errno, "cannot create %s/%s", config->node_dir, IDENTITY_TEMP);
     }
     if (!ms_file_write_at(fd, text, (size_t)len, 0) || fsync(fd) != 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "write %s/%s", config->node_dir, IDENTITY_TEMP);
+        rc = ms_err_set(err, MS_EIO, errno, "cannot write %s/%s", config->node_dir, IDENTITY_TEMP);
         goto out;
     }
     if (renameat(dir_fd, IDENTITY_TEMP, dir_fd, IDENTITY_NAME) != 0 || fsync(dir_fd) != 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "rename %s/%s", config->node_dir, IDENTITY_TEMP);
+        rc = ms_err_set(err, MS_EIO, errno, "cannot rename %s/%s", config->node_dir, IDENTITY_TEMP);
     }
 
 out:
@@ -239,7 +240,7 @@ static int read_identity(int dir_fd, const char *node_dir, char text[static IDEN
 
     fd = ms_file_open(dir_fd, IDENTITY_NAME, O_RDONLY | O_NOFOLLOW);
     if (fd < 0) {
-        return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EIO, errno, "open %s/%s", node_dir,
+        return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EIO, errno, "cannot open %s/%s", node_dir,
                           IDENTITY_NAME);
     }
     len = ms_file_read_at(fd, text, IDENTITY_BYTES_MAX, 0);
@@ -247,7 +248,7 @@ static int read_identity(int dir_fd, const char *node_dir, char text[static IDEN
         int saved = errno;
 
         (void)close(fd);
-        return ms_err_set(err, MS_EIO, saved, "read %s/%s", node_dir, IDENTITY_NAME);
+        return ms_err_set(err, MS_EIO, saved, "cannot read %s/%s", node_dir, IDENTITY_NAME);
     }
     (void)close(fd);
     if (len == IDENTITY_BYTES_MAX || memchr(text, '\0', (size_t)len) != NULL) {
@@ -322,13 +323,14 @@ static int parse_identity(char *text, const char *node_dir, struct identity *out
     while ((line = strsep(&rest, "\n")) != NULL) {
         number++;
         if (line[0] != '\0' && !parse_line(line, out)) {
-            return ms_err_set(err, MS_ECORRUPT, 0, "%s/%s line %u is not understood", node_dir,
+            return ms_err_set(err, MS_ECORRUPT, 0, "%s/%s line %u is invalid", node_dir,
                               IDENTITY_NAME, number);
         }
     }
     if (out->format != IDENTITY_FORMAT) {
         return ms_err_set(err, MS_ECORRUPT, 0,
-                          "%s/%s has format %" PRIu64 ", this program knows %d", node_dir,
+                          "%s/%s has format %" PRIu64 ", but this version supports only format "
+                          "%d", node_dir,
                           IDENTITY_NAME, out->format, IDENTITY_FORMAT);
     }
     if (out->id == 0 || out->data_id == 0 || out->storage[0] == '\0' || out->raft_log[0] == '\0') {
@@ -346,11 +348,11 @@ static int compare_identity(const struct identity *found, const struct ms_config
                           config->node_dir, found->id, config->id);
     }
     if (strcmp(found->storage, storage_name(config->storage)) != 0) {
-        return ms_err_set(err, MS_EINVAL, 0, "data dir %s was made with --storage %s, not %s",
+        return ms_err_set(err, MS_EINVAL, 0, "data dir %s was created with --storage %s, not %s",
                           config->node_dir, found->storage, storage_name(config->storage));
     }
     if (strcmp(found->raft_log, raft_log_name(config->raft_log)) != 0) {
-        return ms_err_set(err, MS_EINVAL, 0, "data dir %s was made with --raft-log %s, not %s",
+        return ms_err_set(err, MS_EINVAL, 0, "data dir %s was created with --raft-log %s, not %s",
                           config->node_dir, found->raft_log, raft_log_name(config->raft_log));
     }
     return MS_OK;
@@ -388,7 +390,7 @@ static int check_identity(struct datadir *datadir, const struct ms_config *confi
     }
     /* The process that wrote it may have died before its name was durable. */
     if (rc == MS_OK && fsync(datadir->dir_fd) != 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "sync data dir %s", config->node_dir);
+        rc = ms_err_set(err, MS_EIO, errno, "cannot sync data dir %s", config->node_dir);
     }
     if (rc == MS_OK) {
         rc = parse_identity(text, config->node_dir, &found, err);
@@ -414,7 +416,7 @@ int datadir_open(const struct ms_config *config, struct datadir *out, struct ms_
     }
     opened.dir_fd = open(config->node_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (opened.dir_fd < 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "open data dir %s", config->node_dir);
+        rc = ms_err_set(err, MS_EIO, errno, "cannot open data dir %s", config->node_dir);
         goto out;
     }
     rc = take_lock(opened.dir_fd, config->node_dir, &opened.lock_fd, err);
@@ -443,7 +445,7 @@ static int share_lock(int dir_fd, const char *node_dir, int *out, struct ms_err 
     if (fd < 0) {
         return errno == ENOENT
                    ? MS_OK
-                   : ms_err_set(err, MS_EIO, errno, "data dir %s: open %s", node_dir, LOCK_NAME);
+                   : ms_err_set(err, MS_EIO, errno, "data dir %s: cannot open %s", node_dir, LOCK_NAME);
     }
     if (flock(fd, LOCK_SH | LOCK_NB) == 0) {
         *out = fd;
@@ -452,7 +454,7 @@ static int share_lock(int dir_fd, const char *node_dir, int *out, struct ms_err 
     rc = errno == EWOULDBLOCK
              ? ms_err_set(err, MS_EBUSY, 0, "data dir %s is in use by a running node, pid %d",
                           node_dir, (int)read_holder(fd))
-             : ms_err_set(err, MS_EIO, errno, "data dir %s: lock", node_dir);
+             : ms_err_set(err, MS_EIO, errno, "cannot lock data dir %s", node_dir);
     (void)close(fd);
     return rc;
 }
@@ -471,7 +473,7 @@ static int interpret_identity(const struct identity *found, const char *node_dir
                         : MS_RAFT_LOG_WAL;
     if (strcmp(found->storage, storage_name(out->storage)) != 0 ||
         strcmp(found->raft_log, raft_log_name(out->raft_log)) != 0) {
-        return ms_err_set(err, MS_ECORRUPT, 0, "%s/%s: storage %s and raft-log %s are not known",
+        return ms_err_set(err, MS_ECORRUPT, 0, "%s/%s: unsupported storage %s or raft-log %s",
                           node_dir, IDENTITY_NAME, found->storage, found->raft_log);
     }
     return MS_OK;
@@ -486,7 +488,7 @@ int datadir_inspect(const char *node_dir, struct datadir_info *out, struct ms_er
     int rc;
 
     if (dir_fd < 0) {
-        return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EIO, errno, "open data dir %s",
+        return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EIO, errno, "cannot open data dir %s",
                           node_dir);
     }
     rc = share_lock(dir_fd, node_dir, &info.lock_fd, err);

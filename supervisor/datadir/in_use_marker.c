@@ -30,7 +30,7 @@ static void handle_result(struct in_use_marker *marker)
     if (marker->status == MS_OK) {
         marker->datadir->was_used = true;
     } else if (!marker->failure_logged) {
-        ms_log_err(MS_LOG_ERROR, "data dir not marked as used", &marker->err);
+        ms_log_err(MS_LOG_ERROR, "failed to mark the data dir as used", &marker->err);
     }
     marker->failure_logged = marker->status != MS_OK;
 }

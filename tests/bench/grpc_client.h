@@ -89,7 +89,7 @@ static inline void grpc_handle_response(struct grpc_call *call, struct v3_span t
     v3_arena_init(&arena, SIZE_MAX / 2);
     response = v3_arena_alloc(&arena, type->struct_bytes);
     grpc_require(response != NULL && v3_proto.decode(type, &text, &arena, response, NULL) == MS_OK,
-                 "decoding an answer");
+                 "decoding a response");
     call->on_response(call, response);
     v3_arena_fini(&arena);
 }

@@ -188,7 +188,7 @@ int main(int argc, char **argv)
     run.began_ns = ms_clock_now().ns;
     while (run.completed < run.count) {
         if (send_due(&run) != 0 || poll_responses(&run, poll_fd) != 0) {
-            (void)fprintf(stderr, "paced: failed after %" PRIu64 " answers\n", run.completed);
+            (void)fprintf(stderr, "paced: failed after %" PRIu64 " responses\n", run.completed);
             return 1;
         }
     }

@@ -40,6 +40,6 @@ void command_check(struct world *world, int rc)
     if (rc == MS_EDROPPED) {
         world_fail(world, "%s", world_status_text(rc));
     } else if (rc != MS_OK) {
-        world_break(world, "the core refused: %s", ms_status_text(rc));
+        world_break(world, "unexpected error from the core: %s", ms_status_text(rc));
     }
 }

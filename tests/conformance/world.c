@@ -145,7 +145,7 @@ const char *world_status_text(int status)
     case MS_EEXIST:
         return "requested index is older than the existing snapshot";
     default:
-        return "refused by the core";
+        return "rejected by the core";
     }
 }
 

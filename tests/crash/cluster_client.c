@@ -151,7 +151,7 @@ void cluster_client_start(struct cluster_client *client, struct cluster_clients 
     client->number = number;
     client->random = seed;
     history_init(&client->history);
-    check_that(pthread_create(&client->thread, NULL, run, client) == 0, "start a client");
+    check_that(pthread_create(&client->thread, NULL, run, client) == 0, "cannot start a client thread");
 }
 
 void cluster_client_join(struct cluster_client *client)

@@ -47,9 +47,9 @@ static const struct {
     [FAULT_STOP_STORAGED] = {"storaged stopped", 2, false},
     [FAULT_STOP_APID] = {"apid stopped", 1, false},
     [FAULT_CUT_LINK] = {"link cut", 5, true},
-    [FAULT_PARTITION_PAIR] = {"pair parted", 3, true},
-    [FAULT_DROP_INBOUND] = {"node deaf", 3, true},
-    [FAULT_DROP_OUTBOUND] = {"node silent", 3, true},
+    [FAULT_PARTITION_PAIR] = {"pair partitioned", 3, true},
+    [FAULT_DROP_INBOUND] = {"inbound traffic dropped", 3, true},
+    [FAULT_DROP_OUTBOUND] = {"outbound traffic dropped", 3, true},
 };
 
 static bool recovers_automatically(enum fault_kind kind)
@@ -335,7 +335,7 @@ static void remove_member(struct faults *faults, size_t position, bool done)
         cluster_members_remove(faults->clients, position);
     }
     status = node_wait_exit(node, LEAVE_DEADLINE_MS);
-    check_that(status == 0, "node %zu was removed and ended with status %d", position + 1, status);
+    check_that(status == 0, "removed node %zu exited with status %d", position + 1, status);
     faults->nodes[position].member = false;
     faults->nodes[position].leaving = true;
     faults->removed++;
@@ -503,8 +503,8 @@ void faults_print(const struct faults *faults)
             (void)printf(" %s %" PRIu64 ",", kinds[kind].name, faults->counts[kind]);
         }
     }
-    (void)printf(" all power cut %" PRIu64 "; members added %" PRIu64 ", removed %" PRIu64
-                 ", of these %" PRIu64 " in the midst of it; transfers of leadership %" PRIu64 "\n",
+    (void)printf(" full power cuts %" PRIu64 "; members added %" PRIu64 ", removed %" PRIu64 " "
+                 "(%" PRIu64 " during faults); leadership transfers %" PRIu64 "\n",
                  faults->blackouts, faults->added, faults->removed, faults->changed_during_faults,
                  faults->transfers);
 }

@@ -26,7 +26,7 @@ static int send_request(const struct cluster_clients *clients, size_t at, const 
 
     connection_init_at(&connection, &clients->cluster->nodes[at].api, CLUSTER_CLIENT_DEADLINE_MS);
     connection_send(&connection, method, path, "", body, &reply);
-    (void)snprintf(text, text_bytes, "%.200s", reply.body != NULL ? reply.body : "no answer");
+    (void)snprintf(text, text_bytes, "%.200s", reply.body != NULL ? reply.body : "no response");
     connection_fini(&connection);
     return reply.status;
 }
@@ -41,7 +41,7 @@ static void change(const struct cluster_clients *clients, size_t position, const
     const struct cluster *cluster = clients->cluster;
     const struct ms_instant end = ms_clock_add_ms(ms_clock_now(), TIMEOUT_MS);
     char path[32];
-    char text[256] = "nobody was asked";
+    char text[256] = "no node was available";
     int status = 0;
 
     (void)snprintf(path, sizeof(path), "/%" PRIu64, cluster->nodes[position].id);

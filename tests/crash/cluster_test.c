@@ -93,7 +93,7 @@ static void read_key(struct history *history, size_t position, uint64_t key)
     cluster_client_path(key, path, sizeof(path));
     connection_init_at(&connection, &cluster.nodes[position].api, CLUSTER_CLIENT_DEADLINE_MS);
     while (status != 200 && status != 404) {
-        check_that(ms_clock_now().ns < end.ns, "node %zu does not answer reads: status %d",
+        check_that(ms_clock_now().ns < end.ns, "reads on node %zu keep failing: status %d",
                    position + 1, status);
         status = history_send(history, &connection, path, &request, &reply);
         if (status != 200 && status != 404) {
@@ -205,7 +205,7 @@ static void wait_until_states_agree(void)
     size_t members = 0;
 
     while (!states_agree(&members)) {
-        check_that(ms_clock_now().ns < end.ns, "the members do not come to hold the same state");
+        check_that(ms_clock_now().ns < end.ns, "timed out waiting for the members to have the same state");
         pause_a_little();
     }
     (void)printf("all %zu members hold the same keys, values and revisions\n", members);
@@ -253,8 +253,8 @@ static bool run(size_t initial_members, bool mixed, unsigned seconds, uint64_t s
     }
     faults_print(&faults);
     faults_fini(&faults);
-    (void)printf("%zu clients: %" PRIu64 " writes answered, %" PRIu64
-                 " requests refused or without an answer\n",
+    (void)printf("%zu clients: %" PRIu64 " writes completed, %" PRIu64 " requests rejected or "
+                 "without a response\n",
                  count, atomic_load(&clients.completed_writes), atomic_load(&clients.failed_requests));
     read_all(&history);
     good = history_verify(&history);

@@ -109,9 +109,9 @@ static int read_response(struct connection *connection, struct reply *reply)
                 value = header_value(buffer, "\r\ncontent-length:");
                 body_bytes = value != NULL ? strtoull(value, NULL, 10) : 0;
                 check_that(value == NULL || header_bytes + body_bytes < CONNECTION_BUFFER_BYTES,
-                           "an answer of %zu bytes", body_bytes);
+                           "response too large: %zu bytes", body_bytes);
                 check_that(header_value(buffer, "\r\ntransfer-encoding:") == NULL,
-                           "an answer without a length");
+                           "chunked responses are not supported");
             }
         }
         if (header_bytes != 0 && have >= header_bytes + body_bytes) {
@@ -125,7 +125,7 @@ static int read_response(struct connection *connection, struct reply *reply)
     }
 
     reply->responded_ns = ms_clock_now().ns;
-    check_that(sscanf(buffer, "HTTP/1.1 %d", &reply->status) == 1, "no HTTP answer: %.40s", buffer);
+    check_that(sscanf(buffer, "HTTP/1.1 %d", &reply->status) == 1, "not an HTTP response: %.40s", buffer);
     reply->body = buffer + header_bytes;
     reply->body_bytes = body_bytes;
     buffer[header_bytes + body_bytes] = '\0';

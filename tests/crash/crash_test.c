@@ -288,11 +288,11 @@ static void stop_until_replaced(enum victim victim, pid_t pid)
     }
     atomic_fetch_add(&stops[victim], 1);
     reads_before = atomic_load(&reads_done);
-    check_that(node_wait_gone(pid, NODE_DEADLINE_MS), "%s was stopped, and nobody acted",
+    check_that(node_wait_gone(pid, NODE_DEADLINE_MS), "%s was stopped, but the supervisor did not replace it",
                victim_name(victim));
     if (victim == VICTIM_STORAGED && !reads_need_storaged &&
         atomic_load(&reads_done) == reads_before) {
-        (void)printf("  FAILED: no read was answered while storaged was stopped\n");
+        (void)printf("  FAILED: no read succeeded while storaged was stopped\n");
         atomic_fetch_add(&failures, 1);
     }
 }
@@ -405,14 +405,13 @@ static bool check_store(struct writer *writers, const char *when)
     revision = admin_status_number(&node, "revision");
     expected = 1 + STEADY_KEYS + barriers_written + totals.versions;
     if (revision != expected) {
-        (void)printf("  MISTAKE: the store's revision is %" PRIu64
-                     ", its keys' versions say %" PRIu64 "\n",
+        (void)printf("  ERROR: the store's revision is %" PRIu64 ", but its key versions imply "
+                     "%" PRIu64 "\n",
                      revision, expected);
         totals.errors++;
     }
-    (void)printf("%s: %" PRIu64 " keys, %" PRIu64 " acknowledged writes, %" PRIu64
-                 " with unknown outcome (%" PRIu64 " took effect), revision %" PRIu64
-                 ", mistakes %" PRIu64 "\n",
+    (void)printf("%s: %" PRIu64 " keys, %" PRIu64 " acknowledged writes, %" PRIu64 " with "
+                 "unknown outcome (%" PRIu64 " took effect), revision %" PRIu64 ", errors %" PRIu64 "\n",
                  when, totals.keys, totals.acknowledged, totals.unknown, totals.unknown_applied,
                  revision, totals.errors);
     return totals.errors == 0;
@@ -426,12 +425,12 @@ static bool report_times(bool enforced)
         enum victim victim = (enum victim)i;
         double median = recovery_times_median(victim);
 
-        (void)printf("%-8s killed %3" PRIu64 " times, stopped %2" PRIu64
-                     "; kill to next answered write: median %.1f ms, maximum %.1f ms (%zu)\n",
+        (void)printf("%-8s killed %3" PRIu64 " times, stopped %2" PRIu64 "; kill to next "
+                     "successful write: median %.1f ms, maximum %.1f ms (%zu)\n",
                      victim_name(victim), atomic_load(&kills[i]), atomic_load(&stops[i]), median,
                      recovery_times_max(victim), recovery_times_count(victim));
         if (enforced && median > MEDIAN_MAX_MS * (on_rocks ? ROCKSDB_SLOWDOWN : 1)) {
-            (void)printf("  FAILED: that median is too long\n");
+            (void)printf("  FAILED: the median recovery time is too long\n");
             good = false;
         }
     }

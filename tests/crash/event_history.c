@@ -57,7 +57,7 @@ static struct event_history_revision *revision_of(struct event_history *event_hi
         event_history->revision_capacity = 2 * number + 1;
         event_history->revisions = reallocarray(event_history->revisions, event_history->revision_capacity,
                                             sizeof(*event_history->revisions));
-        check_that(event_history->revisions != NULL, "no memory for the chronicle");
+        check_that(event_history->revisions != NULL, "no memory for the event history");
         memset(event_history->revisions + had, 0,
                (event_history->revision_capacity - had) * sizeof(*event_history->revisions));
     }
@@ -76,7 +76,7 @@ static void record_reference_events(struct event_history *event_history, const s
         if (revision->events == NULL || event->revision == begun) {
             begun = event->revision;
             revision->events = reallocarray(revision->events, revision->count + 1, sizeof(*event));
-            check_that(revision->events != NULL, "no memory for the chronicle");
+            check_that(revision->events != NULL, "no memory for the event history");
             revision->events[revision->count++] = *event;
         }
     }
@@ -90,7 +90,7 @@ void event_history_add(struct event_history *event_history, const struct watcher
         return;
     }
     watch = malloc(sizeof(*watch) + watcher->count * sizeof(watch->seen[0]));
-    check_that(watch != NULL, "no memory for the chronicle");
+    check_that(watch != NULL, "no memory for the event history");
     *watch = (struct event_history_watch){.next = event_history->watches, .watcher = *watcher};
     event_history->watches = watch;
     for (size_t i = 0; i < watcher->count; i++) {
@@ -108,9 +108,8 @@ static enum result report_mismatch(const struct event_history_watch *watch, size
 {
     const struct watcher *watcher = &watch->watcher;
 
-    (void)printf("a watcher of %s from %" PRIu64 " to %" PRIu64
-                 " (%s): event %zu of %zu is of revision %" PRIu64 ", where %s changed at %" PRIu64
-                 "\n",
+    (void)printf("watch of %s from revision %" PRIu64 " to %" PRIu64 " (%s): event %zu of %zu "
+                 "has revision %" PRIu64 ", but expected %s at revision %" PRIu64 "\n",
                  watcher->key, watcher->from, watcher->through,
                  watcher->is_v3 ? "etcd's API" : "events", position + 1, watcher->count,
                  position < watcher->count ? watch->seen[position].revision : 0, key, revision);
@@ -126,7 +125,7 @@ static enum result verify_one(struct event_history *event_history, const struct 
         const struct event_history_revision *revision = revision_of(event_history, at);
 
         if (revision->events == NULL && at >= FIRST_WRITE) {
-            return sees_all(watcher) ? report_mismatch(watch, position, "something", at) : UNKNOWN;
+            return sees_all(watcher) ? report_mismatch(watch, position, "an event", at) : UNKNOWN;
         }
         for (size_t i = 0; i < revision->count; i++) {
             const struct watcher_event *event = &revision->events[i];
@@ -140,7 +139,7 @@ static enum result verify_one(struct event_history *event_history, const struct 
             position++;
         }
     }
-    return position == watcher->count ? MATCH : report_mismatch(watch, position, "nothing more", watcher->through);
+    return position == watcher->count ? MATCH : report_mismatch(watch, position, "no further event", watcher->through);
 }
 
 bool event_history_verify(struct event_history *event_history)
@@ -162,7 +161,7 @@ bool event_history_verify(struct event_history *event_history)
     }
     free(event_history->revisions);
     (void)printf(
-        "of all watches %zu saw exactly their %zu events, %zu did not, %zu had no witness\n",
+        "all watches: %zu were correct (%zu events), %zu were wrong, %zu could not be verified\n",
         results[MATCH], events, results[MISMATCH], results[UNKNOWN]);
     return results[MISMATCH] == 0;
 }

@@ -158,7 +158,7 @@ static void write_all(const struct history *history)
                       linearizability_describe(&history->operations[i], line, sizeof(line)));
     }
     (void)fclose(file);
-    (void)printf("the whole history: %s\n", path);
+    (void)printf("full history written to %s\n", path);
 }
 
 bool history_verify(const struct history *history)
@@ -166,7 +166,7 @@ bool history_verify(const struct history *history)
     static struct lin_report report;
     int rc = linearizability_check(history->operations, history->count, NULL, &report);
 
-    check_that(rc == MS_OK, "the history could not be judged: %s %s", ms_status_text(rc),
+    check_that(rc == MS_OK, "cannot check the history: %s %s", ms_status_text(rc),
                report.text);
     if (report.result == LIN_OK) {
         (void)printf("history of %zu operations on %zu keys: linearizable\n", history->count,

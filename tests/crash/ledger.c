@@ -54,7 +54,7 @@ __attribute__((format(printf, 2, 3))) static void report_error(struct ledger_tot
     va_list args;
 
     if (totals->errors++ < ERRORS_SHOWN) {
-        (void)fputs("  MISTAKE: ", stdout);
+        (void)fputs("  ERROR: ", stdout);
         va_start(args, format);
         (void)vprintf(format, args);
         va_end(args);
@@ -103,8 +103,8 @@ static void compare(struct ledger_key *key, const char *name, const json_t *row,
     totals->unknown_applied += unknown_applied;
     if (!unknown_applied && (value != key->value || revision != key->revision)) {
         report_error(totals,
-                "%s has value %" PRIu64 " of revision %" PRIu64 ", acknowledged was %" PRIu64
-                " of revision %" PRIu64,
+                "%s has value %" PRIu64 " at revision %" PRIu64 ", but the acknowledged value "
+                "is %" PRIu64 " at revision %" PRIu64,
                 name, value, revision, key->value, key->revision);
     }
     if (version != expected) {

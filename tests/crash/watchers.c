@@ -238,7 +238,7 @@ static void receive(struct watchers *watchers, struct watcher *watcher)
         return;
     }
     watcher->text_bytes += (size_t)got;
-    check_that(watcher->text_bytes < TEXT_BYTES - 1, "a message without an end");
+    check_that(watcher->text_bytes < TEXT_BYTES - 1, "watch message exceeds the buffer");
     watcher->text[watcher->text_bytes] = '\0';
     parse_received(watchers, watcher);
 }
@@ -455,7 +455,7 @@ void watchers_start(struct watchers *watchers, struct cluster_clients *clients, 
     }
     check_that(pthread_create(&watchers->thread, NULL, run, watchers) == 0 &&
                    pthread_create(&watchers->writer, NULL, run_writer, watchers) == 0,
-               "start watchers");
+               "cannot start the watcher threads");
 }
 
 /* ---- the judgement --------------------------------------------------------------------------- */
@@ -501,8 +501,8 @@ static bool verify_one(const struct watcher *watcher, const struct watcher *all,
         return true;
     }
     if (verbose) {
-        (void)printf("a watcher of %s%s from %" PRIu64 " (%s) saw %s at %" PRIu64
-                     " where %s changed at %" PRIu64 "\n",
+        (void)printf("watch of %s%s from revision %" PRIu64 " (%s) saw %s at revision %" PRIu64 ", "
+                     "but expected %s at revision %" PRIu64 "\n",
                      watcher->key, watcher->is_prefix ? "*" : "", watcher->from,
                      watcher->is_v3 ? "etcd's API" : "events", got != NULL ? got->key : "nothing",
                      got != NULL ? got->revision : 0, event != NULL ? event->key : "nothing",
@@ -531,7 +531,7 @@ static void write_last(const struct watchers *watchers, size_t position)
     connection_init_at(&connection, &watchers->clients->cluster->nodes[position].api,
                        CLUSTER_CLIENT_DEADLINE_MS);
     while (reply.status != 204) {
-        check_that(ms_clock_now().ns < end.ns, "no last write: status %d", reply.status);
+        check_that(ms_clock_now().ns < end.ns, "the final write failed: status %d", reply.status);
         connection_send(&connection, "PUT", last_key, "", "", &reply);
     }
     connection_fini(&connection);
@@ -562,8 +562,8 @@ bool watchers_verify(struct watchers *watchers, size_t position)
         wrong = has_last(&all) ? count_wrong(watchers, &all, false) : wrong;
     }
     wrong = count_wrong(watchers, &all, true);
-    (void)printf("%zu watches, connected %zu times, %zu times to history that was compacted: "
-                 "%zu of the last %d did not see exactly what of %zu changes was theirs\n",
+    (void)printf("%zu watches, %zu connections, %zu restarts after compaction: %zu of the last "
+                 "%d watches differ from the history of %zu changes\n",
                  watchers->begun, watchers->resumed, watchers->compacted, wrong, WATCHERS,
                  all.count);
     for (size_t i = 0; i < WATCHERS; i++) {

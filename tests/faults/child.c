@@ -61,14 +61,14 @@ static enum child_exit await(pid_t child, struct run_result *result)
         return CHILD_FINISHED;
     }
     if (WIFSIGNALED(status) && WTERMSIG(status) == SIGALRM) {
-        (void)snprintf(result->text, sizeof(result->text), "it hangs");
+        (void)snprintf(result->text, sizeof(result->text), "the process hung");
         return CHILD_HUNG;
     }
     if (WIFSIGNALED(status)) {
-        (void)snprintf(result->text, sizeof(result->text), "it died of signal %d: %s",
+        (void)snprintf(result->text, sizeof(result->text), "the process died of signal %d: %s",
                        WTERMSIG(status), strsignal(WTERMSIG(status)));
     } else {
-        (void)snprintf(result->text, sizeof(result->text), "it exited with status %d",
+        (void)snprintf(result->text, sizeof(result->text), "the process exited with status %d",
                        WEXITSTATUS(status));
     }
     return CHILD_CRASHED;
@@ -128,11 +128,11 @@ static void check(const struct workload *workload, const struct place *place,
     if (workload->check(place, acked, &step, result->text)) {
         if (step < acked) {
             (void)check_failed(result->text,
-                                "step %" PRIu64 " was acknowledged, %" PRIu64 " is there", acked,
+                                "step %" PRIu64 " was acknowledged, but only step %" PRIu64 " was recovered", acked,
                                 step);
         } else if (step > tried) {
             (void)check_failed(result->text,
-                                "step %" PRIu64 " is there, only %" PRIu64 " was begun", step,
+                                "step %" PRIu64 " was recovered, but only step %" PRIu64 " was started", step,
                                 tried);
         } else {
             result->status = MS_OK;

@@ -53,7 +53,7 @@ static int settle(struct fake_raftd *raftd, struct ms_err *err)
     } while (rc == MS_EAGAIN);
     /* The supervisor goes by this: memory is sound then, and the disk is read again. */
     if (rc == MS_EIO && store_node_exit(raftd->node) != MS_EXIT_DISK) {
-        rc = ms_err_set(err, MS_EPROTO, 0, "a failing disk ends the process with status %d",
+        rc = ms_err_set(err, MS_EPROTO, 0, "a disk error produced the wrong exit status %d",
                         (int)store_node_exit(raftd->node));
     }
     return rc;
@@ -95,7 +95,7 @@ static int expect(struct fake_raftd *raftd, struct ms_link *link, enum ms_ipc_ty
             }
         }
     }
-    return ms_err_set(err, MS_ETIMEDOUT, 0, "no %s came", ms_ipc_name(type));
+    return ms_err_set(err, MS_ETIMEDOUT, 0, "timed out waiting for %s", ms_ipc_name(type));
 }
 
 static int connect_link(struct fake_raftd *raftd, enum ms_link_kind kind, struct ms_link *raftd_end,
@@ -179,7 +179,7 @@ static int send(struct ms_link *link, enum ms_ipc_type type, const void *fixed, 
     int rc = ms_link_begin(link, type, payload_bytes, &body, &dst);
 
     if (rc != MS_OK) {
-        return ms_err_set(err, MS_ETIMEDOUT, 0, "no %s can be sent: %s", ms_ipc_name(type),
+        return ms_err_set(err, MS_ETIMEDOUT, 0, "cannot send %s: %s", ms_ipc_name(type),
                           ms_status_text(rc));
     }
     memcpy(body, fixed, fixed_bytes);
@@ -253,7 +253,7 @@ static int expect_progress(struct fake_raftd *raftd, struct ms_snap_progress *ou
     int rc = expect(raftd, &raftd->apply, MS_IPC_SNAP_PROGRESS, out, sizeof(*out), err);
 
     return rc == MS_OK && out->status != MS_OK
-               ? ms_err_set(err, out->status, 0, "the transfer of a snapshot ended")
+               ? ms_err_set(err, out->status, 0, "the snapshot transfer failed")
                : rc;
 }
 

@@ -57,7 +57,7 @@ static bool check(const struct place *place, uint64_t acked, uint64_t *step, cha
     existed = access(path, F_OK) == 0; /* a new one is drawn where there is none */
     rc = datadir_open(&config, &datadir, &err);
     if (rc != MS_OK) {
-        return check_failed(why, "it does not open: %s: %s", ms_status_text(rc), err.text);
+        return check_failed(why, "cannot reopen: %s: %s", ms_status_text(rc), err.text);
     }
     *step = !existed ? 0 : datadir.was_used ? STEP_USED : STEP_MADE;
     datadir_close(&datadir);

@@ -35,7 +35,7 @@ void journal_reset(struct journal *journal, const char *root)
     memset(journal, 0, offsetof(struct journal, files));
     (void)snprintf(journal->root, sizeof(journal->root), "%s", root);
     if (stat(root, &st) != 0) {
-        give_up("the directory to be watched is not there");
+        give_up("the watched directory does not exist");
     }
     (void)journal_register_file(journal, st.st_dev, st.st_ino, true);
 }

@@ -387,7 +387,7 @@ int main(int argc, char **argv)
         options.seed++;
     }
     if (rmdir(scratch) != 0) {
-        (void)printf("%s holds what was found\n", scratch);
+        (void)printf("the files of the failed runs are in %s\n", scratch);
     }
     return total.bad == 0 ? 0 : 1;
 }

@@ -60,7 +60,7 @@ static void remove_tree(const char *path)
 static void make_dir(const char *path)
 {
     if (mkdir(path, 0700) != 0) {
-        (void)fprintf(stderr, "faults: make %s: %s\n", path, strerror(errno));
+        (void)fprintf(stderr, "faults: cannot create %s: %s\n", path, strerror(errno));
         exit(2);
     }
 }
@@ -84,7 +84,7 @@ static const char *op_text(const struct op *op, char *dst, size_t dst_bytes)
         [OP_RESERVE] = "allocate",  [OP_SYNC] = "sync",
         [OP_REREAD] = "reread",     [OP_SYNC_FAILED] = "failed sync",
         [OP_RENAME] = "rename",     [OP_REMOVE] = "remove",
-        [OP_TRY] = "begin of step", [OP_ACK] = "acknowledgement",
+        [OP_TRY] = "start of step", [OP_ACK] = "acknowledgment",
     };
 
     (void)snprintf(dst, dst_bytes,
@@ -168,7 +168,7 @@ static const char *cut_text(enum cut cut)
     case CUT_KEEPS_ALL:
         return "keeps all";
     case CUT_RANDOM:
-        return "by chance";
+        return "random";
     }
     return "?";
 }
@@ -211,15 +211,16 @@ static bool run_to_end(struct run *run, const struct place *place, struct journa
     end = child_run(run->workload, place, journal, image);
     if (end != CHILD_FINISHED || result->status != MS_OK) {
         return report_violation(
-            run, place, "a run without faults from step %" PRIu64 " of %" PRIu64 ": %s: %s",
+            run, place, "a fault-free run failed (acknowledged step %" PRIu64 ", started step %" PRIu64 "): "
+                        "%s: %s",
             journal->acked, journal->tried, ms_status_text(result->status), result->text);
     }
     if (result->leaked_allocations > 0 || result->leaked_descriptors != 0) {
-        return report_violation(run, place, "a run leaves %" PRId64 " allocations and %d descriptors",
+        return report_violation(run, place, "a run leaked %" PRId64 " allocations and %d descriptors",
                      result->leaked_allocations, result->leaked_descriptors);
     }
     if (journal->acked != run->workload->last_step) {
-        return report_violation(run, place, "a run came to step %" PRIu64 " of %u", journal->acked,
+        return report_violation(run, place, "a run reached only step %" PRIu64 " of %u", journal->acked,
                      run->workload->last_step);
     }
     return true;
@@ -300,7 +301,7 @@ static bool kill_at(struct run *run, uint64_t nth)
         /* Threads take turns differently each time: this run was shorter, or went wrong. */
         good = journal->result.finished && journal->result.status == MS_OK;
         image_destroy(image);
-        return good || report_violation(run, &run->live, "to be killed at %" PRIu64 ": %s", nth,
+        return good || report_violation(run, &run->live, "the run failed before the kill at operation %" PRIu64 ": %s", nth,
                              journal->result.text);
     }
     run->tally->kills++;
@@ -315,7 +316,7 @@ static bool kill_at(struct run *run, uint64_t nth)
     image_destroy(image);
     return good && (child_check(run->workload, &run->live, journal, run->workload->last_step,
                                 run->workload->last_step) ||
-                    report_violation(run, &run->live, "killed at %" PRIu64 ", gone on with: %s", nth,
+                    report_violation(run, &run->live, "check failed after resuming from a kill at operation %" PRIu64 ": %s", nth,
                           journal->result.text));
 }
 
@@ -366,7 +367,7 @@ static const char *failure_text(const struct failure *failure, uint64_t nth, cha
 {
     (void)snprintf(dst, dst_bytes, "%s number %" PRIu64 "%s %s", call_name(failure->call), nth,
                    failure->persistent ? " and all after it" : "",
-                   failure->error == 0 ? "comes up short" : strerrorname_np(failure->error));
+                   failure->error == 0 ? "is short" : strerrorname_np(failure->error));
     return dst;
 }
 
@@ -413,10 +414,10 @@ static bool after_failure(struct run *run, struct image *image, const char *text
     }
     if (good && !child_check(run->workload, &run->live, journal, run->workload->last_step,
                              run->workload->last_step)) {
-        good = report_violation(run, &run->live, "gone on with: %s", journal->result.text);
+        good = report_violation(run, &run->live, "check failed after resuming: %s", journal->result.text);
     }
     if (!good) {
-        (void)printf("    that was after %s\n", text);
+        (void)printf("    injected fault: %s\n", text);
     }
     return good;
 }
@@ -477,7 +478,7 @@ static bool fail_at(struct run *run, const struct failure *failure, uint64_t nth
         good = report_violation(run, &run->live, "%s: %s: %s", text, ms_status_text(result->status),
                      result->text);
     } else if (result->leaked_allocations > 0 || result->leaked_descriptors != 0) {
-        good = report_violation(run, &run->live, "%s: %" PRId64 " allocations and %d descriptors are left",
+        good = report_violation(run, &run->live, "%s: leaked %" PRId64 " allocations and %d descriptors",
                      text, result->leaked_allocations, result->leaked_descriptors);
     } else {
         good = !*fired || after_failure(run, image, text);
@@ -513,7 +514,7 @@ static bool is_wanted(const struct run *run, const struct failure *failure)
 
 static void choose_start(struct run *run, bool half_way)
 {
-    run->part = half_way ? "failing call, half-way" : "failing call";
+    run->part = half_way ? "failing call, from halfway" : "failing call";
     run->half_way = half_way;
 }
 

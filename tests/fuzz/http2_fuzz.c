@@ -47,7 +47,7 @@ static void finish(struct call *call)
 
     response.trailers = &trailer;
     response.trailer_count = 1;
-    response.body = "whole answer";
+    response.body = "whole result";
     response.body_bytes = 12;
     ms_queue_remove(&call->node);
     if (call->has_sent) {

@@ -131,7 +131,7 @@ static void propose(struct sim *sim, struct sim_client *client)
     copy = wire_copy_entries(&entry, 1);
     rc = MEMORY_TRY(node, raft_propose(node->raft, copy.entries, copy.count));
     raft_slice_release(&copy);
-    REPORT(node->id, rc == MS_OK ? "proposes" : "refuses", "", "client seq key kind",
+    REPORT(node->id, rc == MS_OK ? "proposes" : "rejects", "", "client seq key kind",
            client->command.client_id, client->command.seq, client->command.key, client->command.kind);
     if (rc == MS_OK) {
         client->accepted = true;
@@ -274,7 +274,7 @@ void clients_applied(struct sim *sim, struct sim_node *node, const struct machin
             complete_read(sim, client);
         } else if (client->state == CLIENT_WRITING && command->seq != 0 && command->client_id == i &&
                    command->seq == client->command.seq && result->seq != 0) {
-            REPORT(node->id, "answers", "", "client seq outcome revision", i, result->seq,
+            REPORT(node->id, "responds", "", "client seq outcome revision", i, result->seq,
                    (uint64_t)result->outcome, result->revision);
             client->operation.revision = result->revision;
             if (result->revision != 0) {

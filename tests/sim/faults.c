@@ -79,7 +79,7 @@ static void campaign(struct sim *sim, struct sim_node *node)
     if (node->raft == NULL || sim->profile.lease) {
         return;
     }
-    REPORT(node->id, "is told to campaign", "", "");
+    REPORT(node->id, "is forced to campaign", "", "");
     (void)MEMORY_TRY(node, raft_campaign(node->raft)); /* nobody relies on it */
     node_refresh_status(sim, node);
     node_touch(sim, node);
@@ -173,7 +173,7 @@ void faults_heal(struct sim *sim)
     sim->healing = true;
     sim->loss_permille = 0;
     network_heal(sim);
-    REPORT(0, "everything is mended", "", "commit", sim->commit);
+    REPORT(0, "all faults stopped", "", "commit", sim->commit);
     for (size_t i = 0; i < SIM_NODES_MAX; i++) {
         struct sim_node *node = &sim->nodes[i];
 

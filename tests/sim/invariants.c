@@ -120,7 +120,7 @@ static void check_change(const struct sim_node *node, const struct raft_entry *e
     if (entry->type != RAFT_ENTRY_NORMAL && node->basic.state == RAFT_STATE_LEADER &&
         entry->term == node->basic.term &&
         check_change_between(node, node->basic.applied, entry->index - 1)) {
-        report_fail("two-changes", "leader %lu proposes change %lu, has applied %lu", node->id,
+        report_fail("two-changes", "leader %lu proposed a second change at index %lu with applied index %lu", node->id,
                     entry->index, node->basic.applied);
     }
 }
@@ -136,7 +136,7 @@ void check_entries(struct sim *sim, const struct sim_node *node, const struct ra
             continue;
         }
         if (entry->index >= SIM_INDEXES_MAX || entry->term >= SIM_TERMS_MAX) {
-            report_fail("simulator", "entry %lu of term %lu is beyond what is foreseen",
+            report_fail("simulator", "entry %lu of term %lu exceeds the simulator's limits",
                         entry->index, entry->term);
         }
         check_change(node, entry);
@@ -157,8 +157,8 @@ void check_entries(struct sim *sim, const struct sim_node *node, const struct ra
             }
         } else if (known->term_before != before || known->digest != digest_of(entry)) {
             report_fail("log-matching",
-                        "node %lu: entry %lu of term %lu differs from another node's, or the one "
-                        "before it (term %lu) does",
+                        "node %lu: entry %lu of term %lu, or its predecessor of term %lu, "
+                        "differs from another node's",
                         node->id, entry->index, entry->term, before);
         }
     }
@@ -282,7 +282,7 @@ void check_basic(struct sim *sim, struct sim_node *node, const struct raft_basic
     const struct raft_basic_status *now = &node->basic;
 
     if (now->term >= SIM_TERMS_MAX) {
-        report_fail("simulator", "term %lu is beyond what is foreseen", now->term);
+        report_fail("simulator", "term %lu exceeds the simulator's limit", now->term);
     }
     if (now->term < before->term || now->commit < before->commit ||
         now->applied < before->applied) {
@@ -301,12 +301,13 @@ void check_basic(struct sim *sim, struct sim_node *node, const struct raft_basic
     if (before->state == RAFT_STATE_FOLLOWER && now->state != RAFT_STATE_FOLLOWER &&
         change_is_pending(sim, node)) {
         report_fail("campaign-by-old-members",
-                    "node %lu campaigns at %lu although a change up to %lu is committed", node->id,
+                    "node %lu campaigns at applied index %lu, with an unapplied change up to "
+                    "commit index %lu", node->id,
                     now->applied, now->commit);
     }
     if (now->lead_transferee != 0 &&
         (now->state != RAFT_STATE_LEADER || before->state != RAFT_STATE_LEADER)) {
-        report_fail("transfer-outlives-term", "node %lu hands over what it does not lead to %lu",
+        report_fail("transfer-outlives-term", "node %lu is transferring leadership to %lu but is not an established leader",
                     node->id, now->lead_transferee);
     }
     if (now->state != RAFT_STATE_LEADER) {
@@ -379,7 +380,8 @@ static void check_candidate(const struct sim_node *node)
     }
     if (changes > 1) {
         report_fail("campaign-by-old-members",
-                    "node %lu campaigns at %lu, %zu changes behind its log", node->id,
+                    "node %lu campaigns at applied index %lu, with %zu unapplied changes in "
+                    "its log", node->id,
                     node->basic.applied, changes);
     }
 }
@@ -414,7 +416,7 @@ void check_streaming(const struct sim_node *node, node_id member)
 
         if (progress->id == member && progress->state == RAFT_PROGRESS_SNAPSHOT &&
             progress->match >= node->store.base_index) {
-            report_fail("no-streaming", "leader %lu sends nothing to %lu, which stands at %lu",
+            report_fail("no-streaming", "leader %lu did not resume replication to node %lu at match index %lu",
                         node->id, member, progress->match);
         }
     }
@@ -430,7 +432,8 @@ static void check_vote(struct sim *sim, const struct sim_node *node,
     if (node->disk.hard.term < message->term ||
         (node->disk.hard.term == message->term && node->disk.hard.vote != message->to)) {
         report_fail("vote-not-durable",
-                    "node %lu votes for %lu in term %lu, on its disk is %lu in term %lu", node->id,
+                    "node %lu votes for %lu in term %lu, but its disk has a vote for %lu in "
+                    "term %lu", node->id,
                     message->to, message->term, node->disk.hard.vote, node->disk.hard.term);
     }
     if (message->term <= node->forgotten_term) {
@@ -462,7 +465,8 @@ static void check_acknowledgment(const struct sim_node *node, const struct raft_
     if (node->basic.term == message->term && message->index > node->store.base_index &&
         entry_log_term(&node->store, message->index, &own_term) && own_term != on_disk_term) {
         report_fail("ack-not-durable",
-                    "node %lu acknowledges entry %lu of term %lu, on its disk is term %lu",
+                    "node %lu acknowledges entry %lu of term %lu, but its disk has term %lu at "
+                    "that index",
                     node->id, message->index, own_term, on_disk_term);
     }
 }
@@ -499,7 +503,7 @@ static void compare_state(struct sim *sim, node_id id, const struct machine *mac
         committed->state_hash = hash;
         committed->conf_digest = conf_digest;
     } else if (committed->state_hash != hash || committed->conf_digest != conf_digest) {
-        report_fail("state-differs", "node %lu has another %s after entry %lu", id,
+        report_fail("state-differs", "node %lu has a different %s after entry %lu", id,
                     committed->state_hash != hash ? "state" : "configuration", machine->applied);
     }
 }
@@ -510,7 +514,7 @@ void check_applied(struct sim *sim, const struct sim_node *node, const struct ra
 
     compare_state(sim, node->id, &node->machine, &node->machine.conf);
     if (sim->committed[entry->index].digest != digest_of(entry)) {
-        report_fail("state-machine-safety", "node %lu applies another entry %lu", node->id,
+        report_fail("state-machine-safety", "node %lu applies a different entry at index %lu", node->id,
                     entry->index);
     }
     if (entry->index > node->disk.log.base_index &&
@@ -542,7 +546,8 @@ void check_read(const struct sim_node *node, raft_index index, raft_index floor,
 {
     if (index < floor) {
         report_fail(lease ? "lease-read-stale" : "read-index-stale",
-                    "node %lu reads at %lu, when it was asked %lu was committed", node->id, index,
+                    "node %lu reads at index %lu, but index %lu was committed before the read "
+                    "began", node->id, index,
                     floor);
     }
 }

@@ -198,7 +198,8 @@ void journal_resume(struct journal *journal, const struct disk *disk)
         }
     }
     if (reached == NULL && (last != journal->acked_last || term != journal->acked_last_term)) {
-        report_fail("simulator", "the log ends at %lu of term %lu, reported was %lu of term %lu",
+        report_fail("simulator", "the log ends at index %lu, term %lu, but index %lu, term %lu was "
+                                 "acknowledged",
                     last, term, journal->acked_last, journal->acked_last_term);
     }
     STAILQ_FOREACH(write, &journal->writes, next)

@@ -60,7 +60,7 @@ static const char *outcome_text(enum lin_outcome outcome)
     case LIN_ABSENT:
         return "absent";
     case LIN_REJECTED:
-        return "refused";
+        return "rejected";
     }
     return "?";
 }
@@ -430,7 +430,7 @@ static void explain(struct lin_report *report, struct shrink *shrink)
         before = shrink->count;
         shrink_responses(shrink);
     } while (shrink->count < before);
-    append_text(report, "key %" PRIu64 ": no order of its %zu operations explains these answers:\n",
+    append_text(report, "key %" PRIu64 ": no order of its %zu operations explains these responses:\n",
         report->key, total);
     for (size_t i = 0; i < shrink->count; i++) {
         const struct lin_operation *operation = &shrink->operations[i];
@@ -448,7 +448,7 @@ static void explain(struct lin_report *report, struct shrink *shrink)
         append_text(report, "  ... and %zu more\n", lines - LINES_MAX);
     }
     if (hidden > 0) {
-        append_text(report, "  (whenever, if at all, %zu further writes had their effect)\n", hidden);
+        append_text(report, "  (%zu more writes with unknown outcome are not shown)\n", hidden);
     }
 }
 
@@ -521,7 +521,7 @@ int linearizability_check(const struct lin_operation *operations, size_t count,
     bounds.steps_max = bounds.steps_max != 0 ? bounds.steps_max : STEPS_DEFAULT;
     for (size_t i = 0; i < count; i++) {
         if (!is_valid(&operations[i])) {
-            append_text(report, "operation %zu cannot be:\n", i);
+            append_text(report, "operation %zu is invalid:\n", i);
             append_operation(report, &operations[i]);
             return MS_EINVAL;
         }

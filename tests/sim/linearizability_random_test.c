@@ -290,14 +290,14 @@ static void compare_with_brute_force(uint64_t seed, const struct shape *shape, s
         cr_assert_eq(linearizability_check(history, shape->operations, NULL, &report), MS_OK, "%s",
                      report.text);
         cr_assert_eq(report.result, expected,
-                     "MS_SEED=%" PRIu64 ": verdict %d, all orders: %d\n%s", seed + round,
+                     "MS_SEED=%" PRIu64 ": checker result %d, brute-force result %d\n%s", seed + round,
                      (int)report.result, (int)expected, report.text);
         cr_assert_eq(linearizability_check(history, shape->operations, &tight, &report), MS_OK);
         cr_assert(report.result == expected || report.result == LIN_UNDECIDED,
-                  "MS_SEED=%" PRIu64 ": a wrong verdict under tight limits", seed + round);
+                  "MS_SEED=%" PRIu64 ": wrong result under tight limits", seed + round);
     }
-    cr_assert_gt(bad, rounds / 20, "hardly any history was spoiled");
-    cr_assert_lt(bad, rounds - rounds / 20, "hardly any history was good");
+    cr_assert_gt(bad, rounds / 20, "too few histories were non-linearizable");
+    cr_assert_lt(bad, rounds - rounds / 20, "too few histories were linearizable");
 }
 
 Test(linearizability_random, agrees_with_trying_every_order_of_plain_registers)
@@ -358,7 +358,7 @@ Test(linearizability_random, accepts_valid_histories)
                       report.text);
         undecided += report.result == LIN_UNDECIDED;
     }
-    cr_assert_leq(undecided, 1, "it gives up too often");
+    cr_assert_leq(undecided, 1, "too many histories were undecided");
 }
 
 /* A read that goes back, deep in a long history, is found and explained in few lines. */

@@ -53,7 +53,7 @@ static void check_result(const struct lin_operation *history, size_t count,
                           enum lin_result expected)
 {
     cr_assert_eq(linearizability_check(history, count, NULL, &report), MS_OK, "%s", report.text);
-    cr_assert_eq(report.result, expected, "verdict %d, expected %d\n%s", (int)report.result,
+    cr_assert_eq(report.result, expected, "result %d, expected %d\n%s", (int)report.result,
                  (int)expected, report.text);
     cr_assert_eq(report.text[0] == '\0', expected == LIN_OK);
 }

@@ -128,11 +128,10 @@ static void show_progress(uint64_t done, bool end)
 
 static void show_totals(uint64_t seeds, const struct sim_totals *totals)
 {
-    (void)printf("%" PRIu64 " events: %" PRIu64 " entries committed, %" PRIu64 " leaders, %" PRIu64
-                 " changes of members, %" PRIu64 " snapshots received, %" PRIu64
-                 " processes killed, %" PRIu64 " allocations refused, %" PRIu64
-                 " operations of clients, %" PRIu64 " reads by index, %" PRIu64
-                 " by lease; %" PRIu64 " histories undecided\n",
+    (void)printf("%" PRIu64 " events: %" PRIu64 " entries committed, %" PRIu64 " leaders, %" PRIu64 " "
+                 "membership changes, %" PRIu64 " snapshots received, %" PRIu64 " processes "
+                 "killed, %" PRIu64 " allocation failures, %" PRIu64 " client operations, %" PRIu64 " "
+                 "ReadIndex reads, %" PRIu64 " lease reads, %" PRIu64 " histories undecided\n",
                  totals->events, totals->entries, totals->leaders, totals->changes,
                  totals->snapshots, totals->crashes, totals->alloc_failures, totals->operations,
                  totals->index_reads, totals->lease_reads, totals->undecided);

@@ -136,7 +136,7 @@ static void propose(struct sim *sim, struct sim_node *node, const struct raft_co
 {
     int rc = MEMORY_TRY(node, raft_propose_conf_change(node->raft, change));
 
-    REPORT(node->id, rc == MS_OK ? "proposes members" : "refuses members", "",
+    REPORT(node->id, rc == MS_OK ? "proposes membership change" : "rejects membership change", "",
            "changes transition type id", change->count, (uint64_t)change->transition,
            (uint64_t)change->changes[0].type, change->changes[0].id);
     node_refresh_status(sim, node);
@@ -266,7 +266,7 @@ void members_change(struct sim *sim)
         node_refresh_status(sim, node);
         node_touch(sim, node);
     } else if (sim_chance(sim, 100)) {
-        REPORT(node->id, "is to lead no more", "", "term", node->basic.term);
+        REPORT(node->id, "is asked to step down", "", "term", node->basic.term);
         raft_step_down(node->raft);
         node_refresh_status(sim, node);
         node_touch(sim, node);

@@ -66,12 +66,12 @@ int memory_after(struct sim_node *node, const char *what, int rc)
         return rc;
     }
     if (node->alloc_failures == 0) {
-        report_fail("memory", "node %lu: %s wants memory that nobody refused", node->id, what);
+        report_fail("memory", "node %lu: %s returned MS_ENOMEM although no allocation failed", node->id, what);
     }
     if (node->raft != NULL) {
         raft_status(node->raft, &after);
         if (memcmp(&after, &node->before, sizeof(after)) != 0) {
-            report_fail("memory", "node %lu: %s was refused memory and left a trace", node->id,
+            report_fail("memory", "node %lu: %s changed the core's state despite returning MS_ENOMEM", node->id,
                         what);
         }
     }
@@ -81,7 +81,7 @@ int memory_after(struct sim_node *node, const char *what, int rc)
 bool memory_should_retry(const struct sim_node *node, int rc, size_t *tries)
 {
     if (rc == MS_ENOMEM && ++*tries == RETRIES_MAX) {
-        report_fail("memory", "node %lu gets no memory in %d tries", node->id, RETRIES_MAX);
+        report_fail("memory", "node %lu: allocation still fails after %d attempts", node->id, RETRIES_MAX);
     }
     return rc == MS_ENOMEM;
 }

@@ -176,7 +176,7 @@ void network_partition(struct sim *sim)
         }
         break;
     }
-    REPORT(0, "the network is cut", "", "");
+    REPORT(0, "network partitioned", "", "");
 }
 
 void network_heal(struct sim *sim)

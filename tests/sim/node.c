@@ -27,7 +27,7 @@ static void bootstrap(struct sim_node *node, size_t voters)
 
         change.changes[0] = (struct raft_change){.type = RAFT_ADD_VOTER, .id = i};
         if (raft_conf_change_encode(&change, bytes, sizeof(bytes), &len_bytes) != MS_OK) {
-            report_fail("simulator", "founding entry %zu", i);
+            report_fail("simulator", "cannot encode bootstrap entry %zu", i);
         }
         entry.data = bytes;
         entry.len_bytes = len_bytes;
@@ -54,7 +54,7 @@ void node_create(struct sim *sim, node_id id, size_t voters)
     if (voters > 0) {
         bootstrap(node, voters);
     }
-    REPORT(id, "created", "", "founders", voters);
+    REPORT(id, "created", "", "initial_members", voters);
     sim_schedule(sim, sim_below(sim, sim->profile.tick_us) + 1, EVENT_TICK, id, 0, NULL);
 }
 

@@ -56,12 +56,12 @@ static void handle_conf_change(struct sim *sim, struct sim_node *node, const str
     node->conf_seen = entry->index;
     drop_confs(node);
     if (node->conf_count == SIM_PENDING_CONFS_MAX) {
-        report_fail("simulator", "too many configurations wait");
+        report_fail("simulator", "too many pending configurations");
     }
     conf = &node->confs[node->conf_count];
     rc = raft_conf_change_decode(entry, &change);
     if (rc != MS_OK) {
-        report_fail("entry-data", "entry %lu is no configuration change", entry->index);
+        report_fail("entry-data", "entry %lu is not a valid configuration change", entry->index);
     }
     *conf = (struct pending_conf){.index = entry->index};
     raft_status(node->raft, &before);

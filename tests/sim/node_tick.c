@@ -38,7 +38,7 @@ static void request_transfer(struct sim *sim, struct sim_node *node)
     } else {
         (void)MEMORY_TRY(node, raft_transfer_leader(node->raft, to));
     }
-    REPORT(node->id, "hands over", "", "to term", to, node->basic.term);
+    REPORT(node->id, "transfers leadership", "", "to term", to, node->basic.term);
 }
 
 static void check_leadership(struct sim *sim, struct sim_node *node, bool stalled)
@@ -57,7 +57,7 @@ static void check_leadership(struct sim *sim, struct sim_node *node, bool stalle
     } else if (clock - node->transfer_since < timeout_us) {
         request_transfer(sim, node);
     } else {
-        REPORT(node->id, "gives up leadership", "", "term", node->basic.term);
+        REPORT(node->id, "steps down", "", "term", node->basic.term);
         raft_step_down(node->raft);
     }
     node_refresh_status(sim, node);

@@ -148,7 +148,7 @@ static void route(struct sim *sim, struct sim_node *node, struct raft_message *m
 {
     if (message->type == RAFT_MSG_STORAGE_APPEND) {
         if (message->snapshot != NULL) {
-            REPORT(node->id, "snapshot taken over", "", "index", message->snapshot->index);
+            REPORT(node->id, "snapshot accepted", "", "index", message->snapshot->index);
             check_snapshot(sim, node, message->snapshot);
             sim->totals->snapshots++;
             entry_log_reset(&node->store, message->snapshot->index, message->snapshot->term);
@@ -236,7 +236,7 @@ void node_work(struct sim *sim, struct sim_node *node)
     campaign_if_sole(sim, node);
     for (size_t i = 0; raft_has_ready(node->raft); i++) {
         if (i == READIES_MAX) {
-            report_fail("endless-ready", "node %lu always has more to do", node->id);
+            report_fail("endless-ready", "node %lu never runs out of work", node->id);
         }
         do_ready(sim, node);
         /* Some writes need no disk at all, so their responses are due at once. */
@@ -294,7 +294,7 @@ static void step(struct sim *sim, struct sim_node *node, const struct raft_messa
         rc = MEMORY_TRY(node, raft_step(node->raft, message)); /* or it is lost */
     }
     if (!tolerable(rc)) {
-        report_fail("step", "node %lu says about %s of %lu, term %lu: %s", node->id,
+        report_fail("step", "node %lu failed to step %s from %lu, term %lu: %s", node->id,
                     raft_message_name(message->type), message->from, message->term,
                     ms_status_text(rc));
     }
@@ -309,7 +309,7 @@ void node_receive(struct sim *sim, struct sim_node *node, const struct raft_mess
     if (sim->profile.lease && node_clock(sim, node) < node->ignore_votes_until &&
         (message->type == RAFT_MSG_VOTE || message->type == RAFT_MSG_PRE_VOTE)) {
         /* It does not remember whose lease it has promised to respect before it died. */
-        REPORT(node->id, "keeps silent", "", "to term", message->from, message->term);
+        REPORT(node->id, "ignores vote request", "", "to term", message->from, message->term);
         return;
     }
     REPORT(node->id, "receives", raft_message_name(message->type), "from term index commit",

@@ -238,7 +238,7 @@ static void next_event(struct sim *sim)
     struct event event;
 
     if (!schedule_next(&sim->schedule, &event)) {
-        report_fail("simulator", "nothing happens any more");
+        report_fail("simulator", "the event queue is empty");
     }
     sim->now = event.at;
     sim->step++;
@@ -351,7 +351,8 @@ static void recover(struct sim *sim)
         if (sim->now > deadline) {
             const struct sim_node *node = leader(sim);
 
-            report_fail("no-progress", "leader %lu, committed %lu, before the end of faults %lu",
+            report_fail("no-progress", "cluster did not recover: leader %lu, commit index %lu, commit index %lu "
+                                       "when the faults stopped",
                         node == NULL ? 0 : node->id, sim->commit, after);
         }
     }
@@ -379,10 +380,10 @@ static void replace_stalled_leader(struct sim *sim)
         return;
     }
     stalled->disk_stalled_until = deadline;
-    REPORT(stalled->id, "has a disk that stands still", "", "until", deadline);
+    REPORT(stalled->id, "has a stalled disk", "", "until", deadline);
     while (!has_new_leader(leader(sim), stalled, after)) {
         if (sim->now >= deadline) {
-            report_fail("stuck-leader", "node %lu leads in term %lu, and cannot write", stalled->id,
+            report_fail("stalled-leader", "node %lu leads in term %lu, and cannot write", stalled->id,
                         stalled->basic.term);
         }
         probe(sim, sim_any_node(sim));
@@ -429,7 +430,7 @@ static void end(struct sim *sim)
     check_destroy(sim);
     clients_destroy(sim);
     if (wire_live() != 0) {
-        report_fail("leak", "%ld pieces of memory were not given back", wire_live());
+        report_fail("leak", "%ld allocations were leaked", wire_live());
     }
 }
 

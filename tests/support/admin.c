@@ -44,7 +44,7 @@ ssize_t admin_exchange(int fd, const char *line, char *out, size_t out_bytes)
         struct pollfd wait = {.fd = fd, .events = POLLIN};
         ssize_t got;
 
-        check_that(poll(&wait, 1, NODE_DEADLINE_MS) == 1, "no answer to admin command %s", line);
+        check_that(poll(&wait, 1, NODE_DEADLINE_MS) == 1, "no response to admin command %s", line);
         got = recv(fd, out + have, out_bytes - 1 - have, 0);
         if (got <= 0) {
             return -1;
@@ -60,7 +60,7 @@ ssize_t admin_exchange(int fd, const char *line, char *out, size_t out_bytes)
             return (ssize_t)(have - 1);
         }
     }
-    check_fail("the answer to admin command %s is too long", line);
+    check_fail("the response to admin command %s is too long", line);
 }
 
 void admin_command(const struct node *node, const char *line, char *out, size_t out_bytes)
@@ -70,7 +70,7 @@ void admin_command(const struct node *node, const char *line, char *out, size_t 
 
     files_path(with_end, sizeof(with_end), "%s\n", line);
     check_that(admin_exchange(fd, with_end, out, out_bytes) >= 0,
-               "the connection was closed instead of an answer to %s", line);
+               "the node closed the connection without responding to %s", line);
     (void)close(fd);
 }
 
@@ -82,7 +82,7 @@ static json_t *json_response(const struct node *node, const char *line)
 
     admin_command(node, line, text, sizeof(text));
     json = json_loads(text, 0, &error);
-    check_that(json != NULL, "answer to %s is not JSON: %s: %s", line, error.text, text);
+    check_that(json != NULL, "response to %s is not JSON: %s: %s", line, error.text, text);
     return json;
 }
 
@@ -142,10 +142,10 @@ pid_t admin_kill_worker(const struct node *node, const char *name, int signal_nu
 {
     pid_t pid = admin_worker(node, name).pid;
 
-    check_that(pid > 0, "%s does not run", name);
+    check_that(pid > 0, "%s is not running", name);
     check_that(kill(pid, signal_number) == 0, "kill %s (pid %d): %s", name, pid, strerror(errno));
     if (signal_number != SIGSTOP && signal_number != SIGCONT) {
-        check_that(node_wait_gone(pid, NODE_DEADLINE_MS), "%s (pid %d) does not die", name, pid);
+        check_that(node_wait_gone(pid, NODE_DEADLINE_MS), "%s (pid %d) did not exit", name, pid);
     }
     return pid;
 }

@@ -36,7 +36,7 @@ static void write_key(struct cluster *cluster)
     uint8_t key[KEY_BYTES];
 
     files_path(cluster->key_path, sizeof(cluster->key_path), "%s/key", cluster->nodes[0].node.dir);
-    check_that(getrandom(key, sizeof(key), 0) == (ssize_t)sizeof(key), "draw a cluster key");
+    check_that(getrandom(key, sizeof(key), 0) == (ssize_t)sizeof(key), "cannot generate a cluster key");
     files_write(cluster->key_path, key, sizeof(key));
 }
 
@@ -80,7 +80,8 @@ void cluster_init(struct cluster *cluster, size_t initial_members, size_t node_c
     cluster->node_count = node_count;
     cluster->arguments = arguments;
     if (!cluster_network_create(&cluster->network, node_count, &reason)) {
-        (void)printf("networks cannot be cut here (%s): that part is left out\n", reason);
+        (void)printf("network partitions are unavailable (%s); skipping the steps that need "
+                     "them\n", reason);
     }
     for (size_t i = 0; i < node_count; i++) {
         prepare(cluster, i);

@@ -71,13 +71,13 @@ void cluster_network_client_address(size_t position, char dst[CLUSTER_ADDRESS_BY
 
 void cluster_network_enter(const struct cluster_network *network, size_t position)
 {
-    check_that(setns(network->node_fd[position], CLONE_NEWNET) == 0, "enter a network: %s",
+    check_that(setns(network->node_fd[position], CLONE_NEWNET) == 0, "cannot enter a node's network namespace: %s",
                strerror(errno));
 }
 
 void cluster_network_leave(const struct cluster_network *network)
 {
-    check_that(setns(network->test_ns_fd, CLONE_NEWNET) == 0, "leave a network: %s", strerror(errno));
+    check_that(setns(network->test_ns_fd, CLONE_NEWNET) == 0, "cannot return to the test's network namespace: %s", strerror(errno));
 }
 
 /* Called at home. */
@@ -131,7 +131,7 @@ static bool add_static_arp_entries(const struct cluster_network *network, size_t
         char peer[CLUSTER_ADDRESS_BYTES];
 
         cluster_network_peer_address(i, peer);
-        done = i == position || ip("neighbour add %s lladdr " MAC_FORMAT " dev p%zu-node nud "
+        done = i == position || ip("neighbor add %s lladdr " MAC_FORMAT " dev p%zu-node nud "
                                    "permanent",
                                    peer, i + 1, position + 1);
     }
@@ -153,7 +153,7 @@ bool cluster_network_create(struct cluster_network *network, size_t count, const
         return false;
     }
     if (!ip("link set lo up")) {
-        *reason = "no ip command that works";
+        *reason = "the ip command is missing or does not work";
         goto fail;
     }
     if (!ip("link add " BRIDGE " type bridge") || !ip("link set " BRIDGE " up")) {
@@ -168,7 +168,7 @@ bool cluster_network_create(struct cluster_network *network, size_t count, const
     }
     for (size_t i = 0; i < count; i++) {
         if (!add_static_arp_entries(network, i)) {
-            *reason = "neighbours cannot be told here";
+            *reason = "cannot add static ARP entries";
             goto fail;
         }
     }
@@ -195,7 +195,7 @@ void cluster_network_destroy(struct cluster_network *network)
 void cluster_network_cut(const struct cluster_network *network, size_t position, bool cut)
 {
     check_that(ip("link set p%zu %s", position + 1, cut ? "nomaster" : "master " BRIDGE),
-               "cut or mend a link");
+               "cannot cut or restore a link");
     (void)network;
 }
 
@@ -206,9 +206,9 @@ void cluster_network_cut_one_way(const struct cluster_network *network, size_t f
 
     cluster_network_peer_address(to, peer);
     cluster_network_enter(network, from);
-    check_that(ip("neighbour replace %s lladdr " MAC_FORMAT " dev p%zu-node nud permanent", peer,
+    check_that(ip("neighbor replace %s lladdr " MAC_FORMAT " dev p%zu-node nud permanent", peer,
                   to + 1 + (cut ? BLACKHOLE_OFFSET : 0), from + 1),
-               "cut or mend a way");
+               "cannot cut or restore one direction of a link");
     cluster_network_leave(network);
 }
 
@@ -216,6 +216,6 @@ void cluster_network_isolate(const struct cluster_network *network, size_t posit
 {
     check_that(
         ip("link set p%zu type bridge_slave isolated %s", position + 1, isolated ? "on" : "off"),
-        "part a link");
+        "cannot change the isolation of a link");
     (void)network;
 }

@@ -79,7 +79,7 @@ size_t cluster_state_wait_leader(const struct cluster *cluster)
 
     while ((leader = common_leader(cluster)) == CLUSTER_NODES_MAX) {
         check_that(ms_clock_elapsed_ms(since, ms_clock_now()) < TIMEOUT_MS,
-                   "the nodes do not come to know one leader");
+                   "timed out waiting for the nodes to agree on a leader");
         pause_briefly(cluster);
     }
     return leader;
@@ -91,7 +91,7 @@ void cluster_state_wait_follower(const struct cluster *cluster, size_t at, unsig
 
     while (cluster_state_leader(cluster, at) == at) {
         check_that(ms_clock_elapsed_ms(since, ms_clock_now()) < timeout_ms,
-                   "node %zu still leads after %u ms", at + 1, timeout_ms);
+                   "node %zu is still the leader after %u ms", at + 1, timeout_ms);
         pause_briefly(cluster);
     }
 }
@@ -108,7 +108,7 @@ size_t cluster_state_wait_other_leader(const struct cluster *cluster, size_t at,
             return leader;
         }
         check_that(ms_clock_elapsed_ms(since, ms_clock_now()) < timeout_ms,
-                   "node %zu knows no leader but node %zu within %u ms", at + 1, old_leader + 1,
+                   "node %zu reported no leader other than node %zu within %u ms", at + 1, old_leader + 1,
                    timeout_ms);
         pause_briefly(cluster);
     }
@@ -160,7 +160,7 @@ char *cluster_state_read(const struct cluster *cluster, size_t at, const char *p
     while (more) {
         if (!add_page(client, prefix, after, stream, &more)) {
             check_that(ms_clock_elapsed_ms(since, ms_clock_now()) < TIMEOUT_MS,
-                       "node %zu does not list its keys", at + 1);
+                       "timed out listing the keys of node %zu", at + 1);
             pause_briefly(cluster);
             more = true;
         }
@@ -204,7 +204,7 @@ char *cluster_state_wait_equal(const struct cluster *cluster, const char *prefix
 
     while ((state = common_state(cluster, prefix)) == NULL) {
         check_that(ms_clock_elapsed_ms(since, ms_clock_now()) < TIMEOUT_MS,
-                   "the nodes do not come to hold the same");
+                   "timed out waiting for the nodes to have the same keys");
         pause_briefly(cluster);
     }
     return state;

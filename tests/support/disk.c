@@ -84,7 +84,7 @@ bool disk_create(struct disk *disk, const char *image_path, const char *director
         return false;
     }
     if (!make_image(image_path)) {
-        *reason = "no mkfs.ext4 that works";
+        *reason = "mkfs.ext4 is missing or does not work";
         return false;
     }
     check_that(mkdir(directory, 0700) == 0, "mkdir %s: %s", directory, strerror(errno));

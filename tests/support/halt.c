@@ -70,9 +70,9 @@ bool halt_init(struct halt *halt, pid_t pid, halt_is_reached *is_reached, const 
 {
     int ends[2];
 
-    check_that(pipe2(ends, O_CLOEXEC) == 0, "make a pipe for a tracer");
+    check_that(pipe2(ends, O_CLOEXEC) == 0, "cannot create a pipe for the tracer");
     *halt = (struct halt){.tracer = fork(), .fd = ends[0]};
-    check_that(halt->tracer >= 0, "fork a tracer");
+    check_that(halt->tracer >= 0, "cannot fork the tracer");
     if (halt->tracer == 0) {
         (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
         if (seize_threads(pid) && write(ends[1], "", 1) == 1 && step_until(is_reached, ctx) &&
@@ -93,7 +93,7 @@ bool halt_init(struct halt *halt, pid_t pid, halt_is_reached *is_reached, const 
 
 void halt_wait(const struct halt *halt)
 {
-    check_that(wait_for_tracer(halt), "the process did not come to where it was to be held");
+    check_that(wait_for_tracer(halt), "the process did not reach the stopping point");
 }
 
 void halt_fini(const struct halt *halt)

@@ -130,7 +130,7 @@ int http_send(struct http_client *client, const struct http_request *request,
 
     http_response_fini(response);
     response->body = calloc(1, 1);
-    check_that(response->body != NULL, "no memory for an answer");
+    check_that(response->body != NULL, "no memory for a response");
     check_that((size_t)snprintf(url, sizeof(url), "%s%s", client->base, request->path) <
                    sizeof(url),
                "URL too long");
@@ -297,7 +297,7 @@ int http_raw_exchange(uint16_t port, const void *data, size_t len_bytes, char *d
     (void)http_raw_send(fd, data, len_bytes);
     (void)shutdown(fd, SHUT_WR);
     (void)http_raw_read(fd, dst, dst_bytes, RAW_TIMEOUT_MS, &closed);
-    check_that(closed, "the server neither answered nor closed within %d ms", RAW_TIMEOUT_MS);
+    check_that(closed, "the server did not close the connection within %d ms", RAW_TIMEOUT_MS);
     (void)close(fd);
     (void)sscanf(dst, "HTTP/1.%*d %d", &status);
     return status;

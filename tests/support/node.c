@@ -140,7 +140,7 @@ struct command_line {
 static void add_args(const char **dst, size_t *count, size_t max, const char *const *args)
 {
     for (size_t i = 0; args != NULL && args[i] != NULL; i++) {
-        check_that(*count + 1 < max, "too many words");
+        check_that(*count + 1 < max, "too many arguments");
         dst[(*count)++] = args[i];
     }
 }
@@ -221,7 +221,7 @@ void node_spawn(struct node *node, const struct node_launch *launch)
 {
     struct command_line line;
 
-    check_that(node->pid == 0, "the node runs already");
+    check_that(node->pid == 0, "the node is already running");
     build_command_line(node, launch, &line);
     node->pid = fork();
     check_that(node->pid >= 0, "fork: %s", strerror(errno));
@@ -272,7 +272,7 @@ bool node_wait_notify(struct node *node, const char *line, int timeout_ms, char 
 void node_wait_ready(struct node *node)
 {
     if (!node_wait_notify(node, "READY=1", NODE_DEADLINE_MS, NULL, 0)) {
-        check_fail("the node did not get ready");
+        check_fail("the node did not become ready");
     }
 }
 
@@ -306,8 +306,8 @@ int node_wait_exit(struct node *node, int timeout_ms)
     struct pollfd wait = {.fd = node->pid_fd, .events = POLLIN};
     int status = 0;
 
-    check_that(node->pid != 0, "the node does not run");
-    check_that(poll(&wait, 1, timeout_ms) == 1, "the node did not end within %d ms", timeout_ms);
+    check_that(node->pid != 0, "the node is not running");
+    check_that(poll(&wait, 1, timeout_ms) == 1, "the node did not exit within %d ms", timeout_ms);
     check_that(waitpid(node->pid, &status, 0) == node->pid, "waitpid: %s", strerror(errno));
     (void)close(node->pid_fd);
     node->pid_fd = -1;
@@ -325,7 +325,7 @@ void node_stop(struct node *node)
 {
     int status;
 
-    check_that(node->pid != 0, "the node does not run");
+    check_that(node->pid != 0, "the node is not running");
     (void)kill(node->pid, SIGTERM);
     status = node_wait_exit(node, NODE_DEADLINE_MS);
     check_that(status == 0, "the node stopped with status %d", status);

@@ -98,7 +98,7 @@ static void start(struct traffic *traffic, const char *url)
     traffic->client = http_client_create(url);
     traffic->requests = calloc(TRAFFIC_REQUESTS_MAX, sizeof(*traffic->requests));
     check_that(traffic->requests != NULL, "no memory for traffic");
-    check_that(pthread_create(&traffic->thread, NULL, run, traffic) == 0, "start a thread");
+    check_that(pthread_create(&traffic->thread, NULL, run, traffic) == 0, "cannot start a client thread");
 }
 
 void traffic_start_writer(struct traffic *traffic, const char *url, const char *name)
@@ -111,7 +111,7 @@ void traffic_start_writer(struct traffic *traffic, const char *url, const char *
 void traffic_start_reader(struct traffic *traffic, const char *url, struct traffic *writer)
 {
     memset(traffic, 0, sizeof(*traffic));
-    check_that(newest_acked(writer) > 0, "nothing has been written yet that could be read");
+    check_that(newest_acked(writer) > 0, "cannot start a reader before the first acknowledged write");
     traffic->writer = writer;
     start(traffic, url);
 }

@@ -102,7 +102,7 @@ Test(admin, several_commands_on_one_connection)
 Test(admin, wrong_commands_are_errors)
 {
     static const char *const commands[] = {
-        "restart",        "restart nobody", "restart raftd apid", "log-level",
+        "restart",        "restart unknown", "restart raftd apid", "log-level",
         "log-level loud", "STATUS",         "status now",         "--json",
         "--json what",    "--yaml status",  "\x01\x02",           "stop now",
     };
@@ -224,7 +224,7 @@ Test(admin, restart_replaces_one_worker)
 Test(admin, log_level_takes_effect_everywhere)
 {
     node_start(&node, "--log-level", "error", NULL);
-    cr_assert_eq(files_size(node.log_path), 0, "something was logged at error");
+    cr_assert_eq(files_size(node.log_path), 0, "unexpected log output at level error");
     cr_assert_eq(ctl("log-level", "debug", NULL), 0, "%s", out);
     (void)admin_wait_replaced(&node, "raftd", admin_kill_worker(&node, "raftd", SIGKILL));
     cr_assert_gt(files_size(node.log_path), 0);
@@ -236,8 +236,8 @@ Test(admin, stop_command_shuts_down_gracefully)
     node_start(&node, NULL);
     ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     cr_assert_eq(ctl("stop", NULL, NULL), 0, "%s", out);
-    cr_assert_eq(node_wait_exit(&node, 0), 0, "the command waits for the end");
-    cr_assert(!files_exist(node.admin_path), "the socket is left behind");
+    cr_assert_eq(node_wait_exit(&node, 0), 0, "the command must wait for the node to exit");
+    cr_assert(!files_exist(node.admin_path), "the socket file was not removed");
     node_finish(&node);
 }
 
@@ -320,7 +320,7 @@ Test(admin, learner_can_be_added_updated_and_removed)
     cr_assert_eq(ctl_line("member list"), 0, "%s", out);
     cr_assert_not_null(strstr(out, "2             learner  http://127.0.0.1:7\n"), "%s", out);
     ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
-    cr_assert_eq(ctl_line("member promote 2"), 1, "it was never there: %s", out);
+    cr_assert_eq(ctl_line("member promote 2"), 1, "a learner that never ran must not be promoted: %s", out);
     cr_assert_eq(ctl_line("member update 2 http://127.0.0.1:8"), 0, "%s", out);
     cr_assert_eq(ctl_line("member list"), 0, "%s", out);
     cr_assert_not_null(strstr(out, "http://127.0.0.1:8\n"), "%s", out);

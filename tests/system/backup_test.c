@@ -116,9 +116,9 @@ static void expect_pairs(const char *url, long acked_before, long acked_after)
     long first = read_number(url, "/pair/first");
     long second = read_number(url, "/pair/second");
 
-    cr_assert_geq(second, acked_before, "acknowledged before the backup began, and lost");
+    cr_assert_geq(second, acked_before, "a write acknowledged before the backup was lost");
     cr_assert_leq(first, acked_after + 1);
-    cr_assert(first == second || first == second + 1, "%ld and %ld are of two states", first,
+    cr_assert(first == second || first == second + 1, "%ld and %ld do not come from one consistent state", first,
               second);
 }
 
@@ -172,7 +172,7 @@ Test(backup, restored_node_has_the_original_data)
     }
     node_stop(&other);
     node_start(&other, NULL); /* and it is one like any other */
-    cr_assert_gt(admin_status_number(&other, "revision"), revision, "none is given twice");
+    cr_assert_gt(admin_status_number(&other, "revision"), revision, "a revision must never be reused");
     node_finish(&other);
     node_fini(&other);
     node_finish(&node);
@@ -455,7 +455,7 @@ Test(backup, killing_storaged_yields_a_complete_backup_or_no_file)
         } else {
             cr_assert_eq(status, 1);
         }
-        cr_assert_eq(files_list(target, "", names, NAMES_MAX), 0, "%s is left", names[0]);
+        cr_assert_eq(files_list(target, "", names, NAMES_MAX), 0, "leftover file %s", names[0]);
         put_numbers(1);
     }
     cr_assert_eq(back_up(&node), 0, "%s", out);

@@ -61,7 +61,7 @@ static inline size_t cluster_start(void)
         traffic_start_writer(&writers[i], cluster.nodes[i].node.url, name);
     }
     for (size_t i = 0; i < NODES; i++) {
-        cr_assert_geq(traffic_wait_success(&writers[i], since, WAIT_TIMEOUT_MS), 0, "no write at node %zu",
+        cr_assert_geq(traffic_wait_success(&writers[i], since, WAIT_TIMEOUT_MS), 0, "no write succeeded on node %zu",
                       i + 1);
     }
     return cluster_state_wait_leader(&cluster);
@@ -85,7 +85,7 @@ static inline int wait_success_on_others(size_t except, struct ms_instant since)
             continue;
         }
         after_ms = traffic_wait_success(&writers[i], since, WAIT_TIMEOUT_MS);
-        cr_assert_geq(after_ms, 0, "no write at node %zu", i + 1);
+        cr_assert_geq(after_ms, 0, "no write succeeded on node %zu", i + 1);
         if (shortest_ms < 0 || after_ms < shortest_ms) {
             shortest_ms = after_ms;
         }

@@ -72,7 +72,7 @@ static int fill(void)
             return i;
         }
     }
-    cr_assert_fail("%d writes fitted", TRIES_MAX);
+    cr_assert_fail("the store was not full after %d writes", TRIES_MAX);
     return 0;
 }
 
@@ -163,7 +163,7 @@ static void assert_writable_again(void)
         ASSERT_STATUS(response.status, 507);
         (void)usleep(50000); /* nothing announces that a node found room: ask now and then */
     }
-    cr_assert_fail("writes are still refused although there is room");
+    cr_assert_fail("writes are still rejected although space is available");
 }
 
 Test(disk_full, full_disk_rejects_writes_until_space_is_freed, .timeout = 200)
@@ -466,7 +466,7 @@ Test(disk_full_by_default, a_file_size_limit_is_a_full_disk_as_well, .timeout = 
         node_stop(&node);
     } else {
         cr_assert_eq(node_wait_exit(&node, NODE_DEADLINE_MS), 1);
-        cr_assert_gt(files_size(node.log_path), 0, "no message");
+        cr_assert_gt(files_size(node.log_path), 0, "the node exited without logging an error");
     }
     node_finish(&node);
 }

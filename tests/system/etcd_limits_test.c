@@ -37,7 +37,7 @@ static void await(const char *path, const char *body, const char *wanted)
         }
         (void)poll(NULL, 0, 5);
     }
-    cr_assert_fail("%s never says %s", path, wanted);
+    cr_assert_fail("%s never returned %s", path, wanted);
 }
 
 static const char *repeat(const char *before, const char *part, size_t times, const char *after)
@@ -80,7 +80,7 @@ static void scan_many_keys(void)
     for (; !has_response(fd, 0); served++) {
         ASSERT_STATUS(http_get(client, "/0/0", &response), 200);
     }
-    cr_assert_gt(served, 3, "others had to wait");
+    cr_assert_gt(served, 3, "other clients were blocked");
     (void)http_raw_read(fd, text, sizeof(text), NODE_DEADLINE_MS, &closed);
     cr_assert_not_null(strstr(text, "\"count\":\"10000\""), "%s", text);
     (void)close(fd);
@@ -158,7 +158,7 @@ Test(etcd_limits, busy_stream_does_not_starve_other_clients)
     for (; !has_response(fd, 0); served++) {
         ASSERT_STATUS(http_get(client, "/version", &response), 200);
     }
-    cr_assert_gt(served, 3, "others had to wait");
+    cr_assert_gt(served, 3, "other clients were blocked");
     (void)close(fd);
     node_finish(&node);
 }

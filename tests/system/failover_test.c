@@ -24,7 +24,7 @@ static int kill_worker(size_t leader, const char *name)
 
     cr_assert(cluster_signal_worker(&cluster, leader, name, SIGKILL), "no %s to kill", name);
     after_ms = traffic_wait_success(&writers[leader], since, WAIT_TIMEOUT_MS);
-    cr_assert_geq(after_ms, 0, "node %zu acknowledges nothing without its %s", leader + 1, name);
+    cr_assert_geq(after_ms, 0, "node %zu acknowledged no write after its %s was killed", leader + 1, name);
     wait_all_serve();
     return after_ms;
 }
@@ -53,7 +53,7 @@ Test(failover, killing_the_leaders_raftd_causes_only_a_brief_pause)
         times_ms[i] = kill_worker(leader, "raftd");
         kept += cluster_state_wait_leader(&cluster) == leader;
     }
-    (void)printf("the node led again %u times of %d\n", kept, WORKER_ROUNDS);
+    (void)printf("the node regained leadership %u times out of %d\n", kept, WORKER_ROUNDS);
     cr_assert_lt(
         print_times("PUT at the leader after kill -9 of its raftd", times_ms, WORKER_ROUNDS),
         ELECTION_TIMEOUT_MS);
@@ -127,7 +127,7 @@ Test(failover, stopping_leader_transfers_leadership_first)
             gap_ms = traffic_longest_gap_ms(&writers[at], since, until);
             longest_ms = gap_ms > longest_ms ? gap_ms : longest_ms;
             cr_assert_eq(traffic_count_failed(&writers[at], since, until), 0,
-                         "no request at a node that stays may fail");
+                         "no request to the remaining nodes may fail");
         }
         times_ms[i] = (int)longest_ms;
         cluster_spawn(&cluster, leader);

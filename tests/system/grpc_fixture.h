@@ -74,7 +74,7 @@ static inline uint64_t grpc_read_varint(const uint8_t **at, const uint8_t *end)
             return value;
         }
     }
-    cr_assert_fail("a number in an answer has no end");
+    cr_assert_fail("unterminated varint in a response");
     return 0;
 }
 
@@ -264,7 +264,7 @@ static inline void grpc_exchange(struct grpc_client *grpc)
     ssize_t got;
 
     cr_assert_eq(nghttp2_session_send(grpc->session), 0);
-    cr_assert_eq(poll(&wait, 1, NODE_DEADLINE_MS), 1, "no answer");
+    cr_assert_eq(poll(&wait, 1, NODE_DEADLINE_MS), 1, "timed out waiting for a response");
     got = recv(grpc->fd, bytes, sizeof(bytes), 0);
     cr_assert_gt(got, 0, "the connection was closed");
     cr_assert_eq(nghttp2_session_mem_recv(grpc->session, bytes, (size_t)got), got);

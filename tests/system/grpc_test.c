@@ -83,7 +83,7 @@ static void check(struct caller *caller)
     if (caller->done % 3 == 1) {
         cr_assert_eq(grpc_field(grpc_field(message, 2), 4).number, version_of(caller));
     } else if (caller->done % 3 == 2) {
-        cr_assert_eq(grpc_field(message, 2).number, 1, "%s is not what was written", caller->key);
+        cr_assert_eq(grpc_field(message, 2).number, 1, "%s does not have the expected version", caller->key);
     }
     caller->done++;
 }
@@ -109,7 +109,7 @@ static void check_renewal(struct keepalive *keepalive, struct grpc_field message
     if (grpc_field(message, 3).number == TTL_S) {
         keepalive->renewed = keepalive->sent;
     } else {
-        cr_assert_geq(passed_ms, TTL_S * 1000, "the lease is gone too early");
+        cr_assert_geq(passed_ms, TTL_S * 1000, "the lease expired too early");
     }
     keepalive->done++;
 }

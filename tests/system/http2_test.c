@@ -106,7 +106,7 @@ static void assert_unharmed_within(long max_kb)
     }
     (void)fclose(file);
 #ifndef MS_SANITIZED
-    cr_assert_leq(peak_kb, max_kb, "apid has held %ld kB", peak_kb);
+    cr_assert_leq(peak_kb, max_kb, "apid's peak memory was %ld kB", peak_kb);
 #else
     (void)max_kb;
 #endif

@@ -46,7 +46,7 @@ static int exchange_open(const char *text)
     ssize_t got;
 
     cr_assert(http_raw_send(fd, text, strlen(text)));
-    cr_assert_eq(poll(&wait, 1, 5000), 1, "no answer");
+    cr_assert_eq(poll(&wait, 1, 5000), 1, "no response");
     got = read(fd, reply, sizeof(reply) - 1);
     reply[got > 0 ? got : 0] = '\0';
     (void)sscanf(reply, "HTTP/1.%*d %d", &status);
@@ -231,8 +231,8 @@ Test(http_limits, pipelined_responses_are_in_order)
         const char *body = get != NULL ? strstr(get, "\r\n\r\n") : NULL;
 
         (void)snprintf(value, sizeof(value), "%03d", i);
-        cr_assert_not_null(body, "answer %d is missing", i);
-        cr_assert_eq(strncmp(body + 4, value, 3), 0, "answer %d is \"%.3s\"", i, body + 4);
+        cr_assert_not_null(body, "response %d is missing", i);
+        cr_assert_eq(strncmp(body + 4, value, 3), 0, "response %d is \"%.3s\"", i, body + 4);
         from = body + 4;
     }
     node_finish(&node);
@@ -251,7 +251,7 @@ Test(http_limits, unknown_http2_frames_are_not_logged)
     static const char preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
                                   "\0\0\0\4\0\0\0\0\0"; /* SETTINGS */
     static const char unknown[] = "\0\0\0\x4d\0\0\0\0\0";
-    static const char ping[] = "\0\0\x08\x06\0\0\0\0\0answer.."; /* the last one to be seen */
+    static const char ping[] = "\0\0\x08\x06\0\0\0\0\0pingdata"; /* the last one to be seen */
     char reply[1024];
     size_t len_bytes = 0;
     int fd;
@@ -263,7 +263,7 @@ Test(http_limits, unknown_http2_frames_are_not_logged)
         cr_assert(http_raw_send(fd, unknown, sizeof(unknown) - 1));
     }
     cr_assert(http_raw_send(fd, ping, sizeof(ping) - 1));
-    while (memmem(reply, len_bytes, "answer..", 8) == NULL) {
+    while (memmem(reply, len_bytes, "pingdata", 8) == NULL) {
         ssize_t got = read(fd, reply + len_bytes, sizeof(reply) - len_bytes);
 
         cr_assert_gt(got, 0, "closed after %zu bytes", len_bytes);

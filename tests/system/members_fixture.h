@@ -209,7 +209,7 @@ static inline void wait_caught_up(unsigned at, unsigned with)
 
     while (status_number_at(at, "applied") < status_number_at(with, "commit")) {
         cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), WAIT_TIMEOUT_MS,
-                     "node %u does not catch up", at);
+                     "node %u did not catch up", at);
         pause_briefly();
     }
 }
@@ -220,7 +220,7 @@ static inline void wait_log(unsigned at, const char *text)
 
     while (!files_exist(peers[at].node.log_path) || !node_log_has(&peers[at].node, text)) {
         cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), WAIT_TIMEOUT_MS,
-                     "node %u does not log %s", at, text);
+                     "node %u did not log %s", at, text);
         pause_briefly();
     }
 }
@@ -319,7 +319,7 @@ static inline void wait_role(unsigned at, unsigned id, const char *role)
 
     while (strcmp(role_at(at, id), role) != 0) {
         cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), WAIT_TIMEOUT_MS,
-                     "node %u does not become a %s", id, role);
+                     "node %u did not become a %s", id, role);
         pause_briefly();
     }
 }

@@ -22,7 +22,7 @@ Test(membership, new_nodes_join_one_that_has_data_and_all_keep_everything)
     expect_value(2, "/before", "1", false);
     wait_role(2, 2, "voter");
     ASSERT_STATUS(post(2, 3, peers[3].url), 204);
-    cr_assert_str_eq(role_at(2, 3), "voter", "who got the answer sees the member");
+    cr_assert_str_eq(role_at(2, 3), "voter", "the node that accepted the change must list the member");
     spawn(3, peer_urls(1, 2, 3, 0), true);
     node_wait_ready(&peers[3].node);
     expect_value(3, "/before", "1", true);
@@ -74,7 +74,7 @@ static void wait_listed(unsigned at, const char *url)
 
     while (count_in_list(at, url) != 1) {
         cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), WAIT_TIMEOUT_MS,
-                     "node %u does not know %s: %s", at, url, response.body);
+                     "node %u does not list %s: %s", at, url, response.body);
         pause_briefly();
     }
 }
@@ -89,12 +89,12 @@ Test(membership, every_member_lists_all_client_urls)
     }
     ASSERT_STATUS(post(1, 4, peers[4].url), 204);
     cr_assert_eq(count_in_list(1, "clientURLs"), 3, "%s", response.body);
-    cr_assert_eq(count_in_list(1, "name"), 3, "one that never ran has no name");
+    cr_assert_eq(count_in_list(1, "name"), 3, "a member that never ran must have no name");
     spawn(4, peer_urls(1, 2, 3, 4, 0), true);
     node_wait_ready(&peers[4].node);
     wait_listed(2, peers[4].node.url);
     node_stop(&peers[3].node);
-    cr_assert_eq(count_in_list(1, peers[3].node.url), 1, "it will be there again");
+    cr_assert_eq(count_in_list(1, peers[3].node.url), 1, "a stopped member must keep its client URL");
     finish(1, 2, 4, 0);
 }
 
@@ -167,7 +167,7 @@ Test(membership, learner_is_promoted_when_it_has_caught_up)
     cr_assert_str_eq(role_at(leader % 3 + 1, 4), "learner");
     ASSERT_CTL(ctl(1, "member promote 4"), 1);
     cr_assert_not_null(strstr(ctl_output, "error: "), "%s", ctl_output);
-    cr_assert_str_eq(role_at(1, 4), "learner", "nothing changes");
+    cr_assert_str_eq(role_at(1, 4), "learner", "a failed promotion must not change the role");
 
     spawn(4, peer_urls(1, 2, 3, 4, 0), true);
     node_wait_ready(&peers[4].node);

@@ -101,7 +101,7 @@ Test(notify, watchdog_is_notified_only_while_all_workers_respond)
     while (!node_wait_gone(pid, 0)) {
         fed += node_wait_notify(&node, "WATCHDOG=1", 50, NULL, 0);
     }
-    cr_assert_leq(fed, 5, "fed %d times while a worker hung", fed);
+    cr_assert_leq(fed, 5, "%d watchdog notifications were sent while a worker hung", fed);
     cr_assert(node_wait_notify(&node, "WATCHDOG=1", NODE_DEADLINE_MS, NULL, 0));
     node_finish(&node);
 }

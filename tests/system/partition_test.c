@@ -56,8 +56,8 @@ static void assert_isolated(size_t leader, struct traffic *reader, struct ms_ins
     const struct ms_instant until = ms_clock_now();
 
     cr_assert_eq(traffic_count_succeeded(&writers[leader], since, until), 0,
-                 "acknowledged without the others");
-    cr_assert_eq(traffic_count_succeeded(reader, since, until), 0, "read without the others");
+                 "a write was acknowledged without a quorum");
+    cr_assert_eq(traffic_count_succeeded(reader, since, until), 0, "a linearizable read succeeded without a quorum");
     cr_assert_eq(get_status(leader, "/traffic/at-1/00000001?consistency=serializable"), 200);
     cr_assert_eq(get_status(leader, "/health"), 503);
     cr_assert_eq(get_status(leader, "/livez"), 200);
@@ -73,14 +73,14 @@ static void run(enum direction direction)
     cluster_init(&cluster, NODES, NODES, NULL);
     if (!cluster_can_cut(&cluster)) {
         cluster_fini(&cluster, true);
-        cr_skip_test("networks cannot be cut here");
+        cr_skip_test("network partitions are unavailable");
     }
     leader = cluster_start();
     start_reader(&reader, leader);
     cut(leader, direction, true);
     since = ms_clock_now();
     cluster_state_wait_follower(&cluster, leader, WAIT_TIMEOUT_MS);
-    (void)printf("the old leader gave up after %llu ms\n",
+    (void)printf("the old leader stepped down after %llu ms\n",
                  (unsigned long long)ms_clock_elapsed_ms(since, ms_clock_now()));
     cr_assert_leq(ms_clock_elapsed_ms(since, ms_clock_now()), STEP_DOWN_MS);
     new_leader = cluster_state_wait_other_leader(&cluster, next_of(leader), leader, WAIT_TIMEOUT_MS);

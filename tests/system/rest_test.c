@@ -37,15 +37,15 @@ Test(rest, revisions_count_the_stores_changes)
     node_start(&node, NULL);
     ASSERT_STATUS(http_put(client, "/a", "1", &response), 204);
     first = http_revision(&response);
-    cr_assert_eq(first, 2, "a new store stands at revision 1");
+    cr_assert_eq(first, 2, "a new store must start at revision 1");
     ASSERT_STATUS(http_put(client, "/b", "1", &response), 204);
     cr_assert_eq(http_revision(&response), first + 1);
     ASSERT_STATUS(http_put(client, "/a", "1", &response), 204);
-    cr_assert_eq(http_revision(&response), first + 2, "the same value is a change as well");
+    cr_assert_eq(http_revision(&response), first + 2, "writing the same value must increase the revision");
     ASSERT_STATUS(http_delete(client, "/nothing", &response), 404);
     ASSERT_STATUS(http_delete(client, "/b", &response), 204);
     ASSERT_STATUS(http_put(client, "/c", "1", &response), 204);
-    cr_assert_eq(http_revision(&response), first + 4, "a 404 changes nothing, a DELETE does");
+    cr_assert_eq(http_revision(&response), first + 4, "only the successful DELETE may increase the revision");
     node_finish(&node);
 }
 
@@ -387,7 +387,7 @@ Test(rest, wrong_list_parameters_are_rejected)
             cr_assert_eq(response.status, 400, "%s: %d", queries[i], response.status);
             assert_error_body(400);
         } else {
-            cr_assert(i >= 6 && i != 7, "%s was taken", queries[i]);
+            cr_assert(i >= 6 && i != 7, "%s was accepted", queries[i]);
         }
     }
     node_finish(&node);

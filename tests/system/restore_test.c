@@ -20,7 +20,7 @@ static void expect_rejection(const char *data_dir, const char *part)
         *lower = (char)tolower((unsigned char)*lower);
     }
     cr_assert_not_null(strstr(out, part), "\"%s\" lacks \"%s\"", out, part);
-    cr_assert_not(files_exist(data_dir), "something was made");
+    cr_assert_not(files_exist(data_dir), "a failed restore created the data directory");
 }
 
 Test(restore, invalid_backup_file_is_rejected)
@@ -90,7 +90,7 @@ Test(restore, non_empty_directory_is_not_overwritten)
     cr_assert_eq(mkdir(path, 0700), 0);
     cr_assert_eq(mkdir(node_dir, 0700), 0);
     cr_assert_eq(RUN(node_ctl(), "restore", backup_path, "--data-dir", path), 0, "%s", out);
-    cr_assert_eq(RUN(node_ctl(), "check", path), 0, "an empty one may be there: %s", out);
+    cr_assert_eq(RUN(node_ctl(), "check", path), 0, "restoring into an empty directory must work: %s", out);
     node_finish(&node);
 }
 
@@ -113,7 +113,7 @@ Test(restore, files_restored_by_root_belong_to_the_directory_owner)
     cr_assert_eq(chown(state, 4711, 4712), 0);
     cr_assert_eq(RUN(node_ctl(), "restore", backup_path, "--data-dir", data_dir), 0, "%s", out);
     cr_assert_eq(RUN("/usr/bin/find", state, "-not", "(", "-uid", "4711", "-gid", "4712", ")"), 0);
-    cr_assert_str_eq(out, "", "not given: %s", out);
+    cr_assert_str_eq(out, "", "files with the wrong owner: %s", out);
     cr_assert_eq(RUN(node_ctl(), "check", data_dir), 0, "%s", out);
     node_finish(&node);
 }
@@ -195,12 +195,12 @@ Test(restore, a_restore_that_is_killed_leaves_no_data_dir)
         status = wait_for(pid);
         if (files_exist(node_dir)) {
             /* Or it was killed between the last step and the word about it. */
-            cr_assert_neq(status, 1, "an error, and yet it is there");
+            cr_assert_neq(status, 1, "the restore failed but created the node directory");
             cr_assert_eq(RUN(node_ctl(), "check", data_dir), 0, "%s", out);
             cr_assert(files_remove_tree(data_dir));
             left = false;
         } else if (status == 1 && !left) {
-            cr_assert_not(files_exist(data_dir), "in order, and yet something is left");
+            cr_assert_not(files_exist(data_dir), "an interrupted restore did not clean up");
         }
         cr_assert(status != 0 || !files_exist(data_dir));
         left = left || status == 128 + SIGKILL;

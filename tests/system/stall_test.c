@@ -60,7 +60,7 @@ Test(stall, leader_with_stalled_storaged_is_replaced_and_acknowledges_nothing)
     until = ms_clock_now();
     cr_assert(cluster_signal_worker(&cluster, old_leader, "storaged", SIGCONT));
     cr_assert_eq(traffic_count_succeeded(&writers[old_leader], since, until), 0,
-                 "acknowledged by a node that can store nothing");
+                 "a node with stalled storage acknowledged a write");
     cr_assert_gt(traffic_count_succeeded(&writers[next_of(old_leader)], since, until), 0);
     cluster_end();
 }
@@ -127,7 +127,7 @@ Test(stall, leader_with_stalled_disk_is_replaced_and_acknowledges_nothing)
     until = ms_clock_now();
     disk_thaw(&disk);
     cr_assert_eq(traffic_count_succeeded(&writers[old_leader], since, until), 0,
-                 "acknowledged by a node that can store nothing");
+                 "a node with a stalled disk acknowledged a write");
     cr_assert_gt(traffic_count_succeeded(&writers[next_of(old_leader)], since, until), 0);
     cluster_end();
     disk_destroy(&disk);
@@ -165,7 +165,7 @@ static void wait_lease(struct traffic *reader, size_t leader)
 
     do {
         since = ms_clock_now();
-        cr_assert_lt(ms_clock_elapsed_ms(began, since), WAIT_TIMEOUT_MS, "no lease");
+        cr_assert_lt(ms_clock_elapsed_ms(began, since), WAIT_TIMEOUT_MS, "timed out waiting for the leader lease");
         rounds = read_index_count(leader);
         wait_until(ms_clock_add_ms(since, ELECTION_TIMEOUT_MS / 2));
         reads = traffic_count_succeeded(reader, since, ms_clock_now());

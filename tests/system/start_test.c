@@ -35,7 +35,7 @@ Test(start, usage_error_exits_2_and_names_the_option)
     assert_rejected(2, "--cluster", ARGUMENTS("--cluster", "127.0.0.1"));
     assert_rejected(2, "--tls-key", ARGUMENTS("--tls-cert", "x"));
     assert_rejected(2, "argument", ARGUMENTS("run"));
-    cr_assert(!files_exist(node.data_dir), "a wrong usage must leave no trace");
+    cr_assert(!files_exist(node.data_dir), "a usage error must not create the data directory");
     node_finish(&node);
 }
 

@@ -204,7 +204,7 @@ Test(supervise, no_worker_outlives_a_killed_supervisor)
     killed = ms_clock_now();
     cr_assert_eq(kill(node.pid, SIGKILL), 0);
     for (size_t i = 0; i < count; i++) {
-        cr_assert(node_wait_gone(workers[i].pid, NODE_DEADLINE_MS), "%s is still there",
+        cr_assert(node_wait_gone(workers[i].pid, NODE_DEADLINE_MS), "%s is still running",
                   workers[i].name);
     }
     cr_assert_lt(ms_clock_elapsed_ms(killed, ms_clock_now()), 10000);
@@ -346,7 +346,7 @@ Test(supervise, sigint_is_an_graceful_stop)
 {
     node_start(&node, NULL);
     ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
-    cr_assert_eq(kill(-node.pid, SIGINT), 0, "as a terminal does it: to the whole group");
+    cr_assert_eq(kill(-node.pid, SIGINT), 0, "cannot signal the whole process group, as a terminal would");
     cr_assert_eq(node_wait_exit(&node, NODE_DEADLINE_MS), 0);
     node_start(&node, NULL);
     reconnect();

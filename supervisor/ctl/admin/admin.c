@@ -73,10 +73,10 @@ static int print_response(FILE *in, struct ms_err *err)
         (void)fputs(line, stdout);
     }
     if (len <= 0) {
-        rc = ferror(in) ? ms_err_set(err, MS_EIO, errno, "no answer")
-                        : ms_err_set(err, MS_EPEER, 0, "the node hung up");
+        rc = ferror(in) ? ms_err_set(err, MS_EIO, errno, "no response from the node")
+                        : ms_err_set(err, MS_EPEER, 0, "the node closed the connection");
     } else if (fflush(stdout) != 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "write the answer");
+        rc = ms_err_set(err, MS_EIO, errno, "cannot write the output");
     }
 
 out:
@@ -108,7 +108,7 @@ static int send_command(const char *socket_path, const char *line, pid_t *node, 
     *node = node_pid(fd);
     in = fdopen(fd, "r");
     if (in == NULL) {
-        rc = ms_err_set(err, MS_ENOMEM, errno, "read the answer");
+        rc = ms_err_set(err, MS_ENOMEM, errno, "cannot read the response");
         (void)close(fd);
         return rc;
     }
@@ -134,7 +134,7 @@ int ctl_admin(const struct arguments *arguments)
 
     if (make_line(arguments, line, sizeof(line)) != MS_OK) {
         return arguments_usage_error(
-            arguments, "a command's words are not empty, without blanks, and not too long");
+            arguments, "arguments must not be empty, contain whitespace, or be too long");
     }
     if (send_command(local_socket(arguments), line, &node, &err) != MS_OK) {
         return ctl_failure(&err);

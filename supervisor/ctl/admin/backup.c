@@ -64,15 +64,15 @@ static int receive(int fd, struct response *response, struct ms_err *err)
     ssize_t got;
 
     if (space.iov_len == 0) {
-        return ms_err_set(err, MS_EPROTO, 0, "the node's answer is too long");
+        return ms_err_set(err, MS_EPROTO, 0, "the node's response is too long");
     }
     got = recvmsg(fd, &message, MSG_CMSG_CLOEXEC);
     if (got < 0) {
-        return errno == EINTR ? MS_OK : ms_err_set(err, MS_EIO, errno, "no answer");
+        return errno == EINTR ? MS_OK : ms_err_set(err, MS_EIO, errno, "no response from the node");
     }
     keep_descriptor(response, &message);
     if (got == 0) {
-        return ms_err_set(err, MS_EPEER, 0, "the node hung up");
+        return ms_err_set(err, MS_EPEER, 0, "the node closed the connection");
     }
     response->used += (size_t)got;
     response->text[response->used] = '\0';
@@ -99,7 +99,7 @@ static int send_command(const char *socket_path, int signal_fd, const char *line
                      ? ms_err_set(err, MS_EAGAIN, 0, "interrupted; nothing was written")
                      : receive(wait[0].fd, response, err);
         }
-        progress_show(&progress, "the node takes a snapshot", 0, 0);
+        progress_show(&progress, "waiting for the snapshot", 0, 0);
     }
     progress_end(&progress);
     (void)close(wait[0].fd);
@@ -135,7 +135,7 @@ static int write_backup(const struct arguments *arguments, int signal_fd,
     int rc;
 
     if (!json_is_integer(bytes) || json_integer_value(bytes) <= 0 || response->fd < 0) {
-        return ms_err_set(err, MS_EPROTO, 0, "the node's answer is not understood");
+        return ms_err_set(err, MS_EPROTO, 0, "invalid response from the node");
     }
     writing.total_bytes = (uint64_t)json_integer_value(bytes);
     progress_begin(&writing.progress);
@@ -164,7 +164,7 @@ static int report(const struct arguments *arguments, json_t *info, struct ms_err
                       get_integer(info, "revision"), get_integer(info, "bytes"));
     }
     if (done < 0 || fflush(stdout) != 0) {
-        return ms_err_set(err, MS_EIO, errno, "the backup is written, but not the answer");
+        return ms_err_set(err, MS_EIO, errno, "the backup was written, but printing the result failed");
     }
     return MS_OK;
 }
@@ -188,7 +188,7 @@ static int back_up(const struct arguments *arguments, int signal_fd, struct ms_e
     }
     info = json_loads(response.text, 0, NULL);
     if (info == NULL) {
-        rc = ms_err_set(err, MS_EPROTO, 0, "the node's answer is not understood");
+        rc = ms_err_set(err, MS_EPROTO, 0, "invalid response from the node");
         goto out;
     }
     rc = write_backup(arguments, signal_fd, &response, info, err);

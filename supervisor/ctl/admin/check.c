@@ -52,7 +52,7 @@ static const char *state_name(uint32_t state)
     case MS_OFFLINE_CORRUPT:
         break;
     }
-    return "DAMAGED";
+    return "CORRUPT";
 }
 
 /* Appends item (stolen); NULL: there was no memory for it. */
@@ -72,7 +72,7 @@ static void show(struct check *check, uint32_t state, const char *part, const ch
     }
     add(check, check->findings,
         json_pack("{s:s, s:o, s:s, s:o}", "part", part, "name", ctl_json_name(name), "state",
-                  state == MS_OFFLINE_CORRUPT ? "damaged" : state_name(state), "detail",
+                  state == MS_OFFLINE_CORRUPT ? "corrupt" : state_name(state), "detail",
                   ctl_json_name(text)));
 }
 
@@ -161,7 +161,7 @@ static int check_backup(struct check *check, const char *path, struct ms_err *er
     int rc;
 
     if (fd < 0) {
-        return ms_err_set(err, MS_EIO, errno, "open %s", path);
+        return ms_err_set(err, MS_EIO, errno, "cannot open %s", path);
     }
     (void)snprintf(check->request.file, sizeof(check->request.file), "%s", path);
     begin_rows(check, path);
@@ -219,7 +219,7 @@ static int check_data_dir(struct check *check, const char *path, struct ms_err *
     int rc = MS_OK;
 
     if (count < 0) {
-        return ms_err_set(err, MS_EIO, errno, "read directory %s", path);
+        return ms_err_set(err, MS_EIO, errno, "cannot read directory %s", path);
     }
     for (int i = 0; i < count; i++) {
         char node_dir[MS_CONFIG_PATH_BYTES];
@@ -233,7 +233,7 @@ static int check_data_dir(struct check *check, const char *path, struct ms_err *
     }
     free(entries);
     return rc == MS_OK && node_count == 0
-               ? ms_err_set(err, MS_ENOENT, 0, "%s is no data dir, and has none in it", path)
+               ? ms_err_set(err, MS_ENOENT, 0, "%s is not a data dir and does not contain one", path)
                : rc;
 }
 
@@ -264,15 +264,15 @@ static int print_result(struct check *check, struct ms_err *err)
     }
     if (check->json) {
         json_t *whole =
-            json_pack("{s:b, s:O}", "sound", !check->corrupt, "nodes", check->nodes);
+            json_pack("{s:b, s:O}", "valid", !check->corrupt, "nodes", check->nodes);
 
         done = ctl_json_print(whole);
         json_decref(whole);
     } else {
-        done = printf("%s\n", check->corrupt ? "damaged" : "sound");
+        done = printf("%s\n", check->corrupt ? "corrupt" : "valid");
     }
     if (done < 0 || fflush(stdout) != 0) {
-        return ms_err_set(err, MS_EIO, errno, "write the answer");
+        return ms_err_set(err, MS_EIO, errno, "cannot write the output");
     }
     return MS_OK;
 }

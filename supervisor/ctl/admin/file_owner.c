@@ -20,7 +20,7 @@ static int chown_one(int dir_fd, const char *name, const struct stat *owner, int
     int fd = openat(dir_fd, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
 
     if (fd < 0 || fchown(fd, owner->st_uid, owner->st_gid) != 0 || fsync(fd) != 0) {
-        int rc = ms_err_set(err, MS_EIO, errno, "give %s to user %u", name, owner->st_uid);
+        int rc = ms_err_set(err, MS_EIO, errno, "cannot change the owner of %s to user %u", name, owner->st_uid);
 
         ms_file_close(fd);
         return rc;
@@ -67,7 +67,7 @@ int file_owner_set(const char *path, size_t present_bytes, const struct stat *ow
     (void)snprintf(text, sizeof(text), "%.*s", (int)present_bytes, path);
     dir_fd = open(text, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (dir_fd < 0) {
-        return ms_err_set(err, MS_EIO, errno, "open %s", text);
+        return ms_err_set(err, MS_EIO, errno, "cannot open %s", text);
     }
     (void)snprintf(rest, sizeof(text) - present_bytes, "%s", path + present_bytes);
     rest += strspn(rest, "/");

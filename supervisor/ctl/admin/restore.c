@@ -82,7 +82,7 @@ static int list_members(const struct ms_config *config, struct ms_conf_state *ou
     uint64_t count = ms_config_cluster_size(config);
 
     if (count > MS_STATUS_MEMBERS_MAX) {
-        return ms_err_set(err, MS_EUSAGE, 0, "--cluster: %" PRIu64 " members, allowed are %d",
+        return ms_err_set(err, MS_EUSAGE, 0, "--cluster lists %" PRIu64 " members, but the maximum is %d",
                           count, MS_STATUS_MEMBERS_MAX);
     }
     memset(out, 0, sizeof(*out));
@@ -94,7 +94,7 @@ static int list_members(const struct ms_config *config, struct ms_conf_state *ou
         member->flags = MS_CONF_VOTER;
         if (ms_config_cluster_url(config, i + 1, member->peer_url, sizeof(member->peer_url)) !=
             MS_OK) {
-            return ms_err_set(err, MS_EUSAGE, 0, "--cluster: member %" PRIu64 " has no usable URL",
+            return ms_err_set(err, MS_EUSAGE, 0, "--cluster: member %" PRIu64 " has an invalid URL",
                               i + 1);
         }
     }
@@ -111,7 +111,7 @@ static int check_build(const struct ms_config *config, struct ms_err *err)
     bool wanted = config->storage == MS_STORAGE_ROCKSDB || config->raft_log == MS_RAFT_LOG_ROCKSDB;
 
     return wanted ? ms_err_set(err, MS_EUNAVAILABLE, 0,
-                               "--storage or --raft-log rocksdb: this build has no RocksDB")
+                               "--storage or --raft-log rocksdb: this build does not include RocksDB")
                   : MS_OK;
 #endif
 }
@@ -124,7 +124,7 @@ static int check_empty(const char *node_dir, struct ms_err *err)
     bool empty = true;
 
     if (dir == NULL) {
-        return errno == ENOENT ? MS_OK : ms_err_set(err, MS_EIO, errno, "open %s", node_dir);
+        return errno == ENOENT ? MS_OK : ms_err_set(err, MS_EIO, errno, "cannot open %s", node_dir);
     }
     while ((entry = readdir(dir)) != NULL) {
         empty = empty && (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0);
@@ -133,7 +133,7 @@ static int check_empty(const char *node_dir, struct ms_err *err)
     return empty
                ? MS_OK
                : ms_err_set(err, MS_EEXIST, 0,
-                            "%s is there and not empty: a restore makes a new data dir", node_dir);
+                            "%s exists and is not empty; restore only creates a new data dir", node_dir);
 }
 
 /* The owner of the empty DIR/N, or else of what there is above it, gets what is restored. */
@@ -144,7 +144,7 @@ static int find_owner(struct restore *restore, struct ms_err *err)
     (void)snprintf(present, sizeof(present), "%.*s", (int)restore->present_bytes, restore->parent);
     if (stat(restore->config.node_dir, &restore->owner) != 0 &&
         stat(present, &restore->owner) != 0) {
-        return ms_err_set(err, MS_EIO, errno, "find the owner of %s", present);
+        return ms_err_set(err, MS_EIO, errno, "cannot determine the owner of %s", present);
     }
     return MS_OK;
 }
@@ -195,7 +195,7 @@ static void on_finding(void *ctx, const struct ms_offline_response *event)
 
     if (event->state == MS_OFFLINE_CORRUPT) {
         progress_end(&restore->progress);
-        (void)fprintf(stderr, "damaged: %s: %s\n", event->name, event->text);
+        (void)fprintf(stderr, "corrupt: %s: %s\n", event->name, event->text);
     }
 }
 
@@ -223,8 +223,8 @@ static void warn_if_clock_behind(const struct source *source)
 
     if ((fstat(source->fd, &file) == 0 && file.st_mtime > limit) ||
         (stat("/proc/self/exe", &file) == 0 && file.st_mtime > limit)) {
-        (void)fprintf(stderr, "warning: this machine's clock is behind, so revisions of an earlier "
-                              "restore may be given again: set it, and restore anew\n");
+        (void)fprintf(stderr, "warning: this machine's clock is behind, so revisions from an earlier "
+                              "restore may be reused; set the clock and restore again\n");
     }
 }
 
@@ -241,7 +241,8 @@ static int open_source(struct restore *restore, struct ms_err *err)
                           (int)restore->arguments->operand_count, &restore->source, err);
     if (rc == MS_OK && restore->source.is_dir && restore->request.conf.member_count > 1) {
         rc = ms_err_set(err, MS_EUSAGE, 0,
-                        "--cluster: out of %s comes a cluster of one, which others can join",
+                        "--cluster: restoring from the data dir %s requires a single-member "
+                        "cluster; add the other members afterwards",
                         restore->source.name);
     }
     if (rc == MS_OK) {
@@ -271,10 +272,10 @@ static int remove_leftover(const char *work_dir, struct ms_err *err)
 
     ms_file_close(info.lock_fd);
     if (rc == MS_EBUSY) {
-        return ms_err_set(err, MS_EBUSY, 0, "another restore works in %s", work_dir);
+        return ms_err_set(err, MS_EBUSY, 0, "another restore is running in %s", work_dir);
     }
     if (remove_tree(work_dir) != 0 && errno != ENOENT) {
-        return ms_err_set(err, MS_EIO, errno, "remove %s, of an earlier restore", work_dir);
+        return ms_err_set(err, MS_EIO, errno, "cannot remove %s, left by an earlier restore", work_dir);
     }
     return MS_OK;
 }
@@ -301,7 +302,7 @@ static int rename_into_place(const struct restore *restore, struct ms_err *err)
         if (errno == ENOTEMPTY || errno == EEXIST) {
             return check_empty(restore->config.node_dir, err);
         }
-        return ms_err_set(err, MS_EIO, errno, "rename %s to %s", restore->work_dir,
+        return ms_err_set(err, MS_EIO, errno, "cannot rename %s to %s", restore->work_dir,
                           restore->config.node_dir);
     }
     return datadir_sync(restore->parent, err);
@@ -348,9 +349,9 @@ static int print_recovered_entries(const struct restore *restore)
 {
     const struct ms_offline_response *info = &restore->source.info;
 
-    return printf("entries %" PRIu64 " to %" PRIu64 " come from the log of %s: they may have been "
-                  "acknowledged, and count now\n"
-                  "later writes, if there were any, are lost, unless another survivor has them\n",
+    return printf("entries %" PRIu64 " to %" PRIu64 " were recovered from the log of %s; they "
+                  "may have been acknowledged and are now committed\nany later writes are "
+                  "lost, unless another surviving member has them\n",
                   info->index + 1, info->last_index, restore->source.name);
 }
 
@@ -372,8 +373,8 @@ static int report(const struct restore *restore, struct ms_err *err)
         done = ctl_json_print(info);
         json_decref(info);
     } else {
-        done = printf("node %" PRIu64 " is restored in %s: index %" PRIu64 ", term %" PRIu64
-                      ", revision %" PRIu64 ", %" PRIu64 " keys, of the new cluster %s\n",
+        done = printf("restored node %" PRIu64 " in %s: index %" PRIu64 ", term %" PRIu64 ", "
+                      "revision %" PRIu64 ", %" PRIu64 " keys, new cluster id %s\n",
                       restore->config.id, restore->config.node_dir, event->index, event->term,
                       event->revision, event->keys, cluster);
         if (done >= 0 && restore->source.info.last_index > event->index) {
@@ -381,7 +382,7 @@ static int report(const struct restore *restore, struct ms_err *err)
         }
     }
     if (done < 0 || fflush(stdout) != 0) {
-        return ms_err_set(err, MS_EIO, errno, "it is restored, but that could not be said");
+        return ms_err_set(err, MS_EIO, errno, "the restore succeeded, but printing the result failed");
     }
     return MS_OK;
 }
@@ -432,7 +433,7 @@ int ctl_restore(const struct arguments *arguments)
     int rc;
 
     if (!arguments_has(arguments, OPTION_DATA_DIR)) {
-        return arguments_usage_error(arguments, "--data-dir is needed");
+        return arguments_usage_error(arguments, "--data-dir is required");
     }
     if (strlen(token) >= MS_OFFLINE_TOKEN_BYTES) {
         return arguments_usage_error(arguments, "--token is too long");

@@ -24,7 +24,7 @@ static int open_scratch(const char *dir, int *out, struct ms_err *err)
     (void)snprintf(path, sizeof(path), "%s/.restore-XXXXXX", dir);
     *out = mkostemp(path, O_CLOEXEC);
     if (*out < 0) {
-        return ms_err_set(err, MS_EIO, errno, "create a file in %s", dir);
+        return ms_err_set(err, MS_EIO, errno, "cannot create a file in %s", dir);
     }
     (void)unlink(path);
     return MS_OK;
@@ -38,7 +38,7 @@ static int extract(const struct restore_source_env *env, struct ms_offline_reque
     int rc = datadir_inspect(source->name, &info, err);
 
     if (rc == MS_ENOENT) {
-        return ms_err_set(err, MS_EINVAL, 0, "%s is no node's own directory, as data/1 would be",
+        return ms_err_set(err, MS_EINVAL, 0, "%s is not a node directory (expected a path such as data/1)",
                           source->name);
     }
     if (rc == MS_OK) {
@@ -74,12 +74,12 @@ static int open_source(const struct restore_source_env *env, const char *name, s
     } else {
         out->fd = ms_file_open(AT_FDCWD, name, O_RDONLY);
         if (out->fd < 0) {
-            rc = errno == EISNAM ? ms_err_set(err, MS_EINVAL, 0, "%s is no file", name)
-                                 : ms_err_set(err, MS_EIO, errno, "open %s", name);
+            rc = errno == EISNAM ? ms_err_set(err, MS_EINVAL, 0, "%s is not a regular file", name)
+                                 : ms_err_set(err, MS_EIO, errno, "cannot open %s", name);
         }
     }
     if (rc == MS_OK && lseek(out->fd, 0, SEEK_SET) != 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "read %s", name);
+        rc = ms_err_set(err, MS_EIO, errno, "cannot read %s", name);
     }
     if (rc == MS_OK) {
         request->work = MS_OFFLINE_CHECK_FILE;
@@ -111,7 +111,7 @@ static int compare(struct source *next, struct source *best, struct ms_err *err)
     (void)fprintf(stderr, "%s ends with index %" PRIu64 ", term %" PRIu64 "\n", next->name,
                   next->info.last_index, next->info.last_term);
     if (best->fd >= 0 && next->info.cluster_id != best->info.cluster_id) {
-        rc = ms_err_set(err, MS_EINVAL, 0, "%s and %s are of different clusters", best->name,
+        rc = ms_err_set(err, MS_EINVAL, 0, "%s and %s belong to different clusters", best->name,
                         next->name);
     } else if (best->fd < 0 || is_more_up_to_date(next, best)) {
         struct source worse = *best;
@@ -139,12 +139,12 @@ int restore_source_open_best(const struct restore_source_env *env, char *const n
         if (rc == MS_OK) {
             rc = compare(&next, &best, err);
         } else if (rc == MS_ECORRUPT) { /* another one may be sound */
-            (void)fprintf(stderr, "%s is left out: %s\n", names[i], err->text);
+            (void)fprintf(stderr, "skipping %s: %s\n", names[i], err->text);
             rc = MS_OK;
         }
     }
     if (rc == MS_OK && best.fd < 0) {
-        rc = ms_err_set(err, MS_ECORRUPT, 0, "none of them is sound");
+        rc = ms_err_set(err, MS_ECORRUPT, 0, "all sources are corrupt");
     }
     if (rc != MS_OK) {
         ms_file_close(best.fd);

@@ -57,7 +57,7 @@ int ctl_connect(const char *path, int timeout_s, int *out_fd, struct ms_err *err
     memcpy(address.sun_path, path, strlen(path) + 1);
     fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (fd < 0) {
-        return ms_err_set(err, MS_EIO, errno, "socket");
+        return ms_err_set(err, MS_EIO, errno, "cannot create a socket");
     }
     if (setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof(timeout)) != 0 ||
         setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof(timeout)) != 0 ||
@@ -81,7 +81,7 @@ int ctl_send_all(int fd, const char *text, struct ms_err *err)
             continue;
         }
         if (sent < 0) {
-            return ms_err_set(err, MS_EIO, errno, "send the command");
+            return ms_err_set(err, MS_EIO, errno, "cannot send the command");
         }
         text += sent;
         left -= (size_t)sent;

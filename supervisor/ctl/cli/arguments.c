@@ -59,7 +59,7 @@ static int add_option(struct arguments *arguments, char *const argv[], int *at, 
     }
     if (wants_value != (value != NULL)) {
         return ms_err_set(err, MS_EUSAGE, 0, "%s %s value", options_row(id)->flag,
-                          wants_value ? "needs a" : "takes no");
+                          wants_value ? "requires a" : "does not take a");
     }
     arguments->given |= OPTION_BIT(id);
     arguments->text[id] = value;
@@ -117,11 +117,11 @@ static int bind_option(struct arguments *arguments, enum option_id id, struct ms
         (!ms_decimal_parse(text, strlen(text), number) || *number < row->min ||
          *number > row->max)) {
         return ms_err_set(err, MS_EUSAGE, 0,
-                          "%s is a number from %" PRIu64 " to %" PRIu64 ", not \"%.64s\"", source,
+                          "%s must be a number from %" PRIu64 " to %" PRIu64 ", not \"%.64s\"", source,
                           row->min, row->max, text);
     }
     if (text != NULL && strchr(row->metavar, '|') != NULL && !find_choice(row, text, number)) {
-        return ms_err_set(err, MS_EUSAGE, 0, "%s is one of %s, not \"%.64s\"", source, row->metavar,
+        return ms_err_set(err, MS_EUSAGE, 0, "%s must be one of %s, not \"%.64s\"", source, row->metavar,
                           text);
     }
     return arguments_has(arguments, id) ? arguments_forbid(arguments, row->excludes, row->flag, err)
@@ -176,7 +176,7 @@ int arguments_forbid(const struct arguments *arguments, uint64_t options, const 
 {
     for (enum option_id id = 0; id < OPTION_END; id++) {
         if ((arguments->given & options & OPTION_BIT(id)) != 0) {
-            return ms_err_set(err, MS_EUSAGE, 0, "%s does not go with %s", options_row(id)->flag,
+            return ms_err_set(err, MS_EUSAGE, 0, "%s cannot be used with %s", options_row(id)->flag,
                               what);
         }
     }

@@ -53,7 +53,7 @@ static _Noreturn void become_program(const struct child_options *options, pid_t 
         (void)execvp(options->argv[0], options->argv);
     }
     saved_errno = errno;
-    (void)dprintf(STDERR_FILENO, "error: run %s: %s\n", options->argv[0], strerror(saved_errno));
+    (void)dprintf(STDERR_FILENO, "error: cannot run %s: %s\n", options->argv[0], strerror(saved_errno));
     _exit(saved_errno == ENOENT ? EXIT_NO_PROGRAM : EXIT_CANNOT_EXECUTE);
 }
 
@@ -65,7 +65,7 @@ int child_start(struct child *child, const struct child_options *options, struct
     (void)signal(SIGCHLD, SIG_DFL); /* inherited as ignored, it would cost us the exit status */
     pid = fork();
     if (pid < 0) {
-        return ms_err_set(err, MS_EIO, errno, "start %s", options->argv[0]);
+        return ms_err_set(err, MS_EIO, errno, "cannot start %s", options->argv[0]);
     }
     if (pid == 0) {
         become_program(options, parent);
@@ -81,7 +81,7 @@ void child_signal(const struct child *child, int number)
 {
     assert(child->pid > 0);
     if (kill(child->kill_target, number) != 0 && errno != ESRCH) {
-        (void)fprintf(stderr, "warning: signal process %d: %s\n", child->pid, strerror(errno));
+        (void)fprintf(stderr, "warning: cannot signal process %d: %s\n", child->pid, strerror(errno));
     }
 }
 
@@ -101,7 +101,7 @@ int child_reap(struct child *child, struct ms_err *err)
 
     child->pid = 0;
     if (TEMP_FAILURE_RETRY(waitpid(pid, &status, 0)) < 0) {
-        return ms_err_set(err, MS_EIO, errno, "wait for process %d", pid);
+        return ms_err_set(err, MS_EIO, errno, "cannot wait for process %d", pid);
     }
     child->status = WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_OF_SIGNAL(WTERMSIG(status));
     return MS_OK;

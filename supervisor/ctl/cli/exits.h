@@ -8,14 +8,14 @@
 
 /* X(number, the status of a command for data that stands for it, meaning) */
 #define EXIT_LIST(X)                                                                      \
-    X(0, MS_OK, "done")                                                                   \
-    X(1, MS_EIO, "refused or failed; the message says why")                               \
-    X(2, MS_EUSAGE, "wrong usage")                                                        \
+    X(0, MS_OK, "success")                                                                   \
+    X(1, MS_EIO, "the request was rejected or failed; see the error message")                               \
+    X(2, MS_EUSAGE, "usage error")                                                        \
     X(3, MS_ENOENT, "no such key, lease or leader")                                       \
-    X(4, MS_EBUSY, "a condition does not hold, or the lock is taken")                     \
-    X(5, MS_EUNAVAILABLE, "no node could serve the request; it was not carried out")      \
-    X(6, MS_ETIMEDOUT, "a write was sent and not answered; it may have been carried out") \
-    X(7, MS_ECOMPACTED, "the revision is no longer in history")                           \
+    X(4, MS_EBUSY, "a condition was false, or the lock is held by another client")                     \
+    X(5, MS_EUNAVAILABLE, "no node could serve the request; it was not applied")      \
+    X(6, MS_ETIMEDOUT, "a write got no response; it may or may not have been applied") \
+    X(7, MS_ECOMPACTED, "the revision has been compacted")                           \
     X(8, MS_EPEER, "the lock or the leadership was lost")
 
 /* As a shell has them. */

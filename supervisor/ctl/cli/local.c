@@ -46,7 +46,7 @@ int local_endpoints(char dst[static LOCAL_ENDPOINTS_BYTES], struct ms_err *err)
     struct ms_err why;
 
     if (ms_config_load(default_is_service() ? 2 : 1, argv, NULL, &config, &action, &why) != MS_OK) {
-        return ms_err_set(err, MS_EIO, 0, "%s; name a node with --endpoints", why.text);
+        return ms_err_set(err, MS_EIO, 0, "%s; specify a node with --endpoints", why.text);
     }
     if (config.advertise[0] != '\0') {
         (void)snprintf(dst, LOCAL_ENDPOINTS_BYTES, "%s", config.advertise);

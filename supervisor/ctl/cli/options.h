@@ -54,7 +54,7 @@ enum option_id {
 /* Sets of options are bits of a uint64_t. */
 #define OPTION_BIT(id) (UINT64_C(1) << (id))
 #define OPTION(name)   OPTION_BIT(OPTION_##name)
-_Static_assert(OPTION_END <= 64, "a bit for each option");
+_Static_assert(OPTION_END <= 64, "option sets must fit in a uint64_t");
 
 /* Those of all commands for data; of all for a running node; of a copy of a running store. */
 #define OPTIONS_DATA                                                                  \

@@ -34,7 +34,7 @@ int ctl_signals_open(int *out_fd, struct ms_err *err)
     const int fd = redirect(-1, false);
 
     if (fd < 0) {
-        return ms_err_set(err, MS_EIO, errno, "watch signals");
+        return ms_err_set(err, MS_EIO, errno, "cannot create a signalfd");
     }
     (void)signal(SIGXFSZ, SIG_IGN); /* a limit on file sizes is a status like a full disk */
     (void)signal(SIGPIPE, SIG_IGN);
@@ -44,7 +44,7 @@ int ctl_signals_open(int *out_fd, struct ms_err *err)
 
 int ctl_signals_add_child(int fd, struct ms_err *err)
 {
-    return redirect(fd, true) >= 0 ? MS_OK : ms_err_set(err, MS_EIO, errno, "watch signals");
+    return redirect(fd, true) >= 0 ? MS_OK : ms_err_set(err, MS_EIO, errno, "cannot update the signalfd");
 }
 
 int ctl_signals_read(int fd)

@@ -33,7 +33,7 @@ int buffer_add(struct buffer *buffer, struct bytes more, struct ms_err *err)
         buffer->taken = 0;
     }
     if (more.len_bytes > buffer->limit_bytes - buffer->end) {
-        return ms_err_set(err, MS_ERANGE, 0, "more than %zu bytes in one piece",
+        return ms_err_set(err, MS_ERANGE, 0, "input exceeds the limit of %zu bytes",
                           buffer->limit_bytes);
     }
     if (more.len_bytes >= buffer->capacity_bytes - buffer->end) {
@@ -57,7 +57,7 @@ int buffer_read(struct buffer *buffer, int fd, bool *is_at_end, struct ms_err *e
     const ssize_t got = TEMP_FAILURE_RETRY(read(fd, chunk, sizeof(chunk)));
 
     if (got < 0) {
-        return ms_err_set(err, MS_EIO, errno, "read the input");
+        return ms_err_set(err, MS_EIO, errno, "cannot read the input");
     }
     *is_at_end = got == 0;
     return buffer_add(buffer, (struct bytes){chunk, (size_t)got}, err);

@@ -63,7 +63,7 @@ int client_pause(const struct client *client, struct ms_instant until, struct ms
             return ms_err_set(err, MS_EINTR, 0, "interrupted");
         }
         if (ready < 0 && errno != EINTR) {
-            return ms_err_set(err, MS_EIO, errno, "poll");
+            return ms_err_set(err, MS_EIO, errno, "poll failed");
         }
     }
     return MS_OK;
@@ -97,7 +97,7 @@ static int add_endpoint(struct client *client, const char *text, struct ms_err *
     if (host_bytes == 0 || (*end != ',' && *end != '\0') ||
         snprintf(client->endpoints[client->endpoint_count], MS_CLIENT_URLS_BYTES, "%s://%.*s%s",
                  has_tls ? "https" : "http", (int)host_bytes, host, port) >= MS_CLIENT_URLS_BYTES) {
-        return ms_err_set(err, MS_EUSAGE, 0, "endpoint \"%.*s\" is not like http://HOST:PORT",
+        return ms_err_set(err, MS_EUSAGE, 0, "invalid endpoint \"%.*s\": expected http://HOST:PORT",
                           (int)strcspn(text, ","), text);
     }
     client->endpoint_count++;
@@ -112,11 +112,11 @@ int client_init(struct client *client, const struct client_options *options, str
     *client = (struct client){.interrupt_fd = -1, .not_after = CLIENT_NEVER, .options = *options};
     for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
         if (files[i] != NULL && access(files[i], R_OK) != 0) {
-            return ms_err_set(err, MS_EUSAGE, errno, "read %s", files[i]);
+            return ms_err_set(err, MS_EUSAGE, errno, "cannot read %s", files[i]);
         }
     }
     if (options->user != NULL && strchr(options->user, ':') == NULL) {
-        return ms_err_set(err, MS_EUSAGE, 0, "a user is given as NAME:PASSWORD");
+        return ms_err_set(err, MS_EUSAGE, 0, "the user must be given as NAME:PASSWORD");
     }
     rc = add_endpoint(client, options->endpoints, err);
     for (const char *at = options->endpoints; rc == MS_OK && (at = strchr(at, ',')) != NULL;) {
@@ -187,10 +187,10 @@ static int log_in(struct client *client, struct ms_instant until, struct ms_err 
     free(client->authorization);
     client->authorization = NULL;
     rc = body != NULL ? exchange(client, &call, until, &response, err)
-                      : ms_err_set(err, MS_EUSAGE, 0, "name and password of a user are UTF-8");
+                      : ms_err_set(err, MS_EUSAGE, 0, "the user name and password must be valid UTF-8");
     token = json_string_value(json_object_get(response, "token"));
     if (rc == MS_OK && (token == NULL || strpbrk(token, "\r\n") != NULL)) {
-        rc = ms_err_set(err, MS_EPROTO, 0, "the login has brought no token");
+        rc = ms_err_set(err, MS_EPROTO, 0, "the login response contains no valid token");
     }
     if (rc == MS_OK && asprintf(&client->authorization, "Authorization: %s", token) < 0) {
         client->authorization = NULL;
@@ -258,7 +258,7 @@ static int try_endpoints(struct client *client, const struct call *call, uint64_
         }
         client_next_endpoint(client);
         if (rc == MS_ETIMEDOUT) {
-            return ms_err_set(err, rc, 0, "the write may or may not have been carried out: %s: %s",
+            return ms_err_set(err, rc, 0, "the write may or may not have been applied: %s: %s",
                               endpoint, why.text);
         }
         (void)ms_err_set(err, rc, 0, "%s%s%s: %s", all.text, i > 0 ? "; " : "", endpoint, why.text);
@@ -275,7 +275,7 @@ static int call_cluster(struct client *client, const struct call *call, json_t *
     const uint64_t share_ms = all_ms / client->endpoint_count + 1;
     uint64_t attempt_ms = client->endpoint_count > 1 ? MIN(share_ms, FIRST_ATTEMPT_MS) : all_ms;
 
-    (void)ms_err_set(err, MS_EUNAVAILABLE, 0, "no answer in time");
+    (void)ms_err_set(err, MS_EUNAVAILABLE, 0, "timed out waiting for a response");
     for (;; attempt_ms = MIN(2 * attempt_ms, share_ms)) {
         int rc = try_endpoints(client, call, attempt_ms, deadline, response, err);
 

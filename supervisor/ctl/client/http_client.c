@@ -84,7 +84,7 @@ int http_client_create(const struct http_client_tls *tls, struct http_client **o
     http = calloc(1, sizeof(*http));
     if (http == NULL || curl.global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
         free(http);
-        return ms_err_set(err, MS_ENOMEM, 0, "cannot start libcurl");
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot initialize libcurl");
     }
     http->curl = curl;
     http->response.limit_bytes = RESPONSE_BYTES_MAX;
@@ -93,7 +93,7 @@ int http_client_create(const struct http_client_tls *tls, struct http_client **o
     if (http->multi == NULL || http->easy == NULL || !configure(http, tls)) {
         http_client_destroy(http);
         return ms_err_set(err, MS_EIO, 0,
-                          "cannot set libcurl up: is it older than " LIBCURL_VERSION "?");
+                          "cannot configure libcurl; it may be older than " LIBCURL_VERSION LIBCURL_VERSION "?");
     }
     *out = http;
     return MS_OK;
@@ -179,7 +179,7 @@ static int finish(struct http_client *http, struct bytes *out, struct ms_err *er
         return ms_err_set(err, http->aborted.status, 0, "%s", http->aborted.text);
     }
     if (http->result == CURLE_GOT_NOTHING && !http->got_response) {
-        return ms_err_set(err, MS_EUNAVAILABLE, 0, "it hung up (is --cacert or --cert missing?)");
+        return ms_err_set(err, MS_EUNAVAILABLE, 0, "the server closed the connection (is --cacert or --cert missing?)");
     }
     if (http->result != CURLE_OK) {
         const bool has_details =
@@ -189,7 +189,7 @@ static int finish(struct http_client *http, struct bytes *out, struct ms_err *er
                           has_details ? http->result_text : http->curl.easy_strerror(http->result));
     }
     if (rest.len_bytes == 0) {
-        return ms_err_set(err, MS_EUNAVAILABLE, 0, "the answer ends too early");
+        return ms_err_set(err, MS_EUNAVAILABLE, 0, "the response ended unexpectedly");
     }
     *out = rest;
     return MS_OK;
@@ -209,7 +209,7 @@ int http_client_receive(struct http_client *http, struct ms_instant until, int i
             return finish(http, out, err);
         }
         if (is_late) {
-            return ms_err_set(err, MS_EAGAIN, 0, "no answer in time");
+            return ms_err_set(err, MS_EAGAIN, 0, "timed out waiting for a response");
         }
         is_late = now.ns >= until.ns; /* one last look: the delay may have been ours */
         rc = advance(http, is_late ? 0 : ms_clock_elapsed_ms(now, until) + 1, interrupt_fd, err);

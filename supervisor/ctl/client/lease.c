@@ -31,7 +31,7 @@ static int extend(struct client_lease *lease, struct client *client, const char 
         return rc;
     }
     if (ttl_s == 0 || ttl_s > MS_LEASE_TTL_MAX_S) {
-        return ms_err_set(err, MS_ENOENT, 0, "lease %016" PRIx64 " is gone", lease->id);
+        return ms_err_set(err, MS_ENOENT, 0, "lease %016" PRIx64 " has expired or does not exist", lease->id);
     }
     lease->ttl_s = ttl_s;
     lease->renew_at = ms_clock_add_ms(sent_at, quarter_ms);
@@ -50,7 +50,7 @@ int client_lease_grant(struct client_lease *lease, struct client *client, struct
     }
     while (lease->id == 0) {
         if (getrandom(&lease->id, sizeof(lease->id), 0) != sizeof(lease->id)) {
-            return ms_err_set(err, MS_EIO, errno, "draw the id of a lease");
+            return ms_err_set(err, MS_EIO, errno, "cannot generate a random lease id");
         }
         lease->id &= INT64_MAX;
     }

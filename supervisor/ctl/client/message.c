@@ -34,7 +34,7 @@ static const struct {
     {"no leader", CODE_UNAVAILABLE, MS_EDROPPED},
     {"not supported for learner", CODE_UNAVAILABLE, MS_EDROPPED},
     {"too many requests", CODE_RESOURCE_EXHAUSTED, MS_EDROPPED},
-    {"answer is too large", CODE_RESOURCE_EXHAUSTED, MS_ERANGE},
+    {"response is too large", CODE_RESOURCE_EXHAUSTED, MS_ERANGE},
     {"larger than max", CODE_RESOURCE_EXHAUSTED, MS_ERANGE},
     {"compacted", CODE_OUT_OF_RANGE, MS_ECOMPACTED},
     {"lease not found", CODE_NOT_FOUND, MS_ENOENT},
@@ -145,7 +145,7 @@ static int parse_error(const json_t *response, struct bytes text, struct ms_err 
         struct ms_err quoted;
 
         (void)message_quote(text, MS_EPROTO, &quoted);
-        return ms_err_set(err, MS_EUNAVAILABLE, 0, "not an answer of the v3 API: %s", quoted.text);
+        return ms_err_set(err, MS_EUNAVAILABLE, 0, "not a v3 API response: %s", quoted.text);
     }
     for (size_t i = 0; i < sizeof(rejections) / sizeof(rejections[0]); i++) {
         if (rejections[i].code == code && strstr(server_text, rejections[i].server_text) != NULL) {

@@ -100,7 +100,7 @@ int client_mutex_poll(struct client_mutex *mutex, struct ms_instant until, struc
     int rc;
 
     if (mutex->position_known && client_has_passed(until)) {
-        return ms_err_set(err, MS_EAGAIN, 0, "not first in time");
+        return ms_err_set(err, MS_EAGAIN, 0, "timed out waiting for the lock");
     }
     /* One that waits endangers nobody: it may try for as long as any call. */
     mutex->client->not_after = mutex->is_holder ? mutex->lease.give_up_at : CLIENT_NEVER;

@@ -84,7 +84,7 @@ static int fetch_next_page(struct scan *scan, struct ms_err *err)
     if (scan->page.records.count > 0) {
         plan_next_page(scan);
     } else if (scan->page.has_more) {
-        return ms_err_set(err, MS_EPROTO, 0, "a page without keys is said not to be the last");
+        return ms_err_set(err, MS_EPROTO, 0, "the server returned an empty page but reported more keys");
     }
     return MS_OK;
 }

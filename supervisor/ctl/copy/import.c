@@ -74,7 +74,7 @@ static int import_from(struct command_context *ctx, int fd, struct ms_err *err)
     lease_mirror_fini(&import.leases);
     batch_fini(&import.batch);
     if (rc != MS_OK) {
-        return ms_err_set(err, rc, 0, "%s (%" PRIu64 " keys were imported before)", why.text,
+        return ms_err_set(err, rc, 0, "%s (%" PRIu64 " keys were imported before the error)", why.text,
                           count);
     }
     progress_end(&ctx->progress);
@@ -91,7 +91,7 @@ int ctl_import(struct command_context *ctx, struct ms_err *err)
     if (path == NULL && arguments_has(ctx->arguments, OPTION_FROM)) {
         return ctl_mirror(ctx, err);
     }
-    rc = arguments_forbid(ctx->arguments, OPTIONS_MIRROR, "the import of a file", err);
+    rc = arguments_forbid(ctx->arguments, OPTIONS_MIRROR, "a file import", err);
     if (rc != MS_OK) {
         return rc;
     }
@@ -100,7 +100,7 @@ int ctl_import(struct command_context *ctx, struct ms_err *err)
     }
     fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0) {
-        return ms_err_set(err, MS_EIO, errno, "open %s", path);
+        return ms_err_set(err, MS_EIO, errno, "cannot open %s", path);
     }
     rc = import_from(ctx, fd, err);
     (void)close(fd);

@@ -230,8 +230,8 @@ static int check_equal(struct mirror *mirror, struct ms_err *err)
         rc = report(mirror, "equal", err);
     } else if (rc == MS_OK && source.revision == mirror->revision) {
         rc = ms_err_set(err, MS_ECORRUPT, 0,
-                        "the target has %" PRIu64 " keys, not %" PRIu64
-                        ": another client writes to it",
+                        "the target has %" PRIu64 " keys instead of %" PRIu64 "; another "
+                        "client is writing to it",
                         target.total, source.total);
     }
     records_fini(&source.records);
@@ -319,8 +319,8 @@ static int check_target(struct mirror *mirror, struct ms_err *err)
     }
     if (target.total > 0 && !arguments_has(mirror->ctx->arguments, OPTION_REPLACE)) {
         return ms_err_set(err, MS_EBUSY, 0,
-                          "the target has %" PRIu64
-                          " keys there; --replace overwrites and deletes them",
+                          "the target already has %" PRIu64 " keys in this range; use "
+                          "--replace to overwrite or delete them",
                           target.total);
     }
     return MS_OK;
@@ -339,7 +339,7 @@ static int copy_and_follow(struct mirror *mirror, struct ms_err *err)
             return rc;
         }
         progress_end(&mirror->ctx->progress);
-        (void)fprintf(stderr, "warning: comparing all keys anew: %s\n", err->text);
+        (void)fprintf(stderr, "warning: comparing all keys again: %s\n", err->text);
     }
 }
 

@@ -104,7 +104,7 @@ int command_context_read_input(struct buffer *input, struct ms_err *err)
 
     *input = (struct buffer){.limit_bytes = COMMAND_INPUT_BYTES_MAX};
     if (isatty(STDIN_FILENO) == 1) {
-        (void)fputs("reading standard input; end it with Ctrl-D\n", stderr);
+        (void)fputs("reading from standard input; press Ctrl-D to finish\n", stderr);
     }
     while (rc == MS_OK && !is_at_end) {
         rc = buffer_read(input, STDIN_FILENO, &is_at_end, err);
@@ -115,7 +115,7 @@ int command_context_read_input(struct buffer *input, struct ms_err *err)
 int command_context_parse_lease(const char *text, uint64_t *out, struct ms_err *err)
 {
     if (!record_lease_parse(bytes_of(text), out)) {
-        return ms_err_set(err, MS_EUSAGE, 0, "\"%.64s\" is not the hexadecimal id of a lease",
+        return ms_err_set(err, MS_EUSAGE, 0, "invalid lease id \"%.64s\": expected a hexadecimal number",
                           text);
     }
     return MS_OK;
@@ -138,7 +138,7 @@ int command_context_write(struct command_context *ctx, json_t *operation, json_t
         return rc;
     }
     if (revision == 0) {
-        return ms_err_set(err, MS_EBUSY, 0, "%s exists", key);
+        return ms_err_set(err, MS_EBUSY, 0, "%s already exists", key);
     }
     return ms_err_set(err, MS_EBUSY, 0, "%s is not at revision %" PRIu64, key, revision);
 }

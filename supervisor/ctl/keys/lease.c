@@ -25,7 +25,7 @@ int ctl_lease_grant(struct command_context *ctx, struct ms_err *err)
 
     if (!ms_decimal_parse(text, strlen(text), &lease.ttl_s) || lease.ttl_s == 0 ||
         lease.ttl_s > OPTION_SECONDS_MAX) {
-        return ms_err_set(err, MS_EUSAGE, 0, "SECONDS is a number from 1 to %" PRIu64,
+        return ms_err_set(err, MS_EUSAGE, 0, "SECONDS must be a number from 1 to %" PRIu64,
                           OPTION_SECONDS_MAX);
     }
     rc = client_lease_grant(&lease, &ctx->client, err);
@@ -69,7 +69,7 @@ static int show_lease(struct command_context *ctx, uint64_t id, bool with_keys, 
     struct records keys = {0};
 
     if (rc == MS_OK && lease.ttl_s == 0) {
-        rc = ms_err_set(err, MS_ENOENT, 0, "no lease %016" PRIx64, id);
+        rc = ms_err_set(err, MS_ENOENT, 0, "lease %016" PRIx64 " not found", id);
     }
     if (rc == MS_OK) {
         output_fields(&ctx->output, message_with(fields_of(&lease), "remaining",

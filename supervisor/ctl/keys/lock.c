@@ -33,10 +33,10 @@ static int acquire(struct command_context *ctx, struct client_mutex *mutex, stru
 
     while (rc == MS_OK && !mutex->is_holder) {
         rc = client_mutex_poll(mutex, until, err);
-        progress_show(&ctx->progress, "waiting for the holder", 0, 0);
+        progress_show(&ctx->progress, "waiting for the lock", 0, 0);
     }
     progress_end(&ctx->progress);
-    return rc == MS_EAGAIN ? ms_err_set(err, MS_EBUSY, 0, "%s is taken", arguments->operands[0])
+    return rc == MS_EAGAIN ? ms_err_set(err, MS_EBUSY, 0, "%s is held by another client", arguments->operands[0])
                            : rc;
 }
 
@@ -109,7 +109,7 @@ static int hold_for_program(struct command_context *ctx, struct client_mutex *mu
     }
     /* This process may have been stopped, and the program have run on without the lock. */
     if (rc == MS_OK && client_has_passed(mutex->lease.expires_at)) {
-        rc = ms_err_set(err, MS_EPEER, 0, "lost %s: its lease has run out", mutex->key);
+        rc = ms_err_set(err, MS_EPEER, 0, "lost %s: its lease has expired", mutex->key);
     }
     reaped = child_reap(&child, rc == MS_OK ? err : NULL);
     ctx->exit_status = child.status;
@@ -142,7 +142,8 @@ static int contend(struct command_context *ctx, const char *prefix, struct ms_er
     ms_file_close(client->interrupt_fd);
     client->interrupt_fd = -1;
     if (client_mutex_release(&mutex, &why) != MS_OK && rc != MS_EPEER) {
-        (void)fprintf(stderr, "warning: not released before its lease ends: %s\n", why.text);
+        (void)fprintf(stderr, "warning: cannot release the lock; it remains held until its lease expires: "
+                              "%s\n", why.text);
     }
     return rc;
 }
@@ -225,7 +226,7 @@ int ctl_elect(struct command_context *ctx, struct ms_err *err)
         return rc == MS_OK ? with_prefix(ctx, contend, err) : rc;
     }
     if (arguments->program != NULL || (arguments->given & (OPTION(TTL) | OPTION(WAIT))) != 0) {
-        return ms_err_set(err, MS_EUSAGE, 0, "a candidate needs a VALUE");
+        return ms_err_set(err, MS_EUSAGE, 0, "campaigning requires a VALUE");
     }
     return with_prefix(ctx, observe, err);
 }

@@ -13,7 +13,7 @@ int ctl_get(struct command_context *ctx, struct ms_err *err)
     if (page.records.count > 0) {
         output_value(&ctx->output, &page.records.at[0]);
     } else if (rc == MS_OK) {
-        rc = ms_err_set(err, MS_ENOENT, 0, "no key %s", ctx->arguments->operands[0]);
+        rc = ms_err_set(err, MS_ENOENT, 0, "key %s not found", ctx->arguments->operands[0]);
     }
     records_fini(&page.records);
     return rc;

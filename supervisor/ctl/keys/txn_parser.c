@@ -101,7 +101,8 @@ static int parse_condition(const struct line *line, json_t **out, struct ms_err 
 
     if (line->count != 5 || target == NULL || relation == NULL || !parse_operand(line, &operand)) {
         return ms_err_set(err, MS_EUSAGE, 0,
-                          "a condition is value|version|create|mod|lease KEY =|!=|<|> OPERAND");
+                          "expected a condition: value|version|create|mod|lease KEY =|!=|<|> "
+                          "OPERAND");
     }
     *out = json_pack("{so ss ss so}", "key", message_bytes(line->tokens[2]), "target", target->name,
                      "result", relation->name, target->operand, operand);
@@ -128,7 +129,8 @@ static int parse_operation(const struct line *line, json_t **out, struct ms_err 
         return MS_OK;
     }
     return ms_err_set(err, MS_EUSAGE, 0,
-                      "an operation is get|list|del|del-prefix KEY, or put KEY VALUE [LEASE]");
+                      "expected an operation: get|list|del|del-prefix KEY, or put KEY VALUE "
+                      "[LEASE]");
 }
 
 /* room is as long as text. A comment has no words. False: wrong quotes or escapes. */
@@ -154,11 +156,11 @@ static int add_line(json_t *request, const struct line *line, struct ms_err *err
     int rc;
 
     if (part == NULL) {
-        return ms_err_set(err, MS_EUSAGE, 0, "a line begins with if, then or else");
+        return ms_err_set(err, MS_EUSAGE, 0, "a line must start with if, then or else");
     }
     list = json_object_get(request, part->name);
     if (json_array_size(list) == MS_TXN_OPS_MAX) {
-        return ms_err_set(err, MS_EUSAGE, 0, "more than %d times %s", MS_TXN_OPS_MAX, part->token);
+        return ms_err_set(err, MS_EUSAGE, 0, "more than %d \"%s\" lines", MS_TXN_OPS_MAX, part->token);
     }
     rc =
         token_is(line, 0, "if") ? parse_condition(line, &item, err) : parse_operation(line, &item, err);
@@ -181,7 +183,7 @@ static int add_lines(json_t *request, struct bytes text, char *buf, struct ms_er
         int rc = MS_OK;
 
         if (!split(one, buf, &line)) {
-            rc = ms_err_set(&why, MS_EUSAGE, 0, "wrong quotes or escapes");
+            rc = ms_err_set(&why, MS_EUSAGE, 0, "invalid quotes or escapes");
         } else if (line.count > 0) {
             rc = add_line(request, &line, &why);
             is_empty = false;

@@ -70,7 +70,7 @@ int ctl_watch(struct command_context *ctx, struct ms_err *err)
         }
     }
     if (rc == MS_EUNAVAILABLE && watcher.next_revision != 0) {
-        (void)fprintf(stderr, "to go on without a gap: --since %" PRIu64 "\n", watcher.next_revision);
+        (void)fprintf(stderr, "to resume without missing changes, use --since %" PRIu64 "\n", watcher.next_revision);
     }
     client_watcher_fini(&watcher);
     return rc;
@@ -142,7 +142,7 @@ int ctl_history(struct command_context *ctx, struct ms_err *err)
         }
     } while (rc == MS_EAGAIN);
     if (rc == MS_OK && history.shown == 0) {
-        rc = ms_err_set(err, MS_ENOENT, 0, "no key %s since revision %" PRIu64,
+        rc = ms_err_set(err, MS_ENOENT, 0, "key %s has no history since revision %" PRIu64,
                         ctx->arguments->operands[0], history.oldest);
     }
     return rc;

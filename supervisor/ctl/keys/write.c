@@ -43,7 +43,7 @@ static int put_with_new_lease(struct command_context *ctx, struct bytes value, s
     }
     rc = put(ctx, value, lease.id, err);
     if ((rc == MS_EBUSY || rc == MS_EINVAL) && client_lease_revoke(&lease, &ctx->client, &why) != MS_OK) {
-        (void)fprintf(stderr, "warning: an unused lease is left to run out: %s\n", why.text);
+        (void)fprintf(stderr, "warning: cannot revoke an unused lease; it will expire by itself: %s\n", why.text);
     }
     return rc;
 }
@@ -88,7 +88,7 @@ int ctl_del(struct command_context *ctx, struct ms_err *err)
                     &response, err);
     deleted = message_get(message_txn_result(response, 0, "response_delete_range"), "deleted");
     if (rc == MS_OK && deleted == 0 && !arguments_has(ctx->arguments, OPTION_PREFIX)) {
-        rc = ms_err_set(err, MS_ENOENT, 0, "no key %s", key);
+        rc = ms_err_set(err, MS_ENOENT, 0, "key %s not found", key);
     }
     if (rc == MS_OK) {
         output_fields(&ctx->output,
@@ -137,7 +137,7 @@ int ctl_txn(struct command_context *ctx, struct ms_err *err)
         rc = print_reads(ctx, response, err);
     }
     if (rc == MS_OK && !message_is(response, "succeeded")) {
-        rc = ms_err_set(err, MS_EBUSY, 0, "a condition does not hold");
+        rc = ms_err_set(err, MS_EBUSY, 0, "a condition was false");
     }
     json_decref(response);
     buffer_fini(&input);

@@ -33,7 +33,7 @@ Test(clock, now_includes_suspended_time)
     int fd;
 
     if (unshare(CLONE_NEWTIME) != 0) {
-        cr_skip("a time namespace is not allowed here");
+        cr_skip("time namespaces are not permitted here");
     }
     fd = open("/proc/self/timens_offsets", O_WRONLY | O_CLOEXEC);
     cr_assert_eq(write(fd, offset, strlen(offset)), (ssize_t)strlen(offset));

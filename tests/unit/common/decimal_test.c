@@ -23,7 +23,7 @@ Test(decimal, parses_digits)
         cr_assert_eq(value, rows[i].value);
     }
     cr_assert(ms_decimal_parse("123", 2, &value));
-    cr_assert_eq(value, 12, "only so many bytes count");
+    cr_assert_eq(value, 12, "only len_bytes characters must be parsed");
 }
 
 Test(decimal, invalid_input_leaves_output_unchanged)

@@ -11,7 +11,7 @@ static struct {
     int (*upper)(int letter);
 } functions;
 
-Test(library, resolves_symbols_in_order)
+Test(dynlib, resolves_symbols_in_order)
 {
     const char *const names[] = {"tolower", "toupper"};
 
@@ -20,7 +20,7 @@ Test(library, resolves_symbols_in_order)
     cr_assert_eq(functions.upper('a'), 'A');
 }
 
-Test(library, error_names_missing_library_or_symbol)
+Test(dynlib, error_names_missing_library_or_symbol)
 {
     const char *const names[] = {"tolower", "tosideways"};
     struct ms_err err;

@@ -11,15 +11,15 @@ Test(err, set_returns_the_status_it_was_given)
 {
     struct ms_err err;
 
-    cr_assert_eq(ms_err_set(&err, MS_ENOSPC, 0, "no room for %d", 7), MS_ENOSPC);
+    cr_assert_eq(ms_err_set(&err, MS_ENOSPC, 0, "no space for %d", 7), MS_ENOSPC);
     cr_assert_eq(err.status, MS_ENOSPC);
     cr_assert_eq(err.sys_errno, 0);
-    cr_assert_str_eq(err.text, "no room for 7");
+    cr_assert_str_eq(err.text, "no space for 7");
 }
 
 Test(err, set_accepts_null_err)
 {
-    cr_assert_eq(ms_err_set(NULL, MS_EIO, EIO, "nobody listens"), MS_EIO);
+    cr_assert_eq(ms_err_set(NULL, MS_EIO, EIO, "ignored"), MS_EIO);
 }
 
 Test(err, set_appends_errno_description)

@@ -61,8 +61,8 @@ Test(file, is_special_detects_non_regular_files)
 {
     cr_assert(ms_file_is_special("/dev/zero"));
     cr_assert(ms_file_is_special("/tmp"));
-    cr_assert_not(ms_file_is_special("/proc/self/exe"), "a link to a regular file");
-    cr_assert_not(ms_file_is_special("/proc/none"), "opening it says what is wrong");
+    cr_assert_not(ms_file_is_special("/proc/self/exe"), "a symlink to a regular file is not special");
+    cr_assert_not(ms_file_is_special("/proc/none"), "a missing file is not special");
 }
 
 Test(file, close_ignores_negative_fd)

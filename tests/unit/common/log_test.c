@@ -259,7 +259,7 @@ Test(log, level_names_can_be_parsed_back)
     }
     cr_assert_eq(ms_log_level_parse("loud", &level), MS_EINVAL);
     cr_assert_eq(ms_log_level_parse("", &level), MS_EINVAL);
-    cr_assert_eq(level, MS_LOG_ERROR, "an error must leave *out alone");
+    cr_assert_eq(level, MS_LOG_ERROR, "*out must be unchanged on error");
 }
 
 Test(log, err_line_falls_back_to_status_text)
@@ -280,7 +280,7 @@ Test(log, errno_survives_a_line_that_cannot_be_written)
     capture(MS_LOG_TEXT, MS_LOG_INFO);
     (void)close(STDERR_FILENO);
     errno = ENOSPC;
-    ms_log_plain(MS_LOG_INFO, "nobody reads this");
+    ms_log_plain(MS_LOG_INFO, "cannot be written");
     cr_assert_eq(errno, ENOSPC);
 }
 
@@ -317,6 +317,6 @@ Test(log, blocked_reader_does_not_block_logging, .timeout = 20)
     cr_assert_not_null(strstr(filler, "Z warn storaged msg=\"log lines lost\" lines=2\n"), "%s",
                        filler);
     cr_assert_not_null(strstr(filler, "Z info storaged msg=\"third\"\n"), "%s", filler);
-    cr_assert_eq(strstr(strstr(filler, "lost") + 1, "lost"), NULL, "told once: %s", filler);
+    cr_assert_eq(strstr(strstr(filler, "lost") + 1, "lost"), NULL, "lost lines must be reported only once: %s", filler);
     (void)close(ends[0]);
 }

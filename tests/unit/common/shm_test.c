@@ -55,6 +55,6 @@ Test(shm, unsealed_or_differently_sized_memory_is_corrupt)
     cr_assert_eq(ms_shm_create("test", SIZE_BYTES, NULL, 0, &fd, NULL), MS_OK);
     cr_assert_eq(ms_shm_map(fd, SIZE_BYTES * 2, true, &memory, NULL), MS_ECORRUPT);
     cr_assert_eq(ms_shm_map_aligned(fd, SIZE_BYTES / 2, true, &memory, NULL), MS_ECORRUPT);
-    cr_assert_null(memory, "an error must leave *out alone");
+    cr_assert_null(memory, "*out must be unchanged on error");
     (void)close(fd);
 }

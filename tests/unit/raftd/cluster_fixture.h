@@ -373,7 +373,7 @@ static inline void cluster_settle(struct cluster *cluster)
                 busy = cluster_deliver_from(cluster, id) || busy;
             }
         }
-        cr_assert(++iterations < 10000, "the cluster never comes to rest");
+        cr_assert(++iterations < 10000, "the cluster never becomes idle");
     } while (busy);
 }
 
@@ -420,9 +420,9 @@ static inline enum ms_member_code cluster_change(struct cluster *cluster, node_i
     for (unsigned i = 0; i < 100 && world->admin_responses == before; i++) {
         cluster_tick(cluster, 1);
     }
-    cr_assert_eq(world->admin_responses, before + 1, "no answer");
+    cr_assert_eq(world->admin_responses, before + 1, "no response");
     if (world->admin_response.header.code != MS_MEMBER_OK) {
-        fprintf(stderr, "answer: %s\n", world->admin_response.text);
+        fprintf(stderr, "response: %s\n", world->admin_response.text);
     }
     return (enum ms_member_code)world->admin_response.header.code;
 }
@@ -546,7 +546,7 @@ static inline void cluster_assert_equal(const struct cluster *cluster)
         }
         store = &cluster->worlds[id]->store;
         first = first == NULL ? store : first;
-        cr_assert_eq(store->applied, first->applied, "node %ju stands at %ju, another at %ju",
+        cr_assert_eq(store->applied, first->applied, "node %ju has applied up to %ju, but another node up to %ju",
                      (uintmax_t)id, (uintmax_t)store->applied, (uintmax_t)first->applied);
         for (raft_index i = 1; i <= store->applied; i++) {
             if (i > store->compacted && i > first->compacted) {

@@ -172,7 +172,7 @@ Test(node_cluster, stalled_leader_transfers_after_election_timeout)
     leader = cluster_leader(cluster);
     cr_assert_neq(leader, 1);
     cr_assert_neq(leader, 0);
-    cr_assert_eq(cluster_count_op(cluster, 1, op), 0, "acknowledged without its disk");
+    cr_assert_eq(cluster_count_op(cluster, 1, op), 0, "applied although the entry is not on the local disk");
     (void)cluster_propose(cluster, leader);
     cluster_tick(cluster, 50);
     cr_assert_eq(cluster_leader(cluster), leader, "a node that cannot write does not campaign");
@@ -240,7 +240,7 @@ Test(node_cluster, restarted_node_learns_catch_up_index)
     cluster_kill_raftd(cluster, 3);
     cluster_restart_raftd(cluster, 3);
     cluster_tick(cluster, 1);
-    cr_assert_eq(cluster_status(cluster, 3).catch_up_index, UINT64_MAX, "nobody could tell");
+    cr_assert_eq(cluster_status(cluster, 3).catch_up_index, UINT64_MAX, "the index must be unknown while the node is isolated");
     cluster_isolate(cluster, 3, false);
     cluster_tick(cluster, 5);
     cr_assert_eq(cluster_leader(cluster), 1);
@@ -406,7 +406,7 @@ Test(node_cluster, stalled_follower_does_not_affect_cluster)
     }
     cr_assert_eq(cluster_status(cluster, 1).term, term);
     cr_assert_lt(cluster->worlds[3]->store.applied, cluster->worlds[1]->store.applied);
-    cr_assert_eq(cluster_status(cluster, 3).log_stalled, 1, "and it says why");
+    cr_assert_eq(cluster_status(cluster, 3).log_stalled, 1, "the stall must be reported");
     cr_assert_eq(cluster_status(cluster, 1).log_stalled, 0);
     cluster->stalled[3] = false;
     cluster_tick(cluster, 10);
@@ -441,7 +441,7 @@ Test(node_cluster, commit_is_not_published_for_entries_that_are_about_to_be_repl
     cluster->stalled[1] = true;
     cluster_isolate(cluster, 1, false);
     cluster_tick(cluster, 3);
-    cr_assert_leq(ms_status_page_commit(cluster->worlds[1]->page), stable_index, "%ju, certain %ju",
+    cr_assert_leq(ms_status_page_commit(cluster->worlds[1]->page), stable_index, "published commit index %ju, stable index %ju",
                   (uintmax_t)ms_status_page_commit(cluster->worlds[1]->page), (uintmax_t)stable_index);
     /* A new start of everything takes what is on the disk for what it is. */
     cluster_kill_raftd(cluster, 1);
@@ -478,7 +478,7 @@ Test(node_cluster, apid_is_notified_when_proposals_may_be_lost)
     for (unsigned i = 0; i < 40; i++) {
         cluster_tick(cluster, 1);
     }
-    cr_assert_not(got_proposals_lost(cluster->worlds[1]), "nobody to propose it to");
+    cr_assert_not(got_proposals_lost(cluster->worlds[1]), "no notification is expected without a leader");
     cluster_isolate(cluster, 1, false);
     cluster_tick(cluster, 3);
     cr_assert(got_proposals_lost(cluster->worlds[1]));
@@ -497,7 +497,7 @@ Test(node_cluster, apid_is_notified_when_leader_drops_proposal)
     (void)cluster_propose(cluster, 2);
     cluster_settle(cluster);
     cr_assert_eq(cluster->proposals_lost_count, 1);
-    cr_assert_not(got_proposals_lost(cluster->worlds[2]), "not before a pause");
+    cr_assert_not(got_proposals_lost(cluster->worlds[2]), "the notification must be delayed");
     cluster_tick(cluster, 2);
     cr_assert(got_proposals_lost(cluster->worlds[2]));
     cr_assert_not(got_proposals_lost(cluster->worlds[3]));

@@ -27,8 +27,8 @@ Test(node_health, non_campaigning_nodes_forget_silent_leader)
     cr_assert_eq(cluster_status(cluster, 4).leader, 1);
     cluster_isolate(cluster, 1, true);
     cluster_tick(cluster, 22);
-    cr_assert_eq(cluster_status(cluster, 3).leader, 0, "its disk is stuck");
-    cr_assert_eq(cluster_status(cluster, 4).leader, 0, "it is a learner");
+    cr_assert_eq(cluster_status(cluster, 3).leader, 0, "the node with a stalled disk must forget the leader");
+    cr_assert_eq(cluster_status(cluster, 4).leader, 0, "the learner must forget the leader");
     cluster->stalled[3] = false;
     cluster_tick(cluster, 60);
     cr_assert_eq(cluster_status(cluster, 4).leader, cluster_await_leader(cluster));

@@ -34,7 +34,7 @@ static void assert_caught_up(struct cluster *cluster)
 {
     (void)cluster_propose(cluster, 1);
     cluster_tick(cluster, 3);
-    cr_assert_gt(cluster->worlds[3]->store.compacted, 0, "it was no snapshot");
+    cr_assert_gt(cluster->worlds[3]->store.compacted, 0, "the node caught up without a snapshot");
     cluster_assert_equal(cluster);
 }
 
@@ -101,7 +101,7 @@ Test(node_install, entries_are_appended_during_snapshot_installation)
     laggard->slow_install = true;
     cluster_isolate(cluster, 3, false);
     cluster_tick(cluster, 20);
-    cr_assert_gt(laggard->compacted, laggard->applied, "it is not being installed");
+    cr_assert_gt(laggard->compacted, laggard->applied, "no snapshot installation is in progress");
     for (unsigned i = 0; i < 10; i++) {
         (void)cluster_propose(cluster, 1);
         cluster_tick(cluster, 1);

@@ -203,7 +203,7 @@ Test(node_lease, lease_is_revoked_before_leadership_transfer)
     raftd_node_begin_shutdown(cluster->worlds[1]->node, cluster->worlds[1]->now);
     world_run_ok(cluster->worlds[1]);
     cr_assert_gt(cluster->worlds[1]->network.message_count, 0);
-    cr_assert_not(has_lease(cluster, 1), "the order to campaign is on its way");
+    cr_assert_not(has_lease(cluster, 1), "the lease must be revoked before MsgTimeoutNow is sent");
     cluster_settle(cluster);
     check_leases(cluster);
     cluster_destroy(cluster);
@@ -235,7 +235,7 @@ Test(node_lease, restarted_leader_has_no_lease_until_reelected)
     world_run_ok(cluster->worlds[1]);
     cr_assert_eq(cluster_status(cluster, 1).lease_end_ns, 0);
     cluster_tick(cluster, 3);
-    cr_assert_eq(cluster_leader(cluster), 1, "the others let it come back at once");
+    cr_assert_eq(cluster_leader(cluster), 1, "the restarted leader must be re-elected immediately");
     cr_assert(has_lease(cluster, 1));
     cluster_destroy(cluster);
 }
@@ -320,13 +320,13 @@ static struct world *restart_single_node(void (*change)(struct fake_conf *conf))
     world_create_node(world);
     world_start_store(world);
     world_settle(world);
-    cr_assert_eq(world_status(world).role, MS_RAFT_LEADER, "nobody has heard of it yet");
+    cr_assert_eq(world_status(world).role, MS_RAFT_LEADER, "a new node must become leader immediately");
 
     raftd_node_destroy(world->node);
     world_create_node(world);
     world_start_store(world);
     world_settle(world);
-    cr_assert_eq(world_status(world).role, MS_RAFT_LEADER, "nobody else has led meanwhile");
+    cr_assert_eq(world_status(world).role, MS_RAFT_LEADER, "the previous leader must be re-elected immediately");
 
     raftd_node_destroy(world->node);
     ms_status_page_write(world->page, &blank_status, true);
@@ -403,7 +403,7 @@ Test(node_lease, initial_members_wait_a_limited_time_for_each_other)
     cluster_start_node(cluster, 2);
     cluster_start_node(cluster, 3);
     cluster_tick(cluster, 5);
-    cr_assert_eq(cluster_leader(cluster), 0, "the first founder has not been asked yet");
+    cr_assert_eq(cluster_leader(cluster), 0, "no election is expected while node 1 has not been tried");
     cluster_tick(cluster, 100);
     cr_assert_neq(cluster_leader(cluster), 0);
     cluster_destroy(cluster);

@@ -147,7 +147,7 @@ Test(node_members, stalled_learner_in_idle_cluster_is_not_promoted)
     last = cluster_status(cluster, 1).last_index;
     cluster->stalled[2] = true;
     cr_assert_eq(cluster_change(cluster, 1, MS_MEMBER_PROMOTE, 2), MS_MEMBER_BUSY);
-    cr_assert_eq(cluster_status(cluster, 1).last_index, last + 1, "one entry serves all rounds");
+    cr_assert_eq(cluster_status(cluster, 1).last_index, last + 1, "one empty entry must suffice for all catch-up rounds");
     cluster->stalled[2] = false;
     cluster_tick(cluster, 20);
     cluster_request_change(cluster, 1, MS_MEMBER_PROMOTE, 2);
@@ -270,7 +270,7 @@ Test(node_members, removed_follower_rejects_proposals)
 
     cr_assert_eq(cluster_change(cluster, 1, MS_MEMBER_REMOVE, 3), MS_MEMBER_OK);
     cluster_tick(cluster, 2);
-    cr_assert(api_next_response(cluster->worlds[3], 0, &message), "no answer");
+    cr_assert(api_next_response(cluster->worlds[3], 0, &message), "no response");
     cr_assert_eq(message.type, MS_IPC_PROPOSALS_LOST);
     op = cluster_propose(cluster, 3);
     cluster_settle(cluster);
@@ -517,7 +517,7 @@ Test(node_members, node_without_listener_rejects_member_add)
     cluster_tick(cluster, 1);
     cluster_request_change(cluster, 1, MS_MEMBER_ADD_LEARNER, 2);
     world_settle(world);
-    cr_assert_eq(world->admin_responses, 1, "no answer");
+    cr_assert_eq(world->admin_responses, 1, "no response");
     cr_assert_eq(world->admin_response.header.code, MS_MEMBER_NOT_READY);
     cr_assert_not_null(strstr(world->admin_response.text, "no peer port"), "%s",
                        world->admin_response.text);

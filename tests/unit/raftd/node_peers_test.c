@@ -38,7 +38,7 @@ Test(node_peers, lost_connection_is_reported_to_the_core)
     cr_assert_eq(progress_of(cluster, 2).state, RAFT_PROGRESS_PROBE);
     cr_assert_eq(progress_of(cluster, 3).state, RAFT_PROGRESS_REPLICATE);
     cluster_tick(cluster, 2);
-    cr_assert_eq(progress_of(cluster, 2).state, RAFT_PROGRESS_REPLICATE, "it has answered");
+    cr_assert_eq(progress_of(cluster, 2).state, RAFT_PROGRESS_REPLICATE, "replication must resume after the peer responds");
     cluster_destroy(cluster);
 }
 
@@ -92,7 +92,7 @@ Test(node_peers, missing_acknowledged_entries_are_fatal)
                                          .commit = status.last_index + 5};
 
     receive(cluster, 2, &message);
-    cr_assert_eq(world_run(world), MS_ECORRUPT, "an exit status that no restart follows");
+    cr_assert_eq(world_run(world), MS_ECORRUPT, "the error must prevent a restart");
     cr_assert_not_null(strstr(world->err.text, "put back to an older copy"), "%s", world->err.text);
     cr_assert_not_null(strstr(world->err.text, "remove the member, add it anew"), "%s",
                        world->err.text);

@@ -412,7 +412,7 @@ Test(node, admin_read_index_returns_commit_index)
     world_create_node(world);
     request.request = 9;
     raftd_node_request_read_index(world->node, &request, world->now);
-    cr_assert_eq(world->admin_reads, 2, "its core is not there yet");
+    cr_assert_eq(world->admin_reads, 2, "the request must be rejected before the core exists");
     cr_assert_eq(world->admin_read.request, 9);
     cr_assert_eq(world->admin_read.reason, MS_REJECTED_NO_LEADER);
     world_destroy(world);
@@ -439,7 +439,7 @@ Test(node, requests_without_leader_are_rejected_at_deadline)
     api_expect_rejection(world, 0, 1, MS_REJECTED_NO_LEADER);
     cr_assert_eq(api_expect_read(world, 0, 5).reason, MS_REJECTED_NO_LEADER);
     world_settle(world);
-    cr_assert_eq(world->store.last, 3, "refused, and yet in the log");
+    cr_assert_eq(world->store.last, 3, "the rejected proposal must not be in the log");
     world_destroy(world);
 }
 

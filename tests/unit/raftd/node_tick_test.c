@@ -35,7 +35,7 @@ Test(node_time, absent_leader_is_replaced_without_timeout)
     report_absent(cluster, 3, 1);
     cluster_settle(cluster);
     cluster_tick(cluster, 1);
-    cr_assert_eq(cluster_leader(cluster), 2, "the first in turn");
+    cr_assert_eq(cluster_leader(cluster), 2, "the voter with the lowest id must win");
     cr_assert_eq(cluster_status(cluster, 3).leader, 2);
     cluster_destroy(cluster);
 }
@@ -95,12 +95,12 @@ Test(node_time, peer_is_active_while_messages_arrive)
     struct raftd_node *node = cluster->worlds[1]->node;
 
     cr_assert(raftd_node_peer_is_active(node, 2));
-    cr_assert_not(raftd_node_peer_is_active(node, 4), "nobody of this name was ever heard of");
+    cr_assert_not(raftd_node_peer_is_active(node, 4), "an unknown peer must not be active");
     for (unsigned i = 0; i < 11;
          i++) { /* one more than an election timeout, and all others frozen */
         world_tick(cluster->worlds[1], CLUSTER_TICK_MS);
     }
-    cr_assert(cluster->worlds[1]->network.connected[2], "the connection stands");
+    cr_assert(cluster->worlds[1]->network.connected[2], "the connection must still be open");
     cr_assert_not(raftd_node_peer_is_active(node, 2));
     cluster_destroy(cluster);
 }

@@ -36,7 +36,7 @@ static void start(struct read_lease *lease)
     read_lease_update(lease, &leading);
 }
 
-Test(lease, starts_when_request_is_sent)
+Test(read_lease, starts_when_request_is_sent)
 {
     struct read_lease lease;
 
@@ -48,7 +48,7 @@ Test(lease, starts_when_request_is_sent)
     cr_assert_eq(lease.end.ns, 1000 * MS + LENGTH_NS);
 }
 
-Test(lease, late_response_does_not_shorten_lease)
+Test(read_lease, late_response_does_not_shorten_lease)
 {
     struct read_lease lease;
 
@@ -60,7 +60,7 @@ Test(lease, late_response_does_not_shorten_lease)
     cr_assert_eq(lease.end.ns, 1100 * MS + LENGTH_NS);
 }
 
-Test(lease, ignores_results_of_other_requesters)
+Test(read_lease, ignores_results_of_other_requesters)
 {
     const struct raft_read_state state = {.id = {.client_id = REQUESTER_ID + 1, .seq = 1}};
     struct read_lease lease;
@@ -71,7 +71,7 @@ Test(lease, ignores_results_of_other_requesters)
     cr_assert_eq(lease.end.ns, 0);
 }
 
-Test(lease, ends_with_leadership_and_ignores_older_responses)
+Test(read_lease, ends_with_leadership_and_ignores_older_responses)
 {
     struct raft_basic_status basic = leading;
     struct read_lease lease;
@@ -94,7 +94,7 @@ Test(lease, ends_with_leadership_and_ignores_older_responses)
 }
 
 /* Who was ordered to campaign may do so any time, also after the transfer was given up. */
-Test(lease, transfer_revokes_lease_for_rest_of_term)
+Test(read_lease, transfer_revokes_lease_for_rest_of_term)
 {
     struct raft_basic_status basic = leading;
     struct read_lease lease;
@@ -106,14 +106,14 @@ Test(lease, transfer_revokes_lease_for_rest_of_term)
     read_lease_update(&lease, &basic);
     cr_assert_eq(lease.end.ns, 0);
     read_lease_update(&lease, &leading);
-    cr_assert_eq(read_lease_renew(&lease, NULL, &leading, (struct ms_instant){0}), 0, "it must not ask");
+    cr_assert_eq(read_lease_renew(&lease, NULL, &leading, (struct ms_instant){0}), 0, "no renewal request may be sent");
     simulate_request(&lease, 1200);
     deliver_result(&lease, 2);
     read_lease_update(&lease, &leading);
     cr_assert_eq(lease.end.ns, 0);
 }
 
-Test(lease, is_not_renewed_when_node_cannot_hold_it)
+Test(read_lease, is_not_renewed_when_node_cannot_hold_it)
 {
     struct raft_basic_status basic = leading;
     struct read_lease lease;
@@ -130,7 +130,7 @@ Test(lease, is_not_renewed_when_node_cannot_hold_it)
     cr_assert_eq(lease.last_seq, 0);
 }
 
-Test(lease, ignores_response_to_evicted_request)
+Test(read_lease, ignores_response_to_evicted_request)
 {
     struct read_lease lease;
 

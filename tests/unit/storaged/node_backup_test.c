@@ -82,12 +82,12 @@ Test(node_backup, chunks_form_a_snapshot_of_all_applied_entries)
         chunks++;
     }
     cr_assert_gt(chunks, 1);
-    cr_assert_eq(chunk.size_bytes % 512, 0, "etcd's tools want it so");
+    cr_assert_eq(chunk.size_bytes % 512, 0, "etcd's tools expect a multiple of 512 bytes");
     cr_assert_eq(fflush(file), 0);
     rewind(file);
     cr_assert_eq(check(fileno(file), &applied), MS_OK);
     cr_assert_eq(applied, PUTS);
-    cr_assert_eq(read_chunk(1, 100, &payload).status, MS_ENOENT, "it is over");
+    cr_assert_eq(read_chunk(1, 100, &payload).status, MS_ENOENT, "a completed backup must no longer be readable");
     (void)fclose(file);
     fixture_fini(&f);
 }

@@ -116,7 +116,7 @@ Test(node, a_duplicate_operation_returns_the_original_result)
     fixture_send_apply(&f, f.index, 1);
     fixture_expect(&f, &f.api, MS_IPC_APPLY_RESULT, &result, sizeof(result));
     cr_assert_eq(result.id.seq, 1);
-    cr_assert_eq(result.revision, 2, "the first write's revision, not another one");
+    cr_assert_eq(result.revision, 2, "expected the revision of the original write");
     fixture_fini(&f);
 }
 
@@ -226,20 +226,20 @@ Test(node, state_is_reused_after_a_kill_and_rebuilt_after_a_crash)
     cr_assert_eq(log.last_index, 11);
     cr_assert_geq(apply.applied, 10);
     fixture_connect_apid(&f, &opened);
-    cr_assert_eq(opened.epoch, epoch, "the same file");
+    cr_assert_eq(opened.epoch, epoch, "the engine file must be reused");
 
     ms_status_page_write(f.page, &status, true);
     fixture_restart(&f, MS_END_CRASHED);
     fixture_connect_raftd(&f, &log, &apply);
     cr_assert_eq(log.last_index, 11);
-    cr_assert_eq(apply.applied, 10, "what the status page says is committed, and no more");
+    cr_assert_eq(apply.applied, 10, "replay must stop at the commit index from the status page");
     fixture_connect_apid(&f, &opened);
-    cr_assert_eq(opened.epoch == epoch, FIXTURE_ON_DISK, "another file, if it was in memory");
+    cr_assert_eq(opened.epoch == epoch, FIXTURE_ON_DISK, "a crash must replace the state only for the memory engine");
     cr_assert_eq(opened.read_floor, 11);
 
     fixture_restart(&f, MS_END_KILLED);
     fixture_connect_apid(&f, &opened);
-    cr_assert_eq(opened.read_floor, 11, "an engine that is kept has not caught up by that");
+    cr_assert_eq(opened.read_floor, 11, "a reused engine may still lag behind the log");
     fixture_fini(&f);
 }
 
@@ -478,7 +478,7 @@ Test(node, a_commit_index_of_another_term_is_not_applied)
     fixture_restart(&f, MS_END_CRASHED);
     fixture_connect_raftd(&f, &log, &apply);
     cr_assert_eq(log.last_index, 7);
-    cr_assert_leq(apply.applied, 1, "only what the log itself says is committed");
+    cr_assert_leq(apply.applied, 1, "only the log's own commit index may be used");
     status.term = 1;
     ms_status_page_write(f.page, &status, true);
     fixture_restart(&f, MS_END_CRASHED);
@@ -513,6 +513,6 @@ Test(node, truncated_entries_cannot_be_applied)
     fixture_expect(&f, &f.apply, MS_IPC_APPLY_DONE, &done, sizeof(done));
     fixture_send_apply(&f, 4, 4);
     fixture_run_until_idle(&f);
-    cr_assert_eq(f.reports, 1, "entry 4 is gone");
+    cr_assert_eq(f.reports, 1, "applying the truncated entry 4 must be a protocol violation");
     fixture_fini(&f);
 }

@@ -26,7 +26,7 @@ static struct h2_header_check *add(const char *text)
     return &check;
 }
 
-Test(head, ordinary_requests_are_valid)
+Test(h2_header_check, ordinary_requests_are_valid)
 {
     static const char *const requests[] = {
         GET,
@@ -42,14 +42,14 @@ Test(head, ordinary_requests_are_valid)
 }
 
 /* What clients of etcd have there: a URL, or what their resolver made of several. */
-Test(head, an_authority_may_be_any_text)
+Test(h2_header_check, an_authority_may_be_any_text)
 {
     cr_assert(h2_header_check_finish(add(":method=POST|:scheme=http|:path=/k|:authority=http://127.0.0.1:1")));
     cr_assert(h2_header_check_finish(add(":method=POST|:scheme=http|:path=/k|:authority=#initially=[h:1;h:2]")));
     cr_assert_not(h2_header_check_finish(add(":method=POST|:scheme=http|:path=/k|:authority=h\r\nx: y")));
 }
 
-Test(head, invalid_headers_are_malformed)
+Test(h2_header_check, invalid_headers_are_malformed)
 {
     static const char *const requests[] = {
         "",
@@ -91,7 +91,7 @@ Test(head, invalid_headers_are_malformed)
     }
 }
 
-Test(head, content_length_is_parsed)
+Test(h2_header_check, content_length_is_parsed)
 {
     const struct h2_header_check *check = add(POST "|content-length=1048577");
 
@@ -100,7 +100,7 @@ Test(head, content_length_is_parsed)
     cr_assert_not(add(POST)->has_length);
 }
 
-Test(head, trailers_may_not_contain_pseudo_headers)
+Test(h2_header_check, trailers_may_not_contain_pseudo_headers)
 {
     struct h2_header_check *check = add(POST);
 

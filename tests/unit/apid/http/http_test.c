@@ -142,7 +142,7 @@ Test(http, a_pipeline_is_read_no_faster_than_it_is_served)
         fixture_apply(fixture_expect_proposal("/a", &command), MS_RESULT_OK, revision);
         expect_start(fixture_receive(fd, false), "HTTP/1.1 204");
     }
-    cr_assert_lt(sent_bytes, 2 << 20, "%zu bytes were taken", sent_bytes);
+    cr_assert_lt(sent_bytes, 2 << 20, "the server accepted %zu bytes", sent_bytes);
     (void)close(fd);
 }
 
@@ -297,7 +297,7 @@ Test(http, ambiguous_framing_gets_400_and_closes_the_connection)
         expect_start(response, "HTTP/1.1 400 Bad Request\r\n");
         expect_part(response, "connection: close\r\n");
         expect_part(response, "\"code\":400}");
-        cr_assert_null(strstr(response + 1, "HTTP/1.1"), "another answer: %s", response);
+        cr_assert_null(strstr(response + 1, "HTTP/1.1"), "unexpected second response: %s", response);
         (void)shutdown(fd, SHUT_WR);
         cr_assert(fixture_is_closed(fd), "request %zu", i);
         (void)close(fd);
@@ -411,7 +411,7 @@ Test(http, idle_connections_are_closed_at_the_limit)
         fds[i] = fixture_connect(fixture.port);
         expect_start(fixture_request(fds[i], "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
     }
-    cr_assert(fixture_is_closed(fds[0]), "its last request is longest ago");
+    cr_assert(fixture_is_closed(fds[0]), "the least recently used connection must be closed");
     expect_start(fixture_request(fds[63], "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
     for (size_t i = 0; i < 65; i++) {
         (void)close(fds[i]);
@@ -432,7 +432,7 @@ Test(http, health_fails_if_storaged_never_starts_serving)
         cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_TIMEOUT_MS);
         fixture_link_storaged();
     } while (strstr(fixture_request(fd, request), "{\"health\":\"false\"}") == NULL);
-    cr_assert_geq(ms_clock_elapsed_ms(start, ms_clock_now()), 100, "a restart is none");
+    cr_assert_geq(ms_clock_elapsed_ms(start, ms_clock_now()), 100, "a brief restart must not fail the health check");
     (void)close(fd);
 }
 

@@ -56,7 +56,7 @@ static void expect_stalled_are_rejected(const char *framing)
         fds[i] = start_stalled_put(framing);
     }
     while (rejected < STALLED_COUNT / 2) {
-        cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_TIMEOUT_MS, "%zu refused",
+        cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_TIMEOUT_MS, "only %zu requests were rejected",
                      rejected);
         fixture_run_once();
         rejected = 0;
@@ -119,7 +119,7 @@ Test(request_limits, slow_bodies_are_limited_to_half_of_the_memory)
             rejected += has_response(fds[i]);
         }
     }
-    cr_assert_geq(ms_clock_elapsed_ms(start, ms_clock_now()), 900, "a second, on another clock");
+    cr_assert_geq(ms_clock_elapsed_ms(start, ms_clock_now()), 900, "requests must not count as slow before about one second");
     cr_assert_leq(rejected, 3);
     for (size_t i = 0; i < SLOW_COUNT; i++) {
         (void)close(fds[i]);

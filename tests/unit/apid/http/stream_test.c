@@ -262,7 +262,7 @@ Test(stream, each_send_is_one_http1_chunk)
         static char text[4096];
         ssize_t got = recv(fd, text + strlen(text), sizeof(text) - 1 - strlen(text), 0);
 
-        cr_assert_neq(got, 0, "connection ended behind: %s", text);
+        cr_assert_neq(got, 0, "connection closed after: %s", text);
         http_run(server, 1);
         response = text;
     }
@@ -320,7 +320,7 @@ static void await_text(int fd, const char *wanted)
         size_t len_bytes = strlen(text);
         ssize_t got = recv(fd, text + len_bytes, sizeof(text) - 1 - len_bytes, 0);
 
-        cr_assert_neq(got, 0, "connection ended behind: %s", text);
+        cr_assert_neq(got, 0, "connection closed after: %s", text);
         http_run(server, 1);
     }
 }
@@ -433,7 +433,7 @@ Test(stream, stalled_http1_stream_ends_with_a_final_message)
         len_bytes += got > 0 ? (size_t)got : 0;
         http_run(server, 1);
     }
-    cr_assert_lt(len_bytes, sizeof(text), "what waited is dropped");
+    cr_assert_lt(len_bytes, sizeof(text), "queued chunks must be dropped");
     cr_assert_str_eq(text + len_bytes - strlen(last), last);
     (void)close(fd);
 }

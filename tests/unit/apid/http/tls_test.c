@@ -312,7 +312,7 @@ Test(tls, certificate_changes_for_new_connections_only)
     client_create(&new);
     cr_assert(handshake(&new));
     cr_assert_str_eq(server_name(&new), "b");
-    cr_assert_eq(strncmp(get_livez(&old), "HTTP/1.1 200", 12), 0, "its connection goes on");
+    cr_assert_eq(strncmp(get_livez(&old), "HTTP/1.1 200", 12), 0, "an existing connection must survive the reload");
     cr_assert(handshake(&early));
     cr_assert_str_eq(server_name(&early), "a");
     client_destroy(&new);
@@ -321,7 +321,7 @@ Test(tls, certificate_changes_for_new_connections_only)
     cr_assert_eq(http_reload_tls(fixture.apid.http, &files, &err), MS_EINVAL);
     client_create(&new);
     cr_assert(handshake(&new));
-    cr_assert_str_eq(server_name(&new), "b", "a bad one changes nothing");
+    cr_assert_str_eq(server_name(&new), "b", "a failed reload must keep the previous certificate");
     client_destroy(&new);
     client_destroy(&old);
     client_destroy(&early);
@@ -336,7 +336,7 @@ Test(tls, client_certificates_are_required)
     directory_create();
     make_certificate("server");
     make_certificate("friend");
-    make_certificate("stranger");
+    make_certificate("untrusted");
     files = files_of("server");
     files.client_ca = path_of("friend", ".crt");
     fixture_start_tls(1000, &files);
@@ -357,8 +357,8 @@ Test(tls, client_certificates_are_required)
 
     client_create(&client);
     cr_assert_eq(
-        SSL_use_certificate_file(client.ssl, path_of("stranger", ".crt"), SSL_FILETYPE_PEM), 1);
-    cr_assert_eq(SSL_use_PrivateKey_file(client.ssl, path_of("stranger", ".key"), SSL_FILETYPE_PEM),
+        SSL_use_certificate_file(client.ssl, path_of("untrusted", ".crt"), SSL_FILETYPE_PEM), 1);
+    cr_assert_eq(SSL_use_PrivateKey_file(client.ssl, path_of("untrusted", ".key"), SSL_FILETYPE_PEM),
                  1);
     cr_assert(!handshake(&client) || get_livez(&client)[0] == '\0');
     client_destroy(&client);

@@ -42,7 +42,7 @@ static void expect_error(const char *method, const char *target, enum api_error 
 {
     struct translated *t = simple(method, target);
 
-    cr_assert_eq(t->rc, MS_EINVAL, "%s %s must be refused", method, target);
+    cr_assert_eq(t->rc, MS_EINVAL, "%s %s must be rejected", method, target);
     cr_assert_eq(t->error, error, "%s %s: error %d", method, target, (int)t->error);
 }
 
@@ -175,7 +175,7 @@ Test(request, listing_takes_limit_and_after)
     expect_key(t, "/a", 2);
     cr_assert_eq(t->request.kind, API_LIST);
     cr_assert_eq(t->request.limit, 7);
-    cr_assert_eq(t->request.after_bytes, 8, "a plus is a space there");
+    cr_assert_eq(t->request.after_bytes, 8, "a plus sign in the query must decode to a space");
     cr_assert_arr_eq(t->request.after, "/a/b+c d", 8);
 }
 
@@ -327,7 +327,7 @@ Test(request, read_conditions)
     cr_assert_eq(conditional("GET", NULL, "\"5\"")->request.if_none_match_revision, 5);
     cr_assert_eq(conditional("GET", NULL, "W/\"5\"")->request.if_none_match_revision, 5);
     cr_assert(conditional("GET", NULL, "*")->request.if_none_match_any);
-    cr_assert_eq(conditional("GET", NULL, "\"abc\"")->rc, MS_OK, "it just never matches");
+    cr_assert_eq(conditional("GET", NULL, "\"abc\"")->rc, MS_OK, "an invalid If-None-Match on a read must be ignored");
     cr_assert_eq(conditional("GET", NULL, "\"abc\"")->request.if_none_match_revision, 0);
     cr_assert_eq(conditional("GET", "\"5\"", NULL)->request.condition, MS_CONDITION_MOD_REVISION);
 }

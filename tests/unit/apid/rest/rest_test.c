@@ -31,7 +31,7 @@ Test(rest, put_is_proposed_and_succeeds_when_applied)
     cr_assert_eq(fixture.apid.store->deadlines.count, 0);
     fixture_start_put(fd, "/b", "");
     id = fixture_expect_proposal("/b", &command);
-    cr_assert_eq(command.ack_seq, 2, "the first is answered");
+    cr_assert_eq(command.ack_seq, 2, "the first operation must be acknowledged");
     (void)close(fd);
 }
 

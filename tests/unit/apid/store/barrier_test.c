@@ -151,7 +151,7 @@ Test(barrier, wait_until_a_store_is_open)
     barrier_pump(&world.barrier);
     cr_assert_eq(world.index_request_count, 0);
     barrier_on_store_opened(&world.barrier, 0, true);
-    cr_assert(world.served[0], "serializable: any state is good");
+    cr_assert(world.served[0], "a serializable read must run as soon as the store opens");
     cr_assert_not(world.served[1]);
     barrier_pump(&world.barrier);
     cr_assert_eq(world.index_request_count, 1);
@@ -188,7 +188,7 @@ Test(barrier, sole_voter_waits_for_the_floor_once_per_store)
     cr_assert(world.served[2]);
     barrier_on_store_opened(&world.barrier, 12, true);
     arrive(3, false);
-    cr_assert_not(world.served[3], "another store: the floor counts again");
+    cr_assert_not(world.served[3], "a new store must wait for the floor again");
 }
 
 /* A learner answers its clients, too, maybe before the leader has applied what they wrote. */
@@ -203,7 +203,7 @@ Test(barrier, sole_voter_with_a_learner_waits_for_what_is_committed)
     arrive(0, false);
     cr_assert_not(world.served[0]);
     barrier_pump(&world.barrier);
-    cr_assert_eq(world.index_request_count, 0, "nobody has to be asked");
+    cr_assert_eq(world.index_request_count, 0, "no ReadIndex request is needed");
     cr_assert_eq(world.waited_index, 11);
     world.applied = 11;
     barrier_on_wait_done(&world.barrier, world.waited, 11);
@@ -245,7 +245,7 @@ Test(barrier, lease_serves_what_is_applied_up_to_commit)
     world.now_ns = 100;
     arrive(2, false);
     barrier_pump(&world.barrier);
-    cr_assert_eq(world.index_request_count, 1, "the lease is over");
+    cr_assert_eq(world.index_request_count, 1, "an expired leader lease requires ReadIndex");
 }
 
 Test(barrier, lease_is_not_used_in_safe_mode)
@@ -336,7 +336,7 @@ Test(barrier, read_index_is_resent_after_raftd_restart)
     barrier_pump(&world.barrier);
     cr_assert_neq(world.index_request, old);
     barrier_on_ready(&world.barrier, old, 0, 0);
-    cr_assert_not(world.served[0], "the old question is void");
+    cr_assert_not(world.served[0], "the response to the old request must be ignored");
     barrier_on_ready(&world.barrier, world.index_request, 10, 0);
     cr_assert(world.served[0] && world.served[1]);
 }
@@ -428,12 +428,12 @@ Test(barrier, waiting_store_receives_the_index)
         raft_index index = 0;
 
         cr_assert_eq(barrier_check(&world.barrier, false, &index), BARRIER_NOW);
-        cr_assert_eq(index, 40, "the floor");
+        cr_assert_eq(index, 40, "expected the read floor");
         cr_assert_eq(barrier_check(&world.barrier, true, &index), BARRIER_NOW);
         cr_assert_eq(index, 0);
         world.status.member_count = 2;
         cr_assert_eq(barrier_check(&world.barrier, false, &index), BARRIER_NOW);
-        cr_assert_eq(index, 90, "what is committed");
+        cr_assert_eq(index, 90, "expected the commit index");
     }
     world.status.sole_voter = 0;
     arrive(0, false);

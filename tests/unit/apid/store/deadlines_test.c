@@ -32,7 +32,7 @@ Test(deadlines, stay_ordered_after_arbitrary_removals)
     for (const struct deadline *first; (first = deadlines_first(&deadlines)) != NULL; left--) {
         size_t i = (size_t)(first->heap_index - heap_indexes);
 
-        cr_assert_neq(i % 3, 0, "it had left");
+        cr_assert_neq(i % 3, 0, "a removed item was returned");
         cr_assert_eq(first->at.ns, at[i]);
         cr_assert_geq(first->at.ns, last);
         last = first->at.ns;

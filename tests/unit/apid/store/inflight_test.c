@@ -54,7 +54,7 @@ Test(inflight, limit_is_enforced_and_removal_frees_a_slot)
     cr_assert_eq(inflight_add(&table, &ops[LIMIT]), MS_EFULL);
     inflight_remove(&table, &ops[3]);
     cr_assert_eq(inflight_add(&table, &ops[LIMIT]), MS_OK);
-    cr_assert_eq(ops[LIMIT].seq, LIMIT + 1, "a refused one takes no number");
+    cr_assert_eq(ops[LIMIT].seq, LIMIT + 1, "a failed add must not consume a sequence number");
     inflight_fini(&table);
 }
 
@@ -142,8 +142,8 @@ Test(inflight, old_operations_are_resent_after_unsent_ones)
     inflight_mark_sent(&table, &ops[3], at(40));
     cr_assert(inflight_next_unsent(&table) == &ops[0]);
     inflight_mark_sent(&table, &ops[0], at(40));
-    cr_assert_eq(inflight_resend_older(&table, at(30)), 1, "it has just been sent again");
-    cr_assert_eq(inflight_ack(&table), 1, "the order of sending does not matter to it");
+    cr_assert_eq(inflight_resend_older(&table, at(30)), 1, "a recently resent operation must not be requeued");
+    cr_assert_eq(inflight_ack(&table), 1, "the watermark must not depend on the send order");
     inflight_fini(&table);
 }
 
@@ -161,7 +161,7 @@ Test(inflight, operation_is_rejected_only_with_its_last_copy)
     send_all(&table);
     cr_assert_not(inflight_rejected(&op));
     cr_assert(inflight_rejected(&op));
-    cr_assert_not(inflight_rejected(&op), "more refusals than copies say nothing");
+    cr_assert_not(inflight_rejected(&op), "surplus rejections must be ignored");
     inflight_fini(&table);
 }
 

@@ -152,7 +152,7 @@ Test(members, a_raftd_that_dies_leaves_the_outcome_unknown)
     cr_assert_not_null(strstr(response, "the outcome is unknown"), "%s", response);
     fixture_link_raftd();
     fixture_run_once();
-    cr_assert_eq(ms_link_receive(&fixture.raftd, &message), MS_EAGAIN, "it is not sent again");
+    cr_assert_eq(ms_link_receive(&fixture.raftd, &message), MS_EAGAIN, "the request must not be resent");
     (void)close(fd);
 }
 

@@ -225,7 +225,7 @@ Test(proposals, timeout_reports_an_unknown_outcome)
     fixture_run_once();
     fixture_start_put(fd, "/b", "v");
     (void)fixture_expect_proposal("/b", &command);
-    cr_assert_eq(command.ack_seq, 2, "given up is acknowledged");
+    cr_assert_eq(command.ack_seq, 2, "a timed-out proposal must advance the ack watermark");
     (void)close(fd);
 }
 
@@ -249,7 +249,7 @@ Test(proposals, full_ring_keeps_everything_in_order)
         fixture_wait_for((size_t)i + 1);
     }
     cr_assert_not_null(inflight_next_unsent(&fixture.apid.store->proposals),
-                       "the ring holds them all");
+                       "the ring must be too small for all proposals");
     for (int i = 0; i < CLIENTS; i++) {
         struct ms_op_id id;
 

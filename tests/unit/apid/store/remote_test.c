@@ -138,7 +138,7 @@ Test(remote, get_takes_one_round_trip)
     start(1000);
     fd = start_get("/a");
     expect_get("/a", 0, &get);
-    cr_assert_eq(get.index, FLOOR, "what was answered before must be seen");
+    cr_assert_eq(get.index, FLOOR, "the read must wait for the read floor");
     respond_get(get.request, MS_OK, "value", 17);
     response = fixture_receive(fd, false);
     fixture_expect_start(response, "HTTP/1.1 200");
@@ -265,14 +265,14 @@ Test(remote, reads_survive_a_storaged_restart)
         struct ms_ipc_message message;
 
         fixture_run_once();
-        cr_assert_eq(ms_link_receive(&fixture.storaged, &message), MS_EAGAIN, "not open yet");
+        cr_assert_eq(ms_link_receive(&fixture.storaged, &message), MS_EAGAIN, "nothing may be sent before STORE_OPENED");
     }
     open_store(FLOOR + 2);
     expect_get("/a", 0, &get);
     cr_assert_eq(get.index, FLOOR + 2);
     respond_get(get.request, MS_OK, "A", 2);
     expect_list(&bounds);
-    cr_assert_str_eq(bounds.from, "/", "from the beginning");
+    cr_assert_str_eq(bounds.from, "/", "the listing must restart from the beginning");
     cr_assert_eq(bounds.list.revision, 0);
     respond_list(bounds.list.request, 7, "x", "");
     expect_get("/c", 0, &get);
@@ -296,9 +296,9 @@ Test(remote, listing_is_assembled_from_pages_at_one_revision)
     fd = start_get("/?prefix=true&limit=5&after=/A");
     expect_list(&bounds);
     cr_assert_eq(bounds.list.from_bytes, 3);
-    cr_assert_arr_eq(bounds.from, "/A", 3, "the first key behind it");
+    cr_assert_arr_eq(bounds.from, "/A", 3, "the start key must be the successor of /A");
     cr_assert_eq(bounds.list.after, 0);
-    cr_assert_str_eq(bounds.to, "0", "the first one that does not begin with a slash");
+    cr_assert_str_eq(bounds.to, "0", "the end key must follow all keys with the prefix");
     cr_assert_eq(bounds.list.limit, 6);
     cr_assert_eq(bounds.list.index, FLOOR);
     respond_list(bounds.list.request, 33, "bc", "/c");

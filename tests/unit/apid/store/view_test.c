@@ -102,7 +102,7 @@ Test(view, a_key_comes_with_value_and_revisions)
     read_op(&view, &op, NULL);
     cr_assert_eq(got.code, MS_RESULT_OK);
     cr_assert_eq(got.op.keys, 1);
-    cr_assert_eq(got.op.revision, revision + 1, "the store's");
+    cr_assert_eq(got.op.revision, revision + 1, "expected the store revision");
     cr_assert_eq(got.kv.mod_revision, revision);
     cr_assert_eq(got.kv.value_bytes, 6);
     cr_assert_arr_eq(got.text, "va\0lue", 6);

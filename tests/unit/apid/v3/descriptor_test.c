@@ -137,5 +137,5 @@ Test(v3_descriptor, field_descriptor_matches_protoc)
             return;
         }
     }
-    cr_assert_fail("no message Compare");
+    cr_assert_fail("message Compare not found");
 }

@@ -57,7 +57,7 @@ Test(gzip, truncated_or_corrupt_input_is_rejected)
     uint8_t *out;
 
     for (size_t i = 0; i < compressed_bytes; i++) {
-        cr_assert_eq(decompress(i, 10000, &out, &out_bytes), MS_ECORRUPT, "cut to %zu", i);
+        cr_assert_eq(decompress(i, 10000, &out, &out_bytes), MS_ECORRUPT, "input truncated to %zu bytes", i);
     }
     compressed[compressed_bytes - 5] ^= 1; /* the checksum */
     cr_assert_eq(decompress(compressed_bytes, 10000, &out, &out_bytes), MS_ECORRUPT);

@@ -158,7 +158,7 @@ Test(v3_json, one_message_is_decoded_at_a_time)
     }
     cr_assert_eq(v3_json.decode(&v3_lease_keep_alive_request_type, &text, &arena, &lease, NULL),
                  MS_EAGAIN);
-    cr_assert(span_is(text, "{\"ID\":"), "it is there for the next try");
+    cr_assert(span_is(text, "{\"ID\":"), "incomplete input must not be consumed");
 }
 
 Test(v3_json, empty_input_is_the_empty_message)

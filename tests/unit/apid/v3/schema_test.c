@@ -50,7 +50,7 @@ Test(v3_schema, field_offsets_match_the_struct_layout)
         size_t cases_at = SIZE_MAX;
         size_t cases_end = 0;
 
-        cr_assert_lt(types[i]->field_count, 31, "json_read keeps a bit for each");
+        cr_assert_lt(types[i]->field_count, 31, "json_read.c tracks fields in a 32-bit set");
         for (size_t k = 0; k < types[i]->field_count; k++) {
             const struct v3_field *field = &types[i]->fields[k];
             size_t size_bytes = value_bytes(field);

@@ -55,7 +55,7 @@ Test(table, everything_is_found_until_it_is_removed)
         hash_table_remove(&table, &items[i].node);
     }
     cr_assert_eq(table.count, 0);
-    cr_assert_eq(table.capacity, 0, "what very many needed is given back");
+    cr_assert_eq(table.capacity, 0, "an empty table must free its buckets");
     hash_table_fini(&table);
     free(items);
 }

@@ -79,7 +79,7 @@ static void on_events(void *ctx, const struct watch_message *message)
         const struct ms_event *event = &message->events[i]->event;
         const struct ms_change *wanted = next_of(tracked);
 
-        cr_assert_not_null(wanted, "%s: too much", tracked->key);
+        cr_assert_not_null(wanted, "%s: received an unexpected event", tracked->key);
         cr_assert_eq(event->kv.mod_revision, wanted->kv.mod_revision, "%s..%s: %ju instead of %ju",
                      tracked->key, tracked->end, (uintmax_t)event->kv.mod_revision,
                      (uintmax_t)wanted->kv.mod_revision);
@@ -95,7 +95,7 @@ static void on_events(void *ctx, const struct watch_message *message)
         tracked->at++;
     }
     if (message->is_fragment) {
-        cr_assert_not_null(next_of(tracked), "nothing is left for the last part");
+        cr_assert_not_null(next_of(tracked), "no event is left for the final fragment");
     } else if (next_of(tracked) != NULL) {
         /* No revision is split: what follows is of another one. */
         const uint64_t last = message->events[message->count - 1]->event.kv.mod_revision;
@@ -258,7 +258,7 @@ Test(hub, watch_add_validates_id_and_range)
     cr_assert_eq(
         watch_add(&clients[0].stream, &(struct watch_request){.range = key, .from = 1}, &id),
         MS_OK);
-    cr_assert_eq(id, 2, "a name that is in use is passed over");
+    cr_assert_eq(id, 2, "an id that is in use must be skipped");
     disconnect(&clients[0]);
 }
 
@@ -307,7 +307,7 @@ Test(hub, revision_at_a_page_boundary_is_sent_immediately)
     while (fixture.apid.watches->next.revision <= 4) {
         run_iteration();
     }
-    cr_assert_eq(fixture.apid.watches->next.revision, 5, "the page was not cut");
+    cr_assert_eq(fixture.apid.watches->next.revision, 5, "the page did not end after revision 4");
     cr_assert_null(next_of(&watches[0]));
     disconnect(&clients[0]);
 }
@@ -498,7 +498,7 @@ Test(hub, every_watch_receives_exactly_its_history)
     settle();
     for (size_t i = 0; i < WATCHES; i++) {
         if (watches[i].client != NULL) {
-            cr_assert_null(next_of(&watches[i]), "watch %zu was not told all", i);
+            cr_assert_null(next_of(&watches[i]), "watch %zu missed events", i);
         }
     }
     for (size_t i = 0; i < STREAMS; i++) {

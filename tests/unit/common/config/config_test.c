@@ -129,7 +129,7 @@ Test(config, command_line_overrides_environment_overrides_file)
     cr_assert_eq(config.port, 3);
     cr_assert_eq(config.history, 2);
     cr_assert_str_eq(config.listen, "file");
-    cr_assert_str_eq(config.memory_dir, "/dev/shm", "an empty variable says nothing");
+    cr_assert_str_eq(config.memory_dir, "/dev/shm", "an empty variable must be ignored");
 }
 
 Test(config, the_environment_can_name_the_file)
@@ -264,7 +264,7 @@ Test(config, invalid_value_error_names_the_option)
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         int rc = load(cases[i][0], cases[i][1], NULL);
 
-        cr_assert_eq(rc, MS_EUSAGE, "%s \"%s\" was taken", cases[i][0], cases[i][1]);
+        cr_assert_eq(rc, MS_EUSAGE, "%s \"%s\" was accepted", cases[i][0], cases[i][1]);
         assert_rejected(rc, cases[i][0]);
     }
 }
@@ -486,7 +486,7 @@ Test(config, reload_applies_reloadable_options_and_lists_the_others)
     }
     cr_assert_eq(ms_config_reload(3, argv, environment, &config, ignored, &err), MS_OK, "%s",
                  err.text);
-    cr_assert_str_eq(ignored, "port, listen, tls-cert, tls-key", "all of them");
+    cr_assert_str_eq(ignored, "port, listen, tls-cert, tls-key", "all ignored options must be listed");
     cr_assert_eq(config.log_level, MS_LOG_DEBUG);
     cr_assert_eq(config.history, 6);
     cr_assert_eq(config.port, 1);

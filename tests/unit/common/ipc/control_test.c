@@ -192,7 +192,7 @@ static void assert_violation(uint32_t type, size_t payload_bytes, size_t fd_coun
     forge(f.supervisor, type, payload_bytes, fd_count);
     cr_assert_eq(ms_control_receive(f.worker, true, &got, &err), MS_EPROTO, "type %u", type);
     cr_assert_eq(err.status, MS_EPROTO);
-    cr_assert_eq(got.fd_count, 77, "an error must leave *out alone");
+    cr_assert_eq(got.fd_count, 77, "*out must be unchanged on error");
     cr_assert_eq(open_descriptors(), before, "descriptors must be closed");
     control_fixture_fini(&f);
 }

@@ -275,15 +275,15 @@ Test(link, flush_signals_only_a_sleeping_receiver)
     settle(&f);
     cr_assert_eq(propose(&f.apid, 1, 8), MS_OK);
     ms_link_flush(&f.apid);
-    cr_assert_not(is_signaled(&f.raftd), "it is awake");
-    cr_assert_not(ms_link_prepare_sleep(&f.raftd), "it has something to do");
+    cr_assert_not(is_signaled(&f.raftd), "an awake receiver must not be signaled");
+    cr_assert_not(ms_link_prepare_sleep(&f.raftd), "a receiver with a pending message must not sleep");
     link_fixture_fini(&f);
 
     link_fixture_init(&f);
     settle(&f);
     cr_assert(ms_link_prepare_sleep(&f.raftd));
     cr_assert_eq(propose(&f.apid, 1, 8), MS_OK);
-    cr_assert_not(is_signaled(&f.raftd), "sending makes no system call");
+    cr_assert_not(is_signaled(&f.raftd), "sending without a flush must not signal");
     ms_link_flush(&f.apid);
     cr_assert(is_signaled(&f.raftd));
     ms_link_clear_doorbell(&f.raftd);
@@ -317,7 +317,7 @@ Test(link, watched_doorbell_is_edge_triggered)
         cr_assert_eq(propose(&f.apid, seq, 8), MS_OK);
         ms_link_flush(&f.apid);
         cr_assert_eq(events_of(epoll_fd), 1);
-        cr_assert_eq(events_of(epoll_fd), 0, "waiting has taken the edge");
+        cr_assert_eq(events_of(epoll_fd), 0, "the edge-triggered event must be reported only once");
         cr_assert_eq(ms_link_receive(&f.raftd, &message), MS_OK);
         ms_link_release(&f.raftd);
     }
@@ -348,7 +348,7 @@ Test(link, idle_ends_do_not_keep_each_other_awake)
     ms_link_release(&f.raftd);
     ms_link_flush(&f.raftd);
     cr_assert(ms_link_prepare_sleep(&f.raftd));
-    cr_assert_not(is_signaled(&f.apid), "nobody waits for room, nothing was sent");
+    cr_assert_not(is_signaled(&f.apid), "apid must not be signaled without a message or freed space");
     for (int round = 0; round < 3; round++) {
         ms_link_flush(&f.apid);
         ms_link_flush(&f.raftd);
@@ -444,11 +444,11 @@ static void assert_attach_fails(const struct ms_link_info *info, enum ms_role se
     cr_assert_eq(ms_link_create(&to_raftd, CAPACITY, left, right, NULL), MS_OK);
     cr_assert_eq(ms_link_attach(&link, info, self_role, left, &err), status);
     cr_assert_eq(err.status, status);
-    cr_assert_eq(link.doorbell_fd, -77, "an error must leave *link alone");
+    cr_assert_eq(link.doorbell_fd, -77, "*link must be unchanged on error");
     for (size_t i = 0; i < MS_LINK_FD_COUNT; i++) {
         (void)close(right[i]);
     }
-    cr_assert_eq(open_descriptors(), before, "the descriptors are taken even so");
+    cr_assert_eq(open_descriptors(), before, "the descriptors must be closed on error");
 }
 
 Test(link, attach_rejects_mismatched_roles)

@@ -20,7 +20,7 @@ static struct ms_kv kv_of(const char *key, const char *value)
                           .lease = 5};
 }
 
-Test(store_page, entries_round_trip)
+Test(list_codec, entries_round_trip)
 {
     static const char *const texts[] = {"", "v", "1234567", "12345678", "123456789"};
     struct ms_kv found;
@@ -49,10 +49,10 @@ Test(store_page, entries_round_trip)
         cr_assert_eq(found.lease, 5);
     }
     cr_assert_eq(at, used);
-    cr_assert_eq(ms_list_codec_entry_next(data, used, &at, &found), MS_EPROTO, "there are no more");
+    cr_assert_eq(ms_list_codec_entry_next(data, used, &at, &found), MS_EPROTO, "decoding past the end must fail");
 }
 
-Test(store_page, invalid_entries_are_rejected)
+Test(list_codec, invalid_entries_are_rejected)
 {
     const struct ms_kv kv = kv_of("/key", "value");
     struct ms_store_key headers[] = {
@@ -76,10 +76,10 @@ Test(store_page, invalid_entries_are_rejected)
         cr_assert_eq(ms_list_codec_entry_next(data, sizeof(data), &at, &found), MS_EPROTO, "%zu", i);
         cr_assert_eq(at, 0);
     }
-    cr_assert_eq(found.version, 99, "an error must leave *out alone");
+    cr_assert_eq(found.version, 99, "*out must be unchanged on error");
 }
 
-Test(store_page, decodes_range_bounds)
+Test(list_codec, decodes_range_bounds)
 {
     const uint8_t *payload = (const uint8_t *)"fromto";
     struct ms_store_list list = {
@@ -96,11 +96,11 @@ Test(store_page, decodes_range_bounds)
     list = (struct ms_store_list){.limit = 1, .after = 1};
     cr_assert_eq(ms_list_codec_range(&list, payload, 0, &range), MS_OK);
     cr_assert_null(range.from);
-    cr_assert_not(range.after, "behind nothing");
+    cr_assert_not(range.after, "after must be ignored without a start key");
     cr_assert_null(range.to);
 }
 
-Test(store_page, invalid_bounds_are_rejected)
+Test(list_codec, invalid_bounds_are_rejected)
 {
     static const struct ms_store_list lists[] = {
         {.limit = 0, .from_bytes = 12},

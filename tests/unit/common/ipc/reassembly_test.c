@@ -57,10 +57,10 @@ static void expect_message(struct fixture *f, uint64_t number, size_t len_bytes)
     cr_assert_eq(message.payload_bytes, len_bytes);
     cr_assert_eq(memcmp(message.payload, f->data, len_bytes), 0);
     ms_link_release(&f->raftd);
-    cr_assert_null(f->raftd.incoming.data, "memory for a long tail is given back");
+    cr_assert_null(f->raftd.incoming.data, "the reassembly buffer must be freed");
 }
 
-Test(parts, long_payload_is_reassembled_despite_interleaved_messages)
+Test(reassembly, long_payload_is_reassembled_despite_interleaved_messages)
 {
     const struct ms_apply_done done = {.applied = 7};
     struct ms_ipc_message message;
@@ -83,7 +83,7 @@ Test(parts, long_payload_is_reassembled_despite_interleaved_messages)
     fini(&f);
 }
 
-Test(parts, new_payload_replaces_an_abandoned_one)
+Test(reassembly, new_payload_replaces_an_abandoned_one)
 {
     struct ms_ipc_message message;
     struct fixture f;
@@ -126,7 +126,7 @@ static void expect_rejected(uint32_t type, uint32_t payload_bytes, size_t conten
     fini(&f);
 }
 
-Test(parts, invalid_parts_are_rejected)
+Test(reassembly, invalid_parts_are_rejected)
 {
     const size_t body_bytes = sizeof(struct ms_log_entries);
 
@@ -142,7 +142,7 @@ Test(parts, invalid_parts_are_rejected)
 }
 
 /* However much it sends, it costs us no more memory than the longest tail. */
-Test(parts, oversized_payload_is_rejected)
+Test(reassembly, oversized_payload_is_rejected)
 {
     const size_t part_bytes = LINK_FIXTURE_RING / 4;
     struct fixture f;

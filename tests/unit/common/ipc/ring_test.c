@@ -114,8 +114,8 @@ static void assert_peek_fails(struct ms_ring *ring, int status)
     size_t len_bytes = 7;
 
     cr_assert_eq(ms_ring_peek(ring, &record, &len_bytes), status);
-    cr_assert_eq(len_bytes, 7, "an error must leave *len_bytes alone");
-    cr_assert_eq(record, ring, "an error must leave *out alone");
+    cr_assert_eq(len_bytes, 7, "*len_bytes must be unchanged on error");
+    cr_assert_eq(record, ring, "*out must be unchanged on error");
 }
 
 /* ---- records ------------------------------------------------------------------------------- */
@@ -151,7 +151,7 @@ Test(ring, longer_than_the_limit_is_rejected)
     cr_assert_eq(ms_ring_record_max(&f.producer), RECORD_MAX);
     cr_assert_eq(ms_ring_reserve(&f.producer, RECORD_MAX + 1, &record), MS_ERANGE);
     cr_assert_eq(ms_ring_reserve(&f.producer, SIZE_MAX, &record), MS_ERANGE);
-    cr_assert_eq(record, &f, "an error must leave *out alone");
+    cr_assert_eq(record, &f, "*out must be unchanged on error");
     ring_fixture_fini(&f);
 }
 
@@ -250,7 +250,7 @@ Test(ring, behaves_like_a_queue)
                 pushed++;
             } else {
                 cr_assert_eq(rc, MS_EAGAIN);
-                cr_assert_gt(pushed, popped, "an empty ring takes any record");
+                cr_assert_gt(pushed, popped, "an empty ring must accept any valid record");
             }
         } else if (pushed > popped) {
             assert_pops(&f.consumer, lengths[popped % CAPACITY], popped);
@@ -275,12 +275,12 @@ Test(ring, waiting_producer_is_woken_once)
     while (push(&f.producer, 100, n) == MS_OK) {
         n++;
     }
-    cr_assert_eq(n, CAPACITY / 112, "records lie without gaps");
-    cr_assert_not(ms_ring_producer_waits(&f.consumer), "no room has been made yet");
+    cr_assert_eq(n, CAPACITY / 112, "records must be packed without gaps");
+    cr_assert_not(ms_ring_producer_waits(&f.consumer), "no space has been freed yet");
     assert_pops(&f.consumer, 100, 0);
     cr_assert(ms_ring_producer_waits(&f.consumer));
     assert_pops(&f.consumer, 100, 1);
-    cr_assert_not(ms_ring_producer_waits(&f.consumer), "told already");
+    cr_assert_not(ms_ring_producer_waits(&f.consumer), "the wakeup must be reported only once");
     cr_assert_eq(ms_ring_reserve(&f.producer, 100, &record), MS_OK);
     ring_fixture_fini(&f);
 }
@@ -294,7 +294,7 @@ Test(ring, sleeping_consumer_is_woken_once)
     cr_assert_eq(push(&f.producer, 1, 0), MS_OK);
     cr_assert(ms_ring_consumer_sleeps(&f.producer));
     cr_assert_eq(push(&f.producer, 1, 1), MS_OK);
-    cr_assert_not(ms_ring_consumer_sleeps(&f.producer), "woken already");
+    cr_assert_not(ms_ring_consumer_sleeps(&f.producer), "the wakeup must be reported only once");
     ring_fixture_fini(&f);
 }
 
@@ -304,11 +304,11 @@ Test(ring, consumer_does_not_sleep_with_pending_records)
 
     ring_fixture_init(&f);
     cr_assert_eq(push(&f.producer, 1, 0), MS_OK);
-    cr_assert_not(ms_ring_prepare_sleep(&f.consumer), "not looked at yet");
+    cr_assert_not(ms_ring_prepare_sleep(&f.consumer), "must not sleep with a newly committed record");
     cr_assert_eq(push(&f.producer, 1, 1), MS_OK);
     assert_pops(&f.consumer, 1, 0);
-    cr_assert_not(ms_ring_prepare_sleep(&f.consumer), "known already");
-    cr_assert_not(ms_ring_consumer_sleeps(&f.producer), "the statement must be withdrawn");
+    cr_assert_not(ms_ring_prepare_sleep(&f.consumer), "must not sleep with an unconsumed record");
+    cr_assert_not(ms_ring_consumer_sleeps(&f.producer), "the sleep flag must have been cleared");
     assert_pops(&f.consumer, 1, 1);
     cr_assert(ms_ring_prepare_sleep(&f.consumer));
     ring_fixture_fini(&f);
@@ -323,7 +323,7 @@ Test(ring, no_wakeup_without_progress)
     cr_assert_not(ms_ring_consumer_sleeps(&f.producer));
     assert_pops(&f.consumer, 1, 0);
     cr_assert(ms_ring_prepare_sleep(&f.consumer));
-    cr_assert_not(ms_ring_consumer_sleeps(&f.producer), "nothing was committed since");
+    cr_assert_not(ms_ring_consumer_sleeps(&f.producer), "no wakeup is needed without a new commit");
     ring_fixture_fini(&f);
 }
 
@@ -359,7 +359,7 @@ Test(ring, invalid_tail_is_corrupt)
         cr_assert_eq(f.consumer.position, 48);
         atomic_store(&f.region->tail, tails[i]);
         assert_peek_fails(&f.consumer, MS_ECORRUPT);
-        cr_assert_not(ms_ring_prepare_sleep(&f.consumer), "it must come to be reported");
+        cr_assert_not(ms_ring_prepare_sleep(&f.consumer), "must not sleep on a corrupt ring");
         ring_fixture_fini(&f);
     }
 }
@@ -381,7 +381,7 @@ Test(ring, invalid_head_is_corrupt)
         cr_assert_eq(f.producer.peer_position, 16);
         atomic_store(&f.region->head, heads[i]);
         cr_assert_eq(ms_ring_reserve(&f.producer, 8, &record), MS_ECORRUPT, "head %zu", i);
-        cr_assert_eq(record, &f, "an error must leave *out alone");
+        cr_assert_eq(record, &f, "*out must be unchanged on error");
         ring_fixture_fini(&f);
     }
 }
@@ -412,7 +412,7 @@ static void assert_rejected(int fd, uint64_t generation)
 
     cr_assert_eq(ms_ring_attach(fd, MS_RING_CONSUMER, generation, &ring, &err), MS_ECORRUPT);
     cr_assert_eq(err.status, MS_ECORRUPT);
-    cr_assert_eq(ring.position, 77, "an error must leave *out alone");
+    cr_assert_eq(ring.position, 77, "*out must be unchanged on error");
 }
 
 Test(ring, create_rejects_invalid_capacities)
@@ -614,7 +614,7 @@ Test(ring, used_bytes_counts_unconsumed_records)
     cr_assert_eq(ms_ring_used_bytes(&f.producer), 0);
     cr_assert_eq(ms_ring_reserve(&f.producer, 24, &reserved), MS_OK);
     ms_ring_commit(&f.producer);
-    cr_assert_eq(ms_ring_used_bytes(&f.producer), 32, "the record and its length");
+    cr_assert_eq(ms_ring_used_bytes(&f.producer), 32, "used bytes must include the length prefix");
     cr_assert_eq(ms_ring_peek(&f.consumer, &record, &len_bytes), MS_OK);
     ms_ring_consume(&f.consumer);
     cr_assert_eq(ms_ring_used_bytes(&f.producer), 0);

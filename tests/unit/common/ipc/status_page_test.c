@@ -72,7 +72,7 @@ Test(status_page, a_write_is_read_with_and_without_members)
     memset(&out, 0, sizeof(out));
     cr_assert_eq(ms_status_page_read(f.reader, false, &out), MS_OK);
     cr_assert_eq(out.term, 3);
-    cr_assert_eq(out.members[0].id, 0, "members were not asked for");
+    cr_assert_eq(out.members[0].id, 0, "members must not be copied unless requested");
     page_fixture_fini(&f);
 }
 
@@ -117,13 +117,13 @@ Test(status_page, interrupted_write_fails_reads_until_the_next_write)
     ms_status_page_write(f.writer, &in, true);
     ((_Atomic uint64_t *)(void *)f.writer)[SEQUENCE_WORD]++;
     cr_assert_eq(ms_status_page_read(f.reader, true, &out), MS_EAGAIN);
-    cr_assert_eq(out.term, 99, "an error must leave *out alone");
+    cr_assert_eq(out.term, 99, "*out must be unchanged on error");
     cr_assert_eq(ms_status_page_commit(f.reader), 4, "the commit index needs no lock");
 
     in.members[0].id = 5;
     ms_status_page_write(f.writer, &in, false);
     cr_assert_eq(ms_status_page_read(f.reader, true, &out), MS_OK);
-    cr_assert_eq(out.members[0].id, 5, "the repair writes the members, too");
+    cr_assert_eq(out.members[0].id, 5, "the first write after a crash must include the members");
     page_fixture_fini(&f);
 }
 

@@ -122,7 +122,7 @@ static void on_take_snapshot(void *ctx, const struct ms_control_take_snapshot *r
     expect(pipe2(fds, O_CLOEXEC) == 0 && write(fds[1], "snap", 4) == 4);
     ms_worker_snapshot_taken(seen->worker, &taken, fds[0]);
     expect(close(fds[0]) == 0 && close(fds[1]) == 0);
-    (void)ms_err_set(&err, MS_ENOSPC, 0, "no room");
+    (void)ms_err_set(&err, MS_ENOSPC, 0, "no space");
     ms_worker_snapshot_failed(seen->worker, request->request + 1, &err);
 }
 
@@ -555,7 +555,7 @@ Test(worker, snapshot_is_returned_as_a_descriptor)
     (void)close(message.fds[0]);
     failed = await(&f, MS_CONTROL_SNAPSHOT_FAILED);
     cr_assert(failed->request == 5 && failed->status == MS_ENOSPC);
-    cr_assert_str_eq(failed->text, "no room");
+    cr_assert_str_eq(failed->text, "no space");
     send_plain(&f, MS_CONTROL_STOP);
     assert_exits(&f, MS_EXIT_OK);
 }
@@ -689,7 +689,7 @@ Test(worker, worker_dies_with_its_supervisor)
     cr_assert_eq(read(ends[0], &byte, 1), 1, "the supervisor must come up");
     cr_assert_eq(kill(supervisor, SIGKILL), 0);
     cr_assert_eq(waitpid(supervisor, NULL, 0), supervisor);
-    cr_assert_eq(poll(&wait, 1, TIMEOUT_MS), 1, "the worker lives on");
+    cr_assert_eq(poll(&wait, 1, TIMEOUT_MS), 1, "the worker outlived its supervisor");
     cr_assert_eq(read(ends[0], &byte, 1), 0);
     (void)close(ends[0]);
 }

@@ -44,7 +44,7 @@ Test(command, round_trip_keeps_every_field)
     cr_assert_arr_eq(out.key, in.key, in.key_bytes);
     cr_assert_eq(out.value_bytes, in.value_bytes);
     cr_assert_arr_eq(out.value, in.value, in.value_bytes);
-    cr_assert(out.key == data + MS_COMMAND_HEADER_BYTES, "the key is borrowed, not copied");
+    cr_assert(out.key == data + MS_COMMAND_HEADER_BYTES, "the key must point into the input");
 }
 
 Test(command, prefix_of_a_put_ends_before_the_value)
@@ -158,7 +158,7 @@ Test(command, invalid_fields_are_corrupt)
         data[cases[i].offset] = cases[i].byte;
         cr_assert_eq(ms_command_decode(data, ms_command_encoded_bytes(&in), &out), MS_ECORRUPT,
                      "%s", cases[i].what);
-        cr_assert_eq(out.revision, 1, "an error must leave *out alone");
+        cr_assert_eq(out.revision, 1, "*out must be unchanged on error");
     }
 }
 
@@ -268,7 +268,7 @@ Test(command, alarms_have_a_known_kind_and_action)
 
 Test(command, operation_body_is_opaque)
 {
-    static const uint8_t body[] = "whatever it says";
+    static const uint8_t body[] = "arbitrary bytes";
     const struct ms_command in = {
         .id = {1, 2}, .kind = MS_COMMAND_OP, .body = body, .body_bytes = sizeof(body)};
     struct ms_command out;

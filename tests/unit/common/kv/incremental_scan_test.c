@@ -44,7 +44,7 @@ static void expect_same_result(const struct ms_op *op, size_t allowed_bytes)
     ms_result_writer_fini(&whole);
 }
 
-Test(stride, an_operation_may_pause_anywhere)
+Test(incremental_scan, an_operation_may_pause_anywhere)
 {
     const struct ms_key_range all = fake_open_range("a");
     const struct ms_compare compares[] = {

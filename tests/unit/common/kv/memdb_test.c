@@ -570,9 +570,9 @@ Test(memdb, detects_removed_or_replaced_files)
         cr_assert_eq(unlink(path), 0);
         cr_assert(!ms_memdb_is_in_place(db), "%s is gone", names[i]);
         cr_assert_eq(ms_memdb_check_files(f.dir, NULL), MS_ENOENT);
-        cr_assert_neq(access(path, F_OK), 0, "%s was made anew", names[i]);
+        cr_assert_neq(access(path, F_OK), 0, "%s was recreated", names[i]);
         (void)close(open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600));
-        cr_assert(!ms_memdb_is_in_place(db), "%s is another one", names[i]);
+        cr_assert(!ms_memdb_is_in_place(db), "%s was replaced", names[i]);
         ms_memdb_close(db);
         fixture_fini(&f);
     }

@@ -173,7 +173,7 @@ Test(range, past_revisions_can_be_read_unless_compacted)
     cr_assert_eq(ms_range_read(&kv_reader, &op, on_emit, &emitted, &summary), MS_ECOMPACTED);
     op.get.revision = 13;
     cr_assert_eq(ms_range_read(&kv_reader, &op, on_emit, &emitted, &summary), MS_EUNAVAILABLE);
-    cr_assert_eq(summary.count, 99, "an error leaves the summary alone");
+    cr_assert_eq(summary.count, 99, "the summary must be unchanged on error");
 }
 
 Test(range, overlong_start_key_selects_later_keys)

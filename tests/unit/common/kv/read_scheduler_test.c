@@ -9,7 +9,7 @@ static struct fake_kv_reader fake;
 static struct ms_read_scheduler scheduler;
 static struct ms_long_read reads[3];
 
-Test(long_reads, oldest_read_gets_every_second_step)
+Test(read_scheduler, oldest_read_gets_every_second_step)
 {
     static const size_t expected[] = {0, 0, 0, 1, 0, 2};
     const struct ms_op op = {.kind = MS_OP_RANGE};
@@ -22,7 +22,7 @@ Test(long_reads, oldest_read_gets_every_second_step)
     }
 }
 
-Test(long_reads, read_restarts_when_its_revision_is_compacted)
+Test(read_scheduler, read_restarts_when_its_revision_is_compacted)
 {
     static uint8_t value[1 << 20];
     const struct ms_kv_reader kv_reader = fake_kv_reader(&fake);

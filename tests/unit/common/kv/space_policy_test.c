@@ -18,7 +18,7 @@ static bool grows_store(const struct ms_command *command)
     return ms_command_grows_store(data, bytes);
 }
 
-Test(room, puts_and_lease_grants_grow_the_store)
+Test(space_policy, puts_and_lease_grants_grow_the_store)
 {
     const struct ms_command put = {
         .kind = MS_COMMAND_PUT, .key = (const uint8_t *)"k", .key_bytes = 1};
@@ -32,11 +32,11 @@ Test(room, puts_and_lease_grants_grow_the_store)
     cr_assert(grows_store(&grant));
     cr_assert_not(grows_store(&remove));
     cr_assert_not(grows_store(&compact));
-    cr_assert_not(grows_store(&renew), "a full disk is no reason for leases to end");
+    cr_assert_not(grows_store(&renew), "leases must stay renewable when the disk is full");
     cr_assert(ms_command_grows_store((const uint8_t *)"no command", 10));
 }
 
-Test(room, transaction_with_a_put_grows_the_store)
+Test(space_policy, transaction_with_a_put_grows_the_store)
 {
     const struct ms_key_range key = {.key = (const uint8_t *)"k", .key_bytes = 1};
     const struct ms_op put = {.kind = MS_OP_PUT, .range = key};

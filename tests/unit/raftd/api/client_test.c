@@ -30,7 +30,7 @@ Test(api_client, responses_are_queued_in_order_while_ring_is_full)
         respond(&f, f.ref, i);
     }
     cr_assert_eq(api_client_pump(&f.clients.slots[3]), MS_OK);
-    cr_assert_not(api_client_may_read(&f.clients.slots[3]), "more was taken than can be answered");
+    cr_assert_not(api_client_may_read(&f.clients.slots[3]), "reading must pause while responses are queued");
     while (responses_next(&f, &message)) {
         cr_assert_eq(request_of(&message), next);
         next++;

@@ -73,8 +73,8 @@ Test(proposals_rejected, malformed_messages_are_rejected)
         uint8_t byte;
         const char *what;
     } cases[] = {{0, 2, "format"},  {1, 0, "no reason"},     {1, 9, "unknown reason"},
-                 {2, 0, "nobody"},  {2, 2, "another count"}, {3, 1, "far too many"},
-                 {4, 1, "padding"}, {8, 0, "no origin"}};
+                 {2, 0, "zero count"},  {2, 2, "wrong count"}, {3, 1, "far too many"},
+                 {4, 1, "padding"}, {8, 0, "no client id"}};
     struct proposals_rejected rejected = {
         .reason = MS_REJECTED_NO_SPACE, .count = 1, .ids = {{.client_id = 9, .seq = 3}}};
     struct proposals_rejected untouched = {.count = 77};

@@ -65,15 +65,15 @@ Test(read_queue, local_request_stores_read_index)
     read_queue_complete(&queue, &state, 0, &f.clients);
     cr_assert_eq(queue.local_index, 40);
     read_queue_add_local(&queue);
-    cr_assert_eq(queue.count, 0, "it knows");
+    cr_assert_eq(queue.count, 0, "no request is needed once the index is known");
 
     read_queue_reset_local(&queue);
     read_queue_add_local(&queue);
     read_queue_reject(&queue, (struct ms_instant){.ns = 1}, true, &f.clients);
     cr_assert_eq(queue.local_index, READ_QUEUE_UNKNOWN);
     read_queue_add_local(&queue);
-    cr_assert_eq(queue.count, 1, "asked again");
-    cr_assert_not(responses_next(&f, &message), "no apid has asked");
+    cr_assert_eq(queue.count, 1, "a rejected request can be added again");
+    cr_assert_not(responses_next(&f, &message), "no apid sent a request");
     responses_fini(&f);
 }
 

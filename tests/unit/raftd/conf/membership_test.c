@@ -121,14 +121,14 @@ Test(membership, alone_flag_is_cleared_permanently_by_second_member)
     add(&membership, &conf, 1, &(struct member_context){.peer_url = "http://a:1"});
     cr_assert(is_alone(&membership));
     add(&membership, &conf, 1, &(struct member_context){.data_id = 50});
-    cr_assert(is_alone(&membership), "what is said of a member adds none");
+    cr_assert(is_alone(&membership), "an attribute update must not clear the flag");
     conf.learners = (struct raft_ids){.count = 1, .ids = {2}};
     add(&membership, &conf, 2, &(struct member_context){.peer_url = "http://b:2"});
     cr_assert_not(is_alone(&membership));
     conf.learners.count = 0;
     add(&membership, &conf, 2, &(struct member_context){0});
     cr_assert_eq(membership.conf.member_count, 1);
-    cr_assert_not(is_alone(&membership), "there was another one");
+    cr_assert_not(is_alone(&membership), "the cluster once had a second member");
 }
 
 Test(membership, readded_member_has_no_data_id)

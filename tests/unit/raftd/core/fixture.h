@@ -270,7 +270,7 @@ static inline void fixture_fini(struct fixture *f)
         fixture_truncate_log(&f->nodes[i], 0);
     }
     for (size_t i = 0; i < f->count; i++) {
-        cr_assert_eq(f->nodes[i].memory.live, 0, "node %zu leaks %ld", i + 1,
+        cr_assert_eq(f->nodes[i].memory.live, 0, "node %zu leaked %ld allocations", i + 1,
                      f->nodes[i].memory.live);
     }
 }

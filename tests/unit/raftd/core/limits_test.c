@@ -18,10 +18,10 @@ Test(raft_limits, uncommitted_payload_is_bounded_and_freed_by_applying)
     f.nodes[0].options.max_uncommitted_bytes = 10;
     start();
     fixture_isolate(&f, 1, true);
-    cr_assert_eq(fixture_propose(&f, 1, "123456789012345"), MS_OK, "the first may be any size");
+    cr_assert_eq(fixture_propose(&f, 1, "123456789012345"), MS_OK, "the first proposal may exceed the limit");
     cr_assert_eq(fixture_propose(&f, 1, "1"), MS_EDROPPED);
     cr_assert_eq(fixture_status(&f, 1).last_index, 2);
-    cr_assert_eq(fixture_propose(&f, 1, ""), MS_OK, "nothing weighs nothing");
+    cr_assert_eq(fixture_propose(&f, 1, ""), MS_OK, "an empty proposal must not count against the limit");
     fixture_run(&f);
     fixture_isolate(&f, 1, false);
     fixture_tick(&f, 1, 1);
@@ -50,7 +50,7 @@ Test(raft_limits, dropped_batch_leaves_no_pending_conf_change)
     fixture_run(&f);
     cr_assert_eq(raft_propose(f.nodes[0].raft, &batch[1], 1), MS_OK);
     fixture_run(&f);
-    cr_assert_eq(f.nodes[0].conf.voters.count, 4, "it was not taken for a second change");
+    cr_assert_eq(f.nodes[0].conf.voters.count, 4, "the dropped change must not block the next change");
     fixture_fini(&f);
 }
 
@@ -90,7 +90,7 @@ Test(raft_limits, messages_respect_max_message_bytes)
 
         fixture_flush(&f, 1);
         for (size_t i = 0; i < f.queued; i++) {
-            cr_assert_leq(f.queue[i].entries.count, 2, "an entry has 16 bytes");
+            cr_assert_leq(f.queue[i].entries.count, 2, "at most two 16-byte entries fit into a message");
         }
         cr_assert_leq(fixture_count(&f, RAFT_MSG_APP, 3) - before, RAFT_APPEND_BURST + 1,
                       "one event causes a bounded burst");
@@ -141,7 +141,7 @@ Test(raft_limits, unstable_bytes_are_bounded)
     cr_assert_eq(raft_step(f.nodes[0].raft, &message), MS_EFULL);
     cr_assert_eq(fixture_status(&f, 1).last_index, 1);
     fixture_flush(&f, 1);
-    cr_assert_eq(raft_step(f.nodes[0].raft, &message), MS_OK, "it is stable now");
+    cr_assert_eq(raft_step(f.nodes[0].raft, &message), MS_OK, "the append must succeed once the earlier entry is stable");
     cr_assert_eq(fixture_status(&f, 1).last_index, 2);
     fixture_fini(&f);
 }
@@ -159,7 +159,7 @@ Test(raft_limits, outbox_is_bounded)
     }
     cr_assert_eq(rc, MS_EFULL);
     fixture_isolate(&f, 1, true);
-    cr_assert(fixture_ready(&f, &f.nodes[0]), "but it can always be emptied");
+    cr_assert(fixture_ready(&f, &f.nodes[0]), "a full outbox must still be drainable");
     cr_assert_eq(raft_tick(f.nodes[0].raft), MS_OK);
     fixture_fini(&f);
 }
@@ -218,7 +218,7 @@ static void need_snapshot(void)
     }
 }
 
-Test(raft_limits, 7_snapshot_brings_a_member_back)
+Test(raft_limits, 7_snapshot_catches_up_a_lagging_member)
 {
     need_snapshot();
     fixture_run(&f);
@@ -239,18 +239,18 @@ Test(raft_limits, 7_failed_snapshot_is_sent_again)
     fixture_isolate(&f, 3, false);
     fixture_tick(&f, 1, 2);
     fixture_run(&f);
-    cr_assert_eq(fixture_progress(&f, 1, 3).state, RAFT_PROGRESS_SNAPSHOT, "waits for news");
+    cr_assert_eq(fixture_progress(&f, 1, 3).state, RAFT_PROGRESS_SNAPSHOT, "the leader must wait for the snapshot status");
     cr_assert_eq(raft_report_snapshot(f.nodes[0].raft, 3, true), MS_OK);
     cr_assert_eq(fixture_progress(&f, 1, 3).state, RAFT_PROGRESS_PROBE);
-    cr_assert_eq(fixture_progress(&f, 1, 3).next, 2, "as if none had been sent");
-    cr_assert(fixture_progress(&f, 1, 3).paused, "until it is heard of");
+    cr_assert_eq(fixture_progress(&f, 1, 3).next, 2, "next must return to its value before the snapshot");
+    cr_assert(fixture_progress(&f, 1, 3).paused, "replication must pause until the member responds");
     fixture_tick(&f, 1, 1);
     fixture_run(&f);
     cr_assert_eq(fixture_status(&f, 3).commit, 2);
     fixture_fini(&f);
 }
 
-Test(raft_limits, 7_delivered_snapshot_is_probed_after_it)
+Test(raft_limits, 7_probing_resumes_after_a_delivered_snapshot)
 {
     need_snapshot();
     cr_assert_eq(raft_report_snapshot(f.nodes[0].raft, 3, false), MS_OK);
@@ -298,7 +298,7 @@ Test(raft_limits, committed_entries_are_applied_once_storage_has_loaded_them)
     fixture_run(&f);
     cr_assert_eq(f.nodes[0].applied, 0);
     cr_assert_eq(raft_campaign(f.nodes[0].raft), MS_OK);
-    cr_assert_eq(fixture_status(&f, 1).state, RAFT_STATE_FOLLOWER, "who votes is not known yet");
+    cr_assert_eq(fixture_status(&f, 1).state, RAFT_STATE_FOLLOWER, "the node must not campaign before the voters are known");
     f.nodes[0].fetch = false;
     cr_assert_eq(raft_entries_available(f.nodes[0].raft), MS_OK);
     fixture_run(&f);
@@ -344,7 +344,7 @@ Test(raft_limits, invalid_messages_are_rejected_without_effect)
     fixture_fini(&f);
 }
 
-Test(raft_limits, 5_3_contradictions_of_what_is_committed_are_corrupt)
+Test(raft_limits, 5_3_indexes_beyond_the_log_are_reported_as_corrupt)
 {
     struct raft_entry other = {.term = 2, .index = 2};
     struct raft_message conflict;

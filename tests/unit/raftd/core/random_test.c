@@ -36,7 +36,7 @@ static void check_applied(struct fixture *fixture, struct fixture_node *node,
         history[entry->index].term = entry->term;
         history[entry->index].data = entry->data;
     }
-    cr_assert_eq(history[entry->index].term, entry->term, "node %lu applied another entry %lu",
+    cr_assert_eq(history[entry->index].term, entry->term, "node %lu applied a different entry at index %lu",
                  node->id, entry->index);
     cr_assert_eq(history[entry->index].data, entry->data);
 }
@@ -237,7 +237,7 @@ static void heal(void)
         }
         progress = history_last > before + 3;
     }
-    cr_assert(progress, "nothing commits although nothing is broken");
+    cr_assert(progress, "no entries were committed after the faults stopped");
 }
 
 static void run(uint64_t seed, size_t count, bool async_storage)
@@ -324,7 +324,7 @@ Test(raft_random, thesis_4_2_2_election_succeeds_after_a_leader_removes_itself,
  * A leader went on for ever in a term that was over for the member it needed, which was back
  * after a removal that it knew of, and so did not campaign.
  */
-Test(raft_random, 5_1_leaders_hear_of_later_terms, .timeout = 120)
+Test(raft_random, 5_1_leader_learns_of_a_higher_term, .timeout = 120)
 {
     static const struct regression runs[] = {{5004643, false}};
 

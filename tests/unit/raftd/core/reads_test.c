@@ -29,7 +29,7 @@ Test(raft_reads, thesis_6_4_leader_responds_after_a_quorum_confirms)
 
     cr_assert_eq(read_on(1, 5), MS_OK);
     fixture_flush(&f, 1);
-    cr_assert_eq(leader->read_count, 0, "nobody has confirmed yet");
+    cr_assert_eq(leader->read_count, 0, "the read must wait for a quorum");
     cr_assert_eq(fixture_count(&f, RAFT_MSG_HEARTBEAT, 2), 1);
     fixture_run(&f);
     cr_assert_eq(leader->read_count, 1);
@@ -78,7 +78,7 @@ Test(raft_reads, thesis_6_4_one_round_confirms_all_reads_before_it)
     fixture_run(&f);
     cr_assert_eq(fixture_node(&f, 1)->read_count, 10);
     for (uint64_t i = 0; i < 10; i++) {
-        cr_assert_eq(fixture_node(&f, 1)->reads[i].id.seq, i, "in the order they came");
+        cr_assert_eq(fixture_node(&f, 1)->reads[i].id.seq, i, "reads must complete in request order");
     }
     fixture_fini(&f);
 }
@@ -100,7 +100,7 @@ Test(raft_reads, thesis_6_4_new_leader_waits_for_an_entry_of_its_term)
     fixture_run(&f);
     cr_assert(fixture_status(&f, 2).term_committed);
     cr_assert_eq(fixture_node(&f, 2)->read_count, 1);
-    cr_assert_eq(fixture_node(&f, 2)->reads[0].index, 2, "its own first entry");
+    cr_assert_eq(fixture_node(&f, 2)->reads[0].index, 2, "the read index must be the new leader's first entry");
     fixture_fini(&f);
 }
 
@@ -133,7 +133,7 @@ Test(raft_reads, sole_voter_responds_at_once_after_its_first_commit)
     fixture_ready(&f, fixture_node(&f, 1)); /* its vote is stable: it leads */
     cr_assert_eq(fixture_status(&f, 1).state, RAFT_STATE_LEADER);
     cr_assert_eq(read_on(1, 1), MS_OK);
-    cr_assert_eq(fixture_node(&f, 1)->read_count, 0, "nothing of its term is committed");
+    cr_assert_eq(fixture_node(&f, 1)->read_count, 0, "the read must wait for the first commit of the term");
     fixture_run(&f);
     cr_assert_eq(fixture_node(&f, 1)->read_count, 1);
     cr_assert_eq(read_on(1, 2), MS_OK);
@@ -173,8 +173,8 @@ Test(raft_reads, thesis_6_4_non_voting_leader_needs_confirmation_from_the_only_v
         cr_assert_eq(read_on(1, 1), MS_OK);
         cr_assert_eq(read_on(3, 2), MS_OK);
         fixture_run(&f);
-        cr_assert_eq(fixture_node(&f, 1)->read_count, 0, "2 may know more");
-        cr_assert_eq(fixture_node(&f, 3)->read_count, 0, "2 may know more");
+        cr_assert_eq(fixture_node(&f, 1)->read_count, 0, "a stale leader must not serve the read");
+        cr_assert_eq(fixture_node(&f, 3)->read_count, 0, "a stale leader must not serve the read");
         fixture_fini(&f);
     }
 }
@@ -220,7 +220,7 @@ Test(raft_reads, thesis_6_4_1_leadership_transfer_revokes_the_lease)
     cr_assert_eq(raft_transfer_leader(fixture_node(&f, 1)->raft, 2), MS_OK);
     cr_assert_eq(read_on(1, 1), MS_OK);
     fixture_flush(&f, 1);
-    cr_assert_eq(fixture_node(&f, 1)->read_count, 0, "2 may lead already");
+    cr_assert_eq(fixture_node(&f, 1)->read_count, 0, "the lease must not be used during a leadership transfer");
     fixture_fini(&f);
 }
 

@@ -130,7 +130,7 @@ Test(raft_restart, restarted_leader_is_reelected_if_allowed)
     fixture_fini(&f);
 }
 
-Test(raft_restart, 4_1_pending_change_forbids_to_campaign)
+Test(raft_restart, 4_1_unapplied_conf_change_prevents_campaigning)
 {
     struct raft_conf_change change = {.count = 1, .changes = {{RAFT_ADD_LEARNER, 9}}};
 
@@ -166,7 +166,7 @@ Test(raft_restart, inconsistent_stored_state_is_rejected)
     cr_assert_eq(try_create(node), MS_EINVAL, "voter and learner at once");
     node->conf.learners.count = 0;
     node->conf.learners_next.ids[node->conf.learners_next.count++] = 1;
-    cr_assert_eq(try_create(node), MS_EINVAL, "staged although not joint");
+    cr_assert_eq(try_create(node), MS_EINVAL, "learners_next requires a joint configuration");
     node->conf.learners_next.count = 0;
     cr_assert_eq(try_create(node), MS_OK);
     cr_assert_eq(node->memory.live, 0);
@@ -194,7 +194,7 @@ Test(raft_restart, options_are_checked)
     cr_assert_eq(try_create(node), MS_EINVAL);
     node->options = good;
     node->options.max_inflight_bytes = 10;
-    cr_assert_eq(try_create(node), MS_EINVAL, "less than one message");
+    cr_assert_eq(try_create(node), MS_EINVAL, "max_inflight_bytes is smaller than one message");
 }
 
 Test(raft_restart, joint_configuration_survives)

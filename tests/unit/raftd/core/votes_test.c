@@ -112,10 +112,10 @@ Test(raft_votes, thesis_4_1_lost_commit_index_does_not_revive_an_old_configurati
     campaign(1);
     cr_assert_eq(fixture_status(&f, 1).state, RAFT_STATE_FOLLOWER);
     cr_assert_eq(fixture_status(&f, 1).commit, CHANGE_AT,
-                 "the second change proves the first only");
+                 "the second change proves only that the first is committed");
     campaign(1);
     cr_assert_eq(fixture_status(&f, 2).vote, 1);
-    cr_assert_eq(fixture_status(&f, 1).state, RAFT_STATE_CANDIDATE, "two of four elect nobody");
+    cr_assert_eq(fixture_status(&f, 1).state, RAFT_STATE_CANDIDATE, "two of four votes are not a majority");
     fixture_fini(&f);
 }
 
@@ -166,7 +166,7 @@ Test(raft_votes, 5_3_commits_of_entries_that_this_log_does_not_have_are_ignored)
                                        .commit_term = claims[i].term};
 
         cr_assert_eq(raft_step(fixture_node(&f, 1)->raft, &request), MS_OK);
-        cr_assert_eq(fixture_status(&f, 1).commit, CHANGE_AT, "claim %zu was believed", i);
+        cr_assert_eq(fixture_status(&f, 1).commit, CHANGE_AT, "commit index %zu of the table was wrongly adopted", i);
     }
     fixture_fini(&f);
 }
@@ -196,7 +196,7 @@ Test(raft_votes, 5_4_2_a_leader_does_not_take_commits_from_votes)
 }
 
 /* A learner was asked for its vote by somebody who has been removed meanwhile. */
-Test(raft_votes, 5_1_who_may_not_campaign_tells_the_leader_of_a_later_term)
+Test(raft_votes, 5_1_learner_reports_a_higher_term_to_the_leader)
 {
     static const struct raft_conf_state conf = {.voters = {.count = 2, .ids = {1, 2}},
                                                 .learners = {.count = 1, .ids = {3}}};
@@ -241,7 +241,7 @@ Test(raft_votes, 5_2_a_candidate_leads_only_with_its_own_vote_on_disk)
     }
     cr_assert_eq(fixture_status(&f, 2).vote, 1);
     cr_assert_eq(fixture_status(&f, 3).vote, 1);
-    cr_assert_eq(fixture_status(&f, 1).state, RAFT_STATE_CANDIDATE, "its own vote is not written");
+    cr_assert_eq(fixture_status(&f, 1).state, RAFT_STATE_CANDIDATE, "the candidate's own vote is not durable yet");
     f.hold_storage = false;
     fixture_run(&f);
     cr_assert_eq(fixture_status(&f, 1).state, RAFT_STATE_LEADER);

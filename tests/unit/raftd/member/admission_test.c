@@ -81,7 +81,7 @@ static enum peers_rejection check_hello_at(struct admission *local, const struct
     char text[200] = "";
     enum peers_rejection result = admission_check_hello(local, peer_hello, after_ms(ms), text, sizeof(text));
 
-    cr_assert_eq(result == PEERS_ADMITTED, text[0] == '\0', "a refusal says why: %s", text);
+    cr_assert_eq(result == PEERS_ADMITTED, text[0] == '\0', "a rejection must have a reason: %s", text);
     return result;
 }
 
@@ -134,10 +134,10 @@ Test(admission, cluster_id_depends_only_on_cluster_list)
     cr_assert_neq(admission_bootstrap_cluster_id(&a), admission_bootstrap_cluster_id(&c));
     init(&c, 1, "http://127.0.0.1:9021,http://127.0.0.1:9023,http://127.0.0.1:9022", false);
     cr_assert_neq(admission_bootstrap_cluster_id(&a), admission_bootstrap_cluster_id(&c),
-                  "the order gives the ids");
+                  "the order of the list determines the member ids");
     init(&c, 1, "http://127.0.0.1:9021/,http://127.0.0.1:9022,http://127.0.0.1:9023/", false);
     cr_assert_eq(admission_bootstrap_cluster_id(&a), admission_bootstrap_cluster_id(&c),
-                 "a slash is no difference");
+                 "a trailing slash must be ignored");
 }
 
 Test(admission, malformed_list_is_rejected)
@@ -179,7 +179,7 @@ Test(admission, partly_applied_bootstrap_admits_all_initial_members)
     cr_assert_eq(check_hello(&a, &b), PEERS_ADMITTED);
     conf = three(&a, false);
     admission_set_membership(&a, &conf, 3);
-    cr_assert_eq(check_hello(&a, &b), PEERS_ADMITTED, "it has applied nothing, and is a member");
+    cr_assert_eq(check_hello(&a, &b), PEERS_ADMITTED, "an initial member is admitted before it has applied anything");
     cr_assert_eq(check_hello(&b, &a), PEERS_ADMITTED);
 }
 
@@ -188,7 +188,7 @@ Test(admission, bootstrap_waits_until_all_peers_are_tried)
     struct admission a;
 
     init(&a, 1, THREE, false);
-    cr_assert(!admission_elections_disabled(&a, start), "not known to be founding");
+    cr_assert(!admission_elections_disabled(&a, start), "the node is not bootstrapping yet");
     admission_set_bootstrapping(&a, true);
     cr_assert(admission_elections_disabled(&a, start));
     admission_connected(&a, 2);
@@ -209,7 +209,7 @@ Test(admission, bootstrap_does_not_wait_for_absent_peers)
     admission_absent(&a, 3);
     cr_assert(!admission_elections_disabled(&a, start));
     cr_assert_eq(dial(&a, &b, 0), PEERS_REJECTED_CLUSTER);
-    cr_assert(admission_elections_disabled(&a, start), "it has come and contradicts");
+    cr_assert(admission_elections_disabled(&a, start), "the peer connected with a conflicting list");
 }
 
 Test(admission, bootstrap_waits_at_most_one_election_timeout)
@@ -247,8 +247,8 @@ Test(admission, conflicting_lists_block_bootstrap_until_resolved)
     cr_assert_eq(dial(&a, &b, 0), PEERS_REJECTED_CLUSTER);
     cr_assert_eq(dial(&b, &a, 0), PEERS_REJECTED_CLUSTER);
     admission_connected(&a, 3);
-    cr_assert(admission_elections_disabled(&a, after_ms(2 * ELECTION_MS)), "the refuser");
-    cr_assert(admission_elections_disabled(&b, after_ms(2 * ELECTION_MS)), "the refused");
+    cr_assert(admission_elections_disabled(&a, after_ms(2 * ELECTION_MS)), "the rejecting node");
+    cr_assert(admission_elections_disabled(&b, after_ms(2 * ELECTION_MS)), "the rejected node");
 
     /* The wrong one is started again with an empty data dir and the right list. */
     init(&b, 2, THREE, false);
@@ -310,10 +310,10 @@ Test(admission, invalid_identities_are_rejected)
     init_member(&a, 1, true, 7);
     init_member(&b, 2, true, 7);
     hello = hello_to(&b, 3);
-    cr_assert_eq(check_hello_at(&a, &hello, 0), PEERS_REJECTED_IDENTITY, "it looks for another one");
+    cr_assert_eq(check_hello_at(&a, &hello, 0), PEERS_REJECTED_IDENTITY, "the hello is addressed to another member");
     hello = hello_to(&b, 1);
     hello.from = 1;
-    cr_assert_eq(check_hello_at(&a, &hello, 0), PEERS_REJECTED_IDENTITY, "it says that it is this node");
+    cr_assert_eq(check_hello_at(&a, &hello, 0), PEERS_REJECTED_IDENTITY, "the peer claims this node's id");
     hello.from = 0;
     cr_assert_eq(check_hello_at(&a, &hello, 0), PEERS_REJECTED_IDENTITY);
     hello = hello_to(&b, 1);
@@ -347,7 +347,7 @@ Test(admission, removed_node_learns_of_removal_on_reconnect)
     remove_member(&conf, 3);
     admission_connected(&a, 3);
     admission_set_membership(&a, &conf, 9);
-    cr_assert_eq(dial(&a, &c, 0), PEERS_ADMITTED, "on the connection that it has");
+    cr_assert_eq(dial(&a, &c, 0), PEERS_ADMITTED, "the existing connection has a grace period");
     cr_assert_eq(dial(&a, &c, 1000), PEERS_REJECTED_REMOVED);
     cr_assert_eq(admission_member_status(&c, start), ADMISSION_REMOVED);
 }
@@ -402,7 +402,7 @@ Test(admission, removal_claim_from_lagging_peer_is_ignored)
     peer_hello.conf_index = 12;
     peer_hello.cluster_id++;
     admission_handle_rejection(&c, &peer_hello, PEERS_REJECTED_REMOVED, "", start);
-    cr_assert_eq(admission_member_status(&c, start), ADMISSION_ACTIVE, "another cluster's word");
+    cr_assert_eq(admission_member_status(&c, start), ADMISSION_ACTIVE, "a removal claim from another cluster must be ignored");
     peer_hello.cluster_id--;
     admission_handle_rejection(&c, &peer_hello, PEERS_REJECTED_REMOVED, "", start);
     cr_assert_eq(admission_member_status(&c, start), ADMISSION_REMOVED);
@@ -481,7 +481,7 @@ Test(admission, first_data_id_is_pinned_until_one_is_registered)
     init_member(&a, 1, false, 3);
     init_member(&c, 3, false, 3);
     cr_assert_eq(admission_data_id(&a, 3), 0);
-    cr_assert_eq(admission_data_id(&a, 1), data_of(1), "its own");
+    cr_assert_eq(admission_data_id(&a, 1), data_of(1), "the local data id");
     cr_assert_eq(check_hello(&a, &c), PEERS_ADMITTED);
     cr_assert_eq(admission_data_id(&a, 3), data_of(3));
     hello = hello_to(&c, 1);
@@ -502,7 +502,7 @@ Test(admission, first_data_id_is_pinned_until_one_is_registered)
 
     conf.members[2].data_id = 0xeeee;
     admission_set_membership(&a, &conf, 8);
-    cr_assert_eq(admission_data_id(&a, 3), 0, "registered: nothing is left to do");
+    cr_assert_eq(admission_data_id(&a, 3), 0, "the pin must be dropped after registration");
     cr_assert_eq(check_hello_at(&a, &hello, 0), PEERS_ADMITTED);
 }
 
@@ -520,7 +520,7 @@ Test(admission, joining_node_is_known_by_cluster_id_zero)
     cr_assert_eq(hello.cluster_id, 0);
     cr_assert_eq(admission_contacts(&d, contacts), 3);
     cr_assert_eq(contacts[2].id, 3);
-    cr_assert(!admission_elections_disabled(&d, start), "it has no vote to give");
+    cr_assert(!admission_elections_disabled(&d, start), "a joining node is not bootstrapping");
 }
 
 Test(admission, joining_node_with_an_id_beyond_the_list_does_not_dial_itself)
@@ -541,7 +541,7 @@ Test(admission, joining_node_must_have_been_added)
     init_member(&a, 1, true, 7);
     init(&d, 4, THREE ",http://127.0.0.1:9024", true);
     cr_assert_eq(dial(&a, &d, 0), PEERS_REJECTED_UNKNOWN_PEER);
-    cr_assert_eq(admission_member_status(&d, after_ms(60000)), ADMISSION_ACTIVE, "it waits");
+    cr_assert_eq(admission_member_status(&d, after_ms(60000)), ADMISSION_ACTIVE, "the node must keep waiting");
     conf = three(&a, true);
     conf.members[3] = conf.members[2];
     conf.members[3].id = 4;
@@ -562,17 +562,17 @@ Test(admission, joining_node_stays_with_the_cluster_that_admitted_it_first)
     init(&d, 4, THREE ",http://127.0.0.1:9024", true);
     hello = hello_to(&a, 4);
     hello.from = 9;
-    cr_assert_eq(check_hello_at(&d, &hello, 0), PEERS_REJECTED_UNKNOWN_PEER, "not in its list");
+    cr_assert_eq(check_hello_at(&d, &hello, 0), PEERS_REJECTED_UNKNOWN_PEER, "the peer is not in --cluster");
     hello.from = 1;
     cr_assert_eq(check_hello_at(&d, &hello, 0), PEERS_ADMITTED);
     admission_connected(&d, 1);
     hello.from = 9;
-    cr_assert_eq(check_hello_at(&d, &hello, 0), PEERS_ADMITTED, "of the same cluster as member 1");
+    cr_assert_eq(check_hello_at(&d, &hello, 0), PEERS_ADMITTED, "the peer is in the same cluster as member 1");
     hello.from = 2;
     hello.cluster_id++;
     cr_assert_eq(check_hello_at(&d, &hello, 0), PEERS_REJECTED_CLUSTER);
     hello.cluster_id = 0;
-    cr_assert_eq(check_hello_at(&d, &hello, 0), PEERS_REJECTED_UNKNOWN_PEER, "joins itself");
+    cr_assert_eq(check_hello_at(&d, &hello, 0), PEERS_REJECTED_UNKNOWN_PEER, "the peer is also joining");
 }
 
 /* The log tells the joining node of the time before it was added. */
@@ -589,7 +589,7 @@ Test(admission, joining_node_replaying_log_is_not_treated_as_removed)
     conf = three(&a, false);
     admission_set_membership(&d, &conf, 3);
     hello = hello_to(&d, 1);
-    cr_assert_eq(hello.cluster_id, 0, "it is no member by what it has applied");
+    cr_assert_eq(hello.cluster_id, 0, "the node has not applied its own addition yet");
     cr_assert_eq(check_hello(&a, &d), PEERS_REJECTED_UNKNOWN_PEER);
     conf.member_count = 2; /* applied so far; the list knows more */
     admission_set_membership(&d, &conf, 2);

@@ -361,7 +361,7 @@ static inline void world_expect(struct world *world, node_id at, enum ms_member_
 {
     struct node *node = world_node(world, at);
 
-    cr_assert_eq(node->responses, 1, "%zu answers at node %ju", node->responses, (uintmax_t)at);
+    cr_assert_eq(node->responses, 1, "%zu responses at node %ju", node->responses, (uintmax_t)at);
     cr_assert_eq(node->response.code, code, "code %u: %s", node->response.code, node->text);
     node->responses = 0;
     cr_assert(member_service_is_idle(node->service));

@@ -98,7 +98,7 @@ Test(member_leader, leader_registers_data_dirs_one_by_one_itself_first)
     cr_assert_eq(world.log[1].change.id, 2);
     world_pass_ms(&world, ELECTION_MS);
     world_settle(&world);
-    cr_assert_eq(world.log_count, 2, "member 3 was not here yet");
+    cr_assert_eq(world.log_count, 2, "member 3 has not connected yet");
     world.unreachable[3] = false;
     world_pass_ms(&world, ELECTION_MS);
     world_settle(&world);

@@ -67,7 +67,7 @@ static enum ms_member_code goal(struct world *world, enum ms_member_operation op
     (void)snprintf(wanted.peer_url, sizeof(wanted.peer_url), "%s", url);
     code = member_rules_decide(&inputs, &wanted, &world->decision);
     cr_assert_eq(code == MS_MEMBER_OK, world->decision.text[0] == '\0',
-                 "a refusal has a reason: %s", world->decision.text);
+                 "a rejection must have a reason: %s", world->decision.text);
     return code;
 }
 
@@ -154,13 +154,13 @@ Test(member_rules, voter_that_would_break_quorum_is_not_added)
     init(&world, 3);
     world.down[3] = true;
     cr_assert_eq(goal(&world, MS_MEMBER_ADD_VOTER, 4, "http://127.0.0.1:9024"), MS_MEMBER_NOT_READY,
-                 "two of four are no quorum");
+                 "two of four voters are not a quorum");
     expect_text(&world, "only 2 of 3 voters");
     cr_assert_eq(goal(&world, MS_MEMBER_ADD_LEARNER, 4, "http://127.0.0.1:9024"), MS_MEMBER_OK);
     init(&world, 4);
     world.down[3] = true;
     cr_assert_eq(goal(&world, MS_MEMBER_ADD_VOTER, 5, "http://127.0.0.1:9025"), MS_MEMBER_OK,
-                 "three of five are one");
+                 "three of five voters are a quorum");
 }
 
 /* A member that it has not heard of yet may be on its way: the answer is "ask again", not "no". */
@@ -207,7 +207,7 @@ Test(member_rules, learner_that_caught_up_is_promoted)
     world.round_index = 100;
     cr_assert_eq(goal(&world, MS_MEMBER_PROMOTE, 4, ""), MS_MEMBER_OK);
     world.status.progress[3].match = 99;
-    cr_assert_eq(goal(&world, MS_MEMBER_PROMOTE, 4, ""), MS_MEMBER_BUSY, "it is asked again");
+    cr_assert_eq(goal(&world, MS_MEMBER_PROMOTE, 4, ""), MS_MEMBER_BUSY, "the rejection must be temporary");
     expect_text(&world, "up to entry 99 of 100");
 }
 
@@ -255,7 +255,7 @@ Test(member_rules, removal_leaves_a_quorum_that_can_be_reached)
 
     init(&world, 3);
     world.down[3] = true;
-    cr_assert_eq(goal(&world, MS_MEMBER_REMOVE, 3, ""), MS_MEMBER_OK, "the dead one may go");
+    cr_assert_eq(goal(&world, MS_MEMBER_REMOVE, 3, ""), MS_MEMBER_OK, "an unreachable member can be removed");
     cr_assert_eq(goal(&world, MS_MEMBER_REMOVE, 2, ""), MS_MEMBER_NOT_READY);
     expect_text(&world, "no quorum");
 }

@@ -106,7 +106,7 @@ Test(member_service, second_change_waits_for_the_first)
     world_run_all(&world);
     world_deliver(&world);
     world_deliver(&world);
-    cr_assert_eq(world.log_count, 1, "one is BUSY");
+    cr_assert_eq(world.log_count, 1, "the second request must get MS_MEMBER_BUSY");
     world_apply_all(&world);
     for (int i = 0; i < 5; i++) {
         world_pass_ms(&world, 100);
@@ -215,7 +215,7 @@ Test(member_service, request_is_retried_only_after_proposal_is_known_lost)
     memset(&world.log, 0, sizeof(world.log));
     world_elect(&world, 3);
     world_pass_ms(&world, 100);
-    cr_assert_eq(world.control_count, 0, "it might still come with the new leader's log");
+    cr_assert_eq(world.control_count, 0, "no retry is allowed while the proposal may be in the new leader's log");
     world_apply_all(&world);
     world_settle(&world);
     world_expect(&world, 2, MS_MEMBER_OK);

@@ -70,7 +70,7 @@ static void check_same(const struct raft_message *a, const struct raft_message *
         cr_assert_eq(x->index, y->index);
         cr_assert_eq(x->type, y->type);
         cr_assert_eq(x->len_bytes, y->len_bytes);
-        cr_assert_eq(x->data == NULL, y->data == NULL, "none and empty differ");
+        cr_assert_eq(x->data == NULL, y->data == NULL, "NULL data and empty data must stay distinct");
         cr_assert_eq(x->len_bytes > 0 && memcmp(x->data, y->data, x->len_bytes) != 0, false);
     }
 }
@@ -178,7 +178,7 @@ Test(peer_codec, truncated_messages_are_rejected)
                          MS_EPROTO);
             free(exact);
         }
-        cr_assert_eq(out.commit, 77, "an error must leave *out alone");
+        cr_assert_eq(out.commit, 77, "*out must be unchanged after an error");
         free(bytes);
         raft_message_release(&heap, &message);
     }
@@ -202,18 +202,18 @@ Test(peer_codec, invalid_fields_are_rejected)
 
     bytes[8] = FROM;
     cr_assert_eq(get(bytes, PEER_CODEC_MESSAGE_BYTES), MS_OK);
-    cr_assert_eq(get(bytes, sizeof(bytes)), MS_EPROTO, "bytes that belong to nothing");
+    cr_assert_eq(get(bytes, sizeof(bytes)), MS_EPROTO, "trailing bytes");
     bytes[1] = 4;
     cr_assert_eq(get(bytes, PEER_CODEC_MESSAGE_BYTES), MS_EPROTO, "unknown flag");
     bytes[1] = 0;
     bytes[2] = 1;
-    cr_assert_eq(get(bytes, PEER_CODEC_MESSAGE_BYTES), MS_EPROTO, "not zero");
+    cr_assert_eq(get(bytes, PEER_CODEC_MESSAGE_BYTES), MS_EPROTO, "nonzero reserved field");
     bytes[2] = 0;
     bytes[4] = 1;
-    cr_assert_eq(get(bytes, PEER_CODEC_MESSAGE_BYTES), MS_EPROTO, "an entry that is not there");
+    cr_assert_eq(get(bytes, PEER_CODEC_MESSAGE_BYTES), MS_EPROTO, "missing entry");
     cr_assert_eq(get(bytes, with_entry), MS_OK);
     bytes[88 + 16] = 1;
-    cr_assert_eq(get(bytes, with_entry), MS_EPROTO, "data that is not there");
+    cr_assert_eq(get(bytes, with_entry), MS_EPROTO, "missing entry data");
     cr_assert_eq(get(bytes, sizeof(bytes)), MS_EPROTO, "data without the flag");
     bytes[88 + 21] = 1;
     cr_assert_eq(get(bytes, sizeof(bytes)), MS_OK);
@@ -221,7 +221,7 @@ Test(peer_codec, invalid_fields_are_rejected)
     cr_assert_eq(get(bytes, sizeof(bytes)), MS_EPROTO, "unknown type of entry");
     bytes[88 + 20] = 0;
     bytes[88 + 22] = 1;
-    cr_assert_eq(get(bytes, sizeof(bytes)), MS_EPROTO, "not zero");
+    cr_assert_eq(get(bytes, sizeof(bytes)), MS_EPROTO, "nonzero reserved field");
     bytes[88 + 22] = 0;
     memset(bytes + 4, 0xff, 4);
     cr_assert_eq(get(bytes, sizeof(bytes)), MS_EPROTO, "more entries than bytes");
@@ -355,7 +355,7 @@ Test(peer_codec, offers_round_trip)
                          MS_EPROTO);
         }
         cr_assert_eq(peer_codec_get_offer(&heap, bytes, len_bytes, FROM + 1, TO, &out, &size_out),
-                     MS_EPROTO, "in another's name");
+                     MS_EPROTO, "wrong sender");
         raft_message_release(&heap, &message);
     }
 }

@@ -45,7 +45,7 @@ static void expect_held(struct raft_message message)
     struct raft_message before;
 
     cr_assert(commit_coalescer_hold(&coalescer, &message, start, &before));
-    cr_assert_eq(message.to, RAFT_NONE, "a message that was taken is empty");
+    cr_assert_eq(message.to, RAFT_NONE, "a held message must be moved out of the caller's struct");
     cr_assert_eq(before.to, RAFT_NONE);
 }
 
@@ -83,7 +83,7 @@ Test(commit_coalescer, new_entries_supersede_the_update)
 {
     expect_held(app(2, 10, 10));
     cr_assert_eq(expect_sent(app_with_entry(2, 10, 10)), 0);
-    cr_assert_eq(commit_coalescer_wait_ms(&coalescer, start), -1, "nothing is left to be told");
+    cr_assert_eq(commit_coalescer_wait_ms(&coalescer, start), -1, "no update may remain held");
 }
 
 Test(commit_coalescer, newer_update_keeps_the_original_deadline)
@@ -120,9 +120,9 @@ Test(commit_coalescer, update_is_sent_before_a_message_that_does_not_supersede_i
     expect_held(app(2, 10, 10));
     cr_assert_eq(expect_sent(heartbeat), 10);
     expect_held(app(2, 11, 11));
-    cr_assert_eq(expect_sent(response), 11, "whoever asked where to read must get there");
+    cr_assert_eq(expect_sent(response), 11, "a read response needs the commit index first");
     expect_held(app(2, 12, 12));
-    cr_assert_eq(expect_sent(app_with_entry(2, 8, 12)), 12, "entries from further back");
+    cr_assert_eq(expect_sent(app_with_entry(2, 8, 12)), 12, "earlier entries must not supersede the update");
     expect_held(app(2, 13, 13));
     later_term.term = 6;
     later_term.commit = 13;
@@ -146,7 +146,7 @@ Test(commit_coalescer, followers_are_independent)
 Test(commit_coalescer, proposing_follower_is_updated_immediately)
 {
     commit_coalescer_expedite(&coalescer, 2, 11);
-    cr_assert_eq(expect_sent(app(2, 10, 10)), 0, "part of what it proposed may be in it");
+    cr_assert_eq(expect_sent(app(2, 10, 10)), 0, "this update may cover part of the follower's proposal");
     expect_held(app(3, 10, 10));
     cr_assert_eq(expect_sent(app(2, 11, 11)), 0);
     expect_held(app(2, 12, 12));
@@ -159,7 +159,7 @@ Test(commit_coalescer, expedited_update_replaces_the_held_update)
     expect_held(app(2, 10, 10));
     commit_coalescer_expedite(&coalescer, 2, 11);
     cr_assert_eq(expect_sent(app(2, 11, 11)), 0);
-    cr_assert_not(commit_coalescer_next(&coalescer, start, true, &out), "the newer one contained it");
+    cr_assert_not(commit_coalescer_next(&coalescer, start, true, &out), "the newer update must supersede the held update");
 }
 
 Test(commit_coalescer, zero_delay_disables_coalescing)

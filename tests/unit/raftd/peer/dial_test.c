@@ -52,7 +52,7 @@ Test(peer_dial, malformed_urls_are_rejected)
         struct peer_target target = {.is_literal = true, .url.port = 7};
 
         cr_assert_eq(peer_target_parse(urls[i], &target), MS_EINVAL, "%s", urls[i]);
-        cr_assert_eq(target.url.port, 7, "an error must leave *out alone");
+        cr_assert_eq(target.url.port, 7, "*out must be unchanged after an error");
     }
 }
 
@@ -121,7 +121,7 @@ Test(peer_dial, dial_reports_its_result)
 
     cr_assert_eq(dial(&attempt, "http://127.0.0.1:1", false), MS_EUNAVAILABLE);
     cr_assert_eq(dial(&attempt, "http://192.0.2.1:1", false), MS_EPERM);
-    cr_assert_eq(attempt.done_calls, 0, "never from within the call");
+    cr_assert_eq(attempt.done_calls, 0, "done must not be called from within peer_dial_start()");
     cr_assert_eq(dial(&attempt, "http://localhost:1", false), MS_EUNAVAILABLE);
     cr_assert_eq(dial(&attempt, "http://localhost:1", true), MS_EAGAIN);
 }

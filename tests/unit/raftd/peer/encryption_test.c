@@ -82,7 +82,7 @@ Test(peer_encryption, repeated_or_missing_record_fails_to_decrypt)
     begin(&pair);
     first_bytes = peer_encryption_encrypt(&pair.a, (const uint8_t *)"one", 3, first);
     cr_assert_eq(peer_encryption_decrypt(&pair.a, first, first_bytes, decrypted, &len), MS_EPROTO,
-                 "turned back on its sender");
+                 "a record reflected to its sender must not decrypt");
 }
 
 Test(peer_encryption, modified_record_fails_to_decrypt)
@@ -99,7 +99,7 @@ Test(peer_encryption, modified_record_fails_to_decrypt)
         record_bytes = peer_encryption_encrypt(&pair.a, (const uint8_t *)"0123456789", 10, record);
         record[at] ^= 0x40;
         cr_assert_eq(peer_encryption_decrypt(&pair.b, record, record_bytes, decrypted, &len), MS_EPROTO);
-        cr_assert_eq(len, 7, "an error must leave *len_bytes alone");
+        cr_assert_eq(len, 7, "*len_bytes must be unchanged after an error");
     }
 }
 

@@ -88,7 +88,7 @@ static inline enum peers_rejection fixture_validate(void *ctx, const struct peer
     node->validated[theirs->from]++;
     node->validated_new[theirs->from] += theirs->is_new ? 1 : 0;
     node->theirs[theirs->from] = *theirs;
-    (void)snprintf(text, text_bytes, "verdict of node %d", (int)node->id);
+    (void)snprintf(text, text_bytes, "decision of node %d", (int)node->id);
     if (theirs->to != node->id) {
         return PEERS_REJECTED_IDENTITY;
     }
@@ -182,7 +182,7 @@ static inline void network_run_ms(struct network *network, uint64_t ms)
         (network)->timed_out = false;                                                      \
         (void)uv_timer_start(&(network)->timer, fixture_on_timeout, FIXTURE_TIMEOUT_MS, 0); \
         while (!(condition)) {                                                                   \
-            cr_assert_not((network)->timed_out, "did not come true: %s", #condition);      \
+            cr_assert_not((network)->timed_out, "timed out waiting for: %s", #condition);      \
             (void)uv_run(&(network)->loop, UV_RUN_ONCE);                                         \
         }                                                                                        \
         (void)uv_timer_stop(&(network)->timer);                                               \
@@ -350,7 +350,7 @@ static inline void network_destroy(struct network *network)
     }
     uv_close((uv_handle_t *)&network->timer, NULL);
     (void)uv_run(&network->loop, UV_RUN_DEFAULT);
-    cr_assert_eq(uv_loop_close(&network->loop), 0, "something was left in the loop");
+    cr_assert_eq(uv_loop_close(&network->loop), 0, "the event loop still has open handles");
     free(network);
 }
 
@@ -383,7 +383,7 @@ static inline int network_send_entry(struct network *network, node_id from, node
     raft_buffer_release(entry.owner);
     rc = peers_send(network_node(network, from)->peers, &message);
     if (rc != MS_OK) {
-        cr_assert_eq(message.entries.count, 1, "a refused message must stay as it was");
+        cr_assert_eq(message.entries.count, 1, "a rejected message must be left unchanged");
         raft_message_release(&heap, &message);
     }
     return rc;

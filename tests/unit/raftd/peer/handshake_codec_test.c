@@ -37,8 +37,8 @@ Test(peer_handshake, both_sides_find_the_same_keys)
     peer_handshake_codec_make_preamble(true, &c);
     cr_assert_neq(memcmp(a.bytes, b.bytes, sizeof(a.bytes)), 0);
     cr_assert(keys_agree(a, b, b.bytes, a.bytes, cluster_key));
-    cr_assert_not(keys_agree(a, b, b.bytes, a.bytes, other_key), "another cluster key");
-    cr_assert_not(keys_agree(a, b, c.bytes, a.bytes, cluster_key), "somebody in between");
+    cr_assert_not(keys_agree(a, b, b.bytes, a.bytes, other_key), "different cluster keys must not agree");
+    cr_assert_not(keys_agree(a, b, c.bytes, a.bytes, cluster_key), "a man in the middle must break key agreement");
 }
 
 Test(peer_handshake, the_secret_is_wiped_after_use)
@@ -139,10 +139,10 @@ Test(peer_handshake, invalid_hellos_are_rejected)
     peer_handshake_codec_put_hello(&hello, PEER_CHANNEL_MESSAGES, bytes);
     memset(bytes + 16, 0, 8);
     cr_assert_eq(peer_handshake_codec_get_hello(bytes, sizeof(bytes) - 1, &out, &channel), MS_EPROTO,
-                 "from nobody");
+                 "sender is RAFT_NONE");
     memset(bytes + 16, 0xff, 8);
     cr_assert_eq(peer_handshake_codec_get_hello(bytes, sizeof(bytes) - 1, &out, &channel), MS_EPROTO,
-                 "from the log's writer");
+                 "sender is RAFT_APPEND_THREAD");
 }
 
 Test(peer_handshake, result_text_is_sanitized_and_bounded)

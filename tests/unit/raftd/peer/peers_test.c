@@ -20,7 +20,7 @@ static void check_messages_arrive(bool has_key)
     peers_flush(network_node(network, 1)->peers);
     network_until(network, two->message_count == 1000);
     for (uint64_t i = 0; i < 1000; i++) {
-        cr_assert_eq(two->messages[i].commit, i, "order");
+        cr_assert_eq(two->messages[i].commit, i, "messages must arrive in order");
         cr_assert_eq(two->messages[i].from, 1);
         cr_assert_eq(two->messages[i].to, 2);
     }
@@ -96,7 +96,7 @@ Test(peers, a_batch_is_one_write_and_read_in_one_go)
         (void)uv_run(&network->loop, UV_RUN_ONCE);
         cr_assert_lt(++rounds, 1000);
     }
-    cr_assert_eq(two->message_count, 100, "all of a batch come together");
+    cr_assert_eq(two->message_count, 100, "the whole batch must arrive in one read");
     network_destroy(network);
 }
 
@@ -215,7 +215,7 @@ Test(peers, full_queue_rejects_messages_without_blocking_other_peers)
     peers_flush(one->peers);
     network_until(network, network_node(network, 3)->message_count == 1);
     network_until(network, network_node(network, 2)->message_count == sent);
-    cr_assert_eq(network_send_heartbeat(network, 1, 2, 5), MS_OK, "there is room again");
+    cr_assert_eq(network_send_heartbeat(network, 1, 2, 5), MS_OK, "the queue must accept messages again");
     network_destroy(network);
 }
 
@@ -235,7 +235,7 @@ Test(peers, unresponsive_peer_is_neither_connected_nor_reported_down)
     cr_assert_eq(peers_set_members(one->peers, &member, 1, &err), MS_OK, "%s", err.text);
     network_run_ms(network, 1500); /* and once more, after giving up */
     cr_assert_eq(one->connected[2], 0);
-    cr_assert_eq(one->node_down[2], 0, "it may be busy");
+    cr_assert_eq(one->node_down[2], 0, "an unresponsive peer must not be reported as down");
     network_destroy(network);
     (void)close(fd);
 }
@@ -290,8 +290,8 @@ Test(peers, redial_uses_exponential_backoff)
     few_ms = uv_hrtime() / 1000000 - start_ms;
     network_until(network, node->node_down[2] >= 16);
     many_ms = uv_hrtime() / 1000000 - start_ms;
-    cr_assert_geq(many_ms, 1200, "pauses of 100 to 200 ms from the fifth on");
-    cr_assert_lt(few_ms, many_ms - few_ms, "the first attempts follow each other soon");
+    cr_assert_geq(many_ms, 1200, "delays must be 100 to 200 ms from the fifth attempt on");
+    cr_assert_lt(few_ms, many_ms - few_ms, "the first attempts must have short delays");
     network_destroy(network);
 }
 
@@ -385,9 +385,9 @@ Test(peers, rejected_node_receives_the_reason)
     cr_assert_eq(one->rejection, PEERS_REJECTED_REMOVED);
     cr_assert_eq(one->rejected_by.from, 2);
     cr_assert_eq(one->rejected_by.data_id, two->data_id);
-    cr_assert_str_eq(one->rejection_text, "verdict of node 2");
+    cr_assert_str_eq(one->rejection_text, "decision of node 2");
     cr_assert_eq(two->theirs[1].conf_index, 12);
-    cr_assert_eq(one->validated[2], 0, "a refused node has nothing to judge");
+    cr_assert_eq(one->validated[2], 0, "a rejected node must not validate the peer");
     cr_assert_eq(one->connected[2], 0);
 
     two->admission[1] = PEERS_ADMITTED;
@@ -532,7 +532,7 @@ Test(peers, revalidation_closes_connections_that_are_now_rejected)
 
     one->admission[2] = PEERS_REJECTED_REMOVED;
     peers_revalidate(one->peers);
-    cr_assert_eq(one->disconnected[2], 0, "not from within the call");
+    cr_assert_eq(one->disconnected[2], 0, "callbacks must not run from within peers_revalidate()");
     network_until(network, one->disconnected[2] == 1 && two->disconnected[1] == 1);
     cr_assert_geq(two->rejections, 1);
     cr_assert_eq(two->rejection, PEERS_REJECTED_REMOVED);
@@ -553,12 +553,12 @@ Test(peers, changed_hello_is_resent)
 
     peers_revalidate(one->peers);
     network_run_ms(network, 30);
-    cr_assert_eq(two->validated[1], validated, "nothing has changed");
+    cr_assert_eq(two->validated[1], validated, "an unchanged hello must not be resent");
     one->conf_index = 5;
     peers_revalidate(one->peers);
     network_until(network, two->validated[1] == validated + 2); /* on both connections */
     cr_assert_gt(validated_new, 0);
-    cr_assert_eq(two->validated_new[1], validated_new, "they are the same connections");
+    cr_assert_eq(two->validated_new[1], validated_new, "the connections must not be reestablished");
     cr_assert_eq(two->theirs[1].conf_index, 5);
     cr_assert_eq(one->disconnected[2] + two->disconnected[1], 0);
     cr_assert(network_linked(network, 1, 2));
@@ -588,7 +588,7 @@ Test(peers, another_key_keeps_nodes_apart)
     network_set_members(network, 2, 2);
     network_until(network, has_rejected_connections(one) && has_rejected_connections(two));
     cr_assert_eq(one->connected[2] + two->connected[1], 0);
-    cr_assert_eq(one->validated[2] + two->validated[1], 0, "nothing is said before the key is shown");
+    cr_assert_eq(one->validated[2] + two->validated[1], 0, "no hello may be processed before the key is verified");
     network_destroy(network);
 }
 

@@ -317,7 +317,7 @@ Test(peers_untrusted, connection_flood_does_not_lock_out_members)
         fds[i] = raw_client_connect(network_node(network, 1)->port);
         (void)uv_run(&network->loop, UV_RUN_NOWAIT);
     }
-    cr_assert_geq(stats_of(network, 1).connections_rejected, CROWD / 2, "only so many may wait");
+    cr_assert_geq(stats_of(network, 1).connections_rejected, CROWD / 2, "the number of unadmitted connections must be limited");
     network_set_members(network, 1, 2);
     network_set_members(network, 2, 2);
     network_until(network, network_linked(network, 1, 2));
@@ -529,7 +529,7 @@ Test(peers_untrusted, a_changed_byte_ends_the_connection)
             network_until(network, two->message_count == 1 || !tap.open);
         }
         if (first) {
-            cr_assert_eq(two->message_count, 1, "unchanged, it must arrive");
+            cr_assert_eq(two->message_count, 1, "an unmodified message must arrive");
             length = tap.recorded_bytes;
             at = 0;
         } else {

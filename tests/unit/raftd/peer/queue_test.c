@@ -45,12 +45,12 @@ Test(peer_queue, large_appends_are_not_copied)
     cr_assert_eq((uint8_t *)bufs[1].base, bytes);
     cr_assert_eq(bufs[1].len, 10000);
     peer_queue_consume(&queue, 5000);
-    cr_assert_eq(owner->refs, 2, "half of it is still needed");
+    cr_assert_eq(owner->refs, 2, "the unconsumed half must keep its reference");
     peer_queue_consume(&queue, 5001);
     cr_assert_eq(owner->refs, 1);
     cr_assert_eq(queue.bytes, 1);
     cr_assert_eq(peer_queue_borrow(&queue, bytes, 10, owner), MS_OK);
-    cr_assert_eq(owner->refs, 1, "not worth a reference");
+    cr_assert_eq(owner->refs, 1, "small data must be copied");
     cr_assert_eq(peer_queue_borrow(&queue, bytes, 10000, owner), MS_OK);
     peer_queue_fini(&queue);
     cr_assert_eq(owner->refs, 1);
@@ -137,7 +137,7 @@ Test(peer_queue, allocation_failure_leaves_the_queue_unchanged)
     none_left = false;
     cr_assert_eq(peer_queue_copy(&queue, bytes, 1), MS_OK);
     none_left = true;
-    cr_assert_eq(peer_queue_copy(&queue, bytes, 1), MS_OK, "there is room");
+    cr_assert_eq(peer_queue_copy(&queue, bytes, 1), MS_OK, "the existing chunk has free capacity");
     cr_assert_eq(peer_queue_copy(&queue, bytes, sizeof(bytes)), MS_ENOMEM);
     cr_assert_eq(queue.bytes, 2);
     peer_queue_fini(&queue);

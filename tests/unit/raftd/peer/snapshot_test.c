@@ -300,8 +300,8 @@ static void check_transfer(bool has_key, uint64_t size_bytes)
     network_until(network, work() && ends[1].delivered == 1);
     check_arrived();
     network_run_ms(network, 50);
-    cr_assert_eq(ends[1].lost + ends[2].lost, 0, "it is over, not lost");
-    cr_assert(network_linked(network, 1, 2), "messages have their own connection");
+    cr_assert_eq(ends[1].lost + ends[2].lost, 0, "a completed transfer must not be reported as lost");
+    cr_assert(network_linked(network, 1, 2), "the message connections must be unaffected");
     finish(network);
 }
 
@@ -422,7 +422,7 @@ Test(peer_snapshot, storage_failure_is_reported_to_the_sender)
     ends[2].hold = true;
     offer(2);
     network_until(network, work() && ends[2].have_bytes == ends[1].size_bytes);
-    cr_assert_eq(ends[1].delivered, 0, "sent is not stored");
+    cr_assert_eq(ends[1].delivered, 0, "the transfer must not succeed before the data is stored");
     ends[2].store_status = MS_ENOSPC;
     send_progress(&ends[2]);
     network_until(network, work() && ends[1].failed == 1);
@@ -461,7 +461,7 @@ Test(peer_snapshot, sender_abort_is_reported_to_the_receiver)
     peers_snapshot_abort(peers, ends[1].peers_transfer_id);
     network_until(network, ends[2].lost == 1);
     network_run_ms(network, 20);
-    cr_assert_eq(ends[1].lost, 0, "no more events after giving up");
+    cr_assert_eq(ends[1].lost, 0, "no events may follow an abort");
     cr_assert_not(snapshot_exchange_is_receiving(ends[2].exchange));
     /* An owner that has not heard of it yet does no harm. */
     peers_snapshot_put(peers, ends[1].peers_transfer_id, &late);

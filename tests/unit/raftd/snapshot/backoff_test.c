@@ -35,7 +35,7 @@ Test(snapshot_backoff, delayed_failure_is_returned_once_when_due)
     struct snapshot_backoff backoff = {0};
 
     (void)fail_at(&backoff, 2, 0);
-    cr_assert_eq(snapshot_backoff_due(&backoff, after(10000)), 0, "told at once");
+    cr_assert_eq(snapshot_backoff_due(&backoff, after(10000)), 0, "the first failure is not delayed");
     (void)fail_at(&backoff, 2, 0);
     (void)fail_at(&backoff, 3, 0);
     (void)fail_at(&backoff, 3, 100);
@@ -54,7 +54,7 @@ Test(snapshot_backoff, new_transfer_cancels_delayed_failure)
     (void)fail_at(&backoff, 2, 0);
     snapshot_backoff_started(&backoff, 2);
     cr_assert_eq(snapshot_backoff_due(&backoff, after(9000)), 0);
-    cr_assert_eq(fail_at(&backoff, 2, 300), 400, "the row goes on");
+    cr_assert_eq(fail_at(&backoff, 2, 300), 400, "the failure count must be kept");
     snapshot_backoff_succeeded(&backoff, 2);
     cr_assert_eq(fail_at(&backoff, 2, 300), 0);
 }
@@ -80,7 +80,7 @@ Test(snapshot_backoff, logging_is_rate_limited_per_member)
         logged += snapshot_backoff_failed(&backoff, 2, 0, after(ms)).log ? 1 : 0;
     }
     cr_assert_eq(logged, 6);
-    cr_assert(snapshot_backoff_failed(&backoff, 3, 0, after(60000)).log, "another member's");
+    cr_assert(snapshot_backoff_failed(&backoff, 3, 0, after(60000)).log, "each member has its own rate limit");
 }
 
 /* There may have been more members than there are at a time. */

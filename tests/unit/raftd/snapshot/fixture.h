@@ -240,7 +240,7 @@ static inline struct sent world_next_sent(struct world *world, enum ms_ipc_type 
 {
     struct sent sent;
 
-    cr_assert_gt(world->sent_count, 0, "%s was to be sent", ms_ipc_name(type));
+    cr_assert_gt(world->sent_count, 0, "expected %s to be sent", ms_ipc_name(type));
     sent = world->sent[0];
     world->sent_count--;
     memmove(world->sent, world->sent + 1, world->sent_count * sizeof(sent));

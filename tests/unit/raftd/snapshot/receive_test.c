@@ -136,7 +136,7 @@ Test(snapshot_receive, transfer_resumes_at_end_of_partial_file)
     transfer = offer(2, 3, 60);
     sent = world_next_sent(&world, MS_IPC_SNAP_RECEIVE);
     cr_assert_eq(progress(sent.body.receive.transfer, FILE_BYTES, true), MS_OK);
-    cr_assert_eq(world.transfers[transfer].offset, FILE_BYTES, "all of it is there");
+    cr_assert_eq(world.transfers[transfer].offset, FILE_BYTES, "storaged already has the whole file");
     cr_assert_eq(end(transfer), MS_OK);
     cr_assert_eq(world.stepped, 2);
     world_fini(&world);
@@ -184,14 +184,14 @@ Test(snapshot_receive, out_of_window_data_is_protocol_error)
     cr_assert_eq(send_data(transfer, 5, 10), MS_EPROTO, "a gap");
     (void)world_next_sent(&world, MS_IPC_SNAP_ABANDON);
     transfer = begin();
-    cr_assert_eq(end(transfer), MS_EPROTO, "nothing has come");
+    cr_assert_eq(end(transfer), MS_EPROTO, "END before any data");
     (void)world_next_sent(&world, MS_IPC_SNAP_ABANDON);
 
     transfer = begin();
     for (; offset + len <= SNAPSHOT_WINDOW_BYTES; offset += len) {
         cr_assert_eq(send_data(transfer, offset, len), MS_OK);
     }
-    cr_assert_eq(send_data(transfer, offset, 1), MS_EPROTO, "nothing is stored yet");
+    cr_assert_eq(send_data(transfer, offset, 1), MS_EPROTO, "the window is full");
     world.sent_count = 0;
 
     transfer = offer(2, 3, 50);
@@ -215,7 +215,7 @@ Test(snapshot_receive, lost_peer_abandons_the_transfer)
     snapshot_exchange_lost(world.exchange, transfer, MS_EPEER);
     world_pump(&world);
     cr_assert_eq(world_next_sent(&world, MS_IPC_SNAP_ABANDON).body.abandon.transfer, number);
-    cr_assert_eq(progress(number, 1000, false), MS_OK, "late, of no more use");
+    cr_assert_eq(progress(number, 1000, false), MS_OK, "late progress must be ignored");
     cr_assert(!snapshot_exchange_is_receiving(world.exchange));
     world_fini(&world);
 }
@@ -234,7 +234,7 @@ Test(snapshot_receive, newer_leader_replaces_and_older_is_rejected)
     third = offer(2, 3, 50);
     cr_assert(is_rejected(third));
     third = offer(4, 2, 50);
-    cr_assert(is_rejected(third), "of an earlier term");
+    cr_assert(is_rejected(third), "the offer is from an earlier term");
     world_fini(&world);
 }
 
@@ -245,7 +245,7 @@ Test(snapshot_receive, snapshot_that_is_not_needed_is_stepped_without_its_bytes)
     world_init(&world);
     transfer = offer(2, 3, 10);
     cr_assert(is_rejected(transfer));
-    cr_assert_eq(world.stepped, 1, "the core tells where it stands");
+    cr_assert_eq(world.stepped, 1, "the core must get the MsgSnap so that it can respond");
     cr_assert_eq(world.sent_count, 0);
     world_fini(&world);
 }
@@ -280,7 +280,7 @@ Test(snapshot_receive, storaged_error_ends_transfer)
     body.transfer = world_next_sent(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
     cr_assert_eq(world_from_storaged(&world, MS_IPC_SNAP_PROGRESS, &body, sizeof(body), NULL, 0),
                  MS_OK);
-    cr_assert_eq(world.transfers[transfer].status, MS_ENOSPC, "the sender hears why");
+    cr_assert_eq(world.transfers[transfer].status, MS_ENOSPC, "the sender must receive the error");
     transfer = offer(2, 3, 50);
     body.transfer = world_next_sent(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
     cr_assert_eq(progress(body.transfer, 0, false), MS_OK);
@@ -310,7 +310,7 @@ Test(snapshot_receive, unacknowledged_chunks_are_resent_after_storaged_restart)
     world_replace_storaged(&world);
     number = world_next_sent(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
     cr_assert_eq(send_data(transfer, 3000, 1000), MS_OK);
-    cr_assert_eq(world.sent_count, 0, "where to go on is not known yet");
+    cr_assert_eq(world.sent_count, 0, "the resume offset is not known yet");
     cr_assert_eq(progress(number, 1500, false), MS_OK);
     cr_assert_eq(world.transfers[transfer].consumed, 1500);
     acknowledge_writes(number);

@@ -118,10 +118,10 @@ static uint64_t send_both_ms(struct world *world, peers_transfer a, peers_transf
         (void)peer_sends(world, a, PEER_FRAME_CONSUMED, world->transfers[a].written);
         (void)peer_sends(world, b, PEER_FRAME_CONSUMED, world->transfers[b].written);
         wait_ms = snapshot_exchange_wait_ms(world->exchange, world->now);
-        cr_assert_gt(wait_ms, 0, "only the rate keeps them waiting");
+        cr_assert_gt(wait_ms, 0, "only the rate limit should block the transfers");
         world->now = ms_clock_add_ms(world->now, (uint64_t)wait_ms);
         world_pump(world);
-        cr_assert_gt(world->sent_count, 0, "it has waited long enough");
+        cr_assert_gt(world->sent_count, 0, "a read must be sent after the wait");
     }
 }
 
@@ -160,7 +160,7 @@ Test(snapshot_send, snapshot_is_opened_sent_and_closed)
 
 Test(snapshot_send, transfer_starts_at_requested_offset)
 {
-    uint64_t seed = test_seed("begins_where_the_peer_says");
+    uint64_t seed = test_seed("starts_at_requested_offset");
 
     world_init(&world);
     for (int round = 0; round < 20; round++) {
@@ -192,13 +192,13 @@ Test(snapshot_send, data_in_flight_is_limited_by_window)
     snapshot = open_snapshot(&world, 20);
     transfer = send_to(&world, 2, snapshot);
     world_pump(&world);
-    cr_assert_eq(world.sent_count, 0, "nobody has said where to start");
+    cr_assert_eq(world.sent_count, 0, "no read is expected before ACCEPT");
     accept_from(&world, transfer, 0);
-    cr_assert_eq(world.sent_count, 1, "one piece at a time");
+    cr_assert_eq(world.sent_count, 1, "only one chunk is read at a time");
     serve_reads(&world);
     cr_assert_eq(world.transfers[transfer].written, SNAPSHOT_WINDOW_BYTES);
     cr_assert_eq(peer_sends(&world, transfer, PEER_FRAME_CONSUMED, MS_SNAP_CHUNK_BYTES - 1), MS_OK);
-    cr_assert_eq(world.sent_count, 0, "no room for a piece");
+    cr_assert_eq(world.sent_count, 0, "a whole chunk does not fit in the window");
     cr_assert_eq(peer_sends(&world, transfer, PEER_FRAME_CONSUMED, MS_SNAP_CHUNK_BYTES), MS_OK);
     cr_assert_eq(world_next_sent(&world, MS_IPC_SNAP_READ).body.read.offset, SNAPSHOT_WINDOW_BYTES);
     raft_snapshot_release(snapshot);
@@ -266,7 +266,7 @@ Test(snapshot_send, invalid_frame_ends_transfer)
 
         cr_assert_eq(world_from_peer(&world, transfer, &bad[i]), MS_EPROTO, "%zu", i);
         cr_assert_eq(snapshot_exchange_sending(world.exchange), 0);
-        cr_assert_eq(peer_sends(&world, transfer, PEER_FRAME_CONSUMED, 0), MS_EPROTO, "it is over");
+        cr_assert_eq(peer_sends(&world, transfer, PEER_FRAME_CONSUMED, 0), MS_EPROTO, "the transfer has ended");
     }
     {
         peers_transfer transfer = send_to(&world, 2, snapshot);
@@ -393,7 +393,7 @@ Test(snapshot_send, failed_transfer_is_reported_and_can_be_retried)
     cr_assert_eq(world.reports[2][1], 1);
     tick_ms(&world, 100);
     tick_ms(&world, 1000);
-    cr_assert_eq(world.sent_count, 0, "the session waits for it");
+    cr_assert_eq(world.sent_count, 0, "the session must stay open for a retry");
     transfer = send_to(&world, 2, snapshot);
     accept_from(&world, transfer, 0);
     send_rest(&world, transfer);
@@ -419,7 +419,7 @@ Test(snapshot_send, repeated_rejections_back_off)
 
         (void)finish(&world, transfer, MS_ENOSPC);
         for (; world.reports[2][1] < i; ms += 100) {
-            cr_assert_lt(ms, 6000, "never told");
+            cr_assert_lt(ms, 6000, "the failure was never reported");
             tick_ms(&world, 100);
         }
         cr_assert_geq(ms, waited_ms, "%ju after %ju ms in attempt %zu", (uintmax_t)ms,
@@ -505,7 +505,7 @@ Test(snapshot_send, corrupt_snapshot_is_reverified_and_replaced)
     transfer = send_to(&world, 2, snapshot);
     cr_assert_eq(finish(&world, transfer, MS_ENOSPC), MS_OK);
     world_pump(&world);
-    cr_assert_eq(world.sent_count, 0, "that is the member's trouble");
+    cr_assert_eq(world.sent_count, 0, "MS_ENOSPC must not trigger verification");
     transfer = send_to(&world, 2, snapshot);
     cr_assert_eq(finish(&world, transfer, MS_ECORRUPT), MS_OK);
     world_pump(&world);
@@ -577,13 +577,13 @@ Test(snapshot_send, invalid_storaged_response_is_protocol_error)
     peers_transfer transfer;
 
     world_init(&world);
-    cr_assert_eq(opened(&world, 1, 20, MS_OK), MS_EPROTO, "nothing was asked for");
+    cr_assert_eq(opened(&world, 1, 20, MS_OK), MS_EPROTO, "no session was requested");
     snapshot = open_snapshot(&world, 20);
     cr_assert_eq(opened(&world, 1, 20, MS_OK), MS_EPROTO, "twice");
     transfer = send_to(&world, 2, snapshot);
     accept_from(&world, transfer, 0);
     cr_assert_eq(world_from_storaged(&world, MS_IPC_SNAP_DATA, &data, sizeof(data), world.file, 5),
-                 MS_EPROTO, "shorter than asked for");
+                 MS_EPROTO, "the chunk is shorter than requested");
     raft_snapshot_release(snapshot);
     cr_assert_eq(snapshot_exchange_newest(world.exchange, 50, &snapshot), MS_EAGAIN);
     world_pump(&world);

@@ -185,7 +185,7 @@ Test(apply_client, higher_applied_index_after_restart_is_accepted)
     connect(&f, 5);
     cr_assert_eq(apply_client_pump(&f.client), MS_OK);
     expect_nothing(&f);
-    cr_assert_eq(f.changes, 1, "the core needs the change all the same");
+    cr_assert_eq(f.changes, 1, "the change must still be applied to the core");
     cr_assert_eq(f.applied, 1);
     fini(&f);
 }

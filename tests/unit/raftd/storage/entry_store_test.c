@@ -89,7 +89,7 @@ Test(entry_store, append_discards_what_it_replaces)
     cr_assert_eq(entry_store_last_index(&store), 7);
     cr_assert_eq(term_at(&store, 5), 1);
     cr_assert_eq(term_at(&store, 6), 2);
-    cr_assert_eq(live, 7, "replaced data is given back");
+    cr_assert_eq(live, 7, "the data of overwritten entries must be freed");
     entry_store_fini(&store);
     cr_assert_eq(live, 0);
 }
@@ -102,7 +102,7 @@ Test(entry_store, applied_entries_are_evicted_at_limit)
     entry_store_init(&store, &alloc, 5 * per_entry);
     append(&store, 1, 20, 1);
     cr_assert_eq(entry_store_unapplied_bytes(&store), 20 * per_entry);
-    cr_assert_eq(entry_store_base_index(&store), 0, "what is not applied stays, bound or not");
+    cr_assert_eq(entry_store_base_index(&store), 0, "unapplied entries must never be evicted");
     entry_store_applied(&store, 18);
     cr_assert_eq(entry_store_unapplied_bytes(&store), 2 * per_entry);
     cr_assert_eq(entry_store_base_index(&store), 15);
@@ -125,7 +125,7 @@ Test(entry_store, terms_of_evicted_entries_are_kept_until_log_compaction)
     cr_assert_eq(entry_store_first_index(&store), 1);
     cr_assert_eq(term_at(&store, 10), 1);
     cr_assert_eq(term_at(&store, 11), 4);
-    cr_assert_eq(entry_store_entries(&store, 5, 8, 100, &slice), MS_EAGAIN, "it is in the log");
+    cr_assert_eq(entry_store_entries(&store, 5, 8, 100, &slice), MS_EAGAIN, "evicted entries must be fetched from the log");
 
     entry_store_compacted(&store, 12);
     cr_assert_eq(entry_store_first_index(&store), 12);

@@ -147,7 +147,7 @@ Test(log_client, overwritten_entries_are_recognized_by_term)
     cr_assert_eq(body.first_index, 5);
     cr_assert_eq(body.hard_state.commit, 4);
     cr_assert_not(next(&f, &body));
-    cr_assert_eq(f.written, 1, "the first is done without being sent again");
+    cr_assert_eq(f.written, 1, "the first write must complete without being resent");
     send_durable(&f, 2);
     cr_assert_eq(f.written, 3);
     fini(&f);
@@ -377,7 +377,7 @@ static void expect_snapshot(struct fixture *f, uint64_t seq)
     cr_assert_eq(body.index, 20);
     cr_assert_eq(body.term, 4);
     cr_assert_eq(body.hard_state.term, 5);
-    cr_assert_eq(body.hard_state.commit, 20, "the entries behind it are not there yet");
+    cr_assert_eq(body.hard_state.commit, 20, "the entries after the snapshot are not written yet");
     cr_assert_eq(ms_conf_state_decode(message.payload, message.payload_bytes, &conf), MS_OK);
     cr_assert_eq(conf.member_count, 1);
     ms_link_release(&f->store);

@@ -110,7 +110,7 @@ Test(log_reader, requested_entries_are_cached_after_response)
     cr_assert_eq(get(&f, 10, 30, &count), MS_EAGAIN);
     cr_assert_eq(get(&f, 10, 30, &count), MS_EAGAIN);
     serve(&f, 8);
-    cr_assert_not(requested(&f, &read), "one question for one stretch");
+    cr_assert_not(requested(&f, &read), "a range must be requested only once");
     cr_assert_eq(get(&f, 10, 30, &count), MS_OK);
     cr_assert_eq(count, 8);
     cr_assert_eq(get(&f, 15, 17, &count), MS_OK);

@@ -206,7 +206,7 @@ Test(api_reads, a_value_larger_than_the_ring_is_sent_in_parts)
     cr_assert_eq(keys.status, MS_ERANGE);
     cr_assert_eq(keys.count, 0);
     cr_assert_eq(keys.revision, 2);
-    cr_assert_eq(message.payload_bytes, strlen("/long"), "to be asked for by itself");
+    cr_assert_eq(message.payload_bytes, strlen("/long"), "the page must name the key to fetch separately");
     cr_assert_arr_eq(message.payload, "/long", strlen("/long"));
     ms_link_release(&world.remote);
     world_fini(&world);
@@ -292,7 +292,7 @@ Test(api_reads, a_full_ring_delays_responses)
         cr_assert_eq(message.payload_bytes, sizeof(value));
         ms_link_release(&world.remote);
     }
-    cr_assert_eq(ms_link_receive(&world.remote, &message), MS_EAGAIN, "nothing half-sent");
+    cr_assert_eq(ms_link_receive(&world.remote, &message), MS_EAGAIN, "no partial message may be sent");
     world_fini(&world);
 }
 
@@ -382,7 +382,7 @@ Test(api_reads, pages_make_up_the_whole_listing)
     put(&world, "/z", "x");
     list_all(&world, "/n/", 0, 1000, &listing);
     cr_assert_eq(listing.count, 200);
-    cr_assert_gt(listing.pages, 3, "this ring has no room for all of them at once");
+    cr_assert_gt(listing.pages, 3, "the listing must not fit in one message");
     cr_assert_eq(strncmp(listing.text, "/n/000 /n/001 ", 14), 0);
     cr_assert_str_eq(listing.text + strlen(listing.text) - 7, "/n/199 ");
     list_all(&world, "/n/", 0, 7, &listing);
@@ -393,7 +393,7 @@ Test(api_reads, pages_make_up_the_whole_listing)
     cr_assert_eq(listing.count, 0);
     cr_assert_eq(listing.pages, 1);
     list_all(&world, "/n/", 2, 10, &listing);
-    cr_assert_eq(listing.count, 0, "they were not there yet");
+    cr_assert_eq(listing.count, 0, "the keys did not exist at revision 2");
     list_all(&world, "/n/", 5, 10, &listing);
     cr_assert_str_eq(listing.text, "/n/000 /n/001 /n/002 ");
     world_fini(&world);

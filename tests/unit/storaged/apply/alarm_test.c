@@ -86,7 +86,7 @@ static void run_no_space(struct machine *m)
     MUST(engine_hash(m->engine, 0, &hash, err));
     expect_alarms(m, MS_ALARM_ACTIVATE, no_space, "0:1 ");
     MUST(engine_hash(m->engine, 0, &again, err));
-    cr_assert_neq(hash, again, "members that differ in alarms must not look alike");
+    cr_assert_neq(hash, again, "an alarm must change the state hash");
     for (size_t i = 0; i < 2; i++) {
         EXPECT(m, "code 22", PUT("a", "2"));
         EXPECT_TXN(m, "code 22", RANGE("a", ""), PUT("a", "2"));
@@ -129,7 +129,7 @@ static void run_corrupt(struct machine *m)
     cr_assert_eq(CODE_OF(m, .kind = MS_COMMAND_COMPACT, .revision = 2), MS_RESULT_CORRUPT);
     (void)fixture_apply(m->engine, m->apply, &compact);
     (void)fixture_apply(m->engine, m->apply, &expire);
-    cr_assert_eq(revision_of(m), 3, "leases run out all the same");
+    cr_assert_eq(revision_of(m), 3, "leases must still expire");
 }
 
 Test(apply_alarm, corrupt_rejects_all_client_changes)

@@ -16,7 +16,7 @@ static struct ms_instant at_ms(uint64_t ms)
     return (struct ms_instant){.ns = ms * MS_CLOCK_NS_PER_MS};
 }
 
-Test(ages, an_age_is_a_close_lower_bound_however_old)
+Test(apply_times, an_age_is_always_a_close_lower_bound)
 {
     const raft_index last = 1000000;
 
@@ -30,7 +30,7 @@ Test(ages, an_age_is_a_close_lower_bound_however_old)
     cr_assert_eq(apply_times_age_ms(&apply_times, last + 1), 0);
 }
 
-Test(ages, a_long_absence_counts_little_and_another_term_not_at_all)
+Test(apply_times, downtime_is_capped_and_a_new_term_resets_samples)
 {
     apply_times_set_term(&apply_times, 1);
     apply_times_record(&apply_times, 5, at_ms(1000));

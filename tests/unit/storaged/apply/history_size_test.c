@@ -7,7 +7,7 @@
 
 #define CLIENT_ID 77
 
-Test(past, marks_add_up_and_are_dropped_by_revision)
+Test(history_size, buckets_add_up_and_are_dropped_by_revision)
 {
     struct history_size history_size = {.count = 0};
 
@@ -25,7 +25,7 @@ Test(past, marks_add_up_and_are_dropped_by_revision)
 }
 
 /* However much there is, the marks stay few, ascend, and none of them is most of it. */
-Test(past, many_marks_become_coarser)
+Test(history_size, buckets_are_merged_when_the_array_is_full)
 {
     const uint64_t changes = 100000;
     struct history_size history_size = {.count = 0};
@@ -63,7 +63,7 @@ static void command(struct engine *engine, struct apply *apply, enum ms_command_
 }
 
 /* Only what is replaced or deleted counts, and compaction takes it away; all of it is kept. */
-Test(past, follows_what_the_state_machine_does)
+Test(history_size, tracks_changes_and_survives_a_restart)
 {
     struct engine *engine = NULL;
     struct apply *apply = NULL;
@@ -74,7 +74,7 @@ Test(past, follows_what_the_state_machine_does)
     MUST(memory_engine_create(dir, FIXTURE_LIMIT_BYTES, &engine, err));
     MUST(apply_create(engine, &apply, err));
     command(engine, apply, MS_COMMAND_PUT, 0);
-    cr_assert_eq(apply_history_size(apply)->bytes, 0, "all that there is is alive");
+    cr_assert_eq(apply_history_size(apply)->bytes, 0, "a new key must not add history");
     command(engine, apply, MS_COMMAND_PUT, 0);
     command(engine, apply, MS_COMMAND_DELETE, 0);
     bytes = apply_history_size(apply)->bytes;

@@ -26,7 +26,7 @@ static void count_in(void *ctx, struct id_node *node)
 
 Test(id_table, finds_exactly_the_inserted_nodes)
 {
-    uint64_t random = test_seed("holds_what_was_put_in");
+    uint64_t random = test_seed("finds_exactly_the_inserted_nodes");
     static struct thing things[IDS];
     struct id_table table = {0};
     size_t in = 0;

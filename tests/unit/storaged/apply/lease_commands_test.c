@@ -348,11 +348,11 @@ static void run_hash(struct machine *m)
     MUST(engine_hash(m->engine, 0, &before, err));
     (void)expect_lease(m, MS_COMMAND_LEASE_RENEW, (struct ms_lease_command){.lease = 7}, 60);
     MUST(engine_hash(m->engine, 0, &after, err));
-    cr_assert_neq(before, after, "the stamp has changed");
+    cr_assert_neq(before, after, "a renewal must change the hash");
     MUST(engine_hash(m->engine, 1, &before, err));
     grant(m, 8, 60);
     MUST(engine_hash(m->engine, 1, &after, err));
-    cr_assert_eq(before, after, "of a revision of the past only keys count");
+    cr_assert_eq(before, after, "the hash at an explicit revision must cover only keys");
 }
 
 Test(apply_lease, leases_are_included_in_the_hash)

@@ -186,7 +186,7 @@ Test(lessor, due_leases_are_returned_in_bounded_batches)
 /* Against a table that is searched from end to end. */
 Test(lessor, random_leases_expire_as_in_the_model)
 {
-    uint64_t random = test_seed("random_leases_expire_when_a_model_says");
+    uint64_t random = test_seed("random_leases_expire_as_in_the_model");
     struct lessor *lessor = create_primary(0);
     struct {
         uint64_t end_ms; /* 0: there is none */

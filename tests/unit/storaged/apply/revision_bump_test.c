@@ -54,7 +54,7 @@ static struct ms_store_meta begin_term(struct machine *machine, raft_term term)
     return meta;
 }
 
-Test(restored, the_first_entry_of_the_new_cluster_lets_revisions_go_on_behind_all_others)
+Test(revision_bump, the_first_entry_after_a_restore_bumps_the_revision)
 {
     for (size_t kind = 0; kind < ENGINE_KINDS; kind++) {
         raft_term term = revision_bump_first_term(NOW_MS, 5) + 1;
@@ -64,11 +64,11 @@ Test(restored, the_first_entry_of_the_new_cluster_lets_revisions_go_on_behind_al
 
         machine_init(&m, engine_kinds[kind]);
         meta = begin_term(&m, 5);
-        cr_assert_eq(meta.revision, 100, "an entry that was restored as well");
+        cr_assert_eq(meta.revision, 100, "an entry from the backup's term must not bump the revision");
         meta = begin_term(&m, term);
         cr_assert_eq(meta.revision, term * REVISION_BUMP_PER_TERM);
         cr_assert_eq(engine_get(m.engine, (const uint8_t *)"k", 1, meta.revision - 1, &kv, NULL),
-                     MS_ECOMPACTED, "one that the old cluster may have given");
+                     MS_ECOMPACTED, "revisions that the old cluster may have used must be compacted");
         cr_assert_eq(engine_get(m.engine, (const uint8_t *)"k", 1, 101, &kv, NULL), MS_ECOMPACTED);
         /* That was all, also for the next process. */
         cr_assert_eq(begin_term(&m, term + 1).revision, meta.revision);
@@ -80,7 +80,7 @@ Test(restored, the_first_entry_of_the_new_cluster_lets_revisions_go_on_behind_al
 }
 
 /* A later restore begins behind whatever an earlier one could have written by then. */
-Test(restored, later_restores_begin_with_later_revisions)
+Test(revision_bump, later_restores_begin_with_later_revisions)
 {
     raft_term first = revision_bump_first_term(NOW_MS, 5);
 
@@ -92,7 +92,7 @@ Test(restored, later_restores_begin_with_later_revisions)
 }
 
 /* A machine that does not know the time. */
-Test(restored, without_a_clock_revisions_jump)
+Test(revision_bump, a_wrong_clock_causes_a_fixed_bump)
 {
     raft_term term = revision_bump_first_term(1000, 5) + 1;
     struct machine m;

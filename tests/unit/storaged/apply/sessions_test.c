@@ -87,7 +87,7 @@ static int fake_engine_records(struct engine *base, const uint8_t *prefix, size_
 }
 
 static const struct engine_ops fake_engine_ops = {
-    .name = "shelf",
+    .name = "fake",
     .record_put = fake_engine_put,
     .record_remove = fake_engine_remove,
     .records = fake_engine_records,
@@ -151,7 +151,7 @@ static void expect(const struct sessions *sessions, uint64_t client_id, uint64_t
     struct op_outcome outcome = {0};
 
     cr_assert_eq(sessions_find(sessions, (struct ms_op_id){client_id, seq}, &outcome), lookup,
-                 "origin %llu seq %llu", (unsigned long long)client_id, (unsigned long long)seq);
+                 "client %llu seq %llu", (unsigned long long)client_id, (unsigned long long)seq);
     if (lookup == SESSIONS_DUPLICATE) {
         cr_assert_eq(outcome.revision, 1000 + seq);
         cr_assert_eq(outcome.code, seq % 3);
@@ -262,7 +262,7 @@ Test(sessions, the_number_of_clients_is_limited)
 /* One table lives on, the other goes through its records all the time: they never differ. */
 Test(sessions, reloading_preserves_the_table)
 {
-    struct fixture_random random = fixture_random_init("records_say_everything");
+    struct fixture_random random = fixture_random_init("reloading_preserves_the_table");
     struct sessions *in_memory = NULL;
     struct sessions *reloaded = NULL;
     struct fake fake;

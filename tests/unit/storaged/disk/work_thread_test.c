@@ -63,7 +63,7 @@ Test(work_thread, signals_when_a_job_finishes)
         (void)sem_post(&work.may_end);
         cr_assert(is_finished(&work, TEST_TIMEOUT_MS));
         cr_assert(work_thread_collect(&work.thread));
-        cr_assert(!work_thread_collect(&work.thread), "it ended once");
+        cr_assert(!work_thread_collect(&work.thread), "a job must be collected only once");
         cr_assert_eq(work.runs, round);
     }
     work_thread_fini(&work.thread);

@@ -54,9 +54,9 @@ Test(content_check, matching_revisions_and_changes_are_valid)
     cr_assert_eq(change("a", 2, false), MS_OK);
     cr_assert_eq(change("b", 3, false), MS_OK);
     cr_assert_eq(change("a", 4, true), MS_OK);
-    cr_assert_eq(finish(1), MS_OK, "a was deleted");
+    cr_assert_eq(finish(1), MS_OK, "key a was deleted, so one key is live");
     info.meta.revision = 3;
-    cr_assert_eq(finish(1), MS_ECORRUPT, "a change beyond the revision of the store");
+    cr_assert_eq(finish(1), MS_ECORRUPT, "a change is newer than the store's revision");
 }
 
 Test(content_check, wrong_order_is_corrupt)
@@ -92,15 +92,15 @@ Test(content_check, each_revision_needs_a_matching_change)
 {
     begin();
     cr_assert_eq(key("a", 2, false), MS_OK);
-    cr_assert_eq(finish(1), MS_ECORRUPT, "no change");
+    cr_assert_eq(finish(1), MS_ECORRUPT, "the change is missing");
     cr_assert_eq(change("b", 2, false), MS_OK);
-    cr_assert_eq(finish(1), MS_ECORRUPT, "one of another key");
+    cr_assert_eq(finish(1), MS_ECORRUPT, "the change is for a different key");
     begin();
     cr_assert_eq(key("a", 2, false), MS_OK);
     cr_assert_eq(change("a", 3, false), MS_OK);
-    cr_assert_eq(finish(1), MS_ECORRUPT, "one of another revision");
+    cr_assert_eq(finish(1), MS_ECORRUPT, "the change has a different revision");
     begin();
     cr_assert_eq(key("a", 2, false), MS_OK);
     cr_assert_eq(change("a", 2, true), MS_OK);
-    cr_assert_eq(finish(1), MS_ECORRUPT, "one that deletes");
+    cr_assert_eq(finish(1), MS_ECORRUPT, "the change is a tombstone, but the key revision is not");
 }

@@ -99,9 +99,9 @@ static bool visit(void *ctx, const struct ms_kv *kv)
 {
     const struct fixture_key *expected = next_expected(ctx);
 
-    cr_assert_not_null(expected, "a key too many");
+    cr_assert_not_null(expected, "the scan returned an extra key");
     cr_assert_eq(kv->key_bytes, expected->bytes);
-    cr_assert_eq(memcmp(kv->key, expected->data, expected->bytes), 0, "another key was due");
+    cr_assert_eq(memcmp(kv->key, expected->data, expected->bytes), 0, "the scan returned the wrong key");
     return true;
 }
 
@@ -259,7 +259,7 @@ static void run_an_open_snapshot_pauses_compaction(const struct engine_kind *kin
     struct engine_stats stats;
     bool more = true;
 
-    store_init(&store, kind, "snapshots_hold_compaction_back");
+    store_init(&store, kind, "an_open_snapshot_pauses_compaction");
     apply_random_batch(&store, 64);
     MUST(engine_snapshot_begin(store.engine, &snapshot, err));
     compact_at(&store, store.model.revision);

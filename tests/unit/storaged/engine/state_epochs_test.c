@@ -58,7 +58,7 @@ Test(state_epochs, epochs_always_increase)
     MUST(state_epochs_create(test_dir.fd, 0, &first, err));
     MUST(state_epochs_create(test_dir.fd, UINT64_MAX / 2, &second, err));
     cr_assert_gt(first, 0);
-    cr_assert_gt(second, UINT64_MAX / 2, "above the floor");
+    cr_assert_gt(second, UINT64_MAX / 2, "the epoch must be above the floor");
     MUST(state_epochs_create(test_dir.fd, 0, &third, err));
     cr_assert_gt(third, second);
     MUST(state_epochs_scan(test_dir.fd, false, 0, &newest, err));
@@ -79,12 +79,12 @@ Test(state_epochs, a_scan_can_remove_all_but_one)
         make_file(&test_dir, "epoch", epochs[i], "data");
         make_file(&test_dir, "epoch", epochs[i], "other");
     }
-    cr_assert_eq(mkdirat(test_dir.fd, "epoch-07", 0700), 0, "not how we write numbers");
+    cr_assert_eq(mkdirat(test_dir.fd, "epoch-07", 0700), 0, "cannot create a directory with a non-canonical name");
     MUST(state_epochs_scan(test_dir.fd, true, epochs[1], &newest, err));
     cr_assert_not(exists(&test_dir, "epoch", epochs[0]));
     cr_assert(exists(&test_dir, "epoch", epochs[1]));
     cr_assert_not(exists(&test_dir, "epoch", epochs[2]));
-    cr_assert_eq(faccessat(test_dir.fd, "epoch-07", F_OK, 0), 0, "somebody else's");
+    cr_assert_eq(faccessat(test_dir.fd, "epoch-07", F_OK, 0), 0, "a directory with a non-canonical name must be left alone");
     MUST(state_epochs_remove(test_dir.fd, epochs[1], err));
     MUST(state_epochs_remove(test_dir.fd, epochs[1], err)); /* it is not there: that is all right */
     cr_assert_not(exists(&test_dir, "epoch", epochs[1]));

@@ -243,15 +243,15 @@ static inline const char *log_script_check_conf(struct log_store *store,
         expected--;
     }
     if (expected + 1 < first_index || !script->has_conf[expected]) {
-        return rc == MS_ENOENT ? NULL : "a configuration that was not recorded";
+        return rc == MS_ENOENT ? NULL : "found a configuration that was never recorded";
     }
     if (rc == MS_ENOENT && expected + 1 == first_index) {
         return NULL; /* the snapshot's holds, which is the same */
     }
     if (rc != MS_OK || found != expected || bytes != LOG_SCRIPT_CONF_BYTES) {
-        return "another configuration";
+        return "wrong configuration";
     }
-    return memcmp(conf, log_script_data(found), bytes) == 0 ? NULL : "a damaged configuration";
+    return memcmp(conf, log_script_data(found), bytes) == 0 ? NULL : "corrupt configuration";
 }
 
 /*
@@ -279,8 +279,8 @@ static inline const char *log_script_check(struct log_store *store, struct log_s
         (state.last_index > 0 &&
          (state.hard_state.term != script->term || state.last_term != script->term))) {
         (void)snprintf(message, sizeof(message),
-                       "step %" PRIu64 ": a log of %" PRIu64 " to %" PRIu64
-                       " with a snapshot at %" PRIu64 " in term %" PRIu64,
+                       "step %" PRIu64 ": unexpected log state: entries %" PRIu64 " to %" PRIu64 ", "
+                       "snapshot index %" PRIu64 ", term %" PRIu64,
                        state.hard_state.commit, state.first_index, state.last_index,
                        state.snapshot_index, state.hard_state.term);
         return message;
@@ -292,11 +292,11 @@ static inline const char *log_script_check(struct log_store *store, struct log_s
     range.high = state.last_index + 1;
     if (range.low < range.high &&
         log_store_entries(store, &range, log_script_read, &reader, &err) != MS_OK) {
-        (void)snprintf(message, sizeof(message), "reading entries: %.150s", err.text);
+        (void)snprintf(message, sizeof(message), "cannot read entries: %.150s", err.text);
         return message;
     }
     if (reader.mismatch_index != 0) {
-        (void)snprintf(message, sizeof(message), "entry %" PRIu64 " is another one", reader.mismatch_index);
+        (void)snprintf(message, sizeof(message), "entry %" PRIu64 " differs from the script", reader.mismatch_index);
         return message;
     }
     mismatch = log_script_check_conf(store, script, state.first_index);

@@ -64,7 +64,7 @@ static uint64_t checked_step(const struct implementation *implementation, const 
         _exit(0);
     }
     (void)close(fds[1]);
-    cr_assert_eq(read(fds[0], &step, sizeof(step)), sizeof(step), "the store was not sound");
+    cr_assert_eq(read(fds[0], &step, sizeof(step)), sizeof(step), "the store failed verification");
     (void)close(fds[0]);
     cr_assert_eq(waitpid(child, &status, 0), child);
     cr_assert(WIFEXITED(status) && WEXITSTATUS(status) == 0);
@@ -96,7 +96,7 @@ static uint64_t kill_writer(const struct implementation *implementation, const c
     (void)usleep(fixture_random(1500)); /* somewhere in its work */
     cr_assert_eq(kill(child, SIGKILL), 0);
     cr_assert_eq(waitpid(child, &status, 0), child);
-    cr_assert(WIFSIGNALED(status), "the writer failed by itself");
+    cr_assert(WIFSIGNALED(status), "the writer exited before it was killed");
     while (read(fds[0], &byte, 1) == 1) {
         acknowledged++;
     }
@@ -114,13 +114,13 @@ static void run_killed(const struct implementation *implementation)
         uint64_t acknowledged = kill_writer(implementation, path);
         uint64_t found = checked_step(implementation, path);
 
-        cr_assert_geq(found, step + acknowledged, "%s: acknowledged steps are lost",
+        cr_assert_geq(found, step + acknowledged, "%s: acknowledged steps were lost",
                       implementation->name);
-        cr_assert_leq(found, step + acknowledged + 1, "%s: steps were made up",
+        cr_assert_leq(found, step + acknowledged + 1, "%s: the store contains steps that were never written",
                       implementation->name);
         step = found;
     }
-    cr_assert_gt(step, ROUNDS, "the writer hardly got to write");
+    cr_assert_gt(step, ROUNDS, "the writer completed too few steps");
     (void)printf("log_store: %s: killed %d times in %llu steps\n", implementation->name, ROUNDS,
                  (unsigned long long)step);
     fixture_remove_dir(path);

@@ -85,7 +85,7 @@ static void run_empty(struct fixture *f)
         cr_assert_eq(log_store_term(f->store, 0, &term, NULL), MS_OK);
         cr_assert_eq(term, 0, "the term before the first entry is 0");
         cr_assert_eq(log_store_term(f->store, 1, &term, NULL), MS_EUNAVAILABLE);
-        cr_assert_eq(log_store_sync(f->store, NULL), MS_OK, "nothing to sync is no error");
+        cr_assert_eq(log_store_sync(f->store, NULL), MS_OK, "syncing with nothing staged must succeed");
         cr_assert_eq(log_store_conf(f->store, UINT64_MAX, conf, sizeof(conf), &conf_bytes,
                                     &conf_index, NULL),
                      MS_ENOENT);
@@ -106,7 +106,7 @@ static void run_append(struct fixture *f)
     cr_assert_eq(fixture_put(f->store, 1, 1, "a"), MS_OK);
     cr_assert_eq(fixture_put(f->store, 2, 2, ""), MS_OK);
     cr_assert_eq(log_store_append(f->store, NULL, 0, &hard_state, NULL), MS_OK);
-    cr_assert_eq(state_of(f->store).last_index, 0, "nothing counts before it is durable");
+    cr_assert_eq(state_of(f->store).last_index, 0, "staged entries must not be visible before the sync");
     cr_assert_eq(fixture_sync(f->store, NULL), MS_OK);
     for (int i = 0; i < 2; i++) {
         state = state_of(f->store);
@@ -195,7 +195,7 @@ static void run_ranges(struct fixture *f)
     cr_assert_eq(fixture_put(f->store, 3, 1, "cccc"), MS_OK);
     cr_assert_eq(fixture_sync(f->store, NULL), MS_OK);
     cr_assert_eq(log_store_entries(f->store, &range, collect_text, text, NULL), MS_OK);
-    cr_assert_str_eq(text, "aaaa@1 ", "the first comes whatever its size");
+    cr_assert_str_eq(text, "aaaa@1 ", "the first entry must be returned regardless of its size");
     range.max_bytes = 8;
     text[0] = '\0';
     cr_assert_eq(log_store_entries(f->store, &range, collect_text, text, NULL), MS_OK);
@@ -219,7 +219,7 @@ static void run_compact(struct fixture *f)
         cr_assert_eq(fixture_put(f->store, i, i, "e"), MS_OK);
     }
     cr_assert_eq(fixture_sync(f->store, NULL), MS_OK);
-    cr_assert_eq(log_store_compact(f->store, 3, NULL), MS_EINVAL, "no snapshot covers that");
+    cr_assert_eq(log_store_compact(f->store, 3, NULL), MS_EINVAL, "compaction beyond the snapshot must fail");
     cr_assert_eq(fixture_snapshot_and_compact(f->store, 6, 6, 4), MS_OK);
     for (int i = 0; i < 2; i++) {
         struct log_store_range range = {.low = 4, .high = 6, .max_bytes = 100};
@@ -235,9 +235,9 @@ static void run_compact(struct fixture *f)
         expect_entries(f->store, 5, 11, "e@5 e@6 e@7 e@8 e@9 e@10 ");
         fixture_reopen(f);
     }
-    cr_assert_eq(log_store_compact(f->store, 2, NULL), MS_OK, "gone already");
-    cr_assert_eq(fixture_put(f->store, 6, 9, "late"), MS_OK, "covered by the snapshot: skipped");
-    cr_assert_eq(log_store_set_snapshot(f->store, 5, 5, NULL), MS_EINVAL, "older");
+    cr_assert_eq(log_store_compact(f->store, 2, NULL), MS_OK, "compacting already compacted entries must succeed");
+    cr_assert_eq(fixture_put(f->store, 6, 9, "late"), MS_OK, "an entry covered by the snapshot must be skipped");
+    cr_assert_eq(log_store_set_snapshot(f->store, 5, 5, NULL), MS_EINVAL, "an older snapshot must be rejected");
     /* To the very end. */
     cr_assert_eq(fixture_snapshot_and_compact(f->store, 10, 10, 10), MS_OK);
     fixture_reopen(f);
@@ -273,7 +273,7 @@ static void run_install(struct fixture *f)
 
     cr_assert_eq(fixture_put(f->store, 1, 1, "a"), MS_OK);
     cr_assert_eq(fixture_put(f->store, 2, 1, "b"), MS_OK);
-    cr_assert_eq(fixture_install(f->store, &install), MS_EBUSY, "something is staged");
+    cr_assert_eq(fixture_install(f->store, &install), MS_EBUSY, "install must fail while entries are staged");
     cr_assert_eq(fixture_sync(f->store, NULL), MS_OK);
     cr_assert_eq(fixture_snapshot_and_compact(f->store, 100, 7, 0), MS_EINVAL, "the log has no such entry");
     cr_assert_eq(fixture_install(f->store, &install), MS_OK);
@@ -333,10 +333,10 @@ static void run_install_again(struct fixture *f)
         fixture_reopen(f);
     }
     install = snapshot_of(5, 1);
-    cr_assert_eq(fixture_install(f->store, &install), MS_EINVAL, "older than the one recorded");
+    cr_assert_eq(fixture_install(f->store, &install), MS_EINVAL, "an older snapshot must be rejected");
     install = snapshot_of(20, 3);
     install.hard_state.commit = 21;
-    cr_assert_eq(fixture_install(f->store, &install), MS_EINVAL, "commits what is not there");
+    cr_assert_eq(fixture_install(f->store, &install), MS_EINVAL, "a commit index beyond the log must be rejected");
     expect_entries(f->store, 11, 13, "k@2 l@2 ");
 }
 
@@ -367,7 +367,7 @@ static void run_confs(struct fixture *f)
         cr_assert_eq(log_store_conf(f->store, 9, conf, 64, &conf_bytes, &index, NULL), MS_OK);
         cr_assert_eq(index, 4);
         cr_assert_eq(conf_bytes, 4);
-        cr_assert_arr_eq(conf, "FOUR", 4, "the last one said counts");
+        cr_assert_arr_eq(conf, "FOUR", 4, "the last configuration written for an index must win");
         cr_assert_eq(log_store_conf(f->store, 9, conf, 2, &conf_bytes, &index, NULL), MS_ERANGE);
         fixture_reopen(f);
     }
@@ -401,7 +401,7 @@ static void run_confs_truncated(struct fixture *f)
     cr_assert_eq(fixture_sync(f->store, NULL), MS_OK);
     for (int i = 0; i < 2; i++) {
         cr_assert_eq(log_store_conf(f->store, 9, conf, 64, &conf_bytes, &index, NULL), MS_OK);
-        cr_assert_eq(index, 2, "that of entry 5 went with the entry");
+        cr_assert_eq(index, 2, "the configuration of entry 5 must be dropped with the entry");
         fixture_reopen(f);
     }
     cr_assert_eq(log_store_put_conf(f->store, 5, (const uint8_t *)"FIVE", 4, NULL), MS_OK);
@@ -425,9 +425,9 @@ static void run_truncations(struct fixture *f)
         cr_assert_eq(fixture_put(f->store, i, 1, "e"), MS_OK);
     }
     cr_assert_eq(fixture_sync(f->store, NULL), MS_OK);
-    cr_assert_eq(state_of(f->store).truncations, truncations, "nothing was discarded");
+    cr_assert_eq(state_of(f->store).truncations, truncations, "nothing was truncated");
     cr_assert_eq(fixture_put(f->store, 3, 2, "f"), MS_OK);
-    cr_assert_eq(state_of(f->store).truncations, truncations, "it is not durable yet");
+    cr_assert_eq(state_of(f->store).truncations, truncations, "the truncation is not durable yet");
     cr_assert_eq(fixture_sync(f->store, NULL), MS_OK);
     cr_assert_neq(state_of(f->store).truncations, truncations);
     truncations = state_of(f->store).truncations;

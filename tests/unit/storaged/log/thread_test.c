@@ -97,7 +97,7 @@ static void collect(struct thread_fixture *f, struct log_thread_events *events)
 {
     struct pollfd wait = {.fd = log_thread_fd(f->thread), .events = POLLIN};
 
-    cr_assert(poll(&wait, 1, TEST_TIMEOUT_MS) == 1, "no news");
+    cr_assert(poll(&wait, 1, TEST_TIMEOUT_MS) == 1, "timed out waiting for a log thread event");
     log_thread_collect(f->thread, events);
 }
 
@@ -143,7 +143,7 @@ static bool send_long(struct thread_fixture *f, const uint8_t *data, size_t len_
         rc = ms_link_send_long(&f->raftd, MS_IPC_LOG_APPEND, &append, &payload);
         ms_link_flush(&f->raftd);
         if (rc == MS_EAGAIN) {
-            cr_assert_eq(poll(&wait, 1, TEST_TIMEOUT_MS), 1, "no room came");
+            cr_assert_eq(poll(&wait, 1, TEST_TIMEOUT_MS), 1, "timed out waiting for ring space");
             ms_link_clear_doorbell(&f->raftd);
         }
     }
@@ -449,7 +449,7 @@ Test(log_thread, dropping_a_link_is_reported_once_it_is_drained)
     } while (events.dropped == 0);
     cr_assert_eq(events.dropped, number);
     log_store_state(f.store, &now);
-    cr_assert_eq(now.last_index, 5, "what it had published is durable by then");
+    cr_assert_eq(now.last_index, 5, "raftd's published entries must be durable when the drop is reported");
     /* Also when there is none any more. */
     number = log_thread_drop_link(f.thread);
     do {

@@ -74,7 +74,7 @@ Test(memory, killed_writer_leaves_whole_commits)
         (void)history_length(killed.engine);
         store_close(&killed);
     }
-    cr_assert_gt(meta.applied, 25, "the writer hardly got to write");
+    cr_assert_gt(meta.applied, 25, "the writer applied too few entries");
     (void)close(begun[0]);
     (void)close(begun[1]);
     store_fini(&reference);
@@ -188,7 +188,7 @@ Test(memory, dead_readers_are_cleared)
     MUST(engine_tick(store.engine, err));
     engine_stats(store.engine, &after);
     cr_assert_leq(after.used_bytes, before.used_bytes + 16 * 4096,
-                  "freed pages are not used again");
+                  "freed pages were not reused");
     (void)close(pipe_fds[0]);
     (void)close(pipe_fds[1]);
     store_fini(&store);

@@ -81,7 +81,7 @@ Test(memory_checkpoint, round_trips_exactly)
     fd = open(path, O_RDONLY | O_CLOEXEC);
     cr_assert_eq(read(fd, found, CONTENT_BYTES + 1), (ssize_t)CONTENT_BYTES);
     cr_assert_eq(memcmp(found, fixture.content, CONTENT_BYTES), 0);
-    cr_assert_eq(read_checkpoint(&fixture, DATA_ID + 1), MS_ECORRUPT, "it is another directory's");
+    cr_assert_eq(read_checkpoint(&fixture, DATA_ID + 1), MS_ECORRUPT, "a checkpoint of another data directory must be rejected");
     (void)close(fd);
     free(found);
     fixture_fini(&fixture);
@@ -123,7 +123,7 @@ Test(memory_checkpoint, writing_respects_time_and_disk_space_limits)
     fixture_init(&fixture);
     cr_assert_eq(write_checkpoint(&fixture, CONTENT_BYTES, 60000), MS_OK);
     cr_assert_eq(write_checkpoint(&fixture, UINT64_MAX / 4, 60000), MS_ENOSPC);
-    cr_assert_neq(access(fixture.checkpoint, F_OK), 0, "nor does the old one stay");
+    cr_assert_neq(access(fixture.checkpoint, F_OK), 0, "the old checkpoint must be removed too");
     cr_assert_eq(ftruncate(fixture.fd, (off_t)1 << 30), 0);
     cr_assert_eq(write_checkpoint(&fixture, UINT64_C(1) << 30, 1), MS_EAGAIN);
     cr_assert_neq(access(fixture.checkpoint, F_OK), 0);

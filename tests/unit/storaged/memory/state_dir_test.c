@@ -192,7 +192,7 @@ Test(memory_state_dir, directories_of_deleted_nodes_are_removed)
     fixture.options.node_dir = fixture.node;
     cr_assert_eq(entries_of(fixture.memory), 2);
     dir = open_fixture(&fixture);
-    cr_assert_eq(entries_of(fixture.memory), 2, "one is gone, one runs, and there is ours");
+    cr_assert_eq(entries_of(fixture.memory), 2, "only this node's and the running node's directories must remain");
     state_dir_close(running, false);
     state_dir_close(dir, false);
     fixture_fini(&fixture);
@@ -215,7 +215,7 @@ Test(memory_state_dir, a_memory_dir_that_is_not_a_directory_is_rejected)
     fixture.options.memory_dir = "/proc/self/status";
     cr_assert_eq(memory_state_dir_open(&fixture.options, &dir, &err), MS_EIO);
     cr_assert_not_null(strstr(err.text, "Not a directory"), "%s", err.text);
-    cr_assert_eq(entries_of(fixture.node), 0, "nothing was made below the data directory");
+    cr_assert_eq(entries_of(fixture.node), 0, "nothing may be created in the data directory");
     fixture_fini(&fixture);
 }
 
@@ -278,7 +278,7 @@ Test(memory_state_dir, falls_back_if_the_default_directory_is_missing_or_read_on
                    mount("none", "/", NULL, (unsigned long)MS_REC | MS_PRIVATE, NULL) != 0 ||
                    mount(fixture.memory, fixture.memory, NULL, MS_BIND, NULL) != 0 ||
                    mount(NULL, fixture.memory, NULL, MS_REMOUNT | MS_BIND | MS_RDONLY, NULL) != 0) {
-            cr_log_warn("not shown: mounting is not allowed here");
+            cr_log_warn("skipped: mounting is not permitted here");
             break;
         }
         expect_fallback(&fixture, "written");
@@ -457,7 +457,7 @@ Test(memory_state_dir, a_new_epoch_is_built_separately_and_then_activated)
     cr_assert_eq(state_dir_switch(dir, &staged), before);
     cr_assert_eq(state_dir_epoch(dir), staged.epoch);
     cr_assert_str_eq(state_dir_path(dir), staged.path);
-    cr_assert_eq(access(old_path, F_OK), 0, "somebody still closes it");
+    cr_assert_eq(access(old_path, F_OK), 0, "the old state must exist until it is removed");
     MUST(state_dir_remove(dir, before, err));
     cr_assert_neq(access(old_path, F_OK), 0);
     MUST(state_dir_remove(dir, before, err));

@@ -93,7 +93,7 @@ Test(check, log_corruption_is_reported_with_file_and_offset)
     cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "log", "offset 24576"), "%s",
                        site_findings_text(&site));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_OK, "snapshot", "index 501"),
-                       "it goes on with what is left");
+                       "the check must continue after finding corruption");
 }
 
 /* What a crash in the middle of a write leaves is no damage. */
@@ -245,7 +245,7 @@ Test(check, leftover_files_are_reported_as_harmless)
     cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "left-over", "another --raft-log"));
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         (void)snprintf(path, sizeof(path), "%s/%s", site.node_dir, names[i]);
-        cr_assert_eq(access(path, F_OK), 0, "%s is still there", names[i]);
+        cr_assert_eq(access(path, F_OK), 0, "%s must not be removed", names[i]);
     }
 }
 

@@ -50,17 +50,17 @@ static void expect_state(struct site *site, const struct engine_kind *kind, uint
     uint64_t hash = 0;
 
     engine_meta(engine, &meta);
-    cr_assert_eq(memcmp(&meta, &site->meta, sizeof(meta)), 0, "index, revision and all");
+    cr_assert_eq(memcmp(&meta, &site->meta, sizeof(meta)), 0, "the store metadata must be unchanged");
     MUST(engine_hash(engine, 0, &hash, err));
     cr_assert_eq(hash, site->hash);
     MUST(engine_hash(engine, meta.revision / 2, &hash, err));
     MUST(engine_hash(site->engine, meta.revision / 2, &before, err));
-    cr_assert_eq(hash, before, "history comes along");
+    cr_assert_eq(hash, before, "history must be restored");
     cr_assert_eq(ms_conf_state_decode(info.conf, info.conf_bytes, &conf), MS_OK);
     cr_assert_eq(conf.cluster_id, cluster_id);
     cr_assert_eq(conf.member_count, 2);
     cr_assert_eq(conf.members[1].id, 2);
-    cr_assert_eq(conf.members[1].data_id, 0, "it says that at its first hello");
+    cr_assert_eq(conf.members[1].data_id, 0, "the data ID must stay unset until the member's first handshake");
     cr_assert_str_eq(conf.members[1].peer_url, "http://h:2");
     close_copy(site, engine);
 }
@@ -113,7 +113,7 @@ static void expect_results(struct site *site, const struct engine_kind *kind)
     second = fixture_apply(engine, apply, &again);
     cr_assert_eq(second.code, first.code);
     cr_assert_eq(second.revision, first.revision);
-    cr_assert_leq(second.revision, site->meta.revision, "it is the old one");
+    cr_assert_leq(second.revision, site->meta.revision, "the result must be the original one");
     apply_destroy(apply);
     close_copy(site, engine);
 }
@@ -183,7 +183,7 @@ Test(restore, log_begins_after_the_snapshot)
     cr_assert_eq(state.last_index, site.meta.applied);
     cr_assert_eq(state.snapshot_index, site.meta.applied);
     cr_assert_eq(state.snapshot_term, site.meta.applied_term);
-    cr_assert_gt(state.hard_state.term, site.meta.applied_term, "the time of the restore");
+    cr_assert_gt(state.hard_state.term, site.meta.applied_term, "the term must be derived from the time of the restore");
     cr_assert_eq(state.hard_state.vote, 0);
     cr_assert_eq(state.hard_state.commit, site.meta.applied);
     MUST(
@@ -206,7 +206,7 @@ Test(restore, cluster_id_depends_on_backup_members_and_token)
     MUST(site_restore(&site, &first, err));
     MUST(site_restore(&site, &second, err));
     cr_assert_eq(first, second);
-    cr_assert_neq(first, UINT64_C(0x01d), "not the one it comes from");
+    cr_assert_neq(first, UINT64_C(0x01d), "the cluster ID must differ from the original");
     cr_assert_eq(restore_cluster_id(&site.conf, site.digest, ""), first);
     cr_assert_neq(restore_cluster_id(&site.conf, site.digest + 1, ""), first);
     cr_assert_neq(restore_cluster_id(&site.conf, site.digest, "again"), first);
@@ -264,11 +264,11 @@ Test(restore, snapshot_saved_by_etcd_client_can_be_restored)
     padded_bytes = add_sha256_trailer(&site);
     MUST(site_check_backup(&site, err));
     MUST(site_restore(&site, &cluster_id, err));
-    cr_assert_eq(cluster_id, plain_id, "it is the same content");
+    cr_assert_eq(cluster_id, plain_id, "the trailer must not affect the cluster ID");
     site_flip_bit(site.backup, padded_bytes - 1);
     cr_assert_eq(site_check_backup(&site, &cause), MS_ECORRUPT);
     cr_assert_not_null(strstr(cause.text, "SHA-256"), "%s", cause.text);
-    cr_assert_eq(truncate(site.backup, padded_bytes), 0, "a copy without the sum");
+    cr_assert_eq(truncate(site.backup, padded_bytes), 0, "cannot remove the SHA-256");
     MUST(site_check_backup(&site, err));
     MUST(site_restore(&site, &cluster_id, err));
     cr_assert_eq(truncate(site.backup, padded_bytes - 1), 0);

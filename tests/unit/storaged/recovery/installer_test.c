@@ -102,7 +102,7 @@ static void finish(struct world *world, struct installer_outcome *out)
     struct pollfd wait = {.fd = installer_fd(world->installer), .events = POLLIN};
 
     cr_assert(installer_is_busy(world->installer));
-    cr_assert(poll(&wait, 1, TEST_TIMEOUT_MS) == 1, "it does not end");
+    cr_assert(poll(&wait, 1, TEST_TIMEOUT_MS) == 1, "timed out waiting for the installer");
     cr_assert_eq(installer_collect(world->installer, out), MS_OK);
     cr_assert(!installer_is_busy(world->installer));
 }
@@ -131,7 +131,7 @@ Test(installer, builds_a_new_state_and_removes_an_old_state)
     installer_destroy_old(world.installer, outcome.engine, outcome.apply, outcome.location.epoch);
     wait = (struct pollfd){.fd = installer_fd(world.installer), .events = POLLIN};
     cr_assert(poll(&wait, 1, TEST_TIMEOUT_MS) == 1);
-    cr_assert_eq(installer_collect(world.installer, &outcome), MS_EAGAIN, "there is no outcome");
+    cr_assert_eq(installer_collect(world.installer, &outcome), MS_EAGAIN, "destroying a state must not produce an outcome");
     cr_assert(!installer_is_busy(world.installer));
     cr_assert_neq(access(outcome.location.path, F_OK), 0);
     world_fini(&world);
@@ -179,7 +179,7 @@ Test(installer, a_missing_or_corrupt_snapshot_is_reported)
                    (unsigned long long)world.file.index, (unsigned long long)world.file.term);
     fd = open(path, O_WRONLY | O_CLOEXEC);
     cr_assert(fd >= 0);
-    cr_assert_eq(pwrite(fd, "damage", 6, 300000), 6);
+    cr_assert_eq(pwrite(fd, "broken", 6, 300000), 6);
     (void)close(fd);
     MUST(installer_start(world.installer, world.file.index, world.file.term, err));
     finish(&world, &outcome);

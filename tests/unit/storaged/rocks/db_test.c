@@ -86,7 +86,7 @@ Test(rocks, batches_views_and_flushes)
     cr_assert_not(has_durably(db, DATA, "a1"));
     rocks_flush(db, MARKER);
     cr_assert(has_durably(db, MARKER, "m"));
-    cr_assert(has_durably(db, DATA, "a1"), "a flush takes all families");
+    cr_assert(has_durably(db, DATA, "a1"), "a flush must cover all column families");
     rocks_flush(db, MARKER); /* nothing to do */
     rocks_close(db);
     MUST(open_db(dir, ROCKS_ATOMIC_FLUSHES, &db, err));

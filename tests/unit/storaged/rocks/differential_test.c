@@ -275,7 +275,7 @@ static void expect_variety(const struct pair *pair)
                                                  MS_RESULT_CORRUPT};
 
     for (size_t i = 0; i < sizeof(wanted) / sizeof(wanted[0]); i++) {
-        cr_assert_gt(pair->codes[wanted[i]], 0, "code %d was never answered", (int)wanted[i]);
+        cr_assert_gt(pair->codes[wanted[i]], 0, "result code %d never occurred", (int)wanted[i]);
     }
     cr_assert_gt(pair->large_duplicates, 0);
 }
@@ -299,7 +299,7 @@ Test(rocks_differential, both_engines_give_the_same_results)
     uint64_t wanted = given != NULL ? strtoull(given, NULL, 10) : OPERATIONS_DEFAULT;
     static struct pair pair;
 
-    pair.random.numbers = fixture_random_init("both_engines_give_the_same_answers");
+    pair.random.numbers = fixture_random_init("both_engines_give_the_same_results");
     pair.random.reference = &pair.reference;
     fixture_make_dir(pair.dir);
     reference_init(&pair.reference);

@@ -83,7 +83,7 @@ static struct summary summarize_in_child(const char *dir)
     }
     (void)close(fds[1]);
     cr_assert_eq(read(fds[0], &summary, sizeof(summary)), sizeof(summary),
-                 "the store is not sound");
+                 "the store failed verification");
     (void)close(fds[0]);
     cr_assert_eq(waitpid(child, &status, 0), child);
     cr_assert(WIFEXITED(status) && WEXITSTATUS(status) == 0);
@@ -114,7 +114,7 @@ static raft_index kill_writer(const char *dir, struct fixture_random *random)
     (void)usleep((useconds_t)fixture_below(random, 20000)); /* somewhere in its work */
     cr_assert_eq(kill(child, SIGKILL), 0);
     cr_assert_eq(waitpid(child, &status, 0), child);
-    cr_assert(WIFSIGNALED(status), "the writer failed by itself");
+    cr_assert(WIFSIGNALED(status), "the writer exited before it was killed");
     while (read(fds[0], &durable, sizeof(durable)) == sizeof(durable)) {
     }
     (void)close(fds[0]);

@@ -75,7 +75,7 @@ Test(rocks_key_cache, large_values_are_not_cached)
 
 Test(rocks_key_cache, stays_within_its_size_limit)
 {
-    struct fixture_random random = fixture_random_init("it_stays_within_its_bound");
+    struct fixture_random random = fixture_random_init("stays_within_its_size_limit");
     struct rocks_key_cache cache;
     struct engine_change found;
     struct engine_change change;
@@ -100,7 +100,7 @@ Test(rocks_key_cache, stays_within_its_size_limit)
 
         fixture_key_of(number, &key);
         if (rocks_key_cache_find(&cache, key.data, key.bytes, &found)) {
-            cr_assert_eq(found.kv.mod_revision, revisions[number], "an older version");
+            cr_assert_eq(found.kv.mod_revision, revisions[number], "the cache returned a stale version");
             cached++;
         }
     }

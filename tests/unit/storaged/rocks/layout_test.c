@@ -180,7 +180,7 @@ Test(rocks_layout, history_values_round_trip)
         cr_assert_eq(memcmp(key, "key", 3), 0);
     }
     cr_assert_eq(rocks_layout_decode_prev(data, ROCKS_LAYOUT_PREV_BYTES, &found, &key, &key_bytes),
-                 MS_ECORRUPT, "no key");
+                 MS_ECORRUPT, "a history value without a key must be rejected");
     data[0] = 4;
     cr_assert_eq(rocks_layout_decode_prev(data, sizeof(data), &found, &key, &key_bytes),
                  MS_ECORRUPT);

@@ -38,7 +38,7 @@ static void leave_log(const char *path)
 
         cr_assert_eq(open_log(path, 0, &store, NULL), MS_OK);
         for (raft_index i = 1; i <= ENTRIES; i++) {
-            (void)snprintf(text, sizeof(text), "entry %d with some text to be damaged", (int)i);
+            (void)snprintf(text, sizeof(text), "entry %d with some text to corrupt it", (int)i);
             cr_assert_eq(fixture_put(store, i, 1, text), MS_OK);
             cr_assert_eq(fixture_sync(store, NULL), MS_OK);
         }
@@ -190,9 +190,9 @@ Test(rocks_log, a_full_disk_is_reported_and_polled)
     cr_assert_eq(fixture_put(store, 11, 1, "text"), MS_OK);
     cr_assert_eq(log_store_sync(store, NULL), MS_EAGAIN);
     wait = (struct pollfd){.fd = log_store_event_fd(store), .events = POLLIN};
-    cr_assert_eq(poll(&wait, 1, TEST_TIMEOUT_MS), 1, "nobody says when to try again");
+    cr_assert_eq(poll(&wait, 1, TEST_TIMEOUT_MS), 1, "the retry timer did not fire");
     log_store_service(store);
-    cr_assert_eq(poll(&wait, 1, TEST_TIMEOUT_MS), 1, "nobody looks again");
+    cr_assert_eq(poll(&wait, 1, TEST_TIMEOUT_MS), 1, "the retry timer was not rearmed");
     cr_assert_eq(log_store_sync(store, NULL), MS_EAGAIN);
     /* What makes room is not held back. */
     cr_assert_eq(log_store_set_snapshot(store, 10, 1, NULL), MS_OK);
@@ -227,7 +227,7 @@ Test(rocks_log, batches_are_bounded)
 
     fixture_make_dir(path);
     cr_assert_eq(open_log(path, 0, &store, NULL), MS_OK);
-    cr_assert_eq(log_store_append(store, &entry, 1, NULL, NULL), MS_OK, "alone");
+    cr_assert_eq(log_store_append(store, &entry, 1, NULL, NULL), MS_OK, "an oversized entry must fit into an empty batch");
     entry.index = 2;
     cr_assert_eq(log_store_append(store, &entry, 1, NULL, NULL), MS_EAGAIN);
     cr_assert_eq(log_store_sync(store, NULL), MS_OK);

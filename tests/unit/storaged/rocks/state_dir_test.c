@@ -247,7 +247,7 @@ Test(rocks_state_dir, corruption_is_reported_with_the_directory)
     cr_assert_neq(state_dir_open_existing(state_dir, &engine, &invalid_reason, &cause), MS_OK);
     cr_assert_null(engine);
     cr_assert_not_null(strstr(cause.text, dir), "%s", cause.text);
-    cr_assert_eq(count_states(dir), 1, "it is not ours to throw away");
+    cr_assert_eq(count_states(dir), 1, "a corrupt state must not be deleted");
     state_dir_close(state_dir, false);
     fixture_remove_dir(dir);
 }

@@ -82,7 +82,7 @@ Test(rocks_tail, a_short_log_is_torn_and_a_complete_log_is_not)
     write_log(&log);
     cr_assert_not(rocks_torn_write_find(log.data, log.bytes, ROCKS_TORN_WRITE_SINGLE, &at));
     cr_assert_not(rocks_torn_write_find(log.data, 0, ROCKS_TORN_WRITE_SINGLE, &at));
-    cr_assert_eq(at, 7, "without an end to cut *at is untouched");
+    cr_assert_eq(at, 7, "*at must be unchanged if there is no torn write");
     for (size_t bytes = log.ends[ENTRIES - 2] + 1; bytes < log.bytes; bytes += 997) {
         cr_assert(rocks_torn_write_find(log.data, bytes, ROCKS_TORN_WRITE_SINGLE, &at));
         cr_assert_geq(at, log.ends[ENTRIES - 2]);

@@ -92,5 +92,5 @@ Test(snapshot_compress, invalid_input_fails_without_setting_the_length)
     }
     cr_assert_eq(got, 77);
     cr_assert_eq(snapshot_decompress(decompressor, compressed, length, decompressed, &got), MS_OK,
-                 "it is still of use");
+                 "the decompressor must still work after errors");
 }

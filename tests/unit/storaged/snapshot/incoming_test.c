@@ -200,7 +200,7 @@ Test(snapshot_in, complete_snapshot_can_be_adopted_and_loaded)
     struct world world;
     char copy[400];
 
-    world_init(&world, "what_is_complete_can_be_adopted_and_loaded");
+    world_init(&world, "complete_snapshot_can_be_adopted_and_loaded");
     progress = feed_all(&world, 1);
     cr_assert_eq(progress.status, MS_OK);
     cr_assert_eq(progress.complete, 1);
@@ -227,7 +227,7 @@ Test(snapshot_in, interrupted_transfer_resumes_after_last_valid_chunk)
     struct world world;
     uint64_t half;
 
-    world_init(&world, "one_that_was_interrupted_goes_on_where_it_is_sound");
+    world_init(&world, "interrupted_transfer_resumes_after_last_valid_chunk");
     half = world.file.size_bytes / 2;
     (void)feed(&world, begin(&world, 1), half);
     snapshot_incoming_abandon(world.in, &(struct ms_snap_abandon){.transfer = 1});
@@ -238,7 +238,7 @@ Test(snapshot_in, interrupted_transfer_resumes_after_last_valid_chunk)
     close_receiver(&world);
     open_receiver(&world, 0, 0);
     progress = begin(&world, 3);
-    cr_assert_gt(progress.offset, half, "also over the end of the process");
+    cr_assert_gt(progress.offset, half, "the transfer must also resume after a restart");
     progress = feed(&world, progress, world.file.size_bytes);
     cr_assert_eq(progress.complete, 1);
     progress = begin(&world, 4);
@@ -257,7 +257,7 @@ Test(snapshot_in, corrupt_partial_file_is_truncated)
     char path[400];
     int fd;
 
-    world_init(&world, "damage_in_the_beginning_is_cut_off");
+    world_init(&world, "corrupt_partial_file_is_truncated");
     (void)feed(&world, begin(&world, 1), world.file.size_bytes - 1000);
     close_receiver(&world);
     (void)snprintf(path, sizeof(path), "%s/%020llu-%020llu-%020llu.part", world.receiver_dir,
@@ -265,7 +265,7 @@ Test(snapshot_in, corrupt_partial_file_is_truncated)
                    (unsigned long long)world.file.size_bytes);
     fd = open(path, O_WRONLY | O_CLOEXEC);
     cr_assert(fd >= 0);
-    cr_assert_eq(pwrite(fd, "damage", 6, 2 * SNAPSHOT_CHUNK_BYTES + 5000), 6);
+    cr_assert_eq(pwrite(fd, "broken", 6, 2 * SNAPSHOT_CHUNK_BYTES + 5000), 6);
     (void)close(fd);
     open_receiver(&world, 0, 0);
     progress = begin(&world, 2);
@@ -279,7 +279,7 @@ Test(snapshot_in, corruption_in_transit_is_detected_and_discarded)
 {
     struct world world;
 
-    world_init(&world, "damage_on_the_way_is_found_and_nothing_of_it_kept");
+    world_init(&world, "corruption_in_transit_is_detected_and_discarded");
     for (uint64_t transfer = 1; transfer <= 30; transfer++) {
         size_t at = fixture_below(&world.random, world.file.size_bytes);
         uint8_t mask = (uint8_t)(1u << fixture_below(&world.random, 8));
@@ -302,7 +302,7 @@ Test(snapshot_in, snapshot_that_differs_from_announcement_is_rejected)
     struct snapshot_file original;
     struct world world;
 
-    world_init(&world, "another_than_was_announced_is_refused");
+    world_init(&world, "snapshot_that_differs_from_announcement_is_rejected");
     original = world.file;
     world.file.index++;
     cr_assert_eq(feed_all(&world, 1).status, MS_ECORRUPT);
@@ -325,7 +325,7 @@ Test(snapshot_in, gap_or_overflow_fails_the_transfer)
     static const uint8_t zeros[MS_SNAP_WINDOW_BYTES + 1];
     struct world world;
 
-    world_init(&world, "gaps_and_floods_end_the_transfer");
+    world_init(&world, "gap_or_overflow_fails_the_transfer");
     (void)begin(&world, 1);
     snapshot_incoming_write(world.in, &write, world.data, 10);
     cr_assert_eq(next_progress(&world).status, MS_EINVAL, "a gap");
@@ -351,7 +351,7 @@ Test(snapshot_in, new_transfer_replaces_old_partial_file)
     struct snapshot_file first;
     struct world world;
 
-    world_init(&world, "a_new_one_takes_the_place_of_the_old");
+    world_init(&world, "new_transfer_replaces_old_partial_file");
     first = world.file;
     world.file = (struct snapshot_file){.index = 5, .term = 1, .size_bytes = 5000000};
     (void)feed(&world, begin(&world, 1), 100000);
@@ -371,7 +371,7 @@ Test(snapshot_in, full_disk_is_reported_and_retry_succeeds)
     struct world world;
 
     (void)signal(SIGXFSZ, SIG_IGN);
-    world_init(&world, "a_full_disk_is_told_and_breaks_nothing");
+    world_init(&world, "full_disk_is_reported_and_retry_succeeds");
     cr_assert_eq(getrlimit(RLIMIT_FSIZE, &before), 0);
     limit = before;
     limit.rlim_cur = world.file.size_bytes / 2;
@@ -379,7 +379,7 @@ Test(snapshot_in, full_disk_is_reported_and_retry_succeeds)
     progress = feed_all(&world, 1);
     cr_assert_eq(setrlimit(RLIMIT_FSIZE, &before), 0);
     cr_assert_eq(progress.status, MS_ENOSPC);
-    cr_assert_eq(files_in(world.receiver_dir, "part"), 0, "what is there takes room only");
+    cr_assert_eq(files_in(world.receiver_dir, "part"), 0, "the partial file must be removed to free disk space");
     cr_assert_eq(feed_all(&world, 2).complete, 1);
     world_fini(&world);
 }
@@ -420,7 +420,7 @@ Test(snapshot_in, transfer_completes_despite_repeated_kills, .timeout = 60)
     struct world world;
     unsigned kills = 0;
 
-    world_init(&world, "killed_at_any_time_it_ends_with_the_whole");
+    world_init(&world, "transfer_completes_despite_repeated_kills");
     for (int round = 0; round < 10; round++) {
         struct snapshot_file file;
 
@@ -429,7 +429,7 @@ Test(snapshot_in, transfer_completes_despite_repeated_kills, .timeout = 60)
         kills += kill_until_complete(&world);
         open_receiver(&world, world.file.index, world.file.term);
         MUST(received_files_adopt(world.files, world.file.index, world.file.term, &file, err));
-        cr_assert_eq(files_in(world.receiver_dir, "snap"), 1, "the log began behind it: it is ours");
+        cr_assert_eq(files_in(world.receiver_dir, "snap"), 1, "the snapshot that the log starts after must be adopted");
         cr_assert_eq(files_in(world.receiver_dir, "part"), 0);
     }
     (void)fprintf(stderr, "killed %u times\n", kills);

@@ -62,7 +62,7 @@ Test(snapshot, empty_store_round_trips)
     struct ms_store_meta meta;
     struct engine *copy = NULL;
 
-    world_init(&world, "of_an_empty_store_works");
+    world_init(&world, "empty_store_round_trips");
     file = take_snapshot(&world);
     MUST(install(&world, &file, &copy, err));
     engine_meta(copy, &meta);
@@ -83,7 +83,7 @@ Test(snapshot, captures_the_state_at_job_start)
     uint64_t expected;
     uint64_t got;
 
-    world_init(&world, "is_of_the_moment_it_was_begun");
+    world_init(&world, "captures_the_state_at_job_start");
     write_some(&world, 4000);
     MUST(snapshot_job_create(world.files, world.engine, &job, err));
     for (int round = 0; round < 5; round++) {
@@ -177,23 +177,23 @@ Test(snapshot, files_not_contiguous_with_the_log_are_trimmed)
     struct snapshot_file found;
     struct world world;
 
-    world_init(&world, "files_that_the_log_has_left_behind_are_trimmed");
+    world_init(&world, "files_not_contiguous_with_the_log_are_trimmed");
     write_some(&world, 5);
     first = take_snapshot(&world);
     write_some(&world, 5);
     second = take_snapshot(&world);
     MUST(snapshot_files_trim(world.files, first.index + 1, false, err));
-    cr_assert_eq(count_files(world.snap, "snap"), 2, "the log leads on from both");
+    cr_assert_eq(count_files(world.snap, "snap"), 2, "the log is contiguous with both snapshots");
     MUST(snapshot_files_trim(world.files, first.index + 2, false, err));
     cr_assert_eq(count_files(world.snap, "snap"), 1);
     MUST(snapshot_files_trim(world.files, second.index + 2, false, err));
-    cr_assert_eq(count_files(world.snap, "snap"), 1, "the newest stays in any case");
+    cr_assert_eq(count_files(world.snap, "snap"), 1, "the newest snapshot must be kept");
     MUST(snapshot_files_get(world.files, 0, &found));
     cr_assert_eq(found.index, second.index);
     MUST(snapshot_files_add(world.files, &second, err));
-    cr_assert_eq(snapshot_files_get(world.files, 1, &found), MS_ENOENT, "it is known already");
+    cr_assert_eq(snapshot_files_get(world.files, 1, &found), MS_ENOENT, "a snapshot must not be listed twice");
     MUST(snapshot_files_trim(world.files, second.index + 1, true, err));
-    cr_assert_eq(count_files(world.snap, "snap"), 1, "the log leads on from it");
+    cr_assert_eq(count_files(world.snap, "snap"), 1, "the log is contiguous with the snapshot");
     MUST(snapshot_files_trim(world.files, second.index + 2, true, err));
     cr_assert_eq(count_files(world.snap, "snap"), 0);
     world_fini(&world);
@@ -211,7 +211,7 @@ Test(snapshot, file_name_must_match_header)
     char from[400];
     char to[400];
 
-    world_init(&world, "names_must_match");
+    world_init(&world, "file_name_must_match_header");
     write_some(&world, 5);
     file = take_snapshot(&world);
     wrong = file;
@@ -236,7 +236,7 @@ Test(snapshot, full_disk_leaves_no_partial_file)
     struct rlimit old;
     struct rlimit small;
 
-    world_init(&world, "full_disk_leaves_nothing_behind");
+    world_init(&world, "full_disk_leaves_no_partial_file");
     write_some(&world, 2000);
     cr_assert_neq(signal(SIGXFSZ, SIG_IGN), SIG_ERR);
     cr_assert_eq(getrlimit(RLIMIT_FSIZE, &old), 0);
@@ -287,7 +287,7 @@ Test(snapshot, inconsistent_content_is_rejected)
     struct engine_sink sink;
     struct engine *copy;
 
-    world_init(&world, "contradictory_content_is_refused");
+    world_init(&world, "inconsistent_content_is_rejected");
     info.meta = (struct ms_store_meta){.applied = 1, .revision = 2, .keys = 1};
 
     copy = begin_install(&world, &sink); /* a stamp without its change */

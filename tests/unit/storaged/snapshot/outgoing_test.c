@@ -136,11 +136,11 @@ Test(snapshot_out, a_session_outlives_its_file)
     }
     MUST(snapshot_files_trim(world.files, UINT64_MAX, false, err));
     cr_assert_eq(snapshot_outgoing_lowest_index(world.out, &store), file.index,
-                 "the log is wanted from there on");
+                 "the log must be retained from the session's index");
     cr_assert_eq(read_chunk(&world, 1, 0, 100, &got).status, MS_OK);
     cr_assert_eq(got, 100);
     cr_assert_eq(read_chunk(&world, 1, file.size_bytes - 10, 100, &got).status, MS_OK);
-    cr_assert_eq(got, 10, "the end");
+    cr_assert_eq(got, 10, "the read must stop at the end of the file");
     cr_assert_eq(read_chunk(&world, 1, file.size_bytes, 100, &got).status, MS_OK);
     cr_assert_eq(got, 0);
     cr_assert_eq(read_chunk(&world, 1, file.size_bytes + 1, 100, &got).status, MS_ERANGE);
@@ -161,7 +161,7 @@ Test(snapshot_out, session_waits_for_a_recent_enough_snapshot)
 
     world_init(&world);
     cr_assert_eq(open_session(&world, 1, 0), MS_OK);
-    cr_assert(snapshot_outgoing_needs_snapshot(world.out, &min_index), "there is none at all");
+    cr_assert(snapshot_outgoing_needs_snapshot(world.out, &min_index), "no snapshot exists yet");
     cr_assert_eq(min_index, 0);
     cr_assert_eq(open_session(&world, 2, 15), MS_OK);
     cr_assert_eq(open_session(&world, 2, 15), MS_EPROTO, "the session exists");
@@ -170,7 +170,7 @@ Test(snapshot_out, session_waits_for_a_recent_enough_snapshot)
     file = make_snapshot(&world);
     snapshot_outgoing_on_created(world.out);
     cr_assert_eq(expect_opened(&world, 1).index, file.index);
-    cr_assert(snapshot_outgoing_needs_snapshot(world.out, &min_index), "the second needs more");
+    cr_assert(snapshot_outgoing_needs_snapshot(world.out, &min_index), "the second session needs a newer snapshot");
     file = make_snapshot(&world);
     snapshot_outgoing_on_created(world.out);
     cr_assert_eq(expect_opened(&world, 2).index, file.index);
@@ -178,7 +178,7 @@ Test(snapshot_out, session_waits_for_a_recent_enough_snapshot)
     cr_assert_eq(open_session(&world, 3, 1000), MS_OK);
     snapshot_outgoing_reject_waiting(world.out);
     cr_assert_eq(expect_opened(&world, 3).status, MS_ENOENT);
-    cr_assert_eq(open_session(&world, 3, 0), MS_OK, "it is free again");
+    cr_assert_eq(open_session(&world, 3, 0), MS_OK, "the session ID must be reusable");
     cr_assert_eq(expect_opened(&world, 3).status, MS_OK);
     world_fini(&world);
 }
@@ -275,7 +275,7 @@ Test(snapshot_out, corrupt_snapshot_is_no_longer_served)
     cr_assert_eq(open_session(&world, 1, 0), MS_OK);
     (void)expect_opened(&world, 1);
     report_corruption(&world, 1);
-    cr_assert(!snapshot_outgoing_needs_replacement(world.out), "it is sound, whatever the member says");
+    cr_assert(!snapshot_outgoing_needs_replacement(world.out), "a valid snapshot must survive a false corruption report");
     snapshot_outgoing_reverify(world.out, &(struct ms_snap_reverify){.session = 7});
 
     file = make_snapshot(&world);
@@ -284,18 +284,18 @@ Test(snapshot_out, corrupt_snapshot_is_no_longer_served)
     corrupt_file(&world, &file);
     report_corruption(&world, 2);
     cr_assert(snapshot_outgoing_needs_replacement(world.out));
-    cr_assert(!snapshot_outgoing_needs_replacement(world.out), "said once");
+    cr_assert(!snapshot_outgoing_needs_replacement(world.out), "the flag must be cleared after it is read");
     cr_assert_eq(read_chunk(&world, 2, 0, 100, &got).status, MS_ECORRUPT);
     cr_assert_eq(read_chunk(&world, 1, 0, 100, &got).status, MS_OK);
     cr_assert_eq(open_session(&world, 3, file.index), MS_OK);
-    cr_assert(!snapshot_outgoing_is_due(world.out), "it waits for another one");
+    cr_assert(!snapshot_outgoing_is_due(world.out), "the session must wait for a new snapshot");
     file = make_snapshot(&world);
     snapshot_outgoing_on_created(world.out);
     cr_assert_eq(expect_opened(&world, 3).index, file.index);
 
     corrupt_file(&world, &file);
     cr_assert_eq(open_session(&world, 4, file.index), MS_OK);
-    cr_assert(snapshot_outgoing_needs_replacement(world.out), "its beginning is read here");
+    cr_assert(snapshot_outgoing_needs_replacement(world.out), "opening a session must detect a corrupt first chunk");
     world_fini(&world);
 }
 

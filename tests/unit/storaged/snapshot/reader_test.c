@@ -109,7 +109,7 @@ Test(snapshot_reader, corruption_is_detected_at_any_offset)
     struct ms_err cause;
     uint8_t *data;
 
-    world_init(&world, "damage_is_found_anywhere");
+    world_init(&world, "corruption_is_detected_at_any_offset");
     set_conf(&world);
     write_some(&world, 60);
     file = take_snapshot(&world);
@@ -117,7 +117,7 @@ Test(snapshot_reader, corruption_is_detected_at_any_offset)
     cr_assert_eq(read_through(data, file.size_bytes, &cause), MS_OK, "%s", cause.text);
     for (size_t length = 0; length < file.size_bytes;
          length += length < 300 ? 1 : 1 + fixture_below(&world.random, 200)) {
-        cr_assert_eq(read_through(data, length, &cause), MS_ECORRUPT, "cut at %zu", length);
+        cr_assert_eq(read_through(data, length, &cause), MS_ECORRUPT, "truncated at %zu", length);
         cr_assert_not_null(strstr(cause.text, "test: at byte"), "%s", cause.text);
     }
     data[file.size_bytes] = 0;
@@ -127,7 +127,7 @@ Test(snapshot_reader, corruption_is_detected_at_any_offset)
         uint8_t mask = (uint8_t)(1U << fixture_below(&world.random, 8));
 
         data[at] ^= mask;
-        cr_assert_eq(read_through(data, file.size_bytes, &cause), MS_ECORRUPT, "bit in %zu", at);
+        cr_assert_eq(read_through(data, file.size_bytes, &cause), MS_ECORRUPT, "bit flipped in byte %zu", at);
         data[at] ^= mask;
     }
     free(data);
@@ -236,7 +236,7 @@ Test(snapshot_reader, chunks_are_compressed_where_that_makes_them_smaller)
     size_t compressed_chunks;
     uint8_t *data;
 
-    world_init(&world, "chunks_are_packed_where_that_makes_them_smaller");
+    world_init(&world, "chunks_are_compressed_where_that_makes_them_smaller");
     for (uint64_t i = 0; i < 20000; i++) {
         char key[32];
 
@@ -268,7 +268,7 @@ Test(snapshot_reader, previous_format_is_still_readable)
     uint8_t *old;
     size_t old_bytes;
 
-    world_init(&world, "the_format_before_is_still_read");
+    world_init(&world, "previous_format_is_still_readable");
     set_conf(&world);
     write_some(&world, 2000);
     file = take_snapshot(&world);
@@ -297,7 +297,7 @@ Test(snapshot_reader, format_version_is_enforced)
     size_t old_bytes;
     size_t compressed_bytes;
 
-    world_init(&world, "a_format_is_held_to_what_it_has");
+    world_init(&world, "format_version_is_enforced");
     write_some(&world, 20);
     file = take_snapshot(&world);
     data = load_file(&world, &file);

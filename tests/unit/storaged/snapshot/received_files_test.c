@@ -81,7 +81,7 @@ Test(received_files, partial_file_is_kept_until_another_transfer_begins)
     cr_assert(!file_exists(&world, PART_10));
     cr_assert(file_exists(&world, PART_20));
     reopen(&world, 20, 2);
-    cr_assert(!file_exists(&world, PART_20), "the log is beyond it");
+    cr_assert(!file_exists(&world, PART_20), "a partial file that the log has passed must be removed");
     world_fini(&world);
 }
 
@@ -96,14 +96,14 @@ Test(received_files, complete_file_is_adopted_when_the_log_starts_after_it)
     cr_assert(file_exists(&world, RECEIVED_10));
     cr_assert(!file_exists(&world, PART_10));
     reopen(&world, 0, 0);
-    cr_assert(file_exists(&world, RECEIVED_10), "the log may still get to it");
+    cr_assert(file_exists(&world, RECEIVED_10), "the file must be kept because the log may still need it");
     reopen(&world, 10, 3);
     cr_assert(file_exists(&world, SNAP_10));
     cr_assert(!file_exists(&world, RECEIVED_10));
     cr_assert(received_files_have(world.files, 10, 3, &size_bytes));
     cr_assert_eq(size_bytes, 4);
     cr_assert(!received_files_have(world.files, 10, 4, NULL));
-    cr_assert_eq(received_files_adopt(world.files, 10, 3, &file, NULL), MS_OK, "again");
+    cr_assert_eq(received_files_adopt(world.files, 10, 3, &file, NULL), MS_OK, "adopting twice must succeed");
     cr_assert_eq(file.size_bytes, 4);
     cr_assert_eq(received_files_adopt(world.files, 11, 3, &file, NULL), MS_ENOENT);
     world_fini(&world);
@@ -117,13 +117,13 @@ Test(received_files, open_keeps_only_the_newest_file_ahead_of_the_log)
     receive(&world, 10, true);
     cr_assert(received_files_claim(world.files, 10, 3));
     receive(&world, 20, true);
-    cr_assert(file_exists(&world, RECEIVED_10), "claimed");
+    cr_assert(file_exists(&world, RECEIVED_10), "a claimed file must be kept");
     cr_assert(file_exists(&world, RECEIVED_20));
     reopen(&world, 0, 0);
     cr_assert(!file_exists(&world, RECEIVED_10));
     cr_assert(file_exists(&world, RECEIVED_20));
     reopen(&world, 20, 7);
-    cr_assert(!file_exists(&world, RECEIVED_20), "of another term: not what the log begins behind");
+    cr_assert(!file_exists(&world, RECEIVED_20), "a file from another term must not be adopted");
     world_fini(&world);
 }
 
@@ -133,7 +133,7 @@ Test(received_files, claimed_file_is_not_discarded)
 
     world_init(&world);
     receive(&world, 10, true);
-    cr_assert(!received_files_claim(world.files, 20, 3), "it is not there");
+    cr_assert(!received_files_claim(world.files, 20, 3), "claiming a missing file must fail");
     cr_assert(!received_files_claim(world.files, 10, 2));
     cr_assert(received_files_claim(world.files, 10, 3));
     received_files_discard(world.files);

@@ -29,7 +29,7 @@ static void await_responses(struct node_fixture *f, unsigned responses)
     while (f->taken + f->failed < responses) {
         struct pollfd wait = {.fd = store_node_fd(f->node), .events = POLLIN};
 
-        cr_assert_lt(ms_clock_now().ns, deadline.ns, "no answer");
+        cr_assert_lt(ms_clock_now().ns, deadline.ns, "timed out waiting for a response");
         (void)poll(&wait, 1, 100);
         fixture_run_until_idle(f);
     }
@@ -117,7 +117,7 @@ Test(snapshot_orders, request_gets_a_current_snapshot)
     await_responses(&f, 2);
     cr_assert_eq(f.last_taken.request, 2);
     expect_snapshot(&f, 7);
-    cr_assert_eq(fixture_metric(&f, MS_METRIC_SNAPSHOTS), 1, "the one that is there will do");
+    cr_assert_eq(fixture_metric(&f, MS_METRIC_SNAPSHOTS), 1, "the existing snapshot must be reused");
     put(&f, 8);
     request_snapshot(&f, 3, 0);
     await_responses(&f, 3);
@@ -193,7 +193,7 @@ Test(snapshot_orders, backup_with_log_suffix_is_a_separate_file)
     cr_assert_eq(snapshot_verify(&(struct snapshot_verify_options){.input = &input}, &summary, &err),
                  MS_OK, "%s", err.text);
     cr_assert_eq(summary.last_index, 3);
-    cr_assert_eq(fixture_metric(&f, MS_METRIC_SNAPSHOTS), 1, "none that a start could use");
+    cr_assert_eq(fixture_metric(&f, MS_METRIC_SNAPSHOTS), 1, "a backup must not count as a regular snapshot");
     fixture_fini(&f);
 }
 

@@ -89,8 +89,8 @@ static void expect_rejected(const char *dir, int status, const char *expected_te
             return;
         }
         cr_assert_eq(rc, status, "got %d (%s)", rc, err.text);
-        cr_assert_not_null(strstr(err.text, expected_text), "%s does not name %s", err.text, expected_text);
-        cr_assert_eq(fingerprint(dir), before, "something was changed");
+        cr_assert_not_null(strstr(err.text, expected_text), "message \"%s\" does not contain \"%s\"", err.text, expected_text);
+        cr_assert_eq(fingerprint(dir), before, "the failed open modified the directory");
     }
 }
 
@@ -126,7 +126,7 @@ static void tear_at(struct wal_fixture *f, uint64_t tear_offset, enum tear how)
     (void)close(fd);
 
     store = wal_fixture_open(copy, &report);
-    cr_assert_eq(wal_fixture_state(store).last_index, 19, "the torn entry is gone, no other");
+    cr_assert_eq(wal_fixture_state(store).last_index, 19, "only the torn entry may be lost");
     if (tear_offset >= WAL_BATCH_HEADER_BYTES || how == TEAR_TRUNCATED) {
         cr_assert(report.tail_truncated);
         cr_assert_eq(report.tail_offset, offset);

@@ -30,7 +30,7 @@ Test(wal, recycled_segments_never_expose_stale_data)
         cr_assert_eq(fixture_snapshot_and_compact(store, last - 2, 1, last - 5), MS_OK);
         log_store_destroy(store);
         store = wal_fixture_open(f.dir, &report);
-        cr_assert_leq(report.segments, 4, "compaction gives segments back");
+        cr_assert_leq(report.segments, 4, "compaction must release segments");
         cr_assert_not(report.tail_truncated);
         cr_assert_eq(wal_fixture_state(store).last_index, last);
         cr_assert_eq(wal_fixture_state(store).first_index, last - 4);
@@ -80,7 +80,7 @@ Test(wal, segments_grow_to_fit_an_oversized_entry)
     wal_fixture_put(store, 2, 1000);
     memset(data, 'a' + 3, sizeof(data));
     cr_assert_eq(log_store_append(store, &entry, 1, NULL, NULL), MS_EAGAIN,
-                 "in a batch of its own");
+                 "an oversized entry needs its own batch");
     cr_assert_eq(fixture_sync(store, NULL), MS_OK);
     cr_assert_eq(log_store_append(store, &entry, 1, NULL, NULL), MS_OK);
     cr_assert_eq(fixture_sync(store, NULL), MS_OK);
@@ -239,8 +239,7 @@ Test(wal, a_failed_sync_is_not_retried)
     disk.fail_at = -1;
     disk.sync_errno = 0;
     cr_assert_eq(log_store_sync(store, &err), MS_EIO,
-                 "the disk is well again, but who knows what "
-                 "became of the write");
+                 "the store must stay failed after the disk recovers");
     log_store_destroy(store);
     wal_fixture_fini(&f);
 }
@@ -291,13 +290,13 @@ Test(wal, low_space_is_reported_early_and_compaction_frees_space)
         syncs_after_warning++;
     }
     cr_assert_eq(rc, MS_EAGAIN);
-    cr_assert_geq(syncs_after_warning, 8, "hardly any room was left when it was said: %d", syncs_after_warning);
+    cr_assert_geq(syncs_after_warning, 8, "low disk space was reported too late: only %d more syncs were possible", syncs_after_warning);
     cr_assert_eq(log_store_sync(store, NULL), MS_EAGAIN);
 
     /* Compaction needs room itself, and gets it from the reserve. */
     cr_assert_eq(log_store_set_snapshot(store, last - 1, 1, NULL), MS_OK);
     cr_assert_eq(log_store_compact(store, last - 1, NULL), MS_OK);
-    cr_assert_eq(fixture_sync(store, NULL), MS_OK, "the segments given back are room");
+    cr_assert_eq(fixture_sync(store, NULL), MS_OK, "the released segments must be reusable");
     cr_assert_eq(wal_fixture_state(store).last_index, last);
     log_store_destroy(store);
     store = wal_fixture_open(f.dir, NULL);
@@ -325,7 +324,7 @@ Test(wal, a_limit_on_file_sizes_is_a_full_disk)
         _exit(wal_fixture_open_with(f.dir, true, NULL, &store, NULL, &err) == MS_ENOSPC ? 0 : 1);
     }
     cr_assert(waitpid(child, &status, 0) == child);
-    cr_assert_eq(status, 0, "opening did not say that there is no room");
+    cr_assert_eq(status, 0, "wal_open() did not return MS_ENOSPC");
     wal_fixture_fini(&f);
 }
 

@@ -187,7 +187,7 @@ Test(admin_execute, invalid_commands_get_one_error_line)
     expect_error("st\xc3\xa4tus", "printable");
     expect_error("GET / HTTP/1.1", "unknown command \"GET\"");
     expect_error("a b c d e f g h i j k l m n o p q", "more than 16 words");
-    cr_assert_str_eq(calls, "", "none of them did anything");
+    cr_assert_str_eq(calls, "", "invalid commands must have no effect");
 }
 
 Test(admin_execute, long_unknown_command_is_truncated)
@@ -266,7 +266,7 @@ Test(admin_member, arguments_are_parsed_into_requests)
         cr_assert_eq(request.member.header.id, rows[i].id, "%s", rows[i].line);
         cr_assert_str_eq(request.member.peer_url, rows[i].url);
     }
-    cr_assert_str_eq(calls, "", "nothing happens before raftd was asked");
+    cr_assert_str_eq(calls, "", "parsing a request must not run any action");
 }
 
 Test(admin_member, invalid_arguments_are_rejected)
@@ -336,7 +336,7 @@ Test(admin_backup_words, arguments_are_parsed_into_requests)
     cr_assert_eq(execute("backup --local --descriptor", &request), MS_EAGAIN);
     cr_assert(request.kind == ADMIN_REQUEST_BACKUP && request.local);
     cr_assert_str_eq(request.backup_file, "", "a descriptor");
-    cr_assert_str_eq(calls, "", "nothing happens before storaged was asked");
+    cr_assert_str_eq(calls, "", "parsing a request must not run any action");
 }
 
 Test(admin_backup_words, invalid_arguments_are_rejected)

@@ -179,7 +179,7 @@ Test(ctl, usage_error_exits_with_2)
     cr_assert_eq(RUN((char[]){"restore"}, (char[]){"a"}), 2);
     cr_assert_eq(RUN((char[]){"restore"}, (char[]){"a"}, (char[]){"--data-dir"},
                      (char[]){"/nonexistent"}, (char[]){"--id"}, (char[]){"2"}),
-                 2, "beyond --cluster");
+                 2, "--id is larger than the size of --cluster");
     memset(word, 'x', sizeof(word) - 1);
     word[sizeof(word) - 1] = '\0';
     cr_assert_eq(run((char *[]){(char[]){"metastorectl"}, NULL}), 2);

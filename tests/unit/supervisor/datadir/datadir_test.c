@@ -274,7 +274,7 @@ Test(datadir, in_use_marker_persists)
     data_id = d.data_id;
     datadir_close(&d);
     cr_assert_eq(datadir_open(&config, &d, &err), MS_OK, "%s", err.text);
-    cr_assert_not(d.was_used, "opening it is no use");
+    cr_assert_not(d.was_used, "opening alone must not mark the directory as used");
     cr_assert_eq(datadir_write_used(&d, &config, &err), MS_OK, "%s", err.text);
     datadir_close(&d);
     cr_assert_eq(datadir_open(&config, &d, &err), MS_OK, "%s", err.text);
@@ -295,7 +295,7 @@ Test(datadir, inspect_reads_identity_without_changes)
     uint64_t data_id;
 
     cr_assert_eq(datadir_inspect(config.node_dir, &info, &err), MS_ENOENT);
-    cr_assert_neq(access(config.node_dir, F_OK), 0, "nothing is made");
+    cr_assert_neq(access(config.node_dir, F_OK), 0, "the directory must not be created");
     config.raft_log = MS_RAFT_LOG_ROCKSDB;
     cr_assert_eq(datadir_open(&config, &d, &err), MS_OK, "%s", err.text);
     data_id = d.data_id;

@@ -129,7 +129,7 @@ static void on_tick(uv_timer_t *timer)
     }
 }
 
-Test(used_mark, stalled_disk_does_not_block_loop)
+Test(in_use_marker, stalled_disk_does_not_block_loop)
 {
     struct marker_fixture f;
 
@@ -140,7 +140,7 @@ Test(used_mark, stalled_disk_does_not_block_loop)
     cr_assert_eq(uv_timer_init(&f.loop, &f.timer), 0);
     f.timer.data = &f;
     cr_assert_eq(uv_timer_start(&f.timer, on_tick, 1, 1), 0);
-    cr_assert_not(f.datadir.was_used, "it counts when it is durable");
+    cr_assert_not(f.datadir.was_used, "was_used must not be set before the marker is durable");
     cr_assert_eq(uv_run(&f.loop, UV_RUN_DEFAULT), 0);
     cr_assert_eq(f.ticks, 5);
     cr_assert(f.datadir.was_used);
@@ -148,7 +148,7 @@ Test(used_mark, stalled_disk_does_not_block_loop)
     fixture_fini(&f);
 }
 
-Test(used_mark, failed_write_is_retried)
+Test(in_use_marker, failed_write_is_retried)
 {
     struct marker_fixture f;
 
@@ -162,11 +162,11 @@ Test(used_mark, failed_write_is_retried)
     cr_assert(f.datadir.was_used);
     cr_assert(is_marked(&f));
     in_use_marker_write(&f.marker);
-    cr_assert_not(f.marker.running, "once is enough");
+    cr_assert_not(f.marker.running, "the marker must be written only once");
     fixture_fini(&f);
 }
 
-Test(used_mark, finish_waits_for_background_write)
+Test(in_use_marker, finish_waits_for_background_write)
 {
     struct marker_fixture f;
 
@@ -178,7 +178,7 @@ Test(used_mark, finish_waits_for_background_write)
     fixture_fini(&f);
 }
 
-Test(used_mark, finish_writes_nothing_if_not_due)
+Test(in_use_marker, finish_writes_nothing_if_not_due)
 {
     struct marker_fixture f;
 
@@ -189,7 +189,7 @@ Test(used_mark, finish_writes_nothing_if_not_due)
     fixture_fini(&f);
 }
 
-Test(used_mark, finish_writes_marker_if_due)
+Test(in_use_marker, finish_writes_marker_if_due)
 {
     struct marker_fixture f;
 

@@ -15,7 +15,7 @@ Test(liveness, unresponsive_time_is_age_of_outstanding_ping)
     struct liveness l;
 
     liveness_reset(&l);
-    cr_assert_eq(liveness_unresponsive_ms(&l, at_ms(5000)), 0, "nothing was asked yet");
+    cr_assert_eq(liveness_unresponsive_ms(&l, at_ms(5000)), 0, "no ping was sent yet");
     cr_assert(liveness_ping_due(&l));
     cr_assert_eq(liveness_sent(&l, at_ms(5000)), 1);
     cr_assert_not(liveness_ping_due(&l), "one ping at a time");
@@ -66,5 +66,5 @@ Test(liveness, busy_extension_is_limited)
     liveness_on_pong(&l, 1);
     (void)liveness_sent(&l, at_ms(LIVENESS_BUSY_MAX_MS + 20));
     liveness_extend(&l, at_ms(LIVENESS_BUSY_MAX_MS + 30));
-    cr_assert_eq(liveness_unresponsive_ms(&l, at_ms(LIVENESS_BUSY_MAX_MS + 30)), 0, "each ping anew");
+    cr_assert_eq(liveness_unresponsive_ms(&l, at_ms(LIVENESS_BUSY_MAX_MS + 30)), 0, "the extension limit applies per ping");
 }
