@@ -1,6 +1,3 @@
-/*
- * apid: see apid.h.
- */
 #include "apid/apid.h"
 
 static void *watch(void *loop, int fd, void (*on_readable)(void *ctx), void *ctx,
@@ -19,7 +16,7 @@ static bool streams_have_space(void *server, size_t more_bytes)
     return http_streams_have_space(server, more_bytes);
 }
 
-/* Each dialect has its paths. */
+/* Routes a request to the etcd v3 API, the web console or the REST API. */
 static void on_request(void *ctx, struct http_exchange exchange, const struct request_input *input)
 {
     struct apid *apid = ctx;
@@ -85,7 +82,7 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
     return MS_OK;
 }
 
-/* The shorter of two waits, of which either may have no end. */
+/* Returns the shorter of two timeouts. A negative timeout means no limit. */
 static int min_wait_ms(int a_ms, int b_ms)
 {
     return b_ms < 0 || (a_ms >= 0 && a_ms < b_ms) ? a_ms : b_ms;

@@ -1,11 +1,8 @@
-/*
- * base64: see base64.h.
- */
 #include "common/base64.h"
 
 static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
-/* What a character stands for, plus one; 0: it is no digit. */
+/* Maps each character to its base64 value plus one. Invalid characters map to 0. */
 static const uint8_t values[256] = {
     ['A'] = 1,  ['B'] = 2,  ['C'] = 3,  ['D'] = 4,  ['E'] = 5,  ['F'] = 6,  ['G'] = 7,  ['H'] = 8,
     ['I'] = 9,  ['J'] = 10, ['K'] = 11, ['L'] = 12, ['M'] = 13, ['N'] = 14, ['O'] = 15, ['P'] = 16,
@@ -43,7 +40,10 @@ size_t ms_base64_encode(const uint8_t *data, size_t len_bytes, char *dst)
     return (size_t)(at - dst);
 }
 
-/* Groups of four digits, up to the first that is none. How many characters that were. */
+/*
+ * Decodes groups of four digits, stopping at the first group that contains a non-digit. Returns the
+ * number of characters consumed.
+ */
 static size_t decode_groups(const char *text, size_t len_bytes, uint8_t *dst)
 {
     size_t at;
@@ -72,7 +72,7 @@ bool ms_base64_decode(const char *text, size_t len_bytes, uint8_t *dst, size_t *
     size_t at = decode_groups(text, len_bytes, dst);
     uint8_t *end = dst + at / 4 * 3;
     uint32_t bits = 0;
-    size_t group_digits = 0; /* digits of a group that is not complete */
+    size_t group_digits = 0; /* digits seen in the current, incomplete group */
     size_t pads = 0;
 
     for (; at < len_bytes; at++) {

@@ -1,6 +1,3 @@
-/*
- * clock: the kernel's clocks as plain numbers. No caching, no time zones.
- */
 #include "common/clock.h"
 
 #include <assert.h>
@@ -12,7 +9,9 @@
 #define US_PER_S  UINT64_C(1000000)
 #define MS_PER_S  UINT64_C(1000)
 
-/* No clock can fail on Linux: the ids exist and the address is ours. */
+/*
+ * clock_gettime() cannot fail here, because the clock ids exist on Linux and the address is valid.
+ */
 static struct timespec read_clock(clockid_t id)
 {
     struct timespec now;
@@ -58,7 +57,7 @@ struct ms_instant ms_clock_add_ms(struct ms_instant at, uint64_t delay_ms)
 {
     uint64_t max_delay_ns = UINT64_MAX - at.ns;
 
-    /* A delay beyond the end of time means "never", not "long ago". */
+    /* Saturate on overflow, so that a huge delay does not wrap around into the past. */
     if (delay_ms > max_delay_ns / NS_PER_MS) {
         return (struct ms_instant){UINT64_MAX};
     }

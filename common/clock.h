@@ -1,5 +1,5 @@
 /*
- * clock: the only place that asks the kernel for the time.
+ * Clock access. All code reads the time through this module.
  */
 #ifndef METASTORE_COMMON_CLOCK_H
 #define METASTORE_COMMON_CLOCK_H
@@ -11,22 +11,28 @@
 #define MS_CLOCK_NS_PER_MS UINT64_C(1000000)
 
 /*
- * CLOCK_BOOTTIME now. Comparable between the processes of one machine within one boot. It goes on
- * while the machine sleeps, as the time of the other members does: what was promised to a leader
- * before holds no longer after that.
+ * Returns the current CLOCK_BOOTTIME. Values are comparable between processes on one machine within
+ * one boot. This clock keeps running while the machine is suspended, so a leader lease expires
+ * during a suspend just as it does on the other members.
  */
 struct ms_instant ms_clock_now(void);
 
-/* CLOCK_MONOTONIC in microseconds, which systemd goes by. */
+/* Returns CLOCK_MONOTONIC in microseconds. This is the clock that systemd uses. */
 uint64_t ms_clock_monotonic_us(void);
 
-/* CLOCK_REALTIME in milliseconds since the epoch, for log lines and files only. */
+/*
+ * Returns CLOCK_REALTIME in milliseconds since the Unix epoch. Use it only for timestamps in logs
+ * and files.
+ */
 uint64_t ms_clock_wall_ms(void);
 
-/* later - earlier; 0 if later is not later. */
+/* Returns the nanoseconds from earlier to later, or 0 if the difference is negative. */
 uint64_t ms_clock_elapsed_ns(struct ms_instant earlier, struct ms_instant later);
+
+/* Returns the whole milliseconds from earlier to later, or 0 if the difference is negative. */
 uint64_t ms_clock_elapsed_ms(struct ms_instant earlier, struct ms_instant later);
 
+/* Returns the instant delay_ms after `at`. The result saturates on overflow. */
 struct ms_instant ms_clock_add_ms(struct ms_instant at, uint64_t delay_ms);
 
 #endif

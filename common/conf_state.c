@@ -1,5 +1,5 @@
 /*
- * conf_state: the codec of the membership; drawn in conf_state.h.
+ * Encodes and decodes the cluster membership. conf_state.h documents the format.
  */
 #include "common/conf_state.h"
 
@@ -79,7 +79,10 @@ void ms_conf_state_encode(const struct ms_conf_state *conf, uint8_t *dst)
     }
 }
 
-/* One member at the start of data into *out; its length, or 0 if it is none. */
+/*
+ * Decodes the member at the start of data into *out. Returns its encoded length, or 0 if it is
+ * invalid.
+ */
 static size_t decode_member(const uint8_t *data, size_t len_bytes, struct ms_conf_member *out)
 {
     size_t len_url;

@@ -1,6 +1,3 @@
-/*
- * decimal: see decimal.h.
- */
 #include "common/decimal.h"
 
 bool ms_decimal_parse(const char *text, size_t len_bytes, uint64_t *out)

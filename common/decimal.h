@@ -1,5 +1,5 @@
 /*
- * decimal: numbers as people write them.
+ * Strict parsing of unsigned decimal numbers.
  */
 #ifndef METASTORE_COMMON_DECIMAL_H
 #define METASTORE_COMMON_DECIMAL_H
@@ -9,8 +9,8 @@
 #include <stdint.h>
 
 /*
- * The number that len_bytes decimal digits stand for: no sign, no blanks, no silent wrap. False for
- * anything else, and for no digits; *out is then untouched.
+ * Parses len_bytes decimal digits into *out. Returns false, leaving *out unchanged, if the text is
+ * empty, contains any other character (including a sign or space), or overflows uint64_t.
  */
 bool ms_decimal_parse(const char *text, size_t len_bytes, uint64_t *out);
 

@@ -1,6 +1,3 @@
-/*
- * library: see library.h.
- */
 #include "common/dynlib.h"
 
 #include <dlfcn.h>
@@ -24,6 +21,6 @@ int ms_dynlib_load(const char *file, const char *const *names, size_t count, voi
         }
         memcpy((char *)functions + i * sizeof(function), &function, sizeof(function));
     }
-    (void)dlclose(handle); /* RTLD_NODELETE keeps it loaded */
+    (void)dlclose(handle); /* RTLD_NODELETE keeps the library loaded */
     return rc;
 }

@@ -1,8 +1,9 @@
 /*
- * library: finds the functions of a shared library at run time.
+ * Loads shared libraries at run time with dlopen().
  *
- * Every worker is this same executable. A large library that is linked with it would be bound at
- * each start of each worker, while clients wait. So it is loaded where and when it is needed.
+ * All workers run the same executable. Linking a large library into it would slow down every worker
+ * restart while clients wait. Such libraries are therefore loaded only by the processes that use
+ * them.
  */
 #ifndef METASTORE_COMMON_DYNLIB_H
 #define METASTORE_COMMON_DYNLIB_H
@@ -12,9 +13,11 @@
 #include "common/err.h"
 
 /*
- * Loads the library for good, unless it is loaded, and fills in calls: a struct of count function
- * pointers in the order of names. MS_EUNAVAILABLE: the library is not installed or lacks one of
- * them; calls must not be used then.
+ * Loads a shared library for the life of the process and resolves count symbols. `functions` points
+ * to a struct of count function pointers, in the same order as names.
+ *
+ * Returns MS_EUNAVAILABLE if the library is not installed or a symbol is missing. The function
+ * pointers must not be used in that case.
  */
 int ms_dynlib_load(const char *file, const char *const *names, size_t count, void *functions,
                     struct ms_err *err);

@@ -1,6 +1,3 @@
-/*
- * err: status texts, and the one place that formats an error. It decides nothing and logs nothing.
- */
 #include "common/err.h"
 
 #include <stdarg.h>
@@ -29,7 +26,7 @@ int ms_err_set(struct ms_err *err, int status, int sys_errno, const char *format
         return status;
     }
     used_bytes = strlen(err->text);
-    /* Not strerror: its buffer is shared by the threads of a process. */
+    /* strerror() is avoided because it is not thread-safe. */
     cause = strerrordesc_np(sys_errno);
     if (cause != NULL) {
         (void)snprintf(err->text + used_bytes, sizeof(err->text) - used_bytes, ": %s", cause);

@@ -1,15 +1,15 @@
 /*
- * err: the status codes every fallible function returns, and the text that goes with them.
+ * Status codes and error messages.
  *
- * A status says what kind of failure it was; struct ms_err adds the object, the numbers and the
- * errno. The function that fails fills it; the function that decides what to do then logs it.
+ * A status code identifies the kind of failure. struct ms_err adds a message and the errno value.
+ * The failing function fills in the struct, and the caller that handles the failure logs it.
  */
 #ifndef METASTORE_COMMON_ERR_H
 #define METASTORE_COMMON_ERR_H
 
 #include <stddef.h>
 
-/* X(name, number, text). Numbers are stable: they travel between processes. */
+/* X(name, number, text). The numbers are sent between processes, so never change them. */
 #define MS_STATUS_LIST(X)                   \
     X(MS_OK, 0, "ok")                       \
     X(MS_EAGAIN, -1, "try again")           \
@@ -43,18 +43,18 @@ enum ms_status {
 
 struct ms_err {
     int status;    /* enum ms_status */
-    int sys_errno; /* 0 when no system call was the cause */
+    int sys_errno; /* errno of the failed system call, or 0 */
     char text[MS_ERR_TEXT_BYTES];
 };
 
 /*
- * Fills *err (may be NULL) and returns status, so that a failing path is one statement.
- * sys_errno of 0 means that no system call failed; otherwise its strerror is appended.
+ * Fills in *err, which may be NULL, and returns status. If sys_errno is not 0, its description is
+ * appended to the formatted message.
  */
 int ms_err_set(struct ms_err *err, int status, int sys_errno, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 
-/* The fixed text of a status; "unknown status" for any other number. Never NULL. */
+/* Returns a static description of a status code, or "unknown status". Never returns NULL. */
 const char *ms_status_text(int status);
 
 #endif

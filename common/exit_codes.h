@@ -1,21 +1,23 @@
 /*
- * exit_codes: what an exit status of the program or of a worker means.
+ * Exit codes of the supervisor and its worker processes.
  */
 #ifndef METASTORE_COMMON_EXIT_CODES_H
 #define METASTORE_COMMON_EXIT_CODES_H
 
 enum ms_exit {
     MS_EXIT_OK = 0,         /* stopped on request */
-    MS_EXIT_CANNOT_RUN = 1, /* port in use, data dir locked, data damaged: a retry is pointless */
-    MS_EXIT_USAGE = 2,      /* wrong option; the message names it */
-    MS_EXIT_RESTART_LIMIT = 3,    /* supervisor only: a worker kept dying */
+    MS_EXIT_CANNOT_RUN = 1, /* port in use, data directory locked or data corrupt; do not retry */
+    MS_EXIT_USAGE = 2,      /* invalid option, which the error message names */
+    MS_EXIT_RESTART_LIMIT = 3,    /* supervisor only: a worker exceeded the restart limit */
 
-    /* Workers only. */
-    MS_EXIT_INTERNAL = 70, /* own fault: restarted, and counted against the restart intensity */
-    MS_EXIT_ORPHANED = 71, /* the supervisor is gone */
-    MS_EXIT_DISK = 72,     /* a sync or write of the log failed: restarted to read back the truth */
-    MS_EXIT_MEMORY = 73,   /* storaged: somebody removed the memory engine's files: made anew */
-    MS_EXIT_NO_SPACE = 74,  /* storaged: no room to start or go on: tried until there is some */
+    /* Only workers use the remaining codes. */
+    MS_EXIT_INTERNAL = 70, /* internal error; the restart counts against --restart-intensity */
+    MS_EXIT_ORPHANED = 71, /* the supervisor has exited */
+    /* a log write or fsync failed; the restarted worker rereads the log from disk */
+    MS_EXIT_DISK = 72,
+    /* storaged: the memory engine's files were removed; the restart rebuilds them */
+    MS_EXIT_MEMORY = 73,
+    MS_EXIT_NO_SPACE = 74,  /* storaged: out of space; restarted until space is available */
 };
 
 #endif

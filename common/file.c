@@ -1,6 +1,3 @@
-/*
- * file: one look before a file is used, and two loops.
- */
 #include "common/file.h"
 
 #include <errno.h>
@@ -11,14 +8,14 @@
 
 int ms_file_open(int dir_fd, const char *name, int flags)
 {
-    /* Of a regular file O_NONBLOCK changes nothing. */
+    /* O_NONBLOCK keeps the open of a FIFO from blocking. It has no effect on a regular file. */
     int fd = openat(dir_fd, name, flags | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
     struct stat st;
     int error = 0;
 
     if (fd < 0) {
         if (errno == ENXIO) {
-            errno = EISNAM; /* a socket, or a FIFO that nobody reads */
+            errno = EISNAM; /* the path is a socket, or a FIFO without a reader */
         }
         return -1;
     }
@@ -83,7 +80,7 @@ bool ms_file_write_at(int fd, const void *data, size_t len_bytes, off_t offset)
             continue;
         }
         if (n == 0) {
-            errno = ENOSPC; /* it does not say why it wrote nothing */
+            errno = ENOSPC; /* pwrite() wrote nothing and did not set errno */
         }
         if (n <= 0) {
             return false;

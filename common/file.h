@@ -1,6 +1,6 @@
 /*
- * file: opens only regular files; reads and writes at an offset to the end, over interruptions and
- * calls that come up short.
+ * Helpers for regular files. The read and write functions retry after EINTR and after short
+ * transfers.
  */
 #ifndef METASTORE_COMMON_FILE_H
 #define METASTORE_COMMON_FILE_H
@@ -10,25 +10,33 @@
 #include <sys/types.h>
 
 /*
- * As openat (flags without O_CREAT; O_CLOEXEC is added), but only a regular file is opened. To open
- * a FIFO could wait for ever: that, a socket or a device is refused with EISNAM ("Is a named type
- * file"), a directory with EISDIR. -1 and errno on failure.
+ * Opens a regular file like openat(), adding O_CLOEXEC. flags must not include O_CREAT. Returns the
+ * descriptor, or -1 with errno set.
+ *
+ * A directory fails with EISDIR. A FIFO, socket or device fails with EISNAM ("Is a named type
+ * file"), because opening it could block forever.
  */
 int ms_file_open(int dir_fd, const char *name, int flags);
 
 /*
- * True if path names something that is there and no regular file: reading it may never end. For
- * files that a library opens by their name.
+ * Returns true if path exists and is not a regular file, so that reading it could block forever.
+ * Use this check before passing a path to a library that opens the file itself.
  */
 bool ms_file_is_special(const char *path);
 
-/* Closes fd, unless it is negative: that stands for none. */
+/* Closes fd. Does nothing if fd is negative. */
 void ms_file_close(int fd);
 
-/* Reads up to len_bytes at offset, fewer only at the end of the file. -1 and errno on failure. */
+/*
+ * Reads len_bytes at offset. Returns the number of bytes read, which is smaller only at end of
+ * file, or -1 with errno set.
+ */
 ssize_t ms_file_read_at(int fd, void *dst, size_t len_bytes, off_t offset);
 
-/* Writes all of it. False and errno on failure; some of it may be written then. */
+/*
+ * Writes len_bytes at offset. Returns false with errno set on failure, in which case part of the
+ * data may have been written.
+ */
 bool ms_file_write_at(int fd, const void *data, size_t len_bytes, off_t offset);
 
 #endif

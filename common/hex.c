@@ -1,6 +1,3 @@
-/*
- * hex: see hex.h.
- */
 #include "common/hex.h"
 
 static int value_of(char digit)

@@ -1,5 +1,5 @@
 /*
- * hex: bytes as two hexadecimal digits each, in either case.
+ * Hexadecimal decoding. Both uppercase and lowercase digits are accepted.
  */
 #ifndef METASTORE_COMMON_HEX_H
 #define METASTORE_COMMON_HEX_H
@@ -8,7 +8,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Decodes count bytes from 2 * count digits. False for anything else; dst may then hold a part. */
+/*
+ * Decodes 2 * count hex digits into count bytes. Returns false on an invalid digit, in which case
+ * dst may hold partial output.
+ */
 bool ms_hex_decode(const char *digits, uint8_t *dst, size_t count);
 
 #endif

@@ -1,10 +1,11 @@
 /*
- * log: builds one line on the stack and writes it with one system call.
+ * Formats each log line in a stack buffer and writes it with one system call.
  *
- * A line has a fixed room. A longer one is cut between two characters, never inside an escape, and
- * ends in truncated=true, so that a program can parse every line. A line that cannot be written is
- * lost, because a reader that stopped reading (a terminal after Ctrl-S, a log collector that hangs)
- * must not stop the node. Once there is room again, a line tells how many were lost.
+ * An overlong line is truncated between characters, never inside an escape sequence, and ends in
+ * truncated=true. Every line therefore remains parsable.
+ *
+ * A line is dropped if writing it would block, because a blocked reader (a terminal after Ctrl-S, a
+ * hung log collector) must not stop the node. The number of dropped lines is logged later.
  */
 #include "common/log.h"
 
@@ -20,10 +21,13 @@
 
 #include "common/clock.h"
 
-/* Not above PIPE_BUF: a pipe takes such a write whole, so lines of several writers do not mix. */
+/* Must not exceed PIPE_BUF, so that writes to a pipe are atomic and lines do not interleave. */
 #define LINE_BYTES 4096
 
-/* Kept back for what ends a cut line: a quote, the truncation mark, a brace, the newline. */
+/*
+ * Space reserved for ending a truncated line: a quote, the truncated field, a brace and the
+ * newline.
+ */
 #define LINE_END_BYTES 32
 
 #define CODE_POINT_INVALID UINT32_MAX
@@ -35,12 +39,12 @@ struct line {
     enum ms_log_format format;
 };
 
-/* The process has one log: set up by ms_log_init before the first thread. */
+/* Process-wide logger state. ms_log_init() sets it before any thread is started. */
 static struct {
     const char *process;
     enum ms_log_format format;
     _Atomic int level;
-    _Atomic uint64_t lost; /* lines for which there was no room, and that was not told yet */
+    _Atomic uint64_t lost; /* dropped lines that have not been reported yet */
 } log_state = {.process = "metastore", .format = MS_LOG_TEXT, .level = MS_LOG_INFO};
 
 void ms_log_init(const char *process, enum ms_log_format format, enum ms_log_level level)
@@ -48,7 +52,9 @@ void ms_log_init(const char *process, enum ms_log_format format, enum ms_log_lev
     log_state.process = process;
     log_state.format = format;
     ms_log_set_level(level);
-    /* The first conversion of a time may read files: now, not behind a sandbox. */
+    /*
+     * The first time conversion may read time zone files, so do it before the process is sandboxed.
+     */
     tzset();
 }
 
@@ -88,7 +94,10 @@ int ms_log_level_parse(const char *text, enum ms_log_level *out)
     return MS_EINVAL;
 }
 
-/* Adds all of it or, once anything did not fit, nothing: the rest would only confuse. */
+/*
+ * Appends bytes to the line. If they do not fit, marks the line as truncated, and all later appends
+ * are ignored.
+ */
 static void put(struct line *line, const char *bytes, size_t len_bytes)
 {
     if (line->truncated || line->used_bytes + len_bytes + LINE_END_BYTES > sizeof(line->bytes)) {
@@ -104,7 +113,7 @@ static void put_text(struct line *line, const char *text)
     put(line, text, strlen(text));
 }
 
-/* From the room kept back: what a cut line still needs. */
+/* Appends closing text to the line, using the reserved LINE_END_BYTES if necessary. */
 static void put_end(struct line *line, const char *text)
 {
     size_t len_bytes = strlen(text);
@@ -115,9 +124,9 @@ static void put_end(struct line *line, const char *text)
 }
 
 /*
- * The code point at text, which is not at its end, and its length in bytes. An invalid sequence
- * (RFC 3629: stray or missing continuation, overlong, surrogate, too large) is one byte long and
- * gives CODE_POINT_INVALID.
+ * Returns the code point at text, which must not be empty, and sets *len_bytes to its length. For
+ * an invalid sequence (RFC 3629: stray or missing continuation byte, overlong form, surrogate, too
+ * large), returns CODE_POINT_INVALID with a length of 1.
  */
 static uint32_t next_code_point(const char *text, size_t *len_bytes)
 {
@@ -143,7 +152,7 @@ static uint32_t next_code_point(const char *text, size_t *len_bytes)
         return CODE_POINT_INVALID;
     }
     for (size_t i = 1; i < count; i++) {
-        if ((bytes[i] & 0xc0) != 0x80) { /* the final NUL too */
+        if ((bytes[i] & 0xc0) != 0x80) { /* also stops at the terminating NUL */
             return CODE_POINT_INVALID;
         }
         point = point << 6 | (bytes[i] & 0x3f);
@@ -155,7 +164,7 @@ static uint32_t next_code_point(const char *text, size_t *len_bytes)
     return point;
 }
 
-/* C0 and C1: what a terminal could take for a command. */
+/* Returns true for C0 and C1 control characters, which a terminal could interpret as commands. */
 static bool is_control(uint32_t point)
 {
     return point < 0x20 || (point >= 0x7f && point <= 0x9f);
@@ -198,7 +207,7 @@ static void put_escaped(struct line *line, const char *text)
         } else if (point != CODE_POINT_INVALID) {
             put(line, text, len_bytes);
         } else if (line->format == MS_LOG_JSON) {
-            put_text(line, "\\ufffd"); /* JSON has no way to hold the byte itself */
+            put_text(line, "\\ufffd"); /* JSON cannot represent an invalid UTF-8 byte */
         } else {
             (void)snprintf(escape, sizeof(escape), "\\x%02x", (unsigned)(uint8_t)*text);
             put_text(line, escape);
@@ -236,7 +245,8 @@ static void put_string(struct line *line, const char *value)
     } else if (line->format == MS_LOG_JSON || needs_quotes(value)) {
         put_quoted(line, value);
     } else {
-        put_escaped(line, value); /* nothing in it needs an escape, but it may have to be cut */
+        /* nothing needs escaping, but this truncates at a character boundary */
+        put_escaped(line, value);
     }
 }
 
@@ -262,7 +272,7 @@ static void put_field(struct line *line, const struct ms_log_field *field)
         break;
     }
     if (line->truncated && line->used_bytes == value_bytes) {
-        line->used_bytes = before_bytes; /* a name without its value says nothing */
+        line->used_bytes = before_bytes; /* drop the field name if none of its value fit */
     }
 }
 
@@ -291,7 +301,10 @@ static void put_line_prefix(struct line *line, enum ms_log_level level, const ch
         put_text(line, " ");
         put_text(line, log_state.process);
     }
-    /* Always in quotes, also a single word: one way to search for every message. */
+    /*
+     * Always quote the message, even a single word, so that one search pattern matches every
+     * message.
+     */
     put_name(line, "msg");
     put_quoted(line, msg);
 }
@@ -307,18 +320,18 @@ static void put_line_suffix(struct line *line)
 }
 
 /*
- * Whether a write would go through without waiting for a reader. Another process may take the room
- * in between, and then the write waits for a moment. O_NONBLOCK would avoid that, but would also
- * change the standard error of all processes that share it, the user's shell among them.
+ * Returns true if a write to standard error would not block. Another process may fill the pipe
+ * after this check, in which case the write blocks briefly. O_NONBLOCK would prevent that, but it
+ * would affect every process that shares standard error, including the user's shell.
  */
 static bool stderr_is_writable(void)
 {
     struct pollfd out = {.fd = STDERR_FILENO, .events = POLLOUT};
 
-    return poll(&out, 1, 0) != 0; /* an error shows again when the line is written */
+    return poll(&out, 1, 0) != 0; /* on a poll error, let the write itself fail */
 }
 
-/* False: there is no room. */
+/* Formats and writes one line. Returns false, without writing, if the write would block. */
 static bool write_line(enum ms_log_level level, const char *msg, const struct ms_log_field *fields,
                        size_t field_count)
 {
@@ -368,7 +381,7 @@ void ms_log_write(enum ms_log_level level, const char *msg, const struct ms_log_
     if (!write_line(level, msg, fields, field_count)) {
         (void)atomic_fetch_add(&log_state.lost, 1);
     }
-    errno = saved_errno; /* callers log between a failed call and their look at errno */
+    errno = saved_errno; /* callers may log between a failed call and their check of errno */
 }
 
 void ms_log_err(enum ms_log_level level, const char *msg, const struct ms_err *err)

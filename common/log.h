@@ -1,10 +1,11 @@
 /*
- * log: one line per event on standard error, text or JSON, the same fields in both.
+ * Structured logging to standard error. Each event is one line, in text or JSON format, with the
+ * same fields in both.
  *
  *   2026-11-21T02:20:00.123Z info raftd msg="became leader" term=2 commit=6
  *
- * One write(2) per line, so that lines of several processes never mix. Values of keys are never
- * logged; keys only at debug.
+ * Each line is written with a single write(2), so lines from different processes never interleave.
+ * Stored values are never logged. Stored keys are logged only at debug level.
  */
 #ifndef METASTORE_COMMON_LOG_H
 #define METASTORE_COMMON_LOG_H
@@ -38,7 +39,7 @@ struct ms_log_field {
     union {
         uint64_t u64;
         int64_t i64;
-        const char *str; /* may be NULL; escaped as the format needs */
+        const char *str; /* may be NULL; escaped when the line is written */
     } value;
 };
 
@@ -49,34 +50,46 @@ struct ms_log_field {
 #define MS_F_STR(name_, v) \
     ((struct ms_log_field){.name = (name_), .type = MS_LOG_FIELD_STR, .value.str = (v)})
 
-/* Once per process, first thing. process is "metastore", "raftd" ...; borrowed for ever. */
+/*
+ * Initializes logging. Call it once, at process start. `process` is the name shown in each line,
+ * such as "raftd", and must stay valid for the life of the process.
+ */
 void ms_log_init(const char *process, enum ms_log_format format, enum ms_log_level level);
 
-/* May be called at any time, from any thread. */
+/* Sets the minimum level that is logged. Thread-safe. */
 void ms_log_set_level(enum ms_log_level level);
+
+/* Returns the minimum level that is logged. Thread-safe. */
 enum ms_log_level ms_log_get_level(void);
 
-/* "debug", "info", "warn", "error". MS_EINVAL for anything else. */
+/* Parses "debug", "info", "warn" or "error". Returns MS_EINVAL for any other text. */
 int ms_log_level_parse(const char *text, enum ms_log_level *out);
+
+/* Returns the name of a log level as a static string. */
 const char *ms_log_level_name(enum ms_log_level level);
 
 /*
- * Writes one line unless level is below the set one. Thread-safe. msg is a constant phrase. It does
- * not wait for the reader of the log: it counts lines for which there is no room, and logs the
- * count when there is room again.
+ * Writes one log line, unless level is below the configured minimum. msg should be a constant
+ * string. Thread-safe.
+ *
+ * If writing to standard error would block, the line is dropped. The number of dropped lines is
+ * logged once writing is possible again.
  */
 void ms_log_write(enum ms_log_level level, const char *msg, const struct ms_log_field *fields,
                   size_t field_count);
 
-/* ms_log(MS_LOG_INFO, "became leader", MS_F_U64("term", term), ...); at least one field. */
+/*
+ * Logs a message with one or more fields, for example ms_log(MS_LOG_INFO, "became leader",
+ * MS_F_U64("term", term)).
+ */
 #define ms_log(level, msg, ...)                                              \
     ms_log_write((level), (msg), (const struct ms_log_field[]){__VA_ARGS__}, \
                  sizeof((const struct ms_log_field[]){__VA_ARGS__}) / sizeof(struct ms_log_field))
 
-/* A line without fields. */
+/* Logs a message without fields. */
 #define ms_log_plain(level, msg) ms_log_write((level), (msg), NULL, 0)
 
-/* One line with the error's text as error="...". */
+/* Logs msg with the text of err in an "error" field. */
 void ms_log_err(enum ms_log_level level, const char *msg, const struct ms_err *err);
 
 #endif

@@ -1,8 +1,8 @@
 /*
- * queue: an intrusive doubly linked list, for things that wait in the order they came.
+ * Intrusive doubly linked FIFO queue.
  *
- * A node is part of the thing that waits, so adding and removing allocate nothing and cannot fail.
- * A node that is in no queue is all zero.
+ * The node is embedded in the queued object, so insertion and removal never allocate and cannot
+ * fail. A node that is not in a queue is all zero.
  */
 #ifndef METASTORE_COMMON_QUEUE_H
 #define METASTORE_COMMON_QUEUE_H
@@ -16,30 +16,37 @@ struct ms_queue_node {
     struct ms_queue_node *prev;
 };
 
-/* head.next is the oldest. Must be initialised, and must not move while nodes are in it. */
+/*
+ * head.next is the oldest node. A queue must be initialized with ms_queue_init() and must not be
+ * moved in memory afterwards.
+ */
 struct ms_queue {
     struct ms_queue_node head;
 };
 
-/* The struct that contains the node as its given member. */
+/* Returns the struct of the given type that embeds node as `member` (container_of). */
 #define MS_QUEUE_OWNER(node, type, member) ((type *)(void *)((char *)(node)-offsetof(type, member)))
 
+/* Initializes an empty queue. */
 static inline void ms_queue_init(struct ms_queue *queue)
 {
     queue->head.next = &queue->head;
     queue->head.prev = &queue->head;
 }
 
+/* Returns true if node is currently in a queue. */
 static inline bool ms_queue_is_linked(const struct ms_queue_node *node)
 {
     return node->next != NULL;
 }
 
+/* Returns true if the queue has no nodes. */
 static inline bool ms_queue_is_empty(const struct ms_queue *queue)
 {
     return queue->head.next == &queue->head;
 }
 
+/* Adds node, which must not be in a queue, at the end of the queue. */
 static inline void ms_queue_append(struct ms_queue *queue, struct ms_queue_node *node)
 {
     assert(!ms_queue_is_linked(node));
@@ -49,6 +56,7 @@ static inline void ms_queue_append(struct ms_queue *queue, struct ms_queue_node 
     queue->head.prev = node;
 }
 
+/* Removes node from the queue that contains it. */
 static inline void ms_queue_remove(struct ms_queue_node *node)
 {
     assert(ms_queue_is_linked(node));
@@ -58,20 +66,20 @@ static inline void ms_queue_remove(struct ms_queue_node *node)
     node->prev = NULL;
 }
 
-/* The oldest, or NULL. */
+/* Returns the oldest node, or NULL if the queue is empty. */
 static inline struct ms_queue_node *ms_queue_first(const struct ms_queue *queue)
 {
     return ms_queue_is_empty(queue) ? NULL : queue->head.next;
 }
 
-/* The one behind node, or NULL. */
+/* Returns the node after `node`, or NULL at the end of the queue. */
 static inline struct ms_queue_node *ms_queue_next(const struct ms_queue *queue,
                                                   const struct ms_queue_node *node)
 {
     return node->next == &queue->head ? NULL : node->next;
 }
 
-/* Appends all of from to queue, in order; from is empty afterwards. */
+/* Moves all nodes of `from` to the end of queue, preserving their order. */
 static inline void ms_queue_append_all(struct ms_queue *queue, struct ms_queue *from)
 {
     if (ms_queue_is_empty(from)) {

@@ -1,5 +1,6 @@
 /*
- * shm: memfds that cannot be resized, so that no far side can make a mapping fault.
+ * The memfds are sealed against resizing, so another process cannot shrink one and make an access
+ * to the mapping fault.
  */
 #include "common/shm.h"
 

@@ -1,5 +1,6 @@
 /*
- * shm: sealed shared memory of a fixed size, as the pages that outlive their writers need it.
+ * Fixed-size shared memory backed by a sealed memfd. The memory outlives the process that writes it
+ * as long as another process holds the descriptor.
  */
 #ifndef METASTORE_COMMON_SHM_H
 #define METASTORE_COMMON_SHM_H
@@ -10,22 +11,22 @@
 #include "common/err.h"
 
 /*
- * Creates size_bytes of zeros behind a descriptor (owned by the caller, O_CLOEXEC) that can no
- * longer be resized; the first head_bytes are copied from head. name is for /proc only.
- * MS_ENOMEM / MS_EIO: the kernel refused.
+ * Creates a zero-filled memfd of size_bytes, copies header to its start, and seals it against
+ * resizing. The caller owns *out_fd, which has O_CLOEXEC set. name appears only in /proc. Returns
+ * MS_ENOMEM or MS_EIO if a system call fails.
  */
 int ms_shm_create(const char *name, size_t size_bytes, const void *header, size_t header_bytes,
                   int *out_fd, struct ms_err *err);
 
 /*
- * Maps all of it. fd is borrowed; the caller owns the mapping (munmap with the same size).
- * MS_ECORRUPT: fd is not sealed memory of exactly that size, so an access could fault.
+ * Maps the whole memfd. The caller keeps fd and must munmap() the mapping with size_bytes. Returns
+ * MS_ECORRUPT if fd is not sealed or has a different size, because an access could then fault.
  */
 int ms_shm_map(int fd, size_t size_bytes, bool writable, void **out, struct ms_err *err);
 
 /*
- * The same, at an address that is a multiple of size_bytes, which must be a power of two: any
- * pointer into the mapping then tells where the mapping starts.
+ * Like ms_shm_map(), but aligns the mapping to size_bytes, which must be a power of two. The start
+ * of the mapping can then be computed from any pointer into it.
  */
 int ms_shm_map_aligned(int fd, size_t size_bytes, bool writable, void **out, struct ms_err *err);
 

@@ -1,8 +1,10 @@
 /*
- * handover: shows the race detector that memory passes from one thread to another.
+ * ThreadSanitizer annotations for memory that passes between threads through a library's work
+ * queue.
  *
- * For work that goes through a library's queue. The queue orders the two threads, but the detector
- * cannot see that in a library that was built without it. One instruction on either side.
+ * The queue synchronizes the two threads, but ThreadSanitizer cannot observe that in an
+ * uninstrumented library. These functions add a release/acquire pair, at the cost of one
+ * instruction on each side.
  */
 #ifndef METASTORE_COMMON_TSAN_ANNOTATIONS_H
 #define METASTORE_COMMON_TSAN_ANNOTATIONS_H
@@ -14,13 +16,19 @@ struct ms_tsan_sync {
     _Atomic uint32_t releases;
 };
 
-/* The last thing that the giving thread does with what it gives. */
+/*
+ * Publishes the calling thread's writes. The sending thread calls this after its last access to the
+ * shared memory.
+ */
 static inline void ms_tsan_release(struct ms_tsan_sync *sync)
 {
     (void)atomic_fetch_add_explicit(&sync->releases, 1, memory_order_release);
 }
 
-/* The first thing that the taking thread does, once the queue has told it to. */
+/*
+ * Acquires the sending thread's writes. The receiving thread calls this after dequeuing the work
+ * and before accessing the shared memory.
+ */
 static inline void ms_tsan_acquire(struct ms_tsan_sync *sync)
 {
     (void)atomic_load_explicit(&sync->releases, memory_order_acquire);

@@ -1,6 +1,3 @@
-/*
- * utf8: see utf8.h.
- */
 #include "common/utf8.h"
 
 size_t ms_utf8_sequence(const uint8_t *data, size_t len_bytes)
@@ -20,7 +17,9 @@ size_t ms_utf8_sequence(const uint8_t *data, size_t len_bytes)
     if (length > len_bytes) {
         return 0;
     }
-    /* The first continuation byte is what tells the forbidden ranges. */
+    /*
+     * The range of the second byte excludes overlong forms, surrogates and values above U+10FFFF.
+     */
     if (lead == 0xe0) {
         low = 0xa0;
     } else if (lead == 0xed) {

@@ -1,5 +1,5 @@
 /*
- * utf8: the text encoding of JSON (RFC 3629).
+ * UTF-8 validation and encoding (RFC 3629).
  */
 #ifndef METASTORE_COMMON_UTF8_H
 #define METASTORE_COMMON_UTF8_H
@@ -9,14 +9,19 @@
 #include <stdint.h>
 
 /*
- * Length of the sequence at data, or 0 if it is none: overlong forms, surrogates and what lies
- * behind U+10FFFF are none (RFC 3629 section 4). len_bytes is at least 1.
+ * Returns the length of the UTF-8 sequence at data, or 0 if it is invalid. Overlong forms,
+ * surrogates and code points above U+10FFFF are invalid (RFC 3629 section 4). len_bytes must be at
+ * least 1.
  */
 size_t ms_utf8_sequence(const uint8_t *data, size_t len_bytes);
 
+/* Returns true if data is entirely valid UTF-8. */
 bool ms_utf8_is_valid(const uint8_t *data, size_t len_bytes);
 
-/* Writes a code point up to U+10FFFF that is no surrogate: 1 to 4 bytes. How many. */
+/*
+ * Encodes a code point into dst and returns its length, 1 to 4 bytes. The code point must be at
+ * most U+10FFFF and must not be a surrogate.
+ */
 size_t ms_utf8_encode(uint32_t point, uint8_t *dst);
 
 #endif

@@ -1,8 +1,8 @@
 /*
- * node_adapters: what the modules beside the node need of it.
+ * Callbacks through which the member service and the snapshot exchange use the node.
  *
- * member_service and snapshot_exchange know neither the core nor links nor peers; each gets a table
- * of functions, which are these.
+ * Neither module has direct access to the core or the links. Each receives a table of the functions
+ * in this file.
  */
 #include <assert.h>
 #include <stdio.h>
@@ -13,8 +13,8 @@
 #include "raftd/node_private.h"
 
 /*
- * Snapshots to followers must leave the leader's disk and network to its clients; a limit for all
- * of them together.
+ * Rate limit for all outgoing snapshots combined. The limit reserves disk and network bandwidth on
+ * the leader for its clients.
  */
 #define SNAPSHOT_BYTES_PER_SECOND (UINT64_C(64) << 20)
 
@@ -39,7 +39,10 @@ static bool is_established(void *ctx)
     const struct raftd_node *node = ctx;
     struct raft_basic_status basic;
 
-    /* Until the first Ready after an election, lead_since is still that of the leader before. */
+    /*
+     * Compare the terms, because lead_since refers to the previous leader until the first Ready
+     * after an election.
+     */
     raft_basic_status(node->raft, &basic);
     return basic.term == node->known_term &&
            ms_clock_elapsed_ms(node->lead_since, node->now) >= node->config.election_timeout_ms;
@@ -62,7 +65,7 @@ static const char *advertised_client_urls(void *ctx, node_id peer)
     return raftd_node_client_urls(ctx, peer);
 }
 
-/* Whether a change takes this node's vote away. */
+/* Returns true if the change removes this node or demotes it to a learner. */
 static bool removes_own_vote(const struct raftd_node *node, const struct raft_conf_change *change)
 {
     for (size_t i = 0; i < change->count; i++) {
@@ -80,10 +83,10 @@ static int propose_change(void *ctx, const struct raft_conf_change *change)
     struct raftd_node *node = ctx;
 
     if (!node->listening) {
-        return MS_EPERM; /* a second member could not talk to this one */
+        return MS_EPERM; /* Other members could not connect to this node. */
     }
     if (removes_own_vote(node, change) && raftd_node_transfer_before_removal(node)) {
-        return MS_EDROPPED; /* it will be proposed again, to the next leader */
+        return MS_EDROPPED; /* The request is retried with the next leader. */
     }
     return raft_propose_conf_change(node->raft, change);
 }
@@ -158,7 +161,8 @@ static void report_snapshot(void *ctx, node_id peer, bool failed)
 {
     struct raftd_node *node = ctx;
 
-    (void)raft_report_snapshot(node->raft, peer, failed); /* else its next answer tells */
+    /* If this fails, the peer's next response updates its progress. */
+    (void)raft_report_snapshot(node->raft, peer, failed);
 }
 
 static int step_snapshot(void *ctx, const struct raft_message *message)
@@ -168,7 +172,9 @@ static int step_snapshot(void *ctx, const struct raft_message *message)
     struct membership membership;
     int rc;
 
-    /* Once the core has taken it, there is no way back. */
+    /*
+     * Validate the membership first, because the core cannot undo a snapshot that it has accepted.
+     */
     if (conf == NULL || membership_decode(&membership, message->snapshot->index, conf->bytes,
                                           conf->len_bytes) != MS_OK) {
         return MS_EINVAL;

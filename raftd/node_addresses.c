@@ -1,19 +1,21 @@
 /*
- * node_addresses: where members are, and where clients find them, as they say themselves.
+ * Tracks the peer URLs and client URLs that members advertise.
  *
- * A member that lags (or has just joined) may not know the leader yet, and must answer it all the
- * same; the membership may have a URL where a member is not (any more); and where clients find it,
- * only it can say. So each tells the others when they connect, in a note of kind ADDRESS:
+ * The membership alone is not enough. A lagging or new member must respond to a leader that is not
+ * yet in its membership. A member may have moved away from its recorded URL. Client URLs are known
+ * only to the member itself. Each node therefore sends a PEERS_CONTROL_ADDRESS control message on
+ * every new connection:
  *
  *   offset size (little-endian)
- *        0    8  conf_index: of the sender's membership
- *        8    .  peer URL where it listens, a zero byte, the URLs for clients
+ *        0    8  conf_index of the sender's membership
+ *        8    .  peer URL, a zero byte, client URLs
  *
- * Two members that have both moved cannot tell each other. So a node that reaches a member which
- * has moved tells all others, once per election timeout, in a note of kind HEARSAY:
+ * Two members that have both moved cannot reach each other. A node that is connected to a moved
+ * member therefore sends a PEERS_CONTROL_ADDRESS_GOSSIP control message to all other members, once
+ * per election timeout:
  *
- *        0    8  id of that member
- *        8    .  peer URL where it listens
+ *        0    8  id of the moved member
+ *        8    .  peer URL of the moved member
  */
 #include <string.h>
 
@@ -34,7 +36,10 @@ static struct node_address *find_address(struct raftd_node *node, node_id id)
     return NULL;
 }
 
-/* The address of a member, an empty one if it has none yet. NULL: all are taken. */
+/*
+ * Returns the address slot of a member, allocating an empty slot if needed. Returns NULL if all
+ * slots are in use.
+ */
 static struct node_address *address_for(struct raftd_node *node, node_id id)
 {
     struct node_address *address = find_address(node, id);
@@ -49,8 +54,9 @@ static struct node_address *address_for(struct raftd_node *node, node_id id)
 }
 
 /*
- * Adds what a member said of itself. If its membership was newer than this node's, it counts more
- * than that; else it is where to look if the member is not where it should be.
+ * Merges a member's advertised URL into contacts and returns the new count. If the member's
+ * membership is newer than this node's, the advertised URL becomes the primary URL. Otherwise it
+ * becomes the fallback URL.
  */
 static size_t merge_address(const struct node_address *address, bool is_newer,
                             struct peers_member *contacts, size_t count)
@@ -87,7 +93,10 @@ void raftd_node_set_contacts(struct raftd_node *node)
         struct node_address *address = &node->addresses[i];
         const bool is_newer = address->conf_index > node->membership.index;
 
-        /* The membership itself lacks founders in the midst of the first entries. */
+        /*
+         * Use admission.conf, because node->membership lacks some initial members until all
+         * bootstrap entries are applied.
+         */
         if (address->id != 0 &&
             (is_newer || membership_find(&node->admission.conf, address->id) != NULL)) {
             count = merge_address(address, is_newer, contacts, count);
@@ -124,12 +133,15 @@ void raftd_node_send_address(struct raftd_node *node, node_id peer)
     ms_le_put_u64(control, node->membership.index);
     memcpy(control + ADDRESS_URL_AT, node->admission.own_url, url_bytes);
     memcpy(control + ADDRESS_URL_AT + url_bytes, node->client_urls, urls_bytes);
-    /* If it has no room for this, it will not have any for messages either, and break. */
+    /*
+     * A failure is ignored. A connection whose buffer cannot hold this message cannot hold Raft
+     * messages either, and will be closed.
+     */
     (void)network->send_control(network->peers, peer, PEERS_CONTROL_ADDRESS, control,
                              ADDRESS_URL_AT + url_bytes + urls_bytes);
 }
 
-/* MS_EPROTO: no such note. */
+/* Decodes a PEERS_CONTROL_ADDRESS message. Returns MS_EPROTO if the message is malformed. */
 static int parse_address(const uint8_t *data, size_t len_bytes, struct node_address *out)
 {
     size_t left = len_bytes > ADDRESS_URL_AT ? len_bytes - ADDRESS_URL_AT : 0;
@@ -159,15 +171,15 @@ void raftd_node_handle_address(struct raftd_node *node, node_id from, const uint
     }
     address = address_for(node, from);
     if (address == NULL) {
-        return; /* as many as there can be members; some are gone when the membership moves on */
+        return; /* All slots are in use. A later membership change frees the stale ones. */
     }
     *address = advertised;
-    if (node->phase == NODE_RUNNING) { /* else once the membership is known */
+    if (node->phase == NODE_RUNNING) { /* Otherwise the contacts are set when the core starts. */
         raftd_node_set_contacts(node);
     }
 }
 
-/* ---- hearsay ---- */
+/* ---- address gossip ---- */
 
 static void broadcast_address(struct raftd_node *node, const struct node_address *address)
 {
@@ -183,7 +195,8 @@ static void broadcast_address(struct raftd_node *node, const struct node_address
 
         if (to != node->config.id && to != address->id) {
             (void)network->send_control(network->peers, to, PEERS_CONTROL_ADDRESS_GOSSIP, control,
-                                     ADDRESS_URL_AT + url_bytes); /* or next time */
+                                     /* The next gossip interval retries. */
+                                     ADDRESS_URL_AT + url_bytes);
         }
     }
 }
@@ -200,7 +213,10 @@ void raftd_node_send_gossip(struct raftd_node *node)
     for (uint32_t i = 0; i < conf->member_count; i++) {
         const struct node_address *address = find_address(node, conf->members[i].id);
 
-        /* Without a connection the address may be stale, and would displace a better one. */
+        /*
+         * Gossip only about connected members. Any other address may be stale and could replace a
+         * correct one.
+         */
         if (address != NULL && strcmp(address->url, conf->members[i].peer_url) != 0 &&
             network->is_connected(network->peers, address->id)) {
             broadcast_address(node, address);

@@ -1,25 +1,35 @@
 /*
- * node_health: notices when this node cannot serve although the core names a leader.
+ * Detects when this node cannot serve requests even though the core reports a leader.
  *
- * The reviews count ticks and read no clock: a process that was paused has not listened meanwhile,
- * so it must not blame the others for the silence.
+ * The checks count ticks instead of reading the clock. A paused process receives no messages, and
+ * must not treat that pause as a failure of other members.
  */
 #include "common/clock.h"
 #include "common/log.h"
 #include "raftd/node_private.h"
 
-/* After so many election timeouts without its leader, every node that can campaign has done so. */
+/*
+ * Election timeouts without a message before a follower forgets its leader. Every node that can
+ * campaign has done so by then.
+ */
 #define SILENT_TIMEOUTS 2u
 
-/* Longer than a leader needs to notice its own disk and hand over, in election timeouts. */
+/*
+ * Election timeouts without a commit before the quorum is reported as stalled. This is longer than
+ * a leader needs to detect its own stalled disk and transfer leadership.
+ */
 #define COMMIT_TIMEOUTS 3u
 
-/* A leader that has not registered a member after so many election timeouts cannot reach it. */
+/*
+ * Election timeouts after which a member that the leader has not registered is assumed to be
+ * unreachable.
+ */
 #define REGISTER_TIMEOUTS 2u
 
 /*
- * The core gives up a leader only by campaigning. A learner never campaigns, nor does a node that
- * joins or whose disk is stuck: their clients would wait for that leader for ever.
+ * Forgets a leader that has stopped sending messages. The core forgets a leader only by
+ * campaigning, but learners, joining nodes and nodes with a stalled disk never campaign. Without
+ * this check, their clients would wait forever.
  */
 static void check_leader(struct raftd_node *node)
 {
@@ -30,11 +40,14 @@ static void check_leader(struct raftd_node *node)
     } else if (++health->silent_ticks > SILENT_TIMEOUTS * node->election_ticks) {
         ms_log(MS_LOG_WARN, "no messages received from the leader", MS_F_U64("leader", node->basic.lead),
                MS_F_U64("term", node->basic.term));
-        (void)raft_forget_leader(node->raft); /* or the next tick tries again */
+        (void)raft_forget_leader(node->raft); /* If this fails, the next tick retries. */
     }
 }
 
-/* Whether entries wait for a majority, and no trouble of this node's own explains that. */
+/*
+ * Returns true if entries are waiting for a quorum and neither local lag nor a stalled local disk
+ * is the cause.
+ */
 static bool awaits_majority(const struct raftd_node *node)
 {
     const struct raft_basic_status *basic = &node->basic;
@@ -45,8 +58,9 @@ static bool awaits_majority(const struct raftd_node *node)
 }
 
 /*
- * Voters whose disks are stuck still answer heartbeats, so the leader stays. Load does not look
- * like that: however long the queue is, the commit index moves.
+ * Detects a stalled quorum. Voters with stalled disks still respond to heartbeats, so the leader
+ * stays in place while nothing commits. Heavy load does not trigger this check, because the commit
+ * index still advances under load.
  */
 static void check_commit(struct raftd_node *node)
 {
@@ -73,7 +87,10 @@ void raftd_node_check_health(struct raftd_node *node)
     check_commit(node);
 }
 
-/* Whether this node knows of a data dir, its own or a peer's, that a restart would forget. */
+/*
+ * Returns true if this node's data id, or one seen from a peer, is not yet stored in the applied
+ * membership and would be lost in a restart.
+ */
 static bool awaits_registration(const struct raftd_node *node)
 {
     const struct ms_conf_member *self = membership_find(&node->membership.conf, node->config.id);
@@ -91,14 +108,19 @@ raft_index raftd_node_catch_up_index(const struct raftd_node *node)
 {
     const raft_index index = node->reads.local_index;
 
-    /* What is published stays: a member that comes later makes nobody unready. */
+    /*
+     * An index that is already published is kept, so a member that connects later does not make
+     * this node unready.
+     */
     if (index != node->status_writer.status.catch_up_index && awaits_registration(node)) {
         return READ_QUEUE_UNKNOWN;
     }
     return index;
 }
 
-/* Whether a MsgApp has another entry than one that is applied here. The core does not look. */
+/*
+ * Returns true if the MsgApp conflicts with a locally applied entry. The core does not check this.
+ */
 static bool conflicts_with_applied(const struct raftd_node *node, const struct raft_message *append)
 {
     size_t count = append->entries.count;
@@ -116,8 +138,9 @@ static bool conflicts_with_applied(const struct raftd_node *node, const struct r
 }
 
 /*
- * Whether the leader of this term gave a read index below what was committed before the question.
- * Terms do not show everything: a cluster that was founded twice uses the same ones again.
+ * Returns true if the leader of this term returned a read index below this node's earlier commit
+ * index. Comparing terms cannot detect every divergence, because a cluster that was bootstrapped
+ * twice reuses the same terms.
  */
 static bool leader_lacks_commits(const struct raftd_node *node, raft_term term)
 {
@@ -127,7 +150,7 @@ static bool leader_lacks_commits(const struct raftd_node *node, raft_term term)
 bool raftd_node_check_leader_message(struct raftd_node *node, const struct raft_message *message)
 {
     if (message->term < node->basic.term) {
-        return true; /* the core tells it that its term is over */
+        return true; /* The core responds to the stale leader with the current term. */
     }
     if (message->term == node->health.diverged_term) {
         return false;

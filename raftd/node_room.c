@@ -1,24 +1,29 @@
 /*
- * node_room: whether a command would find room in the logs that have to take it.
+ * Decides whether the local node and a quorum have enough disk space for a command.
  *
- * A follower that is short of room falls behind if the others are a majority. Where the leader
- * cannot do without members that are short of room, it has to refuse for them: else their last room
- * is used up, and not even the delete that would free some can be committed. So each member tells
- * the others when its room changes, in a note of kind ROOM: one byte, an enum ms_log_room. A
- * connection begins with room enough.
+ * A follower that is low on disk space falls behind if the other voters form a quorum. If the
+ * quorum depends on members that are low on space, the leader rejects commands that grow the store.
+ * Otherwise those members would fill their disks, and not even a delete could be committed.
  *
- * A stall is a lack of room that storaged ends by itself. raftd keeps nothing meanwhile: the apids
- * propose again, and the leader sends again. The log has no write to answer, so it does not look
- * stuck, and reads, deletes and renewals of leases go on.
+ * Each member reports changes of its disk space level in a PEERS_CONTROL_DISK_SPACE control
+ * message, which contains one byte of type enum ms_log_space_level. A new connection starts at
+ * MS_LOG_SPACE_OK.
+ *
+ * A write stall is a temporary shortage that storaged resolves by itself. raftd buffers nothing
+ * during the stall: the apids propose again, and the leader resends its entries. No log write is
+ * outstanding, so the disk is not reported as stalled. Reads, deletes and lease renewals continue.
  */
 #include "common/kv/space_policy.h"
 #include "common/log.h"
 #include "raftd/node_private.h"
 
-/* So much a follower that is short takes in any case: a delete may be right behind it. */
+/*
+ * A follower that is low on disk space still accepts this many bytes of puts, because a delete that
+ * frees space may follow them in the log.
+ */
 #define LOW_SPACE_BYTES_MAX (UINT64_C(12) << 20)
 
-/* Where a member is among those that lack room; their number if it is not. */
+/* Returns the position of a member in low_peers, or count if the member is not listed. */
 static size_t find(const struct node_space *space, node_id id)
 {
     size_t pos = 0;
@@ -36,7 +41,10 @@ enum ms_log_space_level raftd_node_peer_space(const struct raftd_node *node, nod
     return pos < node->space.count ? node->space.low_peers[pos].level : MS_LOG_SPACE_OK;
 }
 
-/* Whether no majority is left without the voters that have so little room, or less. */
+/*
+ * Returns true if at least one voter is at the given disk space level or worse, and the remaining
+ * connected voters do not form a quorum.
+ */
 static bool quorum_blocked_at(const struct raftd_node *node, enum ms_log_space_level level)
 {
     const struct peers_network *network = &node->options.network;
@@ -90,7 +98,10 @@ enum ms_log_space_level raftd_node_local_space(const struct raftd_node *node)
     return node->space.drops_appends ? MS_LOG_SPACE_FULL : (enum ms_log_space_level)node->log.space_level;
 }
 
-/* Whether the other voters that have room are a majority, as far as a follower can tell. */
+/*
+ * Returns true if the other voters that are connected to this follower and have enough disk space
+ * form a quorum.
+ */
 static bool others_form_quorum(const struct raftd_node *node)
 {
     const struct peers_network *network = &node->options.network;
@@ -121,7 +132,7 @@ bool raftd_node_drops_append(struct raftd_node *node, const struct raft_message 
     }
     raft_basic_status(node->raft, &basic);
     if (append->index > basic.last_index) {
-        return false; /* the core rejects it, and the leader has to hear that */
+        return false; /* The core will reject this append, and the leader needs that rejection. */
     }
     for (size_t i = 0; i < append->entries.count; i++) {
         const struct raft_entry *entry = &append->entries.entries[i];

@@ -1,8 +1,9 @@
 /*
- * node_start: from LOG_STATE and APPLY_STATE to a running core; see the states in node.h.
+ * Startup: builds a running core from storaged's LOG_STATE and APPLY_STATE. node.h describes the
+ * phases.
  *
- * Nothing is decided here that storaged did not report: the log and the state machine are the
- * truth, this process remembers nothing.
+ * raftd has no persistent state of its own. The log and the state machine, as reported by storaged,
+ * are authoritative.
  */
 #include <assert.h>
 #include <inttypes.h>
@@ -16,7 +17,10 @@ static bool log_is_empty(const struct raftd_node *node)
            node->membership.conf.member_count == 0;
 }
 
-/* Lays the first entries of a new cluster into the log (all founders lay the same). */
+/*
+ * Appends the bootstrap entries of a new cluster to the log. All initial members write identical
+ * entries.
+ */
 static void bootstrap_cluster(struct raftd_node *node)
 {
     const struct membership_bootstrap_params params = {
@@ -31,7 +35,7 @@ static void bootstrap_cluster(struct raftd_node *node)
         (void)raftd_node_fail(node, rc, "%s", err.text);
         return;
     }
-    /* Every founder knows them, so they are committed from the start. */
+    /* Every initial member has these entries, so they are committed from the start. */
     message.term = MEMBERSHIP_BOOTSTRAP_TERM;
     message.commit = message.entries.count;
     node->initial_hard = (struct raft_hard_state){.term = message.term, .commit = message.commit};
@@ -49,7 +53,10 @@ static void bootstrap_cluster(struct raftd_node *node)
     node->phase = NODE_BOOTSTRAP;
 }
 
-/* Waits for a leader to send the log. The term may have moved on in earlier attempts. */
+/*
+ * Starts the core with an empty log and waits for a leader to replicate to it. The stored term is
+ * kept, because earlier join attempts may have advanced it.
+ */
 static void join(struct raftd_node *node)
 {
     const struct ms_hard_state *hard = &node->log.state.hard_state;
@@ -60,7 +67,7 @@ static void join(struct raftd_node *node)
     raftd_node_create_core(node);
 }
 
-/* What to do with an empty log. */
+/* Joins an existing cluster or bootstraps a new one, depending on --join. */
 static void start_with_empty_log(struct raftd_node *node)
 {
     const struct ms_hard_state *hard = &node->log.state.hard_state;
@@ -82,13 +89,16 @@ void raftd_node_bootstrapped(struct raftd_node *node)
     raftd_node_create_core(node);
 }
 
-/* What has to hold between log and state machine. */
+/* Checks that the log and the state machine are consistent. Fails the node if they are not. */
 static int check_consistency(struct raftd_node *node)
 {
     const struct ms_log_state *state = &node->log.state;
     raft_index applied = node->apply.applied;
 
-    /* A snapshot that the log begins with is installed before storaged says anything. */
+    /*
+     * storaged installs any snapshot at the start of the log before it reports its state, so a gap
+     * is an error.
+     */
     if (applied > state->last_index || applied + 1 < state->first_index) {
         return raftd_node_fail(
             node, MS_ECORRUPT,
@@ -110,8 +120,9 @@ static int check_consistency(struct raftd_node *node)
 }
 
 /*
- * The commit index is not synced by itself, so the log knows it only roughly. What is applied is
- * committed, and so is what an earlier incarnation has published.
+ * Returns the highest index known to be committed. The commit index in the log may be stale,
+ * because it is never synced by itself. The applied index and the index published by the previous
+ * raftd incarnation are also committed.
  */
 static raft_index known_commit(const struct raftd_node *node)
 {
@@ -126,7 +137,10 @@ static raft_index known_commit(const struct raftd_node *node)
     return node->apply.applied > commit ? node->apply.applied : commit;
 }
 
-/* Whether the raftd before this one knew that the node was removed. */
+/*
+ * Returns true if the previous raftd incarnation recorded on the status page that this node was
+ * removed.
+ */
 static bool was_removed(const struct raftd_node *node)
 {
     struct ms_raft_status status;
@@ -135,8 +149,9 @@ static bool was_removed(const struct raftd_node *node)
 }
 
 /*
- * Whether this data dir may be used: the membership in it has this node, unless it is still on its
- * way to become a member. A raftd that replaces another goes on to end the node in order.
+ * Returns true if the node may run with this data directory, which requires that the node is a
+ * member or is still joining. A restarted raftd of a removed node also runs, in order to finish the
+ * graceful shutdown.
  */
 static bool may_run(struct raftd_node *node)
 {
@@ -158,7 +173,7 @@ static bool may_run(struct raftd_node *node)
     return false;
 }
 
-/* Whether the log holds nothing but the first entries, laid by this node itself. */
+/* Returns true if the log contains only the bootstrap entries that this node wrote. */
 static bool has_only_bootstrap_entries(const struct raftd_node *node)
 {
     const struct ms_log_state *state = &node->log.state;
@@ -176,8 +191,9 @@ static void resume(struct raftd_node *node)
                                                   .commit = known_commit(node)};
     if (node->initial_hard.term < state->last_term) {
         /*
-         * Power failed between a leader's entries and the hard state behind them. No vote was given
-         * in that term, or it would have been written before.
+         * Power failed after a leader's entries were written but before the hard state that
+         * followed them. This node cast no vote in that term, because a vote would have been
+         * written earlier.
          */
         node->initial_hard.term = state->last_term;
         node->initial_hard.vote = 0;
@@ -223,7 +239,10 @@ void raftd_node_stop_loading(struct raftd_node *node)
 
 /* ---- loading ---- */
 
-/* Whether the entries can follow what is loaded already. */
+/*
+ * Returns true if the terms of the entries are consistent with the entries already loaded and with
+ * LOG_STATE.
+ */
 static bool is_contiguous(const struct raftd_node *node, const struct raft_slice *entries)
 {
     const struct raft_entry *first = &entries->entries[0];

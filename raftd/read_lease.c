@@ -1,13 +1,10 @@
-/*
- * lease: see lease.h.
- */
 #include "raftd/read_lease.h"
 
 #include <string.h>
 
 #include "common/err.h"
 
-/* What is left of the promise after the difference in clocks. */
+/* Fraction of the lease guarantee that is used. The rest allows for clock drift. */
 #define DRIFT_NUMERATOR   9u
 #define DRIFT_DENOMINATOR 10u
 
@@ -17,7 +14,10 @@ void read_lease_init(struct read_lease *lease, uint64_t requester_id, uint64_t t
 {
     memset(lease, 0, sizeof(*lease));
     lease->requester_id = requester_id;
-    /* The first tick may come right after the heartbeat, and timers count in milliseconds. */
+    /*
+     * One tick is subtracted because the first tick may immediately follow the heartbeat. One more
+     * millisecond is subtracted for timer resolution.
+     */
     lease->guarantee_ms = (election_ticks - 1) * tick_ms - 1;
 }
 
@@ -33,7 +33,7 @@ int read_lease_renew(struct read_lease *lease, struct raft *raft, const struct r
     }
     rc = raft_read_index(raft, id);
     if (rc == MS_EDROPPED || rc == MS_EFULL) {
-        return MS_OK; /* the next tick asks again */
+        return MS_OK; /* The next tick retries. */
     }
     if (rc == MS_OK) {
         lease->last_seq = id.seq;

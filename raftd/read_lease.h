@@ -1,18 +1,24 @@
 /*
- * lease: until when this node may answer reads alone because nobody else can be elected.
+ * Leader lease: the period in which the leader can serve linearizable reads without contacting a
+ * quorum, because no other node can be elected.
  *
- * The leader asks a quorum, again and again, whether it still leads. A member that confirms has
- * heard from it after the question was asked, and says for how long from then on it votes for no
- * other (thesis 6.4.1): for its own election timeout less a tick, or not at all without lease
- * reads. The lease is a tenth shorter than the shortest such promise, so their clocks may run a
- * tenth faster than ours: far more than NTP ever slews a clock. It begins when the question is
- * asked, so the time that messages take only makes it safer. That members keep their promise
- * depends on three things elsewhere: a member that was restarted with the same options keeps it
- * without remembering it (node_tick.c), so does one that forgets its leader (node_peers.c), and a
- * leader that orders an election has no lease for the rest of the term.
+ * The leader renews the lease by sending ReadIndex requests. Each voter's heartbeat response
+ * carries a lease guarantee, which is the time for which that voter will not vote for another node
+ * (Raft thesis 6.4.1). The guarantee is the voter's election timeout minus one tick, or zero if the
+ * voter does not use lease reads.
  *
- * A lease is given up at once when leadership is about to be given away, for then the promise of
- * the others does not hold.
+ * The lease is 10% shorter than the shortest guarantee, so a voter's clock may run 10% faster than
+ * the leader's. That is far more than NTP ever slews a clock. The lease starts when the request is
+ * sent, so network delay only makes it safer.
+ *
+ * The guarantee depends on three rules that are enforced elsewhere:
+ *   - A voter that restarts with the same options honors any guarantee that it may have given
+ *     before the restart (node_tick.c).
+ *   - A voter that forgets its leader still honors its guarantee (node_peers.c).
+ *   - A leader that sends MsgTimeoutNow has no lease for the rest of the term.
+ *
+ * The lease is revoked as soon as a leadership transfer starts, because voters ignore their
+ * guarantee during a transfer.
  */
 #ifndef METASTORE_RAFTD_READ_LEASE_H
 #define METASTORE_RAFTD_READ_LEASE_H
@@ -23,45 +29,61 @@
 #include "common/types.h"
 #include "raftd/core/raft.h"
 
-/* Questions that may be under way at a time; answers to older ones are ignored. */
+/* Maximum number of outstanding renewal requests. Responses to older requests are ignored. */
 #define READ_LEASE_REQUESTS_MAX 16u
 
 struct read_lease_request {
     struct ms_instant sent_at;
-    uint64_t guarantee_ms; /* the shortest that a voter has made since */
+    /* Shortest guarantee received from any voter since the request was sent. */
+    uint64_t guarantee_ms;
 };
 
 struct read_lease {
-    uint64_t requester_id;     /* names the questions */
-    uint64_t guarantee_ms; /* what this node can promise a leader */
+    uint64_t requester_id;     /* Identifies the lease's ReadIndex requests. */
+    uint64_t guarantee_ms; /* Guarantee that this node gives to a leader. */
     uint64_t last_seq;
-    uint64_t revoked_seq; /* answers up to this one count no more */
+    uint64_t revoked_seq; /* Responses to requests up to this sequence number are ignored. */
     struct read_lease_request requests[READ_LEASE_REQUESTS_MAX];
-    struct ms_instant end; /* 0: no lease */
+    struct ms_instant end; /* Expiry time of the lease, or 0 if there is no lease. */
     raft_term term;
-    bool transfer_started; /* another node was ordered to campaign in this term: it may do so any time */
+    /*
+     * True if a leadership transfer started in this term. The transferee may campaign at any time.
+     */
+    bool transfer_started;
 };
 
-/* origin is unique among all that ask for read indexes. */
+/*
+ * Initializes the lease as expired. requester_id must be unique among all senders of ReadIndex
+ * requests.
+ */
 void read_lease_init(struct read_lease *lease, uint64_t requester_id, uint64_t tick_ms, uint64_t election_ticks);
 
-/* Asks once, if that may lead to a lease. MS_ENOMEM. */
+/*
+ * Sends one ReadIndex request to renew the lease. Does nothing if this node cannot hold a lease
+ * now. Returns MS_OK or MS_ENOMEM.
+ */
 int read_lease_renew(struct read_lease *lease, struct raft *raft, const struct raft_basic_status *basic,
               struct ms_instant now);
 
 /*
- * Takes the promise in a voter's answer to a heartbeat. The core does not tell whose answers made
- * a quorum, so each limits all open questions.
+ * Records the lease guarantee from a voter's heartbeat response. The core does not report which
+ * responses formed the quorum, so every guarantee limits all outstanding requests.
  */
 void read_lease_limit_guarantee(struct read_lease *lease, uint64_t guarantee_ms);
 
-/* Takes an answer of the core; false: it answers another question. */
+/*
+ * Extends the lease with a ReadIndex result from the core. Returns false if the result belongs to
+ * another requester.
+ */
 bool read_lease_handle_read_state(struct read_lease *lease, const struct raft_read_state *state);
 
-/* What the core does now; to be called before any of its messages goes out. */
+/*
+ * Revokes the lease if the term changed, a leadership transfer began, or this node is not the
+ * leader. Call it before sending any message from the core.
+ */
 void read_lease_update(struct read_lease *lease, const struct raft_basic_status *basic);
 
-/* Gives it up; later questions may bring it back. */
+/* Revokes the lease. A later renewal can establish a new lease. */
 void read_lease_revoke(struct read_lease *lease);
 
 #endif

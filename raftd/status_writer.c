@@ -1,6 +1,3 @@
-/*
- * publisher: see publisher.h.
- */
 #include "raftd/status_writer.h"
 
 #include <string.h>
@@ -50,9 +47,10 @@ static enum ms_raft_role role_of(enum raft_state state)
 }
 
 /*
- * The commit index that outlives this process. After both raftd and storaged died, it is held
- * against the log on disk: a follower's log may still end in entries of an older term that the
- * leader has replaced, so there only what is durable here counts. A leader never replaces entries.
+ * Returns the commit index to publish. The status page outlives this process, and after both raftd
+ * and storaged restart, the published index is applied to the log on disk. A follower's log may
+ * still end in entries from an older term that the leader has overwritten, so a follower publishes
+ * only what is durable locally. A leader never overwrites entries.
  */
 static raft_index commit_to_publish(const struct raft_basic_status *basic,
                                     const struct status_writer_inputs *inputs, raft_index published)
@@ -60,11 +58,14 @@ static raft_index commit_to_publish(const struct raft_basic_status *basic,
     if (basic->state == RAFT_STATE_LEADER || basic->commit <= inputs->durable_index) {
         return basic->commit;
     }
-    /* A snapshot replaces everything, but what was committed stays so. */
+    /* Installing a snapshot replaces the whole log, but the published index must not decrease. */
     return inputs->durable_index > published ? inputs->durable_index : published;
 }
 
-/* A term has one leader, so the time holds for all of it, also for the next raftd. */
+/*
+ * Records when the current term's leader became known. A term has only one leader, so the time
+ * stays valid for the whole term, even across a raftd restart.
+ */
 static void update_leader_since(struct ms_metrics *metrics, const struct raft_basic_status *basic)
 {
     if (ms_metrics_get(metrics, MS_METRIC_RAFT_TERM) != basic->term) {
@@ -88,7 +89,7 @@ static void update_metrics(struct status_writer *status_writer, const struct raf
     ms_metrics_set(status_writer->metrics, MS_METRIC_RAFT_HAS_LEADER, basic->lead != 0 ? 1 : 0);
 }
 
-/* Takes the new value; tells whether it differs. */
+/* Assigns value to field, and sets changed to true if the two differed. */
 #define REPLACE(field, value, changed) \
     do {                               \
         if ((field) != (value)) {      \
@@ -106,10 +107,11 @@ void status_writer_update(struct status_writer *status_writer, const struct raft
     uint32_t role = (uint32_t)role_of(basic->state);
     uint64_t leaderless_since_ns = basic->lead != 0 ? 0 : inputs->leaderless_since.ns;
     /*
-     * The only voter answers reads without asking anybody, but not before an entry of its own term
-     * is committed: until then what it acknowledged in an earlier life may lie above its commit.
-     * Nor before the state machine knows that it is alone: a node that was a member until then may
-     * have answered writes that are not applied here yet.
+     * A sole voter serves reads without a ReadIndex request, under two conditions. First, an entry
+     * from its current term must be committed. Until then, writes acknowledged before a restart may
+     * be above its commit index. Second, the state machine must have applied the latest membership
+     * change. Until then, a former member may have acknowledged writes that are not yet applied
+     * here.
      */
     bool sole_voter = basic->sole_voter && basic->state == RAFT_STATE_LEADER &&
                       basic->term_committed && inputs->conf_applied;

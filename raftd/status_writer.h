@@ -1,8 +1,8 @@
 /*
- * publisher: what the status page and the metrics say of Raft.
+ * Status writer: publishes the Raft state on the status page and in the metrics.
  *
- * Writes the page only when something changed, and always before anybody else can learn of it from
- * a message: the node publishes first and sends afterwards.
+ * The page is written only when a value changed. The node updates the page before it sends any
+ * message, so no process learns of a change before the page shows it.
  */
 #ifndef METASTORE_RAFTD_STATUS_WRITER_H
 #define METASTORE_RAFTD_STATUS_WRITER_H
@@ -17,49 +17,53 @@
 #include "raftd/core/raft.h"
 
 struct status_writer {
-    struct ms_status_page *page;  /* borrowed */
-    struct ms_metrics *metrics;   /* borrowed; may be NULL */
-    struct ms_raft_status status; /* as last written */
+    struct ms_status_page *page;  /* Borrowed. */
+    struct ms_metrics *metrics;   /* Borrowed. May be NULL. */
+    struct ms_raft_status status; /* The status that was last written. */
     bool written;
     bool members_changed;
 };
 
-/* What the core does not know. */
+/* Status values that do not come from the core. */
 struct status_writer_inputs {
-    raft_index log_first_index; /* of storaged's log */
-    raft_index durable_index;   /* up to here nothing in it will be replaced */
-    bool conf_applied; /* the state machine has applied all that led to the present members */
+    raft_index log_first_index; /* First index in storaged's log. */
+    raft_index durable_index;   /* Last durable index that no pending write will overwrite. */
+    bool conf_applied; /* True if the state machine has applied the latest membership change. */
     bool log_full;
     bool log_stalled;
     bool quorum_stalled;
     bool removed;
-    raft_index catch_up_index;          /* see ms_raft_status */
-    struct ms_instant leaderless_since; /* counts only while no leader is known */
-    struct ms_instant lease_end;        /* 0: no lease */
+    raft_index catch_up_index;          /* See ms_raft_status. */
+    struct ms_instant leaderless_since; /* Meaningful only while no leader is known. */
+    struct ms_instant lease_end;        /* Expiry time of the leader lease, or 0 if there is none. */
 };
 
+/* Initializes the writer. page and metrics are borrowed, and metrics may be NULL. */
 void status_writer_init(struct status_writer *status_writer, struct ms_status_page *page,
                     struct ms_metrics *metrics);
 
-/* The members are others now; written with the next publisher_update. */
+/* Sets the member list, which the next status_writer_update writes to the page. */
 void status_writer_set_members(struct status_writer *status_writer, const struct membership *membership);
 
-/* Where a member says that clients find it; shown until the membership knows. */
+/*
+ * Shows the client URLs that a member advertised, unless the membership already has client URLs for
+ * that member.
+ */
 void status_writer_set_fallback_client_urls(struct status_writer *status_writer, node_id id,
                                    const char urls[static MS_CLIENT_URLS_BYTES]);
 
-/* Writes what changed since the last time. */
+/* Writes the status page and the metrics if any value changed since the last call. */
 void status_writer_update(struct status_writer *status_writer, const struct raft_basic_status *basic,
                       const struct status_writer_inputs *inputs);
 
-/* How far the members are; none unless this node leads. */
+/* Publishes the replication progress of each member. count is 0 unless this node is the leader. */
 void status_writer_set_progress(struct status_writer *status_writer, const struct ms_member_metrics *members,
                              size_t count);
 
-/* Counts; metrics of this worker only. */
+/* Adds delta to one of raftd's counters. */
 void status_writer_count(struct status_writer *status_writer, enum ms_metric metric, uint64_t delta);
 
-/* Sets a gauge; metrics of this worker only. */
+/* Sets one of raftd's gauges. */
 void status_writer_gauge(struct status_writer *status_writer, enum ms_metric metric, uint64_t value);
 
 #endif

@@ -1,11 +1,11 @@
-/*
- * budget: measuring, and shares of it.
- */
 #include "storaged/disk_budget.h"
 
 #include "storaged/apply/history_size.h"
 
-/* How much is applied before the log's length is looked at again: that costs some system calls. */
+/*
+ * The log size is measured again after this many entries or bytes have been applied. Each
+ * measurement costs several system calls.
+ */
 #define MEASURE_INTERVAL_ENTRIES 256
 #define MEASURE_INTERVAL_BYTES   (UINT64_C(1) << 20)
 
@@ -19,7 +19,7 @@ static uint64_t max(uint64_t a, uint64_t b)
     return a > b ? a : b;
 }
 
-/* What is left of a when b is taken away. */
+/* Returns a - b, or 0 if b is greater than a. */
 static uint64_t sub_saturating(uint64_t a, uint64_t b)
 {
     return a > b ? a - b : 0;
@@ -38,7 +38,7 @@ static uint64_t used_bytes(const struct disk_budget *budget)
     return stats.used_bytes;
 }
 
-/* One part in so many of the state with its history, but at least so much. */
+/* Returns 1/share of the state size (including history), but at least bytes_min. */
 static uint64_t share_of_state(const struct disk_budget *budget, uint64_t share, uint64_t bytes_min)
 {
     uint64_t bytes = is_on_disk(budget) ? min(used_bytes(budget), budget->needed_bytes)
@@ -54,7 +54,7 @@ static uint64_t history_bytes_max(const struct disk_budget *budget)
                : share_of_state(budget, DISK_BUDGET_HISTORY_SHARE, DISK_BUDGET_HISTORY_BYTES);
 }
 
-/* What keys and values have gained since the start, without history; modulo 2^64. */
+/* Returns the growth of live keys and values since startup, modulo 2^64. History is excluded. */
 static uint64_t live_bytes(const struct disk_budget *budget)
 {
     const struct history_size *history_size = applier_history_size(budget->options.applier);
@@ -62,9 +62,12 @@ static uint64_t live_bytes(const struct disk_budget *budget)
     return history_size->stored_bytes - history_size_replaced_bytes(history_size);
 }
 
-/* ---- waste in an engine on disk ------------------------------------------------------------- */
+/* ---- reclaimable space in an on-disk engine ---- */
 
-/* The engine drops dead history by itself, too: only what it has grown by counts as waste. */
+/*
+ * Updates needed_bytes. RocksDB's automatic compactions also drop dead history, so only growth
+ * beyond needed_bytes counts as reclaimable.
+ */
 static void update_needed_bytes(struct disk_budget *budget)
 {
     const uint64_t dropped = applier_history_size(budget->options.applier)->dropped_bytes;
@@ -80,7 +83,7 @@ static void update_needed_bytes(struct disk_budget *budget)
         max(budget->needed_bytes, sub_saturating(stats.used_bytes, dropped - budget->dropped_at_finished_compaction));
 }
 
-/* Whether there is so many times the waste that makes a sweep due. */
+/* Returns true if reclaimable space is at least `times` times the manual compaction threshold. */
 static bool has_waste(const struct disk_budget *budget, uint64_t times)
 {
     return sub_saturating(used_bytes(budget), budget->needed_bytes) >=
@@ -99,14 +102,14 @@ static bool is_much_larger(uint64_t old_bytes, uint64_t new_bytes)
     return old_bytes > new_bytes * DISK_BUDGET_SHRUNK_FACTOR + DISK_BUDGET_CATCH_UP_BYTES;
 }
 
-/* What has come to the state since the start, less the history that has gone; modulo 2^64. */
+/* Returns the bytes applied since startup minus the history dropped since startup, modulo 2^64. */
 static uint64_t net_growth_bytes(const struct disk_budget *budget)
 {
     return applier_bytes(budget->options.applier) -
            applier_history_size(budget->options.applier)->dropped_bytes;
 }
 
-/* By how much the state is smaller than it has been since the last sweep. */
+/* Returns how far the state has shrunk from its peak since the last manual compaction. */
 static uint64_t shrunk_bytes(const struct disk_budget *budget)
 {
     const int64_t lost = (int64_t)(budget->net_growth_peak - net_growth_bytes(budget));
@@ -114,7 +117,7 @@ static uint64_t shrunk_bytes(const struct disk_budget *budget)
     return lost > 0 ? (uint64_t)lost : 0;
 }
 
-/* How long a snapshot would be now, at most: several things bound it. */
+/* Returns an upper bound on the size of a snapshot taken now. */
 static uint64_t next_snapshot_bytes(const struct disk_budget *budget)
 {
     uint64_t bytes = min(budget->newest.size_bytes + budget->growth.bytes, used_bytes(budget));
@@ -125,8 +128,8 @@ static uint64_t next_snapshot_bytes(const struct disk_budget *budget)
 }
 
 /*
- * How much of the disk must not go to the log. While a snapshot is written that is what it has not
- * taken yet, and what the one after it needs beyond the room that is free by then.
+ * Returns the disk space that the log must leave free. During a snapshot, this is the unwritten
+ * part of that snapshot, plus the space that the next snapshot needs beyond what will be freed.
  */
 static uint64_t reserve_bytes(const struct disk_budget *budget)
 {
@@ -136,7 +139,7 @@ static uint64_t reserve_bytes(const struct disk_budget *budget)
         struct engine_stats stats;
 
         engine_stats(budget->options.engine, &stats);
-        /* A log in RocksDB keeps such a reserve by itself. */
+        /* The RocksDB log already leaves stats.reserve_bytes free by itself. */
         return stats.scratch_bytes +
                (budget->options.config->raft_log == MS_RAFT_LOG_WAL ? stats.reserve_bytes : 0);
     }
@@ -147,7 +150,7 @@ static uint64_t reserve_bytes(const struct disk_budget *budget)
            sub_saturating(budget->growth.bytes + DISK_BUDGET_IN_FLIGHT_BYTES, pending->freed_bytes);
 }
 
-/* ---- the log -------------------------------------------------------------------------------- */
+/* ---- log growth ---- */
 
 static void measure_log(struct disk_budget *budget)
 {
@@ -158,7 +161,9 @@ static void measure_log(struct disk_budget *budget)
     growth->measured_at_index = applier_meta(budget->options.applier)->applied;
     growth->measured_at_bytes = applier_bytes(budget->options.applier);
     if (!is_on_disk(budget)) {
-        /* A log in RocksDB can only guess, and too little while it gives room back. */
+        /*
+         * The RocksDB log can only estimate its size, and underestimates it while reclaiming space.
+         */
         uint64_t before = budget->pending.file.index != 0 ? budget->pending.applied_bytes
                                                          : budget->applied_at_newest;
 
@@ -168,7 +173,10 @@ static void measure_log(struct disk_budget *budget)
     log_store_reserve(budget->options.store, budget->reserve_bytes);
 }
 
-/* before: what the log had behind that entry already. */
+/*
+ * Restarts the growth measurement at entry `since`. baseline_bytes is the amount of log that
+ * already follows that entry.
+ */
 static void measure_from(struct disk_budget *budget, raft_index since, uint64_t baseline_bytes)
 {
     budget->growth.since = since;
@@ -176,7 +184,10 @@ static void measure_from(struct disk_budget *budget, raft_index since, uint64_t 
     measure_log(budget);
 }
 
-/* In proportion to the state, for writing that again costs; and so that there is room for both. */
+/*
+ * Sets the log growth limit. The limit is proportional to the state size, because each snapshot
+ * rewrites the whole state. It is capped so that both the log and the snapshot fit on disk.
+ */
 static void update_growth_limit(struct disk_budget *budget)
 {
     const struct snapshot_file *newest = &budget->newest;
@@ -234,12 +245,15 @@ bool disk_budget_log_is_overdue(const struct disk_budget *budget)
     if (budget->pending.file.index != 0) {
         bytes += budget->pending.log_bytes;
     } else if (applier_meta(budget->options.applier)->applied <= budget->growth.since) {
-        return false; /* nothing can go before more is committed, and that may take more entries */
+        /* log compaction needs more committed entries, and committing may need more appends */
+        return false;
     }
     if (is_on_disk(budget)) {
-        due = max(due, budget->needed_bytes); /* a snapshot for a member keeps the log */
+        /* a snapshot being sent to a follower delays log compaction */
+        due = max(due, budget->needed_bytes);
     } else if (grown > 0) {
-        due += (uint64_t)grown * DISK_BUDGET_LOG_FACTOR; /* who only adds keys never waits */
+        /* a workload that only adds keys never stalls */
+        due += (uint64_t)grown * DISK_BUDGET_LOG_FACTOR;
     }
     return bytes >= due * DISK_BUDGET_OVERDUE_FACTOR;
 }
@@ -252,7 +266,7 @@ void disk_budget_snapshot_started(struct disk_budget *budget)
     uint64_t bytes;
 
     if (is_on_disk(budget)) {
-        return; /* it is for followers, and frees nothing */
+        return; /* with an on-disk engine, snapshots serve followers and free no space */
     }
     measure_log(budget);
     bytes = next_snapshot_bytes(budget);
@@ -280,7 +294,7 @@ void disk_budget_snapshot_written(struct disk_budget *budget, const struct snaps
         budget->applied_at_newest = budget->pending.applied_bytes;
         budget->live_at_newest = budget->pending.live_bytes;
         budget->excess_in_newest = budget->pending.excess_bytes;
-        budget->pending.log_bytes = 0; /* the log thread cuts before it takes another entry */
+        budget->pending.log_bytes = 0; /* the log thread compacts the log before its next append */
         budget->newest_content_known = true;
         update_growth_limit(budget);
     }
@@ -308,7 +322,7 @@ void disk_budget_log_compacted(struct disk_budget *budget, bool busy)
     measure_log(budget);
 }
 
-/* ---- what may go ---------------------------------------------------------------------------- */
+/* ---- compaction targets ---- */
 
 raft_index disk_budget_log_compact_index(const struct disk_budget *budget, raft_index index)
 {
@@ -357,7 +371,10 @@ bool disk_budget_compaction_is_due(const struct disk_budget *budget, bool is_ful
         return dead > 0 || !budget->has_compacted;
     }
     engine_stats(budget->options.engine, &stats);
-    /* What is written over the engine finds by itself, if there is room to wait for that. */
+    /*
+     * RocksDB eventually reclaims overwritten data by itself, so force a compaction only if the
+     * waste is large or free space is low.
+     */
     return has_waste(budget, 1) ||
            stats.used_bytes > sub_saturating(stats.used_bytes, shrunk_bytes(budget)) * DISK_BUDGET_SHRUNK_FACTOR +
                                   DISK_BUDGET_SHRUNK_BYTES ||

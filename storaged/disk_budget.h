@@ -1,9 +1,9 @@
 /*
- * budget: how the disk is shared between the log, snapshots and history.
+ * Disk budget: divides disk space between the Raft log, snapshots and MVCC history.
  *
- * All of them are in proportion to the state, and none is longer than the others have room for: a
- * snapshot must always find room, as it is what lets the log, and so everything else, go. It
- * decides nothing by itself; the checkpointer asks.
+ * Each limit is proportional to the size of the state and is capped by the free disk space. Space
+ * for the next snapshot is always reserved, because the log can be compacted only after a snapshot
+ * has been written. This module only computes the limits. The checkpointer acts on them.
  */
 #ifndef METASTORE_STORAGED_DISK_BUDGET_H
 #define METASTORE_STORAGED_DISK_BUDGET_H
@@ -19,40 +19,61 @@
 #include "storaged/snapshot/files.h"
 
 /*
- * The log may grow by so many times the size of the last snapshot before the next one or a flush,
- * and by this: small batches are mostly padding. Where the disk has not that much room, by half of
- * what there is, but not less than the least.
+ * A snapshot or flush is due when the log has grown by DISK_BUDGET_LOG_FACTOR times the size of the
+ * last snapshot, and by at least DISK_BUDGET_LOG_BYTES (small log batches are mostly padding). On a
+ * nearly full disk the threshold drops to half of the available space, but never below
+ * DISK_BUDGET_LOG_BYTES_MIN.
  */
 #define DISK_BUDGET_LOG_FACTOR    2
 #define DISK_BUDGET_LOG_BYTES     (UINT64_C(32) << 20)
 #define DISK_BUDGET_LOG_BYTES_MIN (UINT64_C(16) << 20)
-/* What stays in the log for slow followers: one part in so many of the state, or this. */
+/*
+ * Amount of log kept for slow followers: 1/DISK_BUDGET_CATCH_UP_SHARE of the state size, or
+ * DISK_BUDGET_CATCH_UP_BYTES if that is larger.
+ */
 #define DISK_BUDGET_CATCH_UP_SHARE 4
 #define DISK_BUDGET_CATCH_UP_BYTES (UINT64_C(16) << 20)
-/* The same for history; what is longer is cut to half of it, so that it does not happen always. */
+/*
+ * Limit on MVCC history: 1/DISK_BUDGET_HISTORY_SHARE of the state size, or
+ * DISK_BUDGET_HISTORY_BYTES if that is larger. History over the limit is compacted to half the
+ * limit, to avoid constant compaction.
+ */
 #define DISK_BUDGET_HISTORY_SHARE 4
 #define DISK_BUDGET_HISTORY_BYTES (UINT64_C(16) << 20)
 /*
- * What a log that is short of room still takes: what is on its way, and on a follower whatever the
- * leader sends. All of that comes to the next snapshot.
+ * Extra space reserved for entries that the log still accepts while it is low on disk space:
+ * proposals in flight and, on a follower, entries from the leader. These entries enlarge the next
+ * snapshot.
  */
 #define DISK_BUDGET_IN_FLIGHT_BYTES (UINT64_C(16) << 20)
 /*
- * A state that has shrunk is written anew, by a snapshot or a sweep, when the disk holds so many
- * times what is left of it, and this.
+ * After large deletes, a snapshot or manual compaction rewrites the state once disk usage exceeds
+ * DISK_BUDGET_SHRUNK_FACTOR times the remaining state plus DISK_BUDGET_SHRUNK_BYTES.
  */
 #define DISK_BUDGET_SHRUNK_FACTOR 3
 #define DISK_BUDGET_SHRUNK_BYTES  (UINT64_C(64) << 20)
-/* Where room gets short a sweep is sooner, but until it is full for no less than such a part. */
+/*
+ * As free space runs low, a manual compaction starts earlier. Until the disk is full, that rule
+ * applies only if dead history exceeds 1/DISK_BUDGET_COMPACTION_SHARE of the engine's size.
+ */
 #define DISK_BUDGET_COMPACTION_SHARE 16
-/* A sweep is due, too, when dead history takes as much as the state, and at least this. */
+/*
+ * A manual compaction is due when dead history is as large as the rest of the state and at least
+ * this large.
+ */
 #define DISK_BUDGET_WASTE_BYTES (UINT64_C(48) << 20)
-/* Writers wait at so many times what makes a snapshot, a flush or a sweep due. */
+/*
+ * A write stall begins at this multiple of the threshold that triggers a snapshot, a flush or a
+ * manual compaction.
+ */
 #define DISK_BUDGET_OVERDUE_FACTOR 2
-/* A sweep that has left a disk full is repeated so often: it does not tell when it fails. */
+/*
+ * Number of retries for a manual compaction that leaves the disk full. RocksDB does not report
+ * whether a manual compaction failed.
+ */
 #define DISK_BUDGET_COMPACTION_RETRIES 3
 
-/* All borrowed. */
+/* All pointers are borrowed. */
 struct disk_budget_options {
     const struct ms_config *config; /* may change at run time */
     const struct snapshot_files *files;
@@ -61,105 +82,150 @@ struct disk_budget_options {
     struct log_store *store;
 };
 
-/* By how much the log has become longer since a state that is safe, or on its way there. */
+/* Growth of the log since the last snapshot or flush, including a snapshot in progress. */
 struct disk_budget_log_growth {
     raft_index since;
-    uint64_t baseline_bytes; /* what log_store_disk_bytes said then: a part of a file */
-    uint64_t bytes;  /* as of the last look, which was ... */
+    uint64_t baseline_bytes; /* log_store_disk_bytes() when the measurement began */
+    uint64_t bytes;  /* growth at the last measurement */
+    /* Applied index at the last measurement. */
     raft_index measured_at_index;
-    uint64_t measured_at_bytes; /* ... when so much was applied; applier_bytes */
+    uint64_t measured_at_bytes; /* applier_bytes() at the last measurement */
 };
 
-/* A snapshot that is written, up to when the one before it has gone. */
+/* A snapshot in progress. It is tracked until the previous snapshot has been deleted. */
 struct disk_budget_pending_snapshot {
-    struct snapshot_file file; /* index 0: there is none */
-    uint64_t bytes;            /* it will take, at most */
-    uint64_t freed_bytes;      /* beyond these, once it is there */
+    struct snapshot_file file; /* index is 0 if no snapshot is in progress */
+    uint64_t bytes;            /* upper bound on the snapshot's size */
+    uint64_t freed_bytes;      /* net disk space freed once the snapshot is complete */
+    /* Net growth of the state when the snapshot started. */
     uint64_t net_growth;
-    uint64_t applied_bytes; /* applier_bytes when it was begun */
-    uint64_t log_bytes;     /* by which the log had grown then */
-    uint64_t live_bytes;          /* what keys and values had gained then */
-    uint64_t excess_bytes;  /* of history in it, beyond the share that history has */
+    uint64_t applied_bytes; /* applier_bytes() when the snapshot started */
+    uint64_t log_bytes;     /* log growth when the snapshot started */
+    uint64_t live_bytes;          /* growth of live keys and values when the snapshot started */
+    uint64_t excess_bytes;  /* history in the snapshot that exceeds the history limit */
 };
 
 struct disk_budget {
     struct disk_budget_options options;
-    struct snapshot_file newest; /* index 0: there is none */
-    bool newest_is_much_smaller;         /* the newest, than the one before it */
-    bool newest_content_known;          /* of the newest: it was written since the start */
-    uint64_t net_growth_at_newest;   /* what the state had gained when it was begun */
-    uint64_t applied_at_newest;  /* applier_bytes then, or at the start */
-    uint64_t live_at_newest;     /* these two as in struct budget_making */
+    struct snapshot_file newest; /* newest snapshot; index is 0 if none exists */
+    bool newest_is_much_smaller;         /* the newest snapshot is much smaller than its predecessor */
+    bool newest_content_known;          /* the newest snapshot was written by this process */
+    uint64_t net_growth_at_newest;   /* net growth of the state when the newest snapshot started */
+    /* applier_bytes() when the newest snapshot started, or at initialization */
+    uint64_t applied_at_newest;
+    uint64_t live_at_newest;     /* growth of live keys and values when the newest snapshot started */
+    /* Bytes of history in the newest snapshot that exceed the history limit. */
     uint64_t excess_in_newest;
     struct disk_budget_log_growth growth;
+    /* Log growth, in bytes, at which a snapshot or flush is due. */
     uint64_t growth_max;
     struct disk_budget_pending_snapshot pending;
-    uint64_t reserve_bytes;    /* what the log was told last */
-    bool has_compacted;                /* since the start: what was dead before it is not known */
-    uint64_t dropped_at_compaction; /* of history, when the last one was begun */
-    uint64_t used_at_compaction;    /* by the engine then */
-    uint64_t expected_reclaim_bytes;      /* what it was to free of that */
-    unsigned compaction_retries;      /* that are left */
-    uint64_t net_growth_peak;      /* by the state at any time since */
-    bool compacting;             /* the last one is not over */
-    uint64_t dropped_at_finished_compaction; /* dropped_at_sweep of the last one that is over */
-    uint64_t needed_bytes;     /* by an engine on disk: the most since then, without dead history */
+    uint64_t reserve_bytes;    /* value last passed to log_store_reserve() */
+    /*
+     * a manual compaction has started since initialization; until then, the amount of dead history
+     * is unknown
+     */
+    bool has_compacted;
+    /* total history dropped when the last manual compaction started */
+    uint64_t dropped_at_compaction;
+    uint64_t used_at_compaction;    /* engine size when the last manual compaction started */
+    uint64_t expected_reclaim_bytes;      /* bytes that the last manual compaction should free */
+    unsigned compaction_retries;      /* remaining retries of the last manual compaction */
+    uint64_t net_growth_peak;      /* highest net growth of the state since the last manual compaction */
+    bool compacting;             /* a manual compaction is running */
+    /* dropped_at_compaction of the last completed manual compaction */
+    uint64_t dropped_at_finished_compaction;
+    /*
+     * peak size of an on-disk engine, excluding dead history, since the last completed manual
+     * compaction
+     */
+    uint64_t needed_bytes;
 };
 
 /*
- * At the start, and when the state was replaced: newest (index 0: none) is what there is, and safe
- * the entry that the log may go back to.
+ * Initializes the budget at startup or after a snapshot was installed. newest is the newest
+ * snapshot (index 0 if none exists). Log growth is measured from durable_index, the last entry
+ * covered by a snapshot or flush.
  */
 void disk_budget_init(struct disk_budget *budget, const struct disk_budget_options *options,
                   const struct snapshot_file *newest, raft_index durable_index);
 
-/* After each batch: cheap as a rule. Tells the log what it must leave to others. */
+/*
+ * Updates the measurements and the disk space that the log must leave free. Call it after each
+ * batch. Most calls are cheap.
+ */
 void disk_budget_update(struct disk_budget *budget);
 
-/* Whether the log is so long that a snapshot, or a flush, is due. */
+/* Returns true if the log has grown enough that a snapshot or flush is due. */
 bool disk_budget_log_is_long(const struct disk_budget *budget);
 
-/* Whether the log, or dead history in an engine on disk, must not grow any further. */
+/* Returns true if the log has grown so far past its limit that writes must stall. */
 bool disk_budget_log_is_overdue(const struct disk_budget *budget);
+
+/* Returns true if an on-disk engine holds enough dead history that writes must stall. */
 bool disk_budget_compaction_is_overdue(const struct disk_budget *budget);
 
-/* Whether so much was deleted that a snapshot would free most of what the disk holds. */
+/*
+ * Returns true if deletes have shrunk the state so far that a new snapshot would free most of the
+ * disk space in use.
+ */
 bool disk_budget_has_shrunk(const struct disk_budget *budget);
 
 /*
- * Whether there may be a snapshot that is far larger than the state is now. It stays, and is sent
- * to followers, for as long as the log leads on from it.
+ * Returns true if a snapshot much larger than the current state may exist. Such a snapshot is kept,
+ * and sent to followers, as long as the log is contiguous with it.
  */
 bool disk_budget_has_stale_snapshot(const struct disk_budget *budget, const struct snapshot_file *newest);
 
-/* History that has gone from an engine on disk since its last sweep, and may still take room. */
+/*
+ * Returns the bytes of history dropped since the last manual compaction. In an on-disk engine, this
+ * dead history may still occupy disk space.
+ */
 uint64_t disk_budget_dead_bytes(const struct disk_budget *budget);
 
-/* Whether that is worth a sweep; anything is if the disk is full. One has been begun. */
+/*
+ * Returns true if a manual compaction is worthwhile. If is_full is set, any amount of dead history
+ * is enough.
+ */
 bool disk_budget_compaction_is_due(const struct disk_budget *budget, bool is_full);
+
+/* Records that a manual compaction has started. */
 void disk_budget_compaction_started(struct disk_budget *budget);
 
-/* What the last sweep was to free and has not, for one more try; 0: none is due. */
+/*
+ * Checks whether the last manual compaction freed less than half of the expected space. If so, uses
+ * up one retry and returns the expected number of bytes. Returns 0 if no retry is due.
+ */
 uint64_t disk_budget_take_compaction_retry(struct disk_budget *budget);
 
-/* A snapshot has been begun; was written; could not be written. */
+/* Records that a snapshot of the currently applied state has started. */
 void disk_budget_snapshot_started(struct disk_budget *budget);
+
+/* Records that the snapshot in progress was written successfully. */
 void disk_budget_snapshot_written(struct disk_budget *budget, const struct snapshot_file *file);
+
+/* Records that the snapshot in progress has failed. */
 void disk_budget_snapshot_failed(struct disk_budget *budget);
 
-/* An engine on disk has flushed what was applied up to index. */
+/* Records that an on-disk engine has flushed all entries up to index. */
 void disk_budget_flushed(struct disk_budget *budget, raft_index index);
 
-/* The log has been compacted, and old snapshots have gone; busy: another one is written already. */
+/*
+ * Records that the log was compacted and old snapshots were deleted. Set busy if another snapshot
+ * is already being written.
+ */
 void disk_budget_log_compacted(struct disk_budget *budget, bool busy);
 
 /*
- * Up to where the log may go, with a safe state at an index, for slow followers to find what they
- * need: bounded in entries and in bytes.
+ * Returns the index up to which the log may be compacted, given a snapshot or flush at index. The
+ * log keeps some earlier entries for slow followers, limited by count and by size.
  */
 raft_index disk_budget_log_compact_index(const struct disk_budget *budget, raft_index index);
 
-/* The revision to which history that takes too much is to be compacted; 0: it does not. */
+/*
+ * Returns the revision to which oversized history should be compacted, or 0 if history is within
+ * its limit.
+ */
 uint64_t disk_budget_history_compact_revision(const struct disk_budget *budget);
 
 #endif

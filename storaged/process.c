@@ -1,5 +1,5 @@
 /*
- * process: libuv around a node.
+ * The libuv event loop that drives the store node.
  */
 #include "storaged/process.h"
 
@@ -16,15 +16,15 @@
 struct process {
     struct ms_worker *worker; /* borrowed */
     struct store_node *node;
-    void *apply_times; /* a mapped struct ages */
+    void *apply_times; /* shared memory mapping of a struct apply_times */
     uv_loop_t loop;
-    uv_poll_t control; /* the supervisor has sent something */
-    uv_poll_t wake;    /* the node has something to do */
+    uv_poll_t control; /* readable when the supervisor has sent a message */
+    uv_poll_t wake;    /* readable when the node has work to do */
     uv_timer_t tick;
-    uv_idle_t busy; /* active while the node has more to do: the loop does not wait then */
+    uv_idle_t busy; /* keeps the loop from blocking while the node has more work */
     int exit_status;
     bool exiting;  /* exit_status is final */
-    bool stopping; /* in the orderly way */
+    bool stopping; /* the shutdown is graceful */
 };
 
 static void request_exit(struct process *process, int exit_status)
@@ -44,19 +44,21 @@ static void fail(struct process *process, int exit_status, const struct ms_err *
 
 static void on_busy(uv_idle_t *handle);
 
-/* Acts on what run or tick of the node returned. */
+/*
+ * Updates the timers, or exits, according to the status from store_node_run() or store_node_tick().
+ */
 static void after_run(struct process *process, int rc, const struct ms_err *err)
 {
     const uint64_t tick_ms = store_node_tick_ms(process->node);
 
     if (tick_ms != uv_timer_get_repeat(&process->tick)) {
         uv_timer_set_repeat(&process->tick, tick_ms);
-        (void)uv_timer_again(&process->tick); /* fails only if it was never started */
+        (void)uv_timer_again(&process->tick); /* fails only if the timer was never started */
     }
     if (rc == MS_OK) {
         (void)uv_idle_stop(&process->busy);
     } else if (rc == MS_EAGAIN) {
-        (void)uv_idle_start(&process->busy, on_busy); /* fails only without a callback */
+        (void)uv_idle_start(&process->busy, on_busy); /* fails only if the callback is NULL */
     } else {
         fail(process, (int)store_node_exit(process->node), err);
     }
@@ -80,7 +82,7 @@ static void on_busy(uv_idle_t *handle)
 
 static void on_wake(uv_poll_t *handle, int status, int events)
 {
-    (void)status; /* an error on these descriptors shows when they are used */
+    (void)status; /* descriptor errors are detected when the descriptors are used */
     (void)events;
     run_node(handle->data);
 }
@@ -89,7 +91,7 @@ static void on_control(uv_poll_t *handle, int status, int events)
 {
     struct process *process = handle->data;
 
-    (void)status; /* a channel that failed is seen by dispatch, which then ends the process */
+    (void)status; /* ms_worker_dispatch() detects a failed channel and exits */
     (void)events;
     ms_worker_dispatch(process->worker);
     run_node(process);
@@ -105,7 +107,7 @@ static void on_tick(uv_timer_t *handle)
     }
 }
 
-/* ---- from the supervisor -------------------------------------------------------------------- */
+/* ---- supervisor messages ---- */
 
 static void on_link(void *ctx, struct ms_link *link)
 {
@@ -124,11 +126,14 @@ static void on_peer_down(void *ctx, const struct ms_control_peer_down *down)
 
 static int on_reload(void *ctx, const struct ms_config *config, struct ms_err *err)
 {
-    (void)config; /* the node has it already */
+    (void)config; /* the node already points to the updated configuration */
     return store_node_reload(((struct process *)ctx)->node, err);
 }
 
-/* storaged takes no work but what its neighbours have accepted, so there is nothing to refuse. */
+/*
+ * Reports at once that draining is complete. storaged only processes work that its sibling workers
+ * have already accepted.
+ */
 static void on_drain(void *ctx)
 {
     ms_worker_drained(((struct process *)ctx)->worker);
@@ -171,11 +176,11 @@ static void on_protocol_violation(void *ctx, const struct ms_link_info *peer, co
     ms_worker_report_peer(process->worker, peer, text);
 }
 
-/* ---- beginning and end ---------------------------------------------------------------------- */
+/* ---- startup and shutdown ---- */
 
 /*
- * What a start that failed should make of the process. A disk that refuses the very first start of
- * a node is for its operator; one that failed under a running node may be read again.
+ * Returns the exit code for a failed startup. A disk error during the node's first start of
+ * storaged is fatal and needs the operator. A disk error during a restart of storaged is retried.
  */
 static int startup_exit_code(int rc, enum ms_worker_end previous_end)
 {
@@ -190,12 +195,15 @@ static int startup_exit_code(int rc, enum ms_worker_end previous_end)
         return previous_end == MS_END_NONE ? MS_EXIT_CANNOT_RUN : MS_EXIT_NO_SPACE;
     case MS_EIO:
         return previous_end == MS_END_NONE ? MS_EXIT_CANNOT_RUN : MS_EXIT_DISK;
-    default: /* any other status: another try may do */
+    default: /* other errors may be transient */
         return MS_EXIT_INTERNAL;
     }
 }
 
-/* The supervisor keeps them for the next storaged. One that crashed may have written anywhere. */
+/*
+ * Maps the apply times, which the supervisor holds across restarts of storaged. They are discarded
+ * after a crash, because a stray write may have corrupted them.
+ */
 static int map_apply_times(struct process *process, struct ms_err *err)
 {
     int fd = ms_worker_stored_fd(process->worker);
@@ -232,7 +240,7 @@ static int create_node(struct process *process, struct ms_err *err)
     return store_node_create(&options, &process->node, err);
 }
 
-/* Starts to watch everything; returns a status of libuv. */
+/* Starts all libuv handles. Returns a libuv status. */
 static int watch(struct process *process)
 {
     int rc = uv_poll_init(&process->loop, &process->control, ms_worker_fd(process->worker));
@@ -269,7 +277,7 @@ static void close_handle(uv_handle_t *handle, void *ctx)
     uv_close(handle, NULL);
 }
 
-/* The loop, from the first message to the last. */
+/* Runs the event loop until the process must exit. */
 static void run(struct process *process)
 {
     const struct ms_worker_handlers handlers = {
@@ -290,7 +298,10 @@ static void run(struct process *process)
         return;
     }
     ms_worker_set_handlers(process->worker, &handlers, process);
-    /* What came before GO waits there, not in the channel. */
+    /*
+     * Messages that arrived before GO are queued in the worker, so the channel does not signal
+     * them.
+     */
     ms_worker_dispatch(process->worker);
     ms_worker_ready(process->worker);
     run_node(process);
@@ -321,7 +332,7 @@ int storaged_process_run(struct ms_worker *worker)
         process.exit_status = startup_exit_code(rc, ms_worker_identity(worker)->previous_end);
     }
     uv_walk(&process.loop, close_handle, NULL);
-    do { /* until all are closed; the first run may only find that it was told to stop */
+    do { /* close all handles; the first uv_run() may return early because of uv_stop() */
         (void)uv_run(&process.loop, UV_RUN_DEFAULT);
     } while (uv_loop_alive(&process.loop) != 0);
     (void)uv_loop_close(&process.loop);

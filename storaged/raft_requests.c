@@ -1,6 +1,3 @@
-/*
- * raft_requests: who answers what.
- */
 #include "storaged/raft_requests.h"
 
 void raft_requests_reset(struct raft_requests *requests)
@@ -39,7 +36,7 @@ int raft_requests_handle(struct raft_requests *requests, const struct ms_ipc_mes
     case MS_IPC_SNAP_ABANDON:
         snapshot_incoming_abandon(requests->in, body);
         return MS_OK;
-    default: /* ms_link_receive lets only what may come to storaged through */
+    default: /* unreachable: ms_link_receive() rejects other message types */
         return MS_EPROTO;
     }
 }

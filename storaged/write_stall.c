@@ -1,18 +1,22 @@
 /*
- * node_room: whether writers go on, wait or are refused.
+ * Write stalls: decides whether writes are accepted, stalled or rejected.
  *
- * They wait while they are too far ahead of what frees room; the checkpointer knows that. A disk
- * that gets full while they replace data has room again soon, as a rule, so they wait for that,
- * too, but only for so long that a refusal still reaches them in time.
+ * Writes stall while they are too far ahead of snapshots, flushes or compactions, as reported by
+ * the checkpointer. They also stall when the disk fills up while existing data is being
+ * overwritten, because compaction usually frees space soon. A stall for a full disk lasts at most
+ * half the request timeout, so that clients still receive the rejection in time.
  */
 #include "common/log.h"
 #include "storaged/apply/history_size.h"
 #include "storaged/node_private.h"
 
-/* So much must have been replaced since the last refusal for waiting to be worth it. */
+/*
+ * A full disk stalls writes only if at least this many bytes were overwritten or deleted since the
+ * last rejection.
+ */
 #define REPLACED_BYTES_MIN (UINT64_C(4) << 20)
 
-/* Says where room is lacking. */
+/* Returns the log message that explains why the engine is full. */
 static const char *engine_full_message(const struct store_node *node, const struct engine_stats *stats)
 {
     if (node->parts.state_dir->ops->durable) {
@@ -23,7 +27,7 @@ static const char *engine_full_message(const struct store_node *node, const stru
                : "rejecting puts: the memory directory is out of space";
 }
 
-/* Has the apids refuse puts, or take them again. */
+/* Makes the apids reject or accept puts, and logs each change. */
 static void set_engine_rejects(struct store_node *node, const struct engine_stats *stats,
                               bool rejects)
 {
@@ -40,7 +44,10 @@ static void set_engine_rejects(struct store_node *node, const struct engine_stat
     }
 }
 
-/* The log thread tells raftd; this tells the operator. */
+/*
+ * Updates the metric and logs each change for the operator. The log thread notifies raftd
+ * separately.
+ */
 static void set_log_rejects(struct store_node *node, bool rejects)
 {
     if (node->options.metrics != NULL) {
@@ -54,7 +61,10 @@ static void set_log_rejects(struct store_node *node, bool rejects)
     node->write_stall.log_rejects = rejects;
 }
 
-/* Whether writers wait for a disk that is full, or gets full before the next call. */
+/*
+ * Returns true if writes should stall instead of being rejected when the disk is full. The result
+ * also applies if the disk fills up before the next call.
+ */
 static bool should_wait_for_space(struct store_node *node, bool is_full, struct ms_instant now)
 {
     const uint64_t replaced = history_size_replaced_bytes(applier_history_size(node->applier));

@@ -1,8 +1,8 @@
 /*
- * control_messages: receives what workers send over their control sockets, and acts on it.
+ * Receives and handles the messages that workers send on their control sockets.
  *
- * The supervisor trusts no worker: one that sends a message that does not fit its state, or that
- * lies about others, is replaced.
+ * The supervisor does not trust workers. It replaces a worker that sends a message that is invalid
+ * for its role or state, or that reports a worker to which it has no link.
  */
 #include <string.h>
 #include <unistd.h>
@@ -13,7 +13,7 @@
 #include "common/log.h"
 #include "supervisor/supervisor_private.h"
 
-#define CONTROL_BATCH 64 /* messages taken from one worker at a time */
+#define CONTROL_BATCH 64 /* Maximum number of messages read from one worker per call. */
 
 static void on_protocol_error(struct worker *worker, const char *what)
 {
@@ -38,7 +38,7 @@ static void on_ready(struct supervisor *s, struct worker *worker)
     switch (worker->state) {
     case WORKER_STARTING:
         break;
-    case WORKER_STOPPING: /* was told to stop meanwhile */
+    case WORKER_STOPPING: /* STOP was sent while the worker was starting. */
         return;
     case WORKER_WAITING:
     case WORKER_RUNNING:
@@ -210,7 +210,7 @@ static void on_message(struct supervisor *s, struct worker *worker,
     case MS_CONTROL_READ_INDEX:
     case MS_CONTROL_TAKE_SNAPSHOT:
     case MS_CONTROL_STORED_FD:
-        break; /* ours; ms_control_receive does not let them through */
+        break; /* Only the supervisor sends these types. ms_control_receive() rejects them. */
     }
 }
 
@@ -232,15 +232,15 @@ void control_messages_receive(struct supervisor *s, struct worker *worker)
         }
         if (rc == MS_EPEER && !reset_seen) {
             /*
-             * A worker that died without reading all of its messages resets the connection. The
-             * kernel reports that once, and first; the worker's last messages may come after it.
+             * If a worker dies with unread messages, the kernel resets the connection. The reset is
+             * reported once, before any messages that the worker sent last, so keep reading.
              */
             reset_seen = true;
             continue;
         }
         /*
-         * End of file or worse: nothing more can come, and the loop would spin if it went on
-         * polling. A process that only closed its socket answers no ping, and is replaced for it.
+         * End of file or a fatal error. Stop polling, or the event loop would spin. A worker that
+         * closed its socket but is still running will miss its ping and be replaced.
          */
         worker_stop_listening(worker);
         if (rc != MS_EPEER) {

@@ -1,5 +1,5 @@
 /*
- * health: pings the workers, and replaces those that have been silent for too long.
+ * Worker health checks: pings the workers and replaces those that stop responding.
  */
 #include <unistd.h>
 
@@ -14,9 +14,9 @@ static bool is_pinged(const struct worker *worker)
 }
 
 /*
- * Replaces a worker that job control has stopped while it starts or leaves. Such a worker gets no
- * pings, because reading or writing its data may take long, and its deadline is far away. But /proc
- * tells that it is stopped.
+ * Replaces a starting or stopping worker that has been suspended (for example by SIGSTOP) for
+ * longer than the liveness deadline. Such workers are not pinged and have long deadlines, because
+ * loading or flushing data can be slow. This check uses the process state in /proc instead.
  */
 static void check_frozen(struct supervisor *s, struct worker *worker, struct ms_instant now)
 {
@@ -40,7 +40,10 @@ static void check_frozen(struct supervisor *s, struct worker *worker, struct ms_
     }
 }
 
-/* A large log takes as long as it takes to read: a worker that works on its start may go on. */
+/*
+ * Extends the startup deadline as long as the worker keeps using CPU time, because replaying a
+ * large log can take arbitrarily long.
+ */
 static void check_start(struct supervisor *s, struct worker *worker)
 {
     uint64_t cpu_ticks = process_cpu_ticks(worker->pid);
@@ -52,8 +55,9 @@ static void check_start(struct supervisor *s, struct worker *worker)
 }
 
 /*
- * One command may take storaged long, as a delete of millions of keys does. To end it for that
- * would help nobody: its successor has to apply the same command.
+ * Extends the ping deadline while storaged is busy on a CPU. A single command, such as a delete of
+ * millions of keys, can take a long time. Restarting storaged would not help, because the new
+ * process would have to apply the same command.
  */
 static void extend_if_busy(struct worker *worker, struct ms_instant now)
 {
@@ -101,7 +105,7 @@ void health_check(struct supervisor *s)
         if (!is_pinged(worker)) {
             continue;
         }
-        /* Timers run before sockets: an answer may lie there unread. */
+        /* libuv runs timers before it polls sockets, so a PONG may be waiting unread. */
         control_messages_receive(s, worker);
         if (was_suspended) {
             liveness_restart(&worker->liveness, now);

@@ -1,6 +1,3 @@
-/*
- * notify: see notify.h.
- */
 #include "supervisor/notify.h"
 
 #include <errno.h>
@@ -22,15 +19,15 @@
 #define STATUS_BYTES     256
 #define REQUIRED_TIMEOUT_S 1
 
-/* How much a message matters. */
+/* Whether send_state() waits when the service manager's socket is full. */
 enum urgency {
-    BEST_EFFORT, /* not waited for */
-    REQUIRED,      /* worth a moment of waiting */
+    BEST_EFFORT, /* Never waits. */
+    REQUIRED,      /* Waits for up to REQUIRED_TIMEOUT_S. */
 };
 
 /*
- * As sd_notify(), which would block for as long as the service manager does not read, and the whole
- * node with it.
+ * Sends a notification like sd_notify(), but with a timeout. sd_notify() would block the supervisor
+ * for as long as the service manager does not read its socket.
  */
 static int send_state(const char *state, enum urgency urgency, struct ms_err *err)
 {
@@ -49,10 +46,10 @@ static int send_state(const char *state, enum urgency urgency, struct ms_err *er
         return ms_err_set(err, MS_EINVAL, 0, "NOTIFY_SOCKET %s is not supported", path);
     }
     memcpy(address.sun_path, path, path_bytes + 1);
-    if (path[0] == '@') { /* an abstract name */
+    if (path[0] == '@') { /* Abstract socket name. */
         address.sun_path[0] = '\0';
     } else {
-        path_bytes++; /* with its end */
+        path_bytes++; /* Include the terminating NUL. */
     }
     fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof(timeout)) != 0 ||
@@ -75,7 +72,7 @@ int notify_reloading(struct ms_err *err)
 {
     char state[96];
 
-    /* The time stamp lets systemd tell this reload from a READY that was sent earlier. */
+    /* The timestamp lets systemd distinguish this reload from an earlier READY. */
     (void)snprintf(state, sizeof(state), "RELOADING=1\nMONOTONIC_USEC=%" PRIu64,
                    ms_clock_monotonic_us());
     return send_state(state, REQUIRED, err);

@@ -1,6 +1,9 @@
 /*
- * notify: tells the service manager how the node is (sd_notify). Does nothing without
- * NOTIFY_SOCKET.
+ * Reports the node's state to the service manager, using the sd_notify protocol.
+ *
+ * Each function that sends a notification returns MS_OK on success, and also if NOTIFY_SOCKET is
+ * not set. It returns MS_EAGAIN if the service manager's socket is full, and MS_EIO or MS_EINVAL if
+ * the socket cannot be reached.
  */
 #ifndef METASTORE_SUPERVISOR_NOTIFY_H
 #define METASTORE_SUPERVISOR_NOTIFY_H
@@ -9,23 +12,32 @@
 
 #include "common/err.h"
 
-/*
- * Each returns MS_OK, also without a service manager; MS_EAGAIN when the service manager does not
- * read; or MS_EIO or MS_EINVAL when it cannot be reached.
- */
+/* Sends READY=1. Blocks briefly if the socket is full. */
 int notify_ready(struct ms_err *err);
+
+/* Sends RELOADING=1. Blocks briefly if the socket is full. */
 int notify_reloading(struct ms_err *err);
+
+/* Sends STOPPING=1. Blocks briefly if the socket is full. */
 int notify_stopping(struct ms_err *err);
+
+/* Sends the WATCHDOG=1 keep-alive. Never blocks. */
 int notify_watchdog(struct ms_err *err);
 
-/* The start, or the stop, goes on: it may take that long from now on. Never waits. */
+/*
+ * Asks the service manager to allow timeout_ms more, counted from now, for startup or shutdown.
+ * Never blocks.
+ */
 int notify_extend(uint64_t timeout_ms, struct ms_err *err);
 
-/* One line that a human reads in `systemctl status`. Never waits, like notify_watchdog. */
+/* Sets the status line shown by `systemctl status`. Never blocks. */
 int notify_status(struct ms_err *err, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* How often notify_watchdog is due, half of what the service manager waits; 0: never. */
+/*
+ * Returns how often to call notify_watchdog(), which is half of the service manager's watchdog
+ * timeout. Returns 0 if the watchdog is disabled.
+ */
 uint64_t notify_watchdog_interval_ms(void);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * announce: tells the service manager and the log how the node as a whole is.
+ * Reports the overall state of the node to the service manager and to the log.
  */
 #include <inttypes.h>
 
@@ -24,7 +24,7 @@ static size_t count_running(const struct supervisor *s)
     return running;
 }
 
-/* A status that the service manager had no room for is told later, by then as it stands. */
+/* If the socket is full, the liveness timer retries later with the status that is current then. */
 void service_status_send(struct supervisor *s)
 {
     struct ms_err err = {0};

@@ -1,11 +1,10 @@
 /*
- * free_port: a TCP port of 127.0.0.1 that belongs to the test that asked for it until its process
- * ends.
+ * Reserves a TCP port on 127.0.0.1 for a test until the test's process exits.
  *
- * A port that the kernel picked may be picked again, for another test's node or for any outgoing
- * connection, before ours is bound, and while a node is down. So the ports come from below those
- * that the kernel gives away, and each is claimed among tests by a name that the kernel forgets
- * with the process.
+ * The kernel can reuse an ephemeral port for another test or an outgoing connection, either before
+ * the node binds it or while the node is down. Ports are therefore chosen below the ephemeral
+ * range. Tests reserve them by binding an abstract Unix socket name, which the kernel releases when
+ * the process exits.
  */
 #ifndef METASTORE_TESTS_FREE_PORT_H
 #define METASTORE_TESTS_FREE_PORT_H
@@ -25,11 +24,14 @@
 
 enum {
     FREE_PORT_FIRST = 10000,
-    FREE_PORT_END = 32768, /* where the kernel's own begin, unless it was told otherwise */
+    FREE_PORT_END = 32768, /* Start of the kernel's default ephemeral port range. */
     FREE_PORT_TRIES = 1000
 };
 
-/* Claims the port among tests. The descriptor stays open on purpose: it is the claim. */
+/*
+ * Reserves the port against other tests. The socket is deliberately left open, because it holds the
+ * reservation.
+ */
 static inline bool free_port_claim(uint16_t port)
 {
     struct sockaddr_un name = {.sun_family = AF_UNIX};
@@ -49,7 +51,8 @@ static inline bool free_port_claim(uint16_t port)
 }
 
 /*
- * Whether nobody has it now. Ends of old connections do not count: a node binds in spite of them.
+ * Returns true if the port can be bound now. Lingering old connections are ignored, because nodes
+ * also use SO_REUSEADDR.
  */
 static inline bool free_port_is_unused(uint16_t port)
 {
@@ -66,7 +69,7 @@ static inline bool free_port_is_unused(uint16_t port)
     return unused;
 }
 
-/* The port; ends the test when there is none. */
+/* Reserves and returns a free port. Aborts if none is found. */
 static inline uint16_t free_port(void)
 {
     for (int i = 0; i < FREE_PORT_TRIES; i++) {

@@ -1,5 +1,6 @@
 /*
- * seed: random numbers that can be had again. A test prints its seed first; MS_SEED replays it.
+ * Reproducible random numbers. A test prints its seed at the start, and setting MS_SEED to that
+ * value replays the run.
  */
 #ifndef METASTORE_TESTS_SEED_H
 #define METASTORE_TESTS_SEED_H
@@ -10,7 +11,10 @@
 #include <stdlib.h>
 #include <sys/random.h>
 
-/* The seed of this run: MS_SEED if set, else a new one. Printed under name on standard output. */
+/*
+ * Returns MS_SEED if it is set, or else a random seed. Prints the seed to standard output, labeled
+ * with name.
+ */
 static inline uint64_t test_seed(const char *name)
 {
     const char *given = getenv("MS_SEED");
@@ -26,7 +30,7 @@ static inline uint64_t test_seed(const char *name)
     return seed;
 }
 
-/* splitmix64: the next number of the sequence that *state stands in. */
+/* Returns the next number from the splitmix64 generator and advances *state. */
 static inline uint64_t test_random(uint64_t *state)
 {
     uint64_t z = *state += UINT64_C(0x9e3779b97f4a7c15);
@@ -36,7 +40,7 @@ static inline uint64_t test_random(uint64_t *state)
     return z ^ (z >> 31);
 }
 
-/* Evenly enough in [0, bound). */
+/* Returns an approximately uniform random number in [0, bound). */
 static inline uint64_t test_random_below(uint64_t *state, uint64_t bound)
 {
     return test_random(state) % bound;

@@ -1,7 +1,8 @@
 /*
- * patience: how long a test waits for an event before it says that there is none.
+ * The time that a test waits for an event before failing.
  *
- * Not a measure of speed: the machine may be busy with everything else that runs on it.
+ * The timeout is not a performance requirement. It is long because the machine may be heavily
+ * loaded.
  */
 #ifndef METASTORE_TESTS_TIMEOUTS_H
 #define METASTORE_TESTS_TIMEOUTS_H

@@ -1,6 +1,3 @@
-/*
- * console: see console.h.
- */
 #include "apid/console/console.h"
 
 #include <inttypes.h>
@@ -13,13 +10,14 @@
 
 #define ROOT "/ui/"
 
-/* Stands in the page wherever the version belongs. */
+/* Text in index.html that is replaced with the version hash. */
 #define VERSION_PLACEHOLDER "VERSION-OF-FILES"
 _Static_assert(sizeof(VERSION_PLACEHOLDER) - 1 == CONSOLE_VERSION_DIGITS, "the placeholder must be as long as the version hash");
 
 /*
- * Keys and values are written by strangers. With Trusted Types required and none permitted, the
- * browser refuses to turn any string into markup or code, even if a script of ours asked it to.
+ * Content-Security-Policy of the console, which displays untrusted keys and values. The policy
+ * requires Trusted Types and permits none. The browser therefore never turns a string into markup
+ * or code, even if a console script tries to.
  */
 static const char policy[] =
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
@@ -42,7 +40,7 @@ void console_init(struct console *console)
                    hash);
 }
 
-/* Takes start off the text, if that begins with it. */
+/* If `text` begins with `start`, removes that prefix and returns true. */
 static bool skip(struct request_text *text, const char *start)
 {
     const size_t len_bytes = strlen(start);
@@ -112,7 +110,7 @@ void console_on_request(const struct console *console, struct http_exchange exch
     const char *query = memchr(path.data, '?', path.len_bytes);
     struct response response;
 
-    /* Links pick up parameters on their way through mail and chat. */
+    /* Ignore the query string, because mail and chat programs add parameters to links. */
     if (query != NULL) {
         path.len_bytes = (size_t)(query - path.data);
     }

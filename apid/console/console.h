@@ -1,12 +1,12 @@
 /*
- * console: serves the web console.
+ * Serves the web console.
  *
- *   /ui/               the page; a browser asks for it each time
- *   /ui/VERSION/NAME   what it loads; a browser keeps that for good
+ *   /ui/               the HTML page, which browsers revalidate on every load
+ *   /ui/VERSION/NAME   scripts, styles and images, which browsers cache indefinitely
  *
- * VERSION is a hash of the files, so that those of two builds never meet in one page. A name is
- * looked up in a table and reaches no file system. Nothing here knows the store: the page is a
- * client of the public API like any other.
+ * VERSION is a hash of the files, so a page never mixes files from two builds. Names are looked up
+ * in a table, never in the file system. This module does not access the store: the page is an
+ * ordinary client of the public API.
  */
 #ifndef METASTORE_APID_CONSOLE_CONSOLE_H
 #define METASTORE_APID_CONSOLE_CONSOLE_H
@@ -21,12 +21,16 @@ struct console {
     char version[CONSOLE_VERSION_DIGITS + 1];
 };
 
+/* Computes the version hash of the embedded files. */
 void console_init(struct console *console);
 
-/* A sound GET or HEAD below /ui/. All other requests for those names are REST's to refuse. */
+/*
+ * Returns true for a well-formed GET or HEAD request under /ui/. The REST API rejects all other
+ * requests for those paths.
+ */
 bool console_matches_request(const struct request_input *input);
 
-/* Answers such a request at once. */
+/* Responds immediately to a request for which console_matches_request() returned true. */
 void console_on_request(const struct console *console, struct http_exchange exchange,
                         const struct request_input *input);
 

@@ -1,5 +1,6 @@
 /*
- * files: see files.h. The assembler copies them in, so that building needs no generator.
+ * Embeds the console's files with the assembler's .incbin directive, so the build needs no code
+ * generator.
  */
 #include "apid/console/files.h"
 

@@ -1,5 +1,5 @@
 /*
- * files: what lies in web/, as part of the program.
+ * The files in apid/console/web/, embedded in the executable.
  */
 #ifndef METASTORE_APID_CONSOLE_FILES_H
 #define METASTORE_APID_CONSOLE_FILES_H
@@ -15,7 +15,7 @@ struct console_file {
     const char *end;
 };
 
-/* The page, and all that it loads. */
+/* console_page is index.html. console_files holds all the files that it loads. */
 extern const struct console_file console_page;
 extern const struct console_file console_files[];
 extern const size_t console_file_count;

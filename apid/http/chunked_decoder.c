@@ -1,23 +1,22 @@
-/*
- * chunks: see chunks.h.
- */
 #include "apid/http/chunked_decoder.h"
 
 #include <string.h>
 
-#define SIZE_DIGITS_MAX   8    /* bodies are far smaller */
-#define SIZE_LINE_MAX     120  /* with its extension; fits a char */
-#define TRAILER_BYTES_MAX 8192 /* of all lines behind the last chunk */
+/* Maximum hex digits in a chunk size; far more than any accepted body needs. */
+#define SIZE_DIGITS_MAX   8
+/* Maximum length of a chunk-size line, including extensions. Must fit in a char. */
+#define SIZE_LINE_MAX     120
+#define TRAILER_BYTES_MAX 8192 /* Maximum total size of the trailer section. */
 
 enum state {
     IN_SIZE,
-    AFTER_SIZE, /* spaces */
+    AFTER_SIZE, /* Skipping whitespace after the chunk size. */
     IN_EXTENSION,
-    SIZE_LF, /* a line feed has to come */
+    SIZE_LF, /* Expecting the LF that ends the chunk-size line. */
     IN_DATA,
-    DATA_CR, /* a carriage return has to come, then a line feed */
+    DATA_CR, /* Expecting the CR of the CRLF after the chunk data. */
     DATA_LF,
-    TRAILER_START, /* the first byte of a line, which is empty at the end of the body */
+    TRAILER_START, /* At the start of a trailer line. An empty line ends the body. */
     IN_TRAILER,
     TRAILER_LF,
     BODY_LF,
@@ -39,7 +38,10 @@ static enum state expect(char byte, char expected, enum state next)
     return byte == expected ? next : INVALID;
 }
 
-/* Within a line whose text does not matter. */
+/*
+ * Skips one byte of a line whose content is ignored. Returns `end` at CR, and `same` for any other
+ * valid byte.
+ */
 static enum state skip(char byte, enum state same, enum state end)
 {
     if (byte == '\r') {
@@ -48,7 +50,10 @@ static enum state skip(char byte, enum state same, enum state end)
     return byte == '\n' || byte == '\0' ? INVALID : same;
 }
 
-/* Behind the digits. Spaces are let through, as RFC 9112 7.1.1 asks, and nothing after them. */
+/*
+ * Parses a byte after the size digits. Whitespace is allowed (RFC 9112 7.1.1), but only an
+ * extension or CRLF may follow it.
+ */
 static enum state parse_size_end(char byte)
 {
     if (byte == ';') {
@@ -68,7 +73,7 @@ static enum state parse_size(struct phr_chunked_decoder *decoder, char byte)
     return decoder->_hex_count < SIZE_DIGITS_MAX ? IN_SIZE : INVALID;
 }
 
-/* A byte of the line that begins a chunk. */
+/* Parses one byte of a chunk-size line. */
 static enum state parse_size_line(struct phr_chunked_decoder *decoder, char byte)
 {
     enum state next = INVALID;
@@ -83,14 +88,14 @@ static enum state parse_size_line(struct phr_chunked_decoder *decoder, char byte
     case IN_EXTENSION:
         next = skip(byte, IN_EXTENSION, SIZE_LF);
         break;
-    default: /* SIZE_ENDS */
+    default: /* SIZE_LF */
         decoder->_hex_count = 0;
         return expect(byte, '\n', decoder->bytes_left_in_chunk > 0 ? IN_DATA : TRAILER_START);
     }
     return ++decoder->_hex_count < SIZE_LINE_MAX ? next : INVALID;
 }
 
-/* A byte of the lines behind the last chunk. */
+/* Parses one byte of the trailer section. */
 static enum state parse_trailer(struct phr_chunked_decoder *decoder, char byte)
 {
     if (++decoder->bytes_left_in_chunk > TRAILER_BYTES_MAX) {
@@ -103,7 +108,7 @@ static enum state parse_trailer(struct phr_chunked_decoder *decoder, char byte)
         return skip(byte, IN_TRAILER, TRAILER_LF);
     case TRAILER_LF:
         return expect(byte, '\n', TRAILER_START);
-    default: /* BODY_ENDS */
+    default: /* BODY_LF */
         return expect(byte, '\n', COMPLETE);
     }
 }

@@ -1,9 +1,10 @@
 /*
- * chunks: a body in chunks (RFC 9112 7.1), read to the letter.
+ * Strict decoder for the chunked transfer coding (RFC 9112 7.1).
  *
- * libh2o's own reader takes "0x5" for a chunk of no bytes, and with it a body for an empty one; a
- * proxy in front may take it for something else. libh2o calls its reader by name, through the
- * dynamic linker, which finds the one here first; the struct is libh2o's as well. Pure: no h2o.
+ * libh2o's own decoder reads the chunk size "0x5" as zero and treats the body as empty. A proxy may
+ * read the same bytes differently, which allows request smuggling. This module therefore overrides
+ * libh2o's phr_decode_chunked(): the dynamic linker finds the definition in the executable first.
+ * The struct layout must match libh2o's. The module does not otherwise depend on libh2o.
  */
 #ifndef METASTORE_APID_HTTP_CHUNKED_DECODER_H
 #define METASTORE_APID_HTTP_CHUNKED_DECODER_H
@@ -12,22 +13,31 @@
 #include <sys/types.h>
 
 enum {
-    CHUNKED_DECODER_INVALID = -1,     /* where the body ends is in doubt */
-    CHUNKED_DECODER_INCOMPLETE = -2, /* more has to come */
+    /* The input is malformed, so the end of the body cannot be determined. */
+    CHUNKED_DECODER_INVALID = -1,
+    CHUNKED_DECODER_INCOMPLETE = -2, /* More input is needed. */
 };
 
-/* All zero before the first call. */
+/* Decoder state. Zero it before the first call. */
 struct phr_chunked_decoder {
-    size_t bytes_left_in_chunk; /* behind the last one: the bytes since */
-    char consume_trailer;       /* libh2o sets it; the lines behind the last chunk always go */
-    char _hex_count;            /* bytes of the line with the chunk's size */
+    /*
+     * Data bytes remaining in the current chunk. After the last chunk, this field counts trailer
+     * bytes instead.
+     */
+    size_t bytes_left_in_chunk;
+    /* Set by libh2o and ignored here, because trailers are always consumed. */
+    char consume_trailer;
+    char _hex_count;            /* Number of bytes read so far from the chunk-size line. */
     char _state;
 };
 
 /*
- * Takes what came next of a body and leaves only its data in buffer; *len_bytes becomes how much
- * that is. The result is how many bytes of what follows the body stand behind the data, or one of
- * the codes above.
+ * Decodes the next *len_bytes bytes of a chunked body in place, and sets *len_bytes to the number
+ * of data bytes that are now at the start of `buffer`.
+ *
+ * If the body is complete, returns the number of input bytes that follow the body. Those bytes are
+ * moved to just after the data. Otherwise returns CHUNKED_DECODER_INCOMPLETE or
+ * CHUNKED_DECODER_INVALID.
  */
 ssize_t phr_decode_chunked(struct phr_chunked_decoder *decoder, char *buffer, size_t *len_bytes);
 

@@ -1,7 +1,8 @@
 /*
- * cors: which pages of other origins are served (WHATWG Fetch 3.2, "CORS protocol").
+ * Cross-origin resource sharing (WHATWG Fetch 3.2, "CORS protocol").
  *
- * Only browsers name an origin, so other clients pay one look through their headers.
+ * Only browsers send an Origin header, so the cost for other clients is a scan of the request
+ * headers.
  */
 #include <string.h>
 
@@ -19,7 +20,7 @@ static bool is_listed(const char *list, const char *origin, size_t origin_bytes)
     return h2o_contains_token(list, strlen(list), origin, origin_bytes, ',');
 }
 
-/* Whether the page came from the host that it asks: the console, say. */
+/* Returns true if the origin's host equals the request's host, as it does for the web console. */
 static bool is_same_origin(struct http_exchange exchange, struct request_text origin)
 {
     const char *slash = memrchr(origin.data, '/', origin.len_bytes);
@@ -35,7 +36,10 @@ static bool is_same_origin(struct http_exchange exchange, struct request_text or
                      host.len_bytes);
 }
 
-/* Browsers send some writes without asking first, so it is not enough to withhold the answer. */
+/*
+ * Returns true if the request's Origin is not allowed. Browsers send some writes without a
+ * preflight request, so omitting the CORS headers is not enough: the request must be rejected.
+ */
 static bool is_disallowed(struct http_exchange exchange)
 {
     const char *allowed = exchange.server->options.origins;

@@ -1,10 +1,10 @@
 /*
- * framing: is it beyond doubt where an HTTP/1 request ends and for whom it is?
+ * Checks that an HTTP/1 request has an unambiguous body length and Host.
  *
- * libh2o takes the headers that say so for itself and, where they contradict each other, picks one.
- * A proxy in front may have picked another one, and what is the body of one request to the one is
- * the next request to the other (request smuggling, RFC 9112 11.2). So the head is looked through
- * once more here, and what could be read in two ways is refused. Pure: no h2o.
+ * libh2o consumes the Content-Length, Transfer-Encoding and Host headers itself, and picks one if
+ * they conflict. A proxy may pick a different one and then disagree with apid about where the next
+ * request starts (request smuggling, RFC 9112 11.2). This module therefore scans the raw headers
+ * again, so that ambiguous requests can be rejected. It does not depend on libh2o.
  */
 #ifndef METASTORE_APID_HTTP_FRAMING_H
 #define METASTORE_APID_HTTP_FRAMING_H
@@ -14,14 +14,18 @@
 
 enum framing_defect {
     FRAMING_VALID,
-    FRAMING_LENGTH, /* the length of the body is told twice, or in a way HTTP/1.0 does not have */
-    FRAMING_FOLDED, /* a header goes on in the next line: h2o ignores that part (RFC 9112 5.2) */
-    FRAMING_HOST,   /* more than one Host, or none in HTTP/1.1 (RFC 9112 3.2) */
+    /*
+     * More than one Content-Length or Transfer-Encoding header, or Transfer-Encoding in HTTP/1.0.
+     */
+    FRAMING_LENGTH,
+    /* A header continues on the next line, which libh2o would ignore (RFC 9112 5.2). */
+    FRAMING_FOLDED,
+    FRAMING_HOST,   /* More than one Host header, or none in HTTP/1.1 (RFC 9112 3.2). */
 };
 
 /*
- * Looks through a head that was parsed once already: the request line, header lines, an empty line.
- * What follows it in the len_bytes bytes is not looked at.
+ * Scans a raw request line and header section that libh2o has already parsed, and returns the
+ * defect found or FRAMING_VALID. Bytes after the empty line that ends the headers are ignored.
  */
 enum framing_defect framing_check(const char *headers, size_t len_bytes, bool is_http_1_1);
 

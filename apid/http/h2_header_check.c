@@ -1,6 +1,3 @@
-/*
- * head: see head.h.
- */
 #include "apid/http/h2_header_check.h"
 
 #include <string.h>
@@ -8,7 +5,7 @@
 
 #include <nghttp2/nghttp2.h>
 
-/* What a request may have once. */
+/* Headers that may appear at most once in a request. */
 #define METHOD    1u
 #define SCHEME    2u
 #define PATH      4u
@@ -16,13 +13,13 @@
 #define HOST      16u
 #define LENGTH    32u
 #define ONCE      (METHOD | SCHEME | PATH | AUTHORITY | HOST | LENGTH)
-/* What else there is to know. */
-#define REGULAR   64u  /* there was another header: no pseudo header may follow */
-#define CONNECT   128u /* is the method */
+/* Other properties of the request that validation tracks. */
+#define REGULAR   64u  /* A regular header was seen, so no pseudo-header may follow. */
+#define CONNECT   128u /* The method is CONNECT. */
 #define OPTIONS   256u
-#define ASTERISK  512u  /* is the path: OPTIONS for the server as a whole */
-#define TE        1024u /* may say one thing only */
-#define FORBIDDEN 2048u /* belongs to HTTP/1 */
+#define ASTERISK  512u  /* The path is "*", which is valid only with OPTIONS. */
+#define TE        1024u /* The TE header, whose only valid value is "trailers". */
+#define FORBIDDEN 2048u /* A connection-specific HTTP/1 header, which HTTP/2 forbids. */
 
 static unsigned flag_for_name(const uint8_t *name, size_t name_bytes)
 {
@@ -63,7 +60,7 @@ static bool is_text(const uint8_t *value, size_t value_bytes, const char *text)
     return value_bytes == strlen(text) && memcmp(value, text, value_bytes) == 0;
 }
 
-/* At most 18 digits, which any length has that could be meant. */
+/* Parses Content-Length. Accepts at most 18 digits, so the value cannot overflow. */
 static bool read_length(struct h2_header_check *check, const uint8_t *value, size_t value_bytes)
 {
     uint64_t length_bytes = 0;

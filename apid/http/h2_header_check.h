@@ -1,9 +1,10 @@
 /*
- * head: is the head of a request over HTTP/2 what RFC 9113 8.2 and 8.3 allow?
+ * Validates HTTP/2 request headers against RFC 9113 8.2 and 8.3.
  *
- * libnghttp2 could tell, but it also refuses an :authority that is no host. Clients of etcd have
- * the URL there that they were given (http://127.0.0.1:9121), and some a word of their own. Nobody
- * here asks for whom a request is, so that one rule goes, and the others are here. Pure: no h2o.
+ * libnghttp2 has its own validation, but it rejects an :authority that is not a host. Some etcd
+ * clients send the endpoint URL (http://127.0.0.1:9121) or an arbitrary name there. apid does not
+ * route by :authority, so this module implements all the other rules and omits that check. It does
+ * not depend on libh2o.
  */
 #ifndef METASTORE_APID_HTTP_H2_HEADER_CHECK_H
 #define METASTORE_APID_HTTP_H2_HEADER_CHECK_H
@@ -12,19 +13,22 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Zeroed before the first header. */
+/* Validation state of one request. Zero it before the first header. */
 struct h2_header_check {
-    unsigned flags; /* what there was */
+    unsigned flags; /* Bit set that records which headers and special values have been seen. */
     bool is_malformed;
     bool has_length;
-    uint64_t length_bytes; /* of the body, with has_length */
+    uint64_t length_bytes; /* Value of Content-Length; valid only if has_length is set. */
 };
 
-/* Looks at one header after the other. */
+/* Validates one header field and records it. Sets is_malformed if the field is not allowed. */
 void h2_header_check_add(struct h2_header_check *check, const uint8_t *name, size_t name_bytes, const uint8_t *value,
               size_t value_bytes);
 
-/* All headers have come: whether they make a request. Those that follow are trailers. */
+/*
+ * Ends the header section. Returns true if the headers form a valid request. Fields that are added
+ * afterwards are validated as trailers.
+ */
 bool h2_header_check_finish(struct h2_header_check *check);
 
 #endif

@@ -1,7 +1,8 @@
 /*
- * http1: requests and answers in HTTP/1, by libh2o.
+ * HTTP/1 requests and responses, using libh2o.
  *
- * h2o hands a request over when it is complete, so only answers can come in pieces here.
+ * libh2o delivers a request only when it is complete, so HTTP/1 can stream responses but not
+ * requests.
  */
 #include <assert.h>
 #include <fcntl.h>
@@ -12,29 +13,35 @@
 #include "apid/http/private.h"
 #include "common/clock.h"
 
-/* Of a stream, in the kernel and not yet on the wire: with more, a slow client looks stalled. */
+/*
+ * Limit on a stream's unsent bytes in the kernel (TCP_NOTSENT_LOWAT). With a larger buffer, a slow
+ * client would appear stalled.
+ */
 #define SOCKET_UNSENT_BYTES (128 << 10)
 
-/* How far a client may be ahead of its answers; then we stop reading, and miss it if it leaves. */
+/*
+ * Limit on pipelined input that is read while a request is in progress. Beyond the limit, reading
+ * stops and a disconnect is not detected.
+ */
 #define READ_AHEAD_BYTES_MAX 65536
 
-/* Marks the answers that are ours: h2o's own ones carry another generator. */
+/* Identifies responses that apid generated. libh2o's own responses use a different generator. */
 static h2o_generator_t apid_generator;
 
-/* The body of a larger answer, until it is sent. */
+/* Holds a large response body until it is sent. */
 struct kept_body {
     struct http_connection *connection;
     size_t len_bytes;
     char bytes[];
 };
 
-/* An output stream that puts our error body in place of h2o's. */
+/* Output stream that replaces the body of a libh2o error response with apid's JSON error. */
 struct replaced_body {
     h2o_ostream_t super;
     h2o_iovec_t body;
 };
 
-/* An answer in pieces. Each goes out by itself, the next when h2o asks for it. */
+/* A streaming response. Chunks are sent one at a time, each when libh2o calls on_proceed(). */
 struct http1_stream {
     h2o_generator_t super;
     h2o_req_t *request;
@@ -42,9 +49,9 @@ struct http1_stream {
     struct http_attachment *attachment;
     struct http_send_queue send_queue;
     bool has_begun;
-    bool is_sending; /* the first piece */
+    bool is_sending; /* The first chunk in the queue is being written. */
     bool has_ended;
-    bool client_disconnected; /* the client */
+    bool client_disconnected; /* The client has closed the connection. */
 };
 
 struct http_connection *http1_connection_of(h2o_req_t *request)
@@ -53,10 +60,9 @@ struct http_connection *http1_connection_of(h2o_req_t *request)
 }
 
 /*
- * The connection will be closed behind an answer to a request that was not read to its end.
- * Closed at once, unread bytes would make the kernel reset the connection, and the client might
- * never see the answer: so the socket is kept until the client closes, for a bounded time
- * (RFC 9112 9.6).
+ * Closing a socket that has unread input makes the kernel reset the connection, and the client
+ * might then never see the response. A duplicate of the socket is therefore kept open, for a
+ * bounded time, until the client closes it (RFC 9112 9.6).
  */
 void http_linger_on_close(struct http_connection *connection)
 {
@@ -70,7 +76,10 @@ static struct request_text text_of(h2o_iovec_t bytes)
     return (struct request_text){.data = bytes.base, .len_bytes = bytes.len};
 }
 
-/* h2o keeps the bytes of a request at the front of its socket's buffer until it is answered. */
+/*
+ * Checks the framing of the raw request, which libh2o keeps at the front of the socket's input
+ * buffer until the response is sent.
+ */
 static enum framing_defect framing_of(h2o_req_t *request)
 {
     const h2o_socket_t *socket = request->conn->callbacks->get_socket(request->conn);
@@ -80,7 +89,10 @@ static enum framing_defect framing_of(h2o_req_t *request)
 
 /* ---- requests -------------------------------------------------------------------------------- */
 
-/* The request has ended: h2o expects its bytes, and behind them what has come since. */
+/*
+ * Runs when a request ends. Gives libh2o its original input buffer back, with any read-ahead data
+ * appended.
+ */
 static void restore_request_buffer(void *memory)
 {
     struct http_connection *connection = *(struct http_connection **)memory;
@@ -93,7 +105,7 @@ static void restore_request_buffer(void *memory)
         char *buf = h2o_buffer_reserve(&socket->input, read_ahead->size).base;
 
         if (buf == NULL) {
-            h2o_fatal("out of memory"); /* as wherever else h2o finds none */
+            h2o_fatal("out of memory"); /* libh2o also aborts when an allocation fails. */
         }
         memcpy(buf, read_ahead->bytes, read_ahead->size);
         socket->input->size += read_ahead->size;
@@ -101,14 +113,16 @@ static void restore_request_buffer(void *memory)
     h2o_buffer_dispose(&read_ahead);
 }
 
-/* Reads on while the request is open; into another buffer, since reading may move what is in one.
+/*
+ * Keeps reading from the socket while the request is in progress. The data goes into a separate
+ * buffer, because growing the original buffer could move the request.
  */
 static void start_read_ahead(h2o_req_t *request, h2o_socket_cb on_read)
 {
     struct http_connection *connection = http1_connection_of(request);
 
     if (connection->socket->input->size > request->entity.len + READ_AHEAD_BYTES_MAX) {
-        return; /* with a read for each request, a pipeline would only grow */
+        return; /* Reading ahead for every pipelined request would grow the buffer without bound. */
     }
     if (connection->request_buffer == NULL) {
         struct http_connection **owner = h2o_mem_alloc_shared(
@@ -121,7 +135,10 @@ static void start_read_ahead(h2o_req_t *request, h2o_socket_cb on_read)
     h2o_socket_read_start(connection->socket, on_read);
 }
 
-/* The next request, or the end of input: h2o meets either once the answer is out. */
+/*
+ * Stops reading ahead when the next request or the end of input arrives. libh2o handles either
+ * after the response is sent.
+ */
 static void on_read_ahead(h2o_socket_t *socket, const char *error)
 {
     (void)error;
@@ -142,19 +159,22 @@ static int on_request(h2o_handler_t *self, h2o_req_t *request)
     http_read_headers(&request->headers, &input);
     http_add_cors(connection->server, &request->pool, &request->headers, &request->res.headers);
     if (input.framing != FRAMING_VALID) {
-        /* Where the next request begins is anybody's guess. */
+        /* The start of the next request cannot be determined, so close the connection. */
         request->http1_is_persistent = 0;
         http_linger_on_close(connection);
     }
     http_dispatch(connection, request, &input);
     if (request->res.status == 0 && connection->request_buffer == NULL && !connection->has_tls_alert) {
-        /* Else h2o takes the socket out of epoll and puts it back: two of a PUT's four calls. */
+        /*
+         * Keep the socket registered with epoll. Removing and adding it again would cost two of the
+         * four system calls of a PUT.
+         */
         start_read_ahead(request, on_read_ahead);
     }
     return 0;
 }
 
-/* ---- whole answers --------------------------------------------------------------------------- */
+/* ---- complete responses ---- */
 
 static void on_body_gone(void *memory)
 {
@@ -164,7 +184,10 @@ static void on_body_gone(void *memory)
     kept->connection->response_bytes -= kept->len_bytes;
 }
 
-/* Where the body lies until it is sent. Larger ones are counted meanwhile. */
+/*
+ * Returns a pointer to the response body that stays valid until it is sent, copying the body if
+ * necessary. Large bodies count toward the limit on unsent responses.
+ */
 static const void *keep_body(h2o_req_t *request, const struct response *response)
 {
     const size_t copy_bytes = response->body_is_stable ? 0 : response->body_bytes;
@@ -204,7 +227,7 @@ void http1_respond(struct http_exchange exchange, const struct response *respons
     size_t body_count = 0;
 
     if (attachment != NULL && attachment->http1 != NULL && attachment->http1->client_disconnected) {
-        return; /* the request is being ended */
+        return; /* The client has disconnected, and libh2o is already ending the request. */
     }
     set_headers(request, response);
     if (response->type != RESPONSE_EMPTY) {
@@ -218,9 +241,9 @@ void http1_respond(struct http_exchange exchange, const struct response *respons
     h2o_send(request, &body, body_count, H2O_SEND_STATE_FINAL);
 }
 
-/* ---- answers in pieces ----------------------------------------------------------------------- */
+/* ---- streaming responses ---- */
 
-/* Sends the next piece, if there is one and the last one is out. */
+/* Sends the next chunk or the end of the response, unless a write is still in progress. */
 static void send_next(struct http1_stream *stream)
 {
     const struct http_chunk *chunk = stream->send_queue.first;
@@ -258,14 +281,14 @@ static void on_proceed(h2o_generator_t *self, h2o_req_t *request)
     send_next(stream);
 }
 
-/* Also marks such answers as ours: see on_setup_ostream. */
+/* Does nothing. Its address identifies apid's streaming responses; see is_apid_response(). */
 static void on_stop(h2o_generator_t *self, h2o_req_t *request)
 {
     (void)self;
     (void)request;
 }
 
-/* On a Unix-domain socket it fails, and is not needed. */
+/* Sets a TCP option. The call fails harmlessly on a Unix-domain socket. */
 static void set_tcp_option(const struct http_connection *connection, int option, int value)
 {
     (void)setsockopt(h2o_socket_get_fd(connection->socket), IPPROTO_TCP, option, &value,
@@ -276,14 +299,18 @@ static void begin(struct http1_stream *stream, const struct response *headers)
 {
     stream->has_begun = true;
     if (stream->request->version < 0x101) {
-        stream->request->http1_is_persistent = 0; /* no chunks: the connection's end tells */
+        /* HTTP/1.0 has no chunked coding, so closing the connection ends the body. */
+        stream->request->http1_is_persistent = 0;
     }
     set_tcp_option(stream->connection, TCP_NOTSENT_LOWAT, SOCKET_UNSENT_BYTES);
     set_headers(stream->request, headers);
     h2o_start_response(stream->request, &stream->super);
 }
 
-/* Without us h2o would not read before the answer is out, nor see that the client has left. */
+/*
+ * Detects a client disconnect during a streaming response. libh2o itself does not read from the
+ * socket until the response has ended.
+ */
 static void on_client_read(h2o_socket_t *socket, const char *error)
 {
     struct http1_stream *stream = ((struct http_connection *)socket->on_close.data)->http1;
@@ -296,10 +323,11 @@ static void on_client_read(h2o_socket_t *socket, const char *error)
         return;
     }
     stream->client_disconnected = true;
-    if (!stream->has_begun) { /* h2o ends no request without an answer */
+    if (!stream->has_begun) { /* libh2o cannot end a request that has no response. */
         begin(stream, &(struct response){.status = 408});
     }
-    if (!stream->is_sending) { /* else the end of that tells: one write at a time */
+    if (!stream->is_sending) {
+        /* Only one write may be active. If one is, on_proceed() ends the request. */
         h2o_send(stream->request, NULL, 0, H2O_SEND_STATE_ERROR);
     }
 }
@@ -337,7 +365,10 @@ void http1_stream_check_stall(struct http1_stream *stream, struct ms_instant now
 {
     if (http_end_stalled(stream->attachment, &stream->send_queue,
                          ms_clock_elapsed_ms(stream->connection->last_sent_at, now))) {
-        /* The kernel counts from when the client stopped; it gets time to read why this ends. */
+        /*
+         * The kernel's timeout started when the client stopped reading. Extend it, so that the
+         * client has time to read the error.
+         */
         set_tcp_option(stream->connection, TCP_USER_TIMEOUT, 2 * HTTP_SEND_TIMEOUT_MS);
     }
 }
@@ -364,14 +395,14 @@ void http1_end(struct http1_stream *stream)
     send_next(stream);
 }
 
-/* ---- h2o's own answers ----------------------------------------------------------------------- */
+/* ---- responses generated by libh2o ---- */
 
 static void send_replaced(h2o_ostream_t *self, h2o_req_t *request, h2o_iovec_t *buffers,
                           size_t buffer_count, h2o_send_state_t state)
 {
     struct replaced_body *replaced = (struct replaced_body *)self;
 
-    /* No buffers: a HEAD. h2o sends its errors in one piece. */
+    /* A HEAD response has no buffers. libh2o sends every error body in a single call. */
     (void)buffers;
     h2o_ostream_send_next(self, request, &replaced->body, buffer_count > 0 ? 1 : 0, state);
 }
@@ -381,7 +412,10 @@ static bool is_apid_response(const h2o_req_t *request)
     return request->_generator == &apid_generator || request->_generator->stop == on_stop;
 }
 
-/* h2o answers some requests itself, before we see them (413, 400, 417): in JSON, as all errors. */
+/*
+ * Converts the errors that libh2o generates before dispatch (such as 400, 413 and 417) to apid's
+ * JSON format.
+ */
 static void on_setup_ostream(h2o_filter_t *self, h2o_req_t *request, h2o_ostream_t **slot)
 {
     struct replaced_body *replaced;
@@ -407,7 +441,10 @@ static void on_setup_ostream(h2o_filter_t *self, h2o_req_t *request, h2o_ostream
 
 void http1_setup(h2o_hostconf_t *host)
 {
-    /* No paths are registered: keys are ours to read, h2o's normalised paths would lose bytes. */
+    /*
+     * Register only the fallback path. apid parses the raw path itself, because libh2o's path
+     * normalization would alter keys.
+     */
     h2o_create_handler(&host->fallback_path, sizeof(h2o_handler_t))->on_req = on_request;
     h2o_create_filter(&host->fallback_path, sizeof(h2o_filter_t))->on_setup_ostream =
         on_setup_ostream;

@@ -1,5 +1,5 @@
 /*
- * http2: one connection. See http2.h.
+ * HTTP/2 connection handling: socket I/O, backpressure, timeouts and graceful shutdown.
  */
 #include "apid/http/http2.h"
 
@@ -7,15 +7,22 @@
 
 #include "common/clock.h"
 
-#define STREAMS_MAX             1000       /* at a time: each watch is one */
-#define STREAM_WINDOW_BYTES     (16 << 10) /* of a request's body, before we have seen any */
-#define CONNECTION_WINDOW_BYTES (4 << 20)  /* of all bodies together */
-#define HEADER_LIST_BYTES_MAX         (64 << 10) /* told to clients; see http2_stream.c */
+/* Maximum concurrent streams per connection. Each watch stream counts as one. */
+#define STREAMS_MAX             1000
+/* Initial flow control window for the body of each request. */
+#define STREAM_WINDOW_BYTES     (16 << 10)
+/* Flow control window for all request bodies on a connection. */
+#define CONNECTION_WINDOW_BYTES (4 << 20)
+/* Header size limit that is advertised to clients; http2_stream.c enforces it. */
+#define HEADER_LIST_BYTES_MAX         (64 << 10)
 
-/* What is read between two looks at what is to be sent: nghttp2's limits act only on that. */
+/*
+ * Input is passed to libnghttp2 in slices of this size, and output is collected after each slice.
+ * libnghttp2's limits on queued output therefore apply per slice.
+ */
 #define READ_BYTES 16384
 
-/* A write: what is there after a turn, but no more than this, and a frame. */
+/* Frames are collected for one write until they reach this size. The last frame may exceed it. */
 #define WRITE_BYTES       (64 << 10)
 #define WRITE_BYTES_START 2048
 
@@ -23,13 +30,13 @@
 #define CREDIT_PER_S  1000
 #define CHECK_EVERY_MS 2000
 
-/* ---- the end --------------------------------------------------------------------------------- */
+/* ---- teardown ---- */
 
 static void destroy(struct http2_connection *connection)
 {
     struct ms_queue_node *node;
 
-    /* nghttp2 tells nobody of the streams that are still open. */
+    /* nghttp2_session_del() does not invoke the close callback for open streams. */
     while ((node = ms_queue_first(&connection->streams)) != NULL) {
         http2_stream_destroy(MS_QUEUE_OWNER(node, struct http2_stream, node));
     }
@@ -44,7 +51,7 @@ static void destroy(struct http2_connection *connection)
 
 /* ---- sending --------------------------------------------------------------------------------- */
 
-/* Room for a frame behind what is to be written. */
+/* Reserves frame_bytes at the end of the output buffer and returns a pointer to that space. */
 static uint8_t *reserve(struct http2_connection *connection, size_t frame_bytes)
 {
     size_t needed_bytes = connection->out_bytes + frame_bytes;
@@ -57,7 +64,10 @@ static uint8_t *reserve(struct http2_connection *connection, size_t frame_bytes)
     return connection->out + connection->out_bytes;
 }
 
-/* Takes the frames that are ready, until there is enough for a write. False: out of memory. */
+/*
+ * Copies ready frames into the output buffer until it holds WRITE_BYTES. Returns false if
+ * libnghttp2 runs out of memory.
+ */
 static bool collect_frames(struct http2_connection *connection)
 {
     const uint8_t *frame;
@@ -91,7 +101,7 @@ static void start_writing(struct http2_connection *connection)
     h2o_socket_write(connection->base->socket, &bytes, 1, on_written);
 }
 
-/* The connection may be gone afterwards. */
+/* Sends pending frames. May destroy the connection. */
 static void flush(struct http2_connection *connection)
 {
     if (!collect_frames(connection)) {
@@ -100,12 +110,12 @@ static void flush(struct http2_connection *connection)
     }
     http2_resume_streams(connection);
     if (connection->writing != NULL) {
-        return; /* on_written goes on */
+        return; /* on_written() flushes again. */
     }
     if (connection->out_bytes > 0) {
         start_writing(connection);
     } else if (is_finished(connection)) {
-        http_linger_on_close(connection->base); /* a GOAWAY is to be read */
+        http_linger_on_close(connection->base); /* Let the client read the GOAWAY frame. */
         destroy(connection);
     }
 }
@@ -125,13 +135,16 @@ void http2_schedule_flush(struct http2_connection *connection)
 
 /* ---- receiving ------------------------------------------------------------------------------- */
 
-/* Whether the client takes nothing, while what it asked for piles up. */
+/*
+ * Returns true if a write is in progress and the next output buffer is already full, which means
+ * that the client is not reading.
+ */
 static bool is_stalled(const struct http2_connection *connection)
 {
     return connection->writing != NULL && connection->out_bytes >= WRITE_BYTES;
 }
 
-/* Handles what has come. False: the connection is of no more use. */
+/* Processes buffered input. Returns false if the connection must be destroyed. */
 static bool receive(struct http2_connection *connection)
 {
     h2o_socket_t *socket = connection->base->socket;
@@ -148,7 +161,8 @@ static bool receive(struct http2_connection *connection)
         }
         done_bytes += (size_t)consumed_bytes;
         if (connection->writing == NULL && connection->out_bytes >= WRITE_BYTES) {
-            start_writing(connection); /* else a client that sends without end is never stuck */
+            /* Otherwise is_stalled() would never detect a client that sends but does not read. */
+            start_writing(connection);
         }
     }
     h2o_buffer_consume(&socket->input, done_bytes);
@@ -195,7 +209,7 @@ static void on_written(h2o_socket_t *socket, const char *error)
 void http2_charge(struct http2_connection *connection, int32_t cost)
 {
     if (connection->credit < 0) {
-        return; /* it is being ended */
+        return; /* The connection is already being terminated. */
     }
     connection->credit -= cost;
     if (connection->credit > CREDIT_MAX) {
@@ -206,7 +220,7 @@ void http2_charge(struct http2_connection *connection, int32_t cost)
     }
 }
 
-/* ---- time ------------------------------------------------------------------------------------ */
+/* ---- timeouts and shutdown ---- */
 
 void http2_check_timeouts(struct http2_connection *connection, struct ms_instant now)
 {
@@ -218,7 +232,8 @@ void http2_check_timeouts(struct http2_connection *connection, struct ms_instant
     connection->checked_at = now;
     if (connection->writing != NULL &&
         ms_clock_elapsed_ms(connection->write_at, now) > HTTP_SEND_TIMEOUT_MS) {
-        destroy(connection); /* also a client that takes a byte now and then */
+        /* This also disconnects a client that reads only an occasional byte. */
+        destroy(connection);
         return;
     }
     http2_charge(connection, -CREDIT_PER_S * CHECK_EVERY_MS / 1000);
@@ -279,7 +294,7 @@ void http2_reject_unfinished(struct http2_connection *connection)
     }
 }
 
-/* ---- the start ------------------------------------------------------------------------------- */
+/* ---- setup ---- */
 
 int http2_setup(struct http_server *server)
 {
@@ -288,11 +303,18 @@ int http2_setup(struct http_server *server)
         return MS_ENOMEM;
     }
     http2_stream_setup(server->http2_callbacks);
-    /* Windows open as we use what came, and not as it comes: see http2_stream.c. */
+    /*
+     * Replenish flow control windows when data is consumed, not when it arrives. See
+     * http2_stream.c.
+     */
     nghttp2_option_set_no_auto_window_update(server->http2_option, 1);
     nghttp2_option_set_no_closed_streams(server->http2_option, 1);
-    nghttp2_option_set_no_http_messaging(server->http2_option, 1); /* see head.h */
-    /* What a client costs is counted by http2_charge: this one would close without a word. */
+    /* h2_header_check.c validates the headers instead. */
+    nghttp2_option_set_no_http_messaging(server->http2_option, 1);
+    /*
+     * Raise libnghttp2's limit on queued acks, which closes the connection without a GOAWAY.
+     * http2_charge() handles such floods instead.
+     */
     nghttp2_option_set_max_outbound_ack(server->http2_option, READ_BYTES);
     return MS_OK;
 }
@@ -339,5 +361,6 @@ void http2_start(struct http_connection *base)
         http2_announce_shutdown(connection);
     }
     h2o_socket_read_start(base->socket, on_read);
-    on_read(base->socket, NULL); /* what came with the greeting, and our own part of that */
+    /* Process the input that arrived with the preface, and send the SETTINGS frame. */
+    on_read(base->socket, NULL);
 }

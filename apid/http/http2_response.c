@@ -1,8 +1,8 @@
 /*
- * http2_answer: the answer to a request over HTTP/2. See http2.h.
+ * Sends HTTP/2 responses.
  *
- * What is sent waits in the stream's pieces until nghttp2 asks for it, as the client's windows
- * allow.
+ * Response data waits in the stream's send queue until libnghttp2 requests it, as the client's flow
+ * control windows allow.
  */
 #include <assert.h>
 #include <string.h>
@@ -10,11 +10,14 @@
 #include "apid/http/http2.h"
 #include "common/clock.h"
 
-/* :status, server, date, content-length, and what http_add_headers adds; then trailers. */
+/*
+ * Maximum number of response fields: :status, server, date, content-length, the headers from
+ * http_add_headers(), the CORS headers and the trailers.
+ */
 #define FIELDS_MAX (14 + HTTP_CORS_HEADERS_MAX + RESPONSE_TRAILERS_MAX)
 #define DIGITS_MAX 20
 
-/* Names stay where they are; values are copied by nghttp2. */
+/* Returns a header field. libnghttp2 copies the value but not the name, which must stay valid. */
 static nghttp2_nv field_of(const char *name, size_t name_bytes, const char *value,
                            size_t value_bytes)
 {
@@ -22,7 +25,10 @@ static nghttp2_nv field_of(const char *name, size_t name_bytes, const char *valu
                         NGHTTP2_NV_FLAG_NO_COPY_NAME};
 }
 
-/* The value is written to room, which must live until the fields are submitted. */
+/*
+ * Returns a header field with a decimal value. The digits are written to `buf`, which must stay
+ * valid until the field is submitted.
+ */
 static nghttp2_nv decimal_field_of(const char *name, size_t name_bytes, char buf[DIGITS_MAX],
                                    uint64_t number)
 {
@@ -44,7 +50,7 @@ static size_t add_trailers(const struct response *response, nghttp2_nv *fields)
     return response->trailer_count;
 }
 
-/* The trailers, until the body is sent. */
+/* Copies the trailers into the stream, where they stay until the body has been sent. */
 static void save_trailers(struct http2_stream *stream, const struct response *response)
 {
     stream->trailer_count = add_trailers(response, stream->trailers);
@@ -56,7 +62,7 @@ static void save_trailers(struct http2_stream *stream, const struct response *re
     }
 }
 
-/* nghttp2 asks for the next bytes of the body, as the windows allow. */
+/* Data callback through which libnghttp2 reads the next bytes of the response body. */
 static ssize_t read_response_body(nghttp2_session *session, int32_t id, uint8_t *buf,
                               size_t capacity_bytes, uint32_t *flags, nghttp2_data_source *source,
                               void *ctx)
@@ -86,7 +92,10 @@ static ssize_t read_response_body(nghttp2_session *session, int32_t id, uint8_t 
     return (ssize_t)moved_bytes;
 }
 
-/* What the connection holds will grow. */
+/*
+ * Restarts the connection's slow-reader timer if no response data is pending. Call it before
+ * queuing data.
+ */
 static void start_send_timer(const struct http2_stream *stream)
 {
     struct http_connection *base = stream->connection->base;
@@ -103,7 +112,7 @@ static size_t add_headers(struct http2_stream *stream, const struct response *re
     h2o_timestamp_t now;
     size_t count = 0;
 
-    if (response->type != RESPONSE_GRPC) { /* whose clients look at none of these */
+    if (response->type != RESPONSE_GRPC) { /* gRPC clients ignore these headers. */
         h2o_get_timestamp(context, &stream->pool, &now);
         fields[count++] = field_of(H2O_STRLIT("server"), H2O_STRLIT(HTTP_SERVER_NAME));
         fields[count++] = field_of(H2O_STRLIT("date"), now.str->rfc1123, H2O_TIMESTR_RFC1123_LEN);
@@ -119,7 +128,7 @@ static size_t add_headers(struct http2_stream *stream, const struct response *re
     return count;
 }
 
-/* Sends the head; length_bytes below 0: the answer does not tell its length. */
+/* Submits the response headers. If length_bytes is negative, Content-Length is omitted. */
 static void submit(struct http2_stream *stream, const struct response *response, ssize_t length_bytes,
                    bool has_body)
 {
@@ -148,7 +157,9 @@ static void submit(struct http2_stream *stream, const struct response *response,
     http2_schedule_flush(stream->connection);
 }
 
-/* Answers are expected to be as long as the last one, or half of one before that, and so on. */
+/*
+ * Updates the expected response size to the larger of len_bytes and half of the previous estimate.
+ */
 static void update_response_estimate(struct http2_connection *connection, size_t len_bytes)
 {
     size_t half_bytes = connection->response_estimate_bytes / 2;
@@ -175,7 +186,7 @@ void http2_respond(struct http2_stream *stream, const struct response *response)
 
 static void resume(struct http2_stream *stream)
 {
-    /* An error says that nothing was deferred, or that the stream is closing. */
+    /* An error only means that no data was deferred or that the stream is closing. */
     (void)nghttp2_session_resume_data(stream->connection->session, stream->id);
     stream->sent_at = ms_clock_now();
     http2_schedule_flush(stream->connection);

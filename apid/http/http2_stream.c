@@ -1,5 +1,5 @@
 /*
- * http2_stream: one request over HTTP/2, its head and its body. See http2.h.
+ * Receives HTTP/2 requests: headers, bodies, flow control and per-stream limits.
  */
 #include <assert.h>
 #include <string.h>
@@ -7,36 +7,51 @@
 #include "apid/http/http2.h"
 #include "common/clock.h"
 
-/*
- * A head of more gets 431. Header compression lets a byte stand for thousands, so who goes on and
- * on loses the connection.
- */
+/* Requests with larger headers are rejected with 431. */
 #define HEADER_LIST_BYTES_MAX   (64 << 10)
+/*
+ * The connection is closed if the decoded headers of a request exceed this size. With header
+ * compression, one byte can expand to thousands.
+ */
 #define HEADER_LIST_BYTES_FATAL (1 << 20)
-#define HEADER_OVERHEAD_BYTES     32 /* beside name and value: RFC 9113 6.5.2 */
+/* Per-header overhead in the header list size (RFC 9113 6.5.2). */
+#define HEADER_OVERHEAD_BYTES     32
 
-/* What a header takes in the pool, beside name and value. */
+/* Memory that one header uses in the request's pool, in addition to its name and value. */
 #define HEADER_MEMORY_BYTES 160
 
-/* What a stream costs by being there, and what those of a connection may with their heads. */
+/* Memory accounted for each open stream, excluding its headers. */
 #define STREAM_BYTES         (4 << 10)
+/* Limit on the memory of one connection's streams and their headers. */
 #define CONNECTION_BYTES_MAX (8 << 20)
 
-/* A body may be longer by this than options.body_max: who is asked says best what is wrong. */
+/*
+ * A body may exceed options.body_max by this many bytes, so that the API front end can report a
+ * more specific error.
+ */
 #define BODY_SLACK_BYTES (512 << 10)
 #define BODY_CAPACITY_START  1024
 
-/* A call that streams gets no more from its client while so much of its answer is unread. */
+/*
+ * A streaming call receives no window updates while more than this many bytes of its response are
+ * unsent.
+ */
 #define UNREAD_BYTES_MAX (64 << 10)
-/* Nor does a connection get its next request served while so much of all its answers is. */
+/*
+ * A connection's next request is not dispatched while its unsent and expected responses exceed this
+ * size.
+ */
 #define UNREAD_RESPONSES_MAX (1 << 20)
-/* While the bodies of a connection hold more, only the oldest one comes on. */
+/*
+ * While a connection's request bodies exceed this size, only the oldest incomplete body receives
+ * window updates.
+ */
 #define BODIES_BYTES_MAX (16 << 20)
 
-/* So long a client may take to notice that its request is answered before it was sent. */
+/* If a response ends before its request is complete, the stream is reset after this delay. */
 #define EARLY_RESPONSE_GRACE_MS 1000
 
-/* See http2_charge. */
+/* Costs and gains for the connection's abuse budget; see http2_charge(). */
 #define FRAME_COST   10
 #define RESET_COST   20
 #define REQUEST_GAIN 20
@@ -56,7 +71,7 @@ void http2_reset(struct http2_stream *stream, uint32_t code)
     http2_schedule_flush(stream->connection);
 }
 
-/* Forgets that much of the body's front. */
+/* Removes used_bytes from the front of the buffered body. */
 static void consume_body(struct http2_stream *stream, size_t used_bytes)
 {
     stream->connection->body_bytes -= used_bytes;
@@ -90,7 +105,7 @@ void http2_stream_destroy(struct http2_stream *stream)
     }
     http2_clear_pending(stream);
     http_send_queue_clear(&stream->send_queue);
-    h2o_mem_clear_pool(&stream->pool); /* tells who waits for the answer, if somebody does */
+    h2o_mem_clear_pool(&stream->pool); /* Calls on_gone if the response is still pending. */
     drop_body(stream);
     stream->connection->body_bytes -= stream->retained_bytes;
     stream->connection->header_bytes -= stream->held_bytes;
@@ -105,7 +120,10 @@ static void account_memory(struct http2_stream *stream, size_t more_bytes)
     stream->connection->server->header_bytes += more_bytes;
 }
 
-/* When all streams together hold too much, a connection gets only a small share. */
+/*
+ * Returns true if the connection may open another stream. Once all streams together exceed the
+ * server's memory limit, each connection is restricted to a small share.
+ */
 static bool may_open(const struct http2_connection *connection)
 {
     const struct http_server *server = connection->server;
@@ -122,7 +140,7 @@ static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame
     struct http2_stream *stream;
 
     if (frame->headers.cat != NGHTTP2_HCAT_REQUEST) {
-        return 0; /* trailers */
+        return 0; /* The frame holds trailers. */
     }
     if (!may_open(connection)) {
         (void)nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, frame->hd.stream_id,
@@ -154,7 +172,7 @@ static int on_stream_close(nghttp2_session *session, int32_t id, uint32_t code, 
     return 0;
 }
 
-/* ---- heads ----------------------------------------------------------------------------------- */
+/* ---- headers ---- */
 
 static void add_header(struct http2_stream *stream, nghttp2_vec name, nghttp2_vec value)
 {
@@ -206,7 +224,7 @@ static struct request_input input_of(const struct http2_stream *stream)
     struct request_input input = {.method = stream->method, .target = stream->target};
 
     if (input.target.data == NULL) {
-        input.target.data = ""; /* CONNECT */
+        input.target.data = ""; /* A CONNECT request has no path. */
     }
     http_read_headers(&stream->headers, &input);
     return input;
@@ -258,7 +276,10 @@ static void send_100_continue(const struct http2_stream *stream)
     }
 }
 
-/* The head is complete; a body follows. */
+/*
+ * Handles complete headers that will be followed by a body. Dispatches the request immediately if
+ * it is too large or is a streaming call.
+ */
 static void await_body(struct http2_stream *stream)
 {
     const struct http_options *options = &stream->connection->server->options;
@@ -280,7 +301,7 @@ static void await_body(struct http2_stream *stream)
     }
 }
 
-/* Gives what there is of the body to a call that streams. */
+/* Passes the buffered body to the on_body callback of a streaming call. */
 static void deliver_body(struct http2_stream *stream)
 {
     const struct http_attachment *attachment = stream->attachment;
@@ -296,7 +317,10 @@ static void deliver_body(struct http2_stream *stream)
     if (used_bytes > 0) {
         stream->received_at = ms_clock_now();
         consume_body(stream, used_bytes);
-        /* The call may last for days, and one large message shall not cost its room for as long. */
+        /*
+         * Shrink the buffer. The call may last for days, and must not keep the memory of one large
+         * message.
+         */
         stream->body_capacity_bytes = stream->body_bytes + 1;
         stream->body = h2o_mem_realloc(stream->body, stream->body_capacity_bytes);
     }
@@ -311,14 +335,17 @@ void http2_set_retained_bytes(struct http2_stream *stream, size_t retained_bytes
     }
 }
 
-/* Whether there is room for one more answer, beside those that are unread or yet to come. */
+/*
+ * Returns true if the connection's unsent and expected responses are small enough to dispatch
+ * another request.
+ */
 static bool may_dispatch(const struct http2_connection *connection)
 {
     return connection->base->response_bytes + connection->pending_count * connection->response_estimate_bytes <=
            UNREAD_RESPONSES_MAX;
 }
 
-/* In order, as long as the client reads what it has asked for. */
+/* Dispatches waiting requests in order, for as long as may_dispatch() allows. */
 static void serve_waiting(struct http2_connection *connection)
 {
     struct ms_queue_node *node;
@@ -329,7 +356,7 @@ static void serve_waiting(struct http2_connection *connection)
     }
 }
 
-/* The client has sent all of the request. */
+/* Handles the end of a request. */
 static void on_end(struct http2_stream *stream)
 {
     stream->is_complete = true;
@@ -374,7 +401,7 @@ static void add_to_body(struct http2_stream *stream, const uint8_t *data, size_t
     stream->connection->body_bytes += len_bytes;
 }
 
-/* Whether no older request of the connection is still coming. */
+/* Returns true if no older stream on the connection has a partly received body. */
 static bool is_oldest_body(const struct http2_stream *stream)
 {
     const struct ms_queue_node *node = ms_queue_first(&stream->connection->streams);
@@ -397,8 +424,8 @@ static bool may_open_window(const struct http2_stream *stream)
 }
 
 /*
- * Lets the client send as much again as has come, if it may; else that is owed. An error is one for
- * nghttp2.
+ * Replenishes the stream's flow control window by len_bytes plus any deferred amount, or defers the
+ * update if a memory limit is exceeded. Returns 0 or a libnghttp2 error code.
  */
 static int open_window(struct http2_stream *stream, size_t len_bytes)
 {
@@ -411,7 +438,8 @@ static int open_window(struct http2_stream *stream, size_t len_bytes)
     }
     if (stream->deferred_window_bytes > 0) {
         stream->deferred_window_bytes = 0;
-        stream->received_at = ms_clock_now(); /* it was us who took the time */
+        /* The server caused the delay, so restart the arrival timeout. */
+        stream->received_at = ms_clock_now();
     }
     return nghttp2_session_consume_stream(stream->connection->session, stream->id, window_bytes) != 0
                ? NGHTTP2_ERR_CALLBACK_FAILURE
@@ -425,7 +453,10 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t id, const ui
 
     (void)flags;
     (void)ctx;
-    /* At once, or one stream that waits would hold up all others. */
+    /*
+     * Replenish the connection window immediately, so that one blocked stream does not block the
+     * others.
+     */
     if (nghttp2_session_consume_connection(session, len_bytes) != 0) {
         return NGHTTP2_ERR_CALLBACK_FAILURE;
     }
@@ -433,7 +464,7 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t id, const ui
         stream->received_bytes += len_bytes;
     }
     if (stream == NULL || (stream->is_dispatched && !stream->is_partial)) {
-        return 0; /* it has its answer already */
+        return 0; /* The request has already been rejected, so discard the data. */
     }
     if (stream->body_bytes + len_bytes > body_max_of(stream)) {
         if (stream->is_partial) {
@@ -444,7 +475,8 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t id, const ui
         return 0;
     }
     if (stream->is_partial && stream->body_bytes == 0) {
-        stream->received_at = ms_clock_now(); /* a pause is over */
+        /* A new message starts, so restart the arrival timeout. */
+        stream->received_at = ms_clock_now();
     }
     add_to_body(stream, data, len_bytes);
     if (stream->is_partial) {
@@ -453,7 +485,10 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t id, const ui
     return open_window(stream, len_bytes);
 }
 
-/* The head, the trailers, or the last of the body has come: whether it fits what came before. */
+/*
+ * Returns true if a HEADERS or DATA frame leaves the request well-formed. Checks the headers, the
+ * trailers, and the body size against Content-Length.
+ */
 static bool is_well_formed(struct http2_stream *stream, bool is_headers, bool is_end)
 {
     const struct h2_header_check *check = &stream->header_check;
@@ -495,7 +530,7 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
     return 0;
 }
 
-/* ---- bounds ---------------------------------------------------------------------------------- */
+/* ---- limits ---- */
 
 static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, void *ctx)
 {
@@ -503,7 +538,8 @@ static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, v
 
     (void)session;
     if (frame->hd.type == NGHTTP2_RST_STREAM && frame->rst_stream.error_code != NGHTTP2_NO_ERROR) {
-        http2_charge(connection, RESET_COST); /* the client made us do it: CVE-2025-8671 */
+        /* Charge for resets that the client provokes (CVE-2025-8671). */
+        http2_charge(connection, RESET_COST);
     }
     if (frame->hd.type == NGHTTP2_DATA || frame->hd.type == NGHTTP2_HEADERS) {
         http2_charge(connection, -DATA_GAIN);
@@ -544,8 +580,9 @@ void http2_stream_check_timeouts(struct http2_stream *stream, struct ms_instant 
     } else if (stream->response_ended && !stream->is_complete && stream->send_queue.first == NULL &&
                since_sent_ms > EARLY_RESPONSE_GRACE_MS) {
         /*
-         * It has its answer and goes on sending, which need not be heard: RFC 9113 8.1. Not at
-         * once, for there are clients that then forget the answer.
+         * The response is complete but the client is still sending, so ask it to stop (RFC 9113
+         * 8.1). The reset is delayed because some clients discard the response if a reset follows
+         * immediately.
          */
         http2_reset(stream, NGHTTP2_NO_ERROR);
     }

@@ -1,9 +1,10 @@
 /*
- * http_protocol: which protocol a new connection speaks.
+ * Detects whether a new connection uses HTTP/1 or HTTP/2.
  *
- * With TLS the handshake tells (ALPN). Without, the client's first bytes do: HTTP/2 begins with a
- * text that is no request in HTTP/1 (prior knowledge, RFC 9113 3.3). An upgrade from HTTP/1 is not
- * offered: RFC 9113 has dropped it, and a proxy in front would not see what it lets through.
+ * With TLS, ALPN selects the protocol. Without TLS, an HTTP/2 client starts with the connection
+ * preface, which is not a valid HTTP/1 request (prior knowledge, RFC 9113 3.3). Upgrading from
+ * HTTP/1 is not supported: RFC 9113 deprecates it, and it would let requests bypass a proxy's
+ * inspection.
  */
 #include <string.h>
 
@@ -26,7 +27,10 @@ static void serve_http2(struct http_connection *connection)
     http2_start(connection);
 }
 
-/* Goes on once the first bytes are there that are not the preface, or all of it. */
+/*
+ * Selects HTTP/1 as soon as the input differs from the HTTP/2 preface, or HTTP/2 once the entire
+ * preface has arrived.
+ */
 static void on_first_bytes(h2o_socket_t *socket, const char *error)
 {
     struct http_connection *connection = socket->data;

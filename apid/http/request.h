@@ -1,5 +1,5 @@
 /*
- * input: what HTTP brings of a request, before anybody has understood it.
+ * A raw HTTP request, as the HTTP layer passes it to an API front end.
  */
 #ifndef METASTORE_APID_HTTP_REQUEST_H
 #define METASTORE_APID_HTTP_REQUEST_H
@@ -10,7 +10,7 @@
 
 #include "apid/http/framing.h"
 
-/* A part of the request as it came; data is NULL when the part is absent. */
+/* An unparsed part of a request. `data` is NULL if the part is absent. */
 struct request_text {
     const char *data;
     size_t len_bytes;
@@ -18,19 +18,20 @@ struct request_text {
 
 struct request_input {
     struct request_text method;
-    struct request_text target; /* as in the request line, undecoded */
+    struct request_text target; /* Path and query string, not percent-decoded. */
     struct request_text if_match;
     struct request_text if_none_match;
-    bool if_match_repeated; /* more than one such header line: a list, of which one is kept */
+    /* The request has more than one If-Match header; if_match holds only the last. */
+    bool if_match_repeated;
     bool if_none_match_repeated;
     struct request_text content_type;
-    uint64_t timeout_ms; /* how long the client waits (grpc-timeout); 0: it does not say */
+    uint64_t timeout_ms; /* Client timeout from the grpc-timeout header, or 0 if there is none. */
     bool has_content_range;
-    bool is_encoded; /* the body, by a Content-Encoding */
+    bool is_encoded; /* The request has a Content-Encoding other than "identity". */
     enum framing_defect framing;
     struct request_text body;
-    bool is_too_large; /* the body is longer than options.body_max, and was not kept */
-    bool is_partial;   /* the body is yet to come: see http_stream */
+    bool is_too_large; /* The body exceeded the size limit and was discarded. */
+    bool is_partial;   /* The body has not arrived yet and will be streamed; see http_stream(). */
 };
 
 #endif

@@ -1,14 +1,14 @@
 /*
- * http_bodies: bounds on what all requests hold together, and on how long they take.
+ * Enforces limits on the total memory of requests, and on request and idle time.
  *
- * A request is in memory until it is answered, and h2o tells nobody of one that is still coming.
- * So the sizes are added up a moment after there was something to do. Past the bound, requests that
- * are still coming are refused, the oldest connections' first, until the rest fits. Many clients at
- * once may use all of it; who takes long to send is refused from half of it on. A connection that
- * holds less than an equal share is spared: it is not what takes the room.
+ * A request stays in memory until its response is sent, and libh2o does not report incomplete
+ * requests. A periodic check therefore adds up the sizes shortly after any activity. Above the
+ * memory limit, incomplete requests are rejected, oldest connection first, until the remainder
+ * fits. Requests that arrive slowly are already rejected above half of the limit. A connection that
+ * holds less than an equal share of the limit is never affected.
  *
- * Each look also notes what every HTTP/1 connection does, and since when. A request that takes too
- * long to arrive is refused; a connection that pauses too long between two of them is closed.
+ * The same check tracks the phase of every HTTP/1 connection. It rejects requests that take too
+ * long to arrive, and closes connections that are idle for too long.
  */
 #include <sys/socket.h>
 
@@ -16,17 +16,24 @@
 #include "common/clock.h"
 
 #define CHECK_AFTER_MS 10
-#define SLOW_AFTER_MS 1000 /* and counted as slow then */
-#define CHECK_EVERY_MS 500  /* also when nothing happens, for those who take too long */
+#define SLOW_AFTER_MS 1000 /* A request that has been arriving for this long counts as slow. */
+/* Check interval without activity, which is needed to enforce timeouts. */
+#define CHECK_EVERY_MS 500
 
-/* A look costs time for each connection, and may take this part of all time at most. */
+/*
+ * A check takes time proportional to the number of connections. The interval grows by 1 ms per this
+ * many connections, which bounds the CPU share of the checks.
+ */
 #define CONNECTIONS_PER_MS 64
 
 struct usage {
     struct ms_instant at;
     size_t held_bytes;
     size_t holders;
-    /* Until the rest fits, those are refused that hold more than a share and began so long ago. */
+    /*
+     * While held_bytes exceeds max_bytes, incomplete requests are rejected if they are at least
+     * min_age_ms old and their connection holds more than share_bytes.
+     */
     size_t max_bytes;
     size_t share_bytes;
     uint64_t min_age_ms;
@@ -38,21 +45,24 @@ static void add_usage(struct usage *usage, size_t held_bytes)
     usage->holders += held_bytes > 0;
 }
 
-/* ---- time ------------------------------------------------------------------------------------ */
+/* ---- timeouts ---- */
 
 static enum http_phase phase_of(const struct http_connection *connection)
 {
     if (connection->is_negotiating && connection->tls != NULL) {
         return HTTP_ARRIVING;
     }
-    /* h2o reads until a request is complete. While that waits for its answer we do. */
+    /* libh2o stops reading once a request is complete. Any later read is apid's own read-ahead. */
     if (connection->request_buffer != NULL || !h2o_socket_is_reading(connection->socket)) {
         return HTTP_RESPONDING;
     }
     return connection->socket->input->size > 0 ? HTTP_ARRIVING : HTTP_IDLE;
 }
 
-/* Whether the connection has done the same for too long. */
+/*
+ * Updates the connection's phase. Returns true if the connection has been idle, or receiving one
+ * request, for too long.
+ */
 static bool has_timed_out(struct http_connection *connection, struct ms_instant now)
 {
     const struct http_options *options = &connection->server->options;
@@ -67,14 +77,15 @@ static bool has_timed_out(struct http_connection *connection, struct ms_instant 
                (phase == HTTP_IDLE ? options->idle_timeout_ms : options->arrival_timeout_ms);
 }
 
-/* Answers a request that is not complete, and ends the connection. */
+/* Responds to an incomplete request with `status` and closes the connection. */
 static void reject_http1(h2o_req_t *request, int status)
 {
     h2o_socket_read_stop(http1_connection_of(request)->socket);
     if (request->version == 0) {
-        request->input.path = h2o_iovec_init(H2O_STRLIT("/")); /* its head is not complete */
+        /* The request line has not been parsed yet. */
+        request->input.path = h2o_iovec_init(H2O_STRLIT("/"));
     }
-    /* The text is ours: see on_setup_ostream. */
+    /* on_setup_ostream() in http1.c supplies the response body. */
     h2o_send_error_generic(request, status, "", "", H2O_SEND_ERROR_HTTP1_CLOSE_CONNECTION);
 }
 
@@ -98,7 +109,10 @@ static int check_http1(h2o_req_t *request, void *ctx)
     return 0;
 }
 
-/* What h2o does not know of. */
+/*
+ * Checks the connections that libh2o does not track (HTTP/2 and not yet negotiated), and shuts down
+ * those that received a TLS alert.
+ */
 static void check_other_connections(const struct http_server *server, struct usage *usage)
 {
     struct ms_queue_node *node = ms_queue_first(&server->connections);
@@ -108,7 +122,10 @@ static void check_other_connections(const struct http_server *server, struct usa
 
         node = ms_queue_next(&server->connections, node);
         if (connection->has_tls_alert && h2o_socket_is_reading(connection->socket)) {
-            /* h2o does not take that for the end of input, and would keep all that follows it. */
+            /*
+             * libh2o does not treat a TLS alert as the end of input, and would buffer all later
+             * data.
+             */
             (void)shutdown(h2o_socket_get_fd(connection->socket), SHUT_RDWR);
         }
         if (connection->http2 != NULL) {
@@ -120,9 +137,12 @@ static void check_other_connections(const struct http_server *server, struct usa
     }
 }
 
-/* ---- room ------------------------------------------------------------------------------------ */
+/* ---- memory limit ---- */
 
-/* Not 0 as soon as the rest fits, which ends the walk. */
+/*
+ * Rejects the request if it qualifies for eviction. Returns nonzero, which stops the iteration,
+ * once usage is within the limit.
+ */
 static int evict_http1(h2o_req_t *request, void *ctx)
 {
     struct usage *usage = ctx;
@@ -154,7 +174,10 @@ static void evict_http2(struct http2_connection *connection, struct usage *usage
     }
 }
 
-/* Refuses requests that began so long ago, until all others hold no more than max_bytes. */
+/*
+ * Rejects incomplete requests that are at least min_age_ms old until the remaining requests hold at
+ * most max_bytes.
+ */
 static void enforce_memory_limit(struct http_server *server, struct usage *usage, size_t max_bytes,
                     unsigned min_age_ms)
 {
@@ -172,7 +195,10 @@ static void enforce_memory_limit(struct http_server *server, struct usage *usage
     }
 }
 
-/* Whether there is no need to look again before something happens. */
+/*
+ * Checks all connections. Returns true if memory usage is low enough that the next check can wait
+ * for new activity or the regular interval.
+ */
 static bool check_all(struct http_server *server, struct ms_instant now)
 {
     const size_t max_bytes = server->options.bodies_max;

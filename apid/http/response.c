@@ -1,6 +1,3 @@
-/*
- * answer: the constant parts of answers. See answer.h.
- */
 #include "apid/http/response.h"
 
 #include <assert.h>

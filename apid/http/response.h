@@ -1,8 +1,8 @@
 /*
- * answer: what is said to a client, before it becomes HTTP.
+ * Protocol-independent description of an HTTP response, and the table of REST errors.
  *
- * Errors are rows of one table; each body is a constant, so answering one formats and allocates
- * nothing.
+ * Every error body is a compile-time constant, so sending an error needs no formatting or
+ * allocation.
  */
 #ifndef METASTORE_APID_HTTP_RESPONSE_H
 #define METASTORE_APID_HTTP_RESPONSE_H
@@ -11,7 +11,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* X(name, HTTP status, text). The text goes into JSON as it is: no quotes, no backslashes. */
+/*
+ * X(name, HTTP status, message). The message is inserted into JSON without escaping, so it must not
+ * contain quotes or backslashes.
+ */
 #define API_ERROR_LIST(X)                                                              \
     X(BAD_PATH, 400, "the path must start with a slash")                               \
     X(BAD_PERCENT, 400, "the URL contains an invalid percent-encoded sequence")                      \
@@ -85,22 +88,22 @@ enum api_error {
 };
 
 enum response_type {
-    RESPONSE_EMPTY, /* no body and no content type */
+    RESPONSE_EMPTY, /* The response has no body and no Content-Type. */
     RESPONSE_OCTETS,
     RESPONSE_JSON,
     RESPONSE_TEXT,
     RESPONSE_PROMETHEUS,
     RESPONSE_GRPC,
-    RESPONSE_EVENTS, /* server-sent ones */
+    RESPONSE_EVENTS, /* Server-sent events (text/event-stream). */
     RESPONSE_HTML,
     RESPONSE_CSS,
     RESPONSE_SCRIPT,
     RESPONSE_SVG,
 };
 
-/* A header that follows the body. */
+/* An HTTP trailer: a header field that is sent after the body. */
 struct response_trailer {
-    const char *name; /* in lower case */
+    const char *name; /* Must be lowercase. */
     const char *value;
 };
 
@@ -109,42 +112,57 @@ struct response_trailer {
 struct response {
     int status;
     enum response_type type;
-    const void *body; /* borrowed until http_answer returns, unless body_stays */
+    /* Borrowed until http_respond() returns, or until it is sent if body_is_stable is set. */
+    const void *body;
     size_t body_bytes;
-    bool body_is_stable;   /* constant, or from http_alloc: need not be copied */
-    bool retry_after;  /* worth another try in a second */
-    bool is_truncated;         /* a listing that was cut */
-    const char *allow; /* constant; NULL: no Allow */
-    uint64_t revision; /* shown as ETag; 0: none */
-    bool is_immutable; /* its URL will never mean anything else */
-    /* Constant, or NULL: what a browser lets the body do, as a Content-Security-Policy. */
+    /* The body is a constant or comes from http_alloc(), so it is not copied. */
+    bool body_is_stable;
+    bool retry_after;  /* Adds the header "Retry-After: 1". */
+    bool is_truncated;         /* Adds "X-Metastore-More: true", which marks a truncated key listing. */
+    const char *allow; /* Value of the Allow header (a string constant), or NULL for none. */
+    uint64_t revision; /* Revision to send as the ETag, or 0 for none. */
+    /* The content at this URL never changes, so clients may cache it indefinitely. */
+    bool is_immutable;
+    /* Value of the Content-Security-Policy header (a string constant), or NULL for none. */
     const char *security_policy;
     /*
-     * What follows the body, borrowed like it; in HTTP/1.1 they are not sent. Without a body they
-     * are among the headers, and nothing follows.
+     * Trailers, borrowed until http_respond() returns. They are sent only over HTTP/2. If the
+     * response has no body, they are sent together with the headers.
      */
     const struct response_trailer *trailers;
-    size_t trailer_count; /* ANSWER_TRAILERS_MAX at most */
+    size_t trailer_count; /* At most RESPONSE_TRAILERS_MAX. */
 };
 
-/* The whole answer for an error: status, JSON body, and the headers that belong to that status. */
+/*
+ * Returns the complete response for an error: the status, the JSON body, and the Allow or
+ * Retry-After header where it applies.
+ */
 struct response response_error(enum api_error error);
 
-/* Enough room for answer_in_words: each byte may have to be escaped. */
+/* Buffer size that response_error_with_text() needs if every byte of the text must be escaped. */
 #define RESPONSE_ERROR_TEXT_BYTES(text_bytes) (2 * (text_bytes) + 64)
 
 /*
- * An error whose text was made elsewhere and may hold anything: what is not printable ASCII becomes
- * a question mark, no text the status in words. The body is written to room (room_bytes long, at
- * least ANSWER_WORDS_BYTES), which must live until the answer is sent.
+ * Returns a JSON error response with an arbitrary message. Bytes of `text` that are not printable
+ * ASCII are replaced with question marks. If `text` is empty, the reason phrase of `status` is
+ * used.
+ *
+ * The body is written to `buf`, which must hold at least RESPONSE_ERROR_TEXT_BYTES(text_bytes) and
+ * must stay valid until the response is sent.
  */
 struct response response_error_with_text(int status, const void *text, size_t text_bytes, char *buf,
                               size_t buf_bytes);
 
-/* The error for an HTTP status that h2o chose; API_ERROR_INTERNAL for one that has none. */
+/*
+ * Maps an HTTP error status that libh2o generated to an API error. Returns API_ERROR_INTERNAL for a
+ * status without a mapping.
+ */
 enum api_error response_error_of_status(int status);
 
-/* "Not Found" for 404; "Unknown" for what we never send. */
+/*
+ * Returns the HTTP reason phrase, such as "Not Found" for 404. Returns "Unknown" for a status that
+ * apid never sends.
+ */
 const char *response_reason_phrase(int status);
 
 #endif

@@ -1,6 +1,3 @@
-/*
- * pieces: see pieces.h.
- */
 #include "apid/http/send_queue.h"
 
 #include <string.h>

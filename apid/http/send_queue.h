@@ -1,8 +1,8 @@
 /*
- * pieces: what is to be sent of an answer and has not left yet.
+ * Queue of response data that has not been sent yet.
  *
- * A piece is freed as soon as it is sent. Its bytes count against what all answers together may
- * hold.
+ * Each chunk is freed as soon as it is sent. Queued bytes count toward the server's limit on unsent
+ * responses.
  */
 #ifndef METASTORE_APID_HTTP_SEND_QUEUE_H
 #define METASTORE_APID_HTTP_SEND_QUEUE_H
@@ -12,39 +12,46 @@
 
 struct http_chunk {
     struct http_chunk *next;
-    const char *bytes; /* what is left of it */
+    const char *bytes; /* Start of the data that has not been sent yet. */
     size_t len_bytes;
     size_t counted_bytes;
     char buf[];
 };
 
-/* Zeroed but for the two pointers: empty. */
+/* To create an empty queue, zero the struct and set total_bytes and connection_bytes. */
 struct http_send_queue {
     struct http_chunk *first;
     struct http_chunk *last;
     size_t len_bytes;
-    size_t *total_bytes;      /* of all answers */
-    size_t *connection_bytes; /* of the connection's */
+    size_t *total_bytes;      /* Points to the server's count of unsent response bytes. */
+    size_t *connection_bytes; /* Points to the connection's count of unsent response bytes. */
 };
 
-/* A piece whose room the caller fills, and hands to http_pieces_append. */
+/* Allocates a chunk. The caller fills its buffer and passes it to http_send_queue_append(). */
 struct http_chunk *http_chunk_create(size_t capacity_bytes);
 
-/* Takes the piece over, of whose room len_bytes bytes are used. */
+/* Appends a chunk whose buffer holds len_bytes of data. The queue takes ownership of the chunk. */
 void http_send_queue_append(struct http_send_queue *queue, struct http_chunk *chunk, size_t len_bytes);
 
-/* Appends len_bytes bytes: copies them, unless bytes stay where they are until they are sent. */
+/*
+ * Appends len_bytes of data. The data is copied unless is_stable is true, in which case it must
+ * stay valid until it is sent.
+ */
 void http_send_queue_add(struct http_send_queue *queue, const void *bytes, size_t len_bytes, bool is_stable);
 
-/* Moves up to room_bytes bytes off the front into room; returns how many. */
+/*
+ * Moves up to capacity_bytes from the front of the queue into `buf`. Returns the number of bytes
+ * moved.
+ */
 size_t http_send_queue_read(struct http_send_queue *queue, void *buf, size_t capacity_bytes);
 
-/* Frees the first piece. */
+/* Removes and frees the first chunk. The queue must not be empty. */
 void http_send_queue_drop_first(struct http_send_queue *queue);
 
-/* Frees all but the first, which may have begun to leave. */
+/* Frees all chunks except the first, which may be partly sent. The queue must not be empty. */
 void http_send_queue_keep_first(struct http_send_queue *queue);
 
+/* Frees all chunks in the queue. */
 void http_send_queue_clear(struct http_send_queue *queue);
 
 #endif

@@ -1,6 +1,3 @@
-/*
- * library_log: see library_log.h.
- */
 #include "apid/http/stderr_capture.h"
 
 #include <stdio.h>
@@ -8,7 +5,7 @@
 
 #include "common/log.h"
 
-#define TEXT_BYTES 512 /* longer lines are cut */
+#define TEXT_BYTES 512 /* Longer lines are truncated. */
 
 static void log_text(const char *line, size_t len_bytes)
 {
@@ -25,7 +22,10 @@ static void log_text(const char *line, size_t len_bytes)
     ms_log(MS_LOG_WARN, "library wrote to standard error", MS_F_STR("text", text));
 }
 
-/* The stream is line-buffered, so this is whole lines, or what there is when somebody flushes. */
+/*
+ * Write callback of the replacement stream. The stream is line-buffered, so `text` holds complete
+ * lines except after an explicit flush.
+ */
 static ssize_t on_text(void *cookie, const char *text, size_t len_bytes)
 {
     size_t left_bytes = len_bytes;
@@ -55,6 +55,6 @@ int stderr_capture_start(void)
         (void)fclose(stream);
         return MS_ENOMEM;
     }
-    stderr = stream; /* a variable in glibc, made to be set */
+    stderr = stream; /* glibc allows assignment to stderr. */
     return MS_OK;
 }

@@ -1,8 +1,8 @@
 /*
- * library_log: what libraries print to standard error becomes log lines.
+ * Converts text that libraries print to stderr into log records.
  *
- * What a library prints, a failed assertion above all, is worth a line, and has to be one: others
- * read the log.
+ * Such text, especially a failed assertion, is worth logging. It must use the normal log format
+ * because programs parse the log.
  */
 #ifndef METASTORE_APID_HTTP_STDERR_CAPTURE_H
 #define METASTORE_APID_HTTP_STDERR_CAPTURE_H
@@ -10,9 +10,9 @@
 #include "common/err.h"
 
 /*
- * From now on what is printed to stderr, the C library's stream, goes through here. Log lines and
- * sanitizers' reports do not: they write to the descriptor. Once per process. MS_ENOMEM: nothing is
- * changed.
+ * Replaces the C library's stderr stream with one that logs each line. The logger and the
+ * sanitizers are unaffected, because they write directly to the file descriptor. Call it once per
+ * process. Returns MS_ENOMEM, with stderr unchanged, on failure.
  */
 int stderr_capture_start(void);
 

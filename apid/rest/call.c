@@ -1,5 +1,6 @@
 /*
- * call: keeps a request while it waits, answers it, and counts the answer.
+ * Helpers shared by the REST handlers: deferring a request, sending its response and recording
+ * metrics.
  */
 #include "apid/rest/private.h"
 #include "common/clock.h"
@@ -42,7 +43,7 @@ void call_respond(const struct call *call, const struct response *original)
     struct response response = *original;
 
     if (!http_has_space(call->exchange, response.body_bytes)) {
-        /* Only reads have answers that large, so this hides no write that took effect. */
+        /* Only reads have large responses, so this error never hides a write that was applied. */
         response = response_error(API_ERROR_BUSY);
     }
     ms_metrics_count_request(rest->metrics, route, response.status);

@@ -1,19 +1,20 @@
 /*
- * members: POST and DELETE of a member by its number.
+ * Adds and removes members through POST /{id} and DELETE /{id}.
  *
- * A number can be the name of a key as well. While such a key exists, a DELETE may mean either,
- * and is refused.
+ * A numeric path can also name a key. While such a key exists, a DELETE is ambiguous and is
+ * rejected.
  */
 #include "apid/rest/private.h"
 
 struct change_call {
     struct call call;
     struct store_member_change change;
-    struct store_read_request read_request; /* of the key with that name */
+    /* Checks whether a key has the same name as the member. */
+    struct store_read_request read_request;
     struct ms_op op;
 };
 
-/* The HTTP status that stands for a code; 500 for what is none. */
+/* Returns the HTTP status for an enum ms_member_code value, or 500 for an unknown code. */
 static int status_of(uint32_t code)
 {
     static const struct {

@@ -1,6 +1,3 @@
-/*
- * patch: see patch.h.
- */
 #include "apid/rest/patch.h"
 
 #include <stdbool.h>
@@ -9,7 +6,10 @@
 #include "common/hex.h"
 #include "common/utf8.h"
 
-/* Puts and deletes of one nested transaction, when there are more than a single one may hold. */
+/*
+ * Number of operations in each nested transaction, if a patch is too large for a single
+ * transaction.
+ */
 #define GROUP_OPS 112
 
 #define GROUPS_OF(count) (((count) + GROUP_OPS - 1) / GROUP_OPS)
@@ -20,7 +20,7 @@ _Static_assert(GROUPS_OF(PATCH_NAMES_MAX) + PATCH_NAMES_MAX <= MS_TXN_TREE_MAX, 
 struct reader {
     const char *at;
     const char *end;
-    uint8_t *dst; /* where the next string goes */
+    uint8_t *dst; /* Destination of the next decoded string. */
     enum api_error error;
 };
 
@@ -30,7 +30,7 @@ static bool reject(struct reader *reader, enum api_error error)
     return false;
 }
 
-/* How many names an object without further objects in it has. */
+/* Returns the number of names in the body, assuming that it is a flat JSON object. */
 static size_t count_names(const struct api_request *request)
 {
     const char *text = (const char *)request->value;
@@ -69,7 +69,7 @@ static void skip_blanks(struct reader *reader)
     }
 }
 
-/* Takes the byte if it is there, behind blanks or none. */
+/* Skips whitespace, then consumes `byte` if it is next. Returns true if it was consumed. */
 static bool accept_char(struct reader *reader, char byte)
 {
     skip_blanks(reader);
@@ -104,7 +104,7 @@ static bool parse_code_unit(struct reader *reader, uint32_t *out)
     return true;
 }
 
-/* What follows \u: one code unit of UTF-16, or the two of a surrogate pair (RFC 8259 7). */
+/* Decodes the text after \u, which is one UTF-16 code unit or a surrogate pair (RFC 8259 7). */
 static bool parse_code_point(struct reader *reader)
 {
     uint32_t point;
@@ -145,7 +145,10 @@ static bool parse_escaped(struct reader *reader)
     return true;
 }
 
-/* The inside of a string and its end, decoded to reader->dst. */
+/*
+ * Decodes a string, whose opening quote has been consumed, to reader->dst. Consumes the closing
+ * quote.
+ */
 static bool parse_string(struct reader *reader)
 {
     while (reader->at < reader->end) {
@@ -174,7 +177,7 @@ static bool parse_string(struct reader *reader)
 
 /* ---- operations ------------------------------------------------------------------------------ */
 
-/* The key of a name, which was decoded behind the prefix. */
+/* Validates a key that consists of the request's prefix followed by a name from the patch. */
 static bool check_key(const struct api_request *request, const struct ms_key_range *key,
                       struct reader *reader)
 {
@@ -186,11 +189,13 @@ static bool check_key(const struct api_request *request, const struct ms_key_ran
     if (key->key_bytes == request->key_bytes || !request_is_key_path(key->key, key->key_bytes)) {
         return reject(reader, API_ERROR_PATCH_NAME);
     }
-    /* /config and host: who would mean /confighost? */
+    /*
+     * Require a slash between prefix and name: "/config" and "host" should not form "/confighost".
+     */
     return name[-1] == '/' || name[0] == '/' || reject(reader, API_ERROR_PATCH_SLASH);
 }
 
-/* One name and its value. */
+/* Parses one name and its value into a put or delete operation. */
 static bool parse_member(const struct api_request *request, struct reader *reader, struct ms_op *op)
 {
     struct ms_key_range key = {.key = reader->dst};
@@ -237,7 +242,10 @@ static bool parse_object(const struct api_request *request, struct reader *reade
     return reader->at == reader->end;
 }
 
-/* Puts the operations into as many transactions as they need, which come behind them. */
+/*
+ * Returns the operations as a list. If there are too many for one transaction, groups them into
+ * nested transactions, which are stored in the array after the operations.
+ */
 static struct ms_op_list group(struct ms_op *ops, size_t count)
 {
     struct ms_op *groups = ops + count;

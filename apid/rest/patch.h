@@ -1,11 +1,12 @@
 /*
- * patch: the body of a PATCH: names below a prefix with their new values, as one JSON object.
+ * Parses the body of a PATCH request: a JSON object that maps names under a prefix to their new
+ * values.
  *
  *   {"host": "db1.example", "port": "5432", "old/name": null}
  *
- * A merge patch (RFC 7396) for a document that is flat and has only strings; null deletes. Pure.
- * It reads the JSON itself: building a tree of a megabyte first would take so long that a few dozen
- * such bodies at a time could pass for a hang.
+ * The format is a JSON merge patch (RFC 7396), restricted to a flat object with string values. A
+ * null value deletes the key. The module has its own streaming parser, because building a JSON tree
+ * for a few dozen megabyte-sized bodies would block apid long enough to appear hung.
  */
 #ifndef METASTORE_APID_REST_PATCH_H
 #define METASTORE_APID_REST_PATCH_H
@@ -17,15 +18,19 @@
 #include "common/err.h"
 #include "common/kv/op.h"
 
-/* Names in one patch. Nested transactions hold them all, see ms_op_check. */
+/*
+ * Maximum number of names in one patch. Large patches are split into nested transactions to satisfy
+ * ms_op_check().
+ */
 #define PATCH_NAMES_MAX 1000
 
-/* Bytes that patch_read needs for the request, if its body is a patch. */
+/* Returns the size of the buffer that patch_parse() needs for `request`. */
 size_t patch_buffer_bytes(const struct api_request *request);
 
 /*
- * Makes the operations that the patch stands for. room is aligned for any type; it must live as
- * long as *out is used, and so must the request. MS_EINVAL: *error says what to answer.
+ * Converts the body of a PATCH request to a list of operations. `buf` must hold
+ * patch_buffer_bytes() and be aligned for any type. Both `buf` and the request must stay valid
+ * while *out is in use. On failure, returns MS_EINVAL and sets *error to the error for the client.
  */
 int patch_parse(const struct api_request *request, void *buf, struct ms_op_list *out,
                enum api_error *error);

@@ -1,19 +1,19 @@
 /*
- * rest, inside: a request that has no answer yet, and how the files share the work.
+ * Declarations shared by the files in apid/rest/.
  *
- *   rest.c     hands each request to one of the next four
- *   reads.c    GET
- *   writes.c   PUT, DELETE, PATCH
- *   members.c  changes of the membership
- *   watch.c    server-sent events
- *   call.c     what they all need: waiting, and answers
+ *   rest.c     routes each request to its handler
+ *   reads.c    GET of a key or a prefix
+ *   writes.c   PUT, DELETE and PATCH
+ *   members.c  membership changes
+ *   watch.c    watches as server-sent events
+ *   call.c     helpers for deferring and sending responses
  */
 #ifndef METASTORE_APID_REST_PRIVATE_H
 #define METASTORE_APID_REST_PRIVATE_H
 
 #include "apid/rest/rest.h"
 
-/* The first part of whatever waits. */
+/* A REST request in progress. It is the first member of every handler's per-request state. */
 struct call {
     struct rest *rest;
     struct http_exchange exchange;
@@ -21,26 +21,38 @@ struct call {
     struct ms_instant started;
 };
 
-/* Answers the request, and counts it. */
+/*
+ * Sends a response and records it in the request metrics. Sends 503 instead if too much response
+ * data is waiting to be sent.
+ */
 void call_respond(const struct call *call, const struct response *response);
+
+/* Responds with `error` and records the response in the request metrics. */
 void call_reject(const struct call *call, enum api_error error);
 
-/* The same when the store has no answer. */
+/* Responds with the REST error that corresponds to a failed store call. */
 void call_reject_status(const struct call *call, enum store_status status);
 
 /*
- * Memory for a request that waits, as long as it is not answered; it begins with *call, the rest is
- * zero.
+ * Allocates size_bytes of state for a request whose response is deferred. The state starts with a
+ * copy of *call, and the rest is zeroed. It is freed when the request ends. on_gone is called if
+ * the client cancels the request.
  */
 void *call_attach(const struct call *call, size_t size_bytes, void (*on_gone)(void *memory));
 
-/* What the store has to know of it. */
+/* Returns a store call with the given completion callback and this request's deadline. */
 struct store_call call_to_store_call(const struct call *call, store_done *done, void *ctx);
 
-/* Each takes over a request of its kind; call is borrowed. */
+/* Handles a GET of a key or a prefix. `call` is borrowed. */
 void reads_start(const struct call *call);
+
+/* Handles a PUT, DELETE or PATCH of keys. `call` is borrowed. */
 void writes_start(const struct call *call);
+
+/* Handles a request to add or remove a member. `call` is borrowed. */
 void members_start(const struct call *call);
+
+/* Starts a watch that streams server-sent events. `call` is borrowed. */
 void watch_start(const struct call *call);
 
 #endif

@@ -1,6 +1,3 @@
-/*
- * query: see query.h.
- */
 #include "apid/rest/query.h"
 
 #include <string.h>
@@ -45,7 +42,10 @@ static bool equals_text(const struct request_text *text, const char *word)
     return text->len_bytes == strlen(word) && memcmp(text->data, word, text->len_bytes) == 0;
 }
 
-/* One of two words, the first of which is true. */
+/*
+ * Sets *out to true if `value` equals `yes`, and to false if it equals `no`. Returns false for any
+ * other value.
+ */
 static bool parse_choice(const struct request_text *value, const char *yes, const char *no,
                          bool *out)
 {
@@ -105,7 +105,7 @@ static int set_parameter(const struct request_text *name, const struct request_t
     static const struct {
         const char *name;
         enum query_parameter parameter;
-        enum api_error error; /* when its value is wrong */
+        enum api_error error; /* Error to report for an invalid value. */
     } rows[] = {
         {"consistency", QUERY_CONSISTENCY, API_ERROR_BAD_CONSISTENCY},
         {"prefix", QUERY_PREFIX, API_ERROR_BAD_PREFIX},
@@ -136,7 +136,7 @@ static int set_parameter(const struct request_text *name, const struct request_t
     return MS_EINVAL;
 }
 
-/* One name=value. */
+/* Parses one name=value pair. */
 static int parse_part(struct request_text part, char **scratch, struct query *out,
                       enum api_error *error)
 {

@@ -1,8 +1,9 @@
 /*
- * query: the parameters behind the question mark.
+ * Parses the query string of a REST request.
  *
- * Ignoring a misspelt parameter would answer another question than the client asked. So a request
- * is refused unless each parameter is known, comes once, and applies to it. Pure.
+ * Ignoring a misspelled parameter would silently change the meaning of a request. A request is
+ * therefore rejected unless every parameter is known, appears once and applies to that kind of
+ * request.
  */
 #ifndef METASTORE_APID_REST_QUERY_H
 #define METASTORE_APID_REST_QUERY_H
@@ -22,14 +23,14 @@ enum query_parameter {
     QUERY_REVISION = 16,
     QUERY_TTL = 32,
     QUERY_LEASE = 64,
-    QUERY_EXCLUDE = 128, /* the only one that may come again */
+    QUERY_EXCLUDE = 128, /* The only parameter that may be repeated. */
     QUERY_WATCH = 256,
     QUERY_FROM = 512,
     QUERY_SERIALIZABLE = 1024,
 };
 
 struct query {
-    unsigned given; /* of enum query_parameter */
+    unsigned given; /* Bit set of the enum query_parameter values that are present. */
     bool serializable;
     bool prefix;
     bool watch;
@@ -38,20 +39,20 @@ struct query {
     uint64_t from;
     uint64_t ttl_s;
     uint64_t lease;
-    uint32_t excluded; /* MS_ALARM_BIT of each alarm */
+    uint32_t excluded; /* Alarms named by `exclude`, as a set of MS_ALARM_BIT() values. */
     struct request_text after;
 };
 
 /*
- * Takes text apart. What is escaped is decoded to *scratch, which is moved on and has room for all
- * of the text. MS_EINVAL: *error says why.
+ * Parses a query string into *out. Escaped names and values are decoded into *scratch, which is
+ * advanced and must hold text.len_bytes. On failure, returns MS_EINVAL and sets *error.
  */
 int query_parse(struct request_text text, char **scratch, struct query *out, enum api_error *error);
 
 /*
- * Decodes percent escapes, and, in a query, the plus that stands for a space there. *out points
- * into the source when there are none; otherwise to *scratch, which is moved on. MS_EINVAL: a
- * malformed escape.
+ * Decodes percent escapes, and converts '+' to a space if plus_is_space is set. If nothing needs
+ * decoding, *out points into `source`. Otherwise the result is written to *scratch, which is
+ * advanced. Returns MS_EINVAL for a malformed escape.
  */
 int query_unescape(struct request_text source, bool plus_is_space, char **scratch,
                    struct request_text *out);

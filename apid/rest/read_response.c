@@ -1,6 +1,3 @@
-/*
- * found: see found.h.
- */
 #include "apid/rest/read_response.h"
 
 struct response read_response_for_key(const struct api_request *request, const struct ms_kv *kv)

@@ -1,5 +1,5 @@
 /*
- * found: what a read that was carried out answers, wherever it was.
+ * Builds the REST response for a completed read, independently of the storage engine.
  */
 #ifndef METASTORE_APID_REST_READ_RESPONSE_H
 #define METASTORE_APID_REST_READ_RESPONSE_H
@@ -9,13 +9,22 @@
 #include "apid/rest/request.h"
 #include "common/kv/kv.h"
 
-/* What the conditions of a GET make of the version that was found (RFC 9110 13.2.2). Borrows it. */
+/*
+ * Returns the response to a GET that found the key: 200, or 304 or 412 as the request's conditions
+ * require (RFC 9110 13.2.2). The response borrows the value of `kv`.
+ */
 struct response read_response_for_key(const struct api_request *request, const struct ms_kv *kv);
 
-/* The same when there is no such key. */
+/*
+ * Returns the response to a GET of a missing key: 404, or 412 if the request has an If-Match
+ * condition.
+ */
 struct response read_response_not_found(const struct api_request *request);
 
-/* For a listing that list_finish has closed. Borrows it. */
+/*
+ * Returns the response for a listing on which list_finish() has been called. The response borrows
+ * the listing's text.
+ */
 struct response read_response_for_list(const struct list *list);
 
 #endif

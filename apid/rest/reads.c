@@ -1,5 +1,5 @@
 /*
- * reads: GET of one key, or of a listing.
+ * Handles GET of a single key or of all keys with a prefix.
  */
 #include "apid/rest/read_response.h"
 #include "apid/rest/list.h"
@@ -9,10 +9,10 @@ struct read_call {
     struct call call;
     struct store_read_request read_request;
     struct ms_op op;
-    struct list list; /* of a listing */
+    struct list list; /* Used only for a prefix listing. */
 };
 
-/* There is nothing to show: why not? */
+/* Responds with the error for a read that returned no result. */
 static void reject_read(const struct call *call, const struct store_result *result)
 {
     if (result->status != STORE_OK) {
@@ -61,7 +61,8 @@ static const struct store_visitor list_visitor = {.begin = begin_list, .visit = 
 static void on_list_read(void *ctx, const struct store_result *result)
 {
     struct read_call *read = ctx;
-    struct list list = read->list; /* the memory of the call may end with the answer */
+    /* Move the list out of `read`, which may be freed when the response is sent. */
+    struct list list = read->list;
 
     read->list = (struct list){.text = NULL};
     if (result->op == NULL) {
@@ -84,7 +85,10 @@ static void on_client_gone(void *memory)
     list_fini(&read->list);
 }
 
-/* What is to be read; read must not move afterwards. */
+/*
+ * Sets up the store read for `range`. `read` must not be moved afterwards, because it contains
+ * pointers to itself.
+ */
 static void prepare_read(struct read_call *read, const struct ms_key_range *range)
 {
     const struct api_request *request = &read->call.request;
@@ -97,14 +101,16 @@ static void prepare_read(struct read_call *read, const struct ms_key_range *rang
         .op = &read->op,
         .serializable = request->serializable,
         .visitor = is_list ? &list_visitor : NULL,
-        .keys_max = is_list ? request->limit + 1 : 0, /* one more says that there is more */
+        /* The extra key shows whether the listing is truncated. */
+        .keys_max = is_list ? request->limit + 1 : 0,
     };
 }
 
 void reads_start(const struct call *call)
 {
     const struct api_request *request = &call->request;
-    struct read_call immediate; /* zeroes only what prepare_read leaves: most reads end here */
+    /* Most reads complete immediately, so avoid zeroing the whole struct. */
+    struct read_call immediate;
     struct ms_key_range range = {.key = request->key, .key_bytes = request->key_bytes};
     struct read_call *deferred;
 

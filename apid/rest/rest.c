@@ -1,5 +1,5 @@
 /*
- * rest: see rest.h.
+ * Translates each REST request and routes it to its handler.
  */
 #include "apid/rest/rest.h"
 

@@ -1,8 +1,9 @@
 /*
- * rest: keys as paths, values as bodies, on top of the store.
+ * The REST API, in which URL paths are keys and bodies are values.
  *
- * A request becomes a command or an operation (request.h), its result an answer (found.h). What
- * waits is the store's business; here a request is only remembered until then.
+ * A request is translated to a command or an operation (request.h) and passed to the store. The
+ * store's result is translated to a response (read_response.h). The store handles queuing, retries
+ * and deadlines, so this layer only keeps the request's state until the result arrives.
  */
 #ifndef METASTORE_APID_REST_REST_H
 #define METASTORE_APID_REST_REST_H
@@ -18,27 +19,28 @@
 #include "common/config/config.h"
 #include "common/ipc/metrics.h"
 
-/* The version of etcd whose clients can talk to this node; they ask /version for it. */
+/* The etcd version that this node is compatible with. Clients read it from /version. */
 #define REST_ETCD_VERSION "3.6.0"
 
 struct rest {
     struct store *store;
     struct watch_hub *watches;
     struct ms_metrics *metrics;
-    uint64_t timeout_ms; /* of a request */
+    uint64_t timeout_ms; /* Request timeout. */
     uint64_t election_timeout_ms;
-    uint64_t down_limit_ms; /* a neighbour that is away for longer is not just being restarted */
+    /* If raftd or storaged is down for longer than this, the health endpoints report a failure. */
+    uint64_t down_limit_ms;
     size_t body_max;
     enum ms_storage_kind storage;
     bool draining;
 };
 
-/* http_options.on_request; ctx is the struct rest. */
+/* Handles a REST request. Matches http_options.on_request, with a struct rest as `ctx`. */
 void rest_on_request(void *ctx, struct http_exchange exchange, const struct request_input *input);
 
-/* ---- pages.c --------------------------------------------------------------------------------- */
+/* ---- status_endpoints.c ---- */
 
-/* The answer to a request that is neither about keys nor about members. */
+/* Returns the response for /health, /livez, /readyz, /metrics or /version. */
 struct response status_endpoints_response(const struct rest *rest, struct http_exchange exchange,
                            const struct api_request *request, struct ms_instant now);
 

@@ -1,13 +1,16 @@
 /*
- * pages: what the node says of itself: health, metrics, version. Gathers the state; what it means
- * is rest/health.c's to say.
+ * Serves /health, /livez, /readyz, /metrics and /version. This file collects the node's state, and
+ * health.c evaluates it.
  */
 #include <string.h>
 
 #include "apid/rest/health.h"
 #include "apid/rest/rest.h"
 
-/* Room for /metrics at first; rendered again when that was not enough. */
+/*
+ * Initial buffer size for /metrics. If the output does not fit, it is rendered again into a larger
+ * buffer.
+ */
 #define METRICS_BYTES ((size_t)64 << 10)
 
 static struct health_state collect_health(const struct rest *rest, struct ms_instant now)
@@ -19,7 +22,8 @@ static struct health_state collect_health(const struct rest *rest, struct ms_ins
     store_get_health(rest->store, now, &store);
     state = (struct health_state){
         .memory_full = store.is_full && in_memory,
-        .log_full = store.is_full && !in_memory, /* what a state on disk lacks is the same room */
+        /* With RocksDB, a full store means that the disk is full. */
+        .log_full = store.is_full && !in_memory,
         .alarms = store.alarms,
         .store_open = store.is_open,
         .draining = rest->draining,
@@ -30,7 +34,10 @@ static struct health_state collect_health(const struct rest *rest, struct ms_ins
         .down_limit_ms = rest->down_limit_ms,
     };
     if (store.has_raft) {
-        /* The page is raftd's last word: without raftd it is believed for an election timeout. */
+        /*
+         * The status page holds the last state that raftd wrote. If raftd is down, trust it for one
+         * election timeout.
+         */
         state.has_leader =
             store.raft.leader != 0 && store.raftd_down_ms <= rest->election_timeout_ms;
         state.log_full = state.log_full || store.raft.log_full != 0;
@@ -50,7 +57,8 @@ static struct response metrics_response(const struct rest *rest, struct http_exc
     size_t len_bytes = ms_metrics_render(page, text, capacity_bytes);
 
     if (len_bytes >= capacity_bytes) {
-        capacity_bytes = len_bytes + METRICS_BYTES; /* numbers may have grown meanwhile */
+        /* Leave slack, because the values may grow before the second rendering. */
+        capacity_bytes = len_bytes + METRICS_BYTES;
         text = http_alloc(exchange, capacity_bytes);
         len_bytes = ms_metrics_render(page, text, capacity_bytes);
         len_bytes = len_bytes < capacity_bytes ? len_bytes : capacity_bytes - 1;
@@ -86,7 +94,7 @@ struct response status_endpoints_response(const struct rest *rest, struct http_e
     switch (request->kind) {
     case API_HEALTH:
         state = collect_health(rest, now);
-        /* As in etcd: who asks for this member alone does not mind that there is no leader. */
+        /* As in etcd, a serializable health check does not require a leader. */
         state.has_leader = state.has_leader || request->serializable;
         return health_response(&state, request->excluded);
     case API_LIVEZ:

@@ -1,13 +1,14 @@
 /*
- * watch: what happens to a key, or to all below a prefix, as server-sent events (WHATWG HTML 9.2).
+ * Streams changes to a key or a prefix as server-sent events (WHATWG HTML 9.2).
  *
  *   id: 42
  *   event: put
  *   data: {"key":"/a","value":"dg==","create_revision":42,"mod_revision":42,"version":1}
  *
- * The id is the revision up to which everything has been said, so of several events of one revision
- * the last one has it. A client that lost the connection names it, and goes on without a gap; hence
- * it gets one as soon as it is connected, and now and then while nothing happens.
+ * The event id is the last revision that has been fully delivered. If a revision has several
+ * events, only the last one carries the id. A client that reconnects sends the id as Last-Event-ID
+ * and resumes without a gap. An id is therefore also sent when the stream opens, and periodically
+ * while it is idle.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -20,12 +21,12 @@
 struct event_stream {
     struct call call;
     struct watch_stream stream;
-    bool headers_sent; /* the head is sent */
+    bool headers_sent; /* The response headers have been sent. */
 };
 
 static const struct response event_headers = {.status = 200, .type = RESPONSE_EVENTS};
 
-/* ---- what is said ---------------------------------------------------------------------------- */
+/* ---- sending events ---- */
 
 static void finish(struct event_stream *event_stream)
 {
@@ -42,7 +43,10 @@ static void send_text(struct event_stream *event_stream, const char *text)
     http_send(event_stream->call.exchange, &event_headers, text, strlen(text));
 }
 
-/* False: out of memory. */
+/*
+ * Appends one server-sent event to `text`. is_last marks the last event of its revision. Returns
+ * false if memory is exhausted.
+ */
 static bool write_event(struct list *text, const struct ms_event *event, bool is_last)
 {
     const struct ms_kv tombstone = {.key = event->kv.key,
@@ -77,7 +81,8 @@ static void on_events(void *ctx, const struct watch_message *message)
     if (ok) {
         http_send(event_stream->call.exchange, &event_headers, text.text, text.len_bytes);
     } else {
-        finish(event_stream); /* the client comes again, and goes on where this has ended */
+        /* The client will reconnect and resume from the last id that it received. */
+        finish(event_stream);
     }
     list_fini(&text);
 }
@@ -91,7 +96,10 @@ static void on_progress(void *ctx, int64_t id, uint64_t revision)
     send_text(ctx, text);
 }
 
-/* A client that asks again from there gets 410. */
+/*
+ * Sends a `compacted` event and ends the stream. A client that retries from the same revision
+ * receives 410.
+ */
 static void on_compacted(void *ctx, int64_t id, uint64_t compact_revision)
 {
     struct event_stream *event_stream = ctx;
@@ -123,7 +131,7 @@ static size_t unsent(const void *ctx)
     return http_unsent(((const struct event_stream *)ctx)->call.exchange);
 }
 
-/* ---- beginning and end ----------------------------------------------------------------------- */
+/* ---- starting and ending a watch ---- */
 
 static void reject_compacted(struct event_stream *event_stream, uint64_t compact_revision)
 {
@@ -140,7 +148,9 @@ static void reject_compacted(struct event_stream *event_stream, uint64_t compact
     call_respond(&event_stream->call, &response);
 }
 
-/* The watches know where history stands. */
+/*
+ * Starts the watch. Called once the watch hub has determined the current and the oldest revision.
+ */
 static void start_watch(void *ctx)
 {
     struct event_stream *event_stream = ctx;
@@ -197,7 +207,10 @@ static void on_gone(void *memory)
     watch_stream_fini(&((struct event_stream *)memory)->stream);
 }
 
-/* The last event that the client has got counts more than where it wanted to begin. */
+/*
+ * If the request has a Last-Event-ID header, sets *from to the following revision, overriding the
+ * `from` parameter. Returns false if the header is malformed.
+ */
 static bool apply_last_event_id(const struct call *call, uint64_t *from)
 {
     const struct request_text id = http_header(call->exchange, "last-event-id");

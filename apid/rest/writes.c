@@ -1,8 +1,8 @@
 /*
- * writes: PUT, DELETE and PATCH, from the request to the result.
+ * Handles PUT, DELETE and PATCH.
  *
- * One key without a lease is a command of its own. Everything else is a transaction: the
- * conditions, and what is to be done when they hold.
+ * A write of a single key without a lease is proposed as a simple command. Every other write is a
+ * transaction, whose comparisons implement the request's conditions.
  */
 #include <stdio.h>
 
@@ -18,13 +18,13 @@ struct write_call {
 struct txn_call {
     struct write_call write;
     struct ms_op txn;
-    struct ms_op op; /* in it, unless it is a patch */
+    struct ms_op op; /* The transaction's only operation; not used by PATCH. */
     struct ms_compare compares[2];
 };
 
 /* ---- results --------------------------------------------------------------------------------- */
 
-/* {"name": number} */
+/* Responds with a JSON object that has a single numeric field. */
 static void respond_with_number(const struct call *call, const char *name, uint64_t number)
 {
     char text[64];
@@ -50,7 +50,7 @@ static void respond_success(const struct call *call, const struct store_result *
     case API_PATCH:
         respond_with_number(call, "revision", result->revision);
         break;
-    default: /* one key */
+    default: /* PUT or DELETE of a single key. */
         call_respond(call, &(struct response){
                               .status = 204,
                               .type = RESPONSE_EMPTY,
@@ -93,7 +93,11 @@ static void on_written(void *ctx, const struct store_result *result)
     case MS_RESULT_CORRUPT:
         call_reject(call, API_ERROR_ALARM_CORRUPT);
         break;
-    default: /* the command was not understood, or acknowledged before it was answered: our fault */
+    default:
+        /*
+         * The command was invalid, or its result was discarded too early. Either is a bug in
+         * metastore.
+         */
         call_reject(call, API_ERROR_INTERNAL);
         break;
     }
@@ -102,8 +106,10 @@ static void on_written(void *ctx, const struct store_result *result)
 /* ---- transactions ---------------------------------------------------------------------------- */
 
 /*
- * The request's condition. Of one key as RFC 9110 13.1 has it; of all keys with a prefix: none is
- * there, some are, or some are and none of them was written behind the revision.
+ * Converts the request's condition to comparisons and returns their number. For a single key, RFC
+ * 9110 13.1 applies. For a prefix, "If-None-Match: *" requires that no key exists, and "If-Match:
+ * *" requires that keys exist. If-Match with a revision also requires that no key was modified
+ * after that revision.
  */
 static size_t add_compares(const struct api_request *request, const struct ms_key_range *range,
                            struct ms_compare out[2])
@@ -130,7 +136,10 @@ static size_t add_compares(const struct api_request *request, const struct ms_ke
     return 0;
 }
 
-/* The one operation of a request that is no patch, and the keys that it is about. */
+/*
+ * Builds the put or the prefix delete for a request, and stores the affected keys in *range. PATCH
+ * uses only the range.
+ */
 static void prepare_op(const struct call *call, struct ms_key_range *range, struct ms_op *out)
 {
     const struct api_request *request = &call->request;
@@ -150,7 +159,10 @@ static void prepare_op(const struct call *call, struct ms_key_range *range, stru
                                   .lease = request->ttl_s != 0 ? ttl_s : request->lease}};
 }
 
-/* False: it was refused. */
+/*
+ * Parses a PATCH body into the transaction. If the body is invalid, responds with an error and
+ * returns false.
+ */
 static bool prepare_patch(struct txn_call *txn)
 {
     struct write_call *write = &txn->write;
@@ -167,7 +179,7 @@ static bool prepare_patch(struct txn_call *txn)
     return false;
 }
 
-/* The client is gone; what it asked for may still happen, and nobody will know. */
+/* Cancels the proposal when the client disconnects. The write may still be applied. */
 static void on_client_gone(void *memory)
 {
     store_cancel(&((struct write_call *)memory)->proposal.call);
@@ -194,7 +206,7 @@ static void start_txn(const struct call *call)
     store_propose(call->rest->store, proposal);
 }
 
-/* ---- one key --------------------------------------------------------------------------------- */
+/* ---- single key ---- */
 
 static void start_key(const struct call *call)
 {

@@ -1,5 +1,5 @@
 /*
- * backups: snapshots that storaged makes and reads for clients, a message a piece.
+ * Streams backups to clients. storaged creates the snapshot and returns one chunk per request.
  */
 #include "apid/store/private.h"
 
@@ -116,7 +116,7 @@ bool backups_on_chunk(struct store *store, const struct ms_backup_chunk *chunk,
     struct store_backup *backup = find_sent(store, chunk->request);
 
     if (backup == NULL) {
-        return true; /* it was given up */
+        return true; /* the call was canceled or timed out */
     }
     if (chunk->status != MS_OK) {
         call_fail(&backup->call, status_of(chunk->status));

@@ -1,6 +1,3 @@
-/*
- * barrier: see barrier.h.
- */
 #include "apid/store/barrier.h"
 
 #include <assert.h>
@@ -19,7 +16,9 @@ void barrier_init(struct barrier *barrier, const struct barrier_port *port, enum
     ms_queue_init(&barrier->for_applied);
 }
 
-/* How far the store can be read; false: it cannot. */
+/*
+ * Gets the index up to which the store can serve reads. Returns false if the store cannot be read.
+ */
 static bool get_applied(const struct barrier *barrier, raft_index *applied)
 {
     if (barrier->port.store_waits) {
@@ -36,7 +35,10 @@ static bool has_applied(const struct barrier *barrier, raft_index index)
     return get_applied(barrier, &applied) && applied >= index;
 }
 
-/* A store that was rebuilt may stand behind what was answered already: it must catch up first. */
+/*
+ * Returns true once the store has applied its read floor. A rebuilt store may lag behind results
+ * that clients have already received.
+ */
 static bool passes_floor(struct barrier *barrier)
 {
     if (!barrier->floor_passed) {
@@ -50,7 +52,10 @@ static bool is_sole_voter(const struct ms_raft_status *status)
     return status->sole_voter != 0 && status->leader == status->self;
 }
 
-/* The clock is read after the page: the lease held when the commit index was copied. */
+/*
+ * Returns true if the leader lease is valid. The clock is read after the status was copied, so the
+ * lease also covered the copied commit index.
+ */
 static bool holds_lease(const struct barrier *barrier, const struct ms_raft_status *status)
 {
     return barrier->mode == MS_READ_LEASE && status->role == MS_RAFT_LEADER &&
@@ -72,12 +77,14 @@ enum barrier_wait barrier_check(struct barrier *barrier, bool serializable, raft
         return BARRIER_FOR_INDEX;
     }
     if (is_sole_voter(&status) && status.member_count <= 1) {
-        /* Nobody else answers writes, and this node only those that are applied. */
+        /* This node is the only member, and it acknowledges writes only after applying them. */
         *index = barrier->floor;
         return passes_floor(barrier) ? BARRIER_NOW : BARRIER_FOR_APPLIED;
     }
     if (is_sole_voter(&status) || holds_lease(barrier, &status)) {
-        /* Another member may have answered a write that is committed and not yet applied here. */
+        /*
+         * Another member may have acknowledged a write that is committed but not yet applied here.
+         */
         *index = status.commit > barrier->floor ? status.commit : barrier->floor;
         return has_applied(barrier, *index) ? BARRIER_NOW : BARRIER_FOR_APPLIED;
     }
@@ -124,7 +131,7 @@ static void serve(struct barrier *barrier, struct barrier_read *op)
     barrier->port.serve(barrier->port.ctx, op);
 }
 
-/* The lowest index that anybody waits for; 0: nobody does. */
+/* Returns the lowest index that a read is waiting for, or 0 if no read is waiting. */
 static raft_index lowest_awaited_index(const struct barrier *barrier)
 {
     raft_index lowest = 0;
@@ -141,8 +148,8 @@ static raft_index lowest_awaited_index(const struct barrier *barrier)
 }
 
 /*
- * Serves what has waited long enough, while there is time; the others stay. A reader that is served
- * may remove any other read, so nothing but the queues remembers them.
+ * Serves the reads whose index has been applied, until the read budget is used up. Serving a read
+ * may cancel any other read, so no pointer to a read is kept across the callback.
  */
 static void serve_applied(struct barrier *barrier, raft_index applied)
 {
@@ -165,7 +172,7 @@ static void serve_applied(struct barrier *barrier, raft_index applied)
         serve(barrier, op_of(node));
     }
     rest = barrier->store_open ? &barrier->for_applied : &barrier->for_store;
-    ms_queue_append_all(&due, rest); /* they come first again */
+    ms_queue_append_all(&due, rest); /* keep the unserved reads at the front of the queue */
     ms_queue_append_all(rest, &due);
 }
 
@@ -228,7 +235,7 @@ void barrier_on_wait_done(struct barrier *barrier, uint64_t request, raft_index 
 void barrier_on_raft_replaced(struct barrier *barrier)
 {
     barrier->index_request = 0;
-    /* Those that were asked for come first again. */
+    /* Move the reads that were waiting for a response to the front of the request queue. */
     ms_queue_append_all(&barrier->for_index_response, &barrier->for_index_request);
     ms_queue_append_all(&barrier->for_index_request, &barrier->for_index_response);
 }
@@ -274,7 +281,10 @@ void barrier_on_store_opened(struct barrier *barrier, raft_index floor, bool is_
 void barrier_on_store_closed(struct barrier *barrier)
 {
     barrier->store_open = false;
-    /* Their indexes stay valid, but asking anew is as correct and saves a case. */
+    /*
+     * The indexes of these reads remain valid, but checking them again is equally correct and
+     * simpler.
+     */
     ms_queue_append_all(&barrier->for_store, &barrier->for_applied);
     barrier->applied_request = 0;
 }

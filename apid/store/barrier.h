@@ -1,12 +1,16 @@
 /*
- * barrier: from when on a read may look at the store, so that it sees every write that was answered
- * before the read began.
+ * Read barrier: decides when a read may run, so that it sees every write that completed before the
+ * read began.
  *
- * Ways to know, cheapest first: the node is the only member; it is the only voter, or its lease as
- * leader holds, and all that is committed is applied; raftd obtained a read index (Raft thesis
- * 6.4), one for all reads that wait. Reads that must wait queue
- * here until the neighbours' messages release them. What talks to neighbours, and the reading
- * itself, are the port's: this file only decides.
+ * A linearizable read is safe in these cases, from cheapest to most expensive:
+ *
+ *   - This node is the only member.
+ *   - This node is the only voter or holds the leader lease, and has applied its commit index.
+ *   - This node has applied a read index obtained from raftd (Raft thesis 6.4). One
+ *     ReadIndex request serves all waiting reads.
+ *
+ * Other reads are queued here until a message from raftd or storaged releases them. The barrier
+ * does no I/O and performs no reads itself. It uses the callbacks in struct barrier_port.
  */
 #ifndef METASTORE_APID_STORE_BARRIER_H
 #define METASTORE_APID_STORE_BARRIER_H
@@ -20,31 +24,40 @@
 #include "common/queue.h"
 #include "common/types.h"
 
-/* Part of whatever waits; owned by its embedder, who removes it before the memory goes. */
+/* A queued read, embedded in the caller's request. Remove it from the barrier before freeing it. */
 struct barrier_read {
     struct ms_queue_node node;
-    raft_index index; /* safe once applied >= index; known when it waits for that, or is served */
-    raft_index from;  /* not 0: see barrier_check_from */
+    raft_index index; /* the read is safe once applied >= index; set when that index is known */
+    raft_index from;  /* if not 0, the index to pass to barrier_check_from() */
     bool serializable;
 };
 
 struct barrier_port {
     void *ctx;
-    /* The store itself waits until it has applied what a read needs: its op's index. */
+    /* True if storaged performs the reads and itself waits until op->index is applied. */
     bool store_waits;
-    /* A consistent copy of raftd's status; false: none to be had just now. */
+    /* Copies raftd's status. Returns false if no consistent copy is available right now. */
     bool (*status)(void *ctx, struct ms_raft_status *out);
     struct ms_instant (*now)(void *ctx);
-    /* Where the store stands; false: it cannot be read. Not asked of one that waits. */
+    /*
+     * Gets the applied index. Returns false if the store cannot be read. Not called if store_waits
+     * is set.
+     */
     bool (*applied)(void *ctx, raft_index *out);
-    /* Send READ_INDEX / WAIT_APPLIED. False: not now; asked again at the next barrier_pump. */
+    /*
+     * These two send READ_INDEX and WAIT_APPLIED. They return false if the message cannot be sent
+     * now, and the next barrier_pump() retries.
+     */
     bool (*request_index)(void *ctx, uint64_t request);
     bool (*wait_applied)(void *ctx, uint64_t request, raft_index index);
-    /* False: enough was read in this turn of the loop; the rest waits for the next barrier_pump. */
+    /*
+     * Returns false if this event loop iteration's read budget is used up. Remaining reads wait for
+     * the next barrier_pump().
+     */
     bool (*has_budget)(void *ctx);
     /*
-     * Read and answer (from op->index on, if the store waits) / answer with a refusal (enum
-     * ms_refusal). The op is out of all queues.
+     * serve performs a read, and reject fails it with an enum ms_reject_reason. op has already been
+     * removed from all queues. If store_waits is set, serve must pass op->index to the store.
      */
     void (*serve)(void *ctx, struct barrier_read *op);
     void (*reject)(void *ctx, struct barrier_read *op, uint32_t reason);
@@ -55,62 +68,77 @@ struct barrier {
     enum ms_read_mode mode;
     bool store_open;
     bool floor_passed;
-    raft_index floor; /* of the store that is open */
+    raft_index floor; /* read_floor of the open store; linearizable reads wait for this index */
 
-    struct ms_queue for_store;    /* until a store is open */
-    struct ms_queue for_index_request; /* until the next READ_INDEX goes out */
-    struct ms_queue for_index_response;   /* until READ_READY answers question */
-    struct ms_queue for_applied;  /* until applied >= their index */
-    uint64_t index_request;            /* the READ_INDEX that is out; 0: none */
-    uint64_t applied_request;    /* the WAIT_APPLIED that is out; 0: none */
+    struct ms_queue for_store;    /* reads waiting for the store to open */
+    struct ms_queue for_index_request; /* reads waiting for the next READ_INDEX to be sent */
+    struct ms_queue for_index_response;   /* reads waiting for the response to index_request */
+    struct ms_queue for_applied;  /* reads waiting until their index is applied */
+    uint64_t index_request;            /* id of the outstanding READ_INDEX, or 0 */
+    uint64_t applied_request;    /* id of the outstanding WAIT_APPLIED, or 0 */
     uint64_t last_request;
 };
 
 enum barrier_wait {
-    BARRIER_NOW,         /* read at once */
-    BARRIER_FOR_STORE,   /* no store is open */
+    BARRIER_NOW,         /* the read can run immediately */
+    BARRIER_FOR_STORE,   /* the store is not open */
     BARRIER_FOR_INDEX,   /* a read index is needed */
-    BARRIER_FOR_APPLIED, /* the store must first reach an index */
+    BARRIER_FOR_APPLIED, /* the store must first apply an index */
 };
 
-/* port is copied. The struct must not move afterwards. */
+/*
+ * Initializes the barrier with a copy of port. The barrier must not be moved in memory afterwards.
+ */
 void barrier_init(struct barrier *barrier, const struct barrier_port *port, enum ms_read_mode mode);
 
 /*
- * What a read that arrives now must wait for; *index is set for BARRIER_FOR_APPLIED and
- * BARRIER_NOW. One that could be served now and finds no time is added with BARRIER_FOR_APPLIED.
+ * Returns what a new read must wait for. Sets *index for BARRIER_NOW and BARRIER_FOR_APPLIED. If
+ * the result is BARRIER_NOW but the read budget is used up, the caller queues the read with
+ * BARRIER_FOR_APPLIED.
  */
 enum barrier_wait barrier_check(struct barrier *barrier, bool serializable, raft_index *index);
 
 /*
- * The same for a read that asks nobody what is committed: it is of the state that the entry at
- * index from leads to, or a later one, and never of one that is behind what was read before.
+ * Like barrier_check(), for a read that needs no ReadIndex. The read waits until both `from` and
+ * the store's read floor are applied, so it never sees an older state than an earlier read did.
  */
 enum barrier_wait barrier_check_from(struct barrier *barrier, raft_index from, raft_index *index);
 
-/* Queues op for what barrier_check said. op->serializable and op->from must be set. */
+/*
+ * Queues op to wait for `gate`, which must not be BARRIER_NOW. op->serializable and op->from must
+ * be set.
+ */
 void barrier_add(struct barrier *barrier, struct barrier_read *op, enum barrier_wait gate,
                  raft_index index);
 
-/* Takes op out of whichever queue it is in. */
+/* Removes op from the queue that it is waiting in. */
 void barrier_remove(struct barrier_read *op);
 
 /*
- * Serves what had to wait for this turn, and sends the questions that are due. Call once per turn
- * of the loop, before flushing the links.
+ * Serves the reads that are ready, and sends READ_INDEX and WAIT_APPLIED as needed. Call it once
+ * per event loop iteration, before flushing the links.
  */
 void barrier_pump(struct barrier *barrier);
 
-/* READ_READY and WAIT_DONE. Answers to questions that are no longer ours are ignored. */
+/* Handles READ_READY. A response to any request other than the outstanding one is ignored. */
 void barrier_on_ready(struct barrier *barrier, uint64_t request, raft_index index, uint32_t reason);
+
+/* Handles WAIT_DONE. A response to any request other than the outstanding one is ignored. */
 void barrier_on_wait_done(struct barrier *barrier, uint64_t request, raft_index applied);
 
-/* A neighbour was replaced: what it was asked is asked again. */
+/* Handles a raftd restart. The next barrier_pump() repeats the outstanding READ_INDEX. */
 void barrier_on_raft_replaced(struct barrier *barrier);
+
+/* Handles a storaged restart. The next barrier_pump() repeats the outstanding WAIT_APPLIED. */
 void barrier_on_store_replaced(struct barrier *barrier);
 
-/* The store can be read from now on; is_new: it is another one than before. */
+/*
+ * Marks the store as readable and releases the reads that wait for it. is_new is true if the store
+ * was replaced, in which case floor becomes the new read floor.
+ */
 void barrier_on_store_opened(struct barrier *barrier, raft_index floor, bool is_new);
+
+/* Marks the store as unreadable. Reads wait until barrier_on_store_opened(). */
 void barrier_on_store_closed(struct barrier *barrier);
 
 #endif

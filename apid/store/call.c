@@ -1,5 +1,5 @@
 /*
- * call: a call that waits, from its admission to its end, whatever it asks for.
+ * Admission, deadlines and completion, common to all kinds of store call.
  */
 #include <assert.h>
 

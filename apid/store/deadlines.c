@@ -1,6 +1,3 @@
-/*
- * deadlines: see deadlines.h.
- */
 #include "apid/store/deadlines.h"
 
 #include <assert.h>
@@ -25,7 +22,7 @@ static void put(struct deadlines *deadlines, size_t heap_index, struct deadline 
     *item.heap_index = heap_index;
 }
 
-/* Puts the item where it belongs between a free place and the root. */
+/* Stores item at the vacant heap_index, or closer to the root if the heap order requires it. */
 static void sift_up(struct deadlines *deadlines, size_t heap_index, struct deadline item)
 {
     while (heap_index > 0 && item.at.ns < deadlines->items[(heap_index - 1) / 2].at.ns) {
@@ -35,7 +32,7 @@ static void sift_up(struct deadlines *deadlines, size_t heap_index, struct deadl
     put(deadlines, heap_index, item);
 }
 
-/* The same between a free place and the leaves. */
+/* Stores item at the vacant heap_index, or closer to the leaves if the heap order requires it. */
 static void sift_down(struct deadlines *deadlines, size_t heap_index, struct deadline item)
 {
     const struct deadline *items = deadlines->items;

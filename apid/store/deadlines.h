@@ -1,7 +1,8 @@
 /*
- * deadlines: calls by the instant at which they give up, nearest first.
+ * Min-heap of call deadlines, earliest first.
  *
- * A heap in an array. Each call knows its place, so one that is answered leaves without a search.
+ * The heap keeps each call's heap index up to date, so a completed call can be removed without a
+ * search.
  */
 #ifndef METASTORE_APID_STORE_DEADLINES_H
 #define METASTORE_APID_STORE_DEADLINES_H
@@ -11,28 +12,35 @@
 #include "common/clock.h"
 #include "common/err.h"
 
-/* One item; place is the item's own. */
+/* One heap item. heap_index points to the field in which the owner tracks the item's position. */
 struct deadline {
     struct ms_instant at;
     size_t *heap_index;
 };
 
-/* No item is nearer than its parent. */
+/* A binary min-heap with a fixed capacity. */
 struct deadlines {
     struct deadline *items; /* owned */
     size_t count;
     size_t limit;
 };
 
-/* MS_ENOMEM. */
+/* Allocates an empty heap for up to limit items. Returns MS_ENOMEM on failure. */
 int deadlines_init(struct deadlines *deadlines, size_t limit);
+
+/* Frees the heap's array. */
 void deadlines_fini(struct deadlines *deadlines);
 
-/* *place (borrowed until the item is removed) is kept up to date. MS_EFULL: the limit. */
+/*
+ * Adds a deadline. *heap_index tracks its position and must stay valid until the item is removed.
+ * Returns MS_EFULL if the heap is full.
+ */
 int deadlines_add(struct deadlines *deadlines, struct ms_instant at, size_t *heap_index);
+
+/* Removes the item at heap_index. */
 void deadlines_remove(struct deadlines *deadlines, size_t heap_index);
 
-/* The nearest; NULL: there is none. */
+/* Returns the earliest deadline, or NULL if the heap is empty. */
 const struct deadline *deadlines_first(const struct deadlines *deadlines);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * inflight: see inflight.h. A hash of chains by number, and queues.
+ * The in-flight table is a chained hash table keyed by sequence number, plus three queues.
  */
 #include "apid/store/inflight.h"
 
@@ -108,7 +108,7 @@ void inflight_mark_sent(struct inflight *table, struct inflight_op *op, struct m
     op->copies++;
 }
 
-/* Moves those sent at limit or before to queue. */
+/* Moves the operations sent at or before limit to queue. Returns how many were moved. */
 static size_t move_sent(struct inflight *table, struct ms_instant limit, struct ms_queue *queue)
 {
     size_t count = 0;
@@ -152,7 +152,7 @@ bool inflight_oldest_sent(const struct inflight *table, struct ms_instant *out)
 
 bool inflight_rejected(struct inflight_op *op)
 {
-    if (op->copies > 0) { /* else the refusal is of none of ours */
+    if (op->copies > 0) { /* ignore a rejection if no copy is outstanding */
         op->copies--;
         return op->copies == 0;
     }

@@ -1,14 +1,13 @@
 /*
- * inflight: the operations that were taken from clients and have no answer yet.
+ * Table of in-flight operations: those accepted from clients that have no result yet.
  *
- * Gives each its sequence number, knows which of them still have to be sent (again), finds them by
- * number when the answer comes, and knows the acknowledged watermark: the lowest number that is
- * still open. It neither sends nor answers.
+ * The table assigns sequence numbers, tracks which operations need to be sent or resent, and finds
+ * an operation when its result arrives. It also provides the ack watermark, which is the lowest
+ * pending sequence number. It does no I/O.
  *
- * One operation may be sent several times, always with the same number. Each copy goes its own way
- * through raftd, perhaps to another node's, and may get lost there. So a refusal, which says that
- * one copy certainly did not enter the log, says it of the operation only when no other copy is
- * about.
+ * An operation may be sent several times with the same sequence number, and each copy can be lost
+ * or rejected independently. A rejection applies to the operation only if no other copy is
+ * outstanding.
  */
 #ifndef METASTORE_APID_STORE_INFLIGHT_H
 #define METASTORE_APID_STORE_INFLIGHT_H
@@ -21,14 +20,17 @@
 #include "common/queue.h"
 #include "common/types.h"
 
-/* Part of whatever waits; owned by its embedder, who removes it before the memory goes. */
+/*
+ * An in-flight operation, embedded in the caller's request. Remove it from the table before freeing
+ * it.
+ */
 struct inflight_op {
     uint64_t seq; /* 0 while not in a table */
     struct ms_queue_node order;
-    struct ms_queue_node send_node; /* in unsent or in sent */
+    struct ms_queue_node send_node; /* node in the `unsent` or `sent` queue */
     struct inflight_op *chain;
-    struct ms_instant sent_at; /* the newest copy */
-    uint32_t copies;           /* sent, and not refused: each may be in the log, or get there */
+    struct ms_instant sent_at; /* time at which the latest copy was sent */
+    uint32_t copies;           /* copies sent and not rejected; any of them may still be applied */
     bool sent;
 };
 
@@ -38,47 +40,62 @@ struct inflight {
     size_t count;
     size_t limit;
     uint64_t next_seq;
-    struct ms_queue order;  /* all, by seq */
-    struct ms_queue unsent; /* to be sent, in this order */
-    struct ms_queue sent;   /* in the order of sending */
+    struct ms_queue order;  /* all operations, ordered by seq */
+    struct ms_queue unsent; /* operations to send, in sending order */
+    struct ms_queue sent;   /* operations awaiting a response, in the order sent */
 };
 
-/* At most limit operations at a time. MS_ENOMEM. The table must not move afterwards. */
+/*
+ * Initializes a table for up to limit operations. The table must not be moved in memory afterwards.
+ * Returns MS_ENOMEM on failure.
+ */
 int inflight_init(struct inflight *table, size_t limit);
 
-/* Forgets all operations; their memory is their owners'. */
+/* Frees the table. The operations belong to their callers and are not freed. */
 void inflight_fini(struct inflight *table);
 
-/* Takes op in, unsent, with the next number. MS_EFULL: the limit is reached, op is untouched. */
+/*
+ * Adds op as unsent, with the next sequence number. Returns MS_EFULL, leaving op unchanged, if the
+ * table is full.
+ */
 int inflight_add(struct inflight *table, struct inflight_op *op);
 
-/* Takes op out: it was answered, or nobody waits for its answer any more. */
+/* Removes an operation that has completed or been canceled. */
 void inflight_remove(struct inflight *table, struct inflight_op *op);
 
-/* NULL: answered already, given up, or never ours. */
+/* Returns the operation with this sequence number, or NULL if it is not in flight. */
 struct inflight_op *inflight_find(const struct inflight *table, uint64_t seq);
 
-/* Every number below it has been answered or given up. */
+/* Returns the ack watermark. All lower sequence numbers have completed or been canceled. */
 uint64_t inflight_ack(const struct inflight *table);
 
-/* The next to be sent; NULL: none. */
+/* Returns the next operation to send, or NULL if there is none. */
 struct inflight_op *inflight_next_unsent(const struct inflight *table);
 
-/* The one that inflight_next_unsent gave is on its way. */
+/* Marks op as sent. op must be the operation that inflight_next_unsent() returned. */
 void inflight_mark_sent(struct inflight *table, struct inflight_op *op, struct ms_instant now);
 
-/* All have to be sent again, before those that never were. Returns how many had been sent. */
+/*
+ * Queues all sent operations for resending, ahead of the unsent ones. Returns how many were
+ * requeued.
+ */
 size_t inflight_resend_all(struct inflight *table);
 
-/* The same for those that were sent at limit or before, behind all that wait to be sent. */
+/*
+ * Queues the operations sent at or before limit for resending, after the unsent ones. Returns how
+ * many were requeued.
+ */
 size_t inflight_resend_older(struct inflight *table, struct ms_instant limit);
 
-/* When the oldest of the operations that wait for an answer was sent. False: none does. */
+/*
+ * Sets *out to the send time of the oldest operation that awaits a response. Returns false if there
+ * is none.
+ */
 bool inflight_oldest_sent(const struct inflight *table, struct ms_instant *out);
 
 /*
- * One copy of op certainly did not enter the log. True: no other copy is under way, so op will
- * never be applied, and the caller decides what follows. False: another copy may still be applied.
+ * Records that one copy of op was rejected. Returns true if no other copy is outstanding, so that
+ * op cannot be applied unless it is sent again. Returns false if another copy may still be applied.
  */
 bool inflight_rejected(struct inflight_op *op);
 

@@ -1,15 +1,17 @@
 /*
- * links: raftd and storaged, as the store sees them.
+ * Receives messages from raftd and storaged, and handles their restarts.
  *
- * A neighbour that dies takes its link with it. What it had published is handled first; then
- * everything unanswered is sent again on the link that follows.
+ * When a sibling worker exits, the messages that it already sent are handled first. All pending
+ * requests are then resent on the new link.
  */
 #include <string.h>
 
 #include "apid/store/private.h"
 #include "common/log.h"
 
-/* Messages per link and turn: answers go out, and requests come in, in between. */
+/*
+ * Maximum messages handled per link in one event loop iteration, so that client I/O is not starved.
+ */
 #define RECEIVE_BATCH 512
 
 /* ---- messages -------------------------------------------------------------------------------- */
@@ -35,7 +37,10 @@ static void on_store_opened(struct store *store, const struct ms_store_opened *o
     barrier_on_store_opened(&store->barrier, opened->read_floor, is_new);
 }
 
-/* The store is one that storaged reads for us. Each storaged's is another one: it may be behind. */
+/*
+ * Handles STORE_OPENED for an engine that storaged reads. The store always counts as new, because a
+ * restarted storaged may have a lower applied index.
+ */
 static void on_remote_store_opened(struct store *store, const struct ms_store_opened *opened)
 {
     ms_log(MS_LOG_DEBUG, "store opened", MS_F_U64("epoch", opened->epoch),
@@ -43,7 +48,7 @@ static void on_remote_store_opened(struct store *store, const struct ms_store_op
     barrier_on_store_opened(&store->barrier, opened->read_floor, true);
 }
 
-/* False: the message is not what the catalogue promises. */
+/* Handles one message. Returns false on a protocol violation. */
 static bool handle(struct store *store, const struct ms_ipc_message *message)
 {
     union {
@@ -121,7 +126,7 @@ static bool handle(struct store *store, const struct ms_ipc_message *message)
         return remote_on_leases(store, &body.leases, message->payload, message->payload_bytes);
     case MS_IPC_BACKUP_CHUNK:
         return backups_on_chunk(store, &body.backup, message->payload, message->payload_bytes);
-    default: /* ms_link_receive lets only what may come to apid through */
+    default: /* unreachable: ms_link_receive() accepts only types addressed to apid */
         return false;
     }
 }
@@ -141,7 +146,7 @@ static void receive(struct worker_link *sibling, unsigned max)
         sibling->has_received = true;
         valid = handle(sibling->store, &message);
         if (!ms_link_is_open(&sibling->link)) {
-            return; /* the message made us drop it */
+            return; /* handling the message closed the link */
         }
         ms_link_release(&sibling->link);
     }
@@ -160,7 +165,7 @@ static void on_doorbell(void *ctx)
     receive(sibling, RECEIVE_BATCH);
 }
 
-/* ---- the control channel's news -------------------------------------------------------------- */
+/* ---- control channel events ------------------------------------------------------------------ */
 
 static void replace_link(struct worker_link *sibling, struct ms_link *link)
 {
@@ -195,7 +200,10 @@ void store_take_link(struct store *store, struct ms_link *link)
         ms_link_fini(link);
         return;
     }
-    /* A dead storaged may have taken answers with it: proposing again gets them told again. */
+    /*
+     * Results may have been lost with the old link. Proposing again makes the state machine resend
+     * them.
+     */
     proposals_send_again(store);
 }
 
@@ -212,17 +220,20 @@ void store_on_peer_down(struct store *store, const struct ms_control_peer_down *
         backups_on_store_lost(store);
         if (store->options.storage == MS_STORAGE_MEMORY &&
             (down->end == MS_END_CRASHED || !view_is_in_heap_index(&store->view))) {
-            /* A stray write may have hit the file, or it was removed: it will be built anew. */
+            /*
+             * The file was removed, or the crash may have corrupted it. The next storaged rebuilds
+             * it.
+             */
             reads_close_view(store);
         }
     }
 }
 
-/* ---- the loop -------------------------------------------------------------------------------- */
+/* ---- event loop ------------------------------------------------------------------------------ */
 
 bool store_prepare_sleep(struct store *store)
 {
-    /* Both must be told, whatever the first says. */
+    /* Prepare both links, without short-circuiting after the first. */
     bool raftd_is_quiet = ms_link_prepare_sleep(&store->raftd.link);
     bool storaged_is_quiet = ms_link_prepare_sleep(&store->storaged.link);
 

@@ -1,5 +1,5 @@
 /*
- * members: changes of the membership, on their way to raftd and until it answers.
+ * Sends membership changes to raftd and waits for the responses.
  */
 #include <string.h>
 
@@ -83,7 +83,7 @@ void members_on_response(struct store *store, const struct ms_member_response *r
 {
     struct store_member_change *change = find_sent(store, response->request);
 
-    if (change != NULL) { /* else it was given up */
+    if (change != NULL) { /* otherwise the call was canceled or timed out */
         call_finish(&change->call, &(struct store_result){.status = STORE_OK,
                                                           .code = response->code,
                                                           .body = text,

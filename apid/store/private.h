@@ -1,19 +1,19 @@
 /*
- * store, inside: the state, and how the files share the work. Each calls only those below it.
+ * Internal state and functions of the store module. Each file calls only the files listed below it.
  *
- *   store.c     life, health, one turn of the loop
- *   links.c     raftd and storaged: messages, deaths, new links
- *   proposals.c commands on their way into the log, sent again when they may be lost
- *   reads.c     reads: from when on, and who carries them out
- *   view        the memory engine, which this process reads itself
- *   remote.c    reads that storaged carries out; remote_results.c takes some of its answers
- *   members.c   changes of the membership
- *   backups.c   snapshots for clients
- *   reading.c   the result of a read, as its caller gets it
- *   neighbour.c the end of a link
- *   call.c      admission, deadlines, ends
+ *   store.c        lifecycle, health, and the work of each event loop iteration
+ *   links.c        messages from raftd and storaged, and their restarts
+ *   proposals.c    proposes commands, and resends those that may have been lost
+ *   reads.c        decides when and where each read runs
+ *   view.c         reads the memory engine directly
+ *   remote.c       reads through storaged; remote_results.c handles some responses
+ *   members.c      membership changes
+ *   backups.c      streams snapshots to clients
+ *   read_result.c  delivers read results to callers
+ *   worker_link.c  closes a link to raftd or storaged
+ *   call.c         admission, deadlines and completion of calls
  *
- * inflight, barrier and deadlines are tables that know neither neighbours nor each other.
+ * inflight, barrier and deadlines are standalone data structures that do no I/O.
  */
 #ifndef METASTORE_APID_STORE_PRIVATE_H
 #define METASTORE_APID_STORE_PRIVATE_H
@@ -23,17 +23,20 @@
 #include "apid/store/view.h"
 #include "common/ipc/result_reassembly.h"
 
-/* Readings in pages at a time: each has a buffer of its dialect. Further ones wait. */
+/*
+ * Maximum number of concurrent paged reads. Each holds a response buffer in its API front end.
+ * Further paged reads wait.
+ */
 #define STORE_PAGED_MAX 16
 
-/* A neighbour and our end of the link to it. */
+/* The link to a sibling worker (raftd or storaged) and its connection state. */
 struct worker_link {
     struct store *store;
-    struct ms_link link; /* closed while the neighbour is away */
+    struct ms_link link; /* closed while the worker is down */
     void *doorbell;
-    struct ms_instant down_since;   /* meaningful while the link is closed */
-    bool has_received;                /* on this link: one that cannot start gets links, too */
-    struct ms_instant silent_since; /* meaningful while it has not */
+    struct ms_instant down_since;   /* valid while the link is closed */
+    bool has_received;                /* a message arrived on this link, proving that the worker has started */
+    struct ms_instant silent_since; /* valid while has_received is false */
 };
 
 struct store {
@@ -41,41 +44,42 @@ struct store {
     struct worker_link raftd;
     struct worker_link storaged;
 
-    struct deadlines deadlines; /* of all calls that wait */
-    size_t calls_bytes;         /* that they hold */
+    struct deadlines deadlines; /* deadlines of all pending calls */
+    size_t calls_bytes;         /* memory held by pending calls */
 
     struct inflight proposals;
-    struct ms_result_reassembly result_reassembly; /* of a result that is still coming */
-    struct ms_instant repeated_at;       /* when unanswered proposals were looked through last */
-    bool is_full;                        /* storaged says so */
-    uint32_t alarms;                     /* likewise: MS_ALARM_BIT each */
-    uint64_t known_revision;             /* that a result has told; see store_known_revision */
+    struct ms_result_reassembly result_reassembly; /* the proposal result being received */
+    struct ms_instant repeated_at;       /* last time that pending proposals were checked for resending */
+    bool is_full;                        /* the engine is full, as reported by storaged */
+    uint32_t alarms;                     /* MS_ALARM_BIT of each active alarm, as reported by storaged */
+    uint64_t known_revision;             /* highest revision seen in any result */
 
     struct barrier barrier;
     struct view view;
-    size_t iteration_bytes; /* read from the memory engine in this turn */
+    size_t iteration_bytes; /* bytes read from the memory engine in this event loop iteration */
 
-    struct inflight remote; /* reads that storaged carries out */
+    struct inflight remote; /* reads sent to storaged */
     struct ms_queue paged_waiting;
     size_t paged_count;
-    uint8_t *page; /* a private copy of the page at hand; owned */
+    uint8_t *page; /* private copy of the current STORE_KEYS payload; owned */
     size_t page_capacity;
-    struct ms_result_reassembly read_reassembly; /* of a result of a reading that is still coming */
+    struct ms_result_reassembly read_reassembly; /* the read result being received */
 
     struct ms_queue changes_unsent;
     struct ms_queue changes_sent;
-    size_t changes_count; /* of both */
+    size_t changes_count; /* total length of changes_unsent and changes_sent */
     uint64_t last_change;
 
-    struct ms_queue backups_unsent; /* whose next piece is to be asked for */
+    struct ms_queue backups_unsent; /* backups whose next chunk has not been requested yet */
     struct ms_queue backups_sent;
-    size_t backups_count; /* that are begun, or of which storaged does not know the end */
+    size_t backups_count; /* active backups, plus those in backups_ended */
     uint64_t last_backup;
-    uint64_t backups_ended[STORE_BACKUPS_MAX]; /* ... which are these */
+    /* ids of ended backups whose BACKUP_END has not been sent yet */
+    uint64_t backups_ended[STORE_BACKUPS_MAX];
     size_t backups_ended_count;
 };
 
-/* A client will hear of this revision: see store_known_revision. */
+/* Records a revision that a client is about to see. See store_known_revision(). */
 static inline void store_record_revision(struct store *store, uint64_t revision)
 {
     if (revision > store->known_revision) {
@@ -86,156 +90,208 @@ static inline void store_record_revision(struct store *store, uint64_t revision)
 /* ---- call.c ---------------------------------------------------------------------------------- */
 
 struct store_call_kind {
-    enum store_status timeout_status;                 /* what a passed deadline means */
-    void (*detach)(struct store_call *call); /* takes it out of what it waits for */
+    enum store_status timeout_status;                 /* status returned when the deadline passes */
+    void (*detach)(struct store_call *call); /* removes the call from its queues and tables */
 };
 
 /*
- * Makes a call wait until its deadline; the caller links it into what it waits for. False: too much
- * waits already, and done was called.
+ * Admits a call and registers its deadline. The caller then queues it. If too many calls or bytes
+ * are pending, completes the call with STORE_BUSY and returns false.
  */
 bool call_begin(struct store *store, struct store_call *call, const struct store_call_kind *kind,
                 size_t bytes);
 
-/* Takes the call out of everything it waits in. done still has to be called. */
+/* Removes a call from all queues and from the deadline heap. Does not call done. */
 void call_unlink(struct store_call *call);
 
-/* Ends the call. */
+/* Unlinks a call and passes result to its done callback. */
 void call_finish(struct store_call *call, const struct store_result *result);
+
+/* Unlinks a call and completes it with an error status. */
 void call_fail(struct store_call *call, enum store_status status);
 
 /* Fails the calls whose deadline has passed. */
 void call_expire_due(struct store *store, struct ms_instant now);
 
-/* What a refusal by raftd (enum ms_refusal) means. */
+/* Converts an enum ms_reject_reason from raftd to a store status. */
 enum store_status status_of_reject_reason(uint32_t reason);
 
-/* ---- neighbour.c ----------------------------------------------------------------------------- */
+/* ---- worker_link.c --------------------------------------------------------------------------- */
 
 /*
- * What follows when nothing more could be sent. Full or away: the doorbell or the next link goes on
- * with it. Anything else breaks the link.
+ * Handles a failed send. MS_EAGAIN and MS_EPEER need no action, because sending resumes on the next
+ * doorbell or the next link. Any other error is treated as a protocol violation.
  */
 void worker_link_on_send_error(struct worker_link *sibling, int rc);
 
-/* The neighbour broke the protocol: reports it, and drops the link. */
+/*
+ * Logs a protocol violation by the sibling worker, reports it to the supervisor and closes the
+ * link.
+ */
 void worker_link_fail(struct worker_link *sibling, const char *error);
 
-/* The same without a word: it is gone. */
+/* Closes the link without reporting an error. Does nothing if it is already closed. */
 void worker_link_close(struct worker_link *sibling);
 
-/* ---- reading.c ------------------------------------------------------------------------------- */
+/* ---- read_result.c --------------------------------------------------------------------------- */
 
-/* Whether it is of one key, as it is: found without a walk, answered without an encoding. */
+/* Returns true for a plain lookup of one key, which needs no scan and no encoded result. */
 bool read_is_single_key(const struct store_read_request *req);
 
 /*
- * Calls done, of a reading that is in no queue. Of a key: found is MS_OK, MS_ENOENT, or, of the
- * revision, MS_ECOMPACTED or MS_EINVAL. op is NULL unless the code is MS_RESULT_OK.
+ * Completes a single-key read that is not in any queue. found is MS_OK, MS_ENOENT, MS_ECOMPACTED,
+ * or MS_EINVAL for a future revision.
  */
 void read_result_finish_key(const struct store_read_request *req, int found, const struct ms_kv *kv,
                         uint64_t revision);
+
+/* Completes a read that is not in any queue. op must be NULL unless code is MS_RESULT_OK. */
 void read_result_finish(const struct store_read_request *req, enum ms_result_code code,
                     const struct ms_op_result *op);
 
-/* The same with the body of a result. MS_ECORRUPT: it is none, and done was not called. */
+/*
+ * Decodes a result body and completes the read with it. Returns MS_ECORRUPT, without calling done,
+ * if the body is malformed.
+ */
 int read_result_finish_body(const struct store_read_request *req, enum ms_result_code code,
                         const struct ms_result_writer *body);
 
-/* The same of a page of history, of which rc is MS_OK or MS_ECOMPACTED. */
+/* Completes a history read with a page of events. rc must be MS_OK or MS_ECOMPACTED. */
 void read_result_finish_history(const struct store_read_request *req, int rc,
                             const struct ms_events_page *page);
 
 /* ---- proposals.c ----------------------------------------------------------------------------- */
 
-/* Proposes what waits to be proposed, as far as there is room. */
+/* Sends unsent proposals to raftd until the ring is full. */
 void proposals_send(struct store *store);
 
 /*
- * The neighbours' words on one proposal; unknown ones are ignored. False: the body is none of the
- * state machine's.
+ * Handles APPLY_RESULT. Results for unknown ids are ignored. Returns false if the body is
+ * malformed.
  */
 bool proposals_on_applied(struct store *store, const struct ms_apply_result *result,
                           const uint8_t *body);
+
+/*
+ * Handles PROPOSE_REJECTED. The call fails if no other copy of the proposal is outstanding and the
+ * rejection is final.
+ */
 void proposals_on_rejected(struct store *store, const struct ms_propose_rejected *rejected);
 
-/* What was sent may be lost: everything unanswered is proposed again. */
+/* Resends all pending proposals, because they may have been lost. */
 void proposals_send_again(struct store *store);
 
-/* The same, on a follower, for what was sent an election timeout ago; at most that often. */
+/*
+ * On a follower, resends the proposals that have been pending for an election timeout. Runs at most
+ * once per election timeout.
+ */
 void proposals_repeat(struct store *store, struct ms_instant now);
 
-/* When proposals_repeat has something to look at. False: never, as it stands. */
+/*
+ * Sets *out to the time at which proposals_repeat() is next due. Returns false if no sent proposal
+ * is pending.
+ */
 bool proposals_next_repeat(const struct store *store, struct ms_instant *out);
 
 /* ---- reads.c --------------------------------------------------------------------------------- */
 
+/* Initializes the read barrier. */
 void reads_init(struct store *store);
+
+/* Frees the queued long reads and closes the view. */
 void reads_fini(struct store *store);
 
-/* Serves what had to wait for this turn, and asks what is to be asked. */
+/*
+ * Runs one step of a long read, resets the read budget, and pumps the read barrier. Call it once
+ * per event loop iteration.
+ */
 void reads_pump(struct store *store);
 
-/* Closes the view. What was being read from it in steps waits for the next one. */
+/* Closes the memory engine view. Long reads in progress restart when the store is reopened. */
 void reads_close_view(struct store *store);
 
 /* ---- remote.c -------------------------------------------------------------------------------- */
 
-/* MS_ENOMEM. */
+/* Initializes the table of remote reads. Returns MS_ENOMEM on failure. */
 int remote_init(struct store *store);
+
+/* Frees the table of remote reads and its buffers. */
 void remote_fini(struct store *store);
 
-/* Asks for a reading that may look at any state from reading->gate.index on. */
+/* Starts a read through storaged, which runs it once req->gate.index is applied. */
 void remote_start(struct store *store, struct store_read_request *req);
 
-/* Sends what waits to be sent, as far as there is room. */
+/* Sends unsent read requests to storaged until the ring is full. */
 void remote_send(struct store *store);
 
-/* The reading that waits for the answer to this request, or NULL. */
+/* Returns the pending read with this request id, or NULL. */
 struct store_read_request *remote_find(struct store *store, uint64_t request);
 
-/* The reading is over, or given up. */
+/* Releases the remote state of a read that has completed or been canceled. */
 void remote_detach(struct store *store, struct store_read_request *req);
 
 /*
- * storaged's answers; those that nobody waits for any more are ignored. False: not what the
- * catalogue promises.
+ * Handles STORE_VALUE. A response for a canceled read is ignored. Returns false on a protocol
+ * violation.
  */
 bool remote_on_value(struct store *store, const struct ms_store_value *value, const uint8_t *payload,
                      size_t payload_bytes);
+
+/*
+ * Handles STORE_KEYS. A response for a canceled read is ignored. Returns false on a protocol
+ * violation.
+ */
 bool remote_on_keys(struct store *store, const struct ms_store_keys *keys, const uint8_t *payload,
                     size_t payload_bytes);
 
+/*
+ * Handles STORE_RESULT, and completes the read once all parts have arrived. Returns false on a
+ * protocol violation.
+ */
 bool remote_on_result(struct store *store, const struct ms_store_result *result,
                       const uint8_t *payload, size_t payload_bytes);
+
+/*
+ * Handles LEASE_INFO. A response for a canceled read is ignored. Returns false on a protocol
+ * violation.
+ */
 bool remote_on_leases(struct store *store, const struct ms_lease_info *info, const uint8_t *payload,
                       size_t payload_bytes);
 
-/* storaged is gone, or another one is there: everything unanswered waits for its store to open. */
+/*
+ * Handles the exit or replacement of storaged. Pending reads return to the barrier until the store
+ * is open again.
+ */
 void remote_on_store_lost(struct store *store);
 
 /* ---- members.c ------------------------------------------------------------------------------- */
 
-/* Sends what waits for that, as far as there is room. */
+/* Sends unsent membership changes to raftd until the ring is full. */
 void members_send(struct store *store);
 
-/* raftd's answer; text is the reason of a refusal, in the ring. */
+/* Handles MEMBER_RESPONSE. text is the reason for a rejection and points into the ring. */
 void members_on_response(struct store *store, const struct ms_member_response *response,
                        const uint8_t *text, size_t text_bytes);
 
-/* raftd is gone, and what it said before was handled. */
+/*
+ * Fails the membership changes that were sent to a raftd that has exited. Call it after draining
+ * the old link.
+ */
 void members_on_raft_lost(struct store *store);
 
 /* ---- backups.c ------------------------------------------------------------------------------- */
 
-/* Sends what waits for that, as far as there is room. */
+/* Sends pending BACKUP_END and BACKUP_READ messages until the ring is full. */
 void backups_send(struct store *store);
 
-/* The next piece. False: not what the catalogue promises. */
+/* Handles BACKUP_CHUNK. Returns false on a protocol violation. */
 bool backups_on_chunk(struct store *store, const struct ms_backup_chunk *chunk,
                       const uint8_t *bytes, size_t len_bytes);
 
-/* storaged is gone, or another one is there: what was begun is lost, all else begins with it. */
+/*
+ * Handles the exit or replacement of storaged. Backups that have received data fail, and the others
+ * restart with the new storaged.
+ */
 void backups_on_store_lost(struct store *store);
 
 #endif

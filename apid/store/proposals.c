@@ -1,10 +1,9 @@
 /*
- * proposals: commands from a dialect to the log, until their results come.
+ * Proposes commands to raftd and matches them with their results.
  *
- * A proposal may get lost after raftd took it: with raftd, or on its way to a leader that is
- * another node. So it is proposed again, with the same id: when a neighbour was replaced, when
- * raftd says so (PROPOSALS_LOST), and, on a follower, when an election timeout has passed without
- * an answer. The state machine does it once, however many copies arrive.
+ * A proposal can be lost if raftd dies, or while it is being forwarded to the leader. It is resent
+ * with the same id when a sibling worker restarts or raftd sends PROPOSALS_LOST. A follower also
+ * resends it after an election timeout without a result. The state machine deduplicates the copies.
  */
 #include "apid/store/private.h"
 
@@ -40,7 +39,10 @@ static bool list_has_put(const struct ms_op_list *list)
     return false;
 }
 
-/* Whether it takes room in the engine for good. What makes room, or little use of it, goes on. */
+/*
+ * Returns true if the proposal may grow the store. Other proposals are accepted even when the
+ * engine is full.
+ */
 static bool grows_store(const struct store_proposal *proposal)
 {
     enum ms_command_kind kind = proposal->command.kind;
@@ -68,13 +70,14 @@ void store_propose(struct store *store, struct store_proposal *proposal)
                     command->value_bytes + command->body_bytes + proposal->held_bytes)) {
         return;
     }
-    (void)inflight_add(&store->proposals, &proposal->inflight); /* it has room for all calls */
+    /* cannot fail: the table holds STORE_CALLS_MAX entries */
+    (void)inflight_add(&store->proposals, &proposal->inflight);
     proposals_send(store);
 }
 
 /* ---- to raftd -------------------------------------------------------------------------------- */
 
-/* Puts one proposal into the link, the command encoded in place. */
+/* Sends one proposal, encoding its command directly into the ring. */
 static int send_one(struct store *store, struct store_proposal *proposal)
 {
     struct ms_command *command = &proposal->command;
@@ -121,7 +124,7 @@ void proposals_send(struct store *store)
     }
 }
 
-/* Counts what is about to be proposed again, and begins with it. */
+/* Adds count to the resend metric and sends the requeued proposals. */
 static void send_requeued(struct store *store, size_t count)
 {
     if (count > 0) {
@@ -136,8 +139,8 @@ void proposals_send_again(struct store *store)
 }
 
 /*
- * A follower passes proposals on, and cannot tell when one gets lost on the way. A leader can; and
- * where no leader is known they wait, or are refused.
+ * Returns true on a follower with a known leader. A follower forwards proposals and cannot detect
+ * their loss. A leader can detect it, and without a leader, proposals wait or are rejected.
  */
 static bool is_forwarding(const struct store *store)
 {
@@ -217,10 +220,11 @@ void proposals_on_rejected(struct store *store, const struct ms_propose_rejected
     if (proposal == NULL) {
         return;
     }
-    /* While another copy may be in the log, only its answer, or the deadline, ends the wait. */
+    /* If another copy may be in the log, keep waiting for its result or for the deadline. */
     if (inflight_rejected(&proposal->inflight) && rejected->reason != MS_REJECTED_RETRY_LATER) {
         call_fail(&proposal->call, status_of_reject_reason(rejected->reason));
     } else if (rejected->reason == MS_REJECTED_REMOVED) {
-        call_fail(&proposal->call, STORE_REMOVED_IN_FLIGHT); /* that answer will not come here */
+        /* a removed node will never receive the result */
+        call_fail(&proposal->call, STORE_REMOVED_IN_FLIGHT);
     }
 }

@@ -1,5 +1,5 @@
 /*
- * reading: hands the result of a read to its caller, whichever process carried it out.
+ * Delivers the result of a read to its caller, whether apid or storaged performed the read.
  */
 #include "apid/store/private.h"
 

@@ -1,8 +1,8 @@
 /*
- * reads: from when on, and who carries them out.
+ * Schedules reads.
  *
- * The barrier decides when. Then this process looks into the memory engine itself (view), or asks
- * storaged (remote.c).
+ * The read barrier decides when a read may run. The read then goes either directly to the memory
+ * engine (view.c) or to storaged (remote.c).
  */
 #include <stdlib.h>
 
@@ -21,7 +21,9 @@ static struct store_read_request *request_of(struct barrier_read *gate)
 
 /* ---- the memory engine ----------------------------------------------------------------------- */
 
-/* The engine's file is not what it should be: nothing more is read from it. */
+/*
+ * Handles corruption of the memory engine: closes the view and reports storaged to the supervisor.
+ */
 static void on_view_corrupt(struct store *store)
 {
     ms_log_plain(MS_LOG_ERROR, "memory engine is corrupt");
@@ -29,7 +31,7 @@ static void on_view_corrupt(struct store *store)
     worker_link_fail(&store->storaged, "memory engine is corrupt");
 }
 
-/* Ends a reading that is in no queue with an error of the view. */
+/* Completes a read that is not in any queue with the status for a view error. */
 static void fail(struct store *store, const struct store_read_request *req, int rc)
 {
     enum store_status status = STORE_FAILED;
@@ -47,7 +49,10 @@ static void fail(struct store *store, const struct store_read_request *req, int 
     }
 }
 
-/* False: it is too long for that, and nothing has happened. */
+/*
+ * Performs a read on the view. Returns false, without completing the read, if it is too large to
+ * run inline.
+ */
 static bool read_view(struct store *store, const struct store_read_request *req)
 {
     int rc = view_read(&store->view, req, &store->iteration_bytes);
@@ -58,20 +63,23 @@ static bool read_view(struct store *store, const struct store_read_request *req)
     return rc != MS_EAGAIN;
 }
 
-/* Whether this process can carry it out by itself. */
+/* Returns true if apid can perform the read without storaged. */
 static bool is_for_view(const struct store *store, const struct store_read_request *req)
 {
     return store->options.storage == MS_STORAGE_MEMORY && req->leases == NULL;
 }
 
-/* RocksDB is read by storaged, which bounds its pages itself. */
+/*
+ * Returns true if another read may run in this event loop iteration. RocksDB reads are not limited
+ * here, because storaged bounds them.
+ */
 static bool has_budget(const struct store *store)
 {
     return store->options.storage != MS_STORAGE_MEMORY ||
            (store->iteration_bytes < store->options.iteration_bytes_max && !store->view.in_transaction);
 }
 
-/* ---- in steps -------------------------------------------------------------------------------- */
+/* ---- long reads ------------------------------------------------------------------------------ */
 
 static void begin_steps(struct store *store, struct store_read_request *req)
 {
@@ -93,7 +101,7 @@ static void end_steps(struct store *store, struct store_read_request *req)
     }
 }
 
-/* NULL: none is read in steps. */
+/* Returns the long read that should run the next step, or NULL if there is none. */
 static struct store_read_request *next_to_step(struct store *store)
 {
     struct ms_long_read *read = ms_read_scheduler_next(&store->view.scheduler);
@@ -134,7 +142,7 @@ void reads_close_view(struct store *store)
     }
 }
 
-/* ---- from when on ---------------------------------------------------------------------------- */
+/* ---- read barrier ---------------------------------------------------------------------------- */
 
 static void detach(struct store_call *call)
 {
@@ -157,7 +165,10 @@ static enum barrier_wait check(struct store *store, const struct store_read_requ
                : barrier_check(&store->barrier, req->serializable, index);
 }
 
-/* Whether it was carried out; if not, what it waits for. */
+/*
+ * Tries to complete a read immediately. If it returns false, *gate and *index describe what the
+ * read must wait for.
+ */
 static bool try_read_now(struct store *store, const struct store_read_request *req,
                          enum barrier_wait *gate, raft_index *index)
 {
@@ -325,6 +336,7 @@ void reads_pump(struct store *store)
     store->iteration_bytes = 0;
     barrier_pump(&store->barrier);
     if (store->iteration_bytes > half) {
-        store->iteration_bytes = half; /* leaves time for new reads, however many wait */
+        /* leave half the budget for new reads, however many are queued */
+        store->iteration_bytes = half;
     }
 }

@@ -1,13 +1,13 @@
 /*
- * remote: reads that storaged carries out: it alone can open RocksDB, and keeps the leases.
+ * Reads performed by storaged, which is the only process that can open RocksDB and that tracks
+ * leases.
  *
- * One key is a message and one back. A range that a visitor takes comes in pages of one revision,
- * each a message and one back, so that storaged is never busy with it for long. Every other
- * operation is one message, however many steps it takes there; its result may come in parts.
+ * A single-key lookup is one round trip. A range with a visitor is fetched in pages at one
+ * revision, with one round trip per page, so that storaged is never busy for long. Any other
+ * operation is one request, and its result may arrive in parts.
  *
- * Each request says which applied index it needs, and storaged waits for that. When storaged is
- * replaced, what has no answer goes back to the barrier, which decides anew from when on it may be
- * read.
+ * Each request carries the applied index that storaged must wait for. If storaged restarts, pending
+ * reads return to the read barrier, which determines a new index.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -18,12 +18,13 @@
 #include "common/kv/range.h"
 
 struct store_pages {
-    uint64_t revision;       /* that all pages are of; 0: none has come yet */
-    uint64_t store_revision; /* when the first one came */
-    uint64_t visited;          /* keys */
-    bool needs_value;        /* of the key in after: no page has room for it */
+    uint64_t revision;       /* revision of all pages; 0 before the first page */
+    uint64_t store_revision; /* store revision at the time of the first page */
+    uint64_t visited;          /* number of keys that the visitor has accepted */
+    /* the value of the key in `after` is too large for a page and is fetched separately */
+    bool needs_value;
     size_t after_bytes;
-    uint8_t after[MS_KEY_BYTES_MAX]; /* the next page begins behind it */
+    uint8_t after[MS_KEY_BYTES_MAX]; /* the next page starts after this key */
 };
 
 static struct store_read_request *request_of(struct inflight_op *inflight)
@@ -52,12 +53,15 @@ void remote_fini(struct store *store)
     free(store->page);
 }
 
-/* Whether a page after the other gives the same answer; *bounds are those of the range then. */
+/*
+ * Returns true if the read can be fetched in pages with the same result. In that case, sets *bounds
+ * to its range.
+ */
 static bool is_paged(const struct store_read_request *req, struct ms_scan *bounds)
 {
     const struct ms_op *op = req->op;
 
-    if (req->visitor == NULL) { /* leases have no operation, either */
+    if (req->visitor == NULL) { /* also covers lease and history reads, whose op is NULL */
         return false;
     }
     return op->kind == MS_OP_RANGE && !ms_key_range_is_single(&op->range) &&
@@ -66,7 +70,7 @@ static bool is_paged(const struct store_read_request *req, struct ms_scan *bound
            !ms_range_filter_is_set(&op->get.filter) && ms_range_bounds(&op->range, bounds);
 }
 
-/* ---- asking ---------------------------------------------------------------------------------- */
+/* ---- requests -------------------------------------------------------------------------------- */
 
 static int send_get(struct store *store, const struct store_read_request *req, const uint8_t *key,
                    size_t key_bytes, uint64_t revision)
@@ -184,7 +188,7 @@ static int send_request(struct store *store, const struct store_read_request *re
                : send_op(store, req);
 }
 
-/* Readings in pages that had to wait begin, as far as others have ended. */
+/* Starts waiting paged reads while fewer than STORE_PAGED_MAX are active. */
 static void start_waiting(struct store *store)
 {
     struct ms_queue_node *node;
@@ -235,7 +239,8 @@ void remote_start(struct store *store, struct store_read_request *req)
         req->pages->needs_value = false;
         req->visitor->begin(req->call.ctx);
     }
-    (void)inflight_add(&store->remote, &req->inflight); /* it has room for all calls */
+    /* cannot fail: the table holds STORE_CALLS_MAX entries */
+    (void)inflight_add(&store->remote, &req->inflight);
     remote_send(store);
 }
 
@@ -254,9 +259,12 @@ void remote_detach(struct store *store, struct store_read_request *req)
     }
 }
 
-/* ---- answers: one key ------------------------------------------------------------------------ */
+/* ---- single-key responses -------------------------------------------------------------------- */
 
-/* Statuses that are about a revision answer only those who named one. */
+/*
+ * Returns true for a compacted or future revision error. Such errors are valid only if the request
+ * named a revision.
+ */
 static bool is_revision_error(int status, uint64_t revision)
 {
     return revision != 0 && (status == MS_ECOMPACTED || status == MS_EINVAL);
@@ -286,13 +294,17 @@ static bool on_value(struct store_read_request *req, const struct ms_store_value
     return true;
 }
 
-/* ---- answers: pages -------------------------------------------------------------------------- */
+/* ---- paged responses ------------------------------------------------------------------------- */
 
-/* The page at hand: a copy, for the far side could change it while it is being read. */
+/*
+ * Copies a page out of the ring, because storaged could modify shared memory while it is decoded.
+ * Returns false if out of memory.
+ */
 static bool copy_page(struct store *store, const uint8_t *payload, size_t payload_bytes)
 {
     if (payload_bytes > store->page_capacity) {
-        uint8_t *grown = realloc(store->page, payload_bytes); /* bounded by the ring's records */
+        /* bounded by the ring's maximum record size */
+        uint8_t *grown = realloc(store->page, payload_bytes);
 
         if (grown == NULL) {
             return false;
@@ -307,13 +319,13 @@ static bool copy_page(struct store *store, const uint8_t *payload, size_t payloa
 }
 
 enum page_end {
-    PAGE_STOPPED, /* the visitor takes no more */
-    PAGE_DONE, /* nothing follows */
-    PAGE_NEXT, /* something may follow */
+    PAGE_STOPPED, /* the visitor stopped the read */
+    PAGE_DONE, /* this was the last page */
+    PAGE_NEXT, /* another page may follow */
     PAGE_INVALID,
 };
 
-/* Shows the entries of the page at hand, which is page_bytes long. */
+/* Passes the entries of a page to the visitor and records where the next page starts. */
 static enum page_end visit_page(const uint8_t *page, size_t page_bytes,
                                const struct ms_store_keys *keys,
                                const struct store_read_request *req)
@@ -346,13 +358,13 @@ static enum page_end visit_page(const uint8_t *page, size_t page_bytes,
     }
     pages->revision = keys->revision;
     pages->after_bytes = keys->next_bytes;
-    if (keys->next_bytes > 0) { /* of a store without anything in it there is no page */
+    if (keys->next_bytes > 0) { /* `page` may be NULL if the store is empty */
         memcpy(pages->after, page + at, keys->next_bytes);
     }
     return keys->next_bytes > 0 ? PAGE_NEXT : PAGE_DONE;
 }
 
-/* The next page is a request of its own: its answer has another number. */
+/* Sends the next request of a paged read, under a new request id. */
 static void request_next_page(struct store *store, struct store_read_request *req)
 {
     inflight_remove(&store->remote, &req->inflight);
@@ -360,7 +372,10 @@ static void request_next_page(struct store *store, struct store_read_request *re
     remote_send(store);
 }
 
-/* The newest revision was read, and has been compacted meanwhile: another one is as good. */
+/*
+ * Restarts a read at the latest revision, because the revision that it was using has been
+ * compacted.
+ */
 static void restart_pages(struct store *store, struct store_read_request *req)
 {
     req->pages->revision = 0;
@@ -381,7 +396,7 @@ static void finish_pages(struct store_read_request *req, bool stopped_early)
     read_result_finish(req, MS_RESULT_OK, &op);
 }
 
-/* No page came. False: for no reason that there can be. */
+/* Handles an error status for a page. Returns false if the status is not valid for this request. */
 static bool on_page_error(struct store *store, struct store_read_request *req, int status)
 {
     uint64_t requested_revision = req->op->get.revision;
@@ -397,7 +412,7 @@ static bool on_page_error(struct store *store, struct store_read_request *req, i
     return true;
 }
 
-/* A page has no room for the next value: it is asked for by itself. */
+/* Requests the next value with STORE_GET, because it is too large for a page. */
 static bool request_large_value(struct store *store, struct store_read_request *req,
                       const struct ms_store_keys *keys, const uint8_t *payload, size_t payload_bytes)
 {
@@ -417,7 +432,7 @@ static bool request_large_value(struct store *store, struct store_read_request *
     return true;
 }
 
-/* The value that no page has room for. */
+/* Handles the separately fetched value of a key that was too large for a page. */
 static bool on_page_value(struct store *store, struct store_read_request *req,
                           const struct ms_store_value *value, const uint8_t *payload,
                           size_t payload_bytes)
@@ -453,7 +468,7 @@ bool remote_on_value(struct store *store, const struct ms_store_value *value, co
     struct store_read_request *req = remote_find(store, value->request);
 
     if (req == NULL) {
-        return true; /* it was given up */
+        return true; /* the call was canceled or timed out */
     }
     if (req->pages != NULL && req->pages->needs_value) {
         return on_page_value(store, req, value, payload, payload_bytes);
@@ -467,7 +482,7 @@ bool remote_on_keys(struct store *store, const struct ms_store_keys *keys, const
     struct store_read_request *req = remote_find(store, keys->request);
 
     if (req == NULL) {
-        return true; /* it was given up */
+        return true; /* the call was canceled or timed out */
     }
     if (req->pages == NULL || req->pages->needs_value) {
         return false;
@@ -498,7 +513,7 @@ bool remote_on_keys(struct store *store, const struct ms_store_keys *keys, const
     return false;
 }
 
-/* ---- another storaged ------------------------------------------------------------------------ */
+/* ---- storaged restart ------------------------------------------------------------------------ */
 
 static void wait_for_store(struct store *store, struct store_read_request *req)
 {

@@ -1,13 +1,12 @@
 /*
- * remote_results: storaged's answers to what remote.c asks in one message: operations, history and
- * leases.
+ * Handles storaged's responses to the operation, history and lease requests that remote.c sends.
  */
 #include "apid/store/private.h"
 #include "common/kv/events_page.h"
 
 /* ---- operations and history ------------------------------------------------------------------ */
 
-/* Hands the keys of a result to the visitor, and leaves what there is to say besides. */
+/* Passes the keys of a result to the visitor, and then removes them from op. */
 static void visit_result(const struct store_read_request *req, struct ms_op_result *op)
 {
     struct ms_kv kv;
@@ -22,7 +21,10 @@ static void visit_result(const struct store_read_request *req, struct ms_op_resu
     op->kvs.count = 0;
 }
 
-/* False: it is no page of history. */
+/*
+ * Decodes a page of events, emits them and completes the read. Returns false if the page or code is
+ * invalid.
+ */
 static bool deliver_history(struct store *store, struct store_read_request *req, uint32_t code)
 {
     const struct ms_result_writer *body = &store->read_reassembly.buffer;
@@ -43,7 +45,7 @@ static bool deliver_history(struct store *store, struct store_read_request *req,
     return true;
 }
 
-/* All parts have come. */
+/* Handles a result whose parts have all arrived. Returns false on a protocol violation. */
 static bool on_whole_result(struct store *store, const struct ms_store_result *result)
 {
     struct store_read_request *req = remote_find(store, result->request);
@@ -51,7 +53,7 @@ static bool on_whole_result(struct store *store, const struct ms_store_result *r
     struct ms_op_result op;
 
     if (req == NULL) {
-        return true; /* it was given up */
+        return true; /* the call was canceled or timed out */
     }
     if (req->history != NULL) {
         return deliver_history(store, req, result->code);
@@ -87,7 +89,7 @@ bool remote_on_result(struct store *store, const struct ms_store_result *result,
 
     if (is_valid && body->used == result->body_bytes) {
         is_valid = on_whole_result(store, result);
-        if (body->capacity > MS_RESULT_BODY_MAX) { /* it is rarely needed, and much */
+        if (body->capacity > MS_RESULT_BODY_MAX) { /* do not keep an unusually large buffer */
             ms_result_reassembly_fini(&store->read_reassembly);
         }
     }
@@ -107,7 +109,7 @@ bool remote_on_leases(struct store *store, const struct ms_lease_info *info, con
                                   .leases = info};
 
     if (req == NULL) {
-        return true; /* it was given up */
+        return true; /* the call was canceled or timed out */
     }
     if (req->leases == NULL) {
         return false;

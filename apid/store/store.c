@@ -1,12 +1,12 @@
 /*
- * store: its life, its health, and one turn of the loop.
+ * Lifecycle, health reporting and per-iteration work of the store.
  */
 #include <limits.h>
 #include <stdlib.h>
 
 #include "apid/store/private.h"
 
-/* ---- the turn of the loop -------------------------------------------------------------------- */
+/* ---- event loop ------------------------------------------------------------------------------ */
 
 void store_pump(struct store *store, struct ms_instant now)
 {
@@ -43,13 +43,13 @@ int store_next_due_ms(const struct store *store, struct ms_instant now)
     if (proposals_next_repeat(store, &repeat) && repeat.ns < due.ns) {
         due = repeat;
     }
-    /* Rounded up: waking a moment early would only turn the loop in vain. */
+    /* Round up, because waking early would waste an iteration. */
     left_ns = ms_clock_elapsed_ns(now, due);
     left_ms = left_ns / MS_CLOCK_NS_PER_MS + (left_ns % MS_CLOCK_NS_PER_MS != 0);
     return left_ms < INT_MAX ? (int)left_ms : INT_MAX;
 }
 
-/* ---- life ------------------------------------------------------------------------------------ */
+/* ---- lifecycle ------------------------------------------------------------------------------- */
 
 static void init_worker_link(struct store *store, struct worker_link *sibling)
 {
@@ -127,7 +127,7 @@ void store_get_health(struct store *store, struct ms_instant now, struct store_h
 
         out->is_open = view_meta(&store->view, &meta) == MS_OK;
         out->applied = meta.applied;
-    } else { /* storaged alone can see it, and tells */
+    } else { /* only storaged can open the engine, so use the index that it publishes */
         out->is_open = store->barrier.store_open;
         out->applied = ms_metrics_peek(ms_metrics_page_of(options->metrics), MS_ROLE_STORAGED, 0,
                                        MS_METRIC_STORE_APPLIED);

@@ -1,21 +1,21 @@
 /*
- * store: the replicated key-value store, as every dialect of the API sees it.
+ * The replicated key-value store as seen by the API front ends (REST and etcd v3).
  *
- * Four calls: propose a command, read (keys, history, or leases), change the membership, back up.
- * What they take and give back is the language of common/kv/; neither HTTP nor any dialect is known
- * here. The store talks to raftd and storaged, waits, asks again when one of them dies, and keeps
- * the deadline.
+ * There are four kinds of call: propose a command, read (keys, history or leases), change the
+ * membership, and stream a backup. They use the types of common/kv/ and are independent of HTTP.
+ * The store communicates with raftd and storaged, retries when either restarts, and enforces
+ * deadlines.
  *
- * A call is a struct in the caller's memory, so thousands that wait cost no allocation here. The
- * caller fills in the fields above the line and zeroes the rest. From then on the struct, and all
- * it points to, must stay where it is until
+ * The caller allocates each call, so pending calls need no allocation here. The caller sets the
+ * public fields and zeroes the private ones. The struct and everything it points to must then stay
+ * valid until one of these happens:
  *
- *   - call.done is called, exactly once, perhaps before the function returns; or
- *   - store_cancel takes the call back, for a client that left. done is not called then.
+ *   - call.done is called. It is called exactly once, possibly before the function returns.
+ *   - The caller cancels the call with store_cancel(). done is not called in that case.
  *
- * The store does not touch the struct once it calls done, which may free it, use it for the next
- * call, and start others. What a result points to is borrowed until done returns: values lie in the
- * engine's own pages, or in the ring, and the dialect makes the only copy.
+ * The store does not touch the struct after calling done, so done may free it, reuse it, or start
+ * other calls. Pointers in a result are valid only until done returns. They point into the engine's
+ * pages or into the ring, so the front end makes the only copy.
  */
 #ifndef METASTORE_APID_STORE_STORE_H
 #define METASTORE_APID_STORE_STORE_H
@@ -40,124 +40,142 @@
 
 struct store;
 
-/* Calls that wait; more are refused with STORE_BUSY. */
+/* Maximum number of pending calls. Further calls fail with STORE_BUSY. */
 #define STORE_CALLS_MAX 16384
 
-/* Changes of the membership among them. */
+/* Maximum number of pending membership changes. */
 #define STORE_MEMBER_CHANGES_MAX 32
 
 enum store_status {
-    STORE_OK, /* there is an answer: see store_result.code */
-    /* Nothing was done. */
-    STORE_BUSY, /* too much is under way */
+    STORE_OK, /* the call has a result; see store_result.code */
+    /* With the following statuses, the call had no effect. */
+    STORE_BUSY, /* too many calls are pending */
     STORE_TOO_LARGE,
     STORE_NO_LEADER,
-    STORE_REMOVED, /* this node is no member any more */
+    STORE_REMOVED, /* this node has been removed from the cluster */
     STORE_LOG_FULL,
     STORE_MEMORY_FULL,
-    STORE_LAGGING_NO_SPACE, /* this member cannot keep up, for its disk is full: others can be read */
-    STORE_CLOSED,    /* there is no store to read */
+    /* this member lags because it is out of disk space; read from another member */
+    STORE_LAGGING_NO_SPACE,
+    STORE_CLOSED,    /* the store is not open */
     STORE_FAILED,
     STORE_READ_TIMEOUT,
-    /* What was asked for may have been done, or may yet be. */
+    /*
+     * With the following statuses, the outcome is unknown. The call may have taken effect, or may
+     * do so later.
+     */
     STORE_TIMEOUT,
     STORE_REMOVED_IN_FLIGHT,
     STORE_RAFTD_REPLACED,
 };
 
-/* Fields that a kind of call does not name are 0. */
+/* The result of a call. Fields that do not apply to the kind of call are 0. */
 struct store_result {
-    enum store_status status;      /* other than STORE_OK: the rest is 0 */
-    uint32_t code;                 /* enum ms_result_code; of member changes enum ms_member_code */
-    uint64_t revision;             /* of the store; of MS_COMMAND_PUT the key's mod revision */
-    const struct ms_op_result *op; /* of an operation that was carried out */
-    const uint8_t *body;           /* ms_lease_result; why a member change was refused, in words */
+    enum store_status status;      /* unless this is STORE_OK, all other fields are 0 */
+    uint32_t code;                 /* enum ms_result_code, or enum ms_member_code for a membership change */
+    uint64_t revision;             /* store revision; for MS_COMMAND_PUT, the key's mod revision */
+    const struct ms_op_result *op; /* result of a successful operation */
+    /* raw result body, backup chunk, or the error text of a membership change */
+    const uint8_t *body;
     size_t body_bytes;
-    const struct ms_lease_info *leases;  /* of a lease read; body is its tail (lease_info.h) */
-    const struct ms_events_page *events; /* of a page of history, also if that was compacted */
-    uint64_t left_bytes;                 /* of a backup, behind this piece */
+    /* for a lease read; body holds its payload (common/ipc/lease_info.h) */
+    const struct ms_lease_info *leases;
+    /* for a history read; also set if the revision was compacted */
+    const struct ms_events_page *events;
+    uint64_t left_bytes;                 /* for a backup, the bytes remaining after this chunk */
 };
 
 typedef void store_done(void *ctx, const struct store_result *result);
 
 struct store_call_kind;
 
-/* What all calls have in common. */
+/* Fields common to all kinds of call. */
 struct store_call {
     store_done *done;
     void *ctx;
     struct ms_instant deadline;
-    /* ---- the store's ---- */
-    struct store *store; /* NULL: not under way */
+    /* The remaining fields are private to the store. */
+    struct store *store; /* NULL unless the call is pending */
     const struct store_call_kind *kind;
-    size_t heap_index; /* among the deadlines */
-    size_t bytes; /* that it holds */
+    size_t heap_index; /* position in the deadline heap */
+    size_t bytes; /* memory charged to this call */
 };
 
 /* ---- proposals --------------------------------------------------------------------------------*/
 
-/* A command for the log: everything that changes keys, history or leases. */
+/*
+ * A command to replicate through the Raft log. Every change to keys, history or leases is a
+ * proposal.
+ */
 struct store_proposal {
     struct store_call call;
-    struct ms_command command; /* id, ack_seq and body are the store's */
-    const struct ms_op *op;    /* of MS_COMMAND_OP; it passed ms_op_check */
-    size_t held_bytes;         /* that the caller holds for op, if it is much */
-    /* ---- the store's ---- */
+    struct ms_command command; /* the store sets id, ack_seq and the body */
+    const struct ms_op *op;    /* for MS_COMMAND_OP; must have passed ms_op_check() */
+    /* extra memory that the caller holds for op; counts toward calls_bytes_max */
+    size_t held_bytes;
+    /* The remaining fields are private to the store. */
     struct inflight_op inflight;
 };
 
-/* Carried out once, however often the store has to propose it. */
+/* Proposes a command. It is applied at most once, even if the store has to resend it. */
 void store_propose(struct store *store, struct store_proposal *proposal);
 
 /* ---- reads ------------------------------------------------------------------------------------*/
 
 /*
- * Takes the keys of a range one by one, for answers that are written as the keys are found, and
- * need not fit into one result.
+ * Receives the keys of a range one at a time. It is used for responses that are written
+ * incrementally and need not fit in one result body.
  */
 struct store_visitor {
-    /* Before the first key; and again if the reading begins anew: what was shown is void. */
+    /*
+     * Called before the first key, and again if the read restarts. On a restart, discard the keys
+     * received so far.
+     */
     void (*begin)(void *ctx);
-    /* Borrows kv during the call, and must not call the store. False: that was enough. */
+    /*
+     * Receives one key. kv is valid only during the call, and the callback must not call the store.
+     * Returns false to stop the read.
+     */
     bool (*visit)(void *ctx, const struct ms_kv *kv);
 };
 
-/* A page of what happened to a range of keys. */
+/* A request for one page of events in a key range. */
 struct store_history {
-    struct ms_events_request request; /* its wants, if any, gets call.ctx */
-    raft_index index;                 /* not before the store has applied this entry */
+    struct ms_events_request request; /* its filter callback, if set, receives call.ctx */
+    raft_index index;                 /* the read waits until this index is applied */
     /*
-     * Gets call.ctx and each event of the page, which it may borrow during the call; it must not
-     * call the store. Anything but MS_OK ends the reading with STORE_FAILED. One that begins anew
-     * has not called it yet.
+     * Called with call.ctx for each event in the page. The event is valid only during the call, and
+     * the callback must not call the store. An error fails the read with STORE_FAILED. A read is
+     * never restarted after the first call.
      */
     ms_event_emit *emit;
 };
 
-/* The pages of a reading that storaged serves piece by piece. */
+/* State of a range read that storaged serves in pages. */
 struct store_pages;
 
-/* How far one has come that this process carries out in steps. */
+/* State of a long read that this process runs in steps. */
 struct store_steps;
 
+/* A read request. Set exactly one of op, leases and history. */
 struct store_read_request {
     struct store_call call;
-    const struct ms_op *op; /* without puts and deletes (ms_op_is_read); it passed ms_op_check */
+    const struct ms_op *op; /* a read-only operation (ms_op_is_read) that passed ms_op_check() */
     /*
-     * Instead of op: what is to be said of leases. One answer has as much as fits a message, and
-     * result.leases says where to go on. Its request and index are the store's.
+     * A lease query. The store fills in its request and index fields. The result is limited to one
+     * message, and result.leases gives the position to continue from.
      */
     const struct ms_lease_read *leases;
-    const struct store_history *history; /* likewise instead of op: what happened, a page of it */
-    bool serializable;   /* what this node has is enough; else the reading is linearizable */
-    bool wants_revision; /* a lone key is found without the store's revision, unless this is set */
+    const struct store_history *history; /* a request for a page of events */
+    bool serializable;   /* read local state without a barrier; otherwise the read is linearizable */
+    bool wants_revision; /* also return the store revision for a single-key lookup */
     /*
-     * Of a range, or NULL: result.op has the keys. When take ended the reading, result.op says
-     * MS_OP_RESULT_MORE, and nobody counted the keys.
+     * Optional callback for the keys of a range. If it is NULL, result.op holds the keys. If the
+     * visitor stops the read, result.op has MS_OP_RESULT_MORE set and no valid key count.
      */
     const struct store_visitor *visitor;
-    uint32_t keys_max; /* that take will take; 0: unknown. Spares looking for more */
-    /* ---- the store's ---- */
+    uint32_t keys_max; /* hint: the most keys that the visitor will accept, or 0 if unknown */
+    /* The remaining fields are private to the store. */
     struct barrier_read gate;
     struct inflight_op inflight;
     struct ms_queue_node node;
@@ -165,22 +183,27 @@ struct store_read_request {
     struct store_steps *steps;
 };
 
+/* Starts a read. done may be called before this function returns. */
 void store_read(struct store *store, struct store_read_request *req);
 
 /*
- * The same, if it can be answered at once: true, and done was called. False: nothing happened. For
- * those who would have to allocate the memory of a call that waits: reading may be on the stack.
+ * Tries to complete a read immediately. Returns true if done was called, or false if the read would
+ * have to wait, in which case nothing was done. req may be on the stack, which lets callers avoid
+ * an allocation in the common case.
  */
 bool store_read_now(struct store *store, const struct store_read_request *req);
 
-/* The newest revision that anybody was told here; 0: none yet. */
+/*
+ * Returns the highest revision that this process has seen, or 0 if there is none yet. It is at
+ * least as high as any revision that this process has returned to a client.
+ */
 uint64_t store_known_revision(struct store *store);
 
 /* ---- members ----------------------------------------------------------------------------------*/
 
 /*
- * Goes to raftd once: if that dies, nobody knows whether it had passed the request on, and a second
- * copy could undo what somebody else did in between.
+ * A membership change. It is never resent: if raftd dies, the request may already have been
+ * forwarded, and a second copy could undo another change made in between.
  */
 struct store_member_change {
     struct store_call call;
@@ -188,112 +211,133 @@ struct store_member_change {
     node_id id;
     const char *peer_url;
     size_t peer_url_bytes;
-    /* ---- the store's ---- */
+    /* The remaining fields are private to the store. */
     struct ms_queue_node node;
-    uint64_t request_id; /* of the request to raftd; 0 until it was sent */
+    uint64_t request_id; /* request id sent to raftd; 0 until sent */
 };
 
+/* Requests a membership change or a leadership transfer. result.code is an enum ms_member_code. */
 void store_change_member(struct store *store, struct store_member_change *change);
 
 /* ---- backups ----------------------------------------------------------------------------------*/
 
-/* That are begun and not ended; further ones are refused with STORE_BUSY. */
+/* Maximum number of concurrent backups. Further backups fail with STORE_BUSY. */
 #define STORE_BACKUPS_MAX 4
 
 /*
- * A snapshot of all that this node has, read piece by piece, so that nobody has to keep it. The
- * same struct asks for one piece after the other. If storaged is replaced in between, the rest is
- * lost, and the next call fails with STORE_CLOSED.
+ * A snapshot of this node's state, streamed in chunks so that it is never held in memory. The same
+ * struct is reused to request each chunk. If storaged restarts during the backup, the next call
+ * fails with STORE_CLOSED.
  */
 struct store_backup {
     struct store_call call;
-    /* ---- the store's ---- */
+    /* The remaining fields are private to the store. */
     struct ms_queue_node node;
-    uint64_t request_id; /* for storaged; 0: not begun */
-    uint64_t offset; /* of the next piece */
+    uint64_t request_id; /* backup id sent to storaged; 0 before the first call */
+    uint64_t offset; /* offset of the next chunk */
 };
 
 /*
- * Asks for the next piece, which becomes result.body; result.left_bytes follow it. The first one is
- * there when the snapshot is made, which may take long.
+ * Requests the next chunk, which is returned in result.body. result.left_bytes is the size of the
+ * remainder. The first call waits for the snapshot to be written, which can take a long time.
  */
 void store_read_backup(struct store *store, struct store_backup *backup);
 
-/* To be called when no more of it is wanted, also after the last piece, and not during a call. */
+/*
+ * Ends a backup. It must be called for every backup, including complete ones, and not while a call
+ * is pending.
+ */
 void store_end_backup(struct store *store, struct store_backup *backup);
 
-/* ---- any call ---------------------------------------------------------------------------------*/
+/*
+ * ---- all calls --------------------------------------------------------------------------------
+ */
 
-/* Takes a call back that is under way. A proposal may still be carried out. */
+/* Cancels a pending call without calling done. A canceled proposal may still be applied. */
 void store_cancel(struct store_call *call);
 
-/* ---- the process around it --------------------------------------------------------------------*/
+/*
+ * ---- lifecycle and event loop -----------------------------------------------------------------
+ */
 
-/* The event loop that wakes the store. */
+/* The store's interface to the event loop. */
 struct store_loop {
-    /* Calls on_readable(ctx) whenever fd (borrowed) is readable. NULL: it cannot. */
+    /*
+     * Registers on_readable(ctx) for fd, without taking ownership of fd. Returns a handle, or NULL
+     * on failure.
+     */
     void *(*watch)(void *loop, int fd, void (*on_readable)(void *ctx), void *ctx,
                    struct ms_err *err);
-    void (*unwatch)(void *watch); /* NULL is allowed; may be called from within on_readable */
+    void (*unwatch)(void *watch); /* accepts NULL; may be called from within on_readable */
     void *loop;
 };
 
 struct store_options {
-    struct ms_worker *worker; /* hears of neighbours that break the protocol */
+    struct ms_worker *worker; /* used to report protocol violations by sibling workers */
     struct ms_metrics *metrics;
     struct ms_status_page *status_page;
     struct store_loop loop;
-    uint64_t client_id; /* of the operation ids */
+    uint64_t client_id; /* client id for this process's operation ids */
     uint64_t election_timeout_ms;
-    uint64_t index_timeout_ms; /* for raftd to find out from when on reads are safe */
-    size_t calls_bytes_max;    /* of all that waits to be carried out */
+    uint64_t index_timeout_ms; /* timeout for a ReadIndex request to raftd */
+    size_t calls_bytes_max;    /* limit on the memory held by pending calls */
     /*
-     * What is read from the memory engine in one turn of the loop. Clients that all ask for much at
-     * once must not make apid deaf for as long as a hang.
+     * Limit on the bytes read from the memory engine in one event loop iteration. It keeps a burst
+     * of large reads from blocking the loop for so long that apid appears hung.
      */
     size_t iteration_bytes_max;
     enum ms_storage_kind storage;
     enum ms_read_mode read_mode;
 };
 
-/* MS_ENOMEM. The status and metrics pages are borrowed. */
+/* Creates the store. The status and metrics pages must outlive it. Returns MS_ENOMEM on failure. */
 int store_create(const struct store_options *options, struct store **out, struct ms_err *err);
 
-/* Closes the engine and the links. Calls under way are forgotten. */
+/*
+ * Closes the engine and the links, and frees the store. Pending calls are dropped without calling
+ * done.
+ */
 void store_destroy(struct store *store);
 
-/* Handlers of the control channel: a new link (owned from now on), and the death of a neighbour. */
+/* Takes ownership of a new link to raftd or storaged, and resends the pending requests. */
 void store_take_link(struct store *store, struct ms_link *link);
+
+/* Handles the exit of raftd or storaged. Drains the old link and closes it. */
 void store_on_peer_down(struct store *store, const struct ms_control_peer_down *down);
 
-/* True when nothing waits in any link and each neighbour knows that we sleep. */
+/*
+ * Announces to raftd and storaged that this process is about to sleep. Returns false if a message
+ * is pending, in which case the caller must not sleep.
+ */
 bool store_prepare_sleep(struct store *store);
 
-/* Handles what waits in the links, a bounded batch of each. */
+/* Handles a bounded batch of pending messages from each link. */
 void store_receive(struct store *store);
 
 /*
- * Once per turn of the loop: ends the calls whose deadline has come, sends what waits to be sent,
- * as far as there is room, and wakes the neighbours if something was.
+ * Fails expired calls, sends queued requests, runs pending reads, and wakes raftd and storaged if
+ * needed. Call it once per event loop iteration.
  */
 void store_pump(struct store *store, struct ms_instant now);
 
-/* Milliseconds until store_pump has something to do; -1: nothing waits. */
+/* Returns the milliseconds until store_pump() next has work to do, or -1 if no call is pending. */
 int store_next_due_ms(const struct store *store, struct ms_instant now);
 
-/* What the node can say of its store and its neighbours. */
+/* Health of the store and of the sibling workers. */
 struct store_health {
-    bool has_raft; /* raft is a consistent copy */
+    bool has_raft; /* `raft` holds a consistent copy of the status page */
     struct ms_raft_status raft;
-    bool is_full;    /* the engine lacks room: memory, or disk if it lives there */
-    uint32_t alarms; /* that clients have activated, MS_ALARM_BIT each */
-    bool is_open;    /* the store can be read, and applied is where it stands */
+    bool is_full;    /* the engine is out of memory or disk space */
+    uint32_t alarms; /* MS_ALARM_BIT of each active alarm */
+    bool is_open;    /* the store is readable and `applied` is valid */
     raft_index applied;
-    uint64_t raftd_down_ms;      /* for how long raftd has not been there; 0: it is */
-    uint64_t storaged_down_ms;   /* the same of storaged */
-    uint64_t storaged_silent_ms; /* the same, but one that starts is not there yet */
+    uint64_t raftd_down_ms;      /* time since the link to raftd closed; 0 while it is open */
+    uint64_t storaged_down_ms;   /* time since the link to storaged closed; 0 while it is open */
+    /* like storaged_down_ms, but counts until the new storaged sends a message */
+    uint64_t storaged_silent_ms;
 };
 
+/* Fills in *out with the current health. Does not block. */
 void store_get_health(struct store *store, struct ms_instant now, struct store_health *out);
 
 #endif

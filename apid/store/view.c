@@ -1,6 +1,3 @@
-/*
- * view: see view.h.
- */
 #include "apid/store/view.h"
 
 #include "apid/store/private.h"
@@ -15,7 +12,7 @@ int view_open(struct view *view, const char *directory, uint64_t epoch, struct m
     if (view_is_open(view) && view->epoch == epoch) {
         return MS_OK;
     }
-    view_close(view); /* first: LMDB allows one environment per process and file */
+    view_close(view); /* close first, because LMDB cannot open a file twice in one process */
     rc = ms_memdb_open(directory, &view->db, err);
     if (rc != MS_OK) {
         view->db = NULL;
@@ -68,7 +65,7 @@ int view_meta(struct view *view, struct ms_store_meta *out)
     return rc;
 }
 
-/* ---- one key --------------------------------------------------------------------------------- */
+/* ---- single-key lookups ---------------------------------------------------------------------- */
 
 static int read_key(struct view *view, const struct store_read_request *req, size_t *read_bytes)
 {
@@ -88,7 +85,7 @@ static int read_key(struct view *view, const struct store_read_request *req, siz
     return rc;
 }
 
-/* ---- a range, key by key --------------------------------------------------------------------- */
+/* ---- ranges with a visitor ------------------------------------------------------------------- */
 
 static int on_key(void *ctx, const struct ms_kv *kv)
 {
@@ -97,7 +94,10 @@ static int on_key(void *ctx, const struct ms_kv *kv)
     return req->visitor->visit(req->call.ctx, kv) ? MS_OK : MS_EFULL;
 }
 
-/* The visitor says how much is enough. */
+/*
+ * Passes the keys of a range to the visitor. The scan has no budget, because the visitor decides
+ * when to stop.
+ */
 static int visit_range(struct view *view, const struct store_read_request *req, size_t *read_bytes)
 {
     const struct ms_kv_reader reader = ms_kv_reader_from_memdb(view->read);
@@ -115,7 +115,7 @@ static int visit_range(struct view *view, const struct store_read_request *req, 
     rc = ms_range_read(&counted, req->op, on_key, &req, &found);
     *read_bytes += scan.cost_bytes;
     switch (rc) {
-    case MS_EFULL: /* take had enough: nobody counted */
+    case MS_EFULL: /* the visitor stopped the read, so there is no key count */
         found.revision = scan.revision;
         break;
     case MS_ECOMPACTED:
@@ -137,7 +137,7 @@ static int visit_range(struct view *view, const struct store_read_request *req, 
     return MS_OK;
 }
 
-/* ---- what happened --------------------------------------------------------------------------- */
+/* ---- history --------------------------------------------------------------------------------- */
 
 static int read_history(struct view *view, const struct store_read_request *req, size_t *read_bytes)
 {
@@ -154,7 +154,7 @@ static int read_history(struct view *view, const struct store_read_request *req,
     return rc;
 }
 
-/* ---- everything else ------------------------------------------------------------------------- */
+/* ---- other operations ------------------------------------------------------------------------ */
 
 static int read_op(struct view *view, const struct store_read_request *req, size_t *read_bytes)
 {

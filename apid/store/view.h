@@ -1,8 +1,9 @@
 /*
- * view: this process's look at the memory engine. Opens it, reads from it, lets go of it.
+ * apid's direct, read-only view of the memory engine.
  *
- * What a reading finds goes to its caller while the transaction is open, so a value is copied once,
- * by the dialect, out of the engine's own page. No pointer into the map survives a call.
+ * Results are passed to the caller while the read transaction is open, so the API front end copies
+ * each value only once, straight from the engine's page. No pointer into the mapping outlives a
+ * call.
  */
 #ifndef METASTORE_APID_STORE_VIEW_H
 #define METASTORE_APID_STORE_VIEW_H
@@ -18,39 +19,52 @@
 #include "common/types.h"
 
 struct view {
-    struct ms_memdb *db; /* NULL: closed */
+    struct ms_memdb *db; /* NULL while the view is closed */
     struct ms_memdb_read *read;
-    uint64_t epoch;                 /* of the open file */
-    struct ms_result_writer result; /* of the reading at hand, when it is more than one key */
+    uint64_t epoch;                 /* epoch of the open file, from STORE_OPENED */
+    struct ms_result_writer result; /* result buffer for reads other than single-key lookups */
     struct ms_read_scheduler scheduler;
-    bool in_transaction; /* done runs inside the transaction: nothing else may begin */
+    bool in_transaction; /* a read transaction is open, so done callbacks cannot start another */
 };
 
 /*
- * Opens the engine's file below directory, unless it is the one that is open (same epoch). Errors
- * as of ms_memdb_open; the view is then closed.
+ * Opens the memory engine in directory, unless the same epoch is already open. Returns the errors
+ * of ms_memdb_open(), and leaves the view closed on error.
  */
 int view_open(struct view *view, const char *directory, uint64_t epoch, struct ms_err *err);
 
-/* Safe on a zeroed or closed view. */
+/* Closes the view. It is safe to call this on a zeroed or already closed view. */
 void view_close(struct view *view);
+
+/* Returns true if the view is open. */
 bool view_is_open(const struct view *view);
 
-/* Whether the next storaged can find the file that is open here, and go on with it. */
+/*
+ * Returns true if the open file is still in its directory, so that a restarted storaged will reuse
+ * it.
+ */
 bool view_is_in_heap_index(const struct view *view);
 
-/* Where the store stands. MS_EUNAVAILABLE: closed; MS_EBUSY, MS_ECORRUPT as of ms_memdb. */
+/*
+ * Reads the store metadata. Returns MS_EUNAVAILABLE if the view is closed, MS_EBUSY if LMDB's
+ * reader table is full, or MS_ECORRUPT.
+ */
 int view_meta(struct view *view, struct ms_store_meta *out);
 
 /*
- * Carries out the reading. done is called exactly once when MS_OK, and not at all otherwise:
- * MS_EUNAVAILABLE, MS_EBUSY, MS_ENOMEM; MS_ECORRUPT: the file must not be used any more.
- * MS_EAGAIN: it is one for long_reads. *read_bytes grows by what was looked at, before done is
- * called.
+ * Performs a read and adds its cost to *read_bytes. Calls done exactly once if it returns MS_OK,
+ * and otherwise not at all.
+ *
+ * Returns MS_EAGAIN if the read is too large and must be queued in the read scheduler. Other errors
+ * are MS_EUNAVAILABLE, MS_EBUSY, MS_ENOMEM and MS_ECORRUPT. After MS_ECORRUPT, the file must not be
+ * used again.
  */
 int view_read(struct view *view, const struct store_read_request *req, size_t *read_bytes);
 
-/* One step of a reading in long_reads: as ms_long_reads_step, and errors as above. */
+/*
+ * Runs one step of a long read in a new read transaction. Returns the result of
+ * ms_read_scheduler_step(), or the same errors as view_meta().
+ */
 int view_step(struct view *view, struct ms_long_read *read);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * neighbour: gives up our end of the link to a raftd or storaged that is gone or at fault.
+ * Closes the link to a raftd or storaged that has exited or violated the IPC protocol.
  */
 #include "apid/store/private.h"
 #include "common/log.h"

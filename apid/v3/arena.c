@@ -1,13 +1,12 @@
-/*
- * arena: see arena.h.
- */
 #include "apid/v3/arena.h"
 
 #include <stdalign.h>
 #include <stdlib.h>
 #include <string.h>
 
-/* Most messages need no more than the first block, which is of a size that malloc keeps at hand. */
+/*
+ * The first block is enough for most messages, and is small enough for malloc's per-thread cache.
+ */
 #define FIRST_BLOCK_BYTES 992
 #define BLOCK_BYTES       4096
 
@@ -74,7 +73,7 @@ void *v3_list_add(struct v3_arena *arena, struct v3_list *list, size_t item_byte
 {
     size_t count = list->count;
 
-    /* There is room for the next power of two, so that it need not be noted. */
+    /* The capacity is the count rounded up to a power of two, so it does not need to be stored. */
     if (count == 0 || (count >= LIST_CAPACITY_MIN && (count & (count - 1)) == 0)) {
         size_t capacity = count == 0 ? LIST_CAPACITY_MIN : count * 2;
         void *items = v3_arena_alloc(arena, capacity * item_bytes);

@@ -1,6 +1,6 @@
 /*
- * auth: the service Auth, as far as it is true while there are no users: clients ask whether they
- * have to log in.
+ * Minimal Auth service. metastore has no users, so these handlers only report that authentication
+ * is disabled.
  */
 #include "apid/v3/services.h"
 

@@ -1,6 +1,6 @@
 /*
- * cluster: the service Cluster. The leader decides over changes; what it says in words is told by
- * the texts that clients know.
+ * The Cluster service. The leader validates membership changes, and this file maps its result codes
+ * to etcd's errors.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -10,10 +10,11 @@
 
 #define NAME_BYTES 32
 
-/* ---- who there is ------------------------------------------------------------------------ */
+/* ---- listing members ---- */
 
 /*
- * Where clients find a member, and a name for it. One that has never run has neither, as in etcd.
+ * Fills in a member's name and client URLs. As in etcd, both are empty for a member that has never
+ * started.
  */
 static bool convert_client_info(struct rpc *rpc, const struct ms_status_member *member,
                          struct v3_member *out)
@@ -60,7 +61,10 @@ static bool convert_member(struct rpc *rpc, const struct ms_status_member *membe
     return convert_client_info(rpc, member, out);
 }
 
-/* The membership as this member has applied it, in the arena. False: no room, or no answer now. */
+/*
+ * Returns the membership that this member has applied, allocated in the arena. Returns false if the
+ * arena is full or the status page cannot be read.
+ */
 static bool read_members(struct rpc *rpc, struct v3_member **out, size_t *count)
 {
     struct ms_raft_status *raft = v3_arena_alloc(&rpc->arena, sizeof(*raft));
@@ -80,7 +84,10 @@ static bool read_members(struct rpc *rpc, struct v3_member **out, size_t *count)
     return members != NULL;
 }
 
-/* All answers but one are a header and the members. */
+/*
+ * Responds with a header and the member list. All Cluster responses except MemberAdd have this
+ * layout.
+ */
 static void respond_with_members(struct rpc *rpc)
 {
     struct v3_member_list_response response = {.header = rpc_header(rpc, 0)};
@@ -98,7 +105,10 @@ static void on_read_barrier(struct rpc *rpc, const struct store_result *result)
     respond_with_members(rpc);
 }
 
-/* A node that is starting knows no member yet, which would be no answer to give. */
+/*
+ * A node that is still starting has an empty member list, so it first waits for a linearizable
+ * read.
+ */
 void v3_cluster_list(struct rpc *rpc)
 {
     const struct v3_member_list_request *request = rpc->request;
@@ -175,7 +185,9 @@ static void on_added(struct rpc *rpc, const struct store_result *result)
     rpc_respond(rpc, &response);
 }
 
-/* A member has one peer URL here. */
+/*
+ * Stores the only peer URL in *out. Returns false unless there is exactly one URL of valid length.
+ */
 static bool get_single_url(const struct v3_span *urls, size_t count, struct v3_span *out)
 {
     if (count != 1 || urls[0].len_bytes == 0 || urls[0].len_bytes >= MS_PEER_URL_BYTES) {
@@ -186,8 +198,8 @@ static bool get_single_url(const struct v3_span *urls, size_t count, struct v3_s
 }
 
 /*
- * The id is chosen here: above all there are, and so the place of the new member in --cluster. If
- * two are added at a time, the leader refuses the second one.
+ * Adds a member whose ID is one above the highest existing ID, which matches its position in
+ * --cluster. If two members are added concurrently, the leader rejects the second.
  */
 static void add_member(struct rpc *rpc, const struct store_result *result)
 {
@@ -212,7 +224,8 @@ static void add_member(struct rpc *rpc, const struct store_result *result)
         has_learner = has_learner || members[i].is_learner;
     }
     if (request->is_learner && has_learner) {
-        rpc_reject(rpc, V3_ERROR_TOO_MANY_LEARNERS); /* as etcd by default; others may add more */
+        /* Matches etcd's default limit. Other APIs can add more learners. */
+        rpc_reject(rpc, V3_ERROR_TOO_MANY_LEARNERS);
         return;
     }
     rpc_change_member(rpc, request->is_learner ? MS_MEMBER_ADD_LEARNER : MS_MEMBER_ADD_VOTER,

@@ -1,6 +1,6 @@
 /*
- * codec: what both encodings of the API (proto.h, json.h) can do, so that a service need not know
- * in which one its client speaks.
+ * Common interface of the two message encodings (proto.h and json.h), which keeps the services
+ * independent of the client's encoding.
  */
 #ifndef METASTORE_APID_V3_CODEC_H
 #define METASTORE_APID_V3_CODEC_H
@@ -12,30 +12,33 @@
 #include "apid/v3/schema.h"
 #include "common/err.h"
 
-/* Messages inside of each other. A transaction in a transaction takes two. */
+/* Maximum nesting depth of messages. Each nested transaction adds two levels. */
 #define V3_DEPTH_MAX 64
 
 struct v3_codec {
     /*
-     * Takes one message from the front of *text into message, a struct of that type. What it points
-     * to lies in the text or in the arena. Of protobuf the whole text is one message; of JSON there
-     * may be several, and a text without any is the empty message.
+     * Decodes one message from the front of *text into `message`, a struct described by `type`.
+     * Pointers in the message refer to the text or the arena. In protobuf, the entire text is one
+     * message. In JSON, the text may hold several messages, and a blank text is the empty message.
      *
-     *   MS_OK        *text is what follows
-     *   MS_EINVAL    no such message; err (may be NULL) says why in a way that a client may see
-     *   MS_EAGAIN    JSON that ends before the message does. The next try begins anew, so it should
-     *                wait until there is much more, or all
-     *   MS_EFULL     too much for the arena, or deeper than V3_DEPTH_MAX
+     *   MS_OK        *text is advanced past the message.
+     *   MS_EINVAL    The text is malformed. err (may be NULL) holds a reason for the client.
+     *   MS_EAGAIN    The JSON is incomplete. A retry parses from the start, so the caller
+     *                should wait for much more input or for its end.
+     *   MS_EFULL     The message exceeds the arena's limit or V3_DEPTH_MAX.
      *
-     * On any of these but MS_OK message is of no use.
+     * On any error, the contents of `message` are undefined.
      */
     int (*decode)(const struct v3_type *type, struct v3_span *text, struct v3_arena *arena,
                   void *message, struct ms_err *err);
 
-    /* Bytes that encode may need for the message, and not many more. */
+    /* Returns an upper bound on the encoded size of `message`. */
     size_t (*max_encoded_bytes)(const struct v3_type *type, const void *message);
 
-    /* Writes the message to dst. room is what that said; returns how long it has become. */
+    /*
+     * Encodes `message` into `dst` and returns the encoded length. `capacity` must be the value
+     * that max_encoded_bytes returned.
+     */
     size_t (*encode)(const struct v3_type *type, const void *message, uint8_t *dst, size_t capacity);
 };
 

@@ -1,6 +1,3 @@
-/*
- * unpack: see unpack.h.
- */
 #include "apid/v3/decompress.h"
 
 #include <stdlib.h>
@@ -8,9 +5,12 @@
 
 #include "apid/v3/gzip.h"
 
-/* A turn of the loop begins no further message once it has unpacked this much: some 20 ms. */
+/*
+ * No further message is decompressed in an event loop iteration after this many bytes, which take
+ * about 20 ms.
+ */
 #define ITERATION_BYTES_MAX ((size_t)8 << 20)
-/* Of all requests that are being answered. */
+/* Limit on the total decompressed size of all requests in progress. */
 #define HELD_BYTES_MAX ((size_t)256 << 20)
 
 static bool is_text(struct request_text text, const char *wanted)

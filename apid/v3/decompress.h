@@ -1,8 +1,9 @@
 /*
- * unpack: compressed requests of gRPC (grpc-encoding), within bounds for all of them together.
+ * Decompresses gRPC requests (grpc-encoding), with limits that all calls share.
  *
- * A kilobyte may become a megabyte, and take as long to unpack: so one turn of the loop does only
- * so much of that, and what was unpacked counts until its request is answered.
+ * A kilobyte can expand to a megabyte, which costs both time and memory. Each event loop iteration
+ * therefore decompresses a bounded amount, and decompressed data counts toward a memory limit until
+ * its request completes.
  */
 #ifndef METASTORE_APID_V3_DECOMPRESS_H
 #define METASTORE_APID_V3_DECOMPRESS_H
@@ -11,22 +12,31 @@
 
 #include "apid/v3/rpc.h"
 
-/* Whether there is time for it in this turn. If not, the call goes on in the next one. */
+/*
+ * Returns true if this event loop iteration may decompress another message. Otherwise queues the
+ * call for a later iteration and returns false.
+ */
 bool decompress_may_begin(struct rpc *rpc);
 
 /*
- * Replaces the message by what the client had compressed, which lives until unpack_drop. At most
- * max_bytes become of it. Anything but V3_ERROR_NONE is to be said to the client.
+ * Replaces *message with its decompressed contents, which may be at most max_bytes long and stay
+ * valid until decompress_release(). Returns V3_ERROR_NONE, or the error to send to the client.
  */
 enum v3_error decompress_message(struct rpc *rpc, size_t max_bytes, struct v3_span *message);
 
-/* The request is answered, or the call over. */
+/*
+ * Frees the buffer of the call's current request and removes the call from the wait queue. Call it
+ * when the request completes or the call ends.
+ */
 void decompress_release(struct rpc *rpc);
 
-/* Another turn of the loop: there is time again. */
+/* Resets the decompression budget at the start of an event loop iteration. */
 void decompress_begin_iteration(struct v3 *v3);
 
-/* The call that has waited longest. NULL: none waits, or this turn's time is used up. */
+/*
+ * Dequeues and returns the call that has waited longest. Returns NULL if none is waiting or this
+ * iteration's budget is exhausted.
+ */
 struct rpc *decompress_next_waiter(struct v3 *v3);
 
 #endif

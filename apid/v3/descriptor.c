@@ -1,6 +1,5 @@
 /*
- * descriptor: see descriptor.h. The words and numbers are those of
- * google/protobuf/descriptor.proto.
+ * Builds protobuf descriptors. Names and numeric constants follow google/protobuf/descriptor.proto.
  */
 #include "apid/v3/descriptor.h"
 
@@ -36,7 +35,8 @@ static const uint32_t types_of_kinds[] = {
 /* ---- names ----------------------------------------------------------------------------------- */
 
 /*
- * What stands behind the scope and a dot; NULL: the name is of another scope, or one inside of it.
+ * Returns `name` without the prefix "scope.", or NULL if the name is not declared directly in
+ * `scope`.
  */
 static const char *name_in(const char *name, const char *scope)
 {
@@ -53,7 +53,7 @@ static bool is_text(struct v3_span text, const char *wanted)
     return text.len_bytes == strlen(wanted) && memcmp(text.data, wanted, text.len_bytes) == 0;
 }
 
-/* The full name with a dot in front, as types are named where they are used. */
+/* Returns `name` with a leading dot in *out, which is how descriptors refer to a type. */
 static bool make_type_reference(const char *name, struct v3_arena *arena, struct v3_span *out)
 {
     const size_t name_bytes = strlen(name);
@@ -67,7 +67,7 @@ static bool make_type_reference(const char *name, struct v3_arena *arena, struct
     return text != NULL;
 }
 
-/* A path is "/package.Service/Method". */
+/* Returns "package.Service" from the call's path, which is "/package.Service/Method". */
 static struct v3_span service_of(const struct v3_call *call)
 {
     const char *name = call->grpc_path + 1;
@@ -81,7 +81,10 @@ static struct v3_span method_of(const struct v3_call *call)
     return v3_text(strchr(call->grpc_path + 1, '/') + 1);
 }
 
-/* Calls of a service stand together. */
+/*
+ * Returns true if `call` is the first of its service. The calls of a service are adjacent in
+ * v3_calls.
+ */
 static bool is_first_of_service(const struct v3_call *call)
 {
     const struct v3_span service = service_of(call);
@@ -90,7 +93,10 @@ static bool is_first_of_service(const struct v3_call *call)
            memcmp(service_of(call - 1).data, service.data, service.len_bytes) != 0;
 }
 
-/* The service's name in the package; its length is 0: it is in another one. */
+/*
+ * Returns the unqualified name of the call's service, or an empty span if the service is not in
+ * `package`.
+ */
 static struct v3_span service_in(const struct v3_call *call, const char *package)
 {
     const struct v3_span service = service_of(call);
@@ -118,7 +124,7 @@ const struct v3_file *v3_file_by_name(struct v3_span name)
     return NULL;
 }
 
-/* The file of the package that the symbol begins with. */
+/* Returns the file for the package with which `symbol` starts, or NULL. */
 static const struct v3_file *file_of(struct v3_span symbol)
 {
     for (size_t i = 0; i < FILE_COUNT; i++) {
@@ -163,7 +169,7 @@ const struct v3_file *v3_file_by_symbol(struct v3_span symbol)
     return is_known ? file_of(symbol) : NULL;
 }
 
-/* ---- describing them: each false if the arena is full ---------------------------------------- */
+/* ---- building descriptors (each function returns false if the arena is full) ---- */
 
 static bool describe_enumeration(const struct v3_enumeration *from, struct v3_arena *arena,
                                  struct v3_enum_descriptor *out)
@@ -181,7 +187,7 @@ static bool describe_enumeration(const struct v3_enumeration *from, struct v3_ar
     return true;
 }
 
-/* Those of a package, or of a message. */
+/* Describes the enums that are declared directly in `scope`, which is a package or a message. */
 static bool describe_enumerations(const char *scope, struct v3_arena *arena,
                                   struct v3_enum_descriptor **out, size_t *count)
 {
@@ -213,7 +219,8 @@ static bool describe_field(const struct v3_field *from, struct v3_arena *arena,
         .number = from->number,
         .label = from->is_list ? LABEL_REPEATED : LABEL_OPTIONAL,
         .type = types_of_kinds[from->kind],
-        .which = from->is_case ? V3_ONE_OF_INDEX : 0, /* and the index is 0 */
+        /* A message has at most one oneof, so oneof_index is always 0. */
+        .which = from->is_case ? V3_ONE_OF_INDEX : 0,
     };
     switch ((enum v3_kind)from->kind) {
     case V3_SUB:
@@ -285,7 +292,9 @@ static bool describe_method(const struct v3_call *call, struct v3_arena *arena,
            make_type_reference(call->response->name, arena, &out->output_type);
 }
 
-/* Calls of a service stand together. */
+/*
+ * Describes the services in `package`. Relies on the calls of a service being adjacent in v3_calls.
+ */
 static bool describe_services(const char *package, struct v3_arena *arena,
                               struct v3_file_descriptor *out)
 {

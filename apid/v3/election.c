@@ -1,14 +1,17 @@
 /*
- * election: the service Election: what the first in a line (line.h) may do, and how others hear of
- * it. Getting there is lock.c's.
+ * The Election service, except Campaign, which is in lock.c. The leader of an election is the first
+ * key in its wait queue (wait_queue.h).
  */
 #include "apid/v3/wait_queue.h"
 #include "apid/v3/operation.h"
 #include "apid/v3/services.h"
 
-/* ---- the leader ------------------------------------------------------------------------------ */
+/* ---- Proclaim and Resign ---- */
 
-/* Does op to the leader's key, if that is still the one with which it was elected. */
+/*
+ * Applies `op` to the leader's key, provided that the key still has the create revision with which
+ * it was elected.
+ */
 static void execute_as_leader(struct rpc *rpc, const struct v3_leader_key *leader, const struct ms_op *op,
                       rpc_next *next)
 {
@@ -64,7 +67,7 @@ void v3_election_resign(struct rpc *rpc)
     execute_as_leader(rpc, request->leader, &(struct ms_op){.kind = MS_OP_DELETE_RANGE}, on_resigned);
 }
 
-/* ---- who it is ------------------------------------------------------------------------------- */
+/* ---- Leader ---- */
 
 static void on_leader(struct rpc *rpc, const struct store_result *result)
 {
@@ -92,12 +95,13 @@ void v3_election_leader(struct rpc *rpc)
     }
 }
 
-/* ---- who it is, from now on ------------------------------------------------------------------ */
+/* ---- Observe ---- */
 
 struct observer {
     struct wait_queue queue;
-    uint64_t leader_revision; /* the create revision of the leader's key; 0: the line is empty */
-    uint64_t sent_revision;    /* the mod revision of what was said last */
+    /* Create revision of the leader's key, or 0 if there is no candidate. */
+    uint64_t leader_revision;
+    uint64_t sent_revision;    /* Mod revision of the leader key that was last sent to the client. */
 };
 
 static void send_leader(struct rpc *rpc, const struct ms_kv *leader, uint64_t revision)

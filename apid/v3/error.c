@@ -1,6 +1,3 @@
-/*
- * error: see error.h.
- */
 #include "apid/v3/error.h"
 
 #include <assert.h>
@@ -83,7 +80,7 @@ enum v3_error v3_error_of_store(enum store_status status)
     case STORE_REMOVED_IN_FLIGHT:
     case STORE_LAGGING_NO_SPACE:
     case STORE_CLOSED:
-        return V3_ERROR_STOPPED; /* clients go to another member */
+        return V3_ERROR_STOPPED; /* This error makes clients retry on another member. */
     case STORE_READ_TIMEOUT:
     case STORE_TIMEOUT:
     case STORE_RAFTD_REPLACED:

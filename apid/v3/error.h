@@ -1,6 +1,6 @@
 /*
- * error: what the API says instead of an answer: a gRPC code and a text. Clients compare both, so
- * they are etcd's to the letter.
+ * Errors of the etcd v3 API, each a gRPC status code and a message. Clients compare both, so every
+ * error that etcd also has must match etcd exactly.
  */
 #ifndef METASTORE_APID_V3_ERROR_H
 #define METASTORE_APID_V3_ERROR_H
@@ -29,7 +29,7 @@ enum v3_code {
     V3_UNAUTHENTICATED = 16,
 };
 
-/* X(name, code, text) */
+/* X(name, gRPC status code, message) */
 /* clang-format off */
 #define V3_ERROR_LIST(X)                                                                           \
     X(EMPTY_KEY, INVALID_ARGUMENT, "etcdserver: key is not provided")                              \
@@ -94,16 +94,19 @@ enum v3_error {
 #undef V3_ERROR_ENUM
 };
 
+/* Returns the gRPC status code of `error`. */
 enum v3_code v3_error_code(enum v3_error error);
+
+/* Returns the message of `error`, which is a string constant. */
 const char *v3_error_text(enum v3_error error);
 
-/* The HTTP status that stands for a code in JSON. */
+/* Returns the HTTP status that the JSON gateway uses for a gRPC status code. */
 int v3_http_status(enum v3_code code);
 
-/* What to say when the store has no answer. V3_ERROR_NONE for STORE_OK. */
+/* Returns the error for a failed store call, or V3_ERROR_NONE for STORE_OK. */
 enum v3_error v3_error_of_store(enum store_status status);
 
-/* What to say of an operation that was refused. V3_ERROR_NONE for MS_RESULT_OK. */
+/* Returns the error for an enum ms_result_code value, or V3_ERROR_NONE for MS_RESULT_OK. */
 enum v3_error v3_error_of_result(uint32_t code);
 
 #endif

@@ -1,6 +1,3 @@
-/*
- * field: see field.h.
- */
 #include "apid/v3/field.h"
 
 void v3_number_set(const struct v3_field *field, void *value, uint64_t number)
@@ -25,7 +22,7 @@ void *v3_field_set(const struct v3_field *field, void *message)
     if (field->is_case) {
         uint32_t *which = (uint32_t *)((uint8_t *)message + field->which_offset);
 
-        /* What another case has left there is no pointer of this one. */
+        /* The union may still hold the value of a different case, which is not a valid pointer. */
         if (*which != field->number && field->kind == V3_SUB) {
             *(void **)value = NULL;
         }

@@ -1,5 +1,6 @@
 /*
- * field: the values of a message, reached by their descriptors: what both codecs are built on.
+ * Reads and writes message fields through their descriptors. Both codecs are built on these
+ * functions.
  */
 #ifndef METASTORE_APID_V3_FIELD_H
 #define METASTORE_APID_V3_FIELD_H
@@ -13,7 +14,9 @@
 
 /* ---- reading a message ---------------------------------------------------------------------- */
 
-/* A number, a truth value or an enumeration's value, with its sign if it has one. */
+/*
+ * Returns the value of an integer, bool or enum field. Signed values are sign-extended to 64 bits.
+ */
 static inline uint64_t v3_number_get(const struct v3_field *field, const void *value)
 {
     switch (field->kind) {
@@ -29,8 +32,8 @@ static inline uint64_t v3_number_get(const struct v3_field *field, const void *v
 }
 
 /*
- * The field's value, or NULL if there is nothing to tell: no value is the same as zero, but in a
- * case, where it counts that it is set.
+ * Returns a pointer to the field's value, or NULL if the field should be omitted from the encoding.
+ * A zero or empty value is omitted, unless the field is the selected case of a oneof.
  */
 static inline const void *v3_field_get(const struct v3_field *field, const void *message)
 {
@@ -55,23 +58,30 @@ static inline const void *v3_field_get(const struct v3_field *field, const void 
     return is_set ? value : NULL;
 }
 
-/* The message that a value of kind V3_SUB is: a list has the messages themselves. */
+/*
+ * Returns the message for a value of kind V3_SUB. A list stores its messages inline, whereas a
+ * singular field stores a pointer.
+ */
 static inline const void *v3_sub_get(const struct v3_field *field, const void *value)
 {
     return field->is_list ? value : *(void *const *)value;
 }
 
-/* ---- writing one ---------------------------------------------------------------------------- */
+/* ---- writing a message ---- */
 
-/* Cut to the field's type, as every protobuf library does. */
+/* Stores `number` in `value`, truncated to the field's type as in other protobuf libraries. */
 void v3_number_set(const struct v3_field *field, void *value, uint64_t number);
 
-/* Where the field's value belongs. Of cases, it is the one that is set from now on. */
+/*
+ * Returns a pointer to the field's storage in `message`. If the field belongs to a oneof, it
+ * becomes the selected case.
+ */
 void *v3_field_set(const struct v3_field *field, void *message);
 
 /*
- * Where one value more belongs: value is what v3_field_set gave. That is a new item of a list, a
- * message that is there or a new one, or value itself. NULL: the arena is full.
+ * Returns the place for the next decoded value of a field, given the pointer `value` from
+ * v3_field_set(). This is a new item for a list, the existing or a new message for a message field,
+ * and `value` itself otherwise. Returns NULL if the arena is full.
  */
 void *v3_value_add(struct v3_arena *arena, const struct v3_field *field, void *value);
 

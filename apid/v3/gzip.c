@@ -1,5 +1,5 @@
 /*
- * gzip: see gzip.h. The format is zlib's business, the room ours.
+ * Decompresses gzip data with zlib into a growing, size-limited buffer.
  */
 #include "apid/v3/gzip.h"
 
@@ -11,18 +11,19 @@
 
 #include "common/err.h"
 
-/* The largest window; 16 more: gzip's format and no other. */
+/* Use the largest window. Adding 16 makes zlib accept only the gzip format. */
 #define WINDOW_BITS (15 + 16)
 
-/* Most messages do not become longer than that many times. */
+/* Typical compression ratio, used to size the initial output buffer. */
 #define USUAL_RATIO 4
 #define CAPACITY_MIN    256
 
 struct output {
-    uint8_t *data; /* owned */
+    uint8_t *data; /* Owned output buffer. */
     size_t used;
     size_t capacity;
-    size_t max; /* of room: a byte more than the outcome may have */
+    /* Maximum capacity, one byte above the output limit so that an overflow can be detected. */
+    size_t max;
 };
 
 static int grow(struct output *output, size_t wanted)
@@ -42,7 +43,10 @@ static int grow(struct output *output, size_t wanted)
     return MS_OK;
 }
 
-/* Unpacks as much as there is room for. *is_whole: that was the end of the last member. */
+/*
+ * Decompresses until the output buffer is full or a gzip member ends. Sets *is_complete at the end
+ * of the last member.
+ */
 static int inflate_some(z_stream *stream, struct output *output, bool *is_complete)
 {
     int rc;
@@ -58,7 +62,7 @@ static int inflate_some(z_stream *stream, struct output *output, bool *is_comple
     if (rc == Z_MEM_ERROR) {
         return MS_ENOMEM;
     }
-    /* Room that is left says that the input has ended too early. */
+    /* If inflate() stopped with output space remaining, the input is truncated. */
     return rc == Z_OK && stream->avail_out == 0 ? MS_OK : MS_ECORRUPT;
 }
 

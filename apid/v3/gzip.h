@@ -1,5 +1,5 @@
 /*
- * gzip: what clients have compressed, as it was. Pure; fuzzed by tests/fuzz/gzip_fuzz.c.
+ * Decompresses gzip data from clients. Fuzzed by tests/fuzz/gzip_fuzz.c.
  */
 #ifndef METASTORE_APID_V3_GZIP_H
 #define METASTORE_APID_V3_GZIP_H
@@ -10,13 +10,13 @@
 #include "apid/v3/messages.h"
 
 /*
- * Unpacks gzip's format (RFC 1952), of one member or several, whose contents follow each other. A
- * kilobyte may become a megabyte, so the caller says how long the outcome may be.
+ * Decompresses gzip data (RFC 1952), concatenating the contents if there are several gzip members.
+ * max_bytes limits the output, because a kilobyte can expand to a megabyte.
  *
- *   MS_OK        *out has *out_bytes, and is the caller's to free
- *   MS_ECORRUPT  it is not in that format, or damaged
- *   MS_EFULL     it would become longer than max_bytes
- *   MS_ENOMEM
+ *   MS_OK        *out holds *out_bytes of data, and the caller must free it.
+ *   MS_ECORRUPT  The input is not valid gzip data.
+ *   MS_EFULL     The output would exceed max_bytes.
+ *   MS_ENOMEM    Memory is exhausted.
  */
 int v3_gunzip(struct v3_span compressed, size_t max_bytes, uint8_t **out, size_t *out_bytes);
 

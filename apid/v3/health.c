@@ -1,6 +1,6 @@
 /*
- * health: gRPC's health checking protocol (grpc.health.v1). The whole server is one service without
- * a name.
+ * The gRPC health checking protocol (grpc.health.v1). Only the empty service name, which means the
+ * entire server, is supported.
  */
 #include "apid/v3/services.h"
 
@@ -25,7 +25,7 @@ void v3_health_check(struct rpc *rpc)
     }
 }
 
-/* Only what the client does not know yet. */
+/* Sends the serving status if it differs from the status that was last sent. */
 static void send_status_change(struct rpc *rpc)
 {
     const struct v3_health_check_response response = {.status = status_of(rpc)};
@@ -37,10 +37,11 @@ static void send_status_change(struct rpc *rpc)
     }
 }
 
-/* Also of a service that there is not: it might come, as the protocol has it. */
+/* As the protocol requires, a watch on an unknown service stays open instead of failing. */
 void v3_health_watch(struct rpc *rpc)
 {
-    rpc->state = v3_arena_alloc(&rpc->arena, sizeof(int32_t)); /* 0: unknown */
+    /* The last status sent, initially 0 (UNKNOWN). */
+    rpc->state = v3_arena_alloc(&rpc->arena, sizeof(int32_t));
     if (rpc->state == NULL) {
         rpc_reject(rpc, V3_ERROR_BUSY);
         return;

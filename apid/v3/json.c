@@ -1,5 +1,5 @@
 /*
- * json: see json.h. Here messages become text; json_read.c has the other direction.
+ * Encodes messages as JSON. The decoder is in json_read.c.
  */
 #include "apid/v3/json.h"
 
@@ -11,12 +11,12 @@
 #include "common/base64.h"
 #include "common/utf8.h"
 
-/* A number of 64 bits with its sign and quotes; the longest name of an enumeration is shorter. */
+/* Maximum length of a 64-bit integer with sign and quotes. Every enum name is shorter. */
 #define NUMBER_BYTES_MAX 22
 
 static size_t message_max_bytes(const struct v3_type *type, const void *message);
 
-/* One value and the comma behind it. */
+/* Returns the maximum encoded size of one value, including the comma after it. */
 static size_t value_max_bytes(const struct v3_field *field, const void *value)
 {
     const struct v3_span *span = value;
@@ -27,7 +27,7 @@ static size_t value_max_bytes(const struct v3_field *field, const void *value)
     case V3_BYTES:
         return MS_BASE64_ENCODED_BYTES(span->len_bytes) + 3;
     case V3_STRING:
-        return span->len_bytes * 6 + 3; /* \u001f */
+        return span->len_bytes * 6 + 3; /* The longest escape has the form \u001f. */
     case V3_INT64:
     case V3_UINT64:
     case V3_UINT32:
@@ -117,7 +117,7 @@ static char *write_escaped(char *at, uint8_t byte)
     return at;
 }
 
-/* What is not UTF-8 cannot be told in JSON: a replacement character stands for each such byte. */
+/* Writes a JSON string. Each byte that is not valid UTF-8 is replaced with U+FFFD. */
 static char *write_string(char *at, struct v3_span text)
 {
     size_t length;

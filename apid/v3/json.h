@@ -1,10 +1,12 @@
 /*
- * json: messages as JSON, the way etcd's gateway maps them (proto3's JSON mapping).
+ * JSON codec that follows the proto3 JSON mapping, as etcd's gateway does.
  *
- * Written: names as in the API's description, values that are zero omitted, 64-bit numbers as
- * strings, bytes in base64, enumerations by name. Read: those names or lowerCamelCase, numbers as
- * numbers or strings, base64 with or without padding and in both alphabets, enumerations by name or
- * number, null for what is not set; unknown names are ignored.
+ * The encoder uses the field names from the API definition and omits zero values. It writes 64-bit
+ * integers as strings, bytes as base64 and enums by name.
+ *
+ * The decoder also accepts lowerCamelCase names, integers as numbers or strings, both base64
+ * alphabets with or without padding, enums by number, and null for an unset field. It ignores
+ * unknown fields.
  */
 #ifndef METASTORE_APID_V3_JSON_H
 #define METASTORE_APID_V3_JSON_H

@@ -1,17 +1,17 @@
-/*
- * json_number: see json_number.h.
- */
 #include "apid/v3/json_number.h"
 
 #include <stddef.h>
 
-/* Beyond it any exponent makes any number too large, or no whole one. */
+/*
+ * Exponents stop growing at this value. Any nonzero number with a larger exponent is out of range
+ * or fractional.
+ */
 #define EXPONENT_MAX 1000000
 
 struct number {
     bool is_negative;
-    bool is_too_long;   /* more digits than 64 bits hold */
-    uint64_t magnitude; /* times 10 to the power of exponent */
+    bool is_too_long;   /* The significant digits do not fit into 64 bits. */
+    uint64_t magnitude; /* The absolute value is magnitude * 10^exponent. */
     long exponent;
 };
 
@@ -21,7 +21,8 @@ static bool is_digit(uint8_t byte)
 }
 
 /*
- * Zeros at the end only count in the exponent: 1.000 is whole, and so is 1 with 30 zeros and e-30.
+ * Appends a digit to the magnitude. Zeros are only counted in *zeros until a nonzero digit follows,
+ * so that trailing zeros go into the exponent and cannot cause an overflow.
  */
 static void add_digit(struct number *number, long *zeros, unsigned digit)
 {

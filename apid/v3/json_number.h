@@ -1,7 +1,8 @@
 /*
- * json_number: whole numbers as JSON may write them: 5, -7, 1e3, 2.50e1.
+ * Parses integers in any JSON notation, such as 5, -7, 1e3 or 2.50e1.
  *
- * They are exact over the range of 64 bits, which a double is not.
+ * The result is exact over the entire 64-bit range, which would not be true of a conversion through
+ * double.
  */
 #ifndef METASTORE_APID_V3_JSON_NUMBER_H
 #define METASTORE_APID_V3_JSON_NUMBER_H
@@ -11,10 +12,13 @@
 
 #include "apid/v3/schema.h"
 
-/* Whether the text is a number of JSON at all (RFC 8259 section 6). */
+/* Returns true if `text` is a valid JSON number (RFC 8259 section 6). */
 bool v3_json_is_number(struct v3_span text);
 
-/* The number, if it is a whole one in the range of that kind; negative ones wrap around. */
+/*
+ * Parses `text` into *out. Returns false unless it is an integer within the range of `kind`.
+ * Negative values are stored in two's complement.
+ */
 bool v3_json_integer(struct v3_span text, enum v3_kind kind, uint64_t *out);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * json_read: see json_read.h. https://protobuf.dev/programming-guides/json/ is what it implements.
+ * JSON decoder that implements https://protobuf.dev/programming-guides/json/.
  */
 #include "apid/v3/json_read.h"
 
@@ -20,7 +20,10 @@ struct reader {
     unsigned depth;
 };
 
-/* What is wrong begins at that place. At the end, the rest may only not have come yet. */
+/*
+ * Reports a syntax error at position `at`. At the end of the input, returns MS_EAGAIN instead,
+ * because more data may follow.
+ */
 static int reject(const struct reader *reader, const uint8_t *at, const char *reason)
 {
     if (at == reader->end) {
@@ -35,7 +38,7 @@ static int reject_size(const struct reader *reader)
     return ms_err_set(reader->err, MS_EFULL, 0, "JSON message is too large or too deeply nested");
 }
 
-/* The next byte that is no white space; 0 at the end. */
+/* Skips whitespace and returns the next byte, or 0 at the end of the input. */
 static uint8_t peek(struct reader *reader)
 {
     while (reader->at < reader->end && (*reader->at == ' ' || *reader->at == '\n' ||
@@ -54,7 +57,10 @@ static bool accept_char(struct reader *reader, uint8_t wanted)
     return true;
 }
 
-/* A number, true, false or null; empty if there is none of them. */
+/*
+ * Consumes an unquoted token (a number, true, false or null) and returns it. The token may be
+ * empty.
+ */
 static struct v3_span scan_token(struct reader *reader)
 {
     struct v3_span token = {.data = reader->at};
@@ -69,7 +75,7 @@ static struct v3_span scan_token(struct reader *reader)
     return token;
 }
 
-/* Of a word at the end, the rest may be missing. */
+/* Reports an invalid token. A token that reaches the end of the input is reported as incomplete. */
 static int reject_token(const struct reader *reader, struct v3_span token, const char *reason)
 {
     const uint8_t *end = token.data + token.len_bytes;
@@ -93,7 +99,10 @@ static bool read_hex4(const uint8_t *at, const uint8_t *end, uint32_t *out)
     return true;
 }
 
-/* \uXXXX, or two of them for what lies behind U+FFFF; *at stands behind the u. */
+/*
+ * Decodes a \uXXXX escape, or a surrogate pair for a code point above U+FFFF. *at points just after
+ * the "u".
+ */
 static bool unescape_unicode(const uint8_t **at, const uint8_t *end, uint8_t **dst)
 {
     uint32_t point;
@@ -115,7 +124,7 @@ static bool unescape_unicode(const uint8_t **at, const uint8_t *end, uint8_t **d
     return true;
 }
 
-/* What a string with escapes means: never more bytes than it has. */
+/* Decodes the escapes in a string into `dst`. The output is never longer than the input. */
 static bool unescape(struct v3_span text, uint8_t *dst, size_t *out_bytes)
 {
     static const char escapes[] = "\"\\/bfnrt";
@@ -131,7 +140,7 @@ static bool unescape(struct v3_span text, uint8_t *dst, size_t *out_bytes)
             *to++ = *at++;
             continue;
         }
-        at++; /* a string does not end behind a backslash */
+        at++; /* scan_string() guarantees that another byte follows a backslash. */
         if (*at == 'u') {
             at++;
             if (!unescape_unicode(&at, end, &to)) {
@@ -149,7 +158,7 @@ static bool unescape(struct v3_span text, uint8_t *dst, size_t *out_bytes)
     return true;
 }
 
-/* The inside of a string as it stands in the text. */
+/* Consumes a string and returns its contents without decoding escapes. */
 static int scan_string(struct reader *reader, struct v3_span *out, bool *has_escapes)
 {
     const uint8_t *at;
@@ -182,7 +191,10 @@ static int scan_string(struct reader *reader, struct v3_span *out, bool *has_esc
     return MS_OK;
 }
 
-/* The string's meaning. *own (may be NULL): where it lies, if that is memory of its own. */
+/*
+ * Consumes a string and returns its decoded contents. If `copy` is not NULL, *copy is set to the
+ * writable arena copy that was made to decode escapes, or to NULL if none was needed.
+ */
 static int read_string(struct reader *reader, struct v3_span *out, uint8_t **copy)
 {
     bool has_escapes;
@@ -242,7 +254,7 @@ static bool enumeration_value(const struct v3_enumeration *enumeration, struct v
     return false;
 }
 
-/* Numbers, truth values and enumerations. */
+/* Reads the value of an integer, bool or enum field. */
 static int read_number(struct reader *reader, const struct v3_field *field, void *value)
 {
     bool is_string = peek(reader) == '"';
@@ -302,7 +314,7 @@ static int read_value(struct reader *reader, const struct v3_field *field, void 
     return read_number(reader, field, value);
 }
 
-/* An array; without a field, one that nobody wants to know. */
+/* Reads an array into `list`. If `field` is NULL, the array is skipped. */
 static int read_list(struct reader *reader, const struct v3_field *field, void *list)
 {
     if (!accept_char(reader, '[')) {
@@ -321,7 +333,10 @@ static int read_list(struct reader *reader, const struct v3_field *field, void *
     return accept_char(reader, ']') ? MS_OK : reject(reader, reader->at, "expected a comma or ]");
 }
 
-/* seen has a bit for each field, and one for all cases. */
+/*
+ * Reads one name and value of an object. *seen detects duplicates: it has one bit per field, and
+ * bit 31 for the oneof.
+ */
 static int read_member(struct reader *reader, const struct v3_type *type, void *message,
                        uint32_t *seen)
 {
@@ -340,7 +355,7 @@ static int read_member(struct reader *reader, const struct v3_type *type, void *
     if (type != NULL) {
         field = v3_field_by_name(type, name);
     }
-    if (field == NULL || peek(reader) == 'n') { /* null is as good as nothing */
+    if (field == NULL || peek(reader) == 'n') { /* A null value is treated like an absent field. */
         return skip_value(reader);
     }
     bits = 1U << (field - type->fields) | (field->is_case ? 1U << 31 : 0);
@@ -353,7 +368,7 @@ static int read_member(struct reader *reader, const struct v3_type *type, void *
     return field->is_list ? read_list(reader, field, value) : read_value(reader, field, value);
 }
 
-/* An object; without a type, one that nobody wants to know. */
+/* Reads an object into `message`. If `type` is NULL, the object is skipped. */
 static int read_object(struct reader *reader, const struct v3_type *type, void *message)
 {
     uint32_t seen = 0;

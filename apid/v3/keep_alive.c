@@ -1,23 +1,28 @@
 /*
- * keep_alive: the stream by which a client renews its leases.
+ * The LeaseKeepAlive stream, through which a client renews its leases.
  *
- * A renewal is an entry of the log, and a client has one stream for all its leases. So many are
- * under way at a time, and share a sync; their answers go out in the order of the requests.
+ * Each renewal is a log entry, and a client uses one stream for all its leases. Renewals are
+ * therefore pipelined, so that they share an fsync. Responses are sent in request order.
  */
 #include <stdlib.h>
 
 #include "apid/v3/services.h"
 #include "common/kv/result_code.h"
 
-/* Under way for all streams, beside one for each: others' writes wait behind no more than these. */
+/*
+ * Limit on renewals in progress across all streams, which bounds the delay for other writes. Every
+ * stream may have one renewal in progress regardless of the limit.
+ */
 #define RENEWALS_MAX 256
 
-/* Lives as long as the call. */
+/* State of one keep-alive stream, which lives as long as the call. */
 struct keepalive_stream {
     struct rpc *rpc;
-    struct ms_queue renewals; /* the oldest first */
-    bool is_proposing;        /* the store may answer before it returns */
-    bool is_request_pending;       /* the next one is not taken until a renewal is answered */
+    struct ms_queue renewals; /* Renewals whose response has not been sent, oldest first. */
+    /* Set during store_propose(), which may invoke the callback before it returns. */
+    bool is_proposing;
+    /* The current request is not completed yet, so the next one is not processed. */
+    bool is_request_pending;
 };
 
 struct renewal {
@@ -27,7 +32,7 @@ struct renewal {
     bool is_done;
     enum v3_error error;
     uint64_t revision;
-    uint64_t ttl_s; /* 0: the lease is gone, which is no error */
+    uint64_t ttl_s; /* 0 if the lease no longer exists, which is not an error. */
 };
 
 static struct renewal *oldest(const struct keepalive_stream *keepalive_stream)
@@ -37,7 +42,7 @@ static struct renewal *oldest(const struct keepalive_stream *keepalive_stream)
     return node != NULL ? MS_QUEUE_OWNER(node, struct renewal, node) : NULL;
 }
 
-/* Returns the one behind it, or NULL. */
+/* Cancels and frees a renewal. Returns the next renewal in the queue, or NULL. */
 static struct renewal *destroy(struct renewal *renewal)
 {
     struct ms_queue_node *next = ms_queue_next(&renewal->keepalive_stream->renewals, &renewal->node);
@@ -51,7 +56,10 @@ static struct renewal *destroy(struct renewal *renewal)
     return next != NULL ? MS_QUEUE_OWNER(next, struct renewal, node) : NULL;
 }
 
-/* Answers what can be answered, and takes more requests if there is room for them. */
+/*
+ * Sends the responses of completed renewals in order. Then continues with the next request if
+ * RENEWALS_MAX allows.
+ */
 static void send_completed(struct keepalive_stream *keepalive_stream)
 {
     struct rpc *rpc = keepalive_stream->rpc;
@@ -128,7 +136,8 @@ void v3_lease_keep_alive(struct rpc *rpc)
     struct renewal *renewal;
 
     if (rpc->v3->is_draining && oldest(keepalive_stream) != NULL) {
-        rpc_reject(rpc, V3_ERROR_STOPPED); /* a busy stream would never come to rest */
+        /* A busy stream would otherwise never become idle, and would block the drain. */
+        rpc_reject(rpc, V3_ERROR_STOPPED);
         return;
     }
     renewal = calloc(1, sizeof(*renewal));

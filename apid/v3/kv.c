@@ -1,10 +1,13 @@
 /*
- * kv: the service KV: keys, transactions, compaction.
+ * The KV service: Range, Put, DeleteRange, Txn and Compact.
  */
 #include "apid/v3/operation.h"
 #include "apid/v3/services.h"
 
-/* The answer's own header says more than its parts' do. */
+/*
+ * Builds and sends the response for a store result. The top-level response gets a full header,
+ * whereas nested responses carry only the revision.
+ */
 #define RESPOND_WITH_RESULT(rpc, result, kind)                                        \
     do {                                                                 \
         struct v3_##kind##_response response;                              \
@@ -50,7 +53,10 @@ static void on_plain_put(struct rpc *rpc, const struct store_result *result)
     rpc_respond(rpc, &response);
 }
 
-/* Most puts only set a value: there is a command for that, shorter in the log and to answer. */
+/*
+ * Returns true if the put only sets a value. Such a put uses MS_COMMAND_PUT, which has a smaller
+ * log entry and a smaller result.
+ */
 static bool is_plain(const struct ms_op *put)
 {
     return put->flags == 0 && put->put.lease == 0 && ms_op_check(put) == MS_RESULT_OK;

@@ -1,6 +1,6 @@
 /*
- * lease: the service Lease. Granting and renewing go through the log; what a lease has left is as
- * this member's clock has it.
+ * The Lease service, except keep-alive. Grants and revocations go through the Raft log. The
+ * remaining TTL is measured with this member's clock.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -55,7 +55,7 @@ void v3_lease_revoke(struct rpc *rpc)
     rpc_propose(rpc, &command, on_revoked);
 }
 
-/* ---- what there is ----------------------------------------------------------------------- */
+/* ---- TimeToLive and Leases ---- */
 
 static struct v3_span copy(struct rpc *rpc, const uint8_t *data, size_t len_bytes)
 {
@@ -67,7 +67,7 @@ static struct v3_span copy(struct rpc *rpc, const uint8_t *data, size_t len_byte
     return (struct v3_span){.data = saved, .len_bytes = len_bytes};
 }
 
-/* Adds the keys of one answer of the store. False: no room. */
+/* Appends copies of the keys in one store result to `keys`. Returns false if the arena is full. */
 static bool collect_keys(struct rpc *rpc, const struct store_result *result, struct v3_list *keys)
 {
     struct ms_lease_payload payload = {.at = result->body, .left_bytes = result->body_bytes};
@@ -139,7 +139,7 @@ static int by_deadline(const void *left, const void *right)
     return (left_ns > right_ns) - (left_ns < right_ns);
 }
 
-/* As etcd has them: what runs out next comes first. */
+/* Responds with the leases sorted by expiration time, earliest first, as etcd does. */
 static void respond_with_leases(struct rpc *rpc, uint64_t revision, const struct v3_list *listed)
 {
     struct ms_lease_list_entry *sorted = listed->items;

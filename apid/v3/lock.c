@@ -1,6 +1,7 @@
 /*
- * lock: the service Lock, and campaigns: a candidate gets in line (line.h), and is answered when
- * nobody is in front of it. It watches the one just before it, so a release wakes one of them.
+ * The Lock service and the Campaign method. A candidate joins a wait queue (wait_queue.h) and
+ * receives its response when it is first. Each candidate watches only its own key and its
+ * predecessor, so a release wakes a single candidate.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -10,18 +11,20 @@
 #include "apid/v3/wait_queue.h"
 #include "apid/v3/services.h"
 
-/* Of the lease that a client gets which names none, as in etcd. */
+/* TTL of the lease that is granted if the request has no lease, as in etcd. */
 #define DEFAULT_TTL_S 60
 
-/* A lease as the end of a key: a sign, hex digits, and a zero behind them. */
+/* Maximum size of the lease ID suffix of a key: a sign, the hex digits and a NUL. */
 #define LEASE_TEXT_BYTES 18
 
 struct candidate {
     struct wait_queue queue;
-    struct v3_campaign_request request; /* of a lock too, without a value */
+    /* A Lock request is stored as a Campaign request without a value. */
+    struct v3_campaign_request request;
     struct ms_key_range key;
-    uint64_t create_revision; /* the key's create revision while it waits; else 0 */
-    /* The parts of the transaction that is under way. */
+    /* Create revision of the candidate's key while it waits, and 0 otherwise. */
+    uint64_t create_revision;
+    /* is_queued and ops hold the comparison and the operations of the transaction in progress. */
     struct ms_compare is_queued;
     struct ms_op ops[2];
     uint8_t key_buf[];
@@ -29,9 +32,9 @@ struct candidate {
 
 static void enqueue(struct rpc *rpc);
 
-/* ---- giving up ------------------------------------------------------------------------------- */
+/* ---- leaving the queue ---- */
 
-/* Outlives the call for which it is proposed. */
+/* State of a proposal that deletes the key of a canceled candidate. It outlives the call. */
 struct withdrawal {
     const struct v3 *v3;
     struct store_proposal proposal;
@@ -42,7 +45,7 @@ struct withdrawal {
     uint8_t keys[];
 };
 
-/* If it has failed, the key goes with its lease. */
+/* A failure is ignored, because the key is deleted when its lease expires. */
 static void on_withdrawn(void *ctx, const struct store_result *result)
 {
     (void)result;
@@ -75,8 +78,8 @@ static void on_own_key_read(void *ctx, const struct store_result *result)
 }
 
 /*
- * Takes the key of a client that left out of the line, unless it has come to the front: the client
- * may have asked again elsewhere, and have been told there that it holds the lock.
+ * Deletes the key of a candidate whose call ended while waiting, unless the key is now first in the
+ * queue. In that case the client may have retried on another member and acquired the lock.
  */
 static void withdraw(const struct v3 *v3, const struct candidate *candidate)
 {
@@ -87,7 +90,8 @@ static void withdraw(const struct v3 *v3, const struct candidate *candidate)
     if (w == NULL) {
         return;
     }
-    queue_range.key = memcpy(w->keys, candidate->key.key, key_bytes); /* the key begins as the line does */
+    /* The queue's prefix is also a prefix of the candidate's key. */
+    queue_range.key = memcpy(w->keys, candidate->key.key, key_bytes);
     queue_range.end = memcpy(w->keys + key_bytes, queue_range.end, queue_range.end_bytes);
     w->is_first = (struct ms_compare){.target = MS_COMPARE_CREATE,
                                       .relation = MS_RELATION_GREATER,
@@ -104,7 +108,8 @@ static void withdraw(const struct v3 *v3, const struct candidate *candidate)
     if (candidate->create_revision != 0) {
         propose(w, &w->txn, on_withdrawn);
     } else {
-        propose(w, &w->find, on_own_key_read); /* through the log: behind what writes the key */
+        /* Read through the log, so that the read is ordered after the pending put. */
+        propose(w, &w->find, on_own_key_read);
     }
 }
 
@@ -139,7 +144,10 @@ static void respond_acquired(struct rpc *rpc, uint64_t revision)
     }
 }
 
-/* The key that the last operation of a transaction has read. False: none. */
+/*
+ * Stores the key that the last operation of a transaction read in *out. Returns false if that
+ * operation read no key.
+ */
 static bool get_last_read_key(const struct ms_op_result *txn, struct ms_kv *out)
 {
     struct ms_result_list results = txn->list;
@@ -160,7 +168,8 @@ static void on_queue_read(struct rpc *rpc, const struct store_result *result)
     struct ms_kv predecessor;
 
     if ((result->op->flags & MS_OP_RESULT_SUCCEEDED) == 0) {
-        enqueue(rpc); /* its key is gone; if the lease is too, that is the answer */
+        /* The key was deleted, so create it again. That fails if the lease has expired. */
+        enqueue(rpc);
     } else if (!get_last_read_key(result->op, &predecessor)) {
         respond_acquired(rpc, result->op->revision);
     } else if (wait_queue_watch(&candidate->queue, &watch)) {
@@ -169,7 +178,10 @@ static void on_queue_read(struct rpc *rpc, const struct store_result *result)
     }
 }
 
-/* If the candidate still has its place: who is just before it. */
+/*
+ * Reads the key that precedes the candidate in the queue, provided that the candidate's key still
+ * exists.
+ */
 static void read_predecessor(struct rpc *rpc)
 {
     struct candidate *candidate = rpc->state;
@@ -187,7 +199,7 @@ static void read_predecessor(struct rpc *rpc)
     rpc_operate(rpc, false, on_queue_read);
 }
 
-/* ---- getting in line ------------------------------------------------------------------------- */
+/* ---- joining the queue ---- */
 
 static void on_enqueued(struct rpc *rpc, const struct store_result *result)
 {
@@ -202,7 +214,10 @@ static void on_enqueued(struct rpc *rpc, const struct store_result *result)
     wait_queue_refresh(&candidate->queue);
 }
 
-/* Writes the key unless it is there as it should be, and reads it. One that is keeps its place. */
+/*
+ * Writes the candidate's key unless it already has the requested value, and reads its create
+ * revision. An existing key keeps its position in the queue.
+ */
 static void enqueue(struct rpc *rpc)
 {
     struct candidate *candidate = rpc->state;
@@ -286,7 +301,7 @@ void v3_lock(struct rpc *rpc)
     begin(rpc, &(struct v3_campaign_request){.name = request->name, .lease = request->lease});
 }
 
-/* ---- letting go ------------------------------------------------------------------------------ */
+/* ---- Unlock ---- */
 
 static void on_unlocked(struct rpc *rpc, const struct store_result *result)
 {

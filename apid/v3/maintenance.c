@@ -1,5 +1,6 @@
 /*
- * maintenance: the service Maintenance, as far as this store has what it is about.
+ * The Maintenance service: alarms, status, hashes, defragmentation, leadership transfer and
+ * downgrade.
  */
 #include <string.h>
 
@@ -12,7 +13,10 @@
 
 /* ---- alarms ------------------------------------------------------------------------------ */
 
-/* What this member says by itself, as long as it holds. */
+/*
+ * Returns true if this member is out of disk space or memory. The member then reports a NOSPACE
+ * alarm of its own.
+ */
 static bool is_out_of_space(const struct store_health *health)
 {
     return health->is_full || (health->has_raft && health->raft.log_full != 0);
@@ -29,7 +33,10 @@ static bool add_alarm(struct rpc *rpc, struct v3_list *alarms, const struct ms_a
     return converted != NULL;
 }
 
-/* The alarms that clients have activated; and, if it lacks room, this member's own one. */
+/*
+ * Responds with the alarms that clients have activated. A GET also includes this member's own
+ * NOSPACE alarm if it is out of space.
+ */
 static void on_alarms(struct rpc *rpc, const struct store_result *result)
 {
     const struct v3_alarm_request *request = rpc->request;
@@ -70,7 +77,8 @@ void v3_maintenance_alarm(struct rpc *rpc)
 
     if ((unsigned)request->action > MS_ALARM_ACTION_MAX ||
         (unsigned)request->alarm > MS_ALARM_KIND_MAX) {
-        rpc_respond(rpc, &(const struct v3_alarm_response){0}); /* there is no such alarm */
+        /* An unknown action or alarm type matches no alarm. */
+        rpc_respond(rpc, &(const struct v3_alarm_response){0});
     } else {
         rpc_propose(rpc, &command, on_alarms);
     }
@@ -83,7 +91,10 @@ static uint64_t gauge(const struct rpc *rpc, enum ms_metric metric)
     return ms_metrics_peek(ms_metrics_page_of(rpc->v3->metrics), MS_ROLE_STORAGED, 0, metric);
 }
 
-/* In the words of etcd's errors. False: no room. */
+/*
+ * Adds a string for each active alarm to `errors`, in etcd's format. Returns false if the arena is
+ * full.
+ */
 static bool add_alarm_errors(struct rpc *rpc, const struct store_health *health, struct v3_list *errors)
 {
     static const struct v3_span texts[] = {[MS_ALARM_NO_SPACE] = V3_TEXT("alarm:NOSPACE "),
@@ -133,7 +144,10 @@ static void respond_with_status(struct rpc *rpc, const struct store_result *resu
     rpc_respond(rpc, &response);
 }
 
-/* It needs no leader; but a node that is starting does not even know who it is. */
+/*
+ * Status does not need a leader. However, a node that is still starting has no member ID yet, so it
+ * first waits for a linearizable read.
+ */
 void v3_maintenance_status(struct rpc *rpc)
 {
     if (rpc_raft_status(rpc->v3)->self == 0) {
@@ -145,15 +159,16 @@ void v3_maintenance_status(struct rpc *rpc)
 
 /* ---- hashes ------------------------------------------------------------------------------ */
 
-/* What is hashed at a time: others' requests go on in between. */
+/* Keys are hashed in pages of about this size, so that other requests can run in between. */
 #define HASH_PAGE_BYTES ((size_t)2 << 20)
 
 struct hashing {
-    uint64_t sum;        /* each part is hashed with the sum of all before as its seed */
-    uint64_t sum_before; /* the page at hand */
+    uint64_t sum;        /* Running hash. Each item is hashed with the previous value as the seed. */
+    /* Value of `sum` at the start of the current page, used if the page restarts. */
+    uint64_t sum_before;
     size_t page_bytes;
     size_t next_bytes;
-    uint8_t next[MS_KEY_BYTES_MAX]; /* where the next page begins */
+    uint8_t next[MS_KEY_BYTES_MAX]; /* First key of the next page. */
 };
 
 static void add_to_hash(struct hashing *hashing, const struct ms_kv *kv)
@@ -197,7 +212,8 @@ static void read_hash_page(struct rpc *rpc)
     struct hashing *hashing = rpc->state;
 
     if (!rpc->has_client_deadline) {
-        rpc->started = ms_clock_now(); /* the node's deadline is for a page, not for all there is */
+        /* The node's request timeout applies to each page, not to the entire hash. */
+        rpc->started = ms_clock_now();
     }
     hashing->sum_before = hashing->sum;
     rpc->op.range = (struct ms_key_range){
@@ -211,7 +227,8 @@ static void on_hash_page(struct rpc *rpc, const struct store_result *result)
     const struct hashing *hashing = rpc->state;
 
     if (rpc->op.get.revision == 0) {
-        rpc->op.get.revision = result->op->revision; /* all of it as of one moment */
+        /* Read all later pages at the same revision. */
+        rpc->op.get.revision = result->op->revision;
     }
     if (has_more) {
         read_hash_page(rpc);
@@ -231,7 +248,10 @@ static void on_hash_page(struct rpc *rpc, const struct store_result *result)
     }
 }
 
-/* Both hashes are of the keys as of one revision: equal on members that have the same. */
+/*
+ * Handles Hash and HashKV. Both hash all keys at one revision, so members with the same data return
+ * the same hash.
+ */
 void v3_maintenance_hash(struct rpc *rpc)
 {
     const struct v3_hash_kv_request *request = rpc->request;
@@ -241,8 +261,8 @@ void v3_maintenance_hash(struct rpc *rpc)
         rpc_reject(rpc, V3_ERROR_BUSY);
         return;
     }
-    hashing->sum = 1;        /* a store without keys has a hash as well: clients take 0 for none */
-    hashing->next_bytes = 1; /* no key comes before the zero byte */
+    hashing->sum = 1;        /* Start from a nonzero value, because clients interpret 0 as "no hash". */
+    hashing->next_bytes = 1; /* Start at the smallest possible key, a single zero byte. */
     rpc->state = hashing;
     rpc->op = (struct ms_op){.kind = MS_OP_RANGE};
     if (rpc->reply.call->id == V3_CALL_HASH_KV && request->revision > 0) {
@@ -251,9 +271,9 @@ void v3_maintenance_hash(struct rpc *rpc)
     read_hash_page(rpc);
 }
 
-/* ---- orders ------------------------------------------------------------------------------ */
+/* ---- defragmentation, leadership transfer and downgrade ---- */
 
-/* Neither engine leaves holes that would have to be closed by order. */
+/* Succeeds without doing anything, because neither storage engine needs manual defragmentation. */
 void v3_maintenance_defragment(struct rpc *rpc)
 {
     const struct v3_defragment_response response = {0};
@@ -301,8 +321,8 @@ void v3_maintenance_move_leader(struct rpc *rpc)
 }
 
 /*
- * Nothing here prepares a cluster for an older version, so no target is valid. To cancel what is
- * not under way succeeds, as in etcd.
+ * metastore does not support downgrades, so every target version is invalid. As in etcd, canceling
+ * succeeds even though no downgrade is in progress.
  */
 void v3_maintenance_downgrade(struct rpc *rpc)
 {

@@ -1,17 +1,17 @@
 /*
- * messages: a C struct for each message of etcd's v3 API. What they hold stands in messages.def: a
- * line FIELD(..., BYTES, range_end) there is a member `struct v3_span range_end` here.
+ * C structs for the messages of the etcd v3 API, generated from messages.def. For example,
+ * FIELD(..., BYTES, range_end) becomes the member `struct v3_span range_end`.
  *
  *   INT64 UINT64 UINT32 BOOL   int64_t uint64_t uint32_t bool
  *   BYTES STRING               struct v3_span; strings are UTF-8
- *   ENUM(e)                    int32_t, for a client may send any number: compare with enum v3_e,
- *                              and refuse what is beyond
- *   SUB(m)                     struct v3_m *; NULL: absent
- *   ..._LIST, LIST(m)          { items, count }: request->compare.items[0].key
- *   ONE_OF                     `which` tells what is set, as V3_REQUEST_PUT; 0: nothing
+ *   ENUM(e)                    int32_t, because a client may send any number; compare it
+ *                              with enum v3_e and reject values that are out of range
+ *   SUB(m)                     struct v3_m *, or NULL if absent
+ *   ..._LIST, LIST(m)          { items, count }, as in request->compare.items[0].key
+ *   ONE_OF                     `which` is the selected case (such as V3_REQUEST_PUT), or 0
  *
- * All zero is the empty message. Nothing is owned: pointers are borrowed from a request or an
- * arena.
+ * A zeroed struct is the empty message. A message owns no memory: its pointers refer to a request
+ * or an arena.
  */
 #ifndef METASTORE_APID_V3_MESSAGES_H
 #define METASTORE_APID_V3_MESSAGES_H
@@ -26,13 +26,13 @@ struct v3_span {
     size_t len_bytes;
 };
 
-/* The bytes of a text, which stays the caller's. */
+/* Returns a span that borrows a NUL-terminated string. */
 static inline struct v3_span v3_text(const char *text)
 {
     return (struct v3_span){.data = (const uint8_t *)text, .len_bytes = strlen(text)};
 }
 
-/* A string literal as a span. */
+/* Returns a span for a string literal. */
 #define V3_TEXT(literal) \
     ((struct v3_span){.data = (const uint8_t *)("" literal), .len_bytes = sizeof(literal) - 1})
 

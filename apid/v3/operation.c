@@ -1,6 +1,3 @@
-/*
- * operation: see operation.h.
- */
 #include "apid/v3/operation.h"
 
 #include <string.h>
@@ -18,7 +15,10 @@ static uint64_t clamp_to_zero(int64_t number)
     return number > 0 ? (uint64_t)number : 0;
 }
 
-/* The greatest revision that may pass: 0 lets all by, and below it none is. */
+/*
+ * Converts a maximum revision filter, where 0 means no limit. A negative maximum matches no key,
+ * which is expressed by setting *lower to UINT64_MAX.
+ */
 static uint64_t upper_bound(int64_t number, uint64_t *lower)
 {
     if (number < 0) {
@@ -79,7 +79,10 @@ void v3_delete_operation(const struct v3_delete_range_request *request, struct m
     };
 }
 
-/* The number that the client has given, whatever it has called it; 0 if it has given a value. */
+/*
+ * Returns the numeric operand of a comparison, or 0 if the client set a different oneof case than
+ * `wanted`.
+ */
 static uint64_t operand_of(const struct v3_compare *compare, enum v3_which wanted)
 {
     if (compare->which != (uint32_t)wanted) {
@@ -139,7 +142,7 @@ static enum v3_error convert_operation(const struct v3_request_op *request, stru
     case V3_REQUEST_TXN:
         return v3_txn_operation(request->request_txn, arena, out);
     default:
-        return V3_ERROR_NO_KEY; /* nothing is asked for: etcd misses the key first */
+        return V3_ERROR_NO_KEY; /* etcd reports an empty operation as "key not found". */
     }
 }
 
@@ -159,7 +162,7 @@ static enum v3_error convert_branch(const struct v3_request_op *requests, size_t
     return error;
 }
 
-/* Recursion ends where the codecs' does: at V3_DEPTH_MAX. */
+/* The recursion is bounded, because the codecs limit nesting to V3_DEPTH_MAX. */
 enum v3_error v3_txn_operation(const struct v3_txn_request *request, struct v3_arena *arena,
                                struct ms_op *out)
 {
@@ -190,7 +193,7 @@ enum v3_error v3_txn_operation(const struct v3_txn_request *request, struct v3_a
     return error;
 }
 
-/* ---- answers --------------------------------------------------------------------------------- */
+/* ---- responses ---- */
 
 void v3_convert_kv(const struct ms_kv *kv, struct v3_key_value *out)
 {
@@ -204,7 +207,7 @@ void v3_convert_kv(const struct ms_kv *kv, struct v3_key_value *out)
     };
 }
 
-/* All keys of the list. NULL: no room; else an array, which may be empty. */
+/* Converts all keys in `kvs` to an array, which may be empty. Returns NULL if the arena is full. */
 static struct v3_key_value *convert_kvs(const struct ms_kv_list *kvs, struct v3_arena *arena)
 {
     struct ms_kv_list rest = *kvs;
@@ -261,7 +264,7 @@ bool v3_delete_range_build_response(const struct ms_op_result *result, struct v3
     return out->header != NULL && out->prev_kvs.items != NULL;
 }
 
-/* One operation's part of a transaction's answer. */
+/* Builds the response to one operation of a transaction. */
 static bool convert_result(const struct ms_op_result *result, struct v3_arena *arena,
                         struct v3_response_op *out)
 {
@@ -285,7 +288,8 @@ static bool convert_result(const struct ms_op_result *result, struct v3_arena *a
         if (out->response_txn == NULL || !v3_txn_build_response(result, arena, out->response_txn)) {
             return false;
         }
-        out->response_txn->header->revision = 0; /* as in etcd; only the outermost has one */
+        /* As in etcd, only the outermost transaction reports a revision. */
+        out->response_txn->header->revision = 0;
         return true;
     }
     return false;

@@ -1,8 +1,8 @@
 /*
- * proto: see proto.h. https://protobuf.dev/programming-guides/encoding/ is what it implements.
+ * Protobuf codec that implements https://protobuf.dev/programming-guides/encoding/.
  *
- * A message is written from its end to its start: so the length of what lies inside is known when
- * it is to be told, and need not be computed once for each message around it.
+ * Messages are encoded backward, from the end of the buffer. The length of a nested message is then
+ * known when its prefix is written, and is not recomputed at every nesting level.
  */
 #include "apid/v3/proto.h"
 
@@ -106,7 +106,7 @@ static bool read_tag(struct reader *reader, uint64_t *number, unsigned *wire_typ
     return *number >= 1 && *number <= FIELD_NUMBER_MAX;
 }
 
-/* Skips a value whose tag was read. A group is skipped with all that is in it, however deep. */
+/* Skips a value whose tag has been read. A group is skipped with all its contents, at any depth. */
 static bool skip_value(struct reader *reader, unsigned wire_type)
 {
     size_t groups = 0;
@@ -148,7 +148,7 @@ static bool skip_value(struct reader *reader, unsigned wire_type)
     }
 }
 
-/* A list of numbers in one piece. */
+/* Reads a packed repeated field of numbers. */
 static int read_packed(struct reader *reader, const struct v3_type *type,
                        const struct v3_field *field, struct v3_list *list)
 {
@@ -178,7 +178,8 @@ static int read_packed(struct reader *reader, const struct v3_type *type,
 static int read_message(struct reader *reader, const struct v3_type *type, void *message);
 
 /*
- * A message inside of another. What a former one of the same field has set stays, as far as it is.
+ * Reads a nested message. If the field occurred before, the new values are merged into the existing
+ * message.
  */
 static int read_sub(struct reader *reader, const struct v3_type *type, void *message)
 {
@@ -290,7 +291,10 @@ static inline size_t varint_bytes(uint64_t value)
     return (bits * 9 + 64) / 64;
 }
 
-/* Tags are shorter than 3 bytes in this API: field numbers end below 2048. */
+/*
+ * Returns the size of a field's tag. All field numbers are below 2048, so a tag needs at most 2
+ * bytes.
+ */
 static size_t tag_bytes(const struct v3_field *field)
 {
     return field->number < 16 ? 1 : 2;
@@ -298,7 +302,7 @@ static size_t tag_bytes(const struct v3_field *field)
 
 static size_t message_bytes(const struct v3_type *type, const void *message);
 
-/* One value without its tag. */
+/* Returns the encoded size of one value, excluding its tag. */
 static size_t value_bytes(const struct v3_field *field, const void *value)
 {
     size_t length;
@@ -339,7 +343,7 @@ static size_t message_bytes(const struct v3_type *type, const void *message)
     return total;
 }
 
-/* ---- writing: each function gets the end of its part, and returns its start -------------- */
+/* ---- writing (each function writes backward from `end` and returns the start) ---- */
 
 static inline uint8_t *write_varint(uint8_t *end, uint64_t value)
 {

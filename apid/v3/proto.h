@@ -1,9 +1,10 @@
 /*
- * proto: messages in protobuf's binary format, as gRPC carries them.
+ * Codec for the protobuf binary format, which gRPC uses.
  *
- * As Go's library does: unknown fields are skipped, the last of a doubled field counts, doubled
- * messages are merged, lists of numbers may be packed or not, strings must be UTF-8. Groups are
- * skipped, too. What is encoded is as long as the codec's room.
+ * The decoder behaves like Go's protobuf library. It skips unknown fields and groups. If a field
+ * occurs twice, the last scalar wins and messages are merged. Repeated numbers may be packed or
+ * unpacked, and strings must be valid UTF-8. For this codec, max_encoded_bytes returns the exact
+ * size.
  */
 #ifndef METASTORE_APID_V3_PROTO_H
 #define METASTORE_APID_V3_PROTO_H

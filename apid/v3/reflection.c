@@ -1,22 +1,22 @@
 /*
- * reflection: gRPC's server reflection, in both of its versions: what services there are, and the
- * files that describe them.
+ * gRPC server reflection (v1 and v1alpha), which lists the services and returns their file
+ * descriptors.
  */
 #include "apid/v3/descriptor.h"
 #include "apid/v3/proto.h"
 #include "apid/v3/services.h"
 
-/* The file with all that it refers to. */
+/* Maximum number of files in a response: one file and its dependencies. */
 #define FILES_MAX 4
 
-/* All that an answer may be; one of them is set. */
+/* A reflection response and the storage for each of its oneof cases. */
 struct reflected {
     struct v3_reflection_response response;
     struct v3_reflected_files files;
     struct v3_reflected_extensions extensions;
     struct v3_reflected_services services;
     struct v3_reflection_error error;
-    struct v3_span texts[FILES_MAX]; /* of the files */
+    struct v3_span texts[FILES_MAX]; /* The encoded file descriptors. */
 };
 
 static void set_error(struct reflected *reflected, enum v3_code code, const char *text)
@@ -27,7 +27,10 @@ static void set_error(struct reflected *reflected, enum v3_code code, const char
     reflected->response.error_response = &reflected->error;
 }
 
-/* Adds the file as protobuf has it. False: the arena is full. */
+/*
+ * Adds the protobuf-encoded descriptor of `file` to the response. Returns false if the arena is
+ * full.
+ */
 static bool add_file(const struct v3_file *file, struct v3_arena *arena,
                      struct reflected *reflected)
 {
@@ -49,7 +52,10 @@ static bool add_file(const struct v3_file *file, struct v3_arena *arena,
     return true;
 }
 
-/* Clients take the files in any order, and none twice. */
+/*
+ * Sets the response to `file` and its dependencies, or to an error if `file` is NULL. Clients
+ * accept the files in any order, but without duplicates.
+ */
 static bool set_files(const struct v3_file *file, struct v3_arena *arena,
                       struct reflected *reflected)
 {
@@ -81,7 +87,7 @@ static bool set_services(struct v3_arena *arena, struct reflected *reflected)
     return ok;
 }
 
-/* No message has extensions. */
+/* Sets the response to an empty list of extensions, because no message has any. */
 static void set_extensions(struct v3_span type, struct reflected *reflected)
 {
     if (v3_file_by_symbol(type) == NULL) {
@@ -93,7 +99,7 @@ static void set_extensions(struct v3_span type, struct reflected *reflected)
     reflected->response.all_extension_numbers_response = &reflected->extensions;
 }
 
-/* False: the arena is full. */
+/* Builds the response to a reflection request. Returns false if the arena is full. */
 static bool reflect(struct v3_reflection_request *request, struct v3_arena *arena,
                     struct reflected *reflected)
 {

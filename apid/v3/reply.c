@@ -1,6 +1,3 @@
-/*
- * reply: see reply.h.
- */
 #include "apid/v3/reply.h"
 
 #include <stdio.h>
@@ -9,7 +6,7 @@
 #include "apid/v3/proto.h"
 #include "common/be.h"
 
-/* The code, the text if there is one, and what compressed requests may be in. */
+/* The trailers are grpc-status, grpc-message and grpc-accept-encoding. */
 #define TRAILERS_MAX 3
 
 bool reply_is_grpc(const struct reply *reply)
@@ -19,7 +16,7 @@ bool reply_is_grpc(const struct reply *reply)
 
 /* ---- messages ---------------------------------------------------------------------------- */
 
-/* What stands around a message in JSON; with gRPC there is a frame in front of it. */
+/* Text that surrounds a JSON message. gRPC messages have a binary prefix instead. */
 struct envelope {
     const char *prefix;
     const char *suffix;
@@ -27,10 +24,12 @@ struct envelope {
 
 static const struct envelope no_envelope = {"", ""};
 
-/* Memory for a message, or NULL. */
+/* Allocates the buffer for an encoded message. Returns NULL on failure. */
 typedef void *alloc_fn(struct http_exchange exchange, size_t size_bytes);
 
-/* Empty if there is no memory. */
+/*
+ * Encodes a message with its gRPC prefix or JSON envelope. Returns an empty span if `alloc` fails.
+ */
 static struct v3_span write_message(const struct reply *reply, const struct envelope *envelope,
                                     const struct v3_type *type, const void *message,
                                     alloc_fn *alloc)
@@ -46,7 +45,7 @@ static struct v3_span write_message(const struct reply *reply, const struct enve
     }
     len_bytes = reply->codec->encode(type, message, text + prefix_bytes, capacity);
     if (reply_is_grpc(reply)) {
-        text[0] = 0; /* not compressed */
+        text[0] = 0; /* The message is not compressed. */
         ms_be_put_u32(text + 1, (uint32_t)len_bytes);
     } else {
         memcpy(text, envelope->prefix, prefix_bytes);
@@ -64,9 +63,11 @@ static struct response response_of(int status, enum response_type type, struct v
                            .body_is_stable = true};
 }
 
-/* ---- gRPC's end -------------------------------------------------------------------------- */
+/* ---- gRPC trailers ---- */
 
-/* Printable ASCII as it is, all else percent-encoded. */
+/*
+ * Percent-encodes `text` for the grpc-message trailer. Printable ASCII other than '%' is unchanged.
+ */
 static const char *escape(const struct reply *reply, const char *text)
 {
     static const char digits[] = "0123456789ABCDEF";
@@ -113,7 +114,7 @@ static void add_trailers(const struct reply *reply, enum v3_code code, const cha
     }
 }
 
-/* ---- answers ----------------------------------------------------------------------------- */
+/* ---- responses ---- */
 
 static void *alloc_within_limit(struct http_exchange exchange, size_t size_bytes)
 {

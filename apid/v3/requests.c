@@ -1,6 +1,3 @@
-/*
- * requests: see requests.h.
- */
 #include "apid/v3/requests.h"
 
 #include <stdlib.h>
@@ -12,24 +9,35 @@
 #include "common/be.h"
 
 /*
- * What a request may take in memory beside its body: a list of empty messages takes many times it.
+ * Arena limit for decoding a request. The extra space is needed because a list of empty messages
+ * decodes to many times its encoded size.
  */
 #define REQUEST_ARENA_BYTES(body_bytes) ((body_bytes) + ((size_t)1 << 20))
-/* And an answer, for the struct that stands for each key. */
+/* Arena limit for building a response, which needs one struct per key. */
 #define RESPONSE_ARENA_BYTES ((size_t)MS_READ_BODY_MAX)
-/* And a message beside its value. */
+/*
+ * A gRPC message may exceed the request size limit by this many bytes before it is rejected without
+ * being decoded.
+ */
 #define MESSAGE_SLACK_BYTES ((size_t)512 << 10)
 
-/* While so much of a stream's answers is unread, its requests wait. */
+/*
+ * A stream's requests are not processed while more than this many bytes of its responses are
+ * unsent.
+ */
 #define UNREAD_BYTES_MAX ((size_t)4 << 20)
 
-/* Requests that are taken from a stream in a row, and such rows that a turn of the loop resumes. */
+/* A stream yields to other calls after this many consecutive requests. */
 #define BATCH_REQUESTS_MAX 64
+/* Maximum number of yielded streams that are resumed per event loop iteration. */
 #define ITERATION_BATCHES_MAX    16
 
 /* ---- one request ----------------------------------------------------------------------------- */
 
-/* A learner answers only what needs no vote, as etcd's does: clients then go to another member. */
+/*
+ * Returns true if a learner may serve this request. As in etcd, a learner rejects most requests, so
+ * that clients use another member.
+ */
 static bool learner_serves(const struct rpc *rpc)
 {
     switch (rpc->reply.call->id) {
@@ -47,7 +55,7 @@ static bool learner_serves(const struct rpc *rpc)
     }
 }
 
-/* Has a request answered that is understood. */
+/* Passes a decoded request to its handler, or rejects it if this member cannot serve it. */
 static void serve(struct rpc *rpc)
 {
     const struct ms_raft_status *raft = rpc_raft_status(rpc->v3);
@@ -64,14 +72,17 @@ static void serve(struct rpc *rpc)
     }
 }
 
-/* In JSON a request is longer than it will be in the log. */
+/*
+ * Returns true if the request exceeds the size limit. The limit applies to the protobuf size,
+ * because JSON is larger than the resulting log entry.
+ */
 static bool is_too_large(const struct rpc *rpc, size_t len_bytes)
 {
     return len_bytes > rpc->v3->request_max &&
            v3_proto.max_encoded_bytes(rpc->reply.call->request, rpc->request) > rpc->v3->request_max;
 }
 
-/* Has the message at the front of *text handled, and moves that on. */
+/* Decodes and serves the message at the front of *text, and advances *text past it. */
 static void handle_message(struct rpc *rpc, struct v3_span *text)
 {
     const struct v3_type *type = rpc->reply.call->request;
@@ -99,14 +110,17 @@ static void handle_message(struct rpc *rpc, struct v3_span *text)
     }
 }
 
-/* ---- one after the other --------------------------------------------------------------------- */
+/* ---- processing requests in order ---- */
 
 static size_t message_bytes_max(const struct rpc *rpc)
 {
     return rpc->v3->request_max + MESSAGE_SLACK_BYTES;
 }
 
-/* Takes the next request. False: there is none now. */
+/*
+ * Processes the next gRPC message. Returns false if the message is incomplete or must wait to be
+ * decompressed.
+ */
 static bool process_grpc_message(struct rpc *rpc)
 {
     const size_t len_max = message_bytes_max(rpc);
@@ -148,13 +162,16 @@ static bool process_next_request(struct rpc *rpc)
         return process_grpc_message(rpc);
     }
     if (rpc->requests.len_bytes == 0 && rpc->has_processed) {
-        return false; /* no text at all is an empty request */
+        return false; /* An empty JSON body counts as one empty request, but only once. */
     }
     handle_message(rpc, &rpc->requests);
     return true;
 }
 
-/* No request is there to be taken: the call waits for more, or is over. */
+/*
+ * Handles a call that has no request ready. Ends the call if no more requests can arrive, unless
+ * the stream stays open.
+ */
 static void wait_or_finish(struct rpc *rpc)
 {
     const bool is_empty = rpc->requests.len_bytes == 0;
@@ -186,7 +203,8 @@ void rpc_process_requests(struct rpc *rpc)
     struct rpc_frame frame = {.rpc = rpc, .outer = v3->frames};
 
     if (rpc_frame_of(rpc) != NULL) {
-        return; /* the loop that took the last request goes on, further up on the stack */
+        /* An outer invocation of this function is already processing the call's requests. */
+        return;
     }
     v3->frames = &frame;
     for (unsigned processed = 0; frame.rpc != NULL && may_process(rpc); processed++) {
@@ -236,9 +254,12 @@ void requests_resume(struct v3 *v3)
     }
 }
 
-/* ---- their bytes ----------------------------------------------------------------------------- */
+/* ---- buffering request data ---- */
 
-/* Of gRPC's messages at the front, those that are there as a whole or will never be. */
+/*
+ * Returns the total size of the complete gRPC messages at the front of `body`. If a message is too
+ * large, returns len_bytes, so that the message is rejected without delay.
+ */
 static size_t complete_message_bytes(const struct rpc *rpc, const uint8_t *body, size_t len_bytes)
 {
     size_t at = 0;
@@ -257,7 +278,7 @@ static size_t complete_message_bytes(const struct rpc *rpc, const uint8_t *body,
     return at;
 }
 
-/* Puts them behind those that wait. False: no memory. */
+/* Appends data to the call's buffered requests. Returns false if memory is exhausted. */
 static bool add_to_inbox(struct rpc *rpc, const uint8_t *data, size_t len_bytes)
 {
     const size_t waiting_bytes = rpc->requests.len_bytes;
@@ -271,7 +292,8 @@ static bool add_to_inbox(struct rpc *rpc, const uint8_t *data, size_t len_bytes)
     }
     memcpy(inbox + waiting_bytes, data, len_bytes);
     if (rpc->is_busy && rpc->request_buffer == NULL) {
-        rpc->request_buffer = rpc->inbox; /* the request that is being answered may point into it */
+        /* The request in progress may point into the old buffer. */
+        rpc->request_buffer = rpc->inbox;
     } else {
         free(rpc->inbox);
     }
@@ -281,7 +303,10 @@ static bool add_to_inbox(struct rpc *rpc, const uint8_t *data, size_t len_bytes)
     return true;
 }
 
-/* Half a message stays with http/, which bounds how long it may take and what all of them hold. */
+/*
+ * Consumes the complete messages in `body`. A partial message stays in the HTTP layer, which
+ * enforces the arrival timeout and the memory limit.
+ */
 static size_t on_body(void *memory, const uint8_t *body, size_t len_bytes, bool is_last)
 {
     struct rpc *rpc = memory;
@@ -296,18 +321,22 @@ static size_t on_body(void *memory, const uint8_t *body, size_t len_bytes, bool 
     return used_bytes;
 }
 
-/* ---- the beginning --------------------------------------------------------------------------- */
+/* ---- starting a call ---- */
 
 static void on_gone(void *memory)
 {
     rpc_release(memory);
 }
 
-/* It may come early, for what left before the last answer. */
+/*
+ * Handles the HTTP layer's on_sent callback. The callback may refer to earlier output, so this
+ * function checks that nothing is unsent.
+ */
 static void on_sent(void *memory)
 {
     struct rpc *rpc = memory;
-    const bool was_busy = rpc->is_busy; /* only then can the service end the call here */
+    /* rpc->on_sent can end the call only if a request is in progress. */
+    const bool was_busy = rpc->is_busy;
 
     if (rpc->on_sent != NULL && rpc->pending_call == NULL && http_unsent(rpc->reply.exchange) == 0) {
         rpc->on_sent(rpc);
@@ -343,7 +372,8 @@ void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handl
         rpc->requires_leader = rpc_has_require_leader_header(exchange);
         streams_add(rpc, input->timeout_ms);
         if (rpc->requires_leader && rpc_raft_status(v3)->leader == 0) {
-            rpc_reject(rpc, V3_ERROR_NO_LEADER); /* its first request may never come */
+            /* Reject the stream now, because its first request may never arrive. */
+            rpc_reject(rpc, V3_ERROR_NO_LEADER);
         } else {
             (void)on_body(rpc, body.data, body.len_bytes, !input->is_partial);
         }

@@ -1,8 +1,9 @@
 /*
- * requests: the bytes of a call become its requests, and each goes to its service.
+ * Splits the body of a call into request messages, decodes them and passes each to the call's
+ * handler.
  *
- * One at a time: the next is taken when the service is done with the last. A client that sends
- * faster than that is held back by its window.
+ * A call's requests are processed one at a time. HTTP/2 flow control slows down a client that sends
+ * faster than the handler completes them.
  */
 #ifndef METASTORE_APID_V3_REQUESTS_H
 #define METASTORE_APID_V3_REQUESTS_H
@@ -10,24 +11,33 @@
 #include "apid/v3/rpc.h"
 
 /*
- * Takes up a call whose requests go to handler. They are in input's body, or come piece by piece
- * (http_stream). What cannot be understood is refused at once.
+ * Starts a call whose requests are passed to `handler`. The requests are in the body of `input`, or
+ * arrive later if the body is streamed. A malformed request ends the call with an error.
  */
 void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handler,
                     const struct request_input *input);
 
-/* Another turn: goes on with some of the calls that had to let others go first. */
+/*
+ * Resumes calls that yielded to other calls or were waiting to decompress a request. Call it once
+ * per event loop iteration.
+ */
 void requests_resume(struct v3 *v3);
 
-/* ---- for services; the call may be over after each ------------------------------------------- */
+/* ---- for services (each function may end the call and free `rpc`) ---- */
 
-/* Answers the request with the struct of call->answer. A stream goes on to its next request. */
+/*
+ * Responds to the current request with `response`, a message of the call's response type. A unary
+ * call ends, and a stream continues with its next request.
+ */
 void rpc_respond(struct rpc *rpc, const void *response);
 
-/* A request of a stream needs no answer, or no other one: the next is taken. */
+/*
+ * Completes the current request of a stream without sending a response, and continues with the next
+ * request.
+ */
 void rpc_done(struct rpc *rpc);
 
-/* Takes the requests that wait, unless one is being answered. */
+/* Processes the call's buffered requests, unless one is still in progress. */
 void rpc_process_requests(struct rpc *rpc);
 
 #endif

@@ -1,6 +1,3 @@
-/*
- * rpc: see rpc.h.
- */
 #include "apid/v3/rpc.h"
 
 #include <stdlib.h>
@@ -10,7 +7,10 @@
 #include "common/clock.h"
 #include "common/kv/read_txn.h"
 
-/* For a snapshot to be made: as long as it takes, but not for ever. */
+/*
+ * Timeout for one chunk of a backup. It is long because the first chunk waits until the snapshot
+ * has been created.
+ */
 #define BACKUP_CHUNK_TIMEOUT_MS 3600000
 
 bool rpc_is_long_lived(const struct v3_call *call)
@@ -29,7 +29,7 @@ struct rpc_frame *rpc_frame_of(const struct rpc *rpc)
     return frame;
 }
 
-/* ---- the end ----------------------------------------------------------------------------- */
+/* ---- ending a call ---- */
 
 static enum ms_route route_of(const struct rpc *rpc)
 {
@@ -150,7 +150,10 @@ static void on_store(void *ctx, const struct store_result *result)
     }
 }
 
-/* Codes of members are not those of operations; the service knows them. */
+/*
+ * Completion callback of a membership change. result->code is an enum ms_member_code, which the
+ * service interprets.
+ */
 static void on_member_changed(void *ctx, const struct store_result *result)
 {
     struct rpc *rpc = ctx;
@@ -172,7 +175,7 @@ static struct store_call begin_store_call(struct rpc *rpc, struct store_call *st
         .done = done, .ctx = rpc, .deadline = ms_clock_add_ms(rpc->started, rpc->timeout_ms)};
 }
 
-/* op: what a command of kind MS_COMMAND_OP does. */
+/* Proposes `command`. `op` is the operation of an MS_COMMAND_OP command, and NULL otherwise. */
 static void propose(struct rpc *rpc, const struct ms_command *command, const struct ms_op *op,
                     rpc_next *next)
 {
@@ -255,14 +258,15 @@ void rpc_read_backup(struct rpc *rpc, rpc_next *next)
     store_read_backup(rpc->v3->store, &rpc->backup);
 }
 
-/* ---- the client's wishes --------------------------------------------------------------------- */
+/* ---- client metadata ---- */
 
 bool rpc_has_require_leader_header(struct http_exchange exchange)
 {
     struct request_text value = http_header(exchange, "hasleader");
 
     if (value.data == NULL) {
-        value = http_header(exchange, "grpc-metadata-hasleader"); /* as etcd takes it in JSON */
+        /* etcd's JSON gateway uses this header name. */
+        value = http_header(exchange, "grpc-metadata-hasleader");
     }
     return value.len_bytes == strlen("true") && memcmp(value.data, "true", value.len_bytes) == 0;
 }
@@ -273,15 +277,18 @@ bool rpc_requires_leader(const struct rpc *rpc)
                                          : rpc_has_require_leader_header(rpc->reply.exchange);
 }
 
-/* ---- answers ----------------------------------------------------------------------------- */
+/* ---- responses ---- */
 
 const struct ms_raft_status *rpc_raft_status(struct v3 *v3)
 {
     struct ms_raft_status now;
 
-    /* Clients leave a member whose term has gone back, which a raftd that starts could cause. */
+    /*
+     * A restarting raftd can report an older term. Ignore it, because clients abandon a member
+     * whose term decreases.
+     */
     if (ms_status_page_read(v3->status_page, false, &now) == MS_OK && now.term >= v3->raft.term) {
-        /* Once per request and once per answer: the members are a hundred times the rest. */
+        /* Skip the large member list, because this copy is made for every request and response. */
         memcpy(&v3->raft, &now, offsetof(struct ms_raft_status, members));
     }
     return &v3->raft;

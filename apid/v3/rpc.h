@@ -1,10 +1,10 @@
 /*
- * rpc: one call of a client, from its request to its answer. A service sees nothing else: neither
- * the transport nor the encoding, nor what the store does when its neighbours die.
+ * State of one etcd v3 call, from its request to its response. Services use only this interface,
+ * which hides the transport, the encoding and restarts of raftd and storaged.
  *
- * A call is taken up by its handler (services.h). That answers (requests.h) or refuses it, at once
- * or from the continuation of what it has asked of the store: then the call is over, and its memory
- * gone.
+ * A handler (services.h) serves each request. It responds (requests.h) or rejects the call, either
+ * immediately or from the continuation of a store operation. When the call ends, its struct rpc is
+ * freed.
  */
 #ifndef METASTORE_APID_V3_RPC_H
 #define METASTORE_APID_V3_RPC_H
@@ -22,50 +22,58 @@
 
 struct rpc;
 
-/* Serves rpc->request. */
+/* Handler that serves rpc->request. */
 typedef void rpc_handler(struct rpc *rpc);
 
-/* Goes on with a call whose question the store has answered. result is borrowed. */
+/* Continuation that is called with the result of a store operation. `result` is borrowed. */
 typedef void rpc_next(struct rpc *rpc, const struct store_result *result);
 
 struct rpc {
     struct v3 *v3;
-    struct reply reply;  /* to whom, which call, in which encoding */
-    const void *request; /* the struct of the call's request; it points into the body */
+    struct reply reply;  /* The call's HTTP exchange, method and encoding. */
+    const void *request; /* The decoded request message, which points into the request body. */
     struct v3_arena arena;
-    struct ms_op op;                 /* to be filled in for rpc_operate */
-    struct ms_lease_read lease_read; /* for rpc_read_leases */
-    uint32_t tolerated_code;              /* a result code that is no error to the service; 0: none */
-    void *state;                     /* the service's own, in the arena */
-    /* Any of these may be NULL; all but on_end are for streams. */
-    void (*on_leader)(struct rpc *rpc); /* there is one now, or none any more */
-    void (*on_sent)(struct rpc *rpc);   /* all answers have left, and the store is asked nothing */
-    void (*on_request_end)(struct rpc *rpc);    /* the request is answered, or the call over */
-    void (*on_call_end)(struct rpc *rpc);   /* the call is over, whoever ended it */
-    bool stays_open;                         /* a stream does not end with its last request */
-    bool awaits_store;                  /* the service has asked it something by itself */
+    struct ms_op op;                 /* Input of rpc_operate() and rpc_visit(), set by the service. */
+    struct ms_lease_read lease_read; /* Input of rpc_read_leases(), set by the service. */
+    /* A result code that is passed to the continuation instead of failing the call, or 0. */
+    uint32_t tolerated_code;
+    void *state;                     /* Private state of the service. */
+    /* The following callbacks are optional. All except on_request_end are for long-lived calls. */
+    void (*on_leader)(struct rpc *rpc); /* Called when the cluster gains or loses its leader. */
+    /* Called when all output is sent and no store call is pending. */
+    void (*on_sent)(struct rpc *rpc);
+    /* Called when the current request completes or the call ends. */
+    void (*on_request_end)(struct rpc *rpc);
+    void (*on_call_end)(struct rpc *rpc);   /* Called when the call ends for any reason. */
+    bool stays_open;                         /* The stream stays open after the client's last request. */
+    /* The service has a store call in progress that pending_call does not track. */
+    bool awaits_store;
     struct v3_response_header header;
-    struct ms_instant started; /* from then on the store has timeout_ms for its answers */
+    struct ms_instant started; /* Store calls time out timeout_ms after this time. */
     uint64_t timeout_ms;
-    /* ---- of rpc.c, requests.c and streams.c ---- */
-    rpc_handler *handler;    /* NULL: the call is known, but not served */
-    struct v3_span requests; /* that are yet to be taken: of a call one, of a stream any number */
-    uint8_t *inbox;          /* owned; where those of a call that may last lie */
-    uint8_t *request_buffer;          /* owned; what the request that is being answered points into, if not
-                              * the inbox: the one before, or what a message was unpacked to */
-    size_t decompressed_bytes;   /* of spent, if it is the latter */
-    struct ms_queue_node stream;  /* in v3->streams, if it may last */
-    struct ms_queue_node decompress_wait;  /* in v3->packed */
-    struct ms_queue_node yielded; /* in v3->yielded */
-    bool is_last;                 /* no more come than are there */
-    bool has_processed;               /* one at least */
-    bool has_sent;                /* a piece of the answer */
-    bool is_busy;                 /* a request is being answered */
-    bool has_client_deadline;                 /* the client waits for less than the node would */
-    bool requires_leader;            /* of a call that may last */
-    struct ms_instant deadline;   /* likewise: when its client gives up; 0: never */
+    /* ---- private to rpc.c, requests.c and streams.c ---- */
+    rpc_handler *handler;    /* NULL if the method is known but not implemented. */
+    struct v3_span requests; /* Encoded requests that have not been processed yet. */
+    uint8_t *inbox;          /* Owned buffer that holds `requests` for a long-lived call. */
+    /*
+     * Owned buffer into which the current request points, if that is not `inbox`. It is either an
+     * earlier inbox or a decompressed message.
+     */
+    uint8_t *request_buffer;
+    /* Size of request_buffer if it holds a decompressed message, or 0. */
+    size_t decompressed_bytes;
+    struct ms_queue_node stream;  /* Link in v3->streams, for a long-lived call. */
+    struct ms_queue_node decompress_wait;  /* Link in v3->decompress_waiters. */
+    struct ms_queue_node yielded; /* Link in v3->yielded. */
+    bool is_last;                 /* The client has finished sending requests. */
+    bool has_processed;               /* At least one request has been processed. */
+    bool has_sent;                /* Part of the response has been sent. */
+    bool is_busy;                 /* A request is in progress. */
+    bool has_client_deadline;                 /* The client's timeout is shorter than the node's request timeout. */
+    bool requires_leader;            /* Cached "hasleader" metadata of a long-lived call. */
+    struct ms_instant deadline;   /* Client deadline of a long-lived call, or 0 for none. */
     rpc_next *next;
-    struct store_call *pending_call; /* under way; NULL: nothing */
+    struct store_call *pending_call; /* The store call in progress, or NULL. */
     union {
         struct store_proposal proposal;
         struct store_read_request read_request;
@@ -74,81 +82,109 @@ struct rpc {
     };
 };
 
-/* ---- asking the store: next is called unless it refuses ---------------------------------------*/
+/* ---- store operations (each calls `next` on success, or ends the call with an error) ---- */
 
-/* Proposes a command without an operation. */
+/* Proposes a simple command, which is any kind other than MS_COMMAND_OP. */
 void rpc_propose(struct rpc *rpc, const struct ms_command *command, rpc_next *next);
 
-/* Checks rpc->op, and proposes or reads it, whichever it needs. */
+/* Validates rpc->op. Executes it as a read if it is read-only, and proposes it otherwise. */
 void rpc_operate(struct rpc *rpc, bool serializable, rpc_next *next);
 
-/* Goes on when this member knows all that was decided until now. */
+/*
+ * Calls `next` once this member has applied everything that was committed before now. Performs a
+ * linearizable read, and overwrites rpc->op.
+ */
 void rpc_read_barrier(struct rpc *rpc, rpc_next *next);
 
-/* Shows the keys of rpc->op, a range, as this member has them. The visitor's ctx is the call. */
+/*
+ * Passes each key in the range rpc->op to `visitor`, using a serializable read. The visitor's `ctx`
+ * is the call.
+ */
 void rpc_visit(struct rpc *rpc, const struct store_visitor *visitor, rpc_next *next);
 
-/* Asks rpc->lease_read. */
+/* Executes the lease query in rpc->lease_read. */
 void rpc_read_leases(struct rpc *rpc, rpc_next *next);
 
-/* peer_url is borrowed until next; result->code is an enum ms_member_code, whatever it says. */
+/*
+ * Requests a membership change. peer_url is borrowed until `next` is called. `next` receives an
+ * enum ms_member_code in result->code, even if the change was rejected.
+ */
 void rpc_change_member(struct rpc *rpc, enum ms_member_operation operation, node_id id,
                        struct v3_span peer_url, rpc_next *next);
 
-/* The next piece of a backup, which the service ends in on_end (store_end_backup). */
+/*
+ * Reads the next chunk of a backup. The service must call store_end_backup() from on_request_end.
+ */
 void rpc_read_backup(struct rpc *rpc, rpc_next *next);
 
-/* ---- errors, and pieces of an answer --------------------------------------------------------- */
+/* ---- errors and streaming responses ---- */
 
-/* Ends the call with the code and text of this error. */
+/* Ends the call with the status code and message of `error`. */
 void rpc_reject(struct rpc *rpc, enum v3_error error);
 
-/* Ends the call with any code and text; V3_OK is for streams that have said all. */
+/* Ends the call with an arbitrary status code and message. V3_OK ends a stream successfully. */
 void rpc_end(struct rpc *rpc, enum v3_code code, const char *text);
 
-/* Sends one of several answers to the same request. */
+/* Sends one message on a response stream without completing the current request. */
 void rpc_send(struct rpc *rpc, const void *response);
 
 /*
- * Whether the client wants an error rather than to wait for a leader, or to listen to a member that
- * may be cut off (the metadata `hasleader: true`). Every request and every stream is seen to.
+ * Returns true if the client sent the metadata `hasleader: true`. Such a client prefers an error to
+ * waiting for a leader or streaming from a partitioned member. requests.c and streams.c enforce
+ * this for all calls.
  */
 bool rpc_requires_leader(const struct rpc *rpc);
 
-/* ---- what every answer has --------------------------------------------------------------------*/
+/* ---- response headers ---- */
 
 /*
- * The state of Raft as of now, or as last seen while it cannot be read. Its term never goes back.
+ * Returns the current Raft status without the member list, or the last known status if the status
+ * page cannot be read. The returned term never decreases.
  */
 const struct ms_raft_status *rpc_raft_status(struct v3 *v3);
 
-/* This member, and the store at that revision; 0: without one. Lives as long as the call. */
+/*
+ * Returns a response header for this member with the given revision, which is 0 if none applies.
+ * The header is stored in `rpc` and is overwritten by the next call of this function.
+ */
 struct v3_response_header *rpc_header(struct rpc *rpc, uint64_t revision);
 
-/* ---- for requests.c, not for services -------------------------------------------------------- */
+/* ---- for requests.c only ---- */
 
-/* The call's requests are being taken, further up on the stack: see rpc_go_on. */
+/*
+ * Stack record of a running rpc_process_requests(). It prevents recursion and detects that the call
+ * has ended.
+ */
 struct rpc_frame {
-    struct rpc *rpc; /* NULL: it is over */
+    struct rpc *rpc; /* Set to NULL when the call ends. */
     struct rpc_frame *outer;
 };
 
-/* NULL: they are not being taken. */
+/*
+ * Returns the record of the rpc_process_requests() that is processing this call, or NULL if there
+ * is none.
+ */
 struct rpc_frame *rpc_frame_of(const struct rpc *rpc);
 
-/* Whether such a call may take as long as its client likes. */
+/* Returns true if calls of this method may stay open indefinitely: streams, Lock and Campaign. */
 bool rpc_is_long_lived(const struct v3_call *call);
 
-/* Reads the metadata that rpc_wants_leader goes by. */
+/* Returns true if the request has the metadata `hasleader: true`. */
 bool rpc_has_require_leader_header(struct http_exchange exchange);
 
-/* Frees what was held for the request at hand. */
+/* Runs on_request_end and frees the memory of the current request. */
 void rpc_release_request(struct rpc *rpc);
 
-/* Frees all but the exchange's memory, and cancels whatever would call back. */
+/*
+ * Cancels the call's pending work and frees all its memory, except memory that belongs to the
+ * exchange.
+ */
 void rpc_release(struct rpc *rpc);
 
-/* Ends the call with answer: the whole of it, or what follows the pieces that were sent. */
+/*
+ * Records metrics, releases the call and ends it with `response`. If messages have already been
+ * sent, only the trailers of `response` are used.
+ */
 void rpc_finish(struct rpc *rpc, enum v3_code code, const struct response *response);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * schema: see schema.h.
+ * Generates the message descriptors and the call table by expanding messages.def and calls.def.
  */
 #include "apid/v3/schema.h"
 
@@ -31,7 +31,10 @@
 #define ENUM_LIST(e)  LIST_OF(int32_t), ENUM(e)
 #define LIST(c_name)  LIST_OF(struct v3_##c_name), SUB(c_name)
 
-/* The first of these names: that of the API, if it was given, before that of the member. */
+/*
+ * Selects a field's JSON name: the explicit API name if one is given, and otherwise the C member
+ * name.
+ */
 #define NAME(ignored, name, ...) .json_name = "\"" name "\":", .name_bytes = sizeof(name) - 1
 
 #define MESSAGE(c_name, name) static const struct v3_field c_name##_fields[] = {
@@ -76,7 +79,7 @@ const struct v3_call v3_calls[V3_CALL_COUNT] = {
 
 const struct v3_field *v3_field_by_number(const struct v3_type *type, uint64_t number)
 {
-    /* Most messages number their fields without a gap. */
+    /* Fast path: most messages number their fields consecutively from 1. */
     if (number - 1 < type->field_count && type->fields[number - 1].number == number) {
         return &type->fields[number - 1];
     }
@@ -88,7 +91,7 @@ const struct v3_field *v3_field_by_number(const struct v3_type *type, uint64_t n
     return NULL;
 }
 
-/* Whether the key is the name without its underscores, each letter behind one in upper case. */
+/* Returns true if `key` is the lowerCamelCase form of `name`. */
 static bool is_camel_case_of(const char *name, size_t name_bytes, struct v3_span key)
 {
     size_t at = 0;
@@ -139,7 +142,7 @@ const struct v3_call *v3_call_by_grpc(const char *path, size_t len_bytes)
     return NULL;
 }
 
-/* The path behind the version; NULL: it begins with none. */
+/* Returns the path after its version prefix, or NULL if it has no such prefix. */
 static const char *skip_version(const char *path, size_t len_bytes)
 {
     static const char *const versions[] = {"/v3", "/v3beta", "/v3alpha"};

@@ -1,5 +1,6 @@
 /*
- * schema: messages.def and calls.def as data: what the codecs go by, and the calls that there are.
+ * Runtime descriptors that are generated from messages.def and calls.def. The codecs use the
+ * message descriptors, and routing uses the call table.
  */
 #ifndef METASTORE_APID_V3_SCHEMA_H
 #define METASTORE_APID_V3_SCHEMA_H
@@ -15,65 +16,68 @@ enum v3_kind {
     V3_UINT64,
     V3_UINT32,
     V3_BOOL,
-    V3_ENUM, /* up to here it is a number */
+    V3_ENUM, /* This kind and all earlier kinds are numeric. */
     V3_BYTES,
     V3_STRING,
     V3_SUB,
 };
 
 struct v3_enumeration {
-    const char *name;         /* with its package, and the message that it stands in */
-    const char *const *names; /* of the values 0, 1, ... */
+    const char *name;         /* Fully qualified name, including the package and any enclosing message. */
+    const char *const *names; /* Names of the values, indexed by value. */
     size_t count;
 };
 
 struct v3_field {
     uint8_t number;
-    uint8_t kind; /* enum v3_kind */
-    bool is_list; /* a struct v3_list (arena.h) of values */
-    bool is_case; /* only there when the message's `which` is this number */
+    uint8_t kind; /* An enum v3_kind. */
+    bool is_list; /* The field is repeated, and is stored as a struct v3_list (arena.h). */
+    /* The field is a oneof case, present only if the message's `which` equals `number`. */
+    bool is_case;
     uint16_t offset;
-    uint16_t which_offset; /* of a case: where `which` is */
-    uint16_t item_bytes;   /* of a list */
+    uint16_t which_offset; /* Offset of the message's `which` member, for a oneof case. */
+    uint16_t item_bytes;   /* Size of one item, for a repeated field. */
     uint16_t name_bytes;
-    const char *json_name;      /* "\"lease\":": quotes and colon are not counted in name_bytes */
-    const struct v3_type *type; /* of a V3_SUB */
-    const struct v3_enumeration *enumeration; /* of a V3_ENUM */
+    /* The name with quotes and a colon, such as "\"lease\":". name_bytes counts only the name. */
+    const char *json_name;
+    const struct v3_type *type; /* Message type of a V3_SUB field. */
+    const struct v3_enumeration *enumeration; /* Enum type of a V3_ENUM field. */
 };
 
 struct v3_type {
-    const char *name;              /* with its package */
-    const struct v3_field *fields; /* by number */
+    const char *name;              /* Fully qualified name, including the package. */
+    const struct v3_field *fields; /* Sorted by field number. */
     uint16_t field_count;
     uint16_t struct_bytes;
-    const char *one_of; /* the name that its cases have together; NULL: it has none */
+    const char *one_of; /* Name of the message's oneof, or NULL if it has none. */
 };
 
+/* Returns true for an integer, bool or enum field. */
 static inline bool v3_is_number(const struct v3_field *field)
 {
     return field->kind <= V3_ENUM;
 }
 
-/* v3_put_request_type and so on. */
+/* Declares a descriptor for each message, such as v3_put_request_type. */
 #define MESSAGE(c_name, name) extern const struct v3_type v3_##c_name##_type;
 #include "apid/v3/messages.def"
 
-/* All messages and enumerations that there are, up to a NULL. */
+/* NULL-terminated lists of all message types and all enums. */
 extern const struct v3_type *const v3_types[];
 extern const struct v3_enumeration *const v3_enumerations[];
 
-/* The field with that number; NULL: there is none. */
+/* Returns the field with the given number, or NULL if there is none. */
 const struct v3_field *v3_field_by_number(const struct v3_type *type, uint64_t number);
 
 /*
- * The field of that name, or NULL. JSON may also have it in lower camel case: createRevision for
- * create_revision.
+ * Returns the field with the given name, or NULL if there is none. Also accepts lowerCamelCase,
+ * such as createRevision for create_revision.
  */
 const struct v3_field *v3_field_by_name(const struct v3_type *type, struct v3_span name);
 
 /* ---- calls ---------------------------------------------------------------------------------- */
 
-/* V3_CALL_PUT and so on. */
+/* One ID for each method in calls.def, such as V3_CALL_PUT. */
 enum v3_call_id {
 #define CALL(id, ...) V3_CALL_##id,
 #include "apid/v3/calls.def"
@@ -81,7 +85,7 @@ enum v3_call_id {
 };
 
 enum v3_streams {
-    V3_STREAMS_NOTHING, /* one request, one answer */
+    V3_STREAMS_NOTHING, /* A unary call, with one request and one response. */
     V3_STREAMS_SERVER,
     V3_STREAMS_BOTH,
 };
@@ -89,21 +93,22 @@ enum v3_streams {
 struct v3_call {
     enum v3_call_id id;
     enum v3_streams streams;
-    const char *grpc_path;     /* "/etcdserverpb.KV/Put" */
-    const char *json_paths[2]; /* without the version in front: "/kv/put"; NULL: none */
+    const char *grpc_path;     /* For example, "/etcdserverpb.KV/Put". */
+    /* JSON gateway paths without the version prefix, such as "/kv/put", or NULL. */
+    const char *json_paths[2];
     const struct v3_type *request;
     const struct v3_type *response;
 };
 
-/* By id. */
+/* All methods, indexed by enum v3_call_id. */
 extern const struct v3_call v3_calls[V3_CALL_COUNT];
 
-/* The call that the path of a gRPC request means; NULL: there is none. */
+/* Returns the method for a gRPC path, or NULL if there is none. */
 const struct v3_call *v3_call_by_grpc(const char *path, size_t len_bytes);
 
 /*
- * The call that the path (without its query) of a request in JSON means; NULL: there is none.
- * Clients of different age begin it with /v3, /v3beta or /v3alpha.
+ * Returns the method for a JSON gateway path, or NULL if there is none. The path must not include
+ * the query string, and may start with /v3, /v3beta or /v3alpha.
  */
 const struct v3_call *v3_call_by_json(const char *path, size_t len_bytes);
 

@@ -1,5 +1,5 @@
 /*
- * services: the handlers of the calls, by file. v3.c says which call goes to which.
+ * Request handlers of the etcd v3 services. The table in v3.c maps each method to its handler.
  */
 #ifndef METASTORE_APID_V3_SERVICES_H
 #define METASTORE_APID_V3_SERVICES_H
@@ -7,42 +7,42 @@
 #include "apid/v3/requests.h"
 #include "apid/v3/rpc.h"
 
-/* kv.c */
+/* Handlers of the KV service (kv.c). */
 rpc_handler v3_kv_range, v3_kv_put, v3_kv_delete_range, v3_kv_txn, v3_kv_compact;
 
-/* watch.c */
+/* Handler of the Watch service (watch.c). */
 rpc_handler v3_watch;
 
-/* lease.c */
+/* Handlers of the Lease service (lease.c). */
 rpc_handler v3_lease_grant, v3_lease_revoke, v3_lease_time_to_live, v3_lease_leases;
 
-/* keep_alive.c: of the service Lease, too */
+/* Handler of the LeaseKeepAlive stream (keep_alive.c). */
 rpc_handler v3_lease_keep_alive;
 
-/* lock.c: the service Lock, and a campaign, which is a lock with a value */
+/* Handlers of the Lock service and of Campaign, which acquires a lock that has a value (lock.c). */
 rpc_handler v3_lock, v3_unlock, v3_election_campaign;
 
-/* election.c */
+/* Handlers of the Election service, except Campaign (election.c). */
 rpc_handler v3_election_proclaim, v3_election_leader, v3_election_observe, v3_election_resign;
 
-/* cluster.c */
+/* Handlers of the Cluster service (cluster.c). */
 rpc_handler v3_cluster_add, v3_cluster_remove, v3_cluster_update, v3_cluster_list,
     v3_cluster_promote;
 
-/* maintenance.c */
+/* Handlers of the Maintenance service, except Snapshot (maintenance.c). */
 rpc_handler v3_maintenance_alarm, v3_maintenance_hash, v3_maintenance_status,
     v3_maintenance_defragment, v3_maintenance_move_leader, v3_maintenance_downgrade;
 
-/* snapshot.c: of the service Maintenance, too */
+/* Handler of the Snapshot stream (snapshot.c). */
 rpc_handler v3_maintenance_snapshot;
 
-/* auth.c */
+/* Handlers of the Auth service (auth.c). */
 rpc_handler v3_auth_authenticate, v3_auth_disable, v3_auth_status;
 
-/* health.c: gRPC's health checking */
+/* Handlers of the gRPC health checking protocol (health.c). */
 rpc_handler v3_health_check, v3_health_watch;
 
-/* reflection.c: gRPC's server reflection */
+/* Handler of gRPC server reflection (reflection.c). */
 rpc_handler v3_reflection_info;
 
 #endif

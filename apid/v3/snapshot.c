@@ -1,9 +1,9 @@
 /*
- * snapshot: all data as a stream of pieces, and at its end the SHA-256 of them.
+ * The Snapshot method, which streams a backup in chunks, followed by its SHA-256 digest.
  *
- * What a client saves is a file that `metastorectl restore` takes. The next piece is asked for when
- * the last one has left, so a client of any speed costs the memory of one. Whatever goes wrong ends
- * the stream with an error, and nobody takes what there is for the whole.
+ * `metastorectl restore` accepts the file that the client saves. The next chunk is read only after
+ * the previous one has been sent, so each client needs memory for one chunk. Any failure ends the
+ * stream with an error, so a client cannot mistake a partial snapshot for a complete one.
  */
 #include <openssl/evp.h>
 
@@ -11,8 +11,8 @@
 #include "apid/v3/services.h"
 
 struct download {
-    EVP_MD_CTX *digest; /* owned */
-    bool is_complete;   /* all but the sum is sent */
+    EVP_MD_CTX *digest; /* Owned SHA-256 context. */
+    bool is_complete;   /* All data has been sent, and only the digest remains. */
 };
 
 static void end_download(struct rpc *rpc)

@@ -1,12 +1,9 @@
-/*
- * streams: see streams.h.
- */
 #include "apid/v3/streams.h"
 
-/* Nobody wakes this process when the leader changes. */
+/* The status page is polled, because apid is not notified of leader changes. */
 #define POLL_INTERVAL_MS 100
 
-/* So many election timeouts may pass without a leader. */
+/* Calls that require a leader are ended after this many election timeouts without one. */
 #define LEADERLESS_TIMEOUTS_MAX 3
 
 static enum streams_leader get_leader_state(struct v3 *v3, struct ms_instant now)
@@ -32,7 +29,10 @@ static void notify_leader_change(struct rpc *rpc)
     }
 }
 
-/* Spares a call that waits for the store: a later look ends it, once the store has answered. */
+/*
+ * Ends a call during a drain. A call that is waiting for the store is ended by a later poll, after
+ * its result has arrived.
+ */
 static void end_for_drain(struct rpc *rpc)
 {
     if (rpc->pending_call == NULL && !rpc->awaits_store) {
@@ -70,7 +70,7 @@ void streams_add(struct rpc *rpc, uint64_t timeout_ms)
     }
 }
 
-/* Any of them may end while it is told, and others with it. */
+/* Calls `visit` for every long-lived call. The callback may end that call and others. */
 static void for_each_stream(struct v3 *v3, void (*visit)(struct rpc *rpc))
 {
     struct ms_queue unvisited;
@@ -112,6 +112,6 @@ int streams_next_due_ms(const struct v3 *v3, struct ms_instant now)
     if (ms_queue_is_empty(&v3->streams)) {
         return -1;
     }
-    /* Never a moment too early, which would only turn the loop in vain. */
+    /* Round up, because waking early would waste an event loop iteration. */
     return v3->poll_at.ns > now.ns ? (int)ms_clock_elapsed_ms(now, v3->poll_at) + 1 : 0;
 }

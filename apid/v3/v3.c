@@ -1,5 +1,5 @@
 /*
- * v3: see v3.h.
+ * Routes gRPC and JSON gateway requests to the handlers of the etcd v3 services.
  */
 #include "apid/v3/v3.h"
 
@@ -105,7 +105,7 @@ bool v3_wants_stream(const struct request_input *input)
     return call != NULL && call->streams == V3_STREAMS_BOTH;
 }
 
-/* Answers a request that never becomes a call: in plain text, as etcd does. */
+/* Responds in plain text, as etcd does, to an HTTP request that does not start a call. */
 static void respond_plain_text(struct http_exchange exchange, int status, const char *text)
 {
     const struct response response = {

@@ -1,6 +1,3 @@
-/*
- * line: see line.h.
- */
 #include "apid/v3/wait_queue.h"
 
 #include <string.h>

@@ -1,6 +1,6 @@
 /*
- * watch: the service Watch: a stream of requests that begin and end watches, and of what happens to
- * their keys.
+ * The Watch service. On one bidirectional stream, the client creates and cancels watches and
+ * receives their events.
  */
 #include <string.h>
 
@@ -8,16 +8,16 @@
 #include "apid/v3/services.h"
 #include "apid/watch/watch.h"
 
-/* What a message may take in memory beside the events themselves. */
+/* Arena limit for building one response, excluding the keys and values themselves. */
 #define MESSAGE_ARENA_BYTES ((size_t)256 << 20)
 
-/* The client's side of a stream; it lives as long as the call. */
+/* State of one Watch stream, which lives as long as the call. */
 struct watcher {
     struct rpc *rpc;
     struct watch_stream stream;
 };
 
-/* ---- what happens ------------------------------------------------------------------------ */
+/* ---- events ---- */
 
 static struct v3_span span(const uint8_t *data, size_t len_bytes)
 {
@@ -34,7 +34,7 @@ static struct v3_key_value *convert_kv(struct v3_arena *arena, const struct ms_k
     return out;
 }
 
-/* False: no room. */
+/* Converts the event at index `at` to an Event message. Returns false if the arena is full. */
 static bool convert_event(struct v3_arena *arena, const struct watch_message *message, size_t at,
                        struct v3_event *out)
 {
@@ -128,8 +128,9 @@ static unsigned flags_of(const struct v3_watch_create_request *request)
 }
 
 /*
- * etcd tells the past in one message, and programs on its Go client, which names its version, may
- * count on that. Other clients refuse messages of some megabytes, and are better off with pages.
+ * Returns true for etcd's Go client, which is identified by its client-api-version header. etcd
+ * sends historical events in one large message, and Go programs may rely on that. Other clients
+ * reject messages of several megabytes, so they receive smaller batches.
  */
 static bool accepts_large_messages(const struct rpc *rpc)
 {
@@ -137,7 +138,10 @@ static bool accepts_large_messages(const struct rpc *rpc)
            http_header(rpc->reply.exchange, "client-api-version").data != NULL;
 }
 
-/* Why a watch could not begin: etcd's words, where it has some. */
+/*
+ * Returns the cancel reason for a watch that could not be created, using etcd's text where one
+ * exists.
+ */
 static const char *reason_of(int rc)
 {
     switch (rc) {
@@ -162,9 +166,12 @@ static void create_watch(struct watcher *watcher, const struct v3_watch_create_r
 {
     static const uint8_t zero[] = {0};
     struct rpc *rpc = watcher->rpc;
-    /* Asked once: the client counts on every event behind the revision in the answer. */
+    /*
+     * Read the revision only once. The client expects every event after the revision in the
+     * response header.
+     */
     const uint64_t current = watch_revision(rpc->v3->watches);
-    /* As in etcd no key is the key of one zero byte. */
+    /* As in etcd, an empty key means the key that consists of one zero byte. */
     const struct v3_span key = request->key.len_bytes > 0 ? request->key : span(zero, sizeof(zero));
     const struct watch_request watch = {
         .range = {.key = key.data,
@@ -230,7 +237,7 @@ static void on_call_end(struct rpc *rpc)
     watch_stream_fini(&watcher->stream);
 }
 
-/* The first request of a stream. */
+/* Creates the stream's state when its first request arrives. */
 static struct watcher *create(struct rpc *rpc)
 {
     static const struct watch_calls calls = {
@@ -252,7 +259,8 @@ static struct watcher *create(struct rpc *rpc)
     rpc->stays_open = true;
     rpc->on_sent = on_sent;
     rpc->on_call_end = on_call_end;
-    http_detect_disconnect(rpc->reply.exchange); /* there may never be anything to say to it */
+    /* Detect a disconnect even if no response is ever sent. */
+    http_detect_disconnect(rpc->reply.exchange);
     return watcher;
 }
 

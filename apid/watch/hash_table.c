@@ -1,6 +1,3 @@
-/*
- * table: see table.h.
- */
 #include "apid/watch/hash_table.h"
 
 #include <stdlib.h>
@@ -50,7 +47,9 @@ static int allocate_buckets(struct hash_table *table)
     return MS_OK;
 }
 
-/* Splits the next bucket in two. Without memory chains become longer, and nothing else happens. */
+/*
+ * Splits the next bucket in two. If allocation fails, the table keeps working with longer chains.
+ */
 static void grow(struct hash_table *table)
 {
     const size_t fresh = table->base + table->split;
@@ -105,7 +104,7 @@ void hash_table_remove(struct hash_table *table, struct hash_table_node *node)
         node->next->prev = node->prev;
     }
     if (--table->count == 0) {
-        hash_table_fini(table); /* after very many there is much to give back */
+        hash_table_fini(table); /* Free the bucket array, which may be large. */
     }
 }
 

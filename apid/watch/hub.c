@@ -1,5 +1,6 @@
 /*
- * hub: what is new, read once and given to all whose keys it concerns.
+ * Reads new events from the store once, and dispatches each event to the synced watches that match
+ * its key.
  */
 #include <assert.h>
 #include <limits.h>
@@ -8,22 +9,22 @@
 
 #include "apid/watch/private.h"
 
-/* The pause before the next read, when the store could not answer. */
+/* Delay before retrying a failed read. */
 #define RETRY_MS 10
 
-/* Of what is new, in one turn of the loop. */
+/* Maximum number of pages of new events read per event loop iteration. */
 #define PAGES_PER_ITERATION 4
 
 static const uint8_t end_of_all[] = {0};
 
-/* ---- who wants it ---------------------------------------------------------------------------- */
+/* ---- matching ---- */
 
 static bool has_key(const struct watch *watch, const struct ms_kv *kv)
 {
     return ms_key_compare(watch->data, watch->key_bytes, kv->key, kv->key_bytes) == 0;
 }
 
-/* The watch of this very key that comes first from the node on; NULL: there is none. */
+/* Returns the first watch on exactly this key in the hash chain that starts at `node`, or NULL. */
 static struct watch *next_of_key(struct hash_table_node *node, const struct ms_kv *kv)
 {
     for (; node != NULL; node = node->next) {
@@ -57,16 +58,16 @@ static bool is_wanted(void *ctx, const uint8_t *key, size_t key_bytes)
            !interval_tree_find(&hub->ranges, key, key_bytes, stop_at_range, NULL);
 }
 
-/* ---- giving it out --------------------------------------------------------------------------- */
+/* ---- dispatching ---- */
 
-/* An event on its way to all who want it. */
+/* State for dispatching one event to all matching watches. */
 struct dispatch {
     struct watch_hub *hub;
     const struct ms_event *event;
-    struct watch_event *copy; /* made for the first of them */
+    struct watch_event *copy; /* Shared copy of the event, created for the first matching watch. */
 };
 
-/* The watch gets the revision at hand, and what follows, out of history. */
+/* Makes a watch unsynced, so that it reads `revision` and later revisions from history. */
 static void mark_unsynced(struct watch *watch, uint64_t revision)
 {
     if (watch->open != NULL) {
@@ -76,7 +77,7 @@ static void mark_unsynced(struct watch *watch, uint64_t revision)
     unsynced_add(watch, revision);
 }
 
-/* False: no memory. */
+/* Adds the event to the watch's open message. Returns false if out of memory. */
 static bool add_event(struct dispatch *dispatch, struct watch *watch)
 {
     const uint64_t revision = dispatch->event->kv.mod_revision;
@@ -129,7 +130,7 @@ static bool dispatch_to_range(void *ctx, struct interval_tree_node *node)
     return true;
 }
 
-/* The messages of a revision are there as a whole. */
+/* Marks all open messages as ready, because their revision is complete. */
 static void close_revision(struct watch_hub *hub)
 {
     struct ms_queue_node *node;
@@ -161,10 +162,11 @@ static int dispatch_event(void *ctx, const struct ms_event *event)
     return MS_OK;
 }
 
-/* ---- reading it ------------------------------------------------------------------------------ */
+/* ---- reading new events ---- */
 
 /*
- * What comes next was compacted: each watch finds out for itself whether it has missed something.
+ * Makes all watches unsynced after the hub's position was compacted. Each watch then checks history
+ * to see whether it missed events.
  */
 static void mark_all_unsynced(struct watch_hub *hub)
 {
@@ -219,21 +221,27 @@ static void on_page(void *ctx, const struct store_result *result)
         hub->is_ready = true;
         return;
     }
-    /* Before anybody is told of progress beyond that revision. */
+    /* Queue the completed revision before any progress notification that covers it. */
     if (page->next.revision > hub->open_revision) {
         close_revision(hub);
     }
     if (!page->more) {
         hub->commit_at = ms_metrics_last_commit(ms_metrics_page_of(hub->options.metrics));
     }
-    /* A state that is being built anew may yet be behind what it has told before. */
+    /*
+     * Never move backward. A store that is being rebuilt may report an earlier position than
+     * before.
+     */
     if (page->next.revision > hub->next.revision ||
         (page->next.revision == hub->next.revision && page->next.sub > hub->next.sub)) {
         hub->next = page->next;
     }
 }
 
-/* Only where the store stands is wanted as long as nobody watches anything. */
+/*
+ * Starts reading the next page of events. If the hub is not ready, the read only fetches the
+ * current revision.
+ */
 static void read_next_page(struct watch_hub *hub)
 {
     const struct ms_history_pos end_of_history = {.revision = UINT64_MAX};
@@ -255,7 +263,7 @@ static void read_next_page(struct watch_hub *hub)
     store_read(hub->options.store, &hub->read_request);
 }
 
-/* ---- the turn of the loop -------------------------------------------------------------------- */
+/* ---- event loop ---- */
 
 bool watch_is_ready(const struct watch_hub *hub)
 {
@@ -269,7 +277,7 @@ void watch_wait(struct watch_stream *stream)
     }
 }
 
-/* Cancels the read under way; the next turn asks for what is wanted then. */
+/* Cancels the read in progress. The next iteration starts a new read with current parameters. */
 static void cancel_read(struct watch_hub *hub)
 {
     if (hub->is_reading) {
@@ -321,7 +329,7 @@ static bool is_needed(const struct watch_hub *hub)
     return hub->stream_count > 0;
 }
 
-/* Nobody is there to be told anything: commits need not wake this process. */
+/* Stops reading when there are no streams, so that commits do not wake this process. */
 static void go_idle(struct watch_hub *hub)
 {
     cancel_read(hub);
@@ -379,7 +387,8 @@ int watch_next_due_ms(const struct watch_hub *hub, struct ms_instant now)
     if (due.ns <= now.ns || (hub->is_ready && !ms_queue_is_empty(&hub->waiting))) {
         return 0;
     }
-    left_ms = ms_clock_elapsed_ms(now, due) + 1; /* never a moment too early */
+    /* Round up, so that the timer never fires early. */
+    left_ms = ms_clock_elapsed_ms(now, due) + 1;
     return left_ms < INT_MAX ? (int)left_ms : INT_MAX;
 }
 
@@ -388,7 +397,7 @@ void watch_drain(struct watch_hub *hub)
     hub->is_draining = true;
 }
 
-/* ---- life ------------------------------------------------------------------------------------ */
+/* ---- creation and destruction ---- */
 
 int watch_create(const struct watch_options *options, struct watch_hub **out, struct ms_err *err)
 {

@@ -1,5 +1,6 @@
 /*
- * ranges: see ranges.h. Recursions are as deep as the tree, which is logarithmic in its size.
+ * Interval tree, implemented as a treap. The recursion depth equals the tree height, which is
+ * logarithmic in expectation.
  */
 #include "apid/watch/interval_tree.h"
 
@@ -8,7 +9,7 @@ void interval_tree_init(struct interval_tree *tree, uint64_t seed)
     *tree = (struct interval_tree){.random = seed | 1};
 }
 
-/* xorshift64*: Vigna, ACM TOMS 2016. */
+/* Returns the next xorshift64* random number (Vigna, ACM TOMS 2016). */
 static uint64_t next_random(struct interval_tree *tree)
 {
     tree->random ^= tree->random >> 12;
@@ -17,7 +18,7 @@ static uint64_t next_random(struct interval_tree *tree)
     return tree->random * UINT64_C(2685821657736338717);
 }
 
-/* An order without equals: ranges that begin with the same key go by their address. */
+/* Orders nodes by range start. Ties are broken by node address, so the order is total. */
 static bool is_before(const struct interval_tree_node *a, const struct interval_tree_node *b)
 {
     const int order =
@@ -34,7 +35,7 @@ static bool ends_later(const struct ms_key_range *a, const struct ms_key_range *
     return ms_key_compare(a->end, a->end_bytes, b->end, b->end_bytes) > 0;
 }
 
-/* What the node's children have become shows in the node. */
+/* Recomputes node->furthest from the node's children. */
 static void update(struct interval_tree_node *node)
 {
     const struct interval_tree_node *const children[] = {node->left, node->right};
@@ -48,7 +49,7 @@ static void update(struct interval_tree_node *node)
     }
 }
 
-/* Takes a tree apart into what is before the node, and what is behind it. */
+/* Splits a tree into the nodes that sort before `node` and the nodes that sort after it. */
 static void split(struct interval_tree_node *tree, const struct interval_tree_node *node,
                   struct interval_tree_node **before, struct interval_tree_node **after)
 {
@@ -67,7 +68,7 @@ static void split(struct interval_tree_node *tree, const struct interval_tree_no
     update(tree);
 }
 
-/* One tree of two, of which the second is behind the first. */
+/* Merges two trees. Every node in `before` must sort before every node in `after`. */
 static struct interval_tree_node *join(struct interval_tree_node *before, struct interval_tree_node *after)
 {
     if (before == NULL || after == NULL) {
@@ -141,14 +142,14 @@ static bool find(struct interval_tree_node *tree, const struct search *search)
     furthest = &tree->furthest->range;
     if (!ms_key_range_is_open(furthest) &&
         ms_key_compare(furthest->end, furthest->end_bytes, search->key, search->key_bytes) <= 0) {
-        return true; /* all of them end before the key */
+        return true; /* Every range in this subtree ends before the key. */
     }
     if (!find(tree->left, search)) {
         return false;
     }
     if (ms_key_compare(tree->range.key, tree->range.key_bytes, search->key, search->key_bytes) >
         0) {
-        return true; /* and so do all behind it */
+        return true; /* This range and all ranges in the right subtree start after the key. */
     }
     if (ms_key_range_has(&tree->range, search->key, search->key_bytes) &&
         !search->visit(search->ctx, tree)) {

@@ -1,9 +1,9 @@
 /*
- * ranges: finds all ranges that a key lies in.
+ * Interval tree: finds all key ranges that contain a given key.
  *
- * A binary tree by the ranges' first keys, in which every node knows the greatest end below it; it
- * is balanced by random priorities (treap: Aragon and Seidel, FOCS 1989). A node is part of the
- * thing that is found.
+ * The tree is ordered by range start, and each node records the greatest range end in its subtree.
+ * It is balanced with random priorities (a treap; Aragon and Seidel, FOCS 1989). Nodes are embedded
+ * in the caller's objects.
  */
 #ifndef METASTORE_APID_WATCH_INTERVAL_TREE_H
 #define METASTORE_APID_WATCH_INTERVAL_TREE_H
@@ -14,11 +14,11 @@
 
 struct interval_tree_node {
     struct ms_key_range
-        range; /* not of a single key; borrowed as long as the node is in the tree */
-    /* ---- the tree's ---- */
+        range; /* Must not be a single key. The keys are borrowed while the node is in the tree. */
+    /* ---- private to the tree ---- */
     struct interval_tree_node *left;
     struct interval_tree_node *right;
-    const struct interval_tree_node *furthest; /* whose range ends last, of this one and those below */
+    const struct interval_tree_node *furthest; /* The node in this subtree whose range ends last. */
     uint64_t priority;
 };
 
@@ -27,15 +27,18 @@ struct interval_tree {
     uint64_t random;
 };
 
-/* seed: something that clients cannot guess. */
+/* Initializes an empty tree. The seed must be unpredictable to clients. */
 void interval_tree_init(struct interval_tree *tree, uint64_t seed);
 
+/* Inserts a node. The caller must have set node->range. */
 void interval_tree_add(struct interval_tree *tree, struct interval_tree_node *node);
+
+/* Removes a node, which must be in the tree. */
 void interval_tree_remove(struct interval_tree *tree, struct interval_tree_node *node);
 
 /*
- * Calls visit for each range that has the key, until it returns false. It must not change the tree.
- * False: visit ended it.
+ * Calls `visit` for each range that contains the key. The callback must not modify the tree, and
+ * returns false to stop the search. Returns false if the search was stopped.
  */
 bool interval_tree_find(const struct interval_tree *tree, const uint8_t *key, size_t key_bytes,
                  bool (*visit)(void *ctx, struct interval_tree_node *node), void *ctx);

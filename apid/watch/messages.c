@@ -1,5 +1,5 @@
 /*
- * messages: what is yet to be said, in order; and events, of which there is one copy for all.
+ * The ordered queue of outgoing watch messages, and the reference-counted events that they share.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -9,7 +9,10 @@
 
 /* ---- events ---------------------------------------------------------------------------------- */
 
-/* Copies key and value to dst, and lets kv point there. Returns what is behind them. */
+/*
+ * Copies the key and value to dst and points kv at the copies. Returns the address after the copied
+ * bytes.
+ */
 static uint8_t *copy_kv(struct ms_kv *kv, uint8_t *dst)
 {
     memcpy(dst, kv->key, kv->key_bytes);
@@ -149,9 +152,9 @@ void message_ready(struct message *message)
     ms_queue_append(&stream->hub->ready, &message->node);
 }
 
-/* ---- saying them ----------------------------------------------------------------------------- */
+/* ---- sending ---- */
 
-/* How many events, from the first on, go into one part. */
+/* Returns how many events, starting at position `first`, belong in the next fragment. */
 static size_t fragment_length(const struct message *message, size_t first)
 {
     size_t bytes = 0;
@@ -244,7 +247,7 @@ void messages_discard(struct watch_stream *stream, int64_t id)
     }
 }
 
-/* ---- the room of a stream -------------------------------------------------------------------- */
+/* ---- stream backlog ---- */
 
 size_t stream_bytes(const struct watch_stream *stream)
 {

@@ -1,15 +1,15 @@
 /*
- * watch, inside. Each file calls only those below it.
+ * Internal interface of the watch hub. Each file calls only the files listed below it.
  *
- *   hub.c       what is new: read once, given to all whose keys it concerns; a turn of the loop
- *   streams.c   streams from beginning to end; progress
- *   behind.c    watches that get the past, page by page
- *   messages.c  what is yet to be said, in order
- *   watches.c   their memory, and the tables that find them
+ *   hub.c       reads new events once and dispatches them to the matching watches
+ *   streams.c   stream life cycle and progress notifications
+ *   unsynced.c  replays history to unsynced watches, one page at a time
+ *   messages.c  ordered queue of outgoing messages
+ *   watches.c   allocation of watches, and their lookup tables
  *
- * A watch is live or behind. Live: everything from `from` on that is read anew is for it, and the
- * hub's place in history is at or before that. Behind: it is in the hands of behind.c, and what is
- * new passes it by.
+ * As in etcd, a watch is either synced or unsynced. A synced watch receives each matching new event
+ * from revision `from` onward, directly from the hub. An unsynced watch is skipped by the hub and
+ * reads from history until it catches up.
  */
 #ifndef METASTORE_APID_WATCH_PRIVATE_H
 #define METASTORE_APID_WATCH_PRIVATE_H
@@ -20,22 +20,31 @@
 #include "apid/watch/watch.h"
 #include "common/ipc/metrics.h"
 
-/* A stream with so much unsent is behind. It can take more by itself, when a revision is long. */
+/*
+ * When a stream has this many unsent bytes, its watches become unsynced. A single large revision
+ * may exceed the limit.
+ */
 #define STREAM_BYTES_MAX ((size_t)512 << 10)
 
-/* So much it may have whatever the others hold: they do not hold up a client that reads. */
+/*
+ * Unsent bytes that a stream may always hold, regardless of the global limit. This keeps slow
+ * clients from blocking a client that is reading.
+ */
 #define STREAM_BYTES_GUARANTEED ((size_t)8 << 10)
 
-/* A live watch with a longer message falls behind: one watch at a time may have such a one. */
+/*
+ * A synced watch becomes unsynced if its message for one revision exceeds this size. Also the
+ * target size of a fragment.
+ */
 #define MESSAGE_BYTES_MAX ((size_t)1 << 20)
 
-/* Watches that read history at a time. */
+/* Number of unsynced watches that can read history concurrently. */
 #define READERS 8
 
-/* All watches together; a million short ones take a tenth of it. */
+/* Memory limit for all watches. A million watches on short keys use about a tenth of it. */
 #define WATCHES_BYTES_MAX ((size_t)2 << 30)
 
-/* Of a watch, with its keys. */
+/* Allocation size of a watch, including its key and range end. */
 #define WATCH_BYTES(key_bytes, end_bytes) (offsetof(struct watch, data) + (key_bytes) + (end_bytes))
 
 enum message_kind {
@@ -44,22 +53,23 @@ enum message_kind {
     MESSAGE_PROGRESS,
 };
 
-/* Something to be said to a stream. */
+/* A message queued for a stream. */
 struct message {
-    struct ms_queue_node node; /* in open or ready */
-    struct ms_queue_node stream_node;  /* and then in stream->messages */
-    struct watch *watch;       /* while it is open */
+    struct ms_queue_node node; /* Links the message into hub->open or hub->ready. */
+    struct ms_queue_node stream_node;  /* Links the message into stream->messages. */
+    struct watch *watch;       /* The watch, while the message is in hub->open. */
     struct watch_stream *stream;
     enum message_kind kind;
     int64_t id;
-    unsigned flags;    /* of the watch */
-    uint64_t revision; /* of the store; or up to which it was compacted */
-    bool is_fragment;       /* the last event's revision goes on in the next message */
-    size_t bytes;      /* of events */
+    unsigned flags;    /* The watch's flags. */
+    uint64_t revision; /* The store's revision, or the compaction revision for MESSAGE_COMPACTED. */
+    bool is_fragment;       /* True if the last event's revision continues in the next message. */
+    size_t bytes;      /* Total size of the events. */
     size_t count;
     size_t capacity;
-    struct watch_event **events; /* each held */
-    struct watch_event *inline_event;     /* where they lie while there is room for only one, as in most */
+    struct watch_event **events; /* The message holds a reference to each event. */
+    /* Inline storage for `events` in the common case of a single event. */
+    struct watch_event *inline_event;
 };
 
 struct watch_interval {
@@ -67,47 +77,49 @@ struct watch_interval {
     struct watch *watch;
 };
 
-/* There may be millions: every byte counts. */
+/* A watch on a key or range. Keep this struct small, because there may be millions. */
 struct watch {
     struct hash_table_node by_id;
     union {
-        struct hash_table_node by_key;     /* of a single key */
-        struct watch_interval *range; /* owned */
+        struct hash_table_node by_key;     /* Used by a watch on a single key. */
+        struct watch_interval *range; /* Used by a watch on a range. Owned. */
     };
-    struct ms_queue_node node; /* in stream->watches */
+    struct ms_queue_node node; /* Links the watch into stream->watches. */
     struct watch_stream *stream;
     union {
-        struct message *open;  /* live: events of the revision that is being read; or NULL */
-        struct unsynced *unsynced; /* else */
+        struct message *open;  /* If synced: the message for the revision being read, or NULL. */
+        struct unsynced *unsynced; /* If unsynced: the replay state. */
     };
-    uint64_t from; /* the first revision that it has not been told */
+    uint64_t from; /* First revision that the watch still needs. */
     int64_t id;
     uint16_t key_bytes;
     uint16_t end_bytes;
-    uint8_t flags; /* enum watch_flag */
+    uint8_t flags; /* Bits from enum watch_flag. */
     bool is_unsynced;
-    bool had_events; /* something since progress was looked at */
+    bool had_events; /* True if events were delivered since the last progress check. */
     uint8_t data[];
 };
 
-/* A watch that is behind. */
+/* Replay state of an unsynced watch. */
 struct unsynced {
-    struct ms_queue_node node; /* in hub->behind or stream->parked; in none while it is read for */
+    /* Links into hub->unsynced or stream->parked. Unlinked while a reader is assigned. */
+    struct ms_queue_node node;
     struct watch *watch;
-    struct reader *reader; /* that reads for it; or NULL */
+    struct reader *reader; /* The assigned reader, or NULL. */
 };
 
-/* Reads history for one watch at a time. */
+/* Reads history for one unsynced watch at a time. */
 struct reader {
     struct watch_hub *hub;
-    struct unsynced *unsynced; /* NULL: it rests */
+    struct unsynced *unsynced; /* The watch being served, or NULL if the reader is idle. */
     struct store_history history;
     struct store_read_request read_request;
     bool is_reading;
-    struct message *message; /* what it has found, or NULL */
-    size_t complete_count;            /* events of revisions that are there as a whole ... */
-    uint64_t last_revision;           /* ... and the revision that may not be */
-    bool sent_fragment;      /* of that revision */
+    struct message *message; /* The events read so far, or NULL. */
+    /* Number of leading events in `message` that belong to complete revisions. */
+    size_t complete_count;
+    uint64_t last_revision;           /* Revision of the last event read, which may be incomplete. */
+    bool sent_fragment;      /* True if a fragment of last_revision has already been queued. */
 };
 
 struct watch_hub {
@@ -116,41 +128,46 @@ struct watch_hub {
     struct hash_table by_key;
     struct hash_table by_id;
     struct interval_tree ranges;
-    struct slab slab; /* of watches */
+    struct slab slab; /* Allocator for struct watch. */
     uint64_t seed;
 
-    /* What is new. */
+    /* State for reading new events. */
     struct store_history history;
     struct store_read_request read_request;
     bool is_reading;
-    bool is_ready;               /* next is known */
-    struct ms_history_pos next;        /* all before it was given out */
-    uint64_t oldest;             /* revision that history still has */
-    struct ms_instant commit_at; /* of the newest events that are ready; 0: there are none */
-    raft_index applied;          /* by the store that was read last; 0: read at once */
-    uint64_t open_revision;      /* of the messages in open */
-    struct ms_queue open;        /* messages of a revision that may not be there as a whole */
-    struct ms_queue ready;       /* messages that can be said, in their order */
+    bool is_ready;               /* True once `next` is known. */
+    struct ms_history_pos next;        /* History position of the next event to dispatch. */
+    uint64_t oldest;             /* Oldest revision that has not been compacted. */
+    /* Commit time of the newest ready events, or 0 if there are none. */
+    struct ms_instant commit_at;
+    /* Applied index as of the last read. 0 makes the next read run without waiting. */
+    raft_index applied;
+    uint64_t open_revision;      /* Revision of the messages in `open`. */
+    struct ms_queue open;        /* Messages for a revision that may still be incomplete. */
+    struct ms_queue ready;       /* Messages that are ready to send, in order. */
 
     struct reader readers[READERS];
-    struct ms_queue unsynced;     /* those whose turn comes */
-    struct ms_instant retry_at; /* after the store was busy */
+    struct ms_queue unsynced;     /* Unsynced watches waiting for a reader. */
+    struct ms_instant retry_at; /* Earliest time to read again after a failed read. */
 
-    struct ms_queue streams[WATCH_INTERVAL_COUNT]; /* by look_at */
-    struct ms_queue progress_requests;               /* streams that want to hear of progress */
-    struct ms_queue waiting;              /* streams whose on_ready is due */
+    /* Streams for each progress interval, ordered by progress_due. */
+    struct ms_queue streams[WATCH_INTERVAL_COUNT];
+    struct ms_queue progress_requests;               /* Streams with a pending progress request. */
+    struct ms_queue waiting;              /* Streams waiting for their on_ready callback. */
     bool is_draining;
 
-    struct watch_stream *sending; /* to which a message is being said; NULL if it is gone */
+    /* The stream being sent to. Set to NULL if a callback closes that stream. */
+    struct watch_stream *sending;
     size_t stream_count;
     size_t watch_count;
-    size_t prev_count; /* watches that want to know what was there before */
+    size_t prev_count; /* Number of watches with WATCH_PREV_KV. */
     size_t unsynced_count;
-    size_t bytes;        /* of all watches */
-    size_t queued_bytes; /* of all streams */
-    size_t failed_count; /* streams with has_failed */
+    size_t bytes;        /* Memory used by all watches. */
+    size_t queued_bytes; /* Bytes queued for all streams. */
+    size_t failed_count; /* Number of streams with has_failed set. */
 };
 
+/* Returns the key range of a watch. The result points into the watch. */
 static inline struct ms_key_range watch_range(const struct watch *watch)
 {
     return (struct ms_key_range){.key = watch->data,
@@ -161,13 +178,16 @@ static inline struct ms_key_range watch_range(const struct watch *watch)
 
 /* ---- hub.c ----------------------------------------------------------------------------------- */
 
-/* Whether all up to its first unknown revision was given out already: then it is behind. */
+/*
+ * Returns true if the hub has already started dispatching revision `from`. A watch starting there
+ * must read from history.
+ */
 static inline bool hub_has_passed(const struct watch_hub *hub, uint64_t from)
 {
     return from < hub->next.revision || (from == hub->next.revision && hub->next.sub > 0);
 }
 
-/* Whether more may be said, beside what all streams together have yet to send. */
+/* Returns true if the global limit on unsent data allows more messages to be queued. */
 static inline bool hub_has_capacity(const struct watch_hub *hub)
 {
     return hub->options.has_capacity(hub->options.ctx, hub->queued_bytes);
@@ -175,82 +195,110 @@ static inline bool hub_has_capacity(const struct watch_hub *hub)
 
 /* ---- streams.c ------------------------------------------------------------------------------- */
 
+/* Initializes the hub's stream queues. */
 void streams_init(struct watch_hub *hub);
 
-/* Says what is due without events: progress, and the end of streams. */
+/* Queues the progress notifications that are due. */
 void streams_pump(struct watch_hub *hub, struct ms_instant now);
+
+/* Ends the streams that have failed, or all streams if the hub is draining. */
 void streams_end(struct watch_hub *hub);
+
+/* Stores the time of the next progress check in *out. Returns false if there are no streams. */
 bool streams_next_due(const struct watch_hub *hub, struct ms_instant *out);
 
-/* ---- behind.c -------------------------------------------------------------------------------- */
+/* ---- unsynced.c ---- */
 
+/* Initializes the queue of unsynced watches and the history readers. */
 void unsynced_init(struct watch_hub *hub);
 
-/* A live watch, or a new one, gets everything from the revision on out of history. */
+/*
+ * Marks a watch as unsynced, so that it replays history from revision `from`. Fails the stream if
+ * out of memory.
+ */
 void unsynced_add(struct watch *watch, uint64_t from);
 
-/* It is live again, or gone. */
+/* Removes a watch from the unsynced set, because it has caught up or is being destroyed. */
 void unsynced_remove(struct watch *watch);
 
-/* Goes on for those whose turn it is. */
+/* Starts history reads for the unsynced watches that are next in the queue. */
 void unsynced_pump(struct watch_hub *hub, struct ms_instant now);
 
-/* Whether there is something that behind_pump can do. */
+/* Returns true if unsynced_pump() could start a read. */
 bool unsynced_has_work(const struct watch_hub *hub);
 
 /* ---- messages.c ------------------------------------------------------------------------------ */
 
-/* Its keys and values. */
+/* Returns the total size of an event's keys and values. */
 size_t event_bytes(const struct ms_event *event);
 
-/* A copy, held once by the caller; NULL: no memory. */
+/* Returns a copy of the event with one reference, or NULL if out of memory. */
 struct watch_event *event_create(const struct ms_event *event);
+
+/* Drops a reference, and frees the event with the last reference. Accepts NULL. */
 void event_release(struct watch_event *event);
 
-/* A message to the watch's stream, in no queue; NULL: no memory. */
+/* Creates an empty, unqueued message for the watch's stream. Returns NULL if out of memory. */
 struct message *message_create(const struct watch *watch, enum message_kind kind,
                                uint64_t revision);
+
+/* Removes a message from its queues, releases its events and frees it. */
 void message_destroy(struct message *message);
 
-/* Holds the event. MS_ENOMEM. */
+/* Appends an event to the message and takes a reference to it. Returns MS_ENOMEM on failure. */
 int message_add(struct message *message, struct watch_event *event);
 
-/* Lets go of all events but the first ones. */
+/* Releases all but the first `count` events of the message. */
 void message_truncate(struct message *message, size_t count);
 
-/* It will be said, behind those that are ready already. */
+/* Appends the message to the queue of messages that are ready to send. */
 void message_ready(struct message *message);
 
-/* Says the first that is ready. False: none is. */
+/* Sends the first ready message. Returns false if no message is ready. */
 bool messages_send_next(struct watch_hub *hub);
 
-/* Forgets what was to be said to a stream; id: about that watch, or WATCH_ALL. */
+/* Discards a stream's queued messages for watch `id`, or for all watches if id is WATCH_ALL. */
 void messages_discard(struct watch_stream *stream, int64_t id);
 
-/* There is no memory to keep the stream's promises: it ends with the next watch_send. */
+/*
+ * Marks a stream as failed because events cannot be delivered without gaps, usually for lack of
+ * memory. The next watch_send() ends the stream.
+ */
 void stream_fail(struct watch_stream *stream);
 
-/* What the stream has yet to say, or to send. */
+/*
+ * Returns the stream's backlog: the bytes queued in the hub plus the bytes that the front end has
+ * not written yet.
+ */
 size_t stream_bytes(const struct watch_stream *stream);
+
+/* Returns true if the stream's backlog is below STREAM_BYTES_MAX. */
 bool stream_has_capacity(const struct watch_stream *stream);
 
 /* ---- watches.c ------------------------------------------------------------------------------- */
 
+/* Initializes the watch allocator and the lookup tables. */
 void watches_init(struct watch_hub *hub);
 
-/* A watch of the stream, in all tables, with the id it asks for or a free one. NULL: no room. */
+/*
+ * Creates a watch and adds it to the lookup tables. Uses the requested id, or an unused id if
+ * request->id is 0. Returns NULL if out of memory or at WATCHES_BYTES_MAX.
+ */
 struct watch *watches_create(struct watch_stream *stream, const struct watch_request *request);
 
-/* It must not be behind, nor have an open message. */
+/*
+ * Removes a watch from the lookup tables and frees it. The watch must be synced and have no open
+ * message.
+ */
 void watches_destroy(struct watch *watch);
 
-/* NULL: the stream has no such watch. */
+/* Returns the stream's watch with this id, or NULL. */
 struct watch *watches_find(const struct watch_stream *stream, int64_t id);
 
-/* What hub->by_key files the watches of this key under. */
+/* Returns the hash of a key in hub->by_key. */
 uint64_t watches_hash_key(const struct watch_hub *hub, const uint8_t *key, size_t key_bytes);
 
-/* Whether a watch does not want such an event. */
+/* Returns true if the watch's filters exclude the event. */
 bool watch_ignores(const struct watch *watch, const struct ms_event *event);
 
 #endif

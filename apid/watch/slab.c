@@ -1,5 +1,6 @@
 /*
- * pool: see pool.h. A block is aligned to its size, so that a slot tells in which one it is.
+ * Slab allocator. Each block is aligned to its size, so a slot's block can be computed from the
+ * slot's address.
  */
 #include "apid/watch/slab.h"
 
@@ -14,9 +15,10 @@ struct slot {
 };
 
 struct block {
-    struct ms_queue_node node; /* in pool->blocks, unless it is full */
-    struct slot *free;         /* slots that were in use */
-    size_t fresh_at; /* from here on none ever was; pages that nobody touched cost nothing */
+    struct ms_queue_node node; /* Linked into slab->blocks unless the block is full. */
+    struct slot *free;         /* List of freed slots. */
+    /* Offset of the first slot that was never used. Untouched pages need no physical memory. */
+    size_t fresh_at;
     size_t used;
 };
 
@@ -27,7 +29,7 @@ void slab_init(struct slab *slab)
     }
 }
 
-/* The size of slots, counted in steps from 0; POOL_SIZES or more: too long for a block. */
+/* Returns the size class for an object. A class of SLAB_SIZES or more is too large for a slot. */
 static size_t size_class(size_t size_bytes)
 {
     return (size_bytes + SLAB_STEP_BYTES - 1) / SLAB_STEP_BYTES - 1;
@@ -45,7 +47,7 @@ static struct block *create(void)
     }
     before = (BLOCK_BYTES - (uintptr_t)all % BLOCK_BYTES) % BLOCK_BYTES;
     block = (struct block *)(void *)(all + before);
-    /* What is around it goes back; should that fail, it is address space that nobody misses. */
+    /* Unmap the alignment padding. A failure only wastes address space. */
     if (before > 0) {
         (void)munmap(all, before);
     }

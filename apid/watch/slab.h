@@ -1,8 +1,9 @@
 /*
- * pool: memory for millions of small things that stay, apart from what comes and goes around them.
+ * Slab allocator for large numbers of small, long-lived objects. It keeps them separate from
+ * short-lived heap allocations, which avoids fragmentation.
  *
- * Slots of one size lie together in a block, and a block goes back to the system when none of its
- * slots is in use.
+ * Each block holds slots of one size. A block is returned to the operating system when all of its
+ * slots are free.
  */
 #ifndef METASTORE_APID_WATCH_SLAB_H
 #define METASTORE_APID_WATCH_SLAB_H
@@ -11,20 +12,24 @@
 
 #include "common/queue.h"
 
-/* Slots are multiples of POOL_STEP_BYTES; what is longer than the longest comes from malloc. */
+/*
+ * Slot sizes are multiples of SLAB_STEP_BYTES. Objects larger than the largest slot are allocated
+ * with malloc().
+ */
 #define SLAB_STEP_BYTES 8
 #define SLAB_SIZES      64
 
 struct slab {
-    struct ms_queue blocks[SLAB_SIZES]; /* those with a free slot, by the size of their slots */
+    struct ms_queue blocks[SLAB_SIZES]; /* Blocks that have a free slot, indexed by size class. */
 };
 
+/* Initializes an empty slab allocator. */
 void slab_init(struct slab *slab);
 
-/* Memory of that size, aligned for pointers and 64-bit numbers; NULL: there is none. */
+/* Allocates size_bytes, aligned for pointers and 64-bit integers. Returns NULL if out of memory. */
 void *slab_alloc(struct slab *slab, size_t size_bytes);
 
-/* Gives it back; size_bytes is what it was taken with. */
+/* Frees memory from slab_alloc(). size_bytes must be the size that was requested. */
 void slab_free(struct slab *slab, void *memory, size_t size_bytes);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * streams: clients' streams, from beginning to end, and what they are told of progress.
+ * Life cycle of watch streams, and progress notifications.
  */
 #include "apid/watch/private.h"
 
@@ -17,7 +17,7 @@ static struct watch_stream *stream_of(struct ms_queue_node *node)
 
 /* ---- watches --------------------------------------------------------------------------------- */
 
-/* Ends a watch without a word. */
+/* Destroys a watch without notifying the client. */
 static void end_watch(struct watch *watch)
 {
     if (watch->is_unsynced) {
@@ -108,13 +108,16 @@ void watch_stream_request_progress(struct watch_stream *stream)
     }
 }
 
-/* Everything up to this revision was given out. */
+/* Returns the highest revision that the hub has completely dispatched. */
 static uint64_t dispatched_revision(const struct watch_hub *hub)
 {
     return hub->next.revision - 1;
 }
 
-/* Progress would lead its client back to revisions that it has had from another member. */
+/*
+ * Returns true if the watch starts after the hub's next revision. Reporting the hub's progress
+ * could then move the client back to revisions that it received from another member.
+ */
 static bool is_ahead(const struct watch *watch)
 {
     return watch->from > watch->stream->hub->next.revision;
@@ -156,7 +159,10 @@ static void serve_progress_requests(struct watch_hub *hub)
     }
 }
 
-/* Tells watches how far they have come: at the configured pace only those that heard nothing. */
+/*
+ * Queues progress notifications for a stream's watches. With the configured interval, only watches
+ * that received no events are notified.
+ */
 static void notify_progress(struct watch_stream *stream)
 {
     struct watch_hub *hub = stream->hub;
@@ -212,9 +218,9 @@ bool streams_next_due(const struct watch_hub *hub, struct ms_instant *out)
     return is_due;
 }
 
-/* ---- the end --------------------------------------------------------------------------------- */
+/* ---- ending streams ---- */
 
-/* on_end takes a stream out of its queue, and no other one. */
+/* The loop is safe because on_end removes only its own stream from the queue. */
 void streams_end(struct watch_hub *hub)
 {
     if (hub->failed_count == 0 && (!hub->is_draining || hub->stream_count == 0)) {

@@ -1,25 +1,28 @@
 /*
- * behind: watches that get the past out of history, page by page.
+ * Replays history to unsynced watches, one page at a time.
  *
- * Some read at a time, the others wait for their turn. A page is sent as soon as it has a revision
- * as a whole, and then it is the next one's turn; a watch whose client has not read what there is
- * waits aside. One that has reached what is new is live from then on.
+ * A fixed number of readers serve the unsynced watches round-robin. A reader queues a message as
+ * soon as it has a complete revision, and then moves to the next watch. A watch whose client has a
+ * full backlog is parked until the client catches up. A watch that reaches the hub's position
+ * becomes synced.
  */
 #include <assert.h>
 #include <stdlib.h>
 
 #include "apid/watch/private.h"
 
-/* Pages of history in one turn of the loop. */
+/* Maximum number of history pages read per event loop iteration. */
 #define PAGES_PER_ITERATION 16
 
-/* The pause before the next read, when the store could not answer. */
+/* Delay before retrying a failed read. */
 #define RETRY_MS 10
 
-/* A longer message goes out in parts, also where the client did not say that it takes them. */
+/*
+ * A revision larger than this is sent in fragments, even if the client did not request fragments.
+ */
 #define REVISION_BYTES_MAX ((size_t)64 << 20)
 
-/* With WATCH_BATCH, pages are gathered until there is so much. */
+/* With WATCH_BATCH, pages are accumulated until one of these limits is reached. */
 #define BATCH_EVENTS 1000
 #define BATCH_BYTES  ((size_t)16 << 20)
 
@@ -36,7 +39,7 @@ void unsynced_init(struct watch_hub *hub)
     }
 }
 
-/* Its turn comes, or it waits until the client has read what there is. */
+/* Queues an unsynced watch for a reader, or parks it if its stream's backlog is full. */
 static void enqueue(struct unsynced *unsynced)
 {
     struct watch_stream *stream = unsynced->watch->stream;
@@ -63,7 +66,7 @@ void unsynced_add(struct watch *watch, uint64_t from)
     enqueue(unsynced);
 }
 
-/* The reader rests, and what it has found is forgotten. */
+/* Detaches a reader from its watch, canceling any read and discarding unsent events. */
 static void release_reader(struct reader *reader)
 {
     if (reader->is_reading) {
@@ -103,7 +106,7 @@ void watch_stream_drained(struct watch_stream *stream)
 
 /* ---- reading --------------------------------------------------------------------------------- */
 
-/* Gives what was found to the client, but for the events behind the first ones. */
+/* Queues the first `count` events that the reader collected, and discards the rest. */
 static void queue_events(struct reader *reader, size_t count, uint64_t revision)
 {
     struct message *message = reader->message;
@@ -134,7 +137,7 @@ static int collect_event(void *ctx, const struct ms_event *event)
     return rc;
 }
 
-/* Nothing is left that the watch has missed. */
+/* Marks the reader's watch as synced, starting at revision `from`. */
 static void mark_synced(struct reader *reader, uint64_t from)
 {
     struct watch *watch = reader->unsynced->watch;
@@ -143,7 +146,7 @@ static void mark_synced(struct reader *reader, uint64_t from)
     watch->from = from;
 }
 
-/* Its next turn begins with that revision. */
+/* Frees the reader and requeues its watch, to resume at revision `from`. */
 static void requeue(struct reader *reader, uint64_t from)
 {
     struct unsynced *unsynced = reader->unsynced;
@@ -167,14 +170,17 @@ static void on_compacted(struct reader *reader, uint64_t compact_revision)
     message_ready(message);
 }
 
-/* The client has to come again: the watch reads no more. */
+/* Fails the watch's stream and frees the reader. The client must reconnect. */
 static void fail_reader(struct reader *reader)
 {
     stream_fail(reader->unsynced->watch->stream);
     release_reader(reader);
 }
 
-/* Of a very long revision a part goes out, marked as such. One event stays for the last part. */
+/*
+ * Queues part of a very large revision as a fragment. One event is held back, so that the final
+ * message is not empty.
+ */
 static void queue_fragment(struct reader *reader, uint64_t revision)
 {
     struct message *part = reader->message;
@@ -184,7 +190,8 @@ static void queue_fragment(struct reader *reader, uint64_t revision)
         fail_reader(reader);
         return;
     }
-    (void)message_add(rest, part->events[part->count - 1]); /* the first needs no memory */
+    /* The first event uses inline storage, so this cannot fail. */
+    (void)message_add(rest, part->events[part->count - 1]);
     part->flags |= WATCH_FRAGMENTS;
     part->is_fragment = true;
     queue_events(reader, part->count - 1, revision);
@@ -193,8 +200,9 @@ static void queue_fragment(struct reader *reader, uint64_t revision)
 }
 
 /*
- * A page that is not the last: revisions that are there as a whole go out, what is behind them is
- * read again. As long as there is none the reader goes on.
+ * Handles a page that is not the last. Complete revisions are queued, and the incomplete revision
+ * after them is read again later. If no revision is complete yet, the reader continues with the
+ * next page.
  */
 static void on_more(struct reader *reader, const struct ms_events_page *page)
 {
@@ -221,7 +229,8 @@ static void on_page(void *ctx, const struct store_result *result)
 
     reader->is_reading = false;
     if (result->status != STORE_OK && reader->sent_fragment) {
-        fail_reader(reader); /* to begin the revision again would repeat that part */
+        /* Restarting the revision would duplicate the fragment already sent. */
+        fail_reader(reader);
         return;
     }
     if (result->status != STORE_OK) {
@@ -257,7 +266,7 @@ static void read_next_page(struct reader *reader)
     store_read(reader->hub->options.store, &reader->read_request);
 }
 
-/* False: no memory. */
+/* Assigns an unsynced watch to an idle reader. Returns false if out of memory. */
 static bool assign_reader(struct reader *reader, struct unsynced *unsynced)
 {
     const struct watch *watch = unsynced->watch;
@@ -286,7 +295,7 @@ static bool can_assign_reader(const struct watch_hub *hub)
     return !ms_queue_is_empty(&hub->unsynced) && hub_has_capacity(hub);
 }
 
-/* Whether there is anything to read for. */
+/* Returns true if the reader has a watch to serve, assigning the next queued watch if necessary. */
 static bool acquire_watch(struct reader *reader)
 {
     if (reader->unsynced != NULL) {
@@ -299,7 +308,7 @@ static bool acquire_watch(struct reader *reader)
         if (stream_has_capacity(unsynced->watch->stream)) {
             return assign_reader(reader, unsynced);
         }
-        enqueue(unsynced); /* other watches of its stream have taken the room meanwhile */
+        enqueue(unsynced); /* The stream's backlog filled up while this watch was queued. */
     }
     return false;
 }

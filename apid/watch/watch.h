@@ -1,15 +1,17 @@
 /*
- * watch: tells clients what happens to their keys, in order and without gaps.
+ * Watch hub: delivers key changes to clients, in order and without gaps.
  *
- * What was committed is read once, a page after the other, and goes to every watch whose keys it
- * concerns: a write costs no more because of watches on other keys. A stream is a client's
- * connection to any number of watches. One that reads slowly, or asks for the past, falls behind:
- * its watches get theirs out of history, page by page, and hold up nobody.
+ * The hub reads committed events once, page by page, and dispatches each event to the watches that
+ * match its key. Watches on other keys add no cost to a write. A stream is one client connection
+ * and can have any number of watches.
  *
- * Neighbours may die: the place in history is known here, and reading goes on from there.
+ * A watch that starts at an old revision, or whose client reads slowly, becomes unsynced. It then
+ * reads from history by itself and does not delay other watches. The hub tracks its own position in
+ * history, so watches survive a restart of raftd or storaged.
  *
- * No dialect is known here. A dialect owns the struct of its stream and hears of its watches
- * through struct watch_calls, which but for on_ready are called out of watch_send only.
+ * The hub is independent of the API front end (REST or etcd v3). The front end allocates each
+ * struct watch_stream and receives events through struct watch_calls. All notification callbacks
+ * except on_ready run from watch_send().
  */
 #ifndef METASTORE_APID_WATCH_WATCH_H
 #define METASTORE_APID_WATCH_WATCH_H
@@ -25,41 +27,57 @@
 
 struct watch_hub;
 
-/* ---- what a dialect hears -------------------------------------------------------------------- */
+/* ---- callbacks to the API front end ---- */
 
-/* Part of a message: borrowed while that is being said. Several watches share one. */
+/*
+ * A reference-counted event, shared by all watches that receive it. The front end may use it only
+ * during the callback.
+ */
 struct watch_event {
     struct ms_event event;
     unsigned refs;
     uint8_t data[];
 };
 
-/* What happened to the keys of a watch. */
+/* A batch of events for one watch. */
 struct watch_message {
-    int64_t id;        /* of the watch */
-    uint64_t revision; /* of the store, when it was read; not below that of any event */
+    int64_t id;        /* The watch id. */
+    /* The store's revision when the events were read. No event has a higher revision. */
+    uint64_t revision;
     const struct watch_event *const *events;
     size_t count;
-    bool has_prev;    /* the watch wants to know what was there before */
-    bool is_fragment; /* more follows of the last event's revision */
+    bool has_prev;    /* True if the watch requested previous values. */
+    bool is_fragment; /* True if the last event's revision continues in the next message. */
 };
 
 enum watch_end {
-    WATCH_END_SHUTDOWN, /* this process does */
-    WATCH_END_FAILED, /* no memory for it */
+    WATCH_END_SHUTDOWN, /* The process is shutting down. */
+    WATCH_END_FAILED, /* The stream failed, usually for lack of memory. */
 };
 
 struct watch_calls {
-    /* See watch_wait; out of watch_pump. */
+    /* Called from watch_pump() when the hub is ready; see watch_wait(). */
     void (*on_ready)(void *ctx);
     void (*on_events)(void *ctx, const struct watch_message *message);
-    /* The watch is over: what comes next for it was compacted, up to that revision. */
+    /*
+     * Reports that a watch was canceled because the revisions it needs were compacted, up to
+     * compact_revision.
+     */
     void (*on_compacted)(void *ctx, int64_t id, uint64_t compact_revision);
-    /* Everything up to the revision has been said. id: WATCH_ALL, or one with WATCH_PROGRESS. */
+    /*
+     * Reports that all events up to `revision` were delivered. id is WATCH_ALL or the id of a watch
+     * with WATCH_PROGRESS.
+     */
     void (*on_progress)(void *ctx, int64_t id, uint64_t revision);
-    /* The dialect ends the stream, and calls watch_stream_fini before it returns. */
+    /*
+     * Makes the front end close the stream. The callback must call watch_stream_fini() before it
+     * returns.
+     */
     void (*on_end)(void *ctx, enum watch_end why);
-    /* Bytes that were sent and have not left yet. */
+    /*
+     * Returns the number of bytes that the front end has buffered and not yet written to the
+     * client.
+     */
     size_t (*unsent)(const void *ctx);
 };
 
@@ -67,45 +85,51 @@ struct watch_calls {
 
 /* ---- streams --------------------------------------------------------------------------------- */
 
-/* How often a watch with WATCH_PROGRESS hears of it when nothing happens. */
+/* Selects the interval between progress notifications for watches with WATCH_PROGRESS. */
 enum watch_interval_kind {
     WATCH_INTERVAL_CONFIGURED,
-    WATCH_INTERVAL_KEEPALIVE, /* so that no proxy takes the connection for dead */
+    /* A short, fixed interval that keeps proxies from closing an idle connection. */
+    WATCH_INTERVAL_KEEPALIVE,
     WATCH_INTERVAL_COUNT,
 };
 
-/* Lies in the dialect's memory, and must not move. */
+/* A client's watch stream. The front end allocates it, and it must not move in memory. */
 struct watch_stream {
     const struct watch_calls *calls;
     void *ctx;
     enum watch_interval_kind interval;
-    /* ---- the hub's ---- */
+    /* ---- private to the hub ---- */
     struct watch_hub *hub;
-    struct ms_queue_node node;    /* by when its watches are looked at for progress */
-    struct ms_instant progress_due;    /* that */
-    struct ms_queue watches;      /* all of them */
-    struct ms_queue parked;       /* those behind, until the client has read what there is */
-    struct ms_queue_node waiting; /* see watch_wait */
-    struct ms_queue_node progress_request;  /* wants to hear of progress, once none is behind */
-    size_t unsynced_count;                /* watches that are */
-    struct ms_queue messages;     /* that are open or ready */
-    size_t queued_bytes;          /* of messages that were not said yet */
+    struct ms_queue_node node;    /* Links the stream into hub->streams. */
+    struct ms_instant progress_due;    /* Time of the next progress check. */
+    struct ms_queue watches;      /* All watches of the stream. */
+    /* Unsynced watches that are paused until the client reads its backlog. */
+    struct ms_queue parked;
+    struct ms_queue_node waiting; /* Links the stream into hub->waiting; see watch_wait(). */
+    struct ms_queue_node progress_request;  /* Links the stream into hub->progress_requests. */
+    size_t unsynced_count;                /* Number of unsynced watches. */
+    struct ms_queue messages;     /* The stream's open and ready messages. */
+    size_t queued_bytes;          /* Total size of the messages not yet passed to the front end. */
     int64_t next_id;
     bool has_failed;
 };
 
-/* The fields above the line are the caller's to set. */
+/* Registers a stream with the hub. The caller must first set calls, ctx and interval. */
 void watch_stream_init(struct watch_hub *hub, struct watch_stream *stream);
 
-/* Ends the watches without a word. */
+/* Unregisters a stream and cancels its watches without invoking any callback. */
 void watch_stream_fini(struct watch_stream *stream);
 
-/* All that was sent has left: who fell behind may go on. */
+/*
+ * Reports that the stream's buffered output has been written, so its paused unsynced watches can
+ * resume.
+ */
 void watch_stream_drained(struct watch_stream *stream);
 
 /*
- * on_progress for WATCH_ALL follows, when every watch of the stream has been told everything; but
- * not if one of them then begins beyond the next revision.
+ * Requests a progress notification for the whole stream. on_progress is called with WATCH_ALL once
+ * every watch of the stream is synced. The request is dropped if any watch then starts after the
+ * next revision.
  */
 void watch_stream_request_progress(struct watch_stream *stream);
 
@@ -116,68 +140,82 @@ enum watch_flag {
     WATCH_NO_PUTS = 2,
     WATCH_NO_DELETES = 4,
     WATCH_PROGRESS = 8,
-    WATCH_FRAGMENTS = 16, /* long revisions may come in parts */
-    WATCH_BATCH = 32,     /* its first message has much of the past, rather than one page */
+    WATCH_FRAGMENTS = 16, /* A large revision may be split across several messages. */
+    WATCH_BATCH = 32,     /* The first message may combine several pages of history. */
 };
 
 struct watch_request {
     struct ms_key_range range;
-    uint64_t from; /* the first revision wanted, at least 1 */
-    int64_t id;    /* 0: the next that is free */
+    uint64_t from; /* First revision to deliver. Must be at least 1. */
+    int64_t id;    /* Requested watch id, or 0 to assign an unused id. */
     unsigned flags;
 };
 
-/* Whether a watch can begin. Until then nobody knows what the next revision is. */
+/* Returns true if watches can be added. The hub is ready once it has read the current revision. */
 bool watch_is_ready(const struct watch_hub *hub);
 
-/* on_ready follows once, as soon as the hub is, and never before this has returned. */
+/*
+ * Requests one on_ready callback when the hub is ready. The callback never runs from within this
+ * call.
+ */
 void watch_wait(struct watch_stream *stream);
 
 /*
- * Begins a watch; *id is its name in the stream. The hub must be ready.
+ * Adds a watch to the stream and stores its id in *id. The hub must be ready.
  *
- *   MS_EEXIST   the stream has a watch of that name
- *   MS_EINVAL   no key lies in the range
- *   MS_EFULL    there are too many, or not enough memory
+ *   MS_EEXIST   The stream already has a watch with the requested id.
+ *   MS_EINVAL   The key range is empty, or a key is too long.
+ *   MS_EFULL    The memory limit for watches is reached, or allocation failed.
  */
 int watch_add(struct watch_stream *stream, const struct watch_request *request, int64_t *id);
 
-/* Ends it; nothing is said of it any more. False: there is none of that name. */
+/*
+ * Cancels a watch and discards its queued messages. Returns false if the stream has no watch with
+ * this id.
+ */
 bool watch_cancel(struct watch_stream *stream, int64_t id);
 
-/* The newest revision that anybody was told of here. It may grow between any two calls. */
+/*
+ * Returns the highest revision that this process has reported to any client. The value can increase
+ * between any two calls.
+ */
 uint64_t watch_revision(const struct watch_hub *hub);
 
-/* The first revision from which on history can be read, as far as is known here. */
+/* Returns the oldest revision that can be read from history, as of the hub's last read. */
 uint64_t watch_oldest_revision(const struct watch_hub *hub);
 
-/* ---- the process around it ------------------------------------------------------------------- */
+/* ---- hub life cycle and event loop ---- */
 
 struct watch_options {
     struct store *store;
     struct ms_metrics *metrics;
-    uint64_t progress_ms; /* for WATCH_AS_CONFIGURED */
-    /* Whether all streams together may have so much more unsent. If not, they fall behind. */
+    uint64_t progress_ms; /* Progress notification interval for WATCH_INTERVAL_CONFIGURED. */
+    /*
+     * Returns true if the global limit on unsent data allows more_bytes more. If not, watches
+     * become unsynced.
+     */
     bool (*has_capacity)(void *ctx, size_t more_bytes);
     void *ctx;
 };
 
-/* MS_ENOMEM. What options points to is borrowed. */
+/*
+ * Creates the hub. The objects that `options` points to are borrowed. Returns MS_ENOMEM on failure.
+ */
 int watch_create(const struct watch_options *options, struct watch_hub **out, struct ms_err *err);
 
-/* Streams are forgotten. */
+/* Frees the hub without notifying any remaining streams. Accepts NULL. */
 void watch_destroy(struct watch_hub *hub);
 
-/* Ends all streams, and those that begin from now on at once. */
+/* Starts shutdown. watch_send() then ends all current and future streams. */
 void watch_drain(struct watch_hub *hub);
 
-/* Once per turn of the loop, before store_pump: asks for what comes next. */
+/* Starts the next history reads. Call it once per event loop iteration, before store_pump(). */
 void watch_pump(struct watch_hub *hub, struct ms_instant now);
 
-/* Once per turn, behind store_pump: says what there is to say. */
+/* Delivers the queued messages. Call it once per event loop iteration, after store_pump(). */
 void watch_send(struct watch_hub *hub);
 
-/* Milliseconds until watch_pump has something to do; -1: not before something else happens. */
+/* Returns the milliseconds until watch_pump() has work to do, or -1 if no work is scheduled. */
 int watch_next_due_ms(const struct watch_hub *hub, struct ms_instant now);
 
 #endif

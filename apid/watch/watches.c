@@ -1,5 +1,5 @@
 /*
- * watches: their memory, and the tables that find them by id, key and range.
+ * Allocates watches and indexes them by id, key and key range.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -60,7 +60,7 @@ static size_t bytes_of(const struct watch *watch)
     return WATCH_BYTES(watch->key_bytes, watch->end_bytes);
 }
 
-/* Makes it found by its keys. MS_ENOMEM. */
+/* Adds a watch to the key table or the interval tree. Returns MS_ENOMEM on failure. */
 static int add_keys(struct watch_hub *hub, struct watch *watch)
 {
     const struct ms_key_range range = watch_range(watch);
@@ -106,7 +106,8 @@ struct watch *watches_create(struct watch_stream *stream, const struct watch_req
     if (bytes > WATCHES_BYTES_MAX - hub->bytes || (watch = slab_alloc(&hub->slab, bytes)) == NULL) {
         return NULL;
     }
-    memset(watch, 0, offsetof(struct watch, data)); /* the struct may be longer than the memory */
+    /* sizeof(struct watch) includes padding and may exceed the allocation. */
+    memset(watch, 0, offsetof(struct watch, data));
     watch->stream = stream;
     watch->id = id;
     watch->key_bytes = (uint16_t)range->key_bytes;

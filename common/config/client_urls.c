@@ -1,6 +1,3 @@
-/*
- * client_urls: see client_urls.h.
- */
 #include "common/config/client_urls.h"
 
 #include <inttypes.h>
@@ -46,6 +43,6 @@ void ms_client_urls_of(const struct ms_config *config, char dst[static MS_CLIENT
                        strchr(host, ':') != NULL ? "%s://[%s]:%" PRIu64 : "%s://%s:%" PRIu64,
                        config->tls_cert[0] != '\0' ? "https" : "http", host, config->port);
     if (written < 0 || written >= MS_CLIENT_URLS_BYTES) {
-        dst[0] = '\0'; /* none is better than half of one */
+        dst[0] = '\0'; /* advertise no URL rather than a truncated URL */
     }
 }

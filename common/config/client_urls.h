@@ -1,6 +1,6 @@
 /*
- * client_urls: where clients find a node, as the other members tell them: comma-separated URLs like
- * https://HOST:PORT.
+ * A node's advertised client URLs: a comma-separated list of URLs like https://HOST:PORT, which
+ * members publish to clients.
  */
 #ifndef METASTORE_COMMON_CONFIG_CLIENT_URLS_H
 #define METASTORE_COMMON_CONFIG_CLIENT_URLS_H
@@ -10,12 +10,12 @@
 #include "common/config/config.h"
 #include "common/types.h"
 
-/* Whether the text is one URL or several. */
+/* Returns true if urls is a comma-separated list of one or more valid URLs. */
 bool ms_client_urls_are_valid(const char *urls);
 
 /*
- * What --advertise says, or else the address that the node listens on. If that is every address of
- * the host, then the host by which the other members know it.
+ * Writes this node's client URLs to dst. Uses --advertise if it is set, and otherwise the listen
+ * address. A wildcard listen address is replaced by the host of the node's peer URL.
  */
 void ms_client_urls_of(const struct ms_config *config, char dst[static MS_CLIENT_URLS_BYTES]);
 

@@ -1,6 +1,6 @@
 /*
- * client_variables: the environment of metastorectl. A node refuses variables with its prefix that
- * it does not know; it knows these, so that both programs can be started from one shell.
+ * Environment variables of metastorectl. The server rejects unknown METASTORE_* variables but
+ * ignores these, so that both programs can run from the same shell.
  */
 #ifndef METASTORE_COMMON_CONFIG_CLIENT_VARIABLES_H
 #define METASTORE_COMMON_CONFIG_CLIENT_VARIABLES_H

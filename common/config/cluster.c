@@ -1,5 +1,5 @@
 /*
- * cluster: the members' URLs as --cluster lists them. See config.h.
+ * Access to the peer URLs listed in --cluster.
  */
 #include <string.h>
 

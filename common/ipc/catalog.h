@@ -1,10 +1,13 @@
 /*
- * ipc_catalogue: every message that crosses a ring between two workers, once.
+ * Catalog of all IPC messages that workers exchange over shared-memory rings.
  *
- * A row gives number, name, link, sender, receiver, the fixed part, and whether bytes may follow
- * it (the tail). From it come the enum, the names and the checks each receiver makes first: known
- * type, permitted sender, exact length. Numbers are never reused. Host byte order: messages never
- * leave the machine. Padding is explicit and zero.
+ * A message is a fixed-size body, optionally followed by a variable-length payload. Each row of the
+ * table defines a message's id, name, link, sender, receiver, body struct and payload kind. The
+ * type enum, the message names and the receiver's checks (known type, permitted sender, exact
+ * length) are all generated from the table.
+ *
+ * Ids are never reused. Messages use host byte order, because they never leave the machine. All
+ * padding is explicit and zero.
  */
 #ifndef METASTORE_COMMON_IPC_CATALOG_H
 #define METASTORE_COMMON_IPC_CATALOG_H
@@ -16,20 +19,26 @@
 #include "common/roles.h"
 #include "common/types.h"
 
-/* A link is a pair of rings between two workers. The first-named end is the "left" one. */
+/*
+ * A link is a pair of rings between two workers. The worker named first below is the link's "left"
+ * end.
+ */
 enum ms_link_kind {
-    MS_LINK_API_RAFT = 1,   /* apid     <-> raftd:    proposals, read barriers */
-    MS_LINK_API_STORE = 2,  /* apid     <-> storaged: results, waits, reads */
-    MS_LINK_RAFT_LOG = 3,   /* raftd    <-> storaged: append, sync (storaged's log thread) */
-    MS_LINK_RAFT_APPLY = 4, /* raftd    <-> storaged: apply, log reads (storaged's main thread) */
+    MS_LINK_API_RAFT = 1,   /* apid <-> raftd: proposals and ReadIndex requests */
+    MS_LINK_API_STORE = 2,  /* apid <-> storaged: results, applied-index waits and reads */
+    MS_LINK_RAFT_LOG = 3,   /* raftd <-> storaged's log thread: log appends and acks */
+    MS_LINK_RAFT_APPLY = 4, /* raftd <-> storaged's main thread: apply, log reads, snapshots */
 };
 #define MS_LINK_KIND_COUNT 5
 
 #define MS_PAYLOAD_NONE  0
 #define MS_PAYLOAD_BYTES 1
-#define MS_PAYLOAD_LONG  2 /* may go in parts: see ms_link_send_long. One type a direction. */
+/*
+ * The payload may be split into parts by ms_link_send_long(). Each direction of a link may have
+ * only one such message type.
+ */
+#define MS_PAYLOAD_LONG  2
 
-/* A table reads better in columns. */
 /* clang-format off */
 #define MS_IPC_CATALOG(X)                                                                      \
     /* id    name             link        from      to        body                  payload */ \
@@ -93,43 +102,53 @@ enum ms_ipc_type {
 #undef MS_IPC_ENUM
 };
 
-/* The largest fixed part; receivers copy it out of the ring before they look at it. */
+/* Maximum size of a message body. Receivers copy the body out of the ring before validating it. */
 #define MS_IPC_BODY_MAX 96
 
 /* ---- apid <-> raftd ------------------------------------------------------------------------ */
 
 /*
- * PROPOSE: replicate the command in the tail (common/kv/command.h). Sent again with the same id
- * after either neighbour died; the state machine knows an id it has applied. Answered once: by
- * APPLY_RESULT from storaged, or by PROPOSE_REFUSED if it certainly did not enter the log.
+ * PROPOSE: asks raftd to replicate the command in the payload (common/kv/command.h). If raftd or
+ * storaged restarts, apid resends it with the same id, and the state machine deduplicates it. The
+ * response is APPLY_RESULT from storaged, or PROPOSE_REJECTED if the proposal definitely did not
+ * enter the log.
  */
 struct ms_propose {
     struct ms_op_id id;
-    uint64_t deadline_ns; /* CLOCK_BOOTTIME; past it raftd may refuse: it waited for a leader */
+    /* CLOCK_BOOTTIME; raftd may reject the proposal if there is no leader by then */
+    uint64_t deadline_ns;
 };
 
 enum ms_reject_reason {
     MS_REJECTED_NO_LEADER = 1,
-    MS_REJECTED_NO_SPACE = 2, /* the log's disk is full */
-    MS_REJECTED_BUSY = 3,     /* too much is uncommitted */
+    MS_REJECTED_NO_SPACE = 2, /* the log's disk is out of space */
+    MS_REJECTED_BUSY = 3,     /* too many uncommitted entries */
     MS_REJECTED_TOO_LARGE = 4,
-    MS_REJECTED_REMOVED = 5, /* this node is no member any more: other copies get no answer either */
-    MS_REJECTED_RETRY_LATER = 6, /* it is to be proposed again: PROPOSALS_LOST says when */
+    /* this node was removed, so no copy of the proposal will get a result */
+    MS_REJECTED_REMOVED = 5,
+    MS_REJECTED_RETRY_LATER = 6, /* propose again after the next PROPOSALS_LOST */
 };
 
+/* PROPOSE_REJECTED: this copy of the proposal did not enter the log. */
 struct ms_propose_rejected {
     struct ms_op_id id;
-    uint32_t reason; /* enum ms_refusal */
+    uint32_t reason; /* enum ms_reject_reason */
     uint32_t pad;
 };
 
-/* READ_INDEX: from which index on is it safe to read? One message serves all reads that wait. */
+/*
+ * READ_INDEX: requests the index that must be applied before a linearizable read is safe. One
+ * request serves all waiting reads.
+ */
 struct ms_read_index {
     uint64_t request; /* unique within one apid incarnation */
     uint64_t deadline_ns;
 };
 
-/* READ_READY: read once applied >= index. reason is 0, or an enum ms_refusal (index is then 0). */
+/*
+ * READ_READY: the response to READ_INDEX. Reads are safe once applied >= index. On failure, reason
+ * is an enum ms_reject_reason and index is 0. On success, reason is 0.
+ */
 struct ms_read_ready {
     uint64_t request;
     raft_index index;
@@ -138,23 +157,23 @@ struct ms_read_ready {
 };
 
 /*
- * MEMBER_REQUEST, MEMBER_ANSWER: see common/ipc/member_request.h. The tail of the request is the
- * peer URL, that of the answer the reason of a refusal in words.
+ * MEMBER_REQUEST and MEMBER_RESPONSE are defined in common/ipc/member_request.h. The request's
+ * payload is the peer URL. The response's payload is the reason for a rejection, as text.
  */
 
 /*
- * PROPOSALS_LOST: what this apid proposed before and has no answer for may have got lost on its way
- * to a leader (a new one was elected, a connection broke): propose it again, with the same ids.
+ * PROPOSALS_LOST: earlier proposals may have been lost on the way to the leader, because of an
+ * election or a broken connection. apid must resend all pending proposals with the same ids.
  */
 struct ms_proposals_lost {
-    raft_term term; /* the present one; for the log */
+    raft_term term; /* current term, for logging only */
 };
 
 /* ---- raftd <-> storaged, log --------------------------------------------------------------- */
 
 /*
- * One entry in the tail of LOG_APPEND, APPLY_ENTRIES and LOG_ENTRIES: this header, len_bytes of
- * data, zeros up to the next multiple of 8.
+ * Header of one log entry in the payload of LOG_APPEND, APPLY_ENTRIES or LOG_ENTRIES. It is
+ * followed by len_bytes of data, zero-padded to a multiple of 8.
  */
 struct ms_ipc_entry {
     raft_term term;
@@ -169,7 +188,10 @@ enum ms_entry_type {
     MS_ENTRY_CONF_CHANGE_V2 = 2,
 };
 
-/* What has to survive besides the entries (Raft figure 2, and the commit index as a hint). */
+/*
+ * Raft's persistent state other than the log (Raft paper, figure 2). The commit index is only a
+ * hint.
+ */
 struct ms_hard_state {
     raft_term term;
     node_id vote;
@@ -177,8 +199,9 @@ struct ms_hard_state {
 };
 
 /*
- * LOG_STATE: the first message on every new log link: what is durable. The tail is the encoded
- * configuration (common/conf_state.h) as of the applied index that APPLY_STATE tells.
+ * LOG_STATE: reports the durable state of the log. It is the first message on every new log link.
+ * The payload is the encoded membership (common/conf_state.h) as of the applied index in
+ * APPLY_STATE.
  */
 struct ms_log_state {
     struct ms_hard_state hard_state;
@@ -190,19 +213,20 @@ struct ms_log_state {
 };
 
 /*
- * LOG_APPEND: make the hard state (if has_hard_state) and the entries durable, discarding what the
- * log holds from first_index on (Raft 5.3); entries at or below the snapshot index are skipped.
- * count may be 0. The log thread answers after one sync for everything it found waiting.
+ * LOG_APPEND: makes the entries durable, along with the hard state if has_hard_state is set.
+ * Existing entries at or after first_index are truncated (Raft 5.3). Entries at or below the
+ * snapshot index are skipped. count may be 0. The log thread syncs all pending appends together and
+ * acknowledges them with one LOG_DURABLE.
  */
 struct ms_log_append {
-    uint64_t seq; /* counts from 1 in one generation of the link, no gaps */
+    uint64_t seq; /* consecutive, starting at 1 on each new link */
     struct ms_hard_state hard_state;
     raft_index first_index;
     uint32_t count;
     uint32_t has_hard_state;
 };
 
-/* LOG_DURABLE: everything up to and including seq is on disk. */
+/* LOG_DURABLE: all log requests up to and including seq are on disk. */
 struct ms_log_durable {
     uint64_t seq;
     raft_index last_index;
@@ -210,12 +234,15 @@ struct ms_log_durable {
 };
 
 /*
- * LOG_CONF: make durable which configuration (the tail, common/conf_state.h) holds once the entry
- * at index is applied. Counted and answered like LOG_APPEND; raftd sends the entry to be applied
- * only after that, so a state machine that is rebuilt from the log finds every configuration it
- * needs. Forgotten when a later LOG_APPEND replaces the entry at index. Every committed change has
- * one, even if it is without effect, and no other: the newest says how far the log is committed at
- * least, and that the configuration of a change behind it is yet to come.
+ * LOG_CONF: durably records the membership (the payload, common/conf_state.h) that results from
+ * applying the entry at index. It is sequenced and acknowledged like LOG_APPEND. raftd sends the
+ * entry for applying only after the ack, so a state machine rebuilt from the log finds every
+ * membership that it needs.
+ *
+ * The record is discarded if a later LOG_APPEND overwrites the entry at index. Every committed conf
+ * change gets a record, even if it has no effect, and no other entry does. The newest record is
+ * therefore a lower bound on the commit index, and any conf change after it has not been applied
+ * yet.
  */
 struct ms_log_conf {
     uint64_t seq;
@@ -223,11 +250,13 @@ struct ms_log_conf {
 };
 
 /*
- * LOG_SNAPSHOT: the log starts anew behind the snapshot of index and term, which storaged has
- * received completely (SNAP_PROGRESS said so); the tail is the configuration as of index. Counted
- * and answered like LOG_APPEND; all of it becomes durable at once, with the hard state. Sent again
- * although it is durable, it discards nothing: where the log holds that entry with that term, or
- * starts right behind it, the entries that follow stay (Raft 7).
+ * LOG_SNAPSHOT: resets the log to start after the snapshot at index and term. SNAP_PROGRESS must
+ * have reported that snapshot as complete. The payload is the membership as of index. The reset and
+ * the hard state become durable atomically. The message is sequenced and acknowledged like
+ * LOG_APPEND.
+ *
+ * Resending is safe. If the log contains that entry with that term, or starts directly after it,
+ * the following entries are kept (Raft section 7).
  */
 struct ms_log_snapshot {
     uint64_t seq;
@@ -236,24 +265,29 @@ struct ms_log_snapshot {
     raft_term term;
 };
 
+/* The disk space level of the log. */
 enum ms_log_space_level {
     MS_LOG_SPACE_OK = 0,
-    MS_LOG_SPACE_LOW = 1, /* not for what needs room for good: common/kv/room.h */
+    MS_LOG_SPACE_LOW = 1, /* commands that grow the store are rejected (common/kv/space_policy.h) */
     MS_LOG_SPACE_FULL = 2,
 };
 
 /*
- * LOG_SPACE: sent when it changes. What there is no room for, raftd refuses with NO_SPACE. During
- * a stall storaged frees room by itself, and what needs room for good waits.
+ * LOG_SPACE: reports a change in the disk space level or write stall state. raftd rejects proposals
+ * that the level does not allow with MS_REJECTED_NO_SPACE. During a write stall, commands that grow
+ * the store wait while storaged reclaims space.
  */
 struct ms_log_space {
-    uint32_t level; /* enum ms_log_room */
+    uint32_t level; /* enum ms_log_space_level */
     uint32_t stalled;
 };
 
 /* ---- raftd <-> storaged, apply ------------------------------------------------------------- */
 
-/* APPLY_STATE: the first message on every new apply link. */
+/*
+ * APPLY_STATE: reports the state machine's position. It is the first message on every new apply
+ * link.
+ */
 struct ms_apply_state {
     raft_index applied;
     raft_term applied_term;
@@ -261,9 +295,9 @@ struct ms_apply_state {
 };
 
 /*
- * APPLY_ENTRIES: committed and locally durable entries, in order. Those at or below the applied
- * index are skipped, a gap is a violation. Conf changes are applied by raftd's core; their effect
- * comes in APPLY_CONF.
+ * APPLY_ENTRIES: delivers committed, locally durable entries in order. Entries at or below the
+ * applied index are skipped. A gap is a protocol violation. raftd's core applies conf changes
+ * itself and sends the resulting membership in APPLY_CONF.
  */
 struct ms_apply_entries {
     raft_index first_index;
@@ -272,20 +306,23 @@ struct ms_apply_entries {
 };
 
 /*
- * APPLY_CONF: the configuration (the tail) that the entry at index, which follows in the next
- * APPLY_ENTRIES, leads to. Committed in the engine together with that entry.
+ * APPLY_CONF: the payload is the membership that results from the entry at index. That entry
+ * follows in the next APPLY_ENTRIES, and both are committed to the engine together.
  */
 struct ms_apply_conf {
     raft_index index;
 };
 
-/* APPLY_DONE: the state machine stands at applied. */
+/* APPLY_DONE: the state machine has applied all entries up to `applied`. */
 struct ms_apply_done {
     raft_index applied;
     uint64_t revision;
 };
 
-/* LOG_READ: entries [low, high), cut to max_bytes but at least one. Answered by LOG_ENTRIES. */
+/*
+ * LOG_READ: requests the entries in [low, high), limited to max_bytes but always at least one. The
+ * response is LOG_ENTRIES.
+ */
 struct ms_log_read {
     uint64_t request;
     raft_index low;
@@ -301,10 +338,12 @@ struct ms_log_entries {
 };
 
 /*
- * LOG_TERMS_READ: where do terms begin in the durable log? The tail of LOG_TERMS is count runs,
- * ascending: the first begins at first_index - 1 (what a compacted log still knows), each reaches
- * to the index before the next, the last to last_index. Of very many runs, or of a damaged log,
- * only the newest come, and first_index is higher accordingly.
+ * LOG_TERMS_READ: requests the indexes at which terms begin in the durable log. The response is
+ * LOG_TERMS, whose payload is `count` ms_log_term_run structs in ascending order.
+ *
+ * The first run starts at first_index - 1, the last compacted entry. Each run extends to the start
+ * of the next, and the last run extends to last_index. If there are too many runs or the log is
+ * corrupt, only the newest runs are returned and first_index is raised to match.
  */
 struct ms_log_terms_read {
     uint64_t request;
@@ -323,31 +362,39 @@ struct ms_log_term_run {
     raft_term term;
 };
 
-/* LOG_COMPACTED: the log now starts at first_index; a snapshot at snapshot_index is durable. */
+/*
+ * LOG_COMPACTED: the log now starts at first_index, and the snapshot at snapshot_index is durable.
+ */
 struct ms_log_compacted {
     raft_index first_index;
     raft_index snapshot_index;
     raft_term snapshot_term;
 };
 
-/* SUGGEST: a command without an id (history compaction, the end of a lease, what is left of some)
- * that the leader should propose; may be lost. */
+/*
+ * INTERNAL_PROPOSAL: asks the leader to propose the command in the payload, which has no operation
+ * id. It is used for history compaction, lease expiry and lease checkpoints. Delivery is best
+ * effort.
+ */
 struct ms_internal_proposal {
     uint64_t reserved;
 };
 
 /*
- * Snapshots to a follower. SNAP_OPEN asks for the newest one; SNAP_OPENED says which it is (the
- * tail is its configuration) and keeps its content readable until SNAP_CLOSE or the end of the
- * link; the log is kept from there on meanwhile, while there is room. Sessions are named by raftd,
- * several may be open. If there is none, or the newest does not reach min_index, one is made first:
- * a member that was added after a snapshot cannot begin with it. status is MS_OK, MS_ENOENT (there
- * is none that reaches so far, and none can be made now: ask again later), or MS_EFULL (too many
- * sessions are open).
+ * SNAP_OPEN: opens the newest snapshot for sending to a follower. raftd chooses the session id, and
+ * several sessions may be open. If no snapshot reaches min_index, storaged creates one first,
+ * because a new member cannot start from a snapshot that predates its addition.
+ *
+ * The response, SNAP_OPENED, describes the snapshot and carries its membership as the payload. The
+ * snapshot stays readable until SNAP_CLOSE or until the link closes. While it is open, the log
+ * after it is retained as long as disk space allows.
+ *
+ * The status is MS_OK, MS_ENOENT (no suitable snapshot is available now; retry later) or MS_EFULL
+ * (too many open sessions).
  */
 struct ms_snap_open {
     uint64_t session;
-    raft_index min_index; /* applied already; 0: any will do */
+    raft_index min_index; /* must already be applied; 0 accepts any snapshot */
 };
 
 struct ms_snap_opened {
@@ -359,19 +406,24 @@ struct ms_snap_opened {
     uint32_t pad;
 };
 
-/* SNAP_READ: bytes of the file from offset on. Answered by one SNAP_DATA; the tail may be shorter
- * than asked for only at the end of the file. */
+/*
+ * SNAP_READ: requests len_bytes of the snapshot file at offset. The response is one SNAP_DATA,
+ * whose payload is shorter than requested only at the end of the file.
+ */
 struct ms_snap_read {
     uint64_t session;
     uint64_t offset;
-    uint32_t len_bytes; /* 1 .. MS_SNAP_PIECE_BYTES */
+    uint32_t len_bytes; /* 1 to MS_SNAP_CHUNK_BYTES */
     uint32_t pad;
 };
 
 struct ms_snap_data {
     uint64_t session;
     uint64_t offset;
-    /* MS_OK, MS_ERANGE; others end the session: MS_EIO, MS_ECORRUPT, MS_ENOENT (there is none). */
+    /*
+     * MS_OK or MS_ERANGE keep the session open. MS_EIO, MS_ECORRUPT and MS_ENOENT (unknown session)
+     * end it.
+     */
     int32_t status;
     uint32_t pad;
 };
@@ -381,9 +433,9 @@ struct ms_snap_close {
 };
 
 /*
- * SNAP_DOUBT: a member has found the snapshot of this session damaged. storaged looks through it
- * itself, meanwhile the session goes on. If it is damaged, reads say so from then on, and whoever
- * opens another session gets another snapshot.
+ * SNAP_REVERIFY: a member reported this session's snapshot as corrupt. storaged verifies the file
+ * while the session continues. If the file is corrupt, further reads fail, and new sessions get a
+ * different snapshot.
  */
 struct ms_snap_reverify {
     uint64_t session;
@@ -392,16 +444,17 @@ struct ms_snap_reverify {
 #define MS_SNAP_CHUNK_BYTES (128u * 1024u)
 
 /*
- * A snapshot from the leader. SNAP_RECEIVE begins it, or goes on with one of the same index, term
- * and size whose beginning is there already: the first SNAP_PROGRESS says from which offset.
- * SNAP_WRITE brings the next bytes, without gaps, not before that and never more than
- * MS_SNAP_WINDOW_BYTES beyond the last SNAP_PROGRESS, which answers all that came before it. One
- * transfer at a time: a new SNAP_RECEIVE ends the one before, of which nothing is said any more.
+ * Receiving a snapshot from the leader. SNAP_RECEIVE starts a transfer, or resumes a partial one
+ * with the same index, term and size. The first SNAP_PROGRESS reports the offset to send from.
+ *
+ * SNAP_WRITE then carries consecutive bytes, at most MS_SNAP_WINDOW_BYTES beyond the last
+ * SNAP_PROGRESS. Each SNAP_PROGRESS acknowledges all earlier writes. Only one transfer is active at
+ * a time, and a new SNAP_RECEIVE silently ends the previous one.
  */
 #define MS_SNAP_WINDOW_BYTES (1024u * 1024u)
 
 struct ms_snap_receive {
-    uint64_t transfer; /* named by raftd */
+    uint64_t transfer; /* transfer id chosen by raftd */
     raft_index index;
     raft_term term;
     uint64_t size_bytes;
@@ -413,10 +466,13 @@ struct ms_snap_write {
 };
 
 /*
- * SNAP_PROGRESS: offset bytes are taken. With complete set all of it is there, verified and
- * durable under its name, ready for LOG_SNAPSHOT. status other than MS_OK ends the transfer:
- * MS_ECORRUPT (the content contradicts its checksums or itself; nothing of it is kept),
- * MS_ENOSPC, MS_EIO, MS_ENOMEM, MS_EINVAL (a gap, beyond the size or beyond the window).
+ * SNAP_PROGRESS: the first `offset` bytes have been accepted. If complete is set, the snapshot is
+ * verified, durable under its final name, and ready for LOG_SNAPSHOT. Any status other than MS_OK
+ * ends the transfer:
+ *
+ *   MS_ECORRUPT  verification failed, and the received data was discarded
+ *   MS_EINVAL    a write left a gap, or exceeded the size or the window
+ *   MS_ENOSPC, MS_EIO, MS_ENOMEM
  */
 struct ms_snap_progress {
     uint64_t transfer;
@@ -425,17 +481,21 @@ struct ms_snap_progress {
     uint32_t complete;
 };
 
-/* SNAP_ABANDON: the sender is gone for now; what is there stays for a later SNAP_RECEIVE. */
+/*
+ * SNAP_ABANDON: the sender has disconnected. The partial file is kept, so that a later SNAP_RECEIVE
+ * can resume it.
+ */
 struct ms_snap_abandon {
     uint64_t transfer;
 };
 
 /*
- * APPLY_SNAPSHOT: replace the state machine by the snapshot of index, after LOG_SNAPSHOT is
- * durable. Answered by APPLY_DONE with applied = index; not before apids know the new file
- * (STORE_OPENED). Nothing else on the link is handled meanwhile. If raftd or storaged dies in
- * between, storaged finishes it by itself: no APPLY_STATE tells an applied index from which the log
- * does not lead on.
+ * APPLY_SNAPSHOT: replaces the state machine with the snapshot at index. It is sent after
+ * LOG_SNAPSHOT is durable. storaged handles nothing else on the link until it responds with
+ * APPLY_DONE (applied = index), which it does after sending STORE_OPENED to the apids.
+ *
+ * If raftd or storaged dies in between, storaged completes the installation by itself. APPLY_STATE
+ * therefore always reports an applied index that is contiguous with the log.
  */
 struct ms_apply_snapshot {
     raft_index index;
@@ -445,78 +505,80 @@ struct ms_apply_snapshot {
 /* ---- apid <-> storaged --------------------------------------------------------------------- */
 
 /*
- * STORE_OPENED: the first message on every new link, and again whenever the engine's file changes.
- * The tail is the directory of the memory engine; no tail: the engine is read by STORE_GET,
- * STORE_LIST and STORE_READ. Reads that skip the read index must wait until applied >= read_floor.
+ * STORE_OPENED: the first message on every new link, repeated whenever the engine's file is
+ * replaced. The payload is the directory of the memory engine. Without a payload, apid must read
+ * through STORE_GET, STORE_LIST and STORE_READ. Reads that skip ReadIndex must wait until applied
+ * >= read_floor.
  */
 struct ms_store_opened {
-    uint64_t epoch; /* differs whenever the file is another one */
+    uint64_t epoch; /* changes whenever the file is replaced */
     raft_index read_floor;
 };
 
 /*
- * APPLY_RESULT: the one answer to a proposal, after its effect is committed in the engine. The tail
- * is the body of the result (common/kv/result.h), or the last part of it: what is too long for that
- * comes before, in RESULT_PARTs.
+ * APPLY_RESULT: the result of a proposal, sent after its effect is committed in the engine. The
+ * payload is the result body (common/kv/result.h). For a long body, the payload is only the last
+ * part, and RESULT_PART messages carry the earlier parts.
  */
 struct ms_apply_result {
     struct ms_op_id id;
-    uint64_t revision;   /* of the store after the operation; the key's mod revision for a PUT */
+    uint64_t revision;   /* store revision after the operation; for a put, the key's mod revision */
     uint32_t code;       /* enum ms_result_code */
-    uint32_t body_bytes; /* of the whole body, up to MS_RESULT_BODY_MAX */
+    uint32_t body_bytes; /* total length of the result body, at most MS_RESULT_BODY_MAX */
 };
 
 /*
- * RESULT_PART: a piece of a result's body, in order. One at offset 0 begins a body anew; what there
- * was of another one is of no use then and comes again. See common/ipc/result_parts.h.
+ * RESULT_PART: the next part of a long result body. A part at offset 0 starts a new body and
+ * discards any incomplete one, which storaged will send again. See common/ipc/result_reassembly.h.
  */
 struct ms_result_part {
     struct ms_op_id id;
-    uint32_t offset; /* of the tail in the body */
+    uint32_t offset; /* offset of this payload within the result body */
     uint32_t pad;
 };
 
-/* The longest piece. */
+/* Maximum payload of one message that carries part of a result body. */
 #define MS_RESULT_CHUNK_BYTES (64u * 1024u)
 
 enum ms_lease_read_kind {
-    MS_LEASE_READ_TIME = 1, /* of one lease: what was granted, and what is left */
-    MS_LEASE_READ_KEYS = 2, /* that, and the keys attached to it, from `from` on */
-    MS_LEASE_READ_LIST = 3, /* all leases with ids above `lease` */
+    MS_LEASE_READ_TIME = 1, /* the granted and remaining TTL of one lease */
+    /* the TTLs plus the attached keys, starting at from_revision and from_sub */
+    MS_LEASE_READ_KEYS = 2,
+    MS_LEASE_READ_LIST = 3, /* all leases with ids greater than `lease` */
 };
 
 /*
- * LEASE_READ: what storaged knows of leases, once it has applied the entry at index. Answered by
- * one LEASE_INFO, whose tail ends where it would be too long: to be asked again from there then.
- * How much is left is as this node's clock has it; the leader's decides.
+ * LEASE_READ: requests lease information. The response is one LEASE_INFO of bounded size, so a long
+ * list takes several requests. Remaining times come from this node's clock, but only the leader's
+ * clock decides when a lease expires.
  */
 struct ms_lease_read {
     uint64_t request;
-    raft_index index; /* to be answered when applied has reached it */
+    raft_index index; /* storaged responds once it has applied this index */
     uint64_t lease;
-    uint64_t from_revision; /* 0, or where the answer before ended */
+    uint64_t from_revision; /* 0, or next_revision from the previous response */
     uint32_t from_sub;
     uint32_t kind; /* enum ms_lease_read_kind */
 };
 
 /*
- * LEASE_INFO: the tail is `count` keys, each behind its length (4 bytes), or leases in the
- * order of their ids. See common/ipc/lease_info.h.
+ * LEASE_INFO: the response to LEASE_READ. The payload is either `count` keys, each preceded by a
+ * 4-byte length, or `count` leases in id order. See common/ipc/lease_info.h.
  */
 struct ms_lease_info {
     uint64_t request;
     uint64_t lease;
     uint64_t ttl_s;
-    uint64_t remaining_ms; /* 0: it has run out, and will be revoked */
-    uint64_t revision;     /* of the store */
+    uint64_t remaining_ms; /* 0 if the lease has expired and is about to be revoked */
+    uint64_t revision;     /* current store revision */
     uint64_t next_revision;
     uint32_t next_sub;
     uint32_t count;
-    uint32_t more;  /* 1: there are further ones: ask from next, or above the last id */
-    int32_t status; /* MS_OK; MS_ENOENT: there is no such lease; MS_ENOMEM; MS_EINVAL */
+    uint32_t more;  /* 1 if more remain; continue from next_revision and next_sub, or the last id */
+    int32_t status; /* MS_OK, MS_ENOENT (no such lease), MS_ENOMEM or MS_EINVAL */
 };
 
-/* WAIT_APPLIED: say WAIT_DONE with the same request once applied >= index. */
+/* WAIT_APPLIED: asks storaged to send WAIT_DONE with the same request id once applied >= index. */
 struct ms_wait_applied {
     uint64_t request;
     raft_index index;
@@ -528,25 +590,35 @@ struct ms_wait_done {
 };
 
 /*
- * STORE_SPACE: sent on every new link, after STORE_OPENED, and when it changes; the result of the
- * command that changes alarms comes after it. While memory_full, PUTs are refused with 507.
+ * STORE_SPACE: reports whether the engine is full and which alarms are active. It is sent after
+ * STORE_OPENED on every new link, and on every change. It precedes the result of the command that
+ * changed the alarms. While memory_full is set, puts are rejected with HTTP 507.
  */
 struct ms_store_space {
     uint32_t memory_full;
-    uint32_t alarms; /* MS_ALARM_BIT of each kind that is active: common/kv/alarm.h */
+    uint32_t alarms; /* MS_ALARM_BIT of each active alarm kind (common/kv/alarm.h) */
 };
 
 /*
- * Reads of an engine that only storaged can open. Each request is answered once, on the same link,
- * when applied has reached its index; those that must wait for that do not hold up the others, so
- * answers come in any order. A link that ends takes requests and answers with it: apid asks again.
- * A revision of 0 is the newest. The status of an answer is MS_OK, MS_ENOENT (no such key then; not
- * of lists), MS_ECOMPACTED or MS_EINVAL (of the revision: too old, or in the future), or of lists
- * MS_ERANGE (the first value is longer than the ring, for it was written under a larger
- * --max-request-bytes: its key comes, to be asked for by STORE_GET).
+ * The following messages read an engine that only storaged can open. storaged responds once to each
+ * request, after applying the request's index. Waiting requests do not block others, so responses
+ * may arrive in any order. If the link closes, apid resends the pending requests. Revision 0 means
+ * the latest revision.
+ *
+ * A response has one of these statuses:
+ *
+ *   MS_OK
+ *   MS_ENOENT      STORE_GET only: the key did not exist at that revision
+ *   MS_ECOMPACTED  the revision has been compacted
+ *   MS_EINVAL      the revision is in the future
+ *   MS_ERANGE      STORE_LIST only: the first value does not fit in the ring, because it was
+ *                  written under a larger --max-request-bytes. The payload is its key,
+ *                  which apid then reads with STORE_GET.
  */
 
-/* STORE_GET: one key, which is the tail. Answered by STORE_VALUE, whose tail is the value. */
+/*
+ * STORE_GET: reads the key in the payload. The response is STORE_VALUE, whose payload is the value.
+ */
 struct ms_store_get {
     uint64_t request;
     raft_index index;
@@ -559,16 +631,17 @@ struct ms_store_value {
     uint64_t mod_revision;
     uint64_t version;
     uint64_t lease;
-    uint64_t store_revision; /* whatever the status */
-    int32_t status;          /* other than MS_OK: all but the first and the last above are 0 */
+    uint64_t store_revision; /* current store revision; set for every status */
+    int32_t status;          /* unless this is MS_OK, the fields that describe the key are 0 */
     uint32_t pad;
 };
 
 /*
- * STORE_LIST: keys in byte order, their values too. The tail is from and to, one behind the other:
- * the first key wanted (or, with after set, the last one not wanted; empty: no bound), and the
- * first one no longer wanted (empty: no bound). Answered by one STORE_KEYS, which may have fewer
- * keys than there are, and none: no answer takes long, so that applying goes on.
+ * STORE_LIST: lists keys and values in byte order. The payload is the start key followed by the
+ * exclusive end key. An empty key means no bound. The start key is inclusive unless `after` is set.
+ *
+ * The response is one STORE_KEYS. It may hold fewer keys than requested, or none, because storaged
+ * bounds the work per response so as not to delay applying.
  */
 struct ms_store_list {
     uint64_t request;
@@ -581,13 +654,14 @@ struct ms_store_list {
 };
 
 /*
- * STORE_KEYS: the tail is count times struct ms_store_key, the key, the value, and zeros up to the
- * next multiple of 8; then next_bytes of a key. If that is not empty there may be more: ask again,
- * after that key and at this revision.
+ * STORE_KEYS: the response to STORE_LIST. The payload has `count` entries, each a struct
+ * ms_store_key followed by the key and value, zero-padded to a multiple of 8. A continuation key of
+ * next_bytes follows the entries. If that key is not empty, request the next page after it, at the
+ * same revision.
  */
 struct ms_store_keys {
     uint64_t request;
-    uint64_t revision; /* of what was read */
+    uint64_t revision; /* the revision that was read */
     uint64_t store_revision;
     uint32_t count;
     uint32_t next_bytes;
@@ -605,30 +679,30 @@ struct ms_store_key {
 };
 
 /*
- * STORE_READ: carry out the operation in the tail (common/kv/op.h), which changes nothing. Answered
- * by the body of its result (common/kv/result.h) in one or more STORE_RESULTs, in order, with those
- * of no other reading in between. A long one is carried out in steps (common/kv/long_reads.h), and
- * dropped without an answer at its deadline.
+ * STORE_READ: executes the read-only operation in the payload (common/kv/op.h). The result body
+ * (common/kv/result.h) is returned in one or more STORE_RESULT messages, in order and not
+ * interleaved with another result. A long read runs in steps (common/kv/read_scheduler.h) and is
+ * dropped without a response at its deadline.
  */
 struct ms_store_read {
     uint64_t request;
     raft_index index;
-    uint64_t deadline_ns; /* on the monotonic clock; 0: none */
+    uint64_t deadline_ns; /* CLOCK_BOOTTIME; 0 means no deadline */
 };
 
 struct ms_store_result {
     uint64_t request;
-    uint32_t code;       /* enum ms_result_code; other than MS_RESULT_OK: there is no body */
-    uint32_t body_bytes; /* of the whole body */
-    uint32_t offset;     /* of the tail in it */
-    uint32_t is_busy; /* not 0: too many long ones are under way; there is neither code nor body */
+    uint32_t code;       /* enum ms_result_code; STORE_READ has a body only with MS_RESULT_OK */
+    uint32_t body_bytes; /* total length of the result body */
+    uint32_t offset;     /* offset of this payload within the result body */
+    uint32_t is_busy; /* nonzero if too many long reads are queued; code and body are then unset */
 };
 
 /*
- * STORE_EVENTS: a page of what happened to a range of keys, from a place in history on, once the
- * entry at index is applied. The tail is the range: its key, then its end. Answered by
- * STORE_RESULTs, whose body is that of common/kv/events_page.h, also when the code says that the
- * place was compacted.
+ * STORE_EVENTS: requests a page of events for a key range, starting at a position in history, once
+ * index is applied. The payload is the range's key followed by its end. The page
+ * (common/kv/events_page.h) is returned in STORE_RESULT messages, even if the code is
+ * MS_RESULT_COMPACTED.
  */
 struct ms_store_events {
     uint64_t request;
@@ -636,33 +710,34 @@ struct ms_store_events {
     uint64_t from_revision;
     uint32_t from_sub;
     uint32_t key_bytes;
-    uint32_t prev_kv; /* 1: with what was there before */
+    uint32_t prev_kv; /* 1 to include each key's previous version */
     uint32_t pad;
 };
 
 /*
- * A backup for a client: a snapshot of the state as it is at the first BACKUP_READ, or later, with
- * zeros behind it (storaged/snapshot/seal.h). Each BACKUP_READ is answered by one BACKUP_PIECE, the
- * first when the snapshot is there; the piece that reaches size_bytes is the last.
+ * BACKUP_READ: requests the next chunk of a client backup. The backup is a snapshot that is at
+ * least as new as the first BACKUP_READ, followed by zero padding
+ * (storaged/snapshot/sha256_trailer.h). Each request gets one BACKUP_CHUNK, and the first waits
+ * until the snapshot exists. The chunk that reaches size_bytes is the last.
  */
 struct ms_backup_read {
-    uint64_t request; /* the same for all pieces of a backup; unique within one apid incarnation */
-    uint64_t offset;  /* 0 begins it */
+    uint64_t request; /* backup id, shared by all its chunks; unique within one apid incarnation */
+    uint64_t offset;  /* 0 starts the backup */
 };
 
 struct ms_backup_chunk {
     uint64_t request;
     uint64_t offset;
-    uint64_t size_bytes; /* of the whole */
+    uint64_t size_bytes; /* total size of the backup */
     /*
-     * Others than MS_OK end the backup: MS_EFULL (too many at a time), MS_ENOENT (it was not begun
-     * here), MS_EIO, MS_EUNAVAILABLE (no snapshot can be made).
+     * Any status other than MS_OK ends the backup: MS_EFULL (too many concurrent backups),
+     * MS_ENOENT (unknown backup id), MS_EUNAVAILABLE (a snapshot cannot be created) or MS_EIO.
      */
     int32_t status;
     uint32_t pad;
 };
 
-/* BACKUP_END: the rest is not wanted. */
+/* BACKUP_END: ends a backup and releases its resources, whether or not it was read completely. */
 struct ms_backup_end {
     uint64_t request;
 };

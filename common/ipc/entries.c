@@ -1,6 +1,3 @@
-/*
- * entries: heads, data and padding.
- */
 #include "common/ipc/entries.h"
 
 #include <assert.h>
@@ -17,7 +14,8 @@ size_t ms_entry_put(uint8_t *dst, const struct ms_ipc_entry *header, const void 
 {
     size_t total = ms_entry_bytes(header->len_bytes);
 
-    memset(dst + total - ENTRY_ALIGN, 0, ENTRY_ALIGN); /* the padding, and what is not */
+    /* zero the padding; the copies below overwrite the other bytes */
+    memset(dst + total - ENTRY_ALIGN, 0, ENTRY_ALIGN);
     memcpy(dst, header, sizeof(*header));
     if (header->len_bytes > 0) {
         memcpy(dst + sizeof(*header), data, header->len_bytes);

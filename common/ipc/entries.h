@@ -1,8 +1,8 @@
 /*
- * entries: log entries in the tails of messages (struct ms_ipc_entry), written and read.
+ * Encodes and decodes log entries (struct ms_ipc_entry) in message payloads.
  *
- * Both ends of a link go by this one codec. The reader trusts nothing: the far end may be broken,
- * and may change the bytes while they are read.
+ * The decoder validates a private copy of each header, because a faulty sender could modify the
+ * shared bytes while they are being read.
  */
 #ifndef METASTORE_COMMON_IPC_ENTRIES_H
 #define METASTORE_COMMON_IPC_ENTRIES_H
@@ -13,22 +13,22 @@
 #include "common/err.h"
 #include "common/ipc/catalog.h"
 
-/* Bytes that an entry with so much data takes in a tail. */
+/* Returns the encoded size of an entry with data_bytes of data, including header and padding. */
 size_t ms_entry_bytes(size_t data_bytes);
 
-/* Writes an entry with head->len_bytes of data to dst; returns its ms_entry_bytes. */
+/* Encodes an entry with header->len_bytes of data into dst. Returns its encoded size. */
 size_t ms_entry_put(uint8_t *dst, const struct ms_ipc_entry *header, const void *data);
 
-/* A walk over a tail. */
+/* Iterator over the entries in a payload. */
 struct ms_entries {
-    const uint8_t *payload; /* borrowed */
+    const uint8_t *payload; /* not owned */
     size_t payload_bytes;
     size_t offset;
 };
 
 /*
- * The next entry: a checked copy of its head, and where its data begins. MS_ENOENT: the tail ends
- * here; MS_EPROTO: what follows is no entry.
+ * Decodes the next entry. Sets *header to a validated copy and *data to the entry's data within the
+ * payload. Returns MS_ENOENT at the end of the payload, or MS_EPROTO if the entry is malformed.
  */
 int ms_entries_next(struct ms_entries *entries, struct ms_ipc_entry *header, const uint8_t **data);
 

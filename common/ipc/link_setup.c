@@ -1,6 +1,5 @@
 /*
- * link_ends: makes the rings and doorbells of a link, takes one end of it, and closes that. What
- * travels over it is in link.c.
+ * Creates links, and attaches to and closes their ends. link.c implements sending and receiving.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -11,7 +10,7 @@
 
 #include "common/ipc/link.h"
 
-/* Names of the rings in /proc, and who may sit at either end. */
+/* For each link kind, the name of its rings in /proc and the roles at its two ends. */
 static const struct {
     const char *ring_name;
     enum ms_role left;
@@ -64,7 +63,10 @@ int ms_link_create(const struct ms_link_info *info, uint64_t capacity_bytes,
                    int left_fds[MS_LINK_FD_COUNT], int right_fds[MS_LINK_FD_COUNT],
                    struct ms_err *err)
 {
-    /* What is in to one end is out to the other, and one's doorbell is the other's peer. */
+    /*
+     * Maps each descriptor of the left end to its meaning at the right end: the rings and the
+     * doorbells are swapped.
+     */
     static const enum ms_link_fd opposite[MS_LINK_FD_COUNT] = {
         [MS_LINK_FD_IN] = MS_LINK_FD_OUT,
         [MS_LINK_FD_OUT] = MS_LINK_FD_IN,
@@ -116,7 +118,7 @@ out:
     return rc;
 }
 
-/* Only the two ends that the kind names can hold such a link. */
+/* Returns true if self_role and the peer's role are the two ends of this link kind. */
 static bool roles_match(const struct ms_link_info *info, enum ms_role self_role)
 {
     enum ms_role left;
@@ -164,7 +166,7 @@ out:
     if (rc != MS_OK) {
         ms_link_fini(&attached);
     }
-    close_all(fds, MS_LINK_FD_COUNT); /* the mappings keep the rings */
+    close_all(fds, MS_LINK_FD_COUNT); /* the mappings keep the rings alive */
     return rc;
 }
 

@@ -1,6 +1,3 @@
-/*
- * store_page: entries and bounds.
- */
 #include "common/ipc/list_codec.h"
 
 #include <string.h>
@@ -8,7 +5,7 @@
 #include "common/kv/command.h"
 #include "common/kv/op.h"
 
-/* With the zeros behind it. */
+/* Returns the encoded size of an entry, including padding. */
 static uint64_t entry_bytes(uint64_t key_bytes, uint64_t value_bytes)
 {
     return (sizeof(struct ms_store_key) + key_bytes + value_bytes + 7) & ~UINT64_C(7);

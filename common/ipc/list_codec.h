@@ -1,7 +1,8 @@
 /*
- * store_page: the tails of STORE_LIST and STORE_KEYS (catalogue.h), for both ends.
+ * Encodes and decodes the payloads of STORE_LIST and STORE_KEYS (common/ipc/catalog.h).
  *
- * The decoder works on a private copy of the bytes: the far side could change those in the ring.
+ * Callers must decode a private copy of the payload, because the sender could modify the bytes in
+ * the ring.
  */
 #ifndef METASTORE_COMMON_IPC_LIST_CODEC_H
 #define METASTORE_COMMON_IPC_LIST_CODEC_H
@@ -13,21 +14,21 @@
 #include "common/ipc/catalog.h"
 #include "common/kv/kv.h"
 
-/* Bytes of one entry in the tail of STORE_KEYS. */
+/* Returns the encoded size of kv as a STORE_KEYS entry, including padding. */
 uint64_t ms_list_codec_entry_bytes(const struct ms_kv *kv);
 
-/* Writes an entry, ms_store_entry_bytes long. */
+/* Encodes kv as a STORE_KEYS entry. dst must hold ms_list_codec_entry_bytes(kv) bytes. */
 void ms_list_codec_entry_put(uint8_t *dst, const struct ms_kv *kv);
 
 /*
- * Takes the entry at *at, which grows by its length; *out points into data. MS_EPROTO: there is no
- * whole entry, or an impossible one.
+ * Decodes the entry at offset *at and advances *at past it. *out points into data. Returns
+ * MS_EPROTO if the entry is truncated or invalid.
  */
 int ms_list_codec_entry_next(const uint8_t *data, size_t data_bytes, size_t *at, struct ms_kv *out);
 
 /*
- * The range that a STORE_LIST means; *out points into tail. MS_EPROTO: lengths that contradict each
- * other or are those of no key, or no limit.
+ * Decodes the scan range of a STORE_LIST request. *out points into payload. Returns MS_EPROTO if
+ * the key lengths are invalid or the limit is 0.
  */
 int ms_list_codec_range(const struct ms_store_list *list, const uint8_t *payload, size_t payload_bytes,
                         struct ms_scan *out);

@@ -1,5 +1,5 @@
 /*
- * parts: memory grows with what has come, not with what was announced.
+ * The buffer grows with the data actually received, never with a length that the sender claims.
  */
 #include "common/ipc/reassembly.h"
 

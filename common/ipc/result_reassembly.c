@@ -1,6 +1,3 @@
-/*
- * result_parts: a buffer, and which result it is for.
- */
 #include "common/ipc/result_reassembly.h"
 
 void ms_result_reassembly_fini(struct ms_result_reassembly *reassembly)

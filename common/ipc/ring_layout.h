@@ -1,5 +1,5 @@
 /*
- * ring_layout: the shared bytes of a ring. Private to ring.c and to the tests that break rings.
+ * Shared memory layout of a ring. Only ring.c and the tests that corrupt rings use this header.
  *
  *   0                    struct ms_ring_region, zeros up to MS_RING_HEADER_BYTES
  *   MS_RING_HEADER_BYTES capacity_bytes of records, without gaps, modulo the capacity:
@@ -8,8 +8,8 @@
  *     8  length   the record
  *     .. 0 to 7   padding, so that the next one is aligned
  *
- * head and tail count bytes since the ring was made; they never wrap, only their place in the data
- * area does. The records that wait lie in [head, tail).
+ * head and tail count bytes since the ring was created. They never wrap; only their offsets in the
+ * data area do. Pending records are in [head, tail).
  */
 #ifndef METASTORE_COMMON_IPC_RING_LAYOUT_H
 #define METASTORE_COMMON_IPC_RING_LAYOUT_H
@@ -20,7 +20,7 @@
 
 #define MS_RING_MAGIC        UINT64_C(0x474e4952534d0001)
 #define MS_RING_VERSION      1
-#define MS_RING_HEADER_BYTES 4096u /* a page: the data area behind it is mapped on its own */
+#define MS_RING_HEADER_BYTES 4096u /* one page, so that the data area can be mapped separately */
 #define MS_RING_RECORD_ALIGN 8u
 #define MS_RING_CACHE_LINE   64
 
@@ -31,10 +31,12 @@ struct ms_ring_region {
     uint64_t capacity_bytes;
     uint64_t generation;
 
-    /* What is written by different sides lies on different cache lines. */
-    alignas(MS_RING_CACHE_LINE) _Atomic uint64_t head; /* consumer: everything before it is free */
-    alignas(MS_RING_CACHE_LINE) _Atomic uint64_t tail; /* producer: everything before it is there */
-    /* Statements of one side, withdrawn by itself or cleared by the other. */
+    /* Fields written by different sides are on separate cache lines. */
+    /* written by the consumer; all bytes before it are free */
+    alignas(MS_RING_CACHE_LINE) _Atomic uint64_t head;
+    /* written by the producer; all bytes before it are published */
+    alignas(MS_RING_CACHE_LINE) _Atomic uint64_t tail;
+    /* Wakeup flags. Each is set by the waiting side and can be cleared by either side. */
     alignas(MS_RING_CACHE_LINE) _Atomic uint32_t consumer_sleeps;
     alignas(MS_RING_CACHE_LINE) _Atomic uint32_t producer_waits;
 };

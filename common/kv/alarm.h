@@ -1,8 +1,9 @@
 /*
- * alarm: something that clients say is wrong with a member's store, until one of them takes it
- * back. Part of the replicated state, so that all members refuse the same.
+ * Alarms, as in etcd. A client raises an alarm for a member, and it stays active until a client
+ * deactivates it. Alarms are part of the replicated state, so all members reject the same commands.
  *
- * Encoded, in records and results: 0 8 member, 8 8 kind.
+ * In records and results, an alarm is encoded as the member id and the kind, 8 bytes each,
+ * little-endian.
  */
 #ifndef METASTORE_COMMON_KV_ALARM_H
 #define METASTORE_COMMON_KV_ALARM_H
@@ -11,11 +12,11 @@
 
 #include "common/le.h"
 
-/* Numbers as in etcd's API, like the actions'. */
+/* Alarm kinds and actions use the same numbers as etcd's API. */
 enum ms_alarm_kind {
-    MS_ALARM_ANY = 0,      /* only to ask for */
-    MS_ALARM_NO_SPACE = 1, /* what needs room is refused: puts, transactions with puts, leases */
-    MS_ALARM_CORRUPT = 2,  /* whatever changes keys is refused */
+    MS_ALARM_ANY = 0,      /* wildcard, valid only in queries */
+    MS_ALARM_NO_SPACE = 1, /* rejects puts, transactions that contain puts, and lease grants */
+    MS_ALARM_CORRUPT = 2,  /* rejects all commands that modify keys */
 };
 #define MS_ALARM_KIND_MAX MS_ALARM_CORRUPT
 
@@ -27,24 +28,26 @@ enum ms_alarm_action {
 #define MS_ALARM_ACTION_MAX MS_ALARM_DEACTIVATE
 
 struct ms_alarm {
-    uint64_t member; /* any number, as in etcd */
+    uint64_t member; /* not checked against the membership, as in etcd */
     uint64_t kind;
 };
 
 #define MS_ALARM_BYTES 16
 
-/* Active at a time, at most. */
+/* Maximum number of active alarms. */
 #define MS_ALARMS_MAX 64
 
-/* The bit that stands for a kind where only the kinds matter. */
+/* The bit for an alarm kind in a bitmask of kinds. */
 #define MS_ALARM_BIT(kind) (UINT32_C(1) << (kind))
 
+/* Encodes an alarm into dst. */
 static inline void ms_alarm_encode(const struct ms_alarm *alarm, uint8_t dst[MS_ALARM_BYTES])
 {
     ms_le_put_u64(dst, alarm->member);
     ms_le_put_u64(dst + 8, alarm->kind);
 }
 
+/* Decodes an alarm from src without validating its kind. */
 static inline struct ms_alarm ms_alarm_decode(const uint8_t src[MS_ALARM_BYTES])
 {
     return (struct ms_alarm){.member = ms_le_get_u64(src), .kind = ms_le_get_u64(src + 8)};

@@ -1,6 +1,3 @@
-/*
- * events_page: see events_page.h.
- */
 #include "common/kv/events_page.h"
 
 #include <string.h>

@@ -1,13 +1,12 @@
 /*
- * events_page: a page of events as bytes, for processes that cannot read the engine themselves.
+ * Serializes a page of events for processes that cannot read the storage engine directly. The
+ * encoding is used only within one machine:
  *
- * It never leaves the machine:
+ *   struct ms_events_page_header
+ *   entries, each encoded like a key-value pair in a result (common/kv/result.h)
  *
- *   0  .  struct ms_events_page_head
- *      .  entries, each as a key of a result (common/kv/result.h)
- *
- * An entry without a version is a delete. One with a lower mod revision than the entry in front of
- * it is no event, but what was there before that one.
+ * An entry with version 0 is a delete. An entry with a lower mod revision than the preceding entry
+ * is not an event. It is the previous version (prev_kv) of the preceding entry's key.
  */
 #ifndef METASTORE_COMMON_KV_EVENTS_PAGE_H
 #define METASTORE_COMMON_KV_EVENTS_PAGE_H
@@ -16,7 +15,8 @@
 #include "common/kv/result.h"
 
 /*
- * More than two of the longest values, which a page may have to hold: a change and the one before.
+ * Maximum size of an encoded page. It fits two values of the largest size: one event and its
+ * previous version.
  */
 #define MS_EVENTS_BODY_MAX (160u * 1024u * 1024u)
 
@@ -27,19 +27,19 @@ struct ms_events_page_header {
     uint64_t revision;
     uint64_t compact_revision;
     uint64_t applied;
-    uint64_t count; /* of entries */
+    uint64_t count; /* number of entries after the header */
 };
 
 /*
- * Reads a page from the source and appends it to the writer. MS_ECOMPACTED: a page without entries,
- * which says from where on events can be read; others, and *out, as ms_events_read.
+ * Reads a page of events, as ms_events_read() does, and appends its encoding to writer. On
+ * MS_ECOMPACTED, appends a page without entries that carries the compact revision.
  */
 int ms_events_page_write(const struct ms_kv_reader *reader, const struct ms_events_request *request,
                          struct ms_result_writer *writer, struct ms_events_page *out);
 
 /*
- * Calls emit for each event, as ms_events_read does. MS_ECORRUPT: it is no such page, and emit was
- * not called; else what emit says.
+ * Decodes a page and calls emit for each event. Returns MS_ECORRUPT, without calling emit, if the
+ * page is malformed. Stops at the first error from emit and returns it.
  */
 int ms_events_page_read(const uint8_t *body, size_t len_bytes, ms_event_emit *emit, void *ctx,
                         struct ms_events_page *out);

@@ -1,6 +1,3 @@
-/*
- * stride: see stride.h.
- */
 #include "common/kv/incremental_scan.h"
 
 #include <string.h>
@@ -12,7 +9,10 @@ static bool budget_exhausted(const struct ms_incremental_scan *scan)
     return scan->cost_bytes >= scan->allowed_bytes;
 }
 
-/* The newest is cheaper to find than one that is named. */
+/*
+ * Returns the revision to pass to the inner reader. Keeps 0 (latest) while the store is still at
+ * the scan's revision, because that lookup is cheaper.
+ */
 static uint64_t revision_for(const struct ms_incremental_scan *scan, uint64_t wanted)
 {
     return wanted != 0 || scan->revision == scan->meta.revision ? wanted : scan->revision;

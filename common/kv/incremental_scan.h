@@ -1,9 +1,9 @@
 /*
- * stride: a source that is read a bounded piece at a time, all pieces as of one revision.
+ * Incremental scan: splits a large read into steps of bounded cost, all at the same revision.
  *
- * It stands in front of another source and adds up what is looked at, whether or not that ends up
- * in an answer. When the allowance is used up, get and walk say MS_EAGAIN; the same call, made in
- * the next piece, goes on where that one stopped. Nothing of the source is held in between.
+ * The scan wraps another ms_kv_reader and counts the bytes scanned, whether or not they appear in
+ * the result. When the budget of a step is used up, get and walk return MS_EAGAIN. Repeating the
+ * same call in the next step resumes where it stopped. No engine resources are held between steps.
  */
 #ifndef METASTORE_COMMON_KV_INCREMENTAL_SCAN_H
 #define METASTORE_COMMON_KV_INCREMENTAL_SCAN_H
@@ -11,25 +11,29 @@
 #include "common/kv/command.h"
 #include "common/kv/kv_reader.h"
 
-/* Looking at one more key costs about as much as this many bytes of a value. */
+/* Fixed cost of visiting one key, expressed in bytes of value data. */
 #define MS_KEY_COST_BYTES 64
 
 struct ms_incremental_scan {
-    struct ms_kv_reader inner;    /* of the piece at hand */
-    struct ms_store_meta meta; /* likewise */
+    struct ms_kv_reader inner;    /* the wrapped reader for the current step */
+    struct ms_store_meta meta; /* store metadata at the start of the current step */
     size_t allowed_bytes;
-    size_t cost_bytes; /* of the piece so far; it may pass the allowance by one key */
-    uint64_t revision; /* that all pieces are of; 0: there was none yet */
-    size_t last_bytes; /* of the key at which a walk has stopped; 0: none has */
+    size_t cost_bytes; /* cost of the current step; may exceed the budget by one key */
+    uint64_t revision; /* revision that all steps read at; 0 before the first step */
+    /* length of `last`, the key at which a walk paused; 0 if no walk is paused */
+    size_t last_bytes;
     uint8_t last[MS_KEY_BYTES_MAX];
 };
 
-/* The next piece is the first one. */
+/* Resets the scan, so that the next step starts a new read. */
 void ms_incremental_scan_init(struct ms_incremental_scan *scan);
 
 /*
- * Begins a piece, to be read from *out, which has no history and borrows stride and what inner
- * points to. MS_ECOMPACTED: inner no longer has the revision of the first piece. Or as inner says.
+ * Starts a step with a budget of allowed_bytes and sets *out to the reader to use for it. *out does
+ * not support history, and it refers to scan and to inner's context.
+ *
+ * Returns MS_ECOMPACTED if inner can no longer read at the revision of the first step, or an error
+ * from inner.
  */
 int ms_incremental_scan_begin(struct ms_incremental_scan *scan, const struct ms_kv_reader *inner, size_t allowed_bytes,
                     struct ms_kv_reader *out);

@@ -1,5 +1,5 @@
 /*
- * source: the view of the memory engine as one.
+ * Implements struct ms_kv_reader on a read transaction of the memory engine.
  */
 #include "common/kv/kv_reader.h"
 

@@ -1,10 +1,10 @@
 /*
- * source: something that ranges and events can be read from: a view of the memory engine in apid,
- * an engine in storaged.
+ * Engine-independent interface for reading keys and history. apid implements it with a read
+ * transaction on the memory engine, and storaged with any storage engine.
  *
- * Its calls mean what the functions of common/kv/memdb.h of the same names mean. What they show is
- * borrowed: from get until the next call, in a visit during the visit, which must not call the
- * source.
+ * The callbacks have the same semantics as the corresponding functions in common/kv/memdb.h. Data
+ * returned by get is valid until the next call. Data passed to a visitor is valid only during that
+ * call, and a visitor must not call the reader.
  */
 #ifndef METASTORE_COMMON_KV_KV_READER_H
 #define METASTORE_COMMON_KV_KV_READER_H
@@ -29,7 +29,7 @@ struct ms_kv_reader {
     void *ctx;
 };
 
-/* A view that has begun (ms_memdb_read_begin), for as long as it lasts. */
+/* Returns a reader backed by an active read transaction. It is valid until ms_memdb_read_end(). */
 struct ms_kv_reader ms_kv_reader_from_memdb(struct ms_memdb_read *read);
 
 #endif

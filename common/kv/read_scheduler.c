@@ -1,16 +1,18 @@
-/*
- * long_reads: see long_reads.h.
- */
 #include "common/kv/read_scheduler.h"
 
 #define STEP_BYTES ((size_t)512 << 10)
 
-/* A try is in vain for a long one. In a crowd of those, less is spent on finding that out. */
+/*
+ * Budgets for the inline attempt. The attempt is wasted work for a long read, so the budget shrinks
+ * once BUSY_QUEUE_LENGTH long reads are queued.
+ */
 #define TRY_BYTES       ((size_t)128 << 10)
 #define BUSY_TRY_BYTES ((size_t)8 << 10)
 #define BUSY_QUEUE_LENGTH     16
 
-/* While all but the oldest hold so much together, they wait. */
+/*
+ * When the reads other than the oldest hold this much memory in total, only the oldest read runs.
+ */
 #define HELD_BYTES_MAX ((size_t)64 << 20)
 
 int ms_read_scheduler_try(const struct ms_read_scheduler *scheduler, const struct ms_kv_reader *reader,

@@ -1,10 +1,11 @@
 /*
- * long_reads: operations that change nothing and look at much, carried out in steps between which
- * the process does its other work.
+ * Read scheduler: runs large read-only operations in bounded steps, so that the process can do
+ * other work in between.
  *
- * An operation is first tried at once, with a small allowance. If that is not enough it gets in
- * line. Every other step is the oldest one's, so that some end in time however many there are; the
- * rest go round, so that a short one need not wait for the end of a long one.
+ * Each operation is first tried inline with a small budget. If it exceeds that budget, it is queued
+ * as a long read. Every second step goes to the oldest read, so that some reads finish in time
+ * under any load. The other steps are assigned round-robin, so that a shorter read does not wait
+ * for a longer one to finish.
  */
 #ifndef METASTORE_COMMON_KV_READ_SCHEDULER_H
 #define METASTORE_COMMON_KV_READ_SCHEDULER_H
@@ -13,14 +14,15 @@
 #include "common/kv/incremental_scan.h"
 #include "common/queue.h"
 
-/* In line at a time. */
+/* Maximum number of queued long reads. */
 #define MS_LONG_READS_MAX 2048
 
-/* In the caller's memory, where it stays while it is in line. */
+/* A queued long read. The caller allocates it and must not move it while it is queued. */
 struct ms_long_read {
-    struct ms_result_writer result; /* when it is done; the caller may take it */
-    enum ms_result_code code;       /* likewise, as of ms_op_read */
-    /* ---- the line's ---- */
+    /* valid once the read is done; the caller may take over the buffer */
+    struct ms_result_writer result;
+    enum ms_result_code code;       /* valid once the read is done; see ms_op_read() */
+    /* The remaining fields are private to the scheduler. */
     struct ms_queue_node age_node;
     struct ms_queue_node round_robin_node;
     size_t held_bytes;
@@ -28,37 +30,43 @@ struct ms_long_read {
     struct ms_incremental_scan scan;
 };
 
-/* All zero is an empty line. */
+/* The queue of long reads. A zeroed struct is an empty scheduler. */
 struct ms_read_scheduler {
     size_t count;
     size_t held_bytes;
-    bool is_for_oldest; /* the step at hand */
+    bool is_for_oldest; /* whether the current step goes to the oldest read */
     struct ms_queue by_age;
     struct ms_queue round_robin;
 };
 
 /*
- * As ms_op_read, into a writer that is emptied first; *cost_bytes grows by what was looked at.
- * MS_EAGAIN: it is a long one. MS_EBUSY: that, and the line is full.
+ * Tries to run op inline, as ms_op_read() does, after emptying writer. Adds the scan cost to
+ * *cost_bytes. Returns MS_EAGAIN if op exceeds the inline budget and should be queued, or MS_EBUSY
+ * if it exceeds the budget and the queue is full.
  */
 int ms_read_scheduler_try(const struct ms_read_scheduler *scheduler, const struct ms_kv_reader *reader,
                       const struct ms_op *op, struct ms_result_writer *writer,
                       enum ms_result_code *code, size_t *cost_bytes);
 
-/* Puts an operation in line of which ms_long_reads_try said MS_EAGAIN; borrowed until removed. */
+/*
+ * Queues an operation for which ms_read_scheduler_try() returned MS_EAGAIN. read and op must stay
+ * valid until ms_read_scheduler_remove().
+ */
 void ms_read_scheduler_add(struct ms_read_scheduler *scheduler, struct ms_long_read *read,
                        const struct ms_op *op);
 
-/* Takes it out, done or not, and frees what it holds. */
+/* Removes a read from the queue, whether or not it has finished, and frees its buffers. */
 void ms_read_scheduler_remove(struct ms_read_scheduler *scheduler, struct ms_long_read *read);
 
-/* Whose step is next. NULL: the line is empty. */
+/* Returns the read that should run the next step, or NULL if the queue is empty. */
 struct ms_long_read *ms_read_scheduler_next(struct ms_read_scheduler *scheduler);
 
 /*
- * One step. All are as of the revision that the first one found; if that is compacted, the reading
- * begins anew. MS_EAGAIN: more are needed. Else it is to be removed: MS_OK, done; MS_ENOMEM; or as
- * the source says.
+ * Runs one step of a read. All steps read at the revision of the first step. If that revision has
+ * been compacted, the read restarts from the beginning.
+ *
+ * Returns MS_EAGAIN if more steps are needed. Otherwise returns MS_OK, MS_ENOMEM or an error from
+ * the reader, and the caller must remove the read.
  */
 int ms_read_scheduler_step(struct ms_read_scheduler *scheduler, struct ms_long_read *read,
                        const struct ms_kv_reader *reader);

@@ -1,5 +1,6 @@
 /*
- * room: looks into operations, which takes memory; so ask only when room is short.
+ * Classifying a transaction requires allocating and decoding its tree, so callers should do it only
+ * when disk space is low.
  */
 #include "common/kv/space_policy.h"
 

@@ -1,6 +1,6 @@
 /*
- * room: which commands take room for good. The others go on when there is hardly any left: they
- * make some, or keep what is there alive.
+ * Decides which commands may run when disk space is low. Commands that grow the store are rejected.
+ * Other commands still run, because they free space or keep existing leases alive.
  */
 #ifndef METASTORE_COMMON_KV_SPACE_POLICY_H
 #define METASTORE_COMMON_KV_SPACE_POLICY_H
@@ -9,7 +9,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Whether an encoded command may store something new; also true of what is no command. */
+/*
+ * Returns true if an encoded command may grow the store: a put, a lease grant, or a transaction
+ * that contains a put. Also returns true if the command cannot be decoded.
+ */
 bool ms_command_grows_store(const uint8_t *data, size_t len_bytes);
 
 #endif

@@ -1,9 +1,9 @@
 /*
- * proposals: commands on their way from an apid's ring into the core.
+ * Batches the commands from the apids and proposes them to the core.
  *
- * Collects what a wake-up finds into one batch, copied out of the shared ring once, and proposes
- * it as a whole. A batch that cannot be proposed now (no leader, too much uncommitted) stays, and
- * nothing more is read meanwhile: the rest waits in the rings, where it costs its sender room.
+ * The commands found in one wakeup are copied out of the shared rings once and proposed as a single
+ * batch. A batch stays pending if there is no leader or too much is uncommitted. Once the batch is
+ * full, further commands wait in the rings, which applies backpressure to the apids.
  */
 #ifndef METASTORE_RAFTD_API_PROPOSALS_H
 #define METASTORE_RAFTD_API_PROPOSALS_H
@@ -17,7 +17,7 @@
 #include "raftd/api/client.h"
 #include "raftd/core/raft.h"
 
-/* A batch ends with whichever is reached first; the last command may exceed the bytes. */
+/* A batch is full when it reaches either limit. The last command may exceed the byte limit. */
 #define PROPOSALS_BATCH_MAX   1024u
 #define PROPOSALS_BATCH_BYTES (1024u * 1024u)
 
@@ -30,38 +30,46 @@ struct proposal {
 struct proposals {
     const struct raft_alloc *alloc;
     struct proposal infos[PROPOSALS_BATCH_MAX];
-    struct raft_entry entries[PROPOSALS_BATCH_MAX]; /* one reference to each owner */
+    /* Each entry holds one reference to its owner buffer. */
+    struct raft_entry entries[PROPOSALS_BATCH_MAX];
     size_t count;
     size_t batch_bytes;
-    struct raft_buffer *arena; /* where data is copied to; entries share it */
+    struct raft_buffer *arena; /* Buffer that commands are copied into. Several entries share it. */
     uint8_t *arena_bytes;
     size_t arena_used;
     size_t arena_capacity;
 };
 
+/* Initializes an empty batch. alloc is borrowed. */
 void proposals_init(struct proposals *proposals, const struct raft_alloc *alloc);
+
+/* Discards the batch without responding and releases its memory. */
 void proposals_fini(struct proposals *proposals);
 
+/* Returns true if no more commands can be added to the batch. */
 bool proposals_is_full(const struct proposals *proposals);
+
+/* Returns true if the batch contains no commands. */
 bool proposals_is_empty(const struct proposals *proposals);
 
-/* Adds one command (copied) to the batch, which must not be full (assert). MS_ENOMEM. */
+/* Copies a command into the batch, which must not be full. Returns MS_OK or MS_ENOMEM. */
 int proposals_add(struct proposals *proposals, struct api_client_ref from,
                   const struct ms_propose *propose, const uint8_t *command, size_t len_bytes);
 
 /*
- * Proposes the whole batch. MS_OK: it is the core's now and the batch is empty; MS_EAGAIN: not
- * possible now, the batch stays; MS_ENOMEM: likewise, for want of memory.
+ * Proposes the whole batch to the core and empties it. Returns MS_EAGAIN if the core cannot accept
+ * proposals now, or MS_ENOMEM. The batch is kept in both cases.
  */
 int proposals_submit(struct proposals *proposals, struct raft *raft);
 
 /*
- * Refuses, with reason, those of the batch that are past their deadline, or all. Returns how many.
+ * Rejects the proposals whose deadline has passed, or every proposal if all is true. Returns the
+ * number of rejected proposals.
  */
 size_t proposals_reject(struct proposals *proposals, struct ms_instant now, bool all,
                         enum ms_reject_reason reason, struct api_clients *clients);
 
-/* One refusal that never was part of the batch. */
+/* Rejects a single proposal that was never added to the batch. */
 void proposals_reject_one(struct api_client_ref from, struct ms_op_id id, enum ms_reject_reason reason,
                           struct api_clients *clients);
 

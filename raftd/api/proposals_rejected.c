@@ -1,6 +1,3 @@
-/*
- * proposals_refused: see proposals_refused.h.
- */
 #include "raftd/api/proposals_rejected.h"
 
 #include <assert.h>
@@ -66,7 +63,7 @@ static bool is_reason(uint8_t number)
     case MS_REJECTED_TOO_LARGE:
     case MS_REJECTED_RETRY_LATER:
         return true;
-    case MS_REJECTED_REMOVED: /* said by a node to its own apids alone */
+    case MS_REJECTED_REMOVED: /* A node sends this reason only to its own apids. */
         break;
     }
     return false;

@@ -1,16 +1,16 @@
 /*
- * proposals_refused: proposals that were passed on and that their receiver takes none of, as a
- * note.
+ * Codec for the PEERS_CONTROL_PROPOSALS_REJECTED control message, which lists forwarded proposals
+ * that the receiving node did not accept.
  *
- *   PROPOSALS_REFUSED
  *   offset size (little-endian)
- *        0    1  format, PROPOSALS_REFUSED_FORMAT
- *        1    1  enum ms_refusal
+ *        0    1  format, PROPOSALS_REJECTED_FORMAT
+ *        1    1  enum ms_reject_reason
  *        2    2  number of operations
  *        4    4  zero
- *        8   16  each: 8 origin, 8 seq
+ *        8   16  per operation: client id (8 bytes), sequence number (8 bytes)
  *
- * What may get better by being proposed again is MS_REFUSED_FOR_NOW, and PROPOSALS_LOST follows.
+ * If a retry may succeed, the reason is MS_REJECTED_RETRY_LATER and a PROPOSALS_LOST message
+ * follows.
  */
 #ifndef METASTORE_RAFTD_API_PROPOSALS_REJECTED_H
 #define METASTORE_RAFTD_API_PROPOSALS_REJECTED_H
@@ -30,21 +30,24 @@
 
 struct proposals_rejected {
     enum ms_reject_reason reason;
-    size_t count; /* 1 .. PROPOSALS_REFUSED_IDS_MAX */
+    size_t count; /* From 1 to PROPOSALS_REJECTED_IDS_MAX. */
     struct ms_op_id ids[PROPOSALS_REJECTED_IDS_MAX];
 };
 
 /*
- * The operations of entries[*at ...], as many as fit; *at moves behind them. Entries that carry no
- * operation of a client are left out. False if there was none.
+ * Collects as many operation ids as fit, starting at entry *pos, and advances *pos past them.
+ * Entries without a client operation are skipped. Returns false if no id was found.
  */
 bool proposals_rejected_fill(struct proposals_rejected *rejected, const struct raft_slice *entries,
                             size_t *pos);
 
-/* dst has room for PROPOSALS_REFUSED_BYTES_MAX. Returns how many bytes were written. */
+/*
+ * Encodes the message into dst, which must hold PROPOSALS_REJECTED_BYTES_MAX bytes. Returns the
+ * encoded length.
+ */
 size_t proposals_rejected_encode(const struct proposals_rejected *rejected, uint8_t *dst);
 
-/* MS_EPROTO for anything that encode would not have written. */
+/* Decodes a message into *out. Returns MS_EPROTO if the message is malformed. */
 int proposals_rejected_decode(const uint8_t *data, size_t len_bytes, struct proposals_rejected *out);
 
 #endif

@@ -1,9 +1,9 @@
 /*
- * read_queue: reads that wait for an index from which they are linearizable (thesis 6.4).
+ * Queue of linearizable reads that are waiting for a read index (Raft thesis 6.4).
  *
- * All that wait when the core is asked share one question. Answers get lost when the leader
- * changes, so questions are asked again; an answer to a later question answers earlier ones, too,
- * because commit indexes do not fall.
+ * All waiting reads share one ReadIndex request to the core. Requests are resent when the leader
+ * changes, because their responses may be lost. The result of a later request also completes all
+ * earlier requests, because the commit index never decreases.
  */
 #ifndef METASTORE_RAFTD_API_READ_QUEUE_H
 #define METASTORE_RAFTD_API_READ_QUEUE_H
@@ -17,72 +17,88 @@
 #include "raftd/api/client.h"
 #include "raftd/core/raft.h"
 
-/* One apid sends one request for all reads that wait there, so few are ever outstanding. */
+/*
+ * Queue capacity. Each apid sends one request for all of its waiting reads, so few requests are
+ * outstanding at a time.
+ */
 #define READ_QUEUE_MAX 1024u
 
 #define READ_QUEUE_UNKNOWN UINT64_MAX
 
 struct read_waiter {
-    struct api_client_ref from; /* of an apid's alone */
+    struct api_client_ref from; /* Set only for a request from an apid. */
     bool admin;
-    bool local; /* this node's */
+    bool local; /* True for the request that raftd makes for itself. */
     uint64_t request;
     uint64_t deadline_ns;
-    uint64_t sent_seq; /* of the question that covers it; 0: not yet asked */
+    /* Sequence number of the ReadIndex request that covers this read, or 0 if none was sent yet. */
+    uint64_t sent_seq;
 };
 
 struct read_queue {
     struct read_waiter waiters[READ_QUEUE_MAX];
     size_t count;
-    uint64_t requester_id; /* names this raftd's questions in the cluster */
+    uint64_t requester_id; /* Identifies this raftd's ReadIndex requests in the cluster. */
     uint64_t last_seq;
     struct ms_instant sent_at;
-    /* What this node asked for itself: where the cluster stood. READ_QUEUE_UNKNOWN: no answer yet.
+    /*
+     * Result of raftd's local request, which is the cluster's commit index at that time.
+     * READ_QUEUE_UNKNOWN until the result arrives.
      */
     raft_index local_index;
     bool local_pending;
-    /* Gets the answers for administrators. */
+    /* Delivers responses to administrators' requests. */
     void (*on_admin_response)(void *ctx, const struct ms_read_ready *response);
     void *ctx;
 };
 
-/* origin is this incarnation's random name. */
+/* Initializes an empty queue. requester_id is the random id of this raftd incarnation. */
 void read_queue_init(struct read_queue *queue, uint64_t requester_id);
 
+/* Returns true if no more requests can be added. */
 bool read_queue_is_full(const struct read_queue *queue);
-/* The queue must not be full (assert). */
+/* Adds a request from an apid. The queue must not be full. */
 void read_queue_add(struct read_queue *queue, struct api_client_ref from,
                     const struct ms_read_index *request);
-/* An administrator's question; queue->answer_admin must be set by then. Likewise. */
+/*
+ * Adds a request from an administrator. The queue must not be full, and queue->on_admin_response
+ * must be set.
+ */
 void read_queue_add_admin(struct read_queue *queue, const struct ms_read_index *request);
 
 /*
- * This node wants to know where the cluster stands, unless it does or has asked already. A refusal
- * ends the question.
+ * Adds a request whose result is stored in local_index, unless that index is known or already
+ * requested. A rejected request is not retried automatically.
  */
 void read_queue_add_local(struct read_queue *queue);
-/* What it knew is of the past. */
+/* Resets local_index to READ_QUEUE_UNKNOWN. */
 void read_queue_reset_local(struct read_queue *queue);
 
 /*
- * Puts one question to the core for all that have not been asked for. No leader is no failure:
- * they stay. MS_ENOMEM.
+ * Sends one ReadIndex request to the core for all reads that are not yet covered by a request. If
+ * there is no leader, the reads stay queued. Returns MS_OK or MS_ENOMEM.
  */
 int read_queue_submit(struct read_queue *queue, struct raft *raft, struct ms_instant now);
 
-/* The questions under way will not be answered: to be called when the leader changed. */
+/*
+ * Marks all queued reads to be sent again. Call it when responses may be lost, such as after a
+ * leader change.
+ */
 void read_queue_retry(struct read_queue *queue);
-/* The same if the newest question is older than limit_ms. */
+/* Calls read_queue_retry if the latest ReadIndex request is older than limit_ms. */
 void read_queue_retry_after(struct read_queue *queue, struct ms_instant now, uint64_t limit_ms);
 
 /*
- * The core's answer; goes to all that it covers: the index, or reason if that is not 0, because
- * this node cannot get there.
+ * Completes all reads that a ReadIndex result covers. A nonzero reason means that this node cannot
+ * reach the index, and the reads are rejected with that reason.
  */
 void read_queue_complete(struct read_queue *queue, const struct raft_read_state *state,
                        uint32_t reason, struct api_clients *clients);
 
-/* Refuses with NO_LEADER those past their deadline, or all. */
+/*
+ * Rejects the reads whose deadline has passed, or every read if all is true, with
+ * MS_REJECTED_NO_LEADER.
+ */
 void read_queue_reject(struct read_queue *queue, struct ms_instant now, bool all,
                        struct api_clients *clients);
 

@@ -1,6 +1,3 @@
-/*
- * snapshot_conf: see snapshot_conf.h.
- */
 #include "raftd/conf/snapshot_conf.h"
 
 #include <string.h>

@@ -1,6 +1,3 @@
-/*
- * confchange: see confchange.h.
- */
 #include "raftd/core/confchange.h"
 
 #include <assert.h>
@@ -31,7 +28,9 @@ static int add_peer(struct tracker *tracker, node_id id, raft_index last_index, 
         .next = last_index > 0 ? last_index : 1,
         .state = RAFT_PROGRESS_PROBE,
         .is_learner = is_learner,
-        /* It had no chance to be heard of yet; that must not count against the leader. */
+        /*
+         * Treat a new member as active, so that check-quorum does not fail before it can respond.
+         */
         .recent_active = true,
         .session = ++tracker->last_session,
         .inflights = {.max_count = tracker->max_inflight_messages,
@@ -53,7 +52,7 @@ static void remove_peer(struct tracker *tracker, node_id id)
     memmove(progress, progress + 1, (tracker->count - at) * sizeof(*progress));
 }
 
-/* ---- single changes, always to the incoming half ---- */
+/* ---- single changes to the incoming half ---- */
 
 static int make_voter(struct tracker *tracker, node_id id, raft_index last_index)
 {
@@ -90,7 +89,10 @@ static int make_learner(struct tracker *tracker, node_id id, raft_index last_ind
         return MS_OK;
     }
     drop_from_incoming(tracker, id);
-    /* A member is never voter and learner at once, so a voter of the outgoing half waits. */
+    /*
+     * A member cannot be both voter and learner, so an outgoing voter is demoted only when the
+     * joint configuration ends.
+     */
     if (core_ids_contain(&tracker->conf.voters_outgoing, id)) {
         return core_ids_add(&tracker->conf.learners_next, id);
     }
@@ -141,9 +143,9 @@ static int apply_changes(struct tracker *tracker, raft_index last_index,
     return MS_OK;
 }
 
-/* ---- whole changes ---- */
+/* ---- complete configuration changes ---- */
 
-/* How many ids are in exactly one of both. */
+/* Returns the size of the symmetric difference of a and b. */
 static size_t difference(const struct raft_ids *a, const struct raft_ids *b)
 {
     size_t count = 0;
@@ -171,7 +173,10 @@ int confchange_simple(struct tracker *tracker, raft_index last_index,
     if (rc != MS_OK) {
         return rc;
     }
-    /* Majorities of sets that differ by one overlap; by more, they need not (thesis 4.1). */
+    /*
+     * The old and new majorities are only guaranteed to overlap if at most one voter changes (Raft
+     * thesis 4.1).
+     */
     if (difference(&before, &tracker->conf.voters) > 1) {
         *reason = "more than one voter changed without entering joint config";
         return MS_EINVAL;
@@ -216,7 +221,8 @@ int confchange_leave_joint(struct tracker *tracker, const char **reason)
 
         assert(progress != NULL);
         progress->is_learner = true;
-        (void)core_ids_add(&conf->learners, id); /* fits: learners are members */
+        /* Cannot overflow, because every learner is already a member. */
+        (void)core_ids_add(&conf->learners, id);
     }
     conf->learners_next.count = 0;
     conf->voters_outgoing.count = 0;
@@ -231,7 +237,7 @@ int confchange_leave_joint(struct tracker *tracker, const char **reason)
     return MS_OK;
 }
 
-/* True for the change that leaves a joint configuration. */
+/* Returns true if this is the empty change that leaves a joint configuration. */
 static bool leaves_joint(const struct raft_conf_change *change)
 {
     return change->transition == RAFT_TRANSITION_AUTO && change->count == 0;
@@ -256,7 +262,7 @@ int confchange_apply(struct tracker *tracker, raft_index last_index,
     return confchange_simple(tracker, last_index, change->changes, change->count, reason);
 }
 
-/* ---- from a stored configuration ---- */
+/* ---- restoring a stored configuration ---- */
 
 static bool same_members(const struct raft_ids *given, const struct raft_ids *built)
 {
@@ -290,7 +296,10 @@ static int apply_each(struct tracker *tracker, raft_index last_index, enum raft_
     return MS_OK;
 }
 
-/* In place of the outgoing voters come the incoming ones; then the learners of both kinds. */
+/*
+ * Rebuilds a joint configuration. Removes the outgoing voters from the incoming half, then adds the
+ * incoming voters, the learners and learners_next.
+ */
 static int enter_incoming(struct tracker *tracker, raft_index last_index,
                           const struct raft_conf_state *conf, const char **reason)
 {

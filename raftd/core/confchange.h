@@ -1,8 +1,10 @@
 /*
- * confchange: which configuration may follow which (thesis 4.1 and 4.3).
+ * Configuration changes: validates and applies simple and joint membership changes (Raft thesis 4.1
+ * and 4.3).
  *
- * Works on a tracker that is a copy: on any status but MS_OK its content is undefined and the
- * caller throws it away. Windows of peers are carried along as they are; new peers have none.
+ * These functions modify a copy of the tracker. After any status other than MS_OK the copy is
+ * undefined and the caller must discard it. Existing peers keep their inflight windows. New peers
+ * have no window allocated yet.
  */
 #ifndef METASTORE_RAFTD_CORE_CONFCHANGE_H
 #define METASTORE_RAFTD_CORE_CONFCHANGE_H
@@ -10,20 +12,32 @@
 #include "raftd/core/tracker.h"
 
 /*
- * All of them: MS_EINVAL with *reason if the change is not possible from here, or leads beyond
- * RAFT_MEMBERS_MAX. last_index is where probing of new members starts.
+ * Every function below returns MS_EINVAL and sets *reason if the change is invalid for the current
+ * configuration or would exceed RAFT_MEMBERS_MAX. last_index is the index at which the leader
+ * starts probing new members.
  */
 
-/* At most one voter more or less, without a joint configuration. */
+/* Applies changes that add or remove at most one voter, without using a joint configuration. */
 int confchange_simple(struct tracker *tracker, raft_index last_index,
                       const struct raft_change *changes, size_t count, const char **reason);
+
+/*
+ * Enters a joint configuration. The current voters become the outgoing half, and the changes are
+ * applied to the incoming half. If auto_leave is set, the leader later leaves the joint
+ * configuration automatically.
+ */
 int confchange_enter_joint(struct tracker *tracker, raft_index last_index, bool auto_leave,
                            const struct raft_change *changes, size_t count, const char **reason);
+
+/* Leaves a joint configuration. Drops the outgoing half and turns learners_next into learners. */
 int confchange_leave_joint(struct tracker *tracker, const char **reason);
-/* Whichever of the three the change asks for. */
+/*
+ * Applies a change by calling confchange_simple(), confchange_enter_joint() or
+ * confchange_leave_joint(), depending on its transition and its number of changes.
+ */
 int confchange_apply(struct tracker *tracker, raft_index last_index,
                      const struct raft_conf_change *change, const char **reason);
-/* Builds the configuration conf from nothing; tracker must have no peers. */
+/* Initializes an empty tracker from a stored configuration. */
 int confchange_restore(struct tracker *tracker, raft_index last_index,
                        const struct raft_conf_state *conf, const char **reason);
 

@@ -1,13 +1,12 @@
 /*
- * entry: sizes of entries, and configuration changes as entry data.
+ * Entry sizes, and the encoding of configuration changes as entry data.
  *
- * Sizes are those of the entry as a protobuf message, because the protocol's byte limits are
- * defined that way:
+ * Byte limits are defined in terms of an entry's size as a protobuf message:
  *
  *     tag, term (varint)    tag, index (varint)    [tag, type]    [tag, length (varint), data]
  *
- * The type is there for changes and for entries that stand in for one. Changes are protobuf,
- * too:
+ * The type field is present for configuration changes and for the placeholders that replace
+ * rejected changes. Configuration changes are also encoded as protobuf (tags in hex):
  *
  *     one change            10 type  18 id  [22 length context]
  *     list of changes       08 transition  { 12 length { 08 type  10 id } }  [1a length context]
@@ -23,7 +22,7 @@ enum {
     WIRE_FIXED32 = 5,
 };
 
-/* Tags: field number and wire type. */
+/* Protobuf tags, each combining a field number and a wire type. */
 enum {
     V1_TYPE = 0x10,
     V1_ID = 0x18,
@@ -81,7 +80,7 @@ size_t raft_entries_fit(const struct raft_entry *entries, size_t count, uint64_t
 
 /* ---- writing ---- */
 
-/* Counts what does not fit, too, so that one pass tells the size that is needed. */
+/* An output buffer. len keeps counting past capacity, so one pass yields the required size. */
 struct writer {
     uint8_t *dst;
     size_t capacity;
@@ -183,11 +182,11 @@ static int read_varint(struct reader *reader, uint64_t *number)
     return MS_ECORRUPT;
 }
 
-/* One field: its tag, and its number or its bytes. Fields of other kinds are read past. */
+/* A decoded protobuf field. Fixed-width fields are parsed only so that they can be skipped. */
 struct field {
     uint64_t tag;
-    uint64_t number;     /* varint */
-    struct reader bytes; /* length delimited */
+    uint64_t number;     /* Value of a varint field. */
+    struct reader bytes; /* Contents of a length-delimited field. */
 };
 
 static int read_bytes(struct reader *reader, uint64_t len_bytes, struct reader *out)

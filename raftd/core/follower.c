@@ -1,12 +1,12 @@
 /*
- * follower: what followers and candidates do with messages of their term.
+ * Message handling for followers and candidates, for messages of the current term.
  */
 #include <assert.h>
 
 #include "raftd/core/confchange.h"
 #include "raftd/core/core.h"
 
-/* The answer to a MsgApp or MsgSnap. */
+/* Queues a MsgAppResp for a MsgApp or MsgSnap, and returns it for the caller to fill in. */
 static struct raft_message *push_append_response(struct raft *raft, const struct raft_message *message)
 {
     struct raft_message *response = core_outbox_push(raft, RAFT_MSG_APP_RESP, message->from);
@@ -27,7 +27,9 @@ static void reject_append(struct raft *raft, const struct raft_message *message)
              "%lx [logterm: %lu, index: %lu] rejected MsgApp [logterm: %lu, index: %lu] from %lx",
              raft->id, raftlog_term_or_zero(&raft->log, message->index), message->index,
              message->log_term, message->index, message->from);
-    /* What this log has of larger terms than the leader's at that place cannot match. */
+    /*
+     * Local entries with a term above the leader's log_term cannot match, so the hint skips them.
+     */
     hint = raftlog_find_by_term(&raft->log, message->index < last ? message->index : last,
                                 message->log_term);
     response = push_append_response(raft, message);
@@ -69,7 +71,7 @@ static int handle_append(struct raft *raft, const struct raft_message *message)
 static int handle_heartbeat(struct raft *raft, const struct raft_message *message)
 {
     if (message->commit > raftlog_last_index(&raft->log)) {
-        return MS_ECORRUPT; /* this node has acknowledged entries that it does not have */
+        return MS_ECORRUPT; /* This node acknowledged entries that it no longer has. */
     }
     raftlog_commit_to(&raft->log, message->commit);
     core_outbox_push(raft, RAFT_MSG_HEARTBEAT_RESP, message->from)->read_round =
@@ -85,7 +87,7 @@ static bool is_member(const struct raft_conf_state *conf, node_id id)
            core_ids_contain(&conf->learners, id);
 }
 
-/* True if the log was replaced by the snapshot. */
+/* Handles a snapshot from the leader. Returns true if the snapshot replaced the log. */
 static bool restore(struct raft *raft, struct raft_snapshot *snapshot)
 {
     struct entry_id id = {.term = snapshot->term, .index = snapshot->index};
@@ -183,7 +185,7 @@ static int forward_request(struct raft *raft, const struct raft_message *message
 static void forget_leader(struct raft *raft)
 {
     if (raft->options.read_mode == RAFT_READ_LEASE) {
-        /* The leader counts on this node's promise not to elect another. */
+        /* Lease-based reads rely on this node not voting for another candidate. */
         core_log(raft, ERROR, "ignoring MsgForgetLeader due to ReadOnlyLeaseBased");
         return;
     }
@@ -196,7 +198,7 @@ static void forget_leader(struct raft *raft)
 
 /* ---- dispatch ---- */
 
-/* MsgApp, MsgHeartbeat, MsgSnap: from the leader of this term, as it now is known. */
+/* Handles a MsgApp, MsgHeartbeat or MsgSnap, and records its sender as the leader of this term. */
 static int step_from_leader(struct raft *raft, const struct raft_message *message)
 {
     raft->election_elapsed = 0;
@@ -228,7 +230,7 @@ int core_follower_step(struct raft *raft, const struct raft_message *message)
         return forward_request(raft, message, "index reading");
     }
     if (message->type == RAFT_MSG_TRANSFER_LEADER) {
-        /* A refusal has no answer: the asking process sees that the leader stays. */
+        /* A dropped request is not reported. The requester sees that the leader has not changed. */
         (void)forward_request(raft, message, "leader transfer");
     } else if (message->type == RAFT_MSG_READ_INDEX_RESP) {
         core_reads_complete_local(raft, message->read_id, message->index);
@@ -250,9 +252,9 @@ int core_candidate_step(struct raft *raft, const struct raft_message *message)
         raft->state == RAFT_STATE_PRE_CANDIDATE ? RAFT_MSG_PRE_VOTE_RESP : RAFT_MSG_VOTE_RESP;
 
     if (is_from_leader(message->type)) {
-        /* Another candidate won (Raft 5.2). */
+        /* Another candidate won the election (Raft 5.2). */
         if (message->term != raft->term && !raft->options.etcd_rules_only) {
-            return MS_EINVAL; /* of term 0: of no leader */
+            return MS_EINVAL; /* The message has term 0, which no leader uses. */
         }
         core_role_become_follower(raft, message->term, message->from);
         return step_from_leader(raft, message);

@@ -1,5 +1,5 @@
 /*
- * leader: what a leader does with messages of its term.
+ * Message handling for the leader, for messages of the current term.
  */
 #include <assert.h>
 
@@ -7,7 +7,7 @@
 
 /* ---- proposals ---- */
 
-/* "transition:... changes:{...}" as log lines describe a change. */
+/* Formats a configuration change for the log, as "transition:... changes:{...}". */
 static void describe_change(struct text *text, const struct raft_conf_change *change)
 {
     static const char *const transitions[] = {
@@ -33,7 +33,9 @@ static void describe_change(struct text *text, const struct raft_conf_change *ch
     }
 }
 
-/* Why a change may not be proposed now; false if it may. */
+/*
+ * Returns true if the configuration change must be rejected now, and writes the cause to `reason`.
+ */
 static bool must_reject_change(const struct raft *raft, const struct raft_conf_change *change,
                            struct text *reason)
 {
@@ -74,7 +76,10 @@ static void log_rejected_change(struct raft *raft, const struct raft_conf_change
              conf_buffer, reason);
 }
 
-/* Replaces a change that may not be made now by an empty entry: its place must be filled. */
+/*
+ * Validates a proposed configuration change. A rejected change is replaced with an empty entry, so
+ * that the indexes in the batch stay consecutive.
+ */
 static void validate_change(struct raft *raft, struct raft_entry *entry, raft_index index)
 {
     struct raft_conf_change change;
@@ -82,7 +87,7 @@ static void validate_change(struct raft *raft, struct raft_entry *entry, raft_in
     struct text reason;
     int rc = raft_conf_change_decode(entry, &change);
 
-    assert(rc == MS_OK); /* checked when the proposal was taken */
+    assert(rc == MS_OK); /* raft_step() has already validated the encoding. */
     (void)rc;
     core_format_init(&reason, buffer, sizeof(buffer));
     if (must_reject_change(raft, &change, &reason)) {
@@ -99,7 +104,7 @@ int core_leader_propose(struct raft *raft, const struct raft_entry *entries, siz
     raft_index pending_before = raft->pending_conf_index;
     struct raft_entry *staged;
 
-    /* Removed from the configuration, it leads only until the others have noticed. */
+    /* A leader that was removed from the configuration accepts no more proposals. */
     if (tracker_get(&raft->tracker, raft->id) == NULL) {
         return MS_EDROPPED;
     }
@@ -136,9 +141,9 @@ static void append_rejected(struct raft *raft, struct progress *progress,
              raft->id, message->reject_hint, message->log_term, message->from, message->index);
     if (message->log_term > 0) {
         /*
-         * The peer has an entry of log_term at the hint, and no larger term before it. So the logs
-         * cannot agree where this one has a larger term, and the next probe goes before all of
-         * those: at most one probe per term is needed (Raft 5.3).
+         * The peer's entry at the hint has term log_term, and its earlier entries have no higher
+         * term. The logs therefore cannot match where the leader's term is higher, and the next
+         * probe skips all such entries. This needs at most one probe per term (Raft 5.3).
          */
         hint = raftlog_find_by_term(&raft->log, hint, message->log_term).index;
     }
@@ -164,7 +169,10 @@ static void advance_progress(struct raft *raft, struct progress *progress, raft_
         inflights_free_to(&progress->inflights, index);
         break;
     case RAFT_PROGRESS_SNAPSHOT:
-        /* Whichever snapshot it was: the log goes on from where the peer is now. */
+        /*
+         * Resume replication if the log continues from the peer's position, whichever snapshot the
+         * peer installed.
+         */
         if (progress->match + 1 >= raftlog_first_index(&raft->log)) {
             char buffer[PROGRESS_TEXT_MAX];
 
@@ -183,7 +191,10 @@ static void append_accepted(struct raft *raft, struct progress *progress, raft_i
 {
     bool own = progress->id == raft->id;
 
-    /* The second case: a peer that was probed although nothing was missing. */
+    /*
+     * Ignore a stale acknowledgment, unless it responds to a probe of a peer that was missing
+     * nothing.
+     */
     if (!progress_update(progress, index) &&
         !(progress->match == index && progress->state == RAFT_PROGRESS_PROBE)) {
         return;
@@ -212,10 +223,10 @@ static int append_response(struct raft *raft, struct progress *progress,
 {
     if (message->session != progress->session && progress->id != raft->id &&
         !raft->options.etcd_rules_only) {
-        return MS_OK; /* what a member of this id knew before it was removed */
+        return MS_OK; /* The response was sent before this member was removed and added again. */
     }
     if (!message->reject && message->index > raftlog_last_index(&raft->log)) {
-        return MS_ECORRUPT; /* it has entries of this term that this leader never had */
+        return MS_ECORRUPT; /* The peer claims entries of this term that the leader never had. */
     }
     progress->recent_active = true;
     if (message->reject) {
@@ -233,7 +244,10 @@ static int heartbeat_response(struct raft *raft, struct progress *progress,
 {
     progress->recent_active = true;
     progress->flow_paused = false;
-    /* Also when nothing is missing: a probed peer has to answer to be streamed to again. */
+    /*
+     * Send a MsgApp to a probed peer even if it is up to date. Only a MsgAppResp returns the peer
+     * to the replicate state.
+     */
     if (progress->match < raftlog_last_index(&raft->log) ||
         progress->state == RAFT_PROGRESS_PROBE) {
         (void)core_replicate_send(raft, progress, true);
@@ -249,14 +263,14 @@ static void snapshot_status(struct raft *raft, struct progress *progress, bool f
         return;
     }
     if (failed) {
-        progress->pending_snapshot = 0; /* probing starts from what it had before */
+        progress->pending_snapshot = 0; /* Resume probing from the previously matched index. */
     }
     progress_become_probe(progress);
     core_log(raft, DEBUG,
              failed ? "%lx snapshot failed, resumed sending replication messages to %lx [%s]"
                     : "%lx snapshot succeeded, resumed sending replication messages to %lx [%s]",
              raft->id, progress->id, core_replicate_describe(raft, progress, buffer));
-    /* Its answer, or else the next heartbeat's, says when to go on. */
+    /* Pause until the peer sends a MsgAppResp or a heartbeat response. */
     progress->flow_paused = true;
 }
 
@@ -289,7 +303,9 @@ static void transfer_leader(struct raft *raft, struct progress *progress)
     }
     core_log(raft, INFO, "%lx [term %lu] starts to transfer leadership to %lx", raft->id,
              raft->term, target);
-    /* It has one election timeout, then proposals are taken again (thesis 3.10). */
+    /*
+     * The transfer is aborted, and proposals resume, after one election timeout (Raft thesis 3.10).
+     */
     raft->election_elapsed = 0;
     raft->lead_transferee = target;
     if (progress->match == raftlog_last_index(&raft->log)) {
@@ -306,7 +322,7 @@ static void unreachable(struct raft *raft, struct progress *progress)
 {
     char buffer[PROGRESS_TEXT_MAX];
 
-    /* What was streamed optimistically is probably lost. */
+    /* The pipelined MsgApps were probably lost, so go back to probing. */
     if (progress->state == RAFT_PROGRESS_REPLICATE) {
         progress_become_probe(progress);
     }
@@ -352,7 +368,7 @@ static int step_member_message(struct raft *raft, const struct raft_message *mes
     } else if (message->type == RAFT_MSG_TRANSFER_LEADER) {
         transfer_leader(raft, progress);
     }
-    return MS_OK; /* another leader's messages in this term are impossible; votes are late */
+    return MS_OK; /* Ignore late votes. Messages from another leader cannot occur in this term. */
 }
 
 int core_leader_step(struct raft *raft, const struct raft_message *message)

@@ -1,7 +1,3 @@
-/*
- * text: see text.h. The core may not use stdio, and needs so little that this is shorter than
- * any wrapper would be.
- */
 #include "raftd/core/log_format.h"
 
 #include <assert.h>
@@ -33,7 +29,7 @@ void core_format_str(struct text *text, const char *str)
 
 static void put_number(struct text *text, uint64_t number, unsigned base)
 {
-    char digits[20]; /* 2^64 has twenty decimal digits */
+    char digits[20]; /* Enough for UINT64_MAX in decimal. */
     size_t count = 0;
 
     do {
@@ -55,7 +51,7 @@ void core_format_hex(struct text *text, uint64_t number)
     put_number(text, number, 16);
 }
 
-/* "(1 2 a)": ids in the order given. */
+/* Appends a list of ids in hexadecimal, such as "(1 2 a)", in the given order. */
 static void put_ids(struct text *text, const struct raft_ids *ids)
 {
     put_char(text, '(');
@@ -89,7 +85,10 @@ void core_format_conf(struct text *text, const struct raft_conf_state *conf)
     }
 }
 
-/* Appends format; the compiler has checked the arguments against it (see core_logger_write). */
+/*
+ * Appends formatted text. The format attribute of core_logger_write() lets the compiler check the
+ * arguments.
+ */
 static void text_vformat(struct text *text, const char *format, va_list args)
 {
     for (; *format != '\0'; format++) {

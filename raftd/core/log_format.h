@@ -1,8 +1,8 @@
 /*
- * text: the little formatting that log lines need, without stdio.
+ * Minimal string formatting for the core's log lines, without stdio.
  *
- * Understands %s, %lu and %lx (64 bit) and %%, nothing else. Output beyond the buffer is cut
- * off; the result always ends in 0.
+ * The only supported conversions are %s, %lu, %lx (both 64-bit) and %%. Output that does not fit is
+ * truncated. The result is always NUL-terminated.
  */
 #ifndef METASTORE_RAFTD_CORE_LOG_FORMAT_H
 #define METASTORE_RAFTD_CORE_LOG_FORMAT_H
@@ -13,26 +13,35 @@ _Static_assert(sizeof(unsigned long) == sizeof(uint64_t), "%lu must match uint64
 
 struct text {
     char *dst;
-    size_t capacity; /* terminating 0 included; > 0 */
+    size_t capacity; /* Size of dst, including the terminating NUL. Must be positive. */
     size_t len;
 };
 
+/* Starts an empty string in dst, which holds `capacity` bytes. */
 void core_format_init(struct text *text, char *dst, size_t capacity);
+
+/* Appends a string. */
 void core_format_str(struct text *text, const char *str);
+
+/* Appends a number in decimal. */
 void core_format_dec(struct text *text, uint64_t number);
+
+/* Appends a number in hexadecimal. */
 void core_format_hex(struct text *text, uint64_t number);
-/* "voters=(1 2)&&(1) learners=(3) autoleave" and so on. */
+/* Appends a configuration, such as "voters=(1 2)&&(1) learners=(3) autoleave". */
 void core_format_conf(struct text *text, const struct raft_conf_state *conf);
 
-/* Where log lines go, and which. */
+/* A log callback and the minimum level that it receives. */
 struct logger {
     void (*write)(void *ctx, enum raft_log_level level, const char *line);
     void *ctx;
     enum raft_log_level level;
 };
 
-/* Whether a line of this level would be written, for callers that prepare expensive text. */
+/* Returns true if lines of this level are logged. Use it to skip expensive formatting. */
 bool core_logger_enabled(const struct logger *logger, enum raft_log_level level);
+
+/* Formats a line and passes it to the log callback, if the level is enabled. */
 void core_logger_write(const struct logger *logger, enum raft_log_level level, const char *format,
                        ...) __attribute__((format(printf, 3, 4)));
 

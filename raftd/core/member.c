@@ -1,19 +1,19 @@
 /*
- * member: configuration changes as they are applied (thesis chapter 4).
+ * Applies committed configuration changes to the running node (Raft thesis chapter 4).
  */
 #include <assert.h>
 
 #include "raftd/core/confchange.h"
 #include "raftd/core/core.h"
 
-/* Frees the windows of peers that next does not carry on. */
+/* Frees the inflight windows that the configuration `next` no longer uses. */
 static void free_unused_windows(struct raft *raft, const struct tracker *next)
 {
     for (size_t i = 0; i < raft->tracker.count; i++) {
         struct progress *old = &raft->tracker.peers[i];
         const struct progress *kept = tracker_get(next, old->id);
 
-        /* A member that was removed and added again starts with a window of its own. */
+        /* A member that was removed and added again has a new window, so free the old window. */
         if (kept == NULL || kept->inflights.ring != old->inflights.ring) {
             inflights_fini(&raft->options.alloc, &old->inflights);
         }
@@ -52,7 +52,7 @@ void core_member_switch(struct raft *raft, const struct tracker *next)
         return;
     }
     if (core_replicate_commit(raft)) {
-        /* A smaller quorum has what the larger one was waiting for. */
+        /* The new quorum has committed entries that the old quorum had not. */
         core_reads_release(raft);
         core_replicate_broadcast(raft);
     } else {
@@ -68,7 +68,7 @@ void core_member_switch(struct raft *raft, const struct tracker *next)
     }
 }
 
-/* Gives every member that next adds a window to send into. */
+/* Allocates an inflight window for every member of `next` that has none. */
 static int reserve_windows(struct raft *raft, struct tracker *next)
 {
     const struct raft_alloc *alloc = &raft->options.alloc;
@@ -82,7 +82,10 @@ static int reserve_windows(struct raft *raft, struct tracker *next)
     if (rc == MS_OK) {
         return MS_OK;
     }
-    /* Only what was made here: the other windows are still the current configuration's. */
+    /*
+     * Allocation failed. Free only the new windows, because the current configuration still uses
+     * the others.
+     */
     for (size_t i = 0; i < next->count; i++) {
         struct progress *progress = &next->peers[i];
         const struct progress *current = tracker_get(&raft->tracker, progress->id);
@@ -110,7 +113,7 @@ int raft_apply_conf_change(struct raft *raft, const struct raft_conf_change *cha
         raft->conf_reason = reason;
         return rc;
     }
-    /* core_reserve() counted the members of the current configuration. */
+    /* core_reserve() sized the message queue for the current members, and `next` may have more. */
     rc = core_list_reserve(&raft->options.alloc, &raft->messages,
                            3 * next.count + raft->reads.count);
     if (rc == MS_OK) {

@@ -1,5 +1,5 @@
 /*
- * memory: life and death of everything the core hands out. See memory.h and raft.h.
+ * Allocation and reference counting for buffers, blocks, slices, snapshots and message arrays.
  */
 #include "raftd/core/memory.h"
 
@@ -18,7 +18,8 @@ struct owned_buffer {
 
 static void owned_buffer_destroy(struct raft_buffer *buffer)
 {
-    struct owned_buffer *owned = (struct owned_buffer *)buffer; /* base is its first member */
+    /* base is the first member of struct owned_buffer. */
+    struct owned_buffer *owned = (struct owned_buffer *)buffer;
     struct raft_alloc alloc = owned->alloc;
 
     alloc.free(alloc.ctx, owned);
@@ -148,7 +149,7 @@ int raft_slice_create(const struct raft_alloc *alloc, const struct raft_entry *e
         return MS_ENOMEM;
     }
     core_block_append(block, entries, count);
-    /* The block's first reference becomes the slice's. */
+    /* The slice takes over the block's initial reference. */
     *out = (struct raft_slice){.block = block, .entries = block->entries, .count = count};
     return MS_OK;
 }
@@ -219,8 +220,9 @@ void raft_snapshot_release(struct raft_snapshot *snapshot)
 /* ---- messages ---- */
 
 /*
- * What a list's items point into. Message arrays change hands (queue, ready, responses) as a
- * bare pointer; the capacity in front of it lets the last owner reuse or free the whole.
+ * The allocation behind message_list.items. A message array moves between the queue, struct
+ * raft_ready and a message's responses as a bare pointer. The capacity is stored before the items
+ * so that any owner can grow or free the array.
  */
 struct message_array {
     size_t capacity;
@@ -284,7 +286,7 @@ void raft_message_release(const struct raft_alloc *alloc, struct raft_message *m
 
     raft_slice_release(&message->entries);
     raft_snapshot_release(message->snapshot);
-    /* Responses carry none of their own, so this goes no deeper than one level. */
+    /* Responses have no responses of their own, so this recursion is one level deep. */
     core_list_clear(alloc, &responses);
     memset(message, 0, sizeof(*message));
 }

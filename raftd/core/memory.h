@@ -1,49 +1,63 @@
 /*
- * memory: the arrays behind slices and message queues.
+ * Arrays that back entry slices and message queues.
  *
- * A block is an array of entries that only grows at its end. Slices of it hold a reference, so
- * handing the same entries to the disk, three peers and the state machine copies nothing; what
- * is appended later lies beyond the slices that exist already.
+ * A block is an append-only, reference-counted array of entries. Each slice holds a reference to
+ * its block, so the same entries can be passed to storage, to peers and to the state machine
+ * without copying. Later appends never modify the entries of an existing slice.
  */
 #ifndef METASTORE_RAFTD_CORE_MEMORY_H
 #define METASTORE_RAFTD_CORE_MEMORY_H
 
 #include "raftd/core/raft.h"
 
-/* Invariant: released <= used <= capacity; entries[released .. used - 1] hold a reference. */
+/*
+ * An append-only array of entries. Invariants: released <= used <= capacity, and each of
+ * entries[released .. used - 1] holds a reference to its data.
+ */
 struct raft_block {
     struct raft_alloc alloc;
     size_t refs;
     size_t capacity;
     size_t used;
-    size_t released; /* leading entries whose bytes were given back early */
+    size_t released; /* Number of leading entries whose data was released early. */
     struct raft_entry entries[];
 };
 
-/* An empty block with one reference, or NULL. */
+/* Allocates an empty block with one reference. Returns NULL if allocation fails. */
 struct raft_block *core_block_create(const struct raft_alloc *alloc, size_t capacity);
-void core_block_release(struct raft_block *block); /* takes NULL, too */
-/* Appends copies of the entries and references to their owners; there must be room. */
+
+/* Drops a reference, and frees the block with the last reference. Accepts NULL. */
+void core_block_release(struct raft_block *block);
+/*
+ * Appends copies of the entries and takes a reference to each entry's owner. The block must have
+ * enough capacity.
+ */
 void core_block_append(struct raft_block *block, const struct raft_entry *entries, size_t count);
-/* Gives back the bytes of the leading entries up to end, unless a slice still has them. */
+/*
+ * Releases the data of the entries before position `end`. Does nothing while any slice references
+ * the block.
+ */
 void core_block_release_prefix(struct raft_block *block, size_t end);
-/* A slice of it with a reference of its own; empty (and without one) if count is 0. */
+/*
+ * Returns a slice that holds a new reference to the block. If count is 0, returns an empty slice
+ * without a reference.
+ */
 struct raft_slice core_block_slice(struct raft_block *block, size_t start, size_t count);
 
-/* A queue of messages whose array can be handed over as a whole. */
+/* A queue of messages. Ownership of the whole array can be transferred by moving the pointer. */
 struct message_list {
-    struct raft_message *items; /* NULL or from core_list_reserve() */
+    struct raft_message *items; /* NULL, or an array allocated by core_list_reserve(). */
     size_t count;
 };
 
-/* Room for extra more messages. MS_ENOMEM if refused. */
+/* Ensures capacity for `extra` more messages. Returns MS_ENOMEM if allocation fails. */
 int core_list_reserve(const struct raft_alloc *alloc, struct message_list *list, size_t extra);
-/* A zeroed message at the end; there must be room. */
+/* Appends a zeroed message and returns it. Capacity must have been reserved. */
 struct raft_message *core_list_push(struct message_list *list);
-/* Releases the messages and the array. */
+/* Releases all messages and frees the array. */
 void core_list_clear(const struct raft_alloc *alloc, struct message_list *list);
 
-/* The bytes that the data of these entries takes. */
+/* Returns the total data length of the entries, in bytes. */
 uint64_t core_entries_payload_bytes(const struct raft_entry *entries, size_t count);
 
 #endif

@@ -1,8 +1,9 @@
 /*
- * outbox: which queue a message goes to.
+ * Queues outgoing messages.
  *
- * A response that counts as a vote, on an election or on an entry, promises something that
- * must survive a crash (thesis 3.8): it waits for the disk. All else may leave at once.
+ * A vote or an append acknowledgment must remain true after a crash (Raft thesis 3.8), so these
+ * responses are held until the pending writes are durable. All other messages can be sent
+ * immediately.
  */
 #include <assert.h>
 
@@ -35,7 +36,7 @@ void core_outbox_forward(struct raft *raft, const struct raft_message *message, 
     if (message->from != RAFT_NONE) {
         copy->from = message->from;
     }
-    /* A request to the leader of any term has no term itself. */
+    /* Proposals and read requests carry no term, because the leader of any term may handle them. */
     if (message->type == RAFT_MSG_PROP || message->type == RAFT_MSG_READ_INDEX) {
         copy->term = 0;
     }

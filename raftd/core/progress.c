@@ -1,6 +1,3 @@
-/*
- * progress: see progress.h.
- */
 #include "raftd/core/progress.h"
 
 #include <assert.h>
@@ -63,7 +60,7 @@ bool inflights_full(const struct inflights *inflights)
            (inflights->max_bytes != 0 && inflights->bytes >= inflights->max_bytes);
 }
 
-/* There must be room, and the window must not be full. */
+/* Records a sent MsgApp. Capacity must be reserved, and the window must not be full. */
 static void inflights_add(struct inflights *inflights, raft_index index, uint64_t bytes)
 {
     size_t slot;
@@ -104,7 +101,7 @@ static void enter(struct progress *progress, enum raft_progress_state state)
 
 void progress_become_probe(struct progress *progress)
 {
-    /* After a snapshot that was delivered, what follows it is what the member needs next. */
+    /* After a snapshot was delivered, the member needs the entries that follow the snapshot. */
     raft_index known = progress->state == RAFT_PROGRESS_SNAPSHOT ? progress->pending_snapshot : 0;
 
     enter(progress, RAFT_PROGRESS_PROBE);
@@ -152,7 +149,7 @@ void progress_sent(struct progress *progress, size_t count, uint64_t bytes)
         progress->next += count;
         inflights_add(&progress->inflights, progress->next - 1, bytes);
     }
-    /* With the window full, this message is the one that finds out whether any arrive. */
+    /* If the window is full, pause until the peer responds to this or an earlier message. */
     progress->flow_paused = inflights_full(&progress->inflights);
 }
 
@@ -176,11 +173,14 @@ bool progress_decrease(struct progress *progress, raft_index rejected, raft_inde
 {
     if (progress->state == RAFT_PROGRESS_REPLICATE) {
         if (rejected <= progress->match) {
-            return false; /* it has accepted that index since */
+            return false; /* Stale rejection: the member has since acknowledged that index. */
         }
         progress->next = progress->match + 1;
     } else {
-        /* A probe is one message at next - 1; any other rejection is an old one. */
+        /*
+         * Only one probe, at index next - 1, is outstanding. A rejection of any other index is
+         * stale.
+         */
         if (progress->next - 1 != rejected) {
             return false;
         }

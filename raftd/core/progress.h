@@ -1,6 +1,6 @@
 /*
- * progress: how far one member's log is known to agree with the leader's, and how much may be
- * sent to it now (thesis 10.2.1).
+ * Replication progress: tracks how far a member's log is known to match the leader's, and limits
+ * how much may be sent to that member (Raft thesis 10.2.1).
  */
 #ifndef METASTORE_RAFTD_CORE_PROGRESS_H
 #define METASTORE_RAFTD_CORE_PROGRESS_H
@@ -9,15 +9,17 @@
 #include "raftd/core/raft.h"
 #include "raftd/core/log_format.h"
 
-#define PROGRESS_TEXT_MAX 192 /* bytes that progress_text() may need */
+#define PROGRESS_TEXT_MAX 192 /* Buffer size, in bytes, needed by progress_text(). */
 
-/* One MsgApp that was sent and not yet acknowledged. */
+/* A MsgApp that has been sent but not acknowledged. */
 struct inflight {
-    raft_index index; /* of its last entry */
-    uint64_t bytes;   /* of its payload */
+    raft_index index; /* Index of the message's last entry. */
+    uint64_t bytes;   /* Payload size of the message. */
 };
 
-/* The window of such messages, oldest first, in a ring that grows on demand. */
+/*
+ * The inflight window: unacknowledged MsgApps, oldest first, in a ring buffer that grows on demand.
+ */
 struct inflights {
     struct inflight *ring; /* NULL while capacity is 0 */
     size_t capacity;
@@ -25,55 +27,86 @@ struct inflights {
     size_t count;
     uint64_t bytes;
     size_t max_count;
-    uint64_t max_bytes; /* 0: no limit; the message that reaches it still goes */
+    /* Payload limit, or 0 for none. The message that crosses the limit is still sent. */
+    uint64_t max_bytes;
 };
 
-/* Room for extra more messages, as far as max_count allows. MS_ENOMEM if refused. */
+/*
+ * Ensures capacity for `extra` more messages, up to max_count. Returns MS_ENOMEM if allocation
+ * fails.
+ */
 int inflights_reserve(const struct raft_alloc *alloc, struct inflights *inflights, size_t extra);
+
+/* Frees the ring buffer. */
 void inflights_fini(const struct raft_alloc *alloc, struct inflights *inflights);
+
+/* Returns true if the window has reached its message limit or its byte limit. */
 bool inflights_full(const struct inflights *inflights);
-/* Forgets the messages whose last entry is at or before index. */
+/* Removes the messages whose last entry is at or before `index`. */
 void inflights_free_to(struct inflights *inflights, raft_index index);
 
-/* Invariants: match < next; in SNAPSHOT next == pending_snapshot + 1. */
+/*
+ * The leader's view of one member. Invariants: match < next, and in the snapshot state next ==
+ * pending_snapshot + 1.
+ */
 struct progress {
     node_id id;
-    raft_index match;            /* logs agree up to here */
-    raft_index next;             /* next entry to send; those before are matched or in flight */
-    raft_index sent_commit;      /* highest commit index it was told, or might have missed */
-    raft_index pending_snapshot; /* SNAPSHOT: the index it was sent */
+    raft_index match;            /* Highest index at which the member's log is known to match. */
+    raft_index next;             /* Next index to send. Earlier entries are matched or in flight. */
+    raft_index sent_commit;      /* Highest commit index sent to the member; it may not have arrived. */
+    raft_index pending_snapshot; /* In the snapshot state, the index of the snapshot being sent. */
     enum raft_progress_state state;
-    bool recent_active; /* heard of since the last quorum check */
-    bool flow_paused;   /* until it is heard of again */
+    bool recent_active; /* True if the member has responded since the last quorum check. */
+    bool flow_paused;   /* True if MsgApps are paused until the member responds again. */
     bool is_learner;
-    bool fetch_wait; /* entries for it are not in memory; sent when they are */
+    bool fetch_wait; /* True while waiting for storage to load the member's next entries. */
     enum quorum_vote vote;
-    uint64_t read_acked; /* highest read round it has confirmed in this term */
+    uint64_t read_acked; /* Highest read round that the member has confirmed in this term. */
     /*
-     * Tells members apart that had one id in one term: who was removed and added again may have
-     * lost its log. 0: a member since the term began.
+     * Distinguishes members that used the same id within one term. A member that was removed and
+     * added again may have lost its log, so its earlier responses must be ignored. The value is 0
+     * for a member that has been in the configuration since the term began.
      */
     uint64_t session;
     struct inflights inflights;
 };
 
+/*
+ * Enters the probe state. Probing resumes after the matched index, or after the snapshot that was
+ * just delivered.
+ */
 void progress_become_probe(struct progress *progress);
+
+/* Enters the replicate state, in which entries after the matched index are pipelined. */
 void progress_become_replicate(struct progress *progress);
+
+/* Enters the snapshot state. Replication pauses while the snapshot at `index` is being sent. */
 void progress_become_snapshot(struct progress *progress, raft_index index);
-/* Forgets everything but the id and the role; probing starts at next. */
+/*
+ * Resets the progress to the probe state with the given match and next indexes. Keeps the member's
+ * id and learner flag.
+ */
 void progress_reset(struct progress *progress, raft_index match, raft_index next);
 
-/* A MsgApp with count entries (payload bytes) from next on was sent. Not in SNAPSHOT. */
+/*
+ * Records that a MsgApp was sent with `count` entries, starting at progress->next, and `bytes` of
+ * payload. Must not be called in the snapshot state.
+ */
 void progress_sent(struct progress *progress, size_t count, uint64_t bytes);
-/* Whether telling it commit could move its commit index further than what it was told. */
+/* Returns true if sending `commit` could advance the member's commit index beyond sent_commit. */
 bool progress_can_bump_commit(const struct progress *progress, raft_index commit);
-/* It acknowledged index; false if that is old news. */
+/* Records that the member acknowledged `index`. Returns false if the acknowledgment is stale. */
 bool progress_update(struct progress *progress, raft_index index);
-/* It rejected a MsgApp at index rejected; false if that is old news. */
+/*
+ * Moves progress->next back after the member rejected a MsgApp at index `rejected`. Returns false
+ * if the rejection is stale.
+ */
 bool progress_decrease(struct progress *progress, raft_index rejected, raft_index hint);
+
+/* Returns true if no MsgApp may be sent to the member right now. */
 bool progress_paused(const struct progress *progress);
 
-/* "StateProbe match=0 next=1 paused inactive" and so on. */
+/* Appends a description such as "StateProbe match=0 next=1 paused inactive" to `text`. */
 void progress_text(struct text *text, const struct progress *progress);
 
 #endif

@@ -1,18 +1,18 @@
 /*
- * quorum: see quorum.h. Sets are small, so counting beats sorting a copy.
+ * Quorum calculations. Voter sets are small, so the code counts in nested loops instead of sorting.
  */
 #include "raftd/core/quorum.h"
 
-/* The largest index acknowledged by a majority; UINT64_MAX for no voters at all. */
+/* Returns the highest index acknowledged by a majority, or UINT64_MAX if there are no voters. */
 static raft_index committed_by(const struct raft_ids *voters, quorum_acked_fn acked,
                                const void *ctx)
 {
     raft_index best = 0;
 
     if (voters->count == 0) {
-        return UINT64_MAX; /* neutral in a joint quorum */
+        return UINT64_MAX; /* An empty half must not limit a joint quorum. */
     }
-    /* The answer is one of the acknowledged indexes: the largest that a majority reaches. */
+    /* Try each acknowledged index, and keep the highest index that a majority has reached. */
     for (size_t i = 0; i < voters->count; i++) {
         raft_index index = acked(ctx, voters->ids[i]);
         size_t reached = 0;
@@ -39,7 +39,7 @@ raft_index quorum_joint_committed(const struct raft_ids *incoming, const struct 
     return in < out ? in : out;
 }
 
-/* The state of an election; one without voters is won. */
+/* Returns the election result for one set of voters. An empty set counts as won. */
 static enum quorum_result tally(const struct raft_ids *voters, quorum_vote_fn vote, const void *ctx)
 {
     size_t needed = voters->count / 2 + 1;
@@ -47,7 +47,7 @@ static enum quorum_result tally(const struct raft_ids *voters, quorum_vote_fn vo
     size_t undecided = 0;
 
     if (voters->count == 0) {
-        return QUORUM_WON; /* neutral in a joint quorum */
+        return QUORUM_WON; /* An empty half must not block a joint quorum. */
     }
     for (size_t i = 0; i < voters->count; i++) {
         enum quorum_vote v = vote(ctx, voters->ids[i]);

@@ -1,5 +1,6 @@
 /*
- * quorum: what a majority, or two of them, have agreed on (Raft 5.3, thesis 4.3).
+ * Quorum calculations for simple and joint configurations: commit index and election result (Raft
+ * 5.3, thesis 4.3).
  */
 #ifndef METASTORE_RAFTD_CORE_QUORUM_H
 #define METASTORE_RAFTD_CORE_QUORUM_H
@@ -18,18 +19,21 @@ enum quorum_result {
     QUORUM_LOST,
 };
 
-/* What one voter has acknowledged; 0 if nothing is known. */
+/* Returns the highest index that a voter has acknowledged, or 0 if unknown. */
 typedef raft_index (*quorum_acked_fn)(const void *ctx, node_id id);
 typedef enum quorum_vote (*quorum_vote_fn)(const void *ctx, node_id id);
 
 /*
- * The largest index that a majority of each half of a joint configuration has acknowledged. An
- * empty half does not count; UINT64_MAX if both are.
+ * Returns the highest index acknowledged by a majority of both halves of a joint configuration. An
+ * empty half is ignored. Returns UINT64_MAX if both halves are empty.
  */
 raft_index quorum_joint_committed(const struct raft_ids *incoming, const struct raft_ids *outgoing,
                                   quorum_acked_fn acked, const void *ctx);
 
-/* The state of an election by both halves; an empty one is won. */
+/*
+ * Returns the result of an election that needs a majority in both halves. An empty half counts as
+ * won.
+ */
 enum quorum_result quorum_joint_tally(const struct raft_ids *incoming,
                                       const struct raft_ids *outgoing, quorum_vote_fn vote,
                                       const void *ctx);

@@ -1,16 +1,16 @@
 /*
- * raft: the consensus state machine of one node, as a library without side effects.
+ * The Raft consensus state machine for one node, as a library without side effects.
  *
- * Events go in as calls (a tick, a message, a proposal); what has to be written, sent and
- * applied comes out of raft_ready(). The core does no I/O, reads no clock, draws no random
- * number and allocates only through the allocator in its options. One thread at a time may
- * use a struct raft and the reference counted objects that came from it.
+ * The caller feeds in events (ticks, messages, proposals) and calls raft_ready() to find out what
+ * to write, send and apply. The core performs no I/O, reads no clock and generates no random
+ * numbers. It allocates only through the allocator in its options. Only one thread at a time may
+ * use a struct raft and the reference-counted objects obtained from it.
  *
- * The algorithm is Raft (ATC 2014) with the extensions of the thesis: membership changes
- * (chapter 4, joint consensus), leadership transfer (3.10), pre-vote (9.6), check-quorum and
- * read-only queries (6.4), pipelining with flow control (10.2).
+ * The algorithm is Raft (ATC 2014) with these extensions from the Raft thesis: membership changes
+ * with joint consensus (chapter 4), leadership transfer (3.10), pre-vote (9.6), check-quorum and
+ * read-only queries (6.4), and pipelining with flow control (10.2).
  *
- * The loop around it, with asynchronous storage (README.md says more):
+ * With asynchronous storage, the caller's loop is as follows (see README.md for details):
  *
  *     raft_tick / raft_step / raft_propose ...       any number of events
  *     while (raft_has_ready(raft)) {
@@ -22,10 +22,12 @@
  *         raft_ready_release(raft, &ready);
  *     }
  *
- * A status other than MS_OK from a function that takes an event means: MS_ENOMEM (allocator
- * refused) and MS_EFULL (a limit below was reached) left the state as it was, and the same
- * event may be given again; MS_EDROPPED refused a proposal or read; MS_ECORRUPT says that the
- * event contradicts what Raft guarantees (a log was lost somewhere).
+ * Functions that handle an event share these error codes:
+ *
+ *   MS_ENOMEM    Allocation failed. Nothing changed, and the event may be retried.
+ *   MS_EFULL     A limit was reached. Nothing changed, and the event may be retried.
+ *   MS_EDROPPED  A proposal or read request was rejected.
+ *   MS_ECORRUPT  The event contradicts Raft's guarantees, so some node has lost its log.
  */
 #ifndef METASTORE_RAFTD_CORE_RAFT_H
 #define METASTORE_RAFTD_CORE_RAFT_H
@@ -38,21 +40,21 @@
 #include "common/types.h"
 
 #define RAFT_NONE          ((node_id)0)
-#define RAFT_APPEND_THREAD ((node_id)UINT64_MAX)       /* stands for the writer of the log */
-#define RAFT_APPLY_THREAD  ((node_id)(UINT64_MAX - 1)) /* stands for the state machine */
+#define RAFT_APPEND_THREAD ((node_id)UINT64_MAX)       /* Pseudo node id of the log writer. */
+#define RAFT_APPLY_THREAD  ((node_id)(UINT64_MAX - 1)) /* Pseudo node id of the state machine. */
 #define RAFT_NO_LIMIT      UINT64_MAX
 
-#define RAFT_MEMBERS_MAX  64         /* voters of both halves and learners together */
-#define RAFT_CHANGES_MAX  64         /* single changes in one configuration change */
-#define RAFT_OUTBOX_MAX   (1u << 16) /* messages waiting for raft_ready(); then MS_EFULL */
-#define RAFT_READS_MAX    (1u << 14) /* reads waiting for a quorum; then MS_EFULL */
-#define RAFT_UNSTABLE_MAX (1u << 22) /* entries not yet stable; then MS_EFULL */
-#define RAFT_APPEND_BURST 16         /* MsgApps one event may cause to one peer */
-#define RAFT_LOG_LINE_MAX 6144       /* bytes of one log line, terminating 0 included */
+#define RAFT_MEMBERS_MAX  64         /* Maximum number of members: voters of both halves plus learners. */
+#define RAFT_CHANGES_MAX  64         /* Maximum number of single changes in one configuration change. */
+#define RAFT_OUTBOX_MAX   (1u << 16) /* Maximum number of messages waiting for raft_ready(). */
+#define RAFT_READS_MAX    (1u << 14) /* Maximum number of reads waiting for a quorum. */
+#define RAFT_UNSTABLE_MAX (1u << 22) /* Maximum number of entries that are not yet durable. */
+#define RAFT_APPEND_BURST 16         /* Maximum number of MsgApps that one event sends to one peer. */
+#define RAFT_LOG_LINE_MAX 6144       /* Maximum size of a log line, including the terminating NUL. */
 
 /*
- * Where all memory of the core comes from. alloc returns NULL to refuse. Copied; ctx must
- * outlive everything that was allocated through it.
+ * The allocator for all memory used by the core. alloc returns NULL on failure. The core copies
+ * this struct. ctx must outlive everything allocated through it.
  */
 struct raft_alloc {
     void *(*alloc)(void *ctx, size_t len_bytes);
@@ -61,9 +63,9 @@ struct raft_alloc {
 };
 
 /*
- * Reference count in front of immutable bytes. Entries point into such bytes, so that one
- * received frame or one drained batch is shared by all its entries and never copied. The
- * caller may embed this in a structure of its own; destroy runs when the last reference goes.
+ * Reference count for an immutable byte buffer. Entries point into such buffers, so all entries of
+ * one received frame or one proposal batch share its memory without copying. The caller may embed
+ * this struct in its own. destroy is called when the last reference is released.
  */
 struct raft_buffer {
     size_t refs;
@@ -71,35 +73,42 @@ struct raft_buffer {
 };
 
 /*
- * A buffer of len_bytes from the allocator, one reference, contents undefined; *bytes is where
- * to write them before the first entry is made from it. MS_ENOMEM if refused.
+ * Allocates a buffer of len_bytes with one reference. The caller must fill *bytes before creating
+ * an entry that points into the buffer. Returns MS_ENOMEM if allocation fails.
  */
 int raft_buffer_create(const struct raft_alloc *alloc, size_t len_bytes,
                        struct raft_buffer **buffer, uint8_t **bytes);
-/* Both take NULL, too. */
+/* Takes a reference to the buffer. Accepts NULL. */
 void raft_buffer_ref(struct raft_buffer *buffer);
+
+/* Drops a reference, and destroys the buffer with the last reference. Accepts NULL. */
 void raft_buffer_release(struct raft_buffer *buffer);
 
 enum raft_entry_type {
     RAFT_ENTRY_NORMAL = 0,
-    RAFT_ENTRY_CONF_CHANGE = 1,    /* data: one change, raft_conf_change_decode() */
-    RAFT_ENTRY_CONF_CHANGE_V2 = 2, /* data: a list of changes and a transition; none: leave */
+    RAFT_ENTRY_CONF_CHANGE = 1,    /* Data is a single change; see raft_conf_change_decode(). */
+    /* Data is a list of changes and a transition. Empty data leaves a joint configuration. */
+    RAFT_ENTRY_CONF_CHANGE_V2 = 2,
 };
 
 struct raft_entry {
     raft_term term;
     raft_index index;
-    const void *data;          /* NULL: no data at all, which differs from empty data */
-    size_t len_bytes;          /* of data */
-    struct raft_buffer *owner; /* keeps data alive; NULL if data outlives the struct raft */
+    const void *data;          /* NULL means no data, which is encoded differently from empty data. */
+    size_t len_bytes;          /* Length of data. */
+    struct raft_buffer *owner; /* Keeps data alive. NULL if data outlives the struct raft. */
     enum raft_entry_type type;
-    bool is_placeholder; /* took the place of a refused change; counts in sizes only, not stored */
+    /*
+     * True if this empty entry replaced a rejected configuration change. The flag affects only the
+     * encoded size and is not stored.
+     */
+    bool is_placeholder;
 };
 
-struct raft_block; /* reference counted array of entries */
+struct raft_block; /* A reference-counted array of entries. */
 
 /*
- * Consecutive entries. With a block the slice holds one reference to it; without one the
+ * A run of consecutive entries. If block is set, the slice holds one reference to it. Otherwise the
  * entries are borrowed from the caller for the duration of a call.
  */
 struct raft_slice {
@@ -109,19 +118,23 @@ struct raft_slice {
 };
 
 /*
- * Makes a slice of its own from count entries: copies the descriptors, takes a reference to
- * each owner. MS_ENOMEM if refused; *out is untouched then.
+ * Creates an owning slice by copying `count` entry descriptors and taking a reference to each
+ * entry's owner. Returns MS_ENOMEM, leaving *out unchanged, if allocation fails.
  */
 int raft_slice_create(const struct raft_alloc *alloc, const struct raft_entry *entries,
                       size_t count, struct raft_slice *out);
-/* Another reference to the same entries; slice must have a block or be empty. */
+/* Returns a new reference to the same entries. The slice must have a block or be empty. */
 struct raft_slice raft_slice_ref(const struct raft_slice *slice);
-/* Gives the reference back and empties the slice. */
+/* Drops the slice's reference and empties the slice. */
 void raft_slice_release(struct raft_slice *slice);
 
-/* Bytes of an entry as the protocol's limits count them (the wire size in protobuf). */
+/*
+ * Returns the size of an entry in protobuf encoding. Message size limits are measured in this unit.
+ */
 uint64_t raft_entry_encoded_bytes(const struct raft_entry *entry);
-/* How many of the entries fit into max_bytes, at least one if there is any. */
+/*
+ * Returns how many leading entries fit into max_bytes. The result is at least 1 unless count is 0.
+ */
 size_t raft_entries_fit(const struct raft_entry *entries, size_t count, uint64_t max_bytes);
 
 struct raft_hard_state {
@@ -130,7 +143,10 @@ struct raft_hard_state {
     raft_index commit;
 };
 
-/* Ids in the order given; ascending where the core made the list. */
+/*
+ * A list of node ids. Lists built by the core are sorted; lists from the caller may be in any
+ * order.
+ */
 struct raft_ids {
     size_t count;
     node_id ids[RAFT_MEMBERS_MAX];
@@ -138,15 +154,16 @@ struct raft_ids {
 
 struct raft_conf_state {
     struct raft_ids voters;
-    struct raft_ids voters_outgoing; /* not empty: the configuration is joint */
+    struct raft_ids voters_outgoing; /* Non-empty only in a joint configuration. */
     struct raft_ids learners;
-    struct raft_ids learners_next; /* outgoing voters that become learners on leaving */
+    /* Outgoing voters that become learners when the joint configuration ends. */
+    struct raft_ids learners_next;
     bool auto_leave;
 };
 
 /*
- * What is known about a snapshot, shared by reference. The bytes of the state machine are the
- * caller's business: data may name or hold them, the core only passes it on.
+ * Reference-counted snapshot metadata. The caller manages the state machine's contents. `data` may
+ * identify or contain them, and the core passes it through without reading it.
  */
 struct raft_snapshot {
     size_t refs;
@@ -154,17 +171,27 @@ struct raft_snapshot {
     raft_index index;
     raft_term term;
     struct raft_conf_state conf;
-    struct raft_buffer *data; /* one reference, or NULL */
+    struct raft_buffer *data; /* Owned reference, or NULL. */
 };
 
-/* data (may be NULL) gets another reference. MS_ENOMEM if refused. */
+/*
+ * Creates a snapshot with one reference, and takes a reference to `data`, which may be NULL.
+ * Returns MS_ENOMEM if allocation fails.
+ */
 int raft_snapshot_create(const struct raft_alloc *alloc, raft_index index, raft_term term,
                          const struct raft_conf_state *conf, struct raft_buffer *data,
                          struct raft_snapshot **out);
+
+/* Takes a reference to the snapshot and returns the snapshot. Accepts NULL. */
 struct raft_snapshot *raft_snapshot_ref(struct raft_snapshot *snapshot);
+
+/* Drops a reference, and frees the snapshot with the last reference. Accepts NULL. */
 void raft_snapshot_release(struct raft_snapshot *snapshot);
 
-/* X(enumerator, number, name). Numbers travel between nodes. */
+/*
+ * Message types, as X(enumerator, number, name). The numbers are part of the peer wire protocol and
+ * must not change.
+ */
 #define RAFT_MESSAGE_LIST(X)                                    \
     X(RAFT_MSG_HUP, 0, "MsgHup")                                \
     X(RAFT_MSG_BEAT, 1, "MsgBeat")                              \
@@ -197,22 +224,22 @@ enum raft_message_type {
 #undef RAFT_MESSAGE_ENUM
 };
 
-/* The name of a message type; "unknown" for a number outside the list. */
+/* Returns the name of a message type, or "unknown" for an invalid value. */
 const char *raft_message_name(enum raft_message_type type);
 
-/* Names one read request; unique among all that its asker ever makes, also across restarts. */
+/* Identifies a read request. A requester must never reuse an id, even after a restart. */
 struct raft_read_id {
-    uint64_t client_id; /* drawn at random by each incarnation of the asker */
+    uint64_t client_id; /* Random value chosen by each incarnation of the requester. */
     uint64_t seq;
 };
 
 /*
- * One message, between nodes or between the core and storage. Which fields count, besides
- * type, to, from and term (all others are 0):
+ * A message between two nodes, or between the core and storage. Every message uses type, to, from
+ * and term. The table lists the other fields that each type uses. Unused fields are 0.
  *
- *   MsgProp               entries (term and index of each are assigned by the leader)
- *   MsgApp                index, log_term (of the entry before), entries, commit, session
- *   MsgAppResp            index, session; if rejected: reject, reject_hint, log_term (of the hint)
+ *   MsgProp               entries (the leader assigns their terms and indexes)
+ *   MsgApp                index and log_term of the preceding entry, entries, commit, session
+ *   MsgAppResp            index, session; if rejected: reject, reject_hint, log_term of the hint
  *   Msg(Pre)Vote          index, log_term (last entry), by_transfer, commit, commit_term
  *   Msg(Pre)VoteResp      reject; if rejected: commit, commit_term
  *   MsgSnap               snapshot, session
@@ -229,98 +256,114 @@ struct raft_read_id {
 struct raft_message {
     enum raft_message_type type;
     bool reject;
-    bool by_transfer; /* the election was ordered by the leader: ignore the leader's lease */
+    /* The election is part of a leadership transfer, so voters ignore the leader lease. */
+    bool by_transfer;
     node_id to;
     node_id from;
     raft_term term;
     raft_term log_term;
     raft_index index;
     raft_index commit;
-    raft_term commit_term; /* votes: the term of entry commit; 0: nothing is known of it */
+    /* In vote messages, the term of the entry at `commit`, or 0 if unknown. */
+    raft_term commit_term;
     node_id vote;
     union {
         raft_index reject_hint;
-        uint64_t lease_guarantee_ms; /* answers to heartbeats: the caller's own, for its leases */
+        /*
+         * In MsgHeartbeatResp, how long the sender will not vote for another node. The caller sets
+         * and reads it to implement leader leases.
+         */
+        uint64_t lease_guarantee_ms;
     };
     union {
-        uint64_t read_round; /* heartbeats; 0: none */
-        uint64_t session;    /* appends and snapshots; comes back in the response */
+        uint64_t read_round; /* In heartbeats, the read round to confirm, or 0 for none. */
+        /* In MsgApp and MsgSnap, the recipient's membership session. The response echoes it. */
+        uint64_t session;
     };
     struct raft_read_id read_id;
     struct raft_slice entries;
-    struct raft_snapshot *snapshot; /* one reference, or NULL */
-    struct raft_message *responses; /* owned array, or NULL */
+    struct raft_snapshot *snapshot; /* Owned reference, or NULL. */
+    struct raft_message *responses; /* Owned array, or NULL. */
     size_t response_count;
 };
 
-/* Gives back all that the message holds (entries, snapshot, responses) and zeroes it. */
+/* Releases the message's entries, snapshot and responses, and zeroes the message. */
 void raft_message_release(const struct raft_alloc *alloc, struct raft_message *message);
 
 enum raft_transition {
-    RAFT_TRANSITION_AUTO = 0,     /* simple if one change suffices, else joint and left by itself */
-    RAFT_TRANSITION_IMPLICIT = 1, /* joint, left by itself */
-    RAFT_TRANSITION_EXPLICIT = 2, /* joint until a change without content is proposed */
+    /* Uses a simple change if possible, and otherwise behaves like RAFT_TRANSITION_IMPLICIT. */
+    RAFT_TRANSITION_AUTO = 0,
+    RAFT_TRANSITION_IMPLICIT = 1, /* Enters a joint configuration and leaves it automatically. */
+    /* Stays in the joint configuration until an empty change is proposed. */
+    RAFT_TRANSITION_EXPLICIT = 2,
 };
 
 enum raft_change_type {
     RAFT_ADD_VOTER = 0,
     RAFT_REMOVE_MEMBER = 1,
-    RAFT_UPDATE_MEMBER = 2, /* changes nothing in the core */
+    RAFT_UPDATE_MEMBER = 2, /* Has no effect inside the core. */
     RAFT_ADD_LEARNER = 3,
 };
 
 struct raft_change {
     enum raft_change_type type;
-    node_id id; /* 0: this change has no effect */
+    node_id id; /* A change with id 0 is ignored. */
 };
 
 struct raft_conf_change {
-    bool v1; /* an EntryConfChange: exactly one change, transition auto */
+    /* True for an EntryConfChange, which has exactly one change and the auto transition. */
+    bool v1;
     enum raft_transition transition;
     size_t count;
     struct raft_change changes[RAFT_CHANGES_MAX];
-    const void *context; /* the caller's own, travels with the entry; NULL: none */
+    const void *context; /* Opaque caller data stored in the entry, or NULL. */
     size_t context_bytes;
 };
 
 /*
- * The data of an entry of type CONF_CHANGE (change->v1) or CONF_CHANGE_V2, in protobuf.
- * *len_bytes is what it needs. MS_ERANGE if dst_bytes are too few (dst may be NULL then);
- * MS_EINVAL for a v1 change that is not exactly one, or too many changes.
+ * Encodes a change as protobuf, for an entry of type RAFT_ENTRY_CONF_CHANGE (if change->v1) or
+ * RAFT_ENTRY_CONF_CHANGE_V2. Sets *len_bytes to the encoded size. Returns MS_ERANGE if dst_bytes is
+ * too small; pass NULL and 0 to query the size. Returns MS_EINVAL if there are too many changes, or
+ * if a v1 change does not consist of exactly one change.
  */
 int raft_conf_change_encode(const struct raft_conf_change *change, uint8_t *dst, size_t dst_bytes,
                             size_t *len_bytes);
 /*
- * Reads a change from an entry; context points into the entry's data. MS_EINVAL if it is not a
- * configuration change; MS_ECORRUPT if the data is malformed or beyond RAFT_CHANGES_MAX.
+ * Decodes the configuration change in an entry. out->context points into the entry's data. Returns
+ * MS_EINVAL if the entry is not a configuration change, and MS_ECORRUPT if the data is malformed or
+ * has more than RAFT_CHANGES_MAX changes.
  */
 int raft_conf_change_decode(const struct raft_entry *entry, struct raft_conf_change *out);
 
 /*
- * The stable log as the core sees it: what was handed out and reported durable. Calls come
- * only from within calls into the core and must not call back into it.
+ * Callbacks through which the core reads the stable log, meaning the entries that the caller has
+ * reported as durable. The callbacks run only during calls into the core and must not call back
+ * into it.
  */
 struct raft_storage {
-    /* The state to start from; called once by raft_create(). */
+    /* Returns the persisted hard state and configuration. Called once, by raft_create(). */
     int (*initial_state)(void *ctx, struct raft_hard_state *hard, struct raft_conf_state *conf);
     /*
-     * Entries first .. end - 1, or as many of the first of them as fit into max_bytes (at
-     * least one), as a new reference. MS_ECOMPACTED if first is gone; MS_EAGAIN if they have
-     * to be fetched: the caller then starts that and calls raft_entries_available() once they
-     * are there. MS_ENOMEM: the core tries again later. It takes any other status for MS_EAGAIN.
+     * Returns a new reference to the entries in [first, end), limited to max_bytes but including at
+     * least one entry. Returns MS_ECOMPACTED if `first` has been compacted.
+     *
+     * Returns MS_EAGAIN if the entries are not in memory. The caller must then load them and call
+     * raft_entries_available(). After MS_ENOMEM the core retries later. Any other error is treated
+     * as MS_EAGAIN.
      */
     int (*entries)(void *ctx, raft_index first, raft_index end, uint64_t max_bytes,
                    struct raft_slice *out);
     /*
-     * The term of an entry from first_index() - 1 to last_index(); always answered at once.
-     * MS_ECOMPACTED below, MS_EUNAVAILABLE above.
+     * Returns the term of an entry between first_index() - 1 and last_index(). The result must be
+     * available immediately. Returns MS_ECOMPACTED below that range and MS_EUNAVAILABLE above it.
      */
     int (*term)(void *ctx, raft_index index, raft_term *term);
-    raft_index (*first_index)(void *ctx); /* of the first entry that is or would be there */
+    /* Returns the index of the first entry, or last_index() + 1 if the log is empty. */
+    raft_index (*first_index)(void *ctx);
     raft_index (*last_index)(void *ctx);
     /*
-     * The newest snapshot, as a new reference. MS_EAGAIN if there is none to send right now: the
-     * core asks again after the peer's next message.
+     * Returns a new reference to the latest snapshot, or MS_EAGAIN if no snapshot can be sent now.
+     * The core retries after the peer's next message.
      */
     int (*snapshot)(void *ctx, struct raft_snapshot **out);
     void *ctx;
@@ -334,42 +377,61 @@ enum raft_log_level {
 };
 
 enum raft_read_mode {
-    RAFT_READ_SAFE,  /* each read is confirmed by a round to a quorum (thesis 6.4) */
-    RAFT_READ_LEASE, /* answered by the leader alone; needs check_quorum and bounded clock drift */
+    RAFT_READ_SAFE,  /* A quorum confirms each read with a heartbeat round (Raft thesis 6.4). */
+    /*
+     * The leader serves reads from its leader lease. Requires check_quorum and bounded clock drift.
+     */
+    RAFT_READ_LEASE,
 };
 
 struct raft_options {
     node_id id;
-    uint32_t election_ticks;  /* without a leader for so long: campaign; > heartbeat_ticks */
-    uint32_t heartbeat_ticks; /* between heartbeats; > 0 */
+    /* Minimum ticks without leader contact before campaigning. Must exceed heartbeat_ticks. */
+    uint32_t election_ticks;
+    uint32_t heartbeat_ticks; /* Ticks between heartbeats. Must be positive. */
 
-    raft_index applied; /* what the state machine has applied already; 0 on first start */
+    raft_index applied; /* Last index that the state machine has applied; 0 on first start. */
 
-    uint64_t max_message_bytes;     /* entries of one MsgApp; 0: one entry per message */
-    uint64_t max_committed_bytes;   /* handed out for applying at a time; 0: max_message_bytes */
-    uint64_t max_uncommitted_bytes; /* payload of the leader's uncommitted entries; 0: no limit */
-    uint32_t max_inflight_messages; /* unacknowledged MsgApps per peer; > 0 */
-    uint64_t max_inflight_bytes;    /* of their payload; 0: no limit, else >= max_message_bytes */
-    uint64_t max_unstable_bytes;    /* payload waiting for the disk; 0: no limit; then MS_EFULL */
+    /* Limit on the entry bytes in one MsgApp. 0 means one entry per message. */
+    uint64_t max_message_bytes;
+    /* Limit on the entry bytes being applied at a time. 0 means max_message_bytes. */
+    uint64_t max_committed_bytes;
+    /* Limit on the leader's uncommitted payload. 0 means no limit. */
+    uint64_t max_uncommitted_bytes;
+    /* Limit on unacknowledged MsgApps per peer. Must be positive. */
+    uint32_t max_inflight_messages;
+    /* Limit on unacknowledged payload per peer: 0 for no limit, or at least max_message_bytes. */
+    uint64_t max_inflight_bytes;
+    /* Limit on payload that is not yet durable, enforced with MS_EFULL. 0 means no limit. */
+    uint64_t max_unstable_bytes;
 
-    bool async_storage; /* storage as messages; else raft_advance() after each ready */
+    /*
+     * If true, storage work is issued as messages. If false, the caller must call raft_advance()
+     * after each raft_ready().
+     */
+    bool async_storage;
     bool pre_vote;
     bool check_quorum;
     bool step_down_on_removal;
     bool disable_conf_change_validation;
     bool disable_proposal_forwarding;
     /*
-     * Grants a vote to the leader itself although its lease still runs, so that a leader that was
-     * restarted can lead again at once. It must give up its read lease before it campaigns.
+     * If true, a follower may vote for its current leader while the leader lease is still valid.
+     * This lets a restarted leader be reelected immediately. The leader must give up its leader
+     * lease before it campaigns.
      */
     bool leader_may_recampaign;
     /*
-     * Without what this core adds to the rules of etcd-io/raft, where those leave a cluster stuck
-     * or two leaders in one term, or lose or miss what is committed: votes that tell what is
-     * committed, a candidate that leads only once its own vote is durable and ignores messages of
-     * leaders without a term, an answer to the leader of an earlier term from a node that cannot
-     * campaign, reads at a leader that has removed itself, answers of a member that was removed
-     * since. Only for tests, which compare the messages of both one by one.
+     * Disables this core's additions to the rules of etcd-io/raft. Only for tests that compare the
+     * two implementations message by message. The additions prevent loss of liveness, two leaders
+     * in one term, and lost or missed commits:
+     *
+     *   - Vote messages carry the sender's commit index.
+     *   - A candidate becomes leader only after its own vote is durable.
+     *   - A candidate ignores leader messages that have no term.
+     *   - A node that cannot campaign still responds to a leader of an earlier term.
+     *   - A leader that has removed itself confirms reads with the remaining voters.
+     *   - Responses sent before a member was removed and added again are ignored.
      */
     bool etcd_rules_only;
     enum raft_read_mode read_mode;
@@ -377,102 +439,124 @@ struct raft_options {
     struct raft_alloc alloc;
     struct raft_storage storage;
 
-    /* A number below n (> 0), as good as random; the only chance there is: election timeouts. */
+    /*
+     * Returns a random number in [0, n), where n > 0. The core uses it only to randomize election
+     * timeouts.
+     */
     uint32_t (*random_below)(void *ctx, uint32_t n);
     void *random_ctx;
 
-    /* One line without newline, valid during the call. NULL: no log. */
+    /*
+     * Writes one log line, which has no newline and is valid only during the call. NULL disables
+     * logging.
+     */
     void (*log)(void *ctx, enum raft_log_level level, const char *line);
     void *log_ctx;
-    enum raft_log_level log_level; /* lines below are not even formatted */
+    enum raft_log_level log_level; /* Lines below this level are not formatted or written. */
 };
 
 struct raft;
 
 /*
- * Makes a node from its storage: a follower of the stored term. To get a leader quickly after
- * a restart call raft_campaign() next. On MS_OK the caller owns *out.
+ * Creates a node from its storage. The node starts as a follower in the stored term. Call
+ * raft_campaign() next to elect a leader quickly after a restart. On MS_OK the caller owns *out.
  *
- *   MS_EINVAL    options that contradict themselves, or a configuration that does
- *   MS_ECORRUPT  hard state or applied index outside the stored log
- *   MS_ENOMEM    allocator refused
- *   other        what storage.initial_state returned
+ *   MS_EINVAL    The options or the stored configuration are inconsistent.
+ *   MS_ECORRUPT  The commit index or the applied index is outside the stored log.
+ *   MS_ENOMEM    Allocation failed.
+ *   other        The error returned by storage.initial_state.
  */
 int raft_create(const struct raft_options *options, struct raft **out);
-/* Takes NULL, too. Readies and taken messages may outlive it as long as the allocator does. */
+/*
+ * Frees the node. Accepts NULL. A struct raft_ready and messages taken from it stay valid for as
+ * long as the allocator does.
+ */
 void raft_destroy(struct raft *raft);
 
-/* Time passes: one tick. MS_ENOMEM, MS_EFULL: it did not pass. */
+/* Advances logical time by one tick. On MS_ENOMEM or MS_EFULL the tick is not counted. */
 int raft_tick(struct raft *raft);
-/* Starts an election as if the timeout had come; nothing happens if the node may not. */
+/*
+ * Starts an election as if the election timeout had expired. Does nothing if the node is not
+ * allowed to campaign.
+ */
 int raft_campaign(struct raft *raft);
 /*
- * Whether the node may stand for election, as it may at first. It must not while the configuration
- * has a predecessor under its id: a machine that replaces a lost one meets in the log the members
- * of former times, among which the lost one may have been a quorum by itself.
+ * Allows or forbids campaigning, which is initially allowed. A node that replaces a lost member
+ * must not campaign while the configuration still refers to the lost member under the same id. The
+ * replacement replays old configurations from the log, and in one of those the lost member may have
+ * been a quorum by itself.
  */
 void raft_set_candidacy(struct raft *raft, bool allowed);
 
 /*
- * Takes a message from a peer, or a response that a storage message carried. It is borrowed;
- * the core takes the references it needs.
+ * Handles a message from a peer, or a response attached to a storage message. The message is
+ * borrowed, and the core takes any references that it needs.
  *
- *   MS_EPERM     a message that only the node itself may cause
- *   MS_ENOENT    a response from a node that is no member (this one, too, once removed)
- *   MS_EDROPPED  a proposal that was not taken
- *   MS_EINVAL    malformed; nothing happened
- *   MS_ECORRUPT  a commit index beyond the log, or a conflict with committed entries
- *   MS_ENOMEM, MS_EFULL  nothing happened
+ *   MS_EPERM     The message type may only be generated locally.
+ *   MS_ENOENT    The message is a response from a non-member (including this node, if removed).
+ *   MS_EDROPPED  The proposal was rejected.
+ *   MS_EINVAL    The message is malformed. Nothing changed.
+ *   MS_ECORRUPT  The commit index is beyond the log, or entries conflict with committed ones.
+ *   MS_ENOMEM, MS_EFULL  Nothing changed.
  */
 int raft_step(struct raft *raft, const struct raft_message *message);
 
 /*
- * Proposes count (> 0) entries at once; type and data of each count, term and index are
- * assigned. A follower passes them on to the leader. MS_EDROPPED: no leader, a transfer under
- * way, or the uncommitted limit reached.
+ * Proposes a batch of one or more entries. Only the type and data of each entry are used; the
+ * leader assigns term and index. A follower forwards the batch to the leader. Returns MS_EDROPPED
+ * if there is no leader, a leadership transfer is in progress, or max_uncommitted_bytes is reached.
  */
 int raft_propose(struct raft *raft, const struct raft_entry *entries, size_t count);
-/* Proposes a change; one at a time may be pending, others become empty entries. */
+/*
+ * Proposes a configuration change. Only one change may be pending at a time. The leader replaces
+ * any further change with an empty entry.
+ */
 int raft_propose_conf_change(struct raft *raft, const struct raft_conf_change *change);
 /*
- * To be called for each committed change entry when it is applied, in order; *conf (may be
- * NULL) gets the configuration from now on. MS_EINVAL: the change is not possible here or leads
- * beyond RAFT_MEMBERS_MAX; nothing changed, and the same holds on every node. MS_ENOMEM,
- * MS_EFULL: nothing changed; try again, the node must not go on without it.
+ * Applies a committed configuration change. Call it for each such entry, in log order, when the
+ * entry is applied. If conf is not NULL, it receives the new configuration.
+ *
+ * Returns MS_EINVAL if the change is invalid for the current configuration or exceeds
+ * RAFT_MEMBERS_MAX. Every node then skips the change in the same way. After MS_ENOMEM or MS_EFULL
+ * nothing has changed, and the caller must retry before applying later entries.
  */
 int raft_apply_conf_change(struct raft *raft, const struct raft_conf_change *change,
                            struct raft_conf_state *conf);
-/* Why the last raft_apply_conf_change() returned MS_EINVAL; static text. */
+/* Returns a static string that explains why raft_apply_conf_change() last returned MS_EINVAL. */
 const char *raft_conf_change_reason(const struct raft *raft);
 
 /*
- * Asks for an index such that a state machine that has applied it answers a read linearizably
- * (thesis 6.4). The answer is a read state in a later ready. MS_EDROPPED: no leader is known.
- * Answers get lost when the leader changes: ask again when the soft state says so, or after a
- * while. A read that a quorum confirms proves leadership at the time it was asked.
+ * Requests a read index (Raft thesis 6.4). A read is linearizable once the state machine has
+ * applied that index. A later raft_ready() returns the index as a read state. Returns MS_EDROPPED
+ * if no leader is known.
+ *
+ * Requests are lost when the leader changes, so retry when the soft state changes or after a
+ * timeout. A read confirmed by a quorum proves that the leader was still the leader when the read
+ * was requested.
  */
 int raft_read_index(struct raft *raft, struct raft_read_id id);
 
-/* Asks the leader, through this node, to hand over to target. */
+/* Asks the leader to transfer leadership to `target`. A follower forwards the request. */
 int raft_transfer_leader(struct raft *raft, node_id target);
 /*
- * The leader sends MsgTimeoutNow once more to the member that is to take over, if the member's log
- * is complete: the first one may have got lost, or come while the member could not campaign. Does
- * nothing where no transfer is under way, and does not extend its deadline. MS_ENOMEM.
+ * Resends MsgTimeoutNow to the transferee, if the transferee's log is up to date. The first message
+ * may have been lost, or may have arrived while the transferee could not campaign. Does nothing
+ * unless a leadership transfer is in progress, and does not extend the transfer's deadline. Can
+ * return MS_ENOMEM.
  */
 int raft_repeat_transfer(struct raft *raft);
-/* A follower forgets its leader, so that it may vote although the lease still runs. */
+/* Makes a follower forget its leader, so that it can vote before the leader lease expires. */
 int raft_forget_leader(struct raft *raft);
 /*
- * A leader becomes a follower of the same term that knows no leader; nothing happens on others.
- * For a node that cannot do its part any more, such as writing its log.
+ * Makes a leader become a follower in the same term, with no known leader. Does nothing on other
+ * nodes. Use it when the leader cannot do its job, for example because it cannot write its log.
  */
 void raft_step_down(struct raft *raft);
-/* The last message to this peer could not be sent. */
+/* Reports that the last message to a peer could not be sent. */
 int raft_report_unreachable(struct raft *raft, node_id peer);
-/* A MsgSnap to this peer, with its data, has arrived (or failed). */
+/* Reports whether a MsgSnap and its snapshot data were delivered to a peer. */
 int raft_report_snapshot(struct raft *raft, node_id peer, bool failed);
-/* Entries for which storage.entries said MS_EAGAIN can be read now. */
+/* Reports that the entries for which storage.entries returned MS_EAGAIN are now in memory. */
 int raft_entries_available(struct raft *raft);
 
 enum raft_state {
@@ -482,7 +566,7 @@ enum raft_state {
     RAFT_STATE_PRE_CANDIDATE,
 };
 
-/* "StateFollower" and so on. */
+/* Returns the name of a state, such as "StateFollower". */
 const char *raft_state_name(enum raft_state state);
 
 struct raft_soft_state {
@@ -495,65 +579,74 @@ struct raft_read_state {
     raft_index index;
 };
 
-/* What is to be done now. All of it belongs to the ready until raft_ready_release(). */
+/* A batch of work for the caller. The struct owns its contents until raft_ready_release(). */
 struct raft_ready {
     bool has_soft_state;
     bool has_hard_state;
-    bool must_sync; /* entries, term or vote: must be durable before the messages are sent */
+    /* True if entries, term or vote changed and must be durable before the messages are sent. */
+    bool must_sync;
     struct raft_soft_state soft_state;
     struct raft_hard_state hard_state;
-    struct raft_slice entries;      /* to append, after cutting what is there from them on */
-    struct raft_snapshot *snapshot; /* to apply first, or NULL */
-    struct raft_slice committed;    /* to apply to the state machine */
-    struct raft_message *messages;  /* to send, in order */
+    /* Entries to append, replacing any existing entries from their first index onward. */
+    struct raft_slice entries;
+    struct raft_snapshot *snapshot; /* Snapshot to install first, or NULL. */
+    struct raft_slice committed;    /* Entries to apply to the state machine. */
+    struct raft_message *messages;  /* Messages to send, in order. */
     size_t message_count;
     struct raft_read_state *read_states;
     size_t read_state_count;
 };
 
-/* Whether raft_ready() would return anything. */
+/* Returns true if raft_ready() would return any work. */
 bool raft_has_ready(const struct raft *raft);
 /*
- * Everything that is to be done, marked as handed out. With async_storage the caller uses only
- * messages, read states and the soft state: hard state, entries, snapshot and committed are in
- * the storage messages, too. Without, it writes hard state, then snapshot or entries, sends the
- * messages, applies committed, and calls raft_advance(). MS_ENOMEM: nothing was handed out.
+ * Returns all pending work and marks it as in progress. On MS_ENOMEM the work stays pending.
+ *
+ * With async_storage, the caller uses only the messages, the read states and the soft state. The
+ * storage messages carry the hard state, entries, snapshot and committed entries.
+ *
+ * Without async_storage, the caller writes the hard state, writes the snapshot or entries, sends
+ * the messages, applies the committed entries, and then calls raft_advance().
  */
 int raft_ready(struct raft *raft, struct raft_ready *out);
-/* Moves a message out of a ready (or out of a taken message's responses); src becomes empty. */
+/* Moves a message out of a struct raft_ready, or out of another message's responses. Zeroes src. */
 void raft_message_take(struct raft_message *dst, struct raft_message *src);
-/* Gives back what was not taken. */
+/* Releases everything in `ready` that the caller has not taken. */
 void raft_ready_release(struct raft *raft, struct raft_ready *ready);
 /*
- * Only without async_storage: the last ready has been dealt with. On MS_ENOMEM or MS_EFULL it
- * stopped half-way and goes on where it stopped when called again.
+ * Reports that the work from the last raft_ready() is done. Call it only without async_storage.
+ * After MS_ENOMEM or MS_EFULL, call it again to resume where it stopped.
  */
 int raft_advance(struct raft *raft);
 
-/* Small enough to ask for after every event. */
+/* A summary of the node's state that is cheap enough to read after every event. */
 struct raft_basic_status {
     node_id id;
     enum raft_state state;
     node_id lead;
-    node_id lead_transferee; /* leader: a transfer is under way; else 0 */
+    node_id lead_transferee; /* Target of the leadership transfer in progress, or 0. */
     raft_term term;
     node_id vote;
     raft_index commit;
-    raft_index applied; /* last MsgStorageApplyResp stepped */
+    raft_index applied; /* Applied index as of the last MsgStorageApplyResp. */
     raft_index last_index;
-    raft_index pending_conf_index; /* leader: no change is taken until this is applied */
+    /* Leader only: no configuration change is accepted until this index is applied. */
+    raft_index pending_conf_index;
     bool is_voter;
     bool is_learner;
-    bool sole_voter;     /* commits and reads need no other member */
-    bool term_committed; /* leader: an entry of its own term is committed, reads are answered */
+    bool sole_voter;     /* True if this node is the only voter. */
+    /* Leader only: true once an entry of the current term is committed, so reads can be served. */
+    bool term_committed;
 };
 
+/* Fills *out with a summary of the node's state. */
 void raft_basic_status(const struct raft *raft, struct raft_basic_status *out);
 
 enum raft_progress_state {
-    RAFT_PROGRESS_PROBE,     /* where its log ends is not known; one message at a time */
-    RAFT_PROGRESS_REPLICATE, /* streaming */
-    RAFT_PROGRESS_SNAPSHOT,  /* needs a snapshot; nothing is sent until it answers */
+    /* The end of the member's log is unknown, so the leader sends one MsgApp at a time. */
+    RAFT_PROGRESS_PROBE,
+    RAFT_PROGRESS_REPLICATE, /* The leader pipelines entries to the member. */
+    RAFT_PROGRESS_SNAPSHOT,  /* The member is being sent a snapshot, and replication is paused. */
 };
 
 struct raft_progress_status {
@@ -561,7 +654,7 @@ struct raft_progress_status {
     enum raft_progress_state state;
     raft_index match;
     raft_index next;
-    raft_index pending_snapshot; /* 0: none */
+    raft_index pending_snapshot; /* Index of the snapshot being sent, or 0. */
     size_t inflight_messages;
     bool inflight_full;
     bool is_learner;
@@ -569,17 +662,21 @@ struct raft_progress_status {
     bool recent_active;
 };
 
-/* The leader's view of its members; on others progress_count is 0. */
+/* The node's full state. Only a leader reports progress; on other nodes progress_count is 0. */
 struct raft_status {
     struct raft_basic_status basic;
     struct raft_conf_state conf;
     size_t progress_count;
-    struct raft_progress_status progress[RAFT_MEMBERS_MAX]; /* ascending ids */
+    struct raft_progress_status progress[RAFT_MEMBERS_MAX]; /* Sorted by id. */
 };
 
+/* Fills *out with the node's state, its configuration and, on a leader, each member's progress. */
 void raft_status(const struct raft *raft, struct raft_status *out);
 
-/* Replaces the election timeout, in ticks (not 0), until the next one is drawn. For tests. */
+/*
+ * Overrides the randomized election timeout until it is next randomized. ticks must not be 0. Only
+ * for tests.
+ */
 void raft_set_election_timeout(struct raft *raft, uint32_t ticks);
 
 #endif

@@ -1,6 +1,3 @@
-/*
- * raftlog: see raftlog.h.
- */
 #include "raftd/core/raftlog.h"
 
 #include <assert.h>
@@ -27,7 +24,7 @@ void raftlog_init(struct raftlog *log, const struct raft_options *options,
     first = log->storage.first_index(log->storage.ctx);
     unstable_init(&log->unstable, &options->alloc, logger,
                   log->storage.last_index(log->storage.ctx) + 1);
-    /* What was compacted had been applied. */
+    /* Compacted entries are known to be committed and applied. */
     log->committed = first - 1;
     log->applying = first - 1;
     log->applied = first - 1;
@@ -64,7 +61,7 @@ int raftlog_term(const struct raftlog *log, raft_index index, raft_term *term)
     if (unstable_term(&log->unstable, index, term)) {
         return MS_OK;
     }
-    /* The entry before the first is gone, but its term is still known. */
+    /* The term of the entry just before the first index is still known after compaction. */
     if (index + 1 < raftlog_first_index(log)) {
         return MS_ECOMPACTED;
     }
@@ -104,7 +101,10 @@ bool raftlog_up_to_date(const struct raftlog *log, struct entry_id id)
 
 /* ---- reading ---- */
 
-/* Appends to *stable what of [offset, end) still fits; leaves it as it is if memory is short. */
+/*
+ * Extends *stable with the unstable entries before `end` that fit into max_bytes. Leaves *stable
+ * unchanged if allocation fails.
+ */
 static void join_unstable(const struct raftlog *log, raft_index end, uint64_t max_bytes,
                           struct raft_slice *stable)
 {
@@ -124,7 +124,8 @@ static void join_unstable(const struct raftlog *log, raft_index end, uint64_t ma
                              max_bytes == RAFT_NO_LIMIT ? RAFT_NO_LIMIT : max_bytes - used);
     block = core_block_create(&unstable->alloc, stable->count + count);
     if (block == NULL) {
-        return; /* a shorter slice is as good; the rest follows */
+        /* A shorter slice is acceptable, because the remaining entries are requested later. */
+        return;
     }
     core_block_append(block, stable->entries, stable->count);
     core_block_append(block, rest, count);
@@ -246,7 +247,7 @@ static raft_index appliable(const struct raftlog *log, bool allow_unstable)
 
 bool raftlog_has_committed(const struct raftlog *log, bool allow_unstable)
 {
-    /* A snapshot replaces the state machine; what follows it has to wait. */
+    /* A pending snapshot must be installed before any later entries are applied. */
     if (log->applying_paused || log->applying_fetch || log->unstable.snapshot != NULL) {
         return false;
     }
@@ -266,7 +267,9 @@ int raftlog_next_committed(struct raftlog *log, bool allow_unstable, struct raft
     if (rc == MS_ENOMEM) {
         return rc;
     }
-    /* Entries that are not applied are never compacted, so storage only needs time. */
+    /*
+     * Unapplied entries are never compacted, so an error means that storage is still loading them.
+     */
     log->applying_fetch = rc != MS_OK;
     return MS_OK;
 }
@@ -280,7 +283,10 @@ void raftlog_accept_applying(struct raftlog *log, const struct raft_slice *slice
     log->applying += slice->count;
     assert(log->applying <= log->committed);
     log->applying_bytes += core_entries_encoded_bytes(slice->entries, slice->count);
-    /* If the limit has cut the slice short, the next entry would exceed it. */
+    /*
+     * Also pause if the byte limit shortened the slice, because the next entry would exceed the
+     * limit.
+     */
     log->applying_paused = log->applying_bytes >= log->max_applying_bytes ||
                            log->applying < appliable(log, allow_unstable);
 }

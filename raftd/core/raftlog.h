@@ -1,5 +1,6 @@
 /*
- * raftlog: the whole log, stable and unstable, and the three marks on it.
+ * The Raft log: a combined view of stable storage and the unstable entries, with the committed,
+ * applying and applied indexes.
  */
 #ifndef METASTORE_RAFTD_CORE_RAFTLOG_H
 #define METASTORE_RAFTD_CORE_RAFTLOG_H
@@ -7,15 +8,15 @@
 #include "raftd/core/raft.h"
 #include "raftd/core/unstable.h"
 
-/* Names one entry: no two entries in the cluster share it unless they are equal (Raft 5.3). */
+/* Identifies a log entry. Two entries with the same term and index are identical (Raft 5.3). */
 struct entry_id {
     raft_term term;
     raft_index index;
 };
 
 /*
- * Invariant: applied <= applying <= committed <= last index. Entries up to applying were
- * handed out, up to applied they were reported as applied.
+ * Invariant: applied <= applying <= committed <= last index. Entries up to `applying` have been
+ * passed to the state machine. Entries up to `applied` have been reported as applied.
  */
 struct raftlog {
     struct raft_storage storage;
@@ -24,64 +25,95 @@ struct raftlog {
     raft_index committed;
     raft_index applying;
     raft_index applied;
-    uint64_t max_applying_bytes; /* handed out and not applied */
+    /* Limit on the bytes passed to the state machine and not yet applied. */
+    uint64_t max_applying_bytes;
     uint64_t applying_bytes;
-    bool applying_paused; /* until more is applied */
-    bool applying_fetch;  /* until storage has fetched the next committed entries */
+    bool applying_paused; /* True while waiting for the state machine to apply more entries. */
+    bool applying_fetch;  /* True while waiting for storage to load the next committed entries. */
 };
 
+/* Initializes the log from options->storage. The logger must outlive the log. */
 void raftlog_init(struct raftlog *log, const struct raft_options *options,
                   const struct logger *logger);
+
+/* Releases the unstable entries and snapshot. */
 void raftlog_fini(struct raftlog *log);
 
+/* Returns the first index that has not been compacted. */
 raft_index raftlog_first_index(const struct raftlog *log);
+
+/* Returns the index of the last entry, whether stable or unstable. */
 raft_index raftlog_last_index(const struct raftlog *log);
-/* MS_ECOMPACTED, MS_EUNAVAILABLE (beyond the end). */
+/*
+ * Looks up the term of an entry. Returns MS_ECOMPACTED if the index is before the log, and
+ * MS_EUNAVAILABLE if it is after the log.
+ */
 int raftlog_term(const struct raftlog *log, raft_index index, raft_term *term);
-/* 0 where the term is not known. */
+/* Returns the term of an entry, or 0 if the term is unknown. */
 raft_term raftlog_term_or_zero(const struct raftlog *log, raft_index index);
+
+/* Returns the term and index of the last entry. */
 struct entry_id raftlog_last_id(const struct raftlog *log);
+
+/* Returns true if the log contains an entry with this term and index. */
 bool raftlog_match(const struct raftlog *log, struct entry_id id);
-/* Whether a log that ends in id is at least as new as this one (Raft 5.4.1). */
+/*
+ * Returns true if a log whose last entry is `id` is at least as up to date as this log (Raft
+ * 5.4.1).
+ */
 bool raftlog_up_to_date(const struct raftlog *log, struct entry_id id);
 
 /*
- * Entries [first, end), as many as fit into max_bytes and at least one, as a new reference;
- * fewer if memory to join the stable and the unstable part is refused. first < end <= last + 1.
- * MS_ECOMPACTED; MS_EAGAIN if storage has to fetch them; MS_ENOMEM.
+ * Returns a new reference to the entries in [first, end), limited to max_bytes but including at
+ * least one entry. Requires first < end <= last index + 1. The slice is shorter if there is no
+ * memory to join the stable and unstable parts. Returns MS_ECOMPACTED, MS_ENOMEM, or MS_EAGAIN if
+ * storage must load the entries first.
  */
 int raftlog_slice(const struct raftlog *log, raft_index first, raft_index end, uint64_t max_bytes,
                   struct raft_slice *out);
 
 /*
- * The first of count consecutive entries that this log does not hold yet, or holds with
- * another term: its index; 0 if it has them all. Logs a conflict.
+ * Returns the index of the first given entry that is missing from the log or has a different term
+ * there. Returns 0 if the log contains all of the entries. A term conflict is logged.
  */
 raft_index raftlog_find_conflict(const struct raftlog *log, const struct raft_entry *entries,
                                  size_t count);
 /*
- * The largest index <= index whose term is <= term or not known; its term, or 0 if not known.
+ * Finds the highest index, at most `index`, whose term is at most `term` or is unknown. An unknown
+ * term is returned as 0.
  */
 struct entry_id raftlog_find_by_term(const struct raftlog *log, raft_index index, raft_term term);
 
-/* Appends (room reserved); drops all entries from the first one's index on before. */
+/*
+ * Truncates the log at the first new entry's index and appends the entries. Capacity must have been
+ * reserved.
+ */
 void raftlog_append(struct raftlog *log, const struct raft_entry *entries, size_t count);
-/* Moves the commit index up, never down; index must be in the log. */
+/* Advances the commit index to `index`, which must be in the log. Never lowers the commit index. */
 void raftlog_commit_to(struct raftlog *log, raft_index index);
-/* Restarts the log from a snapshot. */
+/* Replaces the whole log with a snapshot. */
 void raftlog_restore(struct raftlog *log, struct raft_snapshot *snapshot);
 
-/* Whether there are committed entries to hand out; unstable ones only if allowed. */
+/*
+ * Returns true if committed entries are ready to be applied. Unstable entries count only if
+ * allow_unstable is true.
+ */
 bool raftlog_has_committed(const struct raftlog *log, bool allow_unstable);
-/* They, as a new reference; empty if there are none (for now). MS_ENOMEM if refused. */
+/*
+ * Returns a new reference to the next committed entries to apply, or an empty slice if none are
+ * available now. Returns MS_ENOMEM if allocation fails.
+ */
 int raftlog_next_committed(struct raftlog *log, bool allow_unstable, struct raft_slice *out);
-/* Marks them as handed out. */
+/* Records that the entries in `slice` have been passed to the state machine. */
 void raftlog_accept_applying(struct raftlog *log, const struct raft_slice *slice,
                              bool allow_unstable);
-/* Everything up to index is applied; bytes of it were handed out as entries. */
+/*
+ * Records that all entries up to `index` are applied. `bytes` is the encoded size of the newly
+ * applied entries.
+ */
 void raftlog_applied_to(struct raftlog *log, raft_index index, uint64_t bytes);
 
-/* The bytes of entries as max_applying_bytes counts them. */
+/* Returns the total encoded size of the entries, which is the unit of max_applying_bytes. */
 uint64_t core_entries_encoded_bytes(const struct raft_entry *entries, size_t count);
 
 #endif

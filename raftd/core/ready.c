@@ -1,9 +1,10 @@
 /*
- * ready: what is to be written, sent and applied, and the order between them (Raft figure 2;
+ * Builds struct raft_ready: the work to write, send and apply, in a safe order (Raft figure 2; see
  * thesis 10.2.1 for what may overlap).
  *
- * The order is carried by the responses: what promises something is attached to the write that
- * makes it true, and is sent, or stepped into this node again, when that write is durable.
+ * A response that depends on a write, such as a vote or an append acknowledgment, is attached to
+ * that write. The caller sends the response, or steps it into this node, only when the write is
+ * durable.
  */
 #include <assert.h>
 #include <string.h>
@@ -31,7 +32,10 @@ static struct raft_hard_state hard_now(const struct raft *raft)
         .term = raft->term, .vote = raft->vote, .commit = raft->log.committed};
 }
 
-/* Without asynchronous storage the caller applies after it has written, so all may be applied. */
+/*
+ * Returns true if unstable entries may be applied. This is safe with synchronous storage, where the
+ * caller writes entries before applying them.
+ */
 static bool may_apply_unstable(const struct raft *raft)
 {
     return !raft->options.async_storage;
@@ -77,7 +81,7 @@ static void collect_state(struct raft *raft, struct raft_ready *ready)
                        hard.vote != raft->last_hard.vote;
 }
 
-/* Tells the core, when it comes back, how far the log is stable. */
+/* Appends the MsgStorageAppendResp that will report how much of the log has become durable. */
 static void push_append_response(struct raft *raft, const struct raft_ready *ready,
                                  struct message_list *list)
 {
@@ -93,8 +97,8 @@ static void push_append_response(struct raft *raft, const struct raft_ready *rea
     message->from = RAFT_APPEND_THREAD;
     message->term = raft->term;
     /*
-     * The response names the log's last entry, also if an earlier write has it: writes are done in
-     * order. A response of an older term is ignored (see step_lower_term).
+     * Report the last entry of the log even if an earlier write contains it, because writes
+     * complete in order. step_lower_term() ignores a response from an older term.
      */
     if (unstable->count > 0) {
         struct entry_id last = raftlog_last_id(&raft->log);
@@ -166,7 +170,10 @@ static void push_storage_apply(struct raft *raft, const struct raft_ready *ready
     *responses = (struct message_list){0};
 }
 
-/* What the asynchronous mode would send and get back, sorted into messages and steps to come. */
+/*
+ * For synchronous storage, distributes the responses that wait for the write. Responses to peers go
+ * to raft->messages, and responses to this node go to raft->on_advance.
+ */
 static void route_after_append(struct raft *raft, const struct raft_ready *ready)
 {
     for (size_t i = 0; i < raft->after_append.count; i++) {
@@ -180,7 +187,10 @@ static void route_after_append(struct raft *raft, const struct raft_ready *ready
     push_apply_response(raft, ready, &raft->on_advance);
 }
 
-/* Room for everything that is pushed below; *responses for a MsgStorageApply. */
+/*
+ * Reserves capacity for every message that raft_ready() queues. *responses receives the array for a
+ * MsgStorageApply.
+ */
 static int reserve_ready(struct raft *raft, struct message_list *responses)
 {
     const struct raft_alloc *alloc = &raft->options.alloc;
@@ -188,7 +198,8 @@ static int reserve_ready(struct raft *raft, struct message_list *responses)
     int rc;
 
     if (!raft->options.async_storage) {
-        assert(raft->on_advance.count == 0); /* raft_advance() was forgotten */
+        /* The caller must call raft_advance() after each raft_ready(). */
+        assert(raft->on_advance.count == 0);
         rc = core_list_reserve(alloc, &raft->messages, moved);
         return rc != MS_OK ? rc : core_list_reserve(alloc, &raft->on_advance, moved + 2);
     }
@@ -220,7 +231,8 @@ int raft_ready(struct raft *raft, struct raft_ready *out)
     if (raft->options.async_storage) {
         push_storage_append(raft, &ready);
         push_storage_apply(raft, &ready, &responses);
-        core_list_clear(&raft->options.alloc, &responses); /* if there was nothing after all */
+        /* Free the array if no MsgStorageApply took it. */
+        core_list_clear(&raft->options.alloc, &responses);
     } else {
         route_after_append(raft, &ready);
     }
@@ -267,7 +279,7 @@ int raft_advance(struct raft *raft)
         if (rc != MS_OK) {
             return rc;
         }
-        (void)core_step_event(raft, message); /* of this node's own making: cannot be refused */
+        (void)core_step_event(raft, message); /* Locally generated messages are never rejected. */
         raft_message_release(&raft->options.alloc, message);
         raft->advanced++;
     }

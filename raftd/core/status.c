@@ -1,5 +1,5 @@
 /*
- * status: a node as seen from outside.
+ * Read-only status of a Raft node.
  */
 #include <string.h>
 

@@ -1,13 +1,10 @@
-/*
- * tracker: see tracker.h.
- */
 #include "raftd/core/tracker.h"
 
 #include <string.h>
 
 /* ---- sets of ids ---- */
 
-/* Where id is, or where it would have to be inserted. */
+/* Returns the position of `id` in a sorted list, or the position at which it would be inserted. */
 static size_t ids_position(const struct raft_ids *ids, node_id id)
 {
     size_t at = 0;
@@ -20,7 +17,7 @@ static size_t ids_position(const struct raft_ids *ids, node_id id)
 
 bool core_ids_contain(const struct raft_ids *ids, node_id id)
 {
-    /* Not by position: lists from outside come in any order. */
+    /* Search linearly, because lists supplied by the caller may be unsorted. */
     for (size_t i = 0; i < ids->count; i++) {
         if (ids->ids[i] == id) {
             return true;
@@ -91,7 +88,7 @@ struct progress *tracker_find(struct tracker *tracker, node_id id)
 
 void tracker_voters(const struct tracker *tracker, struct raft_ids *out)
 {
-    /* Cannot overflow: both halves are members, and those are bounded. */
+    /* Cannot overflow, because all voters are members and the number of members is limited. */
     (void)core_ids_union(&tracker->conf.voters, &tracker->conf.voters_outgoing, out);
 }
 

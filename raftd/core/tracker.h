@@ -1,5 +1,5 @@
 /*
- * tracker: the members of the configuration and the progress of each.
+ * Progress tracker: the current configuration and the replication progress of each member.
  */
 #ifndef METASTORE_RAFTD_CORE_TRACKER_H
 #define METASTORE_RAFTD_CORE_TRACKER_H
@@ -9,47 +9,65 @@
 #include "raftd/core/raft.h"
 
 /*
- * Invariants: peers are ascending by id and exactly the union of voters, voters_outgoing and
- * learners; the lists of conf are ascending. No pointer to a peer survives a change of
- * configuration.
+ * Invariants: `peers` is sorted by id and is exactly the union of voters, voters_outgoing and
+ * learners. The lists in `conf` are sorted. A configuration change invalidates all pointers into
+ * `peers`.
  */
 struct tracker {
     struct raft_conf_state conf;
     size_t count;
     struct progress peers[RAFT_MEMBERS_MAX];
-    uint64_t last_session; /* of a member that was added */
+    uint64_t last_session; /* Session number given to the most recently added member. */
     size_t max_inflight_messages;
     uint64_t max_inflight_bytes;
 };
 
+/* Returns true if the list contains `id`. The list need not be sorted. */
 bool core_ids_contain(const struct raft_ids *ids, node_id id);
-/* Keeps the list ascending; MS_EFULL beyond RAFT_MEMBERS_MAX; adding twice does nothing. */
+/*
+ * Inserts `id` into a sorted list, unless it is already present. Returns MS_EFULL if the list has
+ * RAFT_MEMBERS_MAX ids.
+ */
 int core_ids_add(struct raft_ids *ids, node_id id);
+
+/* Removes `id` from a sorted list, if it is present. */
 void core_ids_remove(struct raft_ids *ids, node_id id);
-/* The union of both, ascending; MS_EFULL if that is too many. */
+/*
+ * Stores the sorted union of a and b in *out. Returns MS_EFULL if the union exceeds
+ * RAFT_MEMBERS_MAX.
+ */
 int core_ids_union(const struct raft_ids *a, const struct raft_ids *b, struct raft_ids *out);
 
-/* NULL if it is no member. */
+/* Returns a member's progress, or NULL if `id` is not a member. */
 struct progress *tracker_find(struct tracker *tracker, node_id id);
+
+/* Returns a member's progress as read-only, or NULL if `id` is not a member. */
 const struct progress *tracker_get(const struct tracker *tracker, node_id id);
 
-/* Voters of both halves, ascending. */
+/* Stores the voters of both halves of the configuration in *out, sorted by id. */
 void tracker_voters(const struct tracker *tracker, struct raft_ids *out);
+
+/* Returns true if `id` is a voter in either half of the configuration. */
 bool tracker_is_voter(const struct tracker *tracker, node_id id);
-/* Whether this member is the only voter, so that nobody else can lead. */
+/* Returns true if `id` is the only voter, so that no other node can become leader. */
 bool tracker_is_sole_voter(const struct tracker *tracker, node_id id);
-/* The largest index that a quorum has matched; UINT64_MAX without voters. */
+/* Returns the highest index replicated on a quorum, or UINT64_MAX if there are no voters. */
 raft_index tracker_committed(const struct tracker *tracker);
-/* The largest read round that a quorum has confirmed. */
+/* Returns the highest read round that a quorum has confirmed. */
 uint64_t tracker_reads_confirmed(const struct tracker *tracker);
+
+/* Returns true if a quorum of voters has been active since the last quorum check. */
 bool tracker_quorum_active(const struct tracker *tracker);
 
+/* Clears all recorded votes. */
 void tracker_reset_votes(struct tracker *tracker);
-/* The first answer of a voter counts. */
+/* Records a member's vote. Only the first vote from each member counts. */
 void tracker_record_vote(struct tracker *tracker, node_id id, bool granted);
+
+/* Returns the election result, and stores the numbers of granted and rejected votes. */
 enum quorum_result tracker_tally(const struct tracker *tracker, size_t *granted, size_t *rejected);
 
-/* Gives back the windows of all peers. */
+/* Frees the inflight windows of all peers and empties the tracker. */
 void tracker_fini(const struct raft_alloc *alloc, struct tracker *tracker);
 
 #endif

@@ -1,6 +1,3 @@
-/*
- * unstable: see unstable.h.
- */
 #include "raftd/core/unstable.h"
 
 #include <assert.h>
@@ -32,7 +29,7 @@ static const struct raft_entry *entries_of(const struct unstable *unstable)
 
 /* ---- growing ---- */
 
-/* Starts over at the front of the block, if no slice refers to it. */
+/* Rewinds an empty block to its beginning, if no slice references it. */
 static void reuse_empty_block(struct unstable *unstable)
 {
     if (unstable->count == 0 && unstable->block != NULL && unstable->block->refs == 1) {
@@ -89,11 +86,12 @@ struct raft_entry *unstable_stage(struct unstable *unstable, const struct raft_e
 
     assert(block != NULL && count <= block->capacity - block->used);
     staged = &block->entries[block->used];
-    memmove(staged, entries, count * sizeof(*entries)); /* entries may be staged already */
+    /* The source may be the staging area itself. */
+    memmove(staged, entries, count * sizeof(*entries));
     return staged;
 }
 
-/* Keeps the first keep entries and makes the rest of the block writable. */
+/* Truncates the unstable log to its first `keep` entries. */
 static void truncate_entries(struct unstable *unstable, size_t keep)
 {
     struct raft_block *old = unstable->block;
@@ -101,7 +99,10 @@ static void truncate_entries(struct unstable *unstable, size_t keep)
     if (old == NULL || keep == unstable->count) {
         return;
     }
-    /* Slices that were handed out may show what is cut off, so it stays as it is. */
+    /*
+     * Existing slices may reference the truncated entries, so copy the remaining entries to the
+     * spare block instead of overwriting.
+     */
     assert(unstable->spare != NULL && unstable->spare->used == 0);
     core_block_append(unstable->spare, entries_of(unstable), keep);
     unstable->block = unstable->spare;
@@ -118,7 +119,7 @@ void unstable_append(struct unstable *unstable, const struct raft_entry *entries
 
     assert(count > 0);
     if (first == unstable->offset + unstable->count) {
-        /* Continues what is here. */
+        /* The new entries directly follow the existing entries. */
     } else if (first <= unstable->offset) {
         core_logger_write(unstable->logger, RAFT_LOG_INFO,
                           "replace the unstable entries from index %lu", first);
@@ -202,7 +203,7 @@ struct raft_slice unstable_slice(const struct unstable *unstable, raft_index fir
                             (size_t)(end - first));
 }
 
-/* ---- handing out ---- */
+/* ---- passing entries to storage ---- */
 
 bool unstable_has_next(const struct unstable *unstable)
 {
@@ -244,7 +245,9 @@ void unstable_stable_to(struct unstable *unstable, raft_index index, raft_term t
         return;
     }
     if (found != term) {
-        /* Replaced while the write was under way; the newer write will report itself. */
+        /*
+         * The entry was replaced during the write. The newer write will be acknowledged separately.
+         */
         core_logger_write(unstable->logger, RAFT_LOG_INFO,
                           "entry at (index,term)=(%lu,%lu) mismatched with entry at (%lu,%lu) in "
                           "unstable log; ignoring",

@@ -1,8 +1,9 @@
 /*
- * unstable: the end of the log that storage has not confirmed yet, and a snapshot likewise.
+ * The unstable part of the log: entries and a snapshot that storage has not yet reported as
+ * durable.
  *
- * Entries stay here while they are being written, so that the log can always be read; writing
- * may still be under way for entries that were replaced since.
+ * Entries stay here while they are being written, so the whole log is always readable. A write may
+ * still be in progress for entries that have since been replaced.
  */
 #ifndef METASTORE_RAFTD_CORE_UNSTABLE_H
 #define METASTORE_RAFTD_CORE_UNSTABLE_H
@@ -12,59 +13,78 @@
 #include "raftd/core/log_format.h"
 
 /*
- * Invariants: the entries offset .. offset + count - 1 are block->entries[start ..];
- * offset <= offset_in_progress <= offset + count, those before it are being written.
- * offset may be below storage's last index: the next write then cuts the log first.
+ * Invariants: the entries with indexes offset .. offset + count - 1 are stored at
+ * block->entries[start ..], and offset <= offset_in_progress <= offset + count. Entries before
+ * offset_in_progress are being written. If offset is at or below storage's last index, the next
+ * write truncates the stored log first.
  */
 struct unstable {
     struct raft_alloc alloc;
     const struct logger *logger;
-    struct raft_block *block; /* NULL until first needed */
-    struct raft_block *spare; /* reserved for the next replacement of entries */
+    struct raft_block *block; /* NULL until first needed. */
+    struct raft_block *spare; /* Block reserved for the next append that replaces entries. */
     size_t start;
     size_t count;
-    uint64_t bytes; /* payload of the entries */
+    uint64_t bytes; /* Total payload size of the entries. */
     raft_index offset;
     raft_index offset_in_progress;
-    struct raft_snapshot *snapshot; /* NULL: none */
+    struct raft_snapshot *snapshot; /* Snapshot that is not yet durable, or NULL. */
     bool snapshot_in_progress;
 };
 
+/* Initializes an empty unstable log whose first entry will have index `offset`. */
 void unstable_init(struct unstable *unstable, const struct raft_alloc *alloc,
                    const struct logger *logger, raft_index offset);
+
+/* Releases all entries and the snapshot. */
 void unstable_fini(struct unstable *unstable);
 
 /*
- * Makes room for count more entries, so that one unstable_append() of that many cannot fail.
- * replacing: they may replace entries that are there. MS_ENOMEM: nothing changed.
+ * Reserves capacity so that one unstable_append() of `count` entries cannot fail. Set `replacing`
+ * if the new entries may overwrite existing ones. On MS_ENOMEM the log is unchanged.
  */
 int unstable_reserve(struct unstable *unstable, size_t count, bool replacing);
 /*
- * Copies entries to where unstable_append() will put them if they continue the log (room
- * reserved), without appending them; there they may be changed first.
+ * Copies entries into the reserved space after the last entry, without appending them. The caller
+ * may modify the returned copies before passing them to unstable_append().
  */
 struct raft_entry *unstable_stage(struct unstable *unstable, const struct raft_entry *entries,
                                   size_t count);
-/* Appends entries (count > 0), replacing all that is there from the first one's index on. */
+/* Appends one or more entries, replacing any existing entries from the first new index onward. */
 void unstable_append(struct unstable *unstable, const struct raft_entry *entries, size_t count);
-/* Replaces everything by a snapshot (gets a reference). */
+/* Discards all entries and stores a new reference to the snapshot. */
 void unstable_restore(struct unstable *unstable, struct raft_snapshot *snapshot);
 
-/* The entry of that index, or NULL. */
+/* Returns the entry at `index`, or NULL if it is not in the unstable log. */
 const struct raft_entry *unstable_entry(const struct unstable *unstable, raft_index index);
+
+/*
+ * Looks up the term at `index` in the unstable entries or snapshot. Returns false if the index is
+ * in neither.
+ */
 bool unstable_term(const struct unstable *unstable, raft_index index, raft_term *term);
-/* False if there are neither entries nor a snapshot. */
+/*
+ * Stores the index of the last unstable entry, or else of the snapshot. Returns false if there is
+ * neither.
+ */
 bool unstable_last_index(const struct unstable *unstable, raft_index *index);
-/* Entries [first, end), which must be here, as a new reference. */
+/* Returns a new reference to the entries in [first, end), which must all be in the unstable log. */
 struct raft_slice unstable_slice(const struct unstable *unstable, raft_index first, raft_index end);
 
-/* What was not handed out yet. */
+/* Returns true if some entries have not yet been passed to storage. */
 bool unstable_has_next(const struct unstable *unstable);
+
+/* Returns a new reference to the entries that have not yet been passed to storage. */
 struct raft_slice unstable_next(const struct unstable *unstable);
-/* Marks all of it as handed out. */
+/* Marks all entries and the snapshot as being written. */
 void unstable_accept(struct unstable *unstable);
-/* Entries up to index are stable, provided that this one still has that term. */
+/*
+ * Drops the entries up to `index`, which are now durable. Does nothing unless the entry at `index`
+ * still has the given term.
+ */
 void unstable_stable_to(struct unstable *unstable, raft_index index, raft_term term);
+
+/* Drops the snapshot, which is now durable, if its index is `index`. */
 void unstable_snapshot_stable(struct unstable *unstable, raft_index index);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * admission_judge: decides whether a peer may talk to this node.
+ * Validates a peer's hello and decides whether to admit the connection.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -9,8 +9,9 @@
 #include "raftd/member/admission_private.h"
 
 /*
- * The log tells a member of its removal, on the connections that it has. They are judged again at
- * once and must survive that. A removed member that connects anew was not reached by the log.
+ * Grace period for the existing connections of a removed member. The member learns of its removal
+ * through log replication, so its connections must survive the revalidation that immediately
+ * follows the change. New connections from a removed member get no grace period.
  */
 #define REMOVAL_GRACE_MS 50u
 
@@ -33,8 +34,8 @@ static enum peers_rejection reject_cluster(struct admission *admission,
 }
 
 /*
- * This node is joining: it takes the word of the first that is listed and admits it, and then of
- * every other node of the same cluster.
+ * Validates a hello while this node is joining. The node adopts the cluster id of the first listed
+ * peer that admits it, and from then on admits any node of that cluster.
  */
 static enum peers_rejection check_while_joining(struct admission *admission,
                                               const struct peers_hello *peer_hello, char *text,
@@ -62,7 +63,7 @@ static enum peers_rejection check_while_joining(struct admission *admission,
     return PEERS_ADMITTED;
 }
 
-/* Whether it comes with the data dir that the member votes with, as far as this node knows. */
+/* Checks that the peer's data id matches the one known for this member. */
 static enum peers_rejection check_data_id(struct admission *admission,
                                      const struct ms_conf_member *member,
                                      const struct peers_hello *peer_hello, char *text,
@@ -73,7 +74,8 @@ static enum peers_rejection check_data_id(struct admission *admission,
 
     if (known != 0 && known != peer_hello->data_id) {
         if (peer_hello->cluster_id != 0 && peer_hello->conf_index > admission->conf_index) {
-            return PEERS_ADMITTED; /* it was added anew, and this node has still to learn that */
+            /* The peer was re-added in a change that this node has not applied yet. */
+            return PEERS_ADMITTED;
         }
         (void)snprintf(text, text_bytes, "member %" PRIu64 " is registered with a different data directory",
                        member->id);
@@ -85,7 +87,10 @@ static enum peers_rejection check_data_id(struct admission *admission,
     return PEERS_ADMITTED;
 }
 
-/* Whether it has only just left; on a connection from before that is no reason to refuse it. */
+/*
+ * Returns true if the member was removed so recently that its existing connections are still
+ * allowed.
+ */
 static bool in_removal_grace_period(struct admission *admission, node_id id, struct ms_instant now)
 {
     for (size_t i = 0; i < ADMISSION_DEPARTED_MAX; i++) {
@@ -104,9 +109,8 @@ static bool in_removal_grace_period(struct admission *admission, node_id id, str
 }
 
 /*
- * The peer says that it belongs to this cluster, and is no member as far as this node knows. A node
- * says a cluster id only if it has applied that it is or was a member, so of the two the one with
- * the newer membership is right.
+ * Validates a peer that is not in this node's membership. A node sends a nonzero cluster id only
+ * after it has applied its own addition, so the side with the newer membership is correct.
  */
 static enum peers_rejection check_unknown_peer(struct admission *admission,
                                          const struct peers_hello *peer_hello, struct ms_instant now,

@@ -1,6 +1,3 @@
-/*
- * member_note: see note.h.
- */
 #include "raftd/member/request_codec.h"
 
 #include <assert.h>
@@ -9,7 +6,7 @@
 #include "common/err.h"
 #include "common/le.h"
 
-/* Offsets; the first five fields lie alike in both. */
+/* Byte offsets of the fields. The fields up to SEQ_AT are common to requests and responses. */
 #define FORMAT_AT    0
 #define NUMBER_AT    1
 #define LENGTH_AT    2

@@ -1,16 +1,16 @@
 /*
- * member_note: requests and answers about the membership, as notes between nodes.
+ * Codec for the peer control messages that carry membership requests and their responses.
  *
- *   MEMBER_REQUEST                              MEMBER_ANSWER
+ *   Request                                     Response
  *   offset size (little-endian)                 offset size (little-endian)
- *        0    1  format, MEMBER_NOTE_FORMAT          0    1  format, MEMBER_NOTE_FORMAT
+ *        0    1  format, MEMBER_CODEC_FORMAT         0    1  format, MEMBER_CODEC_FORMAT
  *        1    1  enum ms_member_operation            1    1  enum ms_member_code
  *        2    2  length of the URL                   2    2  length of the text
  *        4    4  attempt                             4    4  attempt
- *        8    8  origin of the request               8    8  origin of the request
- *       16    8  number within its origin           16    8  number within its origin
- *       24    8  term of the leader that is asked   24    8  index: OK once this is applied
- *       32    8  member                             32    .  text, printable ASCII
+ *        8    8  client id                           8    8  client id
+ *       16    8  sequence number                    16    8  sequence number
+ *       24    8  expected term of the leader        24    8  index that completes the request
+ *       32    8  member id                          32    .  text, printable ASCII
  *       40    .  peer URL, printable ASCII
  */
 #ifndef METASTORE_RAFTD_MEMBER_REQUEST_CODEC_H
@@ -30,16 +30,17 @@
 _Static_assert(MEMBER_CODEC_BYTES_MAX <= PEERS_CONTROL_BYTES_MAX, "a request must fit in a peer control message");
 _Static_assert(32 + MS_MEMBER_TEXT_BYTES - 1 <= MEMBER_CODEC_BYTES_MAX, "a response must fit in the codec buffer");
 
-/* What a request wants to be true of a member, or of the leader. */
+/* The membership change or leadership transfer that a request asks for. */
 struct member_goal {
     enum ms_member_operation operation;
     node_id id;
-    char peer_url[MS_PEER_URL_BYTES]; /* "" where none is needed */
+    char peer_url[MS_PEER_URL_BYTES]; /* Empty if the operation needs no URL. */
 };
 
 struct member_peer_request {
     struct member_request_id id;
-    uint32_t attempt; /* the asker's; an answer counts only for the last one */
+    /* The requester's attempt number. Responses to earlier attempts are ignored. */
+    uint32_t attempt;
     raft_term term;
     struct member_goal goal;
 };
@@ -52,12 +53,28 @@ struct member_peer_response {
     char text[MS_MEMBER_TEXT_BYTES];
 };
 
-/* Write to dst (MEMBER_NOTE_BYTES_MAX long). Return the length. */
+/*
+ * Encodes a request into dst, which must hold MEMBER_CODEC_BYTES_MAX bytes. Returns the encoded
+ * length.
+ */
 size_t member_codec_encode_request(const struct member_peer_request *request, uint8_t *dst);
+
+/*
+ * Encodes a response into dst, which must hold MEMBER_CODEC_BYTES_MAX bytes. Returns the encoded
+ * length.
+ */
 size_t member_codec_encode_response(const struct member_peer_response *response, uint8_t *dst);
 
-/* MS_EPROTO: malformed, an unknown number, or bytes left over. */
+/*
+ * Decodes a request. Returns MS_EPROTO if it is malformed, has an unknown operation or has trailing
+ * bytes.
+ */
 int member_codec_decode_request(const uint8_t *data, size_t len_bytes, struct member_peer_request *out);
+
+/*
+ * Decodes a response. Returns MS_EPROTO if it is malformed, has an unknown code or has trailing
+ * bytes.
+ */
 int member_codec_decode_response(const uint8_t *data, size_t len_bytes, struct member_peer_response *out);
 
 #endif

@@ -1,5 +1,6 @@
 /*
- * member_asker: see service.h.
+ * The requesting side of the member service, and the dispatch of its peer control messages.
+ * service.h describes the protocol.
  */
 #include "raftd/member/service.h"
 
@@ -16,19 +17,20 @@
 #include "raftd/member/rules.h"
 
 /*
- * Pauses: before a request is made again that was refused for a reason that may pass, and between
- * two looks at the registered members.
+ * The retry interval is the election timeout divided by this number. It applies to requests that
+ * were rejected temporarily and to the check for unregistered members.
  */
 #define PAUSES_PER_TIMEOUT 10u
 
 /*
- * A request of this node. asked_term != 0: the leader asked of that term may have proposed it, and
- * what became of that is not known yet. done_index != 0: it is in effect once that is applied.
+ * A pending local request. If sent_term is nonzero, the leader of that term may have proposed the
+ * request and the result is not yet known. If done_index is nonzero, the request completes when
+ * that index is applied.
  */
 struct request {
     bool used;
     struct member_requester requester;
-    uint64_t number; /* the asker's own */
+    uint64_t number; /* Request number chosen by the requester. */
     struct member_request_id id;
     struct member_goal goal;
     struct ms_instant deadline;
@@ -38,19 +40,19 @@ struct request {
     struct ms_instant sent_at;
     raft_index done_index;
     struct ms_instant retry_at;
-    enum ms_member_code code; /* of the last refusal that may pass */
+    enum ms_member_code code; /* Code of the last temporary rejection. */
     char text[MS_MEMBER_TEXT_BYTES];
 };
 
 struct member_service {
     struct member_service_options options;
-    uint64_t supervisor_seq; /* numbers of the supervisor's requests */
+    uint64_t supervisor_seq; /* Last sequence number assigned to a supervisor request. */
     size_t count;
     struct request requests[MEMBER_SERVICE_REQUESTS_MAX];
     struct member_leader leader;
     raft_index applied;
     raft_term applied_term;
-    raft_index changed; /* index of the last change of the membership */
+    raft_index changed; /* Index of the last membership change. */
     bool leaderless;
     struct ms_instant leaderless_since;
     struct ms_instant register_at;
@@ -83,7 +85,7 @@ static uint64_t pause_ms(const struct member_service *service)
     return ms > 0 ? ms : 1;
 }
 
-/* The core's status, as of the last look. */
+/* Returns the core's status as of the last member_leader_refresh. */
 static const struct raft_basic_status *basic_of(const struct member_service *service)
 {
     return &service->leader.status.basic;
@@ -105,7 +107,7 @@ static struct request *find_request(struct member_service *service,
     return NULL;
 }
 
-/* ---- answers to requests made at this node ---- */
+/* ---- responses to local requests ---- */
 
 static void send_response(struct member_service *service, const struct member_requester *requester, uint64_t number,
                 enum ms_member_code code, const char *text)
@@ -121,13 +123,14 @@ static void finish_request(struct member_service *service, struct request *reque
     const struct request done = *request;
     char copy[MS_MEMBER_TEXT_BYTES];
 
-    (void)snprintf(copy, sizeof(copy), "%s", text); /* it may lie in the request */
+    /* text may point into the request, which is cleared next. */
+    (void)snprintf(copy, sizeof(copy), "%s", text);
     *request = (struct request){0};
     service->count--;
     send_response(service, &done.requester, done.number, code, copy);
 }
 
-/* It was refused for now. */
+/* Schedules a retry of a request that was rejected temporarily. */
 static void postpone(struct member_service *service, struct request *request,
                      enum ms_member_code code, const char *text, struct ms_instant now)
 {
@@ -137,7 +140,7 @@ static void postpone(struct member_service *service, struct request *request,
     (void)snprintf(request->text, sizeof(request->text), "%s", text);
 }
 
-/* What the asked leader, this node or another one, says to the last attempt. */
+/* Handles the result of the request's latest attempt, from either a local or a remote leader. */
 static void handle_outcome(struct member_service *service, struct request *request,
                          const struct member_outcome *outcome, struct ms_instant now)
 {
@@ -154,7 +157,7 @@ static void handle_outcome(struct member_service *service, struct request *reque
     }
 }
 
-/* ---- the leader's part ---- */
+/* ---- leader side ---- */
 
 static void send_peer_response(struct member_service *service, node_id to,
                        const struct member_request_id *id, uint32_t attempt,
@@ -165,12 +168,12 @@ static void send_peer_response(struct member_service *service, node_id to,
     uint8_t bytes[MEMBER_CODEC_BYTES_MAX];
 
     (void)snprintf(peer_response.text, sizeof(peer_response.text), "%s", outcome->text);
-    /* If it gets lost, the request is repeated. */
+    /* If the response is lost, the requester retries. */
     (void)service->options.calls.send_control(service->options.calls.ctx, to, PEERS_CONTROL_MEMBER_RESPONSE,
                                            bytes, member_codec_encode_response(&peer_response, bytes));
 }
 
-/* The leader that was to give the leadership away answers a transfer that failed. */
+/* Rejects the request for a leadership transfer that this leader failed to complete. */
 static void check_transfer(struct member_service *service, struct ms_instant now)
 {
     struct member_transfer transfer;
@@ -193,7 +196,7 @@ static void check_transfer(struct member_service *service, struct ms_instant now
     }
 }
 
-/* ---- the asker's part ---- */
+/* ---- requester side ---- */
 
 void member_service_submit(struct member_service *service, const struct member_requester *requester,
                         uint64_t client_id, const struct ms_member_request *request, const char *url,
@@ -227,7 +230,7 @@ void member_service_submit(struct member_service *service, const struct member_r
         pending.id.seq = ++service->supervisor_seq;
     }
     if (find_request(service, &pending.id) != NULL) {
-        return; /* sent again on a new link; answered once it is known */
+        return; /* The request was resent on a new link and is already pending. */
     }
     for (size_t i = 0; i < MEMBER_SERVICE_REQUESTS_MAX; i++) {
         if (!service->requests[i].used) {
@@ -274,14 +277,16 @@ static void send_to_leader(struct member_service *service, struct request *reque
     }
 }
 
-/* The term in which a transfer was asked for is over: has the right member taken over? */
+/*
+ * Completes a transfer request after its term has ended, depending on which member became leader.
+ */
 static void check_new_leader(struct member_service *service, struct request *request)
 {
     const struct raft_basic_status *basic = basic_of(service);
     char text[MS_MEMBER_TEXT_BYTES];
 
     if (basic->lead == 0) {
-        return; /* not yet known */
+        return; /* The new leader is not known yet. */
     }
     if (basic->lead == request->goal.id ||
         (request->goal.id == 0 && basic->lead != request->sent_to)) {
@@ -302,7 +307,7 @@ static void expire(struct member_service *service, struct request *request)
     }
 }
 
-/* What is due for one request. */
+/* Expires, sends or retries one request as needed. */
 static void advance(struct member_service *service, struct request *request, struct ms_instant now)
 {
     const struct raft_basic_status *basic = basic_of(service);
@@ -321,13 +326,14 @@ static void advance(struct member_service *service, struct request *request, str
         return;
     }
     if (request->sent_term != 0 && service->applied_term > request->sent_term) {
-        request->sent_term = 0; /* what that leader proposed and is not here is lost */
+        request->sent_term = 0; /* A later term is applied, so the old leader's proposal is lost. */
         request->retry_at = now;
     }
     if (request->sent_term != 0) {
         if (basic->lead == request->sent_to && basic->term == request->sent_term &&
             ms_clock_elapsed_ms(request->sent_at, now) >= timeout_ms) {
-            send_to_leader(service, request, now); /* the note or its answer may be lost */
+            /* The request or its response may have been lost. */
+            send_to_leader(service, request, now);
         }
         return;
     }
@@ -366,7 +372,7 @@ void member_service_run(struct member_service *service, struct ms_instant now)
     }
 }
 
-/* ---- notes ---- */
+/* ---- peer control messages ---- */
 
 int member_service_handle_control(struct member_service *service, node_id from, enum peers_control kind,
                         const uint8_t *data, size_t len_bytes, struct ms_instant now)
@@ -396,7 +402,8 @@ int member_service_handle_control(struct member_service *service, node_id from, 
     request = find_request(service, &peer_response.id);
     if (request == NULL || request->sent_to != from || request->attempt != peer_response.attempt ||
         request->sent_term == 0 || request->done_index != 0) {
-        return MS_OK; /* settled, or said of an earlier attempt */
+        /* The request is already decided, or the response is for an earlier attempt. */
+        return MS_OK;
     }
     outcome.code = peer_response.code;
     outcome.index = peer_response.index;
@@ -405,7 +412,7 @@ int member_service_handle_control(struct member_service *service, node_id from, 
     return MS_OK;
 }
 
-/* ---- what is applied ---- */
+/* ---- applied entries ---- */
 
 void member_service_changed(struct member_service *service, raft_index index,
                             const struct member_context *context, const char *reject_reason)
@@ -431,7 +438,10 @@ void member_service_changed(struct member_service *service, raft_index index,
 
 void member_service_applied(struct member_service *service, raft_index index, raft_term term)
 {
-    /* The core takes the next change now, and a data dir is unprotected until it is registered. */
+    /*
+     * The core can accept the next change now. Register immediately, because a replaced data
+     * directory cannot be detected until its data id is registered.
+     */
     if (term != service->applied_term || service->applied < service->changed) {
         service->register_at = (struct ms_instant){0};
     }
@@ -446,7 +456,7 @@ void member_service_applied(struct member_service *service, raft_index index, ra
     }
 }
 
-/* Whether the membership is as the request wants it. */
+/* Returns true if the membership already satisfies the goal. */
 static bool is_fulfilled(const struct ms_conf_state *conf, const struct member_goal *goal)
 {
     const struct ms_conf_member *member = membership_find(conf, goal->id);

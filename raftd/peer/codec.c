@@ -1,41 +1,41 @@
 /*
- * peer_codec: see codec.h. All numbers are little-endian.
+ * Wire format of Raft messages and snapshot offers. All integers are little-endian.
  *
- * A message (payload of a MESSAGE frame):
+ * A message (the payload of a MESSAGE frame):
  *
  *   offset size
- *        0    1  type, number of RAFT_MESSAGE_LIST
+ *        0    1  type, as numbered in RAFT_MESSAGE_LIST
  *        1    1  flags: bit 0 reject, bit 1 by_transfer; others 0
  *        2    2  zero
  *        4    4  number of entries
- *        8    8  from: the sender; another member in MsgTransferLeader and in requests passed on
+ *        8    8  from (may be another member in MsgTransferLeader and forwarded requests)
  *       16    8  term
  *       24    8  log_term
  *       32    8  index
  *       40    8  commit
  *       48    8  commit_term
- *       56    8  reject_hint, or promise_ms
- *       64    8  read_round
- *       72    8  read_id.origin
+ *       56    8  reject_hint or lease_guarantee_ms
+ *       64    8  read_round or session
+ *       72    8  read_id.client_id
  *       80    8  read_id.seq
- *       88   24  each entry: 8 term, 8 index, 4 length of its data, 1 type, 1 flags (bit 0: has
- *                data, be it empty), 2 zero
- *        .    .  the data of all entries, in order, without gaps
+ *       88   24  per entry: 8 term, 8 index, 4 data length, 1 type, 1 flags (bit 0: data is
+ *                present, possibly empty), 2 zero
+ *        .    .  the data of all entries, concatenated
  *
- * An offer of a snapshot (payload of an OFFER frame):
+ * A snapshot offer (the payload of an OFFER frame):
  *
- *        0    8  bytes of state that follow
- *        8   88  the MsgSnap as above, with no entries
+ *        0    8  size of the snapshot data that follows in DATA frames
+ *        8   88  the MsgSnap in the format above, without entries
  *       96    8  snapshot index
  *      104    8  snapshot term
  *      112    1  auto_leave, 0 or 1
  *      113    1  number of voters
  *      114    1  number of outgoing voters
  *      115    1  number of learners
- *      116    1  number of learners to be
+ *      116    1  number of learners_next
  *      117    3  zero
- *      120    .  8 each: voters, outgoing voters, learners, learners to be
- *        .    .  the rest: the encoded membership of conf/snapshot_conf.h, or nothing
+ *      120    .  8 bytes per id: voters, outgoing voters, learners, learners_next
+ *        .    .  optional encoded membership (see raftd/conf/snapshot_conf.h)
  */
 #include "raftd/peer/codec.h"
 
@@ -124,7 +124,9 @@ bool peer_codec_is_sendable(enum raft_message_type type)
     return false;
 }
 
-/* Requests that one node passes on for another, or that name another in from. */
+/*
+ * Returns true for message types whose `from` field may name a node other than the connected peer.
+ */
 static bool from_may_differ(enum raft_message_type type)
 {
     return type == RAFT_MSG_PROP || type == RAFT_MSG_READ_INDEX || type == RAFT_MSG_TRANSFER_LEADER;
@@ -198,7 +200,7 @@ int peer_codec_put_message(struct peer_queue *queue, const struct raft_message *
     return rc;
 }
 
-/* Everything of a message but its entries; *count is how many of them it announces. */
+/* Decodes the fixed header of a message, and stores its entry count in *count. */
 static int get_header(const uint8_t *bytes, node_id from, node_id to, struct raft_message *out,
                     uint32_t *count)
 {
@@ -227,7 +229,7 @@ static int get_header(const uint8_t *bytes, node_id from, node_id to, struct raf
     };
     *count = ms_le_get_u32(bytes + OFFSET_ENTRY_COUNT);
     if (from_may_differ(out->type)) {
-        /* Storage has ids of its own; no node may speak for it. */
+        /* A peer must not use the ids that are reserved for local storage. */
         return out->from == RAFT_NONE || out->from == RAFT_APPEND_THREAD ||
                        out->from == RAFT_APPLY_THREAD
                    ? MS_EPROTO
@@ -236,11 +238,14 @@ static int get_header(const uint8_t *bytes, node_id from, node_id to, struct raf
     return out->from == from ? MS_OK : MS_EPROTO;
 }
 
-/* One row of the table; data begins at *data, which moves on by its length, within *left. */
+/*
+ * Decodes one row of the entry table. Advances *data past the entry's data and reduces *left
+ * accordingly.
+ */
 static int get_entry(const uint8_t *row, const uint8_t **data, size_t *left,
                      struct raft_buffer *owner, struct raft_entry *out)
 {
-    /* Where empty data points to: it is not the same as none. */
+    /* Empty data needs a non-NULL pointer, because NULL means that there is no data. */
     static const uint8_t empty_data[1];
     uint32_t len_bytes = ms_le_get_u32(row + OFFSET_ENTRY_BYTES);
     uint8_t type = row[OFFSET_ENTRY_TYPE];
@@ -268,7 +273,7 @@ static int get_entry(const uint8_t *row, const uint8_t **data, size_t *left,
     return MS_OK;
 }
 
-/* The table at rows with count rows and len_bytes of data behind it. */
+/* Decodes an entry table of `count` rows that is followed by len_bytes of entry data. */
 static int get_entries(const struct raft_alloc *alloc, const uint8_t *rows, uint32_t count,
                        size_t len_bytes, struct raft_buffer *owner, struct raft_slice *out)
 {
@@ -373,7 +378,8 @@ size_t peer_codec_put_offer(const struct raft_message *message, uint64_t size_by
 }
 
 /*
- * The configuration in an offer, which is at least OFFSET_OFFER_IDS long; *end is where that ends.
+ * Decodes the configuration in a snapshot offer of at least OFFSET_OFFER_IDS bytes. Stores the
+ * offset after the configuration in *end.
  */
 static int get_conf(const uint8_t *bytes, size_t len_bytes, struct raft_conf_state *out,
                     size_t *end)

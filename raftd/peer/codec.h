@@ -1,9 +1,9 @@
 /*
- * peer_codec: the core's messages as bytes between nodes.
+ * Encodes and decodes Raft messages for the peer protocol.
  *
- * Pure: bytes in, struct out, and the other way round. Whether a message makes sense to Raft is the
- * core's business; here every field is checked for what the layout permits, and nothing is
- * allocated for a number that the bytes at hand do not bear out.
+ * These functions perform no I/O. The decoder checks each field against the wire format and leaves
+ * semantic checks to the Raft core. It never allocates memory for a count or length that exceeds
+ * the bytes received.
  */
 #ifndef METASTORE_RAFTD_PEER_CODEC_H
 #define METASTORE_RAFTD_PEER_CODEC_H
@@ -19,43 +19,54 @@
 #define PEER_CODEC_MESSAGE_BYTES 88u
 #define PEER_CODEC_ENTRY_BYTES   24u
 
-/* The longest offer of a snapshot: every list of its configuration full, and every URL long. */
+/*
+ * Maximum encoded size of a snapshot offer, reached when all member lists are full and all URLs
+ * have maximum length.
+ */
 #define PEER_CODEC_OFFER_BYTES_MAX                                                        \
     (PEER_CODEC_MESSAGE_BYTES + 32u + 4u * RAFT_MEMBERS_MAX * (unsigned)sizeof(node_id) + \
      (unsigned)MS_CONF_STATE_BYTES_MAX)
 
-/* Whether messages of this type travel between nodes as messages (MsgSnap has its own way). */
+/*
+ * Returns true if messages of this type are sent to peers in MESSAGE frames. MsgSnap is sent as a
+ * snapshot offer instead.
+ */
 bool peer_codec_is_sendable(enum raft_message_type type);
 
-/* The length of the encoded message. */
+/* Returns the encoded size of a message, in bytes. */
 size_t peer_codec_message_bytes(const struct raft_message *message);
 
 /*
- * Appends the encoded message to the queue; large data is borrowed, all else copied. Fields that do
- * not travel (to, vote, snapshot, responses) must be empty but for to (assert), as must a type that
- * does not (assert). MS_ENOMEM: part of it may be in the queue; the caller rolls back.
+ * Appends the encoded message to the queue. Large entry data is referenced, and everything else is
+ * copied. Asserts that the type is sendable and that vote, snapshot and responses are empty. The
+ * `to` field is not encoded. After MS_ENOMEM the queue may hold a partial message, which the caller
+ * must roll back.
  */
 int peer_codec_put_message(struct peer_queue *queue, const struct raft_message *message);
 
 /*
- * Reads one message that the node `from` has sent to the node `to`. The data of its entries is
- * copied out of bytes, unless owner keeps bytes alive: then it is referred to. On MS_OK the caller
- * releases *out; on any other answer *out is untouched.
+ * Decodes a message that node `from` sent to node `to`. If owner is not NULL, it keeps `bytes`
+ * alive and the entries reference it. Otherwise the entry data is copied. On MS_OK the caller must
+ * release *out. On error *out is unchanged.
  *
- *   MS_EPROTO   not the encoding of a message that travels, or sent in another's name
- *   MS_ENOMEM
+ *   MS_EPROTO   The message is malformed, has a local-only type, or names the wrong sender.
+ *   MS_ENOMEM   Allocation failed.
  */
 int peer_codec_get_message(const struct raft_alloc *alloc, const uint8_t *bytes, size_t len_bytes,
                            struct raft_buffer *owner, node_id from, node_id to,
                            struct raft_message *out);
 
 /*
- * The offer of a snapshot: a MsgSnap and how many bytes of state follow. dst has
- * PEER_CODEC_OFFER_BYTES_MAX bytes; returns how many of them it takes. The snapshot's data, if it
- * has any, is its membership (raftd/conf/snapshot_conf.h) and travels with it.
+ * Encodes a snapshot offer, which is a MsgSnap plus the size of the snapshot data that will follow.
+ * The offer includes the membership stored in the snapshot's `data`, if any (see
+ * raftd/conf/snapshot_conf.h). dst must hold PEER_CODEC_OFFER_BYTES_MAX bytes. Returns the encoded
+ * size.
  */
 size_t peer_codec_put_offer(const struct raft_message *message, uint64_t size_bytes, uint8_t *dst);
-/* As peer_codec_get_message. */
+/*
+ * Decodes a snapshot offer into a MsgSnap and the snapshot's size. Ownership and errors are the
+ * same as for peer_codec_get_message().
+ */
 int peer_codec_get_offer(const struct raft_alloc *alloc, const uint8_t *bytes, size_t len_bytes,
                          node_id from, node_id to, struct raft_message *out, uint64_t *size_bytes);
 

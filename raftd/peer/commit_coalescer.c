@@ -1,6 +1,3 @@
-/*
- * commit_notes: see commit_notes.h.
- */
 #include "raftd/peer/commit_coalescer.h"
 
 #include <string.h>
@@ -26,7 +23,10 @@ static bool is_held(const struct commit_slot *slot)
     return slot->message.to != RAFT_NONE;
 }
 
-/* The peer's slot; with make, a free one becomes it. NULL: there is none. */
+/*
+ * Returns the peer's slot. If it has none and `create` is true, assigns a free slot. Returns NULL
+ * if no slot is found.
+ */
 static struct commit_slot *find(struct commit_coalescer *coalescer, node_id peer, bool create)
 {
     struct commit_slot *unused = NULL;
@@ -62,13 +62,16 @@ void commit_coalescer_expedite(struct commit_coalescer *coalescer, node_id peer,
     }
 }
 
-/* MsgApp without entries. One that asks where the logs agree (5.3) looks the same, and may wait. */
+/*
+ * Returns true for a MsgApp without entries. An empty probe (Raft 5.3) also matches, and is safe to
+ * delay.
+ */
 static bool is_commit_update(const struct raft_message *message)
 {
     return message->type == RAFT_MSG_APP && message->entries.count == 0;
 }
 
-/* Whether the receiver of the message learns all that the note says. */
+/* Returns true if `message` conveys everything that the held update does. */
 static bool supersedes(const struct raft_message *message, const struct raft_message *update)
 {
     return message->term == update->term && message->commit >= update->commit &&
@@ -100,7 +103,7 @@ bool commit_coalescer_hold(struct commit_coalescer *coalescer, struct raft_messa
         raft_message_release(coalescer->alloc, &slot->message);
         coalescer->held--;
         if (is_commit_update(message) && slot->urgent_index == 0) {
-            /* The older one's patience counts. */
+            /* The new update keeps the deadline of the update that it replaces. */
             raft_message_take(&slot->message, message);
             coalescer->held++;
             return true;

@@ -1,15 +1,16 @@
 /*
- * commit_notes: a leader's messages that bring nothing but a higher commit index, held for a
- * moment.
+ * Commit coalescer: briefly delays the leader's commit index updates, which are MsgApps without
+ * entries.
  *
- * Such a message is due to every follower as soon as an entry is committed. But nobody waits for it
- * there, unless its own clients proposed the entry: a client of the leader has its
- * answer. If the next entries follow within that moment, their message says the same, and one
- * message, its answer and two wake-ups per follower are spared. So a note waits until something
- * else goes to that follower, or until its patience is over. Losing one is harmless (Raft: any
- * message may be lost); heartbeats repeat the commit index.
+ * The leader sends an update to every follower whenever an entry commits. A follower needs the
+ * update promptly only if one of its own clients proposed the entry. If new entries are sent during
+ * the delay, their MsgApp carries the same commit index. That saves one message, one response and
+ * two wakeups per follower.
  *
- * Pure: no clock, no I/O. Belongs to the node's thread.
+ * An update is held until another message is sent to that follower or until delay_ms has passed.
+ * Losing an update is harmless, because heartbeats repeat the commit index.
+ *
+ * This module reads no clock and performs no I/O. Use it only from the node's thread.
  */
 #ifndef METASTORE_RAFTD_PEER_COMMIT_COALESCER_H
 #define METASTORE_RAFTD_PEER_COMMIT_COALESCER_H
@@ -22,44 +23,58 @@
 #include "common/ipc/status_page.h"
 #include "raftd/core/raft.h"
 
-/* A follower, as long as something about it is to be remembered. */
+/* Coalescing state for one follower. */
 struct commit_slot {
-    node_id peer;                /* 0: the slot is free */
-    raft_index urgent_index;           /* it must know of the commit up to here; 0: of nothing special */
-    struct raft_message message; /* to == RAFT_NONE: none is held */
-    struct ms_instant due;       /* of the message */
+    node_id peer;                /* The follower's id, or 0 if the slot is unused. */
+    /*
+     * Updates are not delayed until this commit index has been sent. 0 if there is no such index.
+     */
+    raft_index urgent_index;
+    /* The held update. message.to is RAFT_NONE if no update is held. */
+    struct raft_message message;
+    struct ms_instant due;       /* Time at which the held update must be sent. */
 };
 
 struct commit_coalescer {
-    const struct raft_alloc *alloc; /* borrowed; what messages hold came from it */
-    uint64_t delay_ms;           /* 0: nothing is ever held */
+    const struct raft_alloc *alloc; /* The allocator of the held messages. Borrowed. */
+    uint64_t delay_ms;           /* Maximum delay. 0 disables coalescing. */
     size_t held;
-    size_t used; /* slots behind were never taken */
+    size_t used; /* Number of leading slots that have ever been used. */
     struct commit_slot slots[MS_STATUS_MEMBERS_MAX];
 };
 
+/*
+ * Initializes a coalescer that delays updates by at most delay_ms. `alloc` must outlive the
+ * coalescer.
+ */
 void commit_coalescer_init(struct commit_coalescer *coalescer, const struct raft_alloc *alloc,
                        uint64_t delay_ms);
-/* Drops what is held. */
+/* Drops all held updates. */
 void commit_coalescer_fini(struct commit_coalescer *coalescer);
 
-/* The peer must know soon of the commit of entries up to index: notes about them go at once. */
+/* Disables the delay for a peer until it has been sent a commit index of at least `index`. */
 void commit_coalescer_expedite(struct commit_coalescer *coalescer, node_id peer, raft_index index);
 
 /*
- * To be asked about each message to another member before it is sent. True: it is a note, and was
- * taken; it comes out of commit_notes_next later, or never if something else tells its content.
- * False: send it now, after *before, a note that was held for that member and is not contained in
- * it (to == RAFT_NONE: there is none), which the caller then owns.
+ * Decides whether to delay an outgoing message. Call it for every message to a peer.
+ *
+ * Returns true if the coalescer took the message. commit_coalescer_next() returns it later, unless
+ * a newer message supersedes it.
+ *
+ * Returns false if the caller must send the message now. If before->to is not RAFT_NONE, *before is
+ * a previously held update, which the caller owns and must send first.
  */
 bool commit_coalescer_hold(struct commit_coalescer *coalescer, struct raft_message *message,
                        struct ms_instant now, struct raft_message *before);
 
-/* Takes a note whose time has come, or any (all). False: there is none. The caller owns *out. */
+/*
+ * Moves the next update that is due into *out, which the caller then owns. If `all` is true, every
+ * held update counts as due. Returns false if no update is due.
+ */
 bool commit_coalescer_next(struct commit_coalescer *coalescer, struct ms_instant now, bool all,
                        struct raft_message *out);
 
-/* Milliseconds until the next one's time has come; -1: none is held. */
+/* Returns the milliseconds until the next update is due, or -1 if no update is held. */
 int commit_coalescer_wait_ms(const struct commit_coalescer *coalescer, struct ms_instant now);
 
 #endif

@@ -1,7 +1,7 @@
 /*
- * peer_dial: from a member's URL to a TCP connection.
+ * Opens a TCP connection to a member's peer URL.
  *
- * Names are looked up anew for each connection, so an address may move.
+ * Host names are resolved for every connection attempt, so a member's IP address may change.
  */
 #ifndef METASTORE_RAFTD_PEER_DIAL_H
 #define METASTORE_RAFTD_PEER_DIAL_H
@@ -17,46 +17,54 @@
 
 #define PEER_ADDRESS_TEXT_BYTES 64u
 
-/* Where a URL leads. */
+/* A parsed peer URL. */
 struct peer_target {
     struct ms_peer_url url;
-    bool is_literal; /* address is known without looking up */
+    bool is_literal; /* True if the host is an IP address, so no DNS lookup is needed. */
     struct sockaddr_storage address;
 };
 
-/* MS_EINVAL: not a peer URL. */
+/* Parses a peer URL. Returns MS_EINVAL if it is malformed. */
 int peer_target_parse(const char *url, struct peer_target *out);
 
+/* Returns true for IPv4, IPv6 and IPv4-mapped loopback addresses. */
 bool peer_address_is_loopback(const struct sockaddr *address);
-/* ADDRESS:PORT; "?" if it is neither IPv4 nor IPv6. */
+/* Formats an address as "ADDRESS:PORT", or as "?" if it is neither IPv4 nor IPv6. */
 void peer_address_text(const struct sockaddr *address, char text[PEER_ADDRESS_TEXT_BYTES]);
 
-/* One attempt. */
+/* State of one connection attempt. */
 struct peer_dial {
     uv_getaddrinfo_t lookup;
     uv_connect_t connect;
-    uv_tcp_t *tcp; /* borrowed, initialised and not connected */
+    uv_tcp_t *tcp; /* The socket to connect. Borrowed; must be initialized and unconnected. */
     bool loopback_only;
-    unsigned attempt; /* 0, 1, ...: a name with several addresses is tried at each in turn */
-    bool looking_up;  /* lookup is under way; the struct must stay until it was answered */
+    unsigned attempt; /* Attempt number, used to rotate through the addresses of a host name. */
+    /* True during the DNS lookup. The struct must stay allocated until the lookup completes. */
+    bool looking_up;
     bool canceled;
-    char address[PEER_ADDRESS_TEXT_BYTES]; /* that was dialled; empty before */
+    /* The address that was dialed, or empty until an address is chosen. */
+    char address[PEER_ADDRESS_TEXT_BYTES];
     /*
-     * MS_OK: tcp is connected. MS_EUNAVAILABLE: the host says that nobody listens there; MS_EPEER:
-     * it cannot be reached or does not answer; MS_ENOENT: no such host; MS_EPERM: not a
-     * loopback address. MS_EAGAIN: given up; only now may the struct go. Never called by
-     * peer_dial_start.
+     * Called when the attempt ends, but never from within peer_dial_start(). The status is one of:
+     *
+     *   MS_OK            tcp is connected.
+     *   MS_EUNAVAILABLE  Connection refused.
+     *   MS_EPEER         The host is unreachable or does not respond.
+     *   MS_ENOENT        The host name does not resolve.
+     *   MS_EPERM         loopback_only is set and the address is not a loopback address.
+     *   MS_EAGAIN        The lookup was canceled. The struct may now be freed.
      */
     void (*done)(struct peer_dial *dial, int status);
 };
 
 /*
- * Starts; the other members are set, tcp included. MS_OK: done will be called, unless tcp is closed
- * before and nothing is looked up. Else as done's status, MS_ENOMEM.
+ * Starts a connection attempt. The caller must first set tcp, loopback_only, attempt and done.
+ * After MS_OK, done is called later, unless tcp is closed while no lookup is pending. On failure,
+ * returns MS_ENOMEM or one of the errors listed for done.
  */
 int peer_dial_start(struct peer_dial *dial, uv_loop_t *loop, const struct peer_target *target);
 
-/* Gives up a look-up that is under way: done will say MS_EAGAIN. */
+/* Cancels a pending DNS lookup, if any. The done callback then receives MS_EAGAIN. */
 void peer_dial_cancel(struct peer_dial *dial);
 
 #endif

@@ -1,6 +1,3 @@
-/*
- * peer_seal: see seal.h.
- */
 #include "raftd/peer/encryption.h"
 
 #include <assert.h>
@@ -10,7 +7,7 @@
 
 void peer_encryption_init(struct peer_encryption *state, const struct peer_encryption_keys *keys, uint8_t *header)
 {
-    /* Fails only for lengths that are constants here. */
+    /* This call cannot fail, because all sizes are constants. */
     (void)crypto_secretstream_xchacha20poly1305_init_push(&state->tx, header, keys->tx);
     memcpy(state->rx_key, keys->rx, sizeof(state->rx_key));
 }
@@ -34,7 +31,7 @@ size_t peer_encryption_encrypt(struct peer_encryption *state, const uint8_t *pla
 
     assert(len_bytes > 0 && len_bytes <= PEER_ENCRYPTION_PLAIN_MAX);
     ms_le_put_u32(dst, (uint32_t)encrypted_bytes);
-    /* Fails only beyond a length of many gigabytes. */
+    /* This call fails only for messages of many gigabytes. */
     (void)crypto_secretstream_xchacha20poly1305_push(
         &state->tx, dst + PEER_ENCRYPTION_PREFIX_BYTES, NULL, plain, len_bytes, NULL, 0,
         crypto_secretstream_xchacha20poly1305_TAG_MESSAGE);

@@ -1,6 +1,3 @@
-/*
- * peer_handshake: see handshake.h.
- */
 #include "raftd/peer/handshake_codec.h"
 
 #include <assert.h>
@@ -49,7 +46,7 @@ void peer_handshake_codec_make_preamble(bool encrypted, struct peer_preamble *ou
     if (encrypted) {
         ms_le_put_u16(out->bytes + OFFSET_PREAMBLE_FLAGS, FLAG_ENCRYPTED);
         randombytes_buf(out->secret, sizeof(out->secret));
-        /* Fails for no secret. */
+        /* This call succeeds for every secret key. */
         (void)crypto_scalarmult_base(out->bytes + OFFSET_PUBLIC_KEY, out->secret);
     }
 }
@@ -61,7 +58,9 @@ int peer_handshake_codec_check_preamble(const uint8_t *preamble, bool encrypted)
     if (memcmp(preamble + OFFSET_MAGIC, PEER_HANDSHAKE_MAGIC, 4) != 0) {
         return MS_EPROTO;
     }
-    /* What follows may mean something else in another version. */
+    /*
+     * Check the version first, because other versions may define the remaining fields differently.
+     */
     if (ms_le_get_u16(preamble + OFFSET_VERSION) != PEER_HANDSHAKE_VERSION) {
         return MS_EUNAVAILABLE;
     }
@@ -78,7 +77,7 @@ int peer_handshake_codec_derive_keys(const uint8_t cluster_key[MS_CLUSTER_KEY_BY
     const uint8_t *dialing = dialed ? mine->bytes : theirs;
     const uint8_t *accepting = dialed ? theirs : mine->bytes;
     uint8_t shared[crypto_scalarmult_BYTES];
-    uint8_t keys[2 * PEER_ENCRYPTION_KEY_BYTES]; /* first of what the dialling side sends */
+    uint8_t keys[2 * PEER_ENCRYPTION_KEY_BYTES]; /* The dialing side's transmit key comes first. */
     crypto_generichash_state hash;
     int rc = MS_OK;
 
@@ -86,7 +85,7 @@ int peer_handshake_codec_derive_keys(const uint8_t cluster_key[MS_CLUSTER_KEY_BY
         rc = MS_EPROTO;
         goto out;
     }
-    /* These fail only for lengths out of range, which are constants here. */
+    /* These calls fail only for invalid lengths, and the lengths here are constants. */
     (void)crypto_generichash_init(&hash, cluster_key, MS_CLUSTER_KEY_BYTES, sizeof(keys));
     (void)crypto_generichash_update(&hash, purpose, sizeof(purpose));
     (void)crypto_generichash_update(&hash, dialing, PEER_HANDSHAKE_PREAMBLE_BYTES);
@@ -152,7 +151,7 @@ int peer_handshake_codec_get_hello(const uint8_t *bytes, size_t len_bytes, struc
     return MS_OK;
 }
 
-/* ---- verdict ---- */
+/* ---- handshake result ---- */
 
 static bool reason_is_known(uint32_t reason)
 {

@@ -1,9 +1,9 @@
 /*
- * peer_queue: bytes on their way to one peer, in order.
+ * Send queue: the bytes waiting to be written to one peer, in order.
  *
- * Small pieces are copied one behind the other, so that many messages become one write. Large ones
- * are borrowed together with a reference to their owner, so that an entry's data is copied nowhere
- * on its way from the log to the socket. Bounds are the caller's: it asks for bytes first.
+ * Small items are copied into contiguous chunks, so that many messages can be sent in one write.
+ * Large items are queued by reference, so entry data is not copied into the queue. The queue has no
+ * size limit of its own. The caller enforces a limit by checking `bytes`.
  */
 #ifndef METASTORE_RAFTD_PEER_QUEUE_H
 #define METASTORE_RAFTD_PEER_QUEUE_H
@@ -14,58 +14,64 @@
 
 #include "raftd/core/raft.h"
 
-/* Data of at least this size is worth a reference and a place of its own in a gathered write. */
+/* Data of at least this size is queued by reference instead of being copied. */
 #define PEER_QUEUE_BORROW_BYTES_MIN 4096u
 
 struct peer_segment;
 
 struct peer_queue {
-    const struct raft_alloc *alloc; /* borrowed */
+    const struct raft_alloc *alloc; /* Borrowed. */
     struct peer_segment *head;
     struct peer_segment *tail;
-    struct peer_segment *spare; /* an emptied one, for the next copy */
-    size_t bytes;               /* in all segments */
+    struct peer_segment *spare; /* An empty chunk kept for reuse, or NULL. */
+    size_t bytes;               /* Total bytes queued. */
 };
 
-/* Where the queue ended at some time. */
+/* A saved end position of the queue, for peer_queue_rollback(). */
 struct peer_queue_mark {
     struct peer_segment *tail;
     size_t tail_bytes;
     size_t bytes;
 };
 
-/* alloc must outlive the queue. */
+/* Initializes an empty queue. `alloc` must outlive the queue. */
 void peer_queue_init(struct peer_queue *queue, const struct raft_alloc *alloc);
+
+/* Discards all queued data and frees the queue's memory. */
 void peer_queue_fini(struct peer_queue *queue);
 
-/* Adds a copy of the bytes. MS_ENOMEM: nothing was added. */
+/* Appends a copy of the data. On MS_ENOMEM the queue is unchanged. */
 int peer_queue_copy(struct peer_queue *queue, const void *data, size_t len_bytes);
 
 /*
- * Adds bytes that owner keeps alive, which gets another reference; they are copied when they are
- * few or have no owner. MS_ENOMEM: nothing was added.
+ * Appends data without copying it, and takes a reference to `owner`. The data is copied instead if
+ * it is small or owner is NULL. On MS_ENOMEM the queue is unchanged.
  */
 int peer_queue_borrow(struct peer_queue *queue, const void *data, size_t len_bytes,
                       struct raft_buffer *owner);
 
 /*
- * What was added after the mark is taken back, so that a frame of several pieces is added whole or
- * not at all. Nothing may have been consumed since.
+ * Returns the current end position of the queue, so that a partially appended frame can be rolled
+ * back.
  */
 struct peer_queue_mark peer_queue_mark(const struct peer_queue *queue);
+
+/*
+ * Removes everything appended since the mark was taken. No data may have been consumed in between.
+ */
 void peer_queue_rollback(struct peer_queue *queue, const struct peer_queue_mark *mark);
 
 /*
- * Points bufs (bufs_max of them) at the first bytes, at most max_bytes; returns how many it needed.
- * They stay valid and unchanged until they are consumed, whatever is added meanwhile.
+ * Points up to bufs_max buffers at the first max_bytes of the queue, and returns the number of
+ * buffers used. The data stays valid until it is consumed, even if more is appended.
  */
 size_t peer_queue_peek(const struct peer_queue *queue, size_t max_bytes, uv_buf_t *bufs,
                        size_t bufs_max);
 
-/* Copies the first bytes out, at most max_bytes, and consumes them; returns how many there were. */
+/* Moves up to max_bytes from the front of the queue to dst. Returns the number of bytes moved. */
 size_t peer_queue_take(struct peer_queue *queue, uint8_t *dst, size_t max_bytes);
 
-/* Drops the first len_bytes, which must be there (assert). */
+/* Removes len_bytes from the front of the queue, which must hold at least that many bytes. */
 void peer_queue_consume(struct peer_queue *queue, size_t len_bytes);
 
 #endif

@@ -1,12 +1,12 @@
 /*
- * shared: what all files here use: time, waking, and log lines that a stranger cannot multiply.
+ * Helpers shared by the peer transport: time, scheduling and rate-limited warnings.
  */
 #include <assert.h>
 #include <stdlib.h>
 
 #include "raftd/peer/private.h"
 
-/* At most one line of a kind in this time. */
+/* Minimum time between two warnings of the same kind. */
 #define WARNING_INTERVAL_MS 10000u
 
 uint64_t peers_now_ms(const struct peers *peers)
@@ -17,7 +17,7 @@ uint64_t peers_now_ms(const struct peers *peers)
 void peers_wake(struct peers *peers)
 {
     if (!peers->closing) {
-        (void)uv_idle_start(&peers->work, peers->on_work); /* fails only without a callback */
+        (void)uv_idle_start(&peers->work, peers->on_work); /* Fails only if the callback is NULL. */
     }
 }
 

@@ -1,9 +1,9 @@
 /*
- * snapshot_backoff: how long to wait before a member is sent a snapshot again that it did not take.
+ * Exponential backoff between failed snapshot transfers to a member.
  *
- * The core sends one again as soon as it hears that the last one failed, so that is what is put
- * off: by nothing after the first failure, then by twice as long each time, up to a bound. Pure
- * logic; the caller has the clock and does the telling.
+ * The core resends a snapshot as soon as a failure is reported to it, so the backoff delays that
+ * report. The first failure is reported immediately. The delay then doubles with each failure, up
+ * to a maximum. The caller supplies the time and reports to the core.
  */
 #ifndef METASTORE_RAFTD_SNAPSHOT_BACKOFF_H
 #define METASTORE_RAFTD_SNAPSHOT_BACKOFF_H
@@ -15,16 +15,17 @@
 #include "common/types.h"
 #include "raftd/core/raft.h"
 
-/* The pause after the second failure in a row, and the longest one. */
+/* The delay after the second consecutive failure, and the maximum delay. */
 #define SNAPSHOT_BACKOFF_MS_MIN 200u
 #define SNAPSHOT_BACKOFF_MS_MAX 5000u
 
-/* One member that has failed lately. The content is the module's own. */
+/* Backoff state of one member with recent failures. The fields are private to this module. */
 struct snapshot_failures {
-    node_id peer; /* 0: unused */
+    node_id peer; /* 0 if the slot is unused. */
     uint32_t consecutive;
-    uint64_t start_offset; /* see snapshot_backoff_failed */
-    bool waiting;  /* the core has yet to hear of the last one, at due */
+    uint64_t start_offset; /* File offset at which the last failed transfer started. */
+    /* True if the last failure must still be reported to the core, at the time in due. */
+    bool waiting;
     struct ms_instant due;
     struct ms_instant last;
     bool logged;
@@ -35,27 +36,32 @@ struct snapshot_backoff {
     struct snapshot_failures slots[RAFT_MEMBERS_MAX];
 };
 
-/* What a failure comes to. */
+/* How the caller should handle a failed transfer. */
 struct snapshot_backoff_decision {
-    uint64_t pause_ms; /* 0: the core is to hear of it now; else snapshot_backoff_due tells when */
-    uint32_t consecutive;   /* failures without one that worked */
-    bool log;          /* it is time to say so in the log: once per interval for each member */
+    uint64_t pause_ms; /* If 0, report the failure now. Otherwise wait for snapshot_backoff_due. */
+    uint32_t consecutive;   /* Number of consecutive failures. */
+    bool log;          /* True if the failure should be logged. Logging is rate limited per member. */
 };
 
 /*
- * A transfer to the member failed that was to go on at byte from of the file (0: or that never
- * began). One that begins further on than the one before tells that something arrives there, and
- * begins the row anew.
+ * Records a failed transfer and returns how to handle it. start_offset is the file offset at which
+ * the transfer started, or 0 if it never started. An offset higher than in the previous attempt
+ * shows progress and resets the backoff.
  */
 struct snapshot_backoff_decision snapshot_backoff_failed(struct snapshot_backoff *backoff, node_id peer,
                                                 uint64_t start_offset, struct ms_instant now);
 
-/* A transfer to the member begins: whatever was put off is not to be told any more. */
+/*
+ * Records that a new transfer to the member has started, which cancels any delayed failure report.
+ */
 void snapshot_backoff_started(struct snapshot_backoff *backoff, node_id peer);
-/* It worked: the row is over. */
+/* Records a successful transfer, which resets the member's backoff. */
 void snapshot_backoff_succeeded(struct snapshot_backoff *backoff, node_id peer);
 
-/* A member whose pause is over, of which the core is to hear now; 0: none. Each comes once. */
+/*
+ * Returns a member whose delayed failure must now be reported to the core, or 0 if there is none.
+ * Each failure is returned once.
+ */
 node_id snapshot_backoff_due(struct snapshot_backoff *backoff, struct ms_instant now);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * entries: between the core's descriptors and struct ms_ipc_entry.
+ * Converts between struct raft_entry and struct ms_ipc_entry.
  */
 #include "raftd/storage/entries.h"
 
@@ -39,7 +39,10 @@ static struct ms_ipc_entry header_of(const struct raft_entry *entry)
                                  .len_bytes = (uint32_t)entry->len_bytes};
 }
 
-/* An entry may be longer than the ring takes: another member accepts larger requests. */
+/*
+ * Sends a single entry, in several parts if needed. An entry can exceed the ring's limit if another
+ * member accepts larger requests.
+ */
 static int send_one(struct ms_link *link, enum ms_ipc_type type, const void *body,
                     const struct raft_entry *entry)
 {
@@ -49,7 +52,7 @@ static int send_one(struct ms_link *link, enum ms_ipc_type type, const void *bod
         {&header, sizeof(header)},
         {entry->data, entry->len_bytes},
         {zeros, ms_entry_bytes(entry->len_bytes) - sizeof(header) - entry->len_bytes}};
-    /* The two name the entry, and all before it (Raft 5.3). */
+    /* The index and term uniquely identify the entry and all entries before it (Raft 5.3). */
     const struct ms_link_payload payload = {
         .chunks = chunks, .count = 3, .id = {entry->index, entry->term}};
 
@@ -93,7 +96,7 @@ int entries_decode(const struct raft_alloc *alloc, const uint8_t *payload, size_
     struct ms_entries walk;
     int rc;
 
-    /* Bounds count before anything is allocated for it. */
+    /* Validate count before using it as an allocation size. */
     if (count > payload_bytes / sizeof(struct ms_ipc_entry)) {
         return MS_EPROTO;
     }
@@ -108,7 +111,8 @@ int entries_decode(const struct raft_alloc *alloc, const uint8_t *payload, size_
     if (rc != MS_OK) {
         goto out;
     }
-    memcpy(copy, payload, payload_bytes); /* first, because the far side could change it meanwhile */
+    /* Copy before parsing, because storaged can modify the shared ring. */
+    memcpy(copy, payload, payload_bytes);
     walk = (struct ms_entries){.payload = copy, .payload_bytes = payload_bytes};
     entries = calloc(count, sizeof(*entries));
     if (entries == NULL) {
@@ -119,7 +123,7 @@ int entries_decode(const struct raft_alloc *alloc, const uint8_t *payload, size_
         struct ms_ipc_entry header = {0};
         const uint8_t *data = NULL;
 
-        /* What is no entry, or no further one, or not the next. */
+        /* Reject a malformed, missing or out-of-order entry. */
         if (ms_entries_next(&walk, &header, &data) != MS_OK || header.index != first_index + i ||
             (i > 0 && header.term < entries[i - 1].term)) {
             rc = MS_EPROTO;

@@ -1,5 +1,6 @@
 /*
- * entries: the core's entries in messages to and from storaged (common/ipc/entries.h).
+ * Encodes and decodes Raft entries in the IPC messages exchanged with storaged
+ * (common/ipc/entries.h).
  */
 #ifndef METASTORE_RAFTD_STORAGE_ENTRIES_H
 #define METASTORE_RAFTD_STORAGE_ENTRIES_H
@@ -12,25 +13,28 @@
 #include "raftd/core/raft.h"
 
 /*
- * A message gets no further entry beyond this, although the ring would take more: storaged looks
- * at its other work only between messages.
+ * Soft limit on the entry bytes in one message. It is lower than the ring's limit, because storaged
+ * attends to other work only between messages.
  */
 #define ENTRIES_MESSAGE_BYTES (256u * 1024u)
 
 /*
- * How many of the count entries go into one message whose tail has up to tail_max bytes: at least
- * one if count > 0, however long it is.
+ * Returns how many of the count entries fit in one message with a payload of at most payload_max
+ * bytes. If count is nonzero, the result is at least 1, even for an oversized entry.
  */
 size_t entries_fit(const struct raft_entry *entries, size_t count, size_t payload_max);
 
-/* Sends as many entries as entries_fit told in one message. As ms_link_send_long. */
+/*
+ * Sends count entries in one message. count must come from entries_fit. Returns the same errors as
+ * ms_link_send_long.
+ */
 int entries_send(struct ms_link *link, enum ms_ipc_type type, const void *body,
                  const struct raft_entry *entries, size_t count);
 
 /*
- * Reads count entries, of which the first must have first_index and the others must follow without
- * a gap and with terms that do not fall. *out gets a slice of its own, backed by one copy of the
- * tail. MS_EPROTO: anything else, or bytes left over; MS_ENOMEM.
+ * Decodes count entries into a new slice that is backed by one copy of the payload. The indexes
+ * must be consecutive from first_index, and the terms must not decrease. Returns MS_EPROTO if the
+ * payload violates these rules or has trailing bytes, or MS_ENOMEM.
  */
 int entries_decode(const struct raft_alloc *alloc, const uint8_t *payload, size_t payload_bytes,
                    raft_index first_index, size_t count, struct raft_slice *out);

@@ -1,6 +1,3 @@
-/*
- * entry_store: see entry_store.h.
- */
 #include "raftd/storage/entry_store.h"
 
 #include <assert.h>
@@ -9,7 +6,10 @@
 
 #define CAPACITY_MIN 256u
 
-/* An entry without data costs something, too; else a bound in bytes would not bound anything. */
+/*
+ * Returns the memory cost of an entry. The descriptor is included, so that the byte limits also
+ * bound the number of empty entries.
+ */
 static uint64_t cost_of(const struct raft_entry *entry)
 {
     return sizeof(*entry) + entry->len_bytes;
@@ -33,7 +33,7 @@ void entry_store_init(struct entry_store *store, const struct raft_alloc *alloc,
     term_runs_reset(&store->terms, 0, 0);
 }
 
-/* Drops the newest entries, those above index. */
+/* Removes all entries above index. */
 static void truncate_after(struct entry_store *store, raft_index index)
 {
     while (store->count > 0 && entry_store_last_index(store) > index) {
@@ -65,7 +65,10 @@ void entry_store_reset(struct entry_store *store, raft_index base_index, raft_te
     store->applied = base_index;
 }
 
-/* Room for extra more behind the live ones; moves these to the front before it grows. */
+/*
+ * Ensures capacity for extra more entries at the end of the array, by moving the cached entries to
+ * the front or by growing the array.
+ */
 static int reserve(struct entry_store *store, size_t extra)
 {
     size_t needed = store->count + extra;
@@ -78,7 +81,7 @@ static int reserve(struct entry_store *store, size_t extra)
     while (capacity < 2 * needed) {
         capacity *= 2;
     }
-    /* At most half full after a move: each entry is moved a bounded number of times. */
+    /* The array is at most half full after a move, so the amortized cost per entry is constant. */
     if (capacity > store->capacity) {
         grown = calloc(capacity, sizeof(*grown));
         if (grown == NULL) {
@@ -127,7 +130,7 @@ int entry_store_append(struct entry_store *store, const struct raft_entry *entri
 void entry_store_applied(struct entry_store *store, raft_index index)
 {
     assert(index <= entry_store_last_index(store));
-    /* Less than what a snapshot has put in its place meanwhile is no news. */
+    /* index can be below the applied index if a snapshot was installed in the meantime. */
     while (store->applied < index) {
         store->applied++;
         store->unapplied_bytes -= cost_of(at(store, store->applied));

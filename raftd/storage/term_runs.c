@@ -1,6 +1,3 @@
-/*
- * term_runs: see term_runs.h.
- */
 #include "raftd/storage/term_runs.h"
 
 #include <assert.h>
@@ -41,11 +38,11 @@ raft_index term_runs_first_index(const struct term_runs *terms)
     return terms->runs[0].index;
 }
 
-/* The run that index lies in; it must not be before the first. */
+/* Returns the position of the run that contains index. index must not precede the first run. */
 static size_t find(const struct ms_log_term_run *runs, size_t count, raft_index index)
 {
     size_t low = 0;
-    size_t high = count; /* runs[low] begins at or before index, runs[high] behind it */
+    size_t high = count; /* runs[low] starts at or before index, and runs[high] starts after it. */
 
     assert(index >= runs[0].index);
     while (high - low > 1) {
@@ -106,7 +103,7 @@ int term_runs_learn(struct term_runs *terms, const struct ms_log_term_run *older
     if (older[overlap].term != first.term) {
         return MS_EPROTO;
     }
-    /* The run they meet in goes on with ours; what is before it comes in front. */
+    /* Merge the overlapping run with the first known run, and prepend the older runs. */
     taken = overlap < TERM_RUNS_MAX - terms->count ? overlap : TERM_RUNS_MAX - terms->count;
     memmove(terms->runs + taken, terms->runs, terms->count * sizeof(terms->runs[0]));
     memcpy(terms->runs, older + (overlap - taken), taken * sizeof(terms->runs[0]));

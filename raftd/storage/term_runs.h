@@ -1,12 +1,12 @@
 /*
- * term_runs: which terms the entries have that raftd no longer keeps.
+ * Run-length encoding of the terms of entries that are no longer in raftd's memory.
  *
- * The core asks for the term of any entry of its log and wants the answer at once, while the
- * entries themselves can be fetched from storaged later. Terms change only with elections, so it
- * is enough to know where each begins.
+ * The core needs the term of any log entry synchronously, whereas the entries themselves can be
+ * fetched from storaged later. Terms change only with elections, so it is enough to store the index
+ * at which each term starts.
  *
- * Invariant: runs ascend in index and term; the first begins at the oldest index known, each
- * reaches to the index before the next one's, the last to last_index.
+ * Invariant: the runs increase in both index and term. The first run starts at the oldest known
+ * index. Each run ends just before the next one, and the last run ends at last_index.
  */
 #ifndef METASTORE_RAFTD_STORAGE_TERM_RUNS_H
 #define METASTORE_RAFTD_STORAGE_TERM_RUNS_H
@@ -17,33 +17,40 @@
 #include "common/ipc/catalog.h"
 #include "common/types.h"
 
-/* With more changes of term than this in the log, the oldest are forgotten. */
+/* Maximum number of runs. The oldest runs are dropped beyond this limit. */
 #define TERM_RUNS_MAX 2048u
 
 struct term_runs {
     struct ms_log_term_run runs[TERM_RUNS_MAX];
-    size_t count; /* > 0 */
+    size_t count; /* Always at least 1. */
     raft_index last_index;
 };
 
-/* Only the entry at index, of term, is known (index 0 with term 0 begins every log). */
+/*
+ * Resets the runs to a single entry with the given index and term. Every log starts at index 0 with
+ * term 0.
+ */
 void term_runs_reset(struct term_runs *terms, raft_index index, raft_term term);
 
-/* The entry after last_index is of term, which is no smaller than the one before (assert). */
+/*
+ * Appends the term of the entry after last_index. The term must not be lower than the previous
+ * term.
+ */
 void term_runs_add(struct term_runs *terms, raft_term term);
 
+/* Returns the oldest index whose term is known. */
 raft_index term_runs_first_index(const struct term_runs *terms);
 
-/* The term of the entry at index, which must be known (assert). */
+/* Returns the term of the entry at index, which must be within the known range. */
 raft_term term_runs_at(const struct term_runs *terms, raft_index index);
 
-/* What is before index is of no more interest; index is at most last_index (assert). */
+/* Discards the terms of entries before index. index must not exceed last_index. */
 void term_runs_compact(struct term_runs *terms, raft_index index);
 
 /*
- * Learns what is older: older (count of them, in the form of LOG_TERMS) reaches at least to the
- * first index known, or else says nothing new. As many are taken as there is room for, the newest.
- * MS_EPROTO: they do not ascend, or contradict what is known.
+ * Prepends count older runs in LOG_TERMS format. They are ignored unless they extend to the first
+ * known index. If not all fit, the newest are kept. Returns MS_EPROTO if the runs are not
+ * increasing or conflict with known terms.
  */
 int term_runs_learn(struct term_runs *terms, const struct ms_log_term_run *older, size_t count,
                     raft_index older_last_index);

@@ -1,6 +1,3 @@
-/*
- * api_backups: see backups.h.
- */
 #include "storaged/api/backups.h"
 
 #include <fcntl.h>
@@ -10,7 +7,7 @@
 #include "common/file.h"
 #include "storaged/snapshot/sha256_trailer.h"
 
-/* The kernel reads so much ahead. */
+/* Size of the read-ahead hint given to the kernel. */
 #define READ_AHEAD_BYTES (1 << 20)
 
 bool api_backups_accepts(enum ms_ipc_type type)
@@ -18,7 +15,7 @@ bool api_backups_accepts(enum ms_ipc_type type)
     return type == MS_IPC_BACKUP_READ || type == MS_IPC_BACKUP_END;
 }
 
-/* ---- the list -------------------------------------------------------------------------------- */
+/* ---- backup slots ---- */
 
 static struct api_backup *find(struct api_backups *backups, uint32_t instance, uint64_t request)
 {
@@ -42,7 +39,10 @@ static struct api_backup *find_by_snapshot_request(struct api_backups *backups, 
     return NULL;
 }
 
-/* An order cannot be taken back: until it is answered it keeps its place. */
+/*
+ * Ends a backup. A snapshot request cannot be canceled, so the slot stays occupied until that
+ * request completes.
+ */
 static void end_backup(struct api_backup *backup)
 {
     backup->is_active = false;
@@ -61,7 +61,7 @@ void api_backups_drop(struct api_backups *backups, uint32_t instance)
     }
 }
 
-/* NULL: there are too many. */
+/* Allocates a slot and requests a snapshot. Returns NULL if all slots are in use. */
 static struct api_backup *start_backup(struct api_backups *backups, uint32_t instance, uint64_t request)
 {
     struct api_backup *backup = find_by_snapshot_request(backups, 0);
@@ -77,7 +77,7 @@ static struct api_backup *start_backup(struct api_backups *backups, uint32_t ins
     return backup;
 }
 
-/* ---- orders ---------------------------------------------------------------------------------- */
+/* ---- snapshot outcomes ---- */
 
 void api_backups_taken(struct api_backups *backups, const struct ms_control_snapshot_taken *taken,
                        int fd)
@@ -107,9 +107,9 @@ void api_backups_failed(struct api_backups *backups, uint64_t snapshot_request_i
     }
 }
 
-/* ---- pieces ---------------------------------------------------------------------------------- */
+/* ---- chunks ---- */
 
-/* Fills in what the file has from there on, and zeros behind it. */
+/* Reads len_bytes at the backup's offset into dst, padding with zeros past the end of the file. */
 static int read_chunk(const struct api_backup *backup, uint8_t *dst, size_t len_bytes)
 {
     const uint64_t rest =
@@ -122,7 +122,7 @@ static int read_chunk(const struct api_backup *backup, uint8_t *dst, size_t len_
     }
     memset(dst + stored_bytes, 0, len_bytes - stored_bytes);
     (void)posix_fadvise(backup->fd, (off_t)(backup->offset + stored_bytes), READ_AHEAD_BYTES,
-                        POSIX_FADV_WILLNEED); /* a hint */
+                        POSIX_FADV_WILLNEED); /* only a hint, so errors are ignored */
     return MS_OK;
 }
 
@@ -152,7 +152,7 @@ static int send_chunk(struct api_backup *backup, struct ms_link *link)
     }
     backup->status = read_chunk(backup, payload, len_bytes);
     if (backup->status != MS_OK) {
-        return MS_OK; /* nobody sees what was begun */
+        return MS_OK; /* the uncommitted message is never visible to the apid */
     }
     ms_link_commit(link);
     backup->chunk_requested = false;
@@ -162,7 +162,7 @@ static int send_chunk(struct api_backup *backup, struct ms_link *link)
     return MS_OK;
 }
 
-/* Says what is due, if it can be said yet. */
+/* Sends the requested chunk or an error. Does nothing if the snapshot is not ready yet. */
 static int respond(struct api_backup *backup, struct ms_link *link)
 {
     const struct ms_backup_read read = {.request = backup->request, .offset = backup->offset};
@@ -223,5 +223,5 @@ int api_backups_handle(struct api_backups *backups, const struct ms_ipc_message 
     backup->offset = read.offset;
     backup->chunk_requested = true;
     rc = respond(backup, link);
-    return rc == MS_EAGAIN ? MS_OK : rc; /* it stays due */
+    return rc == MS_EAGAIN ? MS_OK : rc; /* api_backups_send_pending() retries later */
 }

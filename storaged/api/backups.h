@@ -1,8 +1,9 @@
 /*
- * api_backups: snapshots that apids read for their clients.
+ * Backups that apids stream to their clients.
  *
- * Each is ordered like an administrator's (snapshot/orders.h) and then an open file, of which an
- * apid asks for one piece after the other: so it sets the pace, and nothing is kept in memory.
+ * Each backup starts as a snapshot request (storaged/snapshot/requests.h), which yields an open
+ * file. The apid then requests the file one chunk at a time. The apid thus controls the transfer
+ * rate, and storaged buffers nothing.
  */
 #ifndef METASTORE_STORAGED_API_BACKUPS_H
 #define METASTORE_STORAGED_API_BACKUPS_H
@@ -13,50 +14,60 @@
 #include "common/ipc/control.h"
 #include "common/ipc/link.h"
 
-/* At a time, of all apids. */
+/* Maximum number of concurrent backups across all apids. */
 #define API_BACKUPS_MAX 4
 
-/* Set in the numbers of our orders, and never in those of the supervisor. */
+/* Bit that is set in this module's snapshot request ids and never in the supervisor's. */
 #define API_BACKUPS_ID_FLAG (UINT64_C(1) << 63)
 
 struct api_backup {
-    uint64_t snapshot_request_id; /* 0: there is none here */
+    uint64_t snapshot_request_id; /* 0 if this slot is free */
     uint32_t instance;
-    bool is_active; /* else it only waits for its order to be answered */
-    bool chunk_requested;    /* the apid waits for the piece at offset */
+    /* false if the backup has ended or only awaits the outcome of its snapshot request */
+    bool is_active;
+    bool chunk_requested;    /* the apid is waiting for the chunk at offset */
     uint64_t request;
     uint64_t offset;
-    int status; /* other than MS_OK: to be said, and all is over */
-    int fd;     /* -1: the snapshot is yet to come */
+    int status; /* an error here is sent to the apid and ends the backup */
+    int fd;     /* -1 until the snapshot is ready */
     uint64_t file_bytes;
 };
 
 struct api_backups {
     struct api_backup list[API_BACKUPS_MAX];
     uint64_t last_request_id;
-    /* Orders a snapshot; answered by api_backups_taken or _failed, perhaps before it returns. */
+    /*
+     * Requests a snapshot. The outcome arrives through api_backups_taken() or api_backups_failed(),
+     * possibly before this callback returns.
+     */
     void (*request_snapshot)(void *ctx, uint64_t snapshot_request_id);
     void *ctx;
 };
 
-/* Whether the message is one of these: BACKUP_READ, BACKUP_END. */
+/* Returns true for the message types that this module handles: BACKUP_READ and BACKUP_END. */
 bool api_backups_accepts(enum ms_ipc_type type);
 
 /*
- * As api_reads_handle: MS_OK, or MS_EAGAIN: to be given the same message again; others as of links.
+ * Handles a backup message. Returns MS_EAGAIN if the caller must retry with the same message,
+ * MS_EPROTO for an invalid request, or a link error.
  */
 int api_backups_handle(struct api_backups *backups, const struct ms_ipc_message *message,
                        struct ms_link *link);
 
-/* Sends the pieces that are due on this link. MS_EAGAIN: the ring is full; others likewise. */
+/*
+ * Sends the chunks that the apid on this link is waiting for. Returns MS_EAGAIN if the ring is
+ * full, or another link error.
+ */
 int api_backups_send_pending(struct api_backups *backups, struct ms_link *link);
 
-/* That apid is gone, or its link. */
+/* Cancels all backups of an apid whose link has closed. */
 void api_backups_drop(struct api_backups *backups, uint32_t instance);
 
-/* What became of an order; fd is borrowed. */
+/* Delivers the snapshot for a backup. fd is duplicated, so the caller still owns it. */
 void api_backups_taken(struct api_backups *backups, const struct ms_control_snapshot_taken *taken,
                        int fd);
+
+/* Records that the snapshot for a backup could not be created. */
 void api_backups_failed(struct api_backups *backups, uint64_t snapshot_request_id);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * api_reads_list: one page of a list, written in place in the ring.
+ * Serves STORE_LIST requests by writing one page of keys directly into the ring.
  */
 #include <assert.h>
 #include <string.h>
@@ -8,16 +8,17 @@
 #include "common/kv/op.h"
 #include "storaged/api/reads_private.h"
 
-/* The tail of a STORE_KEYS while it is filled. */
+/* The payload of a STORE_KEYS message while it is being filled. */
 struct page {
     uint8_t *dst;
-    size_t capacity_bytes; /* for entries */
+    size_t capacity_bytes; /* space available for entries */
     size_t used_bytes;
     uint32_t count;
     uint32_t limit;
-    bool is_full;         /* an entry found no room, or the limit was reached */
-    uint64_t needs_bytes; /* by the first entry, when it found no room */
-    size_t last_bytes;    /* of the key of the last entry, or of the one that needs_bytes */
+    bool is_full;         /* an entry did not fit, or the limit was reached */
+    uint64_t needs_bytes; /* size of the first entry, if that entry did not fit */
+    /* length of `last`: the last key added, or the first key if it did not fit */
+    size_t last_bytes;
     uint8_t last[MS_KEY_BYTES_MAX];
 };
 
@@ -46,7 +47,7 @@ static bool add_entry(void *ctx, const struct ms_kv *kv)
 
 /* The bounds of a request, copied out of the ring. */
 struct bounds {
-    struct ms_scan range; /* points to data */
+    struct ms_scan range; /* points into data */
     uint8_t data[MS_KEY_BYTES_MAX + MS_RANGE_END_BYTES_MAX];
 };
 
@@ -60,7 +61,10 @@ static int copy_bounds(const struct ms_store_list *request, const struct ms_ipc_
     return ms_list_codec_range(request, out->data, message->payload_bytes, &out->range);
 }
 
-/* Fills one page in place, in a message of that size. Statuses of the engine come in *status. */
+/*
+ * Reserves a STORE_KEYS message with payload_bytes of payload and fills it with entries. Stores the
+ * engine's status in *status.
+ */
 static int fill_page(struct api_reads *reads, const struct ms_scan *range, struct ms_link *link,
                      size_t payload_bytes, struct page *page, struct engine_page *scan, int *status)
 {
@@ -73,7 +77,8 @@ static int fill_page(struct api_reads *reads, const struct ms_scan *range, struc
         return rc;
     }
     page->dst = payload;
-    page->capacity_bytes = payload_bytes - MS_KEY_BYTES_MAX; /* for the next key */
+    /* reserve space for the continuation key */
+    page->capacity_bytes = payload_bytes - MS_KEY_BYTES_MAX;
     page->used_bytes = 0;
     page->count = 0;
     page->last_bytes = 0;
@@ -84,7 +89,7 @@ static int fill_page(struct api_reads *reads, const struct ms_scan *range, struc
     return is_client_status(*status) ? MS_OK : engine_failed(reads, *status, &err);
 }
 
-/* Cuts the message that was begun to what is in it, and publishes it. */
+/* Shrinks the reserved message to the bytes used and publishes it. */
 static void send_page(const struct api_reads *reads, struct ms_link *link,
                       const struct ms_store_list *request, const struct page *page,
                       const struct engine_page *scan, int status)
@@ -105,7 +110,9 @@ static void send_page(const struct api_reads *reads, struct ms_link *link,
         next = page->last;
         next_bytes = page->last_bytes;
     }
-    /* The same place in the ring, and shorter: what is written there stays. */
+    /*
+     * Reserving a shorter message returns the same ring position, so the written entries are kept.
+     */
     rc = ms_link_begin(link, MS_IPC_STORE_KEYS, page->used_bytes + next_bytes, &body, &payload);
     assert(rc == MS_OK && payload == page->dst);
     (void)rc;
@@ -146,7 +153,7 @@ int api_reads_list(struct api_reads *reads, const struct ms_ipc_message *message
     page.limit = request.limit;
     rc = fill_page(reads, &bounds.range, link, payload_bytes, &page, &scan, &status);
     if (rc == MS_OK && page.needs_bytes > 0) {
-        /* A long value: in a message of its own, if there can be one. */
+        /* The first entry is larger than a page. Send it alone if it fits in a message. */
         if (page.needs_bytes + MS_KEY_BYTES_MAX > payload_max) {
             status = MS_ERANGE;
         } else {

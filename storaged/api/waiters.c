@@ -1,6 +1,3 @@
-/*
- * waiters: a binary heap.
- */
 #include "storaged/api/waiters.h"
 
 #include <assert.h>

@@ -1,5 +1,5 @@
 /*
- * waiters: requests that wait until the applied index has come far enough, lowest index first.
+ * Priority queue of requests that wait for an applied index, ordered by that index.
  */
 #ifndef METASTORE_STORAGED_API_WAITERS_H
 #define METASTORE_STORAGED_API_WAITERS_H
@@ -10,7 +10,7 @@
 #include "common/err.h"
 #include "common/types.h"
 
-/* More do not wait in one place: the asker's ring fills up then. */
+/* Maximum number of waiters per apid. Further requests wait in the ring. */
 #define WAITERS_MAX 4096u
 
 struct waiter {
@@ -18,22 +18,26 @@ struct waiter {
     uint64_t request;
 };
 
-/* A heap: no item is below its parent. All zero is empty. */
+/* Binary min-heap ordered by index. A zeroed struct is empty. */
 struct waiters {
     struct waiter *items; /* owned */
     size_t count;
     size_t capacity;
 };
 
-/* MS_EFULL: WAITERS_MAX wait already; MS_ENOMEM. */
+/* Adds a waiter. Returns MS_EFULL if the queue already holds WAITERS_MAX waiters, or MS_ENOMEM. */
 int waiters_add(struct waiters *waiters, const struct waiter *waiter);
 
-/* The one with the lowest index, without removing it. MS_ENOENT: none waits. */
+/*
+ * Copies the waiter with the lowest index to *out without removing it. Returns MS_ENOENT if the
+ * queue is empty.
+ */
 int waiters_first(const struct waiters *waiters, struct waiter *out);
 
-/* Removes what waiters_first told. */
+/* Removes the waiter with the lowest index. The queue must not be empty. */
 void waiters_pop(struct waiters *waiters);
 
+/* Frees the queue's memory and resets it to empty. */
 void waiters_fini(struct waiters *waiters);
 
 #endif

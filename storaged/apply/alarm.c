@@ -1,8 +1,8 @@
 /*
- * apply_alarm: the alarms, and what is refused because of them.
+ * Alarms, and the commands that they reject.
  *
- * As in etcd, NO_SPACE leaves all that makes room, and CORRUPT nothing that a client may change.
- * What the members do by themselves goes on: leases run out, and old history is forgotten.
+ * As in etcd, NO_SPACE rejects commands that grow the store, and CORRUPT rejects all changes by
+ * clients. Lease renewal, lease expiry and automatic history compaction continue under both alarms.
  */
 #include "common/kv/alarm.h"
 
@@ -10,7 +10,7 @@
 
 #include "storaged/apply/private.h"
 
-/* One record has them all, encoded one after the other. */
+/* All alarms are concatenated in a single metadata record. */
 static const uint8_t record_name[] = {ENGINE_RECORD_ALARMS};
 
 _Static_assert(MS_ALARMS_MAX *MS_ALARM_BYTES <= SESSIONS_BODY_MAX, "a result that lists all alarms must fit in a session body");
@@ -37,7 +37,7 @@ static void update_kinds(struct apply_alarms *alarms)
     }
 }
 
-/* ---- the record ----------------------------------------------------------------------------- */
+/* ---- storage ---- */
 
 static int load(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
                 size_t value_bytes, struct ms_err *err)
@@ -80,7 +80,7 @@ static int store(struct apply_step *step)
                                    encode(alarms, MS_ALARM_ANY, encoded), step->err);
 }
 
-/* ---- the command ---------------------------------------------------------------------------- */
+/* ---- alarm commands ---- */
 
 static int set_result_body(struct apply_step *step, const uint8_t *encoded, size_t len_bytes)
 {
@@ -104,7 +104,9 @@ static int return_command_alarm(struct apply_step *step)
     return set_result_body(step, encoded, sizeof(encoded));
 }
 
-/* Where the alarm of the command stands, or would. */
+/*
+ * Returns the position of the command's alarm in the list, or the list length if it is not active.
+ */
 static size_t find(const struct apply_step *step)
 {
     const struct ms_alarm *wanted = &step->command->alarm;
@@ -118,7 +120,7 @@ static size_t find(const struct apply_step *step)
     return at;
 }
 
-/* One that is active already is answered like a new one. */
+/* Activates an alarm. Activating an alarm that is already active returns the same result. */
 static int activate(struct apply_step *step)
 {
     struct apply_alarms *alarms = &step->apply->alarms;
@@ -139,7 +141,7 @@ static int activate(struct apply_step *step)
     return rc == MS_OK ? return_command_alarm(step) : rc;
 }
 
-/* One that is not active is answered by nothing. */
+/* Deactivates an alarm. The result is empty if the alarm was not active. */
 static int deactivate(struct apply_step *step)
 {
     struct apply_alarms *alarms = &step->apply->alarms;
@@ -169,10 +171,10 @@ int apply_alarm_command(struct apply_step *step)
     case MS_ALARM_DEACTIVATE:
         return deactivate(step);
     }
-    return MS_OK; /* it was decoded: there is no other */
+    return MS_OK; /* unreachable: decoding rejects other actions */
 }
 
-/* ---- what is refused ------------------------------------------------------------------------ */
+/* ---- rejecting commands ---- */
 
 static enum ms_result_code rejection_code(const struct apply_step *step)
 {
@@ -186,7 +188,7 @@ static enum ms_result_code rejection_code(const struct apply_step *step)
         grows_store = true;
         break;
     case MS_COMMAND_OP:
-        /* One that cannot be decoded is refused for that. */
+        /* An operation that cannot be decoded is rejected later as invalid. */
         grows_store = apply_op_decode(step->apply, step->command) == MS_RESULT_OK &&
                      ms_op_tree_has_put(&step->apply->tree);
         break;
@@ -194,7 +196,7 @@ static enum ms_result_code rejection_code(const struct apply_step *step)
     case MS_COMMAND_LEASE_REVOKE:
         break;
     case MS_COMMAND_COMPACT:
-        changes = step->command->id.client_id != 0; /* else no client has asked */
+        changes = step->command->id.client_id != 0; /* automatic compactions have client id 0 */
         break;
     case MS_COMMAND_LEASE_RENEW:
     case MS_COMMAND_LEASE_EXPIRE:
@@ -206,7 +208,8 @@ static enum ms_result_code rejection_code(const struct apply_step *step)
     if (is_corrupt) {
         return changes ? MS_RESULT_CORRUPT : MS_RESULT_OK;
     }
-    return grows_store ? MS_RESULT_NO_SPACE : MS_RESULT_OK; /* the only other alarm there is */
+    /* NO_SPACE is the only other alarm kind */
+    return grows_store ? MS_RESULT_NO_SPACE : MS_RESULT_OK;
 }
 
 bool apply_alarms_reject(struct apply_step *step)

@@ -1,5 +1,5 @@
 /*
- * ages: marks that lie the further apart the older they are.
+ * Stores apply times as samples whose spacing grows exponentially with their age.
  */
 #include "storaged/apply/apply_times.h"
 
@@ -19,7 +19,10 @@ void apply_times_set_term(struct apply_times *apply_times, raft_term term)
     }
 }
 
-/* Every second note goes to the first level, every second of the rest to the next, and so on. */
+/*
+ * Returns the sample to overwrite next. Level 0 gets every second sample, level 1 gets every second
+ * of the remaining samples, and so on.
+ */
 static struct apply_times_sample *next_sample(struct apply_times *apply_times)
 {
     uint64_t number = apply_times->record_count++;
@@ -39,7 +42,10 @@ void apply_times_record(struct apply_times *apply_times, raft_index applied, str
     struct apply_times_sample *sample = next_sample(apply_times);
 
     apply_times->clock_ms += gap_ms < APPLY_TIMES_GAP_MAX_MS ? gap_ms : APPLY_TIMES_GAP_MAX_MS;
-    sample->clock_ms = apply_times->clock_ms; /* first: the older index is true of the later time, too */
+    /*
+     * store the time first, because the old index paired with the new time is still a valid sample
+     */
+    sample->clock_ms = apply_times->clock_ms;
     sample->applied = applied;
 }
 

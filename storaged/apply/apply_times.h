@@ -1,10 +1,11 @@
 /*
- * ages: how long ago entries were applied, in memory that outlives storaged.
+ * Apply times: records how long ago each log index was applied, in shared memory that survives a
+ * restart of storaged.
  *
- * A lease names the entry that renewed it last. So a storaged that replaces another one under the
- * same leadership learns here how much of each lease is over. Each answer is a lower bound, some
- * percent short: a lease may end late, never early. Of the time without a storaged, when nobody
- * could renew, little counts.
+ * Each lease stores the log index of its last renewal. A storaged that restarts within the same
+ * leadership term uses the age of that index to restore the lease's timer. Ages are underestimated
+ * by a few percent, so a lease may expire late but never early. Most of storaged's downtime is not
+ * counted, because clients cannot renew leases during it.
  */
 #ifndef METASTORE_STORAGED_APPLY_APPLY_TIMES_H
 #define METASTORE_STORAGED_APPLY_APPLY_TIMES_H
@@ -14,34 +15,49 @@
 
 #include "common/types.h"
 
-/* Marks lie twice as far apart in each level as in the one before. */
+/*
+ * Samples are stored in levels. Each level spaces its samples twice as far apart as the previous
+ * level.
+ */
 #define APPLY_TIMES_LEVELS      24
 #define APPLY_TIMES_LEVEL_SAMPLES 16
 
-/* Of the time between two notes no more than this counts. */
+/*
+ * Upper limit on the time counted between two calls of apply_times_record(). Clients cannot renew
+ * while storaged is down, so downtime must not use up their leases.
+ */
 #define APPLY_TIMES_GAP_MAX_MS 600
 
 struct apply_times_sample {
     _Atomic uint64_t clock_ms;
-    _Atomic raft_index applied; /* by then */
+    _Atomic raft_index applied; /* applied index at clock_ms */
 };
 
-/* All zero at first. Atomic for the order of stores: it is true wherever its writer is killed. */
+/*
+ * Initially zeroed. The fields are atomic to order the stores, which keeps the data valid even if
+ * the writer is killed at any instruction.
+ */
 struct apply_times {
-    _Atomic raft_term term;    /* of all marks */
-    _Atomic uint64_t last_recorded_ms; /* the time of the last note */
-    _Atomic uint64_t clock_ms; /* all the time that has counted */
+    _Atomic raft_term term;    /* leadership term that the samples belong to */
+    _Atomic uint64_t last_recorded_ms; /* time of the last apply_times_record() call */
+    _Atomic uint64_t clock_ms; /* total time counted so far */
     uint64_t record_count;
     struct apply_times_sample samples[APPLY_TIMES_LEVELS * APPLY_TIMES_LEVEL_SAMPLES];
 };
 
-/* This node leads in a term. Forgets what it knows of another: a new leader begins anew. */
+/*
+ * Records that this node is the leader in `term`. Discards samples from any other term, because a
+ * new leader restarts all lease timers.
+ */
 void apply_times_set_term(struct apply_times *apply_times, raft_term term);
 
-/* Entries up to this one are applied by now. */
+/* Records that all entries up to `applied` have been applied at time `now`. */
 void apply_times_record(struct apply_times *apply_times, raft_index applied, struct ms_instant now);
 
-/* For how long an entry had been applied at the last note, at least. */
+/*
+ * Returns a lower bound on the time between applying the entry at index and the last
+ * apply_times_record() call.
+ */
 uint64_t apply_times_age_ms(const struct apply_times *apply_times, raft_index index);
 
 #endif

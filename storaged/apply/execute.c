@@ -1,6 +1,6 @@
 /*
- * apply_effects: carries out what was planned: one revision, its changes numbered in the order of
- * the operations, those of one delete in the order of the keys.
+ * Executes a plan in a single revision. Sub-revisions follow the order of the operations, and key
+ * order within a range delete.
  */
 #include <assert.h>
 #include <string.h>
@@ -8,11 +8,11 @@
 #include "common/kv/range.h"
 #include "storaged/apply/private.h"
 
-/* How far a plan has been carried out. */
+/* Progress of executing a plan. */
 struct execution {
     struct apply_step *step;
-    uint64_t revision; /* the new one */
-    uint32_t sub;      /* of the next change */
+    uint64_t revision; /* the revision being created */
+    uint32_t sub;      /* sub-revision of the next change */
 };
 
 static int change(struct execution *execution, const struct ms_kv *kv, bool tombstone,
@@ -42,9 +42,9 @@ static int delete_key(struct execution *execution, const struct ms_kv *old)
     return change(execution, &deleted_kv, true, old);
 }
 
-/* ---- a range of keys ------------------------------------------------------------------------ */
+/* ---- range deletes ---- */
 
-/* A key that a walk found, as it is noted down: this, and its bytes. */
+/* Header of a collected key in the scratch buffer. The key's bytes follow the header. */
 struct key_header {
     uint64_t lease;
     uint64_t mod_revision;
@@ -55,8 +55,8 @@ struct key_header {
 
 struct key_batch {
     const struct apply_plan *plan;
-    size_t earlier_effects; /* effects whose deletes came earlier */
-    uint8_t *keys; /* APPLY_KEYS_BYTES */
+    size_t earlier_effects; /* number of effects that precede this delete */
+    uint8_t *keys; /* buffer of APPLY_KEYS_BYTES */
     size_t used;
     bool full;
 };
@@ -96,7 +96,7 @@ static bool collect_key(void *ctx, const struct ms_kv *kv)
     return true;
 }
 
-/* Deletes what was gathered; *last is the last of them. */
+/* Deletes the collected keys and sets *last to the last key deleted. */
 static int delete_collected(struct execution *execution, const struct key_batch *key_batch,
                            struct ms_kv *last, uint64_t *deleted)
 {
@@ -120,8 +120,8 @@ static int delete_collected(struct execution *execution, const struct key_batch 
 }
 
 /*
- * Walks over what was there before and deletes it, so many keys at a time: memory stays bounded
- * whatever the range holds. The planned puts are not in the range.
+ * Deletes the committed keys in a range, one buffer at a time, so that memory use is bounded. A
+ * valid operation never puts a key in a range that it deletes.
  */
 static int delete_range(struct execution *execution, const struct apply_effect *effect, size_t earlier_effects)
 {

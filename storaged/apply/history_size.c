@@ -1,8 +1,9 @@
 /*
- * past: marks that become coarser as they become many.
+ * History size buckets. Adjacent buckets are merged when the array is full.
  *
- * Two records, named by the tag and a letter: 'm' has the complete marks, 'o' the open one. A mark
- * is its revision and bytes, 8 bytes each, little-endian.
+ * The buckets are stored in two metadata records, each named by the tag and one letter: 'm' for the
+ * closed buckets and 'o' for the open bucket. A bucket is encoded as its revision and its byte
+ * count, each 8 bytes and little-endian.
  */
 #include "storaged/apply/history_size.h"
 
@@ -75,9 +76,9 @@ int history_size_store(struct history_size *history_size, struct engine *engine,
     return rc;
 }
 
-/* ---- the marks ----------------------------------------------------------------------------- */
+/* ---- buckets ---- */
 
-/* Makes one of those two neighbours that are the smallest together. */
+/* Merges the two adjacent buckets that have the smallest combined size. */
 static void merge(struct history_size *history_size)
 {
     size_t at = 0;
@@ -95,7 +96,7 @@ static void merge(struct history_size *history_size)
 
 void history_size_add(struct history_size *history_size, uint64_t revision, uint64_t bytes)
 {
-    /* A revision is let go as a whole, so a mark ends between two. */
+    /* Compaction removes whole revisions, so a revision must not span two buckets. */
     if (history_size->open.bytes >= HISTORY_SIZE_BUCKET_BYTES && history_size->open.revision != revision) {
         if (history_size->count == HISTORY_SIZE_BUCKETS_MAX) {
             merge(history_size);

@@ -1,10 +1,12 @@
 /*
- * past: how much room the past takes, and since when.
+ * History size: tracks how many bytes old MVCC versions occupy, by revision.
  *
- * What a change replaces is history from then on, and can be let go once the store is compacted to
- * the revision of that change. The marks say how many bytes became history up to which revision.
- * They lie in side records, written with the changes they count, so they are the same on every node
- * and after every start.
+ * When a change overwrites or deletes a key, the old version becomes history. That version can be
+ * removed once the store is compacted to the revision of the change. Each bucket counts the bytes
+ * that became history within a range of revisions.
+ *
+ * The buckets are stored as metadata records in the same commit as the changes. They are therefore
+ * identical on every node and survive restarts.
  */
 #ifndef METASTORE_STORAGED_APPLY_HISTORY_SIZE_H
 #define METASTORE_STORAGED_APPLY_HISTORY_SIZE_H
@@ -17,47 +19,52 @@
 #include "storaged/engine/engine.h"
 
 #define HISTORY_SIZE_BUCKETS_MAX 64
-/* A mark is complete with so many bytes. */
+/* The open bucket is closed once it holds this many bytes. */
 #define HISTORY_SIZE_BUCKET_BYTES (UINT64_C(256) << 10)
-/* What a version takes in a snapshot besides its key and value. */
+/* Overhead of one key version in a snapshot, in addition to its key and value. */
 #define HISTORY_SIZE_VERSION_BYTES 56
 
 struct history_size_bucket {
-    uint64_t revision; /* changes up to here, from the mark before on, ... */
-    uint64_t bytes;    /* ... have replaced so much */
+    uint64_t revision; /* last revision that the bucket covers */
+    uint64_t bytes;    /* bytes that became history after the previous bucket's revision */
 };
 
 struct history_size {
     size_t count;
-    struct history_size_bucket buckets[HISTORY_SIZE_BUCKETS_MAX]; /* complete, ascending */
-    struct history_size_bucket open;                  /* the newest, which still grows */
-    uint64_t bytes;                         /* of all marks */
-    uint64_t dropped_bytes;                 /* of all that were dropped since the start */
-    uint64_t stored_bytes;                  /* of all versions that were written since the start */
-    bool buckets_changed;                     /* since they were written last */
+    /* closed buckets, in ascending order */
+    struct history_size_bucket buckets[HISTORY_SIZE_BUCKETS_MAX];
+    struct history_size_bucket open;                  /* newest bucket, which is still growing */
+    uint64_t bytes;                         /* sum of all buckets */
+    uint64_t dropped_bytes;                 /* history dropped by compaction since startup */
+    uint64_t stored_bytes;                  /* total size of the versions written since startup */
+    bool buckets_changed;                     /* the closed buckets changed since they were last stored */
     bool open_changed;
 };
 
-/* Reads the records, if there are any. MS_ECORRUPT, or as the engine says. */
+/*
+ * Loads the buckets from the engine, if any are stored. Returns MS_ECORRUPT for an invalid record,
+ * or an engine error.
+ */
 int history_size_load(struct history_size *history_size, struct engine *engine, struct ms_err *err);
 
-/* Writes what has changed, in the engine's open batch. */
+/* Writes the changed buckets to the engine's open batch. */
 int history_size_store(struct history_size *history_size, struct engine *engine, struct ms_err *err);
 
-/* A change of that revision, the newest, has turned so many bytes into history. */
+/* Records that a change at `revision`, the newest revision, turned `bytes` bytes into history. */
 void history_size_add(struct history_size *history_size, uint64_t revision, uint64_t bytes);
 
-/* All that has become history, whether it is still there or was dropped since the start. */
+/* Returns the current history size plus the history dropped since startup. */
 static inline uint64_t history_size_replaced_bytes(const struct history_size *history_size)
 {
     return history_size->bytes + history_size->dropped_bytes;
 }
 
-/* The store was compacted to a revision. */
+/* Drops the buckets at or below `revision` after a history compaction. */
 void history_size_drop(struct history_size *history_size, uint64_t revision);
 
 /*
- * The lowest revision to compact to for no more than so many bytes to be left; 0: none is needed.
+ * Returns the lowest revision whose compaction leaves at most bytes_max bytes of history, or 0 if
+ * history is already that small.
  */
 uint64_t history_size_compaction_target(const struct history_size *history_size, uint64_t bytes_max);
 

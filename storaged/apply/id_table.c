@@ -1,5 +1,5 @@
 /*
- * id_table: buckets with chains.
+ * Hash table with separate chaining.
  */
 #include "storaged/apply/id_table.h"
 
@@ -14,7 +14,7 @@ void id_table_fini(struct id_table *table)
     *table = (struct id_table){0};
 }
 
-/* Spreads ids that follow each other, or are multiples of something. */
+/* Uses Fibonacci hashing, which spreads out consecutive and evenly spaced ids. */
 static size_t bucket_of(const struct id_table *table, uint64_t id)
 {
     return (size_t)((id * UINT64_C(0x9e3779b97f4a7c15)) >> 32) & (table->bucket_count - 1);

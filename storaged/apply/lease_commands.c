@@ -1,8 +1,8 @@
 /*
- * apply_lease: grants, renewals, checkpoints, and the end of leases with the keys attached to them.
+ * Lease commands: grant, renew, checkpoint, revoke and expire.
  *
- * No clock is read here. That a lease has run out is said by a command like any other; the stamp in
- * it names the renewal after which the time was taken, so that one that came in between wins.
+ * This code reads no clock. Expiry is an ordinary command that carries the renewal index on which
+ * the leader's timer was based. If the lease has been renewed since, the expiry has no effect.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -11,7 +11,7 @@
 
 #include "storaged/apply/private.h"
 
-/* ---- without keys --------------------------------------------------------------------------- */
+/* ---- grant, renew and checkpoint ---- */
 
 static int add_result(struct apply_step *step, uint64_t id, uint64_t ttl_s)
 {
@@ -30,7 +30,10 @@ static int add_result(struct apply_step *step, uint64_t id, uint64_t ttl_s)
     return MS_OK;
 }
 
-/* An id that is free, the same on all nodes; positive, for clients take it as a signed number. */
+/*
+ * Deterministically picks an unused lease id. The top bit is clear, because clients treat ids as
+ * signed.
+ */
 static uint64_t choose_id(const struct apply_step *step)
 {
     for (uint64_t attempt = 0;; attempt++) {
@@ -145,7 +148,7 @@ int apply_lease_command(struct apply_step *step)
     return MS_OK;
 }
 
-/* ---- with keys ------------------------------------------------------------------------------ */
+/* ---- revoke and expire ---- */
 
 static const struct ms_history_pos first_position;
 
@@ -177,8 +180,9 @@ int apply_revoke_estimate(struct apply_step *step, struct engine_batch_size *bat
 }
 
 /*
- * The lease's keys are found in the order in which they were attached, and deleted in their own:
- * each walk gathers the first ones behind those that are done, as many as there is room for.
+ * One batch of a lease's keys to delete. The engine lists the keys in attachment order, but they
+ * must be deleted in key order. Each scan therefore collects the smallest remaining keys that fit
+ * in the buffer.
  */
 struct key_batch {
     struct attached {
@@ -189,14 +193,14 @@ struct key_batch {
     } * items;
     size_t count;
     size_t capacity;
-    uint8_t *bytes; /* their keys */
+    uint8_t *bytes; /* buffer that holds the items' keys */
     size_t used;
-    const uint8_t *last; /* done already are keys up to this one; NULL: none */
+    const uint8_t *last; /* keys up to this key are already deleted; NULL in the first scan */
     size_t last_bytes;
-    bool truncated; /* some from `bound` on were left out */
+    bool truncated; /* keys at or above `bound` were left for a later scan */
     uint8_t bound[MS_KEY_BYTES_MAX];
     size_t bound_bytes;
-    bool failed; /* for want of memory */
+    bool failed; /* an allocation failed */
 };
 
 static int compare_items(const void *a, const void *b)
@@ -207,7 +211,7 @@ static int compare_items(const void *a, const void *b)
     return ms_key_compare(left->key, left->key_bytes, right->key, right->key_bytes);
 }
 
-/* Leaves the greater half out. */
+/* Drops the upper half of the collected keys, in key order, to free buffer space. */
 static void drop_upper_half(struct key_batch *key_batch, uint8_t *scratch)
 {
     size_t keep = (key_batch->count + 1) / 2;
@@ -219,7 +223,7 @@ static void drop_upper_half(struct key_batch *key_batch, uint8_t *scratch)
     key_batch->truncated = true;
     key_batch->count = keep;
     key_batch->used = 0;
-    /* The keys that stay move together, by way of the spare room. */
+    /* Compact the remaining keys by copying them through the scratch buffer. */
     for (size_t i = 0; i < keep; i++) {
         struct attached *item = &key_batch->items[i];
 
@@ -281,7 +285,7 @@ static bool on_attached(void *ctx, const struct ms_kv *kv)
     return true;
 }
 
-/* Deletes one key, if it is what the record of the lease says. */
+/* Deletes one attached key. Returns MS_ECORRUPT if the key does not match the attachment record. */
 static int delete_attached(struct apply_step *step, const struct attached *item, uint32_t *sub)
 {
     struct engine *engine = step->apply->engine;
@@ -345,7 +349,7 @@ int apply_revoke(struct apply_step *step)
     uint32_t deleted = 0;
     int rc = delete_keys(step, &deleted);
 
-    /* One that was a key's own has ended with that. */
+    /* A key-owned lease was already revoked when its key was deleted. */
     if (rc == MS_OK && lease_table_find(step->apply->lease_table, step->command->lease.lease) != NULL) {
         rc = lease_table_revoke(step->apply->lease_table, step->apply->engine, step->command->lease.lease,
                            step->err);

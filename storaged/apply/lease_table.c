@@ -1,5 +1,5 @@
 /*
- * leases: a table in memory, written through.
+ * In-memory lease table with write-through to the engine.
  */
 #include "storaged/apply/lease_table.h"
 
@@ -277,7 +277,7 @@ int lease_table_detach(struct engine *engine, const struct ms_kv *kv, struct ms_
     return engine_record_remove(engine, name, sizeof(name), err);
 }
 
-/* ---- keys ---------------------------------------------------------------------------------- */
+/* ---- attached keys ---- */
 
 struct key_scan {
     const struct ms_history_pos *from;
@@ -314,5 +314,5 @@ int lease_table_keys(struct engine *engine, uint64_t id, const struct ms_history
     lease_name(id, prefix);
     prefix[0] = ENGINE_RECORD_ATTACHED;
     rc = engine_records_with_prefix(engine, prefix, sizeof(prefix), on_attached, &scan, err);
-    return rc == MS_EAGAIN ? MS_OK : rc; /* enough was seen */
+    return rc == MS_EAGAIN ? MS_OK : rc; /* MS_EAGAIN means that visit ended the scan */
 }

@@ -1,22 +1,26 @@
 /*
- * leases: all leases, and the keys that are attached to them.
+ * Lease table: all leases and the keys attached to them.
  *
- * Part of the replicated state, without any clock: what a lease was granted, how much of that was
- * left when somebody last looked, and which entry of the log renewed it. When it runs out is the
- * lessor's affair (lessor.h).
+ * The table is part of the replicated state and uses no clock. For each lease it stores the granted
+ * TTL, the remaining time at the last lease checkpoint, and the log index of the last renewal. The
+ * lessor (lessor.h) decides when a lease expires.
  *
- * The leases are held in memory and written through to side records of the engine; what is attached
- * to them is only there, for it can be as much as the keys are:
+ * Leases are cached in memory and written through to the engine's metadata records. Key attachments
+ * are stored only in the engine, because there can be as many of them as keys.
  *
- *   lease      name   'l', 8 lease, big-endian
- *              value  0 1 LEASES_FORMAT, 1 1 flag: it is a key's own, 2 6 zero,
- *                     8 8 TTL in seconds, 16 8 remaining seconds (0: all of the TTL),
- *                     24 8 stamp; little-endian
- *   attached   name   'k', 8 lease, 8 mod revision of the key, 4 sub; big-endian
- *              value  the key
+ *   lease       name   'l', lease id (8 bytes, big-endian)
+ *               value  offset  size  field (little-endian)
+ *                        0      1    LEASE_RECORD_FORMAT
+ *                        1      1    is_key_owned
+ *                        2      6    zero
+ *                        8      8    TTL in seconds
+ *                       16      8    remaining seconds (0 means the full TTL)
+ *                       24      8    renewal index
+ *   attachment  name   'k', lease id (8), mod revision (8), sub-revision (4), all big-endian
+ *               value  the key
  *
- * A version of a key is named by its mod revision and sub, so that what is attached needs no search
- * to be detached.
+ * An attachment is named after the key version's mod revision and sub-revision, so detaching a key
+ * needs no search.
  */
 #ifndef METASTORE_STORAGED_APPLY_LEASE_TABLE_H
 #define METASTORE_STORAGED_APPLY_LEASE_TABLE_H
@@ -33,74 +37,95 @@
 
 #define LEASE_RECORD_FORMAT 1
 
-/* Leases at a time: so that memory is bounded, and a start is quick. */
+/* Maximum number of leases. The limit bounds memory use and startup time. */
 #define LEASES_MAX 1000000
 
 struct lease {
-    struct id_node node; /* its id */
+    struct id_node node; /* node.id is the lease id */
     uint64_t ttl_s;
-    uint64_t remaining_s; /* as of the last checkpoint; 0: all of it */
-    raft_index renewal_index;     /* of the entry that granted or last renewed it */
-    bool is_key_owned;          /* it has one key, and ends with it: MS_OP_OWN_LEASE */
+    uint64_t remaining_s; /* remaining time at the last checkpoint; 0 means the full TTL */
+    raft_index renewal_index;     /* log index of the grant or the last renewal */
+    bool is_key_owned;          /* the lease belongs to a single key and ends with it (MS_OP_OWN_LEASE) */
 };
 
 struct lease_table;
 
-/* Hears what becomes of leases: when it is decided, before it is committed. */
+/* Callbacks for lease changes. They run when the change is made, before it is committed. */
 struct lease_table_listener {
-    void (*changed)(void *ctx, const struct lease *lease); /* granted, renewed, checkpointed */
+    /* a lease was granted, renewed or checkpointed */
+    void (*changed)(void *ctx, const struct lease *lease);
     void (*removed)(void *ctx, uint64_t id);
     void *ctx;
 };
 
+/* Creates an empty lease table. Returns MS_ENOMEM if allocation fails. */
 int lease_table_create(struct lease_table **out);
+
+/* Frees the table and its leases. Accepts NULL. */
 void lease_table_destroy(struct lease_table *lease_table);
 
-/* Fills an empty table from the engine's records. MS_ECORRUPT: they are not what is written. */
+/*
+ * Loads an empty table from the engine's metadata records. Returns MS_ECORRUPT if a record is
+ * invalid.
+ */
 int lease_table_load(struct lease_table *lease_table, struct engine *engine, struct ms_err *err);
 
-/* Borrowed; NULL: nobody listens. */
+/* Sets the listener, which is borrowed. Pass NULL to remove it. */
 void lease_table_set_listener(struct lease_table *lease_table, const struct lease_table_listener *listener);
 
+/* Returns the number of leases. */
 size_t lease_table_count(const struct lease_table *lease_table);
 
-/* NULL: there is none. Valid until it is revoked. */
+/*
+ * Returns the lease with the given id, or NULL if none exists. The pointer is valid until the lease
+ * is revoked.
+ */
 const struct lease *lease_table_find(const struct lease_table *lease_table, uint64_t id);
 
+/* Calls visit for each lease in unspecified order. */
 void lease_table_each(const struct lease_table *lease_table, void (*visit)(void *ctx, const struct lease *lease),
                  void *ctx);
 
 /*
- * The up to max lowest ids above `after`, ascending; how many there are. MS_ENOMEM.
+ * Writes the lowest lease ids greater than `after` to ids, in ascending order and at most max of
+ * them. Sets *count to the number written. Returns MS_ENOMEM if allocation fails.
  */
 int lease_table_list(const struct lease_table *lease_table, uint64_t after, uint64_t *ids, size_t max,
                 size_t *count);
 
-/* ---- in the engine's open batch ------------------------------------------------------------- */
+/* ---- changes, which require an open engine batch ---- */
 
-/* A new lease; there must be room for it, and none with that id (assert). */
+/*
+ * Adds a copy of lease. The id must be unused and the table must hold fewer than LEASES_MAX leases
+ * (asserted).
+ */
 int lease_table_grant(struct lease_table *lease_table, struct engine *engine, const struct lease *lease,
                  struct ms_err *err);
 
-/* All of the TTL again. */
+/* Resets an existing lease to its full TTL and records the log index of the renewal. */
 int lease_table_renew(struct lease_table *lease_table, struct engine *engine, uint64_t id, raft_index renewal_index,
                  struct ms_err *err);
+
+/* Records the remaining time of an existing lease. */
 int lease_table_checkpoint(struct lease_table *lease_table, struct engine *engine, uint64_t id,
                       uint64_t remaining_s, struct ms_err *err);
 
-/* Forgets the lease; what is attached to it is the caller's affair. */
+/* Removes an existing lease. The caller is responsible for deleting the attached keys. */
 int lease_table_revoke(struct lease_table *lease_table, struct engine *engine, uint64_t id, struct ms_err *err);
 
-/* The version of a key belongs, or no longer belongs, to its lease, which is not 0. */
+/* Attaches the key version kv to the lease kv->lease, which must not be 0. */
 int lease_table_attach(struct engine *engine, const struct ms_kv *kv, struct ms_err *err);
+
+/* Detaches the key version kv from the lease kv->lease, which must not be 0. */
 int lease_table_detach(struct engine *engine, const struct ms_kv *kv, struct ms_err *err);
 
-/* ---- reading, as of the newest commit ------------------------------------------------------- */
+/* ---- reads, as of the last commit ---- */
 
 /*
- * Calls visit for each attached key from a place on (all zero: the first), in the order of their
- * mod revisions, until visit returns false. Of the kv only key, lease, mod revision and sub are
- * set. visit must not call the engine. MS_ECORRUPT.
+ * Calls visit for each key attached to a lease, in mod revision order, until visit returns false.
+ * Starts at `from`, or at the first key if `from` is zeroed. Only the key, lease, mod_revision and
+ * sub fields of kv are set. visit must not call the engine. Returns MS_ECORRUPT if a record is
+ * invalid.
  */
 int lease_table_keys(struct engine *engine, uint64_t id, const struct ms_history_pos *from,
                 bool (*visit)(void *ctx, const struct ms_kv *kv), void *ctx, struct ms_err *err);

@@ -1,18 +1,21 @@
-/*
- * restored: see restored.h.
- */
 #include "storaged/apply/revision_bump.h"
 
 #include "storaged/apply/private.h"
 
-/* 2020-01-01 in milliseconds: terms, and revisions with them, stay below 2^53 for a long time. */
+/*
+ * 2020-01-01 in Unix milliseconds. Counting from this date keeps terms and revisions below 2^53 for
+ * a long time.
+ */
 #define EPOCH_MS UINT64_C(1577836800000)
 
-/* Terms that can be the time of a restore: from 2025 on, and not too far for a revision. */
+/*
+ * Range of terms that are treated as restore times. TERM_MIN is the start of 2025, and TERM_MAX
+ * keeps the revision from overflowing.
+ */
 #define TERM_MIN UINT64_C(157766400000)
 #define TERM_MAX (UINT64_C(1) << 48)
 
-/* How far terms go ahead where the clock is behind an earlier restore: a day. */
+/* One day, added to the term if the clock is earlier than a previous restore. */
 #define TERM_STEP UINT64_C(86400000)
 
 static const uint8_t record_name[] = {ENGINE_RECORD_RESTORED};

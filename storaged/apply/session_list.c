@@ -1,11 +1,11 @@
 /*
- * session_list: finds sessions by their origin, in a sorted array.
+ * Finds sessions by client id in a sorted array.
  */
 #include <assert.h>
 
 #include "storaged/apply/sessions_private.h"
 
-/* Where the origin's session is, or belongs. */
+/* Returns the position of the client's session, or the position at which to insert it. */
 static size_t position_of(const struct sessions *sessions, uint64_t client_id)
 {
     size_t low = 0;

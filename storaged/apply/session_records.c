@@ -1,6 +1,5 @@
 /*
- * session_records: how the table of sessions is kept in records of the engine; sessions.h draws
- * them.
+ * Stores the session table in the engine's metadata records. sessions.h documents the format.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -15,7 +14,7 @@
 #define CODE_MASK ((1u << CODE_BITS) - 1)
 _Static_assert(MS_RESULT_CODE_MAX < CODE_MASK, "every result code must fit in CODE_BITS");
 
-/* ---- one answer ---------------------------------------------------------------------------- */
+/* ---- outcome encoding ---- */
 
 uint64_t session_slot_encode(struct op_outcome outcome)
 {
@@ -42,7 +41,7 @@ static bool has_body(uint64_t slot)
     return slot != 0 && (session_slot_decode(slot).flags & OUTCOME_BODY_STORED) != 0;
 }
 
-/* ---- names --------------------------------------------------------------------------------- */
+/* ---- record names ---- */
 
 static void encode_name(enum engine_record_tag tag, uint64_t client_id, uint64_t number,
                         uint8_t dst[SESSIONS_NAME_BYTES])
@@ -230,14 +229,14 @@ static int load_record(void *ctx, const uint8_t *name, size_t name_bytes, const 
     return load_chunk(sessions, decode_name(name), value, err);
 }
 
-/* Counts a body in; the slot that it belongs to was loaded before. */
+/* Adds a stored body's size to its chunk and session. The chunks must already be loaded. */
 static int load_body(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
                      size_t value_bytes, struct ms_err *err)
 {
     const struct sessions *sessions = ctx;
     struct session_chunk *chunk = NULL;
     struct session *session;
-    struct session_chunk_name at; /* but with the number of the answer */
+    struct session_chunk_name at; /* at.number is a sequence number here, not a chunk number */
 
     (void)value;
     if (name_bytes != SESSIONS_NAME_BYTES || value_bytes == 0 || value_bytes > SESSIONS_BODY_MAX) {

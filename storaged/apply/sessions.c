@@ -1,7 +1,8 @@
 /*
- * sessions: the table in memory.
+ * The in-memory session table.
  *
- * Every decision depends only on what was recorded, in order; never on time, memory or addresses.
+ * The table must be deterministic. Its behavior depends only on the sequence of recorded
+ * operations, never on time, available memory or addresses.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -10,7 +11,7 @@
 
 /* ---- changes to be flushed ----------------------------------------------------------------- */
 
-/* Room for so many more changes, so that noting them cannot fail half-way. */
+/* Reserves space for `more` additional changes, so that add_change() cannot fail. */
 static int reserve_changes(struct sessions *sessions, size_t more)
 {
     size_t capacity = sessions->changed_capacity;
@@ -56,7 +57,7 @@ static int drop_chunk(struct sessions *sessions, struct session *session, uint64
     return rc;
 }
 
-/* Drops what lies below the watermark; at most SESSIONS_CHUNKS_MAX chunks. */
+/* Raises the watermark and drops the chunks below it, at most SESSIONS_CHUNKS_MAX of them. */
 static int raise_watermark(struct sessions *sessions, struct session *session, uint64_t watermark,
                            struct engine *engine, struct ms_err *err)
 {
@@ -103,7 +104,7 @@ static int remove_session(struct sessions *sessions, size_t position, struct eng
     return rc;
 }
 
-/* Log indexes are unique, so there is exactly one that was silent longest. */
+/* Evicts the least recently used session. Log indexes are unique, so there are no ties. */
 static int evict_session(struct sessions *sessions, struct engine *engine, struct ms_err *err)
 {
     size_t oldest = 0;
@@ -116,7 +117,7 @@ static int evict_session(struct sessions *sessions, struct engine *engine, struc
     return remove_session(sessions, oldest, engine, err);
 }
 
-/* ---- the public side ----------------------------------------------------------------------- */
+/* ---- public functions ---- */
 
 int sessions_create(struct sessions **out)
 {
@@ -192,8 +193,8 @@ bool sessions_next(const struct sessions *sessions, uint64_t client_id, uint64_t
 }
 
 /*
- * The session and the chunk of an entry, which may be new ones: everything that can fail for want
- * of memory.
+ * Finds or allocates the session and the chunk for an entry. All allocations happen here, before
+ * the table is modified.
  */
 static int find_or_allocate(struct sessions *sessions, const struct sessions_entry *entry,
                       struct session **session, struct session_chunk **chunk, struct ms_err *err)

@@ -1,36 +1,34 @@
 /*
- * sessions: what each client's operations were answered, for those it may ask for again (Raft
- * thesis 6.3). The clients are apids; each has one session, named by the origin of its operation
- * ids.
+ * Client sessions: store the outcomes of operations so that retries can be deduplicated (Raft
+ * thesis 6.3). Each apid is a client and has one session, identified by the client id in its
+ * operation ids.
  *
- * Part of the replicated state: the same entries lead to the same sessions on every node, and they
- * are stored in the engine in the same commit as the effects (as side records, so snapshots carry
- * them). Answers stay until the client has acknowledged them; the bounds below keep one that never
- * does from growing the state without end.
+ * Sessions are part of the replicated state. They are written as metadata records in the same
+ * commit as the operations, so snapshots include them. An outcome is kept until the client
+ * acknowledges it. The limits below bound the state of a client that never acknowledges.
  *
- * A side record holds SESSIONS_CHUNK consecutive answers of one session, so that an operation costs
- * a small record rewritten in place, however many answers are kept:
+ * One record holds SESSIONS_CHUNK consecutive outcomes of a session. Each operation therefore
+ * rewrites only one small record, however many outcomes are kept. The columns are offset and size:
  *
  *   name   0   1  'a'
- *          1   8  origin, big-endian
+ *          1   8  client id, big-endian
  *          9   8  seq / SESSIONS_CHUNK, big-endian
- *   value  0   8  log index of the newest operation in it, little-endian like the rest
- *          8   8  the session's watermark then
- *         16   .  SESSIONS_CHUNK answers of 8 bytes; 0: none, else from the lowest bit on
+ *   value  0   8  log index of the chunk's newest operation (all values are little-endian)
+ *          8   8  the session's watermark at that index
+ *         16   .  SESSIONS_CHUNK outcomes of 8 bytes each: 0 if unused, or from the lowest bit
  *                   5 bits  code + 1
- *                   3 bits  enum answer_flag
+ *                   3 bits  enum op_outcome_flag
  *                  56 bits  revision
  *
- * What else was answered (common/kv/result.h) is kept in a record of its own, if it is not too
- * long:
+ * A result body (common/kv/result.h) is stored in a separate record unless it is too large:
  *
  *   name   0   1  'b'
- *          1   8  origin, big-endian, like the next
- *          9   8  seq
- *   value  the body of the result
+ *          1   8  client id, big-endian
+ *          9   8  seq, big-endian
+ *   value  the result body
  *
- * A longer one is not kept. The state machine finds it again in history, as long as that is not
- * compacted: it is what the operation found and did.
+ * If a client retries an operation whose body was too large, the state machine recomputes the body
+ * from history. That works until the operation's revision is compacted.
  */
 #ifndef METASTORE_STORAGED_APPLY_SESSIONS_H
 #define METASTORE_STORAGED_APPLY_SESSIONS_H
@@ -47,14 +45,21 @@
 
 #define SESSIONS_CHUNK 64
 
-/* Chunks kept for one session at most: older answers are given up (the watermark is raised). */
+/*
+ * Maximum number of chunks per session. Beyond this, the watermark rises and the oldest outcomes
+ * are dropped.
+ */
 #define SESSIONS_CHUNKS_MAX 1024
 
-/* Sessions at most: the one that was silent for the longest part of the log is given up. */
+/*
+ * Maximum number of sessions. Beyond this, the least recently used session (by log index) is
+ * evicted.
+ */
 #define SESSIONS_MAX 256
 
-/* Bodies up to this length are kept, while those of a session together are not longer than
- * SESSIONS_BODIES_BYTES_MAX.
+/*
+ * A result body is stored only if it is at most SESSIONS_BODY_MAX bytes and the session's bodies
+ * stay within SESSIONS_BODIES_BYTES_MAX in total.
  */
 #define SESSIONS_BODY_MAX         ((size_t)64 * 1024)
 #define SESSIONS_BODIES_BYTES_MAX ((size_t)16 * 1024 * 1024)
@@ -62,15 +67,15 @@
 #define SESSIONS_NAME_BYTES  17
 #define SESSIONS_VALUE_BYTES (16 + 8 * SESSIONS_CHUNK)
 
-/* Revisions must fit beside the code. */
+/* Highest revision that fits in an encoded outcome next to the code and flags. */
 #define SESSIONS_REVISION_MAX (UINT64_MAX >> 8)
 
 struct sessions;
 
 enum op_outcome_flag {
-    OUTCOME_BODY_STORED = 1,  /* there is a body, and it is kept */
-    OUTCOME_BODY_OMITTED = 2,  /* there was one, and it is not */
-    OUTCOME_WROTE = 4, /* the operation made the revision */
+    OUTCOME_BODY_STORED = 1,  /* the result body is stored */
+    OUTCOME_BODY_OMITTED = 2,  /* the result had a body, but it was too large to store */
+    OUTCOME_WROTE = 4, /* the operation created this revision */
 };
 
 struct op_outcome {
@@ -79,58 +84,65 @@ struct op_outcome {
     unsigned flags;
 };
 
-/* An operation that was answered. */
+/* A completed operation to record in its session. */
 struct sessions_entry {
     struct ms_op_id id;
-    uint64_t ack_seq;     /* the origin has got every answer below it */
-    raft_index log_index; /* of the entry */
-    struct op_outcome outcome; /* as found for a repeated one; else without ANSWER_KEPT and _LONG */
-    const uint8_t *body;  /* of a new one; borrowed */
+    uint64_t ack_seq;     /* the client has received all results below this sequence number */
+    raft_index log_index; /* index of the operation's log entry */
+    /* for a duplicate, the stored outcome; otherwise the OUTCOME_BODY_* flags must be clear */
+    struct op_outcome outcome;
+    const uint8_t *body;  /* result body of a new operation; borrowed */
     size_t body_bytes;
 };
 
 enum sessions_lookup {
-    SESSIONS_NEW,       /* never seen: do it */
-    SESSIONS_DUPLICATE,     /* done before: this is the answer */
-    SESSIONS_FORGOTTEN, /* below the watermark: done and acknowledged, or given up */
+    SESSIONS_NEW,       /* first occurrence: execute the operation */
+    SESSIONS_DUPLICATE,     /* already executed: return the stored outcome */
+    SESSIONS_FORGOTTEN, /* below the watermark: the outcome was acknowledged or dropped */
 };
 
-/* An empty table. */
+/* Creates an empty session table. Returns MS_ENOMEM if allocation fails. */
 int sessions_create(struct sessions **out);
+
+/* Frees the session table. Accepts NULL. */
 void sessions_destroy(struct sessions *sessions);
 
-/* Fills an empty table from the engine's records. MS_ECORRUPT: they are not what flush writes. */
+/*
+ * Loads an empty table from the engine's metadata records. Returns MS_ECORRUPT if a record is
+ * invalid.
+ */
 int sessions_load(struct sessions *sessions, struct engine *engine, struct ms_err *err);
 
-/* Changes nothing. *out is set for SESSIONS_KNOWN only. */
+/* Looks up an operation id without modifying the table. Sets *out only for SESSIONS_DUPLICATE. */
 enum sessions_lookup sessions_find(const struct sessions *sessions, struct ms_op_id id,
                                     struct op_outcome *out);
 
 /*
- * The first answer of the origin for a seq of at least from_seq that is kept. False: there is none.
+ * Finds the client's first stored outcome with a sequence number of at least from_seq. Returns
+ * false if none exists.
  */
 bool sessions_next(const struct sessions *sessions, uint64_t client_id, uint64_t from_seq,
                    uint64_t *seq, struct op_outcome *out);
 
 /*
- * Records what an operation was answered (or was answered before, for a repeated one), and what the
- * origin has got. Its id must be at or above the watermark (assert). Bodies come and go in the
- * engine's open batch at once. MS_ENOMEM: the table has not changed; or as the engine says.
+ * Records an operation's outcome and the client's acknowledgment. The operation's sequence number
+ * must not be below the watermark (asserted). Result bodies are written to, or removed from, the
+ * engine's open batch immediately. Returns MS_ENOMEM, with the table unchanged, or an engine error.
  */
 int sessions_record(struct sessions *sessions, struct engine *engine,
                     const struct sessions_entry *entry, struct ms_err *err);
 
 /*
- * The body that is kept for an operation, as of the newest commit, appended to out. MS_ENOENT: it
- * is not in that; MS_EFULL, MS_ENOMEM, or as the engine says.
+ * Appends an operation's stored result body to out. Returns MS_ENOENT if the last commit does not
+ * contain the body. Can also return MS_EFULL, MS_ENOMEM or an engine error.
  */
 int sessions_body(struct engine *engine, struct ms_op_id id, struct ms_result_writer *out,
                   struct ms_err *err);
 
-/* Stores what has changed since the last flush, in the engine's open batch. */
+/* Writes the chunks changed since the last flush to the engine's open batch. */
 int sessions_flush(struct sessions *sessions, struct engine *engine, struct ms_err *err);
 
-/* Origins in the table, for tests and statistics. */
+/* Returns the number of sessions, for tests and statistics. */
 size_t sessions_count(const struct sessions *sessions);
 
 #endif

@@ -1,34 +1,35 @@
 /*
- * sessions_private: what sessions (the table in memory) and session_records (its form in the
- * engine) share.
+ * Private declarations shared by the in-memory session table and its storage format.
  */
 #ifndef METASTORE_STORAGED_APPLY_SESSIONS_PRIVATE_H
 #define METASTORE_STORAGED_APPLY_SESSIONS_PRIVATE_H
 
 #include "storaged/apply/sessions.h"
 
-/* SESSIONS_CHUNK consecutive answers: one record of the engine. */
+/* SESSIONS_CHUNK consecutive outcomes, stored as one metadata record. */
 struct session_chunk {
     uint64_t number; /* seq / SESSIONS_CHUNK */
     raft_index last_index;
     uint64_t watermark;
-    bool dirty;                     /* is in the list of changes */
-    size_t body_bytes;              /* of those kept for it */
-    uint64_t slots[SESSIONS_CHUNK]; /* as they are stored */
+    bool dirty;                     /* the chunk is listed in sessions->changed */
+    size_t body_bytes;              /* total size of the chunk's stored bodies */
+    uint64_t slots[SESSIONS_CHUNK]; /* encoded outcomes */
 };
 
 /*
- * All chunks have numbers in [watermark / SESSIONS_CHUNK, that + SESSIONS_CHUNKS_MAX), so each has
- * a place of its own. The chunk that was written last is always there, and it says the current
- * watermark and last_index: that is how loading finds them.
+ * One client's session. Chunk numbers start at watermark / SESSIONS_CHUNK and span fewer than
+ * SESSIONS_CHUNKS_MAX values, so no two chunks share an array element. The most recently written
+ * chunk always exists and holds the current watermark and last_index. Loading restores both values
+ * from that chunk.
  */
 struct session {
     uint64_t client_id;
     uint64_t watermark;
     raft_index last_index;
-    uint64_t newest;                                   /* highest chunk number there is */
-    size_t body_bytes;                                 /* of all chunks */
-    struct session_chunk *chunks[SESSIONS_CHUNKS_MAX]; /* by number modulo the size */
+    uint64_t newest;                                   /* highest chunk number in use */
+    size_t body_bytes;                                 /* total size of the session's stored bodies */
+    /* indexed by chunk number modulo the array size */
+    struct session_chunk *chunks[SESSIONS_CHUNKS_MAX];
 };
 
 struct session_chunk_name {
@@ -38,27 +39,28 @@ struct session_chunk_name {
 
 struct sessions {
     size_t count;
-    struct session *list[SESSIONS_MAX]; /* by origin, ascending */
-    struct session_chunk_name *changed; /* to be written, or removed if they no longer exist */
+    struct session *list[SESSIONS_MAX]; /* sorted by client id */
+    /* chunks to write at the next flush, or to delete if they were dropped */
+    struct session_chunk_name *changed;
     size_t changed_count;
     size_t changed_capacity;
 };
 
-/* ---- session_list ---- */
+/* ---- session_list.c ---- */
 
-/* NULL: the origin has none. */
+/* Returns the client's session, or NULL if none exists. */
 struct session *sessions_get(const struct sessions *sessions, uint64_t client_id);
 
-/* Takes in the session of an origin that has none; there must be room for it. */
+/* Inserts the session of a client that has none yet. The table must not be full. */
 void sessions_insert(struct sessions *sessions, struct session *session);
 
-/* Where a chunk of that number is, or belongs. */
+/* Returns the array element for the chunk with the given number. */
 static inline struct session_chunk **session_chunk_ref(struct session *session, uint64_t number)
 {
     return &session->chunks[number % SESSIONS_CHUNKS_MAX];
 }
 
-/* NULL: there is none of that number. */
+/* Returns the chunk with the given number, or NULL if none exists. */
 static inline struct session_chunk *session_chunk(const struct session *session, uint64_t number)
 {
     struct session_chunk *chunk = session->chunks[number % SESSIONS_CHUNKS_MAX];
@@ -66,16 +68,22 @@ static inline struct session_chunk *session_chunk(const struct session *session,
     return chunk != NULL && chunk->number == number ? chunk : NULL;
 }
 
-/* ---- session_records ---- */
+/* ---- session_records.c ---- */
 
+/* Encodes an outcome in the 8-byte format described in sessions.h. Never returns 0. */
 uint64_t session_slot_encode(struct op_outcome outcome);
+
+/* Decodes a nonzero slot that session_slot_encode() produced. */
 struct op_outcome session_slot_decode(uint64_t slot);
 
-/* Keeps the body of a new answer, if it may be kept; *flags says what became of it. */
+/*
+ * Stores a new result body if it is within the size limits. Adds OUTCOME_BODY_STORED or
+ * OUTCOME_BODY_OMITTED to *flags, unless the body is empty.
+ */
 int session_body_store(struct session *session, struct session_chunk *chunk, struct engine *engine,
                       const struct sessions_entry *entry, unsigned *flags, struct ms_err *err);
 
-/* Removes the bodies of a chunk that is dropped. */
+/* Deletes the stored bodies of a chunk that is being dropped. */
 int session_bodies_remove(struct session *session, struct session_chunk *chunk,
                           struct engine *engine, struct ms_err *err);
 

@@ -1,5 +1,5 @@
 /*
- * disk_dir: a directory for files that must survive a power cut.
+ * Helpers for directories whose contents must survive a power failure.
  */
 #ifndef METASTORE_STORAGED_DISK_DIR_H
 #define METASTORE_STORAGED_DISK_DIR_H
@@ -11,27 +11,29 @@
 #include "common/err.h"
 
 /*
- * Makes the directory (mode 0700) if it is not there; its parent must be. Its name and the names in
- * it are durable on MS_OK, also those that a process before this one gave and did not live to sync:
- * what is written later lies below them. out_fd (may be NULL): the directory, the caller's.
- * MS_ENOSPC, MS_EIO, MS_EINVAL (the path is too long): *out_fd is untouched.
+ * Creates the directory with mode 0700 if it is missing. The parent must exist. Then fsyncs the
+ * directory and its parent, which also covers entries that an earlier process created but did not
+ * sync.
+ *
+ * If out_fd is not NULL, it receives a descriptor that the caller must close. On failure, leaves
+ * *out_fd unchanged and returns MS_ENOSPC, MS_EIO or, if the path is too long, MS_EINVAL.
  */
 int disk_dir_open(const char *path, int *out_fd, struct ms_err *err);
 
 /*
- * Whether a library that opens whatever it finds may have the directory: MS_ECORRUPT if there is
- * something that is neither file nor directory, such as a FIFO, which would hold it for ever. What
- * is missing, the directory itself too, is left to the library. MS_EIO.
+ * Checks that a directory is safe for a library that opens every file in it. Returns MS_ECORRUPT if
+ * the directory contains a special file such as a FIFO, which would block the library forever. A
+ * missing directory is not an error. Returns MS_EIO if the directory cannot be read.
  */
 int disk_dir_check(const char *path, struct ms_err *err);
 
-/* Whether the directory lies on a disk that takes no writes at all. */
+/* Returns true if the directory is on a read-only file system. */
 bool disk_dir_is_read_only(const char *path);
 
-/* Room that is left on the directory's disk; UINT64_MAX if that cannot be told. */
+/* Returns the free space on the directory's file system, or UINT64_MAX if it is unknown. */
 uint64_t disk_dir_free_bytes(int dir_fd);
 
-/* Opens a listing of a directory without giving its descriptor away. NULL and errno on failure. */
+/* Opens a directory stream without consuming dir_fd. Returns NULL and sets errno on failure. */
 DIR *disk_dir_list(int dir_fd);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * engine_source: an engine as something that ranges and events can be read from.
+ * Adapts an engine to struct ms_kv_reader, the interface for reading ranges and events.
  */
 #ifndef METASTORE_STORAGED_ENGINE_SOURCE_H
 #define METASTORE_STORAGED_ENGINE_SOURCE_H
@@ -8,13 +8,13 @@
 #include "common/kv/kv_reader.h"
 #include "storaged/engine/engine.h"
 
-/* Both borrowed while the source is used; err may be NULL. */
+/* Both pointers are borrowed while the source is in use. err may be NULL. */
 struct engine_source {
     struct engine *engine;
     struct ms_err *err;
 };
 
-/* As of the newest commit; on the engine's owner thread. */
+/* Returns a reader of the engine's last commit. Use it only on the engine's owner thread. */
 struct ms_kv_reader engine_source(struct engine_source *source);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * state_home: one directory a state, whatever the engine.
+ * Engine-independent part of the state directory.
  */
 #include "storaged/engine/state_dir.h"
 
@@ -74,7 +74,8 @@ int state_dir_reset(struct state_dir *state_dir, struct engine **out, struct ms_
     }
     (void)state_dir_switch(state_dir, &location);
     if (!state_dir->ops->durable) {
-        rc = state_dir_remove_unused(state_dir, err); /* nobody goes back to the old one, which takes memory */
+        /* the old state is never reused, so free its memory now */
+        rc = state_dir_remove_unused(state_dir, err);
     }
     return rc == MS_OK ? state_dir_create_engine(state_dir, &location, out, err) : rc;
 }

@@ -1,12 +1,13 @@
 /*
- * state_home: where the states of an engine lie, which of them is in use, and what of them a start
- * may go on with.
+ * State directory: manages the directories that hold an engine's data, and tracks which of them is
+ * in use.
  *
- *   DIRECTORY/epoch-N/   one state: an environment of LMDB, a database of RocksDB
+ *   DIRECTORY/epoch-N/   one state: an LMDB environment or a RocksDB database
  *
- * As a rule there is one. A second one is built beside it from a snapshot, and takes its place at
- * once; a crash in between leaves both, and the next start knows which of them counts. What is in a
- * state is the engine's business, whether it fits the log is rebuild's.
+ * Normally only one state exists. To install a snapshot, a second state is built next to the first
+ * and then replaces it. A crash during installation leaves both, and the next start picks the valid
+ * state. The engine manages the files within a state, and storaged/recovery/rebuild.h checks that
+ * the state matches the log.
  */
 #ifndef METASTORE_STORAGED_ENGINE_STATE_DIR_H
 #define METASTORE_STORAGED_ENGINE_STATE_DIR_H
@@ -19,95 +20,106 @@
 
 #define STATE_DIR_PATH_BYTES (4096 + 128)
 
-/* Where one state lies. */
+/* The location of one state. */
 struct state_location {
-    uint64_t epoch; /* differs from that of every other */
+    uint64_t epoch; /* unique for each state */
     char path[STATE_DIR_PATH_BYTES];
 };
 
 struct state_dir;
 
-/* What differs from engine to engine. */
+/* Engine-specific operations and properties. */
 struct state_dir_ops {
     void (*close)(struct state_dir *state_dir, bool stopped);
     int (*open_existing)(struct state_dir *state_dir, struct engine **out, const char **invalid_reason,
                      struct ms_err *err);
     int (*create)(const struct state_dir *state_dir, const char *path, struct engine **out,
                   struct ms_err *err);
-    /* NULL: nothing would be lost. */
+    /* Writes a shutdown checkpoint. NULL if the engine does not need one. */
     int (*checkpoint)(const struct state_dir *state_dir, struct engine *engine, uint64_t budget_ms,
                  struct ms_err *err);
     /*
-     * What was applied survives the process and the machine, up to the last flush. Then a state
-     * that contradicts the log is damage; else it is only old, and made anew.
+     * True if the state survives a power failure, up to the last flush. A durable state that
+     * contradicts the log indicates corruption. A non-durable state that contradicts the log is
+     * just stale and is rebuilt.
      */
     bool durable;
-    bool shared; /* other processes can read a state where it lies */
+    bool shared; /* other processes can read the state's files directly */
 };
 
-/* Every implementation's object begins with one of these, and fills it in. */
+/* Every implementation embeds this struct as its first member and initializes it. */
 struct state_dir {
     const struct state_dir_ops *ops;
-    int dir_fd;                /* the directory; the implementation's */
-    struct state_location in_use; /* epoch 0: none is */
-    bool from_checkpoint;            /* that was made of what state_home_leave left */
+    int dir_fd;                /* descriptor of `directory`, owned by the implementation */
+    struct state_location in_use; /* epoch is 0 if no state is in use */
+    bool from_checkpoint;            /* the state in use was loaded from a shutdown checkpoint */
     char directory[STATE_DIR_PATH_BYTES - 32];
 };
 
 /*
- * Closes it; its engines must be closed. stopped: in the orderly way, so that nothing has to be
- * kept that the log and the snapshots have. NULL is allowed.
+ * Closes the state directory, whose engines must already be closed. Set `stopped` for a graceful
+ * shutdown, which allows deleting data that can be rebuilt from snapshots and the log. Accepts
+ * NULL.
  */
 void state_dir_close(struct state_dir *state_dir, bool stopped);
 
 /*
- * Before the orderly end: puts a copy of what would go with the memory where the next start finds
- * it. It may take budget_ms; MS_EAGAIN: that is too little; MS_ENOSPC, MS_EIO, MS_ENOMEM: the next
- * start goes by snapshots and the log. The engine has no batch open.
+ * Saves an in-memory state to disk as a shutdown checkpoint for the next start. The engine must
+ * have no open batch. Returns MS_EAGAIN if budget_ms is not enough time, or MS_ENOSPC, MS_EIO or
+ * MS_ENOMEM. After any error, the next start rebuilds the state from snapshots and the log.
  */
 int state_dir_checkpoint(const struct state_dir *state_dir, struct engine *engine, uint64_t budget_ms,
                      struct ms_err *err);
 
 /*
- * Opens the state that an earlier process left. *out is NULL if there is none that may be trusted:
- * then *distrust is a constant phrase that says why. Other failures are errors, MS_ECORRUPT among
- * them where the state is durable.
+ * Opens the state left by a previous process. If no usable state exists, sets *out to NULL and
+ * *invalid_reason to a static string, and returns MS_OK. A corrupt durable state fails with
+ * MS_ECORRUPT.
  */
 int state_dir_open_existing(struct state_dir *state_dir, struct engine **out, const char **invalid_reason,
                          struct ms_err *err);
 
 /*
- * Makes a new, empty state the one in use. Can be repeated: each time it is another one. MS_ENOSPC,
- * MS_EIO, MS_ENOMEM.
+ * Creates a new, empty state and makes it the state in use. Each call creates a new epoch. Returns
+ * MS_ENOSPC, MS_EIO or MS_ENOMEM on failure.
  */
 int state_dir_reset(struct state_dir *state_dir, struct engine **out, struct ms_err *err);
 
-/* The start has come to its end with the state in use: all others go. MS_EIO. */
+/*
+ * Removes all states except the state in use. Call it when recovery is complete. Returns MS_EIO on
+ * failure.
+ */
 int state_dir_remove_unused(struct state_dir *state_dir, struct ms_err *err);
 
-/* Makes a directory for a state beside the one in use. MS_ENOSPC, MS_EIO. */
+/*
+ * Creates the directory for a new state next to the state in use. Returns MS_ENOSPC or MS_EIO on
+ * failure.
+ */
 int state_dir_new_epoch(struct state_dir *state_dir, struct state_location *out, struct ms_err *err);
 
-/* An empty engine in that directory. Any thread. */
+/* Creates an empty engine at the given location. May be called from any thread. */
 int state_dir_create_engine(const struct state_dir *state_dir, const struct state_location *location,
                       struct engine **out, struct ms_err *err);
 
-/* From now on the state there is the one in use. Returns the epoch that was. */
+/* Makes the state at the given location the state in use. Returns the previous epoch. */
 uint64_t state_dir_switch(struct state_dir *state_dir, const struct state_location *location);
 
-/* Removes a state that is not in use; one that is not there is MS_OK. Any thread. MS_EIO. */
+/*
+ * Removes a state that is not in use. A missing state is not an error. May be called from any
+ * thread. Returns MS_EIO on failure.
+ */
 int state_dir_remove(const struct state_dir *state_dir, uint64_t epoch, struct ms_err *err);
 
-/* Of the state in use. */
+/* Returns the epoch of the state in use. */
 uint64_t state_dir_epoch(const struct state_dir *state_dir);
 
 /*
- * The directory in which other processes read the state in use; "": they have to ask this one.
- * Valid until another one is in use, or close.
+ * Returns the directory from which other processes read the state in use, or "" if they must read
+ * through storaged. The string is valid until the state is switched or closed.
  */
 const char *state_dir_path(const struct state_dir *state_dir);
 
-/* For implementations: the state of that epoch, which is there, is the one in use. */
+/* Makes an existing epoch the state in use. This function is for implementations only. */
 void state_dir_use(struct state_dir *state_dir, uint64_t epoch);
 
 #endif

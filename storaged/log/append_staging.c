@@ -1,5 +1,5 @@
 /*
- * log_intake: checking and staging.
+ * Validates LOG_APPEND, LOG_SNAPSHOT and LOG_CONF messages and stages them in the log store.
  */
 #include "storaged/log/append_staging.h"
 
@@ -23,12 +23,12 @@ void append_staging_begin(struct append_staging *staging, uint64_t *seq)
     } else if (message->type == MS_IPC_LOG_SNAPSHOT) {
         *seq = ((const struct ms_log_snapshot *)(const void *)message->body)->seq;
     } else {
-        /* The catalogue lets nothing else in but LOG_CONF. */
+        /* LOG_CONF is the only other message type that the IPC layer accepts on this link. */
         *seq = ((const struct ms_log_conf *)(const void *)message->body)->seq;
     }
 }
 
-/* Reads the next entries of the message into the piece. */
+/* Decodes the next entries of the message into staging->chunk. */
 static int decode_chunk(struct append_staging *staging)
 {
     staging->chunk_count = 0;
@@ -67,7 +67,10 @@ static int stage_append(struct append_staging *staging, struct log_store *store,
         if (rc != MS_OK) {
             return rc;
         }
-        /* Behind the last entry: its commit index may name it. */
+        /*
+         * Stage the hard state with the last chunk, because its commit index may refer to the last
+         * entry.
+         */
         hard_state = staging->entries_left == 0 && append->has_hard_state != 0 ? &append->hard_state : NULL;
         rc = log_store_append(store, staging->chunk, staging->chunk_count, hard_state, err);
         if (rc != MS_OK) {

@@ -1,8 +1,9 @@
 /*
- * log_intake: one message of the log link on its way into the log store.
+ * Append staging: validates one message from raftd's log link and stages it in the log store.
  *
- * A message may have more entries than a batch has room for; it is then staged in pieces, with a
- * sync in between, and remembers how far it has come.
+ * A message may contain more entries than fit into one batch. Such a message is staged in chunks,
+ * with a sync whenever the batch is full. struct append_staging keeps the position within the
+ * message between calls.
  */
 #ifndef METASTORE_STORAGED_LOG_APPEND_STAGING_H
 #define METASTORE_STORAGED_LOG_APPEND_STAGING_H
@@ -16,40 +17,48 @@
 #include "common/ipc/link.h"
 #include "storaged/log/store.h"
 
-/* Entries handed to the store at a time. */
+/* Maximum number of entries passed to one log_store_append() call. */
 #define APPEND_STAGING_CHUNK_ENTRIES 256
 
 /*
- * Settles that the snapshot of index and term stays, because the log is about to start behind it.
- * False: it is not there, and so the log must not.
+ * Callback that protects the received snapshot (index, term) from removal, because the log is about
+ * to restart after that snapshot. Returns false if the snapshot does not exist. The log must not be
+ * changed in that case.
  */
 typedef bool append_staging_claim(void *ctx, raft_index index, raft_term term);
 
-/* The owner receives into message and releases it once busy is false again. */
+/*
+ * Progress of the message being staged. The caller receives an IPC message into `message`, and
+ * releases the message once `busy` is false again.
+ */
 struct append_staging {
-    append_staging_claim *claim; /* the owner's */
+    append_staging_claim *claim; /* Callback supplied by the caller. */
     void *ctx;
     bool busy;
     struct ms_ipc_message message;
     struct ms_entries entries;
-    uint32_t entries_left; /* entries of the message that are not read yet */
+    uint32_t entries_left; /* Number of entries in the message that are not yet decoded. */
     raft_index next_index;
-    bool has_chunk; /* piece was read but did not fit yet */
+    bool has_chunk; /* True if `chunk` is decoded but not yet staged. */
     size_t chunk_count;
     struct log_entry chunk[APPEND_STAGING_CHUNK_ENTRIES];
 };
 
-/* Begins with the message that was received; *seq is its number. */
+/*
+ * Starts staging the message that was received into staging->message. Stores the message's sequence
+ * number in *seq.
+ */
 void append_staging_begin(struct append_staging *staging, uint64_t *seq);
 
 /*
- * Stages what is left of the message.
+ * Stages the remaining part of the current message. Returns:
  *
- *   MS_OK      all of it is staged, or (a snapshot) durable already; busy is false.
- *   MS_EAGAIN  the store wants a sync first; call again.
- *   MS_EBUSY   the disk has no room now; call again once the store's descriptor says so.
- *   MS_EPROTO, MS_EINVAL, MS_ERANGE  raftd sent what it must not.
- *   others     as the store says.
+ *   MS_OK      The whole message is staged (a snapshot is already durable), and busy is false.
+ *   MS_EAGAIN  The store must be synced first. Call again after log_store_sync().
+ *   MS_EBUSY   The disk is full. Call again when log_store_event_fd() becomes readable.
+ *   MS_EPROTO, MS_EINVAL, MS_ERANGE  raftd sent an invalid message.
+ *
+ * Any other error comes from the log store.
  */
 int append_staging_stage(struct append_staging *staging, struct log_store *store, struct ms_err *err);
 

@@ -1,5 +1,5 @@
 /*
- * log_store: the rule for entries that all implementations follow.
+ * Validation of appended entries, shared by all log store implementations.
  */
 #include "storaged/log/store.h"
 

@@ -1,10 +1,13 @@
 /*
- * log_thread: the thread that makes the log durable.
+ * Log thread: makes log entries durable, using group commit.
  *
- * Owns the log link to raftd and the writing side of the log store. It takes all that waits in the
- * link, writes it in one go, syncs once and answers once. Applying and reading go on elsewhere
- * meanwhile. Orders from the owner thread and news for it go through a box each; a newer order or
- * piece of news of one kind replaces an older one, so neither can fill up.
+ * The thread owns the log link to raftd and the write side of the log store. It stages all messages
+ * that are waiting on the link, writes them with a single sync, and sends a single acknowledgment.
+ * Other threads continue to apply entries and read the log meanwhile.
+ *
+ * The owner (the thread that started the log thread) sends requests through one mailbox and
+ * receives events through another. A new request or event replaces an older one of the same kind,
+ * so the mailboxes cannot overflow.
  */
 #ifndef METASTORE_STORAGED_LOG_THREAD_H
 #define METASTORE_STORAGED_LOG_THREAD_H
@@ -22,17 +25,18 @@
 
 struct log_thread;
 
-/* A sync is due when so much has been staged, even if more waits. */
+/* The log thread syncs once this many bytes are staged, even if more messages are waiting. */
 #define LOG_THREAD_BATCH_BYTES (1u << 20)
 
 struct log_thread_options {
-    struct log_store *store;    /* borrowed; the writing side is the thread's until it is stopped */
-    struct ms_metrics *metrics; /* borrowed; may be NULL */
-    append_staging_claim *claim;    /* called on the thread, with ctx */
+    /* Borrowed. Only the log thread may write to the store until the thread is stopped. */
+    struct log_store *store;
+    struct ms_metrics *metrics; /* Borrowed. May be NULL. */
+    append_staging_claim *claim;    /* Called on the log thread, with `ctx` as its first argument. */
     void *ctx;
 };
 
-/* What LOG_STATE says besides what the store knows. */
+/* A new log link, and the configuration to send in the link's initial LOG_STATE message. */
 struct log_thread_link {
     struct ms_link link;
     size_t conf_bytes;
@@ -40,72 +44,90 @@ struct log_thread_link {
 };
 
 /*
- * A snapshot became durable: record it and compact up to an index. One that the log has left behind
- * meanwhile is not recorded.
+ * Request to record a snapshot that has become durable, and to compact the log. The request is
+ * ignored if the log has recorded a newer snapshot in the meantime.
  */
 struct log_thread_snapshot_done {
     raft_index snapshot_index;
     raft_term snapshot_term;
-    raft_index compact_index; /* 0: leave the log as it is */
+    raft_index compact_index; /* Last index to remove, or 0 for no log compaction. */
 };
 
-/* When raftd is to let writers wait. */
+/* Conditions under which raftd must stall writes. */
 struct log_thread_write_stall {
-    bool stalls;      /* now, unless it refuses them */
-    bool waits_for_space; /* when the log lacks room, instead of refusing them */
+    bool stalls;      /* Stall writes now, unless they are being rejected. */
+    /* When the log is low on disk space, stall writes instead of rejecting them. */
+    bool waits_for_space;
 };
 
-/* News for the owner. Fields hold what was said last; those whose flag is false are zero. */
+/*
+ * Events that the log thread reports to its owner. Each field holds the most recent value. A detail
+ * field is zero if its flag is false.
+ */
 struct log_thread_events {
-    bool failed; /* the thread has ended: the process must, too */
+    bool failed; /* The log thread has failed and exited. The process must exit too. */
     struct ms_err failure;
-    bool protocol_error; /* raftd broke the protocol; its link was dropped */
+    bool protocol_error; /* raftd violated the IPC protocol, and its link was closed. */
     struct ms_link_info peer;
-    const char *protocol_error_text; /* constant */
+    const char *protocol_error_text; /* Static string that describes the violation. */
     bool space_changed;
     bool full;
     struct ms_err full_reason;
-    raft_index discard_to; /* not 0: a compaction up to here rids the log of damage */
-    bool snapshot_recorded;          /* an order to mark was carried out */
-    uint64_t dropped;     /* log_thread_drop_link was carried out, up to the one with this number */
+    /* If not 0, compacting the log up to this index discards the corrupt entries. */
+    raft_index discard_to;
+    bool snapshot_recorded;          /* A log_thread_snapshot_done() request has completed. */
+    uint64_t dropped;     /* Number of the last completed log_thread_drop_link() request. */
 };
 
+/*
+ * Starts the log thread, initially without a link. The caller must free *out with
+ * log_thread_stop(). Returns MS_ENOMEM or MS_EIO on failure.
+ */
 int log_thread_start(const struct log_thread_options *options, struct log_thread **out,
                      struct ms_err *err);
 
 /*
- * Owner: a new link (its content is taken over, also on failure). What waits in the old one is made
- * durable first; then LOG_STATE is the first message on the new one. MS_ENOMEM.
+ * Passes a new link to the log thread, which takes ownership of the link's resources even on
+ * failure. The thread first makes all messages on the old link durable, and then sends LOG_STATE as
+ * the first message on the new link. Returns MS_OK or MS_ENOMEM. Only the owner may call this.
  */
 int log_thread_take_link(struct log_thread *thread, const struct log_thread_link *link);
 
 /*
- * Owner: the far end is dead. What it had published is made durable, then the link is dropped. The
- * news will say so with the number that is returned.
+ * Requests that the link be closed because raftd has died. The log thread first makes durable all
+ * messages that raftd had published. Returns a request number, which appears in
+ * log_thread_events.dropped once the link is closed. Only the owner may call this.
  */
 uint64_t log_thread_drop_link(struct log_thread *thread);
 
+/*
+ * Asks the log thread to record a durable snapshot and compact the log. Completion is reported in
+ * log_thread_events.snapshot_recorded. Only the owner may call this.
+ */
 void log_thread_snapshot_done(struct log_thread *thread, const struct log_thread_snapshot_done *snapshot);
 
 /*
- * Any thread: an entry that the state has applied does not read back. Logs why and has the store
- * sealed (log_store_seal); the news will say sealed_to. False, and nothing happens: why is no
- * damage that the store can shed.
+ * Reports that an already applied entry is unreadable. Logs `cause` and requests a
+ * log_store_rotate(), whose completion is reported in log_thread_events.discard_to. Returns false,
+ * and does nothing, if the store cannot discard this kind of error. Any thread may call this.
  */
 bool log_thread_discard_corrupt(struct log_thread *thread, const struct ms_err *cause);
 
-/* Owner: holds until the next call, also for later links. */
+/*
+ * Sets the write stall conditions. They stay in effect until the next call, even if the link is
+ * replaced. Only the owner may call this.
+ */
 void log_thread_set_write_stall(struct log_thread *thread, struct log_thread_write_stall write_stall);
 
-/* Readable when there is news; borrowed. */
+/* Returns a borrowed descriptor that is readable while events are pending. */
 int log_thread_fd(const struct log_thread *thread);
 
-/* Takes the news and resets the descriptor. */
+/* Moves the pending events to *out and resets the descriptor of log_thread_fd(). */
 void log_thread_collect(struct log_thread *thread, struct log_thread_events *out);
 
 /*
- * Makes durable what waits in the link (unless the disk is full), ends the thread and frees it.
- * NULL is allowed.
+ * Makes the messages waiting on the link durable (unless the disk is full), then stops and frees
+ * the log thread. `thread` may be NULL.
  */
 void log_thread_stop(struct log_thread *thread);
 

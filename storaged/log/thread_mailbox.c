@@ -1,5 +1,5 @@
 /*
- * log_thread_boxes: how orders reach the log thread, and how its owner gets the news.
+ * The log thread's two mailboxes: requests from the owner, and events for the owner.
  */
 #include <assert.h>
 #include <errno.h>
@@ -23,7 +23,7 @@ void log_thread_reset_fd(int fd)
 {
     uint64_t count;
 
-    (void)!read(fd, &count, sizeof(count)); /* EAGAIN: it was silent */
+    (void)!read(fd, &count, sizeof(count)); /* EAGAIN means that the eventfd was not signaled. */
 }
 
 void log_thread_free_link(struct log_thread_link *link)
@@ -126,7 +126,10 @@ void log_thread_take_requests(struct log_thread *thread)
     pending->stop = pending->stop || requests->stop;
     pending->rotate = pending->rotate || requests->rotate;
     if (requests->drop_link) {
-        /* What waited to be taken up is replaced, or its far end is dead too. */
+        /*
+         * A link that is still pending is obsolete: a newer link replaces it, or its raftd has died
+         * too.
+         */
         older = pending->link;
         pending->link = requests->link;
         if (requests->drop_number != 0) {

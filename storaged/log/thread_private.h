@@ -1,5 +1,5 @@
 /*
- * log_thread_private: what the thread and its boxes share.
+ * Definitions shared by the log thread's main loop and its mailboxes.
  */
 #ifndef METASTORE_STORAGED_LOG_THREAD_PRIVATE_H
 #define METASTORE_STORAGED_LOG_THREAD_PRIVATE_H
@@ -11,12 +11,12 @@
 struct log_thread_requests {
     bool stop;
     bool drop_link;
-    uint64_t drop_number;         /* of the last order to drop the link */
-    struct log_thread_link *link; /* owned; NULL: none */
+    uint64_t drop_number;         /* Number of the latest request to drop the link. */
+    struct log_thread_link *link; /* New link (owned), or NULL. */
     bool rotate;
     bool has_snapshot;
     struct log_thread_snapshot_done snapshot;
-    struct log_thread_write_stall write_stall; /* stays when the orders are taken */
+    struct log_thread_write_stall write_stall; /* Not cleared by log_thread_take_requests(). */
 };
 
 struct log_thread {
@@ -25,34 +25,38 @@ struct log_thread {
     pthread_t thread;
     int request_fd;
     int event_fd;
-    pthread_mutex_t lock; /* of the two boxes */
-    uint64_t drops;       /* orders to drop a link, so far; the owner's */
+    pthread_mutex_t lock; /* Protects `requests` and `events`. */
+    /* Number of log_thread_drop_link() calls so far. Only the owner uses this field. */
+    uint64_t drops;
     struct log_thread_requests requests;
     struct log_thread_events events;
 
-    /* The thread's own. */
+    /* The remaining fields are private to the log thread. */
     struct ms_link link;
-    bool draining; /* the far end is dead */
+    bool draining; /* True while the remaining messages of a dead raftd are processed. */
     struct log_thread_requests pending;
     struct append_staging staging;
     size_t staged_bytes;
-    uint64_t staged_seq;  /* of the last message staged whole */
-    uint64_t durable_seq; /* of the last one that is durable */
+    uint64_t staged_seq;  /* Sequence number of the last fully staged message. */
+    uint64_t durable_seq; /* Sequence number of the last durable message. */
     uint64_t acked_seq;
     enum ms_log_space_level space_level;
-    struct ms_log_space space;      /* what that and the pace mean for raftd */
-    struct ms_log_space reported_space; /* on the present link */
+    /* The LOG_SPACE message derived from space_level and the write stall conditions. */
+    struct ms_log_space space;
+    struct ms_log_space reported_space; /* The last LOG_SPACE message sent on the current link. */
     struct log_store_stats last_stats;
 };
 
-/* Makes the descriptor of a box readable, and silent again. */
+/* Signals a mailbox's eventfd. */
 void log_thread_signal_fd(int fd);
+
+/* Resets a mailbox's eventfd. */
 void log_thread_reset_fd(int fd);
 
-/* Closes and frees a link that the thread never took up. NULL is allowed. */
+/* Closes and frees a link that the log thread never used. `link` may be NULL. */
 void log_thread_free_link(struct log_thread_link *link);
 
-/* Moves orders into the thread's own hands. */
+/* Moves the requests from the mailbox to thread->pending. Runs on the log thread. */
 void log_thread_take_requests(struct log_thread *thread);
 
 #endif

@@ -1,5 +1,6 @@
 /*
- * memory_image: one header block, then the engine's file as it is. Little-endian:
+ * File format of the shutdown checkpoint: one header block, followed by an unmodified copy of the
+ * engine's file. Numbers are little-endian.
  *
  *   offset  bytes
  *   0       8      "MSIMAGE1"
@@ -9,7 +10,7 @@
  *   32      8      XXH3-64 of the header before this field
  *   4096           the file
  *
- * The header is written last: without it there is no image.
+ * The header is written last, so an interrupted write leaves no valid checkpoint.
  */
 #include "storaged/memory/shutdown_checkpoint.h"
 
@@ -36,9 +37,13 @@
 #define HEADER_BYTES (HEADER_WORDS * sizeof(uint64_t))
 #define CONTENT_AT   4096
 #define PART_FILE    "image.part"
-#define CHUNK_BYTES  (UINT64_C(1) << 20) /* stays in the processor's cache between its two uses */
+/* Small enough to stay in the CPU cache between hashing and writing. */
+#define CHUNK_BYTES  (UINT64_C(1) << 20)
 
-/* A copy is given up early when the first part of the budget shows that the whole will not do. */
+/*
+ * After 1/ESTIMATE_AFTER_DIVISOR of the time limit, a copy is abandoned as soon as its rate shows
+ * that it cannot finish in time.
+ */
 #define ESTIMATE_AFTER_DIVISOR 8
 
 struct header {
@@ -67,7 +72,7 @@ struct copy {
     int to;
     off_t to_at;
     uint64_t len_bytes;
-    uint64_t budget_ms; /* 0: as long as it takes */
+    uint64_t budget_ms; /* Time limit, or 0 for none. */
 };
 
 static bool is_too_slow(const struct copy *copy, uint64_t done, struct ms_instant began)
@@ -78,7 +83,7 @@ static bool is_too_slow(const struct copy *copy, uint64_t done, struct ms_instan
            elapsed_ms * (copy->len_bytes / CHUNK_BYTES) > copy->budget_ms * (done / CHUNK_BYTES);
 }
 
-/* Copies, and gives the checksum of what was copied. */
+/* Performs the copy and computes the checksum of the copied bytes. */
 static int copy_all(const struct copy *copy, uint64_t *checksum, struct ms_err *err)
 {
     struct ms_instant began = ms_clock_now();
@@ -124,9 +129,12 @@ out:
     return rc;
 }
 
-/* ---- out ----------------------------------------------------------------------------------- */
+/* ---- writing ------------------------------------------------------------------------------- */
 
-/* The disk is for the log: half of what is free stays free. */
+/*
+ * Fails if the checkpoint would use more than half of the free disk space, which the log needs
+ * more.
+ */
 static int check_space(int fd, uint64_t len_bytes, struct ms_err *err)
 {
     struct statvfs fs;
@@ -152,7 +160,7 @@ int shutdown_checkpoint_write(const char *path, const struct shutdown_checkpoint
     uint8_t encoded[HEADER_BYTES];
     int rc;
 
-    (void)unlink(path); /* what cannot be removed cannot be made anew either */
+    (void)unlink(path); /* If this fails, the open() below reports the error. */
     copy.to = open(path, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (copy.to < 0) {
         return ms_err_set(err, disk_io_status(errno), errno, "cannot create %s", path);
@@ -169,14 +177,17 @@ int shutdown_checkpoint_write(const char *path, const struct shutdown_checkpoint
     }
     (void)close(copy.to);
     if (rc != MS_OK) {
-        (void)unlink(path); /* without a header it is none */
+        (void)unlink(path); /* If this fails, the file has no header and is ignored. */
     }
     return rc;
 }
 
-/* ---- in ------------------------------------------------------------------------------------ */
+/* ---- reading ------------------------------------------------------------------------------- */
 
-/* header->data_id says whose image it must be; the rest is set. */
+/*
+ * Reads and verifies the header. header->data_id is the expected data directory id on input. The
+ * other fields are outputs.
+ */
 static int read_header(int fd, const char *path, struct header *header, struct ms_err *err)
 {
     uint8_t found[HEADER_BYTES];
@@ -197,7 +208,7 @@ static int read_header(int fd, const char *path, struct header *header, struct m
     return ms_err_set(err, MS_ECORRUPT, 0, "shutdown checkpoint %s is incomplete or belongs to another data directory", path);
 }
 
-/* LMDB fills an empty file when it opens the environment. */
+/* Creates an empty file. LMDB initializes an empty lock file when it opens the environment. */
 static int create_in(int dir_fd, const char *name, int *out, struct ms_err *err)
 {
     *out = openat(dir_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
@@ -205,7 +216,8 @@ static int create_in(int dir_fd, const char *name, int *out, struct ms_err *err)
 }
 
 /*
- * The file gets its name when it is whole: an end on the way leaves nothing that could be opened.
+ * Copies the checkpoint's contents to a temporary file, and renames the file once its checksum is
+ * verified. An interrupted copy therefore leaves no file that LMDB could open.
  */
 static int read_content(int from, const struct header *header, int dir_fd, struct ms_err *err)
 {
@@ -238,7 +250,7 @@ int shutdown_checkpoint_read(const char *path, uint64_t data_id, const char *dir
     if (from < 0) {
         return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EIO, errno, "cannot open %s", path);
     }
-    (void)posix_fadvise(from, 0, 0, POSIX_FADV_SEQUENTIAL); /* only a hint */
+    (void)posix_fadvise(from, 0, 0, POSIX_FADV_SEQUENTIAL);
     rc = read_header(from, path, &header, err);
     if (rc != MS_OK) {
         goto out;

@@ -1,10 +1,10 @@
 /*
- * memory_image: a copy of the memory engine's file in the data directory, for the next start.
+ * Shutdown checkpoint: a copy of the memory engine's file, stored in the data directory.
  *
- * An orderly stop leaves it, and the next start reads it instead of replaying the log. It only
- * saves time: snapshots and the log stay the truth, so nothing syncs it. A checksum tells whether
- * all of it got to the disk. Whether the log leads on from it is for the caller to find out, as for
- * any state.
+ * A graceful shutdown writes the checkpoint, and the next startup loads it instead of replaying the
+ * log. The checkpoint is only an optimization. Snapshots and the log remain authoritative, so the
+ * file is never synced. A checksum detects an incomplete file. As with any state, the caller must
+ * verify that the log is contiguous with the loaded state.
  */
 #ifndef METASTORE_STORAGED_MEMORY_SHUTDOWN_CHECKPOINT_H
 #define METASTORE_STORAGED_MEMORY_SHUTDOWN_CHECKPOINT_H
@@ -13,26 +13,27 @@
 
 #include "common/err.h"
 
-/* What there is to copy. */
+/* The file to copy into a shutdown checkpoint. */
 struct shutdown_checkpoint_source {
-    int fd; /* of the engine's file, which nobody writes meanwhile */
+    int fd; /* The engine's file. It must not be modified during the copy. */
     uint64_t len_bytes;
-    uint64_t data_id;   /* of the data directory whose state it is */
-    uint64_t budget_ms; /* the time that it may take */
+    uint64_t data_id;   /* Id of the data directory that the state belongs to. */
+    uint64_t budget_ms; /* Time limit for the copy. */
 };
 
 /*
- * Copies the file to path, in place of what was there. MS_ENOSPC: it would take more than half of
- * what is free; MS_EAGAIN: it would take too long; MS_EIO, MS_ENOMEM. Nothing is left of one that
- * failed.
+ * Writes a shutdown checkpoint to `path`, replacing any existing one. Returns MS_ENOSPC if the copy
+ * would use more than half of the free disk space, and MS_EAGAIN if it would exceed the time limit.
+ * May also return MS_EIO or MS_ENOMEM. No file remains after a failure.
  */
 int shutdown_checkpoint_write(const char *path, const struct shutdown_checkpoint_source *source,
                        struct ms_err *err);
 
 /*
- * Makes the files of an engine in the existing, empty directory out of the image. MS_ENOENT: there
- * is none; MS_ECORRUPT: it is damaged, never was whole, or is of another data directory; MS_ENOSPC,
- * MS_EIO, MS_ENOMEM. After a failure the files are of no use.
+ * Restores the engine's files from the checkpoint at `path` into `directory`, which must exist and
+ * be empty. Returns MS_ENOENT if there is no checkpoint, and MS_ECORRUPT if the checkpoint is
+ * corrupt, incomplete or from another data directory. May also return MS_ENOSPC, MS_EIO or
+ * MS_ENOMEM. After a failure, the files in `directory` are unusable.
  */
 int shutdown_checkpoint_read(const char *path, uint64_t data_id, const char *directory,
                       struct ms_err *err);

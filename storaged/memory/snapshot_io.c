@@ -1,10 +1,12 @@
 /*
- * memory_transfer: the memory engine's content out of it and into an empty one.
+ * Snapshot export and installation for the memory engine.
  *
- * Out: the side records and the configuration come from one view, keys and history from views that
- * are renewed every now and then, so that no page stays pinned for long. That is sound because
- * nothing at or below the snapshot's revision changes while physical compaction is held back, and
- * what is newer is left out. In: everything comes in order and is appended.
+ * Export reads the metadata records and the configuration in one read transaction. It reads keys
+ * and history in a series of short transactions, so that no page stays pinned for long. The result
+ * is still consistent: data at or below the snapshot's revision cannot change while physical
+ * compaction is paused, and newer revisions are skipped.
+ *
+ * Installation receives all data in sorted order and appends it to an empty engine.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -12,11 +14,11 @@
 
 #include "storaged/memory/private.h"
 
-/* A view is renewed after so many items or bytes. */
+/* An export starts a new read transaction after this many items or bytes. */
 #define SLICE_ITEMS 2048
 #define SLICE_BYTES (256 * 1024)
 
-/* An installation commits after so many items or bytes. */
+/* An installation commits after this many items or bytes. */
 #define INSTALL_ITEMS 16384
 #define INSTALL_BYTES (UINT64_C(4) << 20)
 
@@ -27,7 +29,7 @@ struct engine_snapshot {
     struct engine_snapshot_info info;
 };
 
-/* ---- out ----------------------------------------------------------------------------------- */
+/* ---- export -------------------------------------------------------------------------------- */
 
 int memory_read_conf(const struct ms_memdb *db, MDB_txn *txn, uint8_t *dst, size_t *len_bytes,
                      struct ms_err *err)
@@ -152,7 +154,7 @@ static int renew_read_view(struct engine_snapshot *snapshot, struct ms_err *err)
     return rc == MS_OK ? MS_OK : ms_err_set(err, rc, 0, "memory engine: cannot renew the snapshot's read transaction");
 }
 
-/* The stamps of the key that the walker is at, up to the snapshot's revision. */
+/* Exports the revisions of the walker's current key, up to the snapshot's revision. */
 static int export_revs(const struct engine_snapshot *snapshot, struct ms_memdb_walker *walker,
                          const struct engine_sink *sink, size_t *count, struct ms_err *err)
 {
@@ -277,7 +279,7 @@ static int export_history(struct engine_snapshot *snapshot, const struct engine_
         } else if (code != MDB_SUCCESS) {
             return memory_fail(code, "cannot read the history", err);
         }
-        next.sub++; /* right behind the last one */
+        next.sub++; /* Resume after the last exported change. */
         rc = renew_read_view(snapshot, err);
         if (rc != MS_OK) {
             return rc;
@@ -307,7 +309,7 @@ int memory_snapshot_export(struct engine_snapshot *snapshot, const struct engine
     return rc;
 }
 
-/* ---- in ------------------------------------------------------------------------------------ */
+/* ---- installation -------------------------------------------------------------------------- */
 
 static int install_commit(struct memory_engine *engine, struct ms_err *err)
 {
@@ -316,7 +318,7 @@ static int install_commit(struct memory_engine *engine, struct ms_err *err)
     return memory_commit(engine, err);
 }
 
-/* Room and an open transaction for one more item. */
+/* Ensures that a write transaction is open and has space for one more item of `bytes`. */
 static int install_prepare(struct memory_engine *engine, uint64_t bytes, struct ms_err *err)
 {
     struct memory_install *install = engine->install;

@@ -1,9 +1,10 @@
 /*
- * memory_space: room for the memory engine's file: bounded, and reserved before it is used.
+ * Space management for the memory engine's file: enforces the memory limit and allocates pages
+ * before they are used.
  *
- * Writing to a mapped page that tmpfs cannot provide kills the process, so pages are reserved ahead
- * of the file's end in steps. What is ahead is also the margin that lets everything that was
- * accepted before the store was declared full, and deletes and compaction, still succeed.
+ * Writing to a mapped page that tmpfs cannot back kills the process with SIGBUS. Pages are
+ * therefore allocated in steps, ahead of the used part of the file. This reserve also lets deletes,
+ * compaction and already accepted writes succeed after the store is reported as full.
  */
 #ifndef METASTORE_STORAGED_MEMORY_SPACE_H
 #define METASTORE_STORAGED_MEMORY_SPACE_H
@@ -17,35 +18,44 @@
 #include "common/err.h"
 
 struct memory_space {
-    MDB_env *env;            /* borrowed */
-    uint64_t limit_bytes;    /* used above it: full */
-    uint64_t map_bytes;      /* the file never grows beyond */
-    uint64_t reserved_bytes; /* of the file, from its start */
-    uint64_t used_bytes;     /* an upper bound, exact after memory_space_measure */
-    uint32_t unmeasured_commits;     /* commits since */
-    uint64_t measured_file_bytes;    /* how long the file was then */
-    bool cannot_grow;            /* the file system had no room for the reserve */
-    bool exhausted;            /* nor have free pages inside the file */
+    MDB_env *env;            /* Borrowed. */
+    uint64_t limit_bytes;    /* The store is full when used_bytes exceeds this limit. */
+    uint64_t map_bytes;      /* Size of the memory map, which is the maximum file size. */
+    uint64_t reserved_bytes; /* Bytes allocated from the start of the file. */
+    uint64_t used_bytes;     /* Upper bound on the bytes in use. Exact after memory_space_measure(). */
+    uint32_t unmeasured_commits;     /* Commits since the last measurement. */
+    uint64_t measured_file_bytes;    /* File size at the last measurement. */
+    bool cannot_grow;            /* The file system had no space to extend the reserve. */
+    bool exhausted;            /* cannot_grow is set, and the file also has too few free pages. */
     bool full;
 };
 
-/* How large the map must be for a limit: what is above is address space, not memory. */
+/*
+ * Returns the map size to use for a memory limit. The part above the limit uses only address space,
+ * not memory.
+ */
 uint64_t memory_space_map_bytes(uint64_t limit_bytes);
 
-/* For an opened environment. MS_ENOSPC: there is not even room for the first reserve. */
+/*
+ * Initializes `space` for an open environment and allocates the initial reserve. Returns MS_ENOSPC
+ * if no reserve can be allocated.
+ */
 int memory_space_init(struct memory_space *space, MDB_env *env, uint64_t limit_bytes,
                       uint64_t map_bytes, struct ms_err *err);
 
 /*
- * Before a write transaction that may take up to need_bytes of new pages. MS_ENOSPC: it could run
- * into pages that do not exist.
+ * Ensures that a write transaction can use up to need_bytes of new pages. Call this before the
+ * transaction begins. Returns MS_ENOSPC if the transaction could touch unallocated pages.
  */
 int memory_space_ensure(struct memory_space *space, uint64_t need_bytes, struct ms_err *err);
 
-/* After each commit; cheap as long as the file is below the limit. */
+/* Updates the usage after a commit. This is cheap while the file is smaller than the limit. */
 void memory_space_committed(struct memory_space *space);
 
-/* Counts the free pages, and tries again for a reserve that was refused. */
+/*
+ * Counts the free pages to compute the exact usage, and retries a reserve allocation that failed
+ * earlier.
+ */
 int memory_space_measure(struct memory_space *space, struct ms_err *err);
 
 #endif

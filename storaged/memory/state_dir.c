@@ -1,9 +1,9 @@
 /*
- * memory_home: finding, locking, judging and tidying the memory engine's directory.
+ * Finds, locks, validates and cleans up the memory engine's state directory.
  *
- * Others may write to the directory that ours lies in (/dev/shm is everybody's), so ours is only
- * used when it is a directory, belongs to us and is closed to all others, and is then only reached
- * through its descriptor.
+ * The parent directory, usually /dev/shm, may be writable by other users. The state directory is
+ * therefore used only if it is a real directory, belongs to the current user and has no permissions
+ * for anyone else. After that check, it is accessed only through its descriptor.
  */
 #include "storaged/memory/state_dir.h"
 
@@ -39,25 +39,26 @@
 #define PATH_BYTES      4096
 #define OWNER_BYTES_MAX (PATH_BYTES + 256)
 
-/* Locking starts over when the directory was removed under our hands, but not for ever. */
+/* Maximum number of attempts to lock the directory if it is removed concurrently. */
 #define LOCK_TRIES 8
 
 struct memory_state_dir {
     struct state_dir base;
-    int parent_fd; /* what its directory lies in */
-    int owner_fd; /* locked */
+    int parent_fd; /* The parent directory. */
+    int owner_fd; /* The owner file, which this process has locked. */
     int marker_fd;
     bool marker_is_new;
-    char name[NAME_BYTES]; /* of its directory */
+    char name[NAME_BYTES]; /* Name of the state directory within its parent. */
     uint64_t limit_bytes;
     const char *invalid_reason;
     const char *fallback_reason;
     char checkpoint_path[STATE_DIR_PATH_BYTES];
-    bool checkpoint_is_suspect; /* the fault may have come from there */
+    /* True after a crash, which the checkpoint's contents may have caused. */
+    bool checkpoint_is_suspect;
     uint64_t data_id;
 };
 
-/* ---- small parts --------------------------------------------------------------------------- */
+/* ---- helpers ------------------------------------------------------------------------------- */
 
 static int read_text(int fd, char *dst, size_t dst_bytes, struct ms_err *err)
 {
@@ -84,7 +85,7 @@ static int read_boot_id(const char *path, char dst[BOOT_ID_BYTES], struct ms_err
     return rc;
 }
 
-/* What the owner file says while it is ours and of this boot. */
+/* Formats the expected contents of the owner file for this node and the current boot. */
 static int owner_text(const struct memory_state_dir_options *options, char *dst, struct ms_err *err)
 {
     char boot_id[BOOT_ID_BYTES];
@@ -104,7 +105,7 @@ static int owner_text(const struct memory_state_dir_options *options, char *dst,
 
 /* ---- epochs -------------------------------------------------------------------------------- */
 
-/* Bytes that the environments in the directory take. */
+/* Returns the space allocated to the LMDB file of the epoch in use. */
 static uint64_t occupied_bytes(const struct memory_state_dir *dir)
 {
     char path[NAME_BYTES + sizeof("/" MS_MEMDB_DATA_FILE)];
@@ -133,7 +134,7 @@ static void close_all(struct memory_state_dir *dir)
     }
 }
 
-/* Opens a directory that is ours alone. */
+/* Opens a directory and verifies that only the current user can access it. */
 static int open_private(int base_fd, const char *name, int *out, struct ms_err *err)
 {
     int fd = openat(base_fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
@@ -150,7 +151,10 @@ static int open_private(int base_fd, const char *name, int *out, struct ms_err *
     return MS_OK;
 }
 
-/* Opens and locks the owner file. MS_EBUSY: locked by another; MS_EAGAIN: removed meanwhile. */
+/*
+ * Opens and locks the owner file. Returns MS_EBUSY if another process holds the lock, and MS_EAGAIN
+ * if the file was removed concurrently.
+ */
 static int lock_owner(int dir_fd, int flags, int *out, struct ms_err *err)
 {
     int fd = openat(dir_fd, OWNER_FILE, O_RDWR | O_NOFOLLOW | O_CLOEXEC | flags, 0600);
@@ -209,9 +213,11 @@ static int open_and_lock(struct memory_state_dir *dir, struct ms_err *err)
                                              "memory directory: cannot open " MARKER_FILE MARKER_FILE);
 }
 
-/* ---- judging ------------------------------------------------------------------------------- */
+/* ---- validation ---------------------------------------------------------------------------- */
 
-/* *out: why what was left cannot be used; NULL when it can. */
+/*
+ * Sets *out to the reason why the previous state cannot be reused, or to NULL if it can be reused.
+ */
 static int find_invalid_reason(const struct memory_state_dir *dir, const struct memory_state_dir_options *options,
                          const char *expected, const char **out, struct ms_err *err)
 {
@@ -233,15 +239,18 @@ static int find_invalid_reason(const struct memory_state_dir *dir, const struct 
     } else if (options->previous_end == MS_END_CRASHED) {
         *out = "the previous storaged crashed";
     } else if (dir->marker_is_new) {
-        *out = "the crash marker file " MARKER_FILE MARKER_FILE " was removed"; /* it may have said so */
+        /* The removed file may have recorded a crash. */
+        *out = "the crash marker file " MARKER_FILE MARKER_FILE " was removed";
     } else if (marker.st_size > 0) {
         *out = "the previous storaged left a crash marker";
     }
     return MS_OK;
 }
 
-/* Nothing of what was left may ever be taken for sound: it goes before the owner file says that
- * all is well. */
+/*
+ * Removes the old state, then rewrites the owner file and clears the crash marker. This order
+ * ensures that an invalid state is never mistaken for a valid one.
+ */
 static int reset_directory(struct memory_state_dir *dir, const char *expected, struct ms_err *err)
 {
     size_t length = strlen(expected);
@@ -259,7 +268,7 @@ static int reset_directory(struct memory_state_dir *dir, const char *expected, s
     return MS_OK;
 }
 
-/* ---- left-overs of others ------------------------------------------------------------------ */
+/* ---- directories left by other nodes ------------------------------------------------------- */
 
 static bool node_is_gone(int owner_fd)
 {
@@ -295,8 +304,9 @@ static int remove_content(int base_fd, int dir_fd, const char *name, struct ms_e
 }
 
 /*
- * Removes directories of our user whose owner no longer runs and whose data directory is gone. One
- * without an owner file may be in the making. What cannot be removed stays: it only takes room.
+ * Removes the current user's state directories whose node is not running and whose data directory
+ * no longer exists. A directory without an owner file is skipped, because it may still be being
+ * created. Errors are ignored, because a leftover directory only wastes space.
  */
 static void remove_leftovers(const struct memory_state_dir *dir)
 {
@@ -339,7 +349,10 @@ static uint64_t free_bytes(int fd)
 
 static const char not_enough_space[] = "the memory directory has too little free space";
 
-/* Why another directory serves, after this one refused what we wanted; NULL: none would. */
+/*
+ * Returns the reason to fall back to another directory after this error, or NULL if falling back
+ * would not help.
+ */
 static const char *fallback_reason_for(int rc, int sys_errno)
 {
     if (rc == MS_EPERM) {
@@ -351,7 +364,10 @@ static const char *fallback_reason_for(int rc, int sys_errno)
     return rc == MS_ENOSPC ? not_enough_space : NULL;
 }
 
-/* Opens, locks and judges our directory below `above`. *unfit: why it should lie elsewhere. */
+/*
+ * Opens, locks and validates the state directory in `parent`. If another location should be tried,
+ * sets *unusable_reason.
+ */
 static int open_in(struct memory_state_dir *dir, const struct memory_state_dir_options *options,
                    const char *parent, const char **unusable_reason, struct ms_err *err)
 {
@@ -365,7 +381,7 @@ static int open_in(struct memory_state_dir *dir, const struct memory_state_dir_o
         return rc;
     }
     *unusable_reason = NULL;
-    err = err == NULL ? &local_err : err; /* decisions need it */
+    err = err == NULL ? &local_err : err; /* The fallback decision needs err->sys_errno. */
     if (snprintf(dir->base.directory, sizeof(dir->base.directory), "%s/%s", parent, dir->name) >=
         (int)sizeof(dir->base.directory)) {
         return ms_err_set(err, MS_EINVAL, 0, "path of the memory directory is too long");
@@ -396,7 +412,10 @@ static int open_in(struct memory_state_dir *dir, const struct memory_state_dir_o
     available = free_bytes(dir->parent_fd) + occupied;
     dir->limit_bytes = options->limit_bytes != 0 ? options->limit_bytes : available / 2;
     if (dir->base.in_use.epoch != 0) {
-        /* A state that is there stays: it may be full, but it can be read, and emptied. */
+        /*
+         * Keep an existing state even if space is short. A full store still allows reads and
+         * deletes.
+         */
         dir->limit_bytes = dir->limit_bytes > occupied ? dir->limit_bytes : occupied;
     } else if (available < (options->limit_bytes != 0 ? options->limit_bytes : MEMORY_STATE_DIR_BYTES_MIN)) {
         *unusable_reason = not_enough_space;
@@ -418,7 +437,7 @@ static void memory_state_dir_close(struct state_dir *base, bool stopped)
     struct memory_state_dir *dir = (struct memory_state_dir *)base;
 
     if (stopped) {
-        /* Whatever stays is found, and judged, by the next start. */
+        /* If removal fails, the next startup validates whatever remains. */
         (void)remove_content(dir->parent_fd, base->dir_fd, dir->name, NULL);
     }
     close_state_dir(dir);
@@ -441,8 +460,8 @@ static int memory_state_dir_checkpoint(const struct state_dir *base, struct engi
 }
 
 /*
- * Makes the state in use out of the copy of an orderly end. Without one that can be used *out is
- * NULL, and *distrust says why if there is more to it than that there is none.
+ * Loads the shutdown checkpoint and makes it the current state. If there is no usable checkpoint,
+ * *out is NULL. *invalid_reason is updated only if a checkpoint exists but cannot be loaded.
  */
 static int open_checkpoint(struct memory_state_dir *dir, struct engine **out, const char **invalid_reason,
                       struct ms_err *err)
@@ -453,7 +472,8 @@ static int open_checkpoint(struct memory_state_dir *dir, struct engine **out, co
     if (dir->checkpoint_is_suspect || access(dir->checkpoint_path, F_OK) != 0) {
         return MS_OK;
     }
-    dir->base.in_use.epoch = 0; /* what is there is of no use, and takes room */
+    /* Discard the existing state, which is unusable, to free its space. */
+    dir->base.in_use.epoch = 0;
     rc = state_dir_remove_unused(&dir->base, err);
     if (rc == MS_OK) {
         rc = state_dir_new_epoch(&dir->base, &location, err);

@@ -1,12 +1,11 @@
 /*
- * memory_home: where the states of the memory engine lie, whose they are, and whether they can be
- * trusted.
+ * State directory of the memory engine: locates the engine's files, records which node owns them,
+ * and decides whether they can be reused.
  *
- *   MEMORY-DIR/metastore-UID-HASH/   mode 0700; HASH names the node's data directory
- *       owner                        text: format, boot id, data directory; locked while in use
- *       poisoned                     empty while sound; a storaged that dies of its own fault
- *                                    leaves a byte in it
- *       epoch-N/                     one LMDB environment; a rebuild makes another one
+ *   MEMORY-DIR/metastore-UID-HASH/   Mode 0700. HASH identifies the node's data directory.
+ *       owner                        Text: format, boot id, data directory. Locked while in use.
+ *       poisoned                     Crash marker. Empty, unless storaged crashed.
+ *       epoch-N/                     One LMDB environment. Each rebuild creates a new epoch.
  */
 #ifndef METASTORE_STORAGED_MEMORY_STATE_DIR_H
 #define METASTORE_STORAGED_MEMORY_STATE_DIR_H
@@ -19,40 +18,56 @@
 #include "storaged/engine/state_dir.h"
 
 struct memory_state_dir_options {
-    const char *memory_dir;          /* --memory-dir */
-    bool dir_is_default;             /* nobody asked for it, so it need not be there */
-    const char *node_dir;            /* absolute; the fall-back lies below it */
-    uint64_t data_id;                /* of the data directory */
-    uint64_t limit_bytes;            /* --memory-limit; 0: half of what is free */
-    enum ms_worker_end previous_end; /* of the storaged before this one */
-    const char *boot_id_file;        /* NULL: the kernel's */
+    const char *memory_dir;          /* The --memory-dir option. */
+    /* True if --memory-dir was not set, so a missing directory is not an error. */
+    bool dir_is_default;
+    /* Absolute path of the node's data directory, which is the fallback location. */
+    const char *node_dir;
+    uint64_t data_id;                /* Id of the data directory. */
+    uint64_t limit_bytes;            /* The --memory-limit option. 0 means half of the free space. */
+    enum ms_worker_end previous_end; /* How the previous storaged process exited. */
+    const char *boot_id_file;        /* File that contains the boot id. NULL selects the kernel's file. */
 };
 
-/* Room below which a file system is not worth being used for the memory engine. */
+/* Minimum free space for a file system to be used for the memory engine. */
 #define MEMORY_STATE_DIR_BYTES_MIN (UINT64_C(64) << 20)
 
 /*
- * Finds or makes the directory, takes its owner lock, removes what dead nodes left beside it, and
- * judges what an earlier storaged of this node left in it. MS_EBUSY: another process holds the
- * lock. MS_EIO: memory_dir, which somebody asked for, is no directory. Where it has too little
- * room, cannot be written to, or has our name taken by somebody else, the fall-back serves; the
- * error is that of the fall-back.
+ * Opens or creates the state directory and takes its owner lock. Also removes directories left by
+ * nodes that no longer exist, and checks whether the state left by the previous storaged can be
+ * reused.
+ *
+ * Falls back to the data directory if memory_dir has too little space, is not writable, or contains
+ * a directory of the same name that belongs to another user. Errors then refer to the fallback
+ * location.
+ *
+ * Returns MS_EBUSY if another process holds the lock, and MS_EIO if an explicitly configured
+ * memory_dir is not a directory.
  */
 int memory_state_dir_open(const struct memory_state_dir_options *options, struct state_dir **out,
                      struct ms_err *err);
 
-/* ---- of a home that was opened here --------------------------------------------------------- */
+/* ---- accessors for a directory opened by memory_state_dir_open() --------------------------- */
 
-/* A constant phrase: why what was left may not be trusted; NULL if it may. */
+/*
+ * Returns a static string that explains why the previous state cannot be reused, or NULL if it can
+ * be reused.
+ */
 const char *memory_state_dir_invalid_reason(const struct state_dir *dir);
 
-/* The bound that results from options and free room. */
+/* Returns the effective memory limit, derived from the options and the free space. */
 uint64_t memory_state_dir_limit_bytes(const struct state_dir *dir);
 
-/* Why the data directory is used instead of memory_dir (worth a warning); NULL when it is not. */
+/*
+ * Returns the reason why the data directory is used instead of memory_dir, or NULL if memory_dir is
+ * used. The caller should log the reason as a warning.
+ */
 const char *memory_state_dir_fallback_reason(const struct state_dir *dir);
 
-/* The descriptor of the poison marker, for fatal_arm; borrowed, valid until close. */
+/*
+ * Returns the descriptor of the crash marker file, for crash_marker_install(). The descriptor is
+ * borrowed and valid until the state directory is closed.
+ */
 int memory_state_dir_marker_fd(const struct state_dir *dir);
 
 #endif

@@ -1,5 +1,6 @@
 /*
- * extract: finds the state to begin with, and writes it with the log behind it.
+ * Finds the newest usable state in a data directory and writes it as a backup, together with the
+ * log entries after it.
  */
 #include "storaged/offline/extract.h"
 
@@ -37,7 +38,10 @@ static int write_out(void *ctx, const uint8_t *data, size_t len_bytes, struct ms
     return MS_OK;
 }
 
-/* The header, the end of the log, and where the state's content goes. */
+/*
+ * Writes the snapshot header and the log suffix, and sets *next to the sink for the state's
+ * content.
+ */
 static int begin(void *ctx, const struct snapshot_summary *summary, struct engine_sink *next,
                  struct ms_err *err)
 {
@@ -50,7 +54,7 @@ static int begin(void *ctx, const struct snapshot_summary *summary, struct engin
                : rc;
 }
 
-/* Where the log has everything from the beginning. */
+/* Writes a backup with an empty state, for a log that has all entries from the beginning. */
 static int write_log_only(struct extract *extract, struct ms_err *err)
 {
     struct snapshot_summary *summary = calloc(1, sizeof(*summary));
@@ -88,7 +92,7 @@ static int read_file(const char *path, const struct snapshot_verify_options *opt
     return rc;
 }
 
-/* The state at path, with the log behind it. */
+/* Writes the state at path together with the log entries after it. */
 static int write_state(struct extract *extract, const char *path, struct ms_err *err)
 {
     struct snapshot_source source = {.fd = -1};

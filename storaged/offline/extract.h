@@ -1,5 +1,5 @@
 /*
- * extract: a backup of a node that is stopped, out of its data dir.
+ * Creates a backup from the data directory of a stopped node.
  */
 #ifndef METASTORE_STORAGED_OFFLINE_EXTRACT_H
 #define METASTORE_STORAGED_OFFLINE_EXTRACT_H
@@ -8,12 +8,14 @@
 #include "storaged/offline/check.h"
 
 /*
- * Looks through the data dir as check_node does, and writes to fd (borrowed) the newest sound state
- * and the whole log behind it (snapshot/tail.h), as a running node without a leader would. Changes
- * nothing in the data dir.
+ * Checks the data directory like check_node(), then writes the newest valid state and all log
+ * entries after it (snapshot/log_suffix.h) to fd (borrowed). The result is the same kind of backup
+ * that a running node without a leader produces. The data directory is not modified. Errors:
  *
- *   MS_ECORRUPT      the log is damaged, or no sound state leads to it; what is damaged is a
- * finding MS_EUNAVAILABLE  the node has no data MS_ENOSPC, MS_EIO, MS_ENOMEM
+ *   MS_ECORRUPT      the log is corrupt, or no valid state is contiguous with it; the
+ *                    corrupt files are reported as findings
+ *   MS_EUNAVAILABLE  the node has no data
+ *   MS_ENOSPC, MS_EIO, MS_ENOMEM
  */
 int extract_run(const struct check_options *options, int fd, struct ms_err *err);
 

@@ -1,5 +1,5 @@
 /*
- * replay: see replay.h. The engine is the memory engine with its file on disk, so the state may be
+ * Replays a backup's log suffix in a memory engine whose file is on disk, so the state may be
  * larger than memory.
  */
 #include "storaged/offline/replay.h"
@@ -18,7 +18,9 @@
 #include "storaged/memory/engine.h"
 #include "storaged/snapshot/log_suffix.h"
 
-/* However large the disk is: the engine takes address space in proportion. */
+/*
+ * Size limit of the temporary engine. The engine reserves address space in proportion to its limit.
+ */
 #define STATE_BYTES_MAX (UINT64_C(256) << 30)
 #define COMPACT_STEP    4096
 
@@ -28,14 +30,15 @@ struct replay {
     struct engine *engine;
     struct apply *apply;
     struct engine_snapshot *result;
-    struct engine_sink next; /* the engine's while it is filled, then that of the export */
-    uint64_t created_ms;        /* of the backup */
-    uint64_t last_stable_revision;        /* revisions up to here stay ... */
-    uint64_t shift;          /* ... and later ones move by so much; 0 until the tail has ended */
+    /* The engine's sink during loading, and the caller's sink during export. */
+    struct engine_sink next;
+    uint64_t created_ms;        /* Creation time of the backup. */
+    uint64_t last_stable_revision;        /* Revisions up to and including this one are not shifted. */
+    uint64_t shift;          /* Amount added to later revisions. It is 0 until replay_finish(). */
     struct engine_rev revs[ENGINE_REVS_MAX];
 };
 
-/* ---- content, on its way into the engine and out of it --------------------------------------- */
+/* ---- loading and exporting the content ---- */
 
 static uint64_t shifted_revision(const struct replay *replay, uint64_t revision)
 {
@@ -99,7 +102,10 @@ static int apply_one(struct replay *replay, const struct log_entry *logged, stru
     rc = apply_entries(replay->apply, &entry, 1, &result, &count, err);
     engine_meta(replay->engine, &after);
     if (entry.len_bytes == 0 && after.revision != before.revision) {
-        /* The old cluster came from a restore itself, and this was its first entry. */
+        /*
+         * An empty entry changes the revision only if it is the first entry of a cluster that was
+         * itself restored.
+         */
         replay->last_stable_revision = after.revision;
     }
     for (bool more = after.compact_revision != before.compact_revision; rc == MS_OK && more;) {
@@ -126,7 +132,7 @@ static int apply_record(void *ctx, const uint8_t *name, size_t name_bytes, const
     return apply_one(replay, &decoded.entry, err);
 }
 
-/* ---- from beginning to end ------------------------------------------------------------------- */
+/* ---- replay stages ---- */
 
 int replay_create(const char *directory, struct replay **out, struct engine_sink *state,
                   struct ms_err *err)
@@ -208,7 +214,7 @@ void replay_destroy(struct replay *replay)
     }
     apply_destroy(replay->apply);
     engine_close(replay->engine);
-    /* Left-overs would cost room, nothing else. */
+    /* Errors are ignored, because leftover files only waste disk space. */
     (void)unlinkat(replay->dir_fd, MS_MEMDB_DATA_FILE, 0);
     (void)unlinkat(replay->dir_fd, MS_MEMDB_LOCK_FILE, 0);
     (void)rmdir(replay->directory);

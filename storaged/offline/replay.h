@@ -1,12 +1,14 @@
 /*
- * replay: the state that a backup's tail (snapshot/tail.h) leads to.
+ * Applies a backup's log suffix (snapshot/log_suffix.h) to the state in that backup.
  *
- * Conditions in these entries name revisions that earlier ones gave, so they are applied exactly as
- * the old cluster applied them, in an engine of their own. But some may never have been committed,
- * and the old cluster may have given their revisions to other values. So the state comes out with
- * the tail's revisions moved, in their order, to where none was given (apply/restored.h).
+ * Conditions in these entries refer to revisions assigned by earlier entries. The entries are
+ * therefore applied in a temporary engine, exactly as the old cluster applied them. Some entries
+ * may never have been committed, and the old cluster may have assigned their revisions to other
+ * values. On export, the suffix's revisions are therefore shifted, in order, into a range that was
+ * never used (storaged/apply/revision_bump.h).
  *
- * The calls go in the order in which they stand here. The result depends on the backup alone.
+ * Call the functions in the order in which they are declared. The result depends only on the
+ * backup.
  */
 #ifndef METASTORE_STORAGED_OFFLINE_REPLAY_H
 #define METASTORE_STORAGED_OFFLINE_REPLAY_H
@@ -17,26 +19,28 @@
 struct replay;
 
 /*
- * Makes the directory, which needs room for the whole state. *state takes the backup's content, and
- * is valid until the next call. MS_ENOSPC, MS_EIO, MS_ENOMEM, here and below.
+ * Creates a temporary engine in directory, which needs disk space for the whole state. Sets *state
+ * to a sink for the backup's content, valid until the next replay call. This function and the
+ * following ones can fail with MS_ENOSPC, MS_EIO or MS_ENOMEM.
  */
 int replay_create(const char *directory, struct replay **out, struct engine_sink *state,
                   struct ms_err *err);
 
 /*
- * info is the backup's header. *tail takes the backup's records once more, and applies the entries
- * among them; it has no use for keys and changes.
+ * Finishes loading the state, given the backup's header in info. Sets *suffix to a sink for a
+ * second pass over the backup. That sink applies the log suffix records and ignores all other
+ * items.
  */
 int replay_begin_suffix(struct replay *replay, const struct engine_snapshot_info *info,
                       struct engine_sink *suffix, struct ms_err *err);
 
-/* Ends the tail; *out is the header of the state that it has led to. */
+/* Ends the replay and sets *out to the snapshot header of the resulting state. */
 int replay_finish(struct replay *replay, struct engine_snapshot_info *out, struct ms_err *err);
 
-/* Feeds that state to the sink. Errors are also the sink's. */
+/* Writes the resulting state to sink. Errors from the sink are passed on. */
 int replay_export(struct replay *replay, const struct engine_sink *sink, struct ms_err *err);
 
-/* Removes the directory too. At any point; NULL is allowed. */
+/* Frees the replay and removes its directory. May be called at any stage. Accepts NULL. */
 void replay_destroy(struct replay *replay);
 
 #endif

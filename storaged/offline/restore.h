@@ -1,10 +1,10 @@
 /*
- * restore: a new cluster's data dir out of a backup.
+ * Creates the data directory of a new cluster's node from a backup.
  *
- * A backup is a snapshot (snapshot/format.h). What becomes of it is the state of a node whose log
- * begins right behind that snapshot: the same data, history, revision and answers to operations,
- * under another cluster's membership. All nodes that are restored from the same file for the same
- * membership come to the same cluster, and no node of the old one to theirs.
+ * A backup is a snapshot (snapshot/format.h). The restored node has a log that begins immediately
+ * after that snapshot. It has the same keys, history, revision and stored operation results, but a
+ * new cluster membership. Nodes restored from the same file with the same membership get the same
+ * cluster ID, which differs from the old cluster's ID.
  */
 #ifndef METASTORE_STORAGED_OFFLINE_RESTORE_H
 #define METASTORE_STORAGED_OFFLINE_RESTORE_H
@@ -18,32 +18,39 @@
 #include "storaged/snapshot/verify.h"
 
 struct restore_options {
-    int fd;           /* of the backup, seekable; borrowed */
-    const char *name; /* of it, for errors */
-    uint64_t digest;  /* as snapshot_verify told it: the file must not have changed since */
-    /* node_dir is there and has nothing of storaged in it; raft_log, max_request_bytes. */
+    int fd;           /* The backup file. Borrowed, and must be seekable. */
+    const char *name; /* Name of the backup, used in error messages. */
+    uint64_t digest;  /* Expected digest, from an earlier snapshot_verify() of the file. */
+    /*
+     * Only node_dir, raft_log and max_request_bytes are used. node_dir must exist and contain no
+     * storaged files.
+     */
     const struct ms_config *config;
-    const struct ms_conf_state *conf; /* of the new cluster; its cluster id is not looked at */
-    const char *token;                /* tells apart clusters of the same origin; may be "" */
-    /* Called with the bytes of the backup that were read so far; false: MS_EAGAIN. May be NULL. */
+    /* Membership of the new cluster. Its cluster ID is ignored. */
+    const struct ms_conf_state *conf;
+    const char *token;                /* Distinguishes clusters restored from the same backup. May be "". */
+    /*
+     * Optional callback that receives the number of backup bytes read so far. Returning false
+     * cancels the restore with MS_EAGAIN.
+     */
     bool (*on_progress)(void *ctx, uint64_t read_bytes);
     void *ctx;
 };
 
 /*
- * The id of the cluster that a backup with this digest becomes: a hash of that, of the membership
- * and of the token; never 0, and none that a list of founders has.
+ * Returns the restored cluster's ID, which is a hash of the backup's digest, the membership and the
+ * token. The ID is never 0, and differs from that of a cluster bootstrapped with the same members.
  */
 uint64_t restore_cluster_id(const struct ms_conf_state *conf, uint64_t digest, const char *token);
 
 /*
- * Writes snapshot and log, durably. The caller makes the directory, and removes it after an error.
- * *facts is of the backup, with the revision and keys that its tail leads to (replay.h);
- * *cluster_id is the new cluster.
+ * Durably writes the restored snapshot and log. The caller creates the node directory and removes
+ * it after an error. *summary describes the backup, with the revision and key count after replaying
+ * its log suffix (replay.h). *cluster_id is set to the new cluster's ID. Errors:
  *
- *   MS_ECORRUPT  the backup is damaged, or not the one that has this digest
- *   MS_EINVAL    it holds nothing: no entry was ever applied
- *   MS_EUNAVAILABLE  --raft-log rocksdb, and there is no RocksDB
+ *   MS_ECORRUPT      the backup is corrupt or does not match options->digest
+ *   MS_EINVAL        the backup is empty: no entry was ever applied
+ *   MS_EUNAVAILABLE  --raft-log rocksdb was requested, but RocksDB is not available
  *   MS_ENOSPC, MS_EIO, MS_ENOMEM, MS_EAGAIN
  */
 int restore_run(const struct restore_options *options, struct snapshot_summary *summary,

@@ -1,8 +1,8 @@
 /*
- * fatal: signal handlers that mark a death of the process's own fault.
+ * Signal handlers that write the crash marker.
  *
- * A handler has no context pointer: what it needs has to be a variable of the program, set once
- * before the handlers are there.
+ * Signal handlers have no context argument, so they use static variables that are set before the
+ * handlers are installed.
  */
 #include "storaged/recovery/crash_marker.h"
 
@@ -25,13 +25,15 @@ static void on_fatal_signal(int number)
 {
     ssize_t written = write(marker, "x", 1);
 
-    (void)written; /* nothing could be done about it */
+    (void)written; /* a failed write cannot be handled here */
     for (size_t i = 0; i < SIGNAL_COUNT; i++) {
         if (signals[i] == number) {
             (void)sigaction(number, &previous_actions[i], NULL);
         }
     }
-    /* Blocked until the handler returns, then what it would have done without us. */
+    /*
+     * The signal stays blocked until this handler returns, and then triggers the previous action.
+     */
     (void)raise(number);
 }
 

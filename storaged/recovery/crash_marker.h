@@ -1,8 +1,9 @@
 /*
- * fatal: leaves a mark when this process dies of its own fault.
+ * Crash marker: records in a file that storaged has crashed.
  *
- * After a stray write the memory engine's file cannot be trusted. The supervisor usually tells the
- * next storaged how this one ended; the mark is for when the supervisor died as well.
+ * After a crash, the memory engine's file cannot be trusted, because a stray write may have
+ * corrupted it. The supervisor normally reports the crash to the next storaged. The marker covers
+ * the case in which the supervisor has died too.
  */
 #ifndef METASTORE_STORAGED_RECOVERY_CRASH_MARKER_H
 #define METASTORE_STORAGED_RECOVERY_CRASH_MARKER_H
@@ -10,9 +11,10 @@
 #include "common/err.h"
 
 /*
- * From now on SIGSEGV, SIGBUS, SIGABRT, SIGILL and SIGFPE write one byte to marker_fd (borrowed for
- * ever) before they do what they did before. Also works when the stack of the calling thread has
- * run over. Once per process.
+ * Installs handlers for SIGSEGV, SIGBUS, SIGABRT, SIGILL and SIGFPE that write one byte to
+ * marker_fd and then trigger the previous signal action. The handlers also work after a stack
+ * overflow in the calling thread. marker_fd must stay open for the life of the process. Call this
+ * function only once.
  */
 int crash_marker_install(int marker_fd, struct ms_err *err);
 

@@ -1,5 +1,5 @@
 /*
- * rocks_db_room: what a database takes of its disk, and giving back what it does not need.
+ * Measures a database's disk usage, and reclaims space by deleting files and by manual compaction.
  */
 #include "storaged/rocks/db.h"
 
@@ -51,7 +51,8 @@ void rocks_drop_files(struct rocks *db, size_t cf, const uint8_t *first, size_t 
 
     db->lib.delete_file_in_range_cf(db->db, db->cfs[cf], (const char *)first, first_bytes,
                                     (const char *)last, last_bytes, &text);
-    (void)rocks_library_result(db, "cannot delete files", text, NULL); /* a compaction finds what stays */
+    /* A later compaction removes whatever remains. */
+    (void)rocks_library_result(db, "cannot delete files", text, NULL);
 }
 
 static void run_manual_compaction(void *ctx)

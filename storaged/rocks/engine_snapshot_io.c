@@ -1,9 +1,10 @@
 /*
- * rocks_engine_transfer: this engine's content out of it and into an empty one.
+ * Snapshot export and installation for the RocksDB engine.
  *
- * Out: all of it from one view, which later writes do not touch. In: the versions carry everything,
- * so the stamps that come before are only checked; each change becomes a version and its place in
- * the history.
+ * Export reads everything from one read view, which later writes do not affect.
+ *
+ * Installation turns each change into a version row and a history row. The changes contain all the
+ * data, so the per-key revision lists that precede them are only validated.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -11,7 +12,7 @@
 
 #include "storaged/rocks/private.h"
 
-/* An installation writes after so many bytes. */
+/* An installation writes its batch once the batch has this many bytes. */
 #define INSTALL_BYTES ((size_t)4 << 20)
 
 struct engine_snapshot {
@@ -21,7 +22,7 @@ struct engine_snapshot {
     struct engine_snapshot_info info;
 };
 
-/* ---- out ----------------------------------------------------------------------------------- */
+/* ---- export -------------------------------------------------------------------------------- */
 
 int rocks_engine_snapshot_begin(struct engine *base, struct engine_snapshot **out,
                                 struct ms_err *err)
@@ -66,17 +67,18 @@ void rocks_engine_snapshot_end(struct engine *base, struct engine_snapshot *snap
     free(snapshot);
 }
 
-/* What the walk over the versions has of the key it is at. */
+/* The revisions collected so far for the current key of an export. */
 struct key_revs {
     uint8_t key[MS_KEY_BYTES_MAX];
     size_t key_bytes;
     size_t prefix_bytes;
     uint8_t prefix[ROCKS_LAYOUT_KEY_BYTES_MAX];
-    size_t count; /* of stamps, newest first; those beyond ENGINE_STAMPS_MAX are not kept */
+    /* Number of revisions seen. Only the newest ENGINE_REVS_MAX are stored, newest first. */
+    size_t count;
     struct engine_rev revs[ENGINE_REVS_MAX];
 };
 
-/* Sends what the array holds, which is newest first, in ascending order. */
+/* Sends the collected revisions, which are stored newest first, in ascending order. */
 static int send_reversed(const struct key_revs *at, const struct engine_sink *sink,
                          struct ms_err *err)
 {
@@ -88,7 +90,10 @@ static int send_reversed(const struct key_revs *at, const struct engine_sink *si
     return sink->key(sink->ctx, at->key, at->key_bytes, ascending, at->count, err);
 }
 
-/* The same for a key with more: goes back over its versions from the oldest. */
+/*
+ * Sends the revisions of a key that has more than ENGINE_REVS_MAX of them, by iterating backward
+ * from its oldest version.
+ */
 static int send_backwards(const struct engine_snapshot *snapshot, const struct key_revs *at,
                           const struct engine_sink *sink, struct ms_err *err)
 {
@@ -143,7 +148,7 @@ static int send_key(const struct engine_snapshot *snapshot, const struct key_rev
                                           : send_backwards(snapshot, at, sink, err);
 }
 
-/* Makes the key that the iterator stands on the one that stamps are collected for. */
+/* Starts collecting revisions for a new key. */
 static int enter_key(const struct engine_snapshot *snapshot, const uint8_t *key, size_t bytes,
                      struct key_revs *at, struct ms_err *err)
 {
@@ -211,7 +216,7 @@ static int export_keys(const struct engine_snapshot *snapshot, const struct engi
     return rc;
 }
 
-/* Sends the change at a place in the history, whose key is given. */
+/* Loads and sends the change identified by the key and revision in `found`. */
 static int export_change(const struct engine_snapshot *snapshot, struct rocks_layout_key *name,
                          struct ms_change *found, const struct engine_sink *sink,
                          struct ms_err *err)
@@ -284,9 +289,9 @@ int rocks_engine_snapshot_export(struct engine_snapshot *snapshot, const struct 
     return rc == MS_OK ? export_history(snapshot, sink, err) : rc;
 }
 
-/* ---- in ------------------------------------------------------------------------------------ */
+/* ---- installation -------------------------------------------------------------------------- */
 
-/* Writes what has gathered when it is much. */
+/* Writes the batch if it has reached INSTALL_BYTES. */
 static int install_write(struct rocks_engine *engine, struct ms_err *err)
 {
     return rocks_batch_bytes(engine->batch) < INSTALL_BYTES ? MS_OK
@@ -318,7 +323,10 @@ static int install_key(void *ctx, const uint8_t *key, size_t key_bytes,
 
 static int install_change(void *ctx, const struct engine_change *change, struct ms_err *err)
 {
-    /* The changes before it may be of any time; to look each up would take longer than all else. */
+    /*
+     * Leave the previous version unknown. Looking it up for every change would dominate the
+     * installation time.
+     */
     const struct rocks_layout_prev prev = {.tombstone = change->tombstone, .is_known = false};
     struct rocks_engine *engine = ctx;
     int rc = content_check_change(engine->install, change, err);
@@ -381,7 +389,9 @@ int rocks_engine_install_finish(struct engine *base, const struct engine_snapsho
     engine->last = (struct engine_rev){.revision = info->meta.revision, .sub = UINT32_MAX};
     free(engine->install);
     engine->install = NULL;
-    /* Else the next crash would undo all of it, and it would be done again. */
+    /*
+     * Flush now. Otherwise a crash would lose the installation, and it would have to be repeated.
+     */
     rocks_flush(engine->db, ROCKS_LAYOUT_META);
     rc = rocks_engine_measure(engine, err);
     if (rc == MS_OK && engine->durable_applied < info->meta.applied) {

@@ -1,44 +1,45 @@
 /*
- * rocks_layout: how the state lies in RocksDB.
+ * Layout of the key-value state in RocksDB.
  *
- * Four families. Numbers inside keys are big-endian, so that byte order is their order; those
- * inside values are little-endian.
+ * There are four column families. Numbers in keys are big-endian, so that they sort correctly as
+ * bytes. Numbers in values are little-endian. "sub" is the sub-revision.
  *
- *   meta       "meta" -> the meta record; "conf" -> the encoded configuration
- *   versions   key, revision, sub -> one version of a key; the newest version of a key comes first
- *   history    revision, sub -> which key changed
- *   records    side records by name
+ *   meta       "meta" -> the meta record; "conf" -> the encoded cluster configuration
+ *   versions   key, revision, sub -> one version of a key (newest version first)
+ *   history    revision, sub -> the key that changed
+ *   records    name -> metadata record
  *
- *   meta record      0  4  1, the version of this layout
- *                    4  4  1 if complete; 0 while a snapshot is being installed: not to be used
+ *   meta record      0  4  layout version (1)
+ *                    4  4  1 if complete; 0 (unusable) while a snapshot is being installed
  *                    8  8  applied index
- *                   16  8  its term
+ *                   16  8  term of the applied index
  *                   24  8  revision
  *                   32  8  compact revision
- *                   40  8  live keys
- *                   48  8  history up to here is thinned out
+ *                   40  8  number of live keys
+ *                   48  8  revision up to which physical compaction is complete
  *
- *   key in versions  0  .  the key's bytes, each 00 among them written as 00 ff
- *                    .  2  00 01, which ends it
- *                    .  8  the revision, all bits inverted
- *                    .  4  the sub, all bits inverted
- *   value            0  1  0, or 1 for a tombstone, which has nothing behind it
+ *   key in versions  0  .  the user key, with each 00 byte escaped as 00 ff
+ *                    .  2  terminator 00 01
+ *                    .  8  revision, with all bits inverted
+ *                    .  4  sub, with all bits inverted
+ *   value            0  1  0, or 1 for a tombstone (which has no further fields)
  *                    1  8  create revision
  *                    9  8  version
  *                   17  8  lease
- *                   25  .  the value
+ *                   25  .  the user value
  *
  *   key in history   0  8  revision
  *                    8  4  sub
- *   value            0  1  1 if it made a tombstone; 2 added: what was before is not known here
- *                    1  8  revision of the key's version before; 0: there was none
- *                    9  4  its sub
- *                   13  .  the key
+ *   value            0  1  flags: 1 = tombstone, 2 = the previous version is unknown
+ *                    1  8  revision of the key's previous version, or 0 if there was none
+ *                    9  4  sub of the key's previous version
+ *                   13  .  the user key
  *
- * A key's end sorts before every byte that could continue it (00 01 before 00 ff and before 01), so
- * keys are in byte order, a shorter one before those that it begins; and no written key begins
- * another one, so two of them differ within the shorter one's length. A written key is never
- * written again with other contents: only the meta family and the records change in place.
+ * The terminator 00 01 sorts before any continuation of a key (00 ff, or a byte from 01 up).
+ * Encoded keys therefore sort like user keys, and no encoded key is a prefix of another.
+ *
+ * Rows in versions and history are never overwritten with different contents. Only the meta and
+ * records column families are updated in place.
  */
 #ifndef METASTORE_STORAGED_ROCKS_LAYOUT_H
 #define METASTORE_STORAGED_ROCKS_LAYOUT_H
@@ -75,63 +76,96 @@ struct rocks_layout_meta {
     bool complete;
 };
 
-/* A key as it is written in versions, stamp included or not yet. */
+/* An encoded key of the versions column family, with or without the revision suffix. */
 struct rocks_layout_key {
-    size_t prefix_bytes; /* up to where the stamp begins */
+    size_t prefix_bytes; /* Length of the encoded key without the revision suffix. */
     uint8_t data[ROCKS_LAYOUT_KEY_BYTES_MAX];
 };
 
+/* Encodes the meta record into `dst`. */
 void rocks_layout_encode_meta(const struct rocks_layout_meta *meta,
                               uint8_t dst[ROCKS_LAYOUT_META_BYTES]);
+
+/* Decodes the meta record. Returns MS_ECORRUPT if it is malformed or has another layout version. */
 int rocks_layout_decode_meta(const uint8_t *src, size_t bytes, struct rocks_layout_meta *out);
 
-/* Only the key's bytes, without an end: what all keys that begin so begin with. */
+/*
+ * Encodes `key` without a terminator. The result is a prefix of the encoding of every key that
+ * starts with `key`.
+ */
 void rocks_layout_escape_key(struct rocks_layout_key *dst, const uint8_t *key, size_t key_bytes);
 
-/* The whole prefix; then a stamp, as often as wanted. Lengths up to MS_KEY_BYTES_MAX. */
+/* Encodes `key` with its terminator. key_bytes must not exceed MS_KEY_BYTES_MAX. */
 void rocks_layout_set_key(struct rocks_layout_key *dst, const uint8_t *key, size_t key_bytes);
+
+/* Sets the revision suffix of a key encoded by rocks_layout_set_key(). May be called repeatedly. */
 void rocks_layout_set_rev(struct rocks_layout_key *dst, uint64_t revision, uint32_t sub);
 
-/* Makes a prefix one that is behind every version of its key and before every other later key. */
+/*
+ * Modifies an encoded key so that it sorts after every version of that key and before all greater
+ * keys.
+ */
 void rocks_layout_skip_key(struct rocks_layout_key *dst);
 
-/* Bytes of a key with its stamp. */
+/* Returns the length of an encoded key, including the revision suffix. */
 static inline size_t rocks_layout_bytes(const struct rocks_layout_key *key)
 {
     return key->prefix_bytes + ROCKS_LAYOUT_REV_BYTES;
 }
 
-/* Takes a key of versions apart; dst has room for MS_KEY_BYTES_MAX. MS_ECORRUPT. */
+/*
+ * Decodes the user key from a key of the versions column family. `dst` must hold MS_KEY_BYTES_MAX
+ * bytes. Returns MS_ECORRUPT if the key is malformed.
+ */
 int rocks_layout_split(const uint8_t *src, size_t bytes, uint8_t *dst, size_t *key_bytes);
+
+/*
+ * Decodes the revision and sub-revision from a key of the versions column family. Returns
+ * MS_ECORRUPT if the key is too short.
+ */
 int rocks_layout_rev_of(const uint8_t *src, size_t bytes, uint64_t *revision, uint32_t *sub);
 
-/* The header of a version, and its value taken apart: *out without key and mod revision. */
+/* Encodes the header of a value in the versions column family, and returns the header's length. */
 size_t rocks_layout_encode_header(const struct ms_kv *kv, bool tombstone,
                                   uint8_t dst[ROCKS_LAYOUT_HEADER_BYTES]);
+
+/*
+ * Decodes a value of the versions column family. The key and mod revision of *out are not filled
+ * in. Returns MS_ECORRUPT if the value is malformed.
+ */
 int rocks_layout_decode_version(const uint8_t *src, size_t bytes, struct ms_kv *out,
                                 bool *tombstone);
 
-/* What the history says of a change besides its place and its key. */
+/* Header of a history value: the tombstone flag and a reference to the key's previous version. */
 struct rocks_layout_prev {
     bool tombstone;
-    bool is_known;     /* else the next two are 0 */
-    uint64_t revision; /* of the version before; 0: none */
+    bool is_known;     /* False if the previous version is unknown. `revision` and `sub` are then 0. */
+    uint64_t revision; /* Revision of the key's previous version, or 0 if there was none. */
     uint32_t sub;
 };
 #define ROCKS_LAYOUT_PREV_BYTES 13
 
+/* Encodes the header of a history value into `dst`. */
 void rocks_layout_encode_prev(const struct rocks_layout_prev *prev,
                               uint8_t dst[ROCKS_LAYOUT_PREV_BYTES]);
-/* Takes a value of the history apart; *key points into it. MS_ECORRUPT. */
+/*
+ * Decodes a history value. *key points into `src`. Returns MS_ECORRUPT if the value is malformed.
+ */
 int rocks_layout_decode_prev(const uint8_t *src, size_t bytes, struct rocks_layout_prev *out,
                              const uint8_t **key, size_t *key_bytes);
 
+/* Encodes a key of the history column family into `dst`. */
 void rocks_layout_history_key(uint64_t revision, uint32_t sub,
                               uint8_t dst[ROCKS_LAYOUT_REV_BYTES]);
+
+/* Decodes a key of the history column family. Returns MS_ECORRUPT if the length is wrong. */
 int rocks_layout_decode_history_key(const uint8_t *src, size_t bytes, uint64_t *revision,
                                     uint32_t *sub);
 
-/* Compares as far as both go; 0: one begins with the other. */
+/*
+ * Compares `a` and `b` like memcmp(), over the shorter length. Returns 0 if one is a prefix of the
+ * other.
+ */
 int rocks_layout_compare(const uint8_t *a, size_t a_bytes, const uint8_t *b, size_t b_bytes);
 
 #endif

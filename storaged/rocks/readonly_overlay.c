@@ -1,5 +1,5 @@
 /*
- * rocks_shadow: linking and unlinking.
+ * Creates and removes the symbolic links of a read-only overlay.
  */
 #include "storaged/rocks/readonly_overlay.h"
 
@@ -10,7 +10,9 @@
 #include <string.h>
 #include <unistd.h>
 
-/* The tables, and what lists them. The library makes the rest anew. */
+/*
+ * Returns true for the SST files and the files that list them. RocksDB recreates all other files.
+ */
 static bool is_needed(const char *name)
 {
     return strstr(name, ".sst") != NULL || strstr(name, "MANIFEST-") != NULL ||
@@ -68,10 +70,10 @@ void rocks_overlay_fini(const struct rocks_overlay *overlay)
     const struct dirent *file;
 
     if (list == NULL) {
-        return; /* what stays takes next to no room */
+        return; /* The leftover links use almost no space. */
     }
     while ((file = readdir(list)) != NULL) {
-        (void)unlinkat(dirfd(list), file->d_name, 0); /* fails for the two dots */
+        (void)unlinkat(dirfd(list), file->d_name, 0); /* This fails harmlessly for "." and "..". */
     }
     (void)closedir(list);
     (void)rmdir(overlay->path);

@@ -1,8 +1,9 @@
 /*
- * rocks_shadow: a directory of links to the files of a database that cannot be written.
+ * Read-only overlay: a writable directory of symbolic links to the files of a database on a
+ * read-only disk.
  *
- * The library takes writes, even into memory, only where it could make some small files when it
- * opened. It makes them in the shadow.
+ * RocksDB accepts writes, even to memtables, only if it can create a few small files when the
+ * database is opened. The overlay provides a place for those files.
  */
 #ifndef METASTORE_STORAGED_ROCKS_READONLY_OVERLAY_H
 #define METASTORE_STORAGED_ROCKS_READONLY_OVERLAY_H
@@ -16,11 +17,14 @@ struct rocks_overlay {
     char path[PATH_MAX];
 };
 
-/* Makes one of options->directory below options->shadow_dir. MS_EIO: nothing is left of it. */
+/*
+ * Creates an overlay of options->directory inside options->overlay_dir. On failure, returns MS_EIO
+ * and leaves no files.
+ */
 int rocks_overlay_init(struct rocks_overlay *overlay, const struct rocks_options *options,
                       struct ms_err *err);
 
-/* Removes it, with all that the library has made there. */
+/* Removes the overlay, including all files that RocksDB created in it. */
 void rocks_overlay_fini(const struct rocks_overlay *overlay);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * rocks_setup: from options to databases.
+ * Translates the node's configuration into RocksDB options, and RocksDB's statistics into metrics.
  */
 #include "storaged/rocks/setup.h"
 
@@ -14,13 +14,16 @@
 #include "storaged/rocks/state_dir.h"
 #include "storaged/rocks/log.h"
 
-/* Write buffers that must find room on disk when it gets short: two of each large family. */
+/*
+ * Number of write buffers that the reserve must hold: two for each of the two large column
+ * families.
+ */
 #define RESERVE_BUFFERS 4
 
-/* Of a small disk no more than one part in so many is kept in reserve. */
+/* The reserve is limited to 1/RESERVE_DISK_SHARE of the disk's size. */
 #define RESERVE_DISK_SHARE 8
 
-/* directory may not be there yet. */
+/* Returns wanted_bytes, reduced if the disk is small. `directory` does not need to exist yet. */
 static uint64_t reserve_for(const char *directory, uint64_t wanted_bytes)
 {
     char path[PATH_MAX];
@@ -51,10 +54,11 @@ int rocks_setup_open_log(const struct ms_config *config, const char *directory,
         return rc;
     }
     ms_log(MS_LOG_ERROR, "the disk is read-only; this node will reject writes", MS_F_STR("dir", directory));
-    return rc == MS_EUNAVAILABLE ? MS_EIO : rc; /* a torn end waits for the disk to be mended */
+    /* A torn write can be repaired once the disk is writable again. */
+    return rc == MS_EUNAVAILABLE ? MS_EIO : rc;
 }
 
-/* The same, in the words of rocks/db.h. */
+/* Converts the value of the compression option to enum rocks_compression. */
 static enum rocks_compression compression_of(uint32_t option)
 {
     switch ((enum ms_rocksdb_compression)option) {
@@ -100,7 +104,10 @@ int rocks_setup_retune(struct engine *engine, const struct ms_config *config, st
     return rocks_engine_retune(engine, &tuning, err);
 }
 
-/* Adds what a counter has grown by; the counter of a new engine begins anew. */
+/*
+ * Adds a counter's increase to its metric. A counter that has decreased belongs to a new engine and
+ * has restarted from 0.
+ */
 static void add_growth(struct ms_metrics *metrics, enum ms_metric metric, uint64_t now,
                        uint64_t *reported)
 {

@@ -1,6 +1,7 @@
 /*
- * rocks_setup: opens log and states in RocksDB as the configuration says, retunes them when it
- * changes, and shows what they tell of themselves. A build without RocksDB refuses.
+ * Connects RocksDB to the node's configuration and metrics: opens the log and the state directory,
+ * applies option changes, and exports statistics. In a build without RocksDB, the functions return
+ * MS_EUNAVAILABLE.
  */
 #ifndef METASTORE_STORAGED_ROCKS_SETUP_H
 #define METASTORE_STORAGED_ROCKS_SETUP_H
@@ -14,7 +15,7 @@
 #include "storaged/engine/state_dir.h"
 #include "storaged/log/store.h"
 
-/* Counters as of the last time they were shown. */
+/* Counter values at the last metrics update. */
 struct rocks_setup_counters {
     uint64_t cache_hits;
     uint64_t cache_misses;
@@ -25,20 +26,20 @@ struct rocks_setup_counters {
 
 #if MS_ROCKSDB
 
-/* The log store below directory. Errors as rocks_log_open. */
+/* Opens the RocksDB log store in `directory`. Returns the errors of rocks_log_open(). */
 int rocks_setup_open_log(const struct ms_config *config, const char *directory,
                          struct log_store **out, struct ms_err *err);
 
-/* The home of the engine's states below directory. Errors as rocks_home_open. */
+/* Opens the RocksDB engine's state directory. Returns the errors of rocks_state_dir_open(). */
 int rocks_setup_open_state_dir(const struct ms_config *config, const char *directory,
                           struct state_dir **out, struct ms_err *err);
 
-/* Lets the engine, which must be of RocksDB, follow those options that can change. */
+/* Applies the reloadable options in `config` to `engine`, which must be a RocksDB engine. */
 int rocks_setup_retune(struct engine *engine, const struct ms_config *config, struct ms_err *err);
 
 /*
- * Shows what the library says of the engine, which must be of RocksDB. Some microseconds. *shown is
- * what the counters have been shown of so far; all zero at first.
+ * Exports the statistics of `engine`, which must be a RocksDB engine, as metrics. This takes a few
+ * microseconds. *reported keeps the counter values between calls and must initially be all zero.
  */
 void rocks_setup_update_metrics(const struct engine *engine, struct rocks_setup_counters *reported,
                       struct ms_metrics *metrics);

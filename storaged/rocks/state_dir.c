@@ -1,5 +1,5 @@
 /*
- * rocks_home: finding the state that counts, and making others.
+ * Opens the newest complete database in the RocksDB state directory, and creates new databases.
  */
 #include "storaged/rocks/state_dir.h"
 
@@ -17,7 +17,7 @@ struct rocks_state_dir {
 
 static void rocks_state_dir_close(struct state_dir *base, bool stopped)
 {
-    (void)stopped; /* the next start goes on from here */
+    (void)stopped; /* The files are always kept for the next startup. */
     (void)close(base->dir_fd);
     free(base);
 }

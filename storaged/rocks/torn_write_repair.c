@@ -1,16 +1,16 @@
 /*
- * rocks_tail: the format of these files (the library's log_format.h), as far as an end has to be
- * told from damage.
+ * Parses RocksDB's log file format (log_format.h in RocksDB) just enough to distinguish a torn
+ * write from corruption.
  *
- *   blocks of 32768 bytes; in each, records one behind the other:
+ * A file consists of blocks of BLOCK_BYTES, each holding a sequence of records:
  *
  *   offset size
  *        0    4  CRC-32C of type and data, masked
  *        4    2  length of the data, little-endian
- *        6    1  type: FULL, or FIRST, MIDDLE ..., LAST of a write that goes over several blocks
+ *        6    1  type: FULL, or FIRST, MIDDLE ..., LAST for a write that spans several blocks
  *        7    .  data
  *
- *   zeros where fewer than 7 bytes are left in a block
+ * If the rest of a block is too short for a record header, it is filled with zeros.
  */
 #include "storaged/rocks/torn_write_repair.h"
 
@@ -45,7 +45,7 @@ enum record_type {
 #define CRC32C_POLYNOMIAL UINT32_C(0x82f63b78)
 #define CRC32C_MASK       UINT32_C(0xa282ead8)
 
-/* The bytes of a log, and what is needed to check them. */
+/* The contents of a log file, and the CRC table used to verify its records. */
 struct log_bytes {
     const uint8_t *data;
     size_t len_bytes;
@@ -80,7 +80,7 @@ static size_t block_end(size_t at)
     return at / BLOCK_BYTES * BLOCK_BYTES + BLOCK_BYTES;
 }
 
-/* Where the record at offset at ends; 0: there is no sound one. */
+/* Returns the end offset of the record at `at`, or 0 if no valid record starts there. */
 static size_t record_end(const struct log_bytes *log, size_t at)
 {
     size_t end;
@@ -98,19 +98,19 @@ static size_t record_end(const struct log_bytes *log, size_t at)
                : 0;
 }
 
-/* Over the rest of a block that is too short for a record. */
+/* Returns the offset of the next record, skipping the padding at the end of a block. */
 static size_t next_record(size_t at)
 {
     return block_end(at) - at < HEADER_BYTES ? block_end(at) : at;
 }
 
-/* A record of its own, or the first of several. */
+/* Returns true if the record at `at` is the first or only record of a write. */
 static bool begins_write(const struct log_bytes *log, size_t at)
 {
     return log->data[at + 6] == RECORD_FULL || log->data[at + 6] == RECORD_FIRST;
 }
 
-/* True if there is a sound beginning of a write in the block of at, behind at. */
+/* Returns true if a valid record that begins a write starts after `at` in the same block. */
 static bool begins_in_block(const struct log_bytes *log, size_t at)
 {
     while (++at + HEADER_BYTES <= log->len_bytes && at % BLOCK_BYTES != 0) {
@@ -121,7 +121,7 @@ static bool begins_in_block(const struct log_bytes *log, size_t at)
     return false;
 }
 
-/* The same among the records that stand one behind the other from at on. */
+/* Returns true if any of the consecutive valid records starting at `at` begins a write. */
 static bool begins_from(const struct log_bytes *log, size_t at)
 {
     size_t end;
@@ -155,9 +155,9 @@ bool rocks_torn_write_find(const uint8_t *data, size_t len_bytes, enum rocks_tor
         return true;
     }
     /*
-     * Records are found again where a block begins. Before that any offset is tried, for the length
-     * of this one may be what is wrong; a client that knew when power fails could make an end look
-     * like damage, but never damage like an end.
+     * Search for a later write. Records are aligned again at each block boundary. Within the
+     * current block, try every offset, because the invalid record's length field may be wrong.
+     * Crafted client data could make a torn write look like corruption, but never the reverse.
      */
     if (begins_in_block(&log, torn)) {
         return false;
@@ -173,7 +173,7 @@ bool rocks_torn_write_find(const uint8_t *data, size_t len_bytes, enum rocks_tor
 
 /* ---- files ----------------------------------------------------------------------------------- */
 
-/* The log with the highest number that has anything in it; "" if there is none. */
+/* Stores the name of the non-empty log file with the highest number, or "" if there is none. */
 static int newest_log(int dir_fd, char name[NAME_BYTES], struct ms_err *err)
 {
     DIR *dir = disk_dir_list(dir_fd);
@@ -200,7 +200,7 @@ static int newest_log(int dir_fd, char name[NAME_BYTES], struct ms_err *err)
     return MS_OK;
 }
 
-/* The name that CURRENT holds; "" if it holds none. */
+/* Stores the MANIFEST name found in the CURRENT file, or "" if there is no valid name. */
 static int current_manifest(int dir_fd, char name[NAME_BYTES], struct ms_err *err)
 {
     int fd = ms_file_open(dir_fd, CURRENT_NAME, O_RDONLY | O_NOFOLLOW);
@@ -223,7 +223,7 @@ static int current_manifest(int dir_fd, char name[NAME_BYTES], struct ms_err *er
     return MS_OK;
 }
 
-/* Which ends are wanted off, and whether they are only looked for. */
+/* The torn write rule to apply, and whether to detect only instead of truncating. */
 struct repair_options {
     enum rocks_torn_write_rule rule;
     bool detect_only;

@@ -1,10 +1,9 @@
 /*
- * rocks_tail: torn ends of the library's own files: its log, and the list of its tables (MANIFEST).
+ * Repairs torn writes at the end of RocksDB's write-ahead log and MANIFEST files.
  *
- * A power cut during a write leaves any of its sectors. The library cuts a file that ends too soon,
- * but takes one whose last record is there with a hole in it for damaged, and does not open the
- * database. It cannot know what its user was told: whatever is wrong in what was written last was
- * never acknowledged.
+ * A power failure during a write can persist any subset of the write's sectors. RocksDB tolerates a
+ * file that ends early. If the last record has a hole, however, RocksDB reports corruption and does
+ * not open the database. That last write was never acknowledged, so it is safe to truncate.
  */
 #ifndef METASTORE_STORAGED_ROCKS_TORN_WRITE_REPAIR_H
 #define METASTORE_STORAGED_ROCKS_TORN_WRITE_REPAIR_H
@@ -15,33 +14,38 @@
 
 #include "common/err.h"
 
-/* What the interrupted sync may have been for. */
+/* Specifies how many writes the interrupted sync may have covered. */
 enum rocks_torn_write_rule {
-    /* One write: if another one begins behind what is wrong, that is damage. */
+    /* One write. An invalid record followed by the start of another write is corruption. */
     ROCKS_TORN_WRITE_SINGLE,
     /*
-     * Several writes: all from what is wrong on is cut. For an owner that notices an older state.
+     * Several writes. Everything from the first invalid record on is truncated. The caller must be
+     * able to detect that the database has reverted to an older state.
      */
     ROCKS_TORN_WRITE_MULTIPLE,
 };
 
-/* More than this is never cut by the second rule. */
+/* Maximum number of bytes that ROCKS_TORN_WRITE_MULTIPLE truncates. */
 #define ROCKS_TORN_WRITE_BYTES_MAX (64u << 10)
 
 /*
- * Looks through the bytes of such a file: true if they end in what is torn by the rule, *at is
- * where that begins. False when all is well, or damaged, or no file that this version writes.
+ * Examines the contents of a log or MANIFEST file. Returns true if the file ends with a torn write
+ * according to `rule`, and stores the offset of the torn write in *at. Returns false if the file is
+ * intact, is corrupt, or has an unknown format.
  */
 bool rocks_torn_write_find(const uint8_t *data, size_t len_bytes, enum rocks_torn_write_rule rule, size_t *at);
 
 /*
- * Cuts torn ends off the newest log (by the first rule) and the current MANIFEST (by rule) of a
- * database that nobody has open, durably. *cut says whether there were any. MS_EIO, MS_ENOSPC,
- * MS_ENOMEM.
+ * Durably truncates torn writes from the newest log file (using ROCKS_TORN_WRITE_SINGLE) and from
+ * the current MANIFEST (using `rule`). The database must not be open. Sets *repaired if anything
+ * was truncated. Returns MS_EIO, MS_ENOSPC or MS_ENOMEM on failure.
  */
 int rocks_torn_write_repair(const char *directory, enum rocks_torn_write_rule rule, bool *repaired, struct ms_err *err);
 
-/* Whether rocks_tail_cut would find any; changes nothing. MS_EIO, MS_ENOMEM. */
+/*
+ * Sets *torn if rocks_torn_write_repair() would truncate anything. No file is modified. Returns
+ * MS_EIO or MS_ENOMEM on failure.
+ */
 int rocks_torn_write_detect(const char *directory, enum rocks_torn_write_rule rule, bool *torn,
                     struct ms_err *err);
 

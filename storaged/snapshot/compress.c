@@ -1,5 +1,5 @@
 /*
- * snapshot_pack: zstd at a fast level, one frame a chunk.
+ * Compresses each snapshot chunk into a single zstd frame.
  */
 #include "storaged/snapshot/compress.h"
 
@@ -8,8 +8,8 @@
 #include <zstd.h>
 
 /*
- * Snapshots are written beside the node's real work, so the level is the one from which on more
- * processor time hardly makes them smaller.
+ * Snapshots compete with client requests for CPU time. Higher zstd levels cost more CPU but barely
+ * reduce the size.
  */
 #define LEVEL 1
 
@@ -60,7 +60,7 @@ int snapshot_compress(struct snapshot_compressor *compressor, const uint8_t *pay
     done =
         ZSTD_compressCCtx(compressor->context, dst, SNAPSHOT_COMPRESS_BOUND, payload, payload_bytes, LEVEL);
     if (ZSTD_isError(done)) {
-        return no_memory(err); /* there is room for the worst case: nothing else can fail */
+        return no_memory(err); /* dst fits the worst case, so only an allocation can fail. */
     }
     *compressed = done;
     return MS_OK;
@@ -92,8 +92,9 @@ void snapshot_decompressor_destroy(struct snapshot_decompressor *decompressor)
 int snapshot_decompress(struct snapshot_decompressor *decompressor, const uint8_t *compressed, size_t compressed_bytes,
                     uint8_t *dst, size_t *payload_bytes)
 {
-    /* One call for the whole: it writes to dst, whose size it keeps to, and to no window of its
-     * own. */
+    /*
+     * One-shot decompression writes only to dst, respects its size, and allocates no window buffer.
+     */
     size_t done =
         ZSTD_decompressDCtx(decompressor->context, dst, SNAPSHOT_CHUNK_BYTES, compressed, compressed_bytes);
 

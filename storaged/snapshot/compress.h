@@ -1,9 +1,9 @@
 /*
- * snapshot_pack: chunks of a snapshot made smaller, and back again.
+ * Compression and decompression of snapshot chunks. Only this module uses zstd directly.
  *
- * The only file that names the compression library. Each chunk is packed for itself, so that
- * reading can begin at any of them and damage ends with one. The memory that unpacking takes is the
- * caller's buffer and the library's fixed state, whatever the bytes claim.
+ * Each chunk is compressed independently, so reading can start at any chunk and corruption affects
+ * only one chunk. Decompression uses only the caller's buffer and zstd's fixed-size context,
+ * whatever size the input claims to have.
  */
 #ifndef METASTORE_STORAGED_SNAPSHOT_COMPRESS_H
 #define METASTORE_STORAGED_SNAPSHOT_COMPRESS_H
@@ -17,27 +17,32 @@
 struct snapshot_compressor;
 struct snapshot_decompressor;
 
-/* What packing may write before it knows that it was in vain. */
+/* Output buffer size needed to compress one chunk in the worst case. */
 #define SNAPSHOT_COMPRESS_BOUND (SNAPSHOT_CHUNK_BYTES + SNAPSHOT_CHUNK_BYTES / 64)
 
-/* MS_ENOMEM. */
+/* Creates a compression context. Fails with MS_ENOMEM. */
 int snapshot_compressor_create(struct snapshot_compressor **out, struct ms_err *err);
+
+/* Frees a compression context. Accepts NULL. */
 void snapshot_compressor_destroy(struct snapshot_compressor *compressor);
 
 /*
- * Packs a payload (at most SNAPSHOT_CHUNK_BYTES) into dst, which has SNAPSHOT_PACK_ROOM. *packed is
- * the length; one that is not below the payload's means that packing was in vain. MS_ENOMEM.
+ * Compresses a payload of at most SNAPSHOT_CHUNK_BYTES into dst, which must hold
+ * SNAPSHOT_COMPRESS_BOUND bytes. Sets *compressed to the output length, which may exceed the
+ * payload's length. Fails with MS_ENOMEM.
  */
 int snapshot_compress(struct snapshot_compressor *compressor, const uint8_t *payload, size_t payload_bytes,
                   uint8_t *dst, size_t *compressed, struct ms_err *err);
 
-/* MS_ENOMEM. */
+/* Creates a decompression context. Fails with MS_ENOMEM. */
 int snapshot_decompressor_create(struct snapshot_decompressor **out, struct ms_err *err);
+
+/* Frees a decompression context. Accepts NULL. */
 void snapshot_decompressor_destroy(struct snapshot_decompressor *decompressor);
 
 /*
- * Unpacks a chunk into dst, which has SNAPSHOT_CHUNK_BYTES. MS_ECORRUPT: not what snapshot_pack
- * makes, empty, or it would become larger than that; err is left alone.
+ * Decompresses a chunk into dst, which must hold SNAPSHOT_CHUNK_BYTES. Returns MS_ECORRUPT if the
+ * input is not valid zstd data, or if the output would be empty or too large for dst.
  */
 int snapshot_decompress(struct snapshot_decompressor *decompressor, const uint8_t *compressed, size_t compressed_bytes,
                     uint8_t *dst, size_t *payload_bytes);

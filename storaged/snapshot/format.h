@@ -1,39 +1,41 @@
 /*
- * snapshot_format: a snapshot as bytes, the same for every engine, on disk, to peers and as backup.
+ * The snapshot format. All engines use it for snapshot files, transfers to peers and backups.
  *
- * A sequence of chunks, all little-endian:
+ * A snapshot is a sequence of chunks. All integers are little-endian. The tables give the offset
+ * and size of each field in bytes. A chunk is:
  *
- *   0  4  length of what follows the head, 1 .. SNAPSHOT_CHUNK_BYTES; the top bit: it is packed
- *   4  4  number of the chunk, from 0
- *   8  8  XXH3-64 of what follows the head, seeded with the number, plus 2^32 if it is packed
- *  16  .  payload; packed: one zstd frame, which unpacks to a payload of at most
- *         SNAPSHOT_CHUNK_BYTES; a payload that gets no smaller is stored as it is
+ *   0  4  stored length, 1 .. SNAPSHOT_CHUNK_BYTES; the top bit is set if it is compressed
+ *   4  4  chunk number, starting at 0
+ *   8  8  XXH3-64 of the stored bytes, seeded with the number (plus 2^32 if compressed)
+ *  16  .  stored bytes: the payload itself, or one zstd frame that decompresses to at most
+ *         SNAPSHOT_CHUNK_BYTES; a payload is compressed only if that makes it smaller
  *
- * The payloads together are a stream that starts with a header:
+ * The concatenated payloads form a stream that starts with a header:
  *
  *   0  8  SNAPSHOT_MAGIC
- *   8  4  SNAPSHOT_FORMAT; streams of format 1 have no packed chunks and no name of an engine
+ *   8  4  SNAPSHOT_FORMAT; format 1 has no compressed chunks and no engine name
  *  12  4  length of the encoded configuration
  *  16  8  applied index
- *  24  8  its term
- *  32  8  revision of the store
+ *  24  8  term of the applied index
+ *  32  8  store revision
  *  40  8  compact revision
- *  48  8  revision up to which history is thinned out
- *  56  8  live keys
- *  64  8  name of the engine it came from, padded with zeros; not in format 1
+ *  48  8  revision up to which history is physically compacted
+ *  56  8  number of live keys
+ *  64  8  name of the source engine, padded with zeros; absent in format 1
  *  72  .  configuration (common/conf_state.h)
  *
- * After it come items, each behind a one-byte tag: all records by name, all keys in byte order, all
- * changes by revision, and the end. An item may go on in the next chunk.
+ * Items follow the header, each preceded by a one-byte tag. All records come first, sorted by name,
+ * then all keys in byte order, then all changes by revision, and finally the end item. An item may
+ * span chunks.
  *
  *   'R' record   0 1 name length, 1 4 value length, name, value
- *   'K' key      0 2 key length, 2 4 number of stamps, key, stamps; a key with more than
- *                ENGINE_STAMPS_MAX stamps comes several times
- *                stamp: 0 8 revision, 8 4 sub; the top bit marks a tombstone
+ *   'K' key      0 2 key length, 2 4 number of revisions, key, revisions; a key with more
+ *                than ENGINE_REVS_MAX revisions is split into several items
+ *                revision: 0 8 main, 8 4 sub; the top bit of sub marks a tombstone
  *   'C' change   0 1 1 for a tombstone, else 0; 1 2 key length, 3 4 value length, 7 4 sub,
  *                11 8 revision, 19 8 create revision, 27 8 version, 35 8 lease, key, value
- *   'E' end      0 8 records, 8 8 stamps, 16 8 changes, 24 8 XXH3-64 of the stream before the tag;
- *                nothing follows
+ *   'E' end      0 8 record count, 8 8 revision count, 16 8 change count,
+ *                24 8 XXH3-64 of the stream before the tag; nothing may follow
  */
 #ifndef METASTORE_STORAGED_SNAPSHOT_FORMAT_H
 #define METASTORE_STORAGED_SNAPSHOT_FORMAT_H
@@ -41,13 +43,14 @@
 #define SNAPSHOT_MAGIC  "MSSNAP\r\n"
 #define SNAPSHOT_FORMAT 2
 
-/* Still read, not written any more. */
+/* The old format without compression. It can be read but is no longer written. */
 #define SNAPSHOT_FORMAT_UNCOMPRESSED 1
 
 #define SNAPSHOT_CHUNK_BYTES      (256 * 1024)
 #define SNAPSHOT_CHUNK_HEADER_BYTES 16
 #define SNAPSHOT_COMPRESSED_BIT       UINT32_C(0x80000000)
-#define SNAPSHOT_HEADER_BYTES     64 /* of format 1; what came later follows it */
+/* Header size in format 1. Fields of later formats follow these bytes. */
+#define SNAPSHOT_HEADER_BYTES     64
 #define SNAPSHOT_ENGINE_NAME_BYTES     8
 
 #define SNAPSHOT_TAG_RECORD 'R'
@@ -55,7 +58,7 @@
 #define SNAPSHOT_TAG_CHANGE 'C'
 #define SNAPSHOT_TAG_END    'E'
 
-/* Fixed parts behind the tag. */
+/* Size of the fixed-length part of each item, excluding the tag. */
 #define SNAPSHOT_RECORD_BYTES 5
 #define SNAPSHOT_KEY_BYTES    6
 #define SNAPSHOT_REV_BYTES  12

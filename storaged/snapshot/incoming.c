@@ -1,5 +1,5 @@
 /*
- * snapshot_in: one transfer, and the receiver that serves it or is just ending.
+ * Tracks the active snapshot transfer and the lifetime of its receiver thread.
  */
 #include "storaged/snapshot/incoming.h"
 
@@ -14,21 +14,21 @@
 #include "storaged/snapshot/receiver.h"
 
 /*
- * A transfer is active from its SNAP_RECEIVE until its last SNAP_PROGRESS was sent or it was given
- * up. The receiver may outlive it: it ends at its own pace, and only then does the next one start,
- * for both would write to one file.
+ * A transfer is active from its SNAP_RECEIVE until its final SNAP_PROGRESS is sent or it is
+ * canceled. A canceled receiver exits asynchronously and can outlive its transfer. The next
+ * receiver starts only after that exit, because both could write to the same file.
  */
 struct snapshot_incoming {
     struct received_files *files; /* borrowed */
     int event_fd;
-    struct snapshot_receiver *receiver; /* NULL: none */
-    bool canceling;                        /* the receiver was cancelled: it serves nobody any more */
+    struct snapshot_receiver *receiver; /* NULL if no receiver is running. */
+    bool canceling;                        /* The receiver was canceled and has not exited yet. */
     bool active;
     struct ms_snap_receive transfer;
     bool begun;
-    uint64_t next_offset; /* bytes handed over, from the start of the snapshot */
+    uint64_t next_offset; /* Snapshot offset expected in the next SNAP_WRITE. */
     bool due;
-    struct ms_snap_progress progress; /* as it is, or was told last */
+    struct ms_snap_progress progress; /* The pending or most recently sent SNAP_PROGRESS. */
 };
 
 int snapshot_incoming_create(struct received_files *files, struct snapshot_incoming **out, struct ms_err *err)
@@ -64,9 +64,9 @@ int snapshot_incoming_fd(const struct snapshot_incoming *in)
     return in->event_fd;
 }
 
-/* ---- the receiver -------------------------------------------------------------------------- */
+/* ---- receiver thread ---- */
 
-/* The last word on the transfer. */
+/* Records the final status of the transfer and schedules the last SNAP_PROGRESS. */
 static void finish(struct snapshot_incoming *in, int status, const struct ms_err *err)
 {
     in->progress.status = status;
@@ -106,7 +106,8 @@ void snapshot_incoming_collect(struct snapshot_incoming *in)
     struct snapshot_receiver_progress state;
     uint64_t count;
 
-    (void)!read(in->event_fd, &count, sizeof(count)); /* EAGAIN: it was silent */
+    /* EAGAIN only means that no event was pending. */
+    (void)!read(in->event_fd, &count, sizeof(count));
     if (in->receiver == NULL) {
         return;
     }
@@ -134,7 +135,7 @@ void snapshot_incoming_collect(struct snapshot_incoming *in)
     }
 }
 
-/* ---- from raftd ---------------------------------------------------------------------------- */
+/* ---- messages from raftd ---- */
 
 void snapshot_incoming_receive(struct snapshot_incoming *in, const struct ms_snap_receive *message)
 {
@@ -158,7 +159,7 @@ void snapshot_incoming_write(struct snapshot_incoming *in, const struct ms_snap_
 
     if (!in->active || message->transfer != in->transfer.transfer || in->progress.status != MS_OK ||
         in->progress.complete != 0) {
-        return; /* sent before its sender knew */
+        return; /* raftd sent this data before it learned that the transfer had ended. */
     }
     if (!in->begun || in->receiver == NULL || message->offset != in->next_offset ||
         len_bytes > in->transfer.size_bytes - in->next_offset) {
@@ -192,7 +193,7 @@ void snapshot_incoming_reset(struct snapshot_incoming *in)
     in->due = false;
 }
 
-/* ---- to raftd ------------------------------------------------------------------------------ */
+/* ---- messages to raftd ---- */
 
 bool snapshot_incoming_is_due(const struct snapshot_incoming *in)
 {
@@ -207,7 +208,7 @@ int snapshot_incoming_send_progress(struct snapshot_incoming *in, struct ms_link
         rc = ms_link_send(link, MS_IPC_SNAP_PROGRESS, &in->progress);
         in->due = rc != MS_OK;
     }
-    /* After the last word it is over. */
+    /* The transfer ends once its final status has been sent. */
     if (rc == MS_OK && (in->progress.status != MS_OK || in->progress.complete != 0)) {
         in->active = false;
     }

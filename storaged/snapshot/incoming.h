@@ -1,8 +1,8 @@
 /*
- * snapshot_in: what raftd says about a snapshot from the leader, and what it is told.
+ * Handles raftd's IPC messages for a snapshot arriving from the leader, and reports progress back.
  *
- * One transfer at a time. snapshot_receiver does the work; snapshot_in knows which transfer it
- * serves, and checks what raftd sends. Owner thread.
+ * Only one transfer is active at a time. This module tracks that transfer and validates raftd's
+ * messages, while snapshot_receiver writes the data. Call all functions on the owner thread.
  */
 #ifndef METASTORE_STORAGED_SNAPSHOT_INCOMING_H
 #define METASTORE_STORAGED_SNAPSHOT_INCOMING_H
@@ -17,29 +17,47 @@
 
 struct snapshot_incoming;
 
-/* files is borrowed. MS_ENOMEM, MS_EIO. */
+/* Creates the handler. files is borrowed. Fails with MS_ENOMEM or MS_EIO. */
 int snapshot_incoming_create(struct received_files *files, struct snapshot_incoming **out, struct ms_err *err);
 
-/* Gives up what is under way; what is on disk stays. NULL is allowed. */
+/*
+ * Cancels the active transfer and frees the handler. Data already written stays on disk. Accepts
+ * NULL.
+ */
 void snapshot_incoming_destroy(struct snapshot_incoming *in);
 
-/* Readable when snapshot_in_tell may have something to say; borrowed. */
+/*
+ * Returns a borrowed descriptor that becomes readable when snapshot_incoming_collect() should be
+ * called.
+ */
 int snapshot_incoming_fd(const struct snapshot_incoming *in);
 
-/* Resets the descriptor and takes what has happened. */
+/* Resets the descriptor and picks up the receiver thread's progress or final status. */
 void snapshot_incoming_collect(struct snapshot_incoming *in);
 
-/* SNAP_RECEIVE, SNAP_WRITE and SNAP_ABANDON. What is wrong with them, SNAP_PROGRESS will say. */
+/*
+ * Handles SNAP_RECEIVE: starts a transfer, replacing any active one. Errors are reported to raftd
+ * in SNAP_PROGRESS.
+ */
 void snapshot_incoming_receive(struct snapshot_incoming *in, const struct ms_snap_receive *message);
+
+/*
+ * Handles SNAP_WRITE: copies the data to the receiver. An unexpected offset or length fails the
+ * transfer, which is reported in SNAP_PROGRESS. Data for an inactive transfer is ignored.
+ */
 void snapshot_incoming_write(struct snapshot_incoming *in, const struct ms_snap_write *message,
                        const uint8_t *data, size_t len_bytes);
+
+/* Handles SNAP_ABANDON: cancels the transfer if it is still the active one. */
 void snapshot_incoming_abandon(struct snapshot_incoming *in, const struct ms_snap_abandon *message);
 
-/* The link is gone, and the transfer with it. */
+/* Cancels the active transfer. Call it when the link to raftd is lost. */
 void snapshot_incoming_reset(struct snapshot_incoming *in);
 
-/* Whether SNAP_PROGRESS is due; sends it. As ms_link_send. */
+/* Returns true if a SNAP_PROGRESS message is waiting to be sent. */
 bool snapshot_incoming_is_due(const struct snapshot_incoming *in);
+
+/* Sends the pending SNAP_PROGRESS message, if any. Returns the status of ms_link_send(). */
 int snapshot_incoming_send_progress(struct snapshot_incoming *in, struct ms_link *link);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * snapshot_tail: see tail.h.
+ * Converts between log entries and the records that store them in a backup.
  */
 #include "storaged/snapshot/log_suffix.h"
 
@@ -12,20 +12,20 @@
 #define NAME_BYTES 9
 #define HEADER_BYTES 16
 
-/* Data of entries read at a time. */
+/* Maximum entry data fetched by one log read. */
 #define READ_BYTES (UINT64_C(1) << 20)
 
 struct suffix_writer {
     const struct engine_sink *sink;
     uint64_t created_ms;
     raft_index next;
-    uint8_t *value; /* of the record at hand; grows */
+    uint8_t *value; /* Growable buffer for the current record's value. */
     size_t capacity;
     int status;
     struct ms_err *err;
 };
 
-/* Big-endian, so that records in the order of their names are in that of the log. */
+/* The index is big-endian so that sorting records by name yields log order. */
 static void encode_name(raft_index index, uint8_t name[NAME_BYTES])
 {
     name[0] = ENGINE_RECORD_LOG_SUFFIX;

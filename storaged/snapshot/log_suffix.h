@@ -1,16 +1,16 @@
 /*
- * snapshot_tail: the entries of a log behind a state, in the same stream as that state.
+ * The log suffix of a backup: the log entries after the applied index, stored with the state.
  *
- * A node without a leader does not learn which of its last entries are committed, and applies none
- * of them; but any may have been acknowledged. A backup of such a node has them as records before
- * all others, in their order:
+ * A node without a leader cannot learn which of its last entries are committed, so it does not
+ * apply them. Any of those entries may have been acknowledged to a client. A backup of such a node
+ * therefore stores them, in log order, as records that precede all other records:
  *
- *   name   0 1 ENGINE_RECORD_LOGGED, 1 8 index, big-endian
- *   value  0 8 term, 8 8 when the backup was made (milliseconds since 1970), 16 . data
+ *   name   0 1 ENGINE_RECORD_LOG_SUFFIX, 1 8 index, big-endian
+ *   value  0 8 term, 8 8 time of the backup (milliseconds since 1970), 16 . data
  *
- * What changed the membership or began a term is there without data: it means nothing to the
- * cluster that a restore makes. No state has such records: a restore applies them
- * (offline/replay.h).
+ * Membership changes and the first entry of each term are stored without data, because they are
+ * meaningless to a restored cluster. These records never exist in an engine. A restore applies them
+ * instead (offline/replay.h).
  */
 #ifndef METASTORE_STORAGED_SNAPSHOT_LOG_SUFFIX_H
 #define METASTORE_STORAGED_SNAPSHOT_LOG_SUFFIX_H
@@ -24,33 +24,34 @@
 #include "storaged/log/store.h"
 
 /*
- * For a state of which nothing was applied yet (else it does nothing): lets *info be the state
- * after the log's first entry, which changes nothing, for it is a leader's first. MS_EUNAVAILABLE:
- * the log is empty as well.
+ * If no entry has been applied yet, sets *info to the state after the first log entry. That entry
+ * is a leader's initial entry and does not change the store. Does nothing if entries have been
+ * applied. Returns MS_EUNAVAILABLE if the log is empty too.
  */
 int snapshot_log_suffix_base(struct log_store *log, struct engine_snapshot_info *info,
                        struct ms_err *err);
 
 /*
- * Gives the sink what is durable of the log behind applied. Any thread. MS_EAGAIN: a leader
- * replaced the end of the log meanwhile; others are of the log and the sink.
+ * Writes the durable log entries after the index applied to sink. May be called from any thread.
+ * Returns MS_EAGAIN if a leader overwrote the end of the log during the call. Errors from the log
+ * and the sink are passed on.
  */
 int snapshot_log_suffix_write(struct log_store *log, raft_index applied, const struct engine_sink *sink,
                         struct ms_err *err);
 
-/* One record of a tail; data is the value's. */
+/* A decoded log suffix record. entry.data points into the record's value. */
 struct snapshot_log_suffix_entry {
     struct log_entry entry;
     uint64_t created_ms;
 };
 
-/* Whether a record is of a tail. */
+/* Returns true if a record with this name belongs to the log suffix. */
 static inline bool snapshot_log_suffix_is_record(const uint8_t *name)
 {
     return name[0] == ENGINE_RECORD_LOG_SUFFIX;
 }
 
-/* Reads such a record. MS_ECORRUPT. */
+/* Decodes a log suffix record. Fails with MS_ECORRUPT. */
 int snapshot_log_suffix_decode(const uint8_t *name, size_t name_bytes, const uint8_t *value,
                          size_t value_bytes, struct snapshot_log_suffix_entry *out, struct ms_err *err);
 

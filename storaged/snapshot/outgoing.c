@@ -1,5 +1,5 @@
 /*
- * snapshot_out: the sessions.
+ * Session table for snapshots that raftd is sending to followers.
  */
 #include "storaged/snapshot/outgoing.h"
 
@@ -12,13 +12,13 @@
 #include "common/log.h"
 #include "storaged/snapshot/reverify.h"
 
-/* The kernel reads so much ahead. */
+/* Number of bytes that the kernel is advised to read ahead. */
 #define READ_AHEAD_BYTES (1 << 20)
 
 enum session_state {
     SESSION_FREE = 0,
-    SESSION_WAITING,   /* for a snapshot */
-    SESSION_REJECTED, /* SNAP_OPENED with a status is due, then it is free */
+    SESSION_WAITING,   /* Waiting for a snapshot to be created. */
+    SESSION_REJECTED, /* Freed after SNAP_OPENED has reported the error. */
     SESSION_OPEN,
 };
 
@@ -26,10 +26,10 @@ struct session {
     enum session_state state;
     uint64_t id;
     raft_index min_index;
-    int status; /* when refused */
-    bool due;   /* when open: SNAP_OPENED was not sent yet */
-    bool corrupt;  /* when open: its snapshot is damaged */
-    int fd;     /* when open, as is the rest */
+    int status; /* Error status of a rejected session. */
+    bool due;   /* The session is open, but SNAP_OPENED has not been sent yet. */
+    bool corrupt;  /* The open session's snapshot was found to be corrupt. */
+    int fd;     /* This field and the following ones are valid only in SESSION_OPEN. */
     struct snapshot_file file;
     size_t conf_bytes;
     uint8_t conf[MS_CONF_STATE_BYTES_MAX];
@@ -38,9 +38,10 @@ struct session {
 struct snapshot_outgoing {
     struct snapshot_files *files; /* borrowed */
     struct snapshot_reverify *reverify;
-    bool needs_replacement; /* see snapshot_out_has_lost */
+    bool needs_replacement; /* See snapshot_outgoing_needs_replacement(). */
     struct session sessions[SNAPSHOT_OUTGOING_SESSIONS_MAX];
-    struct engine_snapshot_info info; /* of the one looked at last: too large for a stack */
+    /* Scratch space for a snapshot header, which is too large for the stack. */
+    struct engine_snapshot_info info;
 };
 
 int snapshot_outgoing_create(struct snapshot_files *files, struct snapshot_outgoing **out, struct ms_err *err)
@@ -110,9 +111,9 @@ static struct session *find_free(struct snapshot_outgoing *out)
     return NULL;
 }
 
-/* ---- damage -------------------------------------------------------------------------------- */
+/* ---- corrupt snapshots ---- */
 
-/* No session begins with this snapshot any more, and none goes on with it. */
+/* Quarantines a corrupt snapshot and marks the sessions reading it as failed. */
 static void quarantine_snapshot(struct snapshot_outgoing *out, const struct snapshot_file *file,
                  const struct ms_err *why)
 {
@@ -164,7 +165,7 @@ bool snapshot_outgoing_ensure_verified(struct snapshot_outgoing *out, const stru
         return false;
     }
     if (snapshot_files_read(out->files, file, &fd, &err) != MS_OK) {
-        return true; /* the next reader meets the same, and says so */
+        return true; /* The caller will get the same error when it opens the file, and report it. */
     }
     snapshot_reverify_start(out->reverify, file, fd);
     (void)close(fd);
@@ -187,7 +188,10 @@ static void reject(struct session *session, int status)
     session->status = status;
 }
 
-/* Opens the newest snapshot if it reaches far enough; else the session goes on waiting. */
+/*
+ * Opens the newest snapshot for the session if its index is high enough. Otherwise the session
+ * keeps waiting.
+ */
 static void try_open(struct snapshot_outgoing *out, struct session *session)
 {
     struct ms_err err = {.status = MS_OK};
@@ -203,7 +207,8 @@ static void try_open(struct snapshot_outgoing *out, struct session *session)
         rc = snapshot_files_read(out->files, &newest, &fd, &err);
     }
     if (rc == MS_ECORRUPT || rc == MS_ENOENT) {
-        quarantine_snapshot(out, &newest, &err); /* and wait for the next one */
+        /* The session waits for the replacement snapshot. */
+        quarantine_snapshot(out, &newest, &err);
         return;
     }
     if (rc != MS_OK) {
@@ -284,7 +289,7 @@ void snapshot_outgoing_reject_waiting(struct snapshot_outgoing *out)
     }
 }
 
-/* Whether the log behind this session's snapshot is worth its place. */
+/* Returns true if the session is open and the log after its snapshot is small enough to retain. */
 static bool retains_log(const struct session *session, struct log_store *store)
 {
     uint64_t bytes_max = session->file.size_bytes * SNAPSHOT_OUTGOING_LOG_FACTOR;
@@ -310,7 +315,7 @@ raft_index snapshot_outgoing_lowest_index(const struct snapshot_outgoing *out, s
     return lowest;
 }
 
-/* ---- answers ------------------------------------------------------------------------------- */
+/* ---- responses ---- */
 
 static bool session_is_due(const struct session *session)
 {
@@ -393,7 +398,7 @@ int snapshot_outgoing_read(struct snapshot_outgoing *out, const struct ms_snap_r
             rc = ms_link_begin(link, MS_IPC_SNAP_DATA, 0, &body, &payload);
         } else {
             (void)posix_fadvise(session->fd, (off_t)(message->offset + len_bytes), READ_AHEAD_BYTES,
-                                POSIX_FADV_WILLNEED); /* a hint */
+                                POSIX_FADV_WILLNEED); /* Only a hint, so errors are ignored. */
         }
     }
     if (rc == MS_OK) {

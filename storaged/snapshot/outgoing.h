@@ -1,10 +1,10 @@
 /*
- * snapshot_out: snapshots that raftd reads in order to send them to followers.
+ * Serves snapshot files to raftd, which sends them to followers.
  *
- * A session is an open file: it stays readable although the snapshot may be removed meanwhile.
- * Owner thread. Pieces are read straight into the ring. As a rule they come from the page cache,
- * for they were written not long ago, or are read ahead. Should one come from the disk, commits
- * need not wait: the log is written by its own thread.
+ * Each session holds an open file, so it stays readable even if the snapshot is removed. Chunks are
+ * read directly into the IPC ring, on the owner thread. They usually come from the page cache,
+ * because they were written recently or read ahead. A read that does wait for the disk does not
+ * delay commits, because the log has its own thread.
  */
 #ifndef METASTORE_STORAGED_SNAPSHOT_OUTGOING_H
 #define METASTORE_STORAGED_SNAPSHOT_OUTGOING_H
@@ -19,63 +19,90 @@
 
 struct snapshot_outgoing;
 
-/* Sessions open at a time, those included that wait for a snapshot to be made. */
+/* Maximum number of concurrent sessions, including those waiting for a snapshot to be created. */
 #define SNAPSHOT_OUTGOING_SESSIONS_MAX 16
 
-/* files is borrowed. MS_ENOMEM, MS_EIO. */
+/* Creates the session table. files is borrowed. Fails with MS_ENOMEM or MS_EIO. */
 int snapshot_outgoing_create(struct snapshot_files *files, struct snapshot_outgoing **out,
                         struct ms_err *err);
+
+/* Closes all sessions and frees the session table. Accepts NULL. */
 void snapshot_outgoing_destroy(struct snapshot_outgoing *out);
 
-/* Readable when snapshot_out_collect has something to do; borrowed. */
+/*
+ * Returns a borrowed descriptor that becomes readable when snapshot_outgoing_collect() should be
+ * called.
+ */
 int snapshot_outgoing_fd(const struct snapshot_outgoing *out);
 
-/* The link is gone, and all sessions with it. */
+/* Closes all sessions. Call it when the link to raftd is lost. */
 void snapshot_outgoing_reset(struct snapshot_outgoing *out);
 
-/* SNAP_OPEN. MS_EPROTO: the session exists; others as ms_link_send. */
+/*
+ * Handles SNAP_OPEN: starts a session. Returns MS_EPROTO if the session already exists. Other
+ * errors come from ms_link_send().
+ */
 int snapshot_outgoing_open(struct snapshot_outgoing *out, const struct ms_snap_open *message,
                       struct ms_link *link);
-/* SNAP_CLOSE; of a session that does not exist: nothing. */
+/* Handles SNAP_CLOSE: ends a session. An unknown session is ignored. */
 void snapshot_outgoing_close(struct snapshot_outgoing *out, const struct ms_snap_close *message);
-/* SNAP_DOUBT; of a session that does not exist: nothing. */
+/*
+ * Handles SNAP_REVERIFY, which reports that a follower found the session's snapshot corrupt. Starts
+ * verifying the file. An unknown session is ignored.
+ */
 void snapshot_outgoing_reverify(struct snapshot_outgoing *out, const struct ms_snap_reverify *message);
-/* Takes note of what a look at a doubted snapshot has come to; sets aside a damaged one. */
+/*
+ * Collects the result of a background verification, and quarantines the snapshot if it is corrupt.
+ */
 void snapshot_outgoing_collect(struct snapshot_outgoing *out);
 /*
- * Whether the snapshot may be handed out as a backup: it is looked through first, and asked for
- * again when that has come to something.
+ * Returns true if the snapshot may be used as a backup. Otherwise starts verifying it and returns
+ * false. Call this function again after the verification has finished.
  */
 bool snapshot_outgoing_ensure_verified(struct snapshot_outgoing *out, const struct snapshot_file *file);
-/* True once after a damaged snapshot was set aside: another one is needed. */
+/*
+ * Returns true once after a corrupt snapshot was quarantined. The caller should then create a new
+ * snapshot.
+ */
 bool snapshot_outgoing_needs_replacement(struct snapshot_outgoing *out);
 
-/* SNAP_READ: answers at once. As ms_link_send. */
+/* Handles SNAP_READ by sending SNAP_DATA immediately. Errors are those of ms_link_send(). */
 int snapshot_outgoing_read(struct snapshot_outgoing *out, const struct ms_snap_read *message,
                       struct ms_link *link);
 
-/* True: sessions wait for a snapshot of at least *min_index, which should be made. */
+/*
+ * Returns true if sessions are waiting for a snapshot. The caller should create one whose index is
+ * at least *min_index.
+ */
 bool snapshot_outgoing_needs_snapshot(const struct snapshot_outgoing *out, raft_index *min_index);
 
-/* A snapshot was made: sessions that it satisfies get it. */
+/* Opens the newly created snapshot for every waiting session that it satisfies. */
 void snapshot_outgoing_on_created(struct snapshot_outgoing *out);
 
-/* No snapshot can be made: refuses the sessions that wait for one. */
+/* Rejects all waiting sessions. Call it when no snapshot can be created. */
 void snapshot_outgoing_reject_waiting(struct snapshot_outgoing *out);
 
 /*
- * The lowest index of an open session; 0: there is none. The log is wanted from there on. A session
- * does not count once the log behind it takes more of the disk than another snapshot would: a
- * member that takes nothing, or takes it too slowly, must not keep the log for ever.
+ * Returns the lowest snapshot index among open sessions, or 0 if there are none. The log should be
+ * retained from that index on. A session is ignored once the log after its snapshot exceeds the
+ * limit below, so that a stalled or slow follower cannot block log compaction forever.
  */
 raft_index snapshot_outgoing_lowest_index(const struct snapshot_outgoing *out, struct log_store *store);
 
-/* The log is kept for a session up to so many times the size of its snapshot, and this much. */
+/*
+ * The log retained for a session is limited to SNAPSHOT_OUTGOING_LOG_FACTOR times the snapshot size
+ * or SNAPSHOT_OUTGOING_LOG_BYTES_MIN, whichever is larger.
+ */
 #define SNAPSHOT_OUTGOING_LOG_FACTOR    2
 #define SNAPSHOT_OUTGOING_LOG_BYTES_MIN (UINT64_C(64) << 20)
 
-/* Whether SNAP_OPENED is due; sends what has room. As ms_link_send. */
+/* Returns true if a SNAP_OPENED message is waiting to be sent. */
 bool snapshot_outgoing_is_due(const struct snapshot_outgoing *out);
+
+/*
+ * Sends as many pending SNAP_OPENED messages as fit into the link. Errors are those of
+ * ms_link_send().
+ */
 int snapshot_outgoing_send_opened(struct snapshot_outgoing *out, struct ms_link *link);
 
 #endif

@@ -1,9 +1,9 @@
 /*
- * snapshot_reader: takes a snapshot's bytes (format.h) apart, trusting none of them.
+ * Parses and validates a snapshot (format.h), treating all input as untrusted.
  *
- * Knows nothing of files: bytes come from a callback, content goes to an engine_sink. Memory is
- * bounded by the largest item that really is there, not by what a length claims, nor by what a
- * packed chunk would become.
+ * The reader gets its bytes from a callback and passes the decoded items to an engine_sink. Memory
+ * use is bounded by the largest item actually present in the input. A forged length field or
+ * compressed chunk cannot increase it.
  */
 #ifndef METASTORE_STORAGED_SNAPSHOT_READER_H
 #define METASTORE_STORAGED_SNAPSHOT_READER_H
@@ -16,31 +16,50 @@
 
 struct snapshot_reader;
 
-/* Fills dst with the next len_bytes; *got is less only at the end of the input. */
+/*
+ * Source of a snapshot's bytes. read fills dst with the next len_bytes, and sets *got to less than
+ * that only at the end of the input.
+ */
 struct snapshot_input {
     int (*read)(void *ctx, uint8_t *dst, size_t len_bytes, size_t *got, struct ms_err *err);
     void *ctx;
-    const char *name; /* for errors */
+    const char *name; /* Name of the input, used in error messages. */
 };
 
-/* *input is copied, what it points to is borrowed. */
+/* Creates a reader. *input is copied, but the objects it points to are borrowed. */
 int snapshot_reader_create(const struct snapshot_input *input, struct snapshot_reader **out,
                            struct ms_err *err);
+
+/* Frees the reader. Accepts NULL. */
 void snapshot_reader_destroy(struct snapshot_reader *reader);
 
-/* First: the header. MS_ECORRUPT names the input and the offset, here and below. */
+/*
+ * Reads the snapshot header. Must be called first. An MS_ECORRUPT error includes the input's name
+ * and the offset.
+ */
 int snapshot_reader_header(struct snapshot_reader *reader, struct engine_snapshot_info *out,
                            struct ms_err *err);
 
-/* Then: everything else, to the end of the input. Errors are also the sink's. */
+/*
+ * Reads all items after the header and passes them to sink. An MS_ECORRUPT error includes the
+ * input's name and the offset. Errors from the sink are passed on.
+ */
 int snapshot_reader_run(struct snapshot_reader *reader, const struct engine_sink *sink,
                         struct ms_err *err);
 
-/* After the header: its format, and the engine that the content came from; "" in format 1. */
+/* Returns the snapshot's format version. Valid after snapshot_reader_header(). */
 uint32_t snapshot_reader_format(const struct snapshot_reader *reader);
+
+/*
+ * Returns the name of the engine that wrote the snapshot, or "" for format 1. Valid after
+ * snapshot_reader_header().
+ */
 const char *snapshot_reader_engine_name(const struct snapshot_reader *reader);
 
-/* After everything: the XXH3-64 of the content and its header, as the end of the stream says. */
+/*
+ * Returns the XXH3-64 of the snapshot's header and items. Valid after snapshot_reader_run() has
+ * succeeded.
+ */
 uint64_t snapshot_reader_digest(const struct snapshot_reader *reader);
 
 #endif

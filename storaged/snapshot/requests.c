@@ -1,5 +1,5 @@
 /*
- * snapshot_orders: a short list, in the order of arrival.
+ * Pending snapshot requests are kept in a small array in arrival order.
  */
 #include "storaged/snapshot/requests.h"
 
@@ -50,7 +50,9 @@ void snapshot_requests_add(struct snapshot_requests *requests,
     };
 }
 
-/* Opens the snapshot and hands it out, or says why it cannot be. */
+/*
+ * Opens the snapshot and passes it to the requester, or fails the request if it cannot be opened.
+ */
 static void respond(const struct snapshot_requests *requests, const struct snapshot_request *req,
                    const struct snapshot_files *files, const struct snapshot_file *file)
 {
@@ -82,7 +84,10 @@ static void respond(const struct snapshot_requests *requests, const struct snaps
     free(info);
 }
 
-/* Whether the order is done with; *wanted: it needs a snapshot that can be made now. */
+/*
+ * Returns true if the request was completed or failed. Sets *needs_snapshot if the request needs a
+ * new snapshot that can be created now.
+ */
 static bool try_complete(const struct snapshot_requests *requests, const struct snapshot_request *req,
                    const struct snapshot_files *files, const struct snapshot_file *newest,
                    raft_index applied, struct ms_instant now, bool *needs_snapshot)
@@ -90,7 +95,7 @@ static bool try_complete(const struct snapshot_requests *requests, const struct 
     struct ms_err err;
 
     if (req->with_log) {
-        return false; /* none of the files will do */
+        return false; /* Regular snapshot files do not contain the log suffix. */
     }
     if (newest->index > 0 && newest->index >= req->min_index) {
         respond(requests, req, files, newest);

@@ -1,9 +1,10 @@
 /*
- * snapshot_orders: snapshots that an administrator waits for.
+ * Queue of snapshot requests from administrators.
  *
- * An order names the lowest index that its snapshot may be of; the state must have come so far
- * before its deadline. It is answered once. The checkpointer makes the snapshot that an order
- * lacks, and says what became of it. Owner thread.
+ * Each request specifies the minimum index of its snapshot, and the applied index must reach that
+ * index before the request's deadline. Every request gets exactly one response. If no existing
+ * snapshot is recent enough, the checkpointer creates one and reports the outcome to this module.
+ * Call all functions on the owner thread.
  */
 #ifndef METASTORE_STORAGED_SNAPSHOT_REQUESTS_H
 #define METASTORE_STORAGED_SNAPSHOT_REQUESTS_H
@@ -17,14 +18,14 @@
 #include "common/ipc/control.h"
 #include "storaged/snapshot/files.h"
 
-/* Orders that may wait at a time. */
+/* Maximum number of pending requests. */
 #define SNAPSHOT_REQUESTS_MAX 16
 
 struct snapshot_outcome;
 
-/* Receives the answers. */
+/* Callbacks that deliver the response to a request. */
 struct snapshot_requests_events {
-    /* fd (borrowed) reads the snapshot. */
+    /* Called on success. fd (borrowed) is the open snapshot file. */
     void (*taken)(void *ctx, const struct ms_control_snapshot_taken *taken, int fd);
     void (*failed)(void *ctx, uint64_t request, const struct ms_err *err);
     void *ctx;
@@ -34,46 +35,57 @@ struct snapshot_request {
     uint64_t id;
     raft_index min_index;
     uint64_t deadline_ns;
-    bool with_log; /* it gets a backup of its own */
-    bool begun;    /* ... which is being written */
+    bool with_log; /* The request needs a backup that includes the log suffix. */
+    bool begun;    /* The backup for this request is being written. */
 };
 
 struct snapshot_requests {
     struct snapshot_requests_events events;
-    bool has_new; /* one has come since snapshot_orders_run */
+    bool has_new; /* A request has arrived since the last snapshot_requests_run(). */
     size_t count;
     struct snapshot_request list[SNAPSHOT_REQUESTS_MAX];
 };
 
+/* Initializes an empty queue. *events is copied. */
 void snapshot_requests_init(struct snapshot_requests *requests,
                           const struct snapshot_requests_events *events);
 
-/* Whether an order has come that a snapshot up to index may answer. */
+/*
+ * Returns true if a request has arrived since the last snapshot_requests_run() and a snapshot at
+ * index would satisfy a pending request.
+ */
 bool snapshot_requests_has_new(const struct snapshot_requests *requests, raft_index index);
 
 /*
- * Takes an order, or answers at once that it cannot be carried out. applied: where the state
- * stands; its snapshot will not be of less.
+ * Queues a request, or fails it immediately if the queue is full. The request's minimum index is
+ * raised to applied, the current applied index.
  */
 void snapshot_requests_add(struct snapshot_requests *requests,
                          const struct ms_control_take_snapshot *req, raft_index applied);
 
 /*
- * Answers what newest (index 0: there is none) can answer, and what waited for too long for the
- * state to come so far. True: for the rest a snapshot should be made now.
+ * Completes the requests that the newest snapshot satisfies (newest->index is 0 if there is no
+ * snapshot). Fails requests whose deadline passed before their index was applied. Returns true if a
+ * new snapshot should be created now for the remaining requests.
  */
 bool snapshot_requests_run(struct snapshot_requests *requests, const struct snapshot_files *files,
                          const struct snapshot_file *newest, raft_index applied,
                          struct ms_instant now);
 
 /*
- * Orders for the state and the log behind it: true if one is there. It is to be begun now, and
- * snapshot_orders_lend gets what comes of it (and closes lent_fd), or snapshot_orders_fail.
+ * Marks all requests for a backup with the log suffix as begun, and returns true if there are any.
+ * The caller must then start the backup and pass its outcome to snapshot_requests_complete_backup()
+ * or snapshot_requests_fail().
  */
 bool snapshot_requests_begin_backup(struct snapshot_requests *requests);
+
+/* Completes all begun requests with the finished backup, then closes outcome->backup_fd. */
 void snapshot_requests_complete_backup(struct snapshot_requests *requests, const struct snapshot_outcome *outcome);
 
-/* A snapshot up to index could not be made: fails the orders that it would have answered. */
+/*
+ * Fails all requests that a snapshot at index would have satisfied. Call it when creating that
+ * snapshot failed.
+ */
 void snapshot_requests_fail(struct snapshot_requests *requests, raft_index index,
                           const struct ms_err *err);
 

@@ -1,5 +1,5 @@
 /*
- * snapshot_doubt: snapshot_verify on a work_thread.
+ * Runs snapshot_verify() on a work_thread and remembers the last snapshot that passed.
  */
 #include "storaged/snapshot/reverify.h"
 
@@ -15,8 +15,9 @@
 
 struct snapshot_reverify {
     struct work_thread thread;
-    struct snapshot_file last_valid; /* the one found sound last; index 0: none */
-    /* The thread's while it is busy. */
+    /* Last snapshot that passed verification. Its index is 0 if there is none. */
+    struct snapshot_file last_valid;
+    /* The verification thread owns the following fields while it is busy. */
     struct snapshot_file file;
     int fd;
     int status;
@@ -110,13 +111,16 @@ void snapshot_reverify_start(struct snapshot_reverify *reverify, const struct sn
     if (reverify->thread.busy || is_valid(reverify, file)) {
         return;
     }
-    /* Others read at places that they name, so the position is the thread's alone. */
+    /*
+     * The duplicate shares its file position with fd. That is safe because all other readers use
+     * explicit offsets.
+     */
     reverify->fd = fcntl(fd, F_DUPFD_CLOEXEC, 0);
     if (reverify->fd < 0 || lseek(reverify->fd, 0, SEEK_SET) != 0) {
         ms_log(MS_LOG_WARN, "cannot start verifying a snapshot", MS_F_U64("index", file->index),
                MS_F_STR("reason", strerror(errno)));
         close_file(reverify);
-        return; /* the next complaint tries again */
+        return; /* The next corruption report retries. */
     }
     reverify->file = *file;
     work_thread_start(&reverify->thread);

@@ -1,9 +1,10 @@
 /*
- * snapshot_doubt: looks through a snapshot that somebody could not read.
+ * Background verification of a local snapshot that may be corrupt.
  *
- * A member that says so may be wrong: its own memory, disk or version can be the reason. So the
- * whole file is read here as well, on a thread of its own, and only what that finds counts. One
- * snapshot at a time; one that was found sound is not looked at again, whoever complains.
+ * A peer that reports a corrupt snapshot may be wrong, because its own memory, disk or software
+ * version can cause the failure. This module therefore reads the whole file on a background thread,
+ * and only that result is acted on. One snapshot is verified at a time. Further reports about the
+ * snapshot that last passed verification are ignored.
  */
 #ifndef METASTORE_STORAGED_SNAPSHOT_REVERIFY_H
 #define METASTORE_STORAGED_SNAPSHOT_REVERIFY_H
@@ -15,24 +16,33 @@
 
 struct snapshot_reverify;
 
-/* MS_ENOMEM, MS_EIO. */
+/* Creates an idle verifier. Fails with MS_ENOMEM or MS_EIO. */
 int snapshot_reverify_create(struct snapshot_reverify **out, struct ms_err *err);
-/* Calls off what is under way. NULL is allowed. */
+/* Cancels any running verification and frees the verifier. Accepts NULL. */
 void snapshot_reverify_destroy(struct snapshot_reverify *reverify);
 
-/* Readable when a snapshot was looked through; borrowed. */
+/* Returns a borrowed descriptor that becomes readable when a verification has finished. */
 int snapshot_reverify_fd(const struct snapshot_reverify *reverify);
 
-/* Whether one is being looked through. */
+/* Returns true while a verification is running. */
 bool snapshot_reverify_is_busy(const struct snapshot_reverify *reverify);
 
-/* Has the snapshot looked through that fd (borrowed) reads, unless another one is. */
+/*
+ * Starts verifying the snapshot that is open as fd (borrowed). Does nothing if a verification is
+ * already running or if this snapshot was the last to pass.
+ */
 void snapshot_reverify_start(struct snapshot_reverify *reverify, const struct snapshot_file *file, int fd);
 
-/* Whether the snapshot was found sound; said once, for disks go bad while nobody looks. */
+/*
+ * Returns true if this snapshot passed verification, and clears that result. The file may be
+ * corrupted later, so it must be verified again the next time.
+ */
 bool snapshot_reverify_take_valid(struct snapshot_reverify *reverify, const struct snapshot_file *file);
 
-/* True: the snapshot *out was looked through and is damaged, as why says. */
+/*
+ * Collects the result of a finished verification. Returns true if the snapshot is corrupt or
+ * unreadable. In that case *out identifies the snapshot and *why describes the failure.
+ */
 bool snapshot_reverify_found_corrupt(struct snapshot_reverify *reverify, struct snapshot_file *out,
                               struct ms_err *why);
 

@@ -1,5 +1,5 @@
 /*
- * snapshot_seal: see seal.h.
+ * Locates and verifies the padding and SHA-256 at the end of a snapshot saved through the etcd API.
  */
 #include "storaged/snapshot/sha256_trailer.h"
 
@@ -13,7 +13,10 @@
 #include "common/file.h"
 #include "storaged/snapshot/chunk.h"
 
-/* etcd's tools take a file for whole when its length is a multiple of this, and the sum. */
+/*
+ * etcd's tools consider a file complete if its length is a multiple of UNIT_BYTES plus the size of
+ * the SHA-256.
+ */
 #define UNIT_BYTES 512
 
 #define CHUNK_BYTES 65536
@@ -23,7 +26,10 @@ uint64_t snapshot_padded_bytes(uint64_t size_bytes)
     return (size_bytes + 2 * UNIT_BYTES - 1) / UNIT_BYTES * UNIT_BYTES;
 }
 
-/* From head to head, to the zeros behind the last chunk; 0: there are none. */
+/*
+ * Follows the chunk headers and returns the offset of the zero padding, or 0 if there is no
+ * padding.
+ */
 static uint64_t find_padding(int fd)
 {
     uint8_t header[SNAPSHOT_CHUNK_HEADER_BYTES];
@@ -40,7 +46,10 @@ static uint64_t find_padding(int fd)
     return 0;
 }
 
-/* Where the snapshot of a sealed file ends; 0: it is another file. */
+/*
+ * Returns the offset at which the snapshot ends and the trailer begins, or 0 if the file has no
+ * trailer.
+ */
 static uint64_t find_end(int fd, bool *has_sum)
 {
     const uint64_t end = find_padding(fd);
@@ -60,7 +69,7 @@ void snapshot_sha256_trailer_skip(struct snapshot_source *source)
     source->end_bytes = find_end(source->fd, &has_sum);
 }
 
-/* Adds up what the source has, to its end. */
+/* Adds all remaining bytes of source to the hash. */
 static int hash_source(struct snapshot_source *source, EVP_MD_CTX *sum, struct ms_err *err)
 {
     uint8_t chunk[CHUNK_BYTES];
@@ -76,7 +85,7 @@ static int hash_source(struct snapshot_source *source, EVP_MD_CTX *sum, struct m
     return rc;
 }
 
-/* Whether the sum at that place of the file is that of all before it. */
+/* Checks that the SHA-256 stored at offset `at` matches all preceding bytes. */
 static int compare_sum(struct snapshot_source *source, uint64_t at, const char *name,
                        struct ms_err *err)
 {

@@ -1,9 +1,10 @@
 /*
- * snapshot_seal: a snapshot as clients of etcd's API save it, with what their tools look for.
+ * The trailer of a snapshot saved through the etcd API. etcd's tools expect this padding and
+ * checksum.
  *
  *   0  .  the snapshot (format.h)
- *   .  .  512 zeros or more, up to a multiple of 512 bytes: no head of a chunk begins with zeros
- *   .  32 SHA-256 of all that stands before it; apid adds it, and a copy may lack it
+ *   .  .  at least 512 zeros, up to a multiple of 512 bytes; no chunk header starts with zeros
+ *   .  32 SHA-256 of all preceding bytes; apid appends it, and a saved copy may omit it
  */
 #ifndef METASTORE_STORAGED_SNAPSHOT_SHA256_TRAILER_H
 #define METASTORE_STORAGED_SNAPSHOT_SHA256_TRAILER_H
@@ -15,18 +16,18 @@
 
 #define SNAPSHOT_SHA256_BYTES 32
 
-/* How long a snapshot of that size is with its zeros. */
+/* Returns the length of a snapshot of size_bytes after zero padding, excluding the SHA-256. */
 uint64_t snapshot_padded_bytes(uint64_t size_bytes);
 
 /*
- * Lets the source, which stands at the beginning of a file, end where the snapshot does, if it is
- * one of these. Any other file is left alone.
+ * Limits source to the snapshot itself if the file has a trailer. source must be positioned at the
+ * start of the file. A file without a trailer is read to its end.
  */
 void snapshot_sha256_trailer_skip(struct snapshot_source *source);
 
 /*
- * The same, and compares the SHA-256, if it is there; the source stands at the beginning again.
- * MS_ECORRUPT: it is another one. Others as snapshot_source_read.
+ * Like snapshot_sha256_trailer_skip(), but also verifies the SHA-256 if present and rewinds source.
+ * Returns MS_ECORRUPT on a checksum mismatch. Other errors are those of snapshot_source_read().
  */
 int snapshot_sha256_trailer_check(struct snapshot_source *source, const char *name, struct ms_err *err);
 

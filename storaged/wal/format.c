@@ -1,5 +1,5 @@
 /*
- * wal_format: encoding and decoding of log segments. The drawing is in the header.
+ * Encodes and decodes WAL segments. The format is documented in format.h.
  */
 #include "storaged/wal/format.h"
 
@@ -62,7 +62,10 @@ int wal_header_decode(const uint8_t *block, struct wal_header *out, struct ms_er
     return MS_OK;
 }
 
-/* Writes the head of a record and zeros its padding; the body comes at dst + WAL_RECORD_BYTES. */
+/*
+ * Writes a record's header and zeros its padding. The caller writes the body at dst +
+ * WAL_RECORD_HEADER_BYTES.
+ */
 static size_t wal_put_record(uint8_t *dst, enum wal_record_type type, size_t body_bytes)
 {
     size_t total = wal_record_bytes(body_bytes);
@@ -222,7 +225,7 @@ static int wal_decode_entry(const uint8_t *body, size_t body_bytes, struct log_e
 static int wal_decode_body(uint32_t type, const uint8_t *body, size_t body_bytes,
                            struct wal_record *out)
 {
-    /* A number from the disk, not one of ours: everything unknown falls through to the end. */
+    /* `type` was read from disk and may have any value. Unknown types reach the final return. */
     switch (type) {
     case WAL_RECORD_CHECKPOINT:
         return wal_decode_checkpoint(body, body_bytes, &out->checkpoint);

@@ -1,26 +1,26 @@
 /*
- * wal_format: the bytes of a log segment, encoded and decoded. Knows no files.
+ * On-disk format of a WAL segment, with its encoders and decoders. This module does no I/O.
  *
- * A segment is a file of fixed size. Its first block names it, batches follow, each starting on a
- * block. All numbers are little-endian.
+ * A segment is a file of fixed size. The first block holds the segment header. Batches follow, each
+ * starting at a block boundary. All numbers are little-endian.
  *
- *   segment header, the first block                 batch, from a block boundary on
+ *   segment header (first block)                    batch (starts at a block boundary)
  *   offset size                                     offset size
- *        0    8  "MSWALSEG"                              0    8  checksum of all that follows it
+ *        0    8  "MSWALSEG"                              0    8  checksum of rest of the batch
  *        8    4  format, WAL_FORMAT                      8    4  "MSWB"
- *       12    4  1: the file was used before            12    4  payload length
+ *       12    4  1 if the file was recycled             12    4  payload length
  *       16    8  sequence number of the segment         16    8  sequence number of the segment
  *       24    8  salt, random                           24    8  number of the batch in the log
  *       32    8  size of the file                       32    .  payload: records
  *       40    8  checksum of the 40 bytes above          .    .  zeros up to the next block
  *       48    .  zeros
  *
- * Checksums are XXH3-64; those of batches are seeded with the salt of their segment, so that what
- * an earlier life of a recycled file left behind is never taken for a batch of this one. One batch
- * is one write and one sync; the zeros behind its payload are not checked.
+ * Checksums are XXH3-64. Batch checksums are seeded with the segment's salt, so stale data in a
+ * recycled file is never mistaken for a valid batch. Each batch is written with one write and one
+ * sync. The zero padding after the payload is not checked.
  *
  *   record                                          body by type
- *   offset size                                     OPENING   104  see struct wal_opening
+ *   offset size                                     CHECKPOINT 104 struct wal_segment_checkpoint
  *        0    4  type, enum wal_record_type         ENTRY      24  term, index, type, zero, data
  *        4    4  length of the body                 HARD_STATE 24  term, vote, commit
  *        8    .  body                               CONF        8  index; encoded configuration
@@ -28,10 +28,13 @@
  *                                                   COMPACT    16  index, term
  *                                                   RESET      16  index, term
  *
- * The first batch of a segment holds an OPENING and nothing else: all that a reader has to know of
- * the segments before, so that a start needs to read only the last one whole. In the order of the
- * log an ENTRY replaces what stood at its index and discards everything behind; COMPACT forgets
- * entries up to its index, RESET all of them: the log starts anew behind its index.
+ * The first batch of a segment contains only a CHECKPOINT record. That record summarizes all
+ * earlier segments, so startup has to read only the last segment in full.
+ *
+ * Records take effect in log order. ENTRY replaces the entry at its index and truncates all later
+ * entries. COMPACT removes the entries up to its index. RESET removes all entries and restarts the
+ * log after its index. SNAPSHOT, COMPACT and RESET are called position records, because their body
+ * is a log position (index and term).
  */
 #ifndef METASTORE_STORAGED_WAL_FORMAT_H
 #define METASTORE_STORAGED_WAL_FORMAT_H
@@ -54,7 +57,7 @@ struct wal_header {
     uint64_t sequence;
     uint64_t salt;
     uint64_t size_bytes;
-    bool recycled; /* what lies behind the last batch is not zeros */
+    bool recycled; /* The file was reused, so stale data may follow the last batch. */
 };
 
 enum wal_record_type {
@@ -67,17 +70,19 @@ enum wal_record_type {
     WAL_RECORD_RESET = 7,
 };
 
-/* The body of an OPENING: the numbers below, 8 bytes each, in this order. */
+/* Body of a CHECKPOINT record. The fields are stored in this order, as 8-byte numbers. */
 struct wal_segment_checkpoint {
-    uint64_t previous_sequence; /* 0: there was none */
-    uint64_t previous_end;      /* offset behind its last batch */
-    raft_index previous_lowest; /* lowest index of an entry record in it; 0: has none */
-    uint64_t previous_confs;    /* CONF records in it */
-    struct log_state state;     /* as the segments before leave it */
+    /* Sequence number of the previous segment, or 0 if there is none. */
+    uint64_t previous_sequence;
+    uint64_t previous_end;      /* Offset after the last batch of the previous segment. */
+    /* Lowest entry index in the previous segment, or 0 if it has no entries. */
+    raft_index previous_lowest;
+    uint64_t previous_confs;    /* Number of CONF records in the previous segment. */
+    struct log_state state;     /* Log state at the end of the previous segment. */
 };
 #define WAL_CHECKPOINT_BYTES 104u
 
-/* A decoded record with its body; pointers are into the batch. */
+/* A decoded record. Its pointers refer to the batch's payload. */
 struct wal_record {
     enum wal_record_type type;
     union {
@@ -92,61 +97,74 @@ struct wal_record {
         struct {
             raft_index index;
             raft_term term;
-        } position; /* SNAPSHOT, COMPACT and RESET */
+        } position; /* Body of SNAPSHOT, COMPACT and RESET records. */
     };
 };
 
-/* Rounds up to whole blocks. */
+/* Rounds len_bytes up to a multiple of WAL_BLOCK_BYTES. */
 static inline uint64_t wal_round_to_blocks(uint64_t len_bytes)
 {
     return (len_bytes + WAL_BLOCK_BYTES - 1) / WAL_BLOCK_BYTES * WAL_BLOCK_BYTES;
 }
 
-/* Bytes that a record with such a body takes. */
+/* Returns the size of a record, including header and padding, whose body has body_bytes bytes. */
 static inline size_t wal_record_bytes(size_t body_bytes)
 {
     return WAL_RECORD_HEADER_BYTES + (body_bytes + 7) / 8 * 8;
 }
 
-/* block is WAL_BLOCK_BYTES long. */
+/* Encodes a segment header into `block`, which must be WAL_BLOCK_BYTES long. */
 void wal_header_encode(const struct wal_header *header, uint8_t *block);
 
 /*
- * MS_EINVAL: not a log segment at all, or one of another format; MS_ECORRUPT: the header is
- * damaged. err says which, without naming the file.
+ * Decodes a segment header. Returns MS_EINVAL if the block is not a segment header or has an
+ * unsupported format version, and MS_ECORRUPT if the header is corrupt. The message in `err` does
+ * not include the file name.
  */
 int wal_header_decode(const uint8_t *block, struct wal_header *out, struct ms_err *err);
 
 /*
- * Writers of records: dst must have room for wal_record_bytes of the body; the bytes taken are
- * returned.
+ * Encodes a CHECKPOINT record at `dst` and returns its size. Like all wal_put_*() functions, this
+ * requires wal_record_bytes(body size) bytes at `dst`.
  */
 size_t wal_put_checkpoint(uint8_t *dst, const struct wal_segment_checkpoint *checkpoint);
+
+/* Encodes an ENTRY record at `dst` and returns its size. */
 size_t wal_put_entry(uint8_t *dst, const struct log_entry *entry);
+
+/* Encodes a HARD_STATE record at `dst` and returns its size. */
 size_t wal_put_hard_state(uint8_t *dst, const struct ms_hard_state *hard_state);
+
+/* Encodes a CONF record at `dst` and returns its size. */
 size_t wal_put_conf(uint8_t *dst, raft_index index, const uint8_t *conf, size_t conf_bytes);
+
+/* Encodes a SNAPSHOT, COMPACT or RESET record at `dst` and returns its size. */
 size_t wal_put_position(uint8_t *dst, enum wal_record_type type, raft_index index, raft_term term);
 
 /*
- * Completes a batch whose payload stands at batch + WAL_BATCH_HEADER_BYTES: fills the header, zeros
- * the rest of the last block. Returns the length in whole blocks; batch has that much room.
+ * Completes a batch whose payload starts at batch + WAL_BATCH_HEADER_BYTES: writes the header and
+ * checksum, and pads the last block with zeros. Returns the padded length in bytes. The buffer must
+ * be at least that long.
  */
 size_t wal_batch_finish(uint8_t *batch, size_t payload_bytes, const struct wal_header *segment,
                       uint64_t number);
 
 /*
- * What the first WAL_BATCH_HEADER_BYTES at a block boundary say: true if a batch of this segment
- * seems to start there, with its number and length (header and payload). The checksum decides.
+ * Returns true if the WAL_BATCH_HEADER_BYTES at `start` are a plausible batch header for this
+ * segment, and stores the batch's number and length (header plus payload). The caller must still
+ * verify the checksum with wal_batch_valid().
  */
 bool wal_batch_peek(const uint8_t *start, const struct wal_header *segment, uint64_t *number,
                     size_t *len_bytes);
 
-/* True if the checksum of the batch of len_bytes (header and payload) holds. */
+/*
+ * Returns true if the batch's checksum is correct. len_bytes is the length of header plus payload.
+ */
 bool wal_batch_valid(const uint8_t *batch, size_t len_bytes, const struct wal_header *segment);
 
 /*
- * The record at *offset of a payload, decoded; *offset moves behind it. MS_ENOENT: the payload ends
- * here; MS_ECORRUPT: no record that this format knows.
+ * Decodes the record at *offset in a batch's payload and advances *offset past the record. Returns
+ * MS_ENOENT at the end of the payload, and MS_ECORRUPT for an unknown or malformed record.
  */
 int wal_record_next(const uint8_t *payload, size_t payload_bytes, size_t *offset,
                   struct wal_record *out);

@@ -1,5 +1,5 @@
 /*
- * wal_index: the rules by which records make up a log.
+ * The rules by which records change the log state, and the per-segment index.
  */
 #include "storaged/wal/index.h"
 
@@ -31,7 +31,7 @@ static int apply_entry(struct log_state *state, const struct log_entry *entry,
 static int verify_checkpoint(const struct log_state *state, const struct log_state *recorded,
                               struct ms_err *err)
 {
-    /* Compared number by number: the structs have no padding, but need not stay so. */
+    /* Compare field by field. memcmp() would break if the struct ever gained padding. */
     if (state->hard_state.term != recorded->hard_state.term ||
         state->hard_state.vote != recorded->hard_state.vote ||
         state->hard_state.commit != recorded->hard_state.commit ||
@@ -74,7 +74,7 @@ int wal_state_apply(struct log_state *state, const struct wal_record *record, st
         state->compacted_term = record->position.term;
         return MS_OK;
     case WAL_RECORD_RESET:
-        /* The last index there can be leaves none for what comes next. */
+        /* Index UINT64_MAX is rejected because first_index would overflow. */
         if (record->position.index < state->snapshot_index || record->position.index == UINT64_MAX) {
             break;
         }
@@ -222,7 +222,10 @@ bool wal_index_find(const struct wal_index *segment_index, raft_index index, uin
     return true;
 }
 
-/* The lowest index of an entry in batches behind the block; UINT64_MAX: none has any. */
+/*
+ * Returns the lowest entry index in the batches after `block`, or UINT64_MAX if those batches have
+ * no entries.
+ */
 static raft_index lowest_after(const struct wal_index *directory, uint32_t block)
 {
     size_t low = 0;
@@ -237,7 +240,10 @@ static raft_index lowest_after(const struct wal_index *directory, uint32_t block
             high = middle;
         }
     }
-    /* What was left out of the places was replaced by one that starts no higher. */
+    /*
+     * Batches dropped from the index do not matter, because each was replaced by a later batch with
+     * an equal or lower first index.
+     */
     return low < directory->location_count ? directory->locations[low].lowest : UINT64_MAX;
 }
 

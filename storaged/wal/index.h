@@ -1,8 +1,8 @@
 /*
- * wal_index: what the records of a log amount to, and where in a segment they stand.
+ * WAL index: derives the log state from a sequence of records, and locates entries and
+ * configurations within a segment.
  *
- * Pure bookkeeping, used the same way when records are written, when a start reads them back and
- * when a reader looks for one.
+ * This module does no I/O. The writer, startup recovery and readers all use the same functions.
  */
 #ifndef METASTORE_STORAGED_WAL_INDEX_H
 #define METASTORE_STORAGED_WAL_INDEX_H
@@ -15,77 +15,91 @@
 #include "storaged/wal/format.h"
 #include "storaged/wal/scan.h"
 
-/* Configurations that one batch may hold. */
+/* Maximum number of configurations in one batch. */
 #define WAL_BATCH_CONFS_MAX 16
 
-/* A batch with entries. */
+/* Location of a batch that contains entries. */
 struct wal_batch_location {
     raft_index lowest;
-    uint32_t block; /* where it starts, in blocks */
+    uint32_t block; /* Offset of the batch in the segment, in blocks. */
 };
 
-/* A batch with a configuration. */
+/* Location of a batch that contains a configuration. */
 struct wal_conf_location {
     raft_index index;
     uint32_t block;
 };
 
 /*
- * Where the batches of one segment are. places ascend strictly both in lowest and in block: a batch
- * that later ones in the segment replace whole is left out. So the entry at index, if it is this
- * segment's to answer, is in the last place whose lowest is not above it.
+ * In-memory index of the batches in one segment. `locations` is strictly ascending in both `lowest`
+ * and `block`, because a batch is dropped from the index when later batches replace all its
+ * entries. An entry stored in this segment is therefore in the last location with lowest <= the
+ * entry's index.
  */
 struct wal_index {
     struct wal_batch_location *locations;
     size_t location_count;
     size_t location_capacity;
-    struct wal_conf_location *confs; /* in the order of the log */
+    struct wal_conf_location *confs; /* Locations of configurations, in the order written. */
     size_t conf_count;
     size_t conf_capacity;
 };
 
-/* What one batch adds. */
+/* Summary of the entries and configurations in one batch. */
 struct wal_summary {
-    raft_index lowest; /* of its entries; 0: has none */
+    raft_index lowest; /* Lowest entry index, or 0 if the batch has no entries. */
     uint64_t entries;
     size_t conf_count;
     raft_index confs[WAL_BATCH_CONFS_MAX];
 };
 
 /*
- * Counts count entries from index first on into the summary. Configurations before them in the
- * batch that are for entries from there on are of a log that these replace: they are forgotten.
+ * Adds `count` entries, starting at index `first`, to the summary. Configurations already in the
+ * summary with an index >= first belong to overwritten entries and are removed.
  */
 void wal_summary_add_entries(struct wal_summary *summary, raft_index first, uint64_t count);
 
-/* The state of a log that never had anything in it. */
+/* Initializes `state` to that of a new, empty log. */
 void wal_state_init(struct log_state *state);
 
 /*
- * Takes one record into the state. MS_ECORRUPT: it cannot follow what the state says (err names the
- * numbers, not the place). An OPENING must repeat the state exactly.
+ * Applies one record to `state`. Returns MS_ECORRUPT if the record is inconsistent with the state.
+ * A CHECKPOINT record must match the state exactly. The message in `err` does not include the file
+ * name or offset.
  */
 int wal_state_apply(struct log_state *state, const struct wal_record *record, struct ms_err *err);
 
 /*
- * Takes all records of a batch into the state (NULL: they are not checked against one) and sums the
- * batch up. MS_ECORRUPT as above, or a record that cannot be decoded.
+ * Applies all records of a batch to `state` and fills in *summary. If `state` is NULL, the records
+ * are only summarized. Returns MS_ECORRUPT if a record cannot be decoded or is inconsistent with
+ * the state.
  */
 int wal_batch_apply(const struct wal_batch *batch, struct log_state *state,
                    struct wal_summary *summary, struct ms_err *err);
 
-/* Makes room for one more batch, so that the add that follows cannot fail. */
+/*
+ * Allocates space for one more batch, so that the next wal_index_add() cannot fail. Returns MS_OK
+ * or MS_ENOMEM.
+ */
 int wal_index_reserve(struct wal_index *segment_index, struct ms_err *err);
+
+/* Adds the batch at byte `offset` to the index. Call wal_index_reserve() first. */
 void wal_index_add(struct wal_index *segment_index, const struct wal_summary *summary,
                        uint64_t offset);
+
+/* Frees the index's memory and leaves the index empty. */
 void wal_index_fini(struct wal_index *segment_index);
 
-/* The offset of the batch that holds index. False: none does. */
+/*
+ * Finds the byte offset of the batch that holds the entry at `index`. Returns false if there is no
+ * such batch.
+ */
 bool wal_index_find(const struct wal_index *segment_index, raft_index index, uint64_t *offset);
 
 /*
- * The configuration that counts among those for indices in [low, high]: of the highest index, the
- * last one, unless entries that were written later replace that index. False: none.
+ * Finds the configuration with the highest index in [low, high], and stores its index and the
+ * offset of its batch. If several have the same index, the last one written is used. A
+ * configuration is ignored if its entry was later overwritten. Returns false if there is no match.
  */
 bool wal_index_find_conf(const struct wal_index *segment_index, raft_index low, raft_index high,
                              raft_index *index, uint64_t *offset);

@@ -1,7 +1,7 @@
 /*
- * wal_stock: the thread that makes segments.
+ * The thread that preallocates and recycles WAL segments.
  *
- * The lock guards counters and is never held over a system call on a file.
+ * The lock protects the shared counters and is never held during file I/O.
  */
 #include "storaged/wal/prealloc.h"
 
@@ -20,25 +20,28 @@
 #include "storaged/disk/dir.h"
 
 struct wal_prealloc {
-    struct wal_disk disk; /* the thread's own */
+    struct wal_disk disk; /* Private to the preallocation thread. */
     pthread_t thread;
     pthread_mutex_t lock;
     pthread_cond_t changed;
     int event_fd;
 
-    /* Under the lock. ready[0 .. ready_count) ascend without a gap up to next_sequence - 1. */
+    /*
+     * The fields from here to `stop` are protected by `lock`. ready[0 .. ready_count) has
+     * consecutive sequence numbers that end at next_sequence - 1.
+     */
     struct wal_header ready[WAL_PREALLOC_READY_MAX];
     size_t ready_count;
     uint64_t next_sequence;
-    uint64_t segment_bytes; /* of those to be made */
-    uint64_t release_end;   /* segments below are no longer needed */
-    uint64_t no_reuse_end;  /* segments below are not used again */
-    uint64_t reserve_bytes; /* of the disk, for others */
-    struct ms_err failure;  /* status MS_OK: none */
+    uint64_t segment_bytes; /* Size of segments created from now on. */
+    uint64_t release_end;   /* Segments below this sequence number are no longer needed. */
+    uint64_t no_reuse_end;  /* Segments below this sequence number must not be recycled. */
+    uint64_t reserve_bytes; /* Free disk space to leave for other files. */
+    struct ms_err failure;  /* Result of the last iteration. The status is MS_OK on success. */
     bool stop;
 
-    /* The thread's own. */
-    uint64_t oldest; /* segments below are gone from the directory */
+    /* The remaining fields are private to the preallocation thread. */
+    uint64_t oldest; /* Segments below this sequence number have been retired. */
     char retired[WAL_PREALLOC_RETIRED_MAX][WAL_NAME_BYTES];
     size_t retired_count;
 };
@@ -48,7 +51,10 @@ static void prealloc_signal(struct wal_prealloc *prealloc)
     uint64_t one = 1;
     ssize_t n = write(prealloc->event_fd, &one, sizeof(one));
 
-    /* The only failure of a non-blocking eventfd is a full counter: it is readable then. */
+    /*
+     * A write to a non-blocking eventfd fails only if the counter is full, and then the eventfd is
+     * already readable.
+     */
     assert(n == (ssize_t)sizeof(one) || errno == EAGAIN);
     (void)n;
 }
@@ -59,7 +65,7 @@ static void prealloc_remove_temporary(const struct wal_prealloc *prealloc)
     const struct dirent *file;
 
     if (dir == NULL) {
-        return; /* left-overs cost room, nothing else */
+        return; /* Leftover files only waste disk space. */
     }
     while ((file = readdir(dir)) != NULL) {
         if (wal_segment_is_temporary(file->d_name)) {
@@ -69,7 +75,10 @@ static void prealloc_remove_temporary(const struct wal_prealloc *prealloc)
     (void)closedir(dir);
 }
 
-/* A file of another size (the limit on requests was changed) is of no use. */
+/*
+ * Returns true if the file has the current segment size. The size changes when the request size
+ * limit changes.
+ */
 static bool prealloc_size_fits(const struct wal_prealloc *prealloc, const char *name)
 {
     struct stat st;
@@ -88,14 +97,17 @@ static bool prealloc_may_reuse(struct wal_prealloc *prealloc, uint64_t sequence)
     return may_reuse;
 }
 
-/* Gives up segments [oldest, end), oldest first, so that no gap is ever left between two. */
+/*
+ * Retires the segments [oldest, end) in ascending order, so that the remaining segments never have
+ * a gap.
+ */
 static void prealloc_retire(struct wal_prealloc *prealloc, uint64_t end)
 {
     for (; prealloc->oldest < end; prealloc->oldest++) {
         char name[WAL_NAME_BYTES];
 
         if (wal_segment_retire(&prealloc->disk, prealloc->oldest, name, NULL) != MS_OK) {
-            /* Gone already, or it stays until the next start gives it up. */
+            /* The segment is already gone, or it will be retired at the next startup. */
             continue;
         }
         if (prealloc->retired_count < WAL_PREALLOC_RETIRED_MAX && prealloc_may_reuse(prealloc, prealloc->oldest) &&
@@ -107,7 +119,7 @@ static void prealloc_retire(struct wal_prealloc *prealloc, uint64_t end)
     }
 }
 
-/* Given-up files of the size before are of no more use. */
+/* Switches to a new segment size and deletes the retired files, which have the old size. */
 static void prealloc_change_size(struct wal_prealloc *prealloc, uint64_t segment_bytes)
 {
     if (prealloc->disk.segment_bytes != segment_bytes) {
@@ -118,19 +130,20 @@ static void prealloc_change_size(struct wal_prealloc *prealloc, uint64_t segment
     }
 }
 
-/* What one round has to do, as taken from under the lock. */
+/* The work for one iteration, copied from the shared state under the lock. */
 struct prealloc_task {
     uint64_t release_end;
     uint64_t reserve_bytes;
     uint64_t sequence;
     uint64_t segment_bytes;
-    bool needs_segment;    /* a segment is to be made */
-    bool was_low; /* after the round before */
+    bool needs_segment;    /* True if a segment must be created. */
+    bool was_low; /* True if the previous iteration failed, usually for lack of disk space. */
 };
 
 /*
- * Whether others find the room on the disk that is theirs, also when a segment has been made. Files
- * kept for later use go for that, but for one that is wanted now.
+ * Checks that the disk space reserve will still be free after a needed segment is created. Deletes
+ * retired files to free space, but keeps one for recycling if a segment is needed. Returns
+ * MS_ENOSPC if free space is insufficient.
  */
 static int prealloc_ensure_reserve(struct wal_prealloc *prealloc, const struct prealloc_task *task,
                             struct ms_err *err)
@@ -139,13 +152,14 @@ static int prealloc_ensure_reserve(struct wal_prealloc *prealloc, const struct p
     uint64_t min_free = task->reserve_bytes;
 
     if (task->reserve_bytes == WAL_PREALLOC_RESERVE_ALL) {
-        return MS_OK; /* the first segment has to be there in any case */
+        return MS_OK; /* The first segment is always required. */
     }
     if (task->needs_segment && prealloc->retired_count == 0) {
         min_free += prealloc->disk.segment_bytes;
     }
     if (task->was_low) {
-        min_free += prealloc->disk.segment_bytes; /* or it would be short again at once */
+        /* Hysteresis: avoid becoming low on space again immediately. */
+        min_free += prealloc->disk.segment_bytes;
     }
     while (disk_dir_free_bytes(prealloc->disk.dir_fd) < min_free) {
         if (prealloc->retired_count <= keep) {
@@ -159,7 +173,7 @@ static int prealloc_ensure_reserve(struct wal_prealloc *prealloc, const struct p
     return MS_OK;
 }
 
-/* Makes one segment and publishes it. Called without the lock, like all above. */
+/* Creates one segment and adds it to the ready list. The caller must not hold the lock. */
 static int prealloc_create_segment(struct wal_prealloc *prealloc, uint64_t sequence, struct ms_err *err)
 {
     struct wal_header header = {0};
@@ -167,7 +181,7 @@ static int prealloc_create_segment(struct wal_prealloc *prealloc, uint64_t seque
     int rc = wal_segment_create(&prealloc->disk, sequence, retired, &header, err);
 
     if (retired != NULL) {
-        prealloc->retired_count--; /* became the segment, or was removed */
+        prealloc->retired_count--; /* The retired file was either recycled or deleted. */
     }
     if (rc == MS_OK) {
         (void)pthread_mutex_lock(&prealloc->lock);
@@ -179,7 +193,7 @@ static int prealloc_create_segment(struct wal_prealloc *prealloc, uint64_t seque
     return rc;
 }
 
-/* Publishes whether the disk has room. */
+/* Publishes the result of an iteration, which determines the disk space level. */
 static void prealloc_publish_status(struct wal_prealloc *prealloc, const struct ms_err *failure)
 {
     (void)pthread_mutex_lock(&prealloc->lock);
@@ -189,7 +203,10 @@ static void prealloc_publish_status(struct wal_prealloc *prealloc, const struct 
     prealloc_signal(prealloc);
 }
 
-/* With the lock. Waits for a change, or for a while when the last attempt failed. */
+/*
+ * Waits for a state change, or at most WAL_PREALLOC_RETRY_MS if the last attempt failed. The caller
+ * must hold the lock.
+ */
 static void prealloc_wait(struct wal_prealloc *prealloc, bool failed)
 {
     struct timespec until;
@@ -205,7 +222,7 @@ static void prealloc_wait(struct wal_prealloc *prealloc, bool failed)
     (void)pthread_cond_timedwait(&prealloc->changed, &prealloc->lock, &until);
 }
 
-/* Whether a segment is to be made; with the lock. */
+/* Returns true if another segment must be created. The caller must hold the lock. */
 static bool prealloc_needs_segment(const struct wal_prealloc *prealloc)
 {
     return prealloc->ready_count < WAL_PREALLOC_READY &&
@@ -224,7 +241,7 @@ static struct prealloc_task prealloc_next_task(const struct wal_prealloc *preall
     };
 }
 
-/* One round, without the lock. Tells, and returns, whether the disk has room. */
+/* Runs one iteration without holding the lock. Publishes and returns the result. */
 static int prealloc_work(struct wal_prealloc *prealloc, const struct prealloc_task *task)
 {
     struct ms_err err = {.status = MS_OK};
@@ -236,10 +253,11 @@ static int prealloc_work(struct wal_prealloc *prealloc, const struct prealloc_ta
     if (task->needs_segment && rc == MS_OK) {
         rc = prealloc_create_segment(prealloc, task->sequence, &err);
     } else if (task->needs_segment && prealloc->retired_count > 0) {
-        (void)prealloc_create_segment(prealloc, task->sequence, NULL); /* what is there already costs no room */
+        /* Recycling a file needs no additional disk space. */
+        (void)prealloc_create_segment(prealloc, task->sequence, NULL);
     }
     if (rc == MS_OK) {
-        err.status = MS_OK; /* an old file may have been of no use */
+        err.status = MS_OK; /* Ignore any error left by an unusable retired file. */
     }
     prealloc_publish_status(prealloc, &err);
     return rc;
@@ -388,7 +406,7 @@ void wal_prealloc_clear(struct wal_prealloc *prealloc)
 {
     uint64_t count;
 
-    /* EAGAIN: nothing to reset. */
+    /* EAGAIN means that the eventfd was not signaled. */
     (void)!read(prealloc->event_fd, &count, sizeof(count));
 }
 

@@ -1,9 +1,9 @@
 /*
- * wal_stock: keeps segments ready before they are needed, in a thread of its own.
+ * Segment preallocation: a background thread that prepares WAL segments before they are needed.
  *
- * Making a segment writes it whole once; the thread that serves appends must not wait for that. It
- * takes what is ready, and what the log no longer needs goes back here to be used again. While the
- * stock cannot be filled up, or others lack the room that is theirs, the disk counts as full.
+ * Creating a segment means writing the whole file once, and appends must not wait for that. The log
+ * writer takes segments that are ready and releases compacted segments for recycling. The log
+ * reports low disk space while segments cannot be prepared or free space is below the reserve.
  */
 #ifndef METASTORE_STORAGED_WAL_PREALLOC_H
 #define METASTORE_STORAGED_WAL_PREALLOC_H
@@ -17,59 +17,89 @@
 
 struct wal_prealloc;
 
-/* Segments kept ready; what is on its way when the disk becomes full still fits into them. */
+/*
+ * Number of segments to keep ready. They absorb the writes that are in flight when the disk fills
+ * up.
+ */
 #define WAL_PREALLOC_READY 2
-/* Of these, a start may find more: all are kept. */
+/* Maximum number of unused segments that are kept when found at startup. */
 #define WAL_PREALLOC_READY_MAX 8
-/* Given-up files kept for later use; more are removed. */
+/* Maximum number of retired files kept for recycling. Additional files are deleted. */
 #define WAL_PREALLOC_RETIRED_MAX 16
-/* How long to wait before a full disk is tried again when nothing else changed. */
+/* Interval between attempts to prepare a segment while the disk is full. */
 #define WAL_PREALLOC_RETRY_MS 500
 
 struct wal_prealloc_options {
     struct wal_disk disk;
-    uint64_t next_sequence;         /* of the first segment to be made */
-    uint64_t oldest;                /* lowest sequence number of a segment on disk */
-    const struct wal_header *ready; /* found ready, ascending, below next_sequence; copied */
-    size_t ready_count;             /* at most WAL_STOCK_READY_MAX */
-    uint64_t reserve_bytes;         /* as for wal_stock_reserve */
+    uint64_t next_sequence;         /* Sequence number of the first segment to create. */
+    uint64_t oldest;                /* Lowest sequence number of any segment on disk. */
+    /*
+     * Unused segments found at startup, in ascending order and below next_sequence. The array is
+     * copied.
+     */
+    const struct wal_header *ready;
+    size_t ready_count;             /* At most WAL_PREALLOC_READY_MAX. */
+    uint64_t reserve_bytes;         /* See wal_prealloc_reserve(). */
 };
 
-/* Starts the thread. It first removes temporary files in the directory. */
+/*
+ * Starts the preallocation thread, which first removes temporary files from the directory. Returns
+ * MS_ENOMEM or MS_EIO on failure.
+ */
 int wal_prealloc_create(const struct wal_prealloc_options *options, struct wal_prealloc **out,
                      struct ms_err *err);
 
-/* Ends the thread, after the file it is at. NULL is allowed. */
+/*
+ * Waits for the thread to finish its current file, then stops the thread and frees `prealloc`,
+ * which may be NULL.
+ */
 void wal_prealloc_destroy(struct wal_prealloc *prealloc);
 
-/* The next segment in sequence, from now on the caller's. MS_EAGAIN: none is ready. */
+/*
+ * Takes the next ready segment, which then belongs to the caller. Returns MS_EAGAIN if no segment
+ * is ready.
+ */
 int wal_prealloc_take(struct wal_prealloc *prealloc, struct wal_header *out);
 
-/* Segments that are made from now on have this size. Those that are ready keep theirs. */
+/*
+ * Sets the size of segments created from now on. Segments that are already prepared keep their
+ * size.
+ */
 void wal_prealloc_resize(struct wal_prealloc *prealloc, uint64_t segment_bytes);
 
 /*
- * So much of the disk is left to others. WAL_STOCK_RESERVE_ALL: it is not known yet, and only the
- * very first segment of a log is made until it is.
+ * Sets the amount of free disk space to leave for other files. WAL_PREALLOC_RESERVE_ALL means that
+ * the amount is not yet known. While that value is set, only the very first segment of a log is
+ * created.
  */
 void wal_prealloc_reserve(struct wal_prealloc *prealloc, uint64_t bytes);
 #define WAL_PREALLOC_RESERVE_ALL UINT64_MAX
 
-/* All segments below sequence are no longer needed. */
+/* Releases all segments with a sequence number below `sequence` for recycling. */
 void wal_prealloc_release(struct wal_prealloc *prealloc, uint64_t sequence);
 
-/* Segments below sequence may lie on bad sectors: once released, they go instead of being reused.
+/*
+ * Prevents the segments below `sequence` from being recycled, because they may contain bad sectors.
+ * They are deleted when released.
  */
 void wal_prealloc_forbid_reuse(struct wal_prealloc *prealloc, uint64_t sequence);
 
-/* Readable after a segment became ready or the room below changed; wal_stock_clear resets it. */
+/*
+ * Returns a descriptor that becomes readable when a segment becomes ready or the disk space level
+ * changes.
+ */
 int wal_prealloc_event_fd(const struct wal_prealloc *prealloc);
+
+/* Resets the descriptor of wal_prealloc_event_fd(). */
 void wal_prealloc_clear(struct wal_prealloc *prealloc);
 
-/* As log_store_room. */
+/* Returns the disk space level. See log_store_space(). */
 enum ms_log_space_level wal_prealloc_space(struct wal_prealloc *prealloc, struct ms_err *reason);
 
-/* Waits until a segment is ready or making one failed; that status. */
+/*
+ * Blocks until a segment is ready and returns MS_OK, or returns the error that prevents creating a
+ * segment.
+ */
 int wal_prealloc_wait(struct wal_prealloc *prealloc, struct ms_err *err);
 
 #endif

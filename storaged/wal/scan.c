@@ -1,5 +1,5 @@
 /*
- * wal_scan: reading segments, at the speed of the disk.
+ * Buffered reading and validation of the batches in a segment.
  */
 #include "storaged/wal/scan.h"
 
@@ -115,7 +115,7 @@ int wal_scan_batch(struct wal_window *window, const struct wal_header *segment, 
     return MS_OK;
 }
 
-/* Whether the block where the log ends shows that a write had begun there. */
+/* Sets *torn if the block at `offset`, where the log ends, shows signs of an incomplete write. */
 static int scan_is_torn(struct wal_window *window, const struct wal_header *segment,
                         uint64_t offset, bool *torn, struct ms_err *err)
 {
@@ -132,7 +132,10 @@ static int scan_is_torn(struct wal_window *window, const struct wal_header *segm
     }
     rc = wal_window_get(window, offset, WAL_BLOCK_BYTES, &block, err);
     if (rc == MS_OK) {
-        /* In a file that was used before anything may lie here, so only our own head counts. */
+        /*
+         * A recycled file may contain arbitrary stale data. In such a file, only a batch header of
+         * this segment indicates a torn write.
+         */
         *torn = wal_batch_peek(block, segment, &number, &len_bytes) ||
                 (!segment->recycled && memcmp(block, zeros, WAL_BLOCK_BYTES) != 0) ||
                 window->file_bytes < segment->size_bytes;

@@ -1,5 +1,5 @@
 /*
- * wal_segment: making, naming and reusing segment files.
+ * Creates, names and recycles WAL segment files.
  */
 #include "storaged/wal/segment.h"
 
@@ -123,7 +123,10 @@ int wal_segment_create(const struct wal_disk *disk, uint64_t sequence, const cha
     if (fd < 0) {
         return segment_sys_error(err, "cannot create", name);
     }
-    /* Under the name that it had before, the new header would be taken for damage. */
+    /*
+     * Make the earlier rename to the temporary name durable first. If a crash restored the old
+     * name, the new header would appear corrupt.
+     */
     if (recycle != NULL && disk->io->sync(disk->io->ctx, disk->dir_fd) != 0) {
         rc = segment_sys_error(err, "cannot sync the directory of", name);
         goto out;
@@ -150,7 +153,7 @@ int wal_segment_create(const struct wal_disk *disk, uint64_t sequence, const cha
         goto out;
     }
     name = final;
-    /* The name lives in the directory; without this the segment could be lost whole. */
+    /* Sync the directory. Otherwise a crash could lose the name, and with it the whole segment. */
     if (disk->io->sync(disk->io->ctx, disk->dir_fd) != 0) {
         rc = segment_sys_error(err, "cannot sync the directory of", final);
         goto out;

@@ -1,8 +1,8 @@
 /*
- * wal_segment: segment files: their names, how they come into being, how they are used again.
+ * Naming, creation and recycling of WAL segment files.
  *
- * A file gets its segment name only when its header is durable and its room reserved; until then,
- * and once it has been given up, its name ends in ".tmp" and a start may remove it.
+ * A file receives its segment name only after its disk space is allocated and its header is
+ * durable. Unfinished and retired files have the suffix ".tmp" and may be removed at startup.
  */
 #ifndef METASTORE_STORAGED_WAL_SEGMENT_H
 #define METASTORE_STORAGED_WAL_SEGMENT_H
@@ -16,40 +16,41 @@
 
 #define WAL_NAME_BYTES 40
 
-/* Where segments live and how they are written; plain data, copied freely. */
+/* The WAL directory and the settings for writing segments. The struct may be copied. */
 struct wal_disk {
-    const struct disk_io *io; /* borrowed for ever */
-    int dir_fd;               /* borrowed */
+    const struct disk_io *io; /* Borrowed. Must outlive the WAL. */
+    int dir_fd;               /* Borrowed. */
     struct disk_file_mode mode;
-    uint64_t segment_bytes; /* of new segments */
+    uint64_t segment_bytes; /* Size of new segments. */
 };
 
-/* "0000000000000001.wal" */
+/* Formats the file name of a segment, for example "0000000000000001.wal". */
 void wal_segment_name(uint64_t sequence, char name[WAL_NAME_BYTES]);
 
-/*
- * Fills *err with a fault found in a segment: its name, the offset, and what was wrong (text).
- * Returns status.
- */
+/* Sets *err to `text`, prefixed with the segment's file name and `offset`. Returns `status`. */
 int wal_segment_error(struct ms_err *err, int status, uint64_t sequence, uint64_t offset,
                       const char *text);
 
-/* True if name is exactly what wal_segment_name makes of a sequence. */
+/*
+ * Parses a file name into *sequence. Returns false unless `name` has exactly the format of
+ * wal_segment_name().
+ */
 bool wal_segment_name_parse(const char *name, uint64_t *sequence);
 
-/* True for names that a start may remove. */
+/* Returns true if `name` is a temporary file that may be removed at startup. */
 bool wal_segment_is_temporary(const char *name);
 
 /*
- * Makes a segment: a new file of zeros, or out of the given-up file named recycle (NULL: none).
- * Durable with its name on MS_OK; nothing new is left behind otherwise. MS_ENOSPC: no room.
+ * Creates a segment by reusing the retired file `recycle`, or as a new zero-filled file if
+ * `recycle` is NULL. On success, the file and its name are durable. On failure, no new file
+ * remains. Returns MS_ENOSPC if the disk is full.
  */
 int wal_segment_create(const struct wal_disk *disk, uint64_t sequence, const char *recycle,
                      struct wal_header *out, struct ms_err *err);
 
 /*
- * Gives up a segment whose content is no longer needed: renames it for later use and tells the new
- * name. MS_ENOENT: there is no such segment.
+ * Retires a segment that is no longer needed: renames the file for later recycling and stores the
+ * new name in `name`. Returns MS_ENOENT if the segment does not exist.
  */
 int wal_segment_retire(const struct wal_disk *disk, uint64_t sequence, char name[WAL_NAME_BYTES],
                         struct ms_err *err);
@@ -58,13 +59,16 @@ int wal_segment_retire(const struct wal_disk *disk, uint64_t sequence, char name
 int wal_segment_open_write(const struct wal_disk *disk, uint64_t sequence, int *out_fd,
                            struct ms_err *err);
 
-/* Opens a segment for reading; MS_ENOENT when it is not there. The caller owns *out_fd. */
+/*
+ * Opens a segment for reading. The caller owns *out_fd. Returns MS_ENOENT if the segment does not
+ * exist.
+ */
 int wal_segment_open_read(const struct wal_disk *disk, uint64_t sequence, int *out_fd,
                           struct ms_err *err);
 
 /*
- * Brings a file that is shorter than its header says back to its size: zeros from the block in
- * which it ends on. fd is open for durable writes. MS_ENOSPC, MS_EIO.
+ * Fills a segment with zeros from from_offset to the size in its header, which also extends a
+ * truncated file. `fd` must be open for durable writes. Returns MS_ENOSPC or MS_EIO on failure.
  */
 int wal_segment_zero_fill(const struct wal_disk *disk, int fd, const struct wal_header *header,
                        uint64_t from_offset, struct ms_err *err);

@@ -1,5 +1,5 @@
 /*
- * wal_found: looking at the log's directory. Changes nothing in it.
+ * Lists the WAL directory and reads the first blocks of each segment. Nothing is modified.
  */
 #include "storaged/wal/segment_list.h"
 
@@ -89,7 +89,7 @@ static int list_directory(struct wal_segment_list *list, const char *path, struc
     return rc;
 }
 
-/* Whether the file holds a valid opening. */
+/* Reads the segment's checkpoint record and sets file->used if the record is present. */
 static int read_checkpoint(struct wal_segment_file *file, struct wal_window *window, struct ms_err *err)
 {
     struct ms_err inner = {.status = MS_OK};
@@ -129,10 +129,14 @@ static int read_first_blocks(const struct wal_disk *disk, struct wal_segment_fil
     if (rc != MS_OK) {
         return rc;
     }
-    /* An opening whose sync failed may be in the page cache and not on the disk. */
+    /*
+     * Drop cached pages, because a checkpoint record whose sync failed may be in the page cache but
+     * not on disk.
+     */
     (void)posix_fadvise(fd, 0, WAL_BATCHES_AT, POSIX_FADV_DONTNEED);
     rc = wal_window_init(&window, fd, &inner);
-    window.chunk_bytes = WAL_BATCHES_AT; /* only the head of each of many files is looked at */
+    /* Read only the first blocks, because there may be many files. */
+    window.chunk_bytes = WAL_BATCHES_AT;
     if (rc == MS_OK) {
         rc = wal_window_get(&window, 0, WAL_BLOCK_BYTES, &block, &inner);
     }

@@ -1,11 +1,15 @@
 /*
- * admin_backup: the commands that storaged carries out, snapshot and backup. Words become a request
- * here, and the outcome becomes text.
+ * Parses the admin commands `snapshot` and `backup`, which storaged executes, and formats their
+ * responses.
  *
- * With `backup FILE` the node itself writes FILE. The path must be absolute, since the node's
- * working directory is not the client's. metastorectl says `backup --descriptor` and writes the
- * file itself, also where only its user may write: it gets a descriptor of the backup with the
- * answer's first byte (SCM_RIGHTS). With --local no leader is asked.
+ * With `backup FILE`, the node writes FILE itself. The path must be absolute, because the node and
+ * the client have different working directories.
+ *
+ * metastorectl sends `backup --descriptor` instead. It receives a file descriptor for the backup
+ * with the first byte of the response (SCM_RIGHTS), and writes the file with its own user's
+ * permissions.
+ *
+ * With --local, the node does not contact the leader.
  */
 #ifndef METASTORE_SUPERVISOR_ADMIN_BACKUP_H
 #define METASTORE_SUPERVISOR_ADMIN_BACKUP_H
@@ -16,12 +20,17 @@
 #include "common/ipc/control.h"
 #include "supervisor/admin/request.h"
 
-/* Puts the arguments of backup into the request. MS_EINVAL, with text for the client. */
+/*
+ * Parses the arguments of `backup` into request. Returns MS_EINVAL, with a message for the client,
+ * if they are invalid.
+ */
 int admin_backup_parse(const char *const *arguments, size_t count, struct admin_request *request,
                        struct ms_err *err);
 
-/* The answer to the client when the snapshot is taken, or the file written. Heap memory; NULL when
- * there is none. */
+/*
+ * Formats the response for a completed snapshot or backup. The caller frees the result. Returns
+ * NULL if out of memory.
+ */
 char *admin_backup_response(const struct admin_request *request,
                           const struct ms_control_snapshot_taken *taken);
 

@@ -1,12 +1,9 @@
-/*
- * admin_command: see command.h.
- */
 #include "supervisor/admin/command.h"
 
 #include <assert.h>
 #include <string.h>
 
-/* Drops the line handed out last. */
+/* Discards the line that was returned last. */
 static void compact(struct admin_input *input)
 {
     if (input->consumed > 0) {

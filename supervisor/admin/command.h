@@ -1,6 +1,6 @@
 /*
- * admin_command: cuts the bytes of an admin client into lines of bounded length, and lines into the
- * words of a command. It refuses everything else, and carries out nothing.
+ * Admin command parser: splits a client's input into lines of bounded length, and each line into
+ * words. It rejects malformed input and executes nothing.
  */
 #ifndef METASTORE_SUPERVISOR_ADMIN_COMMAND_H
 #define METASTORE_SUPERVISOR_ADMIN_COMMAND_H
@@ -13,38 +13,47 @@
 #define ADMIN_LINE_BYTES_MAX 4096
 #define ADMIN_WORDS_MAX      16
 
-/* Bytes received and not used yet. Zeroed at first. */
+/* Input buffer of one client. Zero-initialize it. */
 struct admin_input {
     char bytes[ADMIN_LINE_BYTES_MAX + 1];
     size_t used;
-    size_t consumed; /* of used: the line handed out last, dropped by the next call */
+    size_t consumed; /* Length of the line returned last. The next call discards these bytes. */
 };
 
-/* Where the next bytes belong; *room is 0 when a line is waiting that must be taken first. */
+/*
+ * Returns where to store the next input bytes, and sets *capacity to the free space. *capacity is 0
+ * if the buffer is full, in which case a line must be consumed first.
+ */
 char *admin_input_space(struct admin_input *input, size_t *capacity);
+
+/* Records that len_bytes were stored at the position returned by admin_input_space(). */
 void admin_input_added(struct admin_input *input, size_t len_bytes);
 
 /*
- * The next whole line, without its end and NUL-terminated, valid until the next call.
+ * Returns the next complete line, NUL-terminated and without its line ending. The line is valid
+ * until the next call.
  *
- *   MS_OK      *line, *len_bytes.
- *   MS_EAGAIN  more bytes are needed.
- *   MS_ERANGE  longer than a line may be: the connection is of no more use.
+ *   MS_OK      *line and *len_bytes are set.
+ *   MS_EAGAIN  More input is needed.
+ *   MS_ERANGE  The line is too long. The caller must close the connection.
  */
 int admin_input_line(struct admin_input *input, char **line, size_t *len_bytes);
 
-/* At the end of input: what is left counts as a line, if it is not empty (else MS_EAGAIN). */
+/*
+ * Returns the remaining input as a final line. Call this at end of file. Returns MS_EAGAIN if no
+ * input remains.
+ */
 int admin_input_rest(struct admin_input *input, char **line, size_t *len_bytes);
 
 struct admin_command {
-    bool json; /* the word --json was there; it is not among the words */
+    bool json; /* True if --json was given. It is not included in words. */
     size_t word_count;
-    const char *words[ADMIN_WORDS_MAX]; /* in the line */
+    const char *words[ADMIN_WORDS_MAX]; /* Pointers into the parsed line. */
 };
 
 /*
- * Splits a line (modified) at blanks. MS_EINVAL, with text for the client: unprintable bytes, no
- * word or too many.
+ * Splits line in place at spaces and tabs. Returns MS_EINVAL, with a message for the client, if the
+ * line has unprintable bytes, no words or too many words.
  */
 int admin_command_parse(char *line, size_t len_bytes, struct admin_command *out,
                         struct ms_err *err);

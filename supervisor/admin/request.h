@@ -1,5 +1,5 @@
 /*
- * admin_request: what a client of the admin socket asks for, if that takes longer than a call.
+ * Describes an admin command that completes asynchronously.
  */
 #ifndef METASTORE_SUPERVISOR_ADMIN_REQUEST_H
 #define METASTORE_SUPERVISOR_ADMIN_REQUEST_H
@@ -11,19 +11,21 @@
 
 enum admin_request_kind {
     ADMIN_REQUEST_NONE,
-    ADMIN_REQUEST_MEMBER, /* raftd carries out member */
+    ADMIN_REQUEST_MEMBER, /* raftd executes a membership change or leadership transfer. */
     ADMIN_REQUEST_RELOAD,
-    ADMIN_REQUEST_SNAPSHOT, /* storaged takes a snapshot ... */
-    ADMIN_REQUEST_BACKUP,   /* ... and the client gets it, or a file does */
+    ADMIN_REQUEST_SNAPSHOT, /* storaged takes a snapshot. */
+    /* storaged takes a snapshot, which is passed to the client or copied to a file. */
+    ADMIN_REQUEST_BACKUP,
 };
 
 struct admin_request {
     enum admin_request_kind kind;
-    bool json;                               /* the form of the answer */
-    struct ms_control_member_request member; /* number and deadline are the sender's to set */
-    /* Of a backup. */
-    bool local;                             /* what this node has will do */
-    char backup_file[MS_CONFIG_PATH_BYTES]; /* absolute; "": the client gets a descriptor */
+    bool json;                               /* True if the response should be JSON. */
+    struct ms_control_member_request member; /* The sender sets the request id and the deadline. */
+    /* The following fields apply to backups. */
+    bool local;                             /* If true, back up this node's data without contacting the leader. */
+    /* Absolute path, or "" to send the client a descriptor. */
+    char backup_file[MS_CONFIG_PATH_BYTES];
 };
 
 #endif

@@ -1,6 +1,3 @@
-/*
- * admin_answer: see answer.h.
- */
 #include "supervisor/admin/response.h"
 
 #include <stdio.h>
@@ -13,7 +10,7 @@ static char *join(const char *start, const char *text, const char *notices)
         0) {
         return NULL;
     }
-    for (char *at = response; at[2] != '\0'; at++) { /* up to the line's end */
+    for (char *at = response; at[2] != '\0'; at++) { /* Skip the two trailing newlines. */
         if (*at < ' ' || *at > '~') {
             *at = '?';
         }

@@ -1,16 +1,16 @@
 /*
- * admin_answer: the answer to a command in the form that clients read: a line, then an empty one.
+ * Formats single-line responses for the admin socket. Each response is followed by an empty line.
  */
 #ifndef METASTORE_SUPERVISOR_ADMIN_RESPONSE_H
 #define METASTORE_SUPERVISOR_ADMIN_RESPONSE_H
 
 /*
- * "TEXT" or, if remarks is not empty, "TEXT; REMARKS". Both may come from a worker: what is not
- * printable becomes '?'. Heap memory; NULL when there is none. The same holds for the others.
+ * Returns "TEXT", or "TEXT; NOTICES" if notices is not empty. Unprintable bytes become '?', because
+ * both strings may come from a worker. The caller frees the result. Returns NULL if out of memory.
  */
 char *admin_response_text(const char *text, const char *notices);
 
-/* "error: TEXT", or "error: TEXT; REMARKS". */
+/* Like admin_response_text(), but prefixes the response with "error: ". */
 char *admin_response_error(const char *text, const char *notices);
 
 #endif

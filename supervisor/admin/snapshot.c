@@ -1,9 +1,10 @@
 /*
- * admin_snapshot: brings snapshots and backups from storaged to a client of the admin socket.
+ * Runs the admin commands `snapshot` and `backup`, and delivers the result from storaged to the
+ * client.
  *
- * The supervisor looks at none of the bytes. metastorectl gets a descriptor and writes the file
- * itself. For a plain client a thread writes the file here, so that a slow disk does not hold up
- * the event loop.
+ * The supervisor never interprets the snapshot data. metastorectl receives a descriptor and writes
+ * the file itself. For other clients, a pool thread writes the file, so that a slow disk does not
+ * block the event loop.
  */
 #include <assert.h>
 #include <errno.h>
@@ -18,11 +19,12 @@
 #include "supervisor/admin/private.h"
 
 struct backup_copy {
-    uv_work_t work;              /* first: a callback gets its address, and so finds the copy */
-    struct ms_tsan_sync handoff; /* to the thread, and back */
-    struct client *client;       /* NULL: it has left */
+    uv_work_t work;              /* Must be first, because callbacks cast its address to the enclosing struct. */
+    /* ThreadSanitizer annotation for passing the struct between threads. */
+    struct ms_tsan_sync handoff;
+    struct client *client;       /* NULL after the client has disconnected. */
     atomic_bool canceled;
-    int fd; /* owned */
+    int fd; /* Snapshot descriptor, owned by this struct. */
     struct ms_control_snapshot_taken taken;
     char path[MS_CONFIG_PATH_BYTES];
     int status;
@@ -46,7 +48,7 @@ static void take_snapshot(struct client *client, raft_index min_index)
     }
     client->snapshot.stage = SNAPSHOT_TAKE;
     client->snapshot.request = message.request;
-    /* It takes as long as it takes; storaged is watched by other means. */
+    /* A snapshot has no time limit. The liveness check detects a hung storaged. */
     admin_set_deadline(client, 0);
 }
 
@@ -69,7 +71,9 @@ void admin_snapshot_begin(struct client *client)
 {
     struct ms_err err = {0};
 
-    /* Better now than after all the work; what counts is that no file is ever replaced. */
+    /*
+     * Fail early if the file exists. The final link checks again, so no file is ever overwritten.
+     */
     if (client->request.backup_file[0] != '\0' &&
         backup_file_check_absent(client->request.backup_file, &err) != MS_OK) {
         admin_reply_error(client, err.text);
@@ -89,11 +93,11 @@ static void reject_without_leader(struct client *client)
 
 void admin_snapshot_expire(struct client *client)
 {
-    assert(client->snapshot.stage == SNAPSHOT_INDEX); /* the others have no deadline */
+    assert(client->snapshot.stage == SNAPSHOT_INDEX); /* The other stages have no deadline. */
     reject_without_leader(client);
 }
 
-/* The client that waits for the answer to this request; NULL: it has left. */
+/* Returns the client that is waiting for this request, or NULL if it has disconnected. */
 static struct client *find_client(const struct admin *admin, enum admin_snapshot_stage stage,
                                   uint64_t request)
 {
@@ -135,7 +139,7 @@ static void reply_error_to_all(struct admin *admin, enum admin_snapshot_stage st
     struct client *next;
 
     for (struct client *client = admin->clients; client != NULL; client = next) {
-        next = client->next; /* an answer that cannot be sent closes the client */
+        next = client->next; /* Save the link first, because a failed send closes the client. */
         if (client->snapshot.stage == stage) {
             admin_reply_error(client, text);
         }
@@ -152,9 +156,9 @@ void admin_on_storaged_lost(struct admin *admin)
     reply_error_to_all(admin, SNAPSHOT_TAKE, "storaged died during the request; nothing was written, try again");
 }
 
-/* ---- to the client -------------------------------------------------------------------------- */
+/* ---- passing a descriptor to the client ----------------------------------------------------- */
 
-/* The first byte and the descriptor go together, the rest follows as always. */
+/* Sends the first byte of response with fd attached. The caller sends the rest normally. */
 static bool send_first_byte(struct client *client, const char *response, int fd)
 {
     union {
@@ -185,7 +189,7 @@ static void send_descriptor(struct client *client, const struct ms_control_snaps
     if (response != NULL) {
         if (send_first_byte(client, response, fd)) {
             memmove(response, response + 1, strlen(response));
-        } else { /* it reads nothing, or has gone */
+        } else { /* The client is not reading or has disconnected. */
             free(response);
             response = NULL;
         }
@@ -193,7 +197,7 @@ static void send_descriptor(struct client *client, const struct ms_control_snaps
     admin_reply(client, response);
 }
 
-/* ---- into a file ---------------------------------------------------------------------------- */
+/* ---- writing a backup file ------------------------------------------------------------------ */
 
 static bool should_continue(void *ctx, uint64_t done_bytes)
 {
@@ -203,7 +207,7 @@ static bool should_continue(void *ctx, uint64_t done_bytes)
     return !atomic_load_explicit(&copy->canceled, memory_order_relaxed);
 }
 
-/* In a thread of the loop's pool. */
+/* Writes the backup file. Runs in libuv's thread pool. */
 static void on_copy(uv_work_t *work)
 {
     struct backup_copy *copy = (struct backup_copy *)work;
@@ -221,7 +225,7 @@ static void on_copied(uv_work_t *work, int status)
     struct client *client = copy->client;
 
     ms_tsan_acquire(&copy->handoff);
-    (void)status; /* it is never taken back once it was queued */
+    (void)status; /* The work request is never canceled through libuv. */
     if (client != NULL && copy->status == MS_OK) {
         admin_reply(client, admin_backup_response(&client->request, &copy->taken));
     } else if (client != NULL) {
@@ -231,7 +235,7 @@ static void on_copied(uv_work_t *work, int status)
     free(copy);
 }
 
-/* Takes fd. */
+/* Starts copying the snapshot to the client's backup file. Takes ownership of fd. */
 static void write_file(struct client *client, const struct ms_control_snapshot_taken *taken, int fd)
 {
     struct backup_copy *copy = calloc(1, sizeof(*copy));

@@ -1,6 +1,6 @@
 /*
- * completion: for bash. The tables become two arrays, and one function serves both programs.
- * See manual.h.
+ * Generates the bash completion script. The command and option tables become two associative
+ * arrays, and one shell function uses them for both metastore and metastorectl.
  */
 #include <stdio.h>
 #include <string.h>
@@ -38,7 +38,7 @@ static const char function[] =
     "}\n"
     "complete -o default -F _metastore metastore metastorectl\n";
 
-/* Ends a line that lists words. */
+/* Prints the flags of the given options, then closes the quoted list and ends the line. */
 static void print_flags(uint64_t options)
 {
     for (enum option_id id = 0; id < OPTION_END; id++) {

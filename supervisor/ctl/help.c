@@ -1,5 +1,5 @@
 /*
- * help: --help, and what it shares with the man page. See manual.h.
+ * Prints --help, and provides the helpers that the man page generator shares with it.
  */
 #include <errno.h>
 #include <stdio.h>

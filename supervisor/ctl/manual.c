@@ -1,5 +1,5 @@
 /*
- * manual: the man pages, in the macros of man(7). See manual.h.
+ * Generates the man pages, using the man(7) macros.
  */
 #include "supervisor/ctl/manual.h"
 
@@ -9,7 +9,9 @@
 #include "common/config/options.h"
 #include "supervisor/ctl/cli/exits.h"
 
-/* Markup as it is, then text up to its first line end, then more markup. */
+/*
+ * Prints the first line of text, escaped for troff, between the unescaped markup before and after.
+ */
 static void print(const char *before, const char *text, const char *after)
 {
     (void)printf("%s\\&", before);

@@ -1,6 +1,3 @@
-/*
- * table: see table.h.
- */
 #include "supervisor/ctl/table.h"
 
 #include <string.h>
@@ -14,7 +11,7 @@
 #define READ_OPTIONS    (OPTIONS_DATA | OPTION(REVISION) | OPTION(LOCAL))
 #define LOCK_OPTIONS (OPTIONS_DATA | OPTION(TTL) | OPTION(WAIT))
 
-/* The node judges the words of its commands itself. */
+/* The node validates the arguments of admin commands, so any number is accepted here. */
 #define ADMIN_COMMAND(name, subcommand, min, max, usage, help, function)           \
     {{name, subcommand, 0, ANY, usage, .options = OPTIONS_NODE | OPTION(LEARNER)}, \
      help,                                                                   \

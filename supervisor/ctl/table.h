@@ -1,5 +1,6 @@
 /*
- * table: the one table of metastorectl's commands, for running them, help, manual and completion.
+ * The table of metastorectl's commands. It drives command dispatch, help, the man page and
+ * completion.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_TABLE_H
 #define METASTORE_SUPERVISOR_CTL_TABLE_H
@@ -7,22 +8,24 @@
 #include "supervisor/ctl/keys/command_context.h"
 #include "supervisor/ctl/cli/arguments.h"
 
-/* Rows of one name stand together. */
+/* One command or subcommand. Rows with the same name must be adjacent in the table. */
 struct ctl_command {
     struct syntax syntax;
     const char *summary;
-    const char *details; /* whole lines, indented where they are examples; or NULL */
-    data_command_fn *run_data;       /* a command for data, or */
-    int (*run)(const struct arguments *arguments); /* another, which returns the exit status */
+    /* Long help, or NULL. Each line ends in a newline, and examples are indented. */
+    const char *details;
+    data_command_fn *run_data;       /* Handler of a data command, or NULL. */
+    /* Handler of any other command. Returns the exit status. */
+    int (*run)(const struct arguments *arguments);
 };
 
-/* In the order of the help. It ends in a row without a name. */
+/* All commands, in the order shown in the help. The last row has a NULL name. */
 extern const struct ctl_command ctl_commands[];
 
-/* The first row of that name, or NULL. */
+/* Returns the first row with the given name, or NULL. */
 const struct ctl_command *ctl_command_named(const char *name);
 
-/* The next row if it has the same name, or NULL. */
+/* Returns the next row if it has the same name as command, or NULL. */
 const struct ctl_command *ctl_command_sibling(const struct ctl_command *command);
 
 #endif

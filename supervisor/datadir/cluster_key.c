@@ -1,6 +1,3 @@
-/*
- * cluster_key: see cluster_key.h.
- */
 #include "supervisor/datadir/cluster_key.h"
 
 #include <errno.h>
@@ -14,7 +11,7 @@
 
 #define HEX_BYTES (2 * MS_CLUSTER_KEY_BYTES)
 
-/* More than the longest form, so that a file that is too long shows. */
+/* Larger than the longest valid file, so that an oversized file is detected. */
 #define FILE_BYTES_MAX (HEX_BYTES + 8)
 
 static int check_file(int fd, const char *path, struct ms_err *err)

@@ -1,5 +1,5 @@
 /*
- * cluster_key: reads the secret that the members of a cluster share.
+ * Reads the cluster key, the secret shared by all members of a cluster.
  */
 #ifndef METASTORE_SUPERVISOR_DATADIR_CLUSTER_KEY_H
 #define METASTORE_SUPERVISOR_DATADIR_CLUSTER_KEY_H
@@ -10,15 +10,17 @@
 #include "common/ipc/control.h"
 
 /*
- * Reads the file at path: MS_CLUSTER_KEY_BYTES bytes as they are, or twice as many hex digits, with
- * or without an end of line. The file must be a regular one that others than its owner cannot
- * read; the group may if it belongs to root, as with secrets that a service manager hands out.
+ * Reads the cluster key from path. The file holds either MS_CLUSTER_KEY_BYTES raw bytes, or twice
+ * as many hex digits with an optional trailing newline.
  *
- *   MS_ENOENT, MS_EIO  it cannot be read
- *   MS_EPERM           others can read it
- *   MS_EINVAL          it holds no key
+ * The file must be a regular file that only its owner can access. If root owns the file, its group
+ * may also read it, as with credentials provided by a service manager.
  *
- * Errors name the path and never the content.
+ *   MS_ENOENT, MS_EIO  The file cannot be read.
+ *   MS_EPERM           Other users have access to the file.
+ *   MS_EINVAL          The file does not contain a key.
+ *
+ * Error messages include the path but never the file's contents.
  */
 int cluster_key_read(const char *path, uint8_t key[static MS_CLUSTER_KEY_BYTES],
                      struct ms_err *err);

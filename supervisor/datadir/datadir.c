@@ -1,6 +1,3 @@
-/*
- * datadir: see datadir.h.
- */
 #include "supervisor/datadir/datadir.h"
 
 #include <assert.h>
@@ -32,10 +29,16 @@
 #define DIR_MODE           0700
 #define FILE_MODE          0600
 
-/* A supervisor that was told to die a moment ago may be seen alive once more. */
+/*
+ * Time to wait for the lock holder to exit. A supervisor that was just killed may briefly still
+ * appear to be running.
+ */
 #define HOLDER_EXIT_MS 300
 
-/* Workers are killed by the kernel with their supervisor; one in the middle of a write ends it. */
+/*
+ * Time to wait for the workers of a dead supervisor. The kernel kills them, but a write in progress
+ * completes first.
+ */
 #define ORPHANS_EXIT_S 5
 
 struct identity {
@@ -47,7 +50,9 @@ struct identity {
     bool used;
 };
 
-/* We cannot have made a directory that we may not read, so there is nothing of ours to sync. */
+/*
+ * EACCES is ignored. An unreadable directory was not created by this program, so it needs no sync.
+ */
 int datadir_sync(const char *path, struct ms_err *err)
 {
     int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -71,7 +76,7 @@ static int make_dir(const char *path, struct ms_err *err)
     return MS_OK;
 }
 
-/* Calls visit for every directory above node_dir, from the root down. */
+/* Calls visit for each ancestor directory of node_dir except "/", from the top down. */
 static int visit_parents(const char *node_dir, int (*visit)(const char *path, struct ms_err *err),
                          struct ms_err *err)
 {
@@ -99,10 +104,10 @@ static int make_with_parents(const char *node_dir, struct ms_err *err)
 
 static void on_alarm(int signo)
 {
-    (void)signo; /* its work is to interrupt flock */
+    (void)signo; /* The signal only serves to interrupt flock(). */
 }
 
-/* Waits for workers that are dying with their supervisor. */
+/* Waits up to ORPHANS_EXIT_S for the workers of a dead supervisor to release the lock. */
 static int wait_for_lock(int fd)
 {
     const struct itimerval limit = {.it_value = {.tv_sec = ORPHANS_EXIT_S}};
@@ -121,7 +126,7 @@ static int wait_for_lock(int fd)
     return result;
 }
 
-/* The pid in the lock file; 0 if there is none. */
+/* Returns the pid stored in the lock file, or 0 if there is none. */
 static pid_t read_holder(int fd)
 {
     char text[32];
@@ -162,7 +167,7 @@ static int take_lock(int dir_fd, const char *node_dir, int *out_fd, struct ms_er
             goto out;
         }
     }
-    /* For the message above only: the lock itself is the kernel's. */
+    /* The pid is used only in error messages. The lock itself is the flock(). */
     len = snprintf(text, sizeof(text), "%d\n", (int)getpid());
     if (ftruncate(fd, 0) != 0 || !ms_file_write_at(fd, text, (size_t)len, 0)) {
         rc = ms_err_set(err, MS_EIO, errno, "data dir %s: cannot write %s", node_dir, LOCK_NAME);
@@ -231,7 +236,7 @@ out:
     return rc;
 }
 
-/* The whole file as a string. MS_ENOENT if there is none. */
+/* Reads the whole identity file as a string. Returns MS_ENOENT if the file does not exist. */
 static int read_identity(int dir_fd, const char *node_dir, char text[static IDENTITY_BYTES_MAX],
                          struct ms_err *err)
 {
@@ -279,7 +284,7 @@ static bool parse_word(const char *text, char *out, size_t out_bytes)
     return true;
 }
 
-/* One "name = value" line into *out; false if it is not understood. */
+/* Parses one "name = value" line into *out. Returns false if the line is invalid. */
 static bool parse_line(char *line, struct identity *out)
 {
     char *separator = strstr(line, " = ");
@@ -359,9 +364,9 @@ static int compare_identity(const struct identity *found, const struct ms_config
 }
 
 /*
- * Gives a directory without an identity a new one. First it makes all directories above durable,
- * also those that were there before: a log that survives a power cut is of little use in a
- * directory that does not.
+ * Creates the identity file of a new data directory. First syncs all ancestor directories,
+ * including existing ones, because a durable log is useless if its directory can disappear in a
+ * power failure.
  */
 static int make_identity(struct datadir *datadir, const struct ms_config *config,
                          struct ms_err *err)
@@ -388,7 +393,7 @@ static int check_identity(struct datadir *datadir, const struct ms_config *confi
     if (rc == MS_ENOENT) {
         return make_identity(datadir, config, err);
     }
-    /* The process that wrote it may have died before its name was durable. */
+    /* The process that wrote the file may have died before it synced the directory. */
     if (rc == MS_OK && fsync(datadir->dir_fd) != 0) {
         rc = ms_err_set(err, MS_EIO, errno, "cannot sync data dir %s", config->node_dir);
     }
@@ -435,7 +440,7 @@ out:
     return rc;
 }
 
-/* Shares the lock with others that only look. *out is -1 where there is no lock file. */
+/* Takes a shared lock for read-only access. Sets *out to -1 if there is no lock file. */
 static int share_lock(int dir_fd, const char *node_dir, int *out, struct ms_err *err)
 {
     int fd = ms_file_open(dir_fd, LOCK_NAME, O_RDONLY | O_NOFOLLOW);

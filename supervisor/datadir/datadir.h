@@ -1,21 +1,24 @@
 /*
- * datadir: the node's directory DIR/N: made, locked, and known to be this node's.
+ * The node's data directory, DIR/N: creates it, locks it, and checks that it belongs to this node.
  *
- *   DIR/N/lock      locked (flock) as long as any process of the node lives: workers inherit the
- *                   descriptor, so that a start right after the supervisor was killed cannot meet
- *                   a worker that is still writing; holds the supervisor's pid as text
- *   DIR/N/identity  whose data this is, as text:
- *                       format = 1
- *                       id = 1
- *                       data-id = 5e0c1d3f92a7b846
- *                       storage = memory
- *                       raft-log = wal
- *                       used = yes
- *                   data-id is random and drawn with the directory: other members tell by it
- *                   whether a node still has the data it voted with; used comes last and later,
- *                   once there is something to lose
+ * DIR/N/lock is locked with flock() as long as any process of the node is running. Workers inherit
+ * the descriptor, so a node started right after its supervisor was killed cannot overlap with an
+ * old worker that is still writing. The file contains the supervisor's pid as text.
  *
- * The rest of the directory belongs to storaged. Nothing is deleted here.
+ * DIR/N/identity is a text file that identifies the owner of the data:
+ *
+ *     format = 1
+ *     id = 1
+ *     data-id = 5e0c1d3f92a7b846
+ *     storage = memory
+ *     raft-log = wal
+ *     used = yes
+ *
+ * data-id is a random number generated when the directory is created. Other members use it to
+ * detect that a node has lost the data it voted with. The "used" line is added later, once the node
+ * has applied entries.
+ *
+ * Everything else in the directory belongs to storaged. This module never deletes files.
  */
 #ifndef METASTORE_SUPERVISOR_DATADIR_DATADIR_H
 #define METASTORE_SUPERVISOR_DATADIR_DATADIR_H
@@ -27,52 +30,55 @@
 #include "common/err.h"
 
 struct datadir {
-    int dir_fd;       /* owned */
-    int lock_fd;      /* owned; the lock goes with the last copy of it */
-    uint64_t data_id; /* never 0 */
-    bool was_used;    /* entries were applied from it: a log without any is not all there was */
+    int dir_fd;       /* Owned by this struct. */
+    int lock_fd;      /* Owned. The lock is released when the last duplicate is closed. */
+    uint64_t data_id; /* Never 0. */
+    bool was_used;    /* True if entries were ever applied. An empty log then means data loss. */
 };
 
 /*
- * Makes config->node_dir (mode 0700, with parents) if missing, takes the lock, and checks the
- * identity or writes it, durably, into a directory that has none. Waits for
- * workers that outlive their supervisor for a moment. Errors name the path:
+ * Creates config->node_dir and its parents (mode 0700) if needed, and locks the directory. Then
+ * verifies the identity file, or durably creates it if it is missing. If workers of a dead
+ * supervisor still hold the lock, waits briefly for them to exit. Error messages include the path.
  *
- *   MS_EBUSY     locked; says by which pid
- *   MS_EINVAL    another node's, or other storage: says both values
- *   MS_ECORRUPT  an identity file that is not understood: says which line
- *   MS_EIO       not a directory, read-only, no permission, ...
+ *   MS_EBUSY     Another process holds the lock. The message gives its pid.
+ *   MS_EINVAL    The member id, storage engine or log type differs from the configuration.
+ *   MS_ECORRUPT  The identity file cannot be parsed.
+ *   MS_EIO       Any other failure, such as a read-only file system or missing permissions.
  */
 int datadir_open(const struct ms_config *config, struct datadir *out, struct ms_err *err);
 
-/* What a directory says of itself. */
+/* The identity of a data directory, as returned by datadir_inspect(). */
 struct datadir_info {
-    int lock_fd; /* owned; -1: there is no lock file. No node starts while it is held */
+    int lock_fd; /* Owned, or -1 if there is no lock file. No node can start while it is open. */
     uint64_t id;
     uint64_t data_id;
-    uint32_t storage;  /* enum ms_storage_kind */
-    uint32_t raft_log; /* enum ms_raft_log_kind */
+    uint32_t storage;  /* An enum ms_storage_kind. */
+    uint32_t raft_log; /* An enum ms_raft_log_kind. */
     bool was_used;
 };
 
 /*
- * Looks at a node's directory without changing anything, and keeps nodes away from it until lock_fd
- * is closed. MS_EBUSY: a node runs on it; MS_ENOENT: it has no identity, or is not there;
- * MS_ECORRUPT, MS_EIO as above.
+ * Reads the identity of a data directory without modifying anything. Takes a shared lock, which
+ * prevents a node from starting until out->lock_fd is closed.
+ *
+ * Returns MS_EBUSY if a node is running on the directory, and MS_ENOENT if the directory or its
+ * identity file does not exist. Returns MS_ECORRUPT and MS_EIO as datadir_open() does.
  */
 int datadir_inspect(const char *node_dir, struct datadir_info *out, struct ms_err *err);
 
-/* Makes durable which names a directory has. MS_EIO. */
+/* Calls fsync on a directory to make its entries durable. Returns MS_EIO on failure. */
 int datadir_sync(const char *path, struct ms_err *err);
 
 /*
- * Marks the directory as used in its identity file, durably. Waits for the disk. Any thread may
- * call it, one at a time; the owner sets was_used. MS_EIO: the mark may be there or not.
+ * Durably adds "used = yes" to the identity file. Blocks on disk I/O. Any thread may call this
+ * function, but only one at a time. The caller must set datadir->was_used afterwards. After MS_EIO,
+ * the line may or may not have been written.
  */
 int datadir_write_used(const struct datadir *datadir, const struct ms_config *config,
                        struct ms_err *err);
 
-/* Lets go of both; the lock is free once the workers are gone, too. */
+/* Closes the directory and the lock file. The lock is released once all workers have exited too. */
 void datadir_close(struct datadir *datadir);
 
 #endif

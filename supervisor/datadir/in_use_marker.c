@@ -1,6 +1,3 @@
-/*
- * used_mark: one request to libuv's threads at a time.
- */
 #include "supervisor/datadir/in_use_marker.h"
 
 #include <string.h>
@@ -39,7 +36,7 @@ static void on_written(uv_work_t *work, int status)
 {
     struct in_use_marker *marker = (struct in_use_marker *)work;
 
-    (void)status; /* it is never cancelled */
+    (void)status; /* The work request is never canceled. */
     ms_tsan_acquire(&marker->handoff);
     marker->running = false;
     handle_result(marker);

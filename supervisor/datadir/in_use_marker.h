@@ -1,10 +1,12 @@
 /*
- * used_mark: marks the data dir as used, with a line in its identity file.
+ * In-use marker: records in the identity file that the data directory holds applied entries.
  *
- * Once entries were applied there is something to lose: an empty log is then a lost one. Before, it
- * may be empty for long, since a node that joins gets its first entry from a leader. Syncing the
- * mark may take long on a slow disk, so a thread of libuv's writes it while the event loop goes on
- * reaping workers and answering commands.
+ * Once the marker is set, an empty log means that data was lost. Before that, the log may
+ * legitimately stay empty for a long time, because a joining node gets its first entry from the
+ * leader.
+ *
+ * The fsync can be slow, so the marker is written in libuv's thread pool. The event loop meanwhile
+ * keeps reaping workers and serving admin commands.
  */
 #ifndef METASTORE_SUPERVISOR_DATADIR_IN_USE_MARKER_H
 #define METASTORE_SUPERVISOR_DATADIR_IN_USE_MARKER_H
@@ -17,34 +19,36 @@
 #include "common/tsan_annotations.h"
 #include "supervisor/datadir/datadir.h"
 
-/* The loop's thread owns all of it, but for status and err while a thread is at work. */
+/* The event loop thread owns all fields, except status and err while a write is running. */
 struct in_use_marker {
-    uv_work_t work;              /* first: a callback gets its address, and so finds the mark */
-    uv_loop_t *loop;             /* borrowed */
-    struct datadir *datadir;     /* borrowed */
-    struct ms_config config;     /* a copy: a reload changes the supervisor's under a thread */
-    struct ms_tsan_sync handoff; /* to the thread, and back */
+    uv_work_t work;              /* Must be first, because callbacks cast its address to the enclosing struct. */
+    uv_loop_t *loop;             /* Borrowed. */
+    struct datadir *datadir;     /* Borrowed. */
+    /* A private copy, because a reload may change the original during a write. */
+    struct ms_config config;
+    /* ThreadSanitizer annotation for passing the struct between threads. */
+    struct ms_tsan_sync handoff;
     bool running;
-    bool closing;     /* no write begins any more */
-    bool failure_logged; /* the last failure is logged */
+    bool closing;     /* True once no new background write may start. */
+    bool failure_logged; /* True if the current failure has already been logged. */
     int status;
     struct ms_err err;
 };
 
-/* loop and datadir must outlive the last call; config is copied. */
+/* Initializes the marker and copies config. loop and datadir must outlive the marker. */
 void in_use_marker_init(struct in_use_marker *marker, uv_loop_t *loop, struct datadir *datadir,
                     const struct ms_config *config);
 
 /*
- * Begins to write the mark, unless it is there or being written; to be called once entries were
- * applied. Never waits. datadir->was_used becomes true when the mark is durable. A failure is
- * logged once, and the next call tries again.
+ * Starts writing the marker in the background, unless it is already written or being written. Call
+ * this once entries have been applied. Never blocks. Sets datadir->was_used when the marker is
+ * durable. A failure is logged once, and the next call retries.
  */
 void in_use_marker_write(struct in_use_marker *marker);
 
 /*
- * For the end, when the loop is not run any more: waits for a thread that is at work. With due, the
- * mark is there when this returns, or a line in the log says why not.
+ * Waits for a background write to finish. Call this at shutdown, after the event loop has stopped.
+ * If due is true and the marker is still missing, writes it synchronously and logs any failure.
  */
 void in_use_marker_finish(struct in_use_marker *marker, bool due);
 

@@ -1,8 +1,8 @@
 /*
- * bare_h2o: the yardstick for reads: libh2o's event loop answering 128 constant bytes on every
- * path, with the headers that a GET of a key has, and nothing behind it.
+ * Baseline for the read benchmarks: a bare libh2o server with no store. It responds to every path
+ * with a constant body and the same headers as a GET of a key.
  *
- * Usage: bare_h2o PORT (on 127.0.0.1); runs until killed.
+ * Usage: bare_h2o PORT. The server listens on 127.0.0.1 and runs until it is killed.
  */
 #define H2O_USE_LIBUV 0
 #include <arpa/inet.h>
@@ -90,7 +90,8 @@ int main(int argc, char *argv[])
         return 2;
     }
     h2o_config_init(&bare.config);
-    bare.config.server_name = h2o_iovec_init(H2O_STRLIT("")); /* as apid does, to spare a printf */
+    /* apid does the same, to avoid a printf per response. */
+    bare.config.server_name = h2o_iovec_init(H2O_STRLIT(""));
     host = h2o_config_register_host(&bare.config, h2o_iovec_init(H2O_STRLIT("default")), 65535);
     h2o_create_handler(&host->fallback_path, sizeof(h2o_handler_t))->on_req = on_request;
     loop = h2o_evloop_create();

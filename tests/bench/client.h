@@ -1,5 +1,5 @@
 /*
- * client: what the clients of a benchmark share.
+ * Helpers shared by the benchmark clients.
  */
 #ifndef METASTORE_TESTS_BENCH_CLIENT_H
 #define METASTORE_TESTS_BENCH_CLIENT_H
@@ -10,7 +10,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-/* Connects to a port of 127.0.0.1. Returns the descriptor, or -1 and errno. */
+/* Connects to a port on 127.0.0.1. Returns the descriptor, or -1 with errno set. */
 static inline int client_connect(uint16_t port)
 {
     const struct sockaddr_in address = {

@@ -1,11 +1,11 @@
 /*
- * disk_probe: what one durable write costs on this disk, without any program around it.
+ * Measures the raw latency of a durable write on a disk.
  *
  *   disk_probe DIRECTORY MILLISECONDS
  *
- * Overwrites a preallocated, already written file with 4 KiB at a time, O_DIRECT|O_DSYNC, and
- * prints the latencies as one line of JSON. Where the file system knows no O_DIRECT, O_DSYNC alone,
- * and the line says so.
+ * Overwrites an already written file one block at a time with O_DIRECT|O_DSYNC, and prints the
+ * latencies as one line of JSON. If the file system does not support O_DIRECT, uses only O_DSYNC
+ * and reports "direct":false.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -32,7 +32,7 @@ static int compare_samples(const void *left, const void *right)
     return (a > b) - (a < b);
 }
 
-/* Writes every block once, so that later writes allocate nothing. */
+/* Writes every block once, so that later writes need no block allocation. */
 static int prepare(const char *path)
 {
     static const char zeros[BLOCK_BYTES];

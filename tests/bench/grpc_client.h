@@ -1,6 +1,6 @@
 /*
- * grpc_client: many calls of gRPC on a few connections, for benchmarks of streams. Whatever goes
- * wrong ends the program with status 1.
+ * Minimal gRPC client for the stream benchmarks. It multiplexes many calls over a few connections.
+ * Any error exits the program with status 1.
  */
 #ifndef METASTORE_TESTS_BENCH_GRPC_CLIENT_H
 #define METASTORE_TESTS_BENCH_GRPC_CLIENT_H
@@ -26,7 +26,7 @@ struct grpc_bytes {
     size_t len_bytes;
 };
 
-/* Frees itself when it is over. */
+/* One gRPC call. It is freed automatically when its stream closes. */
 struct grpc_call {
     const struct v3_call *kind;
     void (*on_response)(struct grpc_call *call, const void *response);
@@ -39,6 +39,7 @@ struct grpc_call {
 static struct pollfd grpc_sockets[GRPC_CONNECTIONS];
 static nghttp2_session *grpc_sessions[GRPC_CONNECTIONS];
 
+/* Exits with an error message if holds is false. */
 static inline void grpc_require(bool holds, const char *what)
 {
     if (!holds) {
@@ -46,7 +47,7 @@ static inline void grpc_require(bool holds, const char *what)
     }
 }
 
-/* Returns where the new bytes belong. */
+/* Extends the buffer by more_bytes and returns a pointer to the new space. */
 static inline uint8_t *grpc_grow(struct grpc_bytes *bytes, size_t more_bytes)
 {
     bytes->data = realloc(bytes->data, bytes->len_bytes + more_bytes + 1);
@@ -55,12 +56,14 @@ static inline uint8_t *grpc_grow(struct grpc_bytes *bytes, size_t more_bytes)
     return bytes->data + bytes->len_bytes - more_bytes;
 }
 
+/* Removes used_bytes from the front of the buffer. */
 static inline void grpc_consume(struct grpc_bytes *bytes, size_t used_bytes)
 {
     bytes->len_bytes -= used_bytes;
     memmove(bytes->data, bytes->data + used_bytes, bytes->len_bytes);
 }
 
+/* nghttp2 callback that supplies the next request bytes of a call. */
 static inline ssize_t grpc_on_read_source(nghttp2_session *session, int32_t id, uint8_t *buf,
                                      size_t capacity_bytes, uint32_t *flags,
                                      nghttp2_data_source *source, void *ctx)
@@ -80,6 +83,7 @@ static inline ssize_t grpc_on_read_source(nghttp2_session *session, int32_t id, 
     return (ssize_t)len_bytes;
 }
 
+/* Decodes one response message and passes it to the call's callback. */
 static inline void grpc_handle_response(struct grpc_call *call, struct v3_span text)
 {
     const struct v3_type *type = call->kind->response;
@@ -94,6 +98,7 @@ static inline void grpc_handle_response(struct grpc_call *call, struct v3_span t
     v3_arena_fini(&arena);
 }
 
+/* nghttp2 callback that buffers response data and handles each complete message. */
 static inline int grpc_on_data(nghttp2_session *session, uint8_t flags, int32_t id,
                                const uint8_t *data, size_t len_bytes, void *ctx)
 {
@@ -116,7 +121,10 @@ static inline int grpc_on_data(nghttp2_session *session, uint8_t flags, int32_t 
     return 0;
 }
 
-/* Only a call that is no stream may end, and only behind its answer. */
+/*
+ * nghttp2 callback that frees a finished call. Only a unary call may finish, and only after its
+ * response.
+ */
 static inline int grpc_on_close(nghttp2_session *session, int32_t id, uint32_t code, void *ctx)
 {
     struct grpc_call *call = nghttp2_session_get_stream_user_data(session, id);
@@ -130,6 +138,7 @@ static inline int grpc_on_close(nghttp2_session *session, int32_t id, uint32_t c
     return 0;
 }
 
+/* Opens GRPC_CONNECTIONS connections to a port on 127.0.0.1. */
 static inline void grpc_connect(uint16_t port)
 {
     const nghttp2_settings_entry window = {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, GRPC_WINDOW_BYTES};
@@ -151,11 +160,13 @@ static inline void grpc_connect(uint16_t port)
     nghttp2_session_callbacks_del(callbacks);
 }
 
+/* Returns an HTTP/2 header field that borrows name and value. */
 static inline nghttp2_nv grpc_field(const char *name, const char *value)
 {
     return (nghttp2_nv){(uint8_t *)name, (uint8_t *)value, strlen(name), strlen(value), 0};
 }
 
+/* Starts a call on the given connection. The callback receives each response message. */
 static inline struct grpc_call *grpc_begin(size_t connection, enum v3_call_id id,
                                            void (*on_response)(struct grpc_call *, const void *))
 {
@@ -177,6 +188,7 @@ static inline struct grpc_call *grpc_begin(size_t connection, enum v3_call_id id
     return call;
 }
 
+/* Encodes a request message and queues it on the call. */
 static inline void grpc_send(struct grpc_call *call, const void *request)
 {
     const size_t capacity_bytes = v3_proto.max_encoded_bytes(call->kind->request, request);
@@ -187,10 +199,11 @@ static inline void grpc_send(struct grpc_call *call, const void *request)
     frame[0] = 0;
     ms_be_put_u32(frame + 1, (uint32_t)len_bytes);
     call->out.len_bytes -= capacity_bytes - len_bytes;
-    (void)nghttp2_session_resume_data(call->session, call->id); /* it may not have begun */
+    /* Fails harmlessly if the stream has not started yet. */
+    (void)nghttp2_session_resume_data(call->session, call->id);
 }
 
-/* Sends what there is, and takes what comes within that time. */
+/* Sends all queued data, then waits up to wait_ms for incoming data and handles it. */
 static inline void grpc_poll(int wait_ms)
 {
     static uint8_t in[1 << 18];

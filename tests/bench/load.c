@@ -1,10 +1,10 @@
 /*
- * load: fills a node with distinct keys over HTTP, as fast as it takes them.
+ * Fills a node with distinct keys over HTTP, as fast as the node accepts them.
  *
  *   load PORT COUNT CONNECTIONS
  *
- * Keys are 16 bytes, in a scattered order, values 128 letters without an order. Each connection has
- * one request under way. Prints one line of JSON; any answer but 204 ends it with status 1.
+ * Keys are written in a scattered order, with random values. Each connection has one request in
+ * flight. Prints one line of JSON. Any response other than 204 exits with status 1.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -34,10 +34,15 @@ struct connection {
 static struct connection pool[CONNECTIONS_MAX];
 static char value[VALUE_BYTES + 1];
 
-/* The keys in a scattered order: a prime, so each comes once for any other count. */
+/*
+ * Multiplier that scatters the key order. It is prime, so each key occurs exactly once unless COUNT
+ * is a multiple of it.
+ */
 #define SCATTER UINT64_C(7368787)
 
-/* What compresses to nothing would flatter whoever compresses. */
+/*
+ * Generates a random value. Highly compressible values would unfairly favor stores that compress.
+ */
 static void make_value(uint64_t number)
 {
     uint64_t state = number;
@@ -69,7 +74,10 @@ static int open_connection(struct connection *connection, uint16_t port)
     return connection->fd < 0 ? -1 : 0;
 }
 
-/* 1: a whole answer is there, 0: not yet, -1: broken, or not 204. */
+/*
+ * Reads from the connection. Returns 1 if a complete response has arrived, 0 if more data is
+ * needed, and -1 on error or if the status is not 204.
+ */
 static int read_response(struct connection *connection)
 {
     ssize_t got = recv(connection->fd, connection->reply + connection->have, REPLY_BYTES - 1 - connection->have, 0);

@@ -1,11 +1,11 @@
 /*
- * paced: asks a node for keys that load has written, at a given rate, and tells the latencies.
+ * Reads the keys written by `load` at a fixed rate and reports the latencies.
  *
  *   paced PORT KEYS RATE SECONDS CONNECTIONS
  *
- * A request is due at its time whether or not those before it have been answered; its latency
- * counts from then on, so a node that stands still is charged for all that came due meanwhile.
- * Prints one line of JSON; any answer but 200 ends it with status 1.
+ * Latency is measured from each request's scheduled time, even if earlier requests delayed it. This
+ * avoids coordinated omission when the node stalls. Prints one line of JSON. Any response other
+ * than 200 exits with status 1.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -28,14 +28,14 @@ enum {
 
 struct connection {
     int fd;
-    uint64_t due_ns; /* of the request under way */
+    uint64_t due_ns; /* Scheduled time of the request in flight. */
     size_t have;
     char reply[REPLY_BYTES];
 };
 
 struct run {
     uint64_t keys;
-    uint64_t count; /* of requests, all told */
+    uint64_t count; /* Total number of requests. */
     uint64_t gap_ns;
     uint64_t began_ns;
     uint64_t sent;
@@ -48,7 +48,10 @@ struct run {
 
 static struct connection pool[CONNECTIONS_MAX];
 
-/* Same numbers in each run (a multiplicative generator; its upper bits are good). */
+/*
+ * Linear congruential generator with a fixed seed. Only the upper bits are returned, because they
+ * are the most random.
+ */
 static uint64_t next_random(struct run *run)
 {
     run->random = run->random * UINT64_C(6364136223846793005) + UINT64_C(1442695040888963407);
@@ -72,7 +75,7 @@ static int send_request(struct run *run, struct connection *connection)
     return send(connection->fd, request, (size_t)len_bytes, MSG_NOSIGNAL) == len_bytes ? 0 : -1;
 }
 
-/* Sends what has come due, as far as there are connections. */
+/* Sends the requests that are due, as long as idle connections are available. */
 static int send_due(struct run *run)
 {
     uint64_t now = ms_clock_now().ns;
@@ -85,7 +88,10 @@ static int send_due(struct run *run)
     return 0;
 }
 
-/* 1: a whole answer is there, 0: not yet, -1: broken, or not 200. Bodies are short. */
+/*
+ * Reads from the connection. Returns 1 if a complete response has arrived, 0 if more data is
+ * needed, and -1 on error or if the status is not 200. The response must fit in REPLY_BYTES.
+ */
 static int read_response(struct connection *connection)
 {
     ssize_t got = recv(connection->fd, connection->reply + connection->have, REPLY_BYTES - 1 - connection->have, 0);
@@ -116,7 +122,10 @@ static int open_connection(struct connection *connection, uint16_t port)
     return connection->fd < 0 ? -1 : 0;
 }
 
-/* Waits for answers, but not beyond the time of the next request that has a connection. */
+/*
+ * Waits for responses and records their latencies. If a connection is idle, waits only until the
+ * next request is due.
+ */
 static int poll_responses(struct run *run, int poll_fd)
 {
     struct epoll_event events[EVENTS_MAX];

@@ -1,12 +1,12 @@
 /*
- * streams: watches and leases over gRPC, the same for any server.
+ * Benchmarks watches and leases over gRPC. It works with any etcd-compatible server.
  *
- *   streams idle   PORT WATCHES STREAMS 0       on distinct keys; stays until its input ends
- *   streams fanout PORT WATCHES RATE SECONDS    on one key, which is written RATE times a second
- *   streams grant  PORT LEASES FIRST TTL        with ids from FIRST on
- *   streams renew  PORT LEASES RATE SECONDS     those from 1 on, in turn
+ *   streams idle   PORT WATCHES STREAMS 0      Watches distinct keys until its input ends.
+ *   streams fanout PORT WATCHES RATE SECONDS   Watches one key, written RATE times per second.
+ *   streams grant  PORT LEASES FIRST TTL       Grants leases with ids starting at FIRST.
+ *   streams renew  PORT LEASES RATE SECONDS    Renews leases 1 to LEASES in rotation.
  *
- * A RATE of 0 is as fast as answers come. Prints one line of JSON.
+ * A RATE of 0 means as fast as the server responds. Prints one line of JSON.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -16,25 +16,25 @@
 #include "tests/bench/grpc_client.h"
 
 enum {
-    WATCHES_PER_STREAM = 10, /* of the fanout */
+    WATCHES_PER_STREAM = 10, /* Used in fanout mode. */
     RENEWAL_STREAMS = 8,
     IN_FLIGHT_MAX = 1024,
-    WRITES_AHEAD = 16, /* of the last one that all watches have heard of */
+    WRITES_AHEAD = 16, /* Maximum number of writes not yet delivered to all watches. */
     WRITES_MAX = 1 << 20,
     VALUE_BYTES = 128
 };
 
-/* A write of the fanout; its value says which one it is. */
+/* Timing of each write in fanout mode. The written value contains the index into this array. */
 static struct {
     struct ms_instant acknowledged;
     struct ms_instant delivered;
     uint64_t deliveries;
 } writes[WRITES_MAX];
 
-static uint64_t count; /* of watches or leases */
+static uint64_t count; /* Number of watches or leases. */
 static uint64_t completed;
 static uint64_t created;
-static uint64_t delivered; /* writes */
+static uint64_t delivered; /* Number of writes delivered to all watches. */
 
 static double seconds_since(struct ms_instant began)
 {
@@ -65,7 +65,10 @@ static void on_watch(struct grpc_call *call, const void *message)
     }
 }
 
-/* On all connections but the first, which is the writer's. one_key: NULL for distinct ones. */
+/*
+ * Creates the watches on all connections except the first, which the writer uses. If one_key is
+ * NULL, each watch gets its own key.
+ */
 static void create_watches(uint64_t per_stream, const char *one_key)
 {
     struct grpc_call *call = NULL;

@@ -1,5 +1,5 @@
 /*
- * add_nodes: new nodes, and what they are made from.
+ * The add-nodes command: parses node options and creates the nodes.
  */
 #include <string.h>
 
@@ -25,7 +25,7 @@ static bool plan_member(struct world *world, struct raft_ids *ids, const char *v
     return true;
 }
 
-/* One flag, if the key names one. */
+/* Sets a boolean option. Returns false if `key` is not a boolean option. */
 static bool plan_flag(struct world *world, struct raft_options *options, const char *key,
                       const char *value)
 {
@@ -79,14 +79,15 @@ static void plan_value(struct world *world, struct node_plan *plan, const char *
     } else if (strcmp(key, "read-only") == 0) {
         plan_read_only(world, &plan->options, value);
     } else if (strcmp(key, "content") == 0) {
-        plan->bootstrap = true; /* of the state machine; nothing shows it */
+        /* The state machine's content never appears in the output, so it is ignored. */
+        plan->bootstrap = true;
     } else if (plan_flag(world, &plan->options, key, value)) {
         return;
     } else if (!is_number) {
         world_break(world, "unknown option or not a number: %s=%s", key, value);
     } else if (strcmp(key, "index") == 0) {
         plan->index = number;
-        plan->bootstrap |= number > 0; /* 0 is what it is without */
+        plan->bootstrap |= number > 0; /* index=0 is the same as omitting the option. */
     } else if (strcmp(key, "inflight") == 0 && number > 0 && number <= INFLIGHT_DEFAULT) {
         plan->options.max_inflight_messages = (uint32_t)number;
     } else if (strcmp(key, "max-committed-size-per-ready") == 0) {

@@ -1,6 +1,3 @@
-/*
- * buffer: see buffer.h.
- */
 #include "tests/conformance/buffer.h"
 
 #include <stdarg.h>

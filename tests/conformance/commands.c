@@ -1,6 +1,3 @@
-/*
- * commands: see commands.h.
- */
 #include "tests/conformance/commands.h"
 
 #include "common/err.h"

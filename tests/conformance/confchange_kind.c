@@ -1,5 +1,5 @@
 /*
- * confchange_kind: scripts about which configuration may follow which, on a bare configuration.
+ * Runs confchange scripts, which apply configuration changes to a tracker without a Raft node.
  */
 #include "raftd/core/confchange.h"
 
@@ -16,7 +16,7 @@
 
 struct state {
     struct tracker tracker;
-    uint64_t steps; /* taken so far: where probing of new members starts */
+    uint64_t steps; /* Number of steps so far, used as the last log index. */
 };
 
 /* ---- changes as text ---- */
@@ -38,7 +38,7 @@ bool kind_parse_number(const char *text, uint64_t *number, char *error)
 
 static bool parse_change(const char *word, struct raft_change *change, char *error)
 {
-    static const char letters[] = "vrul"; /* in the order of enum raft_change_type */
+    static const char letters[] = "vrul"; /* In the order of enum raft_change_type. */
     const char *letter;
 
     if (strlen(word) < 2) {

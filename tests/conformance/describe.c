@@ -1,6 +1,3 @@
-/*
- * describe: see describe.h.
- */
 #include "tests/conformance/describe.h"
 
 #include <inttypes.h>
@@ -8,7 +5,7 @@
 
 /* ---- quoting ---- */
 
-/* Decodes one code point; its length in bytes, 0 if it is not valid UTF-8. */
+/* Decodes one code point. Returns its length in bytes, or 0 if the input is not valid UTF-8. */
 static size_t decode_utf8(const unsigned char *at, size_t len_bytes, uint32_t *point)
 {
     static const uint32_t smallest[5] = {0, 0, 0x80, 0x800, 0x10000};
@@ -36,7 +33,10 @@ static size_t decode_utf8(const unsigned char *at, size_t len_bytes, uint32_t *p
     return len;
 }
 
-/* Spaces, format characters, private use and what is unassigned by design. */
+/*
+ * Returns true for control, non-ASCII space, format and private-use characters, and for
+ * noncharacters.
+ */
 static bool is_invisible(uint32_t point)
 {
     static const struct {
@@ -206,8 +206,7 @@ void describe_message(struct buffer *out, const char *indent, const struct raft_
     if (message->reject) {
         buffer_add(out, " Rejected (Hint: %" PRIu64 ")", message->reject_hint);
     }
-    /* What votes say about commits is this core's addition; the scripts' text has no words for it.
-     */
+    /* Omit the commit index of vote messages, because etcd-io/raft does not send it. */
     if (message->commit != 0 && message->commit_term == 0) {
         buffer_add(out, " Commit:%" PRIu64, message->commit);
     }
@@ -233,7 +232,7 @@ void describe_message(struct buffer *out, const char *indent, const struct raft_
     }
 }
 
-/* ---- readies ---- */
+/* ---- struct raft_ready ---- */
 
 static void describe_states(struct buffer *out, const struct raft_ready *ready)
 {

@@ -1,5 +1,5 @@
 /*
- * interaction: the commands that drive a cluster.
+ * Runs interaction scripts, whose commands drive a cluster of Raft cores.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -19,7 +19,10 @@
 static const char *const level_names[] = {"DEBUG", "INFO", "WARN", "ERROR", "FATAL", "NONE"};
 #define LEVELS (sizeof(level_names) / sizeof(level_names[0]))
 
-/* All nodes named by an argument without value; the caller frees. NULL if the script is broken. */
+/*
+ * Returns the nodes named by the positional arguments, in an array that the caller frees. Returns
+ * NULL if an argument is invalid.
+ */
 static struct world_node **nodes_of(struct world *world, const struct script_step *step,
                                     size_t *count)
 {
@@ -149,7 +152,7 @@ static void propose(struct world *world, const struct script_step *step)
     raft_buffer_release(owner);
 }
 
-/* v1= and transition=; false if the command ends here. */
+/* Parses the v1= and transition= options. Returns false on error. */
 static bool change_options(struct world *world, const struct script_step *step,
                            struct raft_conf_change *change)
 {
@@ -213,7 +216,10 @@ static void propose_conf_change(struct world *world, const struct script_step *s
 
 /* ---- work ---- */
 
-/* For each node named: its work, with a header and indented if there are several. */
+/*
+ * Runs `work` on each named node. With several nodes, each node's output gets a header and is
+ * indented.
+ */
 static void for_each(struct world *world, const struct script_step *step, const char *what,
                      void (*work)(struct world_node *))
 {
@@ -374,7 +380,7 @@ static void send_snapshot(struct world *world, const struct script_step *step)
     world_send(world, &message);
 }
 
-/* ---- looking ---- */
+/* ---- inspection ---- */
 
 static void print_log(struct world_node *node)
 {

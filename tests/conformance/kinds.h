@@ -1,5 +1,6 @@
 /*
- * kinds: the three kinds of scripts, each with its own commands.
+ * The three kinds of conformance scripts: interaction, quorum and confchange. Each has its own
+ * commands.
  */
 #ifndef METASTORE_TESTS_CONFORMANCE_KINDS_H
 #define METASTORE_TESTS_CONFORMANCE_KINDS_H
@@ -9,16 +10,17 @@
 
 #define KIND_ERROR_BYTES 320
 
-struct raft_change; /* raftd/core/raft.h */
+struct raft_change; /* Defined in raftd/core/raft.h. */
 
 struct kind {
-    const char *name;            /* also of the folder where such scripts are kept */
-    const char *const *commands; /* ends in NULL; empty: whatever the other kinds do not know */
+    const char *name;            /* Also the name of the directory that holds these scripts. */
+    /* NULL-terminated list of the commands that identify this kind. Empty for the default kind. */
+    const char *const *commands;
     void *(*create)(uint64_t seed);
     void (*destroy)(void *state);
     /*
-     * Runs one step; out gets its output. MS_EINVAL with error (KIND_ERROR_BYTES) if the step
-     * makes no sense or the core failed in a way that no output can express.
+     * Runs one step and appends its output to `out`. If the step is invalid or the core fails
+     * unexpectedly, returns MS_EINVAL and writes a message to `error` (KIND_ERROR_BYTES).
      */
     int (*run)(void *state, const struct script_step *step, struct buffer *out, char *error);
 };
@@ -27,12 +29,15 @@ extern const struct kind kind_interaction;
 extern const struct kind kind_quorum;
 extern const struct kind kind_confchange;
 
-/* A decimal number; false, with error (KIND_ERROR_BYTES) in Go's words, for anything else. */
+/*
+ * Parses a decimal number. On failure, returns false and writes Go's error message to `error`
+ * (KIND_ERROR_BYTES).
+ */
 bool kind_parse_number(const char *text, uint64_t *number, char *error);
 
 /*
- * "v1 l2 r3 u4" to changes; *count is how many. false with error (KIND_ERROR_BYTES) for
- * anything else.
+ * Parses a list of changes such as "v1 l2 r3 u4", and stores their number in *count. On failure,
+ * returns false and writes a message to `error` (KIND_ERROR_BYTES).
  */
 bool kind_parse_changes(const char *text, struct raft_change *changes, size_t max, size_t *count,
                         char *error);

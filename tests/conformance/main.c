@@ -1,8 +1,9 @@
 /*
  * raft-conformance PATH...: runs conformance scripts against the Raft core.
  *
- * Each path is a script or a folder of them. Exits with 0 if all pass, 1 if one fails, 2 on
- * wrong usage. MS_SEED chooses the election timeouts, on which no script may depend.
+ * Each path is a script or a directory of scripts. The exit status is 0 if all scripts pass, 1 if
+ * any fails, and 2 for a usage error. MS_SEED seeds the election timeouts, and no script may depend
+ * on its value.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -36,7 +37,7 @@ static bool directory_is(const char *path, const char *name)
            ((size_t)(slash - path) == len || slash[-(ptrdiff_t)len - 1] == '/');
 }
 
-/* By its first command; if that says nothing, by its folder. */
+/* Determines a script's kind from its first command, or else from its directory name. */
 static const struct kind *detect_kind(const struct script *script)
 {
     for (size_t k = 0; k < KINDS && script->count > 0; k++) {
@@ -54,7 +55,7 @@ static const struct kind *detect_kind(const struct script *script)
     return &kind_interaction;
 }
 
-/* The line of text in which position is. */
+/* Prints the line of `text` that contains `position`. */
 static void print_line(const char *label, const char *text, size_t position)
 {
     size_t start = position;
@@ -124,7 +125,7 @@ static void run_script(struct run *run, const char *path)
     }
     kind = detect_kind(&script);
     state = kind->create(run->seed);
-    /* What follows a difference would only repeat it. */
+    /* Stop at the first failure, because later steps depend on it. */
     for (size_t i = 0; i < script.count && passed; i++) {
         passed = run_step(&script, kind, state, &script.steps[i]);
     }
@@ -141,7 +142,7 @@ static int compare_names(const void *a, const void *b)
     return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-/* The scripts and folders in a folder, sorted; the caller frees each and the array. */
+/* Lists the paths in a directory, sorted. The caller frees each path and the array. */
 static int list_directory(const char *path, char ***names, size_t *count)
 {
     DIR *dir = opendir(path);
@@ -176,7 +177,10 @@ static bool is_script_name(const char *path)
     return len > 4 && strcmp(path + len - 4, ".txt") == 0;
 }
 
-/* MS_EUSAGE if a path that was named does not exist. Other files in folders are passed over. */
+/*
+ * Runs a script, or all scripts under a directory. Files in a directory that are not scripts are
+ * skipped. Returns MS_EUSAGE if a path cannot be read.
+ */
 static int run_path(struct run *run, const char *path, bool named)
 {
     struct stat status;

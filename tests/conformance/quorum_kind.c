@@ -1,5 +1,6 @@
 /*
- * quorum_kind: scripts about what majorities and joint majorities have agreed on.
+ * Runs quorum scripts, which check commit indexes and election results for simple and joint
+ * configurations.
  */
 #include "raftd/core/quorum.h"
 
@@ -12,11 +13,11 @@
 #include "raftd/core/tracker.h"
 #include "tests/conformance/kinds.h"
 
-/* One step's arguments. */
+/* The parsed arguments of one step. */
 struct query {
-    struct raft_ids incoming; /* ascending */
+    struct raft_ids incoming; /* Sorted by id. */
     struct raft_ids outgoing;
-    struct raft_ids order; /* as written, without repetition: whose the values are */
+    struct raft_ids order; /* Distinct ids in script order. values[i] belongs to order.ids[i]. */
     uint64_t values[RAFT_MEMBERS_MAX];
     bool known[RAFT_MEMBERS_MAX];
     size_t value_count;
@@ -69,7 +70,10 @@ static int add_value(struct query *query, const char *text, bool vote, char *err
     return MS_OK;
 }
 
-/* The outgoing half comes after the incoming one, however they are written. */
+/*
+ * Parses a step's arguments. The incoming half is always read before the outgoing half, whatever
+ * their order in the script.
+ */
 static int read_query(const struct script_step *step, struct query *query, char *error)
 {
     static const char *const keys[] = {"cfg", "cfgj", "idx", "votes"};
@@ -111,7 +115,7 @@ static int read_query(const struct script_step *step, struct query *query, char 
     return MS_OK;
 }
 
-/* ---- answers ---- */
+/* ---- results ---- */
 
 static size_t position_of(const struct query *query, node_id id)
 {
@@ -135,7 +139,10 @@ static enum quorum_vote voted(const void *ctx, node_id id)
     return (enum quorum_vote)acked(ctx, id);
 }
 
-/* How many come before id when sorted by (index, id), where equal indexes share the first one's. */
+/*
+ * Returns the number of voters whose index is lower than that of `id`, which is the length of its
+ * bar in the table.
+ */
 static size_t bar_of(const struct query *query, node_id id)
 {
     size_t bar = 0;
@@ -151,7 +158,8 @@ static void print_table(const struct query *query, struct buffer *out)
     struct raft_ids all;
     int n;
 
-    (void)core_ids_union(&query->incoming, &query->outgoing, &all); /* fits: see order */
+    /* Cannot overflow, because question->order holds the same ids. */
+    (void)core_ids_union(&query->incoming, &query->outgoing, &all);
     n = (int)all.count;
     if (n == 0) {
         buffer_add(out, "<empty majority quorum>");
@@ -203,7 +211,7 @@ static void print_vote(const struct query *query, struct buffer *out)
 static void *quorum_create(uint64_t seed)
 {
     (void)seed;
-    return NULL; /* steps are independent */
+    return NULL; /* Steps share no state. */
 }
 
 static void quorum_destroy(void *state)

@@ -1,5 +1,5 @@
 /*
- * script: see script.h. The text is read once and cut up in place; only arrays are made anew.
+ * Script parser. The file is read once and split into lines in place.
  */
 #include "tests/conformance/script.h"
 
@@ -14,7 +14,7 @@
 
 #define FILE_BYTES_MAX (64u << 20)
 
-/* Everything a script owns, in one list. */
+/* An allocation owned by a script. All of them are linked into one list. */
 struct memory {
     struct memory *next;
     char bytes[];
@@ -23,7 +23,7 @@ struct memory {
 struct parser {
     const char *path;
     char *at;
-    size_t line; /* of at */
+    size_t line; /* Line number at the current position. */
     struct memory *memory;
     char *error;
 };
@@ -66,7 +66,10 @@ static char *trim(char *text)
     return text;
 }
 
-/* The next line without its newline, cut off in place; NULL at the end of the file. */
+/*
+ * Returns the next line, NUL-terminated in place and without its newline. Returns NULL at the end
+ * of the file.
+ */
 static char *next_line(struct parser *parser)
 {
     char *line = parser->at;
@@ -96,7 +99,10 @@ static bool is_blank(const char *line)
 
 /* ---- directives ---- */
 
-/* The end of a list that starts after "(": the matching parenthesis, or NULL. */
+/*
+ * Returns the closing parenthesis of the list whose contents start at `at`, or NULL if there is
+ * none.
+ */
 static char *list_end(char *at)
 {
     int depth = 1;
@@ -121,7 +127,7 @@ static void add_value(struct parser *parser, struct script_arg *arg, const char 
     arg->values = grown;
 }
 
-/* Cuts "a, b" (without the parentheses around it) at its commas. */
+/* Splits the contents of a list, such as "a, b", at its top-level commas. */
 static void parse_list(struct parser *parser, struct script_arg *arg, const char *at,
                        const char *end)
 {
@@ -142,7 +148,7 @@ static void parse_list(struct parser *parser, struct script_arg *arg, const char
             at++;
         }
         if (at == end) {
-            add_value(parser, arg, at, 0); /* a trailing comma: one more, empty */
+            add_value(parser, arg, at, 0); /* A trailing comma adds an empty value. */
         }
     }
 }
@@ -211,7 +217,7 @@ static int parse_directive(struct parser *parser, struct script_step *step)
     }
 }
 
-/* Joins lines that end in a backslash. */
+/* Reads a directive, joining lines that end in a backslash. */
 static char *read_directive(struct parser *parser, char *first)
 {
     struct buffer text = {0};
@@ -253,7 +259,7 @@ static int read_input(struct parser *parser, struct script_step *step)
     return line != NULL ? MS_OK : fail(parser, step->line, "no ---- after this directive");
 }
 
-/* Output with blank lines, between two pairs of separators. */
+/* Reads expected output that may contain blank lines and ends with two "----" lines. */
 static int read_framed(struct parser *parser, struct buffer *expected, size_t start)
 {
     bool separator = false;

@@ -1,11 +1,13 @@
 /*
- * script: the conformance scripts' syntax.
+ * Parser for conformance scripts. Each step has this form:
  *
  *     command arg key=value key=(v1,v2)
  *     input lines
  *     ----
  *     expected output
- *     <blank line or end of file; or "----" twice around output with blank lines>
+ *
+ * The expected output ends at a blank line or at the end of the file. Output that contains blank
+ * lines is instead enclosed between two pairs of "----" lines.
  */
 #ifndef METASTORE_TESTS_CONFORMANCE_SCRIPT_H
 #define METASTORE_TESTS_CONFORMANCE_SCRIPT_H
@@ -18,40 +20,43 @@
 
 struct script_arg {
     char *key;
-    bool has_values; /* there was a '=', even if the list after it is empty */
+    bool has_values; /* True if the argument has an '=', even with an empty list. */
     char **values;
     size_t value_count;
 };
 
 struct script_step {
-    size_t line; /* of the directive, from 1 */
+    size_t line; /* Line number of the directive, starting at 1. */
     char *directive;
     char *command;
     struct script_arg *args;
     size_t arg_count;
-    char *input;    /* trimmed */
-    char *expected; /* each line with its newline */
+    char *input;    /* Input lines, with surrounding whitespace removed. */
+    char *expected; /* Expected output, with a newline after each line. */
 };
 
 struct script {
-    const char *path; /* borrowed */
+    const char *path; /* Borrowed. */
     struct script_step *steps;
     size_t count;
-    void *memory; /* what everything above is made of */
+    void *memory; /* Owns the memory of all steps. */
 };
 
 /*
- * Reads a whole file. MS_OK: the caller calls script_fini(). Else error (SCRIPT_ERROR_BYTES)
- * says where and what: MS_EIO unreadable, MS_EINVAL malformed.
+ * Reads and parses a script file. On MS_OK the caller must call script_fini(). Returns MS_EIO if
+ * the file is unreadable or MS_EINVAL if it is malformed, and writes a message to `error`
+ * (SCRIPT_ERROR_BYTES).
  */
 int script_read(const char *path, struct script *out, char *error);
+
+/* Frees a parsed script. */
 void script_fini(struct script *script);
 
-/* The arg with that key, or NULL. */
+/* Returns the argument with this key, or NULL. */
 const struct script_arg *script_find(const struct script_step *step, const char *key);
-/* Decimal digits only; false for anything else or beyond 64 bits. */
+/* Parses an unsigned decimal number. Returns false on any other character or on 64-bit overflow. */
 bool script_number(const char *text, uint64_t *number);
-/* true, false, and their usual spellings. */
+/* Parses a boolean in the spellings of Go's strconv.ParseBool. Returns false for any other text. */
 bool script_bool(const char *text, bool *value);
 
 #endif

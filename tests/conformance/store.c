@@ -1,6 +1,3 @@
-/*
- * store: see store.h.
- */
 #include "tests/conformance/store.h"
 
 #include <assert.h>
@@ -69,7 +66,7 @@ void store_fini(struct store *store)
     memset(store, 0, sizeof(*store));
 }
 
-/* ---- for the core ---- */
+/* ---- storage callbacks ---- */
 
 static int initial_state(void *ctx, struct raft_hard_state *hard, struct raft_conf_state *conf)
 {
@@ -137,7 +134,7 @@ struct raft_storage store_interface(struct store *store)
                                  .ctx = store};
 }
 
-/* ---- for the driver ---- */
+/* ---- operations for the driver ---- */
 
 raft_index store_first_index(const struct store *store)
 {

@@ -1,47 +1,67 @@
 /*
- * store: the in-memory storage of one node in a script, and the history of its state machine.
+ * In-memory storage of one scripted node, with a snapshot of its state machine for each applied
+ * entry.
  */
 #ifndef METASTORE_TESTS_CONFORMANCE_STORE_H
 #define METASTORE_TESTS_CONFORMANCE_STORE_H
 
 #include "raftd/core/raft.h"
 
-/* malloc, for everything the core and the driver share. */
+/* The malloc-based allocator shared by the core and the driver. */
 extern const struct raft_alloc store_alloc;
 
-/* entries[i] has index dummy_index + 1 + i; the dummy is what was compacted or restored last. */
+/*
+ * entries[i] has index dummy_index + 1 + i. dummy_index is the last index that was compacted or
+ * restored from a snapshot.
+ */
 struct store {
     raft_index dummy_index;
     raft_term dummy_term;
     struct raft_entry *entries;
     size_t count;
     size_t capacity;
-    raft_index snapshot_index;   /* of the last snapshot applied here */
-    struct raft_conf_state conf; /* to start from */
+    raft_index snapshot_index;   /* Index of the last snapshot installed. */
+    struct raft_conf_state conf; /* Initial configuration. */
     struct raft_snapshot **history;
     size_t history_count;
     size_t history_capacity;
 };
 
-/* Starts from a snapshot of which index 0 means an empty store; history begins with it. */
+/* Initializes the store from a snapshot at `index`, or as empty if index is 0. */
 void store_init(struct store *store, raft_index index, raft_term term,
                 const struct raft_conf_state *conf);
+
+/* Frees the store's entries and snapshots. */
 void store_fini(struct store *store);
-/* The interface for the core; store must stay where it is. */
+/* Returns the storage callbacks for the core. The store must not move afterward. */
 struct raft_storage store_interface(struct store *store);
 
+/* Returns the first index that has not been compacted. */
 raft_index store_first_index(const struct store *store);
+
+/* Returns the index of the last entry. */
 raft_index store_last_index(const struct store *store);
-/* Overwrites from the first given index on. MS_ERANGE if that leaves a gap. */
+/*
+ * Appends entries, replacing existing entries from the first new index onward. Returns MS_ERANGE if
+ * that would leave a gap.
+ */
 int store_append(struct store *store, const struct raft_entry *entries, size_t count);
-/* MS_EEXIST if it is not newer than the last one. */
+/*
+ * Replaces the log with a snapshot. Returns MS_EEXIST unless it is newer than the previous
+ * snapshot.
+ */
 int store_apply_snapshot(struct store *store, const struct raft_snapshot *snapshot);
-/* MS_ECOMPACTED if that was done already, MS_ERANGE beyond the last entry. */
+/*
+ * Compacts the log up to `index`. Returns MS_ECOMPACTED if the index is already compacted, and
+ * MS_ERANGE if it is after the last entry.
+ */
 int store_compact(struct store *store, raft_index index);
 
-/* The newest snapshot of the state machine (borrowed). */
+/* Returns the latest snapshot of the state machine. The store keeps ownership. */
 struct raft_snapshot *store_newest(const struct store *store);
-/* The state machine has applied an entry; conf is NULL unless the entry changed it. */
+/*
+ * Records that an entry was applied. conf is the new configuration, or NULL if it did not change.
+ */
 void store_applied(struct store *store, const struct raft_entry *entry,
                    const struct raft_conf_state *conf);
 

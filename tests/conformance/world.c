@@ -1,6 +1,3 @@
-/*
- * world: see world.h.
- */
 #include "tests/conformance/world.h"
 
 #include <inttypes.h>
@@ -11,7 +8,7 @@
 
 #include "tests/conformance/describe.h"
 
-/* A script that is not stable by then never will be. */
+/* A cluster that is still busy after this many rounds is assumed to be livelocked. */
 #define STABILIZE_ROUNDS_MAX 10000
 
 /* ---- queues ---- */
@@ -42,7 +39,7 @@ static void queue_fini(struct world_queue *queue)
     free(queue->items);
 }
 
-/* ---- life ---- */
+/* ---- creation and destruction ---- */
 
 void world_init(struct world *world, uint64_t seed)
 {
@@ -119,7 +116,7 @@ void world_break(struct world *world, const char *format, ...)
     va_list args;
 
     if (world->broken[0] != '\0') {
-        return; /* the first reason is the one that helps */
+        return; /* Keep the first reason, which is the root cause. */
     }
     va_start(args, format);
     (void)vsnprintf(world->broken, sizeof(world->broken), format, args);
@@ -187,7 +184,7 @@ static void print_log(void *ctx, enum raft_log_level level, const char *line)
     }
 }
 
-/* splitmix64: expected output must not depend on what this returns. */
+/* Returns a splitmix64 random number below n. Expected output must not depend on the value. */
 static uint32_t draw(void *ctx, uint32_t n)
 {
     struct world_node *node = ctx;
@@ -235,7 +232,7 @@ void world_send(struct world *world, struct raft_message *message)
     queue_push(&world->in_flight, message);
 }
 
-/* Any status here says that the driver or the core is wrong, not the script's expectation. */
+/* Aborts the script if rc is an error. Such an error is a bug in the driver or the core. */
 static void check(struct world_node *node, int rc, const char *what)
 {
     if (rc != MS_OK) {
@@ -290,7 +287,7 @@ static void apply_entries(struct world_node *node, const struct raft_slice *entr
     }
 }
 
-/* Takes the oldest message, does work with it, and sends its responses. */
+/* Runs `work` on the oldest message of a queue and sends the message's responses. */
 static void process_work(struct world_node *node, struct world_queue *queue, const char *none,
                          void (*work)(struct world_node *, const struct raft_message *))
 {
@@ -304,7 +301,7 @@ static void process_work(struct world_node *node, struct world_queue *queue, con
     }
     message = queue_pop(queue);
     response_count = message.response_count;
-    message.response_count = 0; /* printed later */
+    message.response_count = 0; /* Hide the responses, which are printed separately below. */
     world_print(world, "Processing:\n");
     world_print_message(world, &message);
     work(node, &message);
@@ -385,7 +382,7 @@ void world_process_ready(struct world_node *node)
 
 /* ---- delivery ---- */
 
-/* What stays inside a node is not lost on a network. */
+/* Returns true for a message within one node. Such messages cannot be dropped. */
 static bool is_internal(const struct raft_message *message)
 {
     return message->from == message->to || message->from == RAFT_APPEND_THREAD ||
@@ -399,7 +396,7 @@ static bool concerns(const struct raft_message *message, const struct world_reci
            (type == WORLD_ANY_TYPE || (int)message->type == type);
 }
 
-/* Moves what concerns the recipient out of flight. */
+/* Removes and returns the in-flight messages that match the recipient and type. */
 static struct world_queue collect(struct world *world, const struct world_recipient *recipient,
                                   int type)
 {

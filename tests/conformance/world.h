@@ -1,6 +1,6 @@
 /*
- * world: the cluster that an interaction script drives: nodes, their storage and work queues,
- * and the messages between them.
+ * The cluster that an interaction script drives: the nodes, their storage and work queues, and the
+ * messages in flight.
  */
 #ifndef METASTORE_TESTS_CONFORMANCE_WORLD_H
 #define METASTORE_TESTS_CONFORMANCE_WORLD_H
@@ -11,13 +11,13 @@
 
 #define WORLD_ERROR_BYTES 256
 
-/* Levels above those of the core. */
+/* Additional log levels above RAFT_LOG_ERROR. */
 enum world_level {
     WORLD_LEVEL_FATAL = RAFT_LOG_ERROR + 1,
-    WORLD_LEVEL_NONE, /* nothing is printed but errors */
+    WORLD_LEVEL_NONE, /* Only command errors are printed. */
 };
 
-/* A queue of messages it owns, oldest first. */
+/* A FIFO queue that owns its messages. */
 struct world_queue {
     struct raft_message *items;
     size_t count;
@@ -35,64 +35,84 @@ struct world_node {
 };
 
 struct world {
-    struct world_node **nodes; /* node i has id i + 1 */
+    struct world_node **nodes; /* nodes[i] has id i + 1. */
     size_t count;
     struct world_queue in_flight;
-    int level; /* enum raft_log_level or enum world_level */
+    int level; /* An enum raft_log_level or enum world_level. */
     uint64_t seed;
-    struct buffer *out;             /* where output goes now */
-    char error[WORLD_ERROR_BYTES];  /* of the command: part of its output; "" if none */
-    char broken[WORLD_ERROR_BYTES]; /* why the script cannot go on; "" if it can */
+    struct buffer *out;             /* The current output buffer. */
+    /* The current command's error, which is part of its output. Empty if none. */
+    char error[WORLD_ERROR_BYTES];
+    /* The reason that the script was aborted. Empty if it can continue. */
+    char broken[WORLD_ERROR_BYTES];
 };
 
+/* Initializes an empty cluster. The seed determines the election timeouts. */
 void world_init(struct world *world, uint64_t seed);
+
+/* Frees all nodes and messages. */
 void world_fini(struct world *world);
 
-/* NULL, and world->broken set, if there is no such node. */
+/* Returns the node with this id. If there is none, aborts the script and returns NULL. */
 struct world_node *world_node(struct world *world, uint64_t id);
-/* Prints, unless the level is NONE. */
+/* Appends formatted text to the output, unless the level is WORLD_LEVEL_NONE. */
 void world_print(struct world *world, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
+
+/* Ends the current command with an error that becomes part of its output. */
 void world_fail(struct world *world, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+/* Aborts the script because it is invalid or the core failed unexpectedly. */
 void world_break(struct world *world, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
-/* Whether an error or a break ends the command. */
+/* Returns true if world_fail() or world_break() has ended the current command. */
 bool world_stopped(const struct world *world);
-/* The text of a status as the scripts know it. */
+/* Returns etcd-io/raft's error text for a status. */
 const char *world_status_text(int status);
 
-/* Sends what is printed until world_outdent() to inner, and then indented to where it went. */
+/* Redirects output to `inner`. Returns the previous buffer, for world_outdent(). */
 struct buffer *world_indent(struct world *world, struct buffer *inner);
+
+/* Appends the redirected output to `outer` with indentation, and makes `outer` the output again. */
 void world_outdent(struct world *world, struct buffer *outer);
 
 /*
- * A node with the next id. options: all but id, storage, alloc, draw and log; conf, index: what
- * it starts from (0: nothing).
+ * Adds a node with the next id. The node's id, applied index, storage, allocator, random source and
+ * logger override those in `options`. The node starts from a snapshot at `index` with configuration
+ * `conf`, or empty if index is 0.
  */
 void world_add_node(struct world *world, const struct raft_options *options,
                     const struct raft_conf_state *conf, raft_index index);
 
+/* Prints and processes one raft_ready() batch of the node. */
 void world_process_ready(struct world_node *node);
+
+/* Processes the node's oldest MsgStorageAppend. */
 void world_process_append(struct world_node *node);
+
+/* Processes the node's oldest MsgStorageApply. */
 void world_process_apply(struct world_node *node);
 
-/* A recipient, and what becomes of messages to it. */
+/* A recipient, and whether its messages are delivered or dropped. */
 struct world_recipient {
     node_id id;
     bool drop;
 };
 
-/* Any type. */
+/* Matches messages of any type in world_deliver(). */
 #define WORLD_ANY_TYPE (-1)
 
-/* Delivers or drops what is in flight to each of them, in order; the number of messages. */
+/*
+ * Delivers or drops the in-flight messages of the given type for each recipient in turn. Returns
+ * the number of messages.
+ */
 size_t world_deliver(struct world *world, const struct world_recipient *recipients, size_t count,
                      int type);
-/* Rounds of everything for these nodes until nothing is left to do. */
+/* Processes the work and messages of these nodes until they are all idle. */
 void world_stabilize(struct world *world, struct world_node **nodes, size_t count);
-/* Takes the message over. */
+/* Puts a message in flight, moving it out of *message. */
 void world_send(struct world *world, struct raft_message *message);
-/* Prints a message, with a newline. */
+/* Prints a message followed by a newline. */
 void world_print_message(struct world *world, const struct raft_message *message);
 
 #endif

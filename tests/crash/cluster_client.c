@@ -1,5 +1,5 @@
 /*
- * cluster_client: a thread that asks and keeps what it is told.
+ * A client thread that sends random requests and records them in its history.
  */
 #include "tests/crash/cluster_client.h"
 
@@ -12,18 +12,19 @@
 #include "tests/support/check.h"
 
 enum {
-    RETRY_PAUSE_NS = 5 * 1000 * 1000, /* before the next try when a node took no request at all */
+    RETRY_PAUSE_NS = 5 * 1000 * 1000, /* Pause after a request that could not be sent. */
     SWITCH_NODE_PERCENT = 1,
-    VALUE_SHIFT = 40 /* values are a client's number above its count: each is written once */
+    VALUE_SHIFT = 40 /* A value is the client's number above a counter, which makes it unique. */
 };
 
-/* What a thread knows beside its history. */
+/* Per-thread state other than the history. */
 struct session {
     struct cluster_client *client;
     struct connection connection;
     size_t position;
     uint64_t generation;
-    uint64_t revisions[CLUSTER_CLIENT_KEYS]; /* last seen, of this generation; 0: none */
+    /* Last revision seen for each key of this generation, or 0. */
+    uint64_t revisions[CLUSTER_CLIENT_KEYS];
     uint64_t writes;
 };
 
@@ -42,7 +43,7 @@ static void connect_to(struct session *session, size_t position)
                        CLUSTER_CLIENT_DEADLINE_MS);
 }
 
-/* Any node that serves; the same again if there is no other. */
+/* Switches to a random serving node, which may be the current one. */
 static void switch_node(struct session *session)
 {
     struct cluster_client *client = session->client;

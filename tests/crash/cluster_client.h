@@ -1,9 +1,9 @@
 /*
- * cluster_client: one client of the cluster test, in a thread of its own.
+ * A client of the cluster test, running in its own thread.
  *
- * It asks one thing after the other, of one node until it gets no answer there or feels like
- * another one. Keys are few, so that clients meet, and are replaced after a while, so that their
- * histories stay short.
+ * The client sends one request at a time. It switches to another node after a failed request, and
+ * occasionally at random. Clients share a small set of keys so that their operations conflict. The
+ * set is replaced periodically to keep each key's history short.
  */
 #ifndef METASTORE_TESTS_CRASH_CLUSTER_CLIENT_H
 #define METASTORE_TESTS_CRASH_CLUSTER_CLIENT_H
@@ -18,17 +18,18 @@
 #include "tests/support/cluster.h"
 
 enum {
-    CLUSTER_CLIENT_KEYS = 12,         /* at a time */
-    CLUSTER_CLIENT_DEADLINE_MS = 4000 /* longer than a request's own deadline */
+    CLUSTER_CLIENT_KEYS = 12,         /* Number of keys in use at a time. */
+    CLUSTER_CLIENT_DEADLINE_MS = 4000 /* Longer than the server's request timeout. */
 };
 
-/* What all clients share with whoever runs them. */
+/* State shared between all clients and the test driver. */
 struct cluster_clients {
     const struct cluster *cluster;
     _Atomic bool stopping;
-    _Atomic uint64_t generation;            /* of the keys in use */
-    _Atomic bool is_serving[CLUSTER_NODES_MAX]; /* worth asking */
-    _Atomic uint64_t completed_writes;              /* writes, by all */
+    _Atomic uint64_t generation;            /* Selects the set of keys in use. */
+    _Atomic bool is_serving[CLUSTER_NODES_MAX]; /* Nodes that clients may send requests to. */
+    /* Writes with a definite outcome, summed over all clients. */
+    _Atomic uint64_t completed_writes;
     _Atomic uint64_t failed_requests;
 };
 
@@ -40,12 +41,16 @@ struct cluster_client {
     struct history history;
 };
 
-/* The path of a key; keys are counted through all generations. */
+/* Formats the path of a key. Key numbers are unique across generations. */
 void cluster_client_path(uint64_t key, char *dst, size_t dst_bytes);
 
+/* Starts the client's thread. number identifies the client in the history. */
 void cluster_client_start(struct cluster_client *client, struct cluster_clients *shared,
                           unsigned number, uint64_t seed);
-/* After stopping is set; the history stays. */
+/*
+ * Waits for the client's thread to exit. Set shared->stopping first. The client's history remains
+ * valid.
+ */
 void cluster_client_join(struct cluster_client *client);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * cluster_faults: a schedule drawn from a seed, carried out on real processes.
+ * Generates a fault schedule from a seed and applies it to real processes.
  */
 #include "tests/crash/cluster_faults.h"
 
@@ -20,17 +20,17 @@
 enum {
     INJECT_MIN_MS = 100,
     INJECT_MAX_MS = 900,
-    DURATION_MIN_MS = 200, /* of a fault that is ended */
+    DURATION_MIN_MS = 200, /* Duration of a fault that the test ends. */
     DURATION_MAX_MS = 3000,
-    MEMBERS_MIN_MS = 2500, /* between changes of the membership */
+    MEMBERS_MIN_MS = 2500, /* Interval between membership changes. */
     MEMBERS_MAX_MS = 5000,
-    TRANSFER_MIN_MS = 1000, /* between transfers of leadership */
+    TRANSFER_MIN_MS = 1000, /* Interval between leadership transfers. */
     TRANSFER_MAX_MS = 4000,
-    GENERATION_MS = 1000, /* of keys */
+    GENERATION_MS = 1000, /* Lifetime of one set of client keys. */
     LEAVE_DEADLINE_MS = 20000
 };
 
-/* How often, relative to each other. */
+/* Name and relative frequency of each fault. */
 static const struct {
     const char *name;
     unsigned weight;
@@ -101,7 +101,7 @@ static size_t count_faulty(const struct faults *faults)
     return count;
 }
 
-/* How many more members may be taken out of action. */
+/* Returns how many more members can be disabled without losing the quorum. */
 static size_t count_tolerable(const struct faults *faults)
 {
     size_t tolerable = (count_members(faults) - 1) / 2;
@@ -112,7 +112,7 @@ static size_t count_tolerable(const struct faults *faults)
 
 /* ---- faults ---------------------------------------------------------------------------------- */
 
-/* A random member that is well; node_count if there is none. */
+/* Returns a random member without a fault, or node_count if there is none. */
 static size_t pick_healthy(struct faults *faults)
 {
     size_t nodes = faults->cluster->node_count;
@@ -151,7 +151,7 @@ static enum fault_kind pick_kind(struct faults *faults)
     return FAULT_NONE;
 }
 
-/* What the others send to a node vanishes, or what it sends to them. */
+/* Drops or restores all peer traffic to a node (inward) or from it. */
 static void cut_direction(struct cluster *cluster, size_t position, bool inward, bool cut)
 {
     for (size_t other = 0; other < cluster->node_count; other++) {
@@ -226,7 +226,7 @@ static void end_fault(struct faults *faults, size_t position)
         cluster_signal_all(cluster, position, SIGCONT);
         break;
     case FAULT_STOP_RAFTD:
-        /* If the supervisor has replaced it, its successor does not mind. */
+        /* If the supervisor has replaced the worker, SIGCONT is harmless to the new process. */
         (void)cluster_signal_worker(cluster, position, "raftd", SIGCONT);
         break;
     case FAULT_STOP_STORAGED:
@@ -265,7 +265,7 @@ static void inject_fault(struct faults *faults)
         return;
     }
     if (kind == FAULT_PARTITION_PAIR) {
-        /* The two of a pair do not hear each other; whoever leads, both hear the rest. */
+        /* The two nodes cannot reach each other, but both can reach all other nodes. */
         if (count_tolerable(faults) == 0 || count_faulty(faults) > 0) {
             return;
         }
@@ -281,13 +281,14 @@ static void inject_fault(struct faults *faults)
     }
 }
 
-/* All at once, as when a data centre goes dark. */
+/* Cuts the power to all members at once, as in a data center outage. */
 static void black_out(struct faults *faults)
 {
     faults_heal(faults);
     for (size_t i = 0; i < faults->cluster->node_count; i++) {
         if (faults->nodes[i].member) {
-            cluster_signal_all(faults->cluster, i, SIGSTOP); /* the same instant, nearly */
+            /* Stop all nodes first, so that they fail almost simultaneously. */
+            cluster_signal_all(faults->cluster, i, SIGSTOP);
         }
     }
     for (size_t i = 0; i < faults->cluster->node_count; i++) {
@@ -323,7 +324,10 @@ static void add_member(struct faults *faults, size_t position, bool done)
     faults->added++;
 }
 
-/* It is to hear of it and end by itself, so all must be well and stay so. */
+/*
+ * Removes a member and waits for it to exit. All faults are healed first, so that the member learns
+ * of its removal.
+ */
 static void remove_member(struct faults *faults, size_t position, bool done)
 {
     struct node *node = &faults->cluster->nodes[position].node;
@@ -341,7 +345,7 @@ static void remove_member(struct faults *faults, size_t position, bool done)
     faults->removed++;
 }
 
-/* One that is no member and never was; node_count if there is none left. */
+/* Returns a node that has never been a member, or node_count if none is left. */
 static size_t pick_spare(const struct faults *faults)
 {
     for (size_t i = 0; i < faults->cluster->node_count; i++) {
@@ -353,8 +357,9 @@ static size_t pick_spare(const struct faults *faults)
 }
 
 /*
- * One attempt at whichever is well, whatever else goes on. It may be refused, because it would cost
- * the quorum, or nobody may know what became of it.
+ * In about half of the calls, tries the change once on a healthy member without healing any faults.
+ * Returns true on success. The change may be rejected to protect the quorum, or have an unknown
+ * outcome.
  */
 static bool try_change_during_faults(struct faults *faults, size_t position, bool add)
 {
@@ -370,7 +375,7 @@ static bool try_change_during_faults(struct faults *faults, size_t position, boo
     return done;
 }
 
-/* Where the first attempt fails, everything is mended before the next. */
+/* Adds or removes a member. If the first attempt fails, all faults are healed before the retry. */
 static void change_members(struct faults *faults)
 {
     size_t spare = pick_spare(faults);
@@ -389,8 +394,8 @@ static void change_members(struct faults *faults)
 /* ---- leadership ------------------------------------------------------------------------------ */
 
 /*
- * Some member is asked to see to it that another one leads. What becomes of it is not waited for:
- * the connection stays until the next one is asked.
+ * Sends a leadership transfer request to a random member without waiting for the result. The
+ * connection stays open until the next request.
  */
 static void transfer_leadership(struct faults *faults)
 {
@@ -412,7 +417,7 @@ static void transfer_leadership(struct faults *faults)
     if (connect(faults->transfer_fd, (const struct sockaddr *)&address, sizeof(address)) == 0 &&
         send(faults->transfer_fd, line, strlen(line), MSG_NOSIGNAL) == (ssize_t)strlen(line)) {
         faults->transfers++;
-    } /* else it has just been started, and takes no orders yet */
+    } /* A failure means that the node has just started and is not listening yet. */
 }
 
 void faults_fini(struct faults *faults)

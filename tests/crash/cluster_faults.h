@@ -1,9 +1,9 @@
 /*
- * cluster_faults: what goes wrong in the cluster test, and when.
+ * Random fault injection for the cluster test.
  *
- * Faults come at random instants. Those that take a node out of action last a while, and never so
- * many of them at once that the rest is no majority, so that there is always something to be
- * answered. A worker's death takes nobody out of action and may come on top.
+ * Faults occur at random times. A fault that disables a node lasts for a while. A majority of
+ * members is always left working, so requests can still succeed. Killing a worker does not disable
+ * its node and can happen in addition.
  */
 #ifndef METASTORE_TESTS_CRASH_CLUSTER_FAULTS_H
 #define METASTORE_TESTS_CRASH_CLUSTER_FAULTS_H
@@ -18,10 +18,10 @@
 
 enum fault_kind {
     FAULT_NONE,
-    FAULT_KILL_RAFTD, /* these pass by themselves */
+    FAULT_KILL_RAFTD, /* The supervisor recovers from these three faults. */
     FAULT_KILL_STORAGED,
     FAULT_KILL_APID,
-    FAULT_KILL_NODE, /* these are ended */
+    FAULT_KILL_NODE, /* The remaining faults last until the test ends them. */
     FAULT_CUT_POWER,
     FAULT_STOP_NODE,
     FAULT_STOP_RAFTD,
@@ -36,9 +36,9 @@ enum fault_kind {
 
 struct node_state {
     bool member;
-    bool leaving;           /* its removal was asked for */
-    enum fault_kind fault;  /* that it suffers from */
-    struct ms_instant ends; /* with a fault */
+    bool leaving;           /* The node has been removed from the cluster. */
+    enum fault_kind fault;  /* The node's current fault, or FAULT_NONE. */
+    struct ms_instant ends; /* Time at which the current fault ends. */
 };
 
 struct faults {
@@ -47,28 +47,35 @@ struct faults {
     uint64_t random;
     struct node_state nodes[CLUSTER_NODES_MAX];
     uint64_t counts[FAULT_KINDS];
-    uint64_t blackouts; /* power cuts of all nodes */
+    uint64_t blackouts; /* Simultaneous power failures of all nodes. */
     uint64_t added;
     uint64_t removed;
-    uint64_t changed_during_faults; /* of these, in the midst of faults */
-    uint64_t transfers;     /* of leadership, asked for */
-    int transfer_fd;        /* where the last one was; -1: none */
+    /* Membership changes that succeeded without healing faults first. */
+    uint64_t changed_during_faults;
+    uint64_t transfers;     /* Leadership transfers requested. */
+    int transfer_fd;        /* Admin connection of the last transfer request, or -1. */
 };
 
-/* All founders run already. */
+/* Initializes fault injection. All initial members must be running. */
 void faults_init(struct faults *faults, struct cluster *cluster, struct cluster_clients *clients,
                  uint64_t seed);
 
 /*
- * Lets things go wrong for so long. Adds and removes members and moves leadership in between, also
- * while things are wrong, and once takes the power from all.
+ * Injects faults for duration_ms. Also adds and removes members and transfers leadership, even
+ * while faults are active. Cuts the power to all nodes once.
  */
 void faults_run(struct faults *faults, uint64_t duration_ms);
 
-/* Ends whatever is wrong; all members run when it returns, though they may not serve yet. */
+/*
+ * Ends all active faults. On return all members are running, but they may not be serving requests
+ * yet.
+ */
 void faults_heal(struct faults *faults);
 
+/* Prints how many faults of each kind were injected. */
 void faults_print(const struct faults *faults);
+
+/* Closes the connection of the last leadership transfer request. */
 void faults_fini(struct faults *faults);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * cluster_members: POST and DELETE of members.
+ * Sends the POST and DELETE requests that add and remove members.
  */
 #include "tests/crash/cluster_members.h"
 
@@ -14,10 +14,11 @@
 
 enum {
     TIMEOUT_MS = 30000,
-    PAUSE_NS = 100 * 1000 * 1000 /* a change that is under way makes the next one wait */
+    /* Pause between retries, because only one membership change can be in progress. */
+    PAUSE_NS = 100 * 1000 * 1000
 };
 
-/* One request to one node. Returns the status. */
+/* Sends one request to node `at` and returns the HTTP status. */
 static int send_request(const struct cluster_clients *clients, size_t at, const char *method,
                const char *path, const char *body, char *text, size_t text_bytes)
 {
@@ -32,8 +33,9 @@ static int send_request(const struct cluster_clients *clients, size_t at, const 
 }
 
 /*
- * Asks one after the other until it is done. After an answer that did not come it may have been
- * done before: then the next one refuses with this status and these words.
+ * Tries each serving node in turn until the change is made. An earlier attempt that got no response
+ * may have succeeded. A rejection with rejection_status and rejection_text therefore also counts as
+ * success.
  */
 static void change(const struct cluster_clients *clients, size_t position, const char *method,
                    const char *body, int rejection_status, const char *rejection_text)

@@ -1,5 +1,5 @@
 /*
- * cluster_members: adding members to a running cluster and taking them out, through the API.
+ * Adds members to a running cluster and removes them, through the REST API.
  */
 #ifndef METASTORE_TESTS_CRASH_CLUSTER_MEMBERS_H
 #define METASTORE_TESTS_CRASH_CLUSTER_MEMBERS_H
@@ -11,15 +11,18 @@
 #include "tests/support/cluster.h"
 
 /*
- * Asks one serving node after the other until one says that the change is made, or was made before.
- * Fails the test if none does within a while.
+ * Adds the node at position. Tries each serving node in turn until one reports that the member was
+ * added or already exists. Fails the test on timeout.
  */
 void cluster_members_add(const struct cluster_clients *clients, size_t position);
+
+/* Removes the node at position, retrying in the same way as cluster_members_add(). */
 void cluster_members_remove(const struct cluster_clients *clients, size_t position);
 
 /*
- * Asks one node, once. True: done. Else it was refused, or nobody knows, and has to be asked for
- * again as above.
+ * Sends one add or remove request to node `at`, and returns true on success. Otherwise the request
+ * was rejected or has an unknown outcome, and must be repeated with cluster_members_add() or
+ * cluster_members_remove().
  */
 bool cluster_members_try(const struct cluster_clients *clients, size_t at, size_t position,
                          bool add);

@@ -1,14 +1,16 @@
 /*
- * cluster_test: clients, real nodes, and everything that can go wrong with them at once.
+ * Randomized fault-injection test of a real cluster.
  *
- * Clients ask all members concurrently for reads, writes, removals and conditional writes while
- * nodes and single workers are killed, stopped and cut off, and members come and go. Then
- * everything is mended. One store must have been able to give all those answers, which includes
- * that nothing acknowledged is lost, all nodes must hold the same keys at the same revisions, and
- * whoever watched keys must have seen exactly what happened to them.
+ * Clients concurrently send reads, writes, deletes and conditional writes to all members.
+ * Meanwhile, nodes and workers are killed, stopped and partitioned, and members are added and
+ * removed. After all faults are healed, the test checks three things:
  *
- * --mixed lets the members differ in where they keep state and log; --storage and --raft-log say it
- * for all of them.
+ *   - The history is linearizable, which implies that no acknowledged write was lost.
+ *   - All members have the same keys at the same revisions.
+ *   - Every watch saw exactly the changes to its keys.
+ *
+ * --storage and --raft-log select the backends of all members. --mixed gives the members different
+ * backends.
  */
 #include <getopt.h>
 #include <inttypes.h>
@@ -31,14 +33,14 @@
 enum {
     CLIENTS_PER_NODE = 2,
     CLIENTS_MAX = CLIENTS_PER_NODE * CLUSTER_NODES_MAX,
-    SPARE_NODES = 6, /* may join */
+    SPARE_NODES = 6, /* Extra nodes that can be added as members. */
     AGREE_DEADLINE_MS = 60000,
     PAUSE_NS = 50 * 1000 * 1000,
     PAGE_KEYS = 500,
-    FINAL_READER_CLIENT = 1000 /* who reads everything at the end, in explanations */
+    FINAL_READER_CLIENT = 1000 /* Client number of the final reads in failure reports. */
 };
 
-/* The way of reading is set by the test's own option, or by the seed. */
+/* Index of the read mode in arguments[]. The mode comes from --read-mode or from the seed. */
 enum {
     READ_MODE_AT = 1
 };
@@ -58,7 +60,7 @@ static const char *arguments[] = {"--read-mode",
                                   "info",
                                   NULL};
 
-/* What members keep where, in turn, in a mixed cluster. */
+/* Backends assigned round-robin to the members of a mixed cluster. */
 static const char *const on_memory[] = {"--storage", "memory", "--raft-log", "wal", NULL};
 static const char *const on_rocks[] = {"--storage", "rocksdb", "--raft-log", "wal", NULL};
 static const char *const all_on_rocks[] = {"--storage", "rocksdb", "--raft-log", "rocksdb", NULL};
@@ -77,9 +79,9 @@ static void pause_a_little(void)
     (void)nanosleep(&pause, NULL);
 }
 
-/* ---- reading at the end ---------------------------------------------------------------------- */
+/* ---- final reads ---- */
 
-/* Reads one key through one node until it is answered. */
+/* Reads a key through one node, retrying until the read succeeds. */
 static void read_key(struct history *history, size_t position, uint64_t key)
 {
     const struct ms_instant end = ms_clock_add_ms(ms_clock_now(), AGREE_DEADLINE_MS);
@@ -103,7 +105,7 @@ static void read_key(struct history *history, size_t position, uint64_t key)
     connection_fini(&connection);
 }
 
-/* Every key, each through another member. */
+/* Reads every key, rotating through the members. */
 static void read_all(struct history *history)
 {
     uint64_t keys = (atomic_load(&clients.generation) + 1) * CLUSTER_CLIENT_KEYS;
@@ -117,7 +119,10 @@ static void read_all(struct history *history)
     }
 }
 
-/* All pages of a node's own state as one text; NULL if it does not serve now. free() it. */
+/*
+ * Returns a node's complete local listing as one string, or NULL if a request fails. The caller
+ * frees it.
+ */
 static char *list_node(size_t position)
 {
     struct connection connection;
@@ -163,7 +168,9 @@ static char *list_node(size_t position)
     return all;
 }
 
-/* Whether all members hold the same now. *count is how many answered. */
+/*
+ * Returns true if all members have the same keys. Sets *members to the number of members compared.
+ */
 static bool states_agree(size_t *members)
 {
     char *first = NULL;
@@ -211,7 +218,7 @@ static void wait_until_states_agree(void)
     (void)printf("all %zu members hold the same keys, values and revisions\n", members);
 }
 
-/* ---- the whole ------------------------------------------------------------------------------- */
+/* ---- test driver ---- */
 
 static void start_initial_members(void)
 {

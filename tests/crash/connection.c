@@ -1,5 +1,5 @@
 /*
- * connection: one keep-alive HTTP/1.1 connection over a blocking socket.
+ * One keep-alive HTTP/1.1 connection over a blocking socket.
  */
 #include "tests/crash/connection.h"
 
@@ -77,7 +77,7 @@ static int ensure_connected(struct connection *connection)
     return 0;
 }
 
-/* The value of a header in the zero-terminated head, or NULL. */
+/* Returns the value of a header field in the zero-terminated header block, or NULL. */
 static const char *header_value(const char *header, const char *name)
 {
     const char *at = strcasestr(header, name);
@@ -85,7 +85,10 @@ static const char *header_value(const char *header, const char *name)
     return at != NULL ? at + strlen(name) + strspn(at + strlen(name), " ") : NULL;
 }
 
-/* Reads one answer; 0, or the errno of what went wrong (0-length read: ECONNRESET). */
+/*
+ * Reads one response. Returns 0 on success or an errno value. End of file is reported as
+ * ECONNRESET.
+ */
 static int read_response(struct connection *connection, struct reply *reply)
 {
     char *buffer = connection->buffer;

@@ -1,8 +1,8 @@
 /*
- * connection: a plain HTTP/1.1 client that never sends a request twice.
+ * A minimal HTTP/1.1 client that never retries a request.
  *
- * libcurl repeats a request by itself when a kept-alive connection turns out to be dead, which
- * would hide exactly what the crash test looks for.
+ * libcurl automatically retries when a keep-alive connection turns out to be closed. That would
+ * hide the failures that the crash test checks for.
  */
 #ifndef METASTORE_TESTS_CRASH_CONNECTION_H
 #define METASTORE_TESTS_CRASH_CONNECTION_H
@@ -17,32 +17,34 @@ enum {
 
 struct connection {
     struct sockaddr_in address;
-    unsigned deadline_ms; /* of each step of a request: connecting, sending, a part of the answer */
-    int fd;               /* -1: not connected */
+    unsigned deadline_ms; /* Timeout for each connect, send and receive call. */
+    int fd;               /* The socket, or -1 if not connected. */
     char *buffer;
 };
 
 struct reply {
-    int status;        /* 0: no answer; what became of the request is unknown */
-    int error; /* with status 0 */
-    uint64_t revision; /* of the ETag; 0: none */
-    int more;          /* X-Metastore-More was there */
-    const char *body;  /* zero-terminated, in the connection's buffer until the next request */
+    int status;        /* HTTP status, or 0 if there was no response and the outcome is unknown. */
+    int error; /* errno of the failure if status is 0. */
+    uint64_t revision; /* Revision in the ETag header, or 0 if there is none. */
+    int more;          /* Nonzero if the X-Metastore-More header was present. */
+    const char *body;  /* Zero-terminated. Valid until the connection's next request. */
     size_t body_bytes;
-    uint64_t sent_ns;     /* when the request had been sent */
-    uint64_t responded_ns; /* when the answer was complete */
+    uint64_t sent_ns;     /* Time at which the request was sent, or 0 if it was not sent. */
+    uint64_t responded_ns; /* Time at which the response was complete. */
 };
 
-/* To a port of this machine, with a deadline that nothing healthy comes near. */
+/* Initializes a connection to a local port, with a generous timeout. Does not connect yet. */
 void connection_init(struct connection *connection, uint16_t port);
-/* To any address, with a deadline. */
+/* Initializes a connection to address with the given timeout. Does not connect yet. */
 void connection_init_at(struct connection *connection, const struct sockaddr_in *address,
                         unsigned deadline_ms);
+
+/* Closes the connection and frees its buffer. */
 void connection_fini(struct connection *connection);
 
 /*
- * Sends one request (headers: further lines, each ending in CR LF, or "") and reads its answer.
- * Connects first if need be. After an answer that did not come the connection is closed.
+ * Sends one request and reads its response, connecting first if necessary. headers is "" or extra
+ * header lines that each end in CR LF. Closes the connection if no response arrives.
  */
 void connection_send(struct connection *connection, const char *method, const char *path,
                      const char *headers, const char *body, struct reply *reply);

@@ -1,13 +1,16 @@
 /*
- * crash_test: workers are killed at random under load, and nothing that was acknowledged is lost.
+ * Kills a node's workers at random under load, and checks that no acknowledged write is lost.
  *
- * Writers create distinct keys, overwrite them with increasing values and compare-and-set them,
- * without pause; readers read beside them. In the first half only raftd and storaged die, and not
- * one request may fail; in the second half apid dies as well, and only its open connections may
- * break. Now and then a worker is stopped instead, until the supervisor acts; while it is storaged,
- * reads must go on (of the memory engine, which others read themselves). At the end the store must
- * hold every acknowledged write with its last value, and the versions tell whether any was done
- * twice. Then the power is cut, and it must hold them again.
+ * Writers continuously create keys, overwrite them with increasing values and compare-and-set them,
+ * while readers read. In the first half of the run, only raftd and storaged are killed, and no
+ * request may fail. In the second half, apid is killed too, and only its open connections may
+ * break.
+ *
+ * Occasionally a worker is stopped instead, until the supervisor replaces it. With the memory
+ * engine, reads must continue while storaged is stopped.
+ *
+ * At the end, every key must have its last acknowledged value, and its version must show that no
+ * write was applied twice. The check is repeated after a power failure.
  */
 #include <errno.h>
 #include <getopt.h>
@@ -35,24 +38,24 @@ enum {
     READERS = 2,
     KILL_MIN_MS = 100,
     KILL_MAX_MS = 400,
-    ROCKSDB_SLOWDOWN = 3, /* so many times as long: to open databases takes a while */
-    STOP_PERCENT = 4, /* of the kills: the victim is stopped instead */
-    STEADY_KEYS = 16, /* written once, read all the time */
+    ROCKSDB_SLOWDOWN = 3, /* Scales intervals and limits, because opening RocksDB takes a while. */
+    STOP_PERCENT = 4, /* Share of faults that use SIGSTOP instead of SIGKILL. */
+    STEADY_KEYS = 16, /* Keys that are written once and read continuously. */
     MEDIAN_MAX_MS = 100
 };
 
 /* Shorter than the default, so that a short run sees several stopped workers replaced. */
 #define LIVENESS_DEADLINE_MS "600"
 
-/* Answers under way when a wait begins may be to old questions; later ones are not. */
+/* Responses to wait for. The first few may belong to requests sent before the wait began. */
 #define RESPONSES_BEFORE_STOP 8
 
 enum phase {
-    PHASE_NO_FAILURE, /* only raftd and storaged die */
-    PHASE_ALL,        /* apid, too: a connection may break */
+    PHASE_NO_FAILURE, /* Only raftd and storaged are killed. */
+    PHASE_ALL,        /* apid is killed too, so connections may break. */
 };
 
-/* Set by main, read by all threads. */
+/* State shared by all threads. */
 static struct node node;
 static _Atomic bool stopping;
 static _Atomic int phase;
@@ -63,7 +66,7 @@ static _Atomic uint64_t slowest_read_ns;
 static _Atomic uint64_t kills[VICTIM_COUNT];
 static _Atomic uint64_t stops[VICTIM_COUNT];
 static uint64_t barriers_written;
-static bool on_rocks; /* state or log */
+static bool on_rocks; /* The state or the log is stored in RocksDB. */
 static bool reads_need_storaged;
 
 struct writer {
@@ -73,7 +76,7 @@ struct writer {
     uint64_t next_value;
     uint64_t creates;
     uint64_t overwrites;
-    uint64_t compare_and_sets; /* compare-and-set */
+    uint64_t compare_and_sets;
 };
 
 struct reader {
@@ -81,7 +84,7 @@ struct reader {
     uint64_t random;
 };
 
-/* A request that the test says must not fail did. */
+/* Counts a request that should not have failed, and prints the first few. */
 static void count_failure(const char *what, const char *path, const struct reply *reply)
 {
     if (atomic_fetch_add(&failures, 1) < 20) {
@@ -92,7 +95,7 @@ static void count_failure(const char *what, const char *path, const struct reply
     }
 }
 
-/* A broken connection is apid's death, as long as apid may die. */
+/* Returns true if the failure is a broken connection during the phase in which apid is killed. */
 static bool may_break(const struct reply *reply)
 {
     return reply->status == 0 && atomic_load(&phase) == PHASE_ALL && reply->error != EAGAIN;
@@ -116,7 +119,7 @@ static void write_once(struct writer *writer, struct connection *connection)
         position = (size_t)check_random_between(&writer->random, 0, ledger->count - 1);
         key = &ledger->keys[position];
         if (key->unknown != 0) {
-            key = NULL; /* never touched again */
+            key = NULL; /* A key with an unknown outcome is never written again. */
         }
     }
     if (key == NULL) {
@@ -152,7 +155,7 @@ static void write_once(struct writer *writer, struct connection *connection)
     }
 }
 
-/* What was just acknowledged must be read, whoever died in between. */
+/* Checks that a random key has its last acknowledged value, whichever workers have died since. */
 static void read_back(struct writer *writer, struct connection *connection)
 {
     struct ledger *ledger = &writer->ledger;
@@ -265,8 +268,9 @@ static void wait_for_growth(_Atomic uint64_t *counter)
 }
 
 /*
- * That reads go on without storaged is promised for a node that has come up. An apid or a raftd
- * that was replaced a moment ago still needs it: to learn where the data lies, to lead again.
+ * Waits until both writes and reads succeed. Reads are independent of storaged only on a fully
+ * started node. A new apid needs storaged to locate the data, and a new raftd needs it to become
+ * the leader.
  */
 static void wait_until_all_serve(void)
 {
@@ -274,7 +278,10 @@ static void wait_until_all_serve(void)
     wait_for_growth(&reads_done);
 }
 
-/* Stops a worker; returns once the supervisor has killed it. Reads go on if it was storaged. */
+/*
+ * Stops a worker and waits until the supervisor kills it. If the worker is storaged, checks that
+ * reads continue.
+ */
 static void stop_until_replaced(enum victim victim, pid_t pid)
 {
     uint64_t reads_before;
@@ -302,7 +309,7 @@ static void kill_or_stop(enum victim victim, uint64_t *random)
     struct admin_worker worker = admin_worker(&node, victim_name(victim));
 
     if (worker.pid <= 0 || (on_rocks && strcmp(worker.state, "running") != 0)) {
-        return; /* between death and restart; its turn comes again */
+        return; /* The worker is restarting, so skip this round. */
     }
     if (check_random_between(random, 0, 99) < STOP_PERCENT) {
         stop_until_replaced(victim, worker.pid);
@@ -314,7 +321,7 @@ static void kill_or_stop(enum victim victim, uint64_t *random)
     }
 }
 
-/* When the next strike is due. */
+/* Returns a random time for the next kill. */
 static struct ms_instant draw_due(uint64_t *random)
 {
     uint64_t wait_ms = check_random_between(random, KILL_MIN_MS, KILL_MAX_MS);
@@ -322,7 +329,7 @@ static struct ms_instant draw_due(uint64_t *random)
     return ms_clock_add_ms(ms_clock_now(), wait_ms * (on_rocks ? ROCKSDB_SLOWDOWN : 1));
 }
 
-/* Strikes each of the first victim_count victims every 100 to 400 ms, for so long. */
+/* For duration_ms, kills or stops each of the first victim_count workers at random intervals. */
 static void run_killer(int victim_count, uint64_t duration_ms, uint64_t *random)
 {
     const struct ms_instant end = ms_clock_add_ms(ms_clock_now(), duration_ms);
@@ -347,9 +354,12 @@ static void run_killer(int victim_count, uint64_t duration_ms, uint64_t *random)
     }
 }
 
-/* ---- the whole ----------------------------------------------------------------------------- */
+/* ---- test driver ---- */
 
-/* A sanitizer makes everything slow; the times are then worth printing, not judging. */
+/*
+ * Returns true if the node runs under a sanitizer. Recovery times are then printed but not
+ * enforced.
+ */
 static bool is_sanitized(void)
 {
     char path[64];
@@ -369,8 +379,8 @@ static bool is_sanitized(void)
 }
 
 /*
- * A write behind everything that is still under way: what an apid that died left in its ring may be
- * applied although nobody waits for it any more.
+ * Writes a key that is ordered after all pending writes. Proposals left in a dead apid's ring can
+ * still be applied, although no client is waiting for them.
  */
 static void write_barrier(void)
 {
@@ -385,7 +395,8 @@ static void write_barrier(void)
 }
 
 /*
- * Compares the store with the ledgers; the revision must count exactly the writes that took effect.
+ * Compares the store with the ledgers, and checks that the revision equals the number of applied
+ * writes.
  */
 static bool check_store(struct writer *writers, const char *when)
 {

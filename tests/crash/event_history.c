@@ -1,5 +1,5 @@
 /*
- * chronicle: see chronicle.h.
+ * Builds the reference history from watches of all keys, and compares every watch with it.
  */
 #include "tests/crash/event_history.h"
 
@@ -13,14 +13,14 @@
 #include "tests/crash/watchers.h"
 #include "tests/support/check.h"
 
-#define FIRST_WRITE 2 /* the revision of it */
+#define FIRST_WRITE 2 /* Revision of the first write to a new store. */
 
 struct event_history_revision {
-    struct watcher_event *events; /* NULL: no watch of all keys has seen it */
+    struct watcher_event *events; /* NULL if no watch of all keys has seen this revision. */
     size_t count;
 };
 
-/* What is kept of each of millions of events. */
+/* Compact form of an event, because a run produces millions of them. */
 struct seen_event {
     uint64_t revision;
     uint64_t digest;
@@ -28,8 +28,8 @@ struct seen_event {
 
 struct event_history_watch {
     struct event_history_watch *next;
-    struct watcher watcher; /* without what it points to */
-    struct seen_event seen[]; /* watcher.count of them */
+    struct watcher watcher; /* Shallow copy. Its pointers must not be used. */
+    struct seen_event seen[]; /* Has watcher.count elements. */
 };
 
 enum result {
@@ -64,7 +64,7 @@ static struct event_history_revision *revision_of(struct event_history *event_hi
     return &event_history->revisions[number];
 }
 
-/* The revisions that nobody has told before. */
+/* Adds the watcher's events to the reference history, for revisions that are not in it yet. */
 static void record_reference_events(struct event_history *event_history, const struct watcher *watcher)
 {
     uint64_t begun = 0;
@@ -102,7 +102,10 @@ void event_history_add(struct event_history *event_history, const struct watcher
     }
 }
 
-/* The watch's event at that place should have been a change of key at the revision. */
+/*
+ * Prints that the watch's event at position should have been a change of key at revision. Returns
+ * MISMATCH.
+ */
 static enum result report_mismatch(const struct event_history_watch *watch, size_t position, const char *key,
                            uint64_t revision)
 {

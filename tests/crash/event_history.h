@@ -1,7 +1,9 @@
 /*
- * chronicle: what watches that have ended have seen, to be judged when the store has long forgotten
- * it. Those of all keys must have seen every revision, and write the chronicle; each watch must
- * have seen exactly its part of that.
+ * Records the events seen by finished watches, so that they can be verified after the store has
+ * compacted its history.
+ *
+ * Watches of all keys must see every revision, and their events form the reference history. Every
+ * watch must have seen exactly its share of that history.
  */
 #ifndef METASTORE_TESTS_CRASH_EVENT_HISTORY_H
 #define METASTORE_TESTS_CRASH_EVENT_HISTORY_H
@@ -11,17 +13,20 @@
 
 struct watcher;
 
-/* Zeroed: empty. */
+/* The recorded history. A zeroed struct is empty. */
 struct event_history {
-    struct event_history_revision *revisions; /* by their number */
+    struct event_history_revision *revisions; /* Indexed by revision. */
     size_t revision_capacity;
-    struct event_history_watch *watches; /* the newest first */
+    struct event_history_watch *watches; /* Linked list, newest first. */
 };
 
-/* Notes what the watcher has seen up to watcher->through. */
+/* Records the events that the watcher has seen up to watcher->through. */
 void event_history_add(struct event_history *event_history, const struct watcher *watcher);
 
-/* Says on standard output what is wrong, and frees everything. True: nothing. */
+/*
+ * Verifies every recorded watch, prints mismatches to standard output, and frees the history.
+ * Returns true if there are no mismatches.
+ */
 bool event_history_verify(struct event_history *event_history);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * history: recording and judging.
+ * Converts HTTP requests and responses into operations for the linearizability checker.
  */
 #include "tests/crash/history.h"
 
@@ -52,7 +52,7 @@ void history_append(struct history *history, const struct history *other)
     }
 }
 
-/* ---- asking ---------------------------------------------------------------------------------- */
+/* ---- recording ---- */
 
 static const char *method_of(enum lin_kind kind)
 {
@@ -86,8 +86,8 @@ static void write_condition(const struct history_request *request, char *dst, si
 }
 
 /*
- * What an answer says about the effect. A refusal such as 503 is no promise that nothing was done:
- * the request may have been forwarded and lost its way back.
+ * Maps a response to the operation's outcome. An error such as 503 means an unknown outcome,
+ * because the request may have been forwarded and applied.
  */
 static enum lin_outcome outcome_of(const struct history_request *request, const struct reply *reply)
 {
@@ -138,7 +138,7 @@ int history_send(struct history *history, struct connection *connection, const c
     return reply->status;
 }
 
-/* ---- judging --------------------------------------------------------------------------------- */
+/* ---- verification ---- */
 
 static void write_all(const struct history *history)
 {

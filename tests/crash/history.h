@@ -1,5 +1,5 @@
 /*
- * history: what clients of a cluster asked and were told, and whether one store could have told it.
+ * Records clients' requests and responses, and checks that they are linearizable.
  */
 #ifndef METASTORE_TESTS_CRASH_HISTORY_H
 #define METASTORE_TESTS_CRASH_HISTORY_H
@@ -11,38 +11,45 @@
 #include "tests/crash/connection.h"
 #include "tests/sim/linearizability.h"
 
-/* One thread's; appended to one another when all threads have ended. */
+/* The operations of one thread. The histories are concatenated after all threads have exited. */
 struct history {
     struct lin_operation *operations;
     size_t count;
     size_t capacity;
 };
 
-/* What one request asked for. */
+/* Description of a request. */
 struct history_request {
     enum lin_kind kind;
     enum lin_condition condition;
     uint64_t key;
-    uint64_t value;    /* PUT */
-    uint64_t expected; /* LIN_IF_REVISION */
+    uint64_t value;    /* Value to write, for LIN_PUT. */
+    uint64_t expected; /* Expected revision, for LIN_IF_REVISION. */
     uint64_t client;
-    uint64_t node; /* that was asked */
+    uint64_t node; /* ID of the node that receives the request. */
 };
 
+/* Initializes an empty history. */
 void history_init(struct history *history);
+
+/* Frees the history's operations. */
 void history_fini(struct history *history);
 
 /*
- * Sends a request, waits for its answer, and keeps both. path names the key. Returns the status; 0
- * if there was no answer. What certainly had no effect is not kept: a request that never left, a
- * read without an answer.
+ * Sends a request for the key at path, waits for the response, and records the operation. Returns
+ * the HTTP status, or 0 if there was no response. Unsent requests and failed reads have no effect
+ * and are not recorded.
  */
 int history_send(struct history *history, struct connection *connection, const char *path,
                 const struct history_request *request, struct reply *reply);
 
+/* Appends all operations of other to history. */
 void history_append(struct history *history, const struct history *other);
 
-/* Prints the verdict. If it is not good, the whole history is left in a file that it names. */
+/*
+ * Checks linearizability, prints the result, and returns true if the history is linearizable.
+ * Otherwise writes the whole history to a file and prints its name.
+ */
 bool history_verify(const struct history *history);
 
 #endif

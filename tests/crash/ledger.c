@@ -1,5 +1,5 @@
 /*
- * ledger: bookkeeping of acknowledged writes, and the comparison with the store.
+ * Records acknowledged writes and compares them with the store's listing.
  */
 #include "tests/crash/ledger.h"
 
@@ -62,7 +62,7 @@ __attribute__((format(printf, 2, 3))) static void report_error(struct ledger_tot
     }
 }
 
-/* Values are decimal numbers; they come as base64. */
+/* Decodes a base64 value that holds a decimal number. */
 static uint64_t decode_value(const char *base64)
 {
     static const char alphabet[] =

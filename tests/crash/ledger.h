@@ -1,9 +1,9 @@
 /*
- * ledger: what the crash test's writers were told about each key, and whether the store agrees.
+ * Tracks the acknowledged writes of the crash test, and compares them with the store.
  *
- * A key has one writer, which works on it one request at a time. An answer that did not come leaves
- * the key with two possible states; the writer then never touches it again, so at the end the value
- * tells which of the two it is, and the version whether anything was done twice.
+ * Each key has one writer, which sends one request at a time. A write without a response leaves the
+ * key in one of two possible states, and the writer never uses that key again. At the end, the
+ * value shows which state applies, and the version shows whether any write was applied twice.
  */
 #ifndef METASTORE_TESTS_CRASH_LEDGER_H
 #define METASTORE_TESTS_CRASH_LEDGER_H
@@ -15,15 +15,15 @@
 #include "tests/crash/connection.h"
 
 struct ledger_key {
-    uint64_t value;    /* last acknowledged one */
+    uint64_t value;    /* Last acknowledged value. */
     uint64_t version;  /* number of acknowledged writes */
-    uint64_t revision; /* of the last acknowledged write */
-    uint64_t unknown;  /* value of the write whose answer did not come; 0: none */
-    bool seen;         /* found by the check */
+    uint64_t revision; /* Revision of the last acknowledged write. */
+    uint64_t unknown;  /* Value of a write that got no response, or 0 if there is none. */
+    bool seen;         /* ledger_check() found the key in the store. */
 };
 
 struct ledger {
-    unsigned writer; /* names the keys: /crash/WRITER/NUMBER */
+    unsigned writer; /* The writer's number, used in key names: /crash/WRITER/NUMBER. */
     struct ledger_key *keys;
     size_t count;
     size_t capacity;
@@ -34,21 +34,28 @@ struct ledger_totals {
     uint64_t acknowledged;
     uint64_t unknown;
     uint64_t unknown_applied;
-    uint64_t versions; /* of all keys together: the number of writes that took effect */
+    uint64_t versions; /* Sum of all key versions, which is the number of applied writes. */
     uint64_t errors;
 };
 
+/* Initializes an empty ledger for the given writer. */
 void ledger_init(struct ledger *ledger, unsigned writer);
+
+/* Frees the ledger's keys. */
 void ledger_fini(struct ledger *ledger);
 
-/* A new key that the store does not have; valid until the next add. */
+/*
+ * Adds an entry for a key that has not been written yet. The pointer is valid until the next
+ * ledger_add().
+ */
 struct ledger_key *ledger_add(struct ledger *ledger);
 
+/* Formats the path of the key at position in the ledger. */
 void ledger_path(const struct ledger *ledger, size_t position, char *dst, size_t dst_bytes);
 
 /*
- * Lists all keys of the ledgers from the store and compares. Prints the first mistakes; adds up
- * totals (zeroed by the caller).
+ * Lists all keys from the store and compares them with the ledgers. Prints the first mismatches and
+ * adds to *totals, which the caller must zero.
  */
 void ledger_check(struct ledger *ledgers, size_t ledger_count, struct connection *connection,
                   struct ledger_totals *totals);

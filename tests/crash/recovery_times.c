@@ -1,5 +1,5 @@
 /*
- * recovery_times: samples of kill-to-answer times, from several threads.
+ * Thread-safe collection of recovery time samples.
  */
 #include "tests/crash/recovery_times.h"
 
@@ -11,7 +11,7 @@ enum {
 };
 
 struct series {
-    uint64_t killed_ns; /* 0: nobody waits for an answer */
+    uint64_t killed_ns; /* Start of the pending measurement, or 0 if there is none. */
     size_t count;
     double samples_ms[SAMPLES_MAX];
 };

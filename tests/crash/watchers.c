@@ -1,6 +1,6 @@
 /*
- * watchers: see watchers.h. All connections are one thread's. They speak HTTP/1.0, so that an
- * answer has no chunks and ends with its connection.
+ * One thread handles all watch connections. They use HTTP/1.0, so a response is not chunked and
+ * ends with its connection.
  */
 #include "tests/crash/watchers.h"
 
@@ -28,14 +28,14 @@ enum {
     TEXT_BYTES = 1 << 20,
     POLL_MS = 20,
     RETRY_MS = 50,
-    LEAVE_ONE_IN = 4000, /* a watcher, in a round */
+    LEAVE_ONE_IN = 4000, /* A watch is replaced with probability 1/LEAVE_ONE_IN per iteration. */
     VERIFY_MS = 60000,
     WRITER_PAUSE_NS = 3 * 1000 * 1000
 };
 
 static const char last_key[] = "/watched/last";
 
-/* ---- what was seen --------------------------------------------------------------------------- */
+/* ---- recording events ---- */
 
 static void append_event(struct watcher *watcher, const struct watcher_event *event)
 {
@@ -47,7 +47,7 @@ static void append_event(struct watcher *watcher, const struct watcher_event *ev
     watcher->events[watcher->count++] = *event;
 }
 
-/* key is text; value is base64, or NULL for a delete. */
+/* Records one change. key is plain text. value is base64, or NULL for a delete. */
 static void record_change(struct watcher *watcher, const char *key, const char *value, uint64_t revision,
                  uint64_t version)
 {
@@ -58,7 +58,9 @@ static void record_change(struct watcher *watcher, const char *key, const char *
     append_event(watcher, &event);
 }
 
-/* The rest of a revision that was not told as a whole comes again. */
+/*
+ * Drops the events of a partially delivered revision, because a resumed watch receives them again.
+ */
 static void drop_unfinished(struct watcher *watcher)
 {
     while (watcher->count > 0 && watcher->events[watcher->count - 1].revision > watcher->through) {
@@ -66,7 +68,7 @@ static void drop_unfinished(struct watcher *watcher)
     }
 }
 
-/* ---- what comes ------------------------------------------------------------------------------ */
+/* ---- parsing responses ---- */
 
 static void restart_from(struct watcher *watcher, uint64_t from)
 {
@@ -93,7 +95,7 @@ static uint64_t number_after(const char *text, const char *name)
                       : 0;
 }
 
-/* What comes next for it was compacted: it sees what there still is. */
+/* Restarts a watch at the compact revision, after its next revision was compacted. */
 static void begin_at_oldest(struct watchers *watchers, struct watcher *watcher, const char *text)
 {
     watchers->compacted++;
@@ -102,14 +104,14 @@ static void begin_at_oldest(struct watchers *watchers, struct watcher *watcher, 
     restart_from(watcher, number_after(text, "compact_revision"));
 }
 
-/* An event as the text between two empty lines. */
+/* Parses one server-sent event, which is the text between two empty lines. */
 static void parse_sse_event(struct watcher *watcher, const char *block)
 {
     const char *data = strstr(block, "data: ");
     const uint64_t id = number_after(block, "id: ");
     json_t *entry;
 
-    if (watcher->from == 0) { /* ": watching from N" */
+    if (watcher->from == 0) { /* The first block is the comment ": watching from N". */
         restart_from(watcher, id + 1);
     }
     if (data != NULL) {
@@ -153,7 +155,7 @@ static void parse_v3_event(struct watcher *watcher, const json_t *event)
          number_in(kv, "mod_revision"), number_in(kv, "version"));
 }
 
-/* A message of etcd's API. */
+/* Parses one JSON message of the etcd watch API. */
 static void parse_v3_message(struct watcher *watcher, const char *line)
 {
     json_t *message = json_loads(line, 0, NULL);
@@ -173,7 +175,10 @@ static void parse_v3_message(struct watcher *watcher, const char *line)
     json_decref(message);
 }
 
-/* 410 tells from where on there is history. */
+/*
+ * Consumes the HTTP header and returns true if the watch is established. A 410 response carries the
+ * compact revision to restart from.
+ */
 static bool parse_http_header(struct watchers *watchers, struct watcher *watcher)
 {
     char *end = strstr(watcher->text, "\r\n\r\n");
@@ -243,7 +248,7 @@ static void receive(struct watchers *watchers, struct watcher *watcher)
     parse_received(watchers, watcher);
 }
 
-/* ---- asking ---------------------------------------------------------------------------------- */
+/* ---- sending requests ---- */
 
 static size_t write_v3(const struct watcher *watcher, char *dst, size_t dst_bytes)
 {
@@ -296,7 +301,7 @@ static void connect_to(struct watcher *watcher, const struct sockaddr_in *addres
     }
 }
 
-/* Of another kind, on other keys. */
+/* Ends the watcher's current watch and starts one with a random API, key and start revision. */
 static void replace_watch(struct watchers *watchers, struct watcher *watcher)
 {
     uint64_t *random = &watchers->random;
@@ -345,7 +350,7 @@ static void connect_any(struct watchers *watchers, struct watcher *watcher)
 
 /* ---- the threads ----------------------------------------------------------------------------- */
 
-/* Takes what comes, and connects those that are not. */
+/* Reconnects disconnected watchers and processes incoming data. */
 static void serve(struct watchers *watchers, struct watcher *all, size_t count)
 {
     struct pollfd polled[WATCHERS + 1];
@@ -458,7 +463,7 @@ void watchers_start(struct watchers *watchers, struct cluster_clients *clients, 
                "cannot start the watcher threads");
 }
 
-/* ---- the judgement --------------------------------------------------------------------------- */
+/* ---- verification ---- */
 
 bool watcher_matches(const struct watcher *watcher, const struct watcher_event *event)
 {
@@ -467,12 +472,15 @@ bool watcher_matches(const struct watcher *watcher, const struct watcher_event *
                                : strcmp(event->key, watcher->key) == 0);
 }
 
-/* The first event in which a watcher differs from all that there were; *seen is its place. */
+/*
+ * Returns the first event in `all` that the watcher should have seen but did not, or NULL. Sets
+ * *seen to the corresponding position in the watcher's events.
+ */
 static const struct watcher_event *first_difference(const struct watcher *watcher,
                                                     const struct watcher *all, size_t *seen)
 {
     *seen = 0;
-    /* Of what was compacted meanwhile nobody can tell any more. */
+    /* Skip events that have since been compacted and cannot be compared. */
     while (*seen < watcher->count && watcher->events[*seen].revision < all->from) {
         ++*seen;
     }
@@ -521,7 +529,7 @@ static size_t count_wrong(const struct watchers *watchers, const struct watcher 
     return wrong;
 }
 
-/* The last change of all, by which one knows that there is no other. */
+/* Writes a final key that marks the end of the history. */
 static void write_last(const struct watchers *watchers, size_t position)
 {
     const struct ms_instant end = ms_clock_add_ms(ms_clock_now(), VERIFY_MS);

@@ -1,10 +1,10 @@
 /*
- * watchers: clients of the cluster test that follow keys while everything breaks.
+ * Watch clients of the cluster test, which follow keys while faults are injected.
  *
- * They watch single keys and whole prefixes, from now on or from the past, by server-sent events
- * and by etcd's API, come and go, and go on at another member when theirs dies. In the end each
- * must have seen exactly what the history of its keys says. A writer beside them makes revisions
- * that the other clients do not: of several keys, of leases that run out.
+ * They watch single keys and prefixes, from the current or an earlier revision, using server-sent
+ * events or the etcd API. Watches start and end at random, and resume on another member when their
+ * member fails. At the end, each watch must have seen exactly the history of its keys. An extra
+ * writer produces multi-key revisions and lease expirations, which the other clients do not.
  */
 #ifndef METASTORE_TESTS_CRASH_WATCHERS_H
 #define METASTORE_TESTS_CRASH_WATCHERS_H
@@ -24,7 +24,7 @@ enum {
     WATCHER_KEY_BYTES = 32
 };
 
-/* What happened to a key; the rest of it in one number. */
+/* A change to a key. hash covers the value and version, and is 0 for a delete. */
 struct watcher_event {
     uint64_t revision;
     uint64_t hash;
@@ -34,15 +34,16 @@ struct watcher_event {
 struct watcher {
     char key[WATCHER_KEY_BYTES];
     bool is_prefix;
-    bool is_v3;       /* etcd's API */
-    uint64_t from;    /* the first revision that it is to see; 0: the next one, whichever that is */
-    uint64_t through; /* it was told everything up to this one; 0: it has not begun */
+    bool is_v3;       /* Uses the etcd API instead of server-sent events. */
+    uint64_t from;    /* First revision to watch, or 0 to start at the next revision. */
+    /* Last revision that was fully delivered, or 0 if the watch has not started. */
+    uint64_t through;
     struct watcher_event *events;
     size_t count;
     size_t capacity;
-    int fd; /* -1: not connected */
+    int fd; /* The socket, or -1 if not connected. */
     bool has_header;
-    char *text; /* what has come and is not understood yet */
+    char *text; /* Received data that has not been parsed yet. */
     size_t text_bytes;
     struct ms_instant retry_at;
 };
@@ -55,20 +56,22 @@ struct watchers {
     _Atomic bool stopping;
     struct watcher watchers[WATCHERS];
     struct event_history event_history;
-    uint64_t newest; /* revision that any has seen */
-    size_t begun;    /* watches, in all */
+    uint64_t newest; /* Highest revision seen by any watcher. */
+    size_t begun;    /* Total number of watches started. */
     size_t resumed;
     size_t compacted;
 };
 
+/* Returns true if event is within the watcher's keys and not before its start revision. */
 bool watcher_matches(const struct watcher *watcher, const struct watcher_event *event);
 
+/* Starts the watcher thread and the extra writer thread. */
 void watchers_start(struct watchers *watchers, struct cluster_clients *clients, uint64_t seed);
 
 /*
- * Ends them, when everything is mended and nobody else writes, and compares what they have seen
- * with what the member at position has in its history. Says on standard output what is wrong. True:
- * nothing.
+ * Stops the watchers and compares their events with the store's history. The final write goes to
+ * the member at position. Call it after all faults are healed and all other writers have stopped.
+ * Prints mismatches to standard output, and returns true if there are none.
  */
 bool watchers_verify(struct watchers *watchers, size_t position);
 

@@ -1,5 +1,5 @@
 /*
- * child: fork, a time limit, and the verdict through the journal's memory.
+ * Forks a child with a time limit and reads its result from the shared journal.
  */
 #include "tests/faults/child.h"
 
@@ -18,7 +18,7 @@
 #include "tests/faults/heap.h"
 #include "tests/faults/layer.h"
 
-/* Nothing here takes a tenth of it, unless it hangs. */
+/* Time limit for a child. Only a hang comes close to it. */
 #define LIMIT_S 60
 
 bool check_failed(char *why, const char *format, ...)
@@ -46,7 +46,10 @@ static int count_descriptors(void)
     return count;
 }
 
-/* Waits for the child; what it did not say itself is said for it. */
+/*
+ * Waits for the child and classifies its exit. If the child hung or died, writes the reason to
+ * result->text.
+ */
 static enum child_exit await(pid_t child, struct run_result *result)
 {
     int status;
@@ -74,7 +77,9 @@ static enum child_exit await(pid_t child, struct run_result *result)
     return CHILD_CRASHED;
 }
 
-/* The logs of what is made to fail are of no interest. */
+/*
+ * Discards the child's log output, which is full of expected errors, unless MS_FAULTS_LOG is set.
+ */
 static void silence_logs(void)
 {
     int fd = getenv("MS_FAULTS_LOG") != NULL ? -1 : open("/dev/null", O_WRONLY | O_CLOEXEC);

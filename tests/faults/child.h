@@ -1,6 +1,6 @@
 /*
- * child: runs a workload, or the judgement of what it left, in a process of its own: threads and
- * libraries start anew each time, and what a fault does to a process ends with it.
+ * Runs a workload, or the check of its files, in a child process. Threads and libraries then start
+ * fresh each time, and the effects of a fault end with the process.
  */
 #ifndef METASTORE_TESTS_FAULTS_CHILD_H
 #define METASTORE_TESTS_FAULTS_CHILD_H
@@ -10,20 +10,24 @@
 #include "tests/faults/workload.h"
 
 enum child_exit {
-    CHILD_FINISHED,   /* it came to its end: journal->verdict */
-    CHILD_KILLED,  /* as the fault ordered */
-    CHILD_HUNG,    /* and was ended for that */
-    CHILD_CRASHED, /* verdict.text says how */
+    CHILD_FINISHED,   /* The child finished, and journal->result is valid. */
+    CHILD_KILLED,  /* The injected fault killed the child. */
+    CHILD_HUNG,    /* The child exceeded its time limit and was killed. */
+    CHILD_CRASHED, /* The child died, and journal->result.text describes how. */
 };
 
 /*
- * Runs the workload with the journal, whose root is place->data. image is the one of the journal's
- * beginning; the child reads files anew with it.
+ * Runs the workload in a child that records its file operations in journal, whose root must be
+ * place->data. image must correspond to the start of the journal. The child uses it to reread files
+ * after a failed fsync.
  */
 enum child_exit child_run(const struct workload *workload, const struct place *place,
                          struct journal *journal, struct image *image);
 
-/* The workload's check. False: journal->verdict.text tells what is wrong. */
+/*
+ * Runs the workload's check in a child. The recovered step must be between acked and tried. Returns
+ * false on failure, with the reason in journal->result.text.
+ */
 bool child_check(const struct workload *workload, const struct place *place,
                  struct journal *journal, uint64_t acked, uint64_t tried);
 

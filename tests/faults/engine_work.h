@@ -1,5 +1,5 @@
 /*
- * engine_work: workload of the state engine that keeps its data on disk.
+ * Workload for the RocksDB engine.
  */
 #ifndef METASTORE_TESTS_FAULTS_ENGINE_WORK_H
 #define METASTORE_TESTS_FAULTS_ENGINE_WORK_H

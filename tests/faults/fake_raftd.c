@@ -1,5 +1,6 @@
 /*
- * raftd_play: links with both ends in this process, and waiting for answers while the node works.
+ * Holds both ends of each IPC link in one process, and runs the node while waiting for its
+ * responses.
  */
 #include "tests/faults/fake_raftd.h"
 
@@ -13,7 +14,7 @@
 #define RING_BYTES  (1u << 20)
 #define CHUNK_BYTES 20000u
 
-/* The node is waited for so often, so long. */
+/* A response is awaited for at most WAITS polls of WAIT_MS each. */
 #define WAITS   600
 #define WAIT_MS 50
 
@@ -43,7 +44,7 @@ static int make_pages(struct fake_raftd *raftd, struct ms_err *err)
     return rc;
 }
 
-/* Lets the node work until it has nothing to do. */
+/* Runs the node until it is idle. */
 static int settle(struct fake_raftd *raftd, struct ms_err *err)
 {
     int rc;
@@ -51,7 +52,10 @@ static int settle(struct fake_raftd *raftd, struct ms_err *err)
     do {
         rc = store_node_run(raftd->node, ms_clock_now(), err);
     } while (rc == MS_EAGAIN);
-    /* The supervisor goes by this: memory is sound then, and the disk is read again. */
+    /*
+     * A disk error must exit with MS_EXIT_DISK, so that the supervisor keeps the state in memory
+     * and the log is reread.
+     */
     if (rc == MS_EIO && store_node_exit(raftd->node) != MS_EXIT_DISK) {
         rc = ms_err_set(err, MS_EPROTO, 0, "a disk error produced the wrong exit status %d",
                         (int)store_node_exit(raftd->node));
@@ -59,7 +63,7 @@ static int settle(struct fake_raftd *raftd, struct ms_err *err)
     return rc;
 }
 
-/* The next message of the type, others that come meanwhile are passed over. */
+/* Waits for the next message of the given type and discards all others. */
 static int expect(struct fake_raftd *raftd, struct ms_link *link, enum ms_ipc_type type, void *body,
                   size_t body_bytes, struct ms_err *err)
 {
@@ -170,7 +174,7 @@ void fake_raftd_end(struct fake_raftd *raftd)
     }
 }
 
-/* A message with a tail. */
+/* Sends a message with a fixed part and a payload. */
 static int send(struct ms_link *link, enum ms_ipc_type type, const void *fixed, size_t fixed_bytes,
                 const void *payload, size_t payload_bytes, struct ms_err *err)
 {

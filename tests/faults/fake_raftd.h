@@ -1,7 +1,8 @@
 /*
- * raftd_play: a storaged without its process, and a raftd that says what it is told to.
+ * Runs a storaged node inside the test process and drives it over its IPC links, as raftd would.
  *
- * For runs in which anything may fail: every call returns what the node ended with.
+ * Any operation can fail under fault injection, so every function returns the node's error instead
+ * of asserting.
  */
 #ifndef METASTORE_TESTS_FAULTS_FAKE_RAFTD_H
 #define METASTORE_TESTS_FAULTS_FAKE_RAFTD_H
@@ -24,28 +25,40 @@ struct fake_raftd {
     struct store_node *node;
     struct ms_link log;
     struct ms_link apply;
-    uint64_t seq; /* of the last message that the log thread answers */
+    uint64_t seq; /* Sequence number of the last message sent to the log thread. */
     struct ms_log_state log_state;
     struct ms_apply_state apply_state;
 };
 
-/* Starts a node and connects to it. To be ended also when it fails. config is borrowed. */
+/*
+ * Creates the node and connects to it. config is borrowed. Call fake_raftd_end() even if this
+ * function fails.
+ */
 int fake_raftd_begin(struct fake_raftd *raftd, const struct ms_config *config,
                      enum ms_worker_end previous_end, struct ms_err *err);
+
+/* Destroys the node and releases its links and shared pages. */
 void fake_raftd_end(struct fake_raftd *raftd);
 
-/* Has an entry made durable, with the hard state that says what is committed. */
+/*
+ * Appends an entry, with a hard state that has the given commit index, and waits until it is
+ * durable.
+ */
 int fake_raftd_append(struct fake_raftd *raftd, const struct apply_entry *entry, raft_index commit,
                       struct ms_err *err);
 
-/* Has it applied. */
+/* Sends an entry to the state machine and waits until it is applied. */
 int fake_raftd_apply(struct fake_raftd *raftd, const struct apply_entry *entry, struct ms_err *err);
 
-/* Sends a snapshot until it is complete there; has the log begin behind it; has it installed. */
+/* Sends a snapshot and waits until the node has received all of it. */
 int fake_raftd_send_snapshot(struct fake_raftd *raftd, const struct store_transfer *transfer,
                     struct ms_err *err);
+
+/* Restarts the log after a received snapshot, and waits until that is durable. */
 int fake_raftd_record_snapshot(struct fake_raftd *raftd, const struct store_transfer *transfer,
                       struct ms_err *err);
+
+/* Installs a received snapshot in the state machine, and waits until it is applied. */
 int fake_raftd_install_snapshot(struct fake_raftd *raftd, const struct store_transfer *transfer,
                        struct ms_err *err);
 

@@ -1,7 +1,6 @@
 /*
- * heap: the allocations of the code under test, which the linker sends here (--wrap): any of them
- * can be refused, and what is not given back is counted. What libraries allocate for themselves is
- * their own affair.
+ * Wraps the allocations of metastore code through the linker's --wrap, to inject failures and count
+ * leaks. Allocations inside libraries are not affected.
  */
 #include "tests/faults/heap.h"
 

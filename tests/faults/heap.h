@@ -1,10 +1,11 @@
 /*
- * heap: how much memory the code under test holds, and the refusal of it (journal.h, CALL_ALLOC).
+ * Counts the allocations of the code under test and injects allocation failures (CALL_ALLOC in
+ * journal.h).
  */
 #ifndef METASTORE_TESTS_FAULTS_HEAP_H
 #define METASTORE_TESTS_FAULTS_HEAP_H
 
-/* Allocations that have not been given back. */
+/* Returns the number of allocations that have not been freed. */
 long long heap_live(void);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * identity_work: the node's directory and its identity file, as the supervisor makes them.
+ * Creates the node directory and its identity file in the same way as the supervisor.
  */
 #include "tests/faults/identity_work.h"
 
@@ -10,8 +10,8 @@
 #include "supervisor/datadir/datadir.h"
 #include "tests/faults/layer.h"
 
-#define STEP_MADE 1 /* the directory is somebody's */
-#define STEP_USED 2 /* it says that it was used */
+#define STEP_MADE 1 /* The identity file exists. */
+#define STEP_USED 2 /* The identity file marks the directory as used. */
 
 static void configure(const struct place *place, struct ms_config *out)
 {
@@ -54,7 +54,8 @@ static bool check(const struct place *place, uint64_t acked, uint64_t *step, cha
     (void)acked;
     configure(place, &config);
     (void)snprintf(path, sizeof(path), "%s/identity", config.node_dir);
-    existed = access(path, F_OK) == 0; /* a new one is drawn where there is none */
+    /* Check first, because datadir_open() creates a missing identity file. */
+    existed = access(path, F_OK) == 0;
     rc = datadir_open(&config, &datadir, &err);
     if (rc != MS_OK) {
         return check_failed(why, "cannot reopen: %s: %s", ms_status_text(rc), err.text);

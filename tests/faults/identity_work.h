@@ -1,5 +1,5 @@
 /*
- * identity_work: workload of the supervisor's identity file.
+ * Workload for the supervisor's identity file.
  */
 #ifndef METASTORE_TESTS_FAULTS_IDENTITY_WORK_H
 #define METASTORE_TESTS_FAULTS_IDENTITY_WORK_H

@@ -1,6 +1,5 @@
 /*
- * image: per file, what is durable and what waits for a sync; the same for the names in
- * directories.
+ * Tracks the durable content and the unsynced operations of every file and directory.
  */
 #include "tests/faults/image.h"
 
@@ -18,7 +17,10 @@
 #define PAGE_BYTES       4096u
 #define SECTORS_PER_PAGE (PAGE_BYTES / SECTOR_BYTES)
 
-/* One in so many pages is kept or lost sector by sector, one in so many sectors is torn. */
+/*
+ * One in PAGES_PER_TORN pages is kept or lost sector by sector. One in SECTORS_PER_TORN sectors is
+ * partially written.
+ */
 #define PAGES_PER_TORN   4
 #define SECTORS_PER_TORN 8
 
@@ -35,16 +37,16 @@ struct names {
 
 struct pending {
     const struct op *op;
-    bool durable; /* this one is, though older ones may not be */
-    bool failed;  /* the disk may have it, but no sync brings it there */
+    bool durable; /* This write is durable, although earlier ones may not be. */
+    bool failed;  /* This write may be on disk, but no fsync will persist it. */
 };
 
 struct file {
     bool is_dir;
-    uint8_t *data; /* durable */
+    uint8_t *data; /* Durable content of a file. */
     size_t bytes;
     size_t capacity;
-    struct names names; /* durable, of a directory */
+    struct names names; /* Durable entries of a directory. */
     struct pending *pending;
     size_t pending_count;
     size_t pending_capacity;
@@ -52,8 +54,8 @@ struct file {
 
 struct image {
     struct journal *journal;
-    struct file *files; /* by number, JOURNAL_FILES_MAX of them */
-    size_t position;    /* operations taken in, the last of which is under way */
+    struct file *files; /* Indexed by file number, with JOURNAL_FILES_MAX elements. */
+    size_t position;    /* Number of operations replayed. The last one is still in progress. */
     uint64_t tried;
     uint64_t acked;
 };
@@ -126,7 +128,7 @@ static void names_apply(struct names *names, const struct op *op)
 
 /* ---- content --------------------------------------------------------------------------------- */
 
-/* A content under construction. */
+/* A growable buffer for a file's content. */
 struct content {
     uint8_t *data;
     size_t bytes;
@@ -145,7 +147,7 @@ static void content_resize(struct content *content, size_t bytes)
     content->bytes = bytes;
 }
 
-/* What length a file has after an operation on it. */
+/* Returns the length of a file of the given size after op. */
 static size_t length_after(const struct op *op, size_t bytes)
 {
     size_t end = op->kind == OP_WRITE ? op->offset + op->len_bytes : op->offset;
@@ -161,7 +163,7 @@ static void content_apply(struct content *content, const struct op *op, const ui
     }
 }
 
-/* ---- taking operations in -------------------------------------------------------------------- */
+/* ---- replaying operations ---- */
 
 static void add_pending(struct file *file, const struct op *op)
 {
@@ -203,7 +205,7 @@ static void make_durable(struct image *image, struct file *file)
     file->pending_count = 0;
 }
 
-/* The operation that was under way is over. */
+/* Applies the effects of the operation in progress that depend on its completion. */
 static void complete_op(struct image *image, const struct op *op)
 {
     struct file *file = &image->files[op->file];
@@ -222,7 +224,7 @@ static void complete_op(struct image *image, const struct op *op)
         make_durable(image, file);
         break;
     case OP_SYNC_FAILED:
-        /* The kernel reports it once and forgets what it could not write. */
+        /* The kernel reports the error once and never retries the failed writes. */
         for (size_t i = 0; i < file->pending_count; i++) {
             if (!file->is_dir && !file->pending[i].durable) {
                 file->pending[i].failed = true;
@@ -302,9 +304,12 @@ uint64_t image_acked(const struct image *image)
     return image->acked;
 }
 
-/* ---- what a power cut leaves ----------------------------------------------------------------- */
+/* ---- state after a power cut ---- */
 
-/* Which of the operations that wait a sector has seen: so many of the oldest. */
+/*
+ * For each sector, chooses how many of the oldest pending operations reached the disk. The caller
+ * frees the result.
+ */
 static size_t *draw_sectors(const struct file *file, size_t sectors, uint64_t *random)
 {
     size_t *seen = checked_realloc(NULL, sectors + SECTORS_PER_PAGE, sizeof(*seen));
@@ -321,7 +326,7 @@ static size_t *draw_sectors(const struct file *file, size_t sectors, uint64_t *r
     return seen;
 }
 
-/* One write, as far as its sectors have seen it. */
+/* Applies a pending write to the sectors that it reached, occasionally tearing a sector. */
 static void apply_write_randomly(struct content *content, const struct pending *pending, size_t number,
                             const size_t *seen, const uint8_t *data, uint64_t *random)
 {
@@ -407,7 +412,7 @@ static bool is_zero(const uint8_t *data, size_t len_bytes)
     return len_bytes == 0 || (data[0] == 0 && memcmp(data, data + 1, len_bytes - 1) == 0);
 }
 
-/* Pages of zeros, of which a log has many, are left out: they read the same. */
+/* Writes a file sparsely, skipping the all-zero pages that are common in a log. */
 static void put_file(const char *path, const struct content *content)
 {
     int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
@@ -421,7 +426,7 @@ static void put_file(const char *path, const struct content *content)
                pwrite(fd, content->data + at, len_bytes, (off_t)at) == (ssize_t)len_bytes;
     }
     if (!good) {
-        abort(); /* no room for the tests themselves */
+        abort(); /* The scratch directory is out of space. */
     }
     (void)close(fd);
 }
@@ -483,7 +488,7 @@ void image_reread(struct image *image, uint32_t file, const char *path)
     free(content.data);
 }
 
-/* ---- the beginning --------------------------------------------------------------------------- */
+/* ---- initial state ---- */
 
 static void load_file(struct file *file, int dir_fd, const char *name, size_t bytes)
 {

@@ -1,18 +1,19 @@
 /*
- * image: what the disk holds while operations of a journal go by, and what a power cut makes of it.
+ * A model of the disk that replays a journal and produces the directories that a power cut could
+ * leave.
  *
- * The model is the weakest that POSIX allows, as far as file systems go that keep a directory's
- * changes in order:
+ * The model is the weakest that POSIX allows, assuming that a directory's changes reach the disk in
+ * order:
  *
- *   - what was written to a file is durable when a sync of it has returned, or when the write was
- *     its own sync; until then each sector has one of the contents that it had since, whatever
- *     other sectors have, and one sector may be torn in the middle;
- *   - a file's length is durable like its data, but is kept or lost apart from it: what is missing
- *     reads as zeros;
- *   - names that were made, changed or removed are durable when a sync of the directory has
- *     returned; until then the directory is as it was after any of its changes, whether or not the
- *     files that are named are durable;
- *   - the operation that was under way may have been done, or not, or in parts.
+ *   - File data is durable once an fsync of the file has returned, or if the write was
+ *     synchronous. Until then, each sector independently holds any version written since the
+ *     last fsync, and a sector can be torn.
+ *   - A file's length becomes durable in the same way, but is kept or lost independently of
+ *     the data. Missing data reads as zeros.
+ *   - Created, renamed and removed names are durable once an fsync of the directory has
+ *     returned. Until then, any prefix of the directory's changes may survive, whether or not
+ *     the named files are durable.
+ *   - The operation in progress may have taken effect fully, partially or not at all.
  */
 #ifndef METASTORE_TESTS_FAULTS_IMAGE_H
 #define METASTORE_TESTS_FAULTS_IMAGE_H
@@ -24,34 +25,43 @@
 
 struct image;
 
-/* How a power cut goes. */
+/* What happens to unsynced changes in a power cut. */
 enum cut {
-    CUT_LOSES_ALL, /* nothing that was not synced is there */
-    CUT_KEEPS_ALL, /* everything is: as if only the process had died */
-    CUT_RANDOM, /* anything that the model allows */
+    CUT_LOSES_ALL, /* All unsynced changes are lost. */
+    CUT_KEEPS_ALL, /* All changes survive, as if only the process had died. */
+    CUT_RANDOM, /* A random outcome that the model allows. */
 };
 
-/* The disk as journal->root is now, all of it durable; numbers of files go to the journal. */
+/*
+ * Creates an image of the current content of journal->root, treating all of it as durable.
+ * Registers the existing files in the journal.
+ */
 struct image *image_create(struct journal *journal);
+
+/* Frees the image. */
 void image_destroy(struct image *image);
 
-/* Takes in the next operation of the journal. False: there is none. */
+/* Replays the journal's next operation. Returns false at the end of the journal. */
 bool image_advance(struct image *image);
 
-/* How many operations it has taken in, and the steps begun and acknowledged by them. */
+/* Returns the number of operations replayed so far. */
 size_t image_position(const struct image *image);
+
+/* Returns the last step that the workload had started at the current position. */
 uint64_t image_tried(const struct image *image);
+
+/* Returns the last step that the workload had acknowledged at the current position. */
 uint64_t image_acked(const struct image *image);
 
 /*
- * Makes the directory path, which does not exist, be what a power cut leaves while the last
- * operation that was taken in is under way. *random decides where chance does.
+ * Creates the directory path with the content left by a power cut during the last replayed
+ * operation. path must not exist. *random drives all random choices.
  */
 void image_cut(struct image *image, enum cut cut, uint64_t *random, const char *path);
 
 /*
- * Takes in the rest of the journal, which ends with an OP_REREAD of file: its content becomes what
- * the disk has, and what is still to be written. path is the file's.
+ * Replays the rest of the journal, which must end with an OP_REREAD of file. Then rewrites the file
+ * at path without the writes that a failed fsync lost.
  */
 void image_reread(struct image *image, uint32_t file, const char *path);
 

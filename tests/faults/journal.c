@@ -1,6 +1,6 @@
 /*
- * journal: its memory and its tables. What does not fit ends the process: a test that silently left
- * something out would prove nothing.
+ * Allocates and fills the journal. Exceeding any limit exits the process, because silently dropping
+ * operations would invalidate the test.
  */
 #include "tests/faults/journal.h"
 
@@ -42,7 +42,7 @@ void journal_reset(struct journal *journal, const char *root)
 
 bool journal_find(struct journal *journal, uint64_t device, uint64_t inode, uint32_t *out)
 {
-    /* The newest first: a number of the kernel's may come again after a file is gone. */
+    /* Search from the newest entry, because inode numbers are reused. */
     for (size_t i = journal->file_count; i-- > 0;) {
         if (journal->files[i].inode == inode && journal->files[i].device == device) {
             *out = (uint32_t)i;

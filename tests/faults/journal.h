@@ -1,10 +1,11 @@
 /*
- * journal: what a process under test did to its files, in order, in memory that outlives it.
+ * An ordered record of a process's file operations, kept in shared memory that outlives the
+ * process.
  *
- * The file layer (layer.c) writes it in the process under test, the harness reads it afterwards.
- * From it image.c makes every directory that a power cut could have left. It also carries what the
- * harness orders (which call is to fail) and what the process tells (what it acknowledged, how it
- * ended). One process writes at a time, under the layer's lock.
+ * layer.c writes the journal in the process under test, and the harness reads it afterwards.
+ * image.c uses it to build the directories that a power cut could leave. The journal also carries
+ * the fault to inject, the acknowledged steps and the run's result. One process writes at a time,
+ * under the layer's lock.
  */
 #ifndef METASTORE_TESTS_FAULTS_JOURNAL_H
 #define METASTORE_TESTS_FAULTS_JOURNAL_H
@@ -16,48 +17,49 @@
 
 #define JOURNAL_NAME_BYTES 96
 #define JOURNAL_OPS_MAX    (1u << 17)
-#define JOURNAL_DATA_BYTES ((size_t)1 << 30) /* of address space; touched as far as it is used */
+/* Reserved address space. Only the used part is backed by memory. */
+#define JOURNAL_DATA_BYTES ((size_t)1 << 30)
 #define JOURNAL_FILES_MAX  8192u
 #define JOURNAL_PATH_BYTES 512
 #define JOURNAL_TEXT_BYTES 400
 
 enum op_kind {
-    OP_CREATE,      /* an empty file appears as name in dir */
-    OP_MKDIR,       /* an empty directory appears as name in dir */
-    OP_WRITE,       /* len bytes at offset of file; durable: the write was its own sync */
-    OP_RESIZE,      /* file has offset bytes from now on */
-    OP_RESERVE,     /* file has offset bytes at least */
-    OP_SYNC,        /* file (or the names in it, if it is a directory) is durable */
-    OP_SYNC_FAILED, /* what waited for a sync may be lost, and no later sync brings it */
-    OP_REREAD,      /* what a failed sync left of file in the cache was let go of */
-    OP_RENAME,      /* name in dir becomes other, which it replaces */
-    OP_REMOVE,      /* name in dir goes */
-    OP_TRY,         /* the process begins step number offset */
-    OP_ACK,         /* it says that step number offset is done */
+    OP_CREATE,      /* Creates an empty file called name in dir. */
+    OP_MKDIR,       /* Creates an empty directory called name in dir. */
+    OP_WRITE,       /* Writes len_bytes to file at offset, synchronously if durable is set. */
+    OP_RESIZE,      /* Sets the length of file to offset. */
+    OP_RESERVE,     /* Extends file to a length of at least offset. */
+    OP_SYNC,        /* Makes a file's content, or a directory's entries, durable. */
+    OP_SYNC_FAILED, /* Unsynced writes may be lost, and no later fsync persists them. */
+    OP_REREAD,      /* Drops the cached pages of file after a failed fsync. */
+    OP_RENAME,      /* Renames name in dir to other, replacing any existing entry. */
+    OP_REMOVE,      /* Removes name from dir. */
+    OP_TRY,         /* The workload starts step number offset. */
+    OP_ACK,         /* The workload acknowledges step number offset. */
 };
 
 struct op {
     enum op_kind kind;
     bool durable;
-    bool failed; /* a write that failed: the file does not have it, the disk may have some of it */
-    uint32_t file; /* number of a file or directory */
+    bool failed; /* The write failed. It is not visible in the file, but parts may be on disk. */
+    uint32_t file; /* Index into journal.files. */
     uint32_t dir;
     uint64_t offset;
     size_t len_bytes;
-    size_t data_at; /* in the journal's data */
+    size_t data_at; /* Offset of the written bytes in journal.data. */
     char name[JOURNAL_NAME_BYTES];
     char other[JOURNAL_NAME_BYTES];
 };
 
-/* A file or directory by what the kernel calls it. */
+/* A file or directory, identified by device and inode. */
 struct journal_file {
     uint64_t device;
     uint64_t inode;
     bool is_dir;
-    bool failed; /* a sync of it failed: what is cached may not be on disk */
+    bool failed; /* An fsync failed, so cached data may not be on disk. */
 };
 
-/* Calls that can be made to fail, by kind. */
+/* Kinds of call that can be made to fail. */
 enum call {
     CALL_OPEN,
     CALL_READ,
@@ -69,61 +71,67 @@ enum call {
     CALL_MKDIR,
     CALL_RESIZE,
     CALL_RESERVE,
-    CALL_ALLOC, /* of memory; by the code under test, not by libraries */
+    CALL_ALLOC, /* Memory allocation by metastore code, not by libraries. */
     CALL_COUNT,
 };
 
-/* What is done to the nth call of a kind. */
+/* A fault to inject into the nth call of one kind. */
 struct fault {
     bool armed;
     enum call call;
-    uint64_t nth;       /* 1: the first */
-    bool persistent;         /* all later ones of that kind, too */
-    int error;          /* errno; 0: the call comes up short */
-    bool kill;          /* instead: the process ends before operation nth of the journal */
-    bool no_direct_io; /* the file system has no O_DIRECT */
+    uint64_t nth;       /* Counted from 1. */
+    bool persistent;         /* All later calls of that kind fail too. */
+    int error;          /* errno to fail with, or 0 for a short read or write. */
+    bool kill;          /* Instead of failing a call, exit before the journal's nth operation. */
+    bool no_direct_io; /* Simulate a file system without O_DIRECT. */
 };
 
-/* How a process under test ended, in its own words. */
+/* The outcome that a process under test reports. */
 struct run_result {
-    bool finished; /* it came to the end of what it had to do, with this status */
+    bool finished; /* The process ran to completion, and status is valid. */
     int status;
     char text[JOURNAL_TEXT_BYTES];
-    int64_t leaked_allocations; /* allocations that were not given back */
+    int64_t leaked_allocations; /* Allocations that were not freed. */
     int leaked_descriptors;
-    bool in_rocksdb_close; /* right now, or when it was ended */
+    bool in_rocksdb_close; /* The process is, or was killed while, inside rocks_close(). */
 };
 
 struct journal {
-    char root[JOURNAL_PATH_BYTES]; /* what is below it is watched */
+    char root[JOURNAL_PATH_BYTES]; /* Only operations under this directory are recorded. */
     size_t op_count;
     size_t data_bytes;
     size_t file_count;
-    uint64_t tried; /* step of the last OP_TRY and OP_ACK */
+    uint64_t tried; /* tried and acked are the steps of the last OP_TRY and OP_ACK. */
     uint64_t acked;
     struct fault fault;
     uint64_t calls[CALL_COUNT];
-    uint64_t fired; /* how often the fault struck */
+    uint64_t fired; /* Number of times that the fault was injected. */
     struct run_result result;
-    struct journal_file files[JOURNAL_FILES_MAX]; /* by number; 0 is root */
+    struct journal_file files[JOURNAL_FILES_MAX]; /* Indexed by file number. Entry 0 is the root. */
     struct op ops[JOURNAL_OPS_MAX];
     uint8_t data[];
 };
 
-/* Shared with children that are forked later. Ends the program if there is no memory. */
+/* Allocates a journal that is shared with children forked later. Exits the program on failure. */
 struct journal *journal_create(void);
 
-/* Empty, for the directory root, whose number is 0. */
+/* Empties the journal and registers the directory root as file 0. */
 void journal_reset(struct journal *journal, const char *root);
 
-/* The number of a file the kernel calls so; it is given one if make. False: it has none. */
+/* Looks up a file's number by device and inode. Returns false if the file is not registered. */
 bool journal_find(struct journal *journal, uint64_t device, uint64_t inode, uint32_t *out);
+
+/* Registers a file or directory and returns its new number. */
 uint32_t journal_register_file(struct journal *journal, uint64_t device, uint64_t inode, bool is_dir);
 
-/* A new operation at the end, zeroed; data (may be NULL) is copied. */
+/*
+ * Appends an operation and returns it, with all other fields zeroed. data is copied, and may be
+ * NULL if len_bytes is 0.
+ */
 struct op *journal_add(struct journal *journal, enum op_kind kind, const void *data,
                        size_t len_bytes);
 
+/* Returns the name of a kind of call, as used in reports and by --call. */
 const char *call_name(enum call call);
 
 #endif

@@ -1,8 +1,8 @@
 /*
- * layer: every call is the kernel's own, with a note of it. Nothing is really synced: the journal
- * knows what was, and the directory lies in memory.
+ * Forwards each file call to the kernel and records it in the journal. fsync is only recorded, not
+ * performed, because durability is simulated and the directory is in memory.
  */
-#undef _FORTIFY_SOURCE /* these are the functions that it would put wrappers around */
+#undef _FORTIFY_SOURCE /* _FORTIFY_SOURCE would wrap the functions that this file defines. */
 
 #include "tests/faults/layer.h"
 
@@ -29,9 +29,10 @@
 
 struct open_file {
     bool watched;
-    bool durable;   /* opened O_DSYNC or O_SYNC */
-    bool is_text;   /* RocksDB's text log: never fails, for the library asserts that it does not */
-    bool is_mapped; /* LMDB's, in memory: no call comes up short, and LMDB knows none that does */
+    bool durable;   /* Opened with O_DSYNC or O_SYNC. */
+    bool is_text;   /* RocksDB's info log. Its writes never fail, because RocksDB asserts that. */
+    /* An LMDB file in memory. It gets no short or interrupted calls, which LMDB does not handle. */
+    bool is_mapped;
     uint32_t file;
 };
 
@@ -39,7 +40,8 @@ struct journal *layer_journal;
 static struct image *image;
 pthread_mutex_t layer_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct open_file open_files[FDS_MAX];
-static _Thread_local bool inside; /* with the lock: the harness's own calls are passed on */
+/* Set while the harness makes its own calls under the lock. Those calls are passed through. */
+static _Thread_local bool inside;
 
 void layer_start(struct journal *to, struct image *initial)
 {
@@ -57,7 +59,10 @@ void layer_stop(void)
 
 /* ---- faults -------------------------------------------------------------------------------- */
 
-/* With the lock: true if this call is to fail, or (error 0) to come up short. */
+/*
+ * Counts a call and returns true if it should fail or, if fault->error is 0, be short. The caller
+ * holds the lock.
+ */
 static bool fault_fires(enum call call, const struct open_file *file)
 {
     const struct fault *fault = &layer_journal->fault;
@@ -76,7 +81,7 @@ static bool fault_fires(enum call call, const struct open_file *file)
     return true;
 }
 
-/* The same for calls that cannot come up short: sets errno. */
+/* Like fault_fires(), for calls that cannot be short. Sets errno. */
 bool layer_should_fail(enum call call)
 {
     if (!fault_fires(call, NULL) || layer_journal->fault.error == 0) {
@@ -86,7 +91,7 @@ bool layer_should_fail(enum call call)
     return true;
 }
 
-/* With the lock, before an operation is done: the process may end here. */
+/* Exits the process if a kill fault is due. Called under the lock before each operation. */
 static void exit_if_kill_due(void)
 {
     const struct fault *fault = &layer_journal->fault;
@@ -106,7 +111,10 @@ struct op *layer_record(enum op_kind kind, const void *data, size_t len_bytes)
 static void record_step(enum op_kind kind, uint64_t step)
 {
     (void)pthread_mutex_lock(&layer_lock);
-    /* Whoever goes on where another one ended says again what that one had said. */
+    /*
+     * A resumed run repeats steps that the previous process already reported, so record only new
+     * ones.
+     */
     if (layer_journal != NULL &&
         step > *(kind == OP_TRY ? &layer_journal->tried : &layer_journal->acked)) {
         layer_record(kind, NULL, 0)->offset = step;
@@ -150,7 +158,7 @@ bool layer_should_fail_alloc(void)
     return should_fail;
 }
 
-/* ---- what is watched ------------------------------------------------------------------------ */
+/* ---- watched files ---- */
 
 static bool is_below_root(const char *path)
 {
@@ -211,7 +219,7 @@ static bool ends_with(const char *name, const char *end)
     return len >= strlen(end) && strcmp(name + len - strlen(end), end) == 0;
 }
 
-/* A descriptor that was just opened; was_there: the file was before. */
+/* Starts tracking a newly opened descriptor, and records the file's creation or truncation. */
 static void record_open(int fd, int flags, bool existed, off_t old_bytes,
                       const struct layer_location *place)
 {
@@ -228,7 +236,7 @@ static void record_open(int fd, int flags, bool existed, off_t old_bytes,
         op->file = file.file;
         layer_set_names(op, place, NULL);
     } else if (!journal_find(layer_journal, st.st_dev, st.st_ino, &file.file)) {
-        return; /* the directory above the one that is watched */
+        return; /* This is the parent of the watched directory. */
     }
     if (existed && (flags & O_TRUNC) != 0 && old_bytes > 0) {
         struct op *op = layer_record(OP_RESIZE, NULL, 0);
@@ -261,7 +269,8 @@ static int do_open(int dir_fd, const char *path, int flags, mode_t mode)
         errno = EINVAL;
     } else if (!layer_should_fail(CALL_OPEN)) {
         if ((flags & (existed ? O_TRUNC : O_CREAT)) != 0) {
-            exit_if_kill_due(); /* what it does is noted only when it is known which file it is */
+            /* Exit now if due, because the operation is recorded only after the open. */
+            exit_if_kill_due();
         }
         fd = (int)syscall(SYS_openat, dir_fd, path, flags & ~O_DIRECT, mode);
     }
@@ -272,7 +281,7 @@ static int do_open(int dir_fd, const char *path, int flags, mode_t mode)
     return fd;
 }
 
-/* The mode is there only with these flags. */
+/* Extracts the mode argument, which is present only with O_CREAT or O_TMPFILE. */
 #define MODE_OF(flags, last)                          \
     __extension__({                                   \
         mode_t mode_ = 0;                             \
@@ -305,7 +314,7 @@ int openat64(int dir_fd, const char *path, int flags, ...)
     return do_open(dir_fd, path, flags, MODE_OF(flags, flags));
 }
 
-/* What fortified code calls when the flags are no constant. */
+/* Fortified code calls these variants when the flags are not a constant. */
 int __open_2(const char *path, int flags);
 int __openat_2(int dir_fd, const char *path, int flags);
 
@@ -334,7 +343,7 @@ int close(int fd)
     return (int)syscall(SYS_close, fd);
 }
 
-/* These close a descriptor without a call that could be seen. */
+/* closedir() and fclose() close a descriptor without calling the interposed close(). */
 int closedir(DIR *dir)
 {
     int (*next)(DIR *) = (int (*)(DIR *))dlsym(RTLD_NEXT, "closedir");
@@ -353,7 +362,9 @@ int fclose(FILE *file)
 
 /* ---- reading --------------------------------------------------------------------------------- */
 
-/* How much of a read is to be tried; 0: not at all, errno is set. */
+/*
+ * Returns how many bytes a read should request. Returns 0 and sets errno if the read should fail.
+ */
 static size_t allowed_read_bytes(int fd, size_t len_bytes)
 {
     size_t allowed = len_bytes;
@@ -394,7 +405,7 @@ ssize_t pread64(int fd, void *dst, size_t len_bytes, off64_t offset)
     return do_pread(fd, dst, len_bytes, offset);
 }
 
-/* Fortified; the room of dst has been seen to by the caller's compiler as far as it could. */
+/* Fortified variants of read() and pread(). dst_bytes is the buffer size known to the compiler. */
 ssize_t __read_chk(int fd, void *dst, size_t len_bytes, size_t dst_bytes);
 ssize_t __pread_chk(int fd, void *dst, size_t len_bytes, off_t offset, size_t dst_bytes);
 
@@ -416,7 +427,7 @@ ssize_t __pread_chk(int fd, void *dst, size_t len_bytes, off_t offset, size_t ds
 
 /* ---- writing --------------------------------------------------------------------------------- */
 
-/* offset -1: where the descriptor stands. */
+/* Performs and records a write. An offset of -1 means the current file position. */
 static ssize_t do_write(int fd, const void *data, size_t len_bytes, off_t offset)
 {
     struct open_file *file;
@@ -440,7 +451,10 @@ static ssize_t do_write(int fd, const void *data, size_t len_bytes, off_t offset
         allowed = len_bytes == 1 ? 1 : len_bytes / 2;
     }
     if (file != NULL && allowed > 0) {
-        /* Of one that fails, some may have come to the disk: the journal has it, the file not. */
+        /*
+         * Part of a failed write may reach the disk, so it is recorded in the journal but not
+         * performed.
+         */
         op = layer_record(OP_WRITE, data, failed != 0 ? len_bytes : allowed);
         op->file = file->file;
         op->offset = (uint64_t)at;
@@ -474,7 +488,7 @@ ssize_t pwrite64(int fd, const void *data, size_t len_bytes, off64_t offset)
     return do_write(fd, data, len_bytes, offset);
 }
 
-/* A watched file gets the pieces one by one, which a power cut in between allows anyway. */
+/* Writes each buffer to a watched file separately. A power cut could split the write anyway. */
 ssize_t writev(int fd, const struct iovec *chunks, int count)
 {
     ssize_t total = 0;
@@ -525,7 +539,10 @@ int ftruncate64(int fd, off64_t size_bytes)
     return do_resize(fd, size_bytes);
 }
 
-/* Holes read as reserved blocks do, and cost no time: a full disk is played here, not met. */
+/*
+ * Allocates only the last byte of the range. Holes are faster and read the same as reserved blocks,
+ * and a full disk is only simulated.
+ */
 static int reserve(int fd, int mode, off_t offset, off_t len_bytes)
 {
     if (len_bytes > 0 && (mode & ~FALLOC_FL_KEEP_SIZE) == 0) {
@@ -599,7 +616,7 @@ int fdatasync(int fd)
     return do_sync(fd, SYS_fdatasync);
 }
 
-/* A hint: it makes nothing durable. */
+/* sync_file_range() makes nothing durable, so it is a no-op for watched files. */
 int sync_file_range(int fd, off64_t offset, off64_t len_bytes, unsigned flags)
 {
     return watched_fd(fd) == NULL ? (int)syscall(SYS_sync_file_range, fd, offset, len_bytes, flags)
@@ -607,8 +624,8 @@ int sync_file_range(int fd, off64_t offset, off64_t len_bytes, unsigned flags)
 }
 
 /*
- * Whoever lets go of what is cached of a file sees what the disk has. After a failed sync that is
- * less. Here it is the whole file, whatever part of it was meant.
+ * Dropping a file's cached pages exposes the disk's content, which lacks the writes lost by a
+ * failed fsync. The simulation rereads the whole file, regardless of len_bytes.
  */
 int posix_fadvise(int fd, off_t offset, off_t len_bytes, int advice)
 {

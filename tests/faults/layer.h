@@ -1,9 +1,9 @@
 /*
- * layer: the file calls of libc, as this program and every library in it see them.
+ * Interposes on libc's file functions to record operations and inject faults.
  *
- * The definitions in layer.c come before those of libc, also for libraries that are loaded later,
- * so the code under test is what is shipped. Outside the directory that is watched, and before
- * layer_start, a call is passed on unchanged. A child process starts it for itself.
+ * The definitions in layer.c take precedence over those of libc, even for libraries loaded later,
+ * so the code under test needs no changes. Calls outside the watched directory, and calls before
+ * layer_start(), are passed through unchanged. Each child process calls layer_start() itself.
  */
 #ifndef METASTORE_TESTS_FAULTS_LAYER_H
 #define METASTORE_TESTS_FAULTS_LAYER_H
@@ -11,26 +11,30 @@
 #include "tests/faults/image.h"
 #include "tests/faults/journal.h"
 
-/* Exit status of a process that a fault ended as SIGKILL would. */
+/* Exit status of a process that a fault terminated to simulate SIGKILL. */
 #define LAYER_KILLED 99
 
 /*
- * From now on calls below journal->root are noted there, and fail as journal->fault says. image is
- * one of the journal's beginning: from it comes what a file really holds whose sync failed.
+ * Starts recording calls under journal->root and injecting journal->fault. image must correspond to
+ * the start of the journal. It supplies a file's real content after a failed fsync.
  */
 void layer_start(struct journal *journal, struct image *image);
 
-/* Files are left alone again; memory, too. */
+/* Stops recording and stops injecting file and allocation faults. */
 void layer_stop(void);
 
-/* The process begins a step, and says that it is done: what a reopening must have. */
+/* Records that the workload is starting a step. */
 void layer_try(uint64_t step);
+
+/* Records that the workload has completed a step. The step must survive any later failure. */
 void layer_ack(uint64_t step);
 
-/* For heap.c: whether this allocation fails. */
+/* Returns true if the current allocation should fail. Called by heap.c. */
 bool layer_should_fail_alloc(void);
 
-/* Whether a call of this run has failed so that trying it again is not enough. */
+/*
+ * Returns true if this run has injected a real error, as opposed to EINTR or a short read or write.
+ */
 bool layer_has_failed(void);
 
 #endif

@@ -1,7 +1,7 @@
 /*
- * layer_names: the calls that make, change and remove names.
+ * Interposes on the calls that create directories, and that rename or remove directory entries.
  */
-#undef _FORTIFY_SOURCE /* see layer.c */
+#undef _FORTIFY_SOURCE /* See layer.c. */
 
 #include <errno.h>
 #include <fcntl.h>
@@ -65,7 +65,7 @@ static int do_remove(int dir_fd, const char *path, int flags)
         struct stat st;
         bool is_dir = fstatat(dir_fd, path, &st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISDIR(st.st_mode);
 
-        /* One that is refused by the kernel changes nothing and is no operation. */
+        /* A call that the kernel rejects changes nothing and is not recorded. */
         if (is_dir == ((flags & AT_REMOVEDIR) != 0) && st.st_ino != 0) {
             size_t before = layer_journal->op_count;
             struct op *op = layer_record(OP_REMOVE, NULL, 0);

@@ -1,7 +1,7 @@
 /*
- * layer_private: what the files that make up the layer share. All of it belongs to the lock.
+ * State and helpers shared by the source files of the layer. layer_lock protects all of it.
  *
- * A definition of libc's has no context pointer: what it needs has to be a variable of the program.
+ * The state is global because libc's functions take no context pointer.
  */
 #ifndef METASTORE_TESTS_FAULTS_LAYER_PRIVATE_H
 #define METASTORE_TESTS_FAULTS_LAYER_PRIVATE_H
@@ -12,25 +12,25 @@
 
 #include "tests/faults/journal.h"
 
-extern struct journal *layer_journal; /* NULL: off */
+extern struct journal *layer_journal; /* NULL while the layer is inactive. */
 extern pthread_mutex_t layer_lock;
 
-/* Where a name lies: the number of its directory, and the last part of it. */
+/* A path, split into its directory's file number and its last component. */
 struct layer_location {
     uint32_t dir;
     const char *name;
 };
 
-/* False: what the path names is not watched. */
+/* Resolves a path to a location. Returns false if the path is outside the watched directory. */
 bool layer_locate(int dir_fd, const char *path, struct layer_location *out);
 
-/* True if this call is to fail; errno is set. */
+/* Counts a call. If the call should fail, sets errno and returns true. */
 bool layer_should_fail(enum call call);
 
-/* A new operation in the journal; before it the process may end. */
+/* Appends an operation to the journal. If a kill fault is due, exits the process first. */
 struct op *layer_record(enum op_kind kind, const void *data, size_t len_bytes);
 
-/* Of an operation on names; other may be NULL. */
+/* Stores the directory and names in a directory operation. other may be NULL. */
 void layer_set_names(struct op *op, const struct layer_location *place, const char *other);
 
 #endif

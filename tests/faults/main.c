@@ -1,10 +1,11 @@
 /*
+ * Crash-consistency tests for all code that writes to disk. See README.md.
  * faults: crash consistency of everything that writes to disk. See README.md.
  *
  *   faults [--effort N] [--seeds N] [--seed S] [--jobs N] [--only WORKLOAD]...
  *          [--part cuts|kills|failures]... [--call NAME] [--first]
- *
- * Prints what it finds, then a table; exits 1 if something was found, 2 if it cannot run.
+ * Prints any violations and a summary table. Exits with 1 if it found a violation, and with 2 if it
+ * cannot run.
  */
 #include <dlfcn.h>
 #include <errno.h>
@@ -24,14 +25,14 @@
 #include "tests/seed.h"
 
 #define EFFORT_DEFAULT 300
-#define JOBS_PER_CORE  4 /* much of a sweep is waiting */
+#define JOBS_PER_CORE  4 /* More jobs than cores, because jobs spend much time waiting. */
 #define PROGRESS_S     30
 #define WORKLOADS_MAX  32
 
 struct arguments {
     uint64_t effort;
     uint64_t seeds;
-    uint64_t seed; /* 0: none given */
+    uint64_t seed; /* 0 if --seed was not given. */
     uint64_t jobs;
     bool first;
     bool parts[SWEEP_PARTS];
@@ -59,7 +60,7 @@ static void usage(void)
 static const char *const part_names[SWEEP_PARTS] = {
     [SWEEP_CUTS] = "cuts", [SWEEP_KILLS] = "kills", [SWEEP_FAILURES] = "failures"};
 
-/* False: there is no such part. */
+/* Enables the named part. Returns false if the name is unknown. */
 static bool parse_part(struct arguments *arguments, const char *name)
 {
     for (size_t i = 0; i < SWEEP_PARTS; i++) {
@@ -71,7 +72,7 @@ static bool parse_part(struct arguments *arguments, const char *name)
     return false;
 }
 
-/* False: none is called so. */
+/* Selects the named kind of call. Returns false if the name is unknown. */
 static bool parse_call(struct arguments *arguments, const char *name)
 {
     for (enum call call = 0; call < CALL_COUNT; call++) {
@@ -83,7 +84,7 @@ static bool parse_call(struct arguments *arguments, const char *name)
     return false;
 }
 
-/* Without a choice all of them are wanted. */
+/* Enables all parts if none was selected. */
 static void default_parts(struct arguments *arguments)
 {
     for (size_t i = 0; i < SWEEP_PARTS; i++) {
@@ -160,7 +161,7 @@ static bool is_wanted(const struct arguments *arguments, const char *name)
     return arguments->only_count == 0;
 }
 
-/* Loaded and bound once here, it need not be in each of the processes that are forked. */
+/* Loads RocksDB once here, so that the forked processes do not each have to load it. */
 static void load_library(void)
 {
 #if MS_ROCKSDB
@@ -192,18 +193,18 @@ static void add(struct tally *to, const struct tally *tally)
     to->bad += tally->bad;
 }
 
-/* A process that sweeps a shard of a workload, in memory that it shares with us. */
+/* A process that runs one shard of a workload. The struct is in shared memory. */
 struct job {
-    pid_t pid; /* 0: not begun */
+    pid_t pid; /* 0 if the job has not started. */
     struct ms_instant began;
     struct tally tally;
     bool has_ended;
 };
 
-/* The sweeps of one seed. */
+/* All jobs for one seed. */
 struct round {
     const struct sweep_options *options;
-    struct job *jobs; /* by workload, then by shard */
+    struct job *jobs; /* Ordered by workload, then by shard. */
     size_t job_count;
     uint64_t running;
     struct tally *total;
@@ -223,7 +224,7 @@ static void begin_job(struct round *round, size_t number)
         struct sweep_options own = *round->options;
         char scratch[JOURNAL_PATH_BYTES];
 
-        (void)signal(SIGALRM, SIG_DFL); /* it ends a run that hangs */
+        (void)signal(SIGALRM, SIG_DFL); /* SIGALRM must kill a run that hangs. */
         own.shard = number % own.shards;
         (void)snprintf(scratch, sizeof(scratch), "%s/%s-%" PRIu64, own.scratch, workload->name,
                        own.shard);
@@ -233,7 +234,7 @@ static void begin_job(struct round *round, size_t number)
             exit(2);
         }
         (void)sweep(workload, &own, journal_create(), journal_create(), &job->tally);
-        (void)rmdir(scratch); /* what was found stays in it */
+        (void)rmdir(scratch); /* Fails if the directory holds the files of a violation. */
         exit(0);
     }
     job->pid = child;
@@ -241,7 +242,7 @@ static void begin_job(struct round *round, size_t number)
     round->running++;
 }
 
-/* What the shards of a workload have done so far; true if all of them have ended. */
+/* Sums the tallies of a workload's shards. Returns true if all shards have finished. */
 static bool sum_up(const struct round *round, const struct job *first, struct tally *out)
 {
     bool have_ended = true;
@@ -300,7 +301,7 @@ static void interrupt_wait(int number)
     (void)number;
 }
 
-/* Waits until no more than so many jobs run. */
+/* Waits until at most running_max jobs are running. */
 static void await_jobs(struct round *round, uint64_t running_max)
 {
     (void)sigaction(SIGALRM, &(struct sigaction){.sa_handler = interrupt_wait}, NULL);
@@ -326,7 +327,7 @@ static void await_jobs(struct round *round, uint64_t running_max)
     }
 }
 
-/* All workloads with one seed. */
+/* Runs all selected workloads with one seed. */
 static void run_seed(const struct arguments *arguments, const struct sweep_options *options,
                      struct tally *total)
 {
@@ -363,7 +364,7 @@ int main(int argc, char **argv)
     struct arguments arguments = parse(argc, argv);
     struct sweep_options options = {
         .effort = arguments.effort, .call = arguments.call, .stop_at_first_failure = arguments.first};
-    /* In memory, if there is such a place: syncs are played anyway. */
+    /* Prefer a directory in memory, because fsync is simulated anyway. */
     const char *given = getenv("TMPDIR");
     const char *base = given != NULL ? given : access("/dev/shm", W_OK) == 0 ? "/dev/shm" : "/tmp";
     struct tally total = {0};

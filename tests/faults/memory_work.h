@@ -1,5 +1,5 @@
 /*
- * memory_work: workload of the memory engine's directory.
+ * Workload for the memory engine's state directory.
  */
 #ifndef METASTORE_TESTS_FAULTS_MEMORY_WORK_H
 #define METASTORE_TESTS_FAULTS_MEMORY_WORK_H

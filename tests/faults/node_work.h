@@ -1,5 +1,5 @@
 /*
- * node_work: workload of a whole storaged.
+ * Workload for a complete storaged.
  */
 #ifndef METASTORE_TESTS_FAULTS_NODE_WORK_H
 #define METASTORE_TESTS_FAULTS_NODE_WORK_H

@@ -1,5 +1,5 @@
 /*
- * received_work: workload of snapshots that come from another node.
+ * Workload for snapshots received from another node.
  */
 #ifndef METASTORE_TESTS_FAULTS_RECEIVED_WORK_H
 #define METASTORE_TESTS_FAULTS_RECEIVED_WORK_H

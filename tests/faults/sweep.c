@@ -1,6 +1,6 @@
 /*
- * sweep: power cuts at every operation, kills before every operation, and the nth call of every
- * kind failing, n growing until a run is not struck.
+ * Cuts the power at every operation, kills the process before every operation, and fails the nth
+ * call of every kind for increasing n.
  */
 #include "tests/faults/sweep.h"
 
@@ -18,28 +18,37 @@
 #include "tests/faults/image.h"
 #include "tests/seed.h"
 
-/* Directories by chance for each operation, when nothing limits the effort. */
+/*
+ * Directories generated per operation: one loses all unsynced changes, one keeps all, and the rest
+ * are random.
+ */
 #define CUTS_PER_POINT 4
 
-/* After so many first cuts the script goes on, to be cut once more; so often. */
+/*
+ * About once per CUTS_PER_RESUME cuts, the script resumes and is cut about CUTS_AFTER_RESUME more
+ * times. CUTS_AFTER_KILL is the same count for the run after a kill.
+ */
 #define CUTS_PER_RESUME  25
 #define CUTS_AFTER_RESUME   6
 #define CUTS_AFTER_KILL 6
 
-/* One in so many is a cut that keeps everything, or one that loses everything. */
+/*
+ * Sets the odds of a cut that loses everything: one in CUTS_PER_EXTREME. A cut that keeps
+ * everything is half as likely.
+ */
 #define CUTS_PER_EXTREME 4
 
 struct run {
     const struct workload *workload;
     const struct sweep_options *options;
     struct journal *journal;
-    struct journal *second; /* for the run after a cut */
+    struct journal *second; /* Journal of the run that resumes after a cut. */
     struct tally *tally;
     uint64_t random;
-    struct place live; /* where the script runs */
-    struct place cut;  /* what a power cut left */
+    struct place live; /* Directories in which the script runs. */
+    struct place cut;  /* Directories left by a simulated power cut. */
     const char *part;
-    bool half_way; /* failing runs begin where a killed one ended */
+    bool half_way; /* Start failing runs from the files of a run killed halfway. */
 };
 
 /* ---- directories ----------------------------------------------------------------------------- */
@@ -65,7 +74,7 @@ static void make_dir(const char *path)
     }
 }
 
-/* Empty ones. */
+/* Replaces both directories with empty ones. */
 static void reset_directories(const struct place *place)
 {
     remove_tree(place->data);
@@ -74,7 +83,7 @@ static void reset_directories(const struct place *place)
     make_dir(place->memory);
 }
 
-/* ---- what is found --------------------------------------------------------------------------- */
+/* ---- reporting violations ---- */
 
 static const char *op_text(const struct op *op, char *dst, size_t dst_bytes)
 {
@@ -95,7 +104,7 @@ static const char *op_text(const struct op *op, char *dst, size_t dst_bytes)
     return dst;
 }
 
-/* What the process under test did, one operation on a line. */
+/* Writes the journal to a file, one operation per line. */
 static void write_ops(const struct journal *journal, const char *path)
 {
     FILE *file = fopen(path, "w");
@@ -109,7 +118,9 @@ static void write_ops(const struct journal *journal, const char *path)
     }
 }
 
-/* Prints it; what is on disk stays for a look at it. */
+/*
+ * Prints a violation, keeps the data directory and the journal for inspection, and returns false.
+ */
 static bool report_violation(struct run *run, const struct place *place, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
@@ -141,7 +152,10 @@ static bool should_continue(const struct run *run)
     return run->tally->bad == 0 || (!run->options->stop_at_first_failure && run->tally->bad < 5);
 }
 
-/* How many of total are to be done of a part, at so many reopenings each. */
+/*
+ * Returns how many of total cases fit the effort budget, if each needs the given number of
+ * reopenings.
+ */
 static uint64_t sample_count(const struct run *run, uint64_t total, uint64_t reopenings)
 {
     uint64_t budget = run->options->effort / run->workload->cost / reopenings;
@@ -152,7 +166,7 @@ static uint64_t sample_count(const struct run *run, uint64_t total, uint64_t reo
     return budget == 0 ? 1 : budget < total ? budget : total;
 }
 
-/* True for wanted of the numbers 0 .. total - 1, asked for in order. */
+/* Returns true with probability wanted / total. */
 static bool is_drawn(struct run *run, uint64_t wanted, uint64_t total)
 {
     return test_random_below(&run->random, total) < wanted;
@@ -180,7 +194,10 @@ static enum cut draw_cut(struct run *run)
     return drawn == 0 ? CUT_KEEPS_ALL : drawn <= 2 ? CUT_LOSES_ALL : CUT_RANDOM;
 }
 
-/* Cuts power while the image's last operation is under way, reopens what is left, and judges it. */
+/*
+ * Simulates a power cut during the image's last operation, then reopens and checks the resulting
+ * directory.
+ */
 static bool cut_here(struct run *run, struct journal *journal, struct image *image, enum cut cut)
 {
     char text[2 * JOURNAL_NAME_BYTES + 100];
@@ -199,7 +216,7 @@ static bool cut_here(struct run *run, struct journal *journal, struct image *ima
                  journal->result.text);
 }
 
-/* A run that nothing disturbs comes to its end and gives everything back. */
+/* Runs the workload without faults. It must reach its last step and leak nothing. */
 static bool run_to_end(struct run *run, const struct place *place, struct journal *journal,
                        struct image *image)
 {
@@ -226,7 +243,7 @@ static bool run_to_end(struct run *run, const struct place *place, struct journa
     return true;
 }
 
-/* The script goes on after a cut; then power is cut once more, a few times. */
+/* Resumes the script after a power cut, and checks a few more cuts in the resumed run. */
 static bool resume_and_cut(struct run *run, uint64_t acked, uint64_t tried)
 {
     struct journal *journal = run->second;
@@ -284,7 +301,10 @@ static bool sweep_cuts(struct run *run)
 
 /* ---- kills ----------------------------------------------------------------------------------- */
 
-/* A process is killed before operation number nth; the next one goes on, then power is cut. */
+/*
+ * Kills a process before operation nth, resumes the script in a new process, and checks power cuts
+ * in that run.
+ */
 static bool kill_at(struct run *run, uint64_t nth)
 {
     struct journal *journal = run->journal;
@@ -298,7 +318,10 @@ static bool kill_at(struct run *run, uint64_t nth)
     journal->fault = (struct fault){
         .armed = true, .kill = true, .nth = nth, .no_direct_io = run->workload->no_direct_io};
     if (child_run(run->workload, &run->live, journal, image) != CHILD_KILLED) {
-        /* Threads take turns differently each time: this run was shorter, or went wrong. */
+        /*
+         * Thread scheduling varies, so this run may have had fewer than nth operations. Otherwise
+         * it failed.
+         */
         good = journal->result.finished && journal->result.status == MS_OK;
         image_destroy(image);
         return good || report_violation(run, &run->live, "the run failed before the kill at operation %" PRIu64 ": %s", nth,
@@ -340,9 +363,9 @@ static bool sweep_kills(struct run *run)
 
 struct failure {
     enum call call;
-    int error; /* 0: comes up short */
+    int error; /* errno to fail with, or 0 for a short read or write. */
     bool persistent;
-    bool must_succeed; /* nobody above may notice */
+    bool must_succeed; /* The code must retry the call, so the run must succeed. */
 };
 
 static const struct failure failures[] = {
@@ -372,8 +395,8 @@ static const char *failure_text(const struct failure *failure, uint64_t nth, cha
 }
 
 /*
- * What a run may say of a failure: nothing, if it does without the call; else something that is
- * neither damage nor the caller's fault, and in words.
+ * Returns true if a run's result is acceptable for the injected failure. The run may succeed, or
+ * fail with a matching I/O, disk space or memory error that has a message.
  */
 static bool is_acceptable(const struct failure *failure, const struct run_result *result)
 {
@@ -387,12 +410,15 @@ static bool is_acceptable(const struct failure *failure, const struct run_result
         return failure->error == ENOSPC && result->text[0] != '\0';
     case MS_ENOMEM:
         return failure->error == ENOMEM && result->text[0] != '\0';
-    default: /* the others are no answer to a disk that fails */
+    default: /* A disk failure must not be reported as corruption or as a caller's error. */
         return false;
     }
 }
 
-/* What is left after a failure is reopened as it is, after a power cut, and then gone on with. */
+/*
+ * Checks the files left by a failed run after simulated power cuts. Then resumes the script to its
+ * end and checks again.
+ */
 static bool after_failure(struct run *run, struct image *image, const char *text)
 {
     struct journal *journal = run->journal;
@@ -423,8 +449,8 @@ static bool after_failure(struct run *run, struct image *image, const char *text
 }
 
 /*
- * What a failing run begins with: nothing, or what a process leaves that was killed half-way, so
- * that calls of an opening fail, too.
+ * Prepares the directories for a failing run. They are empty, or left by a process killed halfway
+ * so that calls during recovery fail too.
  */
 static struct image *begin_failing(struct run *run)
 {
@@ -447,7 +473,9 @@ static struct image *begin_failing(struct run *run)
     return image;
 }
 
-/* *struck: there was an nth call. */
+/*
+ * Runs the workload with the nth call failing. Sets *fired if the run made at least nth such calls.
+ */
 static bool fail_at(struct run *run, const struct failure *failure, uint64_t nth, bool *fired)
 {
     struct journal *journal = run->journal;
@@ -464,7 +492,7 @@ static bool fail_at(struct run *run, const struct failure *failure, uint64_t nth
                                     .error = failure->error,
                                     .no_direct_io = run->workload->no_direct_io};
     end = child_run(run->workload, &run->live, journal, image);
-    /* After a failing disk the supervisor says that the memory is sound. */
+    /* After a disk error, the supervisor still treats the state in memory as valid. */
     run->live.crashed = result->status != MS_OK && result->status != MS_EIO;
     *fired = journal->fired > 0;
     (void)failure_text(failure, nth, text, sizeof(text));
@@ -490,14 +518,14 @@ static bool fail_at(struct run *run, const struct failure *failure, uint64_t nth
 
 static bool sweep_failure(struct run *run, const struct failure *failure, uint64_t total)
 {
-    /* One that stays is waited for in vain, which takes its time. */
+    /* Persistent failures cost more, because the code waits for them to clear. */
     uint64_t each = (failure->persistent ? 24 : 6) * FAILURE_COUNT;
     uint64_t wanted = sample_count(run, total, each);
     bool good = true;
     bool fired = true;
 
     for (uint64_t nth = 1 + run->options->shard; good && fired; nth += run->options->shards) {
-        /* Beyond what the first run did, each is tried until none is struck. */
+        /* Past the fault-free run's call count, try every n until the fault no longer fires. */
         if (nth <= total && !is_drawn(run, wanted, total)) {
             continue;
         }
@@ -518,7 +546,7 @@ static void choose_start(struct run *run, bool half_way)
     run->half_way = half_way;
 }
 
-/* How often a run that nothing disturbs makes each call. */
+/* Counts the calls of each kind in a fault-free run. */
 static bool count_calls(struct run *run, uint64_t calls[CALL_COUNT])
 {
     struct image *image = begin_failing(run);
@@ -552,8 +580,7 @@ static bool sweep_failures(struct run *run)
     return good;
 }
 
-/* ------------------------------------------------------------------------------------------------
- */
+/* ---- entry point ---- */
 
 bool sweep(const struct workload *workload, const struct sweep_options *options,
            struct journal *journal, struct journal *second, struct tally *tally)
@@ -573,7 +600,7 @@ bool sweep(const struct workload *workload, const struct sweep_options *options,
     (void)snprintf(run.cut.data, sizeof(run.cut.data), "%s/cut", options->scratch);
     (void)snprintf(run.cut.memory, sizeof(run.cut.memory), "%s/cut-memory", options->scratch);
     *tally = (struct tally){0};
-    (void)(sweep_cuts(&run) && /* also counts the operations */
+    (void)(sweep_cuts(&run) && /* Always runs, because it also counts the operations. */
            (!options->parts[SWEEP_KILLS] || sweep_kills(&run)) &&
            (!options->parts[SWEEP_FAILURES] || sweep_failures(&run)));
     remove_tree(run.live.data);

@@ -1,5 +1,5 @@
 /*
- * sweep: drives a workload through every way in which its files can fail it.
+ * Runs a workload under power cuts, kills and failing calls, at every point of its script.
  */
 #ifndef METASTORE_TESTS_FAULTS_SWEEP_H
 #define METASTORE_TESTS_FAULTS_SWEEP_H
@@ -11,39 +11,39 @@
 #include "tests/faults/workload.h"
 
 enum sweep_part {
-    SWEEP_CUTS,     /* power cuts */
-    SWEEP_KILLS,    /* processes killed, power cut in the next one */
-    SWEEP_FAILURES, /* failing calls and allocations */
+    SWEEP_CUTS,     /* Power cuts. */
+    SWEEP_KILLS,    /* Process kills, followed by power cuts in the next process. */
+    SWEEP_FAILURES, /* Failing system calls and allocations. */
     SWEEP_PARTS,
 };
 
 struct sweep_options {
-    bool parts[SWEEP_PARTS]; /* what is to be done */
-    enum call call;          /* of the failures, only those of this one; CALL_COUNT: all */
+    bool parts[SWEEP_PARTS]; /* Parts to run. */
+    enum call call;          /* Fail only calls of this kind, or all kinds if CALL_COUNT. */
     uint64_t seed;
-    uint64_t effort;       /* reopenings of cost 1 that each part may take; 0: all there are */
-    uint64_t shards;       /* so many sweeps share the kills and failures of the workload */
-    uint64_t shard;        /* which of them this is; the first one also does the power cuts */
-    bool stop_at_first_failure; /* of each workload */
-    const char *scratch;   /* an empty directory; what failed stays in it */
+    uint64_t effort;       /* Budget per part, in reopenings of cost 1. 0 means unlimited. */
+    uint64_t shards;       /* Number of processes that share the workload's kills and failures. */
+    uint64_t shard;        /* This process's shard. Shard 0 also runs the power cuts. */
+    bool stop_at_first_failure; /* Stop a workload at its first failure. */
+    const char *scratch;   /* An empty directory. The files of failed runs are kept in it. */
 };
 
-/* What was done with a workload. */
+/* Statistics of one workload. */
 struct tally {
-    uint64_t calls;       /* operations on files in one run of the script */
-    uint64_t points;      /* of them after or in which power was cut */
-    uint64_t cuts;        /* directories that power cuts left, reopened */
-    uint64_t second_cuts;       /* of them, in the run after another cut */
-    uint64_t kills;       /* processes killed, then power cut in the next one */
-    uint64_t failures;    /* runs with a failing system call */
-    uint64_t allocations; /* runs with a failing allocation */
-    uint64_t expected;    /* failures and allocations of all shards, if none is left out */
+    uint64_t calls;       /* File operations in one run of the script. */
+    uint64_t points;      /* Operations at which the power was cut. */
+    uint64_t cuts;        /* Directories reopened after a power cut. */
+    uint64_t second_cuts;       /* Power cuts made in a run that resumed after an earlier cut. */
+    uint64_t kills;       /* Processes killed. */
+    uint64_t failures;    /* Runs with a failing system call. */
+    uint64_t allocations; /* Runs with a failing allocation. */
+    uint64_t expected;    /* Estimated failing runs of all shards, if none is skipped. */
     uint64_t bad;
 };
 
 /*
- * tally is kept up to date meanwhile. False: something was found; it has been printed, with how to
- * see it again.
+ * Runs the selected parts on a workload and updates *tally as it goes. Returns false if a violation
+ * was found. Each violation is printed with the seed that reproduces it.
  */
 bool sweep(const struct workload *workload, const struct sweep_options *options,
            struct journal *journal, struct journal *second, struct tally *tally);

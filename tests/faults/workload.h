@@ -1,6 +1,6 @@
 /*
- * workload: something that storaged or the supervisor does with files, as a script of numbered
- * steps, and the rule by which what is left is judged.
+ * A workload is a script of numbered steps that storaged or the supervisor performs on files,
+ * together with a check of the files left after a fault.
  */
 #ifndef METASTORE_TESTS_FAULTS_WORKLOAD_H
 #define METASTORE_TESTS_FAULTS_WORKLOAD_H
@@ -13,29 +13,29 @@
 
 #define WHY_BYTES 400
 
-/* Where it works. Both exist. */
+/* The directories of a workload. Both must exist. */
 struct place {
-    char data[512];   /* on the disk: watched, and what a power cut leaves */
-    char memory[512]; /* in memory: a power cut takes all of it */
-    bool crashed;      /* the process that was here before ended by its own fault */
+    char data[512];   /* Watched directory on the simulated disk. */
+    char memory[512]; /* Directory in memory, which a power cut empties. */
+    bool crashed;      /* The previous process in these directories crashed. */
 };
 
 struct workload {
     const char *name;
-    bool no_direct_io; /* the file system has no O_DIRECT */
-    bool in_memory;     /* place.data is no disk: processes die, calls fail, power is no matter */
-    unsigned cost;      /* of one reopening, in some unit */
-    unsigned last_step;      /* the number of the last step */
+    bool no_direct_io; /* Simulate a file system without O_DIRECT. */
+    bool in_memory;     /* place.data is in memory, so power cuts are not tested. */
+    unsigned cost;      /* Relative cost of one reopening. */
+    unsigned last_step;      /* Number of the script's last step. */
 
     /*
-     * Opens what is there and goes on with the script to its end, telling of each step
-     * (layer_try, layer_ack). Gives everything back, also when it fails.
+     * Opens the existing files and continues the script to its end, reporting each step with
+     * layer_try() and layer_ack(). Must release all resources, even on failure.
      */
     int (*run)(const struct place *place, struct ms_err *err);
 
     /*
-     * Opens what is there and finds out up to which step it is as the script says. False: it is as
-     * no step says, and why (WHY_BYTES) tells.
+     * Opens the existing files and sets *step to the step that they correspond to. Returns false if
+     * they match no step, with the reason in why (WHY_BYTES).
      */
     bool (*check)(const struct place *place, uint64_t acked, uint64_t *step, char *why);
 };
@@ -43,7 +43,7 @@ struct workload {
 extern const struct workload *const workloads[];
 extern const size_t workload_count;
 
-/* For check: fills why as printf does; false. */
+/* Formats a failure reason into why and returns false. For use in check functions. */
 bool check_failed(char *why, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * workloads: the table of them.
+ * The list of all workloads.
  */
 #include "tests/faults/engine_work.h"
 #include "tests/faults/identity_work.h"
@@ -9,7 +9,7 @@
 #include "tests/faults/received_work.h"
 #include "tests/faults/snapshot_work.h"
 
-/* The longest first: they are run side by side. */
+/* Ordered from longest to shortest, because the workloads run in parallel. */
 // clang-format off
 const struct workload *const workloads[] = {
     &node_work,

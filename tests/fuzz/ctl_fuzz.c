@@ -1,6 +1,6 @@
 /*
- * What metastorectl reads: answers of any server, exports, transactions. None of it does harm, and
- * any bytes come back as they were from the forms that they are printed in.
+ * Fuzzes metastorectl's parsers for server responses, exports and transactions. Also checks that
+ * arbitrary bytes survive a round trip through quoting and through the export format.
  */
 #include <assert.h>
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /*
- * Compressed messages come from anybody. Whatever they say, no more comes out than is allowed, and
- * all of it can be read.
+ * Fuzzes gzip decompression of client messages. The output must be readable and within the size
+ * limit.
  */
 #include <stdlib.h>
 

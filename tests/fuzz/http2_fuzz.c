@@ -1,9 +1,9 @@
 /*
- * A connection of HTTP/2 whose client sends any frames in any order: requests are answered at once,
- * later, in pieces or never, and in the end nothing is left of them.
+ * Fuzzes the HTTP/2 server with arbitrary frames. The handler responds immediately, later, in
+ * chunks or never. No request state may remain after the connection closes.
  *
- * Input: whether the client reads, then frames: type, flags, stream, and how many of the following
- * bytes are its payload, a byte each.
+ * The first input byte selects whether the client reads responses. Each following frame has one
+ * byte each for type, flags, stream id and payload length, and then the payload.
  */
 #include <signal.h>
 #include <stdlib.h>
@@ -31,7 +31,7 @@ static const struct response ok_response = {.status = 200, .type = RESPONSE_GRPC
 static struct http_server *server;
 static struct sockaddr_un address;
 static socklen_t address_bytes;
-static struct ms_queue calls; /* without an answer */
+static struct ms_queue calls; /* calls that have no complete response yet */
 static unsigned request_count;
 
 static void require(int holds)
@@ -63,7 +63,7 @@ static void send_chunk(struct call *call, const void *chunk, size_t len_bytes)
     http_send(call->exchange, &ok_response, chunk, len_bytes);
 }
 
-/* Uses what it gets in pairs, and gives them back. */
+/* Consumes the request body in multiples of two bytes and echoes it. */
 static size_t on_body(void *memory, const uint8_t *body, size_t len_bytes, bool is_last)
 {
     struct call *call = memory;
@@ -136,7 +136,7 @@ static void start(void)
     (void)signal(SIGPIPE, SIG_IGN);
     ms_queue_init(&calls);
     address.sun_family = AF_UNIX;
-    /* Without a name the kernel gives it one (unix(7), autobind). */
+    /* Binding without a name makes the kernel assign an address (autobind, see unix(7)). */
     require(bind(fd, (struct sockaddr *)&address, sizeof(address.sun_family)) == 0);
     address_bytes = sizeof(address);
     require(getsockname(fd, (struct sockaddr *)&address, &address_bytes) == 0);
@@ -145,7 +145,7 @@ static void start(void)
     require(http_listen(server, fd) == MS_OK);
 }
 
-/* A turn; then the oldest call that does not stream gets its answer. */
+/* Runs one event loop iteration, then responds to the oldest call unless it is streaming. */
 static void run_iteration(int fd, bool reads)
 {
     char bytes[4096];

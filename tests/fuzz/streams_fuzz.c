@@ -1,9 +1,9 @@
 /*
- * A stream of watches or of renewals whose client sends any requests while keys change: when it has
- * left, nothing is left of it.
+ * Fuzzes watch and lease keep-alive streams while keys change. No stream state may remain after the
+ * client disconnects.
  *
- * Input: which call, then steps: what to do, and how many of the following bytes are for that, a
- * byte each.
+ * The first input byte selects the gRPC method. Each following step has one byte for the action,
+ * one byte for the data length, and then the data.
  */
 #include <netinet/tcp.h>
 
@@ -24,7 +24,10 @@ enum step {
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-/* On stream 1 (RFC 9113 4.1). The server may have closed the connection. */
+/*
+ * Sends a frame on stream 1 (RFC 9113 4.1). Errors are ignored, because the server may have closed
+ * the connection.
+ */
 static void send_frame(int fd, uint8_t type, uint8_t flags, const void *payload, size_t len_bytes)
 {
     uint8_t frame[9 + UINT8_MAX] = {0, 0, (uint8_t)len_bytes, type, flags, 0, 0, 0, 1};
@@ -72,7 +75,7 @@ static void take_step(int fd, enum step step, const uint8_t *data, size_t len_by
     }
 }
 
-/* A turn, in which no lease is found. */
+/* Runs one event loop iteration and completes every proposal with "lease not found". */
 static void run_and_apply(void)
 {
     struct ms_ipc_message message;

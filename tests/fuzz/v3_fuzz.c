@@ -1,9 +1,9 @@
 /*
- * Messages of etcd's API come from anybody, in two encodings. Whatever is taken in one of them must
- * come out again the same after a way through both.
+ * Fuzzes the protobuf and JSON codecs of the etcd API. Any accepted message must survive a round
+ * trip through both encodings.
  *
- * Input: the number of a call, 0 for its request or 1 for its answer, 0 for protobuf or 1 for JSON,
- * and the message.
+ * Input byte 0 selects the call. Byte 1 selects its request (even) or response (odd). Byte 2
+ * selects protobuf (even) or JSON (odd). The remaining bytes are the message.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -22,7 +22,10 @@ static void require(int holds)
     }
 }
 
-/* Memory of just that length, so that a sanitizer sees what is read or written behind it. */
+/*
+ * Encodes a message into a buffer of exactly the size that the codec requests, so that the
+ * sanitizer detects overruns.
+ */
 static struct v3_span write_message(const struct v3_codec *codec, const struct v3_type *type,
                                     const void *message)
 {
@@ -34,7 +37,10 @@ static struct v3_span write_message(const struct v3_codec *codec, const struct v
     return (struct v3_span){.data = text, .len_bytes = length};
 }
 
-/* What the message is in protobuf, after it was read in the given encoding. */
+/*
+ * Decodes text with the given codec and re-encodes it as protobuf. Returns an empty span if
+ * decoding fails.
+ */
 static struct v3_span to_proto(const struct v3_codec *codec, const struct v3_type *type,
                                struct v3_span text)
 {
@@ -53,7 +59,7 @@ static struct v3_span to_proto(const struct v3_codec *codec, const struct v3_typ
     return proto;
 }
 
-/* The same for JSON made of protobuf that we wrote. */
+/* Converts a protobuf message that to_proto() produced to JSON. */
 static struct v3_span to_json(const struct v3_type *type, struct v3_span proto)
 {
     void *message = malloc(type->struct_bytes);

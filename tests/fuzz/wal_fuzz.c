@@ -1,6 +1,6 @@
 /*
- * Log segments come from disks: any bytes are read to some end, and what a valid batch holds is
- * either refused or a log that makes sense.
+ * Fuzzes WAL segment parsing. Scanning must terminate for any input, and a batch with a valid
+ * checksum must either be rejected or yield a consistent log state.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -30,7 +30,7 @@ static void fuzz_header(const uint8_t *data, size_t size)
     }
 }
 
-/* Reads a segment to its end, as a start does. */
+/* Scans a segment to its end, as recovery does. */
 static void scan(int fd)
 {
     struct wal_tail_range range = {.end = UINT64_MAX};
@@ -71,7 +71,10 @@ static void scan(int fd)
     wal_window_fini(&window);
 }
 
-/* The bytes as they are behind the header, and as payloads of batches that are sound. */
+/*
+ * Scans the input twice: as raw bytes after the segment header, and as the payloads of batches with
+ * valid checksums.
+ */
 static void fuzz_segment(const uint8_t *data, size_t size)
 {
     static uint8_t file[FILE_BYTES];

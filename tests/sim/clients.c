@@ -1,8 +1,8 @@
 /*
- * clients: writers and readers at random nodes, and the history they leave.
+ * Simulated clients that read and write at random nodes and record a history.
  *
- * A client has one operation at a time. When the answer does not come it sends the same operation
- * again, here or elsewhere, or gives up; then nobody knows whether it took effect.
+ * A client runs one operation at a time. After a timeout it retries the operation, possibly at
+ * another node, or abandons it. The outcome of an abandoned write is recorded as unknown.
  */
 #include <stdlib.h>
 
@@ -12,22 +12,23 @@
 enum client_state {
     CLIENT_IDLE,
     CLIENT_WRITING,
-    CLIENT_AWAITING_INDEX,  /* for a read index */
-    CLIENT_AWAITING_APPLY, /* for the state machine to get so far */
+    CLIENT_AWAITING_INDEX,  /* Waiting for a read index. */
+    CLIENT_AWAITING_APPLY, /* Waiting for the state machine to reach the read index. */
 };
 
 struct sim_client {
     enum client_state state;
-    node_id node;  /* where it is connected */
-    uint64_t wait; /* number of its current wait: others that end are of no interest */
+    node_id node;  /* The node that the client is connected to. */
+    uint64_t wait; /* Number of the current timer. Events from older timers are ignored. */
     uint64_t attempts;
-    bool accepted; /* some node has taken the proposal */
+    bool accepted; /* True if any node has accepted the proposal. */
     struct machine_command command;
     struct lin_operation operation;
-    raft_index floor; /* committed anywhere when the read was asked for */
+    raft_index floor; /* The cluster's commit index when the read began. */
     raft_index read_index;
     struct raft_read_id read;
-    uint64_t last_revision; /* of some key, for conditions that may hold */
+    /* The last revision seen on any key, used to build preconditions that may hold. */
+    uint64_t last_revision;
 };
 
 struct cluster_clients {
@@ -201,7 +202,7 @@ static void choose_write(struct sim *sim, struct sim_client *client)
         command->expected = client->last_revision != 0 ? client->last_revision : 1;
     }
     if (command->kind == LIN_DELETE && command->condition == LIN_IF_ABSENT) {
-        command->condition = LIN_ALWAYS; /* nobody asks for that */
+        command->condition = LIN_ALWAYS; /* Real clients do not send this combination. */
     }
     command->value = command->kind == LIN_PUT ? ++sim->clients->last_value : 0;
     client->operation = (struct lin_operation){.kind = (enum lin_kind)command->kind,
@@ -217,7 +218,7 @@ static void choose(struct sim *sim, struct sim_client *client)
     client->attempts = 0;
     if (sim_chance(sim, 450)) {
         client->state = CLIENT_AWAITING_INDEX;
-        client->read = (struct raft_read_id){0}; /* an answer to an older read is none to this */
+        client->read = (struct raft_read_id){0}; /* Ignore responses to earlier reads. */
         client->floor = sim->commit;
         client->operation =
             (struct lin_operation){.kind = LIN_GET, .key = sim_below(sim, sim->profile.keys)};
@@ -259,7 +260,7 @@ void clients_wake(struct sim *sim, const struct event *event)
     }
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 void clients_applied(struct sim *sim, struct sim_node *node, const struct machine_command *command,
                      const struct machine_result *result)
@@ -290,10 +291,13 @@ void clients_reads_ready(struct sim *sim, struct sim_node *node,
                          const struct raft_read_state *state)
 {
     if (state->id.client_id != node->read_client_id) {
-        return; /* asked for by this node before it was restarted */
+        return; /* The request was made before this node restarted. */
     }
     if (state->id.seq == node->renew_seq) {
-        /* It still led when this was asked, and its followers keep still for a while. */
+        /*
+         * A quorum confirmed leadership as of the request, so the lease runs from the time of the
+         * request.
+         */
         if (node->renew_term == node->basic.term && node->basic.state == RAFT_STATE_LEADER) {
             node->lease_until =
                 node->renew_asked_at + sim->profile.election_ticks * sim->profile.tick_us * 7 / 10;
@@ -327,6 +331,7 @@ void clients_renew_lease(struct sim *sim, struct sim_node *node)
     node->renew_asked_at = clock;
     node->renew_term = node->basic.term;
     (void)raft_read_index(node->raft,
-                          (struct raft_read_id){node->read_client_id, node->renew_seq}); /* a try */
+                          /* A failed renewal is retried on a later tick. */
+                          (struct raft_read_id){node->read_client_id, node->renew_seq});
     node_refresh_status(sim, node);
 }

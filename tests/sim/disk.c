@@ -1,6 +1,3 @@
-/*
- * disk: see disk.h.
- */
 #include "tests/sim/disk.h"
 
 #include <stdlib.h>
@@ -9,7 +6,7 @@
 #include "tests/sim/report.h"
 #include "tests/sim/wire.h"
 
-/* ---- a log ---- */
+/* ---- entry log ---- */
 
 raft_index entry_log_last(const struct entry_log *log)
 {
@@ -109,7 +106,7 @@ static void record_destroy(struct record *record)
 static void add_conf(struct disk *disk, raft_index index, const struct raft_conf_state *conf)
 {
     while (disk->conf_count > 0 && disk->confs[disk->conf_count - 1].index >= index) {
-        disk->conf_count--; /* the same change, applied again after a restart */
+        disk->conf_count--; /* Replace a change that is being applied again after a restart. */
     }
     if (disk->conf_count == DISK_CONFS_MAX) {
         report_fail("simulator", "more than %d configurations", DISK_CONFS_MAX);

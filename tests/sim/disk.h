@@ -1,8 +1,8 @@
 /*
- * disk: what a node has on disk, and the records on their way there.
+ * Simulated disk: a node's durable state, and the records waiting to be written.
  *
- * The log, the hard state, the configurations that changes lead to, and one snapshot. Records
- * become durable in order; a crash keeps some of the first ones.
+ * The disk holds the log, the hard state, the configuration after each membership change, and one
+ * snapshot. Records become durable in order, so a crash preserves a prefix of the pending records.
  */
 #ifndef METASTORE_TESTS_SIM_DISK_H
 #define METASTORE_TESTS_SIM_DISK_H
@@ -12,7 +12,7 @@
 #include "raftd/core/raft.h"
 #include "tests/sim/machine.h"
 
-/* Entries base_index + 1 and up; each holds a reference to its data. */
+/* An in-memory log of the entries after base_index. Each entry holds a reference to its data. */
 struct entry_log {
     raft_index base_index;
     raft_term base_term;
@@ -21,28 +21,39 @@ struct entry_log {
     size_t capacity;
 };
 
+/* Returns the index of the last entry, or base_index if the log is empty. */
 raft_index entry_log_last(const struct entry_log *log);
-/* False outside base_index .. last. */
+/*
+ * Looks up the term at `index`. Returns false if the index is below base_index or after the last
+ * entry.
+ */
 bool entry_log_term(const struct entry_log *log, raft_index index, raft_term *term);
-/* base_index < index <= last */
+/* Returns the entry at `index`, which must be in the log. */
 const struct raft_entry *entry_log_at(const struct entry_log *log, raft_index index);
-/* Cuts the log before the first of the entries, then appends them; refers to their data. */
+/*
+ * Truncates the log at the first new entry's index, then appends the entries and takes references
+ * to their data.
+ */
 void entry_log_append(struct entry_log *log, const struct raft_slice *entries);
-/* Forgets entries up to index, which is in the log. */
+/* Discards the entries up to `index`, which must be in the log. */
 void entry_log_compact(struct entry_log *log, raft_index index);
-/* Empties the log; the next entry will be base_index + 1. */
+/* Empties the log, so that the next entry has index base_index + 1. */
 void entry_log_reset(struct entry_log *log, raft_index base_index, raft_term base_term);
+
+/* Releases all entries and frees the log. */
 void entry_log_fini(struct entry_log *log);
 
-/* What one write makes durable, all or nothing. */
+/* A log record, which becomes durable atomically. */
 struct record {
     STAILQ_ENTRY(record) next;
     uint64_t seq;
-    struct raft_slice entries; /* copies */
+    struct raft_slice entries; /* Private copies of the entries. */
     bool has_hard;
     struct raft_hard_state hard;
-    struct raft_snapshot *snapshot; /* a copy; replaces the log, and the state machine */
-    raft_index conf_index;          /* 0: no configuration */
+    /* Private copy of a snapshot that replaces the log and the state machine, or NULL. */
+    struct raft_snapshot *snapshot;
+    /* Index of the change that produced `conf`, or 0 if the record has no configuration. */
+    raft_index conf_index;
     struct raft_conf_state conf;
 };
 
@@ -58,22 +69,25 @@ struct disk_conf {
 struct disk {
     struct entry_log log;
     struct raft_hard_state hard;
-    struct disk_conf confs[DISK_CONFS_MAX]; /* ascending */
+    struct disk_conf confs[DISK_CONFS_MAX]; /* Sorted by index. */
     size_t conf_count;
-    struct machine snapshot; /* applied 0: none */
+    struct machine snapshot; /* The latest snapshot. snapshot.applied is 0 if there is none. */
 };
 
-/* Makes the oldest record durable and frees it. */
+/* Writes the oldest record to the disk and frees the record. */
 void disk_write(struct disk *disk, struct record_list *records);
-/* Loses all records. */
+/* Discards all pending records. */
 void disk_lose(struct record_list *records);
-/* Takes the place of the snapshot before; the log is cut up to keep_after. */
+/* Stores a newer snapshot and compacts the log up to keep_after. */
 void disk_snapshot(struct disk *disk, const struct machine *machine, raft_index keep_after);
 /*
- * The state machine again, from snapshot and log, up to what the hard state says is committed. It
- * stops before a change whose configuration did not get to disk: raftd has to apply that one.
+ * Rebuilds the state machine from the snapshot and the log, up to the stored commit index. Stops
+ * before a membership change whose configuration is not on disk, because raftd must apply that
+ * change.
  */
 void disk_rebuild(const struct disk *disk, struct machine *machine);
+
+/* Frees the disk's log. */
 void disk_fini(struct disk *disk);
 
 #endif

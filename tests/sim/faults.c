@@ -1,5 +1,5 @@
 /*
- * faults: what goes wrong, at random, by the weights that the seed has drawn.
+ * Injects random faults, using the weights in the run's profile.
  */
 #include "tests/sim/sim.h"
 
@@ -22,7 +22,7 @@ enum fault {
 _Static_assert(FAULT_KINDS <= sizeof(((struct sim_profile *)0)->fault_weights) / sizeof(uint32_t),
                "a weight for each fault");
 
-/* Mostly as soon as a supervisor can, sometimes after longer than an election. */
+/* Returns a restart delay. Most delays are short, and some exceed the election timeout. */
 static uint64_t restart_delay(struct sim *sim)
 {
     uint64_t election_us = sim->profile.election_ticks * sim->profile.tick_us;
@@ -75,12 +75,15 @@ static enum fault draw_fault(struct sim *sim)
 
 static void campaign(struct sim *sim, struct sim_node *node)
 {
-    /* Nobody asks for that in lease mode: it would not wait for the leader's lease to end. */
+    /*
+     * Never force a campaign in lease mode, because it would not wait for the leader lease to
+     * expire.
+     */
     if (node->raft == NULL || sim->profile.lease) {
         return;
     }
     REPORT(node->id, "is forced to campaign", "", "");
-    (void)MEMORY_TRY(node, raft_campaign(node->raft)); /* nobody relies on it */
+    (void)MEMORY_TRY(node, raft_campaign(node->raft)); /* Failure is harmless. */
     node_refresh_status(sim, node);
     node_touch(sim, node);
 }
@@ -148,7 +151,8 @@ void faults_inject(struct sim *sim)
         if (node->raft != NULL) {
             const node_id peer = sim_any_node(sim)->id;
 
-            (void)MEMORY_TRY(node, raft_report_unreachable(node->raft, peer)); /* a hint */
+            /* Failure is harmless. */
+            (void)MEMORY_TRY(node, raft_report_unreachable(node->raft, peer));
             node_refresh_status(sim, node);
             node_touch(sim, node);
         }
@@ -158,11 +162,12 @@ void faults_inject(struct sim *sim)
     }
 }
 
-/* Snapshots whose answers were lost: the member is asked where it stands. */
+/* Reports all outstanding snapshots as failed, so that the leader probes those members again. */
 static void fail_pending_snapshots(struct sim *sim, struct sim_node *node)
 {
     for (node_id id = 1; id <= SIM_NODES_MAX; id++) {
-        (void)raft_report_snapshot(node->raft, id, true); /* nothing is refused any more */
+        /* Cannot fail, because allocation failures have stopped. */
+        (void)raft_report_snapshot(node->raft, id, true);
     }
     node_refresh_status(sim, node);
     node_touch(sim, node);

@@ -1,25 +1,29 @@
 /*
- * invariants: what Raft guarantees (figure 3 of the paper), checked after each event.
+ * Checks Raft's safety properties (figure 3 of the Raft paper) after each event.
  *
- * The checks know the whole cluster, so they hold what a node says against what is on everybody's
- * disk. Where a node compacted its log, the entries before are committed and were compared then.
+ * The checks see the whole cluster, so they can compare a node's status and messages with every
+ * node's disk. Compacted entries are not checked again, because they were checked when they were
+ * committed.
  */
 #include <stdlib.h>
 #include <string.h>
 
 #include "tests/sim/sim.h"
 
-/* ---- the entries there are ---- */
+/* ---- known entries ---- */
 
-/* An entry is named by index and term; so is the whole log up to it (log matching). */
+/*
+ * An entry that some node has created. By log matching, its index and term also identify the whole
+ * log before it.
+ */
 struct known_entry {
-    raft_index index; /* 0: the slot is free */
+    raft_index index; /* 0 marks a free slot. */
     raft_term term;
     raft_term term_before;
     uint64_t digest;
 };
 
-/* Open addressing; at most half full. */
+/* A hash table with open addressing, kept at most half full. */
 struct entry_oracle {
     struct known_entry *slots;
     size_t capacity;
@@ -84,7 +88,8 @@ static uint64_t digest_ids(const struct raft_ids *ids, uint64_t salt)
     for (size_t i = 0; i < ids->count; i++) {
         uint64_t salted[2] = {ids->ids[i], salt};
 
-        sum += check_digest(salted, sizeof(salted)); /* in any order */
+        /* Addition makes the hash independent of the order of ids. */
+        sum += check_digest(salted, sizeof(salted));
     }
     return sum;
 }
@@ -114,7 +119,10 @@ bool check_change_between(const struct sim_node *node, raft_index applied, raft_
     return false;
 }
 
-/* A leader makes one change after the other: majorities of the two need not overlap otherwise. */
+/*
+ * Checks that a leader proposes a membership change only after applying the previous change.
+ * Otherwise the majorities might not overlap.
+ */
 static void check_change(const struct sim_node *node, const struct raft_entry *entry)
 {
     if (entry->type != RAFT_ENTRY_NORMAL && node->basic.state == RAFT_STATE_LEADER &&
@@ -175,7 +183,8 @@ static bool on_disk(struct sim *sim, node_id id, raft_index index, raft_term ter
         return false;
     }
     if (index <= node->disk.snapshot.applied || index < node->disk.log.base_index) {
-        return true; /* committed there already, compared when it was applied */
+        /* The entry is already committed on that node, and was checked when it was applied. */
+        return true;
     }
     return entry_log_term(&node->disk.log, index, &own) && own == term;
 }
@@ -203,8 +212,8 @@ static bool majority_voted(struct sim *sim, const struct raft_ids *voters, node_
 }
 
 /*
- * Who leads was elected by a majority, of both halves in a joint configuration, and will remember
- * its term: else the same votes could make it lead in that term again.
+ * Checks that a new leader has votes from a majority (of both halves, if joint) and that its term
+ * is durable. Without a durable term, the same votes could elect it again.
  */
 static void check_election(struct sim *sim, const struct sim_node *node)
 {
@@ -222,7 +231,10 @@ static void check_election(struct sim *sim, const struct sim_node *node)
     }
 }
 
-/* While a lease runs, no later leader commits: a read at its holder would miss that. */
+/*
+ * Checks that no leader of an earlier term still holds a lease when this leader commits. A read
+ * from that lease would miss the commit.
+ */
 static void check_leases(struct sim *sim, const struct sim_node *node)
 {
     for (size_t i = 0; i < SIM_NODES_MAX; i++) {
@@ -236,9 +248,7 @@ static void check_leases(struct sim *sim, const struct sim_node *node)
     }
 }
 
-/*
- * A leader has moved its commit index: a majority (both, in a joint configuration) has it on disk.
- */
+/* Checks that the leader's new commit index is durable on a majority (of both halves, if joint). */
 static void check_quorum(struct sim *sim, const struct sim_node *node)
 {
     struct raft_status status;
@@ -252,7 +262,7 @@ static void check_quorum(struct sim *sim, const struct sim_node *node)
     }
 }
 
-/* The entry at index, as the node has it; NULL if it was compacted. */
+/* Returns the node's entry at `index`, or NULL if it is not in the node's log. */
 static const struct raft_entry *own_entry(const struct sim_node *node, raft_index index)
 {
     return index > node->store.base_index && index <= entry_log_last(&node->store)
@@ -261,8 +271,8 @@ static const struct raft_entry *own_entry(const struct sim_node *node, raft_inde
 }
 
 /*
- * Whether a change that is committed waits to be applied. What the node keeps may still be what the
- * core is about to replace: then the entry is not the one that was committed.
+ * Returns true if the node has a committed membership change that it has not applied. Entries that
+ * the core is about to replace are skipped, by comparing their term with the committed term.
  */
 static bool change_is_pending(const struct sim *sim, const struct sim_node *node)
 {
@@ -331,7 +341,7 @@ void check_basic(struct sim *sim, struct sim_node *node, const struct raft_basic
     }
 }
 
-/* Whatever was committed in an earlier term is in a new leader's log. */
+/* Checks that a new leader's log has every entry that was committed in an earlier term. */
 static void check_completeness(struct sim *sim, struct sim_node *node)
 {
     for (raft_index index = sim->commit; index > node->store.base_index; index--) {
@@ -370,7 +380,10 @@ static void check_committed(struct sim *sim, struct sim_node *node, raft_index i
     }
 }
 
-/* Two changes later, a majority may have nobody in common with the one that a candidate asks. */
+/*
+ * Checks that a candidate has at most one unapplied membership change. After two changes, the old
+ * and new majorities may be disjoint.
+ */
 static void check_candidate(const struct sim_node *node)
 {
     size_t changes = 0;
@@ -394,7 +407,8 @@ void check_log(struct sim *sim, struct sim_node *node)
     }
     if (node->checked_commit < node->store.base_index) {
         node->checked_commit =
-            node->store.base_index; /* a snapshot: compared when it is in place */
+            /* Entries covered by a snapshot are checked by check_snapshot(). */
+            node->store.base_index;
     }
     while (node->checked_commit < node->basic.commit) {
         node->checked_commit++;
@@ -422,7 +436,7 @@ void check_streaming(const struct sim_node *node, node_id member)
     }
 }
 
-/* ---- promises ---- */
+/* ---- durability of votes and acknowledgments ---- */
 
 static void check_vote(struct sim *sim, const struct sim_node *node,
                        const struct raft_message *message)
@@ -437,7 +451,11 @@ static void check_vote(struct sim *sim, const struct sim_node *node,
                     message->to, message->term, node->disk.hard.vote, node->disk.hard.term);
     }
     if (message->term <= node->forgotten_term) {
-        return; /* its predecessor's vote counts; nobody who needs another can win any more */
+        /*
+         * The previous machine's vote counts for this term, and no other candidate can still win
+         * it.
+         */
+        return;
     }
     if (*vote != 0 && *vote != message->to) {
         report_fail("two-votes", "node %lu votes for %lu in term %lu, before for %lu", node->id,
@@ -451,7 +469,10 @@ static void check_acknowledgment(const struct sim_node *node, const struct raft_
     raft_term on_disk_term = 0;
     raft_term own_term = 0;
 
-    /* In a later term, written in the same batch, it may have been replaced again. */
+    /*
+     * Skip the check if a later term is on disk, because the same batch may have replaced the
+     * entry.
+     */
     if (message->index <= node->disk.log.base_index || node->disk.hard.term > message->term) {
         return;
     }
@@ -485,7 +506,7 @@ void check_response_durable(struct sim *sim, const struct sim_node *node, const 
 
 /* ---- the state machine ---- */
 
-/* After an entry every node has the same state and the same members. */
+/* Checks that every node has the same state and configuration after applying the same entry. */
 static void compare_state(struct sim *sim, node_id id, const struct machine *machine,
                           const struct raft_conf_state *conf)
 {

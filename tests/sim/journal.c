@@ -1,6 +1,3 @@
-/*
- * journal: see journal.h.
- */
 #include "tests/sim/journal.h"
 
 #include <stdlib.h>
@@ -72,14 +69,16 @@ static struct raft_hard_state hard_of(const struct raft_message *message)
         .term = message->term, .vote = message->vote, .commit = message->commit};
 }
 
-/* A new term, or a vote: what must be on disk before anybody hears of it. */
+/*
+ * Returns true if `hard` has a new term or vote, which must be durable before any response is sent.
+ */
 static bool must_sync(const struct raft_hard_state *hard, const struct raft_hard_state *than)
 {
     return hard->term > than->term ||
            (hard->term == than->term && hard->vote != 0 && than->vote == 0);
 }
 
-/* Adds the hard state to the record if it says anything new. */
+/* Adds the hard state to the record if the term, vote or commit index has advanced. */
 static void attach_hard(struct journal *journal, struct record *record)
 {
     struct raft_hard_state hard = journal->latest;
@@ -94,7 +93,7 @@ static void attach_hard(struct journal *journal, struct record *record)
     }
 }
 
-/* The next record of a write; NULL if there is nothing more to it. */
+/* Builds the next record of a write. Returns NULL if the write has been sent completely. */
 static struct record *next_record(struct journal *journal, struct write *write, size_t max_entries)
 {
     const struct raft_slice *entries = &write->message.entries;
@@ -153,7 +152,7 @@ size_t journal_send(struct journal *journal, struct record_list *records, size_t
             added++;
         }
         if (added >= max_records) {
-            break; /* whether this write is complete is found out next time */
+            break; /* The next call determines whether this write is complete. */
         }
         write->last_seq = journal->sent_seq;
         journal->unsent = STAILQ_NEXT(write, next);
@@ -161,9 +160,12 @@ size_t journal_send(struct journal *journal, struct record_list *records, size_t
     return added;
 }
 
-/* ---- after storaged died ---- */
+/* ---- recovery after a storaged crash ---- */
 
-/* How far the write reaches if the disk's log ends with one of its entries. */
+/*
+ * Returns true if the disk's last entry or snapshot came from this write. Stores the number of its
+ * entries on disk in *entries.
+ */
 static bool reaches(const struct write *write, raft_index last, raft_term term, size_t *entries)
 {
     const struct raft_slice *slice = &write->message.entries;

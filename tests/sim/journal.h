@@ -1,9 +1,9 @@
 /*
- * journal: raftd's side of the log: writes that are not answered yet.
+ * Simulated log client: tracks the writes that raftd has issued and storaged has not acknowledged.
  *
- * It follows the rules of raftd's log client: each write is kept until it is durable, and sent
- * again to a storaged that came back, from where that one's log ends; a commit index rides along
- * with entries or votes but is not worth a write of its own.
+ * The rules match raftd's real log client. Each write is kept until it is durable. After storaged
+ * restarts, writes are resent from the end of its log. The commit index is written together with
+ * entries or votes, and never causes a write by itself.
  */
 #ifndef METASTORE_TESTS_SIM_JOURNAL_H
 #define METASTORE_TESTS_SIM_JOURNAL_H
@@ -15,51 +15,61 @@
 
 struct write {
     STAILQ_ENTRY(write) next;
-    struct raft_message message; /* a MsgStorageAppend, owned; or */
-    raft_index conf_index;       /* a configuration (else 0) */
+    struct raft_message message; /* An owned MsgStorageAppend, unless conf_index is set. */
+    raft_index conf_index;       /* Index of the configuration to write, or 0. */
     struct raft_conf_state conf;
     bool snapshot_sent;
-    size_t sent;       /* of its entries */
-    uint64_t last_seq; /* once all is sent: durable when this record is */
+    size_t sent;       /* Number of entries already sent. */
+    /* Sequence number of the last record. The write is durable when that record is. */
+    uint64_t last_seq;
 };
 
 STAILQ_HEAD(write_list, write);
 
 struct journal {
-    struct write_list writes; /* oldest first */
-    struct write *unsent;     /* the first that is not sent completely */
+    struct write_list writes; /* Oldest first. */
+    struct write *unsent;     /* The first write that has not been sent completely. */
     uint64_t sent_seq;
     uint64_t durable_seq;
-    struct raft_hard_state latest; /* in what was looked at */
-    struct raft_hard_state sent;   /* in records */
-    struct raft_hard_state acked;  /* reported durable */
-    raft_index sent_last;          /* where the log ends with the last record */
+    struct raft_hard_state latest; /* Hard state of the latest write processed. */
+    struct raft_hard_state sent;   /* Hard state last put into a record. */
+    struct raft_hard_state acked;  /* Hard state last reported as durable. */
+    raft_index sent_last;          /* Last log index after all sent records are written. */
     raft_index acked_last;
     raft_term acked_last_term;
 };
 
-/* A new raftd begins with what is on disk. */
+/* Initializes the journal of a newly started raftd from the disk. */
 void journal_begin(struct journal *journal, const struct disk *disk);
+
+/* Frees all pending writes. */
 void journal_fini(struct journal *journal);
-/* Takes a MsgStorageAppend out of *message. */
+/* Queues a MsgStorageAppend, moving it out of *message. */
 void journal_append(struct journal *journal, struct raft_message *message);
+
+/* Queues a write of the configuration that results from the change at `index`. */
 void journal_write_conf(struct journal *journal, raft_index index,
                         const struct raft_conf_state *conf);
 /*
- * Adds records to the list while it has fewer than room; piece is how many entries go into one at
- * most. Tells how many were added.
+ * Converts pending writes into at most max_records records, each with at most max_entries entries.
+ * Returns the number of records added to the list.
  */
 size_t journal_send(struct journal *journal, struct record_list *records, size_t max_records,
                     size_t max_entries);
-/* storaged is new: decides what it has to get again. */
+/* Determines which writes must be resent after storaged has restarted. */
 void journal_resume(struct journal *journal, const struct disk *disk);
 /*
- * Up to where the log on disk is what the core has: what lies behind may be about to be replaced,
- * by entries of a later term or by a snapshot.
+ * Returns the highest index up to which the disk's log is final. Later entries may be about to be
+ * replaced by entries of a later term or by a snapshot.
  */
 raft_index journal_settled(const struct journal *journal);
-/* The oldest write if it is durable, for the caller to destroy; else NULL. */
+/*
+ * Removes and returns the oldest write if it is durable, or returns NULL. The caller must destroy
+ * the write.
+ */
 struct write *journal_done(struct journal *journal);
+
+/* Frees a write returned by journal_done(). */
 void journal_destroy_write(struct write *write);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * linearizability: sorts a history by key, has each part searched, and explains what is wrong.
+ * Splits a history by key, searches each part for a linearization, and explains any violation.
  */
 #include "tests/sim/linearizability.h"
 
@@ -16,7 +16,7 @@
 enum {
     STATES_DEFAULT = 4 * 1024 * 1024,
     STEPS_DEFAULT = 200 * 1000 * 1000,
-    /* Making an explanation small is worth this much, and no more. */
+    /* Limits on the effort spent shrinking a counterexample. */
     SHRINK_STATES = 20 * 1000,
     SHRINK_STEPS = 200 * 1000,
     SHRINK_STEPS_TOTAL = 100 * 1000 * 1000,
@@ -117,7 +117,7 @@ static void append_operation(struct lin_report *report, const struct lin_operati
     append_text(report, "  %s\n", linearizability_describe(operation, line, sizeof(line)));
 }
 
-/* ---- what can be at all ---------------------------------------------------------------------- */
+/* ---- validation ---- */
 
 static bool is_valid(const struct lin_operation *operation)
 {
@@ -168,7 +168,7 @@ static int by_revision(const void *a, const void *b)
     return order != 0 ? order : order_of(left->invoked, right->invoked);
 }
 
-/* Two operations that name one revision must mean the same write. */
+/* Returns true if two operations with the same revision can refer to the same write. */
 static bool same_write(const struct lin_operation *a, const struct lin_operation *b)
 {
     if (a->key != b->key) {
@@ -191,17 +191,18 @@ static void report_violation(struct lin_report *report, const char *what, const 
 }
 
 /*
- * One counter gives all revisions: each to one write, and a smaller one to whichever of two writes
- * was over before the other began. sorted: by revision, all of them with one.
+ * Checks that each revision belongs to one write, and that revisions follow the real-time order of
+ * writes. `sorted` holds the operations that have a revision, sorted by revision.
  */
 static void check_revisions(const struct lin_operation *const *sorted, size_t count,
                             struct lin_report *report)
 {
-    const struct lin_operation *latest = NULL; /* the write that began last, of those passed */
+    const struct lin_operation *latest = NULL; /* The latest-invoked write with a lower revision. */
     size_t next;
 
     for (size_t i = 0; i < count; i = next) {
-        const struct lin_operation *seen = sorted[i]; /* the first to know that it had happened */
+        /* The earliest-returning operation with this revision. */
+        const struct lin_operation *seen = sorted[i];
         const struct lin_operation *write = NULL;
 
         for (next = i; next < count && sorted[next]->revision == sorted[i]->revision; next++) {
@@ -248,7 +249,7 @@ static int check_all_revisions(const struct lin_operation *operations, size_t co
 
 /* ---- explanations ---------------------------------------------------------------------------- */
 
-/* A violated history of one key while it is made smaller. */
+/* State for shrinking one key's non-linearizable history. */
 struct shrink {
     struct lin_operation *operations;
     size_t count;
@@ -256,7 +257,7 @@ struct shrink {
     uint64_t steps;
 };
 
-/* Whether the attempt is certainly violated, too. */
+/* Returns true if the first `count` operations of shrink->attempt are provably not linearizable. */
 static bool still_violated(struct shrink *shrink, size_t count)
 {
     const struct lin_limits limits = {.states_max = SHRINK_STATES, .steps_max = SHRINK_STEPS};
@@ -276,8 +277,8 @@ static void accept(struct shrink *shrink, size_t count)
 }
 
 /*
- * Whether the operation may be forgotten entirely: it had no effect. A write may not (a read of it
- * would look wrong), but its answer may be.
+ * Returns true if the operation had no effect, so that shrinking may remove it. A write must stay,
+ * because a read of its value would look invalid. Only its response may be dropped.
  */
 static bool is_read_only(const struct lin_operation *operation)
 {
@@ -285,7 +286,10 @@ static bool is_read_only(const struct lin_operation *operation)
            operation->outcome == LIN_ABSENT;
 }
 
-/* The history as it was at an instant: what had not returned by then has no answer. */
+/*
+ * Builds the history as of `instant` in shrink->attempt, and returns its length. Operations that
+ * had not returned by then become pending.
+ */
 static size_t history_at(const struct shrink *shrink, uint64_t instant)
 {
     size_t count = 0;
@@ -309,7 +313,9 @@ static int by_number(const void *a, const void *b)
     return order_of(*(const uint64_t *)a, *(const uint64_t *)b);
 }
 
-/* Finds the first answer that makes the history impossible and drops what came after it. */
+/*
+ * Finds the first response that makes the history non-linearizable, and drops everything after it.
+ */
 static void shrink_end(struct shrink *shrink)
 {
     uint64_t *returns = malloc((shrink->count + 1) * sizeof(*returns));
@@ -318,7 +324,7 @@ static void shrink_end(struct shrink *shrink)
     size_t count;
 
     if (returns == NULL) {
-        return; /* a longer explanation, then */
+        return; /* Skip this step. The explanation is only longer. */
     }
     for (size_t i = 0; i < shrink->count; i++) {
         if (shrink->operations[i].outcome != LIN_UNKNOWN) {
@@ -326,7 +332,8 @@ static void shrink_end(struct shrink *shrink)
         }
     }
     qsort(returns, high, sizeof(*returns), by_number);
-    while (low + 1 < high) { /* violated with the answers before high */
+    while (low + 1 < high) {
+        /* Invariant: the history with the first `high` responses is not linearizable. */
         size_t middle = low + (high - low) / 2;
 
         if (still_violated(shrink, history_at(shrink, returns[middle - 1]))) {
@@ -345,8 +352,9 @@ static void shrink_end(struct shrink *shrink)
 }
 
 /*
- * Without the answers of count operations from first on; reads are left out. Writes either keep the
- * revision that they had if they had their effect, or are as if nothing was ever known of them.
+ * Builds a history without the responses of `count` operations starting at `first`, and returns its
+ * length. Read-only operations in that range are removed. Writes become pending and keep their
+ * revision only if keep_revisions is set.
  */
 static size_t weaken(const struct shrink *shrink, size_t first, size_t count, bool keep_revisions)
 {
@@ -377,7 +385,7 @@ static bool any_response(const struct shrink *shrink, size_t first, size_t count
     return false;
 }
 
-/* Drops answers that are not needed for the contradiction, in ever smaller runs. */
+/* Drops responses that the violation does not depend on, in runs of decreasing length. */
 static void shrink_responses(struct shrink *shrink)
 {
     for (size_t run = shrink->count / 2 + 1; run > 0; run /= 2) {
@@ -393,7 +401,7 @@ static void shrink_responses(struct shrink *shrink)
             }
             kept = weaken(shrink, first, run, false);
             if (still_violated(shrink, kept) ||
-                /* Which of the two makes for the shorter search depends on the history. */
+                /* Try both variants, because either search may hit its limit. */
                 still_violated(shrink, weaken(shrink, first, run, true))) {
                 accept(shrink, kept);
                 first += run - (before - kept);
@@ -404,7 +412,10 @@ static void shrink_responses(struct shrink *shrink)
     }
 }
 
-/* Whether an operation without an answer matters to a reader: something shows that it happened. */
+/*
+ * Returns true if a GET returned the value of this pending write, so that the explanation must list
+ * the write.
+ */
 static bool is_shown(const struct shrink *shrink, const struct lin_operation *operation)
 {
     for (size_t i = 0; i < shrink->count; i++) {
@@ -426,7 +437,7 @@ static void explain(struct lin_report *report, struct shrink *shrink)
     size_t hidden = 0;
 
     shrink_end(shrink);
-    do { /* what was needed, or too hard to tell, before others went may not be any more */
+    do { /* Repeat, because each removal can make further removals possible. */
         before = shrink->count;
         shrink_responses(shrink);
     } while (shrink->count < before);
@@ -534,7 +545,7 @@ int linearizability_check(const struct lin_operation *operations, size_t count,
         memcpy(sorted, operations, count * sizeof(*sorted));
         qsort(sorted, count, sizeof(*sorted), by_key);
     }
-    /* Keys first: their explanations say more. */
+    /* Check the keys first, because their explanations are more useful. */
     rc = check_keys(sorted, count, &bounds, report);
     if (rc == MS_OK && report->result != LIN_VIOLATED) {
         rc = check_all_revisions(sorted, count, report);

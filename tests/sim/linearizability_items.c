@@ -1,6 +1,3 @@
-/*
- * linearizability_items: one key's operations, made ready for the search.
- */
 #include "tests/sim/linearizability_items.h"
 
 #include <stdlib.h>
@@ -14,7 +11,7 @@ uint64_t lin_mix(uint64_t number)
     return number ^ (number >> 31);
 }
 
-/* The smallest revision above last that no operation names. */
+/* Returns the smallest revision above `last` that the history does not mention. */
 static uint64_t unnamed_revision(const struct lin_items *items, uint64_t last)
 {
     size_t low = 0;
@@ -52,7 +49,8 @@ bool lin_items_next_revision(const struct lin_items *items, const struct lin_ite
 {
     uint64_t own = item->operation.revision;
 
-    if (items->mention_count == 0 || own != 0) { /* nobody looks at it, or it is known */
+    if (items->mention_count == 0 || own != 0) {
+        /* There is only one candidate if revisions are unused or this write's revision is known. */
         *revision = own;
         return (*choice)++ == 0 && (own == 0 || own > state->revision);
     }
@@ -75,10 +73,10 @@ bool lin_items_next_revision(const struct lin_items *items, const struct lin_ite
 
 /* ---- preparation ----------------------------------------------------------------------------- */
 
-/* What is known about a value that answers show. */
+/* What the history shows about a value that a GET returned. */
 struct binding {
-    uint64_t revision; /* a GET showed it with; 0: none did */
-    size_t puts;       /* how many wrote it */
+    uint64_t revision; /* The revision that a GET returned with the value, or 0. */
+    size_t puts;       /* Number of PUTs that wrote the value. */
 };
 
 static int order_of(uint64_t a, uint64_t b)
@@ -92,7 +90,7 @@ static int by_invocation(const void *a, const void *b)
     const struct lin_item *right = b;
     int order = order_of(left->operation.invoked, right->operation.invoked);
 
-    /* The same input always gives the same search. */
+    /* Break ties by input position, so that the search is deterministic. */
     return order != 0 ? order : order_of(left->place, right->place);
 }
 
@@ -112,7 +110,10 @@ static bool shows_value(const struct lin_operation *operation)
     return operation->kind == LIN_GET && operation->outcome == LIN_DONE;
 }
 
-/* Numbers the values that answers show, from 1 on. values has room for all items. */
+/*
+ * Numbers the values that GETs returned, starting at 1. `values` is scratch space with one element
+ * per item.
+ */
 static void number_values(struct lin_items *items, uint64_t *values)
 {
     size_t count = 0;
@@ -144,8 +145,9 @@ static void number_values(struct lin_items *items, uint64_t *values)
 }
 
 /*
- * A revision that a GET showed with a value belongs to the PUT of it, if there is but one: that PUT
- * need not try others. found has room for one of each value number.
+ * Assigns the revision that a GET returned to the PUT of that value, if only one PUT wrote the
+ * value. The search then need not try other revisions for that PUT. `found` is scratch space with
+ * one element per value number.
  */
 static void bind_revisions(struct lin_items *items, struct binding *found)
 {
@@ -227,7 +229,7 @@ static void collect_mentions(struct lin_items *items)
     }
 }
 
-/* Whether two unanswered operations differ in nothing but when they were invoked. */
+/* Returns true if two pending operations differ only in their invocation time. */
 static bool are_equivalent(const struct lin_item *a, const struct lin_item *b)
 {
     return a->operation.kind == b->operation.kind &&
@@ -237,7 +239,7 @@ static bool are_equivalent(const struct lin_item *a, const struct lin_item *b)
             a->operation.expected == b->operation.expected);
 }
 
-/* The unanswered item before this one that is just like it. */
+/* Returns the previous pending item that is equivalent to `item`, or LIN_NOTHING. */
 static uint32_t find_alike(const struct lin_items *items, const struct lin_item *item)
 {
     uint32_t number = item->prev;
@@ -281,7 +283,7 @@ static int by_named_revision(const void *a, const void *b)
     return order != 0 ? order : order_of(left->item, right->item);
 }
 
-/* Which revisions the answered items need. */
+/* Collects the revisions that completed items depend on. */
 static void collect_named(struct lin_items *items)
 {
     for (uint32_t i = 0; i < items->count; i++) {
@@ -310,7 +312,7 @@ static void copy_items(struct lin_items *items, const struct lin_operation *oper
         struct lin_item *item = &items->items[items->count];
 
         if (operations[i].outcome == LIN_UNKNOWN && operations[i].kind == LIN_GET) {
-            continue; /* tells nothing */
+            continue; /* A GET without a response constrains nothing. */
         }
         item->operation = operations[i];
         if (operations[i].outcome == LIN_ABSENT || operations[i].outcome == LIN_REJECTED) {
@@ -332,7 +334,7 @@ int lin_items_init(struct lin_items *items, const struct lin_operation *operatio
 
     *items = (struct lin_items){
         .items = calloc(count + 1, sizeof(*items->items)),
-        /* An operation can name two: the one it got and the one it asked for. */
+        /* Each operation can mention two revisions: its result and its precondition. */
         .mentions = calloc(2 * count + 1, sizeof(*items->mentions)),
         .open = calloc(2 * count + 1, sizeof(*items->open)),
         .named = calloc(count + 1, sizeof(*items->named)),

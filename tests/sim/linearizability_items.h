@@ -1,8 +1,9 @@
 /*
- * linearizability_items: one key's operations, made ready for the search.
+ * Preprocesses one key's operations for the search in linearizability_search.c.
  *
- * Values become small numbers, and for every revision that is named anywhere it is worked out which
- * writes may have it. Private to linearizability_search.c.
+ * Values are mapped to small numbers. For each revision that the history mentions, the
+ * preprocessing determines which writes could have produced it. An operation is "completed" if it
+ * has a response, and "pending" otherwise.
  */
 #ifndef METASTORE_TESTS_SIM_LINEARIZABILITY_ITEMS_H
 #define METASTORE_TESTS_SIM_LINEARIZABILITY_ITEMS_H
@@ -15,14 +16,14 @@
 
 #define LIN_NOTHING UINT32_MAX
 
-/* A key after some operations. */
+/* The state of a key after a sequence of operations. */
 struct lin_state {
     bool present;
-    uint32_t value;    /* number of the value; see struct lin_item */
-    uint64_t revision; /* of the last change, also when that removed the key */
+    uint32_t value;    /* Value number; see struct lin_item. */
+    uint64_t revision; /* Revision of the last change, including a delete. */
 };
 
-/* 128 bits, so that two different things never have the same. */
+/* A 128-bit hash, wide enough that collisions can be ignored. */
 struct lin_hash {
     uint64_t low;
     uint64_t high;
@@ -30,55 +31,58 @@ struct lin_hash {
 
 struct lin_item {
     struct lin_operation operation;
-    size_t place; /* in the input */
+    size_t place; /* Position in the input. */
     struct lin_hash hash;
-    uint32_t value;      /* 0: no answer shows it, so it does not matter which it is */
-    uint32_t next, prev; /* on the list of answered or of unanswered items not yet in order */
-    uint32_t alike;      /* the unanswered item before this one that can stand for it, or NOTHING */
+    uint32_t value;      /* Value number, or 0 if no GET returned this value. */
+    /* Links in the list of completed or pending items that are not yet ordered. */
+    uint32_t next, prev;
+    uint32_t alike;      /* The previous equivalent pending item, or LIN_NOTHING. */
     bool ordered;
 };
 
-/* A revision that operations name. */
+/* A revision that appears in the history. */
 struct lin_mention {
     uint64_t revision;
-    uint64_t shown_with; /* the value that a GET showed it with */
-    bool owned;          /* by a write that is known to have it */
+    uint64_t shown_with; /* The value that a GET returned with this revision. */
+    bool owned;          /* True if the write that produced this revision is known. */
     bool shown;
-    bool of_put; /* some condition on it held, so it is not a removal's */
+    bool of_put; /* True if a precondition on this revision held, so a PUT produced it. */
 };
 
-/* An answered item that can stand only where the last revision is at most this one. */
+/* A completed item that must be ordered before the key's revision exceeds `revision`. */
 struct lin_named {
     uint64_t revision;
     uint32_t item;
 };
 
 struct lin_items {
-    struct lin_item *items; /* by invocation; both lists have that order, too */
+    struct lin_item *items; /* Sorted by invocation time, as are both lists. */
     size_t count;
-    struct lin_mention *mentions; /* by revision */
+    struct lin_mention *mentions; /* Sorted by revision. */
     size_t mention_count;
-    struct lin_mention *open; /* those not owned */
+    struct lin_mention *open; /* The mentions whose write is unknown. */
     size_t open_count;
-    struct lin_named *named; /* by revision */
+    struct lin_named *named; /* Sorted by revision. */
     size_t named_count;
     uint32_t completed_head;
     uint32_t pending_head;
     size_t completed_count;
 };
 
-/* Scrambles the bits of a number. */
+/* Returns a 64-bit hash of a number. */
 uint64_t lin_mix(uint64_t number);
 
-/* MS_OK or MS_ENOMEM; lin_items_fini() in both cases. */
+/* Preprocesses the operations. Returns MS_OK or MS_ENOMEM. Call lin_items_fini() in either case. */
 int lin_items_init(struct lin_items *items, const struct lin_operation *operations, size_t count);
+
+/* Frees the preprocessed data. */
 void lin_items_fini(struct lin_items *items);
 
 /*
- * Goes through the revisions that a write can have after a state: *choice starts at 0 and is
- * advanced; false when none is left. A revision that is not known is above the last one, and what
- * matters is only which of the named ones it equals: it gets each of those that it can have, and
- * the smallest that nobody names.
+ * Iterates over the revisions that a write could have after `state`. Set *choice to 0 before the
+ * first call. Returns false when no candidates are left. For a write whose revision is unknown, the
+ * candidates are the smallest higher revision that the history does not mention, and each mentioned
+ * revision that the write could have produced.
  */
 bool lin_items_next_revision(const struct lin_items *items, const struct lin_item *item,
                              const struct lin_state *state, size_t *choice, uint64_t *revision);

@@ -1,6 +1,6 @@
 /*
- * The checker on random histories: those that a register made are accepted, and small ones, spoiled
- * or not, are judged as by trying every order.
+ * Tests the checker on random histories. Histories produced by a real register must be accepted.
+ * For small histories, valid or corrupted, the result must match a brute-force search.
  */
 #include "tests/sim/linearizability.h"
 
@@ -11,7 +11,7 @@
 #include "common/err.h"
 #include "tests/seed.h"
 
-static struct lin_report report; /* too large for a stack frame of each test */
+static struct lin_report report; /* Static, because it is too large for the stack. */
 
 /* ---- histories ------------------------------------------------------------------------------- */
 
@@ -25,8 +25,8 @@ struct shape {
     size_t operations;
     size_t keys;
     unsigned unknown_percent;
-    unsigned values; /* how many different ones; 0: each value once */
-    bool revisions;  /* answers tell them, and conditions use them */
+    unsigned values; /* Number of distinct values, or 0 to make every value unique. */
+    bool revisions;  /* If true, responses include revisions and preconditions use them. */
 };
 
 struct cell {
@@ -35,10 +35,10 @@ struct cell {
     uint64_t revision;
 };
 
-/* An operation with the instant at which the register does it. */
+/* An operation and the time at which it takes effect. */
 struct planned {
     struct lin_operation operation;
-    uint64_t effect; /* UINT64_MAX: never */
+    uint64_t effect; /* UINT64_MAX if the operation never takes effect. */
 };
 
 static struct planned planned[HISTORY_MAX];
@@ -59,7 +59,7 @@ static bool cell_condition(const struct cell *cell, const struct lin_operation *
     return false;
 }
 
-/* The register itself: what the operation does, and what it is answered. */
+/* Executes an operation on the reference register and fills in its outcome. */
 static void cell_do(struct cell *cell, uint64_t *revision, struct lin_operation *operation)
 {
     operation->outcome = LIN_REJECTED;
@@ -113,7 +113,7 @@ static struct lin_operation draw_operation(uint64_t *random, const struct shape 
     return operation;
 }
 
-/* Plans what each client does, one operation after the other, and lets one register do it. */
+/* Generates sequential operations for each client and executes them on the reference registers. */
 static void make_history(uint64_t *random, const struct shape *shape)
 {
     struct cell cells[KEYS_MAX] = {{0}};
@@ -158,7 +158,7 @@ static void make_history(uint64_t *random, const struct shape *shape)
     }
 }
 
-/* Changes one thing in the history; most changes make it wrong, some do not. */
+/* Makes one random change to the history. Most changes make it non-linearizable. */
 static void corrupt_history(uint64_t *random, size_t count)
 {
     struct lin_operation *operation = &history[test_random_below(random, count)];
@@ -196,22 +196,25 @@ static void corrupt_history(uint64_t *random, size_t count)
     }
 }
 
-/* ---- every order, tried ---------------------------------------------------------------------- */
+/* ---- brute-force search ---- */
 
 struct brute {
     const struct lin_operation *operations;
     size_t count;
-    uint64_t revision_max; /* higher ones make no difference */
+    uint64_t revision_max; /* Higher revisions cannot affect the result. */
 };
 
 static bool brute_try(const struct brute *brute, uint32_t done, struct cell cell);
 
-/* Does operation i, if its answer fits, and goes on with the rest. */
+/*
+ * Tries operation i as the next operation. Returns true if its response matches and the remaining
+ * operations can be ordered.
+ */
 static bool brute_step(const struct brute *brute, uint32_t done, struct cell cell, size_t i)
 {
     const struct lin_operation *recorded = &brute->operations[i];
 
-    /* Revisions have gaps: other keys took them. */
+    /* Try every higher revision, because writes to other keys leave gaps. */
     for (uint64_t last = cell.revision; last < brute->revision_max; last++) {
         struct lin_operation made = *recorded;
         struct cell after = cell;
@@ -226,7 +229,8 @@ static bool brute_step(const struct brute *brute, uint32_t done, struct cell cel
             }
         }
         if (revision == last) {
-            return false; /* it changed nothing: other revisions would not, either */
+            /* The operation changed nothing, so other revisions give the same result. */
+            return false;
         }
     }
     return false;
@@ -271,7 +275,10 @@ static bool brute_is_linearizable(size_t count)
     return brute_try(&brute, 0, (struct cell){0});
 }
 
-/* One key only, so that the order of revisions between keys plays no part. */
+/*
+ * Compares the checker with brute force. Use a single key, because brute force does not check
+ * revisions across keys.
+ */
 static void compare_with_brute_force(uint64_t seed, const struct shape *shape, size_t rounds)
 {
     size_t bad = 0;
@@ -335,7 +342,10 @@ Test(linearizability_random, agrees_with_trying_every_order_of_equal_values_with
     compare_with_brute_force(test_seed("equal values, revisions"), &shape, 20000);
 }
 
-/* The search is bounded and gives up on one history in thousands; it never calls one wrong. */
+/*
+ * The bounded search leaves about one history in thousands undecided, but must never reject a valid
+ * history.
+ */
 Test(linearizability_random, accepts_valid_histories)
 {
     uint64_t seed = test_seed("valid histories");
@@ -361,11 +371,12 @@ Test(linearizability_random, accepts_valid_histories)
     cr_assert_leq(undecided, 1, "too many histories were undecided");
 }
 
-/* A read that goes back, deep in a long history, is found and explained in few lines. */
+/* A stale read at the end of a long history must be found and explained in a few lines. */
 Test(linearizability_random, explains_with_few_operations)
 {
     const struct shape shape = {.clients = 6, .operations = 1000, .keys = 3, .revisions = true};
-    uint64_t random = 1; /* how few it comes to depends on the history: always the same one */
+    /* Use a fixed seed, because the length of the explanation depends on the history. */
+    uint64_t random = 1;
     size_t last = 0;
     size_t lines = 0;
 
@@ -375,7 +386,7 @@ Test(linearizability_random, explains_with_few_operations)
             last = i;
         }
     }
-    /* Shown once more after the key was written again. */
+    /* Repeat the last read after the key has been overwritten. */
     history[shape.operations] = history[last];
     history[shape.operations + 1] = (struct lin_operation){.kind = LIN_PUT,
                                                            .outcome = LIN_DONE,

@@ -1,24 +1,23 @@
 /*
- * linearizability_search: depth-first search over orders, with memory.
+ * Depth-first search for a linearization, with memoization.
  *
- * A node of the search is a set of operations that have been put in order, and the state of the key
- * after them. An operation can be next if no other one that is left returned before it was invoked.
- * The search ends well when all operations with an answer are in order: those without one may have
- * their effect at any time after their invocation, or never.
+ * A search node is a set of ordered operations and the key's state after them. An operation can
+ * come next if no remaining operation returned before it was invoked. The search succeeds when all
+ * completed operations are ordered. A pending operation may take effect at any time after its
+ * invocation, or never.
  *
- * Some observations keep it small; none of them can change the verdict.
- * - An operation without effect whose answer fits the state may be put in order at once: wherever
- *   else it could stand, everything else could still stand as it does.
- * - Values that no answer shows are all alike.
- * - Unanswered operations that are alike can replace each other; only the first of them is tried.
- * - An unanswered write is of use only if something is answered because of it, or becomes possible,
- *   before the next write.
- * - An answer that names a revision has to come before any larger one is given.
- * - A node that was seen before is a dead end. Nodes are remembered by 128 bits of hash: that two
- *   of them have the same is possible, but not within anybody's lifetime.
+ * The following rules prune the search without changing its result:
  *
- * A write whose revision nobody was told has one all the same, larger than the last one. The search
- * gives it each number that it can have and that matters; lin_items_next_revision() finds them.
+ *   - A read-only operation whose response matches the state is ordered immediately.
+ *   - Values that no GET returned are treated as equal.
+ *   - Of several equivalent pending operations, only the first is tried.
+ *   - A pending write is useful only if another operation depends on it before the next write.
+ *   - An operation that mentions a revision must be ordered before any higher revision.
+ *   - A node that was already visited is a dead end. Nodes are identified by a 128-bit hash,
+ *     so the chance of a collision is negligible.
+ *
+ * A write with an unknown revision still has a revision, higher than the previous one. The search
+ * tries each relevant candidate from lin_items_next_revision().
  */
 #include "tests/sim/linearizability_search.h"
 
@@ -30,30 +29,30 @@
 #include "tests/sim/linearizability_items.h"
 
 enum {
-    VISITED_FIRST = 256 /* slots; a power of two */
+    VISITED_FIRST = 256 /* Initial number of slots. Must be a power of two. */
 };
 
-/* Where a node stands in going through what could be next. */
+/* A search node and its position among the candidate operations. */
 struct node {
-    struct lin_state state;   /* before any of its children */
-    uint64_t earliest_return; /* of those passed on the list of answered items */
-    size_t trail;             /* length before the operation that led here */
-    size_t named;             /* the items before it in by_revision are in order */
-    uint32_t item;            /* tried last; LIN_NOTHING: none of this list yet */
-    size_t choice;            /* of a revision for it: 0 is the unnamed one, then the mentions */
-    bool pending;          /* which list */
-    bool idle;                /* led here by an unanswered write that no answer needed so far */
+    struct lin_state state;   /* State of the key at this node. */
+    uint64_t earliest_return; /* Earliest return time of the completed items already tried. */
+    size_t trail;             /* Length of the trail before the operation that led to this node. */
+    size_t named;             /* Number of leading elements of items.named that are already ordered. */
+    uint32_t item;            /* The last item tried, or LIN_NOTHING. */
+    size_t choice;            /* Revision candidate for `item`; see lin_items_next_revision(). */
+    bool pending;          /* True while iterating over the pending list instead of the completed list. */
+    bool idle;                /* True if a pending write led here and no operation has depended on it yet. */
 };
 
 struct search {
     struct lin_items items;
     size_t completed_left;
-    struct node *nodes; /* a stack */
+    struct node *nodes; /* The search stack. */
     size_t depth;
-    uint32_t *trail; /* items in the order found */
+    uint32_t *trail; /* The items ordered so far, in order. */
     size_t trail_length;
-    struct lin_hash ordered_hash; /* of the set of items on the trail */
-    struct lin_hash *visited;     /* open addressing; all zero: free */
+    struct lin_hash ordered_hash; /* Hash of the set of items on the trail. */
+    struct lin_hash *visited;     /* Hash table with open addressing. An all-zero slot is free. */
     size_t visited_slots;
     size_t visited_count;
     const struct lin_limits *limits;
@@ -62,7 +61,7 @@ struct search {
 
 /* ---- hashing --------------------------------------------------------------------------------- */
 
-/* Sets are hashed by exclusive or, so members come and go in any order. */
+/* Adds a member to a set hash or removes it. XOR makes the hash independent of order. */
 static void toggle(struct lin_hash *set, struct lin_hash member)
 {
     set->low ^= member.low;
@@ -79,7 +78,7 @@ static struct lin_hash node_hash(const struct search *search, const struct lin_s
                         5 * lin_mix(state->revision + UINT64_C(0xaef17502108ef2d9))),
     };
 
-    hash.low |= 1; /* all zero is a free slot */
+    hash.low |= 1; /* Never return zero, which marks a free slot. */
     return hash;
 }
 
@@ -118,7 +117,10 @@ static int visited_grow(struct search *search)
     return MS_OK;
 }
 
-/* MS_EEXIST: seen before; MS_EFULL: no more may be remembered. */
+/*
+ * Records the current node as visited. Returns MS_EEXIST if it was visited before, and MS_EFULL at
+ * the state limit.
+ */
 static int visited_add(struct search *search, const struct lin_state *state)
 {
     struct lin_hash hash = node_hash(search, state);
@@ -143,12 +145,12 @@ static int visited_add(struct search *search, const struct lin_state *state)
     return MS_OK;
 }
 
-/* ---- what operations mean -------------------------------------------------------------------- */
+/* ---- operation semantics ---- */
 
 enum fit {
-    FIT_NEVER,   /* this answer cannot come from this state (or it is unanswered and useless) */
-    FIT_NOTHING, /* it fits and changes nothing */
-    FIT_CHANGE,  /* it fits and changes the state */
+    FIT_NEVER,   /* The operation cannot run in this state, or is pending and would have no effect. */
+    FIT_NOTHING, /* The operation matches the state and does not change it. */
+    FIT_CHANGE,  /* The operation matches the state and changes it. */
 };
 
 static bool condition_holds(const struct lin_operation *operation, const struct lin_state *state)
@@ -236,7 +238,7 @@ static void put_in_order(struct search *search, uint32_t number)
     search->trail[search->trail_length++] = number;
 }
 
-/* Undoes put_in_order() of the last item, whose neighbours are what they were then. */
+/* Undoes put_in_order() for the last item. The item's prev and next links are still valid. */
 static void take_back(struct search *search)
 {
     uint32_t number = search->trail[--search->trail_length];
@@ -260,7 +262,7 @@ static uint64_t min_u64(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-/* Puts everything in order that can be next, fits the state and does not change it. */
+/* Orders every operation that can come next, matches the state, and does not change it. */
 static void absorb(struct search *search, const struct lin_state *state)
 {
     bool again = true;
@@ -288,7 +290,7 @@ static void absorb(struct search *search, const struct lin_state *state)
     }
 }
 
-/* The item after the one that was tried last, if any can be next; LIN_NOTHING otherwise. */
+/* Returns the node's next candidate item, or LIN_NOTHING if there is none. */
 static uint32_t next_item(struct search *search, struct node *node)
 {
     const struct lin_item *item;
@@ -323,7 +325,10 @@ static uint32_t next_item(struct search *search, struct node *node)
     return LIN_NOTHING;
 }
 
-/* Puts the item (LIN_NOTHING: none, at the root) in order and all that fits after it. */
+/*
+ * Pushes a search node. Orders item `number` (LIN_NOTHING at the root) and then all matching
+ * read-only operations.
+ */
 static void push_node(struct search *search, const struct lin_state *state, uint32_t number)
 {
     struct node *node = &search->nodes[search->depth++];
@@ -352,17 +357,17 @@ static void push_node(struct search *search, const struct lin_state *state, uint
 }
 
 /*
- * Whether doing the item in this node would make the unanswered write before it pointless: then the
- * same can be had without that write.
+ * Returns true if `item` would overwrite the preceding pending write before anything depends on it.
+ * The search also reaches the same state without that write.
  */
 static bool skips_over(const struct search *search, const struct node *node,
                        const struct lin_item *item)
 {
-    /* Idle nodes have a parent. */
+    /* An idle node always has a parent. */
     return node->idle && fit_of(item, &search->nodes[search->depth - 2].state) == FIT_CHANGE;
 }
 
-/* Whether an item that is left needs a revision below this one. */
+/* Returns true if an unordered item requires a revision lower than `revision`. */
 static bool comes_too_late(const struct search *search, const struct node *node,
                            const struct lin_item *item, uint64_t revision)
 {
@@ -380,7 +385,7 @@ static bool comes_too_late(const struct search *search, const struct node *node,
     return false;
 }
 
-/* Goes on to the next untried child of the topmost node. False if it has none. */
+/* Moves to the next untried child of the top node. Returns false if there is none. */
 static bool descend(struct search *search)
 {
     struct node *node = &search->nodes[search->depth - 1];
@@ -403,7 +408,7 @@ static bool descend(struct search *search)
                 };
 
                 if (comes_too_late(search, node, item, revision)) {
-                    continue; /* with another revision, maybe */
+                    continue; /* Try the next revision candidate. */
                 }
                 push_node(search, &after, node->item);
                 return true;
@@ -417,7 +422,7 @@ static bool descend(struct search *search)
     }
 }
 
-/* Drops the topmost node and all that was put in order for it. */
+/* Pops the top node and undoes the ordering of its operations. */
 static void ascend(struct search *search)
 {
     size_t trail = search->nodes[--search->depth].trail;

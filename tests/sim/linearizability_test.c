@@ -1,5 +1,5 @@
 /*
- * The checker on histories whose verdict is known.
+ * Tests the checker on histories with a known result.
  */
 #include "tests/sim/linearizability.h"
 
@@ -47,7 +47,7 @@
         .kind = LIN_DELETE, .client = (c), .invoked = (from) \
     }
 
-static struct lin_report report; /* too large for a stack frame of each test */
+static struct lin_report report; /* Static, because it is too large for the stack. */
 
 static void check_result(const struct lin_operation *history, size_t count,
                           enum lin_result expected)
@@ -159,7 +159,10 @@ Test(linearizability, two_creators)
 
 Test(linearizability, lost_update)
 {
-    /* Both read 7 at revision 3 and wrote back; the second overwrote what it never saw. */
+    /*
+     * Two conditional writes both succeed against revision 3, so the second overwrites a value that
+     * it never read.
+     */
     struct lin_operation history[] = {
         PUT(1, 1, 2, 7),
         PUT_IF(1, 3, 4, 8, 3, LIN_DONE),
@@ -243,7 +246,7 @@ Test(linearizability, pending_delete_explains_one_absence)
 
 Test(linearizability, revision_of_a_lost_write_is_found_by_elimination)
 {
-    /* The lost write took revision 4, as the read shows: so the refusal was right. */
+    /* The read shows that the unacknowledged write got revision 4, so the rejection is correct. */
     struct lin_operation history[] = {
         PUT(1, 1, 2, 7),
         LOST_PUT(2, 3, 8),
@@ -255,7 +258,7 @@ Test(linearizability, revision_of_a_lost_write_is_found_by_elimination)
     history[0].revision = 3;
     history[3].revision = 4;
     CHECK(history, LIN_OK);
-    history[4].expected = 5; /* a success at a revision that nothing can have had */
+    history[4].expected = 5; /* The key can never have had revision 5. */
     CHECK(history, LIN_VIOLATED);
 }
 
@@ -322,7 +325,7 @@ Test(linearizability, invalid_operations_are_reported)
     cr_assert_eq(linearizability_check(history, 1, NULL, &report), MS_EINVAL);
     cr_assert(strstr(report.text, "operation 0") != NULL);
     history[0].returned = 6;
-    history[0].outcome = LIN_REJECTED; /* nothing was asked */
+    history[0].outcome = LIN_REJECTED; /* An operation without a precondition cannot be rejected. */
     cr_assert_eq(linearizability_check(history, 1, NULL, &report), MS_EINVAL);
     history[0].outcome = LIN_ABSENT;
     cr_assert_eq(linearizability_check(history, 1, NULL, &report), MS_EINVAL);
@@ -338,7 +341,7 @@ Test(linearizability, reports_undecided_at_the_state_limit)
     const struct lin_limits limits = {.states_max = 50};
     struct lin_operation history[2 * WRITES];
 
-    /* All at once, and a read that none of the orders explains. */
+    /* Concurrent writes, followed by reads that no order of the writes can explain. */
     for (size_t i = 0; i < WRITES; i++) {
         history[i] = (struct lin_operation)PUT(i, 1, 100, i + 1);
         history[WRITES + i] = (struct lin_operation)GET(i, 101 + 2 * i, 102 + 2 * i, i + 1);

@@ -1,6 +1,3 @@
-/*
- * machine: see machine.h.
- */
 #include "tests/sim/machine.h"
 
 #include <string.h>
@@ -60,7 +57,7 @@ void machine_apply(struct machine *machine, const struct raft_entry *entry,
     }
     memcpy(command, entry->data, sizeof(*command));
     if (command->seq < machine->sessions[command->client_id].ack) {
-        return; /* its answer was given, or it was given up: forgotten */
+        return; /* The client has acknowledged or abandoned this command. */
     }
     if (command->seq == machine->sessions[command->client_id].result.seq) {
         *result = machine->sessions[command->client_id].result;
@@ -94,7 +91,7 @@ uint64_t machine_hash(const struct machine *machine)
     return hash == 0 ? 1 : hash;
 }
 
-/* The data of a snapshot. */
+/* The data buffer of a snapshot. */
 struct machine_buffer {
     struct raft_buffer base;
     struct machine machine;
@@ -114,7 +111,7 @@ struct raft_snapshot *machine_to_snapshot(const struct machine *machine,
     buffer->base = (struct raft_buffer){.refs = 1, .destroy = destroy_buffer};
     buffer->machine = *machine;
     (void)raft_snapshot_create(&wire_alloc, machine->applied, machine->applied_term, conf,
-                               &buffer->base, &snapshot); /* never refused */
+                               &buffer->base, &snapshot); /* wire_alloc never fails. */
     raft_buffer_release(&buffer->base);
     return snapshot;
 }

@@ -1,8 +1,8 @@
 /*
- * machine: the replicated state machine of the simulation, a small map with metastore's semantics.
+ * The simulation's replicated state machine: a small map with metastore's semantics.
  *
- * Like storaged's: one revision for the whole store, conditions on a key, and operation ids, so
- * that a command that comes twice has its effect once and the same answer each time.
+ * Like storaged, it has one global revision, conditional writes, and deduplication by operation id.
+ * A repeated command takes effect once and returns the same result each time.
  */
 #ifndef METASTORE_TESTS_SIM_MACHINE_H
 #define METASTORE_TESTS_SIM_MACHINE_H
@@ -13,30 +13,30 @@
 #define MACHINE_KEYS_MAX    6
 #define MACHINE_SESSIONS_MAX 10
 
-/* What the data of an entry is. */
+/* The payload of a normal entry. */
 struct machine_command {
-    uint64_t client_id; /* below MACHINE_ORIGINS_MAX */
-    uint64_t seq;    /* 1 and up */
-    uint64_t ack;    /* the origin knows the answers to all before this one */
+    uint64_t client_id; /* Must be less than MACHINE_SESSIONS_MAX. */
+    uint64_t seq;    /* Sequence number, starting at 1. */
+    uint64_t ack;    /* The client no longer needs results for sequence numbers below this value. */
     uint64_t key;
     uint64_t value;
     uint64_t expected;
-    uint32_t kind;      /* enum lin_kind */
-    uint32_t condition; /* enum lin_condition */
+    uint32_t kind;      /* An enum lin_kind. */
+    uint32_t condition; /* An enum lin_condition. */
 };
 
 struct machine_result {
-    uint64_t seq; /* 0: there is none */
+    uint64_t seq; /* 0 if there is no result. */
     uint64_t revision;
     enum lin_outcome outcome;
 };
 
 struct machine_cell {
     uint64_t value;
-    uint64_t revision; /* 0: the key does not exist */
+    uint64_t revision; /* 0 if the key does not exist. */
 };
 
-/* Plain bytes: a snapshot is a copy. */
+/* The whole state. It contains no pointers, so a snapshot is a plain copy. */
 struct machine {
     raft_index applied;
     raft_term applied_term;
@@ -44,24 +44,25 @@ struct machine {
     struct machine_cell cells[MACHINE_KEYS_MAX];
     struct {
         uint64_t ack;
-        struct machine_result result; /* an origin waits for one at a time */
+        /* The last result. A client has one operation in progress at a time. */
+        struct machine_result result;
     } sessions[MACHINE_SESSIONS_MAX];
-    struct raft_conf_state conf; /* as of applied */
+    struct raft_conf_state conf; /* Configuration as of the applied index. */
 };
 
 /*
- * Applies a normal entry (the next one). *command and *answer say what was done; command->seq is 0
- * for an entry without data, answer->seq for an operation whose answer nobody may want any more.
+ * Applies the next normal entry and returns its command and result. command->seq is 0 for an empty
+ * entry. result->seq is 0 for a duplicate that the client has already acknowledged.
  */
 void machine_apply(struct machine *machine, const struct raft_entry *entry,
                    struct machine_command *command, struct machine_result *result);
-/* The same for equal contents, whatever way led there. Never 0. */
+/* Returns a nonzero hash of the state. Equal states have equal hashes. */
 uint64_t machine_hash(const struct machine *machine);
 
-/* The state as a snapshot at its applied index, with a copy of it as data. */
+/* Creates a snapshot at the applied index, with a copy of the state as its data. */
 struct raft_snapshot *machine_to_snapshot(const struct machine *machine,
                                           const struct raft_conf_state *conf);
-/* Borrowed from the snapshot. */
+/* Returns the state stored in a snapshot. The snapshot owns the state. */
 const struct machine *machine_of_snapshot(const struct raft_snapshot *snapshot);
 
 #endif

@@ -1,10 +1,10 @@
 /*
- * The simulation as a program: runs seeds until one breaks an invariant.
+ * Command-line driver of the simulation. Runs seeds until one violates an invariant.
  *
  *   sim [--seeds N] [--shard I/N] [--seconds T] [--steps N] [--seed S [--trace]]
  *
- * The first line is the seed that all others follow from (MS_SEED chooses it); after it the seeds
- * that once failed are run first. --seed runs one seed and nothing else.
+ * The first line of output shows the base seed, which MS_SEED can set. The regression seeds run
+ * first. --seed runs only the given seed.
  */
 #include <errno.h>
 #include <getopt.h>
@@ -20,26 +20,26 @@
 #define SEEDS_DEFAULT 2000
 
 /*
- * Runs that found what few others find, each with the core broken as told; they go first. A change
- * of what the simulation draws makes other runs of them: `make mutations` tells whether others do
- * it.
+ * Seeds that detect rare bugs, each annotated with the bug. These seeds always run first. Changing
+ * how the simulation draws random numbers changes their runs, so run `make mutations` afterward to
+ * check that the bugs are still detected.
  */
 static const uint64_t regressions[] = {
-    1,       /* led before its own vote was on disk, and then twice in one term */
-    5,       /* went back to an older snapshot */
-    120,     /* answered reads without a round */
-    143,     /* helped to elect another while a lease ran */
-    416,     /* took entries for written that had replaced those that were */
-    1326,    /* took an old answer as confirmation of a later read */
-    1000156, /* led on without a vote, and answered reads while another led */
+    1,       /* A node led before its vote was durable, and led twice in one term. */
+    5,       /* A node installed an older snapshot. */
+    120,     /* A leader served reads without a heartbeat round. */
+    143,     /* A follower voted for another node during a leader lease. */
+    416,     /* Replacement entries were treated as durable after the original entries were written. */
+    1326,    /* An old heartbeat response confirmed a later read. */
+    1000156, /* A non-voting leader served reads while another node was the leader. */
 };
 
 struct arguments {
     uint64_t seeds;
     uint64_t shard;
     uint64_t shards;
-    uint64_t seconds; /* 0: no limit */
-    uint64_t steps;   /* 0: what the seed draws */
+    uint64_t seconds; /* Time limit, or 0 for none. */
+    uint64_t steps;   /* Steps per run, or 0 to derive the number from the seed. */
     uint64_t seed;
     bool one;
     bool trace;
@@ -63,7 +63,7 @@ static bool parse_number(const char *text, uint64_t *out)
     return errno == 0 && end != text && *end == '\0' && text[0] != '-';
 }
 
-/* "2/4": the second of four parts. */
+/* Parses a shard such as "2/4", which means the second of four shards. */
 static bool parse_shard(const char *text, struct arguments *out)
 {
     char *end = NULL;

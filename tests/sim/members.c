@@ -1,15 +1,15 @@
 /*
- * members: changes of membership and of leadership, as an operator or a program would ask for them.
+ * Generates random membership and leadership changes, as an operator might request them.
  *
- * Most are sensible, some are refused; each is proposed at some node that is up.
+ * Each change is requested at a running node. Some changes are invalid, and the core rejects those.
  */
 #include <stdlib.h>
 
 #include "tests/sim/sim.h"
 
-#define CHANGES_MAX 40 /* in one run */
+#define CHANGES_MAX 40 /* Maximum number of changes in one run. */
 
-/* A node that is up, the leader more often than not; NULL if none is. */
+/* Returns a running node, usually the leader, or NULL if none is found. */
 static struct sim_node *proposer(struct sim *sim)
 {
     for (size_t i = 0; i < SIM_NODES_MAX; i++) {
@@ -50,7 +50,9 @@ static bool is_member(const struct raft_conf_state *conf, node_id id)
            contains(&conf->learners, id);
 }
 
-/* Somebody who is no member: a new machine under a new id, or one that was removed. */
+/*
+ * Returns the id of a new or previously removed node that is not a member, or 0 if none is found.
+ */
 static node_id pick_non_member(struct sim *sim, const struct raft_conf_state *conf)
 {
     for (size_t i = 0; i < 8; i++) {
@@ -96,8 +98,8 @@ static struct raft_change one_change(struct sim *sim, const struct sim_node *nod
 }
 
 /*
- * The cluster moves to a single voter, as when a node gives way to a new machine: the others, the
- * leader among them more often than not, go or stay as learners.
+ * Builds a change that leaves a single voter, as when migrating to a new machine. The other voters,
+ * often including the leader, are removed or become learners.
  */
 static void choose_sole_voter(struct sim *sim, const struct raft_conf_state *conf,
                         struct raft_conf_change *change)
@@ -154,7 +156,7 @@ static void propose_change(struct sim *sim, struct sim_node *node)
     }
     if (status.conf.voters_outgoing.count > 0) {
         if (!status.conf.auto_leave || sim_chance(sim, 300)) {
-            change.count = 0; /* leaves the joint configuration */
+            change.count = 0; /* An empty change leaves the joint configuration. */
             propose(sim, node, &change);
         }
         return;
@@ -184,7 +186,7 @@ void members_return(struct sim *sim, node_id id)
     }
 }
 
-/* The members as the node knows them, up or not. */
+/* Returns the node's view of the configuration, even if the node is down. */
 static void known_members(const struct sim_node *node, struct raft_conf_state *out)
 {
     *out = node->machine.conf;
@@ -197,9 +199,9 @@ static void known_members(const struct sim_node *node, struct raft_conf_state *o
 }
 
 /*
- * Whether the member that the node has just added again may be a new machine. An empty disk knows
- * no votes and no entries, so nobody may still count on the old one: neither in a later term, nor
- * as a member of a configuration from before its removal.
+ * Returns true if a member that was just added again can safely be a new machine. An empty disk has
+ * no votes or entries, so no node may still rely on the old machine. The old machine must not have
+ * a later term, and must not be in any other node's configuration.
  */
 static bool may_be_new(struct sim *sim, const struct sim_node *member, const struct sim_node *node)
 {
@@ -246,7 +248,7 @@ static void transfer(struct sim *sim, struct sim_node *node)
     node_id target = sim_any_node(sim)->id;
 
     REPORT(node->id, "is asked to transfer leadership", "", "target", target);
-    (void)MEMORY_TRY(node, raft_transfer_leader(node->raft, target)); /* nobody relies on it */
+    (void)MEMORY_TRY(node, raft_transfer_leader(node->raft, target)); /* Failure is harmless. */
     node_refresh_status(sim, node);
     node_touch(sim, node);
 }
@@ -262,7 +264,7 @@ void members_change(struct sim *sim)
         transfer(sim, node);
     } else if (sim_chance(sim, 60) && !sim->profile.lease && !sim->profile.core_lease) {
         REPORT(node->id, "forgets its leader", "", "");
-        (void)MEMORY_TRY(node, raft_forget_leader(node->raft)); /* likewise */
+        (void)MEMORY_TRY(node, raft_forget_leader(node->raft)); /* Failure is harmless. */
         node_refresh_status(sim, node);
         node_touch(sim, node);
     } else if (sim_chance(sim, 100)) {
@@ -273,7 +275,8 @@ void members_change(struct sim *sim)
     } else if (sim->profile.changes_members) {
         propose_change(sim, node);
         if (sim_chance(sim, 200)) {
-            propose_change(sim, node); /* before the first can have taken effect */
+            /* Propose a second change before the first can take effect. */
+            propose_change(sim, node);
         }
     }
 }

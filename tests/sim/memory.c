@@ -1,8 +1,9 @@
 /*
- * memory: the allocator of the cores, which says no now and then, and what must hold when it does:
- * the event has not happened, and may come again.
+ * Injects random allocation failures into the cores, and checks that a failed call changes nothing
+ * and can be retried.
  *
- * Its choices come from a generator of their own, so that a seed is the same run but for them.
+ * The failures use a separate random generator, so they do not alter the other random choices of a
+ * seed.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -10,7 +11,7 @@
 #include "tests/sim/sim.h"
 #include "tests/sim/wire.h"
 
-/* A caller that insists is not refused for ever: the process would end, and start anew. */
+/* Maximum number of retries of one call. A real process would exit and restart instead. */
 #define RETRIES_MAX 1000
 
 void memory_draw(struct sim *sim)
@@ -21,7 +22,8 @@ void memory_draw(struct sim *sim)
     sim->profile.alloc_failure_permille = (uint32_t)
         choices[test_random_below(&sim->memory_random, sizeof(choices) / sizeof(choices[0]))];
     if (sim->profile.core_lease) {
-        sim->profile.alloc_failure_permille = 0; /* a tick that is refused is one that others had */
+        /* A failed tick would act as clock drift, which RAFT_READ_LEASE does not tolerate. */
+        sim->profile.alloc_failure_permille = 0;
     }
 }
 

@@ -1,5 +1,5 @@
 /*
- * network: messages between nodes: late, twice, out of order, or not at all.
+ * Simulated network that delays, duplicates, reorders and drops messages.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -37,7 +37,7 @@ static void send_copy(struct sim *sim, const struct raft_message *message, uint6
                  sim_node(sim, message->to)->machines_before, packet);
 }
 
-/* Whoever sent a snapshot wants to know what became of it. */
+/* Schedules the report to a snapshot's sender of whether the snapshot arrived. */
 static void schedule_snapshot_report(struct sim *sim, struct sim_node *from, node_id to, enum event_kind kind,
                         uint64_t delay_us)
 {
@@ -50,7 +50,7 @@ void network_send(struct sim *sim, struct sim_node *from, const struct raft_mess
     bool lost;
     uint64_t delay_us;
 
-    /* A forwarded request keeps its first sender's name. */
+    /* Forwarded requests keep their original sender, and the check ignores them. */
     check_response_durable(sim, from, message);
     if (to == NULL) {
         return;
@@ -66,7 +66,8 @@ void network_send(struct sim *sim, struct sim_node *from, const struct raft_mess
         schedule_snapshot_report(sim, from, to->id, lost ? EVENT_LOST_SNAPSHOT : EVENT_SENT_SNAPSHOT,
                     delay_us + sim_below(sim, 5 * SIM_MS));
     } else if (lost && sim_chance(sim, 100) && from->raft != NULL) {
-        (void)raft_report_unreachable(from->raft, to->id); /* a hint that may come or not */
+        /* Report only some of the losses, as a real transport would. */
+        (void)raft_report_unreachable(from->raft, to->id);
         node_refresh_status(sim, from);
     }
     if (lost) {
@@ -79,8 +80,9 @@ void network_send(struct sim *sim, struct sim_node *from, const struct raft_mess
 }
 
 /*
- * A node that does not know yet that a member's machine was replaced would take the new one's vote
- * for the old one's. Real nodes tell them apart by the id of the data dir.
+ * Returns true for a vote from a replacement machine, if the recipient has not applied the
+ * replacement yet. The recipient would count it as the old machine's vote. Real nodes detect this
+ * case by the data id.
  */
 static bool is_vote_from_replacement(struct sim *sim, const struct sim_node *to,
                                 const struct raft_message *packet)
@@ -109,7 +111,10 @@ static void block_link(struct sim *sim, node_id from, node_id to)
     }
 }
 
-/* Two sides that do not hear of each other, or only one of the other. */
+/*
+ * Splits the nodes into two random groups, and drops messages between them in one or both
+ * directions.
+ */
 static void split(struct sim *sim, bool one_way)
 {
     uint64_t side = test_random(&sim->random);
@@ -128,7 +133,7 @@ static void split(struct sim *sim, bool one_way)
     }
 }
 
-/* One node hears nothing, is not heard, or both. */
+/* Drops a node's incoming messages (ways 0), outgoing messages (ways 1), or both (ways 2). */
 static void isolate(struct sim *sim, node_id id, uint64_t ways)
 {
     for (node_id other = 1; other <= SIM_NODES_MAX; other++) {
@@ -141,7 +146,7 @@ static void isolate(struct sim *sim, node_id id, uint64_t ways)
     }
 }
 
-/* The leader, if there is one: cutting that one off is what hurts. */
+/* Picks a node to isolate, preferring the leader. */
 static node_id victim(struct sim *sim)
 {
     for (node_id id = 1; id <= SIM_NODES_MAX; id++) {

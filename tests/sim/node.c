@@ -1,6 +1,6 @@
 /*
- * node: a node's life: what each of its processes finds when it starts, and what is left of it
- * when it dies.
+ * Life cycle of a simulated node: the state that each process starts from, and the state that
+ * survives each kind of crash.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -13,9 +13,12 @@ uint64_t node_clock(const struct sim *sim, const struct sim_node *node)
     return (uint64_t)((double)sim->now * node->rate);
 }
 
-/* ---- a machine ---- */
+/* ---- creation and replacement ---- */
 
-/* All founding members lay the same entries, so these are committed from the start. */
+/*
+ * Writes the bootstrap entries. All initial members write the same entries, so the entries start
+ * out committed.
+ */
 static void bootstrap(struct sim_node *node, size_t voters)
 {
     for (size_t i = 1; i <= voters; i++) {
@@ -157,7 +160,10 @@ static struct raft_options options_of(struct sim *sim, struct sim_node *node)
     return options;
 }
 
-/* What is known to be committed: said on disk, published by an earlier raftd, or applied. */
+/*
+ * Returns the highest index known to be committed, from the hard state, the status page or the
+ * applied index.
+ */
 static raft_index known_commit(const struct sim_node *node)
 {
     raft_index last = entry_log_last(&node->disk.log);
@@ -218,7 +224,7 @@ void node_start(struct sim *sim, struct sim_node *node)
     if (node->raft != NULL || !node->storage_up) {
         return;
     }
-    /* storaged answers a new raftd when it is through with what the dead one had sent. */
+    /* storaged finishes the previous raftd's writes before it responds to a new raftd. */
     write_batch(node, SIZE_MAX);
     node->batch = 0;
 
@@ -256,7 +262,8 @@ void node_start(struct sim *sim, struct sim_node *node)
     REPORT(node->id, "raftd started", "", "term commit applied last", hard.term, hard.commit,
            node->machine.applied, entry_log_last(&node->store));
     if (node->page_leader && sim_chance(sim, 800)) {
-        (void)MEMORY_TRY(node, raft_campaign(node->raft)); /* else the next tick campaigns */
+        /* If this fails, the election timeout starts a campaign later. */
+        (void)MEMORY_TRY(node, raft_campaign(node->raft));
         node_refresh_status(sim, node);
     }
     node->page_leader = false;
@@ -312,8 +319,8 @@ void node_start_storage(struct sim *sim, struct sim_node *node)
 }
 
 /*
- * The commit index is not synced by itself, and a torn write may have entries without it: nothing
- * may depend on how far it has come. The founders' entries are committed as they are written.
+ * Randomly rolls back the stored commit index. The commit index is not synced by itself and a torn
+ * write can omit it, so safety must not depend on it. The bootstrap entries always stay committed.
  */
 static void roll_back_commit(struct sim *sim, struct disk *disk)
 {

@@ -1,9 +1,9 @@
 /*
- * node_apply: committed entries on their way to the state machine.
+ * Applies committed entries to the simulated state machine.
  *
- * A change of configuration is given to the core first, what it leads to is written to the log,
- * and only when that is durable the state machine gets the entry: so it can be rebuilt with the
- * right configuration.
+ * A configuration change is first passed to the core, and the resulting configuration is written to
+ * the log. The state machine applies the entry only when that write is durable, so a rebuild always
+ * finds the right configuration.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -42,7 +42,10 @@ static void drop_confs(struct sim_node *node)
     memmove(node->confs, node->confs + applied_count, node->conf_count * sizeof(node->confs[0]));
 }
 
-/* The stream has come to a change. */
+/*
+ * Passes a committed configuration change to the core, and writes the resulting configuration to
+ * the log.
+ */
 static void handle_conf_change(struct sim *sim, struct sim_node *node, const struct raft_entry *entry)
 {
     struct raft_conf_change change;
@@ -119,7 +122,7 @@ static void apply_one(struct sim *sim, struct sim_node *node, const struct raft_
     }
 }
 
-/* Whether the entry may be applied now; if not, the disk will say when. */
+/* Returns true if the entry may be applied now, or false if it must wait for a disk write. */
 static bool may_apply(struct sim_node *node, const struct raft_entry *entry)
 {
     const struct pending_conf *conf;
@@ -129,13 +132,16 @@ static bool may_apply(struct sim_node *node, const struct raft_entry *entry)
     }
     conf = find_conf(node, entry->index);
     if (conf == NULL) {
-        /* A change that the core must not get any more: a snapshot is on its way to the disk. */
+        /*
+         * The change was invalid, or a snapshot covers it. In the second case, wait until the
+         * snapshot is durable.
+         */
         return entry->index > node->snapshot_seen;
     }
     return conf->durable;
 }
 
-/* Applies up to budget entries of the oldest item; true if it is done. */
+/* Applies up to `budget` entries of an item. Returns true if the item is complete. */
 static bool apply_some(struct sim *sim, struct sim_node *node, struct apply_item *item,
                        size_t budget)
 {
@@ -155,7 +161,8 @@ static bool apply_some(struct sim *sim, struct sim_node *node, struct apply_item
             return false;
         }
         if (entry->index >
-            node->machine.applied) { /* else a snapshot or a dead raftd's came first */
+            node->machine.applied) {
+                /* Skip entries already applied through a snapshot or by the previous raftd. */
             apply_one(sim, node, entry);
             budget--;
         }
@@ -195,7 +202,10 @@ void node_apply_leftovers(struct sim *sim, struct sim_node *node)
     struct apply_item *item = STAILQ_FIRST(&node->applying);
     uint64_t budget = sim_below(sim, 6);
 
-    /* Only what comes before the next change: behind one nothing had been sent yet. */
+    /*
+     * Stop at the next configuration change, because raftd had not sent any entry from that point
+     * on.
+     */
     while (node->storage_up && item != NULL && item->done < item->message.entries.count &&
            budget > 0) {
         const struct raft_entry *entry = &item->message.entries.entries[item->done];

@@ -1,13 +1,12 @@
 /*
- * node_tick: what happens at a node because time passes.
+ * Timer handling of a simulated node.
  *
- * A leader that is no voter any more, or whose disk stands still, goes on, as in production, until
- * another leads: it orders one voter after the other to campaign, and steps down if that takes too
- * long.
+ * As in production, a leader that is no longer a voter, or whose disk has stalled, keeps leading
+ * while it tries to transfer leadership. It steps down if the transfer takes too long.
  */
 #include "tests/sim/sim.h"
 
-/* The voter with the longest log, now and then any; 0 if there is none. */
+/* Picks a transferee, usually the voter with the longest log. Returns 0 if there is none. */
 static node_id find_transferee(struct sim *sim, const struct sim_node *node)
 {
     const struct raft_progress_status *best = NULL;
@@ -25,7 +24,10 @@ static node_id find_transferee(struct sim *sim, const struct sim_node *node)
     return best != NULL ? best->id : 0;
 }
 
-/* Nobody relies on a transfer: the next tick asks again, and in the end the leader steps down. */
+/*
+ * Starts or repeats a leadership transfer. Errors are ignored, because the next tick retries and
+ * the leader eventually steps down.
+ */
 static void request_transfer(struct sim *sim, struct sim_node *node)
 {
     node_id to = find_transferee(sim, node);
@@ -49,7 +51,8 @@ static void check_leadership(struct sim *sim, struct sim_node *node, bool stalle
     if (node->basic.state != RAFT_STATE_LEADER || (node->basic.is_voter && !stalled)) {
         node->transfer_since = 0;
         if (node->basic.lead_transferee != 0) {
-            (void)MEMORY_TRY(node, raft_repeat_transfer(node->raft)); /* the next tick tells it */
+            /* The next tick retries after a failure. */
+            (void)MEMORY_TRY(node, raft_repeat_transfer(node->raft));
         }
     } else if (node->transfer_since == 0) {
         node->transfer_since = clock;
@@ -63,7 +66,10 @@ static void check_leadership(struct sim *sim, struct sim_node *node, bool stalle
     node_refresh_status(sim, node);
 }
 
-/* Who can write nothing must not keep the others from electing somebody who can. */
+/*
+ * Returns true if a write has taken longer than an election timeout. A leader in that state must
+ * let another node be elected.
+ */
 static bool disk_is_stalled(const struct sim *sim, const struct sim_node *node)
 {
     return !node->basic.sole_voter && node->batch > 0 &&
@@ -78,7 +84,7 @@ void node_tick(struct sim *sim, struct sim_node *node)
         return;
     }
     if (!stalled) {
-        (void)MEMORY_TRY(node, raft_tick(node->raft)); /* time passes without it */
+        (void)MEMORY_TRY(node, raft_tick(node->raft)); /* A failed tick is skipped. */
         node_refresh_status(sim, node);
     }
     check_leadership(sim, node, stalled);

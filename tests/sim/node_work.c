@@ -1,21 +1,23 @@
 /*
- * node_work: the loop of a raftd: events into the core, and what it wants done out of it.
+ * Event loop of a simulated raftd: feeds events to the core and carries out the work that the core
+ * returns.
  */
 #include <stdlib.h>
 
 #include "tests/sim/sim.h"
 #include "tests/sim/wire.h"
 
-#define READIES_MAX 10000 /* a core that never comes to rest is broken */
+#define READIES_MAX 10000 /* More consecutive raft_ready() batches than this indicate a livelock. */
 
-/* ---- what the core asks for ---- */
+/* ---- storage callbacks ---- */
 
 static int initial_state(void *ctx, struct raft_hard_state *hard, struct raft_conf_state *conf)
 {
     const struct sim_node *node = ctx;
 
     *hard = node->initial_hard;
-    *conf = node->machine.conf; /* as of applied; later changes are applied again */
+    /* Use the configuration as of the applied index. Later changes are applied again. */
+    *conf = node->machine.conf;
     return MS_OK;
 }
 
@@ -72,7 +74,7 @@ static int stored_snapshot(void *ctx, struct raft_snapshot **out)
         return MS_EAGAIN;
     }
     if (check_conf_digest(&node->disk.snapshot.conf) != check_conf_digest(&node->machine.conf)) {
-        /* Who was added since would refuse it: it is not in its configuration. */
+        /* A member added since the snapshot would reject it, so request a newer snapshot. */
         node_want_snapshot(node->sim, node);
         return MS_EAGAIN;
     }
@@ -114,7 +116,10 @@ void node_write_more(struct sim *sim, struct sim_node *node)
     {
         waiting++;
     }
-    /* The ring is short and a record small now and then, so that a write can be cut anywhere. */
+    /*
+     * Use a short queue and occasionally tiny records, so that a crash can split a write at any
+     * point.
+     */
     if (node->raft != NULL && waiting < 16) {
         waiting += journal_send(&node->journal, &node->records, 16 - waiting,
                                 sim_chance(sim, 300) ? 2 : 64);
@@ -127,7 +132,7 @@ void node_write_more(struct sim *sim, struct sim_node *node)
     }
 }
 
-/* Writes that are done: what they promise is true now. */
+/* Delivers the responses of all writes that have become durable. */
 static void complete_writes(struct sim *sim, struct sim_node *node)
 {
     struct write *write;
@@ -142,7 +147,7 @@ static void complete_writes(struct sim *sim, struct sim_node *node)
     }
 }
 
-/* ---- out of the core ---- */
+/* ---- output of the core ---- */
 
 static void route(struct sim *sim, struct sim_node *node, struct raft_message *message)
 {
@@ -152,7 +157,10 @@ static void route(struct sim *sim, struct sim_node *node, struct raft_message *m
             check_snapshot(sim, node, message->snapshot);
             sim->totals->snapshots++;
             entry_log_reset(&node->store, message->snapshot->index, message->snapshot->term);
-            /* Changes before it are in its configuration; the core must not get them again. */
+            /*
+             * The snapshot's configuration includes all earlier changes, so they must not be passed
+             * to the core again.
+             */
             node->conf_seen = message->snapshot->index;
             node_update_candidacy(node);
             node->snapshot_seen = message->snapshot->index;
@@ -172,8 +180,9 @@ static void route(struct sim *sim, struct sim_node *node, struct raft_message *m
 }
 
 /*
- * The commit index that outlives raftd. A leader never replaces entries; what a follower has on
- * disk may still be replaced by what it knows to be committed.
+ * Publishes the commit index in the status page, which survives a raftd crash. A follower publishes
+ * only up to journal_settled(), because later entries on its disk may still be replaced. A leader
+ * never replaces entries.
  */
 static void publish(struct sim_node *node)
 {
@@ -205,7 +214,11 @@ static void do_ready(struct sim *sim, struct sim_node *node)
     for (size_t i = 0; i < ready.message_count; i++) {
         route(sim, node, &ready.messages[i]);
     }
-    publish(node); /* before anything leaves the process, but knowing what is to be replaced */
+    /*
+     * Publish after routing, so that pending replacements are known, and before any message is
+     * delivered.
+     */
+    publish(node);
     for (size_t i = 0; i < ready.read_state_count; i++) {
         clients_reads_ready(sim, node, &ready.read_states[i]);
     }
@@ -213,7 +226,8 @@ static void do_ready(struct sim *sim, struct sim_node *node)
 }
 
 /*
- * A sole voter needs nobody's consent; but in lease mode a leader may still count on its silence.
+ * Makes a sole voter campaign immediately. In lease mode it first waits until any previous leader
+ * lease has expired.
  */
 static void campaign_if_sole(struct sim *sim, struct sim_node *node)
 {
@@ -223,7 +237,8 @@ static void campaign_if_sole(struct sim *sim, struct sim_node *node)
         (sim->profile.lease && node_clock(sim, node) < node->ignore_votes_until)) {
         return;
     }
-    (void)MEMORY_TRY(node, raft_campaign(node->raft)); /* tried again with the next work */
+    /* The next node_work() retries after a failure. */
+    (void)MEMORY_TRY(node, raft_campaign(node->raft));
     node_refresh_status(sim, node);
 }
 
@@ -239,7 +254,7 @@ void node_work(struct sim *sim, struct sim_node *node)
             report_fail("endless-ready", "node %lu never runs out of work", node->id);
         }
         do_ready(sim, node);
-        /* Some writes need no disk at all, so their responses are due at once. */
+        /* Some writes need no disk I/O, so their responses are due immediately. */
         node_write_more(sim, node);
         complete_writes(sim, node);
     }
@@ -251,7 +266,7 @@ void node_work(struct sim *sim, struct sim_node *node)
 void node_touch(struct sim *sim, struct sim_node *node)
 {
     if (node->raft == NULL) {
-        node_write_more(sim, node); /* for what a dead raftd had sent */
+        node_write_more(sim, node); /* Keep writing the records that the crashed raftd had sent. */
     } else if (sim_chance(sim, 500)) {
         node_work(sim, node);
     } else if (!node->work_scheduled) {
@@ -260,7 +275,7 @@ void node_touch(struct sim *sim, struct sim_node *node)
     }
 }
 
-/* ---- into the core ---- */
+/* ---- input to the core ---- */
 
 void node_refresh_status(struct sim *sim, struct sim_node *node)
 {
@@ -277,7 +292,7 @@ void node_refresh_status(struct sim *sim, struct sim_node *node)
     check_basic(sim, node, &before);
 }
 
-/* Refusals that may happen to messages in a world like this. */
+/* Returns true if raft_step() may legitimately return this status under the simulated faults. */
 static bool tolerable(int rc)
 {
     return rc == MS_OK || rc == MS_ENOENT || rc == MS_EDROPPED || rc == MS_EFULL || rc == MS_ENOMEM;
@@ -291,7 +306,8 @@ static void step(struct sim *sim, struct sim_node *node, const struct raft_messa
         message->from == RAFT_APPLY_THREAD) {
         MEMORY_RETRY(node, rc, raft_step(node->raft, message));
     } else {
-        rc = MEMORY_TRY(node, raft_step(node->raft, message)); /* or it is lost */
+        /* A peer message that fails is treated as lost. */
+        rc = MEMORY_TRY(node, raft_step(node->raft, message));
     }
     if (!tolerable(rc)) {
         report_fail("step", "node %lu failed to step %s from %lu, term %lu: %s", node->id,
@@ -308,7 +324,10 @@ void node_receive(struct sim *sim, struct sim_node *node, const struct raft_mess
     }
     if (sim->profile.lease && node_clock(sim, node) < node->ignore_votes_until &&
         (message->type == RAFT_MSG_VOTE || message->type == RAFT_MSG_PRE_VOTE)) {
-        /* It does not remember whose lease it has promised to respect before it died. */
+        /*
+         * A restarted node may have granted a leader lease before it crashed, so it must not vote
+         * yet.
+         */
         REPORT(node->id, "ignores vote request", "", "to term", message->from, message->term);
         return;
     }
@@ -322,7 +341,11 @@ void node_receive(struct sim *sim, struct sim_node *node, const struct raft_mess
         check_streaming(node, message->from);
     }
     if (message->type == RAFT_MSG_SNAP) {
-        node_work(sim, node); /* the core has the new configuration already */
+        /*
+         * Process the snapshot immediately, because the core has already switched to its
+         * configuration.
+         */
+        node_work(sim, node);
     } else {
         node_touch(sim, node);
     }

@@ -1,8 +1,8 @@
 /*
- * profile: what kind of run a seed is.
+ * Derives a run's configuration and fault rates from its seed.
  *
- * Not every run has every fault: what is rare when everything goes wrong at once is common where
- * only little does.
+ * Each run enables only some kinds of faults. Situations that are rare when everything fails at
+ * once are common when few things fail.
  */
 #include "tests/sim/sim.h"
 
@@ -52,9 +52,9 @@ static void draw_world(struct sim *sim)
 }
 
 /*
- * The core's lease mode trusts that a leader which is heard of is not replaced, and finds out late
- * when it is not heard of: between two checks of its quorum. So here all hear of each other, and
- * only orders (transfers, removals) change the leader.
+ * Configures a run for RAFT_READ_LEASE. That mode is unsafe under partitions, because an isolated
+ * leader notices only at a later quorum check. These runs therefore have no faults, and only
+ * transfers and removals change the leader.
  */
 static void draw_core_lease(struct sim *sim)
 {
@@ -73,8 +73,8 @@ static void draw_core_lease(struct sim *sim)
 }
 
 /*
- * Options of the core that production sets otherwise than by default. They come from a generator of
- * their own, so that a seed is the same run but for them.
+ * Chooses the core options for which production uses non-default values. They use a separate random
+ * generator, so they do not alter the other random choices of a seed.
  */
 static void draw_options(struct sim *sim)
 {
@@ -97,7 +97,8 @@ void profile_draw(struct sim *sim)
     profile->tick_us = ONE_OF(sim, 5 * SIM_MS, 10 * SIM_MS);
     profile->lease = sim_chance(sim, 350);
     if (profile->lease && profile->election_ticks < 10) {
-        profile->election_ticks = 10; /* with fewer a tick more or less is beyond the margin */
+        /* With fewer ticks, an error of one tick exceeds the lease's safety margin. */
+        profile->election_ticks = 10;
     }
     profile->changes_members = sim_chance(sim, 600);
     draw_limits(sim);

@@ -1,6 +1,3 @@
-/*
- * report: see report.h.
- */
 #include "tests/sim/report.h"
 
 #include <inttypes.h>
@@ -23,7 +20,10 @@ struct trace_event {
     uint64_t values[4];
 };
 
-/* One run at a time in a process; a failure has to be told from anywhere, also a crash. */
+/*
+ * The current run. It is global so that a failure can be reported from anywhere, including a signal
+ * handler.
+ */
 static struct {
     uint64_t seed;
     const uint64_t *now;
@@ -108,7 +108,7 @@ static void print_events(void)
     size_t first = run.event_count > EVENTS_KEPT ? run.event_count - EVENTS_KEPT : 0;
 
     if (run.follow) {
-        return; /* they were printed */
+        return; /* The events have already been printed. */
     }
     (void)printf("the last events:\n");
     for (size_t i = first; i < run.event_count; i++) {
@@ -135,10 +135,13 @@ void report_fail(const char *invariant, const char *format, ...)
     (void)printf("\n");
     va_end(arguments);
     print_end(invariant);
-    _exit(1); /* what is not freed is of no interest now */
+    _exit(1); /* Skip exit handlers, because leak reports are irrelevant here. */
 }
 
-/* Not safe in general; but the signal comes from the core's own code, which never holds stdio. */
+/*
+ * Reports a crash. This is not async-signal-safe, but the signal comes from core code, which never
+ * uses stdio.
+ */
 static void crashed(int number)
 {
     (void)signal(number, SIG_DFL);

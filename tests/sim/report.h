@@ -1,7 +1,7 @@
 /*
- * report: what a run tells: its last events, and how it failed.
+ * Event trace and failure report of a simulation run.
  *
- * Events are noted as they are and become text only when somebody wants to read them.
+ * Events are stored in binary form and formatted only when they are printed.
  */
 #ifndef METASTORE_TESTS_SIM_REPORT_H
 #define METASTORE_TESTS_SIM_REPORT_H
@@ -12,34 +12,41 @@
 
 #include "common/types.h"
 
-/* Starts the notes of a run. The clock is read whenever something is noted. */
+/* Starts the trace of a run. *now and *step are read each time an event is recorded. */
 void report_begin(uint64_t seed, const uint64_t *now, const uint64_t *step);
-/* Prints events as they happen, and the core's own log. */
+/* Enables or disables printing of events and core log lines as they occur. */
 void report_follow(bool follow);
+
+/* Returns true if events are printed as they occur. */
 bool report_follows(void);
-/* The program that replays a seed, for the report of a failure. */
+/* Sets the program name for the replay command in failure reports. */
 void report_set_command(const char *command);
 
 /*
- * Notes an event: two constant texts, and up to four numbers with their names in one constant text,
- * separated by blanks ("from term").
+ * Records an event with up to four numbers. `names` labels the numbers and is separated by spaces,
+ * as in "from term". All strings must be constants.
  */
 void report_event(node_id node, const char *what, const char *detail, const char *names,
                   const uint64_t values[4]);
 #define REPORT(node, what, detail, names, ...) \
     report_event((node), (what), (detail), (names), (const uint64_t[4]){__VA_ARGS__})
 
-/* One line of the core's log, printed if somebody follows. */
+/* Prints a line from the core's log, if tracing is enabled. */
 void report_core_line(node_id node, const char *line);
 
-/* An invariant is broken: prints all there is to know, and ends the program with status 1. */
+/* Reports a violated invariant together with the recent events, and exits with status 1. */
 void report_fail(const char *invariant, const char *format, ...)
     __attribute__((noreturn, format(printf, 2, 3)));
-/* Makes a crash of the core (an assertion of its own) a failure like the others. */
+/*
+ * Installs signal handlers that report a crash or assertion failure in the core like a violated
+ * invariant.
+ */
 void report_catch_crashes(void);
 
-/* Memory that is there, or the program ends. */
+/* Calls realloc(), and exits the program if it fails. */
 void *report_realloc(void *memory, size_t len_bytes);
+
+/* Calls calloc(), and exits the program if it fails. */
 void *report_calloc(size_t count, size_t size_bytes);
 
 #endif

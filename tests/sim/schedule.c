@@ -1,6 +1,3 @@
-/*
- * schedule: see schedule.h.
- */
 #include "tests/sim/schedule.h"
 
 #include "tests/sim/report.h"

@@ -1,5 +1,5 @@
 /*
- * schedule: events by virtual time; those of one instant in the order they were made.
+ * Event queue ordered by virtual time. Events with the same time are returned in insertion order.
  */
 #ifndef METASTORE_TESTS_SIM_SCHEDULE_H
 #define METASTORE_TESTS_SIM_SCHEDULE_H
@@ -11,20 +11,31 @@
 #include "common/types.h"
 
 enum event_kind {
-    EVENT_TICK,          /* of a node's clock */
-    EVENT_PACKET,        /* a message arrives: payload, owned; life: at which machine */
-    EVENT_WORK,          /* a raftd gets to its ready work */
-    EVENT_DISK,          /* a batch is durable; life: of storaged */
-    EVENT_APPLY,         /* storaged applies; life: of storaged */
-    EVENT_FETCH,         /* old entries can be read; life: of raftd */
-    EVENT_SNAPSHOT,      /* storaged writes one; life: of storaged */
-    EVENT_SENT_SNAPSHOT, /* one has arrived; life: of the sending raftd; payload: at whom */
-    EVENT_LOST_SNAPSHOT, /* it has not */
+    EVENT_TICK,          /* A node's clock ticks. */
+    /*
+     * A message arrives. The event owns the payload, and `generation` identifies the target
+     * machine.
+     */
+    EVENT_PACKET,
+    EVENT_WORK,          /* raftd processes its pending work. */
+    EVENT_DISK,          /* A write batch becomes durable. `generation` is the batch number. */
+    EVENT_APPLY,         /* storaged applies entries. `generation` is storaged's. */
+    EVENT_FETCH,         /* Old entries have been loaded. `generation` is raftd's. */
+    EVENT_SNAPSHOT,      /* storaged writes a snapshot. `generation` is storaged's. */
+    /*
+     * A snapshot was delivered. `generation` is the sending raftd's, and the payload is the
+     * recipient.
+     */
+    EVENT_SENT_SNAPSHOT,
+    EVENT_LOST_SNAPSHOT, /* A snapshot was lost. The fields are as for EVENT_SENT_SNAPSHOT. */
     EVENT_START_RAFTD,
     EVENT_START_STORAGE,
-    EVENT_CLIENT, /* node: the client's number; life: which of its waits ends */
+    /*
+     * A client's timer fires. `node` is the client number, and `generation` identifies the timer.
+     */
+    EVENT_CLIENT,
     EVENT_MEMBERS,
-    EVENT_RETURN, /* node: a member that was removed a moment ago */
+    EVENT_RETURN, /* The recently removed member `node` is added again. */
     EVENT_FAULT,
     EVENT_HEAL_NETWORK,
 };
@@ -38,7 +49,7 @@ struct event {
     void *payload;
 };
 
-/* A heap, the earliest first. */
+/* A min-heap of events. */
 struct schedule {
     struct event *items;
     size_t count;
@@ -46,10 +57,11 @@ struct schedule {
     uint64_t order;
 };
 
+/* Inserts a copy of the event. */
 void schedule_add(struct schedule *schedule, const struct event *event);
-/* False if there is none. */
+/* Removes the earliest event and stores it in *out. Returns false if the queue is empty. */
 bool schedule_next(struct schedule *schedule, struct event *out);
-/* Frees the heap; payloads are the caller's to take out first. */
+/* Frees the heap. The caller must first free the payloads of any remaining events. */
 void schedule_fini(struct schedule *schedule);
 
 #endif

@@ -1,5 +1,6 @@
 /*
- * sim: one run: events until the faults end, then the proof that the cluster recovers.
+ * One simulation run: processes events with faults, then stops the faults and checks that the
+ * cluster recovers.
  */
 #include "tests/sim/sim.h"
 
@@ -8,15 +9,15 @@
 
 #include "tests/sim/wire.h"
 
-/* Election timeouts after the end of all faults within which everybody must have everything. */
+/* Election timeouts allowed for all members to catch up after the faults stop. */
 #define RECOVERY_ELECTIONS 60
-/* And within which a leader that cannot write has a successor. */
+/* Election timeouts allowed for replacing a leader whose disk has stalled. */
 #define STALLED_ELECTIONS 20
-/* And at least so much time, whatever the timeouts: disks have their pace. */
+/* Fixed recovery time added for disk latency, which does not scale with the election timeout. */
 #define RECOVERY_US (5000 * SIM_MS)
 /*
- * And this for each entry that is not committed then, besides its way there and back: where
- * messages may hold a single entry, and only one may be under way, a long log takes its time.
+ * Recovery time added per missing entry, plus one round trip. Catching up is slow when each message
+ * has one entry and only one message may be in flight.
  */
 #define RECOVERY_ENTRY_US (20 * SIM_MS)
 
@@ -67,7 +68,9 @@ void sim_schedule(struct sim *sim, uint64_t delay_us, enum event_kind kind, node
 
 /* ---- events ---- */
 
-/* A stopped process gets what happened when it goes on, in order; its clock does not tick. */
+/*
+ * Defers an event for a paused node until the pause ends. Returns true if the event was deferred.
+ */
 static bool postpone(struct sim *sim, const struct event *event)
 {
     struct sim_node *node = sim_node(sim, event->node);
@@ -120,7 +123,7 @@ static void report_snapshot(struct sim *sim, struct sim_node *node, const struct
     }
     MEMORY_RETRY(node, rc,
                   raft_report_snapshot(node->raft, to->id, event->kind == EVENT_LOST_SNAPSHOT));
-    (void)rc; /* of a member that is none any more */
+    (void)rc; /* The recipient may no longer be a member. */
     node_refresh_status(sim, node);
     node_touch(sim, node);
 }
@@ -151,7 +154,7 @@ static void fetched(struct sim *sim, struct sim_node *node, const struct event *
     node_touch(sim, node);
 }
 
-/* The next fault or change comes by itself; none does once the faults are over. */
+/* Schedules the next fault or membership event, unless the faults have stopped. */
 static void repeat(struct sim *sim, const struct event *event, uint64_t gap_us)
 {
     if (!sim->healing) {
@@ -262,7 +265,7 @@ static struct sim_node *leader(struct sim *sim)
     return newest;
 }
 
-/* Whether each of them has applied up to index. */
+/* Returns true if all listed nodes have applied up to `index`. */
 static bool all_applied(struct sim *sim, const struct raft_ids *ids, raft_index index)
 {
     for (size_t i = 0; i < ids->count; i++) {
@@ -275,24 +278,28 @@ static bool all_applied(struct sim *sim, const struct raft_ids *ids, raft_index 
     return true;
 }
 
-/* A command of an origin that no client has; everybody is up by now. */
+/* Proposes a probe command under a reserved client id. All nodes must be running. */
 static void probe(struct sim *sim, struct sim_node *node)
 {
     struct machine_command command = {.client_id = MACHINE_SESSIONS_MAX - 1,
                                       .seq = ++sim->probe_seq,
                                       .ack = sim->probe_seq,
                                       .kind = LIN_PUT,
-                                      .condition = LIN_IF_REVISION}; /* refused: changes nothing */
+                                      /*
+                                       * The precondition never holds, so the probe changes no key.
+                                       */
+                                      .condition = LIN_IF_REVISION};
     struct raft_entry entry = {.data = &command, .len_bytes = sizeof(command)};
     struct raft_slice copy = wire_copy_entries(&entry, 1);
 
-    (void)raft_propose(node->raft, copy.entries, 1); /* refused while there is no leader */
+    /* The proposal is dropped while there is no leader. */
+    (void)raft_propose(node->raft, copy.entries, 1);
     raft_slice_release(&copy);
     node_refresh_status(sim, node);
     node_touch(sim, node);
 }
 
-/* Everybody who is a member has applied a command that was proposed after the faults. */
+/* Returns true if every member has applied a command that was proposed after the faults stopped. */
 static bool recovered(struct sim *sim, raft_index after)
 {
     struct sim_node *node = leader(sim);
@@ -308,7 +315,10 @@ static bool recovered(struct sim *sim, raft_index after)
            all_applied(sim, &status.conf.learners, node->basic.commit);
 }
 
-/* What it takes to copy, entry by entry, all that somebody lacks: a new machine has nothing. */
+/*
+ * Estimates the time needed to replicate all missing entries one by one. A new machine may be
+ * missing the whole log.
+ */
 static uint64_t backlog_us(const struct sim *sim)
 {
     raft_index first = sim->commit;
@@ -341,7 +351,7 @@ static void recover(struct sim *sim)
     while (!recovered(sim, after)) {
         next_event(sim);
         if (sim->now >= next_probe) {
-            /* Members know where the leader is; who was removed need not. */
+            /* Often propose at the leader, because a removed node may be unable to reach it. */
             struct sim_node *node = leader(sim);
 
             next_probe = sim->now + 3 * election_us(sim);
@@ -358,15 +368,15 @@ static void recover(struct sim *sim)
     }
 }
 
-/* Whether another leads instead of old, and has committed and applied more than after. */
+/* Returns true if a node other than `old` is the leader and has applied beyond index `after`. */
 static bool has_new_leader(const struct sim_node *now, const struct sim_node *old, raft_index after)
 {
     return now != NULL && now != old && now->machine.applied > after;
 }
 
 /*
- * The disk of a leader stands still: it can acknowledge nothing, so another has to lead within some
- * elections, although the old one could go on sending heartbeats.
+ * Stalls the leader's disk and checks that another node takes over in time, even though the old
+ * leader could keep sending heartbeats.
  */
 static void replace_stalled_leader(struct sim *sim)
 {
@@ -406,7 +416,8 @@ static void begin(struct sim *sim)
     for (node_id id = 1; id <= sim->profile.nodes; id++) {
         node_create(sim, id, sim->profile.nodes);
     }
-    sim->change_seen = sim->profile.nodes; /* the founders' entries are no news */
+    /* The bootstrap entries do not count as membership changes. */
+    sim->change_seen = sim->profile.nodes;
     for (node_id id = 1; id <= sim->profile.nodes; id++) {
         node_start(sim, sim_node(sim, id));
     }

@@ -1,10 +1,11 @@
 /*
- * sim: one simulated cluster of real Raft cores, and everything around them that is not real.
+ * Deterministic simulation of a cluster of real Raft cores with simulated disks, clocks and
+ * network.
  *
- * Time is virtual and goes from event to event; every choice comes from one generator, so a seed is
- * a run. Each node has what a machine has: a raftd (the core and what it keeps in memory), a
- * storaged (log writer and state machine) that may die by itself, and a disk that outlives both.
- * The first broken invariant ends the program with a report: see report.h.
+ * Virtual time jumps from event to event. All random choices derive from the seed, so a seed
+ * replays exactly. Each node has a raftd (the core and its in-memory state), a storaged (log writer
+ * and state machine) and a disk. The two processes can crash independently, and the disk survives
+ * both. The first violated invariant ends the program with a report; see report.h.
  */
 #ifndef METASTORE_TESTS_SIM_SIM_H
 #define METASTORE_TESTS_SIM_SIM_H
@@ -22,18 +23,19 @@
 #include "tests/sim/report.h"
 #include "tests/sim/schedule.h"
 
-#define SIM_NODES_MAX   12   /* machines that ever belong to one cluster; ids are 1 and up */
-#define SIM_TERMS_MAX   8192 /* a lone node that is killed for long comes to some 2,000 */
-#define SIM_INDEXES_MAX 8192 /* likewise */
+#define SIM_NODES_MAX   12   /* Maximum number of node ids in one run. Ids start at 1. */
+/* Highest term supported. A single node that keeps crashing reaches about 2,000. */
+#define SIM_TERMS_MAX   8192
+#define SIM_INDEXES_MAX 8192 /* Highest log index supported. */
 
-#define SIM_MS UINT64_C(1000) /* virtual time is in microseconds */
+#define SIM_MS UINT64_C(1000) /* One millisecond. Virtual time is in microseconds. */
 
-/* What a seed draws at its start: how the nodes are configured and how bad their world is. */
+/* Parameters derived from the seed: the node configuration and the fault rates. */
 struct sim_profile {
     size_t nodes;
     size_t clients;
     size_t keys;
-    uint64_t steps; /* events until the faults end */
+    uint64_t steps; /* Number of events before faults stop. */
     uint32_t election_ticks;
     uint64_t tick_us;
     uint64_t max_message_bytes;
@@ -42,26 +44,27 @@ struct sim_profile {
     uint64_t max_committed_bytes;
     uint64_t max_unstable_bytes;
     uint32_t max_inflight_messages;
-    bool leads_on_when_removed; /* until another leads; see node_tick.c */
-    bool lease;      /* leaders answer reads while a lease runs that a quorum has confirmed */
-    bool core_lease; /* the core's own lease mode, in a world where its assumption holds */
+    /* A removed leader keeps leading until it has transferred leadership; see node_tick.c. */
+    bool leads_on_when_removed;
+    bool lease;      /* Leaders serve reads from a leader lease that a quorum has confirmed. */
+    bool core_lease; /* Use RAFT_READ_LEASE, with faults restricted so that the mode is safe. */
     bool changes_members;
-    bool in_order;           /* links keep the order, as TCP does */
-    uint32_t skew_permille;  /* how far clocks run apart */
-    uint32_t loss_permille;  /* of messages */
-    uint32_t duplicate_permille; /* messages that come twice */
-    uint64_t delay_us;       /* of a message, mostly */
-    uint64_t delay_tail_us;  /* of a few */
-    uint64_t disk_us;        /* of one write */
+    bool in_order;           /* Links deliver messages in order, like TCP. */
+    uint32_t skew_permille;  /* Maximum clock drift. */
+    uint32_t loss_permille;  /* Message loss rate. */
+    uint32_t duplicate_permille; /* Message duplication rate. */
+    uint64_t delay_us;       /* Typical message delay. */
+    uint64_t delay_tail_us;  /* Maximum extra delay, applied to a few messages. */
+    uint64_t disk_us;        /* Typical duration of a disk write. */
     uint64_t fault_gap_us;
     uint64_t member_gap_us;
-    uint64_t think_us; /* a client's pause */
+    uint64_t think_us; /* Maximum pause between a client's operations. */
     uint32_t fault_weights[16];
-    uint64_t snapshot_entries; /* applied entries between two snapshots */
-    uint32_t alloc_failure_permille; /* of what the cores allocate; see memory.c */
+    uint64_t snapshot_entries; /* Number of applied entries between snapshots. */
+    uint32_t alloc_failure_permille; /* Failure rate of the cores' allocations; see memory.c. */
 };
 
-/* A committed change of configuration on its way to disk and state machine. */
+/* A committed configuration change that has not reached the state machine yet. */
 struct pending_conf {
     raft_index index;
     struct raft_conf_state conf;
@@ -70,11 +73,11 @@ struct pending_conf {
 
 #define SIM_PENDING_CONFS_MAX 64
 
-/* A MsgStorageApply under way. */
+/* A MsgStorageApply in progress. */
 struct apply_item {
     STAILQ_ENTRY(apply_item) next;
-    struct raft_message message; /* owned */
-    size_t done;                 /* of its entries */
+    struct raft_message message; /* Owned. */
+    size_t done;                 /* Number of entries already processed. */
 };
 
 STAILQ_HEAD(apply_queue, apply_item);
@@ -85,158 +88,174 @@ struct sim_node {
     struct sim *sim;
     node_id id;
     bool exists;
-    double rate; /* of its clock; 1.0 is true time */
-    /* A member that was removed and added again may be a new machine with the old one's id. */
+    double rate; /* Clock speed relative to true time. */
+    /*
+     * Number of earlier machines with this id. A member that is removed and added again may be a
+     * new machine.
+     */
     uint64_t machines_before;
-    raft_term forgotten_term; /* votes up to this term are on no disk any more */
-    raft_index member_since;  /* the change that added the new one */
+    /* Votes up to this term were lost with the previous machine's disk. */
+    raft_term forgotten_term;
+    raft_index member_since;  /* Index of the change that added the current machine. */
 
-    /* raftd: gone when it dies. */
-    struct raft *raft; /* NULL while it is down */
+    /* State of raftd, which is lost when raftd crashes. */
+    struct raft *raft; /* NULL while raftd is down. */
     uint64_t raft_generation;
-    size_t alloc_failures;           /* of memory, in the last call into the core */
-    struct raft_status before; /* that call; see memory_before */
+    size_t alloc_failures;           /* Failed allocations during the last call into the core. */
+    struct raft_status before; /* Status before the last call into the core; see memory_before(). */
     struct raft_hard_state initial_hard;
-    struct entry_log store; /* entries handed out, durable or not */
-    struct journal journal; /* writes under way */
+    struct entry_log store; /* Entries received from the core, whether durable or not. */
+    struct journal journal; /* Writes in progress. */
     struct apply_queue applying;
     struct pending_conf confs[SIM_PENDING_CONFS_MAX];
     size_t conf_count;
-    raft_index conf_seen;  /* changes up to here were given to the core */
-    raft_index cold_index; /* entries up to here have to be fetched first */
+    raft_index conf_seen;  /* Index up to which configuration changes were passed to the core. */
+    raft_index cold_index; /* Entries up to this index must be loaded from disk before use. */
     bool fetching;
     bool work_scheduled;
     bool apply_scheduled;
-    bool apply_blocked;             /* until the disk has done more */
-    raft_index snapshot_seen;       /* the core has taken over a snapshot of that index */
-    struct raft_basic_status basic; /* as of the last call into the core */
-    raft_index checked_commit;      /* compared with what others have committed */
-    raft_term led_term;             /* last term in which it was seen leading */
+    bool apply_blocked;             /* True while applying waits for a disk write. */
+    raft_index snapshot_seen;       /* Index of the last snapshot that the core accepted from a leader. */
+    struct raft_basic_status basic; /* Status after the last call into the core. */
+    raft_index checked_commit;      /* Commit index up to which the log was compared with other nodes. */
+    raft_term led_term;             /* Last term in which this node was the leader. */
     uint64_t read_client_id;
     uint64_t read_seq;
-    uint64_t ignore_votes_until; /* lease mode: no votes so soon after a start */
-    uint64_t renew_seq;    /* the read that will renew the lease; 0: none */
+    /* In lease mode, the node ignores vote requests until this time after a restart. */
+    uint64_t ignore_votes_until;
+    uint64_t renew_seq;    /* Sequence number of the read that renews the lease, or 0. */
     uint64_t renew_asked_at;
     raft_term renew_term;
     uint64_t lease_until;
-    raft_term no_lease_term;  /* a transfer was ordered in it */
-    uint64_t transfer_since; /* its clock when it began to give leadership away; 0: it keeps it */
+    raft_term no_lease_term;  /* Term in which a leadership transfer disabled the lease. */
+    uint64_t transfer_since; /* Local time at which a leadership transfer began, or 0. */
 
-    /* Both processes. */
+    /* Both processes are paused until this time. */
     uint64_t paused_until;
 
-    /* storaged; the state machine survives its death, but not a power cut. */
+    /* State of storaged. The state machine survives a storaged crash, but not a power failure. */
     bool storage_up;
     uint64_t storage_generation;
-    struct record_list records; /* received and not yet durable */
-    size_t batch;               /* how many of them are being written; 0: idle */
-    uint64_t batches;           /* started so far */
+    struct record_list records; /* Records received and not yet durable. */
+    size_t batch;               /* Number of records being written, or 0 if idle. */
+    uint64_t batches;           /* Number of batches started so far. */
     uint64_t disk_slow_until;
-    uint64_t disk_stalled_until; /* writes nothing */
-    uint64_t batch_since;      /* when the write under way began */
+    uint64_t disk_stalled_until; /* No write completes before this time. */
+    uint64_t batch_since;      /* Start time of the current write. */
     struct machine machine;
     bool snapshot_scheduled;
 
-    /* The status page: survives raftd, but not a power cut. */
+    /* The status page, which survives a raftd crash but not a power failure. */
     raft_index page_commit;
     bool page_leader;
 
     struct disk disk;
 };
 
-/* An entry that was committed somewhere. */
+/* An entry that some node has committed. */
 struct committed_entry {
     raft_term term;
-    raft_term committed_in; /* term of the leader that committed it */
+    raft_term committed_in; /* Term of the leader that committed the entry. */
     uint64_t digest;
-    uint64_t state_hash; /* of the state machine after it; 0: nobody has applied it yet */
+    /* Hash of the state machine after this entry, or 0 until a node applies it. */
+    uint64_t state_hash;
     uint64_t conf_digest;
 };
 
-/* What all runs together have seen: a simulation in which nothing happens finds nothing. */
+/* Counters summed over all runs. They show whether the runs exercised enough behavior. */
 struct sim_totals {
     uint64_t events;
-    uint64_t entries;     /* committed */
-    uint64_t leaders;     /* elected */
-    uint64_t operations;  /* of clients, in judged histories */
-    uint64_t undecided;   /* histories too long to judge */
-    uint64_t index_reads; /* answered with a read index */
-    uint64_t lease_reads; /* answered by a leader alone */
-    uint64_t snapshots;   /* taken over from a leader */
-    uint64_t changes;     /* of membership, applied somewhere */
-    uint64_t crashes;      /* of a raftd or storaged */
-    uint64_t alloc_failures;    /* of memory, to a core */
+    uint64_t entries;     /* Entries committed. */
+    uint64_t leaders;     /* Leaders elected. */
+    uint64_t operations;  /* Client operations checked for linearizability. */
+    uint64_t undecided;   /* Histories on which the linearizability check reached its limit. */
+    uint64_t index_reads; /* Reads served with ReadIndex. */
+    uint64_t lease_reads; /* Reads served from the leader lease. */
+    uint64_t snapshots;   /* Snapshots received from a leader. */
+    uint64_t changes;     /* Membership changes applied, counted per node. */
+    uint64_t crashes;      /* Crashes of raftd or storaged. */
+    uint64_t alloc_failures;    /* Allocation failures injected into cores. */
 };
 
-struct entry_oracle;    /* which entries there are: invariants.c */
-struct cluster_clients; /* clients.c */
+struct entry_oracle;    /* All entries ever created; see invariants.c. */
+struct cluster_clients; /* Defined in clients.c. */
 
 struct sim {
     uint64_t seed;
     uint64_t random;
-    uint64_t memory_random; /* of refused allocations alone */
+    uint64_t memory_random; /* Separate random state for allocation failures. */
     uint64_t now;
     uint64_t step;
-    bool healing; /* no faults any more */
+    bool healing; /* True once faults have stopped. */
     struct sim_profile profile;
     struct schedule schedule;
     struct sim_node nodes[SIM_NODES_MAX];
 
     uint64_t loss_permille;
-    bool partitioned[SIM_NODES_MAX + 1][SIM_NODES_MAX + 1];         /* from, to */
-    uint64_t last_at[SIM_NODES_MAX + 1][SIM_NODES_MAX + 1]; /* arrival, for links in order */
-    node_id leaders[SIM_TERMS_MAX];                         /* at most one in a term */
-    node_id votes[SIM_NODES_MAX + 1][SIM_TERMS_MAX];        /* whom a node voted for */
+    /* Indexed by sender and recipient. True if that link is down. */
+    bool partitioned[SIM_NODES_MAX + 1][SIM_NODES_MAX + 1];
+    /* Latest arrival time per link, used for in-order delivery. */
+    uint64_t last_at[SIM_NODES_MAX + 1][SIM_NODES_MAX + 1];
+    node_id leaders[SIM_TERMS_MAX];                         /* The leader of each term. */
+    node_id votes[SIM_NODES_MAX + 1][SIM_TERMS_MAX];        /* Each node's vote in each term. */
     struct committed_entry committed[SIM_INDEXES_MAX];
-    raft_index commit; /* the highest index known to be committed anywhere */
+    raft_index commit; /* Highest index that any node has committed. */
     struct entry_oracle *oracle;
     struct cluster_clients *clients;
     struct sim_totals *totals;
     size_t member_changes;
-    raft_index change_seen; /* the last change of members that was applied anywhere */
+    raft_index change_seen; /* Index of the last membership change that any node has applied. */
     uint64_t probe_seq;
 };
 
 /* ---- sim.c: one run ---- */
 
 /*
- * Runs a seed; steps_max 0 takes what the seed draws. Adds to *totals. Returns only if nothing was
- * broken.
+ * Runs one seed and adds its counters to *totals. If steps_max is 0, the seed determines the number
+ * of steps. Exits the program if an invariant is violated.
  */
 void sim_run(uint64_t seed, uint64_t steps_max, struct sim_totals *totals);
 
-/* A number below n (> 0), and a decision that is true permille times in 1000. */
+/* Returns a random number in [0, n), where n > 0. */
 uint64_t sim_below(struct sim *sim, uint64_t n);
+
+/* Returns true with a probability of permille / 1000. */
 bool sim_chance(struct sim *sim, uint32_t permille);
-/* Somewhere in [low, high]. */
+/* Returns a random number in [low, high]. */
 uint64_t sim_between(struct sim *sim, uint64_t low, uint64_t high);
 
-struct sim_node *sim_node(struct sim *sim, node_id id); /* NULL for ids that are none */
-/* A random node that exists, up or not. */
+/* Returns the node with this id, or NULL if the id is out of range. */
+struct sim_node *sim_node(struct sim *sim, node_id id);
+/* Returns a random existing node, which may be down. */
 struct sim_node *sim_any_node(struct sim *sim);
+
+/* Schedules an event delay_us after the current virtual time. */
 void sim_schedule(struct sim *sim, uint64_t delay_us, enum event_kind kind, node_id node,
                   uint64_t generation, void *payload);
 
 /* ---- profile.c ---- */
 
+/* Derives the run's profile from the seed. */
 void profile_draw(struct sim *sim);
 
-/* ---- memory.c: cores that get no memory ---- */
+/* ---- memory.c: allocation failures ---- */
 
-/* What the seed makes of it; after profile_draw. */
+/* Derives the allocation failure rate from the seed. Call it after profile_draw(). */
 void memory_draw(struct sim *sim);
-/* The allocator of the node's core. */
+/* Returns the allocator for a node's core. */
 struct raft_alloc memory_of(struct sim_node *node);
 
-/*
- * Around each call into a core that may be refused memory: rc comes back, and if it is MS_ENOMEM
- * the core must be as it was.
- */
+/* Saves the core's status before a call that may fail to allocate. */
 void memory_before(struct sim_node *node);
+
+/* Checks that a call which returned MS_ENOMEM left the core unchanged. Returns rc. */
 int memory_after(struct sim_node *node, const char *what, int rc);
 #define MEMORY_TRY(node, call) (memory_before(node), memory_after((node), #call, (call)))
 
-/* The same for events that cannot be left out: again and again, as they would come again. */
+/*
+ * Returns true if a call must be retried because it returned MS_ENOMEM. Fails the run after too
+ * many retries.
+ */
 bool memory_should_retry(const struct sim_node *node, int rc, size_t *tries);
 #define MEMORY_RETRY(node, rc, call)                  \
     do {                                               \
@@ -247,129 +266,185 @@ bool memory_should_retry(const struct sim_node *node, int rc, size_t *tries);
         } while (memory_should_retry((node), (rc), &tries_)); \
     } while (0)
 
-/* ---- node.c: a node's life ---- */
+/* ---- node.c: node life cycle ---- */
 
-/* Founding members lay the first entries into the log; others (voters 0) start empty. */
+/*
+ * Creates a node. An initial member (voters > 0) starts with the bootstrap entries in its log. Any
+ * other node starts empty.
+ */
 void node_create(struct sim *sim, node_id id, size_t voters);
+
+/* Frees all state of a node. */
 void node_destroy(struct sim_node *node);
 /*
- * Another machine takes the place of this one, under its id and with an empty disk: the change at
- * index has added it.
+ * Replaces a node with a new machine that has the same id and an empty disk. `index` is the change
+ * that added the new machine.
  */
 void node_replace(struct sim *sim, struct sim_node *node, raft_index index);
-/* A new machine may not stand for election as the member that its predecessor was. */
+/* Allows a node to campaign only after it has applied the change that added its current machine. */
 void node_update_candidacy(struct sim_node *node);
-/* Starts raftd from what storaged reports. Nothing happens while storaged is down. */
+/* Starts raftd from storaged's state. Does nothing while storaged is down. */
 void node_start(struct sim *sim, struct sim_node *node);
+
+/* Crashes a node's raftd. Records already sent to storaged are still written. */
 void node_kill_raftd(struct sim *sim, struct sim_node *node);
+
+/* Crashes a node's storaged. A random prefix of the current batch becomes durable. */
 void node_kill_storage(struct sim *sim, struct sim_node *node);
+
+/* Restarts a node's storaged, if it is down. */
 void node_start_storage(struct sim *sim, struct sim_node *node);
-/* Power fails: both processes and the state machine in memory are gone. */
+/* Simulates a power failure, which loses both processes and the in-memory state machine. */
 void node_cut_power(struct sim *sim, struct sim_node *node);
-/* The node's own clock. */
+/* Returns the node's local time, including clock drift. */
 uint64_t node_clock(const struct sim *sim, const struct sim_node *node);
 
-/* ---- node_tick.c: what happens because time passes ---- */
+/* ---- node_tick.c: timers ---- */
 
+/* Ticks the core, continues any leadership transfer, and renews the leader lease. */
 void node_tick(struct sim *sim, struct sim_node *node);
 
-/* ---- node_work.c: between the core and the rest ---- */
+/* ---- node_work.c: raftd's event loop ---- */
 
+/* Delivers a message from the network to the node's core. */
 void node_receive(struct sim *sim, struct sim_node *node, const struct raft_message *message);
-/* Does what the core wants done, now or a little later (as in a loop that takes batches). */
+/*
+ * Processes the core's pending work, either now or after a short random delay that simulates
+ * batching.
+ */
 void node_touch(struct sim *sim, struct sim_node *node);
+
+/* Processes all pending work of the node's core. */
 void node_work(struct sim *sim, struct sim_node *node);
-/* After every call into the core. */
+/* Refreshes node->basic and checks invariants. Call it after every call into the core. */
 void node_refresh_status(struct sim *sim, struct sim_node *node);
-/* What waits for the disk goes there, unless it is busy. */
+/* Sends pending writes to storaged, and starts a batch if the disk is idle. */
 void node_write_more(struct sim *sim, struct sim_node *node);
-/* A batch is durable. */
+/* Completes the current write batch. */
 void node_written(struct sim *sim, struct sim_node *node);
-/* A storage message is done: what it promised is true now. */
+/* Delivers the responses attached to a completed storage message. */
 void node_deliver(struct sim *sim, struct sim_node *node, const struct raft_message *message);
-/* The core's storage; ctx is the node. */
+/* Storage callbacks for the core. Set ctx to the node. */
 extern const struct raft_storage node_storage;
 
-/* ---- node_apply.c: the state machine's side ---- */
+/* ---- node_apply.c: applying entries ---- */
 
+/* Schedules an EVENT_APPLY if entries are ready to be applied. */
 void node_apply_more(struct sim *sim, struct sim_node *node);
-void node_apply(struct sim *sim, struct sim_node *node); /* EVENT_APPLY */
-/* raftd has died: some of what it had sent to be applied still is. */
+
+/* Handles EVENT_APPLY by applying a few committed entries. */
+void node_apply(struct sim *sim, struct sim_node *node);
+/* Applies some of the entries that a crashed raftd had already sent to storaged. */
 void node_apply_leftovers(struct sim *sim, struct sim_node *node);
-/* The configuration of the entry at index is on disk. */
+/* Records that the configuration produced by the entry at `index` is durable. */
 void node_conf_durable(struct sim_node *node, raft_index index);
-/* A snapshot will be taken soon. */
+/* Schedules a snapshot, unless one is already scheduled. */
 void node_want_snapshot(struct sim *sim, struct sim_node *node);
+
+/* Takes a snapshot and compacts the log. */
 void node_take_snapshot(struct sim *sim, struct sim_node *node);
 
 /* ---- network.c ---- */
 
-/* Sends a copy; the message stays the caller's. */
+/* Sends a copy of a message. The caller keeps the original. */
 void network_send(struct sim *sim, struct sim_node *from, const struct raft_message *message);
+
+/* Handles EVENT_PACKET by delivering and freeing the packet. */
 void network_deliver(struct sim *sim, const struct event *event);
+
+/* Frees a packet without delivering it. */
 void network_drop(struct raft_message *packet);
-/* Cuts some links, or mends all. */
+/* Creates a random network partition. */
 void network_partition(struct sim *sim);
+
+/* Removes all network partitions. */
 void network_heal(struct sim *sim);
 
 /* ---- clients.c ---- */
 
+/* Creates the clients and schedules their first operations. */
 void clients_create(struct sim *sim);
+
+/* Frees the clients and their history. */
 void clients_destroy(struct sim *sim);
+
+/* Handles EVENT_CLIENT by starting, retrying or abandoning an operation. */
 void clients_wake(struct sim *sim, const struct event *event);
-/* The node has applied a command, or more of the log. */
+/* Completes the client operations that were waiting for the entry that the node just applied. */
 void clients_applied(struct sim *sim, struct sim_node *node, const struct machine_command *command,
                      const struct machine_result *result);
+
+/* Handles a read state from the core, for a client read or a lease renewal. */
 void clients_reads_ready(struct sim *sim, struct sim_node *node,
                          const struct raft_read_state *state);
-/* Asks for reads that the current leader's lease is to be renewed with. */
+/* Starts a ReadIndex request that renews the leader lease, if a renewal is due. */
 void clients_renew_lease(struct sim *sim, struct sim_node *node);
-/* The history is over: is it linearizable? */
+/* Checks that the recorded history is linearizable, and fails the run if it is not. */
 void clients_check_history(struct sim *sim);
 
 /* ---- members.c ---- */
 
+/* Requests a random membership or leadership change. */
 void members_change(struct sim *sim);
-/* Asks for a member that was removed to be added again. */
+/* Proposes adding a removed member again. */
 void members_return(struct sim *sim, node_id id);
-/* The node has applied the change at index. */
+/*
+ * Reacts to the first application of the change at `index`. May schedule a removed member's return,
+ * or replace an added member's machine.
+ */
 void members_changed(struct sim *sim, const struct sim_node *node, raft_index index,
                      const struct raft_conf_state *before, const struct raft_conf_state *after);
-/* Ends a joint configuration that nothing else would end. */
+/* Proposes leaving a joint configuration that would not end automatically. */
 void members_leave_joint(struct sim *sim);
 
 /* ---- faults.c ---- */
 
+/* Injects one random fault. */
 void faults_inject(struct sim *sim);
-/* Ends everything that is broken and starts everything that is down. */
+/* Stops all faults and restarts all crashed processes. */
 void faults_heal(struct sim *sim);
 
 /* ---- invariants.c ---- */
 
+/* Allocates the state of the invariant checks. */
 void check_create(struct sim *sim);
+
+/* Frees the state of the invariant checks. */
 void check_destroy(struct sim *sim);
-/* The node appended these to its log, handed out or received: log matching (Raft 5.3). */
+/* Checks log matching (Raft 5.3) for entries that the node has just appended. */
 void check_entries(struct sim *sim, const struct sim_node *node, const struct raft_slice *entries);
-/* The core said something new: terms, commit index, leadership. Call after each event. */
+/* Checks the node's term, vote, commit index and leadership against its previous status. */
 void check_basic(struct sim *sim, struct sim_node *node, const struct raft_basic_status *before);
-/* The node has nothing to hand out any more: its log shows all that it has committed. */
+/*
+ * Checks the node's committed entries against those of other nodes. Call it only when the core has
+ * no pending work.
+ */
 void check_log(struct sim *sim, struct sim_node *node);
-/* A member has answered: if the log goes on from where it stands, it gets entries again. */
+/* Checks that the leader leaves the snapshot state for a member that can be served from the log. */
 void check_streaming(const struct sim_node *node, node_id member);
-/* The message leaves: what it promises must be on the node's disk. */
+/* Checks that an outgoing vote or acknowledgment is backed by durable state. */
 void check_response_durable(struct sim *sim, const struct sim_node *node,
                    const struct raft_message *message);
-/* The state machine was made again from the disk. */
+/* Checks a state machine that was rebuilt from disk against the other nodes. */
 void check_rebuilt(struct sim *sim, const struct sim_node *node);
-/* The core takes a snapshot over. */
+/* Checks a snapshot that the core has accepted from a leader. */
 void check_snapshot(struct sim *sim, const struct sim_node *node,
                     const struct raft_snapshot *snapshot);
+
+/* Checks that an applied entry is durable and yields the same state as on other nodes. */
 void check_applied(struct sim *sim, const struct sim_node *node, const struct raft_entry *entry);
-/* A read may be served from index. */
+/*
+ * Checks that a read at `index` is not stale. `floor` was the cluster's commit index when the read
+ * began.
+ */
 void check_read(const struct sim_node *node, raft_index index, raft_index floor, bool lease);
-/* Whether there is a change of members among the node's entries after applied, up to index. */
+/* Returns true if the node's log has a membership change in the range (applied, index]. */
 bool check_change_between(const struct sim_node *node, raft_index applied, raft_index index);
+
+/* Returns a 64-bit hash of the bytes. */
 uint64_t check_digest(const void *bytes, size_t len_bytes);
+
+/* Returns a hash of a configuration that does not depend on the order of ids. */
 uint64_t check_conf_digest(const struct raft_conf_state *conf);
 
 #endif

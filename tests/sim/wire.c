@@ -1,6 +1,3 @@
-/*
- * wire: see wire.h.
- */
 #include "tests/sim/wire.h"
 
 #include <stdlib.h>
@@ -36,7 +33,7 @@ struct raft_buffer *wire_copy_bytes(const void *bytes, size_t len_bytes, uint8_t
 {
     struct raft_buffer *buffer = NULL;
 
-    (void)raft_buffer_create(&wire_alloc, len_bytes, &buffer, out); /* never refused */
+    (void)raft_buffer_create(&wire_alloc, len_bytes, &buffer, out); /* wire_alloc never fails. */
     if (len_bytes > 0) {
         memcpy(*out, bytes, len_bytes);
     }

@@ -1,8 +1,7 @@
 /*
- * wire: copies as if things had been encoded and decoded: nothing is shared with the original.
+ * Deep copies of entries and messages, which simulate encoding and decoding.
  *
- * All memory of cores and copies comes from one counting allocator, so that a run can tell whether
- * it gave everything back.
+ * The cores and all copies use one counting allocator, so each run can check for leaks.
  */
 #ifndef METASTORE_TESTS_SIM_WIRE_H
 #define METASTORE_TESTS_SIM_WIRE_H
@@ -10,13 +9,15 @@
 #include "raftd/core/raft.h"
 
 extern const struct raft_alloc wire_alloc;
-/* What was taken from it and not given back. */
+/* Returns the number of live allocations from wire_alloc. */
 long wire_live(void);
 
-/* Copies with contents of their own. */
+/* Returns a deep copy of the entries. */
 struct raft_slice wire_copy_entries(const struct raft_entry *entries, size_t count);
+
+/* Makes a deep copy of a message, without its responses. */
 void wire_copy_message(const struct raft_message *message, struct raft_message *out);
-/* A buffer that holds a copy of the bytes. */
+/* Returns a new buffer with a copy of the bytes, and stores the address of the copy in *out. */
 struct raft_buffer *wire_copy_bytes(const void *bytes, size_t len_bytes, uint8_t **out);
 
 #endif

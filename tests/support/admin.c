@@ -1,5 +1,5 @@
 /*
- * admin: the admin socket's protocol from a test's side.
+ * Client side of the admin socket protocol, for tests.
  */
 #include "tests/support/admin.h"
 
@@ -154,7 +154,7 @@ pid_t admin_wait_replaced(const struct node *node, const char *name, pid_t old_p
 {
     const struct ms_instant began = ms_clock_now();
 
-    /* The admin socket tells states but announces none: asking again is all there is. */
+    /* The admin socket has no notifications, so poll it. */
     while (ms_clock_elapsed_ms(began, ms_clock_now()) < NODE_DEADLINE_MS) {
         struct admin_worker worker = admin_worker(node, name);
 

@@ -1,5 +1,5 @@
 /*
- * admin: what a test asks of and does to a node's workers.
+ * Test helpers that query a node's admin socket and signal its workers.
  */
 #ifndef METASTORE_TESTS_SUPPORT_ADMIN_H
 #define METASTORE_TESTS_SUPPORT_ADMIN_H
@@ -22,34 +22,37 @@ struct admin_worker {
     uint64_t restarts;
 };
 
-/* A connection to the admin socket; fails the test if there is none. */
+/* Connects to the node's admin socket and returns the descriptor. Fails the test on error. */
 int admin_connect(const struct node *node);
 
 /*
- * Sends one line and reads the answer up to its empty line (which is cut off) into out. Returns the
- * answer's length, or -1 when the node closed the connection instead.
+ * Sends one command line and reads the response into out, without its terminating empty line.
+ * Returns the response length, or -1 if the node closed the connection.
  */
 ssize_t admin_exchange(int fd, const char *line, char *out, size_t out_bytes);
 
-/* One command on a connection of its own. */
+/* Runs one admin command on a new connection and stores the response in out. */
 void admin_command(const struct node *node, const char *line, char *out, size_t out_bytes);
 
-/* `status --json`, parsed; json_decref it. */
+/* Returns the parsed output of `status --json`. The caller must json_decref() it. */
 json_t *admin_status(const struct node *node);
 
-/* A number of the "node" part of the status. */
+/* Returns an integer field of the "node" object in the status. */
 uint64_t admin_status_number(const struct node *node, const char *name);
 
-/* All workers; returns how many. */
+/* Stores the node's workers in out and returns their number. */
 size_t admin_workers(const struct node *node, struct admin_worker *out, size_t max);
 
-/* One of them by name. */
+/* Returns the worker with the given name. Fails the test if there is none. */
 struct admin_worker admin_worker(const struct node *node, const char *name);
 
-/* Sends a signal to a worker, waits for its end if the signal kills, and returns the pid it had. */
+/*
+ * Sends a signal to a worker and returns its pid. Waits for the worker to exit unless the signal is
+ * SIGSTOP or SIGCONT.
+ */
 pid_t admin_kill_worker(const struct node *node, const char *name, int signal_number);
 
-/* Waits until the worker runs under another pid than this one; returns the new one. */
+/* Waits until the worker is running with a pid other than old_pid, and returns the new pid. */
 pid_t admin_wait_replaced(const struct node *node, const char *name, pid_t old_pid);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * check: failures of the test programs.
+ * Routes test failures to the installed handler, or aborts.
  */
 #include "tests/support/check.h"
 

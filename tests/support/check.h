@@ -1,24 +1,27 @@
 /*
- * check: how support code fails.
+ * Failure reporting for test support code.
  *
- * Support code is linked into Criterion tests and into programs with a main of their own; a failure
- * goes to whoever runs it.
+ * Support code is linked both into Criterion tests and into standalone programs, so failures go
+ * through a replaceable handler.
  */
 #ifndef METASTORE_TESTS_SUPPORT_CHECK_H
 #define METASTORE_TESTS_SUPPORT_CHECK_H
 
 #include <stdint.h>
 
-/* Takes over failures; must not return. Without one the text is printed and the process aborts. */
+/*
+ * Sets the failure handler, which must not return. By default, a failure prints its message and
+ * aborts.
+ */
 void check_set_handler(void (*handler)(const char *text));
 
-/* Ends the test with this text. */
+/* Fails the test with a printf-style message. */
 __attribute__((format(printf, 1, 2), noreturn)) void check_fail(const char *format, ...);
 
-/* Fails unless the condition holds; the rest is printf's. */
+/* Fails the test with a printf-style message unless condition is true. */
 #define check_that(condition, ...) ((condition) ? (void)0 : check_fail(__VA_ARGS__))
 
-/* The next number of the sequence (tests/seed.h), low .. high, both included. */
+/* Returns a random number from low to high inclusive, using the generator in tests/seed.h. */
 uint64_t check_random_between(uint64_t *state, uint64_t low, uint64_t high);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * cluster: nodes, their addresses and their processes.
+ * Assigns addresses to the nodes of a test cluster, and starts and signals their processes.
  */
 #include "tests/support/cluster.h"
 
@@ -16,7 +16,7 @@
 #include "tests/support/files.h"
 
 enum {
-    PEER_PORT = 9021, /* in a network of its own every node can have the same */
+    PEER_PORT = 9021, /* With separate network namespaces, all nodes can use the same ports. */
     API_PORT = 9121,
     KEY_BYTES = 32,
     URLS_BYTES = CLUSTER_NODES_MAX * CLUSTER_URL_BYTES,
@@ -30,7 +30,9 @@ bool cluster_can_cut(const struct cluster *cluster)
 
 /* ---- preparation ----------------------------------------------------------------------------- */
 
-/* Below the first node's directory, which goes away whatever happens to the test. */
+/*
+ * Writes the cluster key into the first node's directory, which is removed even if the test dies.
+ */
 static void write_key(struct cluster *cluster)
 {
     uint8_t key[KEY_BYTES];
@@ -97,14 +99,14 @@ void cluster_fini(struct cluster *cluster, bool passed)
         if (!member->prepared) {
             continue;
         }
-        /* One that was never started, or was removed, has no say in it. */
+        /* Apply the overall result to every node, including those that never ran. */
         member->node.passed = passed;
         node_fini(&member->node);
     }
     cluster_network_destroy(&cluster->network);
 }
 
-/* ---- start and end --------------------------------------------------------------------------- */
+/* ---- starting and stopping ---- */
 
 static void format_initial_members(const struct cluster *cluster, char *dst, size_t dst_bytes)
 {
@@ -117,7 +119,10 @@ static void format_initial_members(const struct cluster *cluster, char *dst, siz
     }
 }
 
-/* A node that joins is told where the founders are, and after them where it is itself. */
+/*
+ * Extends a joining node's --cluster list with the URLs that follow the initial members, up to and
+ * including its own.
+ */
 static void append_joiner_urls(const struct cluster *cluster, const struct cluster_node *member,
                         char *urls, size_t urls_bytes)
 {
@@ -195,7 +200,10 @@ void cluster_drain_notifications(const struct cluster *cluster)
     }
 }
 
-/* Children of the supervisor; each of them may end at any moment. */
+/*
+ * Stores the pids of a process's children in out and returns their number. Any of them may exit at
+ * any time.
+ */
 static size_t children_of(pid_t parent, pid_t *out, size_t max)
 {
     char path[64];
@@ -253,7 +261,7 @@ void cluster_signal_all(const struct cluster *cluster, size_t position, int sign
     pid_t pids[CLUSTER_WORKERS_MAX];
     size_t count;
 
-    /* The supervisor first when it is to stop, so that it does not act on its stopped workers. */
+    /* Signal the supervisor first, so that after SIGSTOP it cannot react to its stopped workers. */
     (void)kill(node->pid, signal_number);
     count = children_of(node->pid, pids, CLUSTER_WORKERS_MAX);
     for (size_t i = 0; i < count; i++) {
@@ -267,7 +275,7 @@ void cluster_kill(struct cluster *cluster, size_t position, bool power_cut)
     pid_t pids[CLUSTER_WORKERS_MAX];
     size_t count;
 
-    /* Stopped, it starts nobody while its children are counted. */
+    /* Stop the supervisor so that it cannot start new workers while its children are listed. */
     (void)kill(node->pid, SIGSTOP);
     count = children_of(node->pid, pids, CLUSTER_WORKERS_MAX);
     (void)kill(node->pid, SIGKILL);

@@ -1,8 +1,8 @@
 /*
- * cluster: several real nodes as one cluster, on networks that can be cut if the machine allows.
+ * Runs a cluster of real nodes for a test, with network partitions if the machine permits them.
  *
- * Nodes have positions from 0 on; the id of a node is its position plus one and is never used again
- * for another. All functions fail the test when something does not happen that must.
+ * Nodes are identified by their position, starting at 0. A node's ID is its position plus one and
+ * is never reused. All functions fail the test on error.
  */
 #ifndef METASTORE_TESTS_SUPPORT_CLUSTER_H
 #define METASTORE_TESTS_SUPPORT_CLUSTER_H
@@ -23,64 +23,77 @@ enum {
 };
 
 struct cluster_node {
-    struct node node; /* pid 0: it does not run */
+    struct node node; /* node.pid is 0 while the node is not running. */
     uint64_t id;
     struct sockaddr_in api;
     char api_host[CLUSTER_ADDRESS_BYTES];
     char peer_url[CLUSTER_URL_BYTES];
-    bool prepared; /* node_init was called */
-    bool is_initial_member;  /* in --cluster from the start; others are started with --join */
-    bool cut;      /* from its peers */
-    bool isolated;   /* from others that are */
+    bool prepared; /* node_init() has been called. */
+    bool is_initial_member;  /* Bootstraps the cluster. Other nodes start with --join. */
+    bool cut;      /* Disconnected from all peers. */
+    bool isolated;   /* Disconnected from other isolated nodes only. */
 };
 
 struct cluster {
-    size_t node_count; /* positions that may be used */
+    size_t node_count; /* Number of usable positions. */
     size_t initial_members;
     struct cluster_node nodes[CLUSTER_NODES_MAX];
-    struct cluster_network network; /* home_fd -1: all on 127.0.0.1, and nothing can be cut */
+    /* If test_ns_fd is -1, all nodes use 127.0.0.1 and cannot be partitioned. */
+    struct cluster_network network;
     char key_path[192];
-    const char *const *arguments; /* for every node, NULL-terminated; the caller's */
-    const char *const *node_arguments[CLUSTER_NODES_MAX]; /* for one node; NULL: none */
+    const char *const *arguments; /* Borrowed, NULL-terminated arguments for every node. */
+    const char *const *node_arguments[CLUSTER_NODES_MAX]; /* Extra arguments per node, or NULL. */
 };
 
 /*
- * Prepares founders and room for others; starts nothing. Says on standard output if there are no
- * networks to cut, and why.
+ * Prepares node_count nodes without starting them. The first initial_members nodes bootstrap the
+ * cluster. If network partitions are unavailable, prints the reason to standard output.
  */
 void cluster_init(struct cluster *cluster, size_t initial_members, size_t node_count,
                   const char *const *arguments);
 
-/* Ends and removes everything. Logs of all nodes are printed unless passed. */
+/* Kills all nodes and removes their files. Prints every node's log unless passed is true. */
 void cluster_fini(struct cluster *cluster, bool passed);
 
+/* Returns true if the nodes have their own network namespaces and can be partitioned. */
 bool cluster_can_cut(const struct cluster *cluster);
 
-/* Starts a node that does not run; it is ready when cluster_wait_ready returns. */
+/* Starts a stopped node without waiting for it to become ready. */
 void cluster_spawn(struct cluster *cluster, size_t position);
+
+/* Waits until a started node reports that it is ready. */
 void cluster_wait_ready(struct cluster *cluster, size_t position);
-/* Both, for all nodes side by side. */
+/* Starts all nodes concurrently and waits until they are ready. */
 void cluster_start_all(struct cluster *cluster);
 
 /*
- * Takes what all nodes have told their service manager out of their sockets. To be called now and
- * then while nobody waits for it: a node whose words are not heard waits for a moment each time.
+ * Discards pending sd_notify messages from all nodes. Call it periodically during long waits,
+ * because a node blocks briefly on each notification once its socket is full.
  */
 void cluster_drain_notifications(const struct cluster *cluster);
 
-/* kill -9 of everything a running node consists of; with power_cut its memory is lost, too. */
+/*
+ * Kills all processes of a running node with SIGKILL. With power_cut, also deletes the node's files
+ * in memory.
+ */
 void cluster_kill(struct cluster *cluster, size_t position, bool power_cut);
 
-/* The pid of a running node's worker ("raftd" ...); 0 while there is none. */
+/* Returns the pid of a node's worker, such as "raftd", or 0 if that worker is not running. */
 pid_t cluster_worker(const struct cluster *cluster, size_t position, const char *name);
 
-/* Sends a signal to a worker; false if there is none now. */
+/* Sends a signal to a worker. Returns false if the worker is not running. */
 bool cluster_signal_worker(const struct cluster *cluster, size_t position, const char *name,
                            int signal_number);
 /* Sends a signal to all processes of a node. */
 void cluster_signal_all(const struct cluster *cluster, size_t position, int signal_number);
 
+/* Disconnects a node from all its peers, or reconnects it. Clients can still reach the node. */
 void cluster_cut(struct cluster *cluster, size_t position, bool cut);
+
+/*
+ * Adds a node to, or removes it from, the set of isolated nodes. Isolated nodes cannot reach each
+ * other but can reach all other nodes.
+ */
 void cluster_isolate(struct cluster *cluster, size_t position, bool isolated);
 
 #endif

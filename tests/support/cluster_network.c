@@ -1,5 +1,5 @@
 /*
- * cluster_network: namespaces, pairs of virtual links, and a bridge.
+ * Builds the test network from network namespaces, veth pairs and a bridge.
  */
 #include "tests/support/cluster_network.h"
 
@@ -24,10 +24,12 @@ enum {
 #define BRIDGE     "peers"
 #define MAC_FORMAT "02:00:00:00:00:%02zx"
 
-/* No node has a number that large: frames to such an address are lost. */
+/* Adding this offset yields a MAC address that no node has, so frames sent to it are dropped. */
 #define BLACKHOLE_OFFSET 0x80u
 
-/* Runs "ip" with these words (printf's); false if it complains. */
+/*
+ * Runs the ip command with printf-formatted, space-separated arguments. Returns false if it fails.
+ */
 __attribute__((format(printf, 1, 2))) static bool ip(const char *format, ...)
 {
     char command[COMMAND_BYTES];
@@ -47,13 +49,16 @@ __attribute__((format(printf, 1, 2))) static bool ip(const char *format, ...)
     return node_command(argv, output, sizeof(output)) == 0;
 }
 
-/* A new namespace for the calling thread, as a descriptor; -1 if that is not allowed. */
+/*
+ * Moves the calling thread into a new network namespace and returns its descriptor, or -1 if that
+ * is not permitted.
+ */
 static int new_namespace(void)
 {
     return unshare(CLONE_NEWNET) == 0 ? open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC) : -1;
 }
 
-/* One byte of a node's addresses. */
+/* Returns the byte that identifies a node in its IP addresses. */
 static uint8_t number_of(size_t position)
 {
     return (uint8_t)(position + 1);
@@ -80,7 +85,7 @@ void cluster_network_leave(const struct cluster_network *network)
     check_that(setns(network->test_ns_fd, CLONE_NEWNET) == 0, "cannot return to the test's network namespace: %s", strerror(errno));
 }
 
-/* Called at home. */
+/* Creates a node's namespace and links. Must be called from the test's namespace. */
 static bool add_node(struct cluster_network *network, size_t position)
 {
     char peer[CLUSTER_ADDRESS_BYTES];
@@ -119,8 +124,8 @@ static bool add_node(struct cluster_network *network, size_t position)
 }
 
 /*
- * Tells a node where all others are, once and for all: else a link that was mended would still be
- * without a way for seconds, because the kernel has given up asking.
+ * Adds permanent ARP entries for all peers to a node. Without them, a restored link would stay
+ * unusable for seconds because of the failed ARP lookups.
  */
 static bool add_static_arp_entries(const struct cluster_network *network, size_t position)
 {
@@ -184,7 +189,7 @@ void cluster_network_destroy(struct cluster_network *network)
     if (network->test_ns_fd < 0) {
         return;
     }
-    /* A namespace, with all its links, goes with the last who knows it. */
+    /* The kernel deletes a namespace and its links when the last reference to it is closed. */
     for (size_t i = 0; i < network->count; i++) {
         (void)close(network->node_fd[i]);
     }

@@ -1,10 +1,9 @@
 /*
- * cluster_network: a network of its own for each node of a test's cluster, that can be cut.
+ * Gives each node of a test cluster its own network namespace, so that tests can create partitions.
  *
- * Every node lives in a network namespace with two links: one to a bridge that all nodes are at,
- * for peers, and one to the test, for clients. So a node can lose its peers while clients still
- * reach it, which is where a stale answer would come from. Needs root and the ip command; who has
- * not got them has to do without.
+ * Each node has two links: one to a bridge shared with its peers, and one to the test for client
+ * traffic. A node can therefore lose its peers while clients still reach it, which is the situation
+ * that could produce stale reads. Requires root and the ip command.
  */
 #ifndef METASTORE_TESTS_SUPPORT_CLUSTER_NETWORK_H
 #define METASTORE_TESTS_SUPPORT_CLUSTER_NETWORK_H
@@ -19,34 +18,46 @@ enum {
 
 struct cluster_network {
     size_t count;
-    int test_ns_fd;                      /* the namespace of the test, or -1: there is no network */
-    int node_fd[CLUSTER_NETWORK_MAX]; /* by position */
+    int test_ns_fd;                      /* The test's network namespace, or -1 if namespaces are not in use. */
+    int node_fd[CLUSTER_NETWORK_MAX]; /* Network namespace of each node, indexed by position. */
 };
 
 /*
- * Moves the calling thread (the only one so far) into a namespace of its own and builds one for
- * each node. False, with nothing changed but that move, and *reason set, if this machine does not
- * let us.
+ * Moves the calling thread, which must be the only thread, into a new network namespace and creates
+ * one namespace per node. If the machine does not permit this, sets *reason and returns false. The
+ * thread may still have been moved in that case.
  */
 bool cluster_network_create(struct cluster_network *network, size_t count, const char **reason);
+
+/* Releases all namespaces and their links. */
 void cluster_network_destroy(struct cluster_network *network);
 
-/* Where peers and clients find the node at a position. */
+/* Writes the IP address at which peers reach the node at position. */
 void cluster_network_peer_address(size_t position, char dst[CLUSTER_ADDRESS_BYTES]);
+
+/* Writes the IP address at which clients reach the node at position. */
 void cluster_network_client_address(size_t position, char dst[CLUSTER_ADDRESS_BYTES]);
 
-/* What the calling thread starts from now on lives in the node's network; leave ends that. */
+/* Moves the calling thread into a node's namespace, so that processes it starts run there. */
 void cluster_network_enter(const struct cluster_network *network, size_t position);
+
+/* Moves the calling thread back into the test's namespace. */
 void cluster_network_leave(const struct cluster_network *network);
 
-/* Takes a node's link to its peers away, or gives it back. Packets vanish; nobody is told. */
+/* Detaches a node from the peer bridge, or reattaches it. Packets are dropped silently. */
 void cluster_network_cut(const struct cluster_network *network, size_t position, bool cut);
 
-/* The same in one direction: what from sends to to vanishes, while to is still heard by from. */
+/*
+ * Drops, or stops dropping, the packets that node `from` sends to node `to`. The opposite direction
+ * is unaffected.
+ */
 void cluster_network_cut_one_way(const struct cluster_network *network, size_t from, size_t to,
                              bool cut);
 
-/* Among the nodes that are parted nobody hears the other; everybody else is heard by all. */
+/*
+ * Sets whether a node is isolated. Isolated nodes cannot reach each other but can reach all other
+ * nodes.
+ */
 void cluster_network_isolate(const struct cluster_network *network, size_t position, bool isolated);
 
 #endif

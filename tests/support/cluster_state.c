@@ -1,6 +1,6 @@
 /*
- * cluster_state: asks the admin sockets who leads, and the API for keys. There is nothing to wait
- * for in either: asking again is all there is.
+ * Polls the admin sockets for the leader and the REST API for keys. Neither offers a notification
+ * to wait for.
  */
 #include "tests/support/cluster_state.h"
 
@@ -52,7 +52,7 @@ size_t cluster_state_leader(const struct cluster *cluster, size_t at)
     return CLUSTER_NODES_MAX;
 }
 
-/* The leader that all running nodes know, or CLUSTER_NODES_MAX. */
+/* Returns the leader that all running nodes agree on, or CLUSTER_NODES_MAX. */
 static size_t common_leader(const struct cluster *cluster)
 {
     size_t leader = CLUSTER_NODES_MAX;
@@ -116,7 +116,10 @@ size_t cluster_state_wait_other_leader(const struct cluster *cluster, size_t at,
 
 /* ---- keys ------------------------------------------------------------------------------------ */
 
-/* One page behind the key in after, which becomes the page's last; false if it is not answered. */
+/*
+ * Appends the page of keys that follows the key `after` to dst, and updates `after` to the page's
+ * last key. Returns false if the request fails.
+ */
 static bool add_page(struct http_client *client, const char *prefix, char after[KEY_BYTES_MAX],
                      FILE *dst, bool *more)
 {
@@ -170,7 +173,7 @@ char *cluster_state_read(const struct cluster *cluster, size_t at, const char *p
     return state;
 }
 
-/* The state that all running nodes hold, or NULL. */
+/* Returns the keys under prefix if all running nodes have the same ones, or else NULL. */
 static char *common_state(const struct cluster *cluster, const char *prefix)
 {
     char *first = NULL;

@@ -1,5 +1,5 @@
 /*
- * cluster_state: what the nodes of a cluster say about themselves and hold.
+ * Test helpers that query the leader and the stored keys of a cluster's nodes.
  */
 #ifndef METASTORE_TESTS_SUPPORT_CLUSTER_STATE_H
 #define METASTORE_TESTS_SUPPORT_CLUSTER_STATE_H
@@ -8,26 +8,35 @@
 
 #include "tests/support/cluster.h"
 
-/* The position of the leader as a running node knows it, or CLUSTER_NODES_MAX if it knows none. */
+/*
+ * Returns the leader's position as reported by the running node `at`, or CLUSTER_NODES_MAX if that
+ * node has no leader.
+ */
 size_t cluster_state_leader(const struct cluster *cluster, size_t at);
 
-/* Waits until all running nodes know the same leader; returns its position. */
+/* Waits until all running nodes report the same leader, and returns its position. */
 size_t cluster_state_wait_leader(const struct cluster *cluster);
 
-/* Waits until a node does not think any more that it leads. Fails the test at the deadline. */
+/* Waits until a node no longer reports itself as the leader. Fails the test on timeout. */
 void cluster_state_wait_follower(const struct cluster *cluster, size_t at, unsigned timeout_ms);
 
 /*
- * Waits until a node knows another leader than this one; returns who it is. Fails the test at the
- * deadline.
+ * Waits until a node reports a leader other than old_leader, and returns that leader's position.
+ * Fails the test on timeout.
  */
 size_t cluster_state_wait_other_leader(const struct cluster *cluster, size_t at, size_t old_leader,
                                        unsigned timeout_ms);
 
-/* All keys below a prefix with values and revisions as this node holds them now, as one text. */
+/*
+ * Returns a node's local keys under prefix, with values and revisions, as one string. The caller
+ * frees it.
+ */
 char *cluster_state_read(const struct cluster *cluster, size_t at, const char *prefix);
 
-/* Waits until all running nodes hold the same; returns it. free() it. */
+/*
+ * Waits until all running nodes have the same keys under prefix, and returns them like
+ * cluster_state_read(). The caller frees the result.
+ */
 char *cluster_state_wait_equal(const struct cluster *cluster, const char *prefix);
 
 #endif

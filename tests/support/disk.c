@@ -1,5 +1,5 @@
 /*
- * disk: image, loop device, freezing.
+ * Creates an ext4 image, mounts it through a loop device, and freezes or thaws it.
  */
 #include "tests/support/disk.h"
 
@@ -22,7 +22,7 @@
 #include "tests/support/node.h"
 
 enum {
-    IMAGE_BYTES = 512 * 1024 * 1024 /* sparse */
+    IMAGE_BYTES = 512 * 1024 * 1024 /* The image is a sparse file. */
 };
 
 static bool run(const char *const argv[])
@@ -44,7 +44,7 @@ static bool make_image(const char *path)
     return made && run(make);
 }
 
-/* Sleeps until the test's end of the pipe is closed. */
+/* Waits until the test closes its end of the pipe or dies, then thaws the file system. */
 static void run_reaper(int fd, int pipe_fd)
 {
     char byte;
@@ -53,7 +53,7 @@ static void run_reaper(int fd, int pipe_fd)
     (void)signal(SIGINT, SIG_IGN);
     (void)signal(SIGTERM, SIG_IGN);
     (void)!read(pipe_fd, &byte, 1);
-    (void)ioctl(fd, FITHAW, 0); /* fails if it is not frozen */
+    (void)ioctl(fd, FITHAW, 0); /* Fails harmlessly if the file system is not frozen. */
     _exit(0);
 }
 

@@ -1,9 +1,9 @@
 /*
- * disk: a file system of a test's own whose writes can be made to wait.
+ * A private file system that a test can freeze to simulate a stalled disk.
  *
- * It lives in an image file behind a loop device, and is frozen as fsfreeze(8) does it: whoever
- * writes or syncs then sleeps, uninterruptibly, as with a disk that does not answer. Needs root,
- * loop devices and mkfs.ext4.
+ * The file system is an image file on a loop device, frozen in the same way as by fsfreeze(8).
+ * While it is frozen, writes and fsyncs block uninterruptibly. Requires root, loop devices and
+ * mkfs.ext4.
  */
 #ifndef METASTORE_TESTS_SUPPORT_DISK_H
 #define METASTORE_TESTS_SUPPORT_DISK_H
@@ -12,24 +12,28 @@
 #include <sys/types.h>
 
 struct disk {
-    int fd;        /* its root directory */
-    int reaper_fd; /* closed: the keeper acts */
-    pid_t reaper;  /* thaws it when the test dies, for nobody could end who waits for it */
+    int fd;        /* Root directory of the file system. */
+    int reaper_fd; /* Closing this pipe triggers the reaper process. */
+    pid_t reaper;  /* Thaws the file system if the test dies, so that blocked processes can exit. */
 };
 
 /*
- * Makes one in the image file and mounts it at the directory, in a mount namespace that ends with
- * the test. False, with *reason set, if this machine does not let us.
+ * Creates the file system in image_path and mounts it at directory, in a mount namespace that ends
+ * with the test. If the machine does not permit this, sets *reason and returns false.
  */
 bool disk_create(struct disk *disk, const char *image_path, const char *directory,
                  const char **reason);
+
+/* Thaws the file system if necessary and releases the disk's resources. */
 void disk_destroy(struct disk *disk);
 
-/* An error in the file system, after which it takes no writes any more. */
+/* Injects a file system error, after which the file system is read-only. */
 void disk_make_read_only(const struct disk *disk);
 
-/* Makes all writes wait from now on, or lets them go on. */
+/* Freezes the file system, so that all writes block. */
 void disk_freeze(const struct disk *disk);
+
+/* Thaws the file system, so that blocked writes continue. */
 void disk_thaw(const struct disk *disk);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * files: temporary directories and small files for tests.
+ * File system helpers for tests.
  */
 #include "tests/support/files.h"
 
@@ -47,7 +47,7 @@ static int remove_one(const char *path, const struct stat *st, int type, struct 
     (void)st;
     (void)type;
     (void)ftw;
-    /* A file that a dying process removed first is gone, which is what was wanted. */
+    /* ENOENT means that an exiting process has already removed the file. */
     return remove(path) == 0 || errno == ENOENT ? 0 : -1;
 }
 

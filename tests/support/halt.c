@@ -1,6 +1,6 @@
 /*
- * halt: the tracer is a process of its own, for it waits for any child and must not reap the
- * test's.
+ * The tracer runs in a separate process, because it waits for any child and must not reap the
+ * test's children.
  */
 #include "tests/support/halt.h"
 
@@ -39,7 +39,10 @@ static bool seize_threads(pid_t pid)
     return any;
 }
 
-/* False if all threads end before the point. */
+/*
+ * Steps the traced threads from one system call to the next until is_reached returns true. Returns
+ * false if all threads exit first.
+ */
 static bool step_until(halt_is_reached *is_reached, const void *ctx)
 {
     pid_t thread;
@@ -78,7 +81,10 @@ bool halt_init(struct halt *halt, pid_t pid, halt_is_reached *is_reached, const 
         if (seize_threads(pid) && write(ends[1], "", 1) == 1 && step_until(is_reached, ctx) &&
             write(ends[1], "", 1) == 1) {
             while (waitpid(-1, NULL, __WALL) > 0) {
-                /* A parent hears of a death only after the tracer. */
+                /*
+                 * The parent is notified of a traced process's exit only after the tracer has
+                 * reaped it.
+                 */
             }
         }
         _exit(0);

@@ -1,8 +1,9 @@
 /*
- * halt: holds a process at an exact point of its work, so that a test can kill it there.
+ * Stops a process at an exact point in its work, so that a test can kill it there.
  *
- * A tracer stops each thread of the process, and of those that it starts, before and after every
- * system call, and asks the test whether the point is reached. From then on none of them goes on.
+ * A ptrace tracer stops every thread of the process and of its children before and after each
+ * system call. At each stop it calls a predicate supplied by the test. Once the predicate returns
+ * true, no thread is resumed.
  */
 #ifndef METASTORE_TESTS_SUPPORT_HALT_H
 #define METASTORE_TESTS_SUPPORT_HALT_H
@@ -12,19 +13,28 @@
 
 struct halt {
     pid_t tracer;
-    int fd; /* a byte comes when it traces, and another at the point */
+    int fd; /* The tracer writes one byte after attaching and another when the point is reached. */
 };
 
-/* Runs in a fork of the test, so it can only look at files and must not fail the test. */
+/*
+ * Returns true if the stopping point has been reached. Runs in a forked child of the test, so it
+ * can only inspect files and must not fail the test.
+ */
 typedef bool halt_is_reached(const void *ctx);
 
-/* Begins to watch the process. False, with nothing to finish, where ptrace is forbidden. */
+/*
+ * Starts tracing the process. Returns false if ptrace is not permitted, in which case halt_fini()
+ * must not be called.
+ */
 bool halt_init(struct halt *halt, pid_t pid, halt_is_reached *is_reached, const void *ctx);
 
-/* Waits for the point; fails the test if the process ends first, or takes too long. */
+/*
+ * Waits until the stopping point is reached. Fails the test on timeout or if the process exits
+ * first.
+ */
 void halt_wait(const struct halt *halt);
 
-/* Lets go on whatever is still alive. */
+/* Ends the tracer, which resumes any traced process that is still alive. */
 void halt_fini(const struct halt *halt);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * http: libcurl and raw sockets as clients of a node.
+ * Test HTTP clients based on libcurl and on raw sockets.
  */
 #include "tests/support/http.h"
 
@@ -70,7 +70,8 @@ static size_t on_body(char *data, size_t size, size_t count, void *ctx)
     const size_t needed_bytes = response->body_bytes + len_bytes + 1;
     char *grown = response->body;
 
-    if (needed_bytes > malloc_usable_size(grown)) { /* a sanitizer's realloc always copies */
+    if (needed_bytes > malloc_usable_size(grown)) {
+        /* Grow geometrically, because a sanitizer's realloc always copies. */
         grown = realloc(grown, 2 * needed_bytes);
     }
     if (grown == NULL) {
@@ -91,7 +92,8 @@ static size_t on_header(char *data, size_t size, size_t count, void *ctx)
     char *header;
 
     if (len_bytes > 5 && strncmp(data, "HTTP/", 5) == 0) {
-        response->header_count = 0; /* the answer proper follows a 100 (Continue) */
+        /* Discard the headers of a preceding 100 (Continue) response. */
+        response->header_count = 0;
         return len_bytes;
     }
     if (name_bytes >= len_bytes || data[name_bytes] != ':' ||
@@ -107,10 +109,11 @@ static size_t on_header(char *data, size_t size, size_t count, void *ctx)
     return len_bytes;
 }
 
-/* What one request set and the next must not inherit. */
+/* Clears the options that the previous request may have set. */
 static void reset_request(CURL *curl)
 {
-    (void)curl_easy_setopt(curl, CURLOPT_POSTFIELDS, NULL); /* makes it a POST: before HTTPGET */
+    /* Selects POST, so it must come before CURLOPT_HTTPGET. */
+    (void)curl_easy_setopt(curl, CURLOPT_POSTFIELDS, NULL);
     (void)curl_easy_setopt(curl, CURLOPT_NOBODY, 0L);
     (void)curl_easy_setopt(curl, CURLOPT_HTTPGET, 1L);
     (void)curl_easy_setopt(curl, CURLOPT_CUSTOMREQUEST, NULL);
@@ -230,7 +233,7 @@ int http_delete(struct http_client *client, const char *path, struct http_respon
     return http_send(client, &(struct http_request){.method = "DELETE", .path = path}, response);
 }
 
-/* ---- raw ----------------------------------------------------------------------------------- */
+/* ---- raw sockets ---- */
 
 int http_raw_connect(uint16_t port)
 {
@@ -293,7 +296,9 @@ int http_raw_exchange(uint16_t port, const void *data, size_t len_bytes, char *d
     bool closed;
     int status = 0;
 
-    /* A server may refuse before it has read all: what it said can still be read. */
+    /*
+     * The server may reject the request before reading all of it. Its response can still be read.
+     */
     (void)http_raw_send(fd, data, len_bytes);
     (void)shutdown(fd, SHUT_WR);
     (void)http_raw_read(fd, dst, dst_bytes, RAW_TIMEOUT_MS, &closed);

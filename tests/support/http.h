@@ -1,6 +1,5 @@
 /*
- * http: requests to a node as a client makes them (libcurl), and raw connections for what no decent
- * client would send.
+ * HTTP clients for tests: a libcurl client for normal requests, and raw sockets for malformed ones.
  */
 #ifndef METASTORE_TESTS_SUPPORT_HTTP_H
 #define METASTORE_TESTS_SUPPORT_HTTP_H
@@ -14,67 +13,84 @@ enum {
     HTTP_HEADERS_MAX = 32
 };
 
-struct http_client; /* one kept-alive connection */
+struct http_client; /* A client with one keep-alive connection. */
 
 struct http_response {
-    int status; /* 0: no answer; error says why */
-    char *body; /* body_bytes bytes and a zero; never NULL after a request */
+    int status; /* HTTP status, or 0 if there was no response (see error). */
+    char *body; /* Zero-terminated body. Never NULL after a request. */
     size_t body_bytes;
     size_t header_count;
-    char headers[HTTP_HEADERS_MAX][HTTP_HEADER_BYTES]; /* "name: value", name in lower case */
+    /* Each is "name: value" with a lowercase name. */
+    char headers[HTTP_HEADERS_MAX][HTTP_HEADER_BYTES];
     char error[256];
-    int version; /* 11 or 20 */
+    int version; /* HTTP version: 11 for HTTP/1.1, 20 for HTTP/2. */
 };
 
 struct http_request {
-    const char *method; /* NULL: GET */
-    const char *path;   /* with the query, sent as it is */
-    const void *body;   /* NULL: none */
+    const char *method; /* NULL means GET. */
+    const char *path;   /* Path and query, sent without escaping. */
+    const void *body;   /* NULL for no body. */
     size_t body_bytes;
-    const char *headers[8]; /* "Name: value", NULL-terminated */
-    long timeout_ms;        /* 0: 30 s */
+    const char *headers[8]; /* NULL-terminated list of "Name: value" strings. */
+    long timeout_ms;        /* 0 selects the default timeout. */
 };
 
-/* base is "http://127.0.0.1:PORT". */
+/* Creates a client for a base URL such as "http://127.0.0.1:PORT". */
 struct http_client *http_client_create(const char *base);
+
+/* Closes the connection and frees the client. Accepts NULL. */
 void http_client_destroy(struct http_client *client);
 
-/* For https: trusts ca_file; shows cert_file and key_file unless they are NULL. */
+/*
+ * Configures TLS. The client trusts ca_file, and presents cert_file and key_file unless they are
+ * NULL.
+ */
 void http_client_set_tls(struct http_client *client, const char *ca_file, const char *cert_file,
                          const char *key_file);
-/* Offers HTTP/2 (over TLS by ALPN). */
+/* Makes the client offer HTTP/2 through ALPN on TLS connections. */
 void http_client_set_http2(struct http_client *client);
 
 /*
- * Sends one request and waits for its answer. response is filled anew (it must be zeroed before its
- * first use; http_response_fini when done). Returns the status, 0 without an answer.
+ * Sends one request and waits for the response. Returns the HTTP status, or 0 if there was no
+ * response. *response is overwritten. Zero it before its first use, and call http_response_fini()
+ * after its last.
  */
 int http_send(struct http_client *client, const struct http_request *request,
               struct http_response *response);
+
+/* Frees the response body and zeroes *response. */
 void http_response_fini(struct http_response *response);
 
-/* The value of a header (name in lower case), or NULL. */
+/* Returns the value of a response header, or NULL if it is absent. name must be lowercase. */
 const char *http_header(const struct http_response *response, const char *name);
 
-/* The revision in the ETag header; fails the test if there is none. */
+/* Returns the revision in the ETag header. Fails the test if there is none. */
 uint64_t http_revision(const struct http_response *response);
 
-/* Shorthands that return the status. value may be NULL (no body for PUT: an empty value). */
+/* Sends a PUT and returns the status. A NULL value is sent as an empty body. */
 int http_put(struct http_client *client, const char *path, const char *value,
              struct http_response *response);
+
+/* Sends a GET and returns the status. */
 int http_get(struct http_client *client, const char *path, struct http_response *response);
+
+/* Sends a DELETE and returns the status. */
 int http_delete(struct http_client *client, const char *path, struct http_response *response);
 
-/* A TCP connection to 127.0.0.1:port; fails the test if it is refused. */
+/* Opens a TCP connection to 127.0.0.1:port. Fails the test on error. */
 int http_raw_connect(uint16_t port);
-/* Sends as much as the far side takes; false if it closed first. */
+/* Sends all of data. Returns false if the server closed the connection first. */
 bool http_raw_send(int fd, const void *data, size_t len_bytes);
 /*
- * Reads until the far side closes, dst is full, or nothing came for idle_ms. Returns the number of
- * bytes (dst is zero-terminated); *closed tells whether it closed.
+ * Reads until the server closes the connection, dst is full, or no data arrives for idle_ms.
+ * Zero-terminates dst and returns the number of bytes read. Sets *closed if the server closed the
+ * connection.
  */
 size_t http_raw_read(int fd, char *dst, size_t dst_bytes, int idle_ms, bool *closed);
-/* Sends text on a new connection, returns the status of the first answer (0: none) and closes. */
+/*
+ * Sends data on a new connection and reads until the server closes it. Returns the status of the
+ * first response, or 0 if there is none.
+ */
 int http_raw_exchange(uint16_t port, const void *data, size_t len_bytes, char *dst,
                       size_t dst_bytes);
 

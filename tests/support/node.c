@@ -1,5 +1,5 @@
 /*
- * node: running the real program from tests.
+ * Starts, stops and cleans up real metastore processes for tests.
  */
 #include "tests/support/node.h"
 
@@ -26,8 +26,8 @@
 enum {
     ARGUMENTS_MAX = 48,
     ENVIRONMENT_MAX = 256,
-    LISTEN_FD = 3,         /* systemd's first passed descriptor */
-    LOG_TAIL_BYTES = 16384 /* shown of a failed test's node */
+    LISTEN_FD = 3,         /* The first descriptor passed by systemd socket activation. */
+    LOG_TAIL_BYTES = 16384 /* Amount of the node's log to print when a test fails. */
 };
 
 extern char **environ;
@@ -46,7 +46,7 @@ const char *node_ctl(void)
     return path != NULL ? path : "build/metastorectl";
 }
 
-/* ---- caretaker ----------------------------------------------------------------------------- */
+/* ---- reaper process ---- */
 
 static void print_log_tail(const struct node *node)
 {
@@ -65,9 +65,10 @@ static void print_log_tail(const struct node *node)
 }
 
 /*
- * Sleeps until the test's end of the pipe is closed, and removes the directories: here, because a
- * test may have left for a mount namespace of its own. One byte in the pipe means that the test
- * said goodbye; nothing means that it died, and that its supervisor did by the parent-death signal.
+ * Waits until the test closes its end of the pipe, then removes the node's directories. The reaper
+ * does this because the test may have entered its own mount namespace. A test that finishes
+ * normally writes one byte first. Otherwise the test has died, and the reaper prints the node's
+ * log.
  */
 static void run_reaper(const struct node *node, int pipe_fd)
 {
@@ -145,7 +146,10 @@ static void add_args(const char **dst, size_t *count, size_t max, const char *co
     }
 }
 
-/* $MS_TEST_STORAGE and $MS_TEST_RAFT_LOG let whole files of tests run on other storage. */
+/*
+ * Sets --storage and --raft-log from $MS_TEST_STORAGE and $MS_TEST_RAFT_LOG, so that any test file
+ * can run on another backend.
+ */
 static void add_storage(const char **dst, size_t *count)
 {
     const char *const storage[] = {"--storage", getenv("MS_TEST_STORAGE"), NULL};
@@ -175,7 +179,7 @@ static void build_command_line(const struct node *node, const struct node_launch
     count = 0;
     memset(line->environment, 0, sizeof(line->environment));
     for (char **entry = environ; *entry != NULL; entry++) {
-        /* Settings of whoever runs the tests must not decide what is tested. */
+        /* Drop settings from the caller's environment that would affect the node. */
         if (strncmp(*entry, "METASTORE_", 10) != 0 && strncmp(*entry, "NOTIFY_", 7) != 0 &&
             strncmp(*entry, "LISTEN_", 7) != 0 && count + 16 < ENVIRONMENT_MAX) {
             line->environment[count++] = *entry;
@@ -189,7 +193,7 @@ static void build_command_line(const struct node *node, const struct node_launch
     }
 }
 
-/* In the child, up to exec. */
+/* Sets up the forked child and executes metastore. Does not return. */
 static void exec_node(const struct node *node, const struct node_launch *launch,
                         struct command_line *line)
 {
@@ -228,7 +232,8 @@ void node_spawn(struct node *node, const struct node_launch *launch)
     if (node->pid == 0) {
         exec_node(node, launch, &line);
     }
-    (void)setpgid(node->pid, node->pid); /* whoever of the two comes first */
+    /* The child does the same, because either process may run first. */
+    (void)setpgid(node->pid, node->pid);
     node->pid_fd = pidfd_open(node->pid, 0);
     check_that(node->pid_fd >= 0, "pidfd_open: %s", strerror(errno));
 }
@@ -250,7 +255,7 @@ bool node_wait_notify(struct node *node, const char *line, int timeout_ms, char 
             return false;
         }
         if ((wait[0].revents & POLLIN) == 0) {
-            return false; /* the node ended, and has nothing more to say */
+            return false; /* The node has exited, and no datagram is pending. */
         }
         got = recv(node->ready_fd, text, sizeof(text) - 1, MSG_DONTWAIT);
         if (got < 0) {
@@ -294,7 +299,7 @@ void node_start(struct node *node, ...)
     node_wait_ready(node);
 }
 
-/* ---- end ----------------------------------------------------------------------------------- */
+/* ---- stop ---- */
 
 static int exit_status(int status)
 {

@@ -1,10 +1,9 @@
 /*
- * node: a real metastore process in a directory of its own, from start to the last worker's end.
+ * Runs a real metastore node in a temporary directory.
  *
- * Readiness is an event (the READY=1 datagram that systemd would get), so is the end of a process
- * (its pidfd); nothing here sleeps. Whatever happens to the test, its processes die with it: the
- * supervisor by a parent-death signal, the rest by a caretaker process that outlives the test,
- * which also removes the directories.
+ * These helpers wait for events instead of sleeping: the sd_notify READY=1 datagram for readiness,
+ * and a pidfd for process exit. If the test dies, a parent-death signal kills the supervisor. A
+ * reaper process outlives the test and removes the directories.
  */
 #ifndef METASTORE_TESTS_SUPPORT_NODE_H
 #define METASTORE_TESTS_SUPPORT_NODE_H
@@ -17,7 +16,10 @@
 
 #include "tests/support/files.h"
 
-/* For one event. Generous: sanitizers and a busy machine make everything slow. */
+/*
+ * Timeout for a single event. It is generous because sanitizers and a loaded machine slow
+ * everything down.
+ */
 enum {
     NODE_DEADLINE_MS = 60000
 };
@@ -25,90 +27,100 @@ enum {
 struct node {
     uint16_t port;
     char url[64];         /* http://127.0.0.1:PORT */
-    char dir[128];        /* everything below is in it */
+    char dir[128];        /* Temporary directory that holds the node's files on disk. */
     char data_dir[160];   /* --data-dir */
     char node_dir[192];   /* data_dir/1 */
     char memory_dir[128]; /* --memory-dir, in /dev/shm */
-    char log_path[192];   /* standard error of all starts, one after the other */
+    char log_path[192];   /* Output of all runs of the node, appended in order. */
     char admin_path[224]; /* node_dir/admin.sock */
     char ready_path[192]; /* NOTIFY_SOCKET */
-    int ready_fd;         /* receives the datagrams */
-    pid_t pid;            /* the supervisor; 0: none */
+    int ready_fd;         /* Receives the sd_notify datagrams. */
+    pid_t pid;            /* The supervisor's pid, or 0 if the node is not running. */
     int pid_fd;
-    int reaper_fd; /* closed: the caretaker acts */
+    int reaper_fd; /* Closing this pipe triggers the reaper's cleanup. */
     pid_t reaper;
     bool passed;
 };
 
 struct node_launch {
-    const char *const *arguments;   /* after the usual ones; NULL-terminated */
-    const char *const *environment; /* NAME=value beside the inherited ones; NULL-terminated */
-    bool bare;                      /* without the usual --port, --data-dir, --memory-dir */
-    bool socket_activation;          /* listen_fd is handed over as systemd would: LISTEN_FDS=1 */
-    int listen_fd;                  /* with keep_port_closed */
-    rlim_t file_bytes_max;          /* RLIMIT_FSIZE; 0: unlimited */
+    const char *const *arguments;   /* NULL-terminated. Appended to the default arguments. */
+    const char *const *environment; /* NULL-terminated NAME=value list, added to the environment. */
+    bool bare;                      /* Omit the default --port, --data-dir and --memory-dir. */
+    bool socket_activation;          /* Pass listen_fd to the node as systemd would (LISTEN_FDS=1). */
+    int listen_fd;                  /* Used only with socket_activation. */
+    rlim_t file_bytes_max;          /* RLIMIT_FSIZE for the node, or 0 for no limit. */
 };
 
-/* Directories and a free port; starts nothing. */
+/* Creates the node's directories and reserves a port. Does not start the node. */
 void node_init(struct node *node);
 
-/* Starts it and waits until it is ready; arguments (NULL-terminated) come after the usual ones. */
+/*
+ * Starts the node and waits until it is ready. The NULL-terminated arguments are appended to the
+ * default ones.
+ */
 void node_start(struct node *node, ...) __attribute__((sentinel));
 
-/* The same in two steps, for a start that may fail. */
+/* Starts the node without waiting for it to become ready. */
 void node_spawn(struct node *node, const struct node_launch *launch);
+
+/* Waits for the node's READY=1 notification. Fails the test if it does not arrive. */
 void node_wait_ready(struct node *node);
 
 /*
- * Waits for a datagram with this line in it ("READY=1", "STOPPING=1"); others are skipped. False if
- * the node ended or the deadline passed first. line_out (may be NULL) gets the whole datagram.
+ * Waits for an sd_notify datagram that contains line, such as "STOPPING=1", and skips all others.
+ * Copies the datagram to out unless out is NULL. Returns false on timeout or if the node exits
+ * first.
  */
 bool node_wait_notify(struct node *node, const char *line, int timeout_ms, char *out,
                       size_t out_bytes);
 
-/* Waits for the supervisor's end: its exit status, or 128 + signal. */
+/* Waits for the supervisor to exit. Returns its exit status, or 128 plus the signal number. */
 int node_wait_exit(struct node *node, int timeout_ms);
 
-/* Spawns with the arguments, expects an end by itself, and returns the exit status. */
+/* Starts the node, waits for it to exit on its own, and returns the exit status. */
 int node_run(struct node *node, const struct node_launch *launch);
 
-/* SIGTERM, and fails the test unless it exits with 0. */
+/* Stops the node with SIGTERM. Fails the test unless the exit status is 0. */
 void node_stop(struct node *node);
 
-/* kill -9 of supervisor and workers at once, and waits until all of them are gone. */
+/* Kills the supervisor and all workers with SIGKILL, and waits until they have exited. */
 void node_kill_all(struct node *node);
 
-/* What a power cut leaves: node_kill_all, then all that was in memory is gone. */
+/* Simulates a power failure by calling node_kill_all() and node_clear_memory_dir(). */
 void node_power_cut(struct node *node);
-/* The second half of it, for a node that does not run any more. */
+/* Deletes the contents of a stopped node's memory directory. */
 void node_clear_memory_dir(const struct node *node);
 
-/* At the end of a test that went well: node_stop unless it ended already. */
+/* Marks the test as passed, and stops the node if it is still running. */
 void node_finish(struct node *node);
 
 /*
- * After every test: ends and removes what is left; prints the log unless node_finish was reached.
+ * Kills any remaining processes and removes the directories. Prints the node's log unless
+ * node_finish() was called. Call it after every test.
  */
 void node_fini(struct node *node);
 
-/* Whether the log holds the text; node_log returns all of it (free()). */
+/* Returns true if the node's log contains text. */
 bool node_log_has(const struct node *node, const char *text);
+
+/* Returns the node's whole log. The caller frees it. */
 char *node_log(const struct node *node);
 
 /*
- * $MS_BINARY, $MS_CTL: absolute paths of what is tested. $MS_TEST_STORAGE and $MS_TEST_RAFT_LOG are
- * what --storage and --raft-log say in all starts but bare ones.
+ * Returns the path of the metastore executable under test: $MS_BINARY, or the default build output.
  */
 const char *node_binary(void);
+
+/* Returns the path of metastorectl: $MS_CTL, or the default build output. */
 const char *node_ctl(void);
 
 /*
- * Runs a program to its end (argv NULL-terminated, argv[0] its path); out gets what it printed on
- * both outputs. Returns its exit status, or 128 + signal.
+ * Runs the program argv[0] to completion and stores its standard output and standard error in out.
+ * argv is NULL-terminated. Returns the exit status, or 128 plus the signal number.
  */
 int node_command(const char *const argv[], char *out, size_t out_bytes);
 
-/* Waits for the end of a process that may not be our child; false at the deadline. */
+/* Waits for a process, which need not be a child, to exit. Returns false on timeout. */
 bool node_wait_gone(pid_t pid, int timeout_ms);
 
 #endif

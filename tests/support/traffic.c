@@ -1,5 +1,5 @@
 /*
- * traffic: clients in threads. The lock guards the records; requests are made without it.
+ * Runs each client in a thread. The lock protects the records and is not held during a request.
  */
 #include "tests/support/traffic.h"
 
@@ -14,15 +14,16 @@
 
 enum {
     PATH_BYTES = 64,
-    PAUSE_MS = 2,         /* leaves some of the machine to the nodes */
-    FAILURE_PAUSE_MS = 10 /* a refused connection costs nothing: without it they would be all */
+    PAUSE_MS = 2,         /* Pause after a success, to leave CPU time for the nodes. */
+    /* Longer pause after a failure, so that instant failures do not fill the records. */
+    FAILURE_PAUSE_MS = 10
 };
 
 #define NS_PER_MS 1000000L
 
 static void key_of(const struct traffic *writer, size_t number, char dst[PATH_BYTES])
 {
-    /* In the order of the numbers, which is then that of a listing. */
+    /* Zero padding makes the keys sort in the order in which they were written. */
     (void)snprintf(dst, PATH_BYTES, "/traffic/%s/%08zu", writer->name, number);
 }
 
@@ -31,7 +32,7 @@ static bool is_success(int status)
     return status == 200 || status == 204;
 }
 
-/* ---- the thread ------------------------------------------------------------------------------ */
+/* ---- client thread ---- */
 
 static size_t newest_acked(struct traffic *writer)
 {
@@ -43,7 +44,7 @@ static size_t newest_acked(struct traffic *writer)
     return acked;
 }
 
-/* Records a request; false: it was the last. */
+/* Records a completed request. Returns false if the client should stop. */
 static bool record(struct traffic *traffic, const struct traffic_request *request)
 {
     bool more;
@@ -133,9 +134,12 @@ void traffic_fini(struct traffic *traffic)
     memset(traffic, 0, sizeof(*traffic));
 }
 
-/* ---- what became of the requests ------------------------------------------------------------- */
+/* ---- statistics ---- */
 
-/* The first request at position from or behind it that was sent at since or later and is done. */
+/*
+ * Returns the first successful request at index `from` or later that was sent at or after since, or
+ * NULL.
+ */
 static const struct traffic_request *find_success(const struct traffic *traffic, size_t from,
                                                struct ms_instant since)
 {
@@ -254,7 +258,8 @@ size_t traffic_count_lost(const struct traffic *traffic, const char *state)
         if (at == NULL) {
             lost++;
         } else {
-            state = at; /* both are in the same order */
+            /* The requests and the listing are in the same order, so continue from here. */
+            state = at;
         }
     }
     return lost;

@@ -1,9 +1,9 @@
 /*
- * traffic: a client that asks one node without end, and remembers when it was answered.
+ * Background clients that send requests to one node continuously and record their timing.
  *
- * A writer puts one new key after the other, so that each acknowledged write can be looked for
- * later. A reader asks for the newest key that some writer got acknowledged before: where it is
- * not found, the answer was stale. Each runs in a thread of its own, one request at a time.
+ * A writer puts a new key with each request, so that every acknowledged write can be verified
+ * later. A reader gets the newest key that a writer has had acknowledged, so a 404 response is a
+ * stale read. Each client has its own thread and sends one request at a time.
  */
 #ifndef METASTORE_TESTS_SUPPORT_TRAFFIC_H
 #define METASTORE_TESTS_SUPPORT_TRAFFIC_H
@@ -16,59 +16,64 @@
 #include "common/types.h"
 
 enum {
-    TRAFFIC_REQUESTS_MAX = 100000, /* then it falls silent */
+    TRAFFIC_REQUESTS_MAX = 100000, /* A client stops after this many requests. */
     TRAFFIC_NAME_BYTES = 16
 };
 
 struct traffic_request {
     struct ms_instant sent;
     struct ms_instant responded;
-    int status; /* 0: no answer */
+    int status; /* HTTP status, or 0 if there was no response. */
 };
 
-/* Of a running one only what the functions tell is to be used. */
+/* A writer or reader. While it is running, access it only through the functions below. */
 struct traffic {
     pthread_t thread;
     pthread_mutex_t lock;
     pthread_cond_t changed;
     struct http_client *client;
-    struct traffic *writer; /* whose keys are read; NULL: this is a writer */
+    struct traffic *writer; /* For a reader, the writer whose keys it reads. NULL for a writer. */
     char name[TRAFFIC_NAME_BYTES];
     bool stopping;
-    size_t count; /* of requests that came to an end */
-    size_t acked; /* number of the newest acknowledged write, counted from 1; 0: none */
-    size_t stale; /* answers of a reader */
+    size_t count; /* Number of completed requests. */
+    size_t acked; /* One-based number of the newest acknowledged write, or 0. */
+    size_t stale; /* Number of stale reads. */
     struct traffic_request *requests;
 };
 
-/* Starts a writer of the keys /traffic/NAME/... at the node with this URL. */
+/* Starts a writer that puts keys under /traffic/NAME/ on the node at url. */
 void traffic_start_writer(struct traffic *traffic, const char *url, const char *name);
-/* Starts a reader of what writer, which has to outlive it, gets acknowledged. */
+/* Starts a reader that gets the keys acknowledged to writer. writer must outlive the reader. */
 void traffic_start_reader(struct traffic *traffic, const char *url, struct traffic *writer);
 
-/* Ends it after the request that is under way. Its records stay until traffic_fini. */
+/* Stops the client after its current request. The records remain available until traffic_fini(). */
 void traffic_stop(struct traffic *traffic);
+
+/* Frees a stopped client and its records. */
 void traffic_fini(struct traffic *traffic);
 
 /*
- * Waits until a request sent at since or later is done (204 or 200). Returns how many milliseconds
- * after since that was, or -1 at the deadline.
+ * Waits until a request sent at or after since succeeds (status 200 or 204). Returns the
+ * milliseconds from since to that response, or -1 on timeout.
  */
 int traffic_wait_success(struct traffic *traffic, struct ms_instant since, unsigned timeout_ms);
 
-/* How many requests, sent at from or later and answered before to, were done. */
+/* Counts the successful requests that were sent at or after `from` and completed before `to`. */
 size_t traffic_count_succeeded(struct traffic *traffic, struct ms_instant from, struct ms_instant to);
-/* How many requests, sent at from or later and answered before to, were not. */
+/* Counts the failed requests that were sent at or after `from` and completed before `to`. */
 size_t traffic_count_failed(struct traffic *traffic, struct ms_instant from, struct ms_instant to);
-/* The longest time in milliseconds between from and to in which nothing was done. */
+/*
+ * Returns the longest interval between `from` and `to`, in milliseconds, in which no request
+ * succeeded.
+ */
 uint64_t traffic_longest_gap_ms(struct traffic *traffic, struct ms_instant from,
                                 struct ms_instant to);
-/* How many answers of a reader were older than they may be. */
+/* Returns the number of stale reads that a reader has seen. */
 size_t traffic_count_stale(struct traffic *traffic);
 
 /*
- * How many of a stopped writer's acknowledged writes are not in this state, which is all there is
- * below /traffic/ as cluster_state_read gives it.
+ * Counts a stopped writer's acknowledged writes that are missing from state, which is the result of
+ * cluster_state_read() for /traffic/.
  */
 size_t traffic_count_lost(const struct traffic *traffic, const char *state);
 

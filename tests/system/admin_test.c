@@ -1,5 +1,5 @@
 /*
- * The admin socket and metastorectl.
+ * Tests for the admin socket and metastorectl.
  */
 #include <signal.h>
 #include <stdio.h>
@@ -17,7 +17,7 @@ enum {
 };
 static char out[OUT_BYTES];
 
-/* metastorectl with these words; the exit status. */
+/* Runs metastorectl with up to three arguments and returns its exit status. */
 static int ctl(const char *first, const char *second, const char *third)
 {
     const char *const argv[] = {node_ctl(), "-S", node.admin_path, first, second, third, NULL};
@@ -25,7 +25,7 @@ static int ctl(const char *first, const char *second, const char *third)
     return node_command(argv, out, sizeof(out));
 }
 
-/* metastorectl with the words of one line, separated by single blanks. */
+/* Runs metastorectl with the space-separated arguments in line and returns its exit status. */
 static int ctl_line(const char *line)
 {
     const char *argv[12] = {node_ctl(), "-S", node.admin_path};
@@ -164,7 +164,8 @@ Test(admin, excess_clients_are_rejected_immediately)
         fds[i] = admin_connect(&node);
     }
     ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
-    for (int i = 0; i < 10; i++) { /* whether or not it can still send its command */
+    for (int i = 0; i < 10; i++) {
+        /* Repeat, because the rejection races with sending the command. */
         cr_assert_eq(ctl("status", NULL, NULL), 1, "%s", out);
         cr_assert_str_eq(out, "error: too many admin clients\n");
     }
@@ -261,7 +262,8 @@ Test(admin, single_node_is_sole_member_and_leader)
     json_t *json;
 
     node_start(&node, NULL);
-    ASSERT_STATUS(http_put(client, "/k", "v", &response), 204); /* so it has elected itself */
+    /* A successful write implies that the node is the leader. */
+    ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     cr_assert_eq(ctl_line("member list"), 0, "%s", out);
     cr_assert_not_null(strstr(out, "1               voter  http://127.0.0.1:9021\n"), "%s", out);
     cr_assert_eq(ctl_line("member list --json"), 0, "%s", out);
@@ -280,17 +282,17 @@ Test(admin, single_node_is_sole_member_and_leader)
 Test(admin, invalid_membership_changes_are_rejected_without_effect)
 {
     static const char *const lines[] = {
-        "member remove 1",                           /* the last voter */
-        "member remove 7",                           /* unknown */
-        "member promote 7",                          /* unknown */
-        "member update 7 http://127.0.0.1:7",        /* unknown */
-        "member add 1 http://127.0.0.1:7",           /* the id is taken */
-        "member add 2 http://127.0.0.1:9021",        /* the URL is taken */
-        "member add 2 http://127.0.0.1:0",           /* no port */
-        "member add 2 http://192.0.2.1:7 --learner", /* elsewhere, and there is no cluster key */
-        "member add 0 http://127.0.0.1:7",           /* no id */
-        "member add http://127.0.0.1:7 2",           /* the wrong way round */
-        "leader transfer 7",                         /* unknown */
+        "member remove 1",                           /* The last voter. */
+        "member remove 7",                           /* Unknown member. */
+        "member promote 7",                          /* Unknown member. */
+        "member update 7 http://127.0.0.1:7",        /* Unknown member. */
+        "member add 1 http://127.0.0.1:7",           /* The ID is in use. */
+        "member add 2 http://127.0.0.1:9021",        /* The URL is in use. */
+        "member add 2 http://127.0.0.1:0",           /* Invalid port. */
+        "member add 2 http://192.0.2.1:7 --learner", /* A remote host requires a cluster key. */
+        "member add 0 http://127.0.0.1:7",           /* Invalid ID. */
+        "member add http://127.0.0.1:7 2",           /* Arguments in the wrong order. */
+        "leader transfer 7",                         /* Unknown member. */
         "member",
         "member add 2",
         "leader transfer 1 2",
@@ -308,10 +310,15 @@ Test(admin, invalid_membership_changes_are_rejected_without_effect)
     node_finish(&node);
 }
 
-/* A learner counts for no quorum: it can be added before it runs, and taken away again. */
+/*
+ * A learner does not count toward the quorum, so it can be added and removed without ever running.
+ */
 Test(admin, learner_can_be_added_updated_and_removed)
 {
-    /* Others can join only where the peer port is free; the usual one may be another node's. */
+    /*
+     * Adding members requires a bound peer port, and another test's node may be using the default
+     * one.
+     */
     char url[64];
 
     (void)snprintf(url, sizeof(url), "http://127.0.0.1:%u", (unsigned)free_port());

@@ -1,5 +1,5 @@
 /*
- * backup_fixture: a node, metastorectl, and a backup in a file.
+ * Helpers for tests that back up a node to a file with metastorectl.
  */
 #ifndef METASTORE_TESTS_SYSTEM_BACKUP_FIXTURE_H
 #define METASTORE_TESTS_SYSTEM_BACKUP_FIXTURE_H
@@ -25,16 +25,19 @@ static char backup_path[FILES_PATH_BYTES];
 
 #define RUN(...) node_command((const char *const[]){__VA_ARGS__, NULL}, out, sizeof(out))
 
+/* Backs up a node to backup_path with metastorectl, and returns the exit status. */
 static inline int back_up(const struct node *from)
 {
     return RUN(node_ctl(), "-S", from->admin_path, "backup", backup_path);
 }
 
+/* Sets backup_path to a file in the node's temporary directory. */
 static inline void name_backup(void)
 {
     files_path(backup_path, sizeof(backup_path), "%s/backup", node.dir);
 }
 
+/* Writes count keys named /number/N, each with its own name as the value. */
 static inline void put_numbers(int count)
 {
     for (int i = 0; i < count; i++) {
@@ -45,7 +48,7 @@ static inline void put_numbers(int count)
     }
 }
 
-/* Starts a program whose output goes nowhere. */
+/* Starts a program with its output discarded, and returns its pid. */
 static inline pid_t spawn(const char *const argv[])
 {
     pid_t pid = fork();
@@ -62,7 +65,7 @@ static inline pid_t spawn(const char *const argv[])
     return pid;
 }
 
-/* Its exit status, or 128 + signal. */
+/* Waits for a child. Returns its exit status, or 128 plus the signal number. */
 static inline int wait_for(pid_t pid)
 {
     int status = 0;

@@ -1,5 +1,5 @@
 /*
- * Backups of running nodes and clusters, and new ones made of them.
+ * Tests for backing up running nodes and clusters, and for restoring new ones from the backups.
  */
 #include <pthread.h>
 #include <stdatomic.h>
@@ -14,17 +14,17 @@ SYSTEM_SUITE(backup);
 
 enum {
     NODES = 3,
-    PAIRS_BEFORE = 50 /* acknowledged before a backup is begun */
+    PAIRS_BEFORE = 50 /* Pairs that must be acknowledged before the backup starts. */
 };
 
-/* Restores the backup for node id below data_dir. */
+/* Restores the backup into data_dir for the node with the given ID. */
 static int restore(const char *data_dir, const char *id, const char *cluster_urls)
 {
     return RUN(node_ctl(), "restore", backup_path, "--data-dir", data_dir, "--id", id, "--cluster",
                cluster_urls);
 }
 
-/* All there is at a node, as its listing gives it; free() it. */
+/* Returns the listing of all keys on a node. The caller frees it. */
 static char *read_all(const char *url)
 {
     struct http_client *reader = http_client_create(url);
@@ -40,17 +40,17 @@ static char *read_all(const char *url)
     return text;
 }
 
-/* ---- a writer of pairs ----------------------------------------------------------------------- */
+/* ---- background writer of key pairs ---- */
 
 /*
- * Writes a number under one key, then the same under another, and goes on with the next number: in
- * any one state the first key is the second one's equal, or one ahead.
+ * A writer that stores an increasing number under one key and then under a second key. In any
+ * consistent state, the first key equals the second or is one higher.
  */
 struct pairs {
     struct http_client *client;
     pthread_t thread;
     atomic_bool stopping;
-    atomic_long acked; /* the newest number that both keys have */
+    atomic_long acked; /* Newest number acknowledged for both keys. */
 };
 
 static void *write_pairs(void *ctx)
@@ -84,7 +84,7 @@ static void pairs_wait(struct pairs *pairs, long acked)
 {
     const struct timespec pause = {.tv_nsec = 1000 * 1000};
 
-    /* The writer's next answer is the event; it has no other way to tell. */
+    /* The writer offers no notification, so poll. */
     while (atomic_load(&pairs->acked) < acked) {
         (void)nanosleep(&pause, NULL);
     }
@@ -110,7 +110,10 @@ static long read_number(const char *url, const char *path)
     return number;
 }
 
-/* A node that was restored has what was acknowledged before, and all of it from one moment. */
+/*
+ * Asserts that a restored node has every pair acknowledged before the backup, and that both keys
+ * come from one consistent state.
+ */
 static void expect_pairs(const char *url, long acked_before, long acked_after)
 {
     long first = read_number(url, "/pair/first");
@@ -122,7 +125,7 @@ static void expect_pairs(const char *url, long acked_before, long acked_after)
               second);
 }
 
-/* ---- from one to one ------------------------------------------------------------------------- */
+/* ---- single nodes ---- */
 
 Test(backup, restored_node_has_the_original_data)
 {
@@ -171,14 +174,16 @@ Test(backup, restored_node_has_the_original_data)
         http_client_destroy(writer);
     }
     node_stop(&other);
-    node_start(&other, NULL); /* and it is one like any other */
+    node_start(&other, NULL); /* A restored node restarts like any other. */
     cr_assert_gt(admin_status_number(&other, "revision"), revision, "a revision must never be reused");
     node_finish(&other);
     node_fini(&other);
     node_finish(&node);
 }
 
-/* Restores the backup into a new node, puts a value there, and returns its revision. */
+/*
+ * Restores the backup into a new node, writes value there, and returns the revision of that write.
+ */
 static uint64_t revision_after_restore(const char *value)
 {
     struct http_client *writer;
@@ -193,7 +198,7 @@ static uint64_t revision_after_restore(const char *value)
     ASSERT_STATUS(http_put(writer, "/k", value, &response), 204);
     revision = http_revision(&response);
     http_client_destroy(writer);
-    /* What comes next is restored from what was restored. */
+    /* Replace the backup, so that the next restore starts from a restored store. */
     cr_assert_eq(unlink(backup_path), 0);
     cr_assert_eq(back_up(&restored), 0, "%s", out);
     node_finish(&restored);
@@ -202,9 +207,8 @@ static uint64_t revision_after_restore(const char *value)
 }
 
 /*
- * A client that holds the revision of one value never has it taken for another one's: not in the
- * old store, not after a restore, a second one of the same file, or one of a store that was
- * restored.
+ * A revision never identifies two different values. This holds across the original store, a
+ * restore, a second restore of the same file, and a restore of a restored store.
  */
 Test(backup, revisions_are_never_reused)
 {
@@ -228,7 +232,7 @@ Test(backup, revisions_are_never_reused)
     for (size_t i = 1; i < 4; i++) {
         cr_assert_gt(revisions[i], revisions[i - 1], "restore %zu", i);
     }
-    /* And in a store that was restored conditions hold as ever. */
+    /* Conditional writes work normally in a restored store. */
     node_stop(&node);
     cr_assert(files_remove_tree(node.data_dir));
     cr_assert_eq(RUN(node_ctl(), "restore", backup_path, "--data-dir", node.data_dir), 0, "%s",
@@ -243,7 +247,7 @@ Test(backup, revisions_are_never_reused)
     node_finish(&node);
 }
 
-/* Through the plain socket, where the node writes the file itself. */
+/* Without metastorectl, the node writes the backup file itself. */
 Test(backup, backup_works_without_metastorectl)
 {
     char line[FILES_PATH_BYTES + 32];
@@ -293,7 +297,7 @@ static void list_urls(const struct cluster *source, char *dst, size_t dst_bytes)
     }
 }
 
-/* Any member gives a backup, of which all three of a new cluster are made. */
+/* A backup from any member can restore all three nodes of a new cluster. */
 Test(backup, a_cluster_is_restored_as_a_new_one)
 {
     const char *const arguments[] = {NULL};
@@ -312,7 +316,7 @@ Test(backup, a_cluster_is_restored_as_a_new_one)
     pairs_start(&pairs, cluster.nodes[leader].node.url);
     pairs_wait(&pairs, PAIRS_BEFORE);
     before = atomic_load(&pairs.acked);
-    /* A follower, which may lag behind what was acknowledged. */
+    /* Back up a follower, which may lag behind the acknowledged writes. */
     cr_assert_eq(back_up(&cluster.nodes[(leader + 1) % NODES].node), 0, "%s", out);
     after = atomic_load(&pairs.acked);
     pairs_stop(&pairs);
@@ -342,7 +346,7 @@ Test(backup, a_cluster_is_restored_as_a_new_one)
     node_finish(&node);
 }
 
-/* Waits until a node knows a leader. */
+/* Waits until a node reports a leader. */
 static void wait_leader_at(size_t position)
 {
     const struct ms_instant deadline = ms_clock_add_ms(ms_clock_now(), NODE_DEADLINE_MS);
@@ -350,13 +354,13 @@ static void wait_leader_at(size_t position)
 
     while (cluster_state_leader(&cluster, position) == CLUSTER_NODES_MAX) {
         cr_assert_lt(ms_clock_now().ns, deadline.ns, "no leader");
-        (void)nanosleep(&pause, NULL); /* a node does not tell when it gets to know one */
+        (void)nanosleep(&pause, NULL); /* There is no notification, so poll. */
     }
 }
 
 /*
- * Two nodes of a cluster are restored in place; the third comes back with the data of the cluster
- * that was. It is refused, and nothing of it gets in.
+ * Two nodes are restored in place, and the third restarts with the old cluster's data. The restored
+ * nodes reject it, and none of its data reaches them.
  */
 Test(backup, node_of_the_old_cluster_is_rejected)
 {
@@ -413,9 +417,9 @@ Test(backup, node_of_the_old_cluster_is_rejected)
     node_finish(&node);
 }
 
-/* ---- dying in the middle --------------------------------------------------------------------- */
+/* ---- interrupted backups ---- */
 
-/* Whenever storaged is killed: a whole backup, or an error and no file. */
+/* Whenever storaged is killed, the result is either a complete backup or an error and no file. */
 Test(backup, killing_storaged_yields_a_complete_backup_or_no_file)
 {
     const char *const argv[] = {node_ctl(), "-S", node.admin_path, "backup", backup_path, NULL};
@@ -437,8 +441,8 @@ Test(backup, killing_storaged_yields_a_complete_backup_or_no_file)
         int status;
 
         /*
-         * So that there is something to be written, and now and then the first storaged certainly
-         * does not write it: then its successor may.
+         * Write new data so that a new snapshot is needed. In some rounds, stop storaged first, so
+         * that only its replacement can write that snapshot.
          */
         put_numbers(1 + round);
         if (stopped) {

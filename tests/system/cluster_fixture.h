@@ -1,8 +1,9 @@
 /*
- * cluster_fixture: three nodes with a writer at each of them, for each test of a file.
+ * Test fixture: a three-node cluster with a background writer on each node.
  *
- * A test calls cluster_begin with the nodes' options, does its harm, and ends with cluster_end,
- * which mends nothing but waits until everybody serves again and looks for what got lost.
+ * A test calls cluster_begin() with the node options, injects its faults, undoes them, and calls
+ * cluster_end(). cluster_end() waits until every node serves requests again and checks that no
+ * write was lost.
  */
 #ifndef METASTORE_TESTS_SYSTEM_CLUSTER_FIXTURE_H
 #define METASTORE_TESTS_SYSTEM_CLUSTER_FIXTURE_H
@@ -20,18 +21,20 @@
 
 enum {
     NODES = 3,
-    ELECTION_TIMEOUT_MS = 1000, /* the default */
+    ELECTION_TIMEOUT_MS = 1000, /* metastore's default. */
     WAIT_TIMEOUT_MS = 30000
 };
 
 static struct cluster cluster;
 static struct traffic writers[NODES];
 
+/* Reports a failure in support code as a Criterion failure. */
 static inline void cluster_fixture_fail(const char *text)
 {
     cr_assert_fail("%s", text);
 }
 
+/* Installs the failure handler before each test. */
 static inline void cluster_fixture_init(void)
 {
     check_set_handler(cluster_fixture_fail);
@@ -39,13 +42,13 @@ static inline void cluster_fixture_init(void)
 
 #define CLUSTER_SUITE(name) TestSuite(name, .init = cluster_fixture_init, .timeout = 300)
 
-/* The next node in a circle. */
+/* Returns the position of the next node, wrapping around. */
 static inline size_t next_of(size_t position)
 {
     return (position + 1) % NODES;
 }
 
-/* Starts what cluster_init prepared, and the writers; returns the position of the leader. */
+/* Starts the nodes prepared by cluster_init() and their writers. Returns the leader's position. */
 static inline size_t cluster_start(void)
 {
     const struct ms_instant since = ms_clock_now();
@@ -67,13 +70,17 @@ static inline size_t cluster_start(void)
     return cluster_state_wait_leader(&cluster);
 }
 
+/* Creates and starts the cluster with the given node options. Returns the leader's position. */
 static inline size_t cluster_begin(const char *const *arguments)
 {
     cluster_init(&cluster, NODES, NODES, arguments);
     return cluster_start();
 }
 
-/* The shortest time after since in which a write sent later was acknowledged, by whom ever. */
+/*
+ * Waits until each node other than `except` has acknowledged a write sent after since. Returns the
+ * shortest such delay in milliseconds.
+ */
 static inline int wait_success_on_others(size_t except, struct ms_instant since)
 {
     int shortest_ms = -1;
@@ -93,7 +100,7 @@ static inline int wait_success_on_others(size_t except, struct ms_instant since)
     return shortest_ms;
 }
 
-/* Waits until a write that is sent from now on is acknowledged by every node. */
+/* Waits until every node has acknowledged a write sent after this call. */
 static inline void wait_all_serve(void)
 {
     const struct ms_instant since = ms_clock_now();
@@ -101,7 +108,10 @@ static inline void wait_all_serve(void)
     (void)wait_success_on_others(NODES, since);
 }
 
-/* Reads at a node what is written at another, so that answers of a leader that was are stale. */
+/*
+ * Starts a reader on one node for keys written on another, which exposes stale reads from a deposed
+ * leader.
+ */
 static inline void start_reader(struct traffic *reader, size_t at)
 {
     const struct ms_instant since = ms_clock_now();
@@ -110,7 +120,7 @@ static inline void start_reader(struct traffic *reader, size_t at)
     cr_assert_geq(traffic_wait_success(reader, since, WAIT_TIMEOUT_MS), 0);
 }
 
-/* Once the node reads again; all that it read must have been fresh. */
+/* Waits for one more successful read, stops the reader, and asserts that no read was stale. */
 static inline void finish_reader(struct traffic *reader)
 {
     cr_assert_geq(traffic_wait_success(reader, ms_clock_now(), WAIT_TIMEOUT_MS), 0);
@@ -119,7 +129,7 @@ static inline void finish_reader(struct traffic *reader)
     traffic_fini(reader);
 }
 
-/* Lets time pass in which something lasts: there is no event that ends it. */
+/* Sleeps until the given time. Use it to hold a fault for a fixed duration. */
 static inline void wait_until(struct ms_instant until)
 {
     const struct timespec pause = {.tv_nsec = 20 * 1000 * 1000};
@@ -130,7 +140,10 @@ static inline void wait_until(struct ms_instant until)
     }
 }
 
-/* Everybody serves, nothing acknowledged is lost, all nodes hold the same. */
+/*
+ * Asserts that all nodes serve writes and have the same keys, and that no acknowledged write is
+ * lost. Then stops the cluster.
+ */
 static inline void cluster_end(void)
 {
     char *state;
@@ -152,8 +165,9 @@ static inline void cluster_end(void)
     cluster_fini(&cluster, true);
 }
 
-/* ---- times ----------------------------------------------------------------------------------- */
+/* ---- timing ---- */
 
+/* Compares two ints for qsort(). */
 static inline int compare_numbers(const void *a, const void *b)
 {
     const int *left = a;
@@ -162,7 +176,7 @@ static inline int compare_numbers(const void *a, const void *b)
     return (*left > *right) - (*left < *right);
 }
 
-/* Sorts and prints them; returns the median. */
+/* Sorts and prints the measured times, and returns their median. */
 static inline int print_times(const char *what, int *times_ms, size_t count)
 {
     int median;

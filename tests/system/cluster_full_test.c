@@ -1,5 +1,6 @@
 /*
- * Members of a cluster whose disks are full: whoever can go on does, and whoever cannot says so.
+ * Tests for cluster members that run out of disk space. Members with space keep working, and full
+ * members return errors.
  */
 #include <glob.h>
 #include <sched.h>
@@ -13,14 +14,14 @@ MEMBERS_SUITE(cluster_full);
 
 enum {
     VALUE_BYTES = 100000,
-    VALUES = 400 /* together more than the room that a log has in reserve */
+    VALUES = 400 /* In total, more than the log has preallocated. */
 };
 
 #define DISK_OPTIONS "size=160m"
 
 static char value[VALUE_BYTES + 1];
 
-/* A new log makes the segments that it has in reserve in the background. */
+/* Waits until a node's new log has preallocated its spare segments in the background. */
 static void wait_segments_preallocated(unsigned i)
 {
     const struct ms_instant since = ms_clock_now();
@@ -36,7 +37,10 @@ static void wait_segments_preallocated(unsigned i)
     globfree(&found);
 }
 
-/* Three nodes, each on a small file system, in a mount namespace that ends with the test. */
+/*
+ * Starts three nodes, each on a small tmpfs in a private mount namespace. Returns false if mounting
+ * is not permitted.
+ */
 static bool start_three_on_small_disks(void)
 {
     if (geteuid() != 0 || unshare(CLONE_NEWNS) != 0 ||
@@ -57,7 +61,7 @@ static bool start_three_on_small_disks(void)
     return true;
 }
 
-/* Takes all the room that is left on a node's disk, or gives it back. */
+/* Fills a node's disk with a ballast file. free_disk() removes the file. */
 static void fill_disk(unsigned i)
 {
     static const char block[65536];
@@ -69,7 +73,7 @@ static void fill_disk(unsigned i)
     cr_assert_not_null(file);
     while (fwrite(block, 1, sizeof(block), file) == sizeof(block) && fflush(file) == 0) {
     }
-    (void)fclose(file); /* fails: that is the point */
+    (void)fclose(file); /* Expected to fail on the full disk. */
 }
 
 static void free_disk(unsigned i)
@@ -90,7 +94,10 @@ static void put_values(unsigned at)
     }
 }
 
-/* The rest goes on without it; what it has can be read there, and what it lacks is not made up. */
+/*
+ * The cluster continues without the full follower. That follower serves serializable reads but
+ * rejects linearizable ones.
+ */
 Test(cluster_full, full_follower_rejects_linearizable_reads_until_space_is_freed)
 {
     unsigned leader;
@@ -119,7 +126,10 @@ Test(cluster_full, full_follower_rejects_linearizable_reads_until_space_is_freed
     finish(1, 2, 3, 0);
 }
 
-/* It needs no hand for that: it gets a snapshot of what is left, not the one that did not fit. */
+/*
+ * The follower recovers without intervention. It receives a new, smaller snapshot instead of the
+ * one that did not fit.
+ */
 Test(cluster_full, follower_with_too_small_a_disk_recovers_after_a_delete)
 {
     char text[256];
@@ -142,7 +152,7 @@ Test(cluster_full, follower_with_too_small_a_disk_recovers_after_a_delete)
             .method = "PUT", .path = text, .body = value, .body_bytes = VALUE_BYTES};
 
         (void)snprintf(text, sizeof(text), "/fill/%05d", i);
-        cr_assert_gt(getrandom(value, VALUE_BYTES, 0), 0); /* equal ones would be packed */
+        cr_assert_gt(getrandom(value, VALUE_BYTES, 0), 0); /* Random values do not compress. */
         ASSERT_STATUS(http_send(peers[leader].client, &request, &response), 204);
     }
     admin_command(&peers[leader].node, "snapshot", text, sizeof(text));
@@ -152,7 +162,7 @@ Test(cluster_full, follower_with_too_small_a_disk_recovers_after_a_delete)
     finish(1, 2, 3, 0);
 }
 
-/* Clients of the others notice a hand-over at most; none is refused. */
+/* Clients of the other nodes see at most a leadership transfer. No request fails. */
 Test(cluster_full, full_leader_transfers_leadership)
 {
     unsigned leader;
@@ -182,7 +192,10 @@ static bool put_is_accepted(unsigned at)
     return http_put(peers[at].client, "/fill", value, &response) == 204;
 }
 
-/* Their last room is kept for what makes some, though the leader has plenty. */
+/*
+ * Although the leader has space, it rejects puts to preserve the followers' remaining space for
+ * deletes.
+ */
 Test(cluster_full, leader_rejects_writes_when_a_majority_is_full)
 {
     unsigned leader;
@@ -205,7 +218,7 @@ Test(cluster_full, leader_rejects_writes_when_a_majority_is_full)
     finish(1, 2, 3, 0);
 }
 
-/* Then nobody can write, everybody says so at once, and everybody can still be read. */
+/* When every disk is full, all nodes reject writes immediately and still serve reads. */
 Test(cluster_full, full_cluster_rejects_writes_immediately_and_serves_reads)
 {
     struct ms_instant since;
@@ -220,7 +233,10 @@ Test(cluster_full, full_cluster_rejects_writes_immediately_and_serves_reads)
     for (int i = 0; i < 2 * VALUES && put_is_accepted(1); i++) {
     }
     ASSERT_STATUS(response.status, 507);
-    /* Leadership may still go to one whose log has a little room left, but not for ever. */
+    /*
+     * Leadership may move to a node whose log still has a little space, so a few more writes can
+     * succeed.
+     */
     since = ms_clock_now();
     for (unsigned i = 1; i <= 3; i++) {
         while (put_is_accepted(i)) {

@@ -1,5 +1,6 @@
 /*
- * console: how its files are served. What they do in a browser is shown by tests/console/.
+ * Tests for how the web console's files are served. tests/console/ tests their behavior in a
+ * browser.
  */
 #include <glob.h>
 #include <stdio.h>
@@ -14,7 +15,7 @@ SYSTEM_SUITE(console);
 
 static char version[17];
 
-/* Leaves the page as the last answer. */
+/* Starts the node, fetches the console page into response, and extracts the asset version. */
 static void start_and_get_page(void)
 {
     const char *script;

@@ -1,13 +1,16 @@
 /*
- * Data dirs that are not what the cluster knows of them: lost, put back to an older copy, used by
- * two processes, or started with an old list.
+ * Tests for data directories that do not match the cluster's records: lost, rolled back to an older
+ * copy, used by two processes, or started with an outdated member list.
  */
 #include "tests/free_port.h"
 #include "tests/system/members_fixture.h"
 
 MEMBERS_SUITE(data_dirs);
 
-/* The way back that the log of a refused member tells. */
+/*
+ * Removes a member and adds it again with an empty data directory, as a rejected member's log
+ * advises.
+ */
 static void readd_member(unsigned leader, unsigned member)
 {
     ASSERT_CTL(ctl(leader, "member remove %u", member), 0);
@@ -37,7 +40,7 @@ Test(data_dirs, member_with_lost_data_dir_is_rejected_until_readded)
     finish(1, 2, 3, 0);
 }
 
-/* It has acknowledged entries that it has not got any more. */
+/* The rolled-back member no longer has entries that it had acknowledged. */
 Test(data_dirs, rolled_back_data_dir_is_detected_and_the_fix_is_logged)
 {
     char copy[FILES_PATH_BYTES];
@@ -69,7 +72,7 @@ Test(data_dirs, rolled_back_data_dir_is_detected_and_the_fix_is_logged)
     finish(1, 2, 3, 0);
 }
 
-/* The copy runs with a peer port of its own, or it could not run at all. */
+/* The copy needs its own peer port in order to start. */
 Test(data_dirs, second_process_with_a_copied_data_dir_is_rejected)
 {
     struct peer *duplicate = &peers[4];

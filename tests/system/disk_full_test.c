@@ -1,6 +1,6 @@
 /*
- * No room: on the disk (writes get 507, reads go on, nothing is lost) and in memory (puts get 507,
- * deletes go on). No worker dies of it.
+ * Tests for running out of space. On a full disk, writes get 507, reads continue and no data is
+ * lost. At the memory limit, puts get 507 and deletes continue. No worker may crash.
  */
 #include <errno.h>
 #include <limits.h>
@@ -21,17 +21,18 @@
 #include "tests/system/fixture.h"
 
 SYSTEM_SUITE(disk_full);
-/* What is about the memory engine and the WAL; the rest holds on other storage, too. */
+/* Tests specific to the memory engine and the WAL. The other suite also runs on RocksDB. */
 SYSTEM_SUITE(disk_full_by_default);
 
 enum {
     VALUE_BYTES = 100000,
     DISK_BYTES = 100 * 1024 * 1024,
     ROCKSDB_DISK_BYTES = 200 * 1024 * 1024,
-    TRIES_WITHOUT_SPACE = 7, /* more than the restart intensity allows for crashes */
+    TRIES_WITHOUT_SPACE = 7, /* More restarts than --restart-intensity allows for crashes. */
     REWRITTEN_DISK_BYTES = 200 * 1024 * 1024,
     LARGE_DISK_BYTES = 1024 * 1024 * 1024,
-    BOUND_BYTES = 250 * 1000 * 1000, /* of deploy/README.md, for next to no data */
+    /* Disk usage bound for a nearly empty store, from deploy/README.md. */
+    BOUND_BYTES = 250 * 1000 * 1000,
     LARGE_VALUE_BYTES = 1024 * 1024,
     THREADS_MAX = 32,
     DELETED_VALUES = 1000,
@@ -42,12 +43,12 @@ enum {
 #define MEMORY_LIMIT      UINT64_C(33554432)
 #define MEMORY_LIMIT_TEXT "33554432"
 
-/* What frees room has a low priority: on a busy machine writers wait long for it. */
+/* Space is reclaimed at low priority, so writes can stall for a long time on a busy machine. */
 #define LONG_REQUEST_TIMEOUT "60000"
 
 static char value[VALUE_BYTES + 1];
 
-/* Letters without an order, which no engine can compress to much less. */
+/* Fills value with random characters, which compress poorly. */
 static void make_value(void)
 {
     uint64_t state = 1;
@@ -57,7 +58,7 @@ static void make_value(void)
     }
 }
 
-/* Distinct keys until one is refused; returns how many were taken. */
+/* Writes distinct keys until a write is rejected. Returns the number of accepted writes. */
 static int fill(void)
 {
     for (int i = 0; i < TRIES_MAX; i++) {
@@ -98,8 +99,8 @@ static void assert_no_worker_down(void)
 }
 
 /*
- * A small file system of our own below the data dir, in a mount namespace that ends with the test.
- * False where the kernel does not let us.
+ * Mounts a tmpfs of the given size on the data directory, in a private mount namespace. Returns
+ * false if that is not permitted.
  */
 static bool mount_disk(int bytes)
 {
@@ -124,7 +125,7 @@ static bool mount_small_disk(void)
     return mount_disk(on_rocksdb() ? ROCKSDB_DISK_BYTES : DISK_BYTES);
 }
 
-/* RocksDB needs room for what it has taken; the WAL has it already. */
+/* RocksDB needs free space to flush the writes it has accepted. The WAL preallocates its space. */
 static uint64_t space_to_leave(void)
 {
     return on_rocksdb() ? UINT64_C(20) << 20 : 0;
@@ -138,7 +139,10 @@ static uint64_t free_disk_bytes(void)
     return (uint64_t)fs.f_bavail * fs.f_frsize;
 }
 
-/* Takes the room on the small disk but for so much. */
+/*
+ * Fills the disk with a ballast file until less than left_bytes is free. Writes the file's name to
+ * path.
+ */
 static void fill_disk(uint64_t left_bytes, char *path, size_t path_bytes)
 {
     static const char block[65536];
@@ -150,10 +154,10 @@ static void fill_disk(uint64_t left_bytes, char *path, size_t path_bytes)
     while (free_disk_bytes() >= left_bytes && fwrite(block, 1, sizeof(block), file) == sizeof(block) &&
            fflush(file) == 0) {
     }
-    (void)fclose(file); /* fails: that is the point */
+    (void)fclose(file); /* Expected to fail on the full disk. */
 }
 
-/* Writes are taken again within the time that the node needs to notice. */
+/* Asserts that writes are accepted again once the node has noticed the free space. */
 static void assert_writable_again(void)
 {
     for (int tries = 0; tries < 600; tries++) {
@@ -161,7 +165,7 @@ static void assert_writable_again(void)
             return;
         }
         ASSERT_STATUS(response.status, 507);
-        (void)usleep(50000); /* nothing announces that a node found room: ask now and then */
+        (void)usleep(50000); /* There is no notification, so poll. */
     }
     cr_assert_fail("writes are still rejected although space is available");
 }
@@ -175,7 +179,7 @@ Test(disk_full, full_disk_rejects_writes_until_space_is_freed, .timeout = 200)
         cr_skip("needs root and mount namespaces");
     }
     make_value();
-    /* No snapshots: they would free the log's segments and hide what is tested. */
+    /* Disable snapshots, because they would free log segments and hide the behavior under test. */
     node_start(&node, "--snapshot-count", "100000000", NULL);
     ASSERT_STATUS(http_put(client, "/first", "1", &response), 204);
     fill_disk(space_to_leave(), ballast, sizeof(ballast));
@@ -200,7 +204,7 @@ Test(disk_full, full_disk_rejects_writes_until_space_is_freed, .timeout = 200)
     node_finish(&node);
 }
 
-/* The same disk, filled by the node itself; a restart on the full disk must still serve reads. */
+/* A node that has filled its own disk must still serve reads after a restart. */
 Test(disk_full, a_restart_on_a_full_disk_serves_reads, .timeout = 200)
 {
     int accepted;
@@ -221,7 +225,9 @@ Test(disk_full, a_restart_on_a_full_disk_serves_reads, .timeout = 200)
     node_finish(&node);
 }
 
-/* However often a storage worker finds no room to start: that costs the node nothing but time. */
+/*
+ * storaged may fail to start for lack of disk space any number of times without stopping the node.
+ */
 Test(disk_full, worker_start_is_retried_until_space_is_freed, .timeout = 200)
 {
     char ballast[FILES_PATH_BYTES];
@@ -235,7 +241,7 @@ Test(disk_full, worker_start_is_retried_until_space_is_freed, .timeout = 200)
     fill_disk(0, ballast, sizeof(ballast));
     (void)admin_kill_worker(&node, "storaged", SIGKILL);
     while (needs_space && admin_worker(&node, "storaged").restarts < TRIES_WITHOUT_SPACE) {
-        (void)usleep(50000); /* the supervisor announces no deaths: the test's limit ends this */
+        (void)usleep(50000); /* Poll. The test's timeout bounds the wait. */
     }
     ASSERT_STATUS(http_get(client, "/livez", &response), 200);
 
@@ -249,7 +255,10 @@ Test(disk_full, worker_start_is_retried_until_space_is_freed, .timeout = 200)
     node_finish(&node);
 }
 
-/* Little data, however often it is written: log, history and snapshots go in time. */
+/*
+ * A small data set never fills the disk, however often it is overwritten. The log, history and
+ * snapshots are compacted in time.
+ */
 Test(disk_full, overwriting_one_key_never_fills_the_disk, .timeout = 200)
 {
     uint64_t space;
@@ -267,7 +276,7 @@ Test(disk_full, overwriting_one_key_never_fills_the_disk, .timeout = 200)
     node_finish(&node);
 }
 
-/* Stops those threads of storaged that have a lower priority than it; returns how many. */
+/* Suspends storaged's low-priority threads with ptrace, and returns their number. */
 static size_t freeze_background(pid_t threads[THREADS_MAX])
 {
     const pid_t storaged = admin_worker(&node, "storaged").pid;
@@ -295,7 +304,10 @@ static bool has_stalled(void)
     return strstr(response.body, "\nmetastore_write_stalls_total 0") == NULL;
 }
 
-/* However slow the snapshot is: here it stands still. */
+/*
+ * The disk usage bound holds however slow the snapshot is. This test suspends the snapshot thread
+ * completely.
+ */
 Test(disk_full_by_default, writers_wait_for_a_snapshot_before_the_bound_is_reached)
 {
     static char large[LARGE_VALUE_BYTES];
@@ -311,7 +323,8 @@ Test(disk_full_by_default, writers_wait_for_a_snapshot_before_the_bound_is_reach
     }
     cr_assert_eq(getrandom(large, sizeof(large), 0), sizeof(large));
     node_start(&node, "--request-timeout", "1000", NULL);
-    admin_command(&node, "snapshot", text, sizeof(text)); /* its thread has its priority now */
+    /* Makes the snapshot thread lower its priority. */
+    admin_command(&node, "snapshot", text, sizeof(text));
     frozen = freeze_background(threads);
     if (frozen == 0) {
         cr_skip("needs ptrace");
@@ -333,7 +346,10 @@ Test(disk_full_by_default, writers_wait_for_a_snapshot_before_the_bound_is_reach
     node_finish(&node);
 }
 
-/* Too much data: what is deleted makes room by itself, and deleting needs none. */
+/*
+ * Fills the disk with data. Asserts that deletes still work and that their space is reclaimed
+ * automatically.
+ */
 static void assert_deletes_end_a_shortage(void)
 {
     int accepted;
@@ -362,7 +378,9 @@ Test(disk_full, deletes_end_a_shortage, .timeout = 200)
 }
 
 #if MS_ROCKSDB
-/* That log can only guess its length, and so how much room the next snapshot needs. */
+/*
+ * The RocksDB log can only estimate its size, and therefore the space that the next snapshot needs.
+ */
 Test(disk_full_by_default, deletes_end_a_shortage_with_only_the_log_in_rocksdb, .timeout = 200)
 {
     if (!mount_disk(ROCKSDB_DISK_BYTES)) {
@@ -373,7 +391,7 @@ Test(disk_full_by_default, deletes_end_a_shortage_with_only_the_log_in_rocksdb, 
     node_finish(&node);
 }
 
-/* Lets the small disk have so many more files, however many bytes are free. */
+/* Limits the file system to count more inodes, regardless of the free bytes. */
 static void allow_files(uint64_t count)
 {
     char options[64];
@@ -385,7 +403,7 @@ static void allow_files(uint64_t count)
     cr_assert_eq(mount("none", node.data_dir, NULL, MS_REMOUNT, options), 0);
 }
 
-/* A flush that finds no room ends storaged, which is not its fault. */
+/* A flush that runs out of space makes storaged exit, but that exit does not count as a crash. */
 Test(disk_full_by_default, rocksdb_out_of_space_does_not_stop_the_node)
 {
     char path[FILES_PATH_BYTES];
@@ -398,7 +416,7 @@ Test(disk_full_by_default, rocksdb_out_of_space_does_not_stop_the_node)
                "--restart-intensity", "0", "--request-timeout", "500", NULL);
     files_path(path, sizeof(path), "%s/wal/0000000000000003.wal", node.node_dir);
     while (access(path, F_OK) != 0) {
-        (void)usleep(5000); /* without its spare segments the log would refuse first */
+        (void)usleep(5000); /* Wait for the spare segments, or the log would reject writes first. */
     }
     allow_files(0);
     while (!node_log_has(&node, "worker died")) {
@@ -413,7 +431,7 @@ Test(disk_full_by_default, rocksdb_out_of_space_does_not_stop_the_node)
 }
 #endif
 
-/* Of snapshots and of an engine on disk. */
+/* Returns the disk usage of snapshots and the on-disk engine, in megabytes. */
 static long state_megabytes(void)
 {
     const char *const argv[] = {"du",          "-sm", "--exclude=wal", "--exclude=raft-rocksdb",
@@ -423,7 +441,7 @@ static long state_megabytes(void)
     return node_command(argv, output, sizeof(output)) == 0 ? strtol(output, NULL, 10) : LONG_MAX;
 }
 
-/* With room to spare, and though nothing is written afterwards that would push it out. */
+/* Deleted data is reclaimed even if the disk has plenty of space and no further writes arrive. */
 Test(disk_full, deleted_data_is_reclaimed_from_disk)
 {
     struct ms_instant since;
@@ -439,7 +457,7 @@ Test(disk_full, deleted_data_is_reclaimed_from_disk)
             .method = "PUT", .path = key, .body = value, .body_bytes = VALUE_BYTES};
 
         (void)snprintf(key, sizeof(key), "/fill/%05d", i);
-        cr_assert_gt(getrandom(value, VALUE_BYTES, 0), 0); /* equal ones would be packed */
+        cr_assert_gt(getrandom(value, VALUE_BYTES, 0), 0); /* Random values do not compress. */
         ASSERT_STATUS(http_send(client, &put, &response), 204);
     }
     admin_command(&node, "snapshot", text, sizeof(text));
@@ -447,7 +465,7 @@ Test(disk_full, deleted_data_is_reclaimed_from_disk)
     since = ms_clock_now();
     while (state_megabytes() > EMPTY_MEGABYTES) {
         cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), TEST_TIMEOUT_MS);
-        (void)usleep(50000); /* nothing announces it */
+        (void)usleep(50000); /* There is no notification, so poll. */
     }
     node_finish(&node);
 }
@@ -456,7 +474,10 @@ Test(disk_full_by_default, a_file_size_limit_is_a_full_disk_as_well, .timeout = 
 {
     struct node_launch launch = {.file_bytes_max = 3 * 1024 * 1024};
 
-    /* Segments are larger than that: the very start must say so, or serve reads. Never crash. */
+    /*
+     * The limit is smaller than a log segment. The node must either fail to start with a message or
+     * serve reads, but never crash.
+     */
     node_spawn(&node, &launch);
     if (node_wait_notify(&node, "READY=1", NODE_DEADLINE_MS, NULL, 0)) {
         make_value();
@@ -479,7 +500,7 @@ Test(disk_full_by_default, memory_limit_rejects_puts_but_allows_deletes, .timeou
     node_start(&node, "--memory-limit", MEMORY_LIMIT_TEXT, "--history", "10", NULL);
     accepted = fill();
     cr_assert_gt(accepted, 50);
-    /* The bound is kept within the engine's reserve, a quarter of it. */
+    /* Usage may exceed the limit only by the engine's reserve, which is a quarter of the limit. */
     cr_assert_lt((uint64_t)accepted * VALUE_BYTES, MEMORY_LIMIT + MEMORY_LIMIT / 4, "%d values",
                  accepted);
     assert_filled(accepted);
@@ -487,7 +508,7 @@ Test(disk_full_by_default, memory_limit_rejects_puts_but_allows_deletes, .timeou
     assert_no_worker_down();
     cr_assert(node_log_has(&node, "error storaged msg=\"the memory limit is reached"));
 
-    /* Deleting makes room, once the history behind it has been compacted. */
+    /* Deletes free memory once their history has been compacted. */
     for (int i = 0; i < accepted; i++) {
         char key[32];
 
@@ -500,7 +521,7 @@ Test(disk_full_by_default, memory_limit_rejects_puts_but_allows_deletes, .timeou
     node_finish(&node);
 }
 
-/* storaged dies on a full memory: what it rebuilds must still fit. */
+/* If storaged dies while memory is full, the rebuilt state must still fit. */
 Test(disk_full_by_default, a_full_memory_survives_kills, .timeout = 200)
 {
     int accepted;
@@ -522,7 +543,7 @@ Test(disk_full_by_default, a_full_memory_survives_kills, .timeout = 200)
     node_finish(&node);
 }
 
-/* After an error ext4 takes no writes any more; reads need none. */
+/* After a file system error, ext4 becomes read-only. Asserts that the node still serves reads. */
 static void assert_read_only_disk_serves_reads(bool has_flushed)
 {
     char image_path[FILES_PATH_BYTES];
@@ -538,13 +559,14 @@ static void assert_read_only_disk_serves_reads(bool has_flushed)
     ASSERT_STATUS(http_put(client, "/first", "f", &response), 204);
     ASSERT_STATUS(http_put(client, "/k", "stale", &response), 204);
     if (has_flushed) {
-        node_stop(&node); /* RocksDB has these in its files, and the next one only in the log */
+        /* Flushes the earlier writes to RocksDB. The next write will exist only in the log. */
+        node_stop(&node);
         node_start(&node, "--request-timeout", "1000", NULL);
     }
     ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     storaged = admin_worker(&node, "storaged").pid;
     disk_make_read_only(&disk);
-    /* If it is this one that finds out, it is neither done nor refused. */
+    /* The write that first hits the error has an unknown outcome (504). */
     cr_assert_geq(http_put(client, "/other", "v", &response), 504);
     if (response.status == 504) {
         (void)admin_wait_replaced(&node, "storaged", storaged);
@@ -571,6 +593,6 @@ Test(disk_full, read_only_disk_still_serves_reads_after_a_flush)
     if (on_rocksdb()) {
         assert_read_only_disk_serves_reads(true);
     } else {
-        node_finish(&node); /* the memory engine does not flush */
+        node_finish(&node); /* The memory engine does not flush. */
     }
 }

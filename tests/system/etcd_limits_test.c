@@ -1,5 +1,5 @@
 /*
- * Clients of etcd's API that ask for very much, or leave in the middle of it.
+ * Tests for etcd API clients that make very large requests or disconnect in the middle of a call.
  */
 #include <poll.h>
 #include <signal.h>
@@ -27,7 +27,7 @@ static bool has_response(int fd, int wait_ms)
     return poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, wait_ms) == 1;
 }
 
-/* Asks until the answer has this in it. */
+/* Repeats a request until the response contains wanted. */
 static void await(const char *path, const char *body, const char *wanted)
 {
     for (int waited_ms = 0; waited_ms < NODE_DEADLINE_MS; waited_ms += 5) {
@@ -66,7 +66,7 @@ static void put_hundreds(unsigned count)
     }
 }
 
-/* ---- much ------------------------------------------------------------------------------------ */
+/* ---- large requests ---- */
 
 static void scan_many_keys(void)
 {
@@ -84,7 +84,7 @@ static void scan_many_keys(void)
     (void)http_raw_read(fd, text, sizeof(text), NODE_DEADLINE_MS, &closed);
     cr_assert_not_null(strstr(text, "\"count\":\"10000\""), "%s", text);
     (void)close(fd);
-    /* One that writes cannot pause. */
+    /* A transaction that writes cannot be scanned incrementally, so it is rejected. */
     ASSERT_STATUS(call("/v3/kv/txn", repeat("{\"success\":[", COUNT_ALL, 127,
                                             "{\"request_put\":{\"key\":\"eA==\"}}]}")),
                   400);
@@ -108,7 +108,10 @@ static void read_large_values(void)
     cr_assert_null(strstr(response.body, text));
 }
 
-/* The range from the longest key of tildes plus a zero byte on. In base64 "~~~" is "fn5+". */
+/*
+ * Returns a range request that starts at the longest key of tildes plus a zero byte. "~~~" is
+ * "fn5+" in base64.
+ */
 static const char *range_after_longest_key(void)
 {
     return repeat("{\"key\":\"", "fn5+", MS_KEY_BYTES_MAX / 3, "fn4A\",\"range_end\":\"AA==\"}");
@@ -163,7 +166,7 @@ Test(etcd_limits, busy_stream_does_not_starve_other_clients)
     node_finish(&node);
 }
 
-/* The number that follows name in a message; 0 if it is left out. */
+/* Returns the number in the JSON field name of a message, or 0 if the field is absent. */
 static uint64_t number_of(const char *message, const char *name)
 {
     const char *at = strstr(message, name);
@@ -171,7 +174,10 @@ static uint64_t number_of(const char *message, const char *name)
     return at != NULL ? strtoull(at + strlen(name) + strlen(":\""), NULL, 10) : 0;
 }
 
-/* Begins many watches in one stream, and reads until each has had an event. */
+/*
+ * Creates many watches on one stream. Checks that each watch's first event directly follows its
+ * creation revision.
+ */
 static void check_first_events(void)
 {
     enum {
@@ -182,7 +188,7 @@ static void check_first_events(void)
     FILE *stream = fdopen(fd, "r");
     uint64_t created_at[WATCHES] = {0};
 
-    /* HTTP/1.0: lines without chunks around them. */
+    /* HTTP/1.0 avoids chunked encoding, so the response can be read line by line. */
     cr_assert_gt(
         dprintf(fd, "POST /v3/watch HTTP/1.0\r\nContent-Length: %zu\r\n\r\n%s", strlen(body), body),
         0);
@@ -243,7 +249,7 @@ Test(etcd_limits, lock_waiter_that_disconnects_is_dequeued)
 
 Test(etcd_limits, continuous_keepalives_do_not_delay_shutdown)
 {
-    static char reply[16 << 20]; /* far less than all answers */
+    static char reply[16 << 20]; /* Much smaller than all responses together. */
     bool closed;
     int fd;
 

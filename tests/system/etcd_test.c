@@ -1,7 +1,6 @@
 /*
- * etcd's v3 API in JSON, as its clients use it over HTTP/1.1. What each call answers is compared
- * with etcd's own answers by tests/conformance/etcd_pairs.sh; here it is about what a client relies
- * on while the node lives through something.
+ * Tests for the etcd v3 JSON API over HTTP/1.1, focused on the guarantees that must hold during
+ * failures. tests/conformance/etcd_pairs.sh compares individual responses with those of etcd.
  */
 #include "tests/system/fixture.h"
 
@@ -20,7 +19,10 @@ static int call(const char *path, const char *body)
     return send_with("POST", path, body, "Content-Type: application/json");
 }
 
-/* The string at a path of names in the last answer; "" if there is none. */
+/*
+ * Returns the string field outer.inner of the last response, or "" if it is absent. inner may be
+ * NULL.
+ */
 static const char *field(const char *outer, const char *inner)
 {
     static char text[256];
@@ -50,7 +52,10 @@ Test(etcd, both_apis_see_the_same_keys)
     node_finish(&node);
 }
 
-/* The session of a lock: the key goes with its lease, and stays while that is renewed. */
+/*
+ * A lock session relies on this: the key stays while its lease is renewed, and is deleted with the
+ * lease.
+ */
 Test(etcd, a_lease_outlives_the_workers_that_renew_it)
 {
     char renew[64];
@@ -70,7 +75,7 @@ Test(etcd, a_lease_outlives_the_workers_that_renew_it)
     node_finish(&node);
 }
 
-/* Writes what is in the last answer's lines to a file: the pieces, and the sum of them. */
+/* Decodes the snapshot chunks and the checksum in the last response, and writes them to a file. */
 static void save_snapshot(const char *path)
 {
     FILE *file = fopen(path, "wb");
@@ -126,7 +131,7 @@ Test(etcd, leases_are_listed_in_order_of_expiry)
     node_finish(&node);
 }
 
-/* What is refused is decided by the state, which is made anew from the log here. */
+/* Alarms are part of the replicated state, which storaged rebuilds from the log after the crash. */
 Test(etcd, an_alarm_outlives_a_crash_of_storaged)
 {
     static const char alarm[] = "{\"action\":\"%s\",\"alarm\":\"NOSPACE\"}";
@@ -192,7 +197,7 @@ Test(etcd, invalid_requests_change_nothing)
 
 /* ---- locks and elections --------------------------------------------------------------------- */
 
-/* Reads until the text has come. */
+/* Reads from fd until text has been received. */
 static void expect_text(int fd, const char *text)
 {
     struct pollfd wait = {.fd = fd, .events = POLLIN};
@@ -205,7 +210,7 @@ static void expect_text(int fd, const char *text)
     }
 }
 
-/* Leases 1 to 3, and a watch of the line "/l". */
+/* Starts the node, grants leases 1 to 3, and returns a connection that watches the lock "/l". */
 static int start_lock_test(void)
 {
     int events;
@@ -220,7 +225,7 @@ static int start_lock_test(void)
     return events;
 }
 
-/* Until so many watches are there: each waiting candidate has two. */
+/* Waits until the node has count watches. Each waiting lock candidate uses two. */
 static void await_watches(const char *count)
 {
     const struct ms_instant start = ms_clock_now();
@@ -250,7 +255,8 @@ Test(etcd, lock_passes_to_the_next_remaining_waiter)
     (void)admin_kill_worker(&node, "raftd", SIGKILL);
     ASSERT_STATUS(call("/v3/lease/revoke", "{\"ID\":1}"), 200);
     cr_assert_str_eq(field("header", "revision"), "6");
-    expect_text(third, "\"revision\":\"6\""); /* and not before */
+    /* The lock is acquired only at the revoke's revision. */
+    expect_text(third, "\"revision\":\"6\"");
     expect_text(third, "\"key\":\"L2wvMw==\"");
     (void)close(third);
     (void)close(events);

@@ -1,7 +1,7 @@
 /*
- * How long clients wait when the leader, or a part of it, is gone.
+ * Measures how long clients wait when the leader or one of its workers fails.
  *
- * The times are printed. What is asserted leaves room for a machine that does much else.
+ * The measured times are printed. The asserted limits are loose enough for a busy machine.
  */
 #include <signal.h>
 
@@ -16,7 +16,10 @@ enum {
 
 CLUSTER_SUITE(failover);
 
-/* Kills a worker of the leader; returns after how many milliseconds the leader acknowledges. */
+/*
+ * Kills one of the leader's workers. Returns the milliseconds until that node acknowledges a write
+ * again.
+ */
 static int kill_worker(size_t leader, const char *name)
 {
     const struct ms_instant since = ms_clock_now();

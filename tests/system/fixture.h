@@ -1,7 +1,7 @@
 /*
- * fixture: one node and one client for each test of a file.
+ * Test fixture: one node and one HTTP client for each test.
  *
- * A test ends with node_finish(&node); one that does not get there shows the node's log.
+ * A test ends with node_finish(&node). If it fails before that, the node's log is printed.
  */
 #ifndef METASTORE_TESTS_SYSTEM_FIXTURE_H
 #define METASTORE_TESTS_SYSTEM_FIXTURE_H
@@ -21,11 +21,13 @@ static struct node node;
 static struct http_client *client;
 static struct http_response response;
 
+/* Reports a failure in support code as a Criterion failure. */
 static inline void fixture_fail(const char *text)
 {
     cr_assert_fail("%s", text);
 }
 
+/* Prepares the node and the HTTP client before each test. Does not start the node. */
 static inline void fixture_init(void)
 {
     check_set_handler(fixture_fail);
@@ -33,6 +35,7 @@ static inline void fixture_init(void)
     client = http_client_create(node.url);
 }
 
+/* Frees the client and removes the node after each test. */
 static inline void fixture_fini(void)
 {
     http_response_fini(&response);
@@ -44,7 +47,7 @@ static inline void fixture_fini(void)
 #define SYSTEM_SUITE(name) \
     TestSuite(name, .init = fixture_init, .fini = fixture_fini, .timeout = 120)
 
-/* The answer has this status; otherwise says what it was. */
+/* Asserts that expression returns the HTTP status wanted. On failure, prints the last response. */
 #define ASSERT_STATUS(expression, wanted)                                                          \
     do {                                                                                           \
         int status_ = (expression);                                                                \
@@ -52,7 +55,7 @@ static inline void fixture_fini(void)
                      (wanted), response.body != NULL ? response.body : "", response.error);              \
     } while (0)
 
-/* The last answer is an error as the manual describes it: JSON with "error" and "code". */
+/* Asserts that the last response has the documented error body: JSON with "error" and "code". */
 static inline void assert_error_body(int code)
 {
     json_error_t error;
@@ -82,7 +85,7 @@ static inline int send_with(const char *method, const char *path, const char *bo
     return http_send(client, &request, &response);
 }
 
-/* Sends a POST on a connection of its own, and returns that. */
+/* Sends a POST on a new connection and returns its descriptor without reading the response. */
 static inline int begin_call(const char *path, const char *body)
 {
     const int fd = http_raw_connect(node.port);
@@ -96,7 +99,7 @@ static inline int begin_call(const char *path, const char *body)
     return fd;
 }
 
-/* The last answer's body is exactly this text. */
+/* Asserts that the body of the last response equals text. */
 static inline void assert_body(const char *text)
 {
     cr_assert_eq(response.body_bytes, strlen(text), "body is \"%s\"", response.body);

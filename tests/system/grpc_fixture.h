@@ -1,6 +1,6 @@
 /*
- * grpc_fixture: a client of gRPC as its libraries make it, with all calls on one connection.
- * Messages are written and read by the numbers that fields have in etcd's rpc.proto.
+ * A minimal gRPC client that, like real client libraries, multiplexes all calls on one connection.
+ * Messages are encoded and decoded using the field numbers of etcd's rpc.proto.
  */
 #ifndef METASTORE_TESTS_SYSTEM_GRPC_FIXTURE_H
 #define METASTORE_TESTS_SYSTEM_GRPC_FIXTURE_H
@@ -14,7 +14,7 @@
 #include "tests/system/fixture.h"
 
 enum {
-    GRPC_FRAME_BYTES = 5, /* a zero and the length, in front of each message */
+    GRPC_FRAME_BYTES = 5, /* Message prefix: the compression flag and the length. */
     GRPC_MESSAGE_BYTES = 256
 };
 
@@ -25,13 +25,14 @@ struct grpc_message {
     size_t len_bytes;
 };
 
-/* A field: the number in it, or the bytes. Zero if the message has none, as protobuf means it. */
+/* A decoded protobuf field, which holds a number or bytes. An absent field is all zeros. */
 struct grpc_field {
     uint64_t number;
     const uint8_t *data;
     size_t len_bytes;
 };
 
+/* Appends a raw varint to a message. */
 static inline void grpc_add_varint(struct grpc_message *message, uint64_t value)
 {
     do {
@@ -41,12 +42,14 @@ static inline void grpc_add_varint(struct grpc_message *message, uint64_t value)
     } while (value > 0);
 }
 
+/* Appends an integer field to a message. */
 static inline void grpc_add_number(struct grpc_message *message, unsigned field, uint64_t value)
 {
     grpc_add_varint(message, field << 3);
     grpc_add_varint(message, value);
 }
 
+/* Appends a length-delimited field to a message. */
 static inline void grpc_add_bytes(struct grpc_message *message, unsigned field, const void *data,
                                   size_t len_bytes)
 {
@@ -57,11 +60,13 @@ static inline void grpc_add_bytes(struct grpc_message *message, unsigned field, 
     message->len_bytes += len_bytes;
 }
 
+/* Appends a string field to a message. */
 static inline void grpc_add_text(struct grpc_message *message, unsigned field, const char *text)
 {
     grpc_add_bytes(message, field, text, strlen(text));
 }
 
+/* Decodes the varint at *at and advances *at past it. */
 static inline uint64_t grpc_read_varint(const uint8_t **at, const uint8_t *end)
 {
     uint64_t value = 0;
@@ -78,7 +83,7 @@ static inline uint64_t grpc_read_varint(const uint8_t **at, const uint8_t *end)
     return 0;
 }
 
-/* The first field of this number within the message that outer is. */
+/* Returns the first field with the number wanted in the message outer. */
 static inline struct grpc_field grpc_field(struct grpc_field outer, unsigned wanted)
 {
     const uint8_t *at = outer.data;
@@ -109,18 +114,19 @@ struct grpc_client {
     nghttp2_session *session;
 };
 
-/* One call: requests go out as they are added, until is_last. */
+/* One gRPC call. Requests are sent as they are added, until is_last is set. */
 struct grpc_call {
     int32_t id;
-    struct grpc_message request; /* with its frame; what is left to be sent */
+    struct grpc_message request; /* The framed request that has not been sent yet. */
     bool is_last;
     uint8_t response[4 * GRPC_MESSAGE_BYTES];
     size_t response_bytes;
     bool is_closed;
-    char status[8]; /* "" without trailers */
+    char status[8]; /* Value of grpc-status, or "" if no trailers have arrived. */
     char text[128];
 };
 
+/* nghttp2 callback that writes frames to the socket. */
 static inline ssize_t grpc_on_send(nghttp2_session *session, const uint8_t *data, size_t len_bytes,
                                    int flags, void *ctx)
 {
@@ -132,6 +138,7 @@ static inline ssize_t grpc_on_send(nghttp2_session *session, const uint8_t *data
                                                     : NGHTTP2_ERR_CALLBACK_FAILURE;
 }
 
+/* nghttp2 callback that supplies a call's queued request. */
 static inline ssize_t grpc_on_request_wanted(nghttp2_session *session, int32_t id, uint8_t *buf,
                                              size_t buf_bytes, uint32_t *flags,
                                              nghttp2_data_source *source, void *ctx)
@@ -149,6 +156,7 @@ static inline ssize_t grpc_on_request_wanted(nghttp2_session *session, int32_t i
     return len_bytes == 0 && !call->is_last ? NGHTTP2_ERR_DEFERRED : (ssize_t)len_bytes;
 }
 
+/* nghttp2 callback that stores the grpc-status and grpc-message trailers. */
 static inline int grpc_on_header(nghttp2_session *session, const nghttp2_frame *frame,
                                  const uint8_t *name, size_t name_bytes, const uint8_t *value,
                                  size_t value_bytes, uint8_t flags, void *ctx)
@@ -165,6 +173,7 @@ static inline int grpc_on_header(nghttp2_session *session, const nghttp2_frame *
     return 0;
 }
 
+/* nghttp2 callback that appends received data to the call's response buffer. */
 static inline int grpc_on_data(nghttp2_session *session, uint8_t flags, int32_t id,
                                const uint8_t *data, size_t len_bytes, void *ctx)
 {
@@ -178,6 +187,7 @@ static inline int grpc_on_data(nghttp2_session *session, uint8_t flags, int32_t 
     return 0;
 }
 
+/* nghttp2 callback that marks a call as closed. */
 static inline int grpc_on_close(nghttp2_session *session, int32_t id, uint32_t code, void *ctx)
 {
     struct grpc_call *call = nghttp2_session_get_stream_user_data(session, id);
@@ -188,6 +198,7 @@ static inline int grpc_on_close(nghttp2_session *session, int32_t id, uint32_t c
     return 0;
 }
 
+/* Opens an HTTP/2 connection to the node. */
 static inline void grpc_connect(struct grpc_client *grpc)
 {
     nghttp2_session_callbacks *callbacks;
@@ -203,13 +214,14 @@ static inline void grpc_connect(struct grpc_client *grpc)
     cr_assert_eq(nghttp2_submit_settings(grpc->session, 0, NULL, 0), 0);
 }
 
+/* Closes the connection and frees its session. */
 static inline void grpc_disconnect(struct grpc_client *grpc)
 {
     nghttp2_session_del(grpc->session);
     (void)close(grpc->fd);
 }
 
-/* Adds a request to the call, which has none that waits. */
+/* Queues a request on a call. The call must have no unsent request. */
 static inline void grpc_send(struct grpc_client *grpc, struct grpc_call *call,
                              const struct grpc_message *request, bool is_last)
 {
@@ -221,9 +233,11 @@ static inline void grpc_send(struct grpc_client *grpc, struct grpc_call *call,
     memcpy(framed->bytes + GRPC_FRAME_BYTES, request->bytes, request->len_bytes);
     framed->len_bytes = GRPC_FRAME_BYTES + request->len_bytes;
     call->is_last = is_last;
-    (void)nghttp2_session_resume_data(grpc->session, call->id); /* it may not have begun */
+    /* Fails harmlessly if the stream has not started. */
+    (void)nghttp2_session_resume_data(grpc->session, call->id);
 }
 
+/* Returns the HTTP path of a call such as "KV/Put", in a static buffer. */
 static inline const char *grpc_path(const char *name)
 {
     static char path[64];
@@ -232,7 +246,7 @@ static inline const char *grpc_path(const char *name)
     return path;
 }
 
-/* Begins a call, named as "KV/Put", with its first request. */
+/* Starts a call, such as "KV/Put", with its first request. */
 static inline void grpc_begin(struct grpc_client *grpc, struct grpc_call *call, const char *name,
                               const struct grpc_message *request, bool is_last)
 {
@@ -256,7 +270,7 @@ static inline void grpc_begin(struct grpc_client *grpc, struct grpc_call *call, 
     cr_assert_gt(call->id, 0);
 }
 
-/* Sends what there is, and waits until something comes. */
+/* Sends all queued frames, then waits for incoming data and processes it. */
 static inline void grpc_exchange(struct grpc_client *grpc)
 {
     struct pollfd wait = {.fd = grpc->fd, .events = POLLIN};
@@ -270,7 +284,10 @@ static inline void grpc_exchange(struct grpc_client *grpc)
     cr_assert_eq(nghttp2_session_mem_recv(grpc->session, bytes, (size_t)got), got);
 }
 
-/* The call's next answer, which stays until something is sent or received; false: none is there. */
+/*
+ * Removes the call's next response and stores it in *out, which is valid until this function is
+ * called again. Returns false if no complete response has arrived.
+ */
 static inline bool grpc_next_response(struct grpc_call *call, struct grpc_field *out)
 {
     static uint8_t message[sizeof(call->response)];

@@ -1,6 +1,6 @@
 /*
- * Clients of gRPC while the node's workers die. They keep one connection for everything, so what a
- * death costs one call must not cost the others.
+ * Tests for gRPC clients while the node's workers are killed. All calls share one connection, so a
+ * failure of one call must not affect the others.
  */
 #include <signal.h>
 #include <stdio.h>
@@ -17,23 +17,23 @@ enum {
 
 static struct grpc_client grpc;
 
-/* Asks for one key: puts it, reads it, and puts it again if nobody did meanwhile. And so on. */
+/* A client that repeats three steps on one key: put, read, and a put conditional on the version. */
 struct caller {
     struct grpc_call call;
     unsigned done;
     char key[16];
 };
 
-/* A lease that is renewed by one call, as often as that is answered. */
+/* A keep-alive stream that renews a lease again after each response. */
 struct keepalive {
     struct grpc_call call;
     unsigned done;
     uint64_t lease;
-    struct ms_instant sent;    /* the renewal that is under way */
-    struct ms_instant renewed; /* when the last one that was answered was sent */
+    struct ms_instant sent;    /* Send time of the pending renewal. */
+    struct ms_instant renewed; /* Send time of the last successful renewal. */
 };
 
-/* So often the caller has written its key before this step. */
+/* Returns how many times the caller has written its key before the current step. */
 static unsigned version_of(const struct caller *caller)
 {
     return caller->done / 3 * 2 + (caller->done % 3 > 0);
@@ -61,7 +61,7 @@ static void begin(struct caller *caller)
         grpc_begin(&grpc, &caller->call, "KV/Range", &request, true);
         break;
     default:
-        grpc_add_text(&part, 3, caller->key); /* its version is ... */
+        grpc_add_text(&part, 3, caller->key); /* Compare the key's version. */
         grpc_add_number(&part, 4, version_of(caller));
         grpc_add_bytes(&request, 1, part.bytes, part.len_bytes);
         add_put(&put, caller);
@@ -72,7 +72,7 @@ static void begin(struct caller *caller)
     }
 }
 
-/* What the step was answered: nothing was lost, and nothing done twice. */
+/* Checks the step's response, to verify that no write was lost or applied twice. */
 static void check(struct caller *caller)
 {
     struct grpc_field message = {0};
@@ -101,7 +101,7 @@ static void renew(struct keepalive *keepalive, bool is_first)
     }
 }
 
-/* A lease is there for its whole time, counted from when its last renewal was sent. */
+/* Checks that the lease lasts for its full TTL, counted from when its last renewal was sent. */
 static void check_renewal(struct keepalive *keepalive, struct grpc_field message)
 {
     const uint64_t passed_ms = ms_clock_elapsed_ms(keepalive->renewed, ms_clock_now());
@@ -132,7 +132,10 @@ static void handle_responses(struct caller *callers, struct keepalive *keepalive
     }
 }
 
-/* Until each has had two more answers: the second one's request was sent after now. */
+/*
+ * Runs until every client has had two more responses, so that each has completed a request sent
+ * after this call.
+ */
 static void serve_all(struct caller *callers, struct keepalive *keepalive)
 {
     const unsigned renewals = keepalive->done + 2;
@@ -169,7 +172,7 @@ Test(grpc, calls_outlive_the_workers_that_serve_them)
 {
     static struct caller callers[CALLERS];
     static struct keepalive keepalive;
-    /* Longer than the lease lasts by itself. */
+    /* Longer than the lease would last without renewals. */
     const uint64_t killing_ms = getenv("MS_LONG") != NULL ? 60000 : 2 * TTL_S * 1000;
     struct ms_instant start;
 

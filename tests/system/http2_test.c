@@ -1,6 +1,6 @@
 /*
- * What a hostile client of HTTP/2 sends: each time the connection suffers, no worker does, memory
- * stays bounded, and others are served.
+ * Tests with hostile HTTP/2 clients. The attacking connection may fail, but no worker may restart,
+ * memory must stay bounded, and other clients must be served.
  */
 #include <arpa/inet.h>
 #include <netinet/in.h>
@@ -11,15 +11,18 @@
 
 #include "tests/system/fixture.h"
 
-/* More than apid ever needs for what is done here; each case once took hundreds. */
+/*
+ * Limit on apid's peak memory. Without its protections, apid would use hundreds of megabytes in
+ * these tests.
+ */
 #define MEMORY_MAX_KB (100 << 10)
 
-/* What it may hold beside that of answers that are not read; of streams half as much. */
+/* Additional memory that apid may use for unread responses. Streaming responses get half of it. */
 #define RESPONSES_MAX_KB (256 << 10)
 
 SYSTEM_SUITE(http2);
 
-/* RFC 9113 6: the types of frames, and flags. */
+/* Frame types and flags (RFC 9113, section 6). */
 enum {
     DATA = 0,
     HEADERS = 1,
@@ -33,13 +36,16 @@ enum {
     END_HEADERS = 4
 };
 
-/* GET and PUT, scheme http, authority x (RFC 7541 6); the path follows. */
+/*
+ * HPACK-encoded method, scheme "http" and authority "x" (RFC 7541, section 6). The path must
+ * follow.
+ */
 static const char get[] = "\x82\x86\x01\x01x\x04";
 static const char put[] = "\x02\x03PUT\x86\x01\x01x\x04";
 static const char post[] = "\x83\x86\x01\x01x\x04";
 static const char window_closed[] = "\0\x04\0\0\0";
 
-/* Writes a frame to room, and returns its length. */
+/* Encodes a frame into buf and returns its length. */
 static size_t write_frame(char *buf, int type, int flags, uint32_t stream, const void *payload,
                           size_t len_bytes)
 {
@@ -55,7 +61,7 @@ static size_t write_frame(char *buf, int type, int flags, uint32_t stream, const
     return 9 + len_bytes;
 }
 
-/* False when the node has closed the connection. */
+/* Sends one frame. Returns false if the node has closed the connection. */
 static bool send_frame(int fd, int type, int flags, uint32_t stream, const void *payload,
                        size_t len_bytes)
 {
@@ -76,7 +82,7 @@ static bool send_request(int fd, const char *method, size_t method_bytes, const 
                       method_bytes + 1 + strlen(path));
 }
 
-/* A connection with these SETTINGS. */
+/* Opens a connection and sends the preface with the given SETTINGS payload. */
 static int connect_h2(const void *settings, size_t len_bytes)
 {
     int fd = http_raw_connect(node.port);
@@ -86,7 +92,10 @@ static int connect_h2(const void *settings, size_t len_bytes)
     return fd;
 }
 
-/* No worker was replaced, others are served, and apid never held more. */
+/*
+ * Asserts that apid was not restarted, still serves other clients, and never used more than max_kb
+ * of memory.
+ */
 static void assert_unharmed_within(long max_kb)
 {
     const struct admin_worker apid = admin_worker(&node, "apid");
@@ -117,7 +126,7 @@ static void assert_unharmed(void)
     assert_unharmed_within(MEMORY_MAX_KB);
 }
 
-/* The node ends the connection with a GOAWAY of this code. */
+/* Asserts that the node closes the connection with a GOAWAY that has the given error code. */
 static void assert_goaway(int fd, uint8_t code)
 {
     static char reply[1 << 20];
@@ -125,7 +134,7 @@ static void assert_goaway(int fd, uint8_t code)
     size_t len_bytes = http_raw_read(fd, reply, sizeof(reply), NODE_DEADLINE_MS, &closed);
 
     cr_assert(closed, "the connection is still open");
-    /* Behind everything else: the last stream, and the code. */
+    /* GOAWAY is the last frame. Its payload is the last stream ID and the error code. */
     cr_assert_geq(len_bytes, 17);
     cr_assert_eq(reply[len_bytes - 17 + 3], GOAWAY);
     cr_assert_eq(reply[len_bytes - 1], code);
@@ -139,7 +148,7 @@ Test(http2, windows_that_close_and_open_again)
 
     node_start(&node, NULL);
     fd = connect_h2("", 0);
-    for (uint32_t id = 1; id < 2000; id += 2) { /* and nothing is read */
+    for (uint32_t id = 1; id < 2000; id += 2) { /* The responses are never read. */
         (void)send_request(fd, get, sizeof(get) - 1, "/metrics", END_STREAM, id);
     }
     (void)send_frame(fd, SETTINGS, 0, 0, window_closed, 6);
@@ -149,7 +158,7 @@ Test(http2, windows_that_close_and_open_again)
     node_finish(&node);
 }
 
-/* One byte on the wire is one header in memory. */
+/* With HPACK indexing, one byte on the wire expands to a whole header in memory. */
 Test(http2, header_expansion_is_bounded)
 {
     static char references[16384];
@@ -174,7 +183,10 @@ Test(http2, header_expansion_is_bounded)
     node_finish(&node);
 }
 
-/* Who opens no window leaves its answers to us. Others get theirs, large ones too. */
+/*
+ * A client that keeps its flow-control window closed forces the node to buffer responses. Other
+ * clients must still get theirs, even large ones.
+ */
 Test(http2, unread_responses_are_bounded)
 {
     static char value[1500000];
@@ -199,7 +211,7 @@ Test(http2, unread_responses_are_bounded)
     node_finish(&node);
 }
 
-/* Bodies that never end: the windows stay closed when there are many. */
+/* With many unfinished request bodies, the node stops opening flow-control windows. */
 Test(http2, unfinished_bodies_are_bounded)
 {
     static const char part[16384];
@@ -232,7 +244,7 @@ Test(http2, rapid_reset_is_harmless)
     node_finish(&node);
 }
 
-/* Frames that cost the client nothing and bring it nothing. */
+/* Floods of frames that cost the client nothing and do no useful work. */
 Test(http2, flood_of_no_op_frames_gets_goaway)
 {
     static const struct {
@@ -263,7 +275,10 @@ Test(http2, flood_of_no_op_frames_gets_goaway)
     node_finish(&node);
 }
 
-/* Reads up to the next frame of this type. False: the connection has ended. */
+/*
+ * Reads up to and including the next frame of the given type. Returns false if the connection ends
+ * first.
+ */
 static bool await_frame(int fd, int type)
 {
     static char payload[1 << 16];
@@ -282,7 +297,7 @@ static bool await_frame(int fd, int type)
     return false;
 }
 
-/* Waits until the node has seen all that was sent, or has had enough of it. */
+/* Waits until the node has processed everything sent so far, or has closed the connection. */
 static void await_ping_ack(int fd)
 {
     (void)send_frame(fd, PING, 0, 0, "8 bytes.", 8);
@@ -304,7 +319,7 @@ static void put_megabyte(void)
     ASSERT_STATUS(http_put(client, "/big", value, &response), 204);
 }
 
-/* Each is within the limit of one head, and waits for its body. */
+/* Each stream's headers are within the per-request limit, and each stream waits for its body. */
 Test(http2, header_expansion_on_all_streams_is_bounded)
 {
     static const char start[] = "\x83\x86\x01\x01x\x04\x02/k\x40\x01z";
@@ -326,7 +341,10 @@ Test(http2, header_expansion_on_all_streams_is_bounded)
     node_finish(&node);
 }
 
-/* A connection with as many calls as there may be, and no window for their answers. */
+/*
+ * Opens a connection with a closed flow-control window and starts the maximum number of calls on
+ * it.
+ */
 static int call_without_window(const char *path, const char *body)
 {
     const int fd = connect_h2(window_closed, 6);
@@ -338,7 +356,10 @@ static int call_without_window(const char *path, const char *body)
     return fd;
 }
 
-/* They take steps, so many are begun before the first answer shows that nobody reads. */
+/*
+ * Range reads are incremental, so many of them start before the first response reveals that the
+ * client is not reading.
+ */
 Test(http2, unread_range_responses_are_bounded)
 {
     int fd;
@@ -374,7 +395,7 @@ Test(http2, unread_watch_events_are_bounded)
     node_finish(&node);
 }
 
-/* Each of them ends its watch while all the others are yet to be told. */
+/* Each observer cancels its watch while the same event is still being delivered to the others. */
 Test(http2, many_observers_lose_their_leader)
 {
     int fds[30];

@@ -1,6 +1,6 @@
 /*
- * What no decent client sends: oversized, truncated, slow and plainly wrong HTTP. The node answers
- * or closes, within bounds, and goes on serving everybody else.
+ * Tests with oversized, truncated, slow and malformed HTTP requests. The node must respond or close
+ * the connection in bounded time, and keep serving other clients.
  */
 #include <poll.h>
 #include <signal.h>
@@ -13,7 +13,7 @@
 
 SYSTEM_SUITE(http_limits);
 
-/* No worker was replaced, and requests are answered. */
+/* Asserts that no worker was restarted and that requests still succeed. */
 static void assert_unharmed(void)
 {
     struct admin_worker workers[ADMIN_WORKERS_MAX];
@@ -35,7 +35,8 @@ static int exchange(const char *text)
 }
 
 /*
- * The same on a connection that stays open: the answer must not wait for the rest of the request.
+ * Like exchange(), but keeps the connection open. The node must respond without waiting for the
+ * rest of the request.
  */
 static int exchange_open(const char *text)
 {
@@ -104,7 +105,8 @@ Test(http_limits, random_bytes_do_no_harm)
             bytes[j] = (uint8_t)test_random(&state);
         }
         if (i % 2 == 0 && len_bytes > 32) {
-            memcpy(bytes, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", 24); /* then frames of noise */
+            /* A valid HTTP/2 preface followed by random frames. */
+            memcpy(bytes, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", 24);
         }
         (void)http_raw_exchange(node.port, bytes, len_bytes, reply, sizeof(reply));
     }
@@ -112,7 +114,7 @@ Test(http_limits, random_bytes_do_no_harm)
     node_finish(&node);
 }
 
-/* Cut anywhere, a request is no request: what was not sent whole must have no effect. */
+/* A request that is truncated at any offset must have no effect. */
 Test(http_limits, truncated_request_has_no_effect)
 {
     static const char request[] =
@@ -151,7 +153,7 @@ Test(http_limits, header_bombs_are_rejected)
     status = http_raw_exchange(node.port, bomb, BOMB + 4, reply, sizeof(reply));
     cr_assert(status == 0 || status == 400 || status == 413 || status == 431, "%d", status);
 
-    /* Very many small ones. */
+    /* Many small headers. */
     at = (size_t)sprintf(bomb, "GET /k HTTP/1.1\r\nHost: h\r\n");
     while (at < BOMB - 16) {
         at += (size_t)sprintf(bomb + at, "a: b\r\n");
@@ -160,7 +162,7 @@ Test(http_limits, header_bombs_are_rejected)
     status = http_raw_exchange(node.port, bomb, at, reply, sizeof(reply));
     cr_assert(status == 0 || status == 400 || status == 413 || status == 431, "%d", status);
 
-    /* A path without end. */
+    /* A huge path. */
     at = (size_t)sprintf(bomb, "GET /");
     memset(bomb + at, 'p', BOMB - at);
     (void)strcpy(bomb + BOMB, " HTTP/1.1\r\nHost: h\r\n\r\n");
@@ -239,19 +241,16 @@ Test(http_limits, pipelined_responses_are_in_order)
 }
 
 /*
- * Clients that send a byte now and then cost a connection for a bounded time, and nothing to
- * others. The bound under test is the server's header timeout, so this test takes as long.
- */
-/*
- * Frames of types that nobody knows are ignored (RFC 9113 4.1), and nobody hears of them: a client
- * must not be able to fill the log.
+ * Unknown frame types are ignored (RFC 9113, section 4.1) and not logged, so a client cannot flood
+ * the log.
  */
 Test(http_limits, unknown_http2_frames_are_not_logged)
 {
     static const char preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
                                   "\0\0\0\4\0\0\0\0\0"; /* SETTINGS */
     static const char unknown[] = "\0\0\0\x4d\0\0\0\0\0";
-    static const char ping[] = "\0\0\x08\x06\0\0\0\0\0pingdata"; /* the last one to be seen */
+    /* The PING's echo shows that all earlier frames were processed. */
+    static const char ping[] = "\0\0\x08\x06\0\0\0\0\0pingdata";
     char reply[1024];
     size_t len_bytes = 0;
     int fd;
@@ -294,7 +293,10 @@ Test(http_limits, slow_clients_time_out_without_blocking_others)
     while (open_count > 0) {
         cr_assert_lt(ms_clock_elapsed_ms(began, ms_clock_now()), LIMIT_MS,
                      "%d slow connections are still open", open_count);
-        /* Everybody else is served meanwhile; the slow ones go on dripping. */
+        /*
+         * Other clients are served while the slow ones send one byte at a time. The server's header
+         * timeout ends this loop.
+         */
         ASSERT_STATUS(http_put(client, "/fast", "x", &response), 204);
         (void)poll(waits, SLOW, 500);
         for (int i = 0; i < SLOW; i++) {

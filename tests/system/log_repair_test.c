@@ -1,6 +1,7 @@
 /*
- * A node that sheds a damaged entry of its log dies at each step of that (storaged/README.md). Once
- * the log knows of the saved state it goes on; before that it refuses, and destroys nothing.
+ * Interrupts a node at each step of discarding a corrupt log prefix (storaged/README.md). Once the
+ * log has recorded the saved state, the node must recover. Before that, it must fail to start
+ * without destroying any data.
  */
 #include <fcntl.h>
 #include <signal.h>
@@ -19,7 +20,7 @@ SYSTEM_SUITE(log_repair);
 
 enum {
     KEYS = 20,
-    NEW_BLOCKS_MAX = 16 /* that a repair writes */
+    NEW_BLOCKS_MAX = 16 /* Upper limit on the blocks that a repair writes. */
 };
 
 enum failure {
@@ -27,10 +28,10 @@ enum failure {
     POWER_CUT
 };
 
-/* A step is done when its record is in the new segment. */
+/* A repair step, which is complete once its record is in the new segment. */
 struct step {
     enum wal_record_type record;
-    raft_index index; /* of a mark, at least */
+    raft_index index; /* Minimum index in a snapshot or compaction record. */
     char path[FILES_PATH_BYTES];
 };
 
@@ -76,7 +77,10 @@ static const char *key_of(int number)
     return key;
 }
 
-/* Spoils the entries in the middle, where a search for terms begins; a second call mends them. */
+/*
+ * Corrupts the entries in the middle of the log, where a binary search for terms starts. A second
+ * call undoes the corruption.
+ */
 static void flip_bits(void)
 {
     char path[FILES_PATH_BYTES];
@@ -111,7 +115,10 @@ static void fail_after(enum wal_record_type record, enum failure failure)
     if (!halt_init(&halt, admin_worker(&node, "storaged").pid, is_done, &step)) {
         cr_skip("needs ptrace");
     }
-    /* With a second member raftd asks for the terms. The answer to this may never come. */
+    /*
+     * Adding a second member makes raftd look up terms in the log. This command may never get a
+     * response.
+     */
     cr_assert_gt(write(admin_fd, add, strlen(add)), 0);
     halt_wait(&halt);
     if (failure == POWER_CUT) {
@@ -138,7 +145,7 @@ static void await_old_segment_gone(void)
 
     files_path(path, sizeof(path), "%s/wal/" OLD_SEGMENT, node.node_dir);
     while (files_exist(path)) {
-        (void)usleep(5000); /* nothing announces it: the test's limit ends this */
+        (void)usleep(5000); /* Poll. The test's timeout bounds the wait. */
     }
 }
 

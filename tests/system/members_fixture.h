@@ -1,6 +1,6 @@
 /*
- * members_fixture: real nodes on 127.0.0.1, each with a peer port of its own, and what tests of
- * the membership ask of them.
+ * Test fixture for membership tests: real nodes on 127.0.0.1, each with its own peer port, and
+ * helpers to query them.
  */
 #ifndef METASTORE_TESTS_SYSTEM_MEMBERS_FIXTURE_H
 #define METASTORE_TESTS_SYSTEM_MEMBERS_FIXTURE_H
@@ -31,7 +31,7 @@ enum {
 
 #define MEMBERS_SUITE(name) TestSuite(name, .init = init, .fini = fini, .timeout = 180)
 
-/* A node of the test; ids are positions, counted from 1. */
+/* A test node. Its ID equals its index in peers[], starting at 1. */
 struct peer {
     struct node node;
     char id[8];
@@ -42,15 +42,18 @@ struct peer {
 static struct peer peers[PEERS + 1];
 static struct http_response response;
 static char ctl_output[16384];
-static char key_path[FILES_PATH_BYTES]; /* "": none */
-static bool short_log;                  /* snapshots come early and little of the log is kept */
-static const char *request_limits[PEERS + 1]; /* --max-request-bytes; NULL: the default */
+static char key_path[FILES_PATH_BYTES]; /* Cluster key file, or "" for none. */
+static bool short_log;                  /* Take snapshots early and retain few log entries. */
+/* --max-request-bytes per node, or NULL for the default. */
+static const char *request_limits[PEERS + 1];
 
+/* Reports a failure in support code as a Criterion failure. */
 static inline void fail(const char *text)
 {
     cr_assert_fail("%s", text);
 }
 
+/* Prepares all nodes and their clients before each test. Does not start the nodes. */
 static inline void init(void)
 {
     check_set_handler(fail);
@@ -68,6 +71,7 @@ static inline void init(void)
     }
 }
 
+/* Frees the clients and removes all nodes after each test. */
 static inline void fini(void)
 {
     http_response_fini(&response);
@@ -79,7 +83,7 @@ static inline void fini(void)
 
 /* ---- nodes ----------------------------------------------------------------------------------- */
 
-/* "URL,URL": the peer URLs of these nodes, ended by 0. */
+/* Returns the comma-separated peer URLs of the given nodes. The list of IDs ends with 0. */
 static inline const char *peer_urls(unsigned first, ...)
 {
     static char text[LIST_BYTES];
@@ -96,6 +100,7 @@ static inline const char *peer_urls(unsigned first, ...)
     return text;
 }
 
+/* Starts node i with urls as its --cluster list, without waiting for it to become ready. */
 static inline void spawn(unsigned i, const char *urls, bool join)
 {
     const char *arguments[16] = {"--id", peers[i].id, "--cluster", urls};
@@ -122,7 +127,7 @@ static inline void spawn(unsigned i, const char *urls, bool join)
     node_spawn(&peers[i].node, &launch);
 }
 
-/* Nodes 1, 2 and 3 found a cluster. */
+/* Bootstraps a cluster of nodes 1, 2 and 3. */
 static inline void start_three(void)
 {
     for (unsigned i = 1; i <= 3; i++) {
@@ -133,6 +138,7 @@ static inline void start_three(void)
     }
 }
 
+/* Sleeps for one polling interval. */
 static inline void pause_briefly(void)
 {
     const struct timespec pause = {.tv_nsec = PAUSE_MS * 1000000L};
@@ -140,7 +146,7 @@ static inline void pause_briefly(void)
     (void)nanosleep(&pause, NULL);
 }
 
-/* Repeats a PUT until it works: there may be no leader for a moment. */
+/* Retries a PUT until it succeeds, because the cluster may briefly have no leader. */
 static inline void put(unsigned at, const char *path, const char *value)
 {
     struct ms_instant since = ms_clock_now();
@@ -156,7 +162,10 @@ static inline void put(unsigned at, const char *path, const char *value)
     } while (status != 204);
 }
 
-/* Repeats a read, linearizable or local, until it gives this value. */
+/*
+ * Retries a read until it returns value. The read is serializable if local is true, and
+ * linearizable otherwise.
+ */
 static inline void expect_value(unsigned at, const char *path, const char *value, bool local)
 {
     struct ms_instant since = ms_clock_now();
@@ -175,12 +184,13 @@ static inline void expect_value(unsigned at, const char *path, const char *value
     }
 }
 
+/* Returns an integer field of a node's status. */
 static inline uint64_t status_number_at(unsigned at, const char *name)
 {
     return admin_status_number(&peers[at].node, name);
 }
 
-/* Who leads, as a node sees it, once it is somebody. */
+/* Waits until a node reports a leader, and returns the leader's ID. */
 static inline unsigned leader_at(unsigned at)
 {
     struct ms_instant since = ms_clock_now();
@@ -194,7 +204,7 @@ static inline unsigned leader_at(unsigned at)
     return (unsigned)leader;
 }
 
-/* The same as start_three, with a value "v" at "/k". The leader's id. */
+/* Bootstraps three nodes, writes "v" to "/k", and returns the leader's ID. */
 static inline unsigned start_three_with_data(void)
 {
     start_three();
@@ -202,7 +212,7 @@ static inline unsigned start_three_with_data(void)
     return leader_at(1);
 }
 
-/* Waits until a node applied all that another one has. */
+/* Waits until node `at` has applied every entry that node `with` has committed. */
 static inline void wait_caught_up(unsigned at, unsigned with)
 {
     struct ms_instant since = ms_clock_now();
@@ -214,6 +224,7 @@ static inline void wait_caught_up(unsigned at, unsigned with)
     }
 }
 
+/* Waits until a node's log contains text. */
 static inline void wait_log(unsigned at, const char *text)
 {
     struct ms_instant since = ms_clock_now();
@@ -227,6 +238,7 @@ static inline void wait_log(unsigned at, const char *text)
 
 /* ---- requests -------------------------------------------------------------------------------- */
 
+/* Sends node `at` a request to add member id with the given peer URL. Returns the HTTP status. */
 static inline int post(unsigned at, unsigned id, const char *url)
 {
     char path[16];
@@ -245,7 +257,10 @@ static inline int delete (unsigned at, unsigned id)
     return http_delete(peers[at].client, path, &response);
 }
 
-/* metastorectl at a node with the words of one line. */
+/*
+ * Runs metastorectl against a node with printf-formatted, space-separated arguments. Returns the
+ * exit status.
+ */
 static inline int ctl(unsigned at, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 static inline int ctl(unsigned at, const char *format, ...)
@@ -278,7 +293,10 @@ static inline int ctl(unsigned at, const char *format, ...)
         cr_assert_eq(status_, (wanted), "%s: exit status %d: %s", #expression, status_, ctl_output); \
     } while (0)
 
-/* The role that a node shows for a member, or "" if it shows none; free nothing. */
+/*
+ * Returns the role that node `at` reports for a member, or "" if there is no such member. The
+ * result is a static buffer.
+ */
 static inline const char *role_at(unsigned at, unsigned id)
 {
     static char role[16];
@@ -299,6 +317,7 @@ static inline const char *role_at(unsigned at, unsigned id)
     return role;
 }
 
+/* Stops the given nodes and marks the test as passed. The list of IDs ends with 0. */
 static inline void finish(unsigned first, ...)
 {
     va_list arguments;
@@ -309,10 +328,11 @@ static inline void finish(unsigned first, ...)
     }
     va_end(arguments);
     for (unsigned i = 1; i <= PEERS; i++) {
-        peers[i].node.passed = true; /* those that were never started or have ended */
+        peers[i].node.passed = true; /* Includes nodes that never ran or have already exited. */
     }
 }
 
+/* Waits until node `at` reports the given role for member id. */
 static inline void wait_role(unsigned at, unsigned id, const char *role)
 {
     struct ms_instant since = ms_clock_now();
@@ -324,7 +344,7 @@ static inline void wait_role(unsigned at, unsigned id, const char *role)
     }
 }
 
-/* Ends as a removed node does: by itself, as if it had been asked to. */
+/* Asserts that a node exits on its own with the given status, for example after its removal. */
 static inline void expect_exit(unsigned i, int status)
 {
     cr_assert_eq(node_wait_exit(&peers[i].node, NODE_DEADLINE_MS), status);

@@ -1,5 +1,6 @@
 /*
- * Members come and go: founding, joining, promoting, removing, moving; and what is refused.
+ * Tests for bootstrapping, adding, promoting, removing and moving members, and for rejected
+ * membership changes.
  */
 #include <signal.h>
 
@@ -54,7 +55,7 @@ Test(membership, new_nodes_join_one_that_has_data_and_all_keep_everything)
     finish(1, 2, 3, 0);
 }
 
-/* How often a text is in what a node answers to clients of etcd that ask for the members. */
+/* Counts the occurrences of text in a node's response to etcd's MemberList call. */
 static unsigned count_in_list(unsigned at, const char *text)
 {
     const struct http_request request = {
@@ -98,7 +99,7 @@ Test(membership, every_member_lists_all_client_urls)
     finish(1, 2, 4, 0);
 }
 
-/* What the log has no more of comes as a snapshot, to old members and to new ones. */
+/* Existing and new members both receive a snapshot if the entries they need have been compacted. */
 Test(membership, node_lagging_past_log_compaction_gets_a_snapshot)
 {
     static char value[20000];
@@ -114,7 +115,10 @@ Test(membership, node_lagging_past_log_compaction_gets_a_snapshot)
     away = leader % 3 + 1;
     wait_caught_up(away, leader);
     node_stop(&peers[away].node);
-    /* More than stays in memory for those that lag, and until the log does not begin with it. */
+    /*
+     * Write more than raftd caches for lagging followers, and continue until the log has been
+     * compacted.
+     */
     for (int i = 0; i < 1500 || (i < 6000 && status_number_at(leader, "first_index") < 500); i++) {
         (void)snprintf(path, sizeof(path), "/key-%d", i % 50);
         put(leader, path, value);
@@ -138,7 +142,10 @@ Test(membership, node_lagging_past_log_compaction_gets_a_snapshot)
     finish(1, 2, 3, 4, 0);
 }
 
-/* Whoever routes clients by /readyz sends none to a member that has nothing yet. */
+/*
+ * A new member must not pass /readyz before it has the data, because load balancers route by that
+ * endpoint.
+ */
 Test(membership, new_member_is_ready_when_it_has_the_data)
 {
     static char value[1000000];
@@ -181,7 +188,8 @@ Test(membership, learner_is_promoted_when_it_has_caught_up)
 }
 
 /*
- * With a wrong URL it may take for ever until the second one is there; it says itself where it is.
+ * A second member added with a wrong URL might never connect, so the first must stay available. The
+ * second member announces its real address.
  */
 Test(membership, single_node_stays_available_until_the_second_joins)
 {
@@ -199,7 +207,10 @@ Test(membership, single_node_stays_available_until_the_second_joins)
     finish(1, 2, 0);
 }
 
-/* A backup of a single node, as README advises; either of them may have been restarted. */
+/*
+ * A learner can serve as a live backup of a single node, as the README recommends. Either node may
+ * restart.
+ */
 Test(membership, learner_of_a_single_node_gets_all_and_catches_up_again)
 {
     spawn(1, peer_urls(1, 0), false);
@@ -235,7 +246,7 @@ Test(membership, joining_node_waits_until_it_is_added)
     finish(1, 2, 3, 4, 0);
 }
 
-/* Counted with the ticks of a node, so what it shows may be a moment old. */
+/* The counters are updated once per tick, so they can lag briefly. */
 Test(membership, traffic_between_members_shows_in_the_metrics)
 {
     static const char *const names[] = {
@@ -263,9 +274,12 @@ Test(membership, traffic_between_members_shows_in_the_metrics)
     finish(1, 2, 3, 0);
 }
 
-/* ---- members that differ --------------------------------------------------------------------- */
+/* ---- members with different limits ---- */
 
-/* What one member has accepted is the cluster's, and no reason for the others to end. */
+/*
+ * Members must replicate an entry that another member accepted, even if it exceeds their own
+ * request size limit.
+ */
 Test(membership, members_follow_one_that_accepts_larger_requests)
 {
     static char value[5000000];
@@ -288,7 +302,10 @@ Test(membership, members_follow_one_that_accepts_larger_requests)
         expect_value(i, "/large", value, true);
         ASSERT_STATUS(http_put(peers[i].client, "/other", value, &response), 413);
     }
-    /* Its storaged does not read: raftd gets no further than a part of the entry; either dies. */
+    /*
+     * With storaged stopped, raftd can send only part of the entry. Then kill storaged in the first
+     * round and raftd in the second.
+     */
     for (unsigned i = 0; i < 2; i++) {
         pid_t storaged = admin_kill_worker(&peers[3].node, "storaged", SIGSTOP);
 
@@ -321,7 +338,7 @@ Test(membership, removed_follower_exits_and_cannot_rejoin)
     cr_assert_str_eq(role_at(leader, follower), "");
     put(leader, "/k", "w");
 
-    /* It knows by itself that it has no business there (1), or is told so (0). */
+    /* The node exits with 1 if its own data shows the removal, or with 0 if a peer reports it. */
     spawn(follower, peer_urls(1, 2, 3, 0), false);
     cr_assert_leq(node_wait_exit(&peers[follower].node, NODE_DEADLINE_MS), 1);
     cr_assert(node_log_has(&peers[follower].node, "removed from the cluster"));
@@ -367,7 +384,7 @@ Test(membership, node_removed_while_down_exits_on_restart)
     finish(leader, away % 3 + 1, 0);
 }
 
-/* ---- founding -------------------------------------------------------------------------------- */
+/* ---- bootstrap ---- */
 
 Test(membership, different_lists_do_not_become_two_clusters)
 {
@@ -387,7 +404,7 @@ Test(membership, different_lists_do_not_become_two_clusters)
         }
     }
 
-    /* The wrong one begins again with the list of the others. */
+    /* Wipe the misconfigured node and restart it with the correct member list. */
     (void)snprintf(urls, sizeof(urls), "%s", peer_urls(1, 2, 3, 0));
     node_stop(&peers[2].node);
     cr_assert(files_remove_tree(peers[2].node.node_dir));
@@ -460,7 +477,9 @@ Test(membership, member_moves_to_another_url)
     finish(1, 2, 3, 0);
 }
 
-/* The membership leads to none of them, and nobody could change it. */
+/*
+ * Every peer URL in the stored membership is outdated, and it cannot be updated without a quorum.
+ */
 Test(membership, members_that_have_all_moved_find_each_other)
 {
     (void)start_three_with_data();
@@ -495,7 +514,7 @@ Test(membership, leadership_is_transferred_on_request)
     finish(1, 2, 3, 0);
 }
 
-/* ---- what is refused ------------------------------------------------------------------------- */
+/* ---- rejected changes ---- */
 
 Test(membership, impossible_changes_are_rejected_and_change_nothing)
 {

@@ -1,5 +1,6 @@
 /*
- * What systemd sees: notifications, the watchdog, socket activation. Played without systemd.
+ * Tests for systemd integration: notifications, the watchdog and socket activation. The tests take
+ * the place of systemd.
  */
 #include <arpa/inet.h>
 #include <poll.h>
@@ -69,7 +70,7 @@ Test(notify, a_reload_takes_effect)
     (void)admin_wait_replaced(&node, "raftd", admin_kill_worker(&node, "raftd", SIGKILL));
     cr_assert_gt(files_size(node.log_path), 0);
 
-    /* A mistake in the file changes nothing, and is said. */
+    /* An invalid configuration file is logged and otherwise ignored. */
     files_write(path, "log-level = loud\n", 17);
     cr_assert_eq(kill(node.pid, SIGHUP), 0);
     cr_assert(node_wait_notify(&node, "RELOADING=1", NODE_DEADLINE_MS, NULL, 0));
@@ -96,7 +97,9 @@ Test(notify, watchdog_is_notified_only_while_all_workers_respond)
     }
     cr_assert_lt(ms_clock_elapsed_ms(began, ms_clock_now()), 10000);
 
-    /* With a worker that does not answer it pauses, and goes on after the replacement. */
+    /*
+     * Watchdog notifications pause while a worker is unresponsive, and resume after it is replaced.
+     */
     pid = admin_kill_worker(&node, "raftd", SIGSTOP);
     while (!node_wait_gone(pid, 0)) {
         fed += node_wait_notify(&node, "WATCHDOG=1", 50, NULL, 0);
@@ -125,7 +128,7 @@ Test(notify, activated_socket_serves_the_api)
     passed = http_client_create(url);
     ASSERT_STATUS(http_put(passed, "/k", "v", &response), 204);
 
-    /* It outlives apid, as any listening socket here does. */
+    /* Like every listening socket, the passed socket survives a restart of apid. */
     (void)admin_wait_replaced(&node, "apid", admin_kill_worker(&node, "apid", SIGKILL));
     http_client_destroy(passed);
     passed = http_client_create(url);
@@ -135,8 +138,7 @@ Test(notify, activated_socket_serves_the_api)
     node_finish(&node);
 }
 
-/* Copies a unit to the node's directory with the program's place filled in, as an installation
- * does. */
+/* Copies a unit file to the node's directory and substitutes @BINDIR@, as an installation does. */
 static void install_unit(const char *name, char *path, size_t path_bytes)
 {
     static const char placeholder[] = "@BINDIR@";
@@ -148,7 +150,7 @@ static void install_unit(const char *name, char *path, size_t path_bytes)
 
     files_path(source, sizeof(source), "deploy/%s", name);
     files_path(path, path_bytes, "%s/%s", node.dir, name);
-    bin_dir = realpath(node_binary(), NULL); /* units name programs by absolute path */
+    bin_dir = realpath(node_binary(), NULL); /* Unit files require absolute paths. */
     cr_assert_not_null(bin_dir);
     *strrchr(bin_dir, '/') = '\0';
     text = files_read(source, NULL);

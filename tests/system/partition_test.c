@@ -1,7 +1,7 @@
 /*
- * A leader that loses the others, in both directions or in one, must give up, acknowledge nothing
- * and answer no read that might be stale; local reads go on. One that was away as a whole must not
- * go on where it was when it comes back.
+ * Tests for a leader that is partitioned from its peers in one or both directions. It must step
+ * down, acknowledge no writes, and serve only serializable reads. A leader that was suspended must
+ * not act as the leader after it resumes.
  */
 #include <signal.h>
 
@@ -11,8 +11,11 @@
 enum {
     CUT_MS = 5000,
     SLEEPS = 3,
-    SLEEP_MS = 2500, /* longer than an election, and than the supervisor's patience */
-    /* It looks once per election timeout whom it has heard: the second look finds nobody. */
+    SLEEP_MS = 2500, /* Longer than an election and than the supervisor's liveness deadline. */
+    /*
+     * The leader checks its quorum once per election timeout, so the second check after the
+     * partition fails.
+     */
     STEP_DOWN_MS = 3 * ELECTION_TIMEOUT_MS
 };
 
@@ -20,8 +23,8 @@ CLUSTER_SUITE(partition);
 
 enum direction {
     BOTH_WAYS,
-    TO_THE_LEADER,  /* it is deaf: its heartbeats still hold the others */
-    FROM_THE_LEADER /* it is mute */
+    TO_THE_LEADER,  /* The leader receives nothing, but its heartbeats still prevent elections. */
+    FROM_THE_LEADER /* The leader's messages are dropped. */
 };
 
 static void cut(size_t leader, enum direction direction, bool cut_now)
@@ -50,7 +53,10 @@ static int get_status(size_t at, const char *path)
     return status;
 }
 
-/* What the old leader may still say, and what not. */
+/*
+ * Asserts that the partitioned leader serves only serializable reads and reports itself as
+ * unhealthy.
+ */
 static void assert_isolated(size_t leader, struct traffic *reader, struct ms_instant since)
 {
     const struct ms_instant until = ms_clock_now();
@@ -114,7 +120,10 @@ Test(partition, leader_that_cannot_send_steps_down)
 
 static const char *const with_lease[] = {"--read-mode", "lease", NULL};
 
-/* As a virtual machine that is not scheduled: it wakes up in the belief that it leads. */
+/*
+ * Suspends the leader's processes, like a paused virtual machine. They resume with their leader
+ * state intact.
+ */
 static void suspend_leader(const char *const *arguments)
 {
     (void)cluster_begin(arguments);

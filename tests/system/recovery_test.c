@@ -1,5 +1,6 @@
 /*
- * Stops, power cuts and damaged files: what was acknowledged comes back, what is damaged is named.
+ * Tests for recovery after shutdowns, power failures and file corruption. Acknowledged writes must
+ * survive, and errors must name the corrupt file.
  */
 #include <fcntl.h>
 #include <signal.h>
@@ -14,7 +15,8 @@
 
 SYSTEM_SUITE(recovery);
 /*
- * What is about the files of the memory engine and the WAL; the rest holds on other storage, too.
+ * Tests specific to the files of the memory engine and the WAL. The other suite also runs on
+ * RocksDB.
  */
 SYSTEM_SUITE(recovery_by_default);
 
@@ -75,7 +77,7 @@ Test(recovery, an_graceful_stop_keeps_everything_and_leaves_no_memory)
     node_finish(&node);
 }
 
-/* The copy that a stop leaves serves one start: what comes after it is not in there. */
+/* The shutdown checkpoint is valid for only one startup, because it lacks all later writes. */
 Test(recovery_by_default, a_start_after_a_stop_replays_nothing)
 {
     node_start(&node, NULL);
@@ -176,9 +178,9 @@ Test(recovery, history_is_compacted_automatically)
     node_finish(&node);
 }
 
-/* ---- removed memory ------------------------------------------------------------------------ */
+/* ---- removed memory engine files ---- */
 
-/* Runs a line of the shell in the memory directory. */
+/* Runs a shell command in the memory directory. */
 static void in_memory_dir(const char *line)
 {
     char text[512];
@@ -190,8 +192,8 @@ static void in_memory_dir(const char *line)
 }
 
 /*
- * systemd-logind removes what a user has in /dev/shm when he logs out. Whoever notices first,
- * whatever is removed: the node goes on with all it has, and a new apid finds the data.
+ * systemd-logind deletes a user's files in /dev/shm at logout. Whichever files are removed and
+ * whichever process notices first, the node must keep its data and a new apid must find it.
  */
 static void expect_rebuild(const char *removal, const char *victim)
 {
@@ -232,9 +234,9 @@ Test(recovery_by_default, removed_memory_engine_files_are_rebuilt)
     node_finish(&node);
 }
 
-/* ---- damage -------------------------------------------------------------------------------- */
+/* ---- corruption ---- */
 
-/* The last WAL segment that holds anything, and the offset behind its last written block. */
+/* Finds the last WAL segment that holds entries, and the offset just past its last nonzero byte. */
 static void find_log_end(char *path, size_t path_bytes, off_t *end)
 {
     char names[NAMES_MAX][256];
@@ -258,7 +260,7 @@ static void find_log_end(char *path, size_t path_bytes, off_t *end)
             }
         }
         free(data);
-        /* More than a segment's own header block: entries. */
+        /* Data beyond the header block means that the segment has entries. */
         if (used > BLOCK_BYTES) {
             files_path(path, path_bytes, "%s", candidate);
             *end = (off_t)used;
@@ -267,7 +269,7 @@ static void find_log_end(char *path, size_t path_bytes, off_t *end)
     cr_assert_gt(*end, 0, "no segment with entries");
 }
 
-/* Prepares a stopped node with a few entries and keeps a copy of its data. */
+/* Writes a few entries, kills the node, and copies its data directory. */
 static void prepare_copy(char *copy, size_t copy_bytes)
 {
     node_start(&node, NULL);
@@ -293,8 +295,8 @@ static void restore_copy(const char *copy)
 }
 
 /*
- * The file ends somewhere inside the last record, as after a crash of a file system that lost the
- * tail: everything before it must be there, the torn record must not be half there.
+ * The segment is truncated inside its last record, as after a file system crash. All earlier
+ * records must survive, and the torn record must not be partially applied.
  */
 Test(recovery_by_default, torn_last_record_is_truncated, .timeout = 300)
 {
@@ -306,7 +308,10 @@ Test(recovery_by_default, torn_last_record_is_truncated, .timeout = 300)
     prepare_copy(copy, sizeof(copy));
     find_log_end(path, sizeof(path), &end);
     for (int i = 0; i < 12; i++) {
-        /* Samples here; every offset is a unit test's matter. The first and last byte are in. */
+        /*
+         * Samples offsets, including the first and last byte of the block. Unit tests cover every
+         * offset.
+         */
         off_t last_block = (end - 1) / BLOCK_BYTES * BLOCK_BYTES;
         off_t cut =
             i == 0   ? last_block
@@ -317,7 +322,7 @@ Test(recovery_by_default, torn_last_record_is_truncated, .timeout = 300)
         cr_assert_eq(truncate(path, cut), 0);
         node_start(&node, NULL);
         reconnect();
-        assert_numbers(0, 9); /* the tenth may be what was cut */
+        assert_numbers(0, 9); /* The tenth write may be the truncated one. */
         put_numbers(20, 22);
         node_kill_all(&node);
         node_start(&node, NULL);
@@ -343,7 +348,7 @@ Test(recovery_by_default, mid_log_corruption_fails_startup_with_file_and_offset)
     find_log_end(path, sizeof(path), &end);
     restore_copy(copy);
 
-    /* One flipped bit in the middle of what is written. */
+    /* Flip one bit in the middle of the written data. */
     at = end / 2 / BLOCK_BYTES * BLOCK_BYTES + 40;
     cr_assert_lt(at, end - BLOCK_BYTES);
     fd = open(path, O_RDWR | O_CLOEXEC);
@@ -358,7 +363,7 @@ Test(recovery_by_default, mid_log_corruption_fails_startup_with_file_and_offset)
     cr_assert(node_log_has(&node, strrchr(path, '/') + 1), "the message names the file");
     cr_assert(node_log_has(&node, "offset"), "the message names the offset");
 
-    /* Refusing changed nothing: with the bit flipped back all is well. */
+    /* The failed startup must not have changed anything, so restoring the bit fixes the node. */
     byte ^= 0x10;
     fd = open(path, O_RDWR | O_CLOEXEC);
     cr_assert_eq(pwrite(fd, &byte, 1, at), 1);
@@ -411,7 +416,7 @@ Test(recovery_by_default, a_corrupt_newest_snapshot_is_not_trusted)
         free(data);
     }
     /*
-     * None is left to recover from, and the log does not reach back: an error with the file's name.
+     * No valid snapshot remains and the log is compacted, so startup must fail and name the file.
      */
     status = node_run(&node, &(struct node_launch){0});
     cr_assert_eq(status, 1, "exit status %d", status);
@@ -425,7 +430,9 @@ Test(recovery_by_default, memory_files_of_a_deleted_node_are_removed)
     char names[NAMES_MAX][256];
     const char *arguments[] = {"--memory-dir", node.memory_dir, NULL};
 
-    /* Another node used this memory dir, was killed, and its data dir is deleted. */
+    /*
+     * Another node uses the same memory directory, is killed, and has its data directory deleted.
+     */
     node_init(&other);
     node_spawn(&other, &(struct node_launch){.arguments = arguments});
     node_wait_ready(&other);
@@ -441,7 +448,9 @@ Test(recovery_by_default, memory_files_of_a_deleted_node_are_removed)
     node_finish(&node);
 }
 
-/* It looks like a log that was never written, but the identity file knows better. */
+/*
+ * A missing log looks like a new node, but the identity file records that the directory was used.
+ */
 Test(recovery_by_default, missing_log_directory_fails_startup)
 {
     char kept[FILES_PATH_BYTES];
@@ -452,7 +461,8 @@ Test(recovery_by_default, missing_log_directory_fails_startup)
     ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     node_stop(&node);
     cr_assert_eq(rename(wal_dir, kept), 0);
-    for (int i = 0; i < 2; i++) { /* also when the first try has left an empty log behind */
+    for (int i = 0; i < 2; i++) {
+        /* The second attempt finds the empty log that the first one created. */
         cr_assert_eq(node_run(&node, &(struct node_launch){0}), 1);
         cr_assert(node_log_has(&node, "was in use, but its log is empty"));
         cr_assert(node_log_has(&node, node.node_dir));
@@ -466,7 +476,7 @@ Test(recovery_by_default, missing_log_directory_fails_startup)
     node_finish(&node);
 }
 
-/* A node that joins has no entries until a leader sends some: that is no loss. */
+/* A joining node has no entries until the leader sends some, so its empty log is not data loss. */
 Test(recovery, a_node_that_waits_to_join_may_be_restarted_with_an_empty_log)
 {
     const char *arguments[] = {
@@ -489,7 +499,7 @@ Test(recovery, a_node_that_waits_to_join_may_be_restarted_with_an_empty_log)
     node_finish(&node);
 }
 
-/* How many entries the last start has replayed. */
+/* Returns the number of entries replayed by the most recent startup. */
 static long last_replayed(void)
 {
     static const char field[] = " replayed=";
@@ -504,8 +514,8 @@ static long last_replayed(void)
 }
 
 /*
- * Cuts the power, and holds a file that storaged opens before it replays: the next one waits there
- * until the descriptor is closed.
+ * Simulates a power failure and takes a file lease on a file that storaged opens before replay. The
+ * next storaged blocks there until the returned descriptor is closed.
  */
 static int cut_power_and_hold_storaged(void)
 {
@@ -518,7 +528,8 @@ static int cut_power_and_hold_storaged(void)
         files_path(path, sizeof(path), "%s/raft-rocksdb/LOCK", node.node_dir);
     } else {
         files_path(path, sizeof(path), "%s/%s/owner", node.memory_dir, names[0]);
-        cr_assert_eq(truncate(path, 0), 0); /* what is in memory is of another boot now */
+        /* Makes the memory files appear to be from an earlier boot. */
+        cr_assert_eq(truncate(path, 0), 0);
     }
     fd = open(path, O_RDONLY | O_CLOEXEC);
     cr_assert_geq(fd, 0, "%s", path);
@@ -531,7 +542,7 @@ static int cut_power_and_hold_storaged(void)
 
 Test(recovery, interrupted_replay_resumes_at_the_next_start)
 {
-    static char large[600000]; /* a batch of the replay has one */
+    static char large[600000]; /* Large enough that each replay batch holds only one value. */
     const int puts = 8;
     long first;
     int held;
@@ -546,11 +557,11 @@ Test(recovery, interrupted_replay_resumes_at_the_next_start)
     held = cut_power_and_hold_storaged();
     node_spawn(&node, &(struct node_launch){0});
     while (fcntl(held, F_GETLEASE) != F_UNLCK) {
-        (void)usleep(5000); /* until storaged waits for the file */
+        (void)usleep(5000); /* Poll until storaged blocks on the file. */
     }
     cr_assert_eq(kill(node.pid, SIGTERM), 0);
     while (strcmp(admin_worker(&node, "storaged").state, "stopping") != 0) {
-        (void)usleep(5000); /* nothing announces it */
+        (void)usleep(5000); /* There is no notification, so poll. */
     }
     (void)close(held);
     cr_assert_eq(node_wait_exit(&node, NODE_DEADLINE_MS), 0);

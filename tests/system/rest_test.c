@@ -1,5 +1,5 @@
 /*
- * The REST routes of one node, as the manual gives them.
+ * Tests for the documented REST API of a single node.
  */
 #include "tests/system/fixture.h"
 
@@ -76,7 +76,7 @@ Test(rest, values_are_any_bytes)
     node_finish(&node);
 }
 
-/* The key is the decoded path: any byte, nothing normalised. */
+/* The key is the percent-decoded path. It may contain any byte and is not normalized. */
 Test(rest, keys_are_any_bytes)
 {
     static const char *const paths[] = {
@@ -95,7 +95,7 @@ Test(rest, keys_are_any_bytes)
     for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++) {
         char value[32];
 
-        /* "//" and "/%2f" are one key; the later value holds. */
+        /* "//" and "/%2f" are the same key, so the later write wins. */
         (void)snprintf(value, sizeof(value), "value %zu", strcmp(paths[i], "/%2f") == 0 ? 7 : i);
         ASSERT_STATUS(http_get(client, paths[i], &response), 200);
         cr_assert_str_eq(response.body, value, "%s", paths[i]);
@@ -138,7 +138,7 @@ Test(rest, keys_up_to_8_kib_are_accepted)
     node_finish(&node);
 }
 
-/* What counts is the decoded length. */
+/* The key length limit applies after percent-decoding. */
 Test(rest, a_percent_encoded_key_may_be_8_kib_as_well)
 {
     static char path[3 * 8192 + 16] = "/";
@@ -208,7 +208,7 @@ Test(rest, malformed_conditions_are_rejected)
     for (size_t i = 0; i < sizeof(headers) / sizeof(headers[0]); i++) {
         int status = send_with("PUT", "/k", "1", headers[i]);
 
-        /* An entity tag that this server never gave cannot match: 412 is right for those. */
+        /* 412 is also correct, because an ETag that this server never issued cannot match. */
         cr_assert(status == 400 || status == 412, "%s: %d", headers[i], status);
         assert_error_body(status);
     }
@@ -382,7 +382,7 @@ Test(rest, wrong_list_parameters_are_rejected)
         char path[128];
 
         (void)snprintf(path, sizeof(path), "/n/?prefix=true&%s", queries[i]);
-        /* "prefix" given twice, or a limit that is cut to the largest, may also be taken. */
+        /* The server may accept a duplicate "prefix", or clamp a limit that is too large. */
         if (http_get(client, path, &response) != 200) {
             cr_assert_eq(response.status, 400, "%s: %d", queries[i], response.status);
             assert_error_body(400);
@@ -393,7 +393,7 @@ Test(rest, wrong_list_parameters_are_rejected)
     node_finish(&node);
 }
 
-/* ---- many keys, and the past ----------------------------------------------------------------- */
+/* ---- multi-key operations and history ---- */
 
 Test(rest, all_keys_with_a_prefix_are_deleted_at_once)
 {
@@ -479,14 +479,14 @@ Test(rest, key_with_ttl_expires_unless_overwritten)
     ASSERT_STATUS(http_put(client, "/kept?ttl=1&lease=7", "4", &response), 400);
     while (http_get(client, "/gone", &response) != 404) {
         ASSERT_STATUS(response.status, 200);
-        (void)usleep(50000); /* the suite's timeout is the bound */
+        (void)usleep(50000); /* Poll. The suite's timeout bounds the wait. */
     }
     ASSERT_STATUS(http_get(client, "/kept", &response), 200);
     assert_body("3");
     node_finish(&node);
 }
 
-/* Who deletes /2 may mean the key or the member: only one of them must be there. */
+/* DELETE /2 could mean either the key or member 2, so it is rejected while the key exists. */
 Test(rest, delete_of_numeric_path_conflicts_while_the_key_exists)
 {
     node_start(&node, NULL);
@@ -499,7 +499,7 @@ Test(rest, delete_of_numeric_path_conflicts_while_the_key_exists)
     node_finish(&node);
 }
 
-/* ---- the rest of the surface ---------------------------------------------------------------- */
+/* ---- other routes and errors ---- */
 
 Test(rest, status_endpoints_respond)
 {
@@ -592,7 +592,7 @@ Test(rest, a_larger_request_than_allowed_gets_413)
     node_finish(&node);
 }
 
-/* raftd is stopped: a write cannot be decided within the deadline, and the answer says so. */
+/* With raftd stopped, a write times out, and the response reports that its outcome is unknown. */
 Test(rest, timeout_returns_504_with_unknown_outcome)
 {
     pid_t raftd;

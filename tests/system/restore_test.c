@@ -1,5 +1,6 @@
 /*
- * What metastorectl restore and check refuse, leave behind, and find.
+ * Tests for the error handling, cleanup and findings of `metastorectl restore` and `metastorectl
+ * check`.
  */
 #include <ctype.h>
 #include <sys/stat.h>
@@ -8,9 +9,9 @@
 
 SYSTEM_SUITE(restore);
 
-/* ---- refusals -------------------------------------------------------------------------------- */
+/* ---- rejected input ---- */
 
-/* Restores what lies in backup_path, which must be refused without a trace. */
+/* Asserts that restoring backup_path fails, prints part in its output, and creates no directory. */
 static void expect_rejection(const char *data_dir, const char *part)
 {
     char *lower;
@@ -38,7 +39,7 @@ Test(restore, invalid_backup_file_is_rejected)
     data = files_read(backup_path, &len_bytes);
     cr_assert_gt(len_bytes, 1000);
     for (int i = 0; i < 40; i++) {
-        /* All of the head, then anywhere. */
+        /* Corrupt each byte of the first chunk header, then random bytes. */
         size_t at = i < 16 ? (size_t)i : check_random_between(&random, 16, len_bytes - 1);
         char mask = (char)(1 << check_random_between(&random, 0, 7));
 
@@ -94,7 +95,7 @@ Test(restore, non_empty_directory_is_not_overwritten)
     node_finish(&node);
 }
 
-/* As whom the node runs, root knows from the directory. */
+/* When run as root, restore takes the node's user from the owner of the parent directory. */
 Test(restore, files_restored_by_root_belong_to_the_directory_owner)
 {
     char data_dir[FILES_PATH_BYTES];
@@ -118,9 +119,12 @@ Test(restore, files_restored_by_root_belong_to_the_directory_owner)
     node_finish(&node);
 }
 
-/* ---- no room --------------------------------------------------------------------------------- */
+/* ---- out of disk space ---- */
 
-/* A shell's command that may write files of so many blocks of 512 bytes. */
+/*
+ * Runs a shell command with a file size limit, given in 512-byte blocks, and asserts that it fails
+ * on that limit.
+ */
 static void expect_no_space(const char *blocks, const char *command)
 {
     char script[4 * FILES_PATH_BYTES];
@@ -154,7 +158,7 @@ Test(restore, out_of_space_leaves_no_files)
     cr_assert_not_null(strstr(out, backup_path), "%s", out);
     cr_assert_eq(files_list(target, "", names, NAMES_MAX), 0);
     cr_assert_eq(back_up(&node), 0, "%s", out);
-    /* First the snapshot does not fit, then the log. */
+    /* The first limit is too small for the snapshot, and the second is too small for the log. */
     files_path(data_dir, sizeof(data_dir), "%s/restored", node.dir);
     files_path(command, sizeof(command), "%s restore %s --data-dir %s", node_ctl(), backup_path,
                data_dir);
@@ -166,9 +170,9 @@ Test(restore, out_of_space_leaves_no_files)
     node_finish(&node);
 }
 
-/* ---- dying in the middle --------------------------------------------------------------------- */
+/* ---- interrupted restores ---- */
 
-/* Interrupted, or killed outright: no data dir, and the next one is not in its way. */
+/* An interrupted or killed restore leaves no node directory and does not block the next restore. */
 Test(restore, a_restore_that_is_killed_leaves_no_data_dir)
 {
     char data_dir[FILES_PATH_BYTES];
@@ -176,7 +180,7 @@ Test(restore, a_restore_that_is_killed_leaves_no_data_dir)
     const char *argv[] = {node_ctl(), "restore", backup_path, "--data-dir", data_dir, NULL};
     uint64_t random = test_seed("restore");
     static const int signals[] = {SIGINT, SIGTERM, SIGKILL};
-    bool left = false; /* by one that had no chance to remove it */
+    bool left = false; /* A killed restore may have left temporary files. */
 
     name_backup();
     files_path(data_dir, sizeof(data_dir), "%s/restored", node.dir);
@@ -194,7 +198,7 @@ Test(restore, a_restore_that_is_killed_leaves_no_data_dir)
         (void)kill(pid, signals[round % 3]);
         status = wait_for(pid);
         if (files_exist(node_dir)) {
-            /* Or it was killed between the last step and the word about it. */
+            /* The restore finished, although it may have been killed before reporting success. */
             cr_assert_neq(status, 1, "the restore failed but created the node directory");
             cr_assert_eq(RUN(node_ctl(), "check", data_dir), 0, "%s", out);
             cr_assert(files_remove_tree(data_dir));
@@ -212,7 +216,7 @@ Test(restore, a_restore_that_is_killed_leaves_no_data_dir)
 
 /* ---- check ----------------------------------------------------------------------------------- */
 
-/* Whether the check of a directory, as JSON, says that it is sound. */
+/* Runs `check --json` on path and returns true if it reports the data as valid. */
 static bool check_reports_valid(const char *path)
 {
     int status = RUN(node_ctl(), "--json", "check", path);
@@ -227,7 +231,7 @@ static bool check_reports_valid(const char *path)
     return valid;
 }
 
-/* The file of the node's only snapshot. */
+/* Writes the path of the node's only snapshot file. */
 static void find_snapshot(char path[FILES_PATH_BYTES])
 {
     char names[NAMES_MAX][256];
@@ -238,7 +242,10 @@ static void find_snapshot(char path[FILES_PATH_BYTES])
     files_path(path, FILES_PATH_BYTES, "%s/%s", snap_dir, names[0]);
 }
 
-/* Nothing has been written since the snapshot, so the backup would be a copy of it. */
+/*
+ * Nothing is written after the snapshot, so without verification the backup would be a copy of the
+ * corrupt file.
+ */
 Test(restore, backup_is_valid_even_if_the_local_snapshot_is_corrupt)
 {
     char path[FILES_PATH_BYTES];
@@ -287,14 +294,14 @@ Test(restore, check_distinguishes_running_valid_and_corrupt)
     free(data);
     cr_assert(check_reports_valid(node.data_dir), "%s", out);
 
-    node_start(&node, NULL); /* it was only looked at */
+    node_start(&node, NULL); /* The checks must not have changed the directory. */
     node_finish(&node);
     cr_assert_eq(RUN(node_ctl(), "check", node.dir), 1);
     cr_assert_not_null(strstr(out, "is no data dir"), "%s", out);
     cr_assert_eq(RUN(node_ctl(), "check", "/nonexistent"), 1);
 }
 
-/* Names of files may be any bytes, JSON may not. */
+/* File names can contain any bytes, but JSON must be valid UTF-8. */
 Test(restore, non_utf8_names_are_sanitized_in_json)
 {
     char data_dir[FILES_PATH_BYTES];

@@ -1,6 +1,6 @@
 /*
- * Nodes that keep their state, and their log, in RocksDB: what is particular about them. What they
- * have in common with others, other files of tests show with $MS_TEST_STORAGE.
+ * Tests specific to nodes that store their state or their log in RocksDB. Other test files cover
+ * the common behavior when run with $MS_TEST_STORAGE.
  */
 #include "tests/system/fixture.h"
 
@@ -66,7 +66,7 @@ static void reconnect(void)
     client = http_client_create(node.url);
 }
 
-/* A value in /metrics; 0 if it is not there. */
+/* Returns the value of a metric, or 0 if /metrics does not list it. */
 static uint64_t metric(const char *name)
 {
     char line[128];
@@ -78,7 +78,7 @@ static uint64_t metric(const char *name)
     return at != NULL ? strtoull(at + strlen(line), NULL, 10) : 0;
 }
 
-/* The directory of the one state that there is. */
+/* Writes the path of the node's only RocksDB state directory. */
 static void find_state(char *path, size_t path_bytes)
 {
     char names[NAMES_MAX][256];
@@ -96,7 +96,7 @@ Test(rocksdb, missing_library_exits_1_and_is_logged)
     const char *arguments[] = {"--rocksdb", NULL};
     const char *environment[] = {path, NULL};
 
-    /* A file of its name that is no library is found first. */
+    /* Shadow the RocksDB library with an empty file of the same name. */
     files_path(library, sizeof(library), "%s/" MS_ROCKSDB_LIBRARY, node.dir);
     files_write(library, "", 0);
     (void)snprintf(path, sizeof(path), "LD_LIBRARY_PATH=%s", node.dir);
@@ -107,7 +107,7 @@ Test(rocksdb, missing_library_exits_1_and_is_logged)
     node_finish(&node);
 }
 
-/* A node that does not use it does not need it. */
+/* A node that does not use RocksDB does not need the library. */
 Test(rocksdb, memory_engine_runs_without_the_library)
 {
     char library[FILES_PATH_BYTES];
@@ -152,7 +152,10 @@ Test(rocksdb, data_of_another_backend_is_rejected)
     node_finish(&node);
 }
 
-/* A flush is enough: no snapshot is written, and none is needed after a power cut. */
+/*
+ * A flush is enough for log compaction. No snapshot is written, and none is needed after a power
+ * failure.
+ */
 Test(rocksdb, log_is_compacted_after_flushes)
 {
     char names[NAMES_MAX][256];
@@ -177,7 +180,7 @@ Test(rocksdb, log_is_compacted_after_flushes)
     node_finish(&node);
 }
 
-/* Whoever was at fault, storaged goes on from the state on disk, not from nothing. */
+/* Even after a crash, storaged continues from the state on disk instead of rebuilding it. */
 Test(rocksdb, a_crash_of_storaged_costs_no_rebuild)
 {
     pid_t pid;
@@ -216,7 +219,7 @@ Test(rocksdb, a_corrupt_state_is_rejected_and_named)
     }
     cr_assert_eq(node_run(&node, &(struct node_launch){.arguments = arguments}), 1);
     cr_assert(node_log_has(&node, state), "the message names the directory");
-    /* Moved away, it is made anew, for the log still has everything. */
+    /* Once the corrupt state is moved away, the node rebuilds it from the complete log. */
     files_path(path, sizeof(path), "%s/moved", node.dir);
     cr_assert_eq(rename(state, path), 0);
     node_start(&node, "--rocksdb", NULL);
@@ -236,7 +239,7 @@ Test(rocksdb, log_older_than_the_state_is_rejected)
     node_start(&node, "--rocksdb", NULL);
     put_numbers(0, 5);
     node_stop(&node);
-    files_copy_tree(wal, kept); /* somebody's backup of the log alone */
+    files_copy_tree(wal, kept); /* Simulates an operator's backup of only the log. */
     node_start(&node, "--rocksdb", NULL);
     reconnect();
     put_numbers(5, 10);
@@ -248,7 +251,9 @@ Test(rocksdb, log_older_than_the_state_is_rejected)
     node_finish(&node);
 }
 
-/* More than one message holds, and more than one answer: pages to apid, pages to the client. */
+/*
+ * The listing spans several IPC pages from storaged to apid, and several HTTP pages to the client.
+ */
 Test(rocksdb, long_listings_are_complete)
 {
     enum {
@@ -312,7 +317,7 @@ Test(rocksdb, values_of_any_size_that_is_allowed_are_read)
     ASSERT_STATUS(http_get(client, "/big/?prefix=true", &response), 200);
     cr_assert_gt(response.body_bytes, sizeof(big) / 3 * 4);
     node_finish(&node);
-    /* A lower limit is one on requests, not on what can be read. */
+    /* A lower --max-request-bytes limits requests but not the size of values that can be read. */
     node_start(&node, "--rocksdb", "--max-request-bytes", "1000", NULL);
     reconnect();
     ASSERT_STATUS(http_get(client, "/big/1", &response), 200);
@@ -344,7 +349,7 @@ Test(rocksdb, reload_applies_dynamic_options)
     cr_assert_eq(node_command(command, out, sizeof(out)), 0, "%s", out);
     cr_assert_not_null(strstr(out, "rocksdb-bloom-bits, rocksdb-background-jobs"), "%s", out);
     cr_assert_null(strstr(out, "rocksdb-cache"), "%s", out);
-    /* The smaller write buffers are full soon, and are flushed in the background. */
+    /* The smaller write buffers fill up quickly and are flushed in the background. */
     for (int i = 1; i < 1000 && metric("metastore_rocksdb_sst_bytes") == 0; i++) {
         put_numbers(i * 10, i * 10 + 10);
     }
@@ -354,7 +359,10 @@ Test(rocksdb, reload_applies_dynamic_options)
     node_finish(&node);
 }
 
-/* --rocksdb-compression zstd means what it says only if the library can do it, as here. */
+/*
+ * Each --rocksdb-compression value must work, which requires support in the installed RocksDB
+ * library.
+ */
 Test(rocksdb, each_compression_works)
 {
     static const char *const kinds[] = {"none", "lz4", "zstd"};

@@ -1,8 +1,8 @@
 /*
- * A leader whose disk, storage or consensus process does not get on must not stay leader, and must
- * not say what it cannot know any more.
+ * Tests for a leader whose disk, storaged or raftd stalls. The node must lose leadership and must
+ * not serve stale reads.
  *
- * MS_LONG in the environment makes the stalls last a minute.
+ * Setting MS_LONG in the environment makes the stalls last longer.
  */
 #include <signal.h>
 #include <stdlib.h>
@@ -21,7 +21,7 @@ enum {
 
 CLUSTER_SUITE(stall);
 
-/* Workers that do not answer are left alone. */
+/* Prevents the supervisor from replacing unresponsive workers. */
 static const char *const no_liveness_kill[] = {"--liveness-deadline", "600000", NULL};
 static const char *const with_lease[] = {"--read-mode", "lease", NULL};
 static const char *const no_liveness_kill_with_lease[] = {"--liveness-deadline", "600000", "--read-mode",
@@ -32,7 +32,10 @@ static uint64_t stall_ms(void)
     return getenv("MS_LONG") != NULL ? LONG_STALL_MS : STALL_MS;
 }
 
-/* Since the old leader stalled another one has to lead in time; returns who it is. */
+/*
+ * Asserts that another node becomes the leader within TAKE_OVER_MS after since. Returns its
+ * position.
+ */
 static size_t expect_take_over(size_t old_leader, struct ms_instant since)
 {
     const size_t leader =
@@ -65,7 +68,7 @@ Test(stall, leader_with_stalled_storaged_is_replaced_and_acknowledges_nothing)
     cluster_end();
 }
 
-/* Makes the first node lead: it is the one with the disk. */
+/* Transfers leadership to the node at position. */
 static void make_leader(size_t position)
 {
     char command[64];
@@ -78,8 +81,8 @@ static void make_leader(size_t position)
 }
 
 /*
- * Waits until the supervisor has noted that the data dir of a new node is in use. It is the last
- * thing that it writes, and it does nothing else until that is stored.
+ * Waits until the supervisor has marked a new node's data directory as in use. This is the
+ * supervisor's last write, and it would block the supervisor on a frozen disk.
  */
 static void wait_marked_in_use(const struct node *node)
 {
@@ -98,7 +101,10 @@ static void wait_marked_in_use(const struct node *node)
     }
 }
 
-/* The supervisor sees nothing of it: the storage answers, only its writes do not return. */
+/*
+ * The supervisor does not notice a stalled disk, because storaged still responds and only its
+ * writes block.
+ */
 Test(stall, leader_with_stalled_disk_is_replaced_and_acknowledges_nothing)
 {
     const size_t old_leader = 0;
@@ -133,7 +139,7 @@ Test(stall, leader_with_stalled_disk_is_replaced_and_acknowledges_nothing)
     disk_destroy(&disk);
 }
 
-/* How often apid asked raftd from where on it may read. */
+/* Returns the number of ReadIndex requests that a node's apid has sent to raftd. */
 static double read_index_count(size_t at)
 {
     static const char name[] = "\nmetastore_raft_read_index_total ";
@@ -152,9 +158,9 @@ static double read_index_count(size_t at)
 }
 
 /*
- * Waits until reads have needed no question for a while: a new leader's lease begins when the
- * others have confirmed that it leads, and every change of the membership, as they are made when a
- * cluster is founded, ends it for a moment.
+ * Waits until reads succeed for a while without ReadIndex requests. A leader lease starts only
+ * after a quorum has confirmed the leader. Each membership change during bootstrap also interrupts
+ * the lease briefly.
  */
 static void wait_lease(struct traffic *reader, size_t leader)
 {

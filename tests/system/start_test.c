@@ -1,5 +1,6 @@
 /*
- * Starts that must fail, each with the right exit status and a message that names what and where.
+ * Tests for startup failures. Each must produce the right exit status and a message that identifies
+ * the cause.
  */
 #include <arpa/inet.h>
 #include <fcntl.h>
@@ -12,7 +13,10 @@
 
 SYSTEM_SUITE(start);
 
-/* A start with these further arguments ends with the status, and the log names the thing. */
+/*
+ * Asserts that starting with the extra arguments exits with status, and that the log contains
+ * named.
+ */
 static void assert_rejected(int status, const char *named, const char *const *arguments)
 {
     int got = node_run(&node, &(struct node_launch){.arguments = arguments});
@@ -156,7 +160,7 @@ Test(start, file_in_place_of_log_dir_exits_1)
     node_finish(&node);
 }
 
-/* Root may write everywhere but where the kernel itself refuses. */
+/* File permissions do not stop root, so use /proc in that case. */
 Test(start, read_only_data_dir_exits_1)
 {
     const char *read_only = "/proc/metastore";
@@ -202,7 +206,7 @@ Test(start, the_identity_file_is_checked)
     node_finish(&node);
 }
 
-/* Whoever opens a FIFO waits for its other end: a start that did would never say what is wrong. */
+/* A blocking open of a FIFO would hang the startup without any error message. */
 Test(start, fifo_in_place_of_a_file_exits_1)
 {
     static const char *const names[] = {"wal/0000000000000001.wal", "identity"};

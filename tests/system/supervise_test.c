@@ -1,5 +1,6 @@
 /*
- * Workers and supervisors that die or stop, and what comes of it.
+ * Tests for the supervision of workers that die or hang, and for the death or shutdown of the
+ * supervisor.
  */
 #include <poll.h>
 #include <signal.h>
@@ -11,10 +12,10 @@
 
 SYSTEM_SUITE(supervise);
 
-/* What the memory engine promises; the rest holds on other storage, too. */
+/* Tests specific to the memory engine. The other suite also runs on RocksDB. */
 SYSTEM_SUITE(supervise_by_default);
 
-/* A client on a new connection: the old one may have died with apid. */
+/* Replaces the client, whose connection may have closed when apid died. */
 static void reconnect(void)
 {
     http_client_destroy(client);
@@ -52,7 +53,7 @@ Test(supervise, killed_worker_fails_no_request)
     node_finish(&node);
 }
 
-/* Killed from outside, as often as anybody likes: that is no reason to give up. */
+/* External kills do not count toward the restart limit. */
 Test(supervise, kills_from_outside_are_not_counted)
 {
     node_start(&node, "--restart-intensity", "2", NULL);
@@ -87,7 +88,7 @@ Test(supervise, node_survives_killing_all_workers_at_once)
     node_finish(&node);
 }
 
-/* A worker that dies of its own fault, again and again: the supervisor gives up, with status 3. */
+/* If a worker crashes repeatedly, the supervisor stops the node with exit status 3. */
 Test(supervise, crash_loop_stops_the_node_with_status_3)
 {
     int status = -1;
@@ -110,13 +111,14 @@ Test(supervise, crash_loop_stops_the_node_with_status_3)
     node_finish(&node);
 }
 
-/* Scripts kill what the status names: 0 would be their own process group. */
+/* Scripts kill the pid shown in the status, and pid 0 would kill their own process group. */
 Test(supervise, a_worker_that_waits_for_its_restart_is_not_shown_with_pid_0)
 {
     bool has_waited = false;
 
     node_start(&node, NULL);
-    for (int round = 0; round < 8 && !has_waited; round++) { /* each waits longer than the last */
+    for (int round = 0; round < 8 && !has_waited; round++) {
+        /* The restart backoff grows with each crash. */
         pid_t old_pid = admin_kill_worker(&node, "raftd", SIGABRT);
         struct admin_worker worker;
 
@@ -130,7 +132,7 @@ Test(supervise, a_worker_that_waits_for_its_restart_is_not_shown_with_pid_0)
     node_finish(&node);
 }
 
-/* storaged's own fault: what it left in memory is not trusted, and rebuilt. */
+/* After storaged crashes, its state in memory may be corrupt, so it is rebuilt. */
 Test(supervise_by_default, after_a_crash_of_storaged_the_memory_is_rebuilt)
 {
     node_start(&node, NULL);
@@ -161,7 +163,7 @@ Test(supervise_by_default, reads_go_on_while_storaged_is_stopped_or_dead)
         pid_t pid = admin_kill_worker(&node, "storaged", SIGSTOP);
         int reads = 0;
 
-        /* Until the supervisor acts, and over the replacement: not one read fails or waits long. */
+        /* No read may fail or block for long while storaged is stopped or being replaced. */
         while (!node_wait_gone(pid, 0)) {
             const struct ms_instant sent_at = ms_clock_now();
 
@@ -217,7 +219,7 @@ Test(supervise, no_worker_outlives_a_killed_supervisor)
     node_finish(&node);
 }
 
-/* A stopped worker cannot read its socket; it must go all the same. */
+/* A stopped worker cannot notice that its control socket has closed, but it must still die. */
 Test(supervise, not_even_a_stopped_worker_outlives_the_supervisor)
 {
     pid_t pid;
@@ -253,7 +255,10 @@ Test(supervise, the_processes_have_their_names)
     node_finish(&node);
 }
 
-/* Busy clients of a node that stops. False: they were too slow to be busy, which shows nothing. */
+/*
+ * Stops the node while clients are active. Returns false if the clients were too slow to count as
+ * active, which makes the run inconclusive.
+ */
 static bool stop_among_busy_clients(void)
 {
     static const char request[] = "GET /livez HTTP/1.1\r\nHost: h\r\n\r\n";
@@ -273,7 +278,7 @@ static bool stop_among_busy_clients(void)
     began = ms_clock_now();
     cr_assert_eq(kill(node.pid, SIGTERM), 0);
     cr_assert(node_wait_notify(&node, "STOPPING=1", NODE_DEADLINE_MS, NULL, 0));
-    (void)poll(polls, count, 20); /* that is what they were busy with */
+    (void)poll(polls, count, 20); /* Simulates client work between two requests. */
     for (size_t i = 0; i < count; i++) {
         is_sent = http_raw_send(polls[i].fd, request, sizeof(request) - 1) && is_sent;
     }
@@ -294,8 +299,8 @@ static bool stop_among_busy_clients(void)
 }
 
 /*
- * A stop drains. A client that was busy a moment ago is told by its next answer to go elsewhere:
- * closing its connection without a word would, more often than not, meet a request under way.
+ * Shutdown drains connections. A recently active client gets "Connection: close" in its next
+ * response, because closing silently would often race with a request in flight.
  */
 Test(supervise, shutdown_sends_connection_close_to_active_clients)
 {
@@ -309,7 +314,9 @@ Test(supervise, shutdown_sends_connection_close_to_active_clients)
     node_finish(&node);
 }
 
-/* What was accepted is waited for, unless somebody is in a hurry; the exit status is 0. */
+/*
+ * Shutdown waits for accepted requests unless a second signal arrives. The exit status is still 0.
+ */
 Test(supervise, second_signal_forces_shutdown)
 {
     node_start(&node, "--liveness-deadline", "30000", NULL);
@@ -321,7 +328,7 @@ Test(supervise, second_signal_forces_shutdown)
     node_finish(&node);
 }
 
-/* Ctrl-C is often pressed until something happens: each signal may be the last thing that does. */
+/* Users often press Ctrl-C repeatedly, so a signal can arrive at any point during shutdown. */
 Test(supervise, repeated_signals_do_not_change_the_exit_status)
 {
     for (int round = 0; round < 10; round++) {
@@ -331,7 +338,7 @@ Test(supervise, repeated_signals_do_not_change_the_exit_status)
 
         node_start(&node, NULL);
         end = (struct pollfd){.fd = node.pid_fd, .events = POLLIN};
-        /* What the supervisor does in threads, so that it has them. */
+        /* A backup makes the supervisor start its threads. */
         (void)snprintf(line, sizeof(line), "backup %s/backup-%d", node.dir, round);
         admin_command(&node, line, text, sizeof(text));
         while (poll(&end, 1, 0) == 0) {

@@ -1,5 +1,5 @@
 /*
- * A majority is lost: backups of a node that is left, and new nodes made of its state and its log.
+ * Tests for recovery from permanent quorum loss, using the state and the log of a surviving member.
  */
 #include <sched.h>
 #include <sys/mount.h>
@@ -20,7 +20,10 @@ enum {
 
 static struct cluster cluster;
 
-/* Without a leader nobody knows what is committed; what a node has can still be saved. */
+/*
+ * Without a leader, a node cannot learn the commit index, but `backup --local` still saves its
+ * data.
+ */
 Test(survivor, local_backup_works_without_a_leader)
 {
     const char *const arguments[] = {"--request-timeout", "1000", NULL};
@@ -51,7 +54,7 @@ Test(survivor, local_backup_works_without_a_leader)
     node_finish(&node);
 }
 
-/* Starts a node on what was restored, and expects the three keys. */
+/* Asserts that a restored node has the keys /a, /b and /c. */
 static void expect_all_in(const struct node *restored)
 {
     static const char *const keys[] = {"/a", "/b", "/c"};
@@ -73,9 +76,9 @@ static void put_at(size_t position, const char *key)
 }
 
 /*
- * A majority is lost for good. What was acknowledged is in the log of a survivor, which does not
- * know that it was committed: both its data dir and a backup of it have that, and of several
- * survivors the one that knows most is found.
+ * After permanent quorum loss, acknowledged writes are in a surviving member's log but are not
+ * known to be committed. A restore from its data directory or from its local backup must include
+ * them. Given several data directories, restore picks the most up-to-date one.
  */
 Test(survivor, restore_includes_the_whole_log_of_a_surviving_member)
 {
@@ -132,7 +135,7 @@ static int put_if(const char *value, uint64_t revision)
     return send_with("PUT", "/k", value, condition);
 }
 
-/* From the second round on, the log begins with the leap of the restore before. */
+/* From the second round on, the log begins with the revision jump of the previous restore. */
 Test(survivor, replayed_conditional_writes_keep_their_outcome)
 {
     char survivor[FILES_PATH_BYTES];
@@ -165,12 +168,15 @@ Test(survivor, replayed_conditional_writes_keep_their_outcome)
     node_finish(&node);
 }
 
-/* ---- a replay that does not get to its end --------------------------------------------------- */
+/* ---- interrupted replays ---- */
 
 static char survivor_dir[FILES_PATH_BYTES];
 static char large_value[LARGE_VALUE_BYTES + 1];
 
-/* Its log has more than an engine reserves at first. The node's data dir is empty afterwards. */
+/*
+ * Creates a surviving member's directory whose log exceeds an engine's initial reservation. Leaves
+ * the node's own data directory empty.
+ */
 static void leave_large_survivor(void)
 {
     memset(large_value, 'x', LARGE_VALUE_BYTES);
@@ -191,7 +197,7 @@ static int restore_survivor(void)
     return RUN(node_ctl(), "restore", survivor_dir, "--data-dir", node.data_dir);
 }
 
-/* Hidden names count, too. */
+/* Asserts that the data directory contains exactly these names, including hidden ones. */
 static void expect_in_data_dir(const char *names)
 {
     cr_assert_eq(RUN("/bin/ls", "-A", node.data_dir), 0, "%s", out);
@@ -216,7 +222,8 @@ static void expect_whole_restore(void)
 
 Test(survivor, replay_out_of_space_fails_and_leaves_no_files)
 {
-    static const char *const too_small[] = {"size=1m", "size=16m"}; /* to begin, and to end */
+    /* Too small to start the replay, and too small to finish it. */
+    static const char *const too_small[] = {"size=1m", "size=16m"};
 
     if (unshare(CLONE_NEWNS) != 0 ||
         mount("none", "/", NULL, (unsigned long)MS_REC | MS_PRIVATE, NULL) != 0) {
@@ -234,7 +241,7 @@ Test(survivor, replay_out_of_space_fails_and_leaves_no_files)
     expect_whole_restore();
 }
 
-/* A restore has come so far when a file of its own takes so much room. */
+/* A restore has reached a stage once the named file occupies at least this many bytes. */
 struct stage {
     const char *name;
     int bytes;
@@ -252,7 +259,7 @@ static bool is_at_stage(const void *ctx)
 
 static void kill_restore_at(const struct stage *stage)
 {
-    /* The shell waits until it is traced. */
+    /* The shell stops itself until the tracer has attached. */
     const char *const argv[] = {"/bin/sh",    "-c",          "kill -STOP $$; exec \"$0\" \"$@\"",
                                 node_ctl(),   "restore",     survivor_dir,
                                 "--data-dir", node.data_dir, NULL};
@@ -273,7 +280,7 @@ static void kill_restore_at(const struct stage *stage)
     halt_fini(&halt);
 }
 
-/* Each restore finds what the one before has left. */
+/* Each restore starts with the files left by the previous, killed one. */
 Test(survivor, a_replay_that_is_killed_leaves_no_data_dir_and_can_be_repeated)
 {
     static const struct stage stages[] = {

@@ -1,5 +1,6 @@
 /*
- * HTTPS: certificates made on the spot, HTTP/2 by ALPN, client certificates, reload by SIGHUP.
+ * Tests for HTTPS with generated certificates: HTTP/2 through ALPN, client certificates, and reload
+ * on SIGHUP.
  */
 #include <signal.h>
 #include <stdio.h>
@@ -21,7 +22,7 @@ static void run(const char *const argv[])
     cr_assert_eq(status, 0, "%s %s: %d: %s", argv[0], argv[1], status, out);
 }
 
-/* A self-signed certificate for 127.0.0.1 with this common name, into cert_path and key_path. */
+/* Generates a self-signed certificate for 127.0.0.1 with the given common name. */
 static void make_certificate(const char *name, const char *cert_path, const char *key_path)
 {
     char subject[128];
@@ -33,7 +34,10 @@ static void make_certificate(const char *name, const char *cert_path, const char
                               key_path, "-out", cert_path, NULL});
 }
 
-/* A client whose answers show which certificate the server has. */
+/*
+ * Creates a client that trusts only ca_file, so a successful request identifies the server's
+ * certificate.
+ */
 static struct http_client *tls_client(const char *ca_file)
 {
     struct http_client *tls;
@@ -45,7 +49,7 @@ static struct http_client *tls_client(const char *ca_file)
     return tls;
 }
 
-/* New connections meet a server with this certificate. */
+/* Asserts that new connections are served with the certificate in ca_file. */
 static void assert_served(const char *ca_file)
 {
     struct http_client *tls = tls_client(ca_file);
@@ -115,9 +119,9 @@ Test(tls, a_reload_takes_the_new_certificate_and_keeps_connections)
     cr_assert(node_wait_notify(&node, "RELOADING=1", NODE_DEADLINE_MS, NULL, 0));
     node_wait_ready(&node);
 
-    /* The old connection goes on; new ones see the new certificate. */
+    /* The existing connection keeps working, and new connections get the new certificate. */
     ASSERT_STATUS(http_get(open_before, "/k", &response), 200);
-    after = tls_client(cert); /* trusts only the second one */
+    after = tls_client(cert); /* Trusts only the second certificate. */
     ASSERT_STATUS(http_get(after, "/k", &response), 200);
     http_client_destroy(after);
     http_client_destroy(open_before);
@@ -190,8 +194,8 @@ Test(tls, invalid_certificate_fails_startup)
 }
 
 /*
- * A certificate was renewed, its key was not (yet): that is refused, and what served before goes
- * on, also in the next apid.
+ * The certificate is renewed before its key. The reload fails, and the previous pair stays in use
+ * even after apid restarts.
  */
 Test(tls, the_last_good_pair_outlives_apid)
 {
@@ -211,7 +215,8 @@ Test(tls, the_last_good_pair_outlives_apid)
     cr_assert_eq(link(second, cert), 0);
     cr_assert_eq(node_command(reload, out, sizeof(out)), 1, "%s", out);
     cr_assert_not_null(strstr(out, "key.pem: key values mismatch"), "%s", out);
-    for (int i = 0; i < 2; i++) { /* the second one has it from one that never read the files */
+    for (int i = 0; i < 2; i++) {
+        /* The second new apid inherits the pair from one that never read the files. */
         (void)admin_kill_worker(&node, "apid", SIGKILL);
         assert_served(first);
     }
@@ -236,7 +241,7 @@ Test(tls, noise_instead_of_a_handshake_does_no_harm)
             bytes[j] = (uint8_t)test_random(&state);
         }
         if (i % 2 == 0) {
-            memcpy(bytes, "\x16\x03\x01\x01\xfa", 5); /* looks like a handshake record */
+            memcpy(bytes, "\x16\x03\x01\x01\xfa", 5); /* Resembles a TLS handshake record. */
         }
         (void)http_raw_exchange(node.port, bytes, sizeof(bytes), reply, sizeof(reply));
     }

@@ -1,5 +1,6 @@
 /*
- * admin: commands that the node carries out. Their words go to its admin socket as they are.
+ * Commands that the node itself executes. metastorectl forwards their arguments unchanged to the
+ * admin socket.
  */
 #include <errno.h>
 #include <stdbool.h>
@@ -19,7 +20,10 @@
 
 #define TIMEOUT_S 30
 
-/* The words as one line. MS_EINVAL: a word that the line could not carry; MS_ERANGE: too long. */
+/*
+ * Joins the arguments into one command line. Returns MS_EINVAL if an argument is empty or contains
+ * whitespace, and MS_ERANGE if the line is too long.
+ */
 static int make_line(const struct arguments *arguments, char *line, size_t line_bytes)
 {
     char *const *args = arguments->positional;
@@ -53,7 +57,10 @@ static int make_line(const struct arguments *arguments, char *line, size_t line_
     return MS_OK;
 }
 
-/* Prints the lines up to the empty one. MS_EPERM: the node answered with an error, in err. */
+/*
+ * Prints the response up to the terminating empty line. If the node returned an error, stores it in
+ * err and returns MS_EPERM.
+ */
 static int print_response(FILE *in, struct ms_err *err)
 {
     static const char error_prefix[] = "error: ";
@@ -84,7 +91,10 @@ out:
     return rc;
 }
 
-/* The supervisor at the other end; 0 if it is in a PID namespace that this process cannot see. */
+/*
+ * Returns the pid of the supervisor at the other end of fd, or 0 if it is in a PID namespace that
+ * is not visible.
+ */
 static pid_t node_pid(int fd)
 {
     struct ucred peer = {.pid = 0};
@@ -93,7 +103,7 @@ static pid_t node_pid(int fd)
     return getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &peer_bytes) == 0 ? peer.pid : 0;
 }
 
-/* Sends a line and prints the answer. *node is the pid of the node, or 0. */
+/* Sends a command line and prints the response. Sets *node to the supervisor's pid, or 0. */
 static int send_command(const char *socket_path, const char *line, pid_t *node, struct ms_err *err)
 {
     struct ms_err why;
@@ -116,7 +126,7 @@ static int send_command(const char *socket_path, const char *line, pid_t *node, 
     if (rc == MS_OK) {
         rc = print_response(in, err);
     } else if (err->sys_errno == EPIPE) {
-        /* The node closed first, and has said why. */
+        /* The node closed the connection first, and may have sent the reason. */
         if (print_response(in, &why) == MS_EPERM) {
             *err = why;
             rc = MS_EPERM;
@@ -139,7 +149,10 @@ int ctl_admin(const struct arguments *arguments)
     if (send_command(local_socket(arguments), line, &node, &err) != MS_OK) {
         return ctl_failure(&err);
     }
-    /* The next command may need its data dir or its ports. The node has deadlines for its stop. */
+    /*
+     * Wait for the node to exit, because the user's next command may need its data directory or
+     * ports. The node's shutdown deadlines bound the wait.
+     */
     if (strcmp(arguments->positional[0], "stop") == 0 && node != 0) {
         (void)process_exits_within(node, -1);
     }

@@ -1,8 +1,8 @@
 /*
- * ctl_backup: metastorectl snapshot and metastorectl backup.
+ * The commands `metastorectl snapshot` and `metastorectl backup`.
  *
- * The node hands out a descriptor of a snapshot, and metastorectl writes the file from it: with the
- * rights of its user, and relative to the directory it runs in.
+ * For a backup, the node passes a descriptor of a snapshot and metastorectl writes the file. The
+ * file is therefore created with the user's permissions, relative to the user's working directory.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -26,17 +26,17 @@
 
 #define RESPONSE_BYTES_MAX 4096
 
-/* How often the line on the terminal is looked at while nothing comes. */
+/* Interval for refreshing the progress line while waiting for the node. */
 #define TICK_MS 100
 
-/* What the node says, and what came along. */
+/* The node's response text and the descriptor that came with it. */
 struct response {
     char text[RESPONSE_BYTES_MAX];
     size_t used;
-    int fd; /* -1: none */
+    int fd; /* -1 if no descriptor was received. */
 };
 
-/* ---- the answer ----------------------------------------------------------------------------- */
+/* ---- receiving the response ----------------------------------------------------------------- */
 
 static void keep_descriptor(struct response *response, const struct msghdr *message)
 {
@@ -79,7 +79,7 @@ static int receive(int fd, struct response *response, struct ms_err *err)
     return MS_OK;
 }
 
-/* Sends the line and waits for the whole answer, however long that takes, or for a signal. */
+/* Sends a command line and waits, without a time limit, for the complete response or a signal. */
 static int send_command(const char *socket_path, int signal_fd, const char *line, struct response *response,
                struct ms_err *err)
 {
@@ -175,7 +175,8 @@ static int back_up(const struct arguments *arguments, int signal_fd, struct ms_e
     json_t *info = NULL;
     char line[64];
     int rc =
-        backup_file_check_absent(arguments->operands[0], err); /* before the node goes to work */
+        /* Fail before the node takes a snapshot. */
+        backup_file_check_absent(arguments->operands[0], err);
 
     if (rc != MS_OK) {
         return rc;

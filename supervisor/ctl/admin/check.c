@@ -1,8 +1,8 @@
 /*
- * ctl_check: metastorectl check.
+ * The command `metastorectl check`.
  *
- * Finds the nodes' directories, keeps nodes away from them meanwhile, and shows what a process in
- * storaged's role finds in them (offline.h). Nothing is changed.
+ * Finds the node directories, locks them so that no node can start during the check, and prints the
+ * findings of the offline helper (see offline.h). Nothing is modified.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -35,12 +35,12 @@ struct check {
     struct progress progress;
     struct ms_offline_request request;
     struct ms_offline_response event;
-    json_t *nodes;    /* of all, with --json */
-    json_t *findings; /* of the node at hand */
-    bool incomplete;  /* there was no memory for some of that */
+    json_t *nodes;    /* With --json, the results for all nodes. */
+    json_t *findings; /* With --json, the findings for the current node. */
+    bool incomplete;  /* True if part of the JSON output was lost for lack of memory. */
 };
 
-/* ---- showing --------------------------------------------------------------------------------- */
+/* ---- output ---------------------------------------------------------------------------------- */
 
 static const char *state_name(uint32_t state)
 {
@@ -55,7 +55,7 @@ static const char *state_name(uint32_t state)
     return "CORRUPT";
 }
 
-/* Appends item (stolen); NULL: there was no memory for it. */
+/* Appends item to array and takes its reference. A NULL item marks the output as incomplete. */
 static void add(struct check *check, json_t *array, json_t *item)
 {
     check->incomplete = json_array_append_new(array, item) != 0 || check->incomplete;
@@ -76,7 +76,7 @@ static void show(struct check *check, uint32_t state, const char *part, const ch
                   ctl_json_name(text)));
 }
 
-/* A line above the rows, or an object around them. */
+/* Starts the output for one path: a table heading, or a new JSON object. */
 static void begin_rows(struct check *check, const char *path)
 {
     if (check->json) {
@@ -117,7 +117,7 @@ static int run_request(struct check *check, enum ms_offline_work work, int file_
     return rc;
 }
 
-/* ---- one thing to check ---------------------------------------------------------------------- */
+/* ---- checking one directory or file ---------------------------------------------------------- */
 
 static int check_node_dir(struct check *check, const char *path, struct ms_err *err)
 {
@@ -132,7 +132,7 @@ static int check_node_dir(struct check *check, const char *path, struct ms_err *
     }
     begin_rows(check, path);
     if (rc != MS_OK) {
-        /* Without the identity it is unknown which files belong here. */
+        /* Without the identity file, the storage engine and log type are unknown. */
         show(check, MS_OFFLINE_CORRUPT, "identity", "identity", fault.text);
         return MS_OK;
     }
@@ -186,7 +186,7 @@ static int check_backup(struct check *check, const char *path, struct ms_err *er
     return MS_OK;
 }
 
-/* ---- finding what there is ------------------------------------------------------------------- */
+/* ---- finding node directories ---------------------------------------------------------------- */
 
 static bool has_entry(const char *dir, const char *name)
 {
@@ -197,13 +197,15 @@ static bool has_entry(const char *dir, const char *name)
     return len > 0 && (size_t)len < sizeof(path) && lstat(path, &st) == 0;
 }
 
-/* A node's own directory, even if its identity is lost. */
+/*
+ * Returns true if path looks like a node's directory (DIR/N), even if its identity file is missing.
+ */
 static bool is_node_dir(const char *path)
 {
     return has_entry(path, "identity") || has_entry(path, "lock") || has_entry(path, "wal");
 }
 
-/* scandir's filter: names that are the id of a node. */
+/* Filter for scandir() that accepts names that are node ids. */
 static int is_id(const struct dirent *entry)
 {
     size_t len = strlen(entry->d_name);

@@ -1,16 +1,28 @@
 /*
- * commands: those for a running node, over its admin socket, and for the files of one that does not
- * run. Each prints its answer or its error, and returns the exit status.
+ * Commands that use a running node's admin socket, and commands that work on the files of a stopped
+ * node. Each prints its result or an error, and returns the exit status.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_ADMIN_COMMANDS_H
 #define METASTORE_SUPERVISOR_CTL_ADMIN_COMMANDS_H
 
 #include "supervisor/ctl/cli/arguments.h"
 
+/*
+ * Forwards the command line to the admin socket and prints the response. For `stop`, also waits for
+ * the node to exit.
+ */
 int ctl_admin(const struct arguments *arguments);
+
+/* Runs `snapshot`: asks the node to take a snapshot and waits for it. */
 int ctl_snapshot(const struct arguments *arguments);
+
+/* Runs `backup`: receives a snapshot from the node and writes it to a new file. */
 int ctl_backup(const struct arguments *arguments);
+
+/* Runs `restore`: creates a data directory from a backup or from a surviving member's directory. */
 int ctl_restore(const struct arguments *arguments);
+
+/* Runs `check`: verifies a data directory or a backup file without modifying it. */
 int ctl_check(const struct arguments *arguments);
 
 #endif

@@ -1,6 +1,3 @@
-/*
- * owner: see owner.h.
- */
 #include "supervisor/ctl/admin/file_owner.h"
 
 #include <dirent.h>
@@ -13,7 +10,7 @@
 #include "common/config/config.h"
 #include "common/file.h"
 
-/* One file or directory. *out_fd is it, opened. */
+/* Changes the owner of one file or directory, and returns it open in *out_fd. */
 static int chown_one(int dir_fd, const char *name, const struct stat *owner, int *out_fd,
                     struct ms_err *err)
 {
@@ -40,7 +37,7 @@ static int chown_tree(int dir_fd, const char *name, const struct stat *owner, st
         return rc;
     }
     dir = fdopendir(fd);
-    if (dir == NULL) { /* a file */
+    if (dir == NULL) { /* Not a directory. */
         (void)close(fd);
         return MS_OK;
     }

@@ -1,6 +1,6 @@
 /*
- * owner: root may make a data dir for a node that runs as another user, and the files must then be
- * that user's.
+ * Changes the owner of a restored data directory. This is needed when root restores the data of a
+ * node that runs as another user.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_ADMIN_FILE_OWNER_H
 #define METASTORE_SUPERVISOR_CTL_ADMIN_FILE_OWNER_H
@@ -11,9 +11,12 @@
 #include "common/err.h"
 
 /*
- * Gives path with all that is in it, and the directories above it down from its first present_bytes
- * bytes (an existing directory), to owner's user and group, durably. Follows no links: others may
- * write to that directory. Does nothing unless called by root for somebody else. MS_EIO: refused.
+ * Durably sets the user and group of path, and of everything below it, to those of owner. The first
+ * present_bytes bytes of path name a directory that existed before. The directories between that
+ * one and path are changed too.
+ *
+ * Symbolic links are not followed, because other users may have write access to the existing
+ * directory. Does nothing unless the caller is root and owner is not. Returns MS_EIO on failure.
  */
 int file_owner_set(const char *path, size_t present_bytes, const struct stat *owner,
                struct ms_err *err);

@@ -1,6 +1,3 @@
-/*
- * offline: see offline.h.
- */
 #include "supervisor/ctl/admin/offline.h"
 
 #include <errno.h>
@@ -48,7 +45,7 @@ void offline_stop(struct offline *offline)
     (void)close(offline->pidfd);
 }
 
-/* Waits for the next news. MS_EAGAIN: interrupted. */
+/* Waits for the next event from the helper. Returns MS_EAGAIN if interrupted by a signal. */
 static int next_event(const struct offline *offline, const struct offline_events *events,
                      struct ms_offline_response *out, struct ms_err *err)
 {

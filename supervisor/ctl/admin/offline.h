@@ -1,5 +1,6 @@
 /*
- * offline: a process that works for metastorectl on files that no node uses (common/ipc/offline.h).
+ * Runs the offline helper, a child process that reads and writes the storage files of a stopped
+ * node for metastorectl. common/ipc/offline.h defines the protocol.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_ADMIN_OFFLINE_H
 #define METASTORE_SUPERVISOR_CTL_ADMIN_OFFLINE_H
@@ -12,25 +13,28 @@
 struct offline {
     pid_t pid;
     int pidfd;
-    int fd; /* the channel */
+    int fd; /* Socket to the helper. */
 };
 
-/* Starts the process. MS_EIO. */
+/* Starts the helper process. Returns MS_EIO on failure. */
 int offline_start(struct offline *out, struct ms_err *err);
 
-/* Kills the process, also in the middle of its work, and reaps it. */
+/* Kills the helper, even in the middle of a request, and reaps it. */
 void offline_stop(struct offline *offline);
 
 struct offline_events {
     void (*progress)(void *ctx, const struct ms_offline_response *event);
     void (*finding)(void *ctx, const struct ms_offline_response *event);
     void *ctx;
-    int signal_fd; /* borrowed; the work is given up when it is readable */
+    int signal_fd; /* Borrowed. The request is abandoned when this descriptor becomes readable. */
 };
 
 /*
- * Has an order carried out; file_fd (borrowed) is -1 or what goes with it. *done is the last news.
- * Errors are those of the work, MS_EAGAIN when interrupted, MS_EPEER when the process died.
+ * Sends a request to the helper and waits for it to complete, passing progress and findings to the
+ * callbacks. file_fd is a borrowed descriptor to send with the request, or -1. *done receives the
+ * final event.
+ *
+ * Returns the helper's error, MS_EAGAIN if interrupted by a signal, or MS_EPEER if the helper died.
  */
 int offline_run(struct offline *offline, const struct ms_offline_request *request, int file_fd,
                 const struct offline_events *events, struct ms_offline_response *done,

@@ -1,5 +1,5 @@
 /*
- * ctl_private: what the commands for a node and its files share.
+ * Helpers shared by the admin and offline commands.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_ADMIN_PRIVATE_H
 #define METASTORE_SUPERVISOR_CTL_ADMIN_PRIVATE_H
@@ -9,21 +9,28 @@
 
 #include "common/err.h"
 
-/* Prints the error, and returns the exit status: these commands have one for all failures. */
+/*
+ * Prints the error and returns the exit status, which is the same for all failures of these
+ * commands.
+ */
 int ctl_failure(const struct ms_err *err);
 
 /*
- * The name of a file as a JSON string. Names may be any bytes: in one that is not UTF-8 all but
- * ASCII becomes '?'. NULL: out of memory.
+ * Returns a file name as a JSON string, or NULL if out of memory. If the name is not valid UTF-8,
+ * every non-ASCII byte becomes '?'.
  */
 json_t *ctl_json_name(const char *name);
 
-/* Prints value (NULL: out of memory) as one line. Negative on failure, as printf. */
+/* Prints value as one line of JSON. Returns a negative number on failure or if value is NULL. */
 int ctl_json_print(const json_t *value);
 
-/* Connects to a node. timeout_s: of each single reading and writing; 0: none. */
+/*
+ * Connects to the admin socket at path. timeout_s limits each read and write, and 0 means no limit.
+ * The caller owns *out_fd.
+ */
 int ctl_connect(const char *path, int timeout_s, int *out_fd, struct ms_err *err);
 
+/* Writes all of text to the socket fd. Returns MS_EIO on failure. */
 int ctl_send_all(int fd, const char *text, struct ms_err *err);
 
 #endif

@@ -1,9 +1,9 @@
 /*
- * ctl_restore: metastorectl restore.
+ * The command `metastorectl restore`.
  *
- * It makes the data dir under a temporary name beside the final one, holding the lock that a node
- * would take, and renames it when it is complete and durable. A process in storaged's role writes
- * the files that are storaged's (offline.h).
+ * The data directory is built under a temporary name next to its final location, while holding the
+ * same lock that a node would hold. It is renamed once it is complete and durable. The offline
+ * helper (see offline.h) writes the storage files.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -29,38 +29,41 @@
 #include "supervisor/ctl/admin/restore_source.h"
 #include "supervisor/datadir/datadir.h"
 
-/* Options that go to the configuration of a node as they are. */
+/* Options that are passed unchanged to the node's configuration parser. */
 static const enum option_id node_options[] = {OPTION_DATA_DIR, OPTION_ID, OPTION_CLUSTER,
                                               OPTION_STORAGE, OPTION_RAFT_LOG};
 
 #define NODE_OPTION_COUNT (sizeof(node_options) / sizeof(node_options[0]))
 
-/* By so much the clocks of two machines may differ. */
+/* Tolerated clock difference between machines. */
 #define CLOCK_SLACK_S 60
 
 struct restore {
     const struct arguments *arguments;
     const char *token;
-    struct ms_config config; /* of the node to be, under its final name */
+    struct ms_config config; /* Configuration of the new node, with its final directory name. */
     struct source source;
     int signal_fd;
     struct offline offline;
     struct progress progress;
     struct ms_offline_request request;
     struct ms_offline_response event;
-    char work_dir[MS_CONFIG_PATH_BYTES]; /* where it is made */
-    char parent[MS_CONFIG_PATH_BYTES];   /* --data-dir, absolute */
-    size_t present_bytes;                /* of parent: so much of it was there before */
-    struct stat owner;                   /* of what is there: whose the data dir is to be */
+    char work_dir[MS_CONFIG_PATH_BYTES]; /* Temporary directory in which the node is built. */
+    char parent[MS_CONFIG_PATH_BYTES];   /* Absolute path of --data-dir. */
+    size_t present_bytes;                /* Length of the prefix of parent that existed before the restore. */
+    struct stat owner;                   /* The new data directory gets this user and group. */
 };
 
-/* ---- what is to be made ---------------------------------------------------------------------- */
+/* ---- configuration and target directory ------------------------------------------------------ */
 
-/* The words of the command line as a node would take them, and nothing of the environment. */
+/* Parses the node options as a node would, but ignores the environment. */
 static int load_config(struct restore *restore, struct ms_err *err)
 {
     const struct arguments *arguments = restore->arguments;
-    /* A key is needed by nodes that talk; here it only must not be missed. */
+    /*
+     * The parser requires a key file for a cluster, but a restore never reads it, so pass a dummy
+     * path.
+     */
     const char *argv[2 * NODE_OPTION_COUNT + 4] = {"metastorectl", "--cluster-key-file", "/"};
     char *const none[] = {NULL};
     enum ms_config_action action;
@@ -116,7 +119,7 @@ static int check_build(const struct ms_config *config, struct ms_err *err)
 #endif
 }
 
-/* The final directory must not be there, or be empty. */
+/* Checks that the target directory is missing or empty. */
 static int check_empty(const char *node_dir, struct ms_err *err)
 {
     const struct dirent *entry;
@@ -136,7 +139,10 @@ static int check_empty(const char *node_dir, struct ms_err *err)
                             "%s exists and is not empty; restore only creates a new data dir", node_dir);
 }
 
-/* The owner of the empty DIR/N, or else of what there is above it, gets what is restored. */
+/*
+ * Determines the owner of the restored files: the owner of DIR/N if it exists, or else of its
+ * nearest existing ancestor.
+ */
 static int find_owner(struct restore *restore, struct ms_err *err)
 {
     char present[MS_CONFIG_PATH_BYTES];
@@ -149,11 +155,11 @@ static int find_owner(struct restore *restore, struct ms_err *err)
     return MS_OK;
 }
 
-/* DIR and DIR/.N.restore out of DIR/N. */
+/* Derives the parent (DIR) and the temporary directory (DIR/.N.restore) from DIR/N. */
 static int name_directories(struct restore *restore, struct ms_err *err)
 {
     const char *node_dir = restore->config.node_dir;
-    const char *slash = strrchr(node_dir, '/'); /* it is absolute */
+    const char *slash = strrchr(node_dir, '/'); /* node_dir is absolute, so it contains a slash. */
     int parent_bytes = (int)(slash - node_dir);
     int len = snprintf(restore->work_dir, sizeof(restore->work_dir), "%.*s/.%s.restore",
                        parent_bytes, node_dir, slash + 1);
@@ -164,7 +170,7 @@ static int name_directories(struct restore *restore, struct ms_err *err)
     }
     (void)snprintf(restore->parent, sizeof(restore->parent), "%.*s",
                    parent_bytes > 0 ? parent_bytes : 1, node_dir);
-    /* Directories that exist already stay, also when the restore fails. */
+    /* Find the nearest existing ancestor. It is not removed if the restore fails. */
     restore->present_bytes = strlen(restore->parent);
     while (restore->present_bytes > 1) {
         char path[MS_CONFIG_PATH_BYTES];
@@ -179,7 +185,7 @@ static int name_directories(struct restore *restore, struct ms_err *err)
     return find_owner(restore, err);
 }
 
-/* ---- the work -------------------------------------------------------------------------------- */
+/* ---- restoring ------------------------------------------------------------------------------- */
 
 static void on_progress(void *ctx, const struct ms_offline_response *event)
 {
@@ -188,7 +194,7 @@ static void on_progress(void *ctx, const struct ms_offline_response *event)
     progress_show(&restore->progress, event->text, event->done_bytes, event->total_bytes);
 }
 
-/* What is damaged in a survivor's data dir, and is done without. */
+/* Reports corrupt files in a surviving member's directory. The restore continues without them. */
 static void on_finding(void *ctx, const struct ms_offline_response *event)
 {
     struct restore *restore = ctx;
@@ -215,7 +221,11 @@ static int run_request(void *ctx, const struct ms_offline_request *request, int 
     return rc;
 }
 
-/* Revisions go on from the time of the restore, which cannot lie before that of these files. */
+/*
+ * Warns if the clock is earlier than the modification time of the source or of this executable. New
+ * revisions are derived from the time of the restore, so a slow clock can cause revisions to be
+ * reused.
+ */
 static void warn_if_clock_behind(const struct source *source)
 {
     const time_t limit = (time_t)(ms_clock_wall_ms() / 1000) + CLOCK_SLACK_S;
@@ -228,7 +238,7 @@ static void warn_if_clock_behind(const struct source *source)
     }
 }
 
-/* All of it is read before anything is made. */
+/* Selects the source and verifies all of it, before anything is created. */
 static int open_source(struct restore *restore, struct ms_err *err)
 {
     char scratch_dir[MS_CONFIG_PATH_BYTES];
@@ -264,7 +274,10 @@ static int remove_tree(const char *path)
     return nftw(path, remove_one, 16, FTW_DEPTH | FTW_PHYS);
 }
 
-/* What an earlier restore left when it was killed goes, unless that restore still works. */
+/*
+ * Removes the temporary directory left by an interrupted restore. Returns MS_EBUSY if that restore
+ * is still running.
+ */
 static int remove_leftover(const char *work_dir, struct ms_err *err)
 {
     struct datadir_info info = {.lock_fd = -1};
@@ -280,7 +293,7 @@ static int remove_leftover(const char *work_dir, struct ms_err *err)
     return MS_OK;
 }
 
-/* Directories above it that were not there before, as far as they are empty. */
+/* Removes the parent directories that this restore created, if they are empty. */
 static void remove_parents(const struct restore *restore)
 {
     char path[MS_CONFIG_PATH_BYTES];
@@ -308,7 +321,7 @@ static int rename_into_place(const struct restore *restore, struct ms_err *err)
     return datadir_sync(restore->parent, err);
 }
 
-/* Makes the directory, with all that is in it. */
+/* Builds the data directory and renames it into place. Cleans up on failure. */
 static int build_data_dir(struct restore *restore, struct ms_err *err)
 {
     struct ms_config *config = &restore->request.config;
@@ -335,7 +348,7 @@ static int build_data_dir(struct restore *restore, struct ms_err *err)
         rc = rename_into_place(restore, err);
     }
     if (rc != MS_OK) {
-        offline_stop(&restore->offline); /* it may still be at it */
+        offline_stop(&restore->offline); /* The helper may still be writing. */
         restore->offline.pid = 0;
         (void)remove_tree(restore->work_dir);
         remove_parents(restore);
@@ -344,7 +357,7 @@ static int build_data_dir(struct restore *restore, struct ms_err *err)
     return rc;
 }
 
-/* Of entries that no leader committed before the survivor's eyes. */
+/* Explains that the restore included log entries that were not known to be committed. */
 static int print_recovered_entries(const struct restore *restore)
 {
     const struct ms_offline_response *info = &restore->source.info;

@@ -1,6 +1,3 @@
-/*
- * ctl_source: see source.h.
- */
 #include "supervisor/ctl/admin/restore_source.h"
 
 #include <errno.h>
@@ -16,7 +13,7 @@
 #include "common/file.h"
 #include "supervisor/datadir/datadir.h"
 
-/* A file without a name, which goes with its descriptor. */
+/* Creates an unlinked temporary file in dir, which is deleted when it is closed. */
 static int open_scratch(const char *dir, int *out, struct ms_err *err)
 {
     char path[PATH_MAX];
@@ -30,7 +27,7 @@ static int open_scratch(const char *dir, int *out, struct ms_err *err)
     return MS_OK;
 }
 
-/* Has a backup made of a data dir, and keeps nodes away from it meanwhile. */
+/* Converts a data directory to a backup in a temporary file. The directory is locked meanwhile. */
 static int extract(const struct restore_source_env *env, struct ms_offline_request *request,
                    struct source *source, struct ms_err *err)
 {
@@ -56,7 +53,7 @@ static int extract(const struct restore_source_env *env, struct ms_offline_reque
     return rc;
 }
 
-/* Opens it, and reads all of it. */
+/* Opens one source and verifies all of its contents. */
 static int open_source(const struct restore_source_env *env, const char *name, struct source *out,
                        struct ms_err *err)
 {
@@ -103,7 +100,10 @@ static bool is_more_up_to_date(const struct source *source, const struct source 
            (a->last_term == b->last_term && a->last_index > b->last_index);
 }
 
-/* Keeps the better one in *best, whose fd is -1 as long as there is none; closes the other. */
+/*
+ * Keeps the more up-to-date of *next and *best in *best, and closes the other. best->fd is -1
+ * before the first call.
+ */
 static int compare(struct source *next, struct source *best, struct ms_err *err)
 {
     int rc = MS_OK;
@@ -138,7 +138,7 @@ int restore_source_open_best(const struct restore_source_env *env, char *const n
         rc = open_source(env, names[i], &next, err);
         if (rc == MS_OK) {
             rc = compare(&next, &best, err);
-        } else if (rc == MS_ECORRUPT) { /* another one may be sound */
+        } else if (rc == MS_ECORRUPT) { /* Another source may still be valid. */
             (void)fprintf(stderr, "skipping %s: %s\n", names[i], err->text);
             rc = MS_OK;
         }

@@ -1,9 +1,11 @@
 /*
- * ctl_source: what a restore can begin with, and which of several knows most.
+ * Opens the sources of a restore and selects the most up-to-date one.
  *
- * A source is a backup, or the data dir of a node that is stopped: of that a backup is made first,
- * in a file without a name. Of several the one counts whose log ends last, as in an election (Raft
- * 5.4.1): what was committed is most likely in it.
+ * A source is a backup file or the data directory of a stopped node. A data directory is first
+ * converted to a backup in an unnamed temporary file.
+ *
+ * Sources are compared by the term and index of their last log entry, as in an election (Raft
+ * paper, section 5.4.1). The winner is the most likely to contain all committed entries.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_ADMIN_RESTORE_SOURCE_H
 #define METASTORE_SUPERVISOR_CTL_ADMIN_RESTORE_SOURCE_H
@@ -14,25 +16,28 @@
 #include "common/ipc/offline.h"
 
 struct source {
-    const char *name; /* borrowed */
-    int fd;           /* owned; reads a sound backup */
+    const char *name; /* Borrowed. */
+    int fd;           /* Owned descriptor of a verified backup. */
     bool is_dir;
     struct ms_offline_response info;
 };
 
-/* How orders about a source are carried out. */
+/* What restore_source_open_best() needs in order to process sources. */
 struct restore_source_env {
-    /* Carries out *order, with a descriptor; *done is the last news. */
+    /* Runs a request in the offline helper, passing fd with it. *done receives the final event. */
     int (*run)(void *ctx, const struct ms_offline_request *request, int fd,
                struct ms_offline_response *done, struct ms_err *err);
     void *ctx;
-    const char *scratch_dir; /* has room for a backup */
+    const char *scratch_dir; /* Directory with enough free space for a temporary backup. */
 };
 
 /*
- * Opens the one of count sources (at least 1) that knows most; of several it says on standard error
- * where each ends, and leaves out the damaged ones. MS_EINVAL: they are of different clusters, or
- * one is no source; MS_EBUSY: a node runs on it; others are those of the work.
+ * Opens the most up-to-date of count sources, where count is at least 1. If there are several,
+ * prints the last index of each to standard error and skips corrupt ones.
+ *
+ * Returns MS_EINVAL if the sources belong to different clusters or if a name is not a valid source,
+ * and MS_EBUSY if a node is running on a source directory. Other errors come from the offline
+ * helper.
  */
 int restore_source_open_best(const struct restore_source_env *env, char *const names[], int count,
                      struct source *out, struct ms_err *err);

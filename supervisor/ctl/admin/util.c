@@ -1,5 +1,6 @@
 /*
- * console: what the commands of this folder need: errors, names, the way to a node.
+ * Helpers for the commands in this directory: error reporting, JSON output and the admin socket
+ * connection.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -40,7 +41,7 @@ json_t *ctl_json_name(const char *name)
 
 int ctl_json_print(const json_t *value)
 {
-    /* NULL is refused, too. */
+    /* json_dumpf() also fails for a NULL value. */
     return json_dumpf(value, stdout, JSON_COMPACT) == 0 ? printf("\n") : -1;
 }
 

@@ -1,6 +1,3 @@
-/*
- * arguments: see arguments.h.
- */
 #include "supervisor/ctl/cli/arguments.h"
 
 #include <inttypes.h>
@@ -21,8 +18,9 @@ static int add_positional(struct arguments *arguments, char *arg, struct ms_err 
 }
 
 /*
- * The option that word names, or OPTION_END; *value is what is attached to it, or NULL. Unlike
- * getopt_long this takes no abbreviations: the next new option would break a script that has one.
+ * Returns the option named by arg, or OPTION_END if it is unknown. Sets *value to an attached value
+ * (as in --name=value or -xvalue), or to NULL. Unlike getopt_long(), this accepts no abbreviations,
+ * because a new option could make an abbreviation in a script ambiguous.
  */
 static enum option_id find_option(const char *arg, const char **value)
 {
@@ -43,7 +41,7 @@ static enum option_id find_option(const char *arg, const char **value)
     return OPTION_END;
 }
 
-/* Reads the option at argv[*at], and moves *at to its last word. */
+/* Parses the option at argv[*at]. Advances *at if the value is a separate argument. */
 static int add_option(struct arguments *arguments, char *const argv[], int *at, struct ms_err *err)
 {
     const char *value = NULL;

@@ -1,6 +1,9 @@
 /*
- * arguments: the command line, taken apart. Options may stand anywhere before a "--", so it is read
- * in two steps: first without knowing the command, then by that command's syntax.
+ * Command-line parser of metastorectl.
+ *
+ * Options may appear anywhere before "--", so parsing has two steps. arguments_read() separates
+ * options from positional arguments without knowing the command. arguments_bind() then validates
+ * them against that command's syntax.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLI_ARGUMENTS_H
 #define METASTORE_SUPERVISOR_CTL_CLI_ARGUMENTS_H
@@ -14,49 +17,60 @@
 
 #define ARGUMENTS_MAX 128
 
-/* How a command is written. */
+/* The syntax of one command. */
 struct syntax {
     const char *name;
-    const char *subcommand; /* its second word, or NULL */
+    const char *subcommand; /* Subcommand name, or NULL. */
     size_t operands_min;
     size_t operands_max;
     const char *usage;
     uint64_t options;
-    bool takes_program; /* behind "--"; for other commands operands stand there */
+    /* True if the arguments after "--" are a program to run. Otherwise they are operands. */
+    bool takes_program;
 };
 
-/* All texts are borrowed from argv, the environment or the table of options. */
+/*
+ * A parsed command line. All strings are borrowed from argv, the environment or the option table.
+ */
 struct arguments {
-    char *positional[ARGUMENTS_MAX + 1]; /* what is no option; ends in NULL */
+    char *positional[ARGUMENTS_MAX + 1]; /* Positional arguments, NULL-terminated. */
     size_t positional_count;
-    char *const *program;         /* behind "--"; ends in NULL. NULL: there is none */
-    uint64_t given;               /* the options on the command line itself */
-    const char *text[OPTION_END]; /* NULL: no value from anywhere */
+    char *const *program;         /* NULL-terminated arguments after "--", or NULL if there are none. */
+    uint64_t given;               /* Bit set of the options given on the command line. */
+    const char *text[OPTION_END]; /* Value of each option, or NULL if it has none. */
 
-    /* Set by arguments_bind. */
+    /* The following fields are set by arguments_bind(). */
     const struct syntax *syntax;
-    char *const *operands; /* the words behind the command's own; ends in NULL */
+    char *const *operands; /* Positional arguments after the command name, NULL-terminated. */
     size_t operand_count;
-    uint64_t number[OPTION_END]; /* of a choice its position; 0 without a value */
+    /* Numeric value of each option, or the index of the selected choice. 0 if unset. */
+    uint64_t number[OPTION_END];
 };
 
-/* The first step. MS_EUSAGE: an unknown option, a missing value, too many words. */
+/*
+ * Splits argv into options and positional arguments. Returns MS_EUSAGE for an unknown option, a
+ * missing option value or too many arguments.
+ */
 int arguments_read(struct arguments *arguments, int argc, char *const argv[], struct ms_err *err);
 
 /*
- * The second: adds what the environment and the defaults say, and checks all of it. syntax is
- * borrowed. MS_EUSAGE names the option or the variable.
+ * Fills in option values from the environment and the defaults, and validates options and operands
+ * against syntax, which is borrowed. On MS_EUSAGE, the message names the invalid option or
+ * variable.
  */
 int arguments_bind(struct arguments *arguments, const struct syntax *syntax, struct ms_err *err);
 
-/* Whether the option stands on the command line. */
+/* Returns true if the option was given on the command line. */
 bool arguments_has(const struct arguments *arguments, enum option_id id);
 
-/* MS_EUSAGE if one of the options stands there: it does not go with what. */
+/*
+ * Returns MS_EUSAGE if any option in the set options was given on the command line. The message
+ * states that the option cannot be used with `what`.
+ */
 int arguments_forbid(const struct arguments *arguments, uint64_t options, const char *what,
                      struct ms_err *err);
 
-/* Tells the user of a wrong usage and where to find help. Returns the exit status. */
+/* Prints text as a usage error, with a hint to run --help. Returns MS_EXIT_USAGE. */
 int arguments_usage_error(const struct arguments *arguments, const char *text);
 
 #endif

@@ -1,6 +1,3 @@
-/*
- * child: see child.h.
- */
 #include "supervisor/ctl/cli/child.h"
 
 #include <assert.h>
@@ -18,7 +15,7 @@
 #include "common/file.h"
 #include "supervisor/ctl/cli/exits.h"
 
-/* A file, not a pipe: nobody has to wait until the program has read it. */
+/* Uses a memfd instead of a pipe, so that writing the input never blocks on the child. */
 static bool set_input(const struct child_options *options)
 {
     const int fd = memfd_create("value", MFD_CLOEXEC);
@@ -42,7 +39,7 @@ static _Noreturn void become_program(const struct child_options *options, pid_t 
     sigset_t none;
     int saved_errno;
 
-    /* Undoes ctl_signals_open. None of these fails with such arguments. */
+    /* Undo ctl_signals_open(). These calls cannot fail with valid arguments. */
     (void)sigemptyset(&none);
     (void)sigprocmask(SIG_SETMASK, &none, NULL);
     (void)signal(SIGPIPE, SIG_DFL);
@@ -62,7 +59,8 @@ int child_start(struct child *child, const struct child_options *options, struct
     const pid_t parent = getpid();
     pid_t pid;
 
-    (void)signal(SIGCHLD, SIG_DFL); /* inherited as ignored, it would cost us the exit status */
+    /* If SIGCHLD were inherited as ignored, the child's exit status would be discarded. */
+    (void)signal(SIGCHLD, SIG_DFL);
     pid = fork();
     if (pid < 0) {
         return ms_err_set(err, MS_EIO, errno, "cannot start %s", options->argv[0]);
@@ -71,7 +69,7 @@ int child_start(struct child *child, const struct child_options *options, struct
         become_program(options, parent);
     }
     if (options->new_process_group) {
-        (void)setpgid(pid, pid); /* fails only when the child was quicker to do it */
+        (void)setpgid(pid, pid); /* Fails only if the child has already set its own group. */
     }
     *child = (struct child){.pid = pid, .kill_target = options->new_process_group ? -pid : pid};
     return MS_OK;
@@ -89,7 +87,7 @@ bool child_has_exited(const struct child *child)
 {
     siginfo_t info = {0};
 
-    /* A failure is for child_reap to report. */
+    /* If waitid() fails, return true so that child_reap() reports the error. */
     return waitid(P_PID, (id_t)child->pid, &info, WEXITED | WNOHANG | WNOWAIT) != 0 ||
            info.si_pid != 0;
 }

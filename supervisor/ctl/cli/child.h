@@ -1,5 +1,5 @@
 /*
- * child: the program behind "--". It does not outlive metastorectl.
+ * Runs the program given after "--" as a child process. The child is killed if metastorectl dies.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLI_CHILD_H
 #define METASTORE_SUPERVISOR_CTL_CLI_CHILD_H
@@ -13,31 +13,43 @@
 
 struct child_options {
     char *const *argv;
-    const char *event; /* these three become METASTORECTL_* variables */
+    /* event, key and revision are exported as METASTORECTL_* environment variables. */
+    const char *event;
     const char *key;
     uint64_t revision;
-    const void *input; /* its standard input; NULL: ours */
+    /* Contents of the child's standard input. If NULL, standard input is inherited. */
+    const void *input;
     size_t input_bytes;
-    bool new_process_group; /* of its own, so that signals reach what it starts */
+    /* If true, the child gets its own process group, so that signals also reach its descendants. */
+    bool new_process_group;
 };
 
-/* All zero: none was started. */
+/* A child process. A zeroed struct means that no child was started. */
 struct child {
-    pid_t pid;       /* 0 once it is reaped */
-    pid_t kill_target; /* for kill() */
-    int status;      /* once it is reaped, as a shell has it */
+    pid_t pid;       /* 0 after the child has been reaped. */
+    pid_t kill_target; /* Argument for kill(): the pid, or the negated process group id. */
+    int status;      /* Exit status in shell convention. Set by child_reap(). */
 };
 
-/* A program that cannot be executed is no error here: the child says so, and ends. */
+/*
+ * Forks and executes the program. Returns an error only if fork() fails. If exec fails, the child
+ * prints the error and exits with status 126 or 127.
+ */
 int child_start(struct child *child, const struct child_options *options, struct ms_err *err);
 
-/* Sends a signal to a child that is not reaped yet, and to its group. */
+/*
+ * Sends a signal to the child, or to its process group if it has its own. The child must not have
+ * been reaped.
+ */
 void child_signal(const struct child *child, int number);
 
-/* Whether it has ended. It is not reaped, so that its group can still be signalled. */
+/*
+ * Returns true if the child has exited. Does not reap it, so that its process group can still be
+ * signaled.
+ */
 bool child_has_exited(const struct child *child);
 
-/* Waits for its end, and sets status. */
+/* Waits for the child to exit and sets child->status. */
 int child_reap(struct child *child, struct ms_err *err);
 
 #endif

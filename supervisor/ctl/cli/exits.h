@@ -1,12 +1,12 @@
 /*
- * exits: the exit statuses of metastorectl. Scripts depend on them: a number keeps its meaning.
+ * Exit statuses of metastorectl. Scripts depend on these numbers, so never change their meaning.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLI_EXITS_H
 #define METASTORE_SUPERVISOR_CTL_CLI_EXITS_H
 
 #include "common/err.h"
 
-/* X(number, the status of a command for data that stands for it, meaning) */
+/* X(exit status, the data command's error code that maps to it, description) */
 #define EXIT_LIST(X)                                                                      \
     X(0, MS_OK, "success")                                                                   \
     X(1, MS_EIO, "the request was rejected or failed; see the error message")                               \
@@ -18,7 +18,7 @@
     X(7, MS_ECOMPACTED, "the revision has been compacted")                           \
     X(8, MS_EPEER, "the lock or the leadership was lost")
 
-/* As a shell has them. */
+/* Exit statuses that follow the shell's conventions. */
 #define EXIT_CANNOT_EXECUTE    126
 #define EXIT_NO_PROGRAM        127
 #define EXIT_OF_SIGNAL(number) (128 + (number))

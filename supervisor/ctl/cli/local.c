@@ -1,6 +1,3 @@
-/*
- * local: see local.h.
- */
 #include "supervisor/ctl/cli/local.h"
 
 #include <inttypes.h>
@@ -12,7 +9,7 @@
 
 #define DEFAULT_SOCKET "./data/1/admin.sock"
 
-/* As deploy/metastore.service has them. */
+/* These paths must match deploy/metastore.service. */
 #define SERVICE_CONFIG "/etc/metastore/metastore.ini"
 #define SERVICE_SOCKET "/run/metastore/admin.sock"
 
@@ -29,7 +26,9 @@ const char *local_socket(const struct arguments *arguments)
     return default_is_service() ? SERVICE_SOCKET : DEFAULT_SOCKET;
 }
 
-/* An address at which a node that listens there is reached. */
+/*
+ * Maps a wildcard listen address to the loopback address. Other addresses are returned unchanged.
+ */
 static const char *connect_address(const char *listen)
 {
     if (strcmp(listen, "0.0.0.0") == 0) {

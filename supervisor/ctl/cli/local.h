@@ -1,6 +1,6 @@
 /*
- * local: the node that is meant when none is named. That is the one which runs on its defaults in
- * the working directory, else the installed service.
+ * Finds the default node, which is used when no endpoint or socket is given. A node that runs with
+ * default settings in the working directory is preferred over the installed service.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLI_LOCAL_H
 #define METASTORE_SUPERVISOR_CTL_CLI_LOCAL_H
@@ -10,10 +10,15 @@
 
 #define LOCAL_ENDPOINTS_BYTES 512
 
-/* The admin socket that the arguments name, else that node's. */
+/*
+ * Returns the admin socket path from --socket or the environment, or else that of the default node.
+ */
 const char *local_socket(const struct arguments *arguments);
 
-/* The URLs of that node's API. MS_EIO: the service's configuration cannot be used. */
+/*
+ * Writes the API URLs of the default node to dst. Returns MS_EIO if the service's configuration
+ * cannot be loaded.
+ */
 int local_endpoints(char dst[static LOCAL_ENDPOINTS_BYTES], struct ms_err *err);
 
 #endif

@@ -1,6 +1,3 @@
-/*
- * options: see options.h.
- */
 #include "supervisor/ctl/cli/options.h"
 
 #include <assert.h>

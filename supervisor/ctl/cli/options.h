@@ -1,12 +1,12 @@
 /*
- * options: the one table of metastorectl's options, for parsing, help, manual and completion.
+ * The table of metastorectl's options. It drives parsing, help, the man page and completion.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLI_OPTIONS_H
 #define METASTORE_SUPERVISOR_CTL_CLI_OPTIONS_H
 
 #include <stdint.h>
 
-/* In the order of the help. */
+/* All options, in the order shown in the help. */
 enum option_id {
     OPTION_PREFIX,
     OPTION_EXACT,
@@ -51,39 +51,43 @@ enum option_id {
     OPTION_END,
 };
 
-/* Sets of options are bits of a uint64_t. */
+/* A set of options is a bit mask in a uint64_t. */
 #define OPTION_BIT(id) (UINT64_C(1) << (id))
 #define OPTION(name)   OPTION_BIT(OPTION_##name)
 _Static_assert(OPTION_END <= 64, "option sets must fit in a uint64_t");
 
-/* Those of all commands for data; of all for a running node; of a copy of a running store. */
+/* Options accepted by all data commands. */
 #define OPTIONS_DATA                                                                  \
     (OPTION(ENDPOINTS) | OPTION(CACERT) | OPTION(CERT) | OPTION(KEY) | OPTION(USER) | \
      OPTION(TIMEOUT) | OPTION(OUTPUT) | OPTION(JSON))
+/* Options accepted by all commands that use the admin socket. */
 #define OPTIONS_NODE (OPTION(SOCKET) | OPTION(JSON))
+/* Options of `import --from`. */
 #define OPTIONS_MIRROR                                                              \
     (OPTION(FROM) | OPTION(FROM_PREFIX) | OPTION(FROM_CACERT) | OPTION(FROM_CERT) | \
      OPTION(FROM_KEY) | OPTION(FROM_USER) | OPTION(REPLACE) | OPTION(ONCE))
 
-/* Those that belong to no command in particular. */
+/* Options listed in the general help instead of under a command. */
 #define OPTIONS_GENERAL (OPTIONS_DATA | OPTION(SOCKET) | OPTION(HELP) | OPTION(VERSION))
 
-/* Of any time span: in nanoseconds it still fits the clock. */
+/* Upper limit for durations. The value in nanoseconds still fits in 63 bits. */
 #define OPTION_SECONDS_MAX UINT64_C(9000000000)
 
 struct option_row {
-    const char *flag;     /* with its dashes */
-    const char *metavar;    /* of its value; "": it has none; "a|b": one of these words */
-    const char *help;     /* NULL: only the usage of its command tells of it */
-    char letter;          /* the short form, or 0 */
-    const char *variable; /* in the environment, or NULL */
-    const char *default_value; /* the default, or NULL */
+    const char *flag;     /* Long name, including the leading dashes. */
+    /* Placeholder for the value. "" means no value, and "a|b" lists the choices. */
+    const char *metavar;
+    /* If NULL, the option is not listed and appears only in its command's usage. */
+    const char *help;
+    char letter;          /* Short option letter, or 0. */
+    const char *variable; /* Environment variable that supplies the value, or NULL. */
+    const char *default_value; /* Default value, or NULL. */
     uint64_t min;
-    uint64_t max;      /* 0: the value is no number */
-    uint64_t excludes; /* options that contradict it */
+    uint64_t max;      /* Largest allowed number, or 0 if the value is not numeric. */
+    uint64_t excludes; /* Set of options that cannot be combined with this one. */
 };
 
-/* The row of any id but OPTION_END. */
+/* Returns the table row for id, which must not be OPTION_END. */
 const struct option_row *options_row(enum option_id id);
 
 #endif

@@ -1,13 +1,10 @@
-/*
- * progress: see progress.h.
- */
 #include "supervisor/ctl/cli/progress.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <unistd.h>
 
-/* From one line to the next. */
+/* Minimum time between two updates of the line. */
 #define INTERVAL_MS 100
 
 #define MEGABYTE 1e6
@@ -19,7 +16,7 @@ void progress_begin(struct progress *progress)
     *progress = (struct progress){.on = isatty(STDERR_FILENO) == 1, .began = now, .shown = now};
 }
 
-/* True if a line is due, which the caller then writes; *seconds have passed since the beginning. */
+/* Returns true if the caller should update the line now, and sets *seconds to the elapsed time. */
 static bool begin_line(struct progress *progress, double *seconds)
 {
     struct ms_instant now = ms_clock_now();

@@ -1,8 +1,8 @@
 /*
- * progress: shows on the terminal how far long work is.
+ * Shows the progress of a long operation on the terminal.
  *
- * It rewrites one line on standard error, and wipes it at the end. Where standard error is no
- * terminal it writes nothing.
+ * A single line on standard error is rewritten in place and erased at the end. Nothing is written
+ * if standard error is not a terminal.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLI_PROGRESS_H
 #define METASTORE_SUPERVISOR_CTL_CLI_PROGRESS_H
@@ -12,7 +12,7 @@
 
 #include "common/clock.h"
 
-/* The content is the module's own. */
+/* State of the progress line. The fields are private. */
 struct progress {
     bool on;
     bool written;
@@ -20,19 +20,20 @@ struct progress {
     struct ms_instant shown;
 };
 
+/* Initializes progress and starts its timer. */
 void progress_begin(struct progress *progress);
 
 /*
- * Shows what is being done, with the bytes of it that are done; total_bytes 0: that is not known,
- * and only the time is shown. Cheap: it writes a few times a second.
+ * Shows the label `what` with the percentage done and the throughput. If total_bytes is 0, shows
+ * only the elapsed time. Output is rate-limited, so frequent calls are cheap.
  */
 void progress_show(struct progress *progress, const char *what, uint64_t done_bytes,
                    uint64_t total_bytes);
 
-/* The same for work that is counted in keys. */
+/* Like progress_show(), but counts keys. total is 0 if unknown. */
 void progress_show_keys(struct progress *progress, const char *what, uint64_t done, uint64_t total);
 
-/* Wipes the line. */
+/* Erases the progress line. */
 void progress_end(struct progress *progress);
 
 #endif

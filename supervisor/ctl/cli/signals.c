@@ -1,6 +1,3 @@
-/*
- * signals: see signals.h.
- */
 #include "supervisor/ctl/cli/signals.h"
 
 #include <errno.h>
@@ -9,7 +6,10 @@
 #include <sys/signalfd.h>
 #include <unistd.h>
 
-/* Blocks them and has fd (-1: a new one) tell of them. Returns as signalfd does. */
+/*
+ * Blocks the signals and routes them to fd, or to a new signalfd if fd is -1. Returns the result of
+ * signalfd().
+ */
 static int redirect(int fd, bool with_child)
 {
     struct sigaction hangup;
@@ -18,14 +18,14 @@ static int redirect(int fd, bool with_child)
     (void)sigemptyset(&set);
     (void)sigaddset(&set, SIGINT);
     (void)sigaddset(&set, SIGTERM);
-    /* A blocked signal arrives even if it is ignored, which would undo nohup. */
+    /* A blocked signal is queued even if it is ignored, so blocking SIGHUP would defeat nohup. */
     if (sigaction(SIGHUP, NULL, &hangup) != 0 || hangup.sa_handler != SIG_IGN) {
         (void)sigaddset(&set, SIGHUP);
     }
     if (with_child) {
         (void)sigaddset(&set, SIGCHLD);
     }
-    (void)sigprocmask(SIG_BLOCK, &set, NULL); /* fails only for another first argument */
+    (void)sigprocmask(SIG_BLOCK, &set, NULL); /* Can fail only if the first argument is invalid. */
     return signalfd(fd, &set, SFD_CLOEXEC | SFD_NONBLOCK);
 }
 
@@ -36,7 +36,8 @@ int ctl_signals_open(int *out_fd, struct ms_err *err)
     if (fd < 0) {
         return ms_err_set(err, MS_EIO, errno, "cannot create a signalfd");
     }
-    (void)signal(SIGXFSZ, SIG_IGN); /* a limit on file sizes is a status like a full disk */
+    /* Exceeding the file size limit then fails the write, like a full disk. */
+    (void)signal(SIGXFSZ, SIG_IGN);
     (void)signal(SIGPIPE, SIG_IGN);
     *out_fd = fd;
     return MS_OK;

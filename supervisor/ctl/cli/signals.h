@@ -1,5 +1,5 @@
 /*
- * signals: those that end long work in order, as a descriptor.
+ * Delivers termination signals through a signalfd, so that long operations can stop gracefully.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLI_SIGNALS_H
 #define METASTORE_SUPERVISOR_CTL_CLI_SIGNALS_H
@@ -9,18 +9,19 @@
 #include "common/err.h"
 
 /*
- * From now on SIGINT, SIGTERM and SIGHUP make *out_fd (the caller's) readable and do nothing else,
- * so that a command can clean up before it ends. A SIGHUP that is ignored stays so.
+ * Blocks SIGINT, SIGTERM and SIGHUP, and returns a descriptor that becomes readable when one of
+ * them arrives. The caller owns *out_fd. An ignored SIGHUP stays ignored. Also ignores SIGPIPE and
+ * SIGXFSZ.
  */
 int ctl_signals_open(int *out_fd, struct ms_err *err);
 
-/* From now on SIGCHLD makes it readable, too. */
+/* Adds SIGCHLD to the signals delivered through fd. */
 int ctl_signals_add_child(int fd, struct ms_err *err);
 
-/* Whether one is pending; it stays so. */
+/* Returns true if a signal is pending on fd, without consuming it. */
 bool ctl_signals_pending(int fd);
 
-/* Consumes a pending signal and returns its number; 0 if there is none. Never blocks. */
+/* Consumes one pending signal and returns its number, or 0 if none is pending. Never blocks. */
 int ctl_signals_read(int fd);
 
 #endif

@@ -1,6 +1,3 @@
-/*
- * bytes: see bytes.h.
- */
 #include "supervisor/ctl/client/bytes.h"
 
 #include <errno.h>

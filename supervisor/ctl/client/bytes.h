@@ -1,5 +1,6 @@
 /*
- * bytes: keys and values, which may be anything; and a bounded buffer that collects them.
+ * Byte strings for keys and values, which may contain any bytes, and a growing buffer with a size
+ * limit.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_BYTES_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_BYTES_H
@@ -9,40 +10,50 @@
 
 #include "common/err.h"
 
-/* Borrowed. data is never NULL. */
+/* A borrowed byte string. data is never NULL. */
 struct bytes {
     const char *data;
     size_t len_bytes;
 };
 
-/* A C string without its end; NULL stands for the empty one. */
+/* Returns the bytes of a C string, without its terminator. NULL yields an empty string. */
 struct bytes bytes_of(const char *text);
 
-/* The order of keys, as memcmp tells it. */
+/* Compares two byte strings in key order. The result has the same sign convention as memcmp(). */
 int bytes_compare(struct bytes left, struct bytes right);
 
-/* Begins as all zero but for its limit. */
+/* A growing byte buffer. To initialize it, set limit_bytes and zero all other fields. */
 struct buffer {
-    size_t limit_bytes; /* of what is added and not taken */
+    size_t limit_bytes; /* Maximum number of unconsumed bytes. */
     char *data;
     size_t capacity_bytes;
-    size_t end;      /* offsets into data: taken <= searched <= end */
-    size_t searched; /* up to here there is no line end */
+    size_t end;      /* Offsets into data satisfy taken <= searched <= end. */
+    size_t searched; /* There is no newline between taken and this offset. */
     size_t taken;
 };
 
-/* MS_ERANGE: beyond the limit; MS_ENOMEM. Whatever was taken before is invalid afterwards. */
+/*
+ * Appends bytes to the buffer. Invalidates all previously returned lines. Returns MS_ERANGE if the
+ * limit would be exceeded, or MS_ENOMEM.
+ */
 int buffer_add(struct buffer *buffer, struct bytes more, struct ms_err *err);
 
-/* Adds what one read() gives. Errors as above, or MS_EIO. */
+/*
+ * Appends the result of one read() from fd, and sets *is_at_end at end of file. Returns MS_EIO or
+ * an error from buffer_add().
+ */
 int buffer_read(struct buffer *buffer, int fd, bool *is_at_end, struct ms_err *err);
 
-/* Takes the next complete line, without its end. False: there is none. */
+/*
+ * Consumes the next complete line and returns it without the newline. Returns false if there is no
+ * complete line.
+ */
 bool buffer_take_line(struct buffer *buffer, struct bytes *line);
 
-/* Takes all that is left. */
+/* Consumes and returns all remaining bytes. */
 struct bytes buffer_take_rest(struct buffer *buffer);
 
+/* Frees the buffer's memory. */
 void buffer_fini(struct buffer *buffer);
 
 #endif

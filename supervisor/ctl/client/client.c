@@ -1,6 +1,3 @@
-/*
- * client: see client.h.
- */
 #include "supervisor/ctl/client/client.h"
 
 #include <errno.h>
@@ -16,15 +13,15 @@
 #include "common/config/options.h"
 #include "supervisor/ctl/client/message.h"
 
-/* How long one of several nodes is waited for in the first round; each round doubles it. */
+/*
+ * Timeout per endpoint in the first round, if there are several endpoints. It doubles each round.
+ */
 #define FIRST_ATTEMPT_MS 1000
 
 #define ROUND_PAUSE_MS 50
 #define PATH_BYTES_MAX 64
 
-/*
- * A linearizable read that costs next to nothing, of the key that etcdctl takes for it: "health".
- */
+/* A cheap linearizable read of the key "health", which etcdctl also uses for its health check. */
 #define PROBE "{\"key\":\"aGVhbHRo\",\"count_only\":true}"
 
 struct call {
@@ -71,13 +68,15 @@ int client_pause(const struct client *client, struct ms_instant until, struct ms
 
 /* ---- options --------------------------------------------------------------------------------- */
 
-/* The colons of an IPv6 address stand in brackets. */
+/*
+ * Returns true if host includes a port. Colons inside the brackets of an IPv6 address do not count.
+ */
 static bool has_port(const char *host, size_t host_bytes)
 {
     return memchr(host, ':', host_bytes) != NULL && host[host_bytes - 1] != ']';
 }
 
-/* text goes up to a comma or its end. */
+/* Parses and adds the endpoint at text, which ends at a comma or at the end of the string. */
 static int add_endpoint(struct client *client, const char *text, struct ms_err *err)
 {
     const struct http_client_tls *tls = &client->options.tls;
@@ -87,7 +86,7 @@ static int add_endpoint(struct client *client, const char *text, struct ms_err *
     const char *host = is_http || is_https ? strchr(text, '/') + 2 : text;
     const size_t host_bytes = strcspn(host, ",/?#@ ");
     const char *end = host + host_bytes + (host[host_bytes] == '/');
-    /* A URL without a port means that of its scheme, as everywhere. */
+    /* A URL with a scheme but no port uses the scheme's standard port. */
     const char *port =
         is_http || is_https || has_port(host, host_bytes) ? "" : ":" MS_DEFAULT_PORT;
 
@@ -131,7 +130,7 @@ void client_fini(struct client *client)
     free(client->authorization);
 }
 
-/* ---- one node -------------------------------------------------------------------------------- */
+/* ---- requests to one node -------------------------------------------------------------------- */
 
 static int begin(const struct client *client, struct http_client *http, const struct call *call,
                  struct ms_err *err)
@@ -139,7 +138,7 @@ static int begin(const struct client *client, struct http_client *http, const st
     char url[MS_CLIENT_URLS_BYTES + PATH_BYTES_MAX];
     const char *const headers[] = {
         "Content-Type: application/json",
-        "Expect:", /* libcurl leaves out what has no value */
+        "Expect:", /* A header without a value makes libcurl omit it. */
         call->kind == CLIENT_LOCAL ? "hasleader:" : "hasleader: true",
         client->authorization,
         NULL,
@@ -151,7 +150,10 @@ static int begin(const struct client *client, struct http_client *http, const st
     return http_client_begin(http, &request, err);
 }
 
-/* One request and its answer. MS_EUNAVAILABLE: it may be sent again; MS_ETIMEDOUT: it may not. */
+/*
+ * Sends one request and parses its response. Returns MS_EUNAVAILABLE if the request may be retried,
+ * and MS_ETIMEDOUT if its outcome is unknown and it must not be retried.
+ */
 static int exchange(struct client *client, const struct call *call, struct ms_instant until,
                     json_t **response, struct ms_err *err)
 {
@@ -202,7 +204,10 @@ static int log_in(struct client *client, struct ms_instant until, struct ms_err 
     return rc;
 }
 
-/* Logs in only when the node asks for it: at first, and when the token has expired. */
+/*
+ * Sends a call to the current endpoint. If the server requires authentication or the token has
+ * expired, logs in and sends the call again.
+ */
 static int call_node(struct client *client, const struct call *call, struct ms_instant until,
                     json_t **response, struct ms_err *err)
 {
@@ -226,10 +231,11 @@ static int verify_endpoint(struct client *client, struct ms_instant until, struc
     int rc = client->endpoint_verified ? MS_OK : call_node(client, &probe, until, &response, err);
 
     json_decref(response);
-    return rc == MS_EPERM ? MS_OK : rc; /* a user need not have a right to that key */
+    /* The user may lack permission for the probe key, but the node did respond. */
+    return rc == MS_EPERM ? MS_OK : rc;
 }
 
-/* ---- all nodes ------------------------------------------------------------------------------- */
+/* ---- failover -------------------------------------------------------------------------------- */
 
 void client_next_endpoint(struct client *client)
 {
@@ -237,7 +243,7 @@ void client_next_endpoint(struct client *client)
     client->endpoint_verified = false;
 }
 
-/* Tries each node once. With MS_EUNAVAILABLE err tells of all of them. */
+/* Tries each endpoint once. On MS_EUNAVAILABLE, err lists the error of each endpoint. */
 static int try_endpoints(struct client *client, const struct call *call, uint64_t attempt_ms,
                     struct ms_instant deadline, json_t **response, struct ms_err *err)
 {
@@ -279,7 +285,10 @@ static int call_cluster(struct client *client, const struct call *call, json_t *
     for (;; attempt_ms = MIN(2 * attempt_ms, share_ms)) {
         int rc = try_endpoints(client, call, attempt_ms, deadline, response, err);
 
-        /* A round that the deadline cuts short would only hide what this one has found out. */
+        /*
+         * Do not start a round just before the deadline. Its timeouts would replace the more useful
+         * errors of this round.
+         */
         if (rc != MS_EUNAVAILABLE || !client->has_reached_node ||
             ms_clock_elapsed_ms(ms_clock_now(), deadline) / 2 < ROUND_PAUSE_MS) {
             return rc;

@@ -1,10 +1,12 @@
 /*
- * client: calls of etcd's v3 API at whichever node of a cluster answers.
+ * Client for etcd's v3 JSON API, with failover between endpoints.
  *
- * A call goes round the endpoints until one answers or its time is up, and the next call begins
- * where that one ended. A write is sent again only when it certainly was not carried out. To make
- * the other case rare, writes go only to a node that has answered a linearizable read: one that
- * hangs or is cut off is passed over while that is still harmless.
+ * A call tries the endpoints in turn until one responds or the timeout expires. The next call
+ * starts at the endpoint that was used last.
+ *
+ * A write is retried only if it certainly was not applied. To make unknown outcomes rare, a write
+ * is sent only to a node that has served a linearizable read. A hung or partitioned node is thus
+ * skipped before it receives the write.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_CLIENT_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_CLIENT_H
@@ -19,65 +21,78 @@
 
 #define CLIENT_NEVER ((struct ms_instant){.ns = UINT64_MAX})
 
-/* The texts are borrowed for the client's life; endpoints is copied. */
+/* The strings are borrowed for the lifetime of the client, except endpoints, which is copied. */
 struct client_options {
-    const char *endpoints; /* [http[s]://]HOST[:PORT], with commas in between */
+    const char *endpoints; /* Comma-separated list of [http[s]://]HOST[:PORT]. */
     struct http_client_tls tls;
-    const char *user;    /* NAME:PASSWORD, or NULL */
-    uint64_t timeout_ms; /* of one call */
+    const char *user;    /* NAME:PASSWORD, or NULL. */
+    uint64_t timeout_ms; /* Time limit for one call, including retries. */
 };
 
 enum client_call {
-    CLIENT_IDEMPOTENT, /* a read, or a write of which a second copy changes nothing */
-    CLIENT_LOCAL,      /* a read that needs no leader */
-    CLIENT_ONCE,       /* any other write */
+    CLIENT_IDEMPOTENT, /* A linearizable read or an idempotent write. */
+    CLIENT_LOCAL,      /* A serializable read, which needs no leader. */
+    CLIENT_ONCE,       /* A write that must be applied at most once. */
 };
 
 struct client {
-    /* The owner may set these two between calls. */
-    int interrupt_fd;            /* while it is readable, calls end with MS_EINTR; -1: none */
-    struct ms_instant not_after; /* no call lasts beyond it */
+    /* The caller may change interrupt_fd and not_after between calls. */
+    int interrupt_fd;            /* Calls fail with MS_EINTR while this descriptor is readable. May be -1. */
+    struct ms_instant not_after; /* Absolute deadline for all calls. */
 
     struct client_options options;
     char endpoints[MS_STATUS_MEMBERS_MAX][MS_CLIENT_URLS_BYTES];
     size_t endpoint_count;
     size_t current;
-    bool endpoint_verified;      /* the current one has answered, with a leader behind it */
-    bool has_reached_node;   /* else nodes that cannot be reached are not waited for */
-    char *authorization; /* the header, after a login */
+    /* True if the current endpoint has served a request that needs a leader. */
+    bool endpoint_verified;
+    /* False until some node was reached. While false, a call tries each endpoint only once. */
+    bool has_reached_node;
+    char *authorization; /* The Authorization header, set after a login. */
     struct http_client *http;
 };
 
-/* Talks to nobody yet. MS_EUSAGE: an option is malformed. Finish it also after an error. */
+/*
+ * Initializes the client without connecting. Returns MS_EUSAGE if an option is invalid. Call
+ * client_fini() even after an error.
+ */
 int client_init(struct client *client, const struct client_options *options, struct ms_err *err);
+
+/* Closes the client's connections and frees its memory. */
 void client_fini(struct client *client);
 
 /*
- * Calls /v3/<path>. Takes request (NULL: MS_ENOMEM). On MS_OK *answer is the caller's; answer may
- * be NULL, err may not.
+ * Sends request to /v3/<path>, with failover. Takes the reference to request, and returns MS_ENOMEM
+ * if request is NULL. On MS_OK, the caller owns *response. response may be NULL, but err may not.
  *
- *   MS_EUNAVAILABLE  no node has answered; CLIENT_ONCE was not carried out
- *   MS_ETIMEDOUT     CLIENT_ONCE only: it may have been carried out, or may be yet
- *   MS_EINTR
- *   the server's refusal, as message_parse has them
+ *   MS_EUNAVAILABLE  No node responded. A CLIENT_ONCE request was not applied.
+ *   MS_ETIMEDOUT     Only for CLIENT_ONCE: the write may have been applied, or still may be.
+ *   MS_EINTR         interrupt_fd became readable.
+ *   other errors     The server rejected the request. See message_parse().
  */
 int client_call(struct client *client, enum client_call kind, const char *path, json_t *request,
                 json_t **response, struct ms_err *err);
 
-/* Makes a node that has a leader the current one, and renews the login. Errors as above. */
+/*
+ * Selects an endpoint that can serve a linearizable read, and logs in again if necessary. Errors
+ * are those of client_call().
+ */
 int client_find_node(struct client *client, struct ms_err *err);
 
-/* Begins a call that streams, at the current node, on a post of the caller's. */
+/* Starts a streaming call to the current endpoint, using the caller's HTTP client. */
 int client_begin_stream(const struct client *client, const char *path, struct http_client *http,
                         const char *body, struct ms_err *err);
 
-/* Makes the next node the current one. */
+/* Switches to the next endpoint. */
 void client_next_endpoint(struct client *client);
 
-/* Lets time pass until then. MS_EINTR. */
+/* Sleeps until the given time. Returns MS_EINTR if interrupt_fd becomes readable. */
 int client_pause(const struct client *client, struct ms_instant until, struct ms_err *err);
 
+/* Returns the earlier of two instants. */
 struct ms_instant client_earlier(struct ms_instant one, struct ms_instant other);
+
+/* Returns true if the instant is not in the future. */
 bool client_has_passed(struct ms_instant instant);
 
 #endif

@@ -1,6 +1,3 @@
-/*
- * library: see library.h.
- */
 #include "supervisor/ctl/client/curl_loader.h"
 
 #include "common/dynlib.h"

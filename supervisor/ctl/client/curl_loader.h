@@ -1,5 +1,5 @@
 /*
- * library: libcurl's functions, as found at run time; for post.c alone.
+ * Loads libcurl at run time. Only supervisor/ctl/client/http_client.c uses this header.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_CURL_LOADER_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_CURL_LOADER_H
@@ -21,7 +21,10 @@ struct curl_loader {
 #undef CLIENT_LIBRARY_POINTER
 };
 
-/* Loads it for good, if that has not been done. MS_EIO: it is not installed, or too old. */
+/*
+ * Loads libcurl, if it is not loaded yet, and fills *out with its functions. The library is never
+ * unloaded. Returns MS_EIO if libcurl is missing or too old.
+ */
 int curl_loader_load(struct curl_loader *out, struct ms_err *err);
 
 #endif

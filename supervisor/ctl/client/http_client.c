@@ -1,6 +1,3 @@
-/*
- * post: see post.h.
- */
 #include "supervisor/ctl/client/http_client.h"
 
 #include <limits.h>
@@ -19,11 +16,12 @@ struct http_client {
     struct curl_slist *headers;
     bool is_stream;
     bool was_sent;
-    bool got_response; /* ever, also in an earlier request */
+    /* True if any request, including an earlier one, has received response data. */
+    bool got_response;
     bool is_done;
-    CURLcode result; /* once it is over */
+    CURLcode result; /* Valid once is_done is true. */
     char result_text[CURL_ERROR_SIZE];
-    struct ms_err aborted; /* why a callback has ended it */
+    struct ms_err aborted; /* Set if a callback aborted the request. */
     struct buffer response;
 };
 
@@ -40,8 +38,9 @@ static size_t on_body(char *data, size_t size, size_t count, void *ctx)
 }
 
 /*
- * The request is about to be sent. When a kept connection breaks before the answer, libcurl sends
- * it again over a new one, although the server may have carried it out: that is stopped here.
+ * libcurl calls this just before it sends the request. If a reused connection breaks before the
+ * response arrives, libcurl resends the request on a new connection, although the server may have
+ * applied it. This callback aborts that second attempt.
  */
 static int on_connected(void *ctx, char *address, char *own_address, int port, int own_port)
 {
@@ -61,10 +60,10 @@ static int on_connected(void *ctx, char *address, char *own_address, int port, i
 
 static bool configure(struct http_client *http, const struct http_client_tls *tls)
 {
-    /* No proxy, whatever the environment says: one might send a request twice. */
+    /* Ignore proxy settings in the environment, because a proxy might send a request twice. */
     return SET(http, PROXY, "") && SET(http, HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1) &&
            SET(http, USERAGENT, "metastorectl/" MS_VERSION) && SET(http, TCP_KEEPALIVE, 1L) &&
-           SET(http, QUICK_EXIT, 1L) /* a name server that hangs is not waited for */ &&
+           SET(http, QUICK_EXIT, 1L) /* Do not wait for a hung DNS lookup. */ &&
            SET(http, ERRORBUFFER, http->result_text) && SET(http, WRITEFUNCTION, on_body) &&
            SET(http, WRITEDATA, http) && SET(http, PREREQFUNCTION, on_connected) &&
            SET(http, PREREQDATA, http) && SET(http, SSLCERT, tls->cert) &&
@@ -101,7 +100,7 @@ int http_client_create(const struct http_client_tls *tls, struct http_client **o
 
 static void abandon(struct http_client *http)
 {
-    /* Fails only for handles that were never made. */
+    /* Fails only if the handles were never created. */
     (void)http->curl.multi_remove_handle(http->multi, http->easy);
     http->curl.slist_free_all(http->headers);
     http->headers = NULL;
@@ -145,7 +144,7 @@ int http_client_begin(struct http_client *http, const struct http_client_request
     return MS_OK;
 }
 
-/* Waits until there is something to do, for so long at most, and does it. */
+/* Waits up to wait_ms for socket activity, then lets libcurl perform I/O. */
 static int advance(struct http_client *http, uint64_t wait_ms, int interrupt_fd, struct ms_err *err)
 {
     struct curl_waitfd interrupt = {.fd = interrupt_fd, .events = CURL_WAIT_POLLIN};
@@ -211,7 +210,8 @@ int http_client_receive(struct http_client *http, struct ms_instant until, int i
         if (is_late) {
             return ms_err_set(err, MS_EAGAIN, 0, "timed out waiting for a response");
         }
-        is_late = now.ns >= until.ns; /* one last look: the delay may have been ours */
+        /* Poll once more after the deadline, in case this process was delayed. */
+        is_late = now.ns >= until.ns;
         rc = advance(http, is_late ? 0 : ms_clock_elapsed_ms(now, until) + 1, interrupt_fd, err);
         if (rc != MS_OK) {
             return rc;

@@ -1,8 +1,9 @@
 /*
- * post: HTTP(S) POST requests, one at a time, over connections that are kept.
+ * HTTP(S) client that sends one POST request at a time over persistent connections.
  *
- * A request is sent at most once, and the caller can ask whether it was. Nothing moves but within
- * post_receive, so a caller that is slow holds the server back, and no queue grows.
+ * A request is sent at most once, and http_client_was_sent() reports whether it was. I/O happens
+ * only inside http_client_receive(), so a slow caller applies backpressure to the server and no
+ * queue builds up.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_HTTP_CLIENT_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_HTTP_CLIENT_H
@@ -15,42 +16,43 @@
 
 struct http_client;
 
-/* PEM files; each may be NULL. */
+/* Paths of PEM files. Each may be NULL. */
 struct http_client_tls {
     const char *cacert;
     const char *cert;
     const char *key;
 };
 
-/* Copied by post_begin. */
+/* A request. http_client_begin() copies all of it. */
 struct http_client_request {
     const char *url;
-    const char *const *headers; /* ends in NULL */
+    const char *const *headers; /* NULL-terminated. */
     const char *body;
-    bool is_stream; /* the answer is wanted line by line */
+    bool is_stream; /* If true, the response is returned line by line. */
 };
 
+/* Loads libcurl and creates a client. Free it with http_client_destroy(). */
 int http_client_create(const struct http_client_tls *tls, struct http_client **out, struct ms_err *err);
 
-/* Takes NULL, too. */
+/* Closes the connections and frees the client. Accepts NULL. */
 void http_client_destroy(struct http_client *http);
 
-/* Abandons the request before, and begins this one. Does not block. */
+/* Abandons any previous request and starts a new one. Does not block. */
 int http_client_begin(struct http_client *http, const struct http_client_request *request, struct ms_err *err);
 
 /*
- * Waits for the body of the answer, whatever its status, or for the next line of a stream. *out is
- * valid until the next call.
+ * Waits for the complete response body, regardless of the HTTP status, or for the next line of a
+ * stream. *out is valid until the next call.
  *
- *   MS_EAGAIN        until has passed; the request goes on
- *   MS_EINTR         interrupt_fd (-1: none) is readable; the request goes on
- *   MS_EUNAVAILABLE  no connection, or it broke, or the stream is over
- *   MS_ERANGE        the answer is too large
+ *   MS_EAGAIN        The time `until` has passed. The request is still active.
+ *   MS_EINTR         interrupt_fd (may be -1) is readable. The request is still active.
+ *   MS_EUNAVAILABLE  The connection failed or broke, or the stream ended.
+ *   MS_ERANGE        The response is too large.
  */
 int http_client_receive(struct http_client *http, struct ms_instant until, int interrupt_fd, struct bytes *out,
                  struct ms_err *err);
 
-/* False only if the server has certainly not got a byte of the request. */
+/* Returns false only if the server certainly received no part of the request. */
 bool http_client_was_sent(const struct http_client *http);
 
 #endif

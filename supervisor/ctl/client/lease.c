@@ -1,6 +1,3 @@
-/*
- * tenure: see tenure.h.
- */
 #include "supervisor/ctl/client/lease.h"
 
 #include <errno.h>
@@ -16,7 +13,10 @@ json_t *client_lease_request(uint64_t id)
     return message_with(json_object(), "ID", message_number(id));
 }
 
-/* Makes a call whose answer tells the lease's time to live. */
+/*
+ * Sends a grant or keep-alive request and updates the lease's deadlines from the TTL in the
+ * response.
+ */
 static int extend(struct client_lease *lease, struct client *client, const char *path, json_t *request,
                   struct ms_err *err)
 {
@@ -42,7 +42,7 @@ static int extend(struct client_lease *lease, struct client *client, const char 
 
 int client_lease_grant(struct client_lease *lease, struct client *client, struct ms_err *err)
 {
-    /* The search for a node is not to count against the lease. */
+    /* Find a working node first, so that the search does not use up the lease's time. */
     int rc = client->endpoint_verified ? MS_OK : client_find_node(client, err);
 
     if (rc != MS_OK) {

@@ -1,8 +1,8 @@
 /*
- * tenure: a lease as its holder sees it.
+ * Client-side view of a lease.
  *
- * Its time is counted from before the request that granted or renewed it, so it ends here no later
- * than in the cluster. Errors are those of client_call.
+ * The TTL is counted from just before the grant or renewal request was sent. The lease therefore
+ * never expires later on the client than in the cluster. Errors are those of client_call().
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_LEASE_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_LEASE_H
@@ -12,27 +12,29 @@
 struct client_lease {
     uint64_t id;
     uint64_t ttl_s;
-    struct ms_instant renew_at;   /* after a quarter of its time */
-    struct ms_instant give_up_at; /* after three quarters: the last is for ending the work */
+    struct ms_instant renew_at;   /* When a quarter of the TTL has elapsed. */
+    /* When three quarters have elapsed. The last quarter is left for stopping the work. */
+    struct ms_instant give_up_at;
     struct ms_instant expires_at;
 };
 
 /*
- * Has the lease granted for tenure->ttl_s, which the cluster may raise, or renews it if it exists.
- * An id of 0 is drawn at random: with an id of the client's the request can be repeated.
+ * Grants the lease with lease->ttl_s, which the cluster may increase, or renews the lease if it
+ * exists. If the id is 0, a random id is generated. A client-chosen id makes the request safe to
+ * retry.
  */
 int client_lease_grant(struct client_lease *lease, struct client *client, struct ms_err *err);
 
-/* Needs only the id. MS_ENOENT: the lease is gone. */
+/* Renews the lease. Only lease->id must be set. Returns MS_ENOENT if the lease no longer exists. */
 int client_lease_renew(struct client_lease *lease, struct client *client, struct ms_err *err);
 
-/* Revokes the lease, unless it is gone already. */
+/* Revokes the lease. Succeeds also if the lease no longer exists. */
 int client_lease_revoke(const struct client_lease *lease, struct client *client, struct ms_err *err);
 
-/* The time to live that a lease was granted; 0 if it is gone. */
+/* Sets *ttl_s to the lease's granted TTL, or to 0 if the lease no longer exists. */
 int client_lease_get_ttl(struct client *client, uint64_t id, uint64_t *ttl_s, struct ms_err *err);
 
-/* A request about that lease, as message.h makes them. */
+/* Returns a new JSON request that contains the lease id, or NULL if out of memory. */
 json_t *client_lease_request(uint64_t id);
 
 #endif

@@ -1,6 +1,3 @@
-/*
- * message: see message.h.
- */
 #include "supervisor/ctl/client/message.h"
 
 #include <ctype.h>
@@ -11,7 +8,7 @@
 #include "common/base64.h"
 #include "common/decimal.h"
 
-/* gRPC's status codes, as far as they say that a request was refused. */
+/* The gRPC status codes that can indicate a rejected request. */
 enum code {
     CODE_INVALID_ARGUMENT = 3,
     CODE_NOT_FOUND = 5,
@@ -25,7 +22,10 @@ enum code {
     CODE_UNAUTHENTICATED = 16,
 };
 
-/* The first row that fits counts. An error without a row leaves the outcome open. */
+/*
+ * Maps server errors to status codes. The first matching row applies. For an error that matches no
+ * row, the outcome of the request is unknown.
+ */
 static const struct {
     const char *server_text;
     enum code code;
@@ -97,7 +97,10 @@ json_t *message_prefix(struct bytes prefix)
     if (end == NULL) {
         return NULL;
     }
-    /* The range ends at the prefix's successor. One of nothing but 0xff has none. */
+    /*
+     * The range end is the prefix with its last byte incremented. A prefix of only 0xff bytes has
+     * no upper bound.
+     */
     memcpy(end, prefix.data, prefix.len_bytes);
     while (end_bytes > 0 && ++((uint8_t *)end)[end_bytes - 1] == 0) {
         end_bytes--;
@@ -133,7 +136,10 @@ int message_quote(struct bytes server_text, int status, struct ms_err *err)
                       strncmp(text, sender, strlen(sender)) == 0 ? text + strlen(sender) : text);
 }
 
-/* Errors have four forms: of a call or in a stream, and before etcd 3.6 or since. */
+/*
+ * Parses an error in any of four formats: from a unary call or a stream, and from etcd before or
+ * since version 3.6.
+ */
 static int parse_error(const json_t *response, struct bytes text, struct ms_err *err)
 {
     const json_t *inner = json_object_get(response, "error");

@@ -1,8 +1,10 @@
 /*
- * message: requests and answers of etcd's v3 API in JSON. Pure; trusts no answer.
+ * Builds requests and parses responses of etcd's v3 JSON API. The functions do no I/O and treat
+ * responses as untrusted.
  *
- * What makes JSON returns a new reference, or NULL without memory; what takes JSON to build on
- * takes the reference, and NULL too. So a request is one expression, checked when it is sent.
+ * Builders return a new reference, or NULL if out of memory. They take over the references passed
+ * to them and accept NULL. A request can therefore be built in one expression and checked once,
+ * when it is sent.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_MESSAGE_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_MESSAGE_H
@@ -14,50 +16,66 @@
 #include "common/err.h"
 #include "supervisor/ctl/client/bytes.h"
 
+/* Returns bytes as a base64 JSON string. */
 json_t *message_bytes(struct bytes bytes);
+
+/* Returns number as a JSON integer. */
 json_t *message_number(uint64_t number);
 
-/* object with one more member. */
+/* Sets the member name of object to value, and returns object. */
 json_t *message_with(json_t *object, const char *name, json_t *value);
 
-/* A request about one key, and one about all keys with a prefix. */
+/* Returns a request for a single key. */
 json_t *message_key(struct bytes key);
+
+/* Returns a request for all keys that start with prefix. */
 json_t *message_prefix(struct bytes prefix);
 
-/* lease 0: none. */
+/* Returns a put request. A lease of 0 means no lease. */
 json_t *message_put(struct bytes key, struct bytes value, uint64_t lease);
 
-/* The comparison "key last changed at this revision"; 0: "there is no such key". */
+/*
+ * Returns a transaction condition that is true if key was last modified at revision. With revision
+ * 0, it is true if key does not exist.
+ */
 json_t *message_compare_revision(struct bytes key, uint64_t revision);
 
 /*
- * An answer, or one message of a stream. On MS_OK *out is the caller's. Else the server's error:
+ * Parses a response or one message of a stream. On MS_OK, the caller owns *out. A server error is
+ * mapped as follows:
  *
- *   MS_EDROPPED      not carried out; may be sent again, also to another node
- *   MS_EUNAVAILABLE  the node cannot serve, or this is no answer; it may have been carried out
- *   MS_EPERM         no valid login, or no permission
- *   MS_ENOENT, MS_EEXIST  of a lease
- *   MS_ECOMPACTED
- *   MS_ERANGE        the answer would be too large
- *   MS_EINVAL        any other refusal
+ *   MS_EDROPPED      Not applied. Safe to retry on any node.
+ *   MS_EUNAVAILABLE  The node is unavailable or the response is invalid. Outcome unknown.
+ *   MS_EPERM         Authentication failed or permission was denied.
+ *   MS_ENOENT        The lease does not exist.
+ *   MS_EEXIST        The lease already exists.
+ *   MS_ECOMPACTED    The revision has been compacted.
+ *   MS_ERANGE        The response would be too large.
+ *   MS_EINVAL        Any other rejection.
  */
 int message_parse(struct bytes text, json_t **out, struct ms_err *err);
 
-/* Puts a server's words into err, as harmless text. Returns status. */
+/*
+ * Stores a server's message in err, truncated and with unprintable bytes replaced. Returns status.
+ */
 int message_quote(struct bytes server_text, int status, struct ms_err *err);
 
 /*
- * A 64-bit member, a negative one in two's complement. 0 if there is none, as the API leaves 0 out.
+ * Returns a 64-bit integer member, with negative values in two's complement. Returns 0 if the
+ * member is missing, because the API omits zero values.
  */
 uint64_t message_get(const json_t *object, const char *name);
 
-/* Whether a member is there and true. */
+/* Returns true if the member exists and is true. */
 bool message_is(const json_t *object, const char *name);
 
-/* The store's revision as an answer's header tells it. */
+/* Returns the store revision from the response header. */
 uint64_t message_revision(const json_t *response);
 
-/* What a transaction answers to its operation at this position; borrowed. NULL: nothing such. */
+/*
+ * Returns the result of the transaction operation at position, as a borrowed reference. Returns
+ * NULL if there is no result of that kind.
+ */
 const json_t *message_txn_result(const json_t *response, size_t position, const char *kind);
 
 #endif

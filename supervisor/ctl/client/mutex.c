@@ -1,6 +1,3 @@
-/*
- * claim: see claim.h.
- */
 #include "supervisor/ctl/client/mutex.h"
 
 #include <inttypes.h>
@@ -23,7 +20,10 @@ int client_mutex_read_holder(struct client *client, const char *prefix, struct p
     return scan_page(client, by_create_revision(bytes_of(prefix), "ASCEND", 1), page, err);
 }
 
-/* Can be repeated: a second copy finds the key, or no lease. */
+/*
+ * Creates the contender's key. This is safe to retry: a repeated request finds that the key exists
+ * or that the lease is gone.
+ */
 static int make_key(struct client_mutex *mutex, struct bytes value, struct ms_err *err)
 {
     const struct bytes key = bytes_of(mutex->key);
@@ -57,7 +57,10 @@ int client_mutex_enqueue(struct client_mutex *mutex, struct bytes value, struct 
     return make_key(mutex, value, err);
 }
 
-/* Reads the own key and the one before it, and watches the older of them from then on. */
+/*
+ * Reads this contender's key and its predecessor in the queue. Then watches the predecessor, or the
+ * own key if there is no predecessor.
+ */
 static int find_position(struct client_mutex *mutex, struct ms_err *err)
 {
     json_t *request = message_with(by_create_revision(bytes_of(mutex->prefix), "DESCEND", 2),
@@ -102,7 +105,10 @@ int client_mutex_poll(struct client_mutex *mutex, struct ms_instant until, struc
     if (mutex->position_known && client_has_passed(until)) {
         return ms_err_set(err, MS_EAGAIN, 0, "timed out waiting for the lock");
     }
-    /* One that waits endangers nobody: it may try for as long as any call. */
+    /*
+     * Only the holder must give up before its lease expires. A waiter may use the full call
+     * timeout.
+     */
     mutex->client->not_after = mutex->is_holder ? mutex->lease.give_up_at : CLIENT_NEVER;
     rc = do_next(mutex, until, &why);
     mutex->client->not_after = CLIENT_NEVER;

@@ -1,9 +1,10 @@
 /*
- * claim: a place in the queue for a lock or a leadership, by the recipe of etcd's clients
- * (clientv3/concurrency), so that they and we exclude each other.
+ * Distributed mutex for `lock` and `elect`. It uses the same protocol as etcd's
+ * clientv3/concurrency package, so metastorectl and etcd clients exclude each other.
  *
- * Each contender makes the key NAME/<its lease in hexadecimal>. The oldest key holds. A contender
- * watches only the key before its own, so a release wakes one; the holder watches its own.
+ * Each contender creates the key NAME/<lease id in hex>. The contender with the oldest key holds
+ * the mutex. A waiter watches only the key just before its own, so a release wakes one waiter. The
+ * holder watches its own key.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_MUTEX_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_MUTEX_H
@@ -12,33 +13,42 @@
 #include "supervisor/ctl/client/scan.h"
 #include "supervisor/ctl/client/lease.h"
 
-/* The owner sets the first three, and the rest to zero. */
+/* The caller sets client, prefix and lease.ttl_s, and zeroes all other fields. */
 struct client_mutex {
     struct client *client;
-    const char *prefix;  /* "NAME/"; borrowed */
-    struct client_lease lease; /* its ttl_s */
+    const char *prefix;  /* "NAME/". Borrowed. */
+    struct client_lease lease; /* The lease attached to key. */
 
     char *key;
-    uint64_t revision; /* at which it was made; grows from holder to holder */
+    uint64_t revision; /* Create revision of key. It increases with each new holder. */
     bool is_holder;
-    bool position_known; /* else the queue is to be read again */
+    bool position_known; /* If false, the wait queue must be read again. */
     struct client_watcher watcher;
 };
 
-/* Joins the queue. Whatever this returns, claim_release follows. Errors as client_call. */
+/*
+ * Grants the lease and creates the key, which joins the wait queue. The caller must call
+ * client_mutex_release() afterwards, even on error. Errors are those of client_call().
+ */
 int client_mutex_enqueue(struct client_mutex *mutex, struct bytes value, struct ms_err *err);
 
 /*
- * Keeps the claim up: renews its lease and follows the queue. Returns when something has happened,
- * so the owner calls it in a loop. MS_EPEER: the claim is lost, or will be at lease.ends_at.
- * MS_EAGAIN: until has passed. MS_EINTR.
+ * Renews the lease and tracks the position in the wait queue. Returns after each event, so call it
+ * in a loop.
+ *
+ *   MS_EPEER   The mutex is lost, or will be lost when the lease expires.
+ *   MS_EAGAIN  The time `until` has passed.
+ *   MS_EINTR   A signal arrived.
  */
 int client_mutex_poll(struct client_mutex *mutex, struct ms_instant until, struct ms_err *err);
 
-/* Leaves the queue and frees the claim. After an error the key stays until its lease ends. */
+/*
+ * Revokes the lease, which leaves the wait queue, and frees the mutex's memory. After an error, the
+ * key remains until the lease expires.
+ */
 int client_mutex_release(struct client_mutex *mutex, struct ms_err *err);
 
-/* Reads the key that holds, if there is one, into *page. */
+/* Reads the key of the current holder into *page. The page is empty if there is no holder. */
 int client_mutex_read_holder(struct client *client, const char *prefix, struct page *page,
                       struct ms_err *err);
 

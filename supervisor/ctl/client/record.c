@@ -1,6 +1,3 @@
-/*
- * record: see record.h.
- */
 #include "supervisor/ctl/client/record.h"
 
 #include <inttypes.h>
@@ -13,7 +10,10 @@
 
 #define LEASE_DIGITS 16
 
-/* A JSON string's bytes in memory of their own; none at all stands for the empty one. */
+/*
+ * Copies a JSON string into newly allocated memory, decoding base64 if requested. A NULL string
+ * yields an empty result.
+ */
 static int copy_string(const json_t *string, bool is_base64, struct bytes *out)
 {
     size_t len_bytes = json_string_length(string);
@@ -36,7 +36,7 @@ static int copy_string(const json_t *string, bool is_base64, struct bytes *out)
     return MS_OK;
 }
 
-/* item: an event, a key with its value, or a bare key. */
+/* Decodes item, which is a watch event, a key-value pair, or a plain key. */
 static int decode(const json_t *item, struct record *record)
 {
     const char *type = json_string_value(json_object_get(item, "type"));
@@ -92,7 +92,7 @@ void record_fini(struct record *record)
     free((void *)record->value.data);
 }
 
-/* ---- the form for users ---------------------------------------------------------------------- */
+/* ---- user-facing format ---------------------------------------------------------------------- */
 
 struct field {
     const char *as_text;

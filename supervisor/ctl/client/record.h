@@ -1,11 +1,13 @@
 /*
- * record: a version of a key, as the API tells it and as users get it. Pure; trusts no input.
+ * A record is one version of a key. This module converts records from the API's format and to and
+ * from the user-facing format. It does no I/O and treats all input as untrusted.
  *
- * For users it is one JSON object, in -o json and in exports alike:
+ * In -o json output and in exports, a record is one JSON object:
  *
  *   {"key":"/a","value":"1","create_revision":2,"mod_revision":5,"version":3,"lease":"1f"}
  *
- * Bytes that are no text come as key_base64 or value_base64. Leases are hexadecimal, as in etcdctl.
+ * Keys and values that are not text appear as key_base64 and value_base64. Lease ids are
+ * hexadecimal, as in etcdctl.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_RECORD_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_RECORD_H
@@ -17,7 +19,7 @@
 #include "common/err.h"
 #include "supervisor/ctl/client/bytes.h"
 
-/* Owns key and value. A zero byte, which is not counted, follows each. */
+/* Owns key and value. Each is followed by a NUL byte that is not counted in its length. */
 struct record {
     struct bytes key;
     struct bytes value;
@@ -28,34 +30,37 @@ struct record {
     bool is_deletion;
 };
 
-/* Begins as all zero. */
+/* A list of records. Zero-initialize it. */
 struct records {
     struct record *at;
     size_t count;
 };
 
 /*
- * Replaces *records by what an answer holds: the keys of a range or of a lease, or the events of a
- * watch. After an error (MS_EPROTO, MS_ENOMEM) there are none.
+ * Replaces *records with the contents of a response: the keys of a range or lease, or the events of
+ * a watch. On error (MS_EPROTO, MS_ENOMEM), the list is empty.
  */
 int records_decode(struct records *records, const json_t *response, struct ms_err *err);
 
-/* Leaves none; they can be used again. */
+/* Frees all records. The list is left empty and can be reused. */
 void records_fini(struct records *records);
 
-/* The form for users; NULL without memory. */
+/* Returns the record in the user-facing JSON format, or NULL if out of memory. */
 json_t *record_to_json(const struct record *record, bool with_value);
 
 /*
- * Reads a line of an export: key, value and, if there is a lease, its "ttl". On MS_OK *out is the
- * caller's. MS_EINVAL says what is wrong.
+ * Parses one line of an export: the key, the value, and the lease with its "ttl" if present. On
+ * MS_OK, the caller must free *out with record_fini(). Returns MS_EINVAL if the line is invalid.
  */
 int record_parse(struct bytes line, struct record *out, uint64_t *ttl_s, struct ms_err *err);
 
+/* Frees the record's key and value. */
 void record_fini(struct record *record);
 
-/* A lease's id as users write it. Parsing is false for anything else, and for 0. */
+/* Returns a lease id as a hexadecimal JSON string. */
 json_t *record_lease_to_json(uint64_t lease);
+
+/* Parses a hexadecimal lease id. Returns false if text is invalid or the id is 0. */
 bool record_lease_parse(struct bytes text, uint64_t *out);
 
 #endif

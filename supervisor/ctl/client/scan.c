@@ -1,6 +1,3 @@
-/*
- * scan: see scan.h.
- */
 #include "supervisor/ctl/client/scan.h"
 
 #include <sys/param.h>
@@ -49,7 +46,8 @@ static void plan_next_page(struct scan *scan)
 {
     const struct records *records = &scan->page.records;
     const struct bytes last = records->at[records->count - 1].key;
-    const struct bytes after_last = {last.data, last.len_bytes + 1}; /* with its zero byte */
+    /* The last key plus a NUL byte is the next possible key. */
+    const struct bytes after_last = {last.data, last.len_bytes + 1};
     uint64_t page_bytes = 1;
 
     for (size_t i = 0; i < records->count; i++) {

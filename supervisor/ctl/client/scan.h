@@ -1,6 +1,6 @@
 /*
- * scan: reads keys. A scan goes through any number of them in pages, in their order and all at one
- * revision. The pages grow and shrink with the values.
+ * Range reads. A scan reads any number of keys page by page, in key order and at a single revision.
+ * The page size adapts to the size of the values.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_SCAN_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_SCAN_H
@@ -8,33 +8,41 @@
 #include "supervisor/ctl/client/client.h"
 #include "supervisor/ctl/client/record.h"
 
-/* The answer to one range request. Begins as all zero; records_fini ends it. */
+/* The response to one range request. Zero-initialize it, and free it with records_fini(). */
 struct page {
     struct records records;
-    uint64_t revision; /* the store's, whatever was asked for */
-    uint64_t total;    /* keys in the range, whatever its limit and filters */
+    uint64_t revision; /* The store's current revision, regardless of the revision requested. */
+    uint64_t total;    /* Number of keys in the range, ignoring limit and filters. */
     uint64_t cluster_id;
     bool has_more;
 };
 
-/* Takes request, and replaces *page. Errors as client_call. */
+/*
+ * Sends one range request and replaces *page with the result. Takes the reference to request.
+ * Errors are those of client_call().
+ */
 int scan_page(struct client *client, json_t *request, struct page *page, struct ms_err *err);
 
 struct scan {
     struct client *client;
     json_t *request;
     struct page page;
-    size_t position;    /* of the next record in the page */
-    uint64_t page_keys; /* the next page's limit */
-    uint64_t revision;  /* these two are known after the first scan_next */
+    size_t position;    /* Index of the next record in page. */
+    uint64_t page_keys; /* Key limit for the next page. */
+    uint64_t revision;  /* revision and total are valid after the first scan_next(). */
     uint64_t total;
 };
 
-/* Takes request, which is for a range. */
+/* Initializes a scan and takes the reference to request, which must be a range request. */
 void scan_init(struct scan *scan, struct client *client, json_t *request);
+
+/* Frees the scan's request and current page. */
 void scan_fini(struct scan *scan);
 
-/* *out is valid until the next call; NULL behind the last key. Errors as client_call. */
+/*
+ * Sets *out to the next record, or to NULL after the last key. The record is valid until the next
+ * call. Errors are those of client_call().
+ */
 int scan_next(struct scan *scan, const struct record **out, struct ms_err *err);
 
 #endif

@@ -1,6 +1,3 @@
-/*
- * feed: see feed.h.
- */
 #include "supervisor/ctl/client/watcher.h"
 
 #include <inttypes.h>
@@ -13,7 +10,7 @@
 
 #define IDLE_MS_MAX 5000
 
-/* Of watches that break at once, at nodes which do answer reads. */
+/* Limit on consecutive watches that fail immediately although the nodes serve reads. */
 #define FAILURES_MAX     20
 #define FAILURE_PAUSE_MS UINT64_C(20)
 
@@ -65,7 +62,7 @@ static bool is_at_current_node(const struct client_watcher *watcher)
     return watcher->is_open && watcher->endpoint == watcher->client->current;
 }
 
-/* Sees to it that there is a watch, at a node that has shown life not long ago. */
+/* Ensures that a watch is open on a node that has responded recently. */
 static int ensure_watch(struct client_watcher *watcher, struct ms_err *err)
 {
     int rc;
@@ -78,7 +75,7 @@ static int ensure_watch(struct client_watcher *watcher, struct ms_err *err)
     return rc == MS_OK && !is_at_current_node(watcher) ? open_watch(watcher, err) : rc;
 }
 
-/* MS_EAGAIN: there is nothing in it for the owner. */
+/* Handles one watch message. Returns MS_EAGAIN if it contains nothing for the caller. */
 static int handle_message(struct client_watcher *watcher, const json_t *message, struct ms_err *err)
 {
     const struct records *changes = &watcher->changes;
@@ -104,14 +101,20 @@ static int handle_message(struct client_watcher *watcher, const json_t *message,
     }
     rc = records_decode(&watcher->changes, message, err);
     if (rc == MS_OK) {
-        /* While a watch catches up, the header is ahead of its events. */
+        /*
+         * While a watch catches up, the header revision is ahead of the events, so use the last
+         * event's revision.
+         */
         delivered = changes->count > 0 ? changes->at[changes->count - 1].mod_revision : delivered;
         watcher->next_revision = MAX(watcher->next_revision, delivered + 1);
     }
     return rc;
 }
 
-/* MS_EAGAIN: it is worth another try. */
+/*
+ * Handles a broken watch by switching endpoints and backing off. Returns MS_EAGAIN if the caller
+ * should retry.
+ */
 static int on_broken(struct client_watcher *watcher, struct ms_err *err)
 {
     const struct ms_instant again =

@@ -1,8 +1,9 @@
 /*
- * feed: the changes of some keys, in order and each once, whatever becomes of single nodes.
+ * A watch that survives node failures. It delivers each change of a key range exactly once and in
+ * order.
  *
- * A watch that breaks is opened again behind the last revision that it has brought. A watch that is
- * silent may have nothing to tell, or a node that hangs: a read now and then finds out which.
+ * A broken watch is reopened after the last revision that it delivered. An idle watch looks the
+ * same as a watch on a hung node, so the watcher sends a periodic read to distinguish them.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_WATCHER_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_WATCHER_H
@@ -11,31 +12,37 @@
 #include "supervisor/ctl/client/record.h"
 
 struct client_watcher {
-    struct records changes;    /* of the last feed_next: whole revisions */
-    uint64_t next_revision;    /* all before it has been told */
-    uint64_t compact_revision; /* after MS_ECOMPACTED: where history begins */
-    bool request_progress;        /* the owner's wish: no changes, once, when the past has been told */
+    /* Result of the last client_watcher_next(). It always holds complete revisions. */
+    struct records changes;
+    uint64_t next_revision;    /* All changes before this revision have been delivered. */
+    uint64_t compact_revision; /* After MS_ECOMPACTED, the oldest available revision. */
+    /* If set by the caller, an empty result is delivered once the watch has caught up. */
+    bool request_progress;
 
     struct client *client;
     json_t *keys;
     struct http_client *http;
     bool is_open;
-    size_t endpoint; /* at which it is */
+    size_t endpoint; /* Index of the endpoint on which the watch is open. */
     struct ms_instant check_at;
-    unsigned failures; /* since a watch was last confirmed */
+    unsigned failures; /* Number of failures since the server last confirmed a watch. */
 };
 
 /*
- * Takes keys, as message_key or message_prefix make them. revision: the first one; 0: from now on.
+ * Initializes a watcher and takes the reference to keys, which comes from message_key() or
+ * message_prefix(). The watch starts at revision, or at the next change if revision is 0.
  */
 void client_watcher_init(struct client_watcher *watcher, struct client *client, json_t *keys, uint64_t revision);
 
-/* Takes one that is all zero, too. */
+/* Frees the watcher. A zeroed struct is also accepted. */
 void client_watcher_fini(struct client_watcher *watcher);
 
 /*
- * Waits for changes. MS_OK with none: the node has told all that it has. The feed goes on after
- * MS_EAGAIN (until has passed), MS_EINTR and MS_EUNAVAILABLE, but not after MS_ECOMPACTED.
+ * Waits for the next changes and stores them in watcher->changes. MS_OK with no changes means that
+ * the watch has caught up with the node.
+ *
+ * The watcher remains usable after MS_EAGAIN (the time `until` has passed), MS_EINTR and
+ * MS_EUNAVAILABLE, but not after MS_ECOMPACTED.
  */
 int client_watcher_next(struct client_watcher *watcher, struct ms_instant until, struct ms_err *err);
 

@@ -1,12 +1,9 @@
-/*
- * batch: see batch.h.
- */
 #include "supervisor/ctl/copy/batch.h"
 
 #include "common/kv/op.h"
 #include "supervisor/ctl/client/message.h"
 
-/* Well within what etcd and metastore take by default. */
+/* This is well below the default request size limits of etcd and metastore. */
 #define BATCH_BYTES_MAX ((size_t)1 << 20)
 
 static bool fits(const struct batch *batch, const struct record *changes, size_t count)

@@ -1,5 +1,6 @@
 /*
- * batch: many writes in few transactions, in their order. Errors are those of client_call.
+ * Groups many writes into few transactions, preserving their order. Errors are those of
+ * client_call().
  */
 #ifndef METASTORE_SUPERVISOR_CTL_COPY_BATCH_H
 #define METASTORE_SUPERVISOR_CTL_COPY_BATCH_H
@@ -7,25 +8,25 @@
 #include "supervisor/ctl/client/client.h"
 #include "supervisor/ctl/client/record.h"
 
-/* Begins as all zero but for its client. */
+/* To initialize a batch, set client and zero all other fields. */
 struct batch {
     struct client *client;
-    uint64_t written;   /* changes that the store has confirmed */
-    json_t *operations; /* that wait; NULL: none */
-    json_t *keys;       /* of those, as a set: a transaction changes a key only once */
+    uint64_t written;   /* Number of changes that the store has acknowledged. */
+    json_t *operations; /* Pending operations, or NULL if there are none. */
+    json_t *keys;       /* Set of the pending keys. A transaction may modify each key only once. */
     size_t size_bytes;
 };
 
 /*
- * Adds changes of different keys, perhaps after writing what waits. They stay in one transaction,
- * unless they are too many or too large for one.
+ * Adds changes, which must have distinct keys, and flushes pending operations first if necessary.
+ * The changes go into one transaction unless they exceed its count or size limit.
  */
 int batch_add(struct batch *batch, const struct record *changes, size_t count, struct ms_err *err);
 
-/* Writes what waits. Also after an error nothing waits any more. */
+/* Writes the pending operations. The batch is empty afterwards, even on error. */
 int batch_flush(struct batch *batch, struct ms_err *err);
 
-/* Drops what waits; the batch can be used again. */
+/* Discards the pending operations. The batch can be reused. */
 void batch_fini(struct batch *batch);
 
 #endif

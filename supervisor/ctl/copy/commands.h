@@ -1,15 +1,18 @@
 /*
- * commands: those that move many keys. What each does is in the table of supervisor/ctl/.
+ * Handlers of the bulk copy commands. supervisor/ctl/table.c defines their syntax and help.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_COPY_COMMANDS_H
 #define METASTORE_SUPERVISOR_CTL_COPY_COMMANDS_H
 
 #include "supervisor/ctl/keys/command_context.h"
 
+/* Runs `export`: prints all keys with a prefix as JSON lines. */
 data_command_fn ctl_export;
+
+/* Runs `import`: loads an export, or calls ctl_mirror() if --from is given. */
 data_command_fn ctl_import;
 
-/* import --from. */
+/* Runs `import --from`: copies a running store and follows its changes. */
 data_command_fn ctl_mirror;
 
 #endif

@@ -1,5 +1,6 @@
 /*
- * export: metastorectl export. A line for each key, as record.h has it, all of one revision.
+ * The command `metastorectl export`. Prints one line per key in the format of record.h. All keys
+ * are read at the same revision.
  */
 #include <sys/param.h>
 
@@ -8,7 +9,10 @@
 #include "supervisor/ctl/client/lease.h"
 #include "supervisor/ctl/copy/commands.h"
 
-/* last: the lease of the key before, which is often this one's. */
+/*
+ * Prints one record. *last caches the most recent lease lookup, because consecutive keys often
+ * share a lease.
+ */
 static int export_record(struct command_context *ctx, const struct record *record, struct client_lease *last,
                          struct ms_err *err)
 {
@@ -24,7 +28,7 @@ static int export_record(struct command_context *ctx, const struct record *recor
     }
     line = record_to_json(record, true);
     if (record->lease != 0) {
-        /* One that has ended since that revision gets the least there is. */
+        /* A lease that has expired since the export revision gets the smallest TTL. */
         line = message_with(line, "ttl", message_number(MAX(last->ttl_s, 1)));
     }
     output_json(&ctx->output, line);

@@ -1,6 +1,6 @@
 /*
- * import: metastorectl import, of what export has written. It holds one line and one batch at a
- * time, so the input may have any size, and be a pipe.
+ * The command `metastorectl import`, for files written by `export`. Only one line and one batch are
+ * in memory at a time, so the input can be a pipe and can have any size.
  */
 #include <errno.h>
 #include <fcntl.h>

@@ -1,6 +1,3 @@
-/*
- * twins: see twins.h.
- */
 #include "supervisor/ctl/copy/lease_mirror.h"
 
 #include <string.h>
@@ -8,7 +5,10 @@
 #include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/client/lease.h"
 
-/* For a key whose lease has ended at the source since: its deletion is on the way. */
+/*
+ * TTL used if the lease has already expired in the source. The deletion of its keys will arrive
+ * shortly.
+ */
 #define EXPIRED_TTL_S 30
 
 static int schedule(struct lease_mirror *leases, const struct client_lease *lease, struct ms_err *err)
@@ -69,7 +69,8 @@ int lease_mirror_renew(struct lease_mirror *leases, struct ms_err *err)
         uint64_t id;
 
         memcpy(&id, json_object_iter_key(at), sizeof(id));
-        at = json_object_iter_next(leases->due, at); /* before this one is perhaps removed */
+        /* Advance first, because renew() may remove the current entry. */
+        at = json_object_iter_next(leases->due, at);
         if (client_has_passed(due)) {
             rc = renew(leases, id, err);
         } else {

@@ -1,32 +1,35 @@
 /*
- * twins: the leases of copied keys. Each is granted in the target with the id and the time to live
- * of the original, so that its holder can go on renewing it there. Until then it is renewed here.
+ * Mirrors the leases of copied keys. Each lease is granted in the target with its original id and
+ * TTL, so that its holder can continue to renew it there. This module renews the leases while the
+ * import runs.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_COPY_LEASE_MIRROR_H
 #define METASTORE_SUPERVISOR_CTL_COPY_LEASE_MIRROR_H
 
 #include "supervisor/ctl/client/client.h"
 
-/* Begins as all zero but for the clients. */
+/* To initialize the struct, set target and source and zero all other fields. */
 struct lease_mirror {
     struct client *target;
-    struct client *source; /* NULL: the keys come from a file */
-    json_t *due;           /* by the bytes of an id: the instant of its next renewal */
+    struct client *source; /* NULL when importing from a file. */
+    json_t *due;           /* Maps the raw bytes of a lease id to the time of its next renewal. */
     struct ms_instant next_due;
 };
 
 /*
- * Sees to it that the target has this lease (0: none). *ttl_s is its time to live; with NULL the
- * source is asked. Errors as client_call.
+ * Ensures that the lease exists in the target. Does nothing if id is 0. *ttl_s is the lease's TTL.
+ * If ttl_s is NULL, the TTL is read from the source. Errors are those of client_call().
  */
 int lease_mirror_ensure(struct lease_mirror *leases, uint64_t id, const uint64_t *ttl_s, struct ms_err *err);
 
 /*
- * Renews those that are due, for the last time if the original is gone. Cheap when none is.
- * MS_ENOENT: one has ended in the target, and its keys with it.
+ * Renews the leases that are due, and returns quickly if none is. A lease that no longer exists in
+ * the source is renewed one last time. Returns MS_ENOENT if a lease has expired in the target,
+ * which deleted its keys.
  */
 int lease_mirror_renew(struct lease_mirror *leases, struct ms_err *err);
 
+/* Frees the renewal schedule. The leases remain in the target. */
 void lease_mirror_fini(struct lease_mirror *leases);
 
 #endif

@@ -1,13 +1,13 @@
 /*
- * mirror: metastorectl import --from. Makes the target equal to a store that is in use, and keeps
- * it so.
+ * The command `metastorectl import --from`. Makes the target equal to a live source store and keeps
+ * it in sync. The source is never modified. There are three phases:
  *
- *   copy    walks through both at once, the source at one revision, and writes what differs
- *   follow  applies the source's changes from there on; says "equal" when none is outstanding
- *   verify  once told to stop: walks through both again, and writes nothing
+ *   copy    Scans both stores, the source at a fixed revision, and writes the differences.
+ *   follow  Applies the source's later changes. Prints "equal" whenever it has caught up.
+ *   verify  After a stop signal, scans both stores again and compares them without writing.
  *
- * A write whose outcome is unknown, or a gap in the source's history, leads back to copy, which
- * assumes nothing about the target. The source is only read.
+ * If a write has an unknown outcome, or the source has compacted changes that are still needed, the
+ * command returns to the copy phase. That phase assumes nothing about the target.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -23,25 +23,25 @@
 #include "supervisor/ctl/keys/quote.h"
 #include "supervisor/ctl/cli/signals.h"
 
-/* So long without a change, and the two are probably equal. */
+/* After this much time without a change, check whether source and target are equal. */
 #define QUIET_MS 200
 
-/* In a row that do not come to their end. */
+/* Maximum number of consecutive copy attempts that do not complete. */
 #define COPIES_MAX 5
 
 #define DIFFERENCES_NAMED_MAX 10
 
 struct mirror {
-    struct command_context *ctx; /* its client is the target's */
+    struct command_context *ctx; /* Its client is connected to the target. */
     struct client source;
     struct bytes prefix;
     struct batch batch;
     struct lease_mirror leases;
-    int signal_fd;     /* from the end of the first copy on */
-    uint64_t revision; /* of the source, as far as the target or the batch has it */
-    uint64_t keys;     /* in the source, when they were last counted */
+    int signal_fd;     /* -1 until the first copy has completed. */
+    uint64_t revision; /* Source revision up to which changes have been written or batched. */
+    uint64_t keys;     /* Number of keys in the source at the last count. */
     uint64_t differences;
-    bool is_equal; /* was said, and nothing has changed since */
+    bool is_equal; /* True if "equal" was printed and nothing has changed since. */
 };
 
 static int report(struct mirror *mirror, const char *state, struct ms_err *err)
@@ -53,7 +53,7 @@ static int report(struct mirror *mirror, const char *state, struct ms_err *err)
     return output_flush(&mirror->ctx->output, err);
 }
 
-/* Changes that belong together go to the target, their leases first. */
+/* Adds a group of changes to the batch, after ensuring that their leases exist in the target. */
 static int apply(struct mirror *mirror, const struct record *changes, size_t count,
                  struct ms_err *err)
 {
@@ -77,18 +77,18 @@ static int count_keys(struct mirror *mirror, struct client *client, struct page 
 
 /* ---- copy and verify ------------------------------------------------------------------------- */
 
-/* Gets the change that the target lacks. */
+/* Called with each change that would make the target match the source. */
 typedef int difference_fn(struct mirror *mirror, const struct record *change, struct ms_err *err);
 
 struct walk {
     struct scan source;
     struct scan target;
-    const struct record *wanted; /* the source's next key; NULL: it has no more */
-    const struct record *found;  /* the target's */
+    const struct record *wanted; /* Next record of the source, or NULL at the end. */
+    const struct record *found;  /* Next record of the target, or NULL at the end. */
     difference_fn *on_difference;
 };
 
-/* Deals with the lower of the two keys, and moves behind it. */
+/* Processes the smaller of the two current keys and advances past it. */
 static int step(struct mirror *mirror, struct walk *walk, struct ms_err *err)
 {
     const struct record *wanted = walk->wanted;
@@ -117,7 +117,10 @@ static int step(struct mirror *mirror, struct walk *walk, struct ms_err *err)
     return rc == MS_OK ? lease_mirror_renew(&mirror->leases, err) : rc;
 }
 
-/* The target against the source at mirror->revision; 0 becomes its newest. */
+/*
+ * Compares the target with the source at mirror->revision. If that is 0, uses the source's current
+ * revision and stores it in mirror->revision.
+ */
 static int compare(struct mirror *mirror, const char *what, difference_fn *on_difference,
                    struct ms_err *err)
 {
@@ -204,8 +207,10 @@ static int apply_revisions(struct mirror *mirror, const struct client_watcher *w
 }
 
 /*
- * Silence proves nothing, and the source's revision also grows by keys outside the prefix. But no
- * put is outstanding if it has no newer key, and then no deletion if both have as many keys.
+ * Prints "equal" if the target has caught up. An idle watch does not prove this, and the source's
+ * revision also advances for keys outside the prefix. Instead, no put is outstanding if the source
+ * has no key newer than mirror->revision. No delete is then outstanding if both stores have the
+ * same number of keys.
  */
 static int check_equal(struct mirror *mirror, struct ms_err *err)
 {
@@ -238,8 +243,10 @@ static int check_equal(struct mirror *mirror, struct ms_err *err)
     return rc;
 }
 
-/* Changes are gathered for as long as more are there at once, so that a busy source is kept up
- * with. */
+/*
+ * Runs one iteration of the follow phase. Changes are batched as long as more are immediately
+ * available, in order to keep up with a busy source.
+ */
 static int follow_once(struct mirror *mirror, struct client_watcher *watcher, struct ms_err *err)
 {
     const bool has_pending = mirror->batch.operations != NULL;
@@ -255,7 +262,7 @@ static int follow_once(struct mirror *mirror, struct client_watcher *watcher, st
     return rc == MS_OK ? lease_mirror_renew(&mirror->leases, err) : rc;
 }
 
-/* Applies what the source has had until now, and is yet to tell. */
+/* Applies all changes up to the source's current revision. */
 static int catch_up(struct mirror *mirror, struct client_watcher *watcher, struct ms_err *err)
 {
     const uint64_t timeout_ms = mirror->source.options.timeout_ms;
@@ -269,13 +276,17 @@ static int catch_up(struct mirror *mirror, struct client_watcher *watcher, struc
         if (watcher->changes.count > 0) {
             last_change = ms_clock_now();
         } else if (client_has_passed(ms_clock_add_ms(last_change, timeout_ms))) {
-            mirror->revision = now.revision; /* nothing more comes: verify tells what differs */
+            /* The watch has gone idle. The verify phase reports any differences. */
+            mirror->revision = now.revision;
         }
     }
     return rc == MS_OK ? batch_flush(&mirror->batch, err) : rc;
 }
 
-/* Signals are looked at between the turns, so that none cuts a write short. */
+/*
+ * Runs the follow phase. Signals are checked only between iterations, so that they never interrupt
+ * a write.
+ */
 static int follow(struct mirror *mirror, struct ms_err *err)
 {
     struct client_watcher watcher;
@@ -293,13 +304,14 @@ static int follow(struct mirror *mirror, struct ms_err *err)
     }
     if (rc == MS_OK) {
         (void)ctl_signals_read(mirror->signal_fd);
-        mirror->source.interrupt_fd = mirror->signal_fd; /* a second one ends verify */
+        /* A second signal aborts the verify phase. */
+        mirror->source.interrupt_fd = mirror->signal_fd;
     }
     client_watcher_fini(&watcher);
     return rc;
 }
 
-/* ---- the whole ------------------------------------------------------------------------------- */
+/* ---- the command ----------------------------------------------------------------------------- */
 
 static int check_target(struct mirror *mirror, struct ms_err *err)
 {
@@ -313,7 +325,7 @@ static int check_target(struct mirror *mirror, struct ms_err *err)
     if (rc != MS_OK) {
         return rc;
     }
-    /* A store that follows itself would write each change for ever. */
+    /* Mirroring a store into itself would rewrite every change forever. */
     if (source.cluster_id == target.cluster_id) {
         return ms_err_set(err, MS_EUSAGE, 0, "source and target have the same cluster id");
     }

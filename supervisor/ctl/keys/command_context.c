@@ -1,6 +1,3 @@
-/*
- * task: see task.h.
- */
 #include "supervisor/ctl/keys/command_context.h"
 
 #include <inttypes.h>
@@ -29,7 +26,10 @@ static int exit_status_of(int status)
     return EXIT_FAILURE;
 }
 
-/* It may name a key, or repeat what a server has said. */
+/*
+ * Prints an error. The text may contain a key or a server message, so it is quoted if it is not
+ * printable.
+ */
 static void print_error(const char *text)
 {
     if (quote_is_text(bytes_of(text))) {

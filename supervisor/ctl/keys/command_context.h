@@ -1,5 +1,6 @@
 /*
- * task: one run of a command for data, from its arguments to its exit status.
+ * Execution context of a data command: sets up the client and the output, runs the command, and
+ * maps its result to an exit status.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_KEYS_COMMAND_CONTEXT_H
 #define METASTORE_SUPERVISOR_CTL_KEYS_COMMAND_CONTEXT_H
@@ -9,7 +10,9 @@
 #include "supervisor/ctl/cli/arguments.h"
 #include "supervisor/ctl/cli/progress.h"
 
-/* Of a value, a transaction, or one line of an import: more than any node takes. */
+/*
+ * Size limit for a value, a transaction or one line of an import. It exceeds what any node accepts.
+ */
 #define COMMAND_INPUT_BYTES_MAX ((size_t)128 << 20)
 
 struct command_context {
@@ -17,27 +20,35 @@ struct command_context {
     struct client client;
     struct output output;
     struct progress progress;
-    int exit_status; /* counts if the command returns MS_OK: that of a program which it ran */
+    /* Exit status to use if the command returns MS_OK, such as that of a child program. */
+    int exit_status;
 };
 
-/* A command. Its status decides the exit status (exits.h); err is never NULL. */
+/*
+ * Handler of a data command. Its return code determines the exit status (see exits.h). err is never
+ * NULL.
+ */
 typedef int data_command_fn(struct command_context *ctx, struct ms_err *err);
 
-/* Runs it, prints its error, and returns the exit status. */
+/* Runs command, prints any error, and returns the exit status. */
 int command_context_run(data_command_fn *command, const struct arguments *arguments);
 
-/* The first operand as a request, with --prefix, --revision and --local. */
+/*
+ * Builds a range request for the first operand, applying --prefix, --revision and --local. If
+ * is_prefix is true, the operand is always a prefix.
+ */
 json_t *command_context_range(const struct command_context *ctx, bool is_prefix);
 
-/* Reads standard input to its end into *input, which is the caller's also after an error. */
+/* Reads all of standard input into *input. The caller must free *input, even after an error. */
 int command_context_read_input(struct buffer *input, struct ms_err *err);
 
-/* A lease's id from the command line. MS_EUSAGE. */
+/* Parses a lease id from the command line. Returns MS_EUSAGE if it is invalid. */
 int command_context_parse_lease(const char *text, uint64_t *out, struct ms_err *err);
 
 /*
- * Carries out one operation of a transaction, which it takes, if --if-revision or --if-absent hold
- * of the first operand. MS_EBUSY if not; else as client_call. *answer is the caller's in any case.
+ * Executes one write operation in a transaction, guarded by --if-revision or --if-absent on the
+ * first operand. Takes the reference to operation. Returns MS_EBUSY if the condition is false, or
+ * an error from client_call(). The caller must release *response in all cases.
  */
 int command_context_write(struct command_context *ctx, json_t *operation, json_t **response, struct ms_err *err);
 

@@ -1,5 +1,5 @@
 /*
- * lease: metastorectl lease.
+ * The `metastorectl lease` subcommands.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -106,7 +106,7 @@ int ctl_lease_list(struct command_context *ctx, struct ms_err *err)
 
     for (size_t i = 0; rc == MS_OK && i < json_array_size(leases); i++) {
         rc = show_lease(ctx, message_get(json_array_get(leases, i), "ID"), false, err);
-        rc = rc == MS_ENOENT ? MS_OK : rc; /* it has ended meanwhile */
+        rc = rc == MS_ENOENT ? MS_OK : rc; /* The lease expired after it was listed. */
     }
     json_decref(response);
     return rc;

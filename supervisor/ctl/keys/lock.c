@@ -1,8 +1,9 @@
 /*
- * lock: metastorectl lock and elect. An election is a lock whose key has a value.
+ * The commands `metastorectl lock` and `metastorectl elect`. An election is a lock whose key has a
+ * value.
  *
- * The program that runs under a lock ends before another one can get it: when the lease cannot be
- * renewed it gets SIGTERM, and SIGKILL when the lease may have run out.
+ * A program that runs under a lock is stopped before another client can acquire the lock. It gets
+ * SIGTERM when the lease cannot be renewed, and SIGKILL when the lease may have expired.
  */
 #include <signal.h>
 #include <stdio.h>
@@ -20,7 +21,7 @@
 
 #define DEFAULT_TTL_S 10
 
-/* ---- holding --------------------------------------------------------------------------------- */
+/* ---- acquiring and holding ------------------------------------------------------------------- */
 
 static int acquire(struct command_context *ctx, struct client_mutex *mutex, struct ms_err *err)
 {
@@ -40,7 +41,7 @@ static int acquire(struct command_context *ctx, struct client_mutex *mutex, stru
                            : rc;
 }
 
-/* MS_OK: a signal has come, and *number is which. */
+/* Holds the lock until a signal arrives. On MS_OK, *number is the signal number. */
 static int hold_until_signal(struct client_mutex *mutex, int *number, struct ms_err *err)
 {
     int rc;
@@ -75,7 +76,8 @@ static void stop_program(const struct client_mutex *mutex, const struct child *c
            client_pause(mutex->client, mutex->lease.expires_at, NULL) == MS_EINTR) {
         (void)ctl_signals_read(mutex->client->interrupt_fd);
     }
-    child_signal(child, SIGKILL); /* also for what is left of its group */
+    /* This also kills any remaining processes in the child's group. */
+    child_signal(child, SIGKILL);
 }
 
 static int hold_for_program(struct command_context *ctx, struct client_mutex *mutex, struct ms_err *err)
@@ -85,7 +87,8 @@ static int hold_for_program(struct command_context *ctx, struct client_mutex *mu
         .event = ctx->arguments->syntax->name,
         .key = mutex->key,
         .revision = mutex->revision,
-        .new_process_group = isatty(STDIN_FILENO) != 1, /* only our group may read the terminal */
+        /* Only the foreground process group may read from the terminal. */
+        .new_process_group = isatty(STDIN_FILENO) != 1,
     };
     struct child child;
     int reaped;
@@ -107,7 +110,7 @@ static int hold_for_program(struct command_context *ctx, struct client_mutex *mu
             child_signal(&child, number);
         }
     }
-    /* This process may have been stopped, and the program have run on without the lock. */
+    /* If metastorectl was suspended, the program may have kept running after the lease expired. */
     if (rc == MS_OK && client_has_passed(mutex->lease.expires_at)) {
         rc = ms_err_set(err, MS_EPEER, 0, "lost %s: its lease has expired", mutex->key);
     }
@@ -148,7 +151,7 @@ static int contend(struct command_context *ctx, const char *prefix, struct ms_er
     return rc;
 }
 
-/* ---- looking on ------------------------------------------------------------------------------ */
+/* ---- observing an election ------------------------------------------------------------------- */
 
 static int wait_for_change(struct command_context *ctx, const char *prefix, uint64_t revision,
                            struct ms_err *err)

@@ -1,6 +1,3 @@
-/*
- * output: see output.h.
- */
 #include "supervisor/ctl/keys/output.h"
 
 #include <errno.h>
@@ -16,7 +13,7 @@
 #include "supervisor/ctl/keys/quote.h"
 
 #define KEY_WIDTH_MAX  60
-#define CELL_BYTES_MAX 60 /* of a value in a table */
+#define CELL_BYTES_MAX 60 /* Maximum number of value bytes shown in a table. */
 
 #define BOLD  "\033[1m"
 #define FAINT "\033[2m"
@@ -30,7 +27,7 @@ void output_init(struct output *output, enum output_format format)
     const bool wants_plain = bytes_of(getenv("NO_COLOR")).len_bytes > 0 ||
                              strcmp(bytes_of(getenv("TERM")).data, "dumb") == 0;
 
-    (void)setlocale(LC_CTYPE, "C.UTF-8"); /* without it, columns are ragged at worst */
+    (void)setlocale(LC_CTYPE, "C.UTF-8"); /* If this fails, table columns may be misaligned. */
     *output = (struct output){.format = format,
                               .is_terminal = is_terminal,
                               .has_colors = is_terminal && !wants_plain,
@@ -48,14 +45,14 @@ static void print_bytes(struct bytes bytes, const char *end)
     (void)fputs(end, stdout);
 }
 
-/* The last column: the beginning of a value. */
+/* Prints the value column, truncated to CELL_BYTES_MAX. */
 static void print_cell(const struct output *output, struct bytes value)
 {
     struct bytes shown = {value.data, MIN(value.len_bytes, CELL_BYTES_MAX)};
 
     if (shown.len_bytes < value.len_bytes && quote_is_text(value)) {
         while (!quote_is_text(shown)) {
-            shown.len_bytes--; /* not in the middle of a character */
+            shown.len_bytes--; /* Do not cut in the middle of a UTF-8 character. */
         }
     }
     (void)fputs("  ", stdout);

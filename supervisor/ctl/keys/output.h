@@ -1,7 +1,8 @@
 /*
- * output: what commands for data print, in each of the formats.
+ * Prints the results of data commands in table, JSON or raw format.
  *
- * Printing returns nothing: as with stdio a failure sticks, and output_check tells of it.
+ * The print functions return no status. As with stdio, a failure is remembered, and output_check()
+ * reports it.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_KEYS_OUTPUT_H
 #define METASTORE_SUPERVISOR_CTL_KEYS_OUTPUT_H
@@ -10,7 +11,7 @@
 
 #include "supervisor/ctl/client/record.h"
 
-/* In the order of the words of --output. */
+/* The order must match the choices of --output. */
 enum output_format {
     OUTPUT_TABLE,
     OUTPUT_JSON,
@@ -26,28 +27,34 @@ struct output {
     size_t key_width;
 };
 
+/* Initializes output, and enables colors if standard output is a terminal that allows them. */
 void output_init(struct output *output, enum output_format format);
 
-/* One line of JSON, whatever the format. Takes value. */
+/* Prints value as one line of JSON, regardless of the format. Takes the reference to value. */
 void output_json(struct output *output, json_t *value);
 
-/* An object of numbers and harmless strings; raw is the first of them alone. Takes facts. */
+/*
+ * Prints a JSON object whose members are integers or printable strings. The raw format prints only
+ * the first member's value. Takes the reference to fields.
+ */
 void output_fields(struct output *output, json_t *fields);
 
-/* The value of a key; raw is its bytes and nothing else. */
+/* Prints the value of a key. The raw format prints only the value's bytes. */
 void output_value(struct output *output, const struct record *record);
 
-/* Widens the table for these rows. */
+/* Widens the table's key column to fit these rows. */
 void output_fit(struct output *output, const struct records *rows);
 
-/* A key of a list; raw is the key and a line end. */
+/* Prints one row of a key listing. The raw format prints the key and a newline. */
 void output_row(struct output *output, const struct record *record, bool with_value);
 
-/* A put or a deletion; raw is the value and a line end. */
+/* Prints a put or delete event. The raw format prints the value and a newline. */
 void output_change(struct output *output, const struct record *change);
 
-/* MS_EIO if something could not be printed; the second writes out what is buffered first. */
+/* Returns MS_EIO if any earlier output failed. */
 int output_check(const struct output *output, struct ms_err *err);
+
+/* Flushes standard output, then returns the result of output_check(). */
 int output_flush(struct output *output, struct ms_err *err);
 
 #endif

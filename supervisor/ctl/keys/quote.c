@@ -1,6 +1,3 @@
-/*
- * word: see word.h.
- */
 #include "supervisor/ctl/keys/quote.h"
 
 #include <ctype.h>
@@ -11,11 +8,14 @@
 #include "common/hex.h"
 #include "common/utf8.h"
 
-/* The bytes with an escape of their own, and the letters for them. */
+/* The bytes that have a single-letter escape, and the corresponding letters. */
 static const char escaped[] = "\\\"\n\t";
 static const char letters[] = "\\\"nt";
 
-/* The length of the character there; 0 for a control (C0, DEL, C1) and for what is no UTF-8. */
+/*
+ * Returns the length of the UTF-8 character at offset `at`. Returns 0 for a control character (C0,
+ * DEL, C1) or invalid UTF-8.
+ */
 static size_t printable_bytes(struct bytes bytes, size_t at)
 {
     const uint8_t *data = (const uint8_t *)bytes.data + at;
@@ -55,7 +55,9 @@ static size_t emit(FILE *out, const char *text)
     return strlen(text);
 }
 
-/* Of one character; one that the locale does not know is taken to be narrow. */
+/*
+ * Returns the display width of one character. Characters unknown to the locale count as one column.
+ */
 static size_t columns_of(const char *text, size_t len_bytes)
 {
     wchar_t wide;
@@ -90,7 +92,10 @@ size_t quote_print(FILE *out, struct bytes bytes)
     return width + emit(out, is_quoted ? "\"" : "");
 }
 
-/* Decodes the escape behind a backslash. Returns where it ends; NULL if it is none. */
+/*
+ * Decodes the escape that follows a backslash. Returns the position after it, or NULL if it is
+ * invalid.
+ */
 static const char *unescape(const char *at, const char *end, char *dst)
 {
     const char *letter = at < end ? memchr(letters, *at, strlen(letters)) : NULL;
@@ -102,7 +107,10 @@ static const char *unescape(const char *at, const char *end, char *dst)
     return end - at >= 3 && *at == 'x' && ms_hex_decode(at + 1, (uint8_t *)dst, 1) ? at + 3 : NULL;
 }
 
-/* Decodes what follows an opening quote. Returns the place behind the closing one, or NULL. */
+/*
+ * Decodes a quoted string, starting after the opening quote. Returns the position after the closing
+ * quote, or NULL on a syntax error.
+ */
 static const char *unquote(const char *at, const char *end, char *dst, size_t *len_bytes)
 {
     for (; at != NULL && at < end; ++*len_bytes) {

@@ -1,8 +1,9 @@
 /*
- * word: any bytes as one word of harmless text, and back. Pure.
+ * Quotes arbitrary bytes as printable text, and parses that text back.
  *
- * A word stands as it is, or in double quotes, where \\ \" \n \t and \xNN are one byte each. Tables
- * are written so, and transactions read. No stored byte reaches a terminal as a command to it.
+ * A string is written either as is or in double quotes. Inside quotes, each of \\ \" \n \t and \xNN
+ * represents one byte. Table output and `txn` input both use this syntax. Quoting prevents stored
+ * data from sending control sequences to a terminal.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_KEYS_QUOTE_H
 #define METASTORE_SUPERVISOR_CTL_KEYS_QUOTE_H
@@ -12,15 +13,18 @@
 
 #include "supervisor/ctl/client/bytes.h"
 
-/* Prints to out (NULL: nowhere) and returns how many columns that takes, by LC_CTYPE. */
+/*
+ * Prints bytes to out, quoted if necessary, and returns the display width in columns according to
+ * LC_CTYPE. If out is NULL, only computes the width.
+ */
 size_t quote_print(FILE *out, struct bytes bytes);
 
-/* Whether a terminal shows them as they are: UTF-8 without controls other than tab and line end. */
+/* Returns true if bytes is valid UTF-8 with no control characters other than tab and newline. */
 bool quote_is_text(struct bytes bytes);
 
 /*
- * Takes the first word off *line and decodes it into dst, which is as long as the line.
- * MS_ENOENT: only blanks are left. MS_EINVAL: wrong quotes or escapes.
+ * Removes the first token from *line and decodes it into dst, which must be as large as the line.
+ * Returns MS_ENOENT if only whitespace remains, and MS_EINVAL for invalid quotes or escapes.
  */
 int quote_next_token(struct bytes *line, char *dst, struct bytes *out);
 

@@ -1,5 +1,5 @@
 /*
- * read: metastorectl get and list.
+ * The commands `metastorectl get` and `metastorectl list`.
  */
 #include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/client/scan.h"

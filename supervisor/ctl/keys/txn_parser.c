@@ -1,6 +1,3 @@
-/*
- * script: see script.h.
- */
 #include "supervisor/ctl/keys/txn_parser.h"
 
 #include <stdlib.h>
@@ -19,12 +16,12 @@ struct line {
     size_t count;
 };
 
-/* A word of the script and the API's for it. A table ends in a row without one. */
+/* Maps a keyword of the input to its name in the API. Each table ends with a zeroed row. */
 struct keyword {
     const char *token;
     const char *name;
-    const char *operand; /* of a target: the member that it is compared with */
-    bool is_prefix;      /* of an operation */
+    const char *operand; /* For a comparison target, the JSON member that holds the operand. */
+    bool is_prefix;      /* For an operation, true if it applies to a prefix. */
 };
 
 static const struct keyword parts[] = {
@@ -133,7 +130,10 @@ static int parse_operation(const struct line *line, json_t **out, struct ms_err 
                       "[LEASE]");
 }
 
-/* room is as long as text. A comment has no words. False: wrong quotes or escapes. */
+/*
+ * Splits text into tokens, decoding them into buf, which must be as large as text. A comment line
+ * yields no tokens. Returns false for invalid quotes or escapes.
+ */
 static bool split(struct bytes text, char *buf, struct line *line)
 {
     for (; line->count <= TOKENS_MAX; line->count++) {

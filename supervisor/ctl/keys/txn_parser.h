@@ -1,9 +1,9 @@
 /*
- * script: a transaction as users write it. Pure. A line is empty, a # comment, or words (word.h):
+ * Parses the input of `metastorectl txn`. Each line is empty, a # comment, or one of the forms
+ * below. supervisor/ctl/keys/quote.h describes the quoting rules.
  *
- *   if    value|version|create|mod|lease  KEY  =|!=|<|>  OPERAND
- *   then  get KEY | list PREFIX | put KEY VALUE [LEASE] | del KEY | del-prefix PREFIX
- *   else  the same
+ *   if         value|version|create|mod|lease  KEY  =|!=|<|>  OPERAND
+ *   then|else  get KEY | list PREFIX | put KEY VALUE [LEASE] | del KEY | del-prefix PREFIX
  */
 #ifndef METASTORE_SUPERVISOR_CTL_KEYS_TXN_PARSER_H
 #define METASTORE_SUPERVISOR_CTL_KEYS_TXN_PARSER_H
@@ -12,7 +12,10 @@
 
 #include "supervisor/ctl/client/bytes.h"
 
-/* On MS_OK *request is the caller's. MS_EUSAGE names the line; MS_ENOMEM. */
+/*
+ * Converts text to a v3 transaction request. On MS_OK, the caller owns *request. Returns MS_EUSAGE,
+ * with the line number, for a syntax error, or MS_ENOMEM.
+ */
 int txn_parser_parse(struct bytes text, json_t **request, struct ms_err *err);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * changes: metastorectl watch and history; those to come, and those that were.
+ * The commands `metastorectl watch` and `metastorectl history`.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -26,7 +26,10 @@ static int run_program(struct command_context *ctx, const struct record *change,
     struct child child = {0};
     int rc;
 
-    /* In the environment it would be cut short, and be taken for another key. */
+    /*
+     * An environment variable would truncate the key at the NUL byte, so it could be mistaken for
+     * another key.
+     */
     if (strlen(change->key.data) < change->key.len_bytes) {
         (void)fprintf(stderr, "warning: revision %" PRIu64 ": a key with a zero byte is skipped\n",
                       change->mod_revision);
@@ -79,13 +82,14 @@ int ctl_watch(struct command_context *ctx, struct ms_err *err)
 /* ---- history --------------------------------------------------------------------------------- */
 
 /*
- * A watch from the first revision on tells it, deletions included. Where history is compacted, the
- * version that was valid at that point is still there, but only for a read.
+ * State of `history`. A watch from the oldest revision returns all changes, including deletions. If
+ * history has been compacted, the version that was current at the compaction revision can only be
+ * fetched with a read.
  */
 struct history {
     struct command_context *ctx;
-    uint64_t oldest; /* as far as is known, the revision at which history begins */
-    uint64_t shown; /* the revision of the last line */
+    uint64_t oldest; /* Oldest revision that is not known to be compacted. */
+    uint64_t shown; /* Revision of the last line printed. */
 };
 
 static void show(struct history *history, const struct records *changes)
@@ -107,10 +111,13 @@ static int show_oldest(struct history *history, struct ms_err *err)
 
     show(history, &page.records);
     records_fini(&page.records);
-    return rc == MS_ECOMPACTED ? MS_OK : rc; /* the watch will tell how far */
+    return rc == MS_ECOMPACTED ? MS_OK : rc; /* The watch will report the compaction revision. */
 }
 
-/* MS_EAGAIN: the floor has risen. */
+/*
+ * Prints all changes from history->oldest on. Returns MS_EAGAIN if compaction has advanced
+ * history->oldest.
+ */
 static int show_since_oldest(struct history *history, struct ms_err *err)
 {
     struct client_watcher watcher;

@@ -1,5 +1,5 @@
 /*
- * write: metastorectl put, del and txn.
+ * The commands `metastorectl put`, `del` and `txn`.
  */
 #include <stdio.h>
 
@@ -80,7 +80,10 @@ int ctl_del(struct command_context *ctx, struct ms_err *err)
     uint64_t deleted;
     int rc;
 
-    /* A script's variable that is not set must not empty the store. */
+    /*
+     * Reject an empty key, so that an unset shell variable with --prefix cannot delete the whole
+     * store.
+     */
     if (key[0] == '\0') {
         return ms_err_set(err, MS_EUSAGE, 0, "the key is empty");
     }

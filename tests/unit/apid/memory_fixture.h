@@ -1,5 +1,5 @@
 /*
- * memory_fixture: a memory engine's file with a few keys, written by its layout.
+ * Creates a memory engine database with a few keys by writing its LMDB layout directly.
  */
 #ifndef METASTORE_TESTS_UNIT_APID_MEMORY_FIXTURE_H
 #define METASTORE_TESTS_UNIT_APID_MEMORY_FIXTURE_H
@@ -23,14 +23,16 @@ struct memory {
     uint64_t revision;
 };
 
-/* One at a time. */
+/* The fixture supports one database at a time. */
 static struct memory memory;
 
+/* Returns an MDB_val that borrows `data`. */
 static inline MDB_val val(const void *data, size_t len_bytes)
 {
     return (MDB_val){.mv_data = (void *)(uintptr_t)data, .mv_size = len_bytes};
 }
 
+/* Writes the engine's metadata record with the current revision. */
 static inline void put_meta(MDB_txn *txn, uint32_t complete)
 {
     const struct ms_memdb_record_meta meta = {.layout = MS_MEMDB_LAYOUT,
@@ -46,6 +48,7 @@ static inline void put_meta(MDB_txn *txn, uint32_t complete)
     cr_assert_eq(mdb_put(txn, memory.db.main, &key, &value, 0), 0);
 }
 
+/* Creates an empty database in a temporary directory. */
 static inline void memory_create(void)
 {
     const char *tmp = getenv("TMPDIR");
@@ -66,7 +69,7 @@ static inline void memory_create(void)
     cr_assert_eq(mdb_txn_commit(txn), 0);
 }
 
-/* One PUT of a short key; returns its revision. */
+/* Stores a short key and its value, and returns the new revision. */
 static inline uint64_t memory_put(const char *key, const void *data, size_t len_bytes)
 {
     struct ms_memdb_rev rev = {.revision = ++memory.revision};
@@ -95,6 +98,7 @@ static inline uint64_t memory_put(const char *key, const void *data, size_t len_
     return rev.revision;
 }
 
+/* nftw() callback that deletes one file or directory. */
 static inline int remove_one(const char *path, const struct stat *info, int type, struct FTW *ftw)
 {
     (void)info;
@@ -103,14 +107,15 @@ static inline int remove_one(const char *path, const struct stat *info, int type
     return remove(path);
 }
 
+/* Deletes the database's directory. */
 static inline void memory_remove(void)
 {
     (void)nftw(memory.directory, remove_one, 4, FTW_DEPTH | FTW_PHYS);
 }
 
 /*
- * LMDB wants a file opened once per process: the writer's environment is closed before the view
- * opens it.
+ * Closes the writer's environment. LMDB allows a process to open a database only once, so call this
+ * before apid opens it.
  */
 static inline void memory_close_writer(void)
 {
@@ -118,7 +123,7 @@ static inline void memory_close_writer(void)
     memory.env = NULL;
 }
 
-/* storaged says that the store can be read. */
+/* Sends STORE_OPENED, with which storaged reports that the store is readable. */
 static inline void fixture_open_store(uint64_t epoch, raft_index floor)
 {
     const struct ms_store_opened opened = {.epoch = epoch, .read_floor = floor};

@@ -1,5 +1,5 @@
 /*
- * base64: every length, and what other libraries write.
+ * Tests base64 round trips at every length, and the variants that other encoders produce.
  */
 #include "common/base64.h"
 

@@ -1,5 +1,5 @@
 /*
- * clock: differences that cannot go wrong at either end of time.
+ * Tests the clocks, and time arithmetic at the limits of its range.
  */
 #include "common/clock.h"
 
@@ -23,7 +23,7 @@ Test(clock, now_is_monotonic)
     }
 }
 
-/* As after a sleep: in a time namespace whose other clock has not gone on. */
+/* Simulates a suspend with a time namespace in which only CLOCK_BOOTTIME has advanced. */
 Test(clock, now_includes_suspended_time)
 {
     static const char offset[] = "boottime 1000 0";
@@ -38,7 +38,7 @@ Test(clock, now_includes_suspended_time)
     fd = open("/proc/self/timens_offsets", O_WRONLY | O_CLOEXEC);
     cr_assert_eq(write(fd, offset, strlen(offset)), (ssize_t)strlen(offset));
     (void)close(fd);
-    child = fork(); /* the namespace is for children */
+    child = fork(); /* only child processes enter the new namespace */
     if (child == 0) {
         _exit(ms_clock_elapsed_ms(before, ms_clock_now()) >= 1000000 ? 0 : 1);
     }
@@ -52,7 +52,7 @@ Test(clock, wall_clock_matches_time)
     uint64_t now_ms = ms_clock_wall_ms();
     time_t after_s = time(NULL);
 
-    /* time() may read a coarser clock, a tick behind. */
+    /* time() may use a coarser clock that lags by one tick. */
     cr_assert_geq(now_ms / 1000, (uint64_t)before_s);
     cr_assert_leq(now_ms / 1000, (uint64_t)after_s + 1);
 }

@@ -1,5 +1,5 @@
 /*
- * conf_state: what encode writes decode reads, and decode takes nothing else.
+ * Tests that memberships survive encoding, and that invalid encodings are rejected.
  */
 #include "common/conf_state.h"
 

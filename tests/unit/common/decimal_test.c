@@ -1,5 +1,5 @@
 /*
- * decimal: what is a number, and what only looks like one.
+ * Tests decimal parsing with valid and invalid input.
  */
 #include "common/decimal.h"
 

@@ -1,5 +1,5 @@
 /*
- * library: functions are found in their order, and what is missing is named.
+ * Tests symbol resolution, and the errors for a missing library or symbol.
  */
 #include "common/dynlib.h"
 

@@ -1,5 +1,5 @@
 /*
- * err: what a failing call leaves behind for whoever logs it.
+ * Tests error formatting and status descriptions.
  */
 #include "common/err.h"
 

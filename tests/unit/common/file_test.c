@@ -1,6 +1,6 @@
 /*
- * file: ends of files, and descriptors that refuse. Interruptions and short calls are for
- * tests/faults.
+ * Tests the file helpers at end of file and on errors. tests/faults covers EINTR and short
+ * transfers.
  */
 #include <errno.h>
 #include <fcntl.h>

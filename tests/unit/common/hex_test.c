@@ -1,5 +1,5 @@
 /*
- * hex: every byte in both cases, and nothing that only looks like a digit.
+ * Tests hex decoding of every byte value and every invalid character.
  */
 #include "common/hex.h"
 

@@ -1,5 +1,5 @@
 /*
- * log: lines as a pipe at standard error sees them.
+ * Tests log output by redirecting standard error to a pipe.
  */
 #include "common/log.h"
 
@@ -15,7 +15,7 @@
 
 static int log_end;
 
-/* From here on standard error is a pipe that read_line reads. */
+/* Redirects standard error to a pipe, which read_line() reads, and initializes logging. */
 static void capture(enum ms_log_format format, enum ms_log_level level)
 {
     int ends[2];
@@ -26,7 +26,7 @@ static void capture(enum ms_log_format format, enum ms_log_level level)
     ms_log_init("raftd", format, level);
 }
 
-/* What has been written since the last call; "" if nothing. */
+/* Returns the output since the last call, or an empty string. */
 static const char *read_line(void)
 {
     static char line[8192];
@@ -36,7 +36,7 @@ static const char *read_line(void)
     return line;
 }
 
-/* What stands behind "<time> info raftd ". */
+/* Returns the part of the next line after "<time> info raftd ". */
 static const char *read_rest(void)
 {
     const char *line = read_line();
@@ -53,7 +53,7 @@ Test(log, text_line_is_as_documented)
     capture(MS_LOG_TEXT, MS_LOG_INFO);
     ms_log(MS_LOG_INFO, "became leader", MS_F_U64("term", 2), MS_F_I64("delta", -6));
     line = read_line();
-    /* 2026-11-21T02:20:00.123Z */
+    /* Check the timestamp format, for example 2026-11-21T02:20:00.123Z. */
     for (size_t i = 0; i < 24; i++) {
         char pattern = "dddd-dd-ddTdd:dd:dd.dddZ"[i];
 
@@ -88,7 +88,7 @@ Test(log, text_values_escape_control_characters)
                                   "d=\"\\xff\\xc3\" e=gr\xc3\xbc\xc3\x9f\n");
 }
 
-/* Past one JSON string (RFC 8259 7) at text, or NULL if there is none. */
+/* Returns a pointer past the JSON string (RFC 8259 section 7) at text, or NULL if it is invalid. */
 static const char *skip_json_string(const char *text)
 {
     if (*text++ != '"') {
@@ -114,7 +114,7 @@ static const char *skip_json_string(const char *text)
     return text + 1;
 }
 
-/* Is line one flat JSON object of valid UTF-8, and a newline? That is all the log ever writes. */
+/* Returns true if line is one flat JSON object in valid UTF-8, followed by a newline. */
 static bool is_json_line(const char *line)
 {
     if (*line != '{' || mbstowcs(NULL, line, 0) == (size_t)-1) {
@@ -131,7 +131,8 @@ static bool is_json_line(const char *line)
         if (*line == '"') {
             line = skip_json_string(line);
         } else {
-            len_bytes = strspn(line, "-0123456789abcdefghijklmnopqrstuvwxyz"); /* 12, null, true */
+            /* a number, null or true */
+            len_bytes = strspn(line, "-0123456789abcdefghijklmnopqrstuvwxyz");
             line = len_bytes > 0 ? line + len_bytes : NULL;
         }
     } while (line != NULL && *line == ',');
@@ -158,7 +159,7 @@ Test(log, json_stays_valid_whatever_bytes_a_value_holds)
     cr_assert_not_null(setlocale(LC_CTYPE, "C.UTF-8"));
     capture(MS_LOG_JSON, MS_LOG_INFO);
     for (unsigned first = 1; first < 256; first++) {
-        /* Every lead byte: alone, before a continuation, before ASCII. */
+        /* Try every lead byte alone, before a continuation byte, and before ASCII. */
         const char values[3][3] = {
             {(char)first, '\0'}, {(char)first, '\x80', '\0'}, {(char)first, 'x', '\0'}};
         const char *line;
@@ -172,7 +173,7 @@ Test(log, json_stays_valid_whatever_bytes_a_value_holds)
 
 Test(log, malformed_utf8_is_never_passed_on)
 {
-    /* Overlong slash, surrogate, beyond the last plane, cut in the middle. */
+    /* Overlong encodings, a surrogate, a value above U+10FFFF, and a truncated sequence. */
     static const char *const bad[] = {"\xc0\xaf", "\xe0\x80\xaf", "\xed\xa0\x80",
                                       "\xf4\x90\x80\x80", "\xf0\x9f\x98"};
 
@@ -196,7 +197,7 @@ Test(log, long_line_is_truncated_and_marked)
     char value[6000];
 
     for (size_t kind = 0; kind < sizeof(fill); kind++) {
-        /* Every alignment of the cut with what stands around it. */
+        /* Vary the length so that truncation hits every position in the line's structure. */
         for (size_t len_bytes = 600; len_bytes < 4200; len_bytes += 7) {
             const char *line;
             size_t line_bytes;
@@ -284,7 +285,7 @@ Test(log, errno_survives_a_line_that_cannot_be_written)
     cr_assert_eq(errno, ENOSPC);
 }
 
-/* Whoever does not read holds up nobody, and hears how much was missed. */
+/* A blocked reader must not block the writer, and the number of dropped lines is logged later. */
 Test(log, blocked_reader_does_not_block_logging, .timeout = 20)
 {
     static char filler[4096];

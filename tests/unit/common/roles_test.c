@@ -1,5 +1,5 @@
 /*
- * roles: names that ps, logs and the admin socket share.
+ * Tests the process names.
  */
 #include "common/roles.h"
 

@@ -1,5 +1,5 @@
 /*
- * shm: memory of a fixed size, mapped only if nobody can make it shorter.
+ * Tests that shared memory has a fixed size and is mapped only if it is sealed.
  */
 #include "common/shm.h"
 

@@ -1,5 +1,5 @@
 /*
- * utf8: every code point, and the sequences that RFC 3629 forbids.
+ * Tests every code point, and the byte sequences that RFC 3629 forbids.
  */
 #include "common/utf8.h"
 

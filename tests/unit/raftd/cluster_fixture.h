@@ -1,9 +1,9 @@
 /*
- * cluster_fixture: several nodes of node_fixture.h that talk to each other.
+ * Test fixture: a cluster of nodes built on node_fixture.h.
  *
- * Messages go from one to the other when the test lets them, unless the way between them is cut or
- * one of them is down. Time passes only by cluster_tick. Every node has a fake storaged of its own
- * and an apid; what they promise each other is checked there.
+ * Messages are delivered only when the test calls for it, and are dropped if the path is blocked or
+ * either node is down. Time advances only in cluster_tick. Each node has its own fake apid and its
+ * own fake storaged, which checks the IPC protocol.
  */
 #ifndef METASTORE_TESTS_UNIT_RAFTD_CLUSTER_FIXTURE_H
 #define METASTORE_TESTS_UNIT_RAFTD_CLUSTER_FIXTURE_H
@@ -15,35 +15,38 @@
 
 #define CLUSTER_TICK_MS 100
 
-/* The connection of a snapshot on its way. */
+/* The connection of a snapshot transfer in progress. */
 struct cluster_transfer {
-    peers_transfer transfer; /* 0: free; both ends know it by the same name */
+    peers_transfer transfer; /* Transfer id used by both ends, or 0 if the slot is unused. */
     node_id from;
     node_id to;
 };
 
 struct cluster {
     size_t size;
-    struct world *worlds[CLUSTER_NODES_MAX + 1]; /* [id]; NULL: down */
+    /* Indexed by node id. NULL if the node does not exist. */
+    struct world *worlds[CLUSTER_NODES_MAX + 1];
     struct peers_events events[CLUSTER_NODES_MAX + 1];
-    struct ms_config config; /* of every node, but for id and list */
+    struct ms_config config; /* Configuration of every node, except for the id and --cluster. */
     /*
-     * After this many more messages that the node's storaged handles, on_accident is called (once);
-     * 0: never.
+     * on_fault is called once, after the node's storaged handles this many more messages. 0
+     * disables the fault.
      */
     unsigned fault_countdown[CLUSTER_NODES_MAX + 1];
     void (*on_fault)(struct cluster *cluster, node_id id);
-    bool stalled[CLUSTER_NODES_MAX + 1];    /* storaged does nothing */
-    bool slow_apply[CLUSTER_NODES_MAX + 1]; /* its disk works, but it applies nothing */
-    bool blocked[CLUSTER_NODES_MAX + 1][CLUSTER_NODES_MAX + 1]; /* [from][to] */
+    bool stalled[CLUSTER_NODES_MAX + 1];    /* If true, the node's storaged does nothing. */
+    /* If true, the node's storaged writes the log but applies nothing. */
+    bool slow_apply[CLUSTER_NODES_MAX + 1];
+    bool blocked[CLUSTER_NODES_MAX + 1][CLUSTER_NODES_MAX + 1]; /* Indexed by [from][to]. */
     bool connected[CLUSTER_NODES_MAX + 1][CLUSTER_NODES_MAX + 1];
     struct cluster_transfer transfers[CLUSTER_TRANSFERS_MAX];
-    uint64_t proposals_lost_count; /* PROPOSALS_LOST that nodes sent each other */
-    uint64_t snapshots;  /* transfers that were finished */
+    uint64_t proposals_lost_count; /* Number of PROPOSALS_LOST messages delivered between nodes. */
+    uint64_t snapshots;  /* Number of finished snapshot transfers. */
 };
 
 /* ---- creation ---- */
 
+/* Starts raftd, storaged and one apid for an existing world. */
 static inline void cluster_start_node(struct cluster *cluster, node_id id)
 {
     struct world *world = cluster->worlds[id];
@@ -54,6 +57,7 @@ static inline void cluster_start_node(struct cluster *cluster, node_id id)
     world_link_api(world, 0);
 }
 
+/* Creates and configures the world for a node without starting it. */
 static inline struct world *cluster_add_world(struct cluster *cluster, node_id id)
 {
     struct world *world = world_create();
@@ -72,7 +76,7 @@ static inline struct world *cluster_add_world(struct cluster *cluster, node_id i
     return world;
 }
 
-/* Nothing is started. */
+/* Allocates a cluster without starting any node. */
 static inline struct cluster *cluster_allocate(size_t size)
 {
     struct cluster *cluster = calloc(1, sizeof(*cluster));
@@ -84,6 +88,7 @@ static inline struct cluster *cluster_allocate(size_t size)
     return cluster;
 }
 
+/* Creates a cluster of the given size and starts all nodes. */
 static inline struct cluster *cluster_create(size_t size)
 {
     struct cluster *cluster = cluster_allocate(size);
@@ -95,6 +100,7 @@ static inline struct cluster *cluster_create(size_t size)
     return cluster;
 }
 
+/* Destroys all nodes and frees the cluster. */
 static inline void cluster_destroy(struct cluster *cluster)
 {
     for (node_id id = 1; id <= CLUSTER_NODES_MAX; id++) {
@@ -105,7 +111,7 @@ static inline void cluster_destroy(struct cluster *cluster)
     free(cluster);
 }
 
-/* Whether raftd runs on the node. */
+/* Returns true if the node's raftd is running. */
 static inline bool cluster_is_up(const struct cluster *cluster, node_id id)
 {
     return id <= CLUSTER_NODES_MAX && cluster->worlds[id] != NULL &&
@@ -114,6 +120,7 @@ static inline bool cluster_is_up(const struct cluster *cluster, node_id id)
 
 /* ---- transfers ---- */
 
+/* Returns the connection with this transfer id, or NULL. Id 0 finds a free slot. */
 static inline struct cluster_transfer *cluster_find_transfer(struct cluster *cluster,
                                                              peers_transfer transfer)
 {
@@ -125,7 +132,7 @@ static inline struct cluster_transfer *cluster_find_transfer(struct cluster *clu
     return NULL;
 }
 
-/* The connection of a transfer is over for one of its ends, if that is there. */
+/* Reports the loss of a transfer's connection to one end, if that node is up. */
 static inline void cluster_lose(struct cluster *cluster, peers_transfer transfer, node_id at)
 {
     const struct peers_events *events = &cluster->events[at];
@@ -135,7 +142,7 @@ static inline void cluster_lose(struct cluster *cluster, peers_transfer transfer
     }
 }
 
-/* The connection of a transfer breaks. */
+/* Breaks the connection of a transfer and notifies both ends. */
 static inline void cluster_break(struct cluster *cluster, struct cluster_transfer *conn)
 {
     const struct cluster_transfer broken = *conn;
@@ -145,6 +152,7 @@ static inline void cluster_break(struct cluster *cluster, struct cluster_transfe
     cluster_lose(cluster, broken.transfer, broken.from);
 }
 
+/* Opens a transfer connection and delivers the snapshot offer to the receiver. */
 static inline void cluster_offer(struct cluster *cluster, node_id id,
                                  const struct fake_transfer *event)
 {
@@ -160,7 +168,7 @@ static inline void cluster_offer(struct cluster *cluster, node_id id,
     }
 }
 
-/* Brings the other end what one end of a transfer has said. */
+/* Delivers one snapshot transfer event to the other end. */
 static inline void cluster_do_transfer(struct cluster *cluster, node_id id,
                                        const struct fake_transfer *event)
 {
@@ -176,7 +184,7 @@ static inline void cluster_do_transfer(struct cluster *cluster, node_id id,
     }
     conn = cluster_find_transfer(cluster, event->transfer);
     if (conn == NULL) {
-        return; /* broken meanwhile */
+        return; /* The connection has already been broken. */
     }
     other = id == conn->from ? conn->to : conn->from;
     if (event->aborted) {
@@ -197,13 +205,14 @@ static inline void cluster_do_transfer(struct cluster *cluster, node_id id,
 
 /* ---- the network ---- */
 
+/* Returns true if both nodes are running and the path between them is not blocked. */
 static inline bool cluster_is_open(const struct cluster *cluster, node_id from, node_id to)
 {
     return cluster_is_up(cluster, from) && cluster_is_up(cluster, to) && !cluster->blocked[from][to] &&
            cluster->worlds[from]->running_calls > 0 && cluster->worlds[to]->running_calls > 0;
 }
 
-/* What each says of itself, and whether the other wants to talk to it. */
+/* Exchanges hellos between two nodes. Returns true if each admits the other. */
 static inline bool cluster_admits(struct cluster *cluster, node_id from, node_id to)
 {
     const struct peers_events *caller = &cluster->events[from];
@@ -227,7 +236,7 @@ static inline bool cluster_admits(struct cluster *cluster, node_id from, node_id
     return caller->validate(caller->ctx, &response, text, sizeof(text)) == PEERS_ADMITTED;
 }
 
-/* Brings every connection to what it should be, and tells its two ends. */
+/* Opens or closes every connection to match the cluster's state, and notifies the nodes. */
 static inline void cluster_connect(struct cluster *cluster)
 {
     for (node_id from = 1; from <= CLUSTER_NODES_MAX; from++) {
@@ -264,7 +273,7 @@ static inline void cluster_connect(struct cluster *cluster)
     }
 }
 
-/* Delivers everything that a node has sent. Tells whether there was anything. */
+/* Delivers everything that a node has sent. Returns true if there was anything to deliver. */
 static inline bool cluster_deliver_from(struct cluster *cluster, node_id from)
 {
     struct fake_network sent = cluster->worlds[from]->network;
@@ -300,13 +309,13 @@ static inline bool cluster_deliver_from(struct cluster *cluster, node_id from)
 
 /* ---- time ---- */
 
-/* How many messages storaged may handle before the accident. */
+/* Returns how many messages the node's storaged may handle before the injected fault. */
 static inline unsigned cluster_limit(const struct cluster *cluster, node_id id)
 {
     return cluster->fault_countdown[id] > 0 ? cluster->fault_countdown[id] : 1000;
 }
 
-/* Tells whether the accident happened. */
+/* Subtracts count from the fault countdown. Returns true if the fault was triggered. */
 static inline bool cluster_advance_fault(struct cluster *cluster, node_id id, unsigned count)
 {
     if (cluster->fault_countdown[id] == 0 || count == 0) {
@@ -320,7 +329,7 @@ static inline bool cluster_advance_fault(struct cluster *cluster, node_id id, un
     return true;
 }
 
-/* A node and its storaged do what they can. Tells whether storaged had anything to do. */
+/* Runs a node and its storaged once. Returns true if storaged did any work. */
 static inline bool cluster_work(struct cluster *cluster, node_id id)
 {
     struct world *world = cluster->worlds[id];
@@ -354,7 +363,7 @@ static inline bool cluster_work(struct cluster *cluster, node_id id)
     return written + applied > 0;
 }
 
-/* Everybody works and talks until nobody has anything left to do. */
+/* Runs all nodes and delivers messages until the cluster is idle. */
 static inline void cluster_settle(struct cluster *cluster)
 {
     unsigned iterations = 0;
@@ -377,6 +386,7 @@ static inline void cluster_settle(struct cluster *cluster)
     } while (busy);
 }
 
+/* Advances all nodes by count ticks, and runs the cluster until it is idle after each tick. */
 static inline void cluster_tick(struct cluster *cluster, unsigned count)
 {
     for (unsigned i = 0; i < count; i++) {
@@ -393,7 +403,7 @@ static inline void cluster_tick(struct cluster *cluster, unsigned count)
 
 /* ---- members ---- */
 
-/* An administrator asks a node; the answer comes later. */
+/* Submits an administrator's membership request to a node without waiting for the response. */
 static inline void cluster_request_change(struct cluster *cluster, node_id at,
                                enum ms_member_operation operation, node_id id)
 {
@@ -409,7 +419,7 @@ static inline void cluster_request_change(struct cluster *cluster, node_id at,
     raftd_node_request_member_change(world->node, &request, world->now);
 }
 
-/* The same, and waits for the answer. */
+/* Submits a membership request, waits for the response and returns its code. */
 static inline enum ms_member_code cluster_change(struct cluster *cluster, node_id at,
                                                  enum ms_member_operation operation, node_id id)
 {
@@ -427,7 +437,7 @@ static inline enum ms_member_code cluster_change(struct cluster *cluster, node_i
     return (enum ms_member_code)world->admin_response.header.code;
 }
 
-/* A node that was added comes up with an empty data dir; it knows the members in its list. */
+/* Starts a newly added node with --join and an empty data directory. */
 static inline void cluster_join(struct cluster *cluster, node_id id)
 {
     struct world *world;
@@ -435,7 +445,8 @@ static inline void cluster_join(struct cluster *cluster, node_id id)
     cluster->size = id;
     world = cluster_add_world(cluster, id);
     world->config.join = 1;
-    world->data_dirs_lost = 1; /* a former member of this id has lost its own */
+    /* Use a data id that differs from that of any earlier member with this id. */
+    world->data_dirs_lost = 1;
     for (node_id other = 1; other < id; other++) {
         if (cluster->worlds[other] != NULL) {
             world->now = cluster->worlds[other]->now;
@@ -444,9 +455,9 @@ static inline void cluster_join(struct cluster *cluster, node_id id)
     cluster_start_node(cluster, id);
 }
 
-/* ---- accidents ---- */
+/* ---- fault injection ---- */
 
-/* Both ways between a node and all others. */
+/* Blocks or unblocks both directions between a node and all other nodes. */
 static inline void cluster_isolate(struct cluster *cluster, node_id id, bool isolated)
 {
     for (node_id other = 1; other <= CLUSTER_NODES_MAX; other++) {
@@ -455,7 +466,7 @@ static inline void cluster_isolate(struct cluster *cluster, node_id id, bool iso
     }
 }
 
-/* storaged dies; its disk and its state machine stay. */
+/* Kills the node's storaged. Its log and state machine are preserved. */
 static inline void cluster_kill_store(struct cluster *cluster, node_id id)
 {
     struct world *world = cluster->worlds[id];
@@ -467,7 +478,7 @@ static inline void cluster_kill_store(struct cluster *cluster, node_id id)
     ms_link_fini(&world->store.apply);
 }
 
-/* raftd dies; storaged and its apid live on. */
+/* Kills the node's raftd. storaged and the apid keep running. */
 static inline void cluster_kill_raftd(struct cluster *cluster, node_id id)
 {
     struct world *world = cluster->worlds[id];
@@ -481,20 +492,22 @@ static inline void cluster_kill_raftd(struct cluster *cluster, node_id id)
     cluster_connect(cluster);
 }
 
+/* Starts a new raftd incarnation on a node whose raftd was killed. */
 static inline void cluster_restart_raftd(struct cluster *cluster, node_id id)
 {
     cluster->worlds[id]->first_start = false;
     cluster_start_node(cluster, id);
 }
 
-/* ---- questions ---- */
+/* ---- inspection ---- */
 
+/* Returns the contents of a node's status page. */
 static inline struct ms_raft_status cluster_status(const struct cluster *cluster, node_id id)
 {
     return world_status(cluster->worlds[id]);
 }
 
-/* The one that leads in the newest term; 0: nobody. */
+/* Returns the leader with the highest term, or 0 if there is none. */
 static inline node_id cluster_leader(const struct cluster *cluster)
 {
     node_id leader = 0;
@@ -513,7 +526,7 @@ static inline node_id cluster_leader(const struct cluster *cluster)
     return leader;
 }
 
-/* Ticks until there is a leader that has committed something in its term. */
+/* Ticks until a leader has committed an entry in its term, and returns that leader. */
 static inline node_id cluster_await_leader(struct cluster *cluster)
 {
     for (unsigned i = 0; i < 100; i++) {
@@ -533,7 +546,7 @@ static inline node_id cluster_await_leader(struct cluster *cluster)
     return 0;
 }
 
-/* Every node that is up has applied the same, and all of it. */
+/* Asserts that all running nodes have applied the same entries. */
 static inline void cluster_assert_equal(const struct cluster *cluster)
 {
     const struct fake_store *first = NULL;
@@ -557,7 +570,7 @@ static inline void cluster_assert_equal(const struct cluster *cluster)
     }
 }
 
-/* How often the command is in a node's log, up to what is applied. */
+/* Returns how many times the command occurs in the applied part of a node's log. */
 static inline unsigned cluster_count_op(const struct cluster *cluster, node_id id, uint64_t op)
 {
     const struct fake_store *store = &cluster->worlds[id]->store;
@@ -569,17 +582,19 @@ static inline unsigned cluster_count_op(const struct cluster *cluster, node_id i
     return count;
 }
 
-/* Proposes one command at the node's apid and returns its number. */
+/* Proposes one command through the node's apid and returns its number. */
 static inline uint64_t cluster_propose(struct cluster *cluster, node_id id)
 {
     struct world *world = cluster->worlds[id];
 
-    world->next_op += 1000 * id; /* different on all nodes */
+    world->next_op += 1000 * id; /* Keep the numbers distinct across nodes. */
     cr_assert(api_propose_sized(world, 0, FIXTURE_COMMAND_BYTES));
     return world->next_op - 1;
 }
 
-/* What a node has told another to do, MsgTimeoutNow, gets lost. */
+/*
+ * Drops the queued MsgTimeoutNow messages from one node to another. Returns how many were dropped.
+ */
 static inline unsigned drop_timeout_now(struct cluster *cluster, node_id from, node_id to)
 {
     struct fake_network *network = &cluster->worlds[from]->network;
@@ -587,7 +602,7 @@ static inline unsigned drop_timeout_now(struct cluster *cluster, node_id from, n
 
     for (size_t i = 0; i < network->message_count; i++) {
         if (network->messages[i].type == RAFT_MSG_TIMEOUT_NOW && network->messages[i].to == to) {
-            network->messages[i].to = 0; /* nobody */
+            network->messages[i].to = 0; /* A message to node 0 is never delivered. */
             lost++;
         }
     }

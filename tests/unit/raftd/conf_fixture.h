@@ -1,12 +1,15 @@
 /*
- * conf_fixture: a configuration as it travels with a snapshot: 1 is a voter, 2 a learner.
+ * Test fixture: an encoded configuration for snapshots, with voter 1 and learner 2.
  */
 #ifndef METASTORE_TESTS_UNIT_RAFTD_CONF_FIXTURE_H
 #define METASTORE_TESTS_UNIT_RAFTD_CONF_FIXTURE_H
 
 #include "common/conf_state.h"
 
-/* dst has MS_CONF_STATE_BYTES_MAX bytes; returns how many of them it takes. */
+/*
+ * Encodes the configuration into dst, which must hold MS_CONF_STATE_BYTES_MAX bytes. Returns the
+ * encoded length.
+ */
 static inline size_t fixture_encode_conf(uint8_t *dst)
 {
     const struct ms_conf_state conf = {

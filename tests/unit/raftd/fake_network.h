@@ -1,8 +1,8 @@
 /*
- * fake_network: what a node sends to others, kept for the test, which plays them.
+ * Fake peer transport that records everything a node sends.
  *
- * Stands behind a struct peers_network. Nothing is delivered by itself; a peer is there if the
- * test says that it is connected.
+ * It implements struct peers_network and delivers nothing by itself. The test decides which peers
+ * are connected.
  */
 #ifndef METASTORE_TESTS_UNIT_RAFTD_FAKE_NETWORK_H
 #define METASTORE_TESTS_UNIT_RAFTD_FAKE_NETWORK_H
@@ -23,19 +23,19 @@ struct fake_control {
     uint8_t data[PEERS_CONTROL_BYTES_MAX];
 };
 
-/*
- * What the node says about a snapshot transfer, in order: an offer, a frame, or that it gives up.
- */
+/* One event that the node sent on a snapshot transfer: an offer, a frame or an abort. */
 struct fake_transfer {
     peers_transfer transfer;
-    struct raft_message offer;         /* type MsgSnap: an offer; one reference to its snapshot */
-    uint64_t size_bytes;               /* of an offer */
-    bool aborted;                      /* no frame: it gives up */
-    struct peers_snapshot_frame frame; /* data is NULL: all of its bytes are fill */
+    /* Has type MsgSnap if the event is an offer. Holds one reference to the snapshot. */
+    struct raft_message offer;
+    uint64_t size_bytes;               /* Snapshot size, for an offer. */
+    bool aborted;                      /* True if the event is an abort. */
+    /* frame.data is NULL. Every data byte had the value in fill. */
+    struct peers_snapshot_frame frame;
     uint8_t fill;
 };
 
-/* Keeps what the node sends, for the test that plays the others. */
+/* The recorded output of one node. */
 struct fake_network {
     node_id self;
     struct raft_message messages[FIXTURE_MESSAGES_MAX];
@@ -45,11 +45,12 @@ struct fake_network {
     struct fake_transfer transfers[64];
     size_t transfer_count;
     peers_transfer last_transfer;
-    bool connected[FIXTURE_MEMBERS_MAX]; /* [id] */
+    bool connected[FIXTURE_MEMBERS_MAX]; /* Indexed by node id. */
     size_t member_count;
     struct peers_member members[FIXTURE_MEMBERS_MAX];
 };
 
+/* Records a Raft message. Returns MS_EPEER if the peer is not connected. */
 static inline int network_send(struct peers *peers, struct raft_message *message)
 {
     struct fake_network *network = (struct fake_network *)peers;
@@ -63,6 +64,7 @@ static inline int network_send(struct peers *peers, struct raft_message *message
     return MS_OK;
 }
 
+/* Records a control message. Returns MS_EPEER if the peer is not connected. */
 static inline int network_send_control(struct peers *peers, node_id to, enum peers_control kind,
                                     const uint8_t *data, size_t len_bytes)
 {
@@ -82,11 +84,13 @@ static inline int network_send_control(struct peers *peers, node_id to, enum pee
     return MS_OK;
 }
 
+/* Does nothing, because the test delivers the messages. */
 static inline void network_flush(struct peers *peers)
 {
     (void)peers;
 }
 
+/* Returns true if the test has marked the peer as connected. */
 static inline bool network_is_connected(const struct peers *peers, node_id peer)
 {
     const struct fake_network *network = (const struct fake_network *)peers;
@@ -94,6 +98,7 @@ static inline bool network_is_connected(const struct peers *peers, node_id peer)
     return peer < FIXTURE_MEMBERS_MAX && network->connected[peer];
 }
 
+/* Records the list of members to dial. */
 static inline int network_set_members(struct peers *peers, const struct peers_member *members,
                                       size_t count, struct ms_err *err)
 {
@@ -106,11 +111,13 @@ static inline int network_set_members(struct peers *peers, const struct peers_me
     return MS_OK;
 }
 
+/* Does nothing, because the fake has no connections to revalidate. */
 static inline void network_revalidate(struct peers *peers)
 {
     (void)peers;
 }
 
+/* Appends an empty event for the transfer and returns it. */
 static inline struct fake_transfer *network_transfer(struct peers *peers, peers_transfer transfer)
 {
     struct fake_network *network = (struct fake_network *)peers;
@@ -122,6 +129,7 @@ static inline struct fake_transfer *network_transfer(struct peers *peers, peers_
     return event;
 }
 
+/* Records a snapshot offer and assigns its transfer id. */
 static inline int network_snapshot_offer(struct peers *peers, const struct raft_message *message,
                                          uint64_t size_bytes, peers_transfer *out)
 {
@@ -139,6 +147,7 @@ static inline int network_snapshot_offer(struct peers *peers, const struct raft_
     return MS_OK;
 }
 
+/* Records a snapshot frame. Only the first data byte is kept. */
 static inline void network_snapshot_put(struct peers *peers, peers_transfer transfer,
                                         const struct peers_snapshot_frame *frame)
 {
@@ -149,11 +158,13 @@ static inline void network_snapshot_put(struct peers *peers, peers_transfer tran
     event->fill = frame->len_bytes > 0 ? frame->data[0] : 0;
 }
 
+/* Records that the node aborted a transfer. */
 static inline void network_snapshot_abort(struct peers *peers, peers_transfer transfer)
 {
     network_transfer(peers, transfer)->aborted = true;
 }
 
+/* Discards everything that was recorded. */
 static inline void network_clear(struct fake_network *network)
 {
     for (size_t i = 0; i < network->transfer_count; i++) {
@@ -167,6 +178,7 @@ static inline void network_clear(struct fake_network *network)
     network->control_count = 0;
 }
 
+/* Returns the peers_network interface of the fake. */
 static inline struct peers_network network_calls(struct fake_network *network)
 {
     return (struct peers_network){.send = network_send,

@@ -1,10 +1,10 @@
 /*
- * node: neighbours that work and die at random instants.
+ * Randomized test of a single node whose workers run and crash at random times.
  *
- * Commands come in from two apids, storaged writes and applies a little at a time, dies with and
- * without having said what it did, and raftd itself is thrown away and made anew. Throughout the
- * fake storaged checks what it is told (see node_fixture.h). In the end all is applied, each apid's
- * commands are in the log in order and once, and none is missing unless raftd died with it.
+ * Two apids send commands while storaged writes and applies in small steps. storaged crashes with
+ * and without acknowledging its work, and raftd is destroyed and recreated. The fake storaged
+ * checks every message (see fake_store.h). At the end, all entries must be applied, and each apid's
+ * commands must be in the log once and in order. A command may be missing only if raftd crashed.
  */
 #include <time.h>
 
@@ -14,7 +14,7 @@
 
 static uint64_t state;
 
-/* xorshift64*: good enough to choose, and the same everywhere. */
+/* Returns a random number below n. xorshift64* gives the same sequence on every platform. */
 static uint64_t choose(uint64_t n)
 {
     state ^= state >> 12;
@@ -45,7 +45,10 @@ static void kill_store(struct world *world)
     world_kill_store(world);
     ms_link_fini(&world->store.log);
     ms_link_fini(&world->store.apply);
-    /* Rebuilt from the log, it may stand anywhere up to what is durable and known committed. */
+    /*
+     * A state machine rebuilt from the log may be at any index that is durable and known to be
+     * committed.
+     */
     if (choose(3) == 0) {
         raft_index commit = ms_status_page_commit(world->page);
         raft_index end = commit < world->store.last ? commit : world->store.last;
@@ -62,7 +65,7 @@ static void restart_raftd(struct world *world)
     world_create_node(world);
     world_link_api(world, 0);
     world_link_api(world, 1);
-    /* storaged survives: it writes and applies what the dead raftd had published. */
+    /* storaged keeps running, and handles the messages that the old raftd had sent. */
     if (store_is_running(world)) {
         (void)store_write(&world->store, UINT32_MAX);
         (void)store_apply(&world->store, UINT32_MAX);
@@ -126,7 +129,10 @@ static void step(struct world *world, bool raftd_dies)
     }
 }
 
-/* Lets everybody finish, and checks what has to hold then. Returns the number of commands. */
+/*
+ * Runs until all work is done and checks the final invariants. Returns the number of commands in
+ * the log.
+ */
 static uint64_t finish(struct world *world)
 {
     struct fake_store *store = &world->store;

@@ -1,10 +1,9 @@
 /*
- * node among others: three nodes whose parts work a little at a time, die, and are cut off from
- * each other at random instants, while snapshots are made and logs forget.
+ * Randomized test of three nodes with crashes, partitions, snapshots and log compaction.
  *
- * Throughout, the fake storaged checks what it is told (see node_fixture.h), and here it is checked
- * that no two nodes ever apply different entries at the same index. In the end everything works
- * again, all nodes come to the same state, and what was applied anywhere is still there.
+ * The fake storaged checks every message (see fake_store.h), and this test checks that no two nodes
+ * apply different entries at the same index. After all faults are repaired, the nodes must converge
+ * without losing any applied entry.
  */
 #include "tests/seed.h"
 #include "tests/unit/raftd/cluster_fixture.h"
@@ -16,7 +15,7 @@ struct chaos {
     struct cluster *cluster;
     uint64_t random;
     raft_index checked[CLUSTER_NODES_MAX + 1];
-    struct { /* what was applied first at each index */
+    struct { /* The first entry that any node applied at each index. */
         raft_term term;
         uint64_t op;
     } applied[APPLIED_MAX];
@@ -27,14 +26,14 @@ static uint64_t choose(struct chaos *chaos, uint64_t n)
     return test_random_below(&chaos->random, n);
 }
 
-/* State machine safety (Raft figure 3). */
+/* Checks state machine safety (Raft paper, figure 3). */
 static void check_applied(struct chaos *chaos, node_id id)
 {
     const struct fake_store *store = &chaos->cluster->worlds[id]->store;
 
     for (raft_index i = chaos->checked[id] + 1; i <= store->applied; i++) {
         if (i <= store->compacted) {
-            continue; /* it came with a snapshot */
+            continue; /* The entry is covered by a snapshot. */
         }
         cr_assert(i < APPLIED_MAX);
         if (chaos->applied[i].term == 0) {
@@ -90,20 +89,20 @@ static void inject_fault(struct chaos *chaos, node_id id)
     struct world *world = cluster->worlds[id];
 
     switch (choose(chaos, 5)) {
-    case 0: /* the whole node */
+    case 0: /* Crash the whole node. */
         if (cluster_is_up(cluster, id)) {
             cluster_kill_raftd(cluster, id);
             cluster_kill_store(cluster, id);
             check_applied(chaos, id);
         }
         break;
-    case 1: /* raftd alone */
+    case 1: /* Crash only raftd. */
         if (cluster_is_up(cluster, id) && store_is_running(world)) {
             cluster_kill_raftd(cluster, id);
             cluster_restart_raftd(cluster, id);
         }
         break;
-    case 2: /* storaged alone */
+    case 2: /* Crash only storaged. */
         if (cluster_is_up(cluster, id)) {
             cluster_kill_store(cluster, id);
             check_applied(chaos, id);
@@ -115,13 +114,13 @@ static void inject_fault(struct chaos *chaos, node_id id)
     case 3:
         cluster_isolate(cluster, id, true);
         break;
-    default: /* one direction only */
+    default: /* Block one direction of one connection. */
         cluster->blocked[id][1 + choose(chaos, cluster->size)] = true;
         break;
     }
 }
 
-/* What died comes back, what was cut off is connected again. */
+/* Either heals all partitions or restarts one crashed worker. */
 static void repair_fault(struct chaos *chaos, node_id id)
 {
     struct cluster *cluster = chaos->cluster;
@@ -175,7 +174,7 @@ static void one_step(struct chaos *chaos)
     cluster_connect(cluster);
 }
 
-/* Everybody is well again. */
+/* Repairs all faults and lets the cluster recover. */
 static void heal(struct chaos *chaos)
 {
     struct cluster *cluster = chaos->cluster;

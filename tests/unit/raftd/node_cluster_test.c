@@ -1,9 +1,9 @@
 /*
- * node among others: three nodes and what they do for each other.
+ * Tests replication and failure handling in a three-node cluster.
  */
 #include "tests/unit/raftd/cluster_fixture.h"
 
-/* ---- founding and replication ---- */
+/* ---- bootstrap and replication ---- */
 
 Test(node_cluster, new_cluster_elects_leader_without_timeout)
 {
@@ -24,7 +24,7 @@ Test(node_cluster, new_cluster_elects_leader_without_timeout)
     cluster_destroy(cluster);
 }
 
-/* Everybody writes one entry, and what was said meanwhile arrives. */
+/* Lets each node write one log record, then delivers all pending messages. */
 static void write_one_each(struct cluster *cluster)
 {
     cluster_connect(cluster);
@@ -41,7 +41,10 @@ static void write_one_each(struct cluster *cluster)
     }
 }
 
-/* The first entries add the founders one by one; who is not in them yet says where it is, too. */
+/*
+ * The bootstrap entries add the members one by one. An address that arrives before its member's
+ * entry is applied must not be lost.
+ */
 Test(node_cluster, initial_members_learn_all_client_urls)
 {
     struct cluster *cluster = cluster_allocate(3);
@@ -133,7 +136,7 @@ Test(node_cluster, read_at_a_follower_is_confirmed_by_a_quorum)
     cluster_destroy(cluster);
 }
 
-/* ---- storaged away, or stuck ---- */
+/* ---- storaged down, stalled or out of space ---- */
 
 Test(node_cluster, leader_survives_storaged_restart)
 {
@@ -222,7 +225,7 @@ static void drain_api(struct world *world)
     }
 }
 
-/* Its own commit index grows with its log, and would tell a node without any that it has all. */
+/* The local commit index never exceeds the local log, so it cannot show how far the node lags. */
 Test(node_cluster, restarted_node_learns_catch_up_index)
 {
     struct cluster *cluster = cluster_create(3);
@@ -264,7 +267,7 @@ Test(node_cluster, leader_with_full_disk_transfers_leadership)
     cluster_destroy(cluster);
 }
 
-/* Clients of others hear it as soon as there is no hope for another leader. */
+/* A follower's clients get the rejection once the leader has failed to transfer leadership. */
 Test(node_cluster, full_leader_rejects_forwarded_proposals)
 {
     struct cluster *cluster = cluster_create(3);
@@ -275,7 +278,7 @@ Test(node_cluster, full_leader_rejects_forwarded_proposals)
     report_disk_full(cluster, 1);
     for (unsigned i = 0; i < 8; i++) {
         world_tick(cluster->worlds[1], CLUSTER_TICK_MS);
-        (void)drop_timeout_now(cluster, 1, 2); /* nobody takes over */
+        (void)drop_timeout_now(cluster, 1, 2); /* Make the transfer fail. */
         (void)drop_timeout_now(cluster, 1, 3);
         cluster_settle(cluster);
     }
@@ -287,7 +290,7 @@ Test(node_cluster, full_leader_rejects_forwarded_proposals)
     cluster_destroy(cluster);
 }
 
-/* While it is being handed over, they are made again, and the next leader takes them. */
+/* During the transfer the rejection is temporary, so the apid can retry with the next leader. */
 Test(node_cluster, proposals_forwarded_during_transfer_are_retried)
 {
     struct cluster *cluster = cluster_create(3);
@@ -324,7 +327,7 @@ Test(node_cluster, up_to_date_follower_with_full_disk_serves_reads)
     cluster_destroy(cluster);
 }
 
-/* What the others have committed without it cannot be read here before there is room. */
+/* The follower cannot apply the newer entries until disk space is freed. */
 Test(node_cluster, lagging_follower_with_full_disk_rejects_reads)
 {
     struct cluster *cluster = cluster_create(3);
@@ -352,7 +355,7 @@ Test(node_cluster, lagging_follower_with_full_disk_rejects_reads)
     cluster_destroy(cluster);
 }
 
-/* However much waits for its disk. */
+/* The read gets a response even though the unapplied entries exceed the backpressure limit. */
 Test(node_cluster, backpressure_does_not_block_reads_on_full_disk)
 {
     struct cluster *cluster = cluster_create(3);
@@ -372,7 +375,7 @@ Test(node_cluster, backpressure_does_not_block_reads_on_full_disk)
     cluster_destroy(cluster);
 }
 
-/* It would go round and round for nothing. */
+/* Repeated transfers would not help, because no member has space. */
 Test(node_cluster, leadership_is_stable_when_all_disks_are_full)
 {
     struct cluster *cluster = cluster_create(3);
@@ -390,7 +393,7 @@ Test(node_cluster, leadership_is_stable_when_all_disks_are_full)
     cluster_destroy(cluster);
 }
 
-/* Two of three are enough to go on; the third catches up when its disk answers again. */
+/* The other two nodes form a quorum. The stalled node catches up when its disk recovers. */
 Test(node_cluster, stalled_follower_does_not_affect_cluster)
 {
     struct cluster *cluster = cluster_create(3);
@@ -415,7 +418,7 @@ Test(node_cluster, stalled_follower_does_not_affect_cluster)
     cluster_destroy(cluster);
 }
 
-/* What a raftd publishes as committed outlives it, and is believed by the next one. */
+/* The published commit index outlives raftd, and the next incarnation trusts it. */
 Test(node_cluster, commit_is_not_published_for_entries_that_are_about_to_be_replaced)
 {
     struct cluster *cluster = cluster_create(3);
@@ -423,7 +426,7 @@ Test(node_cluster, commit_is_not_published_for_entries_that_are_about_to_be_repl
 
     cr_assert_eq(cluster_await_leader(cluster), 1);
     cluster_tick(cluster, 5);
-    /* The first appends what nobody else gets, and dies. */
+    /* Node 1 appends entries that no other node receives, and then crashes. */
     cluster_isolate(cluster, 1, true);
     stable_index = cluster->worlds[1]->store.last;
     for (unsigned i = 0; i < 5; i++) {
@@ -435,7 +438,7 @@ Test(node_cluster, commit_is_not_published_for_entries_that_are_about_to_be_repl
     cluster_tick(cluster, 100);
     (void)cluster_propose(cluster, cluster_leader(cluster));
     cluster_settle(cluster);
-    /* It learns what is committed there instead, but its disk does not. */
+    /* Node 1 receives the committed replacements, but its stalled disk does not store them. */
     cluster_restart_raftd(cluster, 1);
     cluster_settle(cluster);
     cluster->stalled[1] = true;
@@ -443,7 +446,7 @@ Test(node_cluster, commit_is_not_published_for_entries_that_are_about_to_be_repl
     cluster_tick(cluster, 3);
     cr_assert_leq(ms_status_page_commit(cluster->worlds[1]->page), stable_index, "published commit index %ju, stable index %ju",
                   (uintmax_t)ms_status_page_commit(cluster->worlds[1]->page), (uintmax_t)stable_index);
-    /* A new start of everything takes what is on the disk for what it is. */
+    /* After a full restart, the stale entries on disk must not be treated as committed. */
     cluster_kill_raftd(cluster, 1);
     cluster_kill_store(cluster, 1);
     cluster->stalled[1] = false;
@@ -453,7 +456,7 @@ Test(node_cluster, commit_is_not_published_for_entries_that_are_about_to_be_repl
     cluster_destroy(cluster);
 }
 
-/* ---- proposals that get lost ---- */
+/* ---- lost proposals ---- */
 
 static bool got_proposals_lost(struct world *world)
 {
@@ -512,7 +515,7 @@ Test(node_cluster, reconnect_to_leader_reports_proposals_lost)
     cluster_tick(cluster, 5);
     (void)cluster_propose(cluster, 2);
     world_run_ok(cluster->worlds[2]);
-    network_clear(&cluster->worlds[2]->network); /* lost on its way */
+    network_clear(&cluster->worlds[2]->network); /* Drop the forwarded proposal. */
     cluster->blocked[2][1] = true;
     cluster_settle(cluster);
     cr_assert_not(got_proposals_lost(cluster->worlds[2]));
@@ -522,7 +525,7 @@ Test(node_cluster, reconnect_to_leader_reports_proposals_lost)
     cluster_destroy(cluster);
 }
 
-/* ---- members that lag ---- */
+/* ---- lagging members ---- */
 
 Test(node_cluster, leader_reads_uncached_entries_from_log)
 {
@@ -534,7 +537,7 @@ Test(node_cluster, leader_reads_uncached_entries_from_log)
         (void)cluster_propose(cluster, 1);
     }
     cluster_settle(cluster);
-    /* A new raftd keeps nothing of what is applied. */
+    /* A restarted raftd has no applied entries in memory. */
     cluster_kill_raftd(cluster, 1);
     cluster_restart_raftd(cluster, 1);
     (void)cluster_await_leader(cluster);
@@ -559,7 +562,7 @@ Test(node_cluster, follower_gets_snapshot_after_log_compaction)
     cluster_settle(cluster);
     leader = cluster->worlds[1];
     store_make_snapshot(&leader->store, 2);
-    /* raftd keeps the newest entries whatever the log forgets; a new one does not. */
+    /* Restart raftd, because it would otherwise still have the compacted entries in memory. */
     cluster_kill_raftd(cluster, 1);
     cluster_restart_raftd(cluster, 1);
     cr_assert_eq(cluster_await_leader(cluster), 1);

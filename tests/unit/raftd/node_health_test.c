@@ -1,10 +1,10 @@
 /*
- * node among others: it says when it cannot serve, and only then.
+ * Tests that a node reports that it cannot serve exactly when that is the case.
  */
 #include "raftd/node_private.h"
 #include "tests/unit/raftd/cluster_fixture.h"
 
-/* Three voters, of which the first leads, and a learner. */
+/* Creates a cluster of three voters and one learner, with node 1 as leader. */
 static struct cluster *with_learner(void)
 {
     struct cluster *cluster = cluster_create(3);
@@ -60,7 +60,7 @@ Test(node_health, slow_quorum_is_not_reported_as_stalled)
     for (unsigned i = 0; i < 5; i++) {
         cluster->stalled[2] = true;
         (void)cluster_propose(cluster, 1);
-        cluster_settle(cluster); /* so every tick finds an entry that waits */
+        cluster_settle(cluster); /* Every following tick sees a pending entry. */
         cluster_tick(cluster, 15);
         cr_assert_eq(cluster_status(cluster, 1).quorum_stalled, 0);
         cluster->stalled[2] = false;
@@ -74,7 +74,7 @@ Test(node_health, initial_member_is_ready_only_after_data_ids_are_registered)
     struct cluster *cluster = cluster_create(3);
 
     world_settle(cluster->worlds[1]);
-    cluster->slow_apply[1] = true; /* so the leader registers one data dir at most */
+    cluster->slow_apply[1] = true; /* The leader can then register at most one data id. */
     cr_assert_eq(cluster_await_leader(cluster), 1);
     cluster_tick(cluster, 5);
     cr_assert_eq(cluster_status(cluster, 3).catch_up_index, READ_QUEUE_UNKNOWN);
@@ -120,8 +120,8 @@ Test(node_health, leader_with_lower_commit_index_is_not_followed)
     struct raft_message response = heartbeat;
 
     events->message(events->ctx, &heartbeat);
-    world_run_ok(cluster->worlds[2]); /* it learns of the leader */
-    world_run_ok(cluster->worlds[2]); /* and asks where the cluster stands */
+    world_run_ok(cluster->worlds[2]); /* The first run detects the new leader. */
+    world_run_ok(cluster->worlds[2]); /* The second run sends the local ReadIndex request. */
     response.type = RAFT_MSG_READ_INDEX_RESP;
     response.index = status.commit - 1;
     response.read_id = (struct raft_read_id){.client_id = reads->requester_id, .seq = reads->last_seq};

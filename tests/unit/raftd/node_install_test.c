@@ -1,9 +1,9 @@
 /*
- * node: a snapshot that comes in, with accidents at every step of the way.
+ * Tests snapshot installation, with a crash injected at every step.
  */
 #include "tests/unit/raftd/cluster_fixture.h"
 
-/* A cluster of three whose third member needs a snapshot to catch up; it is still cut off. */
+/* Creates a three-node cluster in which node 3 is isolated and needs a snapshot to catch up. */
 static struct cluster *create_with_laggard(void)
 {
     struct cluster *cluster = cluster_create(3);
@@ -16,7 +16,7 @@ static struct cluster *create_with_laggard(void)
     }
     cluster_settle(cluster);
     store_make_snapshot(&cluster->worlds[1]->store, 2);
-    /* raftd keeps the newest entries whatever the log forgets; a new one does not. */
+    /* Restart raftd, because it would otherwise still have the compacted entries in memory. */
     cluster_kill_raftd(cluster, 1);
     cluster_restart_raftd(cluster, 1);
     cluster_tick(cluster, 1);
@@ -57,7 +57,10 @@ static void both_die(struct cluster *cluster, node_id id)
     cluster_restart_raftd(cluster, id);
 }
 
-/* Once more for each message that storaged handles, until a run has fewer of them. */
+/*
+ * Repeats the installation with the fault injected after 1, 2, 3, ... storaged messages, until a
+ * run finishes before the fault.
+ */
 static void survive(void (*fault)(struct cluster *cluster, node_id id), node_id victim)
 {
     unsigned countdown = 0;
@@ -92,7 +95,7 @@ Test(node_install, snapshot_replaces_log_and_membership)
     cluster_destroy(cluster);
 }
 
-/* The log goes on behind the snapshot while the state machine is still being replaced. */
+/* Replication continues after the snapshot while the state machine is still being replaced. */
 Test(node_install, entries_are_appended_during_snapshot_installation)
 {
     struct cluster *cluster = create_with_laggard();
@@ -135,14 +138,16 @@ Test(node_install, storaged_of_the_sender_dies_at_any_step)
     survive(storaged_dies, 1);
 }
 
-/* What waits to be applied when a snapshot comes is part of it, and never applied twice. */
+/*
+ * Entries that are waiting to be applied are covered by the snapshot and must not be applied again.
+ */
 Test(node_install, snapshot_supersedes_pending_membership_changes)
 {
     struct cluster *cluster = cluster_create(3);
 
     cr_assert_eq(cluster_await_leader(cluster), 1);
     cluster_tick(cluster, 5);
-    /* Its log is written, but nothing is applied: a change of the membership waits there. */
+    /* Node 3 writes its log but applies nothing, so the membership change stays pending there. */
     ms_link_fini(&cluster->worlds[3]->store.apply);
     cr_assert_eq(cluster_change(cluster, 1, MS_MEMBER_ADD_LEARNER, 4), MS_MEMBER_OK);
     cluster_isolate(cluster, 3, true);

@@ -1,5 +1,5 @@
 /*
- * node among others: read leases, and when another node may be elected.
+ * Tests leader leases in a cluster, and the conditions under which another node may be elected.
  */
 #include "raftd/node_private.h"
 #include "tests/unit/raftd/cluster_fixture.h"
@@ -14,7 +14,8 @@ static struct cluster *create(void)
         cluster_start_node(cluster, id);
     }
     cr_assert_eq(cluster_await_leader(cluster), 1);
-    cluster_tick(cluster, 5); /* data dirs are registered; each change of the membership ends one */
+    /* Wait for data id registration, because each membership change revokes the lease. */
+    cluster_tick(cluster, 5);
     return cluster;
 }
 
@@ -23,7 +24,10 @@ static bool has_lease(const struct cluster *cluster, node_id id)
     return cluster_status(cluster, id).lease_end_ns > cluster->worlds[id]->now.ns;
 }
 
-/* A node with a lease must be the only one that leads. All clocks here show the same. */
+/*
+ * Asserts that no node with a lease has been superseded by another leader. All nodes in the test
+ * share one clock.
+ */
 static void check_leases(const struct cluster *cluster)
 {
     for (node_id id = 1; id <= cluster->size; id++) {
@@ -77,7 +81,10 @@ Test(node_lease, lease_expires_before_new_leader_is_elected)
     cluster_destroy(cluster);
 }
 
-/* As in a rolling change: the leader has lease reads, and a longer timeout than the others. */
+/*
+ * Creates a cluster as during a rolling configuration change. The leader uses lease reads and has a
+ * longer election timeout than the other nodes.
+ */
 static struct cluster *create_mixed(bool all_lease)
 {
     struct cluster *cluster = cluster_allocate(3);
@@ -116,13 +123,13 @@ Test(node_lease, voters_without_lease_reads_grant_no_lease)
     cluster_destroy(cluster);
 }
 
-/* A follower that was started anew has forgotten what it promised, and keeps it all the same. */
+/* A restarted follower has no record of its lease guarantee, but must still honor it. */
 Test(node_lease, restarted_follower_honors_guarantee)
 {
     struct cluster *cluster = create();
 
     cluster_tick(cluster, 3);
-    /* The third has not heard of the leader for long, and would be elected by the second. */
+    /* Node 3 is partitioned from the leader and would win an election with node 2's vote. */
     cluster->blocked[1][3] = cluster->blocked[3][1] = true;
     for (unsigned i = 0; i < 40; i++) {
         cluster_tick(cluster, 1);
@@ -136,8 +143,8 @@ Test(node_lease, restarted_follower_honors_guarantee)
 }
 
 /*
- * The third's late refusal of a pre-vote brings the second a later term, in which its core protects
- * no leader. Then the third asks for its vote.
+ * Sends node 2 a late pre-vote rejection and then a vote request, both from node 3. The rejection
+ * moves node 2 to a later term, in which its core no longer protects the leader.
  */
 static void request_vote_from_node_2(struct cluster *cluster)
 {
@@ -270,8 +277,8 @@ Test(node_lease, no_other_leader_exists_during_lease)
 }
 
 /*
- * The second founder's disk has nothing of the first leader yet, when it confirms that leader and
- * dies; then the third, who has lost the leader, asks for its vote.
+ * Node 2 confirms the first leader's lease and crashes before it has stored anything from that
+ * leader. Node 3, which is partitioned from the leader, then requests node 2's vote.
  */
 static void restart_before_first_append(unsigned ticks)
 {
@@ -282,7 +289,7 @@ static void restart_before_first_append(unsigned ticks)
         (void)cluster_add_world(cluster, id);
         cluster_start_node(cluster, id);
     }
-    world_settle(cluster->worlds[2]); /* the first entries are written */
+    world_settle(cluster->worlds[2]); /* Write the bootstrap entries. */
     cluster->stalled[2] = true;
     cr_assert_eq(cluster_await_leader(cluster), 1);
     cluster->blocked[1][3] = cluster->blocked[3][1] = true;
@@ -294,7 +301,7 @@ static void restart_before_first_append(unsigned ticks)
     cluster->worlds[2]->first_start = true;
     cluster_start_node(cluster, 2);
     cluster_settle(cluster);
-    /* Something between them refuses the connection, so it does not wait for the first founder. */
+    /* Simulate "connection refused" from a firewall, so that node 2 does not wait for node 1. */
     cluster->events[2].node_down(cluster->events[2].ctx, 1);
     for (unsigned i = 0; i < 12; i++) {
         check_leases(cluster);
@@ -310,7 +317,10 @@ Test(node_lease, restarted_initial_member_honors_guarantee)
     }
 }
 
-/* A lone founder that leads, started anew by a supervisor that knows nothing of it. */
+/*
+ * Creates a single-node leader and restarts it with a blank status page, as after a supervisor
+ * restart. If change is not NULL, it modifies the stored configuration first.
+ */
 static struct world *restart_single_node(void (*change)(struct fake_conf *conf))
 {
     const struct ms_raft_status blank_status = {.self = 1};
@@ -348,9 +358,7 @@ static void had_another_member(struct fake_conf *conf)
     ms_conf_state_encode(&state, conf->bytes);
 }
 
-/*
- * The node that was the other voter until a moment ago may have a lease that counts on this node.
- */
+/* A recently removed voter may still hold a leader lease that depends on this node. */
 Test(node_lease, restarted_sole_voter_waits_for_election_timeout)
 {
     struct world *world = restart_single_node(had_another_member);
@@ -374,7 +382,7 @@ Test(node_lease, node_that_never_had_peers_does_not_wait)
     world_destroy(world);
 }
 
-/* ---- founding ---- */
+/* ---- bootstrap ---- */
 
 Test(node_lease, different_cluster_lists_prevent_bootstrap)
 {

@@ -1,5 +1,5 @@
 /*
- * node among others: members that join, are removed, or were away while that happened.
+ * Tests adding and removing members, including members that are offline during the change.
  */
 #include "tests/unit/raftd/cluster_fixture.h"
 
@@ -44,7 +44,7 @@ Test(node_members, new_member_gets_the_whole_log_and_votes)
     op = cluster_propose(cluster, 4);
     cluster_tick(cluster, 1);
     cr_assert_eq(cluster_count_op(cluster, 1, op), 1);
-    /* Three of four are a quorum, two are not. */
+    /* With node 3 isolated, the new member is needed for the quorum. */
     cluster_isolate(cluster, 3, true);
     op = cluster_propose(cluster, 1);
     cluster_tick(cluster, 1);
@@ -52,7 +52,7 @@ Test(node_members, new_member_gets_the_whole_log_and_votes)
     cluster_destroy(cluster);
 }
 
-/* The request has waited for the election, and is the first thing that its winner decides. */
+/* The request waits for the election, so it is the first one that the new leader handles. */
 Test(node_members, new_leader_waits_for_contact_with_members)
 {
     struct cluster *cluster = cluster_create(3);
@@ -69,7 +69,7 @@ Test(node_members, new_leader_waits_for_contact_with_members)
     cluster_destroy(cluster);
 }
 
-/* Its core takes no answer from a leader of whom the log has not told it yet. */
+/* The new member's core drops ReadIndex responses until the leader is in its membership. */
 Test(node_members, new_member_reads_as_soon_as_it_has_the_log)
 {
     struct cluster *cluster = cluster_create(3);
@@ -85,7 +85,7 @@ Test(node_members, new_member_reads_as_soon_as_it_has_the_log)
     cluster_destroy(cluster);
 }
 
-/* Nobody may ever answer at the second one's URL; until it does, the first one needs it not. */
+/* The second node's URL may be wrong, so the first node must not depend on it yet. */
 Test(node_members, second_voter_is_learner_until_caught_up)
 {
     struct cluster *cluster = cluster_create(1);
@@ -108,7 +108,7 @@ Test(node_members, second_voter_is_learner_until_caught_up)
     cluster_destroy(cluster);
 }
 
-/* It has nearly all of the log, and would still stop the cluster. */
+/* The learner has almost the whole log, but as a voter it would block all commits. */
 Test(node_members, stalled_learner_is_not_promoted)
 {
     struct cluster *cluster = cluster_create(1);
@@ -156,7 +156,7 @@ Test(node_members, stalled_learner_in_idle_cluster_is_not_promoted)
     cluster_destroy(cluster);
 }
 
-/* After its restart the voter has the older entries on its disk only. */
+/* After the restart, the leader has the older entries only on disk. */
 Test(node_members, learner_gets_entries_from_before_leader_restart)
 {
     struct cluster *cluster = cluster_create(1);
@@ -186,7 +186,7 @@ Test(node_members, learner_gets_entries_from_before_leader_restart)
     cluster_destroy(cluster);
 }
 
-/* It has only the first entry of the log so far, which names its predecessor as the only voter. */
+/* The node has only the first log entry, which lists its predecessor as the sole voter. */
 Test(node_members, replacement_for_initial_member_does_not_elect_itself)
 {
     struct cluster *cluster = cluster_create(1);
@@ -209,7 +209,7 @@ Test(node_members, replacement_for_initial_member_does_not_elect_itself)
     cluster_destroy(cluster);
 }
 
-/* A snapshot that was made before it was added lacks it; the leader makes another. */
+/* The existing snapshot predates the new member, so the leader must create a new one. */
 Test(node_members, new_member_gets_snapshot_that_includes_it)
 {
     struct cluster *cluster = cluster_create(3);
@@ -224,7 +224,7 @@ Test(node_members, new_member_gets_snapshot_that_includes_it)
     store_make_snapshot(&cluster->worlds[1]->store, 2);
     before = cluster->worlds[1]->store.snapshot.index;
     cluster_settle(cluster);
-    /* raftd keeps the newest entries whatever the log forgets; a new one does not. */
+    /* Restart raftd, because it would otherwise still have the compacted entries in memory. */
     cluster_kill_raftd(cluster, 1);
     cluster_restart_raftd(cluster, 1);
     cluster_tick(cluster, 1);
@@ -254,7 +254,7 @@ Test(node_members, removed_follower_exits)
     cluster_destroy(cluster);
 }
 
-/* Nobody would tell its apid the result of what it passes on, nor of what it has passed on. */
+/* A removed node never receives the results of the proposals that it forwards. */
 Test(node_members, removed_follower_rejects_proposals)
 {
     struct cluster *cluster = cluster_create(3);
@@ -322,7 +322,7 @@ Test(node_members, last_voter_learns_committed_removal_from_removed_node)
     cluster->stalled[2] = true;
     cluster_request_change(cluster, 1, MS_MEMBER_REMOVE, 2);
     cluster_tick(cluster, 1);
-    cluster->stalled[1] = true; /* it has the entry, and never records that it is committed */
+    cluster->stalled[1] = true; /* Node 1 has the entry but never records that it is committed. */
     cluster->stalled[2] = false;
     cluster_tick(cluster, 5);
     cr_assert_eq(cluster->worlds[2]->removed_calls, 1);
@@ -361,7 +361,7 @@ Test(node_members, data_dir_of_a_removed_member_is_rejected_at_the_next_start)
     cluster_destroy(cluster);
 }
 
-/* A raftd that dies while its node is on its way out is replaced; that one goes on with it. */
+/* If raftd crashes while a removed node shuts down, the next raftd completes the shutdown. */
 Test(node_members, removed_member_exits_gracefully_after_raftd_crash)
 {
     struct cluster *cluster = cluster_create(3);
@@ -377,7 +377,7 @@ Test(node_members, removed_member_exits_gracefully_after_raftd_crash)
     cluster_destroy(cluster);
 }
 
-/* It was started with --join, and must not take itself for one that has yet to be added. */
+/* The node was started with --join, but must not conclude that it is still waiting to be added. */
 Test(node_members, removed_joiner_exits_gracefully_after_raftd_crash)
 {
     struct cluster *cluster = cluster_create(3);
@@ -399,7 +399,8 @@ Test(node_members, removed_joiner_exits_gracefully_after_raftd_crash)
 }
 
 /*
- * The log was to tell it, on a connection that ended with its raftd; the new one is told at once.
+ * The crash closes the connection that would have replicated the removal. The next raftd learns of
+ * the removal when its connection is rejected.
  */
 Test(node_members, member_learns_of_removal_after_raftd_crash)
 {
@@ -420,7 +421,7 @@ Test(node_members, member_learns_of_removal_after_raftd_crash)
     cluster_destroy(cluster);
 }
 
-/* It knows neither the leader nor its URL, and must answer it all the same. */
+/* The member must respond to a leader whose id and URL are not in its membership. */
 Test(node_members, lagging_member_follows_leader_outside_its_membership)
 {
     struct cluster *cluster = cluster_create(2);
@@ -443,7 +444,7 @@ Test(node_members, lagging_member_follows_leader_outside_its_membership)
     cluster_tick(cluster, 3);
     cr_assert_eq(cluster_leader(cluster), 4);
     cluster_isolate(cluster, 2, false);
-    /* Nobody but the leader, whom member 2 has never heard of, can reach it. */
+    /* Only the leader, which is not in member 2's membership, can reach member 2. */
     cluster->blocked[2][1] = cluster->blocked[1][2] = true;
     cluster->blocked[2][3] = cluster->blocked[3][2] = true;
     cluster_tick(cluster, 40);
@@ -452,14 +453,17 @@ Test(node_members, lagging_member_follows_leader_outside_its_membership)
     cluster_destroy(cluster);
 }
 
-/* What its disk does not know, the next start would not know either; but it waits not for ever. */
+/*
+ * The removal should be applied before the node exits, so that a restart detects it. The wait has a
+ * time limit.
+ */
 Test(node_members, removed_member_waits_for_removal_to_be_applied)
 {
     struct cluster *cluster = cluster_create(3);
 
     (void)cluster_await_leader(cluster);
     cluster_tick(cluster, 5);
-    ms_link_fini(&cluster->worlds[3]->store.apply); /* its log is written, but not applied */
+    ms_link_fini(&cluster->worlds[3]->store.apply); /* Node 3 writes its log but applies nothing. */
     cr_assert_eq(cluster_change(cluster, 1, MS_MEMBER_REMOVE, 3), MS_MEMBER_OK);
     cluster_tick(cluster, 10);
     cr_assert_eq(cluster->worlds[3]->removed_calls, 0);
@@ -473,7 +477,7 @@ static void storaged_stalls(struct cluster *cluster, node_id id)
     cluster->stalled[id] = true;
 }
 
-/* Its log tells of the removal of one that had the same id before. */
+/* The log contains the removal of an earlier member with the same id. */
 Test(node_members, readded_member_ignores_removal_of_predecessor)
 {
     unsigned countdown = 0;
@@ -506,7 +510,7 @@ Test(node_members, readded_member_ignores_removal_of_predecessor)
     cr_assert_gt(countdown, 5, "only %u steps", countdown);
 }
 
-/* A lone node starts although somebody else has its peer port, but stays alone. */
+/* A single node starts even if its peer port is in use, but cannot add members. */
 Test(node_members, node_without_listener_rejects_member_add)
 {
     struct cluster *cluster = cluster_allocate(1);

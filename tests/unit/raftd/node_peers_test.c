@@ -1,6 +1,5 @@
 /*
- * node and its peers: what connections mean for the core, and what it makes of messages that should
- * not come.
+ * Tests how a node handles peer connection events and invalid peer messages.
  */
 #include "raftd/node_private.h"
 #include "tests/unit/raftd/cluster_fixture.h"
@@ -28,7 +27,7 @@ static struct raft_progress_status progress_of(struct cluster *cluster, node_id 
     return (struct raft_progress_status){0};
 }
 
-/* What was streamed into a connection that broke is not counted on. */
+/* Entries sent on a broken connection may be lost, so the leader must probe again. */
 Test(node_peers, lost_connection_is_reported_to_the_core)
 {
     struct cluster *cluster = create_with_leader_1();
@@ -46,7 +45,8 @@ Test(node_peers, failed_send_is_reported_to_the_core)
 {
     struct cluster *cluster = create_with_leader_1();
 
-    cluster->worlds[1]->network.connected[3] = false; /* and nobody has noticed yet */
+    /* The node is not notified of the disconnect. */
+    cluster->worlds[1]->network.connected[3] = false;
     (void)cluster_propose(cluster, 1);
     world_run_ok(cluster->worlds[1]);
     cr_assert_eq(progress_of(cluster, 3).state, RAFT_PROGRESS_PROBE);
@@ -72,14 +72,14 @@ Test(node_peers, moved_member_is_found_through_gossip)
     cluster_destroy(cluster);
 }
 
-/* ---- what must not be ---- */
+/* ---- invalid input ---- */
 
 static void receive(struct cluster *cluster, node_id at, const struct raft_message *message)
 {
     cluster->events[at].message(cluster->events[at].ctx, message);
 }
 
-/* Entries that a node has acknowledged are gone: its data dir is an older copy. */
+/* The node lacks entries that it acknowledged, as if its data directory were an older copy. */
 Test(node_peers, missing_acknowledged_entries_are_fatal)
 {
     struct cluster *cluster = create_with_leader_1();
@@ -107,7 +107,7 @@ static struct raft_basic_status core_of(struct cluster *cluster, node_id id)
     return basic;
 }
 
-/* From whom ever it comes, it is dropped; the node stays what it was. */
+/* Invalid messages from any sender are dropped without changing the core's state. */
 Test(node_peers, invalid_raft_messages_are_ignored)
 {
     struct cluster *cluster = create_with_leader_1();

@@ -1,9 +1,9 @@
 /*
- * node: neighbours that die and come back, neighbours that lie, and raftd's own return.
+ * Tests storaged restarts, raftd restarts and IPC protocol violations.
  */
 #include "tests/unit/raftd/node_fixture.h"
 
-/* A rebuild of the state machine does not pass a change of which nothing is recorded. */
+/* A rebuild of the state machine stops at a change that has no recorded configuration. */
 Test(node_restart, change_without_effect_is_recorded_too)
 {
     static const uint8_t nonsense[4] = {0xff, 0xff, 0xff, 0xff};
@@ -27,7 +27,7 @@ Test(node_restart, change_without_effect_is_recorded_too)
     world_destroy(world);
 }
 
-/* ---- storaged comes back ---- */
+/* ---- storaged restarts ---- */
 
 Test(node_restart, unacknowledged_entries_are_resent)
 {
@@ -35,7 +35,7 @@ Test(node_restart, unacknowledged_entries_are_resent)
 
     api_propose(world, 5);
     world_run_ok(world);
-    world_kill_store(world); /* nothing of it was written */
+    world_kill_store(world); /* No entry has been written yet. */
     world_start_store(world);
     world_settle(world);
     cr_assert_eq(world->store.applied, 7);
@@ -53,7 +53,8 @@ Test(node_restart, entries_covered_by_log_state_are_not_resent)
         api_propose(world, 2);
         world_run_ok(world);
     }
-    cr_assert_eq(store_write(&world->store, 2), 2); /* two records written, none of them said */
+    /* Write two records without acknowledging them. */
+    cr_assert_eq(store_write(&world->store, 2), 2);
     cr_assert_eq(world->store.last, 6);
     world_kill_store(world);
     world_start_store(world);
@@ -73,7 +74,7 @@ Test(node_restart, partly_durable_batch_resumes_after_durable_part)
 {
     struct world *world = world_create_leader();
 
-    /* Too much for one record of this ring, proposed as one batch. */
+    /* Propose one batch that is too large for a single record on this ring. */
     for (unsigned i = 0; i < 20; i++) {
         cr_assert(api_propose_sized(world, 0, 8192));
     }
@@ -98,7 +99,7 @@ Test(node_restart, ack_sent_before_crash_is_processed)
     world_run_ok(world);
     cr_assert_eq(store_write(&world->store, 10), 1);
     store_send_durable(&world->store);
-    world_kill_store(world); /* drained first */
+    world_kill_store(world); /* The node drains the link before closing it. */
     world_run_ok(world);
     cr_assert_eq(ms_status_page_commit(world->page), 3);
     world_destroy(world);
@@ -115,7 +116,8 @@ Test(node_restart, committed_entries_that_were_not_applied_are_sent_again)
         store_send_durable(&world->store);
         world_run_ok(world);
     }
-    cr_assert_eq(store_apply(&world->store, 2), 2); /* two of four applied, none of them said */
+    /* Apply two of four messages without acknowledging them. */
+    cr_assert_eq(store_apply(&world->store, 2), 2);
     cr_assert_eq(world->store.applied, 6);
     world_kill_store(world);
     world_start_store(world);
@@ -124,7 +126,10 @@ Test(node_restart, committed_entries_that_were_not_applied_are_sent_again)
     world_destroy(world);
 }
 
-/* A rebuilt state machine goes as far as the published commit index, raftd's sending or not. */
+/*
+ * A rebuilt state machine replays up to the published commit index, even if raftd has not sent
+ * those entries.
+ */
 Test(node_restart, restarted_storaged_may_be_ahead_of_sent_entries)
 {
     struct world *world = world_create_leader();
@@ -180,7 +185,7 @@ Test(node_restart, new_link_works_without_peer_down)
     world_destroy(world);
 }
 
-/* ---- raftd comes back ---- */
+/* ---- raftd restarts ---- */
 
 static void restart_raftd(struct world *world)
 {
@@ -226,7 +231,7 @@ Test(node_restart, raftd_loads_unapplied_entries)
     world_destroy(world);
 }
 
-/* What is applied was committed, though the log's own note of it may be older. */
+/* Applied entries are committed, even if the commit index in the log is older. */
 Test(node_restart, applied_index_counts_as_committed)
 {
     struct world *world = world_create_leader();
@@ -252,7 +257,8 @@ Test(node_restart, storaged_crash_restarts_loading)
     cr_assert_eq(store_write(&world->store, 10), 1);
     restart_raftd(world);
     world_run_ok(world);
-    cr_assert_eq(store_apply(&world->store, 1), 1); /* one LOG_READ of several */
+    /* Serve only the first of several LOG_READ requests. */
+    cr_assert_eq(store_apply(&world->store, 1), 1);
     world_run_ok(world);
     cr_assert_eq(world->ready_calls, 0);
     world_kill_store(world);
@@ -279,7 +285,7 @@ Test(node_restart, interrupted_bootstrap_resumes)
     world_destroy(world);
 }
 
-/* The hard state follows the entries, so it may be missing behind them. */
+/* The hard state is written after the entries, so a crash can lose it. */
 Test(node_restart, term_of_the_last_entry_counts_if_the_hard_state_is_older)
 {
     struct world *world = world_create_leader();
@@ -297,7 +303,7 @@ Test(node_restart, term_of_the_last_entry_counts_if_the_hard_state_is_older)
     world_destroy(world);
 }
 
-/* ---- neighbours that break the protocol ---- */
+/* ---- IPC protocol violations ---- */
 
 static void assert_reported(struct world *world, enum ms_role role, enum ms_link_kind kind)
 {
@@ -307,7 +313,7 @@ static void assert_reported(struct world *world, enum ms_role role, enum ms_link
     cr_assert_eq(world->reported.kind, (uint32_t)kind);
 }
 
-/* The node has lost a link and nothing else: once storaged is back, it works. */
+/* Asserts that the node works again after storaged restarts, and destroys the world. */
 static void assert_recovers(struct world *world)
 {
     world_kill_store(world);

@@ -1,9 +1,9 @@
 /*
- * node_room: what waits during a stall, and what does not.
+ * Tests which requests are deferred during a write stall.
  */
 #include "tests/unit/raftd/cluster_fixture.h"
 
-/* Several election timeouts. */
+/* Long enough to span several election timeouts. */
 #define LONG_TICKS 50
 
 static struct cluster *cluster_led_by_first(void)

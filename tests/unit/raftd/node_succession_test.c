@@ -1,9 +1,9 @@
 /*
- * node among others: a leader is deposed, comes back, or hands over.
+ * Tests leader changes: deposed leaders, restarted leaders and leadership transfer.
  */
 #include "tests/unit/raftd/cluster_fixture.h"
 
-/* What only the old leader has is replaced by what the others have committed (Raft 5.3). */
+/* Entries that only the old leader has are overwritten by the committed ones (Raft 5.3). */
 Test(node_succession, entries_of_a_deposed_leader_are_replaced)
 {
     struct cluster *cluster = cluster_create(3);
@@ -120,7 +120,7 @@ Test(node_succession, requested_transfer_repeats_lost_timeout_now)
     cluster_destroy(cluster);
 }
 
-/* The time that it has is not prolonged by that. */
+/* Repeating MsgTimeoutNow does not extend the transfer's deadline. */
 Test(node_succession, unsuccessful_transfer_fails_after_election_timeout)
 {
     struct cluster *cluster = cluster_create(3);
@@ -139,7 +139,7 @@ Test(node_succession, unsuccessful_transfer_fails_after_election_timeout)
     cluster_destroy(cluster);
 }
 
-/* One that is asked twice in vain is not the only one that there is. */
+/* The leader tries another voter after repeated requests to the first one fail. */
 Test(node_succession, stopping_leader_tries_another_transferee)
 {
     struct cluster *cluster = cluster_create(3);
@@ -159,7 +159,7 @@ Test(node_succession, stopping_leader_tries_another_transferee)
     cluster_destroy(cluster);
 }
 
-/* Right after a change the member asked may still have to apply it, and must not campaign. */
+/* A transferee must not campaign until it has applied a pending membership change. */
 Test(node_succession, stopping_leader_waits_for_transferee_to_apply_change)
 {
     struct cluster *cluster = cluster_create(3);

@@ -1,5 +1,5 @@
 /*
- * node: the way from nothing to a leader, and what the neighbours see while it leads.
+ * Tests a single node: bootstrap, proposals, reads and shutdown.
  */
 #include "tests/unit/raftd/node_fixture.h"
 
@@ -64,7 +64,7 @@ Test(node, first_start_survives_storaged_crash)
     world_start_store(world);
     world_run_ok(world);
     cr_assert_eq(store_write(&world->store, 10), 1);
-    world_kill_store(world); /* written, never said */
+    world_kill_store(world); /* The entry is written but not acknowledged. */
     world_start_store(world);
     world_settle(world);
     cr_assert_eq(world_status(world).role, MS_RAFT_LEADER);
@@ -88,7 +88,7 @@ Test(node, sole_voter_is_not_claimed_before_an_entry_of_the_term_is_committed)
             store_send_done(store);
         }
     } while (store->hard.term < 2);
-    store_send_durable(store); /* its vote */
+    store_send_durable(store); /* Acknowledge the node's vote for itself. */
     world_run_ok(world);
     cr_assert_eq(world_status(world).role, MS_RAFT_LEADER);
     cr_assert_eq(world_status(world).sole_voter, 0);
@@ -150,7 +150,7 @@ Test(node, waiting_proposals_are_batched_into_one_record)
     world_destroy(world);
 }
 
-/* A sync for each commit index would double the disk's work. */
+/* An fsync for every commit index change would double the number of disk writes. */
 Test(node, commit_index_is_written_with_next_record)
 {
     struct world *world = world_create_leader();
@@ -207,7 +207,7 @@ Test(node, full_disk_rejects_proposals_until_space_is_freed)
     world_destroy(world);
 }
 
-/* What needs no room for good is what can end the shortage. */
+/* Commands that do not grow the store are allowed, because they can free space. */
 Test(node, low_disk_space_allows_deletes)
 {
     struct world *world = world_create_leader();
@@ -270,7 +270,7 @@ Test(node, internal_proposal_is_proposed)
     world_destroy(world);
 }
 
-/* ---- back-pressure ---- */
+/* ---- backpressure ---- */
 
 Test(node, blocked_storaged_causes_lossless_backpressure)
 {
@@ -279,7 +279,7 @@ Test(node, blocked_storaged_causes_lossless_backpressure)
     uint64_t written = 0;
     uint64_t accepted;
 
-    /* Until neither ring nor node takes any more. */
+    /* Propose until both the node and the ring are full. */
     for (unsigned idle = 0; idle < 3;) {
         if (api_propose_sized(world, 0, len_bytes)) {
             idle = 0;
@@ -395,7 +395,10 @@ Test(node, response_to_an_apid_that_was_replaced_is_dropped)
     world_destroy(world);
 }
 
-/* An administrator's question is one like any other, and refused at once where nobody can ask. */
+/*
+ * An administrator's ReadIndex request is handled like an apid's, but is rejected immediately if
+ * the core is not running.
+ */
 Test(node, admin_read_index_returns_commit_index)
 {
     struct ms_read_index request = {.request = 8, .deadline_ns = UINT64_MAX};
@@ -443,7 +446,7 @@ Test(node, requests_without_leader_are_rejected_at_deadline)
     world_destroy(world);
 }
 
-/* ---- ending ---- */
+/* ---- shutdown ---- */
 
 Test(node, draining_node_finishes_only_accepted_proposals)
 {

@@ -1,6 +1,6 @@
 /*
- * node_time: which node campaigns early, and which counts as there. Hand-over, stuck disks and
- * leases are in node_cluster_test.c and node_lease_test.c.
+ * Tests early campaigns and peer liveness. Leadership transfer, stalled disks and leader leases are
+ * tested in node_succession_test.c, node_cluster_test.c and node_lease_test.c.
  */
 #include "raftd/node_private.h"
 #include "tests/unit/raftd/cluster_fixture.h"
@@ -19,7 +19,7 @@ static struct cluster *create_with_leader_1(enum ms_read_mode read_mode)
     return cluster;
 }
 
-/* The host of the peer says that nobody listens there. */
+/* Reports to a node that its connection to peer failed with "connection refused". */
 static void report_absent(struct cluster *cluster, node_id to, node_id peer)
 {
     cluster->events[to].node_down(cluster->events[to].ctx, peer);
@@ -40,7 +40,7 @@ Test(node_time, absent_leader_is_replaced_without_timeout)
     cluster_destroy(cluster);
 }
 
-/* Who is first in turn may be unable to win; then it is the next one's turn. */
+/* If the first voter in the campaign order cannot win, the next voter campaigns. */
 Test(node_time, next_voter_campaigns_if_first_is_also_down)
 {
     struct cluster *cluster = cluster_create(5);
@@ -59,7 +59,7 @@ Test(node_time, next_voter_campaigns_if_first_is_also_down)
     cluster_destroy(cluster);
 }
 
-/* Something between two hosts refuses connections: the others know better. */
+/* A firewall rejects one node's connection, while the other nodes still reach the leader. */
 Test(node_time, false_absence_report_causes_no_election)
 {
     struct cluster *cluster = create_with_leader_1(MS_READ_SAFE);
@@ -74,7 +74,7 @@ Test(node_time, false_absence_report_causes_no_election)
     cluster_destroy(cluster);
 }
 
-/* Leases rest on the followers' patience. */
+/* Leader leases require that followers wait for the full election timeout. */
 Test(node_time, lease_reads_keep_the_timeout)
 {
     struct cluster *cluster = create_with_leader_1(MS_READ_LEASE);
@@ -97,7 +97,7 @@ Test(node_time, peer_is_active_while_messages_arrive)
     cr_assert(raftd_node_peer_is_active(node, 2));
     cr_assert_not(raftd_node_peer_is_active(node, 4), "an unknown peer must not be active");
     for (unsigned i = 0; i < 11;
-         i++) { /* one more than an election timeout, and all others frozen */
+         i++) { /* Tick only node 1, for longer than an election timeout. */
         world_tick(cluster->worlds[1], CLUSTER_TICK_MS);
     }
     cr_assert(cluster->worlds[1]->network.connected[2], "the connection must still be open");

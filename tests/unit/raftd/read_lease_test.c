@@ -1,5 +1,5 @@
 /*
- * lease: how long it holds, and what ends it.
+ * Tests the duration and revocation of the leader lease.
  */
 #include "raftd/read_lease.h"
 
@@ -9,13 +9,13 @@
 #define MS      UINT64_C(1000000)
 #define TICK_MS 100
 #define TICKS   10
-/* Nine ticks, and nine tenths of that. */
+/* Expected lease duration: the lease guarantee, reduced for clock drift. */
 #define LENGTH_NS (899 * MS / 10 * 9)
 
 static const struct raft_basic_status leading = {
     .state = RAFT_STATE_LEADER, .lead = 1, .term = 4, .term_committed = true};
 
-/* As if a question had been put at the time. */
+/* Records a renewal request as if it had been sent at at_ms. */
 static void simulate_request(struct read_lease *lease, uint64_t at_ms)
 {
     lease->last_seq++;
@@ -93,7 +93,7 @@ Test(read_lease, ends_with_leadership_and_ignores_older_responses)
     cr_assert_eq(lease.end.ns, 1200 * MS + LENGTH_NS);
 }
 
-/* Who was ordered to campaign may do so any time, also after the transfer was given up. */
+/* A transferee may campaign at any time, even after the transfer was abandoned. */
 Test(read_lease, transfer_revokes_lease_for_rest_of_term)
 {
     struct raft_basic_status basic = leading;

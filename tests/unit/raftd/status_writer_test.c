@@ -1,5 +1,5 @@
 /*
- * publisher: what others read of the status page.
+ * Tests the values that the status writer publishes on the status page.
  */
 #include "raftd/status_writer.h"
 
@@ -52,7 +52,7 @@ Test(status_writer, leader_publishes_full_commit_index)
     ms_status_page_unmap(f.page);
 }
 
-/* Its disk may still end in entries that the leader has replaced. */
+/* A follower's log may still end in entries that the leader has overwritten. */
 Test(status_writer, follower_publishes_only_locally_durable_commit)
 {
     struct fixture f;
@@ -68,7 +68,7 @@ Test(status_writer, follower_publishes_only_locally_durable_commit)
     ms_status_page_unmap(f.page);
 }
 
-/* Who was a member until a moment ago may have answered writes that are not applied here yet. */
+/* A recently removed member may have acknowledged writes that are not yet applied here. */
 Test(status_writer, sole_voter_requires_applied_membership)
 {
     struct fixture f;

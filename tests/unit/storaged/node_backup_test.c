@@ -1,5 +1,5 @@
 /*
- * node_backup: snapshots that an apid reads for its clients.
+ * Tests backups that an apid streams from storaged.
  */
 #include "storaged/api/backups.h"
 #include "storaged/offline/check.h"
@@ -8,7 +8,7 @@
 
 #define PUTS 300
 
-/* So small that a snapshot of the puts takes several pieces. */
+/* The ring is small, so that the snapshot needs several chunks. */
 #define RING_BYTES 8192
 
 static struct node_fixture f;
@@ -53,7 +53,7 @@ static void no_progress(void *ctx, const char *part, uint64_t done_bytes, uint64
     cr_assert_leq(done_bytes, total_bytes);
 }
 
-/* Whether the file, which is a client's, is sound; *applied is what it is of. */
+/* Verifies a downloaded backup file and returns its applied index in *applied. */
 static int check(int fd, raft_index *applied)
 {
     static struct snapshot_summary facts;
@@ -107,7 +107,7 @@ Test(node_backup, concurrent_backups_are_limited)
     fixture_fini(&f);
 }
 
-/* What the orders of a dead one come to is nobody's, and the places are free again. */
+/* The snapshots requested by a dead apid are discarded, and its backup slots become free. */
 Test(node_backup, backups_end_when_their_apid_dies)
 {
     const struct ms_control_peer_down down = {.role = MS_ROLE_APID};
@@ -124,7 +124,7 @@ Test(node_backup, backups_end_when_their_apid_dies)
     fixture_run_until_idle(&f);
     store_node_peer_down(f.node, &down);
     fixture_connect_apid(&f, &opened);
-    do { /* the snapshot that was ordered may still be being written */
+    do { /* the requested snapshot may still be in progress */
         status = read_chunk(1, 0, &payload).status;
     } while (status == MS_EFULL);
     cr_assert_eq(status, MS_OK);

@@ -1,5 +1,5 @@
 /*
- * node_damage_rocks_test: the log rots under a node whose state is in RocksDB.
+ * Runs the log corruption tests with the RocksDB engine.
  */
 #define FIXTURE_STORAGE  MS_STORAGE_ROCKSDB
 #define FIXTURE_RAFT_LOG MS_RAFT_LOG_WAL

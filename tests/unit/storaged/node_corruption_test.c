@@ -1,5 +1,6 @@
 /*
- * node_damage_test: the log rots under a node. What the state has applied, the node can do without.
+ * Tests log corruption on a running node. The node can discard corrupt entries that it has already
+ * applied.
  */
 #include <fcntl.h>
 
@@ -8,12 +9,12 @@
 
 #define FIRST_SEGMENT "0000000000000001.wal"
 
-/* Entries that reach into the second segment, for each takes a block. */
+/* Enough entries to reach the second segment, because each entry occupies one block. */
 #define TWO_SEGMENTS_OF_ENTRIES (wal_segment_bytes_for(0) / WAL_BLOCK_BYTES)
 
 TestSuite(node_corruption, .timeout = 120);
 
-/* A node that has applied count entries. */
+/* Starts a node and applies `count` entries. */
 static void begin(struct node_fixture *f, uint64_t count)
 {
     struct ms_store_opened opened;
@@ -28,7 +29,7 @@ static void begin(struct node_fixture *f, uint64_t count)
     }
 }
 
-/* Spoils a byte of the entry at index. */
+/* Corrupts one byte of the entry at index. */
 static void corrupt_entry(const struct node_fixture *f, raft_index index)
 {
     const off_t batch = (off_t)(WAL_BATCHES_AT + (index - 1) * WAL_BLOCK_BYTES);
@@ -59,7 +60,7 @@ static void expect_compacted(struct node_fixture *f)
     cr_assert_eq(entries.status, MS_ECOMPACTED);
 }
 
-/* Lets the node work until its log has forgotten the entry at index. */
+/* Runs the node until the entry at index has been removed from the log. */
 static void await_log_compaction(struct node_fixture *f, raft_index index)
 {
     struct pollfd wait = {.fd = store_node_fd(f->node), .events = POLLIN};
@@ -70,7 +71,10 @@ static void await_log_compaction(struct node_fixture *f, raft_index index)
     }
 }
 
-/* The log forgets all entries; a start that checks every byte then finds state, term and vote. */
+/*
+ * Waits until the whole log is compacted. Then restarts with full verification and checks that the
+ * state, term and vote survived.
+ */
 static void expect_recovered(struct node_fixture *f)
 {
     const raft_index last = f->index;
@@ -79,7 +83,7 @@ static void expect_recovered(struct node_fixture *f)
 
     await_log_compaction(f, last);
     store_node_destroy(f->node);
-    fixture_remove_dir(f->config.memory_dir); /* as a power cut does */
+    fixture_remove_dir(f->config.memory_dir); /* simulates a power failure */
     cr_assert_eq(mkdir(f->config.memory_dir, 0700), 0);
     fixture_start(f, MS_END_NONE);
     fixture_connect_raftd(f, &log, &apply);
@@ -109,7 +113,7 @@ Test(node_corruption, entries_after_the_corruption_stay_until_applied)
     fixture_append(&f, 11);
     corrupt_entry(&f, 10);
     expect_compacted(&f);
-    store_node_take_snapshot(f.node, &request); /* of the damaged entry itself */
+    store_node_take_snapshot(f.node, &request); /* the snapshot ends exactly at the corrupt entry */
     await_log_compaction(&f, 10);
     cr_assert_eq(fixture_metric(&f, MS_METRIC_LOG_FIRST_INDEX), 11);
     fixture_send_apply(&f, 11, 11);

@@ -1,6 +1,5 @@
 /*
- * node_install_rocks_test: snapshots from one node to another whose state and log are in RocksDB:
- * everything that holds on other storage.
+ * Runs the snapshot installation tests with both the state and the log in RocksDB.
  */
 #define FIXTURE_STORAGE  MS_STORAGE_ROCKSDB
 #define FIXTURE_RAFT_LOG MS_RAFT_LOG_ROCKSDB

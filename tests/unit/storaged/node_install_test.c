@@ -1,5 +1,5 @@
 /*
- * node_install: a snapshot out of one storaged and into another, and every way to die on the way.
+ * Tests the transfer and installation of a snapshot, including crashes at every step.
  */
 #include "common/conf_state.h"
 #include "tests/unit/storaged/node_fixture.h"
@@ -8,7 +8,7 @@
 #define CHUNK_BYTES        20000u
 #define LEADER_TERM        3
 
-/* A snapshot as raftd would have it from a peer. */
+/* A snapshot as raftd receives it from a peer. */
 struct shipped_snapshot {
     raft_index index;
     raft_term term;
@@ -50,7 +50,10 @@ static void read_session(struct node_fixture *f, uint64_t session, struct shippe
     }
 }
 
-/* A configuration of two voters comes with the entry at index, so that the snapshot has one. */
+/*
+ * Attaches a two-voter configuration to the next entry, so that the snapshot includes a
+ * configuration.
+ */
 static void set_conf(struct node_fixture *f)
 {
     const struct ms_apply_conf message = {.index = f->index + 1};
@@ -70,7 +73,7 @@ static void set_conf(struct node_fixture *f)
     ms_link_commit(&f->apply);
 }
 
-/* A leader with so many writes makes a snapshot of them. */
+/* Runs a leader node with `writes` puts and reads a snapshot from it. */
 static void make_shipped_snapshot(uint64_t writes, struct shipped_snapshot *out)
 {
     static struct fixture_payload payload;
@@ -142,7 +145,7 @@ static void send_chunk(struct node_fixture *f, uint64_t transfer, const uint8_t 
     ms_link_flush(&f->apply);
 }
 
-/* Sends what is missing up to end; returns once that much is taken. */
+/* Sends the snapshot's remaining bytes up to offset `end` and waits until they are acknowledged. */
 static void send_up_to(struct node_fixture *f, uint64_t transfer, const struct shipped_snapshot *shipped_snapshot,
                        uint64_t end, struct ms_snap_progress *progress)
 {
@@ -218,7 +221,7 @@ static void expect_done(struct node_fixture *f, raft_index applied)
     cr_assert_eq(done.applied, applied);
 }
 
-/* The next write of the leader arrives as it does on a follower: nobody here waits for it. */
+/* Appends and applies one put as on a follower, without checking for a result. */
 static void replicate_put(struct node_fixture *f, uint64_t number)
 {
     fixture_append(f, number);
@@ -255,7 +258,7 @@ Test(node_install, a_snapshot_from_another_node_replaces_log_and_state)
     f.config.id = 2;
     fixture_connect_raftd(&f, &log, &apply);
     fixture_connect_apid(&f, &before);
-    /* What it has so far will not do: entries of a leader that nobody followed. */
+    /* These entries come from a deposed leader, and the snapshot replaces them. */
     fixture_append(&f, 1);
     fixture_append(&f, 2);
     transfer_all(&f, 1, &shipped_snapshot);
@@ -268,7 +271,7 @@ Test(node_install, a_snapshot_from_another_node_replaces_log_and_state)
     cr_assert_neq(after.epoch, before.epoch);
     cr_assert_eq(after.read_floor, 40);
     cr_assert_eq(payload.len_bytes == 0, FIXTURE_ON_DISK);
-    /* Its apid made these operations, as far as it is concerned, and hears what became of them. */
+    /* The snapshot's operations carry this apid's client id, so the apid receives their results. */
     for (uint64_t i = 1; i <= 40; i++) {
         struct ms_apply_result result;
 
@@ -286,7 +289,7 @@ Test(node_install, a_snapshot_from_another_node_replaces_log_and_state)
     free_shipped_snapshot(&shipped_snapshot);
 }
 
-/* raftd must not hear that it is done before every apid has been told of the new file. */
+/* raftd must not receive APPLY_DONE before every apid has been notified of the new state. */
 Test(node_install, apids_are_notified_before_raftd)
 {
     struct shipped_snapshot shipped_snapshot;
@@ -307,7 +310,7 @@ Test(node_install, apids_are_notified_before_raftd)
 
         fixture_expect(&f, &f.api, MS_IPC_APPLY_RESULT, &result, sizeof(result));
     }
-    /* Its apid asks and asks, and reads no answer: the ring fills up. */
+    /* Fill the ring to the apid by sending requests without reading the responses. */
     while (ms_link_send(&f.api, MS_IPC_WAIT_APPLIED, &wait) == MS_OK && requests < 5000) {
         ms_link_flush(&f.api);
         fixture_run_until_idle(&f);
@@ -338,7 +341,7 @@ Test(node_install, apids_are_notified_before_raftd)
     free_shipped_snapshot(&shipped_snapshot);
 }
 
-/* Where storaged or raftd dies, and what must be there afterwards. */
+/* The step of the installation at which storaged or raftd dies. */
 enum crash_point {
     CRASH_IN_TRANSFER,
     CRASH_AFTER_TRANSFER,
@@ -370,7 +373,7 @@ static void advance_to(struct node_fixture *f, enum crash_point crash_point, con
     }
 }
 
-/* What raftd does after it has connected: the rest of what it was at. */
+/* Completes the remaining steps, as raftd does after reconnecting. */
 static void resume_install(struct node_fixture *f, enum crash_point crash_point, const struct shipped_snapshot *shipped_snapshot)
 {
     struct ms_snap_progress progress;
@@ -450,7 +453,7 @@ Test(node_install, a_graceful_stop_during_installation_is_recoverable)
     free_shipped_snapshot(&shipped_snapshot);
 }
 
-/* The new raftd hears nothing before what the old one began is done. */
+/* The new raftd receives no state until the installation that the old raftd started is complete. */
 Test(node_install, log_and_state_match_after_raftd_dies_at_any_step)
 {
     const struct ms_control_peer_down down = {.role = MS_ROLE_RAFTD};
@@ -467,7 +470,7 @@ Test(node_install, log_and_state_match_after_raftd_dies_at_any_step)
         fixture_connect_raftd(&f, &log, &apply);
         fixture_append(&f, 1);
         if (crash_point == CRASH_AFTER_LOG_RESET) {
-            /* It dies right after it said so: the log thread has not even seen it. */
+            /* raftd dies right after sending LOG_SNAPSHOT, before the log thread has read it. */
             transfer_all(&f, 1, &shipped_snapshot);
             send_log_snapshot(&f, &shipped_snapshot);
         } else {

@@ -1,6 +1,5 @@
 /*
- * node_rocks_test: a node whose state and log are in RocksDB: everything that holds on other
- * storage.
+ * Runs the store node tests with both the state and the log in RocksDB.
  */
 #define FIXTURE_STORAGE  MS_STORAGE_ROCKSDB
 #define FIXTURE_RAFT_LOG MS_RAFT_LOG_ROCKSDB

@@ -1,5 +1,5 @@
 /*
- * node: the whole of storaged but its process, between a raftd and an apid of our own.
+ * Tests a complete store node, with the test acting as raftd and apid.
  */
 #include "common/conf_state.h"
 #include "tests/unit/storaged/node_fixture.h"
@@ -42,7 +42,10 @@ Test(node, nothing_is_applied_before_it_is_durable)
     fixture_fini(&f);
 }
 
-/* APPLY_ENTRIES with one put of a value so long that it is not copied; it says count entries. */
+/*
+ * Sends APPLY_ENTRIES with one put whose value is large enough to stay in the ring. The header
+ * claims `count` entries.
+ */
 static void send_long_put(struct node_fixture *f, raft_index index, uint64_t number, uint32_t count)
 {
     static uint8_t value[20000];
@@ -63,7 +66,7 @@ static void send_long_put(struct node_fixture *f, raft_index index, uint64_t num
                  MS_OK);
 }
 
-/* The link goes, and with it the memory where the value lies that was to be applied. */
+/* Closing the link unmaps the ring that holds the value, so the pending batch must be dropped. */
 Test(node, a_large_value_in_a_malformed_message_is_not_applied)
 {
     const struct ms_control_peer_down down = {.role = MS_ROLE_RAFTD};
@@ -86,7 +89,9 @@ Test(node, a_large_value_in_a_malformed_message_is_not_applied)
     store_node_peer_down(f.node, &down);
     fixture_connect_raftd(&f, &log, &apply);
     cr_assert_eq(apply.applied, 0);
-    /* More than the ring holds: each gives its room back once it is applied. */
+    /*
+     * These puts exceed the ring's capacity, so each message must be released after it is applied.
+     */
     for (uint64_t i = 1; i <= 9; i++) {
         send_long_put(&f, i, i, 1);
         fixture_expect(&f, &f.api, MS_IPC_APPLY_RESULT, &result, sizeof(result));
@@ -163,7 +168,7 @@ Test(node, messages_from_a_dead_raftd_are_still_processed)
     fixture_connect_apid(&f, &opened);
     fixture_do_put(&f, 1);
     fixture_append(&f, 2);
-    fixture_send_apply(&f, 2, 2); /* and dies */
+    fixture_send_apply(&f, 2, 2); /* raftd dies without waiting for the acknowledgment */
     fixture_append(&f, 3);
     store_node_peer_down(f.node, &down);
     fixture_connect_raftd(&f, &log, &apply);
@@ -324,8 +329,8 @@ Test(node, a_graceful_stop_frees_memory_and_keeps_data_on_disk)
 }
 
 /*
- * Appends a change of the configuration, and records what it leads to if that is known. The commit
- * index that comes with it names the change itself.
+ * Appends a configuration change. If `record` is set, also records the resulting configuration.
+ * Otherwise, the append carries a commit index that covers the change.
  */
 static void append_change(struct node_fixture *f, bool record)
 {
@@ -343,7 +348,7 @@ static void append_change(struct node_fixture *f, bool record)
     void *payload;
 
     if (record) {
-        append.hard_state.commit = 1; /* what it is without the last word of raftd */
+        append.hard_state.commit = 1; /* the commit index does not cover the change */
     }
     cr_assert_eq(link_fixture_entries(&f->log, MS_IPC_LOG_APPEND, &append, sizeof(append), f->index,
                                       1, &change),
@@ -370,7 +375,9 @@ static void stop_and_start(struct node_fixture *f)
     fixture_start(f, MS_END_STOPPED);
 }
 
-/* A configuration is recorded once its change is committed, so the record alone says that. */
+/*
+ * A configuration is recorded only after its change is committed, so the record implies the commit.
+ */
 Test(node, a_recorded_configuration_is_in_effect_after_any_start)
 {
     struct node_fixture f;
@@ -390,7 +397,9 @@ Test(node, a_recorded_configuration_is_in_effect_after_any_start)
     fixture_fini(&f);
 }
 
-/* Power failed between the commit index and the record: raftd does it again. */
+/*
+ * Simulates a power failure after the commit index was written but before the configuration record.
+ */
 Test(node, a_change_whose_configuration_is_not_recorded_waits_for_raftd)
 {
     struct node_fixture f;
@@ -411,7 +420,7 @@ Test(node, a_change_whose_configuration_is_not_recorded_waits_for_raftd)
     fixture_fini(&f);
 }
 
-/* Results that find apid's ring full wait, and nothing more is applied meanwhile. */
+/* While the ring to apid is full, results are held back and no further entries are applied. */
 Test(node, a_full_ring_to_apid_pauses_applying_without_losing_results)
 {
     struct node_fixture f;
@@ -436,7 +445,7 @@ Test(node, a_full_ring_to_apid_pauses_applying_without_losing_results)
             ms_link_flush(&f.apply);
         }
         if (sent - seen > 1300) {
-            /* By now the ring to apid is full. Let it read a little. */
+            /* The ring to apid is full by now, so read some of the results. */
             for (int k = 0; k < 500; k++) {
                 struct ms_apply_result result;
 
@@ -454,7 +463,7 @@ Test(node, a_full_ring_to_apid_pauses_applying_without_losing_results)
     fixture_fini(&f);
 }
 
-/* A commit index of a term that the log does not end in says nothing about the log's entries. */
+/* The status page's commit index is ignored unless the log ends in the same term. */
 Test(node, a_commit_index_of_another_term_is_not_applied)
 {
     struct ms_raft_status status = {.commit = 5, .term = 2};
@@ -473,7 +482,9 @@ Test(node, a_commit_index_of_another_term_is_not_applied)
 
         link_fixture_expect(&f.log, MS_IPC_LOG_DURABLE, &durable, sizeof(durable));
     }
-    /* raftd follows a leader of term 2, whose entries up to 5 are not durable here yet. */
+    /*
+     * raftd follows a leader of term 2, whose entries up to index 5 are not yet in the local log.
+     */
     ms_status_page_write(f.page, &status, true);
     fixture_restart(&f, MS_END_CRASHED);
     fixture_connect_raftd(&f, &log, &apply);
@@ -487,7 +498,7 @@ Test(node, a_commit_index_of_another_term_is_not_applied)
     fixture_fini(&f);
 }
 
-/* Entries that replace others must not be mistaken for those. */
+/* After a conflicting append truncates the log, the removed entries must not be applied. */
 Test(node, truncated_entries_cannot_be_applied)
 {
     struct node_fixture f;

@@ -1,7 +1,7 @@
 /*
- * fake_node: a real supervisor with fake workers, as a process under a test.
+ * Test fixture that runs a real supervisor with fake workers in a child process.
  *
- * The test binary is the program: its main() must hand over to fake_node_run_tests.
+ * The test binary doubles as the node's executable, so its main() must call fake_node_run_tests().
  */
 #ifndef METASTORE_TESTS_UNIT_SUPERVISOR_FAKE_NODE_H
 #define METASTORE_TESTS_UNIT_SUPERVISOR_FAKE_NODE_H
@@ -13,62 +13,80 @@
 
 #include "tests/timeouts.h"
 
-#define FAKE_NODE_DEADLINE_MS TEST_TIMEOUT_MS /* for one event */
+#define FAKE_NODE_DEADLINE_MS TEST_TIMEOUT_MS /* Time limit for each awaited event. */
 
 struct fake_node {
-    char base[64]; /* temporary directory */
+    char base[64]; /* Temporary directory. */
     char admin_path[96];
     char log_path[96];
     uint16_t port;
-    int notify_fd; /* where sd_notify ends up */
-    pid_t pid;     /* 0 when it has been waited for */
+    int notify_fd; /* Socket that receives the node's sd_notify messages. */
+    pid_t pid;     /* 0 after the process has been reaped. */
     int pidfd;
 };
 
-/* For main(): the node or worker that the process is to be, or else the tests. An exit status. */
+/*
+ * Runs the node, a fake worker or the tests, depending on argv. Returns the exit status for main().
+ */
 int fake_node_run_tests(int argc, char *argv[]);
 
-/* -1 if the process is to run the tests; else it was a node or a worker, and this its exit status.
+/*
+ * If argv selects the node or a fake worker, runs it and returns its exit status. Otherwise returns
+ * -1.
  */
 int fake_node_main(int argc, char *argv[]);
 
-/* For TestSuite's init and fini: a directory, and the end of whatever is left. */
+/*
+ * Creates the temporary directory and the notify socket. Call it from the test suite's init
+ * function.
+ */
 void fake_node_set_up(struct fake_node *node);
+
+/* Kills the node if it is still running, and removes the temporary directory. */
 void fake_node_clean_up(struct fake_node *node);
 
 /*
- * Starts the node. arguments and environment ("NAME=value") end in NULL and may be NULL; new_pids
- * makes it PID 1 of a PID namespace (returns false where that is not permitted).
+ * Starts the node. arguments and environment ("NAME=value") are NULL-terminated arrays, or NULL. If
+ * new_pids is true, the node runs as PID 1 of a new PID namespace. Returns false if that is not
+ * permitted.
  */
 bool fake_node_start(struct fake_node *node, const char *const *arguments,
                      const char *const *environment, bool new_pids);
 
-/* Waits until the service manager is told something that has this part. Fails the test if not. */
+/*
+ * Waits for a service manager notification that contains part. Fails the test on timeout or if the
+ * node exits.
+ */
 void fake_node_wait_notify(struct fake_node *node, const char *part);
 
-/* READY=1, which comes when all workers are running. */
+/* Waits for READY=1, which the node sends when all workers are running. */
 void fake_node_wait_ready(struct fake_node *node);
 
 /* Sends a signal to the supervisor. */
 void fake_node_signal(struct fake_node *node, int signo);
 
-/* Waits for the end: exit status, or 128 + signal. */
+/* Waits for the node to exit. Returns its exit status, or 128 plus the signal number. */
 int fake_node_wait_exit(struct fake_node *node);
 
-/* The answer to one admin line without the empty line at its end, valid until the next call. */
+/*
+ * Sends one admin command and returns the response without the final empty line. The result is
+ * valid until the next call.
+ */
 const char *fake_node_admin(struct fake_node *node, const char *line);
 
-/* A connection to the admin socket. */
+/* Returns a new connection to the admin socket. */
 int fake_node_admin_connect(struct fake_node *node);
 
-/* A number of one worker from `workers`: "pid", "restarts", ... */
+/* Returns a numeric field of a worker, such as "pid" or "restarts", from `workers --json`. */
 int64_t fake_node_worker(struct fake_node *node, const char *worker, const char *field);
 
-/* Waits until the worker was restarted at least so often and all workers are running. */
+/* Waits until the worker has restarted at least `restarts` times and all workers are running. */
 void fake_node_wait_restarts(struct fake_node *node, const char *worker, int64_t restarts);
 
-/* What the node and its workers have logged, valid until the next call. */
+/* Returns the log of the node and its workers. The result is valid until the next call. */
 const char *fake_node_log(struct fake_node *node);
+
+/* Returns true if the log contains part. */
 bool fake_node_log_has(struct fake_node *node, const char *part);
 
 #endif

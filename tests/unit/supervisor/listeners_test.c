@@ -1,5 +1,5 @@
 /*
- * listeners: addresses, and sockets bound to them.
+ * Tests for binding the API and peer sockets.
  */
 #include <arpa/inet.h>
 #include <criterion/criterion.h>
@@ -95,14 +95,14 @@ Test(listeners, peer_socket_binds_to_own_url)
     cr_assert_eq(port_of(listeners.peer.fds[0]), port);
     listeners_close(&listeners);
 
-    config.id = 77; /* joins: the last one is its own */
+    config.id = 77; /* A joining node uses the last URL in --cluster as its own. */
     config.join = 1;
     cr_assert_eq(listeners_open(&config, &listeners, &err), MS_OK, "%s", err.text);
     cr_assert_eq(port_of(listeners.peer.fds[0]), port);
     listeners_close(&listeners);
 }
 
-/* Somebody who tries out two nodes that have nothing to do with each other meets no error. */
+/* A user who starts two unrelated single-node clusters on one machine must not get an error. */
 Test(listeners, single_node_starts_without_peer_port)
 {
     static struct ms_config config = {.id = 1, .port = 0, .listen = "127.0.0.1"};

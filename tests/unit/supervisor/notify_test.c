@@ -1,5 +1,5 @@
 /*
- * notify: what arrives at NOTIFY_SOCKET, and that nobody can make us wait there.
+ * Tests for the messages sent to NOTIFY_SOCKET, and that a full socket cannot block the supervisor.
  */
 #include <criterion/criterion.h>
 #include <stddef.h>
@@ -15,11 +15,11 @@
 
 static int receiver = -1;
 
-/* An abstract socket: no file to clean up. */
+/* Uses an abstract socket, which leaves no file to clean up. */
 static void listen_abstract(void)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
-    socklen_t len = sizeof(sa_family_t); /* the kernel chooses the name */
+    socklen_t len = sizeof(sa_family_t); /* Autobind: the kernel chooses the name. */
     char name[64];
 
     receiver = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
@@ -90,7 +90,7 @@ Test(notify, invalid_address_is_an_error)
     cr_assert_eq(notify_ready(&err), MS_EIO);
 }
 
-/* sd_notify() itself would hang here for ever. */
+/* sd_notify() would block forever in this situation. */
 Test(notify, full_socket_does_not_block)
 {
     struct ms_instant began;

@@ -1,5 +1,5 @@
 /*
- * chunks: bodies in chunks, whole or a byte at a time, and what is not one.
+ * Tests the chunked decoder with valid and invalid input, split into parts of every size.
  */
 #include "apid/http/chunked_decoder.h"
 
@@ -7,7 +7,10 @@
 #include <stdio.h>
 #include <string.h>
 
-/* The text that is left in buffer; *rest is the last result. */
+/*
+ * Decodes `text` in parts of `step` bytes and returns the length of the data in `buffer`. *rest is
+ * the decoder's last return value.
+ */
 static size_t decode(char *buffer, const char *text, size_t step, ssize_t *rest)
 {
     struct phr_chunked_decoder decoder = {0};

@@ -1,5 +1,5 @@
 /*
- * framing: requests whose end or addressee could be read in two ways.
+ * Tests the detection of HTTP/1 requests with an ambiguous body length or Host.
  */
 #include "apid/http/framing.h"
 
@@ -66,7 +66,7 @@ Test(framing, missing_or_duplicate_host_is_detected)
     cr_assert_eq(CHECK("GET /k HTTP/1.1\r\n\r\nHost: in-the-body\r\n", true), FRAMING_HOST);
 }
 
-/* h2o has parsed the head before; here no byte past its end may be touched all the same. */
+/* libh2o passes only complete headers, but the check must never read past its input anyway. */
 Test(framing, truncated_headers_are_not_overread)
 {
     static const char request[] = "PUT /k HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n\r\n";

@@ -1,5 +1,5 @@
 /*
- * head: which heads of HTTP/2 make a request.
+ * Tests the validation of HTTP/2 request headers.
  */
 #include "apid/http/h2_header_check.h"
 
@@ -9,7 +9,7 @@
 #define GET  ":method=GET|:scheme=http|:path=/k|:authority=h"
 #define POST ":method=POST|:scheme=http|:path=/k|:authority=h"
 
-/* Adds headers that are written as name=value|name=value. */
+/* Validates headers that are written as name=value|name=value, and returns the resulting state. */
 static struct h2_header_check *add(const char *text)
 {
     static struct h2_header_check check;
@@ -41,7 +41,10 @@ Test(h2_header_check, ordinary_requests_are_valid)
     }
 }
 
-/* What clients of etcd have there: a URL, or what their resolver made of several. */
+/*
+ * etcd clients send a URL as :authority, or a name that their resolver built from several
+ * endpoints.
+ */
 Test(h2_header_check, an_authority_may_be_any_text)
 {
     cr_assert(h2_header_check_finish(add(":method=POST|:scheme=http|:path=/k|:authority=http://127.0.0.1:1")));

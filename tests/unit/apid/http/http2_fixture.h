@@ -1,7 +1,7 @@
 /*
- * http2_fixture: the server alone, with a dialect of the test's own, and a client of HTTP/2. What
- * the client gets is written down as text: [...] is a HEADERS frame, (...) are bytes of the body,
- * "end" and "reset" are the stream's end.
+ * Runs the HTTP server with the test's own request handler, and provides an HTTP/2 client. The
+ * client logs what it receives as text: [...] is a HEADERS frame, (...) is body data, and "end" or
+ * "reset" marks the end of the stream.
  */
 #ifndef METASTORE_TESTS_UNIT_APID_HTTP2_FIXTURE_H
 #define METASTORE_TESTS_UNIT_APID_HTTP2_FIXTURE_H
@@ -15,22 +15,23 @@ struct http2_client {
     nghttp2_session *session;
     char log[8192];
     size_t log_bytes;
-    const char *body; /* of the request: what is left of it */
+    const char *body; /* The part of the request body that has not been sent yet. */
     size_t body_bytes;
     bool body_ends;
-    const char *content_type; /* of the request */
+    const char *content_type; /* Content-Type of the request. */
     const char *timeout;
-    const char *header; /* another one, and its value */
+    const char *header; /* Name of an extra request header, whose value is header_value. */
     const char *header_value;
-    const char *length; /* NULL: it does not tell */
-    void (*run_server)(void); /* of the server */
+    const char *length; /* Value of Content-Length, or NULL to omit the header. */
+    void (*run_server)(void); /* Runs one iteration of the server's event loop. */
     unsigned goaway_count;
-    uint32_t goaway; /* the last one's code */
+    uint32_t goaway; /* Error code of the last GOAWAY frame. */
     bool closed;
 };
 
 static struct http_server *server;
 
+/* Creates the server and makes it listen on fixture.port. */
 static inline void http2_server_start(const struct http_options *options)
 {
     struct ms_err err;
@@ -40,11 +41,13 @@ static inline void http2_server_start(const struct http_options *options)
     cr_assert_eq(http_listen(server, fixture_listener(&fixture.port)), MS_OK);
 }
 
+/* Runs one iteration of the server's event loop, waiting at most 1 ms. */
 static inline void http2_server_run_once(void)
 {
     http_run(server, 1);
 }
 
+/* Appends text to the client's log. Text that does not fit is dropped. */
 static inline void http2_log_append(struct http2_client *client, const void *text, size_t len_bytes)
 {
     if (client->log_bytes + len_bytes < sizeof(client->log)) {
@@ -53,6 +56,7 @@ static inline void http2_log_append(struct http2_client *client, const void *tex
     }
 }
 
+/* libnghttp2 callback that writes the client's output to its socket. */
 static inline ssize_t http2_on_send(nghttp2_session *session, const uint8_t *data, size_t len_bytes,
                                     int flags, void *ctx)
 {
@@ -64,6 +68,7 @@ static inline ssize_t http2_on_send(nghttp2_session *session, const uint8_t *dat
     return sent >= 0 ? sent : NGHTTP2_ERR_WOULDBLOCK;
 }
 
+/* libnghttp2 callback that logs the start of a HEADERS frame. */
 static inline int http2_on_begin(nghttp2_session *session, const nghttp2_frame *frame, void *ctx)
 {
     (void)session;
@@ -72,6 +77,7 @@ static inline int http2_on_begin(nghttp2_session *session, const nghttp2_frame *
     return 0;
 }
 
+/* libnghttp2 callback that logs :status and the x-* and grpc-* headers. */
 static inline int http2_on_header(nghttp2_session *session, const nghttp2_frame *frame,
                                   const uint8_t *name, size_t name_bytes, const uint8_t *value,
                                   size_t value_bytes, uint8_t flags, void *ctx)
@@ -88,6 +94,7 @@ static inline int http2_on_header(nghttp2_session *session, const nghttp2_frame 
     return 0;
 }
 
+/* libnghttp2 callback that logs the end of headers and streams, and records GOAWAY frames. */
 static inline int http2_on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *ctx)
 {
     struct http2_client *client = ctx;
@@ -109,6 +116,7 @@ static inline int http2_on_frame(nghttp2_session *session, const nghttp2_frame *
     return 0;
 }
 
+/* libnghttp2 callback that logs response body data. */
 static inline int http2_on_data(nghttp2_session *session, uint8_t flags, int32_t id,
                                 const uint8_t *data, size_t len_bytes, void *ctx)
 {
@@ -121,6 +129,7 @@ static inline int http2_on_data(nghttp2_session *session, uint8_t flags, int32_t
     return 0;
 }
 
+/* libnghttp2 callback that supplies the request body from client->body. */
 static inline ssize_t http2_read_request_body(nghttp2_session *session, int32_t id, uint8_t *buf,
                                            size_t buf_bytes, uint32_t *flags,
                                            nghttp2_data_source *source, void *ctx)
@@ -142,7 +151,7 @@ static inline ssize_t http2_read_request_body(nghttp2_session *session, int32_t 
     return (ssize_t)part_bytes;
 }
 
-/* settings may be NULL. */
+/* Connects the client and submits `count` settings. `settings` may be NULL. */
 static inline void http2_client_start(struct http2_client *client,
                                       const nghttp2_settings_entry *settings, size_t count)
 {
@@ -166,6 +175,7 @@ static inline void http2_client_start(struct http2_client *client,
     cr_assert_eq(nghttp2_submit_settings(client->session, 0, settings, count), 0);
 }
 
+/* Submits a request with the client's configured headers, and returns its stream ID. */
 static inline int32_t http2_request(struct http2_client *client, const char *method,
                                     const char *path, bool has_body)
 {
@@ -190,7 +200,7 @@ static inline int32_t http2_request(struct http2_client *client, const char *met
                                   NULL);
 }
 
-/* One turn of both sides. */
+/* Sends the client's pending frames, runs the server once and reads its output. */
 static inline void http2_run_once(struct http2_client *client)
 {
     uint8_t bytes[65536];
@@ -204,7 +214,10 @@ static inline void http2_run_once(struct http2_client *client)
     client->closed = client->closed || got == 0 || errno != EAGAIN;
 }
 
-/* Turns until the log holds the text; bytes of a body that came in several parts are joined. */
+/*
+ * Runs client and server until the log contains `text`, then clears the log. Adjacent DATA frames
+ * are merged in the log.
+ */
 static inline void http2_expect(struct http2_client *client, const char *text)
 {
     const struct ms_instant start = ms_clock_now();
@@ -224,6 +237,7 @@ static inline void http2_expect(struct http2_client *client, const char *text)
     memset(client->log, 0, sizeof(client->log));
 }
 
+/* Closes the client's connection and frees its session. */
 static inline void http2_client_end(struct http2_client *client)
 {
     (void)close(client->fd);

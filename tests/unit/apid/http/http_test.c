@@ -1,5 +1,5 @@
 /*
- * http: what goes over the wire: headers, keep-alive, pipelining, errors that h2o makes itself.
+ * Tests HTTP/1 on the wire: headers, keep-alive, pipelining, and the errors that libh2o generates.
  */
 #include "apid/http/http.h"
 
@@ -94,7 +94,10 @@ Test(http, pipelined_responses_are_in_order)
     (void)close(fd);
 }
 
-/* The second one is longer than the room behind the first, which is needed again meanwhile. */
+/*
+ * The second request does not fit into the first request's buffer. That buffer must not move,
+ * because the first request is proposed again.
+ */
 Test(http, read_ahead_preserves_the_pending_request)
 {
     static char next[20000];
@@ -160,7 +163,7 @@ Test(http, an_encoded_value_is_rejected)
     (void)close(fd);
 }
 
-/* Such a request could bring others past a proxy that looks at HTTP/1 only. */
+/* An upgrade would let later requests bypass a proxy that inspects only HTTP/1. */
 Test(http, upgrade_to_http2_is_ignored)
 {
     const char *response;
@@ -214,7 +217,7 @@ Test(http, long_keys_get_414)
 
 Test(http, client_receives_413_for_a_large_body)
 {
-    const size_t body_bytes = 8 << 20; /* past what is read to its end */
+    const size_t body_bytes = 8 << 20; /* Too large for the server to read completely. */
     char *request = malloc(body_bytes + 256);
     const char *response;
     int header_bytes;
@@ -226,7 +229,7 @@ Test(http, client_receives_413_for_a_large_body)
         sprintf(request, "PUT /a HTTP/1.1\r\nHost: x\r\nContent-Length: %zu\r\n\r\n", body_bytes);
     memset(request + header_bytes, 'v', body_bytes);
     request[(size_t)header_bytes + body_bytes] = '\0';
-    fixture_send(fd, request); /* all of it is taken, although nobody wants it */
+    fixture_send(fd, request); /* The lingering close reads and discards the entire body. */
     response = fixture_receive(fd, false);
     expect_start(response, "HTTP/1.1 413 Content Too Large\r\n");
     expect_part(response, "content-type: application/json\r\n");
@@ -273,7 +276,10 @@ Test(http, broken_chunks_get_400)
     (void)close(fd);
 }
 
-/* The bytes behind such a request may be its body or another request: nobody may act on them. */
+/*
+ * The bytes after such a request could be its body or another request, so the server must not
+ * process them.
+ */
 Test(http, ambiguous_framing_gets_400_and_closes_the_connection)
 {
     static const char *const requests[] = {
@@ -304,7 +310,7 @@ Test(http, ambiguous_framing_gets_400_and_closes_the_connection)
     }
 }
 
-/* What is checked on a connection's first request is checked on those behind it. */
+/* The framing check applies to every request on a connection, not only the first. */
 Test(http, framing_is_checked_for_every_request)
 {
     int fd;
@@ -324,23 +330,23 @@ Test(http, framing_is_checked_for_every_request)
     (void)close(fd);
 }
 
-/* What no library sends, and RFC 9112 has a word on. */
+/* Covers requests that client libraries do not send but that RFC 9112 specifies. */
 Test(http, unusual_requests_follow_rfc_9112)
 {
     static const struct {
         const char *request;
         const char *start;
     } rows[] = {
-        {"GET /livez HTTP/1.1\nHost: x\n\n", "HTTP/1.1 200"},                     /* 2.2 */
-        {"GET http://other/livez HTTP/1.1\r\nHost: x\r\n\r\n", "HTTP/1.1 200"},   /* 3.2.2 */
-        {"GET  /livez HTTP/1.1\r\nHost: x\r\n\r\n", "HTTP/1.1 400"},              /* 3 */
-        {"GET /livez HTTP/1.1\r\nHost : x\r\n\r\n", "HTTP/1.1 400"},              /* 5.1 */
-        {"GET /livez HTTP/1.1\r\nHost: x\r\nA: b\r\n c\r\n\r\n", "HTTP/1.1 400"}, /* 5.2 */
+        {"GET /livez HTTP/1.1\nHost: x\n\n", "HTTP/1.1 200"},                     /* RFC 9112 2.2 */
+        {"GET http://other/livez HTTP/1.1\r\nHost: x\r\n\r\n", "HTTP/1.1 200"},   /* RFC 9112 3.2.2 */
+        {"GET  /livez HTTP/1.1\r\nHost: x\r\n\r\n", "HTTP/1.1 400"},              /* RFC 9112 3 */
+        {"GET /livez HTTP/1.1\r\nHost : x\r\n\r\n", "HTTP/1.1 400"},              /* RFC 9112 5.1 */
+        {"GET /livez HTTP/1.1\r\nHost: x\r\nA: b\r\n c\r\n\r\n", "HTTP/1.1 400"}, /* RFC 9112 5.2 */
         {"GET /livez HTTP/1.1\r\nHost: x\r\nA: b\rc\r\n\r\n", "HTTP/1.1 400"},
         {"GET /v3/\xd0\xba%2F%00 HTTP/1.1\r\nHost: x\r\n\r\n", "HTTP/1.1 404"},
         {"PUT /v3/ HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: Chunked\r\n\r\n"
          "1;a=\"b\"\r\nx\r\n0\r\nTrailer: y\r\n\r\n",
-         "HTTP/1.1 404"}, /* 7.1 */
+         "HTTP/1.1 404"}, /* RFC 9112 7.1 */
         {"PUT /v3/ HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked, chunked\r\n\r\n",
          "HTTP/1.1 400"},
         {"PUT /v3/ HTTP/1.1\r\nHost: x\r\nContent-Length: +1\r\n\r\nx", "HTTP/1.1 400"},
@@ -386,7 +392,8 @@ Test(http, connections_over_the_limit_wait_in_the_backlog)
     fixture_start(1000);
     for (size_t i = 0; i < 65; i++) {
         fds[i] = fixture_connect(fixture.port);
-        fixture_send(fds[i], "GET /livez HTTP/1.1\r\nHo"); /* busy */
+        /* An incomplete request keeps the connection busy. */
+        fixture_send(fds[i], "GET /livez HTTP/1.1\r\nHo");
     }
     expect_start(fixture_request(fds[63], "st: x\r\n\r\nG"), "HTTP/1.1 200");
     fixture_send(fds[64], "st: x\r\n\r\n");
@@ -401,7 +408,7 @@ Test(http, connections_over_the_limit_wait_in_the_backlog)
     }
 }
 
-/* Connections that rest are what is easiest to do without. */
+/* At the connection limit, the least recently used idle connections are closed. */
 Test(http, idle_connections_are_closed_at_the_limit)
 {
     int fds[65];
@@ -445,8 +452,9 @@ Test(http, connection_with_unread_input_is_not_closed_as_idle)
         fds[i] = fixture_connect(fixture.port);
         expect_start(fixture_request(fds[i], "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
     }
-    http_request_limits_enforce(fixture.apid.http, fixture.apid.http->check_at); /* notes that they pause */
-    /* One turn finds all of this, and serves the listener first. */
+    /* Mark the connections as idle. */
+    http_request_limits_enforce(fixture.apid.http, fixture.apid.http->check_at);
+    /* One event loop iteration sees all of the following events, and handles the listener first. */
     fds[63] = fixture_connect(fixture.port);
     fds[64] = fixture_connect(fixture.port);
     cr_assert_eq(send(fds[0], "GET ", 4, 0), 4);

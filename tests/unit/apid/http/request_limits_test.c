@@ -1,12 +1,13 @@
 /*
- * http_bodies: clients that send much of a request and stop take a bounded share of memory, and
- * nobody else's requests.
+ * Tests that clients that stall in the middle of a request use bounded memory and do not affect
+ * other requests.
  */
 #include "tests/unit/apid/api_fixture.h"
 #include "tests/unit/apid/http/wall_clock.h"
 
 #define STALLED_COUNT 16
-#define STALLED_BYTES (FIXTURE_BODIES_MAX / 8) /* of each: together twice what may be held */
+/* Bytes per client. All clients together send twice the memory limit. */
+#define STALLED_BYTES (FIXTURE_BODIES_MAX / 8)
 
 static char stalled_body[STALLED_BYTES];
 
@@ -77,7 +78,7 @@ static void expect_stalled_are_rejected(const char *framing)
         }
         (void)close(fds[i]);
     }
-    /* Who asks for little is not disturbed. */
+    /* A client with a small request is not affected. */
     fixture_expect_start(fixture_request(small, "56789"), "HTTP/1.1 405");
     (void)close(small);
 }
@@ -98,7 +99,7 @@ Test(request_limits, stalled_headers_get_503)
     expect_stalled_are_rejected("X-Long: ");
 }
 
-/* Within the bound, but for long: room is made, and only as much as is needed. */
+/* Slow bodies that exceed half of the limit are rejected, but only as many as necessary. */
 Test(request_limits, slow_bodies_are_limited_to_half_of_the_memory)
 {
     enum {
@@ -126,11 +127,17 @@ Test(request_limits, slow_bodies_are_limited_to_half_of_the_memory)
     }
 }
 
-/* A pause between two requests is not a slow request, and the wall clock is neither's. */
+/*
+ * Idle time between requests does not count as a slow request, and neither timeout depends on the
+ * wall clock.
+ */
 Test(request_limits, slow_requests_get_408_despite_wall_clock_jumps)
 {
     static const char request[] = "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n";
-    /* Back; ahead; to 1970, as on a board without a battery; and right again. */
+    /*
+     * The clock jumps backward, forward, to 1970 (as on a board without a battery) and back to the
+     * correct time.
+     */
     const int64_t steps_s[] = {-3600, -7200, 40000000, 60 - time(NULL), 0};
     const char *response;
     int idle;
@@ -177,7 +184,7 @@ static void send_frame(int fd, uint8_t type, uint8_t flags, uint8_t stream, cons
     send_bytes(fd, payload, len_bytes);
 }
 
-/* RFC 9113 6: the types and flags of frames; RFC 7541 6: how the head is encoded. */
+/* See RFC 9113 6 for the frame types and flags, and RFC 7541 6 for the header encoding. */
 Test(request_limits, stalled_streams_get_503)
 {
     static const char head[] =
@@ -208,7 +215,7 @@ Test(request_limits, stalled_streams_get_503)
         len_bytes += got > 0 ? (size_t)got : 0;
         fixture_run_once();
     }
-    /* The connection, and what it sends for a refused stream, do no harm. */
+    /* Further data for a rejected stream must not disturb the server. */
     send_frame(fd, 0, 1, 1, stalled_body, frame_bytes);
     (void)close(fd);
     fd = fixture_connect(fixture.port);

@@ -1,5 +1,5 @@
 /*
- * answer: errors as the client sees them.
+ * Tests the format of REST error responses.
  */
 #include "apid/http/response.h"
 
@@ -33,7 +33,7 @@ static void expect_error_body(int status, const char *text, const char *body)
     cr_assert_arr_eq(response.body, body, strlen(body));
 }
 
-/* The text may come from another node. */
+/* The error text may come from another node, so it can contain any bytes. */
 Test(response, arbitrary_error_text_is_escaped_as_json)
 {
     char worst[40];

@@ -1,5 +1,5 @@
 /*
- * library_log: what is printed becomes lines.
+ * Tests that text printed to stderr becomes log records.
  */
 #include "apid/http/stderr_capture.h"
 
@@ -11,7 +11,9 @@
 
 static char printed[4096];
 
-/* What goes to standard error's descriptor while the stream is taken and print() runs. */
+/*
+ * Runs print() with stderr captured, and returns what was written to the standard error descriptor.
+ */
 static const char *capture(void (*print)(void))
 {
     int saved_fd = dup(STDERR_FILENO);

@@ -1,5 +1,5 @@
 /*
- * stream: requests and answers in pieces, trailers, and clients that leave, in both protocols.
+ * Tests streamed requests and responses, trailers and client disconnects, over HTTP/1 and HTTP/2.
  */
 #include "tests/unit/apid/http/http2_fixture.h"
 #include "tests/unit/apid/http/wall_clock.h"
@@ -25,7 +25,7 @@ static bool is_echo_partial;
 static uint64_t arrival_timeout_ms = 10000;
 static size_t connections_max = CONNECTIONS_MAX;
 
-/* Each line comes back by itself. */
+/* Sends each complete line of the body back as a separate chunk. */
 static size_t echo(void *memory, const uint8_t *body, size_t len_bytes, bool is_last)
 {
     const struct call *call = memory;
@@ -122,7 +122,7 @@ static void on_request(void *ctx, struct http_exchange exchange, const struct re
         response.body_bytes = sizeof(large);
         http_respond(exchange, &response);
     } else {
-        /* A whole answer with trailers, and one that has nothing else. */
+        /* Send a complete response with trailers. Only /whole has a body. */
         response.trailers = &ok_trailer;
         response.trailer_count = 1;
         if (is_for(input, "/whole")) {
@@ -194,7 +194,8 @@ Test(stream, body_must_match_content_length)
 }
 
 /*
- * The first answers are there before the request has ended, and half a message waits for the rest.
+ * Responses arrive before the request has ended, and a partial message is kept until the rest
+ * arrives.
  */
 Test(stream, both_directions_stream)
 {
@@ -273,7 +274,7 @@ Test(stream, each_send_is_one_http1_chunk)
     (void)close(fd);
 }
 
-/* What libh2o times goes by the wall clock: it must not be what an answer waits for. */
+/* libh2o's timers use the wall clock, so sending a response must not depend on them. */
 Test(stream, responses_are_sent_after_the_clock_is_set_back)
 {
     struct http2_client client;
@@ -289,7 +290,7 @@ Test(stream, responses_are_sent_after_the_clock_is_set_back)
     http2_client_end(&client);
 }
 
-/* Connections that rest are what is easiest to do without. */
+/* At the connection limit, idle connections are closed so that new clients can connect. */
 Test(stream, idle_http2_connections_are_closed_at_the_limit)
 {
     struct http2_client client;
@@ -325,7 +326,7 @@ static void await_text(int fd, const char *wanted)
     }
 }
 
-/* What a client sends meanwhile is not late: nobody takes it yet. */
+/* A partial pipelined request does not time out while the previous response is still streaming. */
 Test(stream, arrival_timeout_does_not_end_a_streaming_response)
 {
     int fd;
@@ -349,7 +350,10 @@ Test(stream, arrival_timeout_does_not_end_a_streaming_response)
     (void)close(fd);
 }
 
-/* Over HTTP/1.1 too, where nobody would read from it otherwise. */
+/*
+ * libh2o does not read from an HTTP/1.1 socket during a response, so apid must detect the
+ * disconnect itself.
+ */
 Test(stream, on_gone_reports_http1_disconnects)
 {
     char text[1024];
@@ -373,7 +377,7 @@ Test(stream, on_gone_reports_http1_disconnects)
     cr_assert_eq(http_connections(server), 0);
 }
 
-/* A connection whose request has become last_call. */
+/* Opens a connection, sends `request` and waits until it has been dispatched as last_call. */
 static int open_http1(const char *request)
 {
     const size_t before = http_open_exchanges(server);
@@ -386,7 +390,7 @@ static int open_http1(const char *request)
     return fd;
 }
 
-/* More than one poll of libh2o reports. */
+/* Uses more connections than one poll of libh2o can report. */
 Test(stream, many_responses_can_start_between_two_iterations)
 {
     enum {
@@ -439,7 +443,7 @@ Test(stream, stalled_http1_stream_ends_with_a_final_message)
 }
 
 /*
- * Clients hear that they shall go, requests on their way are served, open calls come to their end.
+ * During a drain, clients receive GOAWAY, requests in flight are served, and open calls can finish.
  */
 Test(stream, drain_fails_no_request)
 {
@@ -451,7 +455,8 @@ Test(stream, drain_fails_no_request)
         http2_run_once(&client);
     }
     http_drain(server);
-    (void)http2_request(&client, "GET", "/nothing", false); /* it has not heard yet */
+    /* The client has not received the GOAWAY yet. */
+    (void)http2_request(&client, "GET", "/nothing", false);
     http2_expect(&client, "[:status=200 x-code=0 ]end");
     while (client.goaway_count < 2) {
         http2_run_once(&client);
@@ -466,7 +471,9 @@ Test(stream, drain_fails_no_request)
     http2_client_end(&client);
 }
 
-/* What came in part when the server stops was not served, and the client may ask another one. */
+/*
+ * A request that is incomplete at shutdown is reset, so the client can retry it on another member.
+ */
 Test(stream, drain_resets_an_incomplete_request)
 {
     struct http2_client client;
@@ -475,7 +482,8 @@ Test(stream, drain_resets_an_incomplete_request)
     set_body(&client, "half", false);
     (void)http2_request(&client, "POST", "/whole", true);
     (void)http2_request(&client, "GET", "/nothing", false);
-    http2_expect(&client, "[:status=200 x-code=0 ]end"); /* so the other one is there, too */
+    /* This response proves that the earlier, incomplete request has arrived too. */
+    http2_expect(&client, "[:status=200 x-code=0 ]end");
     http_drain(server);
     http_close_idle(server);
     http2_expect(&client, "reset");
@@ -485,7 +493,7 @@ Test(stream, drain_resets_an_incomplete_request)
     http2_client_end(&client);
 }
 
-/* Answers wait for windows, and what is asked for waits for the answers before it. */
+/* Responses wait for the flow control window, and later requests wait for those responses. */
 Test(stream, closed_windows_hold_back_requests)
 {
     static const nghttp2_settings_entry closed = {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, 0};
@@ -511,7 +519,9 @@ Test(stream, closed_windows_hold_back_requests)
     http2_client_end(&client);
 }
 
-/* As nginx is one: headers that the server remembers would be lost on it. */
+/*
+ * Some clients, such as nginx, disable the HPACK dynamic table, so the server must not refer to it.
+ */
 Test(stream, header_table_size_zero_is_supported)
 {
     static const nghttp2_settings_entry no_header_table = {NGHTTP2_SETTINGS_HEADER_TABLE_SIZE, 0};

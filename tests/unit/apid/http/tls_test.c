@@ -1,5 +1,5 @@
 /*
- * tls: which files are accepted, what a client can negotiate, and certificates changed under way.
+ * Tests the loading of TLS files, protocol negotiation and certificate reloads.
  */
 #include "apid/http/tls.h"
 
@@ -34,7 +34,7 @@ static void directory_remove(void)
     (void)nftw(directory, remove_one, 4, FTW_DEPTH | FTW_PHYS);
 }
 
-/* The name of a file below the test's directory; a few can be in use at a time. */
+/* Returns the path of a file in the test directory. The last eight results stay valid. */
 static const char *path_of(const char *name, const char *suffix)
 {
     static char paths[8][512];
@@ -50,7 +50,7 @@ static struct tls_files files_of(const char *name)
     return (struct tls_files){.cert = path_of(name, ".crt"), .key = path_of(name, ".key")};
 }
 
-/* A self-signed certificate for name, in NAME.crt and NAME.key. */
+/* Writes a self-signed certificate for `name` to NAME.crt and its key to NAME.key. */
 static void make_certificate(const char *name)
 {
     EVP_PKEY *key = EVP_EC_gen("P-256");
@@ -98,7 +98,7 @@ static void client_destroy(struct client *client)
     (void)close(client->fd);
 }
 
-/* Turns the loop until the handshake is over, one way or the other. */
+/* Runs the event loop until the handshake ends. Returns true if it succeeded. */
 static bool handshake(struct client *client)
 {
     struct ms_instant start = ms_clock_now();
@@ -118,7 +118,7 @@ static bool handshake(struct client *client)
     return false;
 }
 
-/* The status line of GET /livez over the connection; "" if the server ends it. */
+/* Sends GET /livez and returns the response, or "" if the server closes the connection. */
 static const char *get_livez(struct client *client)
 {
     static const char request[] = "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n";
@@ -145,7 +145,7 @@ static const char *get_livez(struct client *client)
     return text;
 }
 
-/* The common name of the server's certificate. */
+/* Returns the common name in the server's certificate. */
 static const char *server_name(struct client *client)
 {
     static char name[64];
@@ -183,7 +183,7 @@ Test(tls, errors_name_the_unusable_file)
     files = files_of("a");
     files.cert = path_of("none", ".crt");
     expect_unusable(&files, "none.crt: No such file or directory");
-    files.cert = path_of("a", ".key"); /* PEM, but of another kind */
+    files.cert = path_of("a", ".key"); /* A PEM file that holds no certificate. */
     expect_unusable(&files, "a.key: no start line");
     files = files_of("a");
     files.key = path_of("none", ".key");
@@ -195,12 +195,13 @@ Test(tls, errors_name_the_unusable_file)
     files.client_ca = path_of("none", ".ca");
     expect_unusable(&files, "none.ca: No such file or directory");
     (void)fclose(fopen(path_of("empty", ".ca"), "w"));
-    files.client_ca = path_of("empty", ".ca"); /* it must not open the door to everybody */
+    /* An empty CA file must not disable client authentication. */
+    files.client_ca = path_of("empty", ".ca");
     expect_unusable(&files, "empty.ca is no PEM file");
     directory_remove();
 }
 
-/* Nobody waits for what a FIFO may bring. */
+/* Reading a FIFO could block forever. */
 Test(tls, non_regular_files_are_rejected, .timeout = 30)
 {
     struct tls_files files;
@@ -220,7 +221,7 @@ Test(tls, non_regular_files_are_rejected, .timeout = 30)
     directory_remove();
 }
 
-/* Nobody is asked for the pass phrase, although there may be a terminal. */
+/* OpenSSL must not prompt for a passphrase, even if there is a terminal. */
 Test(tls, an_encrypted_key_is_rejected)
 {
     EVP_PKEY *key = EVP_EC_gen("P-256");
@@ -303,7 +304,8 @@ Test(tls, certificate_changes_for_new_connections_only)
     make_certificate("b");
     files = files_of("a");
     fixture_start_tls(1000, &files);
-    client_create(&early); /* accepted with the old certificate, no byte sent yet */
+    /* This connection is accepted before the reload, but starts its handshake afterwards. */
+    client_create(&early);
     fixture_run_once();
     client_create(&old);
     cr_assert(handshake(&old));
@@ -351,7 +353,10 @@ Test(tls, client_certificates_are_required)
     client_destroy(&client);
 
     client_create(&client);
-    /* In TLS 1.3 the client's side of the handshake ends before the server has judged it. */
+    /*
+     * In TLS 1.3, the client finishes its handshake before the server has verified the client
+     * certificate.
+     */
     cr_assert(!handshake(&client) || get_livez(&client)[0] == '\0');
     client_destroy(&client);
 
@@ -365,7 +370,7 @@ Test(tls, client_certificates_are_required)
     directory_remove();
 }
 
-/* The answer meets a session that has failed. */
+/* The response is written to a TLS session that has already failed. */
 Test(tls, invalid_record_after_a_pending_request_affects_no_other_client)
 {
     static const char request[] = "DELETE /a HTTP/1.1\r\nHost: x\r\n\r\n";

@@ -1,6 +1,6 @@
 /*
- * wall_clock: the clock that libh2o's event loop goes by, for tests in which somebody sets it.
- * For one file of a test program.
+ * Overrides gettimeofday(), which libh2o's event loop uses, so that a test can shift the wall clock
+ * by wall_step_s. Include this header in only one file of a test program.
  */
 #ifndef METASTORE_TESTS_UNIT_APID_WALL_CLOCK_H
 #define METASTORE_TESTS_UNIT_APID_WALL_CLOCK_H

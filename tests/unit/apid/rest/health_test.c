@@ -1,5 +1,5 @@
 /*
- * health: which state makes which page say what.
+ * Tests the responses of /health, /livez and /readyz for each node state.
  */
 #include "apid/rest/health.h"
 
@@ -85,7 +85,7 @@ Test(health, readyz_requires_commit_ability_and_catch_up)
     state.commit = state.applied;
     state.catch_up_index = state.applied;
     expect(readyz_response(&state), 200, "ok\n");
-    state.catch_up_index++; /* the leader has more, and this node has not been there yet */
+    state.catch_up_index++; /* This node has not yet reached the leader's commit index. */
     expect(readyz_response(&state), 503, "catching up\n");
     state.quorum_stalled = true;
     expect(readyz_response(&state), 503, "no majority stores writes\n");

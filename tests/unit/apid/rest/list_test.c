@@ -1,5 +1,5 @@
 /*
- * list: the JSON of a listing, byte by byte, and where it is cut.
+ * Tests the exact JSON of key listings, their truncation and their key ranges.
  */
 #include "apid/rest/list.h"
 
@@ -29,7 +29,7 @@ static json_t *parsed(const struct list *list)
     return json;
 }
 
-/* One listed key and value, as text. */
+/* Checks that a listing of one key contains the expected JSON for its key and value. */
 static void expect_entry(const void *key, size_t key_bytes, const void *value, size_t value_bytes,
                          const char *expected)
 {
@@ -142,7 +142,7 @@ Test(list, first_entry_is_included_at_any_size)
     free(value);
 }
 
-/* ---- the range of a listing ------------------------------------------------------------------ */
+/* ---- key range of a listing ---- */
 
 static void expect_range(const char *prefix, const uint8_t *after, size_t after_bytes,
                          const char *key, size_t key_bytes, const char *end)
@@ -176,7 +176,7 @@ Test(list, range_starts_after_the_given_key)
 
     expect_range("/a/", (const uint8_t *)"/a/b", 4, "/a/b\0", 5, "/a0");
     expect_range("/a/", (const uint8_t *)"/A", 2, "/a/", 3, "/a0");
-    expect_range("/a/", (const uint8_t *)"/b", 2, "/a0", 3, "/a0"); /* nothing is left */
+    expect_range("/a/", (const uint8_t *)"/b", 2, "/a0", 3, "/a0"); /* The range is empty. */
     memset(longest, 0xff, sizeof(longest));
     memcpy(longest, "/a/b", 4);
     expect_range("/a/", longest, sizeof(longest), "/a/c", 4, "/a0");

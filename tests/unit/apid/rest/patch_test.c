@@ -1,5 +1,5 @@
 /*
- * patch: which JSON is a patch, and what it becomes.
+ * Tests the parsing of PATCH bodies into operations.
  */
 #include "apid/rest/patch.h"
 
@@ -94,7 +94,7 @@ Test(patch, invalid_patches_are_rejected)
     }
 }
 
-/* More than one transaction may hold, and no more than are promised. */
+/* Covers patches that exceed a single transaction, up to and just above PATCH_NAMES_MAX. */
 Test(patch, largest_patch_passes_ms_op_check)
 {
     static const size_t counts[] = {1, 128, 129, PATCH_NAMES_MAX - 1, PATCH_NAMES_MAX};

@@ -1,5 +1,5 @@
 /*
- * found: conditions of a GET, wherever the version was found.
+ * Tests the responses to conditional GET requests.
  */
 #include "apid/rest/read_response.h"
 

@@ -1,5 +1,5 @@
 /*
- * request: every row of the routes, and what is refused with which error.
+ * Tests the translation of every REST route, and the error for each kind of invalid request.
  */
 #include "apid/rest/request.h"
 
@@ -179,7 +179,7 @@ Test(request, listing_takes_limit_and_after)
     cr_assert_arr_eq(t->request.after, "/a/b+c d", 8);
 }
 
-/* Ignored, a parameter would be a request for something else. */
+/* Ignoring a parameter would silently change the meaning of the request. */
 Test(request, unknown_duplicate_and_misplaced_parameters_are_rejected)
 {
     static const struct {
@@ -210,7 +210,7 @@ Test(request, unknown_duplicate_and_misplaced_parameters_are_rejected)
     cr_assert_eq(simple("DELETE", "/2?prefix=true")->request.kind, API_DELETE_PREFIX);
 }
 
-/* A part would be taken for the whole (RFC 9110 14.5). */
+/* A partial value would be stored as the entire value (RFC 9110 14.5). */
 Test(request, content_range_is_rejected)
 {
     struct request_input input = {
@@ -290,7 +290,7 @@ Test(request, malformed_write_conditions_are_rejected)
     cr_assert_eq(conditional("PUT", "*", "*")->error, API_ERROR_TWO_CONDITIONS);
 }
 
-/* Several lines are one list (RFC 9110 5.3), and of a list we could only guess. */
+/* Repeated header lines form a list (RFC 9110 5.3), and lists of ETags are not supported. */
 Test(request, repeated_conditions_are_rejected_on_a_write_and_ignored_on_a_read)
 {
     struct request_input input = {.method = text("PUT"),

@@ -1,6 +1,6 @@
 /*
- * rest: writes and reads between clients and neighbours, and what becomes of them when a neighbour
- * dies, is full, is slow, or says no.
+ * Tests REST reads and writes end to end, including when raftd or storaged dies, is out of space,
+ * is slow or rejects a request.
  */
 #include "apid/rest/rest.h"
 
@@ -143,7 +143,7 @@ Test(rest, proposal_larger_than_the_link_gets_413)
     (void)close(fd);
 }
 
-/* storaged says whether its memory is full. */
+/* Sends STORE_SPACE, with which storaged reports whether the store is full. */
 static void send_store_space(uint32_t memory_full)
 {
     struct ms_store_space space = {.memory_full = memory_full};
@@ -184,7 +184,9 @@ Test(rest, full_rocksdb_store_is_reported_as_full_disk)
     (void)close(fd);
 }
 
-/* What a dead storaged said holds until its successor says something else. */
+/*
+ * The last space report stays in effect after storaged dies, until the new storaged sends its own.
+ */
 Test(rest, puts_resume_when_a_new_storaged_reports_space)
 {
     struct ms_command command;
@@ -217,7 +219,10 @@ Test(rest, reads_without_a_store_wait_until_their_deadline)
     (void)close(fd);
 }
 
-/* Starts apid on a node that is the only member, over the store that was sealed. */
+/*
+ * Starts apid as the only member, on the database of the memory fixture. Returns a client
+ * connection.
+ */
 static int start_single_node(void)
 {
     struct ms_raft_status status = {.self = 1, .leader = 1, .sole_voter = 1, .member_count = 1};
@@ -237,7 +242,7 @@ static const char *get(int fd, const char *target, const char *header)
     return fixture_request(fd, request);
 }
 
-/* Whoever sends HEAD reads the next answer right behind the head of this one. */
+/* After a HEAD response, the client expects the next response directly after the headers. */
 Test(rest, head_response_never_has_a_body)
 {
     static const char *const targets[] = {"/%", "/k?x", "/v3/x", "/livez", "*"};
@@ -345,7 +350,7 @@ Test(rest, linearizable_read_asks_for_an_index)
     (void)memory_put("/a", "value", 5);
     memory_close_writer();
     fixture_start(2000);
-    fixture_status(2, MEMORY_APPLIED); /* another node leads */
+    fixture_status(2, MEMORY_APPLIED); /* Another node is the leader. */
     fixture_open_store(1, 0);
     fd = fixture_connect(fixture.port);
     response = fixture_request(fd, "GET /a?consistency=serializable HTTP/1.1\r\nHost: x\r\n\r\n");
@@ -419,7 +424,10 @@ Test(rest, reads_continue_without_storaged_unless_it_crashed)
     (void)close(fd);
 }
 
-/* Many who ask for much at once are served by and by, not in one turn as long as a hang. */
+/*
+ * Many large concurrent reads are spread over several event loop iterations, so that apid does not
+ * appear hung.
+ */
 Test(rest, reads_per_iteration_are_bounded)
 {
     enum {
@@ -452,7 +460,7 @@ Test(rest, reads_per_iteration_are_bounded)
     memory_remove();
 }
 
-/* A follower that was brought back by a snapshot reads from another file. */
+/* After a follower installs a snapshot, reads must use the new database file. */
 Test(rest, reads_switch_to_a_new_store_epoch)
 {
     static const char request[] = "GET /a?consistency=serializable HTTP/1.1\r\nHost: x\r\n\r\n";
@@ -468,7 +476,7 @@ Test(rest, reads_switch_to_a_new_store_epoch)
     fixture_expect_start(fixture_request(fd, request), "HTTP/1.1 200");
     fixture_send(fd, "GET /a HTTP/1.1\r\nHost: x\r\n\r\n");
     fixture_wait_for(1);
-    fixture_open_store(2, 0); /* while a read waits for its index */
+    fixture_open_store(2, 0); /* The store changes while a read waits for its read index. */
     respond_to_read_index(MEMORY_APPLIED);
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 200");
     cr_assert_eq(fixture.apid.store->view.epoch, 2);
@@ -478,11 +486,15 @@ Test(rest, reads_switch_to_a_new_store_epoch)
     (void)close(fd);
 }
 
-/* A client of HTTP/2 that opens no window leaves all it asked for to us. */
+/*
+ * If an HTTP/2 client keeps its flow control window closed, all its responses stay buffered in the
+ * server.
+ */
 Test(rest, unread_responses_are_bounded)
 {
     static const char start[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-                                "\0\0\x06\x04\0\0\0\0\0\0\x04\0\0\0\0"; /* SETTINGS: window 0 */
+                                /* SETTINGS with an initial window of 0. */
+                                "\0\0\x06\x04\0\0\0\0\0\0\x04\0\0\0\0";
     /* HEADERS: GET http x /?prefix=true&consistency=serializable */
     static char list[] = "\0\0\x2d\x01\x05\0\0\0\x01\x82\x86\x01\x01x\x04\x26"
                          "/?prefix=true&consistency=serializable";
@@ -518,7 +530,9 @@ Test(rest, unread_responses_are_bounded)
         len_bytes += got > 0 ? (size_t)got : 0;
         fixture_run_once();
     }
-    /* Others wait for a moment, until it is clear that this client takes nothing. */
+    /*
+     * Other clients get 503 briefly, until the server disconnects the client that is not reading.
+     */
     other = fixture_connect(fixture.port);
     while (strncmp(fixture_request(other, list_by_http1), "HTTP/1.1 200", 12) != 0) {
         cr_assert_lt(ms_clock_elapsed_ms(begun, ms_clock_now()), FIXTURE_TIMEOUT_MS);
@@ -530,13 +544,14 @@ Test(rest, unread_responses_are_bounded)
     (void)close(fd);
 }
 
-/* HTTP/2 frames, RFC 9113 4.1 and RFC 7541: PUT /a on stream 1, then its cancellation. */
+/* Sends raw HTTP/2 frames (RFC 9113 4.1, RFC 7541): PUT /a on stream 1, followed by RST_STREAM. */
 Test(rest, stream_reset_cancels_the_request)
 {
     static const uint8_t preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
     static const uint8_t settings[] = {0, 0, 0, 4, 0, 0, 0, 0, 0};
-    static const uint8_t headers[] = {0, 0, 13,  1,   5,   0,    0, 0, 1,   /* the head */
-                                      2, 3, 'P', 'U', 'T', 0x86, 1, 1, 'x', /* of x */
+    static const uint8_t headers[] = {0, 0, 13,  1,   5,   0,    0, 0, 1,   /* Frame header. */
+                                      /* :method PUT, :scheme http, :authority x */
+                                      2, 3, 'P', 'U', 'T', 0x86, 1, 1, 'x',
                                       4, 2, '/', 'a'};
     static const uint8_t reset[] = {0, 0, 4, 3, 0, 0, 0, 0, 1, 0, 0, 0, 8};
     struct ms_command command;

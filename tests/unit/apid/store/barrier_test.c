@@ -1,5 +1,6 @@
 /*
- * barrier: what a read waits for, who releases it, and what the death of a neighbour changes.
+ * Tests what reads wait for in the barrier, what releases them, and how worker restarts affect
+ * them.
  */
 #include "apid/store/barrier.h"
 
@@ -9,7 +10,7 @@
 
 #define READS_MAX 8
 
-/* The neighbours and the store, played by the test. */
+/* Simulated raftd, storaged and store. */
 struct world {
     struct barrier barrier;
     struct ms_raft_status status;
@@ -18,8 +19,8 @@ struct world {
     bool is_busy;
     uint64_t now_ns;
     raft_index applied;
-    uint64_t index_request;  /* the last READ_INDEX */
-    uint64_t waited; /* the last WAIT_APPLIED, and its index */
+    uint64_t index_request;  /* id of the last READ_INDEX */
+    uint64_t waited; /* id of the last WAIT_APPLIED; waited_index is its index */
     raft_index waited_index;
     unsigned index_request_count;
     unsigned wait_count;
@@ -113,7 +114,7 @@ static void world_start(enum ms_read_mode mode)
     barrier_init(&world.barrier, &port, mode);
 }
 
-/* A read arrives: served at once, or queued. */
+/* Submits read i, which is either served immediately or queued. */
 static void arrive(size_t i, bool serializable)
 {
     raft_index index = 0;
@@ -127,7 +128,7 @@ static void arrive(size_t i, bool serializable)
     }
 }
 
-/* What finds no time is served by and by, without asking anybody. */
+/* A read that exceeds the read budget is served in a later iteration. */
 Test(barrier, reads_wait_when_the_budget_is_used_up)
 {
     world_start(MS_READ_SAFE);
@@ -182,7 +183,7 @@ Test(barrier, sole_voter_waits_for_the_floor_once_per_store)
     cr_assert(world.served[0]);
     arrive(1, false);
     cr_assert(world.served[1]);
-    world.applied = 11; /* cannot happen; but the floor is not looked at again */
+    world.applied = 11; /* impossible in practice; shows that the floor is not checked again */
     barrier_on_store_opened(&world.barrier, 12, false);
     arrive(2, false);
     cr_assert(world.served[2]);
@@ -191,7 +192,7 @@ Test(barrier, sole_voter_waits_for_the_floor_once_per_store)
     cr_assert_not(world.served[3], "a new store must wait for the floor again");
 }
 
-/* A learner answers its clients, too, maybe before the leader has applied what they wrote. */
+/* A learner may acknowledge a write to its client before the leader has applied it. */
 Test(barrier, sole_voter_with_a_learner_waits_for_what_is_committed)
 {
     world_start(MS_READ_SAFE);
@@ -211,7 +212,7 @@ Test(barrier, sole_voter_with_a_learner_waits_for_what_is_committed)
     arrive(1, false);
     cr_assert(world.served[1]);
     world.status.member_count = 1;
-    world.status.commit = 12; /* its own clients have their answers when it is applied */
+    world.status.commit = 12; /* the only member acknowledges writes only after applying them */
     arrive(2, false);
     cr_assert(world.served[2]);
 }
@@ -265,7 +266,7 @@ Test(barrier, one_read_index_serves_all_earlier_reads)
     arrive(0, false);
     arrive(1, false);
     barrier_pump(&world.barrier);
-    arrive(2, false); /* after the question: its answer may be too old for it */
+    arrive(2, false); /* arrives after READ_INDEX was sent, so that response may be too old */
     barrier_pump(&world.barrier);
     cr_assert_eq(world.index_request_count, 1);
     barrier_on_ready(&world.barrier, world.index_request, 10, 0);
@@ -351,7 +352,7 @@ Test(barrier, applied_index_is_rechecked_after_storaged_restart)
     barrier_pump(&world.barrier);
     cr_assert_eq(world.wait_count, 1);
     barrier_on_store_replaced(&world.barrier);
-    world.applied = 15; /* it got there before it died */
+    world.applied = 15; /* storaged applied the index before it died */
     barrier_on_store_opened(&world.barrier, 0, false);
     cr_assert(world.served[0]);
 }
@@ -402,18 +403,18 @@ Test(barrier, unreadable_status_requires_read_index)
     barrier_on_store_opened(&world.barrier, 0, true);
     arrive(0, false);
     cr_assert_not(world.served[0]);
-    barrier_remove(&world.ops[0]); /* its deadline passed */
+    barrier_remove(&world.ops[0]); /* as if its deadline had passed */
     barrier_pump(&world.barrier);
     cr_assert_eq(world.index_request_count, 0);
 }
 
-/* ---- a store that waits by itself ---- */
+/* ---- stores that wait for the index themselves ---- */
 
 static void world_start_waiting(enum ms_read_mode mode)
 {
     world_start(mode);
     world.barrier.port.store_waits = true;
-    world.applied = 0; /* not asked */
+    world.applied = 0; /* unused when store_waits is set */
 }
 
 Test(barrier, waiting_store_receives_the_index)

@@ -1,5 +1,6 @@
 /*
- * deadlines: the nearest comes first, whatever came and left in between.
+ * Tests that the deadline heap returns the earliest deadline after arbitrary insertions and
+ * removals.
  */
 #include "apid/store/deadlines.h"
 
@@ -20,7 +21,7 @@ Test(deadlines, stay_ordered_after_arbitrary_removals)
     cr_assert_eq(deadlines_init(&deadlines, COUNT), MS_OK);
     cr_assert_null(deadlines_first(&deadlines));
     for (size_t i = 0; i < COUNT; i++) {
-        at[i] = (uint64_t)rand() % 100; /* many are the same */
+        at[i] = (uint64_t)rand() % 100; /* produces many duplicates */
         cr_assert_eq(deadlines_add(&deadlines, (struct ms_instant){at[i]}, &heap_indexes[i]), MS_OK);
     }
     cr_assert_eq(deadlines_add(&deadlines, (struct ms_instant){0}, &heap_indexes[0]), MS_EFULL);

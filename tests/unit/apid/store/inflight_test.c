@@ -1,5 +1,5 @@
 /*
- * inflight: numbers, the acknowledged watermark, and what is sent again.
+ * Tests sequence numbers, the ack watermark and resending in the in-flight table.
  */
 #include "apid/store/inflight.h"
 
@@ -147,7 +147,7 @@ Test(inflight, old_operations_are_resent_after_unsent_ones)
     inflight_fini(&table);
 }
 
-/* What one copy did not do, another may have done. */
+/* One rejected copy does not mean that the other copies were not applied. */
 Test(inflight, operation_is_rejected_only_with_its_last_copy)
 {
     struct inflight table;
@@ -165,7 +165,7 @@ Test(inflight, operation_is_rejected_only_with_its_last_copy)
     inflight_fini(&table);
 }
 
-/* Random adds, sends, removals, resends and refusals against the plainest possible model. */
+/* Compares random adds, sends, removals, resends and rejections with a simple model. */
 Test(inflight, agrees_with_a_model)
 {
     const char *text = getenv("MS_SEED");

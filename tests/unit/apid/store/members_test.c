@@ -1,6 +1,6 @@
 /*
- * members: changes of the membership between a client and raftd, and what the client is told when
- * raftd refuses, dies or is silent.
+ * Tests membership changes from an HTTP client to raftd, including rejections, raftd crashes and
+ * timeouts.
  */
 #include "apid/store/store.h"
 
@@ -17,7 +17,7 @@ static void start_add(int fd, const char *id, const char *url)
     fixture_send(fd, request);
 }
 
-/* Takes the next request off the link; url gets the tail. */
+/* Receives the next MEMBER_REQUEST and copies its payload to url. */
 static struct ms_member_request receive_request(char *url, size_t url_bytes)
 {
     struct ms_ipc_message message = fixture_message(&fixture.raftd, MS_IPC_MEMBER_REQUEST);
@@ -80,7 +80,7 @@ Test(members, requests_reach_raftd_and_complete)
     cr_assert_eq(fixture.apid.store->deadlines.count, 0);
     cr_assert_eq(fixture.apid.store->changes_count, 0);
 
-    /* That is a key as well: it may be meant. */
+    /* "/5" is also an existing key, so the request is ambiguous. */
     fixture_expect_start(fixture_request(fd, "DELETE /5 HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 409");
     view_close(&fixture.apid.store->view);
     memory_remove();
@@ -133,7 +133,7 @@ Test(members, invalid_request_is_not_sent_to_raftd)
     (void)close(fd);
 }
 
-/* Whether the dead raftd had passed it on, nobody knows; a second copy might do it twice. */
+/* The dead raftd may have forwarded the request, so resending could apply it twice. */
 Test(members, a_raftd_that_dies_leaves_the_outcome_unknown)
 {
     const struct ms_control_peer_down down = {.role = MS_ROLE_RAFTD, .end = MS_END_KILLED};
@@ -187,7 +187,7 @@ Test(members, a_deadline_leaves_the_outcome_unknown)
     response = fixture_receive(fd, false);
     fixture_expect_start(response, "HTTP/1.1 504");
     cr_assert_not_null(strstr(response, "the outcome is unknown"), "%s", response);
-    respond(request.request, MS_MEMBER_OK, ""); /* too late: nobody waits */
+    respond(request.request, MS_MEMBER_OK, ""); /* the call has already timed out */
     respond(0, MS_MEMBER_OK, "");
     fixture_run_once();
     cr_assert_eq(fixture.apid.store->changes_count, 0);

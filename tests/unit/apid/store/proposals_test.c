@@ -1,5 +1,5 @@
 /*
- * proposals: what becomes of those that are lost, repeated, refused, or have to wait for room.
+ * Tests proposals that are lost, resent, rejected, or delayed by a full ring.
  */
 #include "apid/store/private.h"
 
@@ -25,12 +25,12 @@ Test(proposals, pending_proposal_is_resent_with_the_same_id)
     cr_assert_eq(ms_metrics_get(fixture.apid.rest.metrics, MS_METRIC_API_RESENT), 2);
     fixture_apply(again, MS_RESULT_OK, 2);
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 204");
-    fixture_apply(again, MS_RESULT_OK, 2); /* the answer to the other copy */
+    fixture_apply(again, MS_RESULT_OK, 2); /* the result for the other copy */
     fixture_run_once();
     (void)close(fd);
 }
 
-/* The first copy went to a raftd that died: it may be in the log. */
+/* The first copy went to a raftd that died, so it may be in the log. */
 Test(proposals, rejection_of_a_second_copy_does_not_fail_the_call)
 {
     struct ms_command command;
@@ -79,7 +79,7 @@ Test(proposals, result_may_arrive_after_a_second_copy_is_rejected)
     (void)close(fd);
 }
 
-/* A removed node does not hear of what becomes of the first copy. */
+/* A removed node never learns the outcome of the first copy. */
 Test(proposals, removal_of_the_node_fails_the_call_immediately)
 {
     struct ms_command command;
@@ -157,7 +157,7 @@ Test(proposals, lost_proposals_are_proposed_again)
     (void)close(fds[1]);
 }
 
-/* Turns the loop for a while; returns how many proposals came. */
+/* Runs the event loop for duration_ms and returns the number of proposals that raftd received. */
 static unsigned count_proposals(uint64_t duration_ms)
 {
     struct ms_instant start = ms_clock_now();
@@ -174,7 +174,7 @@ static unsigned count_proposals(uint64_t duration_ms)
     return count;
 }
 
-/* A follower passes proposals on, and they may be lost without anybody noticing. */
+/* A follower forwards proposals to the leader and cannot detect their loss. */
 Test(proposals, follower_resends_after_an_election_timeout)
 {
     unsigned count;
@@ -221,7 +221,7 @@ Test(proposals, timeout_reports_an_unknown_outcome)
     response = fixture_receive(fd, false);
     fixture_expect_start(response, "HTTP/1.1 504 Gateway Timeout\r\n");
     fixture_expect_part(response, "the outcome is unknown");
-    fixture_apply(id, MS_RESULT_OK, 2); /* too late: nobody waits */
+    fixture_apply(id, MS_RESULT_OK, 2); /* the call has already timed out */
     fixture_run_once();
     fixture_start_put(fd, "/b", "v");
     (void)fixture_expect_proposal("/b", &command);

@@ -1,5 +1,5 @@
 /*
- * remote: reads that storaged carries out: asked for, answered, asked for again, given up.
+ * Tests reads served by storaged: requests, responses, retries and timeouts.
  */
 #include "apid/store/private.h"
 
@@ -15,7 +15,7 @@ static void open_store(raft_index floor)
     ms_link_flush(&fixture.storaged);
 }
 
-/* A node of one member, whose store only storaged reads. */
+/* Starts a single-member node with the RocksDB engine, so that all reads go to storaged. */
 static void start(uint64_t timeout_ms)
 {
     struct ms_raft_status status = {.self = 1, .leader = 1, .sole_voter = 1, .member_count = 1};
@@ -27,7 +27,7 @@ static void start(uint64_t timeout_ms)
     fixture_run_once();
 }
 
-/* A new connection, over which a GET of the target was sent. */
+/* Opens a connection, sends a GET for target, and returns the socket. */
 static int start_get(const char *target)
 {
     int fd = fixture_connect(fixture.port);
@@ -38,7 +38,7 @@ static int start_get(const char *target)
     return fd;
 }
 
-/* The next STORE_GET, of this key; *out is its fixed part. */
+/* Receives the next STORE_GET, checks its key and revision, and copies its body to *out. */
 static void expect_get(const char *key, uint64_t revision, struct ms_store_get *out)
 {
     struct ms_ipc_message message = fixture_message(&fixture.storaged, MS_IPC_STORE_GET);
@@ -84,7 +84,7 @@ static void expect_list(struct bounds *out)
     ms_link_release(&fixture.storaged);
 }
 
-/* A page of the keys in the text, which are one letter each, with empty values. */
+/* Sends a STORE_KEYS page with one key, "/<letter>", for each letter. The values are empty. */
 static void respond_list(uint64_t request, uint64_t revision, const char *letters, const char *next)
 {
     const size_t entry_bytes = sizeof(struct ms_store_key) + 8;
@@ -196,7 +196,7 @@ Test(remote, serializable_reads_need_no_index)
     (void)close(fd);
 }
 
-/* In a cluster raftd says from which index on; storaged, not apid, waits until it is applied. */
+/* In a cluster, raftd supplies the read index, and storaged rather than apid waits for it. */
 Test(remote, the_read_index_goes_with_the_request)
 {
     struct ms_ipc_message message;
@@ -233,14 +233,14 @@ Test(remote, responses_may_arrive_in_any_order)
     for (size_t i = 3; i-- > 0;) {
         respond_get(gets[i].request, MS_OK, keys[i], 2);
     }
-    respond_get(gets[0].request, MS_OK, "again", 2); /* nobody waits for that */
+    respond_get(gets[0].request, MS_OK, "again", 2); /* a duplicate response is ignored */
     for (size_t i = 0; i < 3; i++) {
         fixture_expect_part(fixture_receive(fds[i], false), keys[i]);
         (void)close(fds[i]);
     }
 }
 
-/* What is not answered is asked for anew, once the next storaged says from where on it is safe. */
+/* Pending reads are resent once the new storaged has reported its read floor. */
 Test(remote, reads_survive_a_storaged_restart)
 {
     const struct ms_control_peer_down down = {.role = MS_ROLE_STORAGED, .end = MS_END_KILLED};
@@ -306,7 +306,8 @@ Test(remote, listing_is_assembled_from_pages_at_one_revision)
     cr_assert_str_eq(bounds.from, "/c");
     cr_assert_eq(bounds.list.revision, 33);
     cr_assert_eq(bounds.list.limit, 4);
-    respond_list(bounds.list.request, 33, "", "/f"); /* nothing in it but the place to go on */
+    /* an empty page with only a continuation key */
+    respond_list(bounds.list.request, 33, "", "/f");
     expect_list(&bounds);
     cr_assert_str_eq(bounds.from, "/f");
     respond_list(bounds.list.request, 33, "ghij", "/j");
@@ -402,7 +403,7 @@ Test(remote, concurrent_listings_are_limited)
         fixture_wait_for(i + 1);
     }
     other = start_get("/a");
-    expect_get("/a", 0, &get); /* nothing else came before it */
+    expect_get("/a", 0, &get); /* the waiting listings were not sent before this request */
     respond_get(get.request, MS_OK, "v", 2);
     fixture_expect_start(fixture_receive(other, false), "HTTP/1.1 200");
     respond_list(bounds[3].list.request, 9, "a", "");
@@ -463,9 +464,9 @@ Test(remote, a_deadline_ends_the_wait)
     (void)close(fd);
 }
 
-/* ---- what is not as the catalogue promises -------------------------------------------------- */
+/* ---- protocol violations ------------------------------------------------------------------- */
 
-/* Hands a page to the read of a listing that waits; whether it was taken. */
+/* Starts a listing and delivers the given page to it. Returns true if the page was accepted. */
 static bool page_is_accepted(struct ms_store_keys keys, const void *payload, size_t payload_bytes)
 {
     struct bounds bounds;

@@ -1,5 +1,5 @@
 /*
- * store: calls as any dialect makes them, with raftd and storaged played by the test.
+ * Tests the store's API directly, with the test acting as raftd and storaged.
  */
 #include "apid/store/store.h"
 
@@ -7,18 +7,18 @@
 #include "tests/unit/apid/api_fixture.h"
 #include "tests/unit/apid/memory_fixture.h"
 
-/* What one call gave back, copied. */
+/* A copy of the result of one call. */
 struct outcome {
     unsigned count;
     enum store_status status;
     uint32_t code;
     uint64_t revision;
     struct ms_op_result op;
-    char first[64];  /* the value of the first key, or the body */
-    char letters[8]; /* the last ones of the keys that a visitor took */
+    char first[64];  /* the value of the first returned key */
+    char letters[8]; /* the last character of each visited key */
     unsigned begun;
     uint64_t ttl_s;
-    struct store_call *cancels; /* when it is done */
+    struct store_call *cancels; /* a call to cancel from the done callback, or NULL */
 };
 
 static void on_done(void *ctx, const struct store_result *result)
@@ -75,7 +75,7 @@ static void wait_for(const struct outcome *outcome, unsigned count)
 
 /* ---- proposals ------------------------------------------------------------------------------- */
 
-/* The next proposal, which is an operation; tree borrows from data. */
+/* Receives the next proposal and decodes its operation into tree, which points into data. */
 static struct ms_op_id expect_op(struct ms_op_tree *tree, uint8_t data[512])
 {
     struct ms_ipc_message message = fixture_message(&fixture.raftd, MS_IPC_PROPOSE);
@@ -99,7 +99,7 @@ static void send_apply_result(struct ms_op_id id, const uint8_t *body, size_t bo
                    body_bytes);
 }
 
-/* The result of a put that found "old". */
+/* Writes the result of a put whose previous value was "old". */
 static void write_previous(struct ms_result_writer *writer)
 {
     const struct ms_kv previous = {.key = (const uint8_t *)"/a",
@@ -213,7 +213,7 @@ Test(store, every_call_has_its_own_deadline)
     cr_assert_eq(store_next_due_ms(fixture.apid.store, ms_clock_now()), -1);
 }
 
-/* ---- reads that storaged carries out --------------------------------------------------------- */
+/* ---- reads served by storaged ---------------------------------------------------------------- */
 
 static void start_with_rocksdb(void)
 {
@@ -242,7 +242,7 @@ static uint64_t expect_read(struct ms_op_tree *tree, uint8_t data[512])
     return read.request;
 }
 
-/* Sends len_bytes of the body from offset on. */
+/* Sends len_bytes of body, starting at offset, as one STORE_RESULT. */
 static void send_read_result(uint64_t request, const struct ms_result_writer *body, size_t offset,
                         size_t len_bytes)
 {
@@ -255,7 +255,7 @@ static void send_read_result(uint64_t request, const struct ms_result_writer *bo
                    len_bytes);
 }
 
-/* The keys /b and /a. */
+/* Writes a range result with the keys /b and /a. */
 static void write_range(struct ms_result_writer *writer)
 {
     struct ms_kv kv = {.key_bytes = 2, .value = (const uint8_t *)"value", .value_bytes = 5};
@@ -349,7 +349,10 @@ Test(store, read_survives_a_storaged_restart_mid_result)
     ms_result_writer_fini(&body);
 }
 
-/* Who names a revision gets that one, or hears that it is gone; no other one is as good. */
+/*
+ * A read at an explicit revision must fail if that revision is compacted, rather than restart at a
+ * newer one.
+ */
 Test(store, explicit_compacted_revision_is_reported)
 {
     static const struct store_visitor visitor = {.begin = begin, .visit = visit};
@@ -390,7 +393,7 @@ Test(store, explicit_compacted_revision_is_reported)
 
 /* ---- leases ---------------------------------------------------------------------------------- */
 
-/* The leases of a store in memory are storaged's to tell, too. */
+/* Lease reads go to storaged even with the memory engine. */
 Test(store, lease_reads_pass_the_read_barrier)
 {
     const struct ms_control_peer_down down = {.role = MS_ROLE_STORAGED, .end = MS_END_KILLED};
@@ -421,7 +424,7 @@ Test(store, lease_reads_pass_the_read_barrier)
         ms_link_release(&fixture.storaged);
         cr_assert_eq(lease_request.lease, 9);
         cr_assert_eq(lease_request.index, MEMORY_APPLIED);
-        if (i == 0) { /* the next one is asked, and the barrier before */
+        if (i == 0) { /* after a storaged restart, the read passes the barrier again */
             store_on_peer_down(fixture.apid.store, &down);
             fixture_link_storaged();
             fixture_open_store(1, 0);
@@ -438,9 +441,9 @@ Test(store, lease_reads_pass_the_read_barrier)
     memory_remove();
 }
 
-/* ---- calls that end each other --------------------------------------------------------------- */
+/* ---- cancellation from done callbacks -------------------------------------------------------- */
 
-/* One answer of raftd releases both; the first one takes the other with it. */
+/* One READ_READY releases both reads, and the first read's callback cancels the second. */
 Test(store, done_may_cancel_a_read_released_at_the_same_time)
 {
     const struct ms_op op = range_of("/a", "");
@@ -472,7 +475,10 @@ Test(store, done_may_cancel_a_read_released_at_the_same_time)
     memory_remove();
 }
 
-/* A dialect may drop a whole connection when one of its calls ends. */
+/*
+ * An API front end may close a whole connection, canceling its other calls, when one call
+ * completes.
+ */
 Test(store, done_may_cancel_the_call_that_is_next)
 {
     const struct ms_op op = range_of("/a", "");

@@ -1,17 +1,17 @@
 /*
- * view: reads from a memory engine's file.
+ * Tests direct reads from the memory engine.
  */
 #include "apid/store/view.h"
 
 #include "common/kv/op.h"
 #include "tests/unit/apid/memory_fixture.h"
 
-/* What a reading gave back, copied. */
+/* A copy of the result of the last read. */
 static struct {
     struct ms_op_result op;
-    struct ms_kv kv; /* the first one; value is in text */
+    struct ms_kv kv; /* the first returned key; its value is copied to `text` */
     char text[4096];
-    char visited[64]; /* the last letters of the keys that a visitor took */
+    char visited[64]; /* the last character of each visited key */
     uint32_t code;
     unsigned count;
 } got;

@@ -1,5 +1,5 @@
 /*
- * arena: the limit holds, and lists keep what is in them.
+ * Tests the arena's size limit and the growth of lists.
  */
 #include "apid/v3/arena.h"
 

@@ -1,4 +1,7 @@
-/* The files that describe the API: whole, and nothing in them that they do not lead to. */
+/*
+ * Tests that the generated file descriptors are complete and that all their type references
+ * resolve.
+ */
 #include "apid/v3/descriptor.h"
 
 #include "apid/v3/proto.h"
@@ -26,7 +29,10 @@ static struct v3_file_descriptor describe(const struct v3_file *file)
     return described;
 }
 
-/* Whether a type that a file refers to (".package.Name") is its own, or of one that it names. */
+/*
+ * Returns true if a type reference (".package.Name") resolves to `file` itself or to one of its
+ * dependencies.
+ */
 static bool can_find(const struct v3_file *file, struct v3_span reference)
 {
     const struct v3_file *found;
@@ -74,7 +80,10 @@ static size_t check_methods(const struct v3_file *file, const struct v3_file_des
     return count;
 }
 
-/* But errors in JSON, and the descriptions themselves, which nobody sends. */
+/*
+ * The JSON gateway errors and the descriptor messages are excluded, because no gRPC method uses
+ * them.
+ */
 Test(v3_descriptor, files_describe_every_call_and_message)
 {
     size_t messages = 0;
@@ -121,7 +130,7 @@ Test(v3_descriptor, symbols_resolve_to_files)
     }
 }
 
-/* As protoc has it: a number, a label and a type, and that the first of a one-of is number 0. */
+/* As with protoc, the descriptor has a number, a label, a type and an explicit oneof_index of 0. */
 Test(v3_descriptor, field_descriptor_matches_protoc)
 {
     const struct v3_file_descriptor described = describe(v3_file_by_name(V3_TEXT("rpc.proto")));

@@ -1,5 +1,5 @@
 /*
- * fixture: messages from and to literals, with either codec.
+ * Helpers that decode messages from literals and compare their encodings, for either codec.
  */
 #ifndef METASTORE_TESTS_UNIT_APID_V3_FIXTURE_H
 #define METASTORE_TESTS_UNIT_APID_V3_FIXTURE_H
@@ -10,10 +10,10 @@
 
 #include "apid/v3/codec.h"
 
-/* Each test is a process of its own. */
+/* Each test runs in its own process, so the arena is never reset. */
 static struct v3_arena arena = {.limit_bytes = 1 << 20};
 
-/* Reads beyond the text are seen by a sanitizer: it has memory of its own. */
+/* Decodes a copy of `text`, so that a sanitizer can detect reads past its end. */
 static inline int decode_span(const struct v3_codec *codec, const struct v3_type *type,
                             struct v3_span text, void *message)
 {
@@ -26,7 +26,7 @@ static inline int decode_span(const struct v3_codec *codec, const struct v3_type
 
 #define READ(codec, type, literal, message) decode_span((codec), (type), V3_TEXT(literal), (message))
 
-/* Whether the message is written as exactly that. */
+/* Returns true if `message` encodes to exactly `expected`. */
 static inline bool encodes_as(const struct v3_codec *codec, const struct v3_type *type,
                               const void *message, struct v3_span expected)
 {
@@ -42,6 +42,7 @@ static inline bool encodes_as(const struct v3_codec *codec, const struct v3_type
     return is_same;
 }
 
+/* Returns true if `span` equals the string `text`. */
 static inline bool span_is(struct v3_span span, const char *text)
 {
     return span.len_bytes == strlen(text) && memcmp(span.data, text, span.len_bytes) == 0;

@@ -1,4 +1,7 @@
-/* gRPC's frames, codes and streams, from a client's HTTP/2 to the store and back. */
+/*
+ * Tests gRPC framing, status codes and streams end to end, from an HTTP/2 client to the store and
+ * back.
+ */
 #include "apid/v3/reply.h"
 #include "common/be.h"
 #include "tests/unit/apid/http/http2_fixture.h"
@@ -19,13 +22,13 @@ static void start(const char *body, size_t body_bytes)
 
 #define START(literal) start((literal), sizeof(literal) - 1)
 
-/* Each test has a process: one call in it. */
+/* Starts a call. Each test runs in its own process and makes one call. */
 static void call(const char *path)
 {
     cr_assert_gt(http2_request(&client, "POST", path, true), 0);
 }
 
-/* The same as http2_expect for a log with zeros in it, which stays as it is. */
+/* Like http2_expect(), but for bytes that may include NUL. The log is not cleared. */
 static void expect_bytes(const void *bytes, size_t len_bytes)
 {
     const struct ms_instant begun = ms_clock_now();
@@ -38,7 +41,7 @@ static void expect_bytes(const void *bytes, size_t len_bytes)
 
 #define EXPECT(literal) expect_bytes((literal), sizeof(literal) - 1)
 
-/* The next command that comes out of the store; *out is valid until the one after it. */
+/* Receives the next proposed command. *out is valid until the following command arrives. */
 static struct ms_op_id expect_command(struct ms_command *out)
 {
     const struct ms_instant begun = ms_clock_now();
@@ -63,7 +66,7 @@ Test(grpc, unary_response_is_one_message_and_trailers)
     fixture_status(1, 1);
     call("/grpc.health.v1.Health/Check");
     EXPECT("[:status=200 ]");
-    EXPECT("(\0\0\0\0\2\x08\1)"); /* field 1, the status, is 1: serving */
+    EXPECT("(\0\0\0\0\2\x08\1)"); /* Field 1 (status) is 1 (SERVING). */
     EXPECT("[grpc-status=0 ]end");
 }
 
@@ -101,10 +104,11 @@ Test(grpc, call_without_hasleader_waits_for_a_leader)
     fixture_status(0, 1);
     call("/etcdserverpb.KV/Put");
     fixture_apply(expect_command(&command), MS_RESULT_OK, 7);
-    EXPECT("(\0\0\0\0\6\n\4\x10\1\x18\7)"); /* the header: member 1, revision 7 */
+    /* The response header has member ID 1 and revision 7. */
+    EXPECT("(\0\0\0\0\6\n\4\x10\1\x18\7)");
 }
 
-/* The shorter one says all there is to say. */
+/* A put that only sets a value uses the smaller MS_COMMAND_PUT. */
 Test(grpc, plain_put_uses_the_put_command)
 {
     struct ms_command command;
@@ -134,7 +138,7 @@ Test(grpc, a_put_with_a_lease_is_an_operation)
 static char frames[65536];
 static size_t frames_bytes;
 
-/* Adds a compressed message that has the text count times. */
+/* Appends a compressed gRPC message that holds `count` copies of `text`. */
 static void add_compressed(const char *text, size_t text_bytes, size_t count)
 {
     char *frame = frames + frames_bytes;
@@ -165,7 +169,7 @@ Test(grpc, messages_may_be_compressed)
     EXPECT("[grpc-status=0 ]end");
 }
 
-/* Lease 5, while the next request comes that takes the place of the first one's bytes. */
+/* One stream renews leases 5, 6 and 7. Only the second request is uncompressed. */
 Test(grpc, compressed_and_plain_requests_follow_each_other)
 {
     struct ms_command command;
@@ -199,7 +203,8 @@ Test(grpc, decompression_over_budget_waits_for_the_next_iteration)
 
     add_compressed("\x08\5", 2, 1);
     start_compressed("gzip");
-    fixture.apid.v3.decompressed_in_iteration = SIZE_MAX; /* by others */
+    /* Simulate that other calls have used up the decompression budget. */
+    fixture.apid.v3.decompressed_in_iteration = SIZE_MAX;
     call("/etcdserverpb.Lease/LeaseKeepAlive");
     fixture_apply(expect_command(&command), MS_RESULT_LEASE_NOT_FOUND, 7);
     EXPECT("[grpc-status=0 ]end");
@@ -224,7 +229,7 @@ Test(grpc, compressed_message_requires_grpc_encoding)
     http2_expect(&client, "grpc-status=13 ");
 }
 
-/* ---- requests that are none ------------------------------------------------------------------ */
+/* ---- malformed requests and streams ---- */
 
 Test(grpc, a_request_that_ends_early_is_an_error)
 {
@@ -240,7 +245,7 @@ Test(grpc, huge_length_prefix_is_rejected_immediately)
     http2_expect(&client, "grpc-status=8 ");
 }
 
-/* The second request of a stream comes in two parts, and while the first is being answered. */
+/* The stream's second request arrives in two parts while the first is still in progress. */
 Test(grpc, stream_responses_are_in_request_order)
 {
     struct ms_command command;
@@ -257,7 +262,7 @@ Test(grpc, stream_responses_are_in_request_order)
     client.body_ends = true;
     (void)nghttp2_session_resume_data(client.session, 1);
     fixture_apply(id, MS_RESULT_LEASE_NOT_FOUND, 7);
-    EXPECT("\x10\5)"); /* field 2, the lease */
+    EXPECT("\x10\5)"); /* Field 2 is the lease ID. */
     id = expect_command(&command);
     cr_assert_eq(command.lease.lease, 6);
     fixture_apply(id, MS_RESULT_LEASE_NOT_FOUND, 7);
@@ -281,7 +286,10 @@ Test(grpc, renewals_are_pipelined_and_responses_stay_in_order)
     cr_assert_eq(fixture.apid.v3.renewals, 0);
 }
 
-/* Far more than a stream may hold: the client waits for its window, and nothing is refused. */
+/*
+ * The client sends far more than a stream may buffer. Flow control delays it, and no request is
+ * rejected.
+ */
 Test(grpc, fast_client_is_slowed_by_flow_control)
 {
     enum {
@@ -291,7 +299,8 @@ Test(grpc, fast_client_is_slowed_by_flow_control)
     static char body[COUNT * BYTES];
     struct ms_command command;
 
-    for (size_t i = 0; i < COUNT; i++) { /* lease 5, and a field that nobody knows */
+    for (size_t i = 0; i < COUNT; i++) {
+        /* Each message holds lease 5 and an unknown field as padding. */
         memcpy(body + i * BYTES, "\0\0\0\0\x3b\x08\5\x7a\x37", 9);
     }
     start(body, sizeof(body));
@@ -365,9 +374,9 @@ Test(grpc, stream_reset_ends_the_call)
     }
 }
 
-/* ---- streams that last ----------------------------------------------------------------------- */
+/* ---- long-lived streams ---- */
 
-/* No leader, for so long. */
+/* Publishes a Raft status in which there has been no leader for since_ms. */
 static void lose_leader(uint64_t since_ms)
 {
     static struct ms_raft_status status;
@@ -381,11 +390,11 @@ Test(grpc, health_watch_reports_changes)
     START("\0\0\0\0\0");
     fixture_status(1, 1);
     call("/grpc.health.v1.Health/Watch");
-    EXPECT("(\0\0\0\0\2\x08\1)"); /* serving */
+    EXPECT("(\0\0\0\0\2\x08\1)"); /* SERVING */
     lose_leader(0);
-    EXPECT("(\0\0\0\0\2\x08\2)"); /* not serving */
+    EXPECT("(\0\0\0\0\2\x08\2)"); /* NOT_SERVING */
     fixture_status(1, 1);
-    EXPECT("(\0\0\0\0\2\x08\2)(\0\0\0\0\2\x08\1)"); /* each once */
+    EXPECT("(\0\0\0\0\2\x08\2)(\0\0\0\0\2\x08\1)"); /* Each change is reported once. */
     fixture.apid.v3.is_draining = true;
     EXPECT("[grpc-status=14 grpc-message=etcdserver: server stopped ]end");
 }
@@ -424,7 +433,7 @@ Test(grpc, hasleader_stream_ends_after_prolonged_leader_loss)
 
 Test(grpc, canceling_a_nonexistent_downgrade_succeeds)
 {
-    START("\0\0\0\0\2\x08\2"); /* cancel */
+    START("\0\0\0\0\2\x08\2"); /* The action is CANCEL. */
     fixture_status(1, 1);
     call("/etcdserverpb.Maintenance/Downgrade");
     EXPECT("3.6.0)[grpc-status=0 ]end");
@@ -434,7 +443,8 @@ Test(grpc, canceling_a_nonexistent_downgrade_succeeds)
 
 Test(grpc, reflection_lists_services_and_reports_unknown_symbols)
 {
-    START("\0\0\0\0\2\x3a\0\0\0\0\0\3\x22\1x"); /* the services, and a symbol */
+    /* Request the list of services, then an unknown symbol. */
+    START("\0\0\0\0\2\x3a\0\0\0\0\0\3\x22\1x");
     call("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo");
     EXPECT("\n\x0f"
            "etcdserverpb.KV");
@@ -453,7 +463,7 @@ static void expect_read(struct ms_backup_read *read, uint64_t offset)
     cr_assert_eq(read->offset, offset);
 }
 
-/* Answers with a piece of six bytes. */
+/* Responds to a BACKUP_READ with one chunk of a six-byte backup. */
 static void send_chunk(const struct ms_backup_read *read, const char *chunk)
 {
     const struct ms_backup_chunk header = {
@@ -478,7 +488,7 @@ Test(grpc, snapshot_is_streamed_with_its_sha256)
     start_snapshot();
     expect_read(&read, 0);
     send_chunk(&read, "abcd");
-    EXPECT("\x10\2\x1a\4abcd\"\0053.6.0)"); /* 2 bytes remain */
+    EXPECT("\x10\2\x1a\4abcd\"\0053.6.0)"); /* Two bytes remain. */
     expect_read(&read, 4);
     send_chunk(&read, "ef");
     EXPECT("\x1a\2ef\"\0053.6.0)");
@@ -494,7 +504,8 @@ Test(grpc, a_snapshot_that_storaged_cannot_finish_ends_with_an_error)
 
     start_snapshot();
     expect_read(&read, 0);
-    fixture_link_storaged(); /* it died before it had begun: the next one begins */
+    /* storaged dies before the first chunk, so the request is sent again to its replacement. */
+    fixture_link_storaged();
     expect_read(&read, 0);
     send_chunk(&read, "abcd");
     expect_read(&read, 4);

@@ -1,5 +1,5 @@
 /*
- * packed: text in gzip's format, as clients send it.
+ * Creates gzip data as a client would send it.
  */
 #ifndef METASTORE_TESTS_UNIT_APID_V3_GZIP_FIXTURE_H
 #define METASTORE_TESTS_UNIT_APID_V3_GZIP_FIXTURE_H
@@ -8,7 +8,7 @@
 #include <string.h>
 #include <zlib.h>
 
-/* One member that has the text count times, written to dst; returns its length. */
+/* Writes one gzip member that holds `count` copies of `text` to `dst`, and returns its length. */
 static inline size_t gzip_repeated(const char *text, size_t text_bytes, size_t count, char *dst,
                           size_t capacity_bytes)
 {

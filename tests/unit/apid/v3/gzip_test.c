@@ -1,4 +1,6 @@
-/* Compressed messages: what comes out, and how much of it may. */
+/*
+ * Tests gzip decompression and its output limit.
+ */
 #include "apid/v3/gzip.h"
 
 #include <stdlib.h>
@@ -10,7 +12,7 @@ static char compressed[65536];
 
 static int decompress(size_t compressed_bytes, size_t max_bytes, uint8_t **out, size_t *out_bytes)
 {
-    /* Reads beyond the end are seen by a sanitizer: it has memory of its own. */
+    /* Use an exactly sized copy, so that a sanitizer can detect reads past the end. */
     uint8_t *copy = malloc(compressed_bytes);
     int rc;
 
@@ -59,7 +61,7 @@ Test(gzip, truncated_or_corrupt_input_is_rejected)
     for (size_t i = 0; i < compressed_bytes; i++) {
         cr_assert_eq(decompress(i, 10000, &out, &out_bytes), MS_ECORRUPT, "input truncated to %zu bytes", i);
     }
-    compressed[compressed_bytes - 5] ^= 1; /* the checksum */
+    compressed[compressed_bytes - 5] ^= 1; /* Corrupt the checksum. */
     cr_assert_eq(decompress(compressed_bytes, 10000, &out, &out_bytes), MS_ECORRUPT);
     compressed[compressed_bytes - 5] ^= 1;
     compressed[compressed_bytes] = 'x';

@@ -1,5 +1,5 @@
 /*
- * json_number: exact to the last digit, and nothing that only looks like a number.
+ * Tests that JSON integers are parsed exactly and that invalid numbers are rejected.
  */
 #include "apid/v3/json_number.h"
 

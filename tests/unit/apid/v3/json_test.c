@@ -1,5 +1,5 @@
 /*
- * json: what etcd's gateway would answer, and what it takes.
+ * Tests that the JSON codec produces and accepts the same JSON as etcd's gateway.
  */
 #include "apid/v3/json.h"
 
@@ -86,7 +86,7 @@ Test(v3_json, numbers_are_exact_as_numbers_and_as_strings)
     cr_assert(span_is(range.key, "\xff\xef"));
 }
 
-/* Some clients escape the slashes of base64. */
+/* Some clients escape the slashes in base64 text. */
 Test(v3_json, base64_may_have_escapes)
 {
     struct v3_put_request put;
@@ -171,7 +171,7 @@ Test(v3_json, empty_input_is_the_empty_message)
     cr_assert_eq(put.key.len_bytes, 0);
 }
 
-/* Every shorter text is one of which the rest has not come. */
+/* Every proper prefix of a valid message must be reported as incomplete, not as malformed. */
 Test(v3_json, truncated_input_returns_eagain)
 {
     static const char whole[] =

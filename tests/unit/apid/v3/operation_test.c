@@ -1,4 +1,7 @@
-/* Where the API's numbers and the store's differ, and what no recorded client has asked for. */
+/*
+ * Tests signed-to-unsigned conversions of KV requests, and edge cases that recorded client traffic
+ * does not cover.
+ */
 #include "apid/v3/operation.h"
 
 #include <stdlib.h>
@@ -59,7 +62,7 @@ Test(operation, too_many_operations_are_rejected_without_allocating)
     free(ops);
 }
 
-/* The arena is the bound on an answer: it is refused, not cut. */
+/* A response that exceeds the arena's limit fails instead of being truncated. */
 Test(operation, response_larger_than_the_arena_fails)
 {
     const struct ms_kv kv = {.key = (const uint8_t *)"a", .key_bytes = 1};

@@ -1,5 +1,5 @@
 /*
- * proto: the bytes of a known library, and input that none writes.
+ * Tests the protobuf codec against the output of protoc and against malformed input.
  */
 #include "apid/v3/proto.h"
 
@@ -63,7 +63,7 @@ Test(v3_proto, last_duplicate_field_wins_and_messages_merge)
                  MS_OK);
     cr_assert(range.count == 2 && range.header->revision == 5 && range.header->raft_term == 6);
 
-    /* a range, then a put: the put has nothing of the range */
+    /* The oneof is set to a range and then to a put. The put must not inherit the range's key. */
     cr_assert_eq(READ(&v3_proto, &v3_request_op_type, "\x0a\x03\x0a\x01\x61\x12\x02\x20\x01", &op),
                  MS_OK);
     cr_assert(op.which == V3_REQUEST_PUT && op.request_put->prev_kv);
@@ -74,7 +74,7 @@ Test(v3_proto, unknown_fields_are_skipped)
 {
     struct v3_put_request put;
 
-    /* 99: varint, 64 bits, bytes, a group with a group in it, 32 bits; then the key */
+    /* Unknown field 99 as varint, fixed64, bytes, nested group and fixed32, followed by the key. */
     cr_assert_eq(READ(&v3_proto, &v3_put_request_type,
                       "\x98\x06\x80\x01\x99\x06\x00\x00\x00\x00\x00\x00\x00\x00\x9a\x06\x01x"
                       "\x9b\x06\x0b\x08\x01\x0c\x9c\x06\x9d\x06\x00\x00\x00\x00\x0a\x01k",
@@ -87,18 +87,18 @@ Test(v3_proto, unknown_fields_are_skipped)
 Test(v3_proto, malformed_input_is_rejected)
 {
     static const struct v3_span texts[] = {
-        V3_TEXT("\x0a"),                                                 /* no length */
-        V3_TEXT("\x0a\x02\x61"),                                         /* longer than the text */
-        V3_TEXT("\x0a\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"),         /* 2^64 - 1 */
-        V3_TEXT("\x08\x01"),                                             /* a key as a number */
-        V3_TEXT("\x1a\x01\x61"),                                         /* a lease as bytes */
-        V3_TEXT("\x18\x80"),                                             /* half a number */
-        V3_TEXT("\x18\xff\xff\xff\xff\xff\xff\xff\xff\xff\x02"),         /* over 64 bits */
-        V3_TEXT("\x18\x80\x80\x80\x80\x80\x80\x80\x80\x80\x80\x80\x01"), /* no end */
-        V3_TEXT("\x00\x01"),                                             /* field 0 */
-        V3_TEXT("\x9e\x06"),                                             /* no such wire type */
-        V3_TEXT("\x9b\x06\x08\x01"),                                     /* a group without end */
-        V3_TEXT("\x9c\x06"),                                             /* and without beginning */
+        V3_TEXT("\x0a"),                                                 /* Missing length. */
+        V3_TEXT("\x0a\x02\x61"),                                         /* Length exceeds the input. */
+        V3_TEXT("\x0a\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"),         /* Length of 2^64 - 1. */
+        V3_TEXT("\x08\x01"),                                             /* Key encoded as a varint. */
+        V3_TEXT("\x1a\x01\x61"),                                         /* Lease encoded as bytes. */
+        V3_TEXT("\x18\x80"),                                             /* Truncated varint. */
+        V3_TEXT("\x18\xff\xff\xff\xff\xff\xff\xff\xff\xff\x02"),         /* Varint over 64 bits. */
+        V3_TEXT("\x18\x80\x80\x80\x80\x80\x80\x80\x80\x80\x80\x80\x01"), /* Varint over 10 bytes. */
+        V3_TEXT("\x00\x01"),                                             /* Field number 0. */
+        V3_TEXT("\x9e\x06"),                                             /* Invalid wire type. */
+        V3_TEXT("\x9b\x06\x08\x01"),                                     /* Unterminated group. */
+        V3_TEXT("\x9c\x06"),                                             /* Group end without a start. */
     };
     struct v3_authenticate_request user;
     struct v3_put_request put;
@@ -111,7 +111,7 @@ Test(v3_proto, malformed_input_is_rejected)
     cr_assert_eq(READ(&v3_proto, &v3_authenticate_request_type, "\x0a\x01\xff", &user), MS_EINVAL);
 }
 
-/* Transactions in transactions, each the only operation of the one around it. */
+/* Builds deeply nested transactions, each the only operation of its parent. */
 Test(v3_proto, depth_and_memory_have_a_limit)
 {
     static uint8_t text[1 << 20];
@@ -122,7 +122,7 @@ Test(v3_proto, depth_and_memory_have_a_limit)
     for (int depth = 1; depth < 100000; depth++) {
         size_t length = (size_t)(text + sizeof(text) - at);
 
-        at -= 4; /* a length may be longer than it need be */
+        at -= 4; /* Protobuf allows a length to use more varint bytes than necessary. */
         at[3] = (uint8_t)(length >> 14 & 0x7f);
         at[2] = (uint8_t)(length >> 7 | 0x80);
         at[1] = (uint8_t)(length | 0x80);

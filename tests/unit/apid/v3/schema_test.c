@@ -1,5 +1,6 @@
 /*
- * schema: the descriptions fit the structs, and paths lead to calls.
+ * Tests that the descriptors match the message structs, and that paths resolve to the right
+ * methods.
  */
 #include "apid/v3/schema.h"
 
@@ -42,7 +43,7 @@ static size_t aligned(size_t offset, size_t size_bytes)
     return (offset + alignment - 1) / alignment * alignment;
 }
 
-/* A line of messages.def that names another message than the one it stands in would show here. */
+/* Detects a FIELD line in messages.def that names a different message than the one it is in. */
 Test(v3_schema, field_offsets_match_the_struct_layout)
 {
     for (size_t i = 0; i < sizeof(types) / sizeof(types[0]); i++) {

@@ -1,5 +1,6 @@
 /*
- * fixture: apid beside a storaged that is played here, and tells the history in `fake`.
+ * Test fixture for apid/watch: an apid connected to a fake storaged that serves the history in
+ * `fake`.
  */
 #ifndef METASTORE_TESTS_UNIT_APID_WATCH_FIXTURE_H
 #define METASTORE_TESTS_UNIT_APID_WATCH_FIXTURE_H
@@ -13,7 +14,7 @@
 
 static struct fake_kv_reader fake;
 
-/* Requests for an entry that is yet to come. Entry and revision are counted alike here. */
+/* Requests that wait for a future applied index. In this fixture, the index equals the revision. */
 static struct {
     struct ms_store_events request;
     uint8_t range[MS_KEY_BYTES_MAX + MS_RANGE_END_BYTES_MAX];
@@ -21,6 +22,7 @@ static struct {
 } pending[PENDING];
 static size_t pending_count;
 
+/* Sends apid the page of history that a request asks for, split into chunks. */
 static inline void respond(const struct ms_store_events *request, const uint8_t *range,
                           size_t range_bytes)
 {
@@ -57,7 +59,7 @@ static inline void respond(const struct ms_store_events *request, const uint8_t 
     ms_result_writer_fini(&writer);
 }
 
-/* Answers what can be answered. */
+/* Responds to the pending requests whose index has been reached, and receives new requests. */
 static inline void serve(void)
 {
     struct ms_ipc_message message;
@@ -80,12 +82,14 @@ static inline void serve(void)
     }
 }
 
+/* Runs one iteration of apid's event loop, and then serves its requests. */
 static inline void run_iteration(void)
 {
     apid_run_once(&fixture.apid, 0);
     serve();
 }
 
+/* Starts apid with an empty fake store. */
 static inline void start_with_history(void)
 {
     fake = (struct fake_kv_reader){.revision = 1};

@@ -1,5 +1,5 @@
 /*
- * table: finds what is in it, whatever the hashes, while it grows.
+ * Tests that the hash table finds every node while it grows, for any distribution of hashes.
  */
 #include "apid/watch/hash_table.h"
 
@@ -32,7 +32,10 @@ static bool holds(const struct hash_table *table, const struct item *item)
     return node != NULL;
 }
 
-/* Few hashes, and many that differ only high up: chains are long, and nothing is lost. */
+/*
+ * Uses many equal hashes and hashes that differ only in their high bits, which produces long
+ * chains.
+ */
 Test(table, everything_is_found_until_it_is_removed)
 {
     struct item *items = calloc(ITEMS, sizeof(*items));
@@ -85,7 +88,7 @@ Test(table, chains_stay_short)
     free(items);
 }
 
-/* Searching for each would take minutes. */
+/* This test would take minutes if removal had to search the chain. */
 Test(table, removal_is_fast_when_all_hashes_collide, .timeout = 20)
 {
     static struct item items[25 * ITEMS];

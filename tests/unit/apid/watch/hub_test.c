@@ -1,6 +1,6 @@
 /*
- * hub: watches of all kinds over a store that is played here. What each is told is compared with
- * the whole history.
+ * Tests the watch hub against a fake store. The events that each watch receives are compared with
+ * the store's full history.
  */
 #include "apid/watch/private.h"
 #include "tests/seed.h"
@@ -9,7 +9,7 @@
 #define WATCHES 60
 #define STREAMS 6
 #define KEYS    20
-#define QUIET   50 /* turns without anything new: nothing more will come */
+#define QUIET   50 /* Number of idle loop iterations after which no more messages are expected. */
 
 /* ---- clients --------------------------------------------------------------------------------- */
 
@@ -23,7 +23,7 @@ struct client {
 };
 
 struct tracked {
-    struct client *client; /* NULL: no watch */
+    struct client *client; /* NULL if this slot has no watch. */
     int64_t id;
     struct ms_key_range range;
     char key[12];
@@ -31,14 +31,14 @@ struct tracked {
     uint64_t from;
     unsigned flags;
     bool allows_fragments;
-    unsigned fragments;     /* before the last one */
-    size_t at;          /* the change that comes next */
-    uint64_t compacted; /* it has ended so */
+    unsigned fragments;     /* Number of non-final fragments received. */
+    size_t at;          /* Position in the history of the next change to check. */
+    uint64_t compacted; /* The compaction revision that canceled the watch, or 0. */
 };
 
 static struct client clients[STREAMS];
 static struct tracked watches[WATCHES];
-static unsigned message_count; /* messages */
+static unsigned message_count; /* Number of messages received. */
 
 static struct tracked *find_tracked(const struct client *client, int64_t id)
 {
@@ -58,7 +58,7 @@ static bool is_for(const struct tracked *tracked, const struct ms_change *change
            (tracked->flags & (change->tombstone ? WATCH_NO_DELETES : WATCH_NO_PUTS)) == 0;
 }
 
-/* The change that must be told next; NULL: none. */
+/* Returns the next change that the watch must receive, or NULL. */
 static const struct ms_change *next_of(struct tracked *tracked)
 {
     while (tracked->at < fake.count && !is_for(tracked, &fake.changes[tracked->at])) {
@@ -97,7 +97,7 @@ static void on_events(void *ctx, const struct watch_message *message)
     if (message->is_fragment) {
         cr_assert_not_null(next_of(tracked), "no event is left for the final fragment");
     } else if (next_of(tracked) != NULL) {
-        /* No revision is split: what follows is of another one. */
+        /* A revision must not be split, so the next change must have a later revision. */
         const uint64_t last = message->events[message->count - 1]->event.kv.mod_revision;
 
         cr_assert_gt(next_of(tracked)->kv.mod_revision, last);
@@ -186,7 +186,7 @@ static void watch(struct tracked *tracked, struct client *client, const char *ke
     cr_assert_eq(watch_add(&client->stream, &request, &tracked->id), MS_OK);
 }
 
-/* Turns until everything has been told that there is. */
+/* Runs the event loop until no more messages arrive. */
 static void settle(void)
 {
     for (unsigned quiet = 0; quiet < QUIET; quiet++) {
@@ -292,7 +292,10 @@ Test(hub, progress_is_sent_once_the_stream_is_synced)
     disconnect(&clients[0]);
 }
 
-/* Or it would wait for the next page, and word of progress could overtake it. */
+/*
+ * A revision that ends at a page boundary must not wait for the next page, or a progress
+ * notification could overtake it.
+ */
 Test(hub, revision_at_a_page_boundary_is_sent_immediately)
 {
     static const uint8_t large[MS_EVENTS_PAGE_BYTES / 2 + 1];
@@ -328,7 +331,10 @@ Test(hub, progress_never_precedes_the_start_of_a_watch)
     disconnect(&clients[0]);
 }
 
-/* The limit is passed with the last event that the watch wants, and the revision goes on. */
+/*
+ * The size limit is crossed by the last matching event, while the revision continues with other
+ * keys.
+ */
 Test(hub, fragmented_revision_has_a_final_message)
 {
     static const uint8_t large[1 << 20];
@@ -365,7 +371,10 @@ Test(hub, drain_ends_all_streams)
     cr_assert(clients[1].has_ended);
 }
 
-/* What lies in the way of all that: clients that come, go and do not read, and other storageds. */
+/*
+ * Injects a random disturbance: a client connects, disconnects or stops reading, or storaged
+ * restarts.
+ */
 static void disturb(uint64_t *state)
 {
     struct client *client = &clients[test_random_below(state, STREAMS)];
@@ -412,7 +421,7 @@ static bool exists(const char *key)
 
 static void change_key(uint64_t *state, unsigned number)
 {
-    static char names[KEYS][12]; /* the fake keeps no copy */
+    static char names[KEYS][12]; /* Static, because the fake store does not copy keys. */
     char *key = names[number];
 
     (void)snprintf(key, sizeof(names[0]), "%02u", number);
@@ -423,7 +432,7 @@ static void change_key(uint64_t *state, unsigned number)
     }
 }
 
-/* One revision, of one key or several. */
+/* Adds one revision that changes one or more keys. */
 static void change_something(uint64_t *state)
 {
     const unsigned count = 1 + (unsigned)test_random_below(state, 3);

@@ -1,5 +1,5 @@
 /*
- * ranges: all ranges that have a key, and no others, compared with a look at each.
+ * Compares interval tree lookups with a linear scan of all ranges.
  */
 #include "apid/watch/interval_tree.h"
 

@@ -1,5 +1,5 @@
 /*
- * pool: slots of any size, none in use twice, and blocks that go back.
+ * Tests that slab allocations of any size never overlap, and that empty blocks are released.
  */
 #include "apid/watch/slab.h"
 

@@ -1,5 +1,5 @@
 /*
- * client_urls_test: what --advertise may be, and what stands for it.
+ * Tests the validation of --advertise and the default client URL.
  */
 #include "common/config/client_urls.h"
 

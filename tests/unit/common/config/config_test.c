@@ -1,5 +1,5 @@
 /*
- * config: who wins, what is refused, and that the message says where to look.
+ * Tests option precedence, validation and error messages.
  */
 #include "common/config/config.h"
 
@@ -24,7 +24,7 @@ static struct ms_err err;
 static char *environment[ARGUMENTS_MAX];
 static char file_path[128];
 
-/* Loads with the given arguments, NULL-terminated. */
+/* Loads the configuration from a NULL-terminated list of arguments. */
 static int load(const char *first, ...)
 {
     char *argv[ARGUMENTS_MAX] = {(char *)"metastore"};
@@ -353,7 +353,7 @@ Test(config, unreadable_file_is_not_a_usage_error)
     assert_rejected(load("--config", "/dev/zero", NULL), "/dev/zero");
 }
 
-/* As the shell's <(...) hands it over. */
+/* A shell's process substitution, <(...), passes the file as a pipe. */
 Test(config, a_pipe_is_read_to_its_end)
 {
     static const char text[] = "port = 7\n";
@@ -493,7 +493,7 @@ Test(config, reload_applies_reloadable_options_and_lists_the_others)
     cr_assert_str_eq(config.tls_cert, "", "TLS cannot be switched on by a reload");
 }
 
-/* Nobody may ever write to it again, and whoever opened it would wait for that. */
+/* Opening the FIFO again would block until a writer appears, which may never happen. */
 Test(config, reload_does_not_wait_for_a_fifo)
 {
     char *argv[] = {(char *)"metastore", (char *)"--config", file_path};

@@ -1,5 +1,5 @@
 /*
- * peer_url: what is an address of a member, and which of them are this machine.
+ * Tests peer URL parsing and loopback detection.
  */
 #include "common/config/peer_url.h"
 

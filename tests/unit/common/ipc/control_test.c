@@ -1,5 +1,6 @@
 /*
- * control: every row of the table passes, nothing else does, and no descriptor is ever lost.
+ * Tests that the control channel delivers every valid message, rejects invalid ones, and never
+ * leaks descriptors.
  */
 #include "common/ipc/control.h"
 
@@ -10,7 +11,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-/* More descriptors than any message may have, so that the kernel has to cut. */
+/* Exceeds the receiver's cmsg buffer, so that the kernel truncates the descriptor list. */
 #define FORGED_FDS_MAX (MS_CONTROL_FDS_MAX + 4)
 
 struct control_fixture {
@@ -47,7 +48,7 @@ static size_t open_descriptors(void)
     return count;
 }
 
-/* One datagram as a corrupt far side could send it. */
+/* Sends a raw datagram, as a corrupt process might. */
 static void forge(int fd, uint32_t type, size_t payload_bytes, size_t fd_count)
 {
     uint8_t datagram[2 * MS_CONTROL_PAYLOAD_MAX] = {0};
@@ -138,7 +139,7 @@ Test(control, close_is_reported_after_pending_messages)
     (void)close(f.worker);
 }
 
-/* Closing with unread messages inside resets the channel instead of ending it. */
+/* Closing a socket that has unread messages causes ECONNRESET instead of end of file. */
 Test(control, reset_is_reported_as_closed)
 {
     const struct ms_control_ping ping = {.seq = 1};
@@ -177,7 +178,7 @@ Test(control, channel_buffers_all_startup_messages_before_filling_up)
     control_fixture_fini(&f);
 }
 
-/* ---- a corrupt far side -------------------------------------------------------------------- */
+/* ---- corrupt sender ----------------------------------------------------------------------- */
 
 static void assert_violation(uint32_t type, size_t payload_bytes, size_t fd_count)
 {

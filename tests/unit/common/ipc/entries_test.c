@@ -1,5 +1,5 @@
 /*
- * entries: entries in the tails of messages, also those that are none.
+ * Tests the encoding of log entries in message payloads, including malformed entries.
  */
 #include "common/ipc/entries.h"
 

@@ -1,6 +1,6 @@
 /*
- * link: messages arrive as the catalogue has them, everything else is refused, and doorbells ring
- * exactly when somebody waits.
+ * Tests that a link delivers valid messages, rejects invalid ones, and signals a doorbell only when
+ * the other end is waiting.
  */
 #include "common/ipc/link.h"
 
@@ -78,7 +78,7 @@ static int propose(struct ms_link *link, uint64_t seq, size_t payload_bytes)
     return rc;
 }
 
-/* Puts one record into apid's ring as a corrupt apid could. */
+/* Writes a raw record to apid's outgoing ring, as a corrupt apid might. */
 static void forge(struct link_fixture *f, uint32_t type, uint32_t payload_bytes, size_t record_bytes)
 {
     void *record;
@@ -127,7 +127,7 @@ Test(link, begin_zeroes_the_body)
     void *body;
 
     link_fixture_init(&f);
-    /* Once around, so that old bytes lie where the next message goes. */
+    /* Wrap around the ring, so that the next message is placed over old data. */
     for (uint64_t n = 0; n < 100; n++) {
         cr_assert_eq(propose(&f.apid, UINT64_MAX, 200), MS_OK);
         cr_assert_eq(ms_link_receive(&f.raftd, &message), MS_OK);
@@ -192,7 +192,7 @@ Test(link, committed_message_survives_sender_exit)
     link_fixture_fini(&f);
 }
 
-/* ---- a corrupt far end --------------------------------------------------------------------- */
+/* ---- corrupt sender ----------------------------------------------------------------------- */
 
 static void assert_violation(uint32_t type, uint32_t payload_bytes, size_t record_bytes)
 {
@@ -253,14 +253,16 @@ Test(link, corrupt_ring_is_reported)
 
     link_fixture_init(&f);
     cr_assert_eq(propose(&f.apid, 1, 8), MS_OK);
-    memset(f.apid.out.data, 0xff, 8); /* the length of the record */
+    memset(f.apid.out.data, 0xff, 8); /* overwrite the record's length prefix */
     cr_assert_eq(ms_link_receive(&f.raftd, &message), MS_ECORRUPT);
     link_fixture_fini(&f);
 }
 
 /* ---- doorbells ----------------------------------------------------------------------------- */
 
-/* The first flush of a new end always asks; with it behind us the tests see the rule. */
+/*
+ * Flushes both ends once, because the first flush after attaching always checks the wakeup flags.
+ */
 static void settle(struct link_fixture *f)
 {
     ms_link_flush(&f->apid);
@@ -299,7 +301,7 @@ static int events_of(int epoll_fd)
     return epoll_wait(epoll_fd, &event, 1, 0);
 }
 
-/* Others hold the eventfd, so without unwatching it would ring for ever. */
+/* Also checks ms_link_unwatch(), which is needed because the other end keeps the eventfd open. */
 Test(link, watched_doorbell_is_edge_triggered)
 {
     struct link_fixture f;

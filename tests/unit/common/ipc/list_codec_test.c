@@ -1,5 +1,5 @@
 /*
- * store_page: what one end writes the other reads, and nothing else.
+ * Tests the STORE_LIST and STORE_KEYS payload codecs with valid and invalid input.
  */
 #include "common/ipc/list_codec.h"
 

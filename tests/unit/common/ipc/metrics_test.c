@@ -1,5 +1,5 @@
 /*
- * metrics: counting, and text that Prometheus accepts.
+ * Tests metric updates and the Prometheus text output.
  */
 #include "common/ipc/metrics.h"
 
@@ -174,15 +174,17 @@ Test(metrics, request_latency_is_recorded_by_route)
     metrics_fixture_init(&f);
     apid = ms_metrics_slot(f.page, MS_ROLE_APID, 0);
     ms_metrics_observe_request(apid, MS_ROUTE_DELETE, 15000);
-    ms_metrics_observe_request(apid, MS_ROUTE_HEALTH, 15000); /* has no histogram of its own */
+    ms_metrics_observe_request(apid, MS_ROUTE_HEALTH, 15000); /* counted in the "other" histogram */
     assert_line(&f, "metastore_http_request_duration_seconds_count{route=\"delete\"} 1");
     assert_line(&f, "metastore_http_request_duration_seconds_count{route=\"other\"} 1");
     assert_line(&f, "metastore_http_request_duration_seconds_count{route=\"get\"} 0");
     metrics_fixture_fini(&f);
 }
 
-/* The format's rules: each name has one HELP and one TYPE, before its first sample, and all samples
- * of a name stand together. */
+/*
+ * The Prometheus format requires one HELP and one TYPE line per name, before its first sample. All
+ * samples of a name must be adjacent.
+ */
 Test(metrics, each_name_has_one_help_line_and_adjacent_samples)
 {
     struct metrics_fixture f;

@@ -1,5 +1,5 @@
 /*
- * offline: orders and news over a pair of sockets, and what is no such thing.
+ * Tests requests and responses of the offline helper protocol, including malformed ones.
  */
 #include "common/ipc/offline.h"
 
@@ -40,7 +40,7 @@ Test(offline, request_carries_its_descriptor)
     sent.work = MS_OFFLINE_RESTORE;
     sent.digest = 7;
     (void)strcpy(sent.file, "/b");
-    memset(sent.token, 'x', sizeof(sent.token)); /* no end */
+    memset(sent.token, 'x', sizeof(sent.token)); /* not NUL-terminated */
     cr_assert_eq(ms_offline_send_request(pair[0], &sent, file_fd, &err), MS_OK);
     cr_assert_eq(ms_offline_receive_request(pair[1], &got, &fd, &err), MS_OK, "%s", err.text);
     cr_assert_geq(fd, 0);

@@ -1,5 +1,5 @@
 /*
- * parts: tails longer than the ring, and what a broken sender can make of them.
+ * Tests payloads that are larger than the ring, from both valid and corrupt senders.
  */
 #include "common/ipc/reassembly.h"
 
@@ -36,7 +36,7 @@ static void fini(struct fixture *f)
     ms_link_fini(&f->raftd);
 }
 
-/* storaged sends as much of the tail with this number as there is room for. */
+/* Sends as much of the payload with this id as fits in the ring. */
 static int send(struct fixture *f, uint64_t number, size_t len_bytes)
 {
     const struct ms_log_entries body = {.request = number};
@@ -98,11 +98,11 @@ Test(reassembly, new_payload_replaces_an_abandoned_one)
     fini(&f);
 }
 
-/* ---- a sender that is broken --------------------------------------------------------------- */
+/* ---- corrupt sender ----------------------------------------------------------------------- */
 
 #define PART UINT32_C(0x80000000)
 
-/* A record as only a broken storaged sends it. */
+/* Writes a raw record, as a corrupt storaged might, and returns the result of receiving it. */
 static int forge(struct fixture *f, uint32_t type, uint32_t payload_bytes, size_t content_bytes)
 {
     const uint32_t header[2] = {type, payload_bytes};
@@ -141,7 +141,7 @@ Test(reassembly, invalid_parts_are_rejected)
     expect_rejected(PART, 0, 10);
 }
 
-/* However much it sends, it costs us no more memory than the longest tail. */
+/* An endless series of parts must not make the receiver's buffer grow without limit. */
 Test(reassembly, oversized_payload_is_rejected)
 {
     const size_t part_bytes = LINK_FIXTURE_RING / 4;

@@ -1,6 +1,6 @@
 /*
- * ring: records arrive whole and in order, waiting is never for ever, and nothing that the far side
- * writes into the shared header costs more than the ring.
+ * Tests that ring records arrive intact and in order, that no wakeup is lost, and that corrupt
+ * shared memory is detected.
  */
 #include "common/ipc/ring.h"
 
@@ -24,7 +24,7 @@ struct ring_fixture {
     int fd;
     struct ms_ring producer;
     struct ms_ring consumer;
-    struct ms_ring_region *region; /* what a corrupt peer can write to */
+    struct ms_ring_region *region; /* the shared header, which the tests corrupt */
 };
 
 static int create_ring(void)
@@ -66,7 +66,7 @@ static void ring_fixture_fini(struct ring_fixture *f)
     (void)close(f->fd);
 }
 
-/* The bytes of the record numbered n, so that any mix-up shows. */
+/* Fills dst with a pattern derived from the record number n, so that records cannot be confused. */
 static void fill(uint8_t *dst, size_t len_bytes, uint64_t n)
 {
     for (size_t i = 0; i < len_bytes; i++) {
@@ -227,7 +227,7 @@ Test(ring, reattach_continues_from_shared_indexes)
     ring_fixture_fini(&f);
 }
 
-/* Random lengths and interleavings against a plain count of what should be there. */
+/* Compares random pushes and pops of random lengths with a simple model. */
 Test(ring, behaves_like_a_queue)
 {
     uint64_t random = test_seed("ring behaves_like_a_queue");
@@ -271,7 +271,7 @@ Test(ring, waiting_producer_is_woken_once)
     uint64_t n = 0;
 
     ring_fixture_init(&f);
-    (void)ms_ring_producer_waits(&f.consumer); /* a new view always asks once */
+    (void)ms_ring_producer_waits(&f.consumer); /* consume the forced first check after attaching */
     while (push(&f.producer, 100, n) == MS_OK) {
         n++;
     }
@@ -327,7 +327,7 @@ Test(ring, no_wakeup_without_progress)
     ring_fixture_fini(&f);
 }
 
-/* Whoever had the side before may have died between publishing and waking. */
+/* The previous producer may have died after committing a record but before waking the consumer. */
 Test(ring, new_producer_sends_a_missed_wakeup)
 {
     struct ring_fixture f;
@@ -341,11 +341,11 @@ Test(ring, new_producer_sends_a_missed_wakeup)
     ring_fixture_fini(&f);
 }
 
-/* ---- a corrupt far side -------------------------------------------------------------------- */
+/* ---- corrupt shared memory ---------------------------------------------------------------- */
 
 Test(ring, invalid_tail_is_corrupt)
 {
-    /* Relative to a consumer that stands at 48. */
+    /* These values are invalid for a consumer at position 48. */
     static const uint64_t tails[] = {0, 40, 49, 52, 48 + CAPACITY + 8, UINT64_MAX - 7};
 
     for (size_t i = 0; i < sizeof(tails) / sizeof(tails[0]); i++) {
@@ -366,7 +366,7 @@ Test(ring, invalid_tail_is_corrupt)
 
 Test(ring, invalid_head_is_corrupt)
 {
-    /* Relative to a full ring of a producer that has seen 16. */
+    /* These values are invalid for a full ring whose producer last saw head at 16. */
     static const uint64_t heads[] = {0, 8, 17, CAPACITY + 24, UINT64_MAX - 7};
 
     for (size_t i = 0; i < sizeof(heads) / sizeof(heads[0]); i++) {
@@ -388,7 +388,7 @@ Test(ring, invalid_head_is_corrupt)
 
 Test(ring, invalid_length_is_corrupt)
 {
-    /* Of a record that takes 16 of the 16 bytes published. */
+    /* These lengths are invalid when only 16 bytes have been published. */
     static const uint64_t lengths[] = {0,        9,          RECORD_MAX,    RECORD_MAX + 1,
                                        CAPACITY, UINT64_MAX, UINT64_MAX - 8};
 
@@ -509,7 +509,7 @@ Test(ring, descriptor_may_be_closed_once_attached_and_detach_is_repeatable)
 #define STRESS_RECORDS     200000u
 #define STRESS_TIMEOUT_MS 20000
 
-/* Waits for the doorbell; false when it does not ring: that is a lost wake-up. */
+/* Waits for the doorbell. Returns false on timeout, which indicates a lost wakeup. */
 static bool wait_doorbell(int fd)
 {
     struct pollfd wait = {.fd = fd, .events = POLLIN};
@@ -526,7 +526,7 @@ static void ring_doorbell(int fd)
     cr_assert_eq(write(fd, &one, sizeof(one)), (ssize_t)sizeof(one));
 }
 
-/* Exit status: 0, or what went wrong. */
+/* Runs the producer process. Returns its exit status, which is 0 on success. */
 static int produce(int ring_fd, int own_bell, int other_bell, uint64_t random)
 {
     struct ms_ring ring;
@@ -556,7 +556,8 @@ static int produce(int ring_fd, int own_bell, int other_bell, uint64_t random)
 }
 
 /*
- * Both sides sleep whenever they can, thousands of times; each wait that is not ended is a failure.
+ * Both sides sleep at every opportunity, thousands of times. Any wait that times out fails the
+ * test.
  */
 Test(ring, no_wake_up_is_lost_between_processes)
 {

@@ -1,5 +1,5 @@
 /*
- * status_page: readers see one write, whole, or are told that they cannot.
+ * Tests that a status page read returns either a consistent copy or an error.
  */
 #include "common/ipc/status_page.h"
 
@@ -15,7 +15,10 @@
 #include "common/clock.h"
 #include "tests/timeouts.h"
 
-/* Where status_page.c keeps its sequence number: a writer's death is played by making it odd. */
+/*
+ * Word offset of the sequence number in the page. The tests make it odd to simulate a writer that
+ * died.
+ */
 enum {
     SEQUENCE_WORD = 1
 };
@@ -101,7 +104,7 @@ Test(status_page, commit_index_never_decreases)
 
     page_fixture_init(&f);
     ms_status_page_write(f.writer, &status, false);
-    status.commit = 8; /* a raftd that has just come back knows less */
+    status.commit = 8; /* a restarted raftd may know a lower commit index */
     ms_status_page_write(f.writer, &status, false);
     cr_assert_eq(ms_status_page_commit(f.reader), 10);
     page_fixture_fini(&f);
@@ -152,7 +155,10 @@ Test(status_page, map_rejects_other_memory)
 
 #define MEMBERS 5
 
-/* A child that writes as fast as it can, every word the same; no read may mix two writes. */
+/*
+ * A child process writes continuously, with the same value in every field. No read may mix two
+ * writes.
+ */
 Test(status_page, concurrent_reads_are_consistent)
 {
     struct page_fixture f;
@@ -176,7 +182,7 @@ Test(status_page, concurrent_reads_are_consistent)
         struct ms_raft_status out;
 
         if (ms_status_page_read(f.reader, true, &out) != MS_OK) {
-            continue; /* the writer lost the processor inside */
+            continue; /* the writer was preempted during a write */
         }
         reads++;
         cr_assert_eq(out.self, out.last_index);

@@ -1,5 +1,5 @@
 /*
- * worker: a forked process plays the worker, the test is its supervisor.
+ * Tests the worker runtime. A forked process is the worker, and the test acts as its supervisor.
  */
 #include "common/ipc/worker.h"
 
@@ -20,15 +20,15 @@
 #define CAPACITY    4096u
 #define TIMEOUT_MS 20000
 
-/* What a worker of these tests exits with when something was not as it should be. */
+/* Exit code of the forked worker when one of its checks fails. */
 #define EXIT_WRONG 99
 
 struct worker_fixture {
-    int fd; /* the supervisor's end */
+    int fd; /* the supervisor's end of the control channel */
     pid_t pid;
 };
 
-/* What the handlers saw. */
+/* Records the events that the handlers received. */
 struct seen {
     struct ms_worker *worker;
     struct ms_link link;
@@ -75,7 +75,7 @@ static void on_peer_down(void *ctx, const struct ms_control_peer_down *down)
     seen->peers_down++;
 }
 
-/* Takes over the first and refuses the second. */
+/* Accepts the first reload and rejects the second. */
 static int on_reload(void *ctx, const struct ms_config *config, struct ms_err *err)
 {
     struct seen *seen = ctx;
@@ -110,7 +110,7 @@ static void on_read_index(void *ctx, const struct ms_read_index *request)
     ms_worker_respond_read_index(seen->worker, &ready);
 }
 
-/* Hands out a pipe with a word in it, then refuses. */
+/* Responds twice: first with a pipe that contains "snap", then with a failure. */
 static void on_take_snapshot(void *ctx, const struct ms_control_take_snapshot *request)
 {
     struct ms_control_snapshot_taken taken = {.request = request->request, .size_bytes = 4};
@@ -144,7 +144,7 @@ static void wait_readable(int fd)
     expect(poll(&wait, 1, TIMEOUT_MS) == 1);
 }
 
-/* Dispatches until told to stop. */
+/* Dispatches control messages until STOP arrives. */
 static void run_until_stopped(struct seen *seen)
 {
     ms_worker_dispatch(seen->worker);
@@ -166,7 +166,7 @@ static void create_worker(struct seen *seen)
     ms_worker_set_handlers(seen->worker, &all_handlers, seen);
 }
 
-/* A worker that does all that is asked of it and counts nothing. */
+/* A worker that handles every message without checking the event counts. */
 static void basic_worker(void)
 {
     struct seen seen;
@@ -187,7 +187,10 @@ static void fork_worker(struct worker_fixture *f, void (*body)(void))
     f->pid = fork();
     cr_assert_geq(f->pid, 0);
     if (f->pid == 0) {
-        /* Out of the way first: the fixed number may be the other end's. */
+        /*
+         * Move the descriptor aside first, because either end may already have the number
+         * MS_FD_CONTROL.
+         */
         int own = fcntl(fds[1], F_DUPFD_CLOEXEC, MS_FD_CONTROL + 1);
 
         (void)close(fds[0]);
@@ -216,7 +219,7 @@ static void send_plain(struct worker_fixture *f, enum ms_control_type type)
     send_message(f, type, &nothing, NULL);
 }
 
-/* The next message; its descriptors are the caller's. */
+/* Waits for the next message. The caller owns its descriptors. */
 static void await_message(struct worker_fixture *f, struct ms_control_message *message)
 {
     struct pollfd wait = {.fd = f->fd, .events = POLLIN};
@@ -226,7 +229,7 @@ static void await_message(struct worker_fixture *f, struct ms_control_message *m
     cr_assert_eq(ms_control_receive(f->fd, false, message, &err), MS_OK, "%s", err.text);
 }
 
-/* The next message, which must be of this type. */
+/* Waits for the next message, asserts its type, and returns its payload. */
 static const void *await(struct worker_fixture *f, enum ms_control_type type)
 {
     static struct ms_control_message message;
@@ -458,7 +461,7 @@ Test(worker, create_fails_when_the_startup_queue_overflows)
     int rc = MS_OK;
 
     fork_worker(&f, expect_violation);
-    /* Until it has left: it may do so while we still send. */
+    /* Keep sending until the worker exits. */
     while (rc == MS_OK || rc == MS_EAGAIN) {
         rc = ms_control_send(f.fd, MS_CONTROL_PEER_DOWN, &down, NULL, NULL);
     }
@@ -576,7 +579,7 @@ static void check_without_handlers(void)
         wait_readable(ms_worker_fd(seen.worker));
         ms_worker_dispatch(seen.worker);
     }
-    expect(dup(STDERR_FILENO) == first_free); /* what nobody took was closed */
+    expect(dup(STDERR_FILENO) == first_free); /* the unhandled descriptors were closed */
 }
 
 Test(worker, unhandled_descriptors_are_closed)
@@ -620,7 +623,7 @@ Test(worker, corrupt_peer_is_reported)
     assert_exits(&f, MS_EXIT_OK);
 }
 
-/* ---- ends ---------------------------------------------------------------------------------- */
+/* ---- exiting ------------------------------------------------------------------------------ */
 
 Test(worker, exits_when_the_channel_closes)
 {
@@ -658,8 +661,8 @@ Test(worker, exits_on_protocol_violation)
 }
 
 /*
- * A supervisor that is killed leaves no worker behind, not even one that does not dispatch. The
- * write end of a pipe stays open as long as one of the two lives.
+ * Killing the supervisor must kill its worker, even a suspended one. The pipe's write end stays
+ * open while either process is alive.
  */
 Test(worker, worker_dies_with_its_supervisor)
 {

@@ -1,5 +1,5 @@
 /*
- * command: what encode writes decode reads, and decode takes nothing else.
+ * Tests that commands survive encoding, and that invalid encodings are rejected.
  */
 #include "common/kv/command.h"
 
@@ -55,7 +55,7 @@ Test(command, prefix_of_a_put_ends_before_the_value)
 
     ms_command_encode(&command, data);
     cr_assert_eq(ms_command_prefix_bytes(data, len_bytes), len_bytes - sizeof(value));
-    /* What is no put is one piece, and so is what only claims to have such a key. */
+    /* The prefix is the whole command if the key length is invalid or the command is not a put. */
     cr_assert_eq(ms_command_prefix_bytes(data, MS_COMMAND_HEADER_BYTES + 1),
                  MS_COMMAND_HEADER_BYTES + 1);
     memset(data + 4, 0xff, 4);
@@ -127,7 +127,7 @@ Test(command, the_longest_key_passes_and_one_more_byte_does_not)
     in.value_bytes = 0;
     ms_command_encode(&in, data);
     cr_assert_eq(ms_command_decode(data, ms_command_encoded_bytes(&in), &out), MS_OK);
-    data[4] = 1; /* 8193 */
+    data[4] = 1; /* key length 8193 */
     cr_assert_eq(ms_command_decode(data, sizeof(data), &out), MS_ECORRUPT);
 }
 
@@ -177,7 +177,10 @@ Test(command, compaction_has_neither_key_nor_value)
 
 /* ---- format 2 ------------------------------------------------------------------------------ */
 
-/* Encodes, decodes, and encodes again what came out: the bytes must be the same. */
+/*
+ * Checks that decoding and re-encoding gives identical bytes, and that every truncation is
+ * rejected.
+ */
 static void round_trip(const struct ms_command *in, struct ms_command *out)
 {
     static uint8_t first[8192];
@@ -236,7 +239,7 @@ Test(command, one_command_holds_multiple_checkpoints)
     cr_assert_eq(ms_command_checkpoint_count(&out), MS_COMMAND_CHECKPOINTS_MAX);
     ms_command_checkpoint(&out, 99, &checkpoint);
     cr_assert(checkpoint.lease == 100 && checkpoint.renewal_index == 6 && checkpoint.remaining_s == 7);
-    /* One more than there may be, and not a whole one. */
+    /* Reject one checkpoint too many, and a partial checkpoint. */
     ms_command_encode(&in, data);
     for (unsigned i = 0; i < 2; i++) {
         size_t bytes = i == 0 ? sizeof(body) : MS_COMMAND_CHECKPOINT_BYTES + 1;
@@ -293,7 +296,7 @@ Test(command, kind_must_match_format)
     data[1] = MS_COMMAND_ALARM + 1;
     cr_assert_eq(ms_command_decode(data, sizeof(data), &out), MS_ECORRUPT);
     data[1] = MS_COMMAND_LEASE_RENEW;
-    data[32] = 1; /* a revision */
+    data[32] = 1; /* a nonzero revision is invalid in format 2 */
     cr_assert_eq(ms_command_decode(data, sizeof(data), &out), MS_ECORRUPT);
 }
 

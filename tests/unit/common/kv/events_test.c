@@ -1,5 +1,5 @@
 /*
- * events_test: the past of a range of keys, in order and in pages.
+ * Tests reading historical events for a key range, including ordering and paging.
  */
 #include "common/kv/events.h"
 
@@ -15,7 +15,7 @@ struct seen {
     size_t count;
 };
 
-/* "+key" for a put, "-key" for a delete, "(value)" for what was before. */
+/* Records "+key" for a put or "-key" for a delete, followed by "(value)" for a previous value. */
 static int on_event(void *ctx, const struct ms_event *event)
 {
     struct seen *seen = ctx;
@@ -67,7 +67,7 @@ Test(events, events_are_returned_in_order)
     cr_assert_eq(expect(&request, "+w+w-w+w").next.revision, 7);
     request.from.revision = 4;
     (void)expect(&request, "-w+w");
-    request.from.revision = 7; /* yet to come */
+    request.from.revision = 7; /* a future revision */
     cr_assert_eq(expect(&request, "").next.revision, 7);
     request.from.revision = 9;
     cr_assert_eq(expect(&request, "").next.revision, 9);
@@ -103,9 +103,7 @@ Test(events, compacted_revision_is_rejected)
     cr_assert_eq(seen.count, 0);
 }
 
-/*
- * Pages end for what they hold, and for what they had to look at; one after the other has it all.
- */
+/* Both the size limit and the scan limit end a page, and consecutive pages return every event. */
 Test(events, pages_are_bounded)
 {
     static uint8_t value[MS_EVENTS_PAGE_BYTES / 10];
@@ -136,7 +134,7 @@ Test(events, pages_are_bounded)
     cr_assert_eq(page.next.revision, fake.revision + 1);
 }
 
-/* One that is larger than a page goes through all the same. */
+/* An event that exceeds the page size is returned in a page of its own. */
 Test(events, oversized_event_gets_its_own_page)
 {
     static uint8_t value[2 * MS_EVENTS_PAGE_BYTES];

@@ -1,5 +1,5 @@
 /*
- * fake_source: a source over an array of changes, searched from end to end each time.
+ * A fake ms_kv_reader backed by an array of changes, which every call searches linearly.
  */
 #ifndef METASTORE_TESTS_UNIT_COMMON_KV_FAKE_KV_READER_H
 #define METASTORE_TESTS_UNIT_COMMON_KV_FAKE_KV_READER_H
@@ -13,15 +13,16 @@
 
 #define FAKE_CHANGES_MAX 20000
 
-/* In the order in which they were made; keys and values belong to the test. */
+/* The changes, in revision order. The test owns the keys and values. */
 struct fake_kv_reader {
     size_t count;
     struct ms_change changes[FAKE_CHANGES_MAX];
     uint64_t revision;
     uint64_t compact_revision;
-    size_t walks; /* so many were made */
+    size_t walks; /* number of walk calls so far */
 };
 
+/* Appends a put or a tombstone at the next revision. */
 static inline void fake_add(struct fake_kv_reader *fake, const char *key, const uint8_t *value,
                             size_t value_bytes, bool tombstone)
 {
@@ -49,16 +50,19 @@ static inline void fake_add(struct fake_kv_reader *fake, const char *key, const 
     fake->changes[fake->count++] = (struct ms_change){.kv = kv, .tombstone = tombstone};
 }
 
+/* Appends a put of a string value at the next revision. */
 static inline void fake_put(struct fake_kv_reader *fake, const char *key, const char *value)
 {
     fake_add(fake, key, (const uint8_t *)value, strlen(value), false);
 }
 
+/* Appends a tombstone at the next revision. */
 static inline void fake_delete(struct fake_kv_reader *fake, const char *key)
 {
     fake_add(fake, key, NULL, 0, true);
 }
 
+/* Implements ms_kv_reader.meta. */
 static inline int fake_meta(void *ctx, struct ms_store_meta *out)
 {
     const struct fake_kv_reader *fake = ctx;
@@ -68,6 +72,7 @@ static inline int fake_meta(void *ctx, struct ms_store_meta *out)
     return MS_OK;
 }
 
+/* Implements ms_kv_reader.get. */
 static inline int fake_get(void *ctx, const uint8_t *key, size_t key_bytes, uint64_t revision,
                            struct ms_kv *out)
 {
@@ -85,6 +90,7 @@ static inline int fake_get(void *ctx, const uint8_t *key, size_t key_bytes, uint
     return MS_ENOENT;
 }
 
+/* qsort() comparator that orders by key, and then by descending mod revision. */
 static inline int fake_compare(const void *a, const void *b)
 {
     const struct ms_kv *left = a;
@@ -96,6 +102,7 @@ static inline int fake_compare(const void *a, const void *b)
                             (left->mod_revision > right->mod_revision);
 }
 
+/* Implements ms_kv_reader.walk. */
 static inline int fake_walk(void *ctx, const struct ms_scan *range, ms_kv_visit *visit,
                             void *visit_ctx)
 {
@@ -112,7 +119,7 @@ static inline int fake_walk(void *ctx, const struct ms_scan *range, ms_kv_visit 
 
         if (range->revision == 0 || change->kv.mod_revision <= range->revision) {
             all[count] = change->kv;
-            all[count++].sub = change->tombstone; /* borrowed for this */
+            all[count++].sub = change->tombstone; /* temporarily use sub as the tombstone flag */
         }
     }
     qsort(all, count, sizeof(*all), fake_compare);
@@ -138,6 +145,7 @@ static inline int fake_walk(void *ctx, const struct ms_scan *range, ms_kv_visit 
     return MS_OK;
 }
 
+/* Implements ms_kv_reader.history. */
 static inline int fake_history(void *ctx, const struct ms_history_pos *from, ms_change_visit *visit,
                                void *visit_ctx)
 {
@@ -155,6 +163,7 @@ static inline int fake_history(void *ctx, const struct ms_history_pos *from, ms_
     return MS_OK;
 }
 
+/* Returns an ms_kv_reader that reads from fake. */
 static inline struct ms_kv_reader fake_kv_reader(struct fake_kv_reader *fake)
 {
     return (struct ms_kv_reader){.meta = fake_meta,
@@ -164,6 +173,7 @@ static inline struct ms_kv_reader fake_kv_reader(struct fake_kv_reader *fake)
                               .ctx = fake};
 }
 
+/* Returns the key range [key, end) for two strings. */
 static inline struct ms_key_range fake_range(const char *key, const char *end)
 {
     return (struct ms_key_range){.key = (const uint8_t *)key,
@@ -174,6 +184,7 @@ static inline struct ms_key_range fake_range(const char *key, const char *end)
 
 static const uint8_t fake_zero[1];
 
+/* Returns the range of all keys >= key. */
 static inline struct ms_key_range fake_open_range(const char *key)
 {
     return (struct ms_key_range){.key = (const uint8_t *)key,

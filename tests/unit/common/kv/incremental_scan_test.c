@@ -1,5 +1,5 @@
 /*
- * stride: what is read in pieces is what would have been read at once.
+ * Tests that an incremental scan returns the same result as a single read.
  */
 #include "common/kv/incremental_scan.h"
 
@@ -8,7 +8,7 @@
 
 static struct fake_kv_reader fake;
 
-/* Keys change between any two pieces. */
+/* Compares a single read with an incremental one whose keys are modified between steps. */
 static void expect_same_result(const struct ms_op *op, size_t allowed_bytes)
 {
     static const char *const keys[] = {"c", "a", "e", "b", "d", "a", "f"};

@@ -1,6 +1,6 @@
 /*
- * memdb_test: the read side against stores written here, record by record, as memdb_layout.h draws
- * them; sound ones and ones that contradict themselves.
+ * Tests reads of the memory engine against valid and corrupt databases, which are built record by
+ * record following memdb_layout.h.
  */
 #include "common/kv/memdb.h"
 
@@ -20,7 +20,7 @@ struct fixture {
     char dir[256];
     MDB_env *env;
     struct ms_memdb handles;
-    MDB_txn *txn; /* while writing */
+    MDB_txn *txn; /* the open write transaction, or NULL */
     struct ms_memdb_record_meta meta;
     struct ms_memdb *db;
     struct ms_memdb_read *read;
@@ -138,7 +138,7 @@ static void put_rev(struct fixture *f, MDB_dbi dbi, const uint8_t *key, size_t k
     put(f, dbi, key, key_bytes, rev, sizeof(rev));
 }
 
-/* A change of a short key; value NULL is a tombstone. */
+/* Writes one change of a short key. A NULL value writes a tombstone. */
 static void change(struct fixture *f, const char *key, uint64_t revision, const char *value)
 {
     put_rev(f, f->handles.index, (const uint8_t *)key, strlen(key), revision, value == NULL);
@@ -206,7 +206,7 @@ Test(memdb, finds_each_version_at_its_revision)
     fixture_fini(&f);
 }
 
-/* A view stays as it is until it is renewed. */
+/* A read transaction does not see later commits until it is restarted. */
 Test(memdb, read_transaction_sees_one_commit)
 {
     struct ms_store_meta meta;
@@ -368,7 +368,7 @@ Test(memdb, keys_only_walk_returns_keys_and_revisions)
     fixture_fini(&f);
 }
 
-/* A long key in its parts: the root's chunk and marker, then a branch. */
+/* Builds a long key by hand from a marker in the index database and an entry in a branch. */
 Test(memdb, long_keys_are_stored_in_branches)
 {
     uint8_t key[600];
@@ -381,12 +381,12 @@ Test(memdb, long_keys_are_stored_in_branches)
     memset(key, 'x', sizeof(key));
     fixture_init(&f);
     change(&f, "w", 2, "before");
-    /* index: 510 bytes and a zero byte -> branch 7 */
+    /* The marker is the first 510 key bytes plus a zero byte. It points to branch 7. */
     memcpy(part, key, 510);
     part[510] = 0;
     rev_bytes(7, 0, branch);
     put(&f, f.handles.index, part, 511, branch, sizeof(branch));
-    /* branches: the number, and the remaining 90 bytes */
+    /* The branch entry is the branch id followed by the remaining 90 key bytes. */
     memcpy(part, branch, 8);
     memcpy(part + 8, key + 510, 90);
     put_rev(&f, f.handles.branches, part, 98, 3, false);
@@ -404,7 +404,7 @@ Test(memdb, long_keys_are_stored_in_branches)
     fixture_fini(&f);
 }
 
-/* ---- stores that contradict themselves ---- */
+/* ---- corrupt databases ---- */
 
 static void expect_corrupt(struct fixture *f, const char *key)
 {
@@ -425,45 +425,45 @@ Test(memdb, corrupt_records_are_detected)
     uint8_t name[12];
     struct fixture f;
 
-    fixture_init(&f); /* a stamp without a change */
+    fixture_init(&f); /* a rev without a history record */
     put_rev(&f, f.handles.index, TEXT("k"), 2, false);
     expect_corrupt(&f, "k");
 
-    fixture_init(&f); /* the change of another key */
+    fixture_init(&f); /* the history record belongs to another key */
     put_rev(&f, f.handles.index, TEXT("k"), 2, false);
     put_history(&f, (const uint8_t *)"other", 5, 2, "v");
     expect_corrupt(&f, "k");
 
-    fixture_init(&f); /* a tombstone by the index only */
+    fixture_init(&f); /* the index and the history record disagree about the tombstone */
     put_rev(&f, f.handles.index, TEXT("k"), 2, false);
     put_history(&f, (const uint8_t *)"k", 1, 2, NULL);
     expect_corrupt(&f, "k");
 
     rev_bytes(2, 0, name);
-    fixture_init(&f); /* a change that is longer than its record */
+    fixture_init(&f); /* the key length exceeds the record */
     put_rev(&f, f.handles.index, TEXT("k"), 2, false);
     memcpy(record, &huge, sizeof(huge));
     record[sizeof(huge)] = 'k';
     put(&f, f.handles.history, name, 8, record, sizeof(record));
     expect_corrupt(&f, "k");
 
-    fixture_init(&f); /* an unknown kind of change */
+    fixture_init(&f); /* an invalid tombstone flag */
     put_rev(&f, f.handles.index, TEXT("k"), 2, false);
     memcpy(record, &strange, sizeof(strange));
     put(&f, f.handles.history, name, 8, record, sizeof(record));
     expect_corrupt(&f, "k");
 
-    fixture_init(&f); /* a record too short to be one */
+    fixture_init(&f); /* a record shorter than its header */
     put_rev(&f, f.handles.index, TEXT("k"), 2, false);
     put(&f, f.handles.history, name, 8, "short", 5);
     expect_corrupt(&f, "k");
 
-    fixture_init(&f); /* stamps that are none */
+    fixture_init(&f); /* a rev of the wrong size */
     put(&f, f.handles.index, "k", 1, "short", 5);
     expect_corrupt(&f, "k");
 }
 
-/* Branches that lead nowhere, or round in a circle, end in a status. */
+/* An empty or cyclic branch must return an error rather than crash or loop. */
 Test(memdb, corrupt_branches_are_detected)
 {
     uint8_t key[1200];
@@ -483,7 +483,7 @@ Test(memdb, corrupt_branches_are_detected)
     cr_assert_eq(ms_memdb_get(f.read, key, sizeof(key), 0, &kv), MS_ENOENT);
     cr_assert_eq(ms_memdb_walk(f.read, &(struct ms_scan){0}, record_kv, &seen), MS_ECORRUPT);
     begin_writing(&f);
-    /* a branch inside itself */
+    /* Add a branch that points to itself. */
     memcpy(part, branch, 8);
     memset(part + 8, 'x', 502);
     part[510] = 0;
@@ -496,7 +496,7 @@ Test(memdb, corrupt_branches_are_detected)
     fixture_fini(&f);
 }
 
-/* What is not a finished store of this layout is not opened. */
+/* An incomplete database, or one with an invalid meta record, cannot be opened. */
 Test(memdb, incomplete_or_invalid_store_is_rejected)
 {
     struct fixture f;
@@ -513,7 +513,7 @@ Test(memdb, incomplete_or_invalid_store_is_rejected)
     cr_assert_eq(ms_memdb_attach(f.env, &db, NULL), MS_ECORRUPT);
     begin_writing(&f);
     f.meta.layout = MS_MEMDB_LAYOUT;
-    f.meta.compact_revision = 5; /* beyond the revision */
+    f.meta.compact_revision = 5; /* above the current revision */
     commit(&f);
     cr_assert_eq(ms_memdb_attach(f.env, &db, NULL), MS_ECORRUPT);
     begin_writing(&f);
@@ -524,7 +524,7 @@ Test(memdb, incomplete_or_invalid_store_is_rejected)
     cr_assert_eq(ms_memdb_open("/nowhere/at/all", &db, NULL), MS_ENOENT);
 }
 
-/* By path, read-only, in another process than the writer: as apid does. */
+/* Opens the database read-only by path from a second process, as apid does. */
 Test(memdb, opens_by_path)
 {
     struct fixture f;
@@ -552,7 +552,7 @@ Test(memdb, opens_by_path)
     fixture_fini(&f);
 }
 
-/* Others may remove the files: who opens the directory then must not make new ones. */
+/* If the files are removed, that must be detected, and opening must not recreate them. */
 Test(memdb, detects_removed_or_replaced_files)
 {
     static const char *const names[] = {MS_MEMDB_DATA_FILE, MS_MEMDB_LOCK_FILE};

@@ -1,5 +1,5 @@
 /*
- * op_test: operations survive their encoding, and the rules say which of them are refused.
+ * Tests the encoding and validation of operations.
  */
 #include "common/kv/op.h"
 
@@ -34,7 +34,10 @@
 
 static struct ms_op_tree tree;
 
-/* Encodes, decodes, and encodes again what came out: the bytes must be the same. */
+/*
+ * Checks that decoding and re-encoding gives identical bytes, and that every truncation is
+ * rejected.
+ */
 static void round_trip(const struct ms_op *op)
 {
     size_t bytes = ms_op_encoded_bytes(op);
@@ -118,7 +121,7 @@ Test(op, invalid_encoding_is_corrupt)
         data[fixed[i]] ^= 0x80;
     }
     cr_assert_eq(ms_op_decode(data, bytes, &tree), MS_OK);
-    data[4]--; /* shorter than what is in it */
+    data[4]--; /* make the length field shorter than the content */
     cr_assert_eq(ms_op_decode(data, bytes, &tree), MS_ECORRUPT);
 }
 
@@ -194,7 +197,8 @@ Test(op, operations_on_the_same_key_are_rejected)
     cr_assert_eq(CHECK(PUT("d", "1"), PUT("e", "2")), MS_RESULT_OK);
     cr_assert_eq(CHECK(PUT("d1", "1"), DELETE("d", "e")), MS_RESULT_DUPLICATE_KEY);
     cr_assert_eq(CHECK(DELETE("d", "e"), PUT("d1", "1")), MS_RESULT_DUPLICATE_KEY);
-    cr_assert_eq(CHECK(DELETE("e", "d"), PUT("d1", "1")), MS_RESULT_OK); /* holds no key */
+    /* the delete range is empty */
+    cr_assert_eq(CHECK(DELETE("e", "d"), PUT("d1", "1")), MS_RESULT_OK);
     cr_assert_eq(CHECK(DELETE("d", ""), PUT("d", "1")), MS_RESULT_DUPLICATE_KEY);
     cr_assert_eq(CHECK(DELETE("d", ""), DELETE("a", "z"), RANGE("d", "")), MS_RESULT_OK);
     cr_assert_eq(CHECK(nested_put, PUT("d", "2")), MS_RESULT_DUPLICATE_KEY);
@@ -226,7 +230,7 @@ Test(op, numbers_of_operations_are_limited)
     txn.txn.compares = compares;
     txn.txn.compare_count = MS_TXN_OPS_MAX + 1;
     cr_assert_eq(ms_op_check(&txn), MS_RESULT_TOO_MANY_OPS);
-    /* Inside of another one, only what that left. */
+    /* A nested transaction may use only what the outer transaction leaves of the limit. */
     for (size_t i = 0; i < 64; i++) {
         nested[i] = (struct ms_op){.kind = MS_OP_TXN, .txn = {.success = {many, i == 0 ? 64 : 1}}};
     }
@@ -234,7 +238,7 @@ Test(op, numbers_of_operations_are_limited)
     cr_assert_eq(ms_op_check(&txn), MS_RESULT_OK);
     nested[0].txn.success.count++;
     cr_assert_eq(ms_op_check(&txn), MS_RESULT_TOO_MANY_OPS);
-    /* And in all. */
+    /* The total for the whole tree is also limited. */
     for (size_t i = 0; i < 64; i++) {
         nested[i].txn.success.count = 15;
     }

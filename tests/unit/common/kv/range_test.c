@@ -1,5 +1,5 @@
 /*
- * range_test: ranges answer as etcd's do; sorting takes bounded memory.
+ * Tests that range reads follow etcd's semantics and that sorting uses bounded memory.
  */
 #include "common/kv/range.h"
 
@@ -9,7 +9,7 @@
 
 static struct fake_kv_reader fake;
 
-/* Keys of an answer, one after the other, each with a space behind it. */
+/* The emitted keys, each followed by a space. */
 struct emitted {
     char keys[4096];
     size_t bytes;
@@ -42,7 +42,10 @@ static struct ms_range_summary expect(const struct ms_op *op, const char *keys, 
     return summary;
 }
 
-/* The store of etcd's recorded answers: five keys, of which the third was changed again. */
+/*
+ * Builds the data set used for the responses recorded from etcd: five keys, with the third updated
+ * once.
+ */
 static void fill(void)
 {
     fake = (struct fake_kv_reader){.revision = 6};
@@ -110,7 +113,7 @@ Test(range, sorting_is_applied_before_the_limit)
     (void)expect(&op, "a/5 ", 5, true);
     op.get.limit = 0;
     op.get.target = MS_SORT_MOD;
-    op.get.order = MS_ORDER_NONE; /* with another target that means ascending */
+    op.get.order = MS_ORDER_NONE; /* means ascending */
     (void)expect(&op, "a/1 a/2 a/4 a/5 a/3 ", 5, false);
     op.get.target = MS_SORT_VALUE;
     op.get.order = MS_ORDER_ASCEND;
@@ -184,7 +187,7 @@ Test(range, overlong_start_key_selects_later_keys)
     fill();
     memset(longest, 'a', sizeof(longest) - 1);
     op.range = fake_open_range(longest);
-    (void)expect(&op, "", 0, false); /* "a/1" is before "aa..." */
+    (void)expect(&op, "", 0, false); /* all keys sort before "aaa..." */
     memcpy(longest, "a/3", 3);
     op.range = fake_open_range(longest);
     (void)expect(&op, "a/4 a/5 ", 2, false);
@@ -230,7 +233,10 @@ Test(range, small_value_does_not_overtake_an_evicted_large_value)
     cr_assert_eq(order.count, 3);
 }
 
-/* Values of several times the memory are sorted in several walks; nothing is lost or doubled. */
+/*
+ * A result several times larger than the sort buffer takes several scans, and no key is lost or
+ * duplicated.
+ */
 Test(range, sorts_more_data_than_fits_in_memory)
 {
     static uint8_t value[MS_RANGE_SORT_BYTES / 100];
@@ -255,7 +261,7 @@ Test(range, sorts_more_data_than_fits_in_memory)
     cr_assert_eq(summary.count, 350);
     cr_assert(!summary.more);
     cr_assert_geq(fake.walks, 4);
-    /* With a limit it ends when that is reached. */
+    /* With a limit, scanning stops once the limit is reached. */
     order = (struct order){.last_version = UINT64_MAX};
     op.get.limit = 150;
     fake.walks = 0;

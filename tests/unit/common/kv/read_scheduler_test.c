@@ -1,5 +1,5 @@
 /*
- * long_reads: whose turn it is, and what a compaction does to a reading.
+ * Tests the scheduling order of long reads, and their restart after a history compaction.
  */
 #include "common/kv/read_scheduler.h"
 

@@ -1,5 +1,5 @@
 /*
- * read_txn_test: what changes nothing is answered from a source alone.
+ * Tests read-only transactions and compares against a fake reader.
  */
 #include "common/kv/read_txn.h"
 

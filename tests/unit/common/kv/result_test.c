@@ -1,5 +1,5 @@
 /*
- * result_test: what the state machine writes is what apid reads, in one piece or in several.
+ * Tests the encoding of results, and their reassembly from parts.
  */
 #include "common/kv/result.h"
 
@@ -20,7 +20,7 @@ static struct ms_kv kv_of(const char *key, const char *value)
                           .lease = 5};
 }
 
-/* A transaction with each kind of result in it. */
+/* Writes a transaction result that contains every kind of result. */
 static void write_all(struct ms_result_writer *writer)
 {
     const struct ms_kv kv = kv_of("key", "value");
@@ -137,11 +137,11 @@ Test(result, parts_are_reassembled)
 
     write_all(&whole);
     result.body_bytes = (uint32_t)whole.used;
-    /* In one piece it is copied, too: the far side could change what is in the ring. */
+    /* Even a single-part body is copied, because the sender could modify the ring. */
     cr_assert_eq(ms_result_reassembly_end(&reassembly, &result, whole.data, whole.used, &body), MS_OK);
     cr_assert_neq(body, whole.data);
     cr_assert_arr_eq(body, whole.data, whole.used);
-    /* The beginning of another one's is thrown away when this one's comes. */
+    /* A partial body of another result is discarded when a new body starts. */
     cr_assert_eq(ms_result_reassembly_add(&reassembly, &(struct ms_result_part){.id = {1, 1}}, whole.data, 9),
                  MS_OK);
     for (; part.offset + 7 < whole.used; part.offset += 7) {

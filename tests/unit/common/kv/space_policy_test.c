@@ -1,5 +1,5 @@
 /*
- * room_test: which commands go on when there is hardly any room.
+ * Tests which commands count as growing the store.
  */
 #include "common/kv/space_policy.h"
 

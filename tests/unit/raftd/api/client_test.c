@@ -1,5 +1,5 @@
 /*
- * api_client: answers that wait for room, and answers that nobody waits for.
+ * Tests the queueing and dropping of responses to apids.
  */
 #include "tests/unit/raftd/api/fixture.h"
 
@@ -75,7 +75,7 @@ Test(api_client, remote_rejection_is_routed_by_client_id)
     responses_fini(&f);
 }
 
-/* A node that refuses without end takes no room from what was taken here. */
+/* A flood of remote rejections must not use the queue capacity reserved for local requests. */
 Test(api_client, rejections_by_other_nodes_are_bounded)
 {
     struct responses_fixture f;

@@ -1,5 +1,5 @@
 /*
- * fixture: one apid's link, for tests of what answers it.
+ * Test fixture: the link to one apid, for testing the modules that send it responses.
  */
 #ifndef METASTORE_TESTS_UNIT_RAFTD_API_FIXTURE_H
 #define METASTORE_TESTS_UNIT_RAFTD_API_FIXTURE_H
@@ -12,10 +12,11 @@
 
 struct responses_fixture {
     struct api_clients clients;
-    struct ms_link api; /* the apid's end */
+    struct ms_link api; /* The apid's end of the link. */
     struct api_client_ref ref;
 };
 
+/* Creates the link and attaches raftd's end to an apid slot. */
 static inline void responses_init(struct responses_fixture *f, uint64_t ring_bytes)
 {
     struct ms_link_info info = {.kind = MS_LINK_API_RAFT,
@@ -36,13 +37,14 @@ static inline void responses_init(struct responses_fixture *f, uint64_t ring_byt
     cr_assert_eq(api_client_attach_link(&f->clients.slots[3], &link), MS_OK);
 }
 
+/* Closes both ends of the link. */
 static inline void responses_fini(struct responses_fixture *f)
 {
     api_clients_fini(&f->clients);
     ms_link_fini(&f->api);
 }
 
-/* Sends what waits and takes the next answer; false if there is none. */
+/* Sends the queued responses and receives the next one. Returns false if there is none. */
 static inline bool responses_next(struct responses_fixture *f, struct ms_ipc_message *out)
 {
     cr_assert_eq(api_client_pump(&f->clients.slots[3]), MS_OK);
@@ -53,6 +55,7 @@ static inline bool responses_next(struct responses_fixture *f, struct ms_ipc_mes
     return true;
 }
 
+/* Allocates with malloc, or fails if ctx points to a true flag. */
 static inline void *fixture_alloc(void *ctx, size_t len_bytes)
 {
     bool *fail = ctx;
@@ -60,6 +63,7 @@ static inline void *fixture_alloc(void *ctx, size_t len_bytes)
     return fail != NULL && *fail ? NULL : malloc(len_bytes);
 }
 
+/* Frees memory from fixture_alloc. */
 static inline void fixture_free(void *ctx, void *memory)
 {
     (void)ctx;

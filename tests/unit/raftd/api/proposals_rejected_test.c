@@ -1,5 +1,5 @@
 /*
- * proposals_refused: which operations another node refused, and what is no such note.
+ * Tests the codec for the control message that lists rejected proposals.
  */
 #include "raftd/api/proposals_rejected.h"
 
@@ -12,7 +12,7 @@
 static uint8_t commands[200][MS_COMMAND_HEADER_BYTES + 1];
 static struct raft_entry entries[200];
 
-/* Deletions with numbers from 1 on, of which every fifth is of no client. */
+/* Creates delete commands numbered from 1. Every fifth command has no client id. */
 static struct raft_slice make_entries(size_t count)
 {
     for (size_t i = 0; i < count; i++) {

@@ -1,5 +1,5 @@
 /*
- * proposals: what happens to a batch that is not proposed; the rest is tested through the node.
+ * Tests the limits and the rejection of a proposal batch. Submission is covered by the node tests.
  */
 #include "raftd/api/proposals.h"
 
@@ -21,7 +21,7 @@ static int add(struct proposals *proposals, struct api_client_ref from, uint64_t
     cr_assert_not_null(command);
     memset(command, (int)seq, len_bytes);
     rc = proposals_add(proposals, from, &propose, command, len_bytes);
-    free(command); /* the batch has its own copy */
+    free(command); /* The batch has its own copy. */
     return rc;
 }
 

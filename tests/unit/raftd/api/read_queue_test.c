@@ -1,5 +1,5 @@
 /*
- * read_queue: which question answers which reads; asking itself is tested through the node.
+ * Tests which reads a ReadIndex result completes. Submission is covered by the node tests.
  */
 #include "raftd/api/read_queue.h"
 
@@ -7,7 +7,7 @@
 
 static struct read_queue queue;
 
-/* Adds a waiter; as if it had been asked for with the question seq (0: not yet). */
+/* Adds a read as if it were covered by ReadIndex request sent_seq. 0 means not yet sent. */
 static void add(const struct responses_fixture *f, uint64_t request, uint64_t sent_seq)
 {
     const struct ms_read_index body = {.request = request, .deadline_ns = 100 * request};
@@ -29,7 +29,7 @@ static void expect(struct responses_fixture *f, uint64_t request, raft_index ind
     cr_assert_eq(body.reason, reason);
 }
 
-/* Thesis 6.4: a later round confirms what an earlier one would have. */
+/* A later ReadIndex request also confirms all earlier ones (Raft thesis 6.4). */
 Test(read_queue, later_result_completes_earlier_requests)
 {
     struct responses_fixture f;
@@ -48,7 +48,7 @@ Test(read_queue, later_result_completes_earlier_requests)
     responses_fini(&f);
 }
 
-/* The node's own question is answered like any other, and once. */
+/* raftd's local request completes like any other, and is not queued twice. */
 Test(read_queue, local_request_stores_read_index)
 {
     struct responses_fixture f;

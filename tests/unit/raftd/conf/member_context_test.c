@@ -1,5 +1,5 @@
 /*
- * member_context: the bytes that travel with a change, there and back, and what is refused.
+ * Tests the encoding and validation of a configuration change's context.
  */
 #include "raftd/conf/member_context.h"
 

@@ -1,5 +1,6 @@
 /*
- * membership: between the core's ids, the stored form and the status page.
+ * Tests the conversions between the core's configuration, the stored membership and the status
+ * page.
  */
 #include "raftd/conf/membership.h"
 

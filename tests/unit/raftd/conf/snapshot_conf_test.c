@@ -1,5 +1,5 @@
 /*
- * snapshot_conf: the membership that goes with a snapshot.
+ * Tests the encoded membership that is attached to a snapshot.
  */
 #include "raftd/conf/snapshot_conf.h"
 

@@ -1,8 +1,8 @@
 /*
- * fixture: a cluster of cores in one process, for tests of raftd/core.
+ * Test fixture for raftd/core: a cluster of Raft cores in one process.
  *
- * Each node has an in-memory log and an allocator that counts what is live and can refuse.
- * Messages go through one queue that a test may look at, drop from or hold back.
+ * Each node has an in-memory log and an allocator that counts live allocations and can be made to
+ * fail. All messages pass through one queue, where a test can inspect, drop or delay them.
  */
 #ifndef METASTORE_TESTS_UNIT_RAFTD_CORE_FIXTURE_H
 #define METASTORE_TESTS_UNIT_RAFTD_CORE_FIXTURE_H
@@ -18,13 +18,17 @@
 #define FIXTURE_QUEUE_MAX   8192
 #define FIXTURE_READS_MAX   64
 
-/* Counts live allocations; refuses the one after countdown more, if that is not negative. */
+/*
+ * State of the test allocator. If countdown is not negative, allocations fail after that many more
+ * have succeeded.
+ */
 struct fixture_memory {
     long live;
     long countdown;
     bool failed;
 };
 
+/* Allocates memory, or fails if the countdown has reached 0. */
 static inline void *fixture_alloc(void *ctx, size_t len_bytes)
 {
     struct fixture_memory *memory = ctx;
@@ -41,6 +45,7 @@ static inline void *fixture_alloc(void *ctx, size_t len_bytes)
     return result;
 }
 
+/* Frees memory from fixture_alloc(). */
 static inline void fixture_free(void *ctx, void *bytes)
 {
     struct fixture_memory *memory = ctx;
@@ -52,11 +57,11 @@ static inline void fixture_free(void *ctx, void *bytes)
 struct fixture_node {
     node_id id;
     struct raft_options options;
-    struct raft *raft; /* NULL while it is down */
+    struct raft *raft; /* NULL while the node is down. */
     struct fixture_memory memory;
-    /* What survives a restart. */
+    /* The following fields survive a restart. */
     struct raft_hard_state hard;
-    struct raft_conf_state conf; /* as of applied */
+    struct raft_conf_state conf; /* Configuration as of the applied index. */
     raft_index dummy_index;
     raft_term dummy_term;
     struct raft_entry entries[FIXTURE_ENTRIES_MAX];
@@ -64,8 +69,8 @@ struct fixture_node {
     raft_index applied;
     struct raft_read_state reads[FIXTURE_READS_MAX];
     size_t read_count;
-    bool fetch;                   /* storage says MS_EAGAIN for entries */
-    struct raft_message work[64]; /* for the storage threads, oldest first */
+    bool fetch;                   /* If true, storage returns MS_EAGAIN for entries. */
+    struct raft_message work[64]; /* Pending storage messages, oldest first. */
     size_t work_count;
 };
 
@@ -75,12 +80,13 @@ struct fixture {
     struct raft_message queue[FIXTURE_QUEUE_MAX];
     size_t queued;
     uint64_t seed;
-    bool hold_storage; /* storage messages wait for fixture_work() */
+    bool hold_storage; /* If true, storage messages wait for an explicit fixture_work(). */
     void (*applied)(struct fixture *f, struct fixture_node *node, const struct raft_entry *entry);
-    bool partitioned[FIXTURE_NODES_MAX + 1][FIXTURE_NODES_MAX + 1]; /* from, to: messages are lost */
+    /* Indexed by sender and recipient. True if that link drops messages. */
+    bool partitioned[FIXTURE_NODES_MAX + 1][FIXTURE_NODES_MAX + 1];
 };
 
-/* splitmix64 */
+/* Returns the next splitmix64 random number. */
 static inline uint64_t fixture_random(uint64_t *seed)
 {
     uint64_t z = *seed += 0x9e3779b97f4a7c15u;
@@ -90,6 +96,7 @@ static inline uint64_t fixture_random(uint64_t *seed)
     return z ^ (z >> 31);
 }
 
+/* Returns a random number in [0, n). ctx points to the seed. */
 static inline uint32_t fixture_random_below(void *ctx, uint32_t n)
 {
     return (uint32_t)(fixture_random(ctx) % n);
@@ -97,6 +104,7 @@ static inline uint32_t fixture_random_below(void *ctx, uint32_t n)
 
 /* ---- storage ---- */
 
+/* Storage callback that returns the node's persisted state. */
 static inline int fixture_initial(void *ctx, struct raft_hard_state *hard,
                                   struct raft_conf_state *conf)
 {
@@ -107,11 +115,13 @@ static inline int fixture_initial(void *ctx, struct raft_hard_state *hard,
     return MS_OK;
 }
 
+/* Storage callback that returns the first index of the log. */
 static inline raft_index fixture_first(void *ctx)
 {
     return ((const struct fixture_node *)ctx)->dummy_index + 1;
 }
 
+/* Storage callback that returns the last index of the log. */
 static inline raft_index fixture_last(void *ctx)
 {
     const struct fixture_node *node = ctx;
@@ -119,6 +129,7 @@ static inline raft_index fixture_last(void *ctx)
     return node->dummy_index + node->count;
 }
 
+/* Storage callback that returns entries, or MS_EAGAIN while node->fetch is set. */
 static inline int fixture_entries(void *ctx, raft_index first, raft_index end, uint64_t max_bytes,
                                   struct raft_slice *out)
 {
@@ -136,6 +147,7 @@ static inline int fixture_entries(void *ctx, raft_index first, raft_index end, u
                              raft_entries_fit(entries, (size_t)(end - first), max_bytes), out);
 }
 
+/* Storage callback that returns the term of an entry. */
 static inline int fixture_term(void *ctx, raft_index index, raft_term *term)
 {
     const struct fixture_node *node = ctx;
@@ -151,7 +163,7 @@ static inline int fixture_term(void *ctx, raft_index index, raft_term *term)
     return MS_OK;
 }
 
-/* Snapshots are made on demand, of what is applied. */
+/* Creates a snapshot at the node's applied index. */
 static inline int fixture_snapshot(void *ctx, struct raft_snapshot **out)
 {
     struct fixture_node *node = ctx;
@@ -163,6 +175,7 @@ static inline int fixture_snapshot(void *ctx, struct raft_snapshot **out)
     return raft_snapshot_create(&node->options.alloc, node->applied, term, &node->conf, NULL, out);
 }
 
+/* Truncates the node's log to its first `keep` entries. */
 static inline void fixture_truncate_log(struct fixture_node *node, size_t keep)
 {
     while (node->count > keep) {
@@ -171,7 +184,7 @@ static inline void fixture_truncate_log(struct fixture_node *node, size_t keep)
     }
 }
 
-/* Forgets the log up to index, which must be in it. */
+/* Compacts the log up to `index`, which must be in the log. */
 static inline void fixture_compact(struct fixture_node *node, raft_index index)
 {
     size_t compacted = (size_t)(index - node->dummy_index);
@@ -186,9 +199,9 @@ static inline void fixture_compact(struct fixture_node *node, raft_index index)
     memmove(node->entries, node->entries + compacted, node->count * sizeof(node->entries[0]));
 }
 
-/* ---- life ---- */
+/* ---- starting and stopping ---- */
 
-/* A node with id of voters 1 .. count, not started. */
+/* Prepares `count` voters with ids starting at 1, without starting them. */
 static inline void fixture_prepare(struct fixture *f, size_t count)
 {
     memset(f, 0, sizeof(*f));
@@ -227,12 +240,14 @@ static inline struct fixture_node *fixture_node(struct fixture *f, node_id id)
     return &f->nodes[id - 1];
 }
 
+/* Starts a node from its persisted state. */
 static inline void fixture_start(struct fixture_node *node)
 {
     node->options.applied = node->applied;
     cr_assert_eq(raft_create(&node->options, &node->raft), MS_OK);
 }
 
+/* Starts all nodes. */
 static inline void fixture_start_all(struct fixture *f)
 {
     for (size_t i = 0; i < f->count; i++) {
@@ -240,7 +255,7 @@ static inline void fixture_start_all(struct fixture *f)
     }
 }
 
-/* Loses all that was not written, and messages to the node. */
+/* Crashes a node, discarding its unwritten state and the messages queued for it. */
 static inline void fixture_crash(struct fixture *f, node_id id)
 {
     struct fixture_node *node = fixture_node(f, id);
@@ -262,7 +277,7 @@ static inline void fixture_crash(struct fixture *f, node_id id)
     node->work_count = 0;
 }
 
-/* Ends everything and checks that no memory is left over. */
+/* Stops all nodes and checks for memory leaks. */
 static inline void fixture_fini(struct fixture *f)
 {
     for (size_t i = 0; i < f->count; i++) {
@@ -277,6 +292,7 @@ static inline void fixture_fini(struct fixture *f)
 
 /* ---- running ---- */
 
+/* Moves a message into the queue, or drops it if its link is partitioned. */
 static inline void fixture_send(struct fixture *f, struct raft_message *message)
 {
     bool lost =
@@ -290,6 +306,7 @@ static inline void fixture_send(struct fixture *f, struct raft_message *message)
     raft_message_take(&f->queue[f->queued++], message);
 }
 
+/* Persists a hard state, a snapshot and entries in the node's storage. */
 static inline void fixture_write(struct fixture_node *node, const struct raft_hard_state *hard,
                                  const struct raft_snapshot *snapshot,
                                  const struct raft_slice *entries)
@@ -317,6 +334,7 @@ static inline void fixture_write(struct fixture_node *node, const struct raft_ha
     }
 }
 
+/* Applies committed entries, including configuration changes. */
 static inline void fixture_apply(struct fixture *f, struct fixture_node *node,
                                  const struct raft_slice *entries)
 {
@@ -339,7 +357,7 @@ static inline void fixture_apply(struct fixture *f, struct fixture_node *node,
     }
 }
 
-/* Does the oldest storage work of a node; false if there is none. */
+/* Processes a node's oldest storage message. Returns false if there is none. */
 static inline bool fixture_work(struct fixture *f, struct fixture_node *node)
 {
     struct raft_message message;
@@ -365,7 +383,7 @@ static inline bool fixture_work(struct fixture *f, struct fixture_node *node)
     return true;
 }
 
-/* Deals with one ready; false if there is none. */
+/* Processes one raft_ready() batch. Returns false if there is no work. */
 static inline bool fixture_ready(struct fixture *f, struct fixture_node *node)
 {
     struct raft_ready ready;
@@ -399,7 +417,7 @@ static inline bool fixture_ready(struct fixture *f, struct fixture_node *node)
     return true;
 }
 
-/* Takes message at out of the queue and gives it to its node; what raft_step() said. */
+/* Delivers the queued message at position `at` and returns the result of raft_step(). */
 static inline int fixture_deliver(struct fixture *f, size_t at)
 {
     struct raft_message message = f->queue[at];
@@ -415,7 +433,10 @@ static inline int fixture_deliver(struct fixture *f, size_t at)
     return rc;
 }
 
-/* Until nothing is left to do. Responses from members that are none any more are fine. */
+/*
+ * Runs the cluster until it is idle. Tolerates dropped proposals and responses from removed
+ * members.
+ */
 static inline void fixture_run(struct fixture *f)
 {
     bool busy = true;
@@ -441,7 +462,7 @@ static inline void fixture_run(struct fixture *f)
     }
 }
 
-/* Loses every message between the node and all others from now on, or no longer. */
+/* Partitions a node from all other nodes, or heals that partition. */
 static inline void fixture_isolate(struct fixture *f, node_id id, bool isolated)
 {
     for (size_t i = 1; i <= f->count; i++) {
@@ -450,6 +471,7 @@ static inline void fixture_isolate(struct fixture *f, node_id id, bool isolated)
     }
 }
 
+/* Makes a node campaign, runs the cluster, and asserts that the node is the leader. */
 static inline void fixture_elect(struct fixture *f, node_id id)
 {
     struct raft_basic_status status;
@@ -460,6 +482,7 @@ static inline void fixture_elect(struct fixture *f, node_id id)
     cr_assert_eq(status.state, RAFT_STATE_LEADER);
 }
 
+/* Advances one node's clock by `ticks`. */
 static inline void fixture_tick(struct fixture *f, node_id id, unsigned ticks)
 {
     for (unsigned i = 0; i < ticks; i++) {
@@ -467,7 +490,7 @@ static inline void fixture_tick(struct fixture *f, node_id id, unsigned ticks)
     }
 }
 
-/* Proposes constant text on a node. */
+/* Proposes a string on a node. The string must have static lifetime. */
 static inline int fixture_propose(struct fixture *f, node_id id, const char *text)
 {
     struct raft_entry entry = {.data = text, .len_bytes = strlen(text)};
@@ -475,6 +498,7 @@ static inline int fixture_propose(struct fixture *f, node_id id, const char *tex
     return raft_propose(fixture_node(f, id)->raft, &entry, 1);
 }
 
+/* Returns a node's basic status. */
 static inline struct raft_basic_status fixture_status(struct fixture *f, node_id id)
 {
     struct raft_basic_status status;
@@ -483,6 +507,7 @@ static inline struct raft_basic_status fixture_status(struct fixture *f, node_id
     return status;
 }
 
+/* Returns the leader's replication progress for a peer. */
 static inline struct raft_progress_status fixture_progress(struct fixture *f, node_id leader,
                                                            node_id peer)
 {
@@ -498,7 +523,7 @@ static inline struct raft_progress_status fixture_progress(struct fixture *f, no
     return (struct raft_progress_status){0};
 }
 
-/* How many messages of a type to a node are in the queue. */
+/* Counts the queued messages with this type and recipient. */
 static inline size_t fixture_count(const struct fixture *f, enum raft_message_type type, node_id to)
 {
     size_t count = 0;
@@ -509,7 +534,7 @@ static inline size_t fixture_count(const struct fixture *f, enum raft_message_ty
     return count;
 }
 
-/* Handles the readies of one node, without delivering anything. */
+/* Processes all raft_ready() batches of one node without delivering messages. */
 static inline void fixture_flush(struct fixture *f, node_id id)
 {
     while (fixture_ready(f, fixture_node(f, id))) {

@@ -1,11 +1,12 @@
 /*
- * Flow control and limits (thesis 10.2.1), and what peers and storage may do wrong.
+ * Tests for flow control and limits (Raft thesis 10.2.1), and for invalid input from peers and
+ * storage.
  */
 #include "tests/unit/raftd/core/fixture.h"
 
 static struct fixture f;
 
-/* A leader 1 of three. */
+/* Starts all nodes and elects node 1. */
 static void start(void)
 {
     fixture_start_all(&f);
@@ -115,7 +116,7 @@ Test(raft_limits, one_entry_per_message_if_the_size_is_0)
     fixture_fini(&f);
 }
 
-/* An append of one entry after index 0. */
+/* Returns a MsgApp from node 2 to node 1 that carries one entry. */
 static struct raft_message append_one(struct raft_entry *entry)
 {
     return (struct raft_message){.type = RAFT_MSG_APP,
@@ -196,7 +197,7 @@ Test(raft_limits, forwarding_can_be_forbidden)
 
 /* ---- snapshots ---- */
 
-/* 3 needs a snapshot from 1, which has been sent and is lost. */
+/* Brings the cluster to the point where leader 1 has just sent a snapshot to node 3. */
 static void need_snapshot(void)
 {
     fixture_prepare(&f, 3);
@@ -232,7 +233,7 @@ Test(raft_limits, 7_failed_snapshot_is_sent_again)
 {
     need_snapshot();
     fixture_isolate(&f, 3, true);
-    while (f.queued > 0) { /* the snapshot is lost */
+    while (f.queued > 0) { /* Drop the snapshot. */
         f.queued--;
         raft_message_release(&f.nodes[0].options.alloc, &f.queue[f.queued]);
     }
@@ -307,7 +308,7 @@ Test(raft_limits, committed_entries_are_applied_once_storage_has_loaded_them)
     fixture_fini(&f);
 }
 
-/* ---- messages that should not exist ---- */
+/* ---- invalid messages ---- */
 
 Test(raft_limits, invalid_messages_are_rejected_without_effect)
 {
@@ -360,7 +361,10 @@ Test(raft_limits, 5_3_indexes_beyond_the_log_are_reported_as_corrupt)
     cr_assert_eq(raft_step(fixture_node(&f, 3)->raft, &heartbeat), MS_ECORRUPT);
     cr_assert_eq(raft_step(f.nodes[0].raft, &ack), MS_ECORRUPT);
 
-    /* A leader that would replace a committed entry: its answer is what is committed. */
+    /*
+     * A MsgApp that would replace a committed entry gets the follower's commit index as its
+     * response.
+     */
     conflict = append_one(&other);
     conflict.to = 3;
     conflict.term = 2;

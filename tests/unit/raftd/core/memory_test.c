@@ -1,12 +1,13 @@
 /*
- * The allocator may refuse at any time: the event has then not happened, and may come again.
+ * Tests that any allocation may fail, that the failure leaves the core unchanged, and that the
+ * event can be retried.
  */
 #include "raftd/core/core.h"
 #include "tests/unit/raftd/core/fixture.h"
 
 static struct fixture f;
 
-/* All that an event may change, in comparable form. */
+/* A comparable copy of all state that an event can change. */
 struct node_state {
     struct raft_status status;
     size_t messages;
@@ -49,8 +50,8 @@ static struct node_state capture_state(const struct raft *raft)
 }
 
 /*
- * Does something to node 1 with its nth allocation refused, n growing until it succeeds; each
- * refusal must leave the node as it was. Returns how many refusals there were.
+ * Runs an event on node 1, failing its first allocation, then its second, and so on until the event
+ * succeeds. Checks that each failure leaves the node unchanged. Returns the number of failures.
  */
 static unsigned retry_with_failures(int (*event)(void *arg), void *arg)
 {
@@ -129,7 +130,7 @@ static int do_advance(void *arg)
     return raft_advance(f.nodes[0].raft);
 }
 
-/* Deals with what node 1 has to do, refusing each allocation once on the way. */
+/* Processes node 1's pending work, failing each allocation once. */
 static unsigned process_ready_with_failures(void)
 {
     struct fixture_node *node = &f.nodes[0];
@@ -154,14 +155,14 @@ static unsigned process_ready_with_failures(void)
         }
         raft_ready_release(node->raft, &ready);
         if (!node->options.async_storage) {
-            /* Steps one by one: a refusal in the middle keeps those that are done. */
+            /* raft_advance() keeps the steps that it completed before a failure. */
             failures += retry_with_failures(do_advance, NULL);
         }
     }
     return failures;
 }
 
-/* Delivers everything; what goes to node 1 is refused on the way. */
+/* Delivers all messages, injecting allocation failures into node 1. */
 static unsigned run_with_failures(void)
 {
     unsigned failures = process_ready_with_failures();
@@ -193,7 +194,10 @@ static unsigned run_with_failures(void)
     return failures;
 }
 
-/* A whole life under refusals: elected, writes, changes members, reads, is deposed. */
+/*
+ * Takes node 1 through election, writes, a read, a membership change and loss of leadership, with
+ * allocation failures.
+ */
 static void run_scenario(bool async_storage)
 {
     struct raft_conf_change change = {.count = 2,
@@ -266,7 +270,7 @@ Test(raft_memory, failed_conflict_resolution_keeps_the_old_entries)
     f.nodes[0].options.async_storage = true;
     fixture_start_all(&f);
     cr_assert_gt(retry_with_failures(do_step, &message), 0);
-    fixture_flush(&f, 1); /* handed out, not stable: slices of it are outside */
+    fixture_flush(&f, 1); /* Storage now holds a slice of the unstable entries. */
     message = (struct raft_message){.type = RAFT_MSG_APP,
                                     .to = 1,
                                     .from = 3,
@@ -311,7 +315,8 @@ Test(raft_memory, message_is_shorter_if_joining_entries_fails)
     cr_assert_eq(fixture_propose(&f, 1, "unstable"), MS_OK);
     fixture_tick(&f, 1, 1);
     fixture_flush(&f, 1);
-    while (fixture_count(&f, RAFT_MSG_HEARTBEAT_RESP, 1) == 0) { /* from 3 alone */
+    while (fixture_count(&f, RAFT_MSG_HEARTBEAT_RESP, 1) == 0) {
+        /* Deliver messages to node 3 only. */
         size_t at = 0;
 
         while (f.queue[at].to != 3) {
@@ -320,9 +325,12 @@ Test(raft_memory, message_is_shorter_if_joining_entries_fails)
         (void)fixture_deliver(&f, at);
         fixture_flush(&f, 3);
     }
-    /* Any event reserves what the next one needs, too. */
+    /* Run an event first, so that the next event needs no new reservation. */
     cr_assert_eq(raft_report_unreachable(f.nodes[0].raft, 3), MS_OK);
-    /* One allocation for what storage returns; none to put the unstable entry behind it. */
+    /*
+     * Allow the allocation for the stable entries, and fail the allocation that would join the
+     * unstable entry.
+     */
     f.nodes[0].memory.countdown = 1;
     f.nodes[0].memory.failed = false;
     cr_assert_eq(fixture_deliver(&f, f.queued - 1), MS_OK);

@@ -1,7 +1,7 @@
 /*
- * Whole clusters under random faults: lost and reordered messages, crashes, slow disks, changes
- * of membership and compaction. Raft's safety properties (figure 3) hold throughout; once the
- * faults stop, entries commit again. MS_SEED replays a run.
+ * Runs whole clusters under random faults: lost and reordered messages, crashes, slow disks,
+ * membership changes and log compaction. Checks that Raft's safety properties (figure 3) always
+ * hold, and that entries commit again after the faults stop. Set MS_SEED to replay a run.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -15,14 +15,17 @@
 
 static struct fixture f;
 
-/* What was applied first at each index; all nodes must agree (state machine safety). */
+/*
+ * The first entry applied at each index. All nodes must apply the same entry (state machine
+ * safety).
+ */
 static struct {
     raft_term term;
     const void *data;
 } history[INDEXES];
 static raft_index history_last;
 
-/* Who led in a term; there is at most one (election safety). */
+/* The leader of each term. A term has at most one leader (election safety). */
 static node_id leaders[INDEXES];
 
 static void check_applied(struct fixture *fixture, struct fixture_node *node,
@@ -57,7 +60,7 @@ static void check_leaders(void)
         cr_assert(leaders[status.term] == 0 || leaders[status.term] == status.id,
                   "two leaders in term %lu", status.term);
         leaders[status.term] = status.id;
-        /* Leader completeness: whatever was applied anywhere is in its log. */
+        /* Leader completeness: the leader's log must reach its applied index. */
         if (status.term_committed) {
             cr_assert_geq(status.last_index, f.nodes[i].applied);
         }
@@ -82,7 +85,7 @@ static void random_change(struct fixture_node *node)
     if (change.count == 1) {
         change.transition = RAFT_TRANSITION_AUTO;
     }
-    (void)raft_propose_conf_change(node->raft, &change); /* may be refused */
+    (void)raft_propose_conf_change(node->raft, &change); /* The proposal may be dropped. */
 }
 
 static void random_fault(struct fixture_node *node)
@@ -123,7 +126,7 @@ static void deliver_some(void)
     size_t count = below(8);
 
     for (size_t i = 0; i < count && f.queued > 0; i++) {
-        /* Mostly in order; what a node sends itself is never lost nor overtaken. */
+        /* Deliver mostly in order. A node's messages to itself are never lost or reordered. */
         size_t at = below(4) == 0 ? below((uint32_t)f.queued) : 0;
         const struct raft_message *message = &f.queue[at];
         bool internal = message->from == message->to || message->from > f.count;
@@ -143,7 +146,10 @@ static void deliver_some(void)
     }
 }
 
-/* Data is its own identity: the address of a byte that no other proposal uses. */
+/*
+ * Each proposal points to a different byte of this array, so the data pointer identifies the
+ * proposal.
+ */
 static const char bytes[2 * STEPS];
 static size_t next_byte;
 
@@ -153,7 +159,7 @@ static void propose_something(struct fixture_node *node)
 
     cr_assert_lt(next_byte, sizeof(bytes));
     next_byte++;
-    (void)raft_propose(node->raft, &entry, 1); /* may be refused */
+    (void)raft_propose(node->raft, &entry, 1); /* The proposal may be dropped. */
 }
 
 static void work_some(struct fixture_node *node)
@@ -203,7 +209,10 @@ static void random_step(void)
     check_leaders();
 }
 
-/* Whoever sends a snapshot must say what became of it; these were all lost. */
+/*
+ * Reports all of a node's outgoing snapshots as failed. The core waits for such a report after
+ * every MsgSnap.
+ */
 static void report_lost_snapshots(struct fixture_node *node)
 {
     for (size_t i = 0; i < f.count; i++) {
@@ -306,8 +315,9 @@ static void run_again(const struct regression *runs, size_t count)
 }
 
 /*
- * Nobody could be elected any more: who knew that a change was committed had been removed or
- * demoted by it, and the rest needed votes of those whose logs were longer.
+ * Regression test for a cluster that could not elect a leader. The only node that had seen a change
+ * commit was removed or demoted by that change. The remaining nodes needed votes from nodes with
+ * longer logs.
  */
 Test(raft_random, thesis_4_2_2_election_succeeds_after_a_leader_removes_itself,
      .timeout = 120)
@@ -321,8 +331,9 @@ Test(raft_random, thesis_4_2_2_election_succeeds_after_a_leader_removes_itself,
 }
 
 /*
- * A leader went on for ever in a term that was over for the member it needed, which was back
- * after a removal that it knew of, and so did not campaign.
+ * Regression test for a leader that stayed in an old term forever. A member that it needed had a
+ * higher term, but did not campaign because it had applied its own removal and had not seen that it
+ * was added again.
  */
 Test(raft_random, 5_1_leader_learns_of_a_higher_term, .timeout = 120)
 {

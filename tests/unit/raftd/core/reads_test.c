@@ -1,5 +1,5 @@
 /*
- * Reads without log entries: thesis 6.4, by quorum and by lease.
+ * Tests for ReadIndex and lease-based reads (Raft thesis 6.4).
  */
 #include "tests/unit/raftd/core/fixture.h"
 
@@ -50,7 +50,7 @@ Test(raft_reads, thesis_6_4_isolated_leader_does_not_serve_reads)
     fixture_run(&f);
     cr_assert_eq(fixture_node(&f, 1)->read_count, 0);
 
-    /* Reads go on with the next heartbeat once the others are back. */
+    /* After the partition heals, the next heartbeat confirms the read. */
     fixture_isolate(&f, 1, false);
     fixture_tick(&f, 1, 1);
     fixture_run(&f);
@@ -66,7 +66,7 @@ Test(raft_reads, thesis_6_4_one_round_confirms_all_reads_before_it)
         cr_assert_eq(read_on(1, i), MS_OK);
     }
     fixture_flush(&f, 1);
-    /* Only the last round arrives, at one peer. */
+    /* Deliver only the last heartbeat round, and only to one peer. */
     while (f.queued > 1) {
         size_t drop = f.queue[0].to == 2 && fixture_count(&f, RAFT_MSG_HEARTBEAT, 2) == 1 ? 1 : 0;
 
@@ -130,7 +130,7 @@ Test(raft_reads, sole_voter_responds_at_once_after_its_first_commit)
 {
     start(1);
     cr_assert_eq(raft_campaign(fixture_node(&f, 1)->raft), MS_OK);
-    fixture_ready(&f, fixture_node(&f, 1)); /* its vote is stable: it leads */
+    fixture_ready(&f, fixture_node(&f, 1)); /* The node becomes leader once its vote is durable. */
     cr_assert_eq(fixture_status(&f, 1).state, RAFT_STATE_LEADER);
     cr_assert_eq(read_on(1, 1), MS_OK);
     cr_assert_eq(fixture_node(&f, 1)->read_count, 0, "the read must wait for the first commit of the term");
@@ -143,8 +143,9 @@ Test(raft_reads, sole_voter_responds_at_once_after_its_first_commit)
 }
 
 /*
- * Node 1 leads on after it has given its vote away. Node 2, the only voter now, leads and has
- * committed more; 1 and the learner 3 have not heard of that.
+ * Sets up a stale leader. Node 1 is no longer a voter but still acts as leader. Node 2, now the
+ * only voter, has become leader and committed more entries. Node 1 and learner 3 have not seen
+ * this.
  */
 static void start_with_stale_leader(enum raft_change_type change_type)
 {
@@ -247,7 +248,8 @@ Test(raft_reads, waiting_reads_are_bounded)
     while (rc == MS_OK && taken <= RAFT_READS_MAX) {
         rc = read_on(1, taken);
         taken += rc == MS_OK;
-        if (taken % 1000 == 0) { /* heartbeats must not fill the outbox first */
+        if (taken % 1000 == 0) {
+            /* Drain the heartbeats, so that the outbox limit is not reached first. */
             cr_assert_eq(raft_ready(fixture_node(&f, 1)->raft, &ready), MS_OK);
             raft_ready_release(fixture_node(&f, 1)->raft, &ready);
             cr_assert_eq(raft_advance(fixture_node(&f, 1)->raft), MS_OK);

@@ -1,5 +1,5 @@
 /*
- * Starting and starting again: what is stored decides (Raft figure 2, "persistent state").
+ * Tests that a node restarts correctly from its persistent state (Raft figure 2).
  */
 #include "tests/unit/raftd/core/fixture.h"
 
@@ -46,7 +46,7 @@ Test(raft_restart, figure_2_committed_entries_after_the_applied_index_are_replay
     cr_assert_eq(fixture_propose(&f, 1, "b"), MS_OK);
     fixture_run(&f);
     fixture_crash(&f, 1);
-    f.nodes[0].applied = 2; /* the state machine lost the last one */
+    f.nodes[0].applied = 2; /* Simulate a state machine that lost the last entry. */
     fixture_start(&f.nodes[0]);
     cr_assert(raft_has_ready(f.nodes[0].raft));
     fixture_run(&f);
@@ -93,7 +93,7 @@ Test(raft_restart, sole_voter_leads_again_at_once)
     fixture_fini(&f);
 }
 
-/* The others still believe in the leader that was restarted, and protect it from itself. */
+/* Restarts the leader and makes it campaign while the followers' leader lease is still valid. */
 static void restart_leader(bool may_recampaign)
 {
     fixture_prepare(&f, 3);
@@ -122,7 +122,7 @@ Test(raft_restart, restarted_leader_is_reelected_if_allowed)
     restart_leader(true);
     cr_assert_eq(fixture_status(&f, 1).state, RAFT_STATE_LEADER);
     cr_assert_eq(fixture_status(&f, 1).term, 2);
-    /* Another member is still refused. */
+    /* The lease still blocks votes for any other member. */
     cr_assert_eq(raft_campaign(fixture_node(&f, 2)->raft), MS_OK);
     fixture_run(&f);
     cr_assert_eq(fixture_status(&f, 1).state, RAFT_STATE_LEADER);

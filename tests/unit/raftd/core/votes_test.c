@@ -1,15 +1,15 @@
 /*
- * Elections among members who do not know the same: about what is committed, and so about who
- * elects, or about the term. What they tell each other must let them agree in the end.
+ * Tests for elections among members that disagree about the commit index, the set of voters or the
+ * term. Vote messages must carry enough information for the members to converge.
  */
 #include "tests/unit/raftd/core/fixture.h"
 
-#define CHANGE_AT 2 /* index of the entry that changes the configuration */
+#define CHANGE_AT 2 /* Index of the configuration change entry. */
 
 static struct fixture f;
 static uint8_t change_bytes[64];
 
-/* Puts a log of count entries of term 1 onto a node; commit of them are committed and applied. */
+/* Starts a node with `count` entries of term 1, of which `commit` are committed and applied. */
 static void store(node_id id, const struct raft_conf_change *change, size_t count,
                   raft_index commit, const struct raft_conf_state *conf)
 {
@@ -39,7 +39,10 @@ static void campaign(node_id id)
     fixture_run(&f);
 }
 
-/* Of two, node 1 has removed itself. It has the longer log, and node 2 does not know. */
+/*
+ * Sets up two nodes. Node 1 has removed itself and has the longer log. Node 2 has not seen the
+ * removal commit.
+ */
 static void prepare_removed_leader(bool pre_vote)
 {
     static const struct raft_conf_change remove = {.count = 1,
@@ -59,7 +62,9 @@ static void check_remaining_voter_is_elected(bool pre_vote)
     prepare_removed_leader(pre_vote);
 
     campaign(2);
-    /* Not elected by a configuration that is over, but it knows the new one now. */
+    /*
+     * Node 2 lost the election under the old configuration, but has learned the new configuration.
+     */
     cr_assert_eq(fixture_status(&f, 2).state, RAFT_STATE_FOLLOWER);
     cr_assert_eq(fixture_status(&f, 2).commit, CHANGE_AT);
     cr_assert(fixture_status(&f, 2).sole_voter);
@@ -79,7 +84,10 @@ Test(raft_votes, thesis_9_6_pre_vote_rejection_carries_the_commit_index)
     check_remaining_voter_is_elected(true);
 }
 
-/* Nothing raises the term of a node that may not campaign and refuses pre-votes. */
+/*
+ * A node that cannot campaign and only rejects pre-votes never raises its term, so its rejections
+ * carry an old term.
+ */
 Test(raft_votes, thesis_9_6_commit_index_is_adopted_from_a_lower_term_rejection)
 {
     prepare_removed_leader(true);
@@ -93,7 +101,10 @@ Test(raft_votes, thesis_9_6_commit_index_is_adopted_from_a_lower_term_rejection)
     fixture_fini(&f);
 }
 
-/* Nodes 1 and 2 are a majority of three; 3, 4 and 5 are one of the five that there are by now. */
+/*
+ * Nodes 1 and 2 are a majority of the old three voters. They must not elect a leader, because nodes
+ * 3, 4 and 5 are a majority of the current five.
+ */
 Test(raft_votes, thesis_4_1_lost_commit_index_does_not_revive_an_old_configuration)
 {
     static const struct raft_conf_change add_4 = {.count = 1, .changes = {{RAFT_ADD_VOTER, 4}}};
@@ -119,7 +130,10 @@ Test(raft_votes, thesis_4_1_lost_commit_index_does_not_revive_an_old_configurati
     fixture_fini(&f);
 }
 
-/* The longest log is that of a voter who does not know that it is one; who asks it does. */
+/*
+ * The node with the longest log has not seen its own promotion commit. It learns of the commit from
+ * a vote request.
+ */
 Test(raft_votes, thesis_4_2_1_new_voter_learns_of_its_promotion_from_a_vote_request)
 {
     static const struct raft_conf_change promote = {.count = 1, .changes = {{RAFT_ADD_VOTER, 3}}};
@@ -142,7 +156,10 @@ Test(raft_votes, thesis_4_2_1_new_voter_learns_of_its_promotion_from_a_vote_requ
     fixture_fini(&f);
 }
 
-/* The commit index is a claim about one entry, so it takes the very same entry to believe it. */
+/*
+ * A commit index in a vote message is adopted only if the local log has an entry with the same
+ * index and term.
+ */
 Test(raft_votes, 5_3_commits_of_entries_that_this_log_does_not_have_are_ignored)
 {
     static const struct raft_conf_change update = {.count = 1,
@@ -171,7 +188,10 @@ Test(raft_votes, 5_3_commits_of_entries_that_this_log_does_not_have_are_ignored)
     fixture_fini(&f);
 }
 
-/* Its own quorum tells a leader; by then an old rejection may still arrive. */
+/*
+ * A leader advances its commit index only through its own quorum, even if a late vote rejection
+ * carries a higher index.
+ */
 Test(raft_votes, 5_4_2_a_leader_does_not_take_commits_from_votes)
 {
     struct raft_message late = {.type = RAFT_MSG_VOTE_RESP,
@@ -195,7 +215,7 @@ Test(raft_votes, 5_4_2_a_leader_does_not_take_commits_from_votes)
     fixture_fini(&f);
 }
 
-/* A learner was asked for its vote by somebody who has been removed meanwhile. */
+/* A learner receives a vote request with a high term from a node that has since been removed. */
 Test(raft_votes, 5_1_learner_reports_a_higher_term_to_the_leader)
 {
     static const struct raft_conf_state conf = {.voters = {.count = 2, .ids = {1, 2}},
@@ -222,8 +242,8 @@ Test(raft_votes, 5_1_learner_reports_a_higher_term_to_the_leader)
 }
 
 /*
- * Elected by the others while its disk is slow, a candidate that led at once, crashed and came back
- * with nothing of it could be elected in the same term again.
+ * A candidate with a slow disk must not lead before its vote is durable. Otherwise it could crash,
+ * lose the vote, and be elected again in the same term.
  */
 Test(raft_votes, 5_2_a_candidate_leads_only_with_its_own_vote_on_disk)
 {

@@ -1,5 +1,6 @@
 /*
- * admission: judgement of hellos, founding without founding twice, joining, and lost data dirs.
+ * Tests peer admission: hello validation, bootstrap conflicts, joining, removal and lost data
+ * directories.
  */
 #include "raftd/member/admission.h"
 
@@ -39,7 +40,7 @@ static void init(struct admission *admission, node_id id, const char *cluster, b
     cr_assert_eq(admission_init(admission, &config, data_of(id), start, &err), MS_OK);
 }
 
-/* The membership that THREE founds, with some data ids registered. */
+/* Returns the membership that THREE bootstraps. If registered is true, it includes the data ids. */
 static struct ms_conf_state three(const struct admission *initial_member, bool registered)
 {
     struct ms_conf_state conf = {.cluster_id = admission_bootstrap_cluster_id(initial_member),
@@ -56,7 +57,7 @@ static struct ms_conf_state three(const struct admission *initial_member, bool r
     return conf;
 }
 
-/* A running member of THREE. */
+/* Initializes a running member of the cluster THREE. */
 static void init_member(struct admission *admission, node_id id, bool registered, raft_index index)
 {
     struct ms_conf_state conf;
@@ -92,7 +93,7 @@ static enum peers_rejection check_hello(struct admission *local, const struct ad
     return check_hello_at(local, &hello, 0);
 }
 
-/* One tells the other that it is refused, if so. */
+/* Lets acceptor validate dialer's hello, and reports any rejection back to dialer. */
 static enum peers_rejection dial(struct admission *acceptor, struct admission *dialer, uint64_t ms)
 {
     const struct peers_hello hello = hello_to(dialer, acceptor->self);
@@ -118,7 +119,7 @@ static void remove_member(struct ms_conf_state *conf, node_id id)
     conf->member_count = kept;
 }
 
-/* ---- the cluster's id ---- */
+/* ---- cluster id ---- */
 
 Test(admission, cluster_id_depends_only_on_cluster_list)
 {
@@ -150,7 +151,7 @@ Test(admission, malformed_list_is_rejected)
     cr_assert_not_null(strstr(err.text, "--cluster"));
 }
 
-/* ---- founding ---- */
+/* ---- bootstrap ---- */
 
 Test(admission, initial_members_admit_each_other_before_applying)
 {
@@ -250,7 +251,7 @@ Test(admission, conflicting_lists_block_bootstrap_until_resolved)
     cr_assert(admission_elections_disabled(&a, after_ms(2 * ELECTION_MS)), "the rejecting node");
     cr_assert(admission_elections_disabled(&b, after_ms(2 * ELECTION_MS)), "the rejected node");
 
-    /* The wrong one is started again with an empty data dir and the right list. */
+    /* Restart the misconfigured node with an empty data directory and the correct list. */
     init(&b, 2, THREE, false);
     admission_set_bootstrapping(&b, true);
     cr_assert_eq(dial(&a, &b, 3 * ELECTION_MS), PEERS_ADMITTED);
@@ -352,7 +353,9 @@ Test(admission, removed_node_learns_of_removal_on_reconnect)
     cr_assert_eq(admission_member_status(&c, start), ADMISSION_REMOVED);
 }
 
-/* Admitted once, it would wait there for ever: nobody would judge that connection again. */
+/*
+ * If the connection were admitted, it would never be revalidated and the member would wait forever.
+ */
 Test(admission, member_removed_while_offline_gets_no_grace_period)
 {
     struct admission a;
@@ -424,7 +427,7 @@ Test(admission, removed_initial_member_that_never_started_is_unknown)
     cr_assert_eq(admission_member_status(&c, after_ms(60000)), ADMISSION_ACTIVE);
 }
 
-/* ---- data dirs ---- */
+/* ---- data directories ---- */
 
 Test(admission, lost_data_dir_is_rejected_and_the_node_stops)
 {
@@ -451,7 +454,7 @@ Test(admission, readded_node_survives_rejection_by_lagging_member)
     struct admission c;
     struct ms_conf_state conf;
 
-    init_member(&a, 1, true, 7); /* knows nothing of what came since */
+    init_member(&a, 1, true, 7); /* Node a has not applied the later changes. */
     init_member(&b, 2, true, 7);
     conf = three(&b, true);
     conf.members[2].data_id = 0;
@@ -462,7 +465,8 @@ Test(admission, readded_node_survives_rejection_by_lagging_member)
     cr_assert_eq(dial(&b, &c, 0), PEERS_ADMITTED);
     admission_connected(&c, 2);
     conf = three(&b, true);
-    admission_set_membership(&c, &conf, 9); /* further than a, but that is still its predecessor */
+    /* This membership is newer than a's, but still lists c's predecessor. */
+    admission_set_membership(&c, &conf, 9);
     cr_assert_eq(dial(&b, &c, 100), PEERS_ADMITTED);
     cr_assert_eq(dial(&a, &c, 100), PEERS_REJECTED_DATA);
     cr_assert_eq(admission_member_status(&c, after_ms(60000)), ADMISSION_ACTIVE);
@@ -488,7 +492,7 @@ Test(admission, first_data_id_is_pinned_until_one_is_registered)
     hello.data_id = 0xeeee;
     cr_assert_eq(check_hello_at(&a, &hello, 0), PEERS_REJECTED_DATA);
 
-    /* Another change keeps the pin; the member's removal and return do not. */
+    /* An unrelated change keeps the pin. Removing and re-adding the member drops it. */
     conf = three(&a, false);
     conf.members[1].data_id = data_of(2);
     admission_set_membership(&a, &conf, 5);
@@ -575,7 +579,7 @@ Test(admission, joining_node_stays_with_the_cluster_that_admitted_it_first)
     cr_assert_eq(check_hello_at(&d, &hello, 0), PEERS_REJECTED_UNKNOWN_PEER, "the peer is also joining");
 }
 
-/* The log tells the joining node of the time before it was added. */
+/* A joining node replays memberships from before its own addition. */
 Test(admission, joining_node_replaying_log_is_not_treated_as_removed)
 {
     struct admission a;
@@ -591,7 +595,7 @@ Test(admission, joining_node_replaying_log_is_not_treated_as_removed)
     hello = hello_to(&d, 1);
     cr_assert_eq(hello.cluster_id, 0, "the node has not applied its own addition yet");
     cr_assert_eq(check_hello(&a, &d), PEERS_REJECTED_UNKNOWN_PEER);
-    conf.member_count = 2; /* applied so far; the list knows more */
+    conf.member_count = 2; /* Only two members are applied so far, but --cluster lists more. */
     admission_set_membership(&d, &conf, 2);
     cr_assert_eq(admission_contacts(&d, contacts), 3);
 

@@ -1,9 +1,8 @@
 /*
- * fixture: a member_service on each of three nodes, whose log and network the test moves.
+ * Test fixture: a member service on each of three nodes, with a simulated log and network.
  *
- * One node leads if any does, and all know which. What it proposes is in one log that is
- * everybody's; a node applies it when the test says so, and notes between nodes arrive when they
- * are delivered.
+ * There is at most one leader, which all nodes know. Its proposals go into a single shared log. The
+ * test decides when each node applies the log and when control messages are delivered.
  */
 #ifndef METASTORE_TESTS_UNIT_RAFTD_MEMBER_FIXTURE_H
 #define METASTORE_TESTS_UNIT_RAFTD_MEMBER_FIXTURE_H
@@ -25,7 +24,7 @@ struct entry {
     raft_term term;
     struct raft_change change;
     struct member_context context;
-    const char *reject_reason; /* set by the test: the change will have no effect */
+    const char *reject_reason; /* If the test sets this, the change has no effect. */
 };
 
 struct control {
@@ -45,11 +44,11 @@ struct node {
     struct ms_conf_state conf;
     raft_index applied;
     size_t responses;
-    struct ms_member_response response; /* the last one */
+    struct ms_member_response response; /* The latest response. */
     char text[MS_MEMBER_TEXT_BYTES];
 };
 
-/* One leader (0: none) that all know, one log that all apply when the test says so. */
+/* The simulated cluster. leader is 0 if there is no leader. */
 struct world {
     struct node nodes[NODES];
     node_id leader;
@@ -60,17 +59,19 @@ struct world {
     size_t control_count;
     struct control controls[CONTROLS_MAX];
     bool unreachable[NODES + 1];
-    const char *client_urls[NODES + 1]; /* as each says; NULL: it does not */
+    const char *client_urls[NODES + 1]; /* The client URLs that each node advertises, or NULL. */
     uint64_t now_ms;
 };
 
+/* Returns the simulated time. */
 static inline struct ms_instant world_now(const struct world *world)
 {
     return ms_clock_add_ms((struct ms_instant){.ns = UINT64_C(1000000000)}, world->now_ms);
 }
 
-/* ---- what the services call ---- */
+/* ---- service callbacks ---- */
 
+/* Builds a core status for the node from the simulated cluster. */
 static inline void fixture_status(void *ctx, struct raft_status *out)
 {
     const struct node *node = ctx;
@@ -94,6 +95,7 @@ static inline void fixture_status(void *ctx, struct raft_status *out)
     }
 }
 
+/* Returns the membership that the node has applied. */
 static inline const struct ms_conf_state *fixture_membership(void *ctx)
 {
     const struct node *node = ctx;
@@ -101,12 +103,14 @@ static inline const struct ms_conf_state *fixture_membership(void *ctx)
     return &node->conf;
 }
 
+/* Reports every leader as established. */
 static inline bool fixture_is_established(void *ctx)
 {
     (void)ctx;
     return true;
 }
 
+/* Returns true unless the test has marked the peer as unreachable. */
 static inline bool fixture_is_connected(void *ctx, node_id peer)
 {
     const struct node *node = ctx;
@@ -114,12 +118,14 @@ static inline bool fixture_is_connected(void *ctx, node_id peer)
     return peer > NODES || !node->world->unreachable[peer];
 }
 
+/* Returns a fixed data id for each simulated node, and 0 for any other id. */
 static inline uint64_t fixture_data_id(void *ctx, node_id peer)
 {
     (void)ctx;
     return peer <= NODES ? 0xd000 + peer : 0;
 }
 
+/* Returns the client URLs that the test set for the peer, or "". */
 static inline const char *fixture_client_urls(void *ctx, node_id peer)
 {
     const struct world *world = ((const struct node *)ctx)->world;
@@ -127,6 +133,7 @@ static inline const char *fixture_client_urls(void *ctx, node_id peer)
     return peer <= NODES && world->client_urls[peer] != NULL ? world->client_urls[peer] : "";
 }
 
+/* Appends the proposed change to the shared log. */
 static inline int fixture_propose(void *ctx, const struct raft_conf_change *change)
 {
     struct node *node = ctx;
@@ -144,6 +151,7 @@ static inline int fixture_propose(void *ctx, const struct raft_conf_change *chan
     return MS_OK;
 }
 
+/* Records the target of a leadership transfer. */
 static inline int fixture_transfer(void *ctx, node_id target)
 {
     struct node *node = ctx;
@@ -153,6 +161,7 @@ static inline int fixture_transfer(void *ctx, node_id target)
     return MS_OK;
 }
 
+/* Queues a control message. Returns MS_EPEER if the recipient is unreachable. */
 static inline int fixture_send_control(void *ctx, node_id to, enum peers_control kind,
                                     const uint8_t *data, size_t len_bytes)
 {
@@ -170,6 +179,7 @@ static inline int fixture_send_control(void *ctx, node_id to, enum peers_control
     return MS_OK;
 }
 
+/* Records the response to a request. */
 static inline void fixture_respond(void *ctx, const struct member_requester *requester,
                                   const struct ms_member_response *given, const char *text)
 {
@@ -184,11 +194,16 @@ static inline void fixture_respond(void *ctx, const struct member_requester *req
 
 /* ---- the world ---- */
 
+/* Returns the node with this id. */
 static inline struct node *world_node(struct world *world, node_id id)
 {
     return &world->nodes[id - 1];
 }
 
+/*
+ * Creates three voters with node 1 as leader. If registered is true, the membership includes their
+ * data ids.
+ */
 static inline void world_init(struct world *world, bool registered)
 {
     memset(world, 0, sizeof(*world));
@@ -227,6 +242,7 @@ static inline void world_init(struct world *world, bool registered)
     }
 }
 
+/* Destroys the member services. */
 static inline void world_fini(struct world *world)
 {
     for (size_t i = 0; i < NODES; i++) {
@@ -234,6 +250,7 @@ static inline void world_fini(struct world *world)
     }
 }
 
+/* Applies a log entry to a membership. */
 static inline void fixture_change_conf(struct ms_conf_state *conf, const struct entry *entry)
 {
     struct ms_conf_member *member = NULL;
@@ -267,7 +284,7 @@ static inline void fixture_change_conf(struct ms_conf_state *conf, const struct 
     }
 }
 
-/* The node applies the log to its end. */
+/* Applies the rest of the log on one node. */
 static inline void world_apply(struct world *world, node_id id)
 {
     struct node *node = world_node(world, id);
@@ -287,6 +304,7 @@ static inline void world_apply(struct world *world, node_id id)
     }
 }
 
+/* Applies the rest of the log on every node. */
 static inline void world_apply_all(struct world *world)
 {
     for (node_id id = 1; id <= NODES; id++) {
@@ -294,6 +312,7 @@ static inline void world_apply_all(struct world *world)
     }
 }
 
+/* Runs the member service of every node once. */
 static inline void world_run_all(struct world *world)
 {
     for (node_id id = 1; id <= NODES; id++) {
@@ -301,7 +320,7 @@ static inline void world_run_all(struct world *world)
     }
 }
 
-/* Delivers the notes that wait now. */
+/* Delivers the control messages that are currently queued. */
 static inline void world_deliver(struct world *world)
 {
     struct control controls[CONTROLS_MAX];
@@ -317,7 +336,7 @@ static inline void world_deliver(struct world *world)
     }
 }
 
-/* Runs until nothing happens any more. */
+/* Runs, delivers and applies often enough for the cluster to become idle. */
 static inline void world_settle(struct world *world)
 {
     for (int i = 0; i < 10; i++) {
@@ -327,13 +346,14 @@ static inline void world_settle(struct world *world)
     }
 }
 
+/* Advances the time and runs every member service once. */
 static inline void world_pass_ms(struct world *world, uint64_t ms)
 {
     world->now_ms += ms;
     world_run_all(world);
 }
 
-/* The new leader's first entry, which changes nothing. */
+/* Starts a new term with the given leader and appends that leader's empty entry. */
 static inline void world_elect(struct world *world, node_id leader)
 {
     world->leader = leader;
@@ -342,6 +362,7 @@ static inline void world_elect(struct world *world, node_id leader)
     world->log[world->log_count++] = (struct entry){.term = world->term};
 }
 
+/* Submits a request to a node as if it came from an apid. */
 static inline void world_submit(struct world *world, node_id at, enum ms_member_operation operation,
                              node_id id, const char *url)
 {
@@ -357,6 +378,7 @@ static inline void world_submit(struct world *world, node_id at, enum ms_member_
                        world_now(world));
 }
 
+/* Asserts that a node has delivered exactly one response, with the given code, and is idle. */
 static inline void world_expect(struct world *world, node_id at, enum ms_member_code code)
 {
     struct node *node = world_node(world, at);
@@ -367,11 +389,13 @@ static inline void world_expect(struct world *world, node_id at, enum ms_member_
     cr_assert(member_service_is_idle(node->service));
 }
 
+/* Asserts that a node has delivered no response. */
 static inline void world_expect_none(struct world *world, node_id at)
 {
     cr_assert_eq(world_node(world, at)->responses, 0, "%s", world_node(world, at)->text);
 }
 
+/* Returns the number of log entries that change the given member. */
 static inline size_t world_entries_about(const struct world *world, node_id id)
 {
     size_t count = 0;

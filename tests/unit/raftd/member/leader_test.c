@@ -1,5 +1,5 @@
 /*
- * member_leader: what the leader does besides changes: handing over, and registering data dirs.
+ * Tests leadership transfer and member registration in the member service.
  */
 #include "tests/unit/raftd/member/fixture.h"
 
@@ -48,7 +48,7 @@ Test(member_leader, transfer_that_fails_is_rejected)
     world_submit(&world, 1, MS_MEMBER_TRANSFER, 2, "");
     world_run_all(&world);
     world_expect_none(&world, 1);
-    world.transferee = 0; /* the core gives up after an election timeout */
+    world.transferee = 0; /* The core abandons the transfer after an election timeout. */
     world_pass_ms(&world, ELECTION_MS);
     world_expect(&world, 1, MS_MEMBER_NOT_READY);
 
@@ -123,11 +123,11 @@ Test(member_leader, leader_registers_client_urls)
     cr_assert_str_eq(world.nodes[1].conf.members[2].client_urls, "http://db-3:1");
     world_pass_ms(&world, ELECTION_MS);
     cr_assert_eq(world.log_count, 1, "once");
-    world.client_urls[3] = "http://db-3:2,http://db:2"; /* it was started with others */
+    world.client_urls[3] = "http://db-3:2,http://db:2"; /* Member 3 restarts with different URLs. */
     world_pass_ms(&world, ELECTION_MS);
     world_settle(&world);
     cr_assert_str_eq(world.nodes[1].conf.members[2].client_urls, "http://db-3:2,http://db:2");
-    world.client_urls[3] = NULL; /* the leader has not heard of it again */
+    world.client_urls[3] = NULL; /* The leader has no advertised URLs for member 3. */
     world_pass_ms(&world, ELECTION_MS);
     cr_assert_eq(world.log_count, 2);
     world_fini(&world);

@@ -1,5 +1,5 @@
 /*
- * member_note: requests and answers as other nodes send them, and what is refused.
+ * Tests the codec for membership requests and responses between nodes.
  */
 #include "raftd/member/request_codec.h"
 

@@ -1,5 +1,5 @@
 /*
- * member_rules: which changes a leader makes, and how it explains those that it does not make.
+ * Tests which membership changes a leader accepts, and the reasons that it gives for rejections.
  */
 #include "raftd/member/rules.h"
 
@@ -9,12 +9,12 @@
 
 #define MEMBERS_MAX 8
 
-/* A cluster of voters 1 .. n as its leader, member 1, sees it. */
+/* A cluster of voters 1 to n, as seen by its leader, member 1. */
 struct world {
     struct ms_conf_state conf;
     struct raft_status status;
     bool down[MEMBERS_MAX + 1];
-    bool is_new; /* the leader */
+    bool is_new; /* True if the leader was elected recently. */
     raft_index round_index;
     struct member_decision decision;
 };
@@ -134,7 +134,7 @@ Test(member_rules, cluster_key_allows_non_loopback_urls)
     cr_assert_str_eq(wanted.peer_url, "http://10.0.0.7:9021");
 }
 
-/* The second of two would count although its URL may be wrong, so it gets its vote later. */
+/* The second voter is added as an auto-promote learner, because its URL may be wrong. */
 Test(member_rules, healthy_cluster_may_grow)
 {
     for (node_id voters = 1; voters <= 5; voters++) {
@@ -163,7 +163,10 @@ Test(member_rules, voter_that_would_break_quorum_is_not_added)
                  "three of five voters are a quorum");
 }
 
-/* A member that it has not heard of yet may be on its way: the answer is "ask again", not "no". */
+/*
+ * A new leader may not have received a message from every member yet, so its rejection is
+ * temporary.
+ */
 Test(member_rules, new_leader_returns_busy_for_unreachable_members)
 {
     struct world world;
@@ -313,7 +316,7 @@ Test(member_rules, without_a_target_the_most_up_to_date_is_chosen)
     cr_assert_eq(goal(&world, MS_MEMBER_TRANSFER, 0, ""), MS_MEMBER_NOT_READY);
 }
 
-/* ---- one at a time ---- */
+/* ---- concurrent requests ---- */
 
 Test(member_rules, pending_change_or_transfer_returns_busy)
 {

@@ -1,9 +1,9 @@
 /*
- * member_service: requests from asking to answer, whatever gets lost on the way.
+ * Tests the member service from request to response, including lost messages and leader changes.
  */
 #include "tests/unit/raftd/member/fixture.h"
 
-/* ---- the straight way ---- */
+/* ---- normal operation ---- */
 
 Test(member_service, leader_responds_after_change_is_applied)
 {
@@ -94,7 +94,7 @@ Test(member_service, change_without_effect_is_rejected_with_the_reason)
     world_fini(&world);
 }
 
-/* ---- several ---- */
+/* ---- concurrent requests ---- */
 
 Test(member_service, second_change_waits_for_the_first)
 {
@@ -124,7 +124,7 @@ Test(member_service, change_that_stays_busy_is_rejected_at_the_deadline)
     struct world world;
 
     world_init(&world, true);
-    world.log_count = 1; /* pending for ever */
+    world.log_count = 1; /* Simulate a change that stays pending forever. */
     world_submit(&world, 2, MS_MEMBER_REMOVE, 3, "");
     for (uint64_t ms = 0; ms <= DEADLINE_MS; ms += 100) {
         world_pass_ms(&world, 100);
@@ -151,7 +151,7 @@ Test(member_service, pending_requests_are_bounded)
     world_fini(&world);
 }
 
-/* ---- what gets lost ---- */
+/* ---- lost messages ---- */
 
 Test(member_service, lost_request_and_lost_response_are_repeated_and_done_once)
 {
@@ -160,20 +160,21 @@ Test(member_service, lost_request_and_lost_response_are_repeated_and_done_once)
     world_init(&world, true);
     world_submit(&world, 2, MS_MEMBER_ADD_LEARNER, 4, "http://127.0.0.1:9024");
     world_run_all(&world);
-    world.control_count = 0; /* the request */
+    world.control_count = 0; /* Drop the request. */
     world_pass_ms(&world, ELECTION_MS);
     cr_assert_eq(world.control_count, 1);
     world_deliver(&world);
     cr_assert_eq(world_entries_about(&world, 4), 1);
-    world_pass_ms(&world, ELECTION_MS); /* again, while it is pending */
+    world_pass_ms(&world, ELECTION_MS); /* The request is retried while the change is pending. */
     world_deliver(&world);
     cr_assert_eq(world_entries_about(&world, 4), 1);
     world_apply(&world, 1);
-    world_pass_ms(&world, ELECTION_MS); /* again, when it is applied there */
+    /* The request is retried after the leader has applied the change. */
+    world_pass_ms(&world, ELECTION_MS);
     world_deliver(&world);
     cr_assert_eq(world_entries_about(&world, 4), 1);
     world_deliver(&world);
-    world_expect_none(&world, 2); /* it has not applied it itself */
+    world_expect_none(&world, 2); /* Node 2 has not applied the change yet. */
     world_apply(&world, 2);
     world_expect(&world, 2, MS_MEMBER_OK);
     world_fini(&world);
@@ -185,7 +186,7 @@ Test(member_service, response_to_earlier_attempt_is_ignored)
     struct control late;
 
     world_init(&world, true);
-    world.log_count = 1; /* busy */
+    world.log_count = 1; /* A pending change makes the leader return MS_MEMBER_BUSY. */
     world_submit(&world, 2, MS_MEMBER_REMOVE, 3, "");
     world_run_all(&world);
     world_deliver(&world);
@@ -211,7 +212,7 @@ Test(member_service, request_is_retried_only_after_proposal_is_known_lost)
     world_run_all(&world);
     world_deliver(&world);
     cr_assert_eq(world_entries_about(&world, 3), 1);
-    world.log_count = 0; /* only the dead leader had it */
+    world.log_count = 0; /* Only the failed leader had the entry. */
     memset(&world.log, 0, sizeof(world.log));
     world_elect(&world, 3);
     world_pass_ms(&world, 100);
@@ -301,7 +302,7 @@ Test(member_service, request_to_former_leader_is_retried)
     world_init(&world, true);
     world_submit(&world, 2, MS_MEMBER_REMOVE, 2, "");
     world_run_all(&world);
-    world_elect(&world, 3); /* while the note is on its way */
+    world_elect(&world, 3); /* The leader changes while the request is in flight. */
     world_apply_all(&world);
     world_deliver(&world);
     world_settle(&world);
@@ -365,7 +366,7 @@ Test(member_service, self_removal_succeeds_when_peers_report_it)
     world_fini(&world);
 }
 
-/* ---- notes ---- */
+/* ---- peer control messages ---- */
 
 Test(member_service, malformed_controls_are_rejected)
 {

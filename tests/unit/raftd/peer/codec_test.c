@@ -1,5 +1,5 @@
 /*
- * Messages between nodes: what was put in comes out, and nothing else is taken for a message.
+ * Tests that Raft messages round-trip through the peer codec, and that malformed input is rejected.
  */
 #include "raftd/peer/codec.h"
 
@@ -29,7 +29,7 @@ static const enum raft_message_type sendable_types[] = {
 };
 #define SENDABLE (sizeof(sendable_types) / sizeof(sendable_types[0]))
 
-/* The encoded message in one piece; the caller frees it. */
+/* Returns the encoded message in one buffer, which the caller must free. */
 static uint8_t *encode(const struct raft_message *message, size_t *len_bytes)
 {
     struct peer_queue queue;
@@ -75,7 +75,10 @@ static void check_same(const struct raft_message *a, const struct raft_message *
     }
 }
 
-/* Data of each entry: none, empty, small, or large enough to be borrowed by the queue. */
+/*
+ * Adds random entries whose data is absent, empty, small, or large enough to be queued by
+ * reference.
+ */
 static void add_entries(struct raft_message *message, size_t count, uint64_t *random)
 {
     struct raft_entry entries[40];
@@ -141,7 +144,9 @@ Test(peer_codec, messages_round_trip)
         size_t len_bytes;
         uint8_t *bytes = encode(&message, &len_bytes);
 
-        /* Copied out of bytes that go away, and referring to a frame that stays. */
+        /*
+         * Decode twice: once copying from a temporary buffer, and once referencing an owned frame.
+         */
         cr_assert_eq(peer_codec_get_message(&heap, bytes, len_bytes, NULL, FROM, TO, &copied),
                      MS_OK);
         cr_assert_eq(raft_buffer_create(&heap, len_bytes, &frame, &frame_bytes), MS_OK);
@@ -171,7 +176,8 @@ Test(peer_codec, truncated_messages_are_rejected)
         uint8_t *bytes = encode(&message, &len_bytes);
 
         for (size_t cut = 0; cut < len_bytes; cut += 1 + cut / 50) {
-            uint8_t *exact = malloc(cut + 1); /* so that a sanitizer sees a look beyond */
+            /* Use an exact-size buffer, so that a sanitizer detects any read past its end. */
+            uint8_t *exact = malloc(cut + 1);
 
             memcpy(exact + 1, bytes, cut);
             cr_assert_eq(peer_codec_get_message(&heap, exact + 1, cut, NULL, FROM, TO, &out),
@@ -254,7 +260,7 @@ Test(peer_codec, only_forwarded_requests_may_name_another_sender)
 
         bytes[8] = FROM + 1;
         cr_assert_eq(get(bytes, sizeof(bytes)) == MS_OK, may);
-        memset(bytes + 8, 0xff, 8); /* the node that is the log's writer */
+        memset(bytes + 8, 0xff, 8); /* Set the sender to RAFT_APPEND_THREAD. */
         cr_assert_eq(get(bytes, sizeof(bytes)), MS_EPROTO);
         memset(bytes + 8, 0, 8);
         cr_assert_eq(get(bytes, sizeof(bytes)), MS_EPROTO);
@@ -366,7 +372,7 @@ Test(peer_codec, invalid_offers_are_rejected)
     struct raft_message message = random_offer(&random);
     uint8_t bytes[PEER_CODEC_OFFER_BYTES_MAX];
     size_t len_bytes = peer_codec_put_offer(&message, 10, bytes);
-    /* type; auto_leave; too many voters; not zero */
+    /* Offsets of the type, auto_leave, the voter count and a reserved byte. */
     static const size_t offsets[] = {8, 112, 113, 117};
     struct raft_message out;
     uint64_t size_bytes;
@@ -379,7 +385,7 @@ Test(peer_codec, invalid_offers_are_rejected)
                      MS_EPROTO);
         bytes[offsets[i]] = kept;
     }
-    memset(bytes + 96, 0, 8); /* index */
+    memset(bytes + 96, 0, 8); /* Zero the snapshot index. */
     cr_assert_eq(peer_codec_get_offer(&heap, bytes, len_bytes, FROM, TO, &out, &size_bytes),
                  MS_EPROTO);
     raft_message_release(&heap, &message);

@@ -1,5 +1,6 @@
 /*
- * commit_notes: what is held back from a follower, for how long, and what takes its place.
+ * Tests which commit index updates the coalescer delays, for how long, and which messages supersede
+ * them.
  */
 #include "raftd/peer/commit_coalescer.h"
 
@@ -30,7 +31,7 @@ static struct raft_message app(node_id to, raft_index index, raft_index commit)
         .type = RAFT_MSG_APP, .to = to, .from = 1, .term = 5, .index = index, .commit = commit};
 }
 
-/* An entry makes it more than a note. It has no content, so nothing has to be freed. */
+/* Returns a MsgApp with one entry. The entry has no data, so nothing needs to be freed. */
 static struct raft_message app_with_entry(node_id to, raft_index index, raft_index commit)
 {
     static struct raft_entry entry;
@@ -49,7 +50,10 @@ static void expect_held(struct raft_message message)
     cr_assert_eq(before.to, RAFT_NONE);
 }
 
-/* The commit index of the note that goes before it; 0: none does. */
+/*
+ * Asserts that the message is not delayed. Returns the commit index of the held update that
+ * precedes it, or 0 if there is none.
+ */
 static raft_index expect_sent(struct raft_message message)
 {
     struct raft_message before;
@@ -142,7 +146,7 @@ Test(commit_coalescer, followers_are_independent)
     cr_assert_not(commit_coalescer_next(&coalescer, start, true, &out));
 }
 
-/* A client of that follower waits for its answer. */
+/* A follower that proposed an entry has a client waiting for the commit. */
 Test(commit_coalescer, proposing_follower_is_updated_immediately)
 {
     commit_coalescer_expedite(&coalescer, 2, 11);

@@ -1,5 +1,5 @@
 /*
- * From URLs to addresses.
+ * Tests for parsing peer URLs and dialing them.
  */
 #include "raftd/peer/dial.h"
 
@@ -79,7 +79,7 @@ Test(peer_dial, loopback_addresses_are_recognized)
 }
 
 struct attempt {
-    struct peer_dial dial; /* must be first */
+    struct peer_dial dial; /* Must be the first member. */
     unsigned done_calls;
     int status;
 };

@@ -1,5 +1,5 @@
 /*
- * Sealed records: only the right ones, in the right order, open.
+ * Tests that encrypted records decrypt only if they are unmodified and in order.
  */
 #include "raftd/peer/encryption.h"
 

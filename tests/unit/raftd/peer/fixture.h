@@ -1,6 +1,6 @@
 /*
- * fixture: several nodes' connections on one loop, over loopback, each recording what it is
- * told. A test says what shall come true and the loop runs until it has.
+ * Test fixture for raftd/peer: several transports on one event loop, connected over loopback. Each
+ * node records the events that it receives. Tests run the loop until a condition holds.
  */
 #ifndef METASTORE_TESTS_UNIT_RAFTD_PEER_FIXTURE_H
 #define METASTORE_TESTS_UNIT_RAFTD_PEER_FIXTURE_H
@@ -30,7 +30,7 @@ struct network;
 
 struct fixture_node {
     struct network *network;
-    struct peers *peers; /* NULL: down */
+    struct peers *peers; /* NULL while the node is down. */
     node_id id;
     uint16_t port;
     uint64_t data_id;
@@ -38,13 +38,13 @@ struct fixture_node {
     raft_index conf_index;
     struct peers_options options;
     struct peers_events events;
-    enum peers_rejection admission[FIXTURE_IDS]; /* on each id */
-    /* what it was told */
+    enum peers_rejection admission[FIXTURE_IDS]; /* Admission decision for each peer id. */
+    /* The following fields record the events received. */
     unsigned connected[FIXTURE_IDS];
     unsigned disconnected[FIXTURE_IDS];
     unsigned node_down[FIXTURE_IDS];
     unsigned validated[FIXTURE_IDS];
-    unsigned validated_new[FIXTURE_IDS]; /* of them for the first time on a connection */
+    unsigned validated_new[FIXTURE_IDS]; /* Validations that were the first on their connection. */
     struct peers_hello theirs[FIXTURE_IDS];
     unsigned rejections;
     enum peers_rejection rejection;
@@ -64,11 +64,12 @@ struct network {
     uv_timer_t timer;
     bool timed_out;
     bool has_key;
-    struct fixture_node nodes[FIXTURE_NODES]; /* node id - 1 */
+    struct fixture_node nodes[FIXTURE_NODES]; /* Indexed by node id - 1. */
 };
 
 /* ---- events ---- */
 
+/* Fills in the node's hello. */
 static inline void fixture_fill_hello(void *ctx, struct peers_hello *out)
 {
     struct fixture_node *node = ctx;
@@ -79,6 +80,7 @@ static inline void fixture_fill_hello(void *ctx, struct peers_hello *out)
     out->conf_index = node->conf_index;
 }
 
+/* Records a peer's hello and returns the admission decision configured for that peer. */
 static inline enum peers_rejection fixture_validate(void *ctx, const struct peers_hello *theirs,
                                                char *text, size_t text_bytes)
 {
@@ -98,6 +100,7 @@ static inline enum peers_rejection fixture_validate(void *ctx, const struct peer
     return node->admission[theirs->from];
 }
 
+/* Records that a peer rejected this node. */
 static inline void fixture_rejected(void *ctx, const struct peers_hello *theirs,
                                    enum peers_rejection reason, const char *text)
 {
@@ -109,6 +112,7 @@ static inline void fixture_rejected(void *ctx, const struct peers_hello *theirs,
     (void)snprintf(node->rejection_text, sizeof(node->rejection_text), "%s", text);
 }
 
+/* Counts an established connection. */
 static inline void fixture_connected(void *ctx, node_id peer)
 {
     struct fixture_node *node = ctx;
@@ -117,6 +121,7 @@ static inline void fixture_connected(void *ctx, node_id peer)
     node->connected[peer]++;
 }
 
+/* Counts a lost connection. */
 static inline void fixture_disconnected(void *ctx, node_id peer)
 {
     struct fixture_node *node = ctx;
@@ -125,6 +130,7 @@ static inline void fixture_disconnected(void *ctx, node_id peer)
     node->disconnected[peer]++;
 }
 
+/* Counts a report that a peer is down. */
 static inline void fixture_node_down(void *ctx, node_id peer)
 {
     struct fixture_node *node = ctx;
@@ -133,7 +139,7 @@ static inline void fixture_node_down(void *ctx, node_id peer)
     node->node_down[peer]++;
 }
 
-/* Keeps the message, by reference to its entries. */
+/* Records a received message and takes a reference to its entries. */
 static inline void fixture_message(void *ctx, const struct raft_message *message)
 {
     struct fixture_node *node = ctx;
@@ -145,6 +151,7 @@ static inline void fixture_message(void *ctx, const struct raft_message *message
     node->message_count++;
 }
 
+/* Records a received control message. */
 static inline void fixture_control(void *ctx, node_id from, enum peers_control kind, const uint8_t *data,
                                 size_t len_bytes)
 {
@@ -159,6 +166,7 @@ static inline void fixture_control(void *ctx, node_id from, enum peers_control k
 
 /* ---- time ---- */
 
+/* Marks the current wait as timed out. */
 static inline void fixture_on_timeout(uv_timer_t *timer)
 {
     struct network *network = timer->data;
@@ -166,7 +174,7 @@ static inline void fixture_on_timeout(uv_timer_t *timer)
     network->timed_out = true;
 }
 
-/* Lets the loop run for so long. */
+/* Runs the event loop for `ms` milliseconds. */
 static inline void network_run_ms(struct network *network, uint64_t ms)
 {
     network->timed_out = false;
@@ -176,7 +184,7 @@ static inline void network_run_ms(struct network *network, uint64_t ms)
     }
 }
 
-/* Runs the loop until the condition holds; fails the test if it does not come true. */
+/* Runs the event loop until the condition holds. Fails the test on timeout. */
 #define network_until(network, condition)                                                        \
     do {                                                                                         \
         (network)->timed_out = false;                                                      \
@@ -190,12 +198,16 @@ static inline void network_run_ms(struct network *network, uint64_t ms)
 
 /* ---- nodes ---- */
 
+/* Returns the node with this id. */
 static inline struct fixture_node *network_node(struct network *network, node_id id)
 {
     return &network->nodes[id - 1];
 }
 
-/* A socket on a free loopback port, or on *port if that is not 0. */
+/*
+ * Returns a socket listening on loopback port *port. If *port is 0, picks a free port and stores
+ * it.
+ */
 static inline int fixture_listen(uint16_t *port)
 {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(*port)};
@@ -213,7 +225,7 @@ static inline int fixture_listen(uint16_t *port)
     return fd;
 }
 
-/* Starts a node, or starts it again; it listens but knows nobody. */
+/* Starts or restarts a node. The node listens but has no members yet. */
 static inline void network_start(struct network *network, node_id id)
 {
     struct fixture_node *node = network_node(network, id);
@@ -225,6 +237,7 @@ static inline void network_start(struct network *network, node_id id)
                  err.text);
 }
 
+/* Marks a node as down once its transport has closed. */
 static inline void fixture_closed(void *ctx)
 {
     struct fixture_node *node = ctx;
@@ -232,6 +245,7 @@ static inline void fixture_closed(void *ctx)
     node->peers = NULL;
 }
 
+/* Closes a node's transport and waits until it has been freed. */
 static inline void network_stop(struct network *network, node_id id)
 {
     struct fixture_node *node = network_node(network, id);
@@ -240,6 +254,7 @@ static inline void network_stop(struct network *network, node_id id)
     network_until(network, node->peers == NULL);
 }
 
+/* Returns the member entry, with id and URL, for a node. */
 static inline struct peers_member network_member(struct network *network, node_id id)
 {
     struct peers_member member = {.id = id};
@@ -249,7 +264,7 @@ static inline struct peers_member network_member(struct network *network, node_i
     return member;
 }
 
-/* Tells a node of the nodes 1 .. count, itself included. */
+/* Sets a node's member list to the nodes 1 to `count`. */
 static inline void network_set_members(struct network *network, node_id id, size_t count)
 {
     struct peers_member members[FIXTURE_NODES];
@@ -262,13 +277,14 @@ static inline void network_set_members(struct network *network, node_id id, size
                  "%s", err.text);
 }
 
+/* Returns true if two nodes are connected in both directions. */
 static inline bool network_linked(struct network *network, node_id a, node_id b)
 {
     return peers_is_connected(network_node(network, a)->peers, b) &&
            peers_is_connected(network_node(network, b)->peers, a);
 }
 
-/* All nodes prepared, none started. */
+/* Creates a network whose nodes are configured but not started. */
 static inline struct network *network_create_idle(bool has_key)
 {
     struct network *network = calloc(1, sizeof(*network));
@@ -311,7 +327,7 @@ static inline struct network *network_create_idle(bool has_key)
     return network;
 }
 
-/* The first count nodes, connected to each other. */
+/* Creates a network whose first `count` nodes are connected to each other. */
 static inline struct network *network_create(bool has_key, size_t count)
 {
     struct network *network = network_create_idle(has_key);
@@ -330,6 +346,7 @@ static inline struct network *network_create(bool has_key, size_t count)
     return network;
 }
 
+/* Releases the messages that a node has recorded. */
 static inline void network_clear_messages(struct fixture_node *node)
 {
     for (size_t i = 0; i < node->message_count; i++) {
@@ -338,6 +355,7 @@ static inline void network_clear_messages(struct fixture_node *node)
     node->message_count = 0;
 }
 
+/* Stops all nodes, checks that no handle is left open, and frees the network. */
 static inline void network_destroy(struct network *network)
 {
     for (node_id id = 1; id <= FIXTURE_NODES; id++) {
@@ -354,9 +372,9 @@ static inline void network_destroy(struct network *network)
     free(network);
 }
 
-/* ---- what is sent ---- */
+/* ---- sending ---- */
 
-/* A heartbeat that says its number. */
+/* Sends a heartbeat that carries `number` in its commit field. */
 static inline int network_send_heartbeat(struct network *network, node_id from, node_id to,
                                     uint64_t number)
 {
@@ -366,7 +384,7 @@ static inline int network_send_heartbeat(struct network *network, node_id from, 
     return peers_send(network_node(network, from)->peers, &message);
 }
 
-/* A MsgApp of one entry of len_bytes, all of them fill. */
+/* Sends a MsgApp with one entry of len_bytes bytes, each set to `fill`. */
 static inline int network_send_entry(struct network *network, node_id from, node_id to,
                                      size_t len_bytes, uint8_t fill)
 {

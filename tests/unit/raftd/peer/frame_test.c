@@ -1,5 +1,5 @@
 /*
- * Frames in a stream that comes in pieces of any size.
+ * Tests that frames are parsed correctly from input in chunks of any size.
  */
 #include "raftd/peer/frame.h"
 
@@ -14,7 +14,7 @@
 struct listener {
     size_t count;
     size_t bytes;
-    uint64_t sum; /* over types and payloads, in order */
+    uint64_t sum; /* Order-dependent checksum of the frame types and payloads. */
     int handler_rc;
 };
 
@@ -86,7 +86,7 @@ Test(peer_frame, frames_come_out_of_chunks_of_any_size)
             uint8_t *direct = peer_frame_read_buffer(&reader, &direct_bytes);
             size_t max_bytes = test_random_below(&random, sizeof(chunk)) + 1;
 
-            if (direct != NULL) { /* without a copy in between */
+            if (direct != NULL) { /* Write directly into the frame buffer. */
                 size_t got = peer_queue_take(&queue, direct, max_bytes < direct_bytes ? max_bytes : direct_bytes);
 
                 cr_assert_eq(peer_frame_filled(&reader, got), MS_OK);

@@ -1,5 +1,5 @@
 /*
- * The key exchange and what is said in it.
+ * Tests for the handshake's key exchange and wire format.
  */
 #include "raftd/peer/handshake_codec.h"
 
@@ -10,7 +10,7 @@
 
 static const uint8_t cluster_key[MS_CLUSTER_KEY_BYTES] = {1, 2, 3};
 
-/* Both sides' keys; what each sees of the other's opening is given. */
+/* Returns true if both sides derive matching keys, given the preamble that each side receives. */
 static bool keys_agree(struct peer_preamble a, struct peer_preamble b, const uint8_t *seen_by_a,
                        const uint8_t *seen_by_b, const uint8_t *key_b)
 {
@@ -55,7 +55,7 @@ Test(peer_handshake, the_secret_is_wiped_after_use)
     cr_assert_arr_eq(a.secret, zero, sizeof(zero));
 }
 
-/* Public keys that make the shared secret zero whatever ours is. */
+/* A small-order public key makes the shared secret zero for every local key. */
 Test(peer_handshake, a_key_of_small_order_is_rejected)
 {
     struct peer_preamble mine;
@@ -122,7 +122,7 @@ Test(peer_handshake, hello_round_trips)
 Test(peer_handshake, invalid_hellos_are_rejected)
 {
     const struct peers_hello hello = {.from = 5, .to = 6, .data_id = 7};
-    /* channel, flags, zero */
+    /* Offsets of the channel, the flags and two reserved bytes. */
     static const size_t offsets[] = {0, 1, 2, 7};
     struct peers_hello out;
     enum peer_channel channel;

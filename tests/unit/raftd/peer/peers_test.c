@@ -1,6 +1,5 @@
 /*
- * The connections of whole nodes: what arrives, which may talk to which, and what happens when it
- * does not come to that.
+ * Tests for the peer transport: message delivery, admission, and connection failures.
  */
 #include "tests/unit/raftd/peer/fixture.h"
 
@@ -40,7 +39,7 @@ Test(peers, messages_arrive_in_order_with_a_key)
     check_messages_arrive(true);
 }
 
-/* Entries of all sizes, between them messages without. */
+/* Checks that entries of random sizes arrive intact. */
 static void check_random_entries_arrive(bool has_key)
 {
     enum {
@@ -152,7 +151,7 @@ Test(peers, sending_to_an_unconnected_peer_fails)
 
     network_start(network, 1);
     cr_assert_eq(network_send_heartbeat(network, 1, 2, 1), MS_EPEER, "no member");
-    network_node(network, 2)->port = 1; /* nobody listens there */
+    network_node(network, 2)->port = 1; /* Nothing listens on this port. */
     member = network_member(network, 2);
     cr_assert_eq(peers_set_members(network_node(network, 1)->peers, &member, 1, &err), MS_OK);
     network_run_ms(network, 50);
@@ -161,7 +160,10 @@ Test(peers, sending_to_an_unconnected_peer_fails)
     network_destroy(network);
 }
 
-/* Only where it was found does a refused connection say that it is gone. */
+/*
+ * "Connection refused" reports a node as down only at the URL that last worked, which is initially
+ * the primary URL.
+ */
 Test(peers, member_is_reached_at_its_fallback_url)
 {
     struct network *network = network_create_idle(false);
@@ -178,7 +180,8 @@ Test(peers, member_is_reached_at_its_fallback_url)
     network_until(network, peers_is_connected(one->peers, 2));
     cr_assert_eq(one->node_down[2], 1);
 
-    memcpy(member.url, member.fallback_url, sizeof(member.url)); /* now everybody knows it */
+    /* Make the working address the primary URL. */
+    memcpy(member.url, member.fallback_url, sizeof(member.url));
     (void)snprintf(member.fallback_url, sizeof(member.fallback_url), "http://127.0.0.1:1");
     cr_assert_eq(peers_set_members(one->peers, &member, 1, &err), MS_OK);
     network_until(network, one->connected[2] == 2);
@@ -186,7 +189,7 @@ Test(peers, member_is_reached_at_its_fallback_url)
     network_destroy(network);
 }
 
-/* ---- reading slowly ---- */
+/* ---- slow peers ---- */
 
 Test(peers, full_queue_rejects_messages_without_blocking_other_peers)
 {
@@ -201,7 +204,7 @@ Test(peers, full_queue_rejects_messages_without_blocking_other_peers)
     }
     network_set_members(network, 1, 3);
     network_until(network, peers_is_connected(one->peers, 2) && peers_is_connected(one->peers, 3));
-    /* Node 2 gets no turn while the loop does not run. */
+    /* Node 2 cannot read while the event loop is not running. */
     while (rc == MS_OK) {
         rc = network_send_entry(network, 1, 2, 1024 * 1024, 1);
         sent += rc == MS_OK;
@@ -228,32 +231,32 @@ Test(peers, unresponsive_peer_is_neither_connected_nor_reported_down)
     uint16_t port = 0;
     int fd = fixture_listen(&port);
 
-    /* The kernel accepts in its name, but nobody ever answers. */
+    /* The kernel accepts the connection, but no process responds. */
     network_start(network, 1);
     member = (struct peers_member){.id = 2};
     (void)snprintf(member.url, sizeof(member.url), "http://localhost:%u/", port);
     cr_assert_eq(peers_set_members(one->peers, &member, 1, &err), MS_OK, "%s", err.text);
-    network_run_ms(network, 1500); /* and once more, after giving up */
+    network_run_ms(network, 1500); /* Long enough for a handshake timeout and a second attempt. */
     cr_assert_eq(one->connected[2], 0);
     cr_assert_eq(one->node_down[2], 0, "an unresponsive peer must not be reported as down");
     network_destroy(network);
     (void)close(fd);
 }
 
-/* Silence that is our own doing is nobody's fault. */
+/* A pause of the local process must not time out its peers. */
 Test(peers, local_pause_does_not_time_out_peers)
 {
     struct network *network = network_create(true, 2);
 
     network_run_ms(network, 50);
-    (void)usleep(2500 * 1000); /* longer than the silence that counts as death */
+    (void)usleep(2500 * 1000); /* Longer than the idle timeout. */
     network_run_ms(network, 300);
     cr_assert_eq(network_node(network, 1)->disconnected[2], 0);
     cr_assert_eq(network_node(network, 2)->disconnected[1], 0);
     network_destroy(network);
 }
 
-/* ---- coming and going ---- */
+/* ---- restarts and membership changes ---- */
 
 Test(peers, restarted_node_is_reconnected)
 {
@@ -274,7 +277,7 @@ Test(peers, restarted_node_is_reconnected)
     network_destroy(network);
 }
 
-/* A member that is down for long is not dialled without end. */
+/* Redials to a member that is down use exponential backoff. */
 Test(peers, redial_uses_exponential_backoff)
 {
     struct network *network = network_create(false, 1);
@@ -284,7 +287,7 @@ Test(peers, redial_uses_exponential_backoff)
     uint64_t few_ms;
     uint64_t many_ms;
 
-    (void)close(fd); /* the port is known, and nobody listens there */
+    (void)close(fd); /* Close the socket, so that nothing listens on the member's port. */
     network_set_members(network, 1, 2);
     network_until(network, node->node_down[2] >= 3);
     few_ms = uv_hrtime() / 1000000 - start_ms;
@@ -301,7 +304,7 @@ Test(peers, queued_messages_are_dropped_with_their_connection)
     struct fixture_node *one = network_node(network, 1);
 
     cr_assert_eq(network_send_entry(network, 1, 2, 100000, 1), MS_OK);
-    network_stop(network, 2); /* nothing was flushed */
+    network_stop(network, 2); /* The entry was queued but never flushed. */
     network_until(network, one->disconnected[2] == 1);
     network_start(network, 2);
     network_set_members(network, 2, 2);
@@ -368,7 +371,7 @@ Test(peers, closing_at_any_time_leaks_nothing)
     }
 }
 
-/* ---- verdicts ---- */
+/* ---- admission ---- */
 
 Test(peers, rejected_node_receives_the_reason)
 {
@@ -427,7 +430,7 @@ Test(peers, another_cluster_is_rejected)
     network_destroy(network);
 }
 
-/* A list of members with the URLs of two exchanged. */
+/* The member list has node 3's URL under the id of node 2. */
 Test(peers, another_member_at_the_address_is_rejected)
 {
     struct network *network = network_create_idle(false);
@@ -449,7 +452,7 @@ Test(peers, another_member_at_the_address_is_rejected)
     network_destroy(network);
 }
 
-/* Member 2 and a copy of it; the copy's peers are those of the fixture's third node. */
+/* Creates a network in which the fixture's third node is a copy of member 2. */
 static struct network *create_with_copy(void)
 {
     struct network *network = network_create(false, 2);
@@ -479,7 +482,7 @@ Test(peers, copy_of_a_live_member_is_rejected)
     network_destroy(network);
 }
 
-/* The node that was dialled is judged in the same way. */
+/* Duplicate detection also applies to outgoing connections. */
 Test(peers, dialed_copy_of_a_live_member_is_rejected)
 {
     struct network *network = create_with_copy();
@@ -556,7 +559,8 @@ Test(peers, changed_hello_is_resent)
     cr_assert_eq(two->validated[1], validated, "an unchanged hello must not be resent");
     one->conf_index = 5;
     peers_revalidate(one->peers);
-    network_until(network, two->validated[1] == validated + 2); /* on both connections */
+    /* One hello arrives on each of the two connections. */
+    network_until(network, two->validated[1] == validated + 2);
     cr_assert_gt(validated_new, 0);
     cr_assert_eq(two->validated_new[1], validated_new, "the connections must not be reestablished");
     cr_assert_eq(two->theirs[1].conf_index, 5);

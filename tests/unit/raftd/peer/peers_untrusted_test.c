@@ -1,6 +1,5 @@
 /*
- * Whatever comes in on the peer port from whom it should not: it costs its sender the connection,
- * and nobody anything else.
+ * Tests that invalid or hostile traffic on the peer port closes only the offending connection.
  */
 #include "tests/unit/raftd/peer/fixture.h"
 
@@ -12,7 +11,7 @@
 #include "raftd/peer/handshake_codec.h"
 #include "tests/seed.h"
 
-/* ---- a stranger: a bare socket ---- */
+/* ---- raw socket client ---- */
 
 static int raw_client_connect(uint16_t port)
 {
@@ -31,7 +30,7 @@ static void raw_client_send(int fd, const void *data, size_t len_bytes)
     cr_assert_eq(send(fd, data, len_bytes, MSG_NOSIGNAL), (ssize_t)len_bytes);
 }
 
-/* Whether the node has closed the connection; what it said is dropped. */
+/* Returns true if the node has closed the connection. Discards any received data. */
 static bool raw_client_is_closed(int fd)
 {
     uint8_t bytes[4096];
@@ -60,7 +59,7 @@ static void raw_client_send_header(int fd, uint8_t type, uint32_t len_bytes)
     raw_client_send(fd, header, sizeof(header));
 }
 
-/* Introduces itself as member id, on a node without a key. */
+/* Sends a preamble and a hello as member `id`, to a node without a cluster key. */
 static void raw_client_pose_as(int fd, node_id id, enum peer_channel channel)
 {
     const struct peers_hello hello = {
@@ -81,7 +80,7 @@ static struct peers_stats stats_of(struct network *network, node_id id)
     return stats;
 }
 
-/* The connection between the two nodes has seen nothing of it. */
+/* Checks that the connection between nodes 1 and 2 still works. */
 static void check_unharmed(struct network *network)
 {
     size_t before = network_node(network, 1)->message_count;
@@ -93,7 +92,7 @@ static void check_unharmed(struct network *network)
     network_until(network, network_node(network, 1)->message_count == before + 1);
 }
 
-/* ---- garbage ---- */
+/* ---- protocol errors ---- */
 
 static void check_protocol_error(bool has_key, const void *data, size_t len_bytes)
 {
@@ -132,7 +131,7 @@ Test(peers_untrusted, random_bytes_close_the_connection)
         for (size_t i = 0; i < sizeof(bytes); i++) {
             bytes[i] = (uint8_t)test_random(&random);
         }
-        /* Some begin well. */
+        /* Start half of the inputs with a valid preamble. */
         if (round % 2 == 0) {
             struct peer_preamble preamble;
 
@@ -167,7 +166,9 @@ Test(peers_untrusted, unexpected_frame_closes_the_connection)
     }
 }
 
-/* The length is refused before anything is allocated or read. */
+/*
+ * Checks that a frame is rejected from its header alone, before any payload is allocated or read.
+ */
 static void check_oversized(enum peer_channel channel, uint8_t type, uint32_t len_bytes)
 {
     struct network *network = network_create_idle(false);
@@ -249,7 +250,7 @@ Test(peers_untrusted, a_truncated_message_is_dropped)
     network_destroy(network);
 }
 
-/* ---- connections that serve nothing ---- */
+/* ---- idle and abusive connections ---- */
 
 Test(peers_untrusted, handshake_times_out)
 {
@@ -295,7 +296,8 @@ Test(peers_untrusted, peer_that_pings_without_reading_is_disconnected)
         pings[i + 4] = PEER_FRAME_PING;
     }
     while (stats_of(network, 1).protocol_errors == 0) {
-        (void)send(fd, pings, sizeof(pings), MSG_NOSIGNAL); /* whole pings or nothing, mostly */
+        /* Ignore errors. Partial writes are rare and also cause a protocol error. */
+        (void)send(fd, pings, sizeof(pings), MSG_NOSIGNAL);
         (void)uv_run(&network->loop, UV_RUN_NOWAIT);
         cr_assert_lt(++rounds, 100000);
     }
@@ -327,7 +329,9 @@ Test(peers_untrusted, connection_flood_does_not_lock_out_members)
     network_destroy(network);
 }
 
-/* The newest connection of a peer counts: the other may be a ghost of its former life. */
+/*
+ * The newer connection wins, because the older connection may be left over from before a restart.
+ */
 Test(peers_untrusted, a_second_connection_of_a_peer_replaces_the_first)
 {
     struct network *network = network_create_idle(false);
@@ -349,23 +353,23 @@ Test(peers_untrusted, a_second_connection_of_a_peer_replaces_the_first)
     network_destroy(network);
 }
 
-/* ---- a wire tapped in between ---- */
+/* ---- man in the middle ---- */
 
 #define WIRE_BYTES_MAX 65536
 
-/* Passes on what node 1 and node 2 say to each other, keeps it, and may change it. */
+/* A proxy between nodes 1 and 2 that records traffic and can corrupt or delay it. */
 struct wiretap {
     uv_poll_t listener;
-    uv_poll_t sides[2]; /* 0: the dialling side, 1: node 2 */
+    uv_poll_t sides[2]; /* Index 0 is the dialing side, and index 1 is node 2. */
     int listen_fd;
     int fds[2];
     uint16_t port;
     uint16_t target_port;
-    uint8_t recorded[WIRE_BYTES_MAX]; /* from the dialling side */
+    uint8_t recorded[WIRE_BYTES_MAX]; /* Bytes received from the dialing side. */
     size_t recorded_bytes;
-    uint64_t pause_ms; /* between two pieces from the dialling side; 0: none */
+    uint64_t pause_ms; /* Delay between chunks from the dialing side, or 0 for none. */
     uv_timer_t pause;
-    size_t flip_at; /* this byte arrives changed; SIZE_MAX: none */
+    size_t flip_at; /* Offset of the byte to corrupt, or SIZE_MAX for none. */
     bool open;
 };
 
@@ -446,7 +450,7 @@ static void wiretap_on_accept(uv_poll_t *handle, int status, int events)
     }
 }
 
-/* Two nodes with a key; node 1 reaches node 2 only through the tap. */
+/* Creates two nodes with a cluster key. Node 1 reaches node 2 only through the proxy. */
 static struct network *wiretap_create(struct wiretap *tap)
 {
     struct network *network = network_create_idle(true);
@@ -507,7 +511,7 @@ Test(peers_untrusted, recorded_connection_cannot_be_replayed)
     wiretap_destroy(&tap, network);
 }
 
-/* Every single bit counts, wherever it is. */
+/* Flipping a bit anywhere in the stream must be detected. */
 Test(peers_untrusted, a_changed_byte_ends_the_connection)
 {
     size_t length = 0;
@@ -558,7 +562,7 @@ Test(peers_untrusted, nothing_readable_is_on_the_wire)
     wiretap_destroy(&tap, network);
 }
 
-/* The tap stops passing anything on, and keeps the connections open. */
+/* The proxy stops forwarding but keeps both connections open. */
 Test(peers_untrusted, stalled_connection_times_out)
 {
     struct wiretap tap;
@@ -575,7 +579,7 @@ Test(peers_untrusted, stalled_connection_times_out)
     wiretap_destroy(&tap, network);
 }
 
-/* For seconds nothing comes back, because the answer stands behind all that is under way. */
+/* No PONG arrives for several seconds, because the PING is queued behind a large message. */
 Test(peers_untrusted, slow_connection_does_not_time_out)
 {
     struct wiretap tap;

@@ -1,5 +1,5 @@
 /*
- * Bytes for one peer: order, bounds of pieces, and all or nothing.
+ * Tests for the peer send queue: ordering, chunking and atomic appends.
  */
 #include "raftd/peer/queue.h"
 
@@ -57,7 +57,7 @@ Test(peer_queue, large_appends_are_not_copied)
     raft_buffer_release(owner);
 }
 
-/* Against a plain array: any mix of additions, rollbacks and removals. */
+/* Compares random appends, rollbacks and removals with a plain array. */
 Test(peer_queue, keeps_the_order_of_everything)
 {
     enum {

@@ -1,6 +1,6 @@
 /*
- * Snapshots from node to node, over real connections: whole, in spite of everything. Either end is
- * a snapshot exchange with a storaged that the test plays.
+ * Tests snapshot transfers between two nodes over real connections, including failures and
+ * resumption. Each end is a real snapshot exchange with a fake storaged.
  */
 #include "common/clock.h"
 #include "raftd/snapshot/exchange.h"
@@ -10,35 +10,38 @@
 
 #define INDEX 42
 
-/* What one raftd and its storaged have of the snapshot. The bytes outlive raftd. */
+/*
+ * One end of a transfer: a raftd and its fake storaged. The snapshot bytes survive a raftd restart.
+ */
 struct end {
     struct fixture_node *node;
     struct peers_network network;
-    struct snapshot_exchange *exchange; /* NULL: raftd is down */
+    struct snapshot_exchange *exchange; /* NULL while raftd is down. */
     uint8_t *bytes;
     uint64_t size_bytes;
-    uint64_t have_bytes;   /* receiver: that storaged has written */
-    uint64_t first_offset; /* receiver: of the first piece; UINT64_MAX: none came */
-    uint64_t transfer;     /* receiver: the number that storaged knows it by */
-    bool hold;             /* receiver: storaged does not say what it has written */
-    int store_status;      /* receiver: what storaged answers */
-    bool request_pending;            /* a message waits for storaged */
+    uint64_t have_bytes;   /* Receiver: bytes that storaged has written. */
+    /* Receiver: offset of the first chunk, or UINT64_MAX if no chunk arrived. */
+    uint64_t first_offset;
+    uint64_t transfer;     /* Receiver: the transfer id used with storaged. */
+    bool hold;             /* Receiver: if true, storaged does not report its progress. */
+    int store_status;      /* Receiver: the status that storaged returns. */
+    bool request_pending;            /* True if a request to storaged is pending. */
     enum ms_ipc_type type;
     _Alignas(8) uint8_t body[MS_IPC_BODY_MAX];
     raft_index commit;
-    raft_index stepped; /* what the core got */
-    unsigned delivered; /* sender: so often the peer had all of it */
-    unsigned failed;    /* sender: so often it did not */
-    unsigned lost;      /* connections that broke during a transfer */
-    int status;         /* why it was over last */
+    raft_index stepped; /* Index of the snapshot passed to the Raft core. */
+    unsigned delivered; /* Sender: number of successful transfers. */
+    unsigned failed;    /* Sender: number of failed transfers. */
+    unsigned lost;      /* Number of connections lost during a transfer. */
+    int status;         /* Status with which the last transfer ended. */
     peers_transfer peers_transfer_id;
 };
 
-static struct end ends[FIXTURE_NODES + 1]; /* [id] */
+static struct end ends[FIXTURE_NODES + 1]; /* Indexed by node id. */
 
 /* ---- storaged ---- */
 
-/* One message at a time: the ring is full until it is answered. */
+/* Accepts one request at a time, and simulates a full ring until that request has a response. */
 static int to_storaged(void *ctx, enum ms_ipc_type type, const void *body, size_t body_bytes,
                        const void *payload, size_t payload_bytes)
 {
@@ -116,7 +119,10 @@ static void respond(struct end *end)
     }
 }
 
-/* Every raftd and its storaged do what they can. Always true, for network_until. */
+/*
+ * Runs all exchanges and fake storageds until they are idle. Always returns true, for use in
+ * network_until().
+ */
 static bool work(void)
 {
     for (node_id id = 1; id <= FIXTURE_NODES; id++) {
@@ -197,7 +203,7 @@ static void on_lost(void *ctx, peers_transfer transfer, int status)
     snapshot_exchange_lost(end_of(ctx)->exchange, transfer, status);
 }
 
-/* ---- the ends ---- */
+/* ---- setup ---- */
 
 static void start(struct network *network, node_id id)
 {
@@ -220,7 +226,7 @@ static void start(struct network *network, node_id id)
     cr_assert_eq(snapshot_exchange_create(&options, &end->exchange), MS_OK);
 }
 
-/* raftd ends, or is killed; storaged keeps what it has. */
+/* Stops a node's raftd. Its storaged keeps the received bytes. */
 static void stop(struct network *network, node_id id)
 {
     network_stop(network, id);
@@ -234,7 +240,7 @@ static void restart(struct network *network, node_id id)
     start(network, id);
 }
 
-/* Two nodes, of which the first has a snapshot of so many bytes. */
+/* Creates two nodes and gives node 1 a snapshot of size_bytes. */
 static struct network *prepare(bool has_key, uint64_t size_bytes)
 {
     struct network *network = network_create(has_key, 2);
@@ -249,7 +255,8 @@ static struct network *prepare(bool has_key, uint64_t size_bytes)
     for (uint64_t i = 0; i < size_bytes; i++) {
         ends[1].bytes[i] = (uint8_t)test_random(&random);
     }
-    uv_update_time(&network->loop); /* or what is dialled next seems to have waited since before */
+    /* Refresh the loop's cached time, or the next dial could time out immediately. */
+    uv_update_time(&network->loop);
     return network;
 }
 
@@ -262,7 +269,7 @@ static void finish(struct network *network)
     network_destroy(network);
 }
 
-/* The core of node 1 sends its snapshot to another. */
+/* Makes node 1 send its snapshot to node `to`. */
 static void offer(node_id to)
 {
     struct raft_message message = {.type = RAFT_MSG_SNAP, .from = 1, .to = to, .term = 3};
@@ -274,7 +281,7 @@ static void offer(node_id to)
     raft_message_release(&heap, &message);
 }
 
-/* The second node has the first bytes of it from an attempt before. */
+/* Gives node 2 the first len_bytes of the snapshot, as if from an earlier attempt. */
 static void preload_receiver(uint64_t len_bytes)
 {
     ends[2].bytes = calloc(1, ends[1].size_bytes);
@@ -350,8 +357,8 @@ static bool is_sending(void)
 }
 
 /*
- * The receiving raftd is killed again and again; its storaged keeps what it has. A transfer that
- * fails by itself is made again, as the core does.
+ * Kills the receiving raftd repeatedly while its storaged keeps the received bytes. A failed
+ * transfer is retried, as the Raft core would do.
  */
 Test(peer_snapshot, completes_despite_lost_connections)
 {
@@ -407,7 +414,7 @@ Test(peer_snapshot, rejection_is_reported_to_the_sender)
 {
     struct network *network = prepare(false, 1000);
 
-    ends[2].commit = INDEX; /* it has all that already */
+    ends[2].commit = INDEX; /* The receiver has already committed the snapshot's index. */
     offer(2);
     network_until(network, work() && ends[1].failed == 1);
     cr_assert_eq(ends[1].status, MS_EUNAVAILABLE);
@@ -441,7 +448,7 @@ Test(peer_snapshot, offer_to_a_stopped_node_fails)
     finish(network);
 }
 
-/* Begins a transfer that cannot end by itself. */
+/* Starts a transfer that cannot complete, because the receiver reports no progress. */
 static struct network *prepare_endless(void)
 {
     struct network *network = prepare(true, 4 * SNAPSHOT_WINDOW_BYTES);
@@ -463,7 +470,7 @@ Test(peer_snapshot, sender_abort_is_reported_to_the_receiver)
     network_run_ms(network, 20);
     cr_assert_eq(ends[1].lost, 0, "no events may follow an abort");
     cr_assert_not(snapshot_exchange_is_receiving(ends[2].exchange));
-    /* An owner that has not heard of it yet does no harm. */
+    /* Calls with the id of an ended transfer must be harmless. */
     peers_snapshot_put(peers, ends[1].peers_transfer_id, &late);
     peers_snapshot_abort(peers, ends[1].peers_transfer_id);
     finish(network);
@@ -480,7 +487,7 @@ Test(peer_snapshot, receiver_abort_is_reported_to_the_sender)
     finish(network);
 }
 
-/* The sender's raftd starts again, and so does the transfer. */
+/* Restarting the sender's raftd starts a new transfer. */
 Test(peer_snapshot, a_second_offer_replaces_the_first)
 {
     struct network *network = prepare_endless();
@@ -506,7 +513,7 @@ Test(peer_snapshot, removing_a_member_aborts_its_transfer)
     finish(network);
 }
 
-/* Each frame is in order by its length and its side, but not by what was said before. */
+/* Each frame has a valid length and direction, but is invalid in the transfer's current state. */
 Test(peer_snapshot, unexpected_frame_ends_the_transfer)
 {
     const struct {

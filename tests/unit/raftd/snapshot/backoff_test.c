@@ -1,5 +1,5 @@
 /*
- * snapshot_backoff: pauses between snapshots that a member does not take.
+ * Tests the backoff between failed snapshot transfers.
  */
 #include "raftd/snapshot/backoff.h"
 
@@ -59,7 +59,7 @@ Test(snapshot_backoff, new_transfer_cancels_delayed_failure)
     cr_assert_eq(fail_at(&backoff, 2, 300), 0);
 }
 
-/* A connection that breaks now and then is not a member that takes nothing. */
+/* A transfer that makes progress over an unreliable connection is not delayed. */
 Test(snapshot_backoff, progress_resets_backoff)
 {
     struct snapshot_backoff backoff = {0};
@@ -83,7 +83,7 @@ Test(snapshot_backoff, logging_is_rate_limited_per_member)
     cr_assert(snapshot_backoff_failed(&backoff, 3, 0, after(60000)).log, "each member has its own rate limit");
 }
 
-/* There may have been more members than there are at a time. */
+/* Over time, a cluster can have more distinct members than there are slots. */
 Test(snapshot_backoff, slot_with_oldest_failure_is_reused)
 {
     struct snapshot_backoff backoff = {0};

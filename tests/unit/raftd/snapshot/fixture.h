@@ -1,8 +1,8 @@
 /*
- * fixture: a snapshot_exchange between a storaged and peers that the test plays.
+ * Test fixture: a snapshot exchange for which the test acts as storaged and as the peers.
  *
- * What the exchange says to either is kept until the test looks at it, and nothing moves by itself
- * but what world_pump moves. Each test file has one world, for it is large.
+ * Everything that the exchange sends is recorded for the test to inspect. The exchange runs only in
+ * world_pump. Each test file has one static world, because the struct is large.
  */
 #ifndef METASTORE_TESTS_UNIT_RAFTD_SNAPSHOT_FIXTURE_H
 #define METASTORE_TESTS_UNIT_RAFTD_SNAPSHOT_FIXTURE_H
@@ -20,7 +20,7 @@
 #define SENT_MAX   64
 #define PEERS      4
 
-/* One message to storaged. */
+/* A message sent to storaged. */
 struct sent {
     enum ms_ipc_type type;
     union {
@@ -35,15 +35,15 @@ struct sent {
     size_t payload_bytes;
 };
 
-/* What peers were told about one transfer; its number is the index. */
+/* The frames sent to the peer in one transfer. The transfer id is the index in world.transfers. */
 struct transfer {
     node_id peer;
     bool aborted;
     bool accepted;
     bool ended;
     bool finished;
-    int status;      /* finished: how */
-    uint64_t offset; /* accepted from */
+    int status;      /* Status in the FINISH frame. */
+    uint64_t offset; /* Offset in the ACCEPT frame. */
     uint64_t consumed;
     uint64_t written;
     uint8_t bytes[FILE_BYTES];
@@ -51,17 +51,18 @@ struct transfer {
 
 struct world {
     struct peers_network network;
-    uint8_t file[FILE_BYTES]; /* the snapshot, whichever way it goes */
+    uint8_t file[FILE_BYTES]; /* Snapshot contents, used for both directions. */
     struct snapshot_exchange *exchange;
     bool link_up;
-    size_t ring_slots; /* messages that the ring takes; counts down */
+    size_t ring_slots; /* Number of further messages that fit in the ring to storaged. */
     size_t sent_count;
     struct sent sent[SENT_MAX];
-    uint8_t stored[FILE_BYTES]; /* what SNAP_WRITE brought */
+    uint8_t stored[FILE_BYTES]; /* Data received in SNAP_WRITE messages. */
     size_t transfer_count;
     struct transfer transfers[16];
     int send_status;
-    size_t reports[PEERS + 1][2]; /* to the core: worked, failed */
+    /* Reports to the core per peer: [0] counts successes and [1] counts failures. */
+    size_t reports[PEERS + 1][2];
     int step_status;
     size_t stepped;
     raft_index stepped_index;
@@ -70,8 +71,9 @@ struct world {
     struct ms_instant now;
 };
 
-/* ---- what the exchange calls ---- */
+/* ---- exchange callbacks ---- */
 
+/* Records a snapshot offer, or fails with world->send_status. */
 static inline int fixture_peer_offer(struct peers *peers, const struct raft_message *message,
                                      uint64_t size_bytes, peers_transfer *out)
 {
@@ -88,6 +90,7 @@ static inline int fixture_peer_offer(struct peers *peers, const struct raft_mess
     return MS_OK;
 }
 
+/* Validates and records a frame sent to the peer. */
 static inline void fixture_peer_put(struct peers *peers, peers_transfer transfer,
                                     const struct peers_snapshot_frame *frame)
 {
@@ -117,6 +120,7 @@ static inline void fixture_peer_put(struct peers *peers, peers_transfer transfer
     }
 }
 
+/* Records that a transfer was aborted. */
 static inline void fixture_peer_abort(struct peers *peers, peers_transfer transfer)
 {
     struct world *world = (struct world *)peers;
@@ -124,6 +128,7 @@ static inline void fixture_peer_abort(struct peers *peers, peers_transfer transf
     world->transfers[transfer].aborted = true;
 }
 
+/* Records a message to storaged. Returns MS_EAGAIN if the simulated link is down or full. */
 static inline int fixture_to_storaged(void *ctx, enum ms_ipc_type type, const void *body,
                                       size_t body_bytes, const void *payload, size_t payload_bytes)
 {
@@ -147,6 +152,7 @@ static inline int fixture_to_storaged(void *ctx, enum ms_ipc_type type, const vo
     return MS_OK;
 }
 
+/* Counts a transfer result reported to the core. */
 static inline void fixture_report(void *ctx, node_id peer, bool failed)
 {
     struct world *world = ctx;
@@ -154,6 +160,7 @@ static inline void fixture_report(void *ctx, node_id peer, bool failed)
     world->reports[peer][failed]++;
 }
 
+/* Records a MsgSnap stepped into the core, or fails with world->step_status. */
 static inline int fixture_step(void *ctx, const struct raft_message *message)
 {
     struct world *world = ctx;
@@ -165,6 +172,7 @@ static inline int fixture_step(void *ctx, const struct raft_message *message)
     return world->step_status;
 }
 
+/* Returns the core status that the test has set. */
 static inline void fixture_basic_status(void *ctx, struct raft_basic_status *out)
 {
     const struct world *world = ctx;
@@ -172,6 +180,7 @@ static inline void fixture_basic_status(void *ctx, struct raft_basic_status *out
     *out = world->basic;
 }
 
+/* Returns world->caught_up for every peer. */
 static inline bool fixture_has_caught_up(void *ctx, node_id peer, raft_index index)
 {
     const struct world *world = ctx;
@@ -183,7 +192,7 @@ static inline bool fixture_has_caught_up(void *ctx, node_id peer, raft_index ind
 
 /* ---- the world ---- */
 
-/* All outgoing transfers together bring no more than so many bytes per second; 0: any number. */
+/* Initializes the world with a rate limit for outgoing transfers. 0 means no limit. */
 static inline void world_init_limited(struct world *world, uint64_t bytes_per_second)
 {
     const struct snapshot_exchange_options options = {
@@ -212,17 +221,21 @@ static inline void world_init_limited(struct world *world, uint64_t bytes_per_se
     cr_assert_eq(snapshot_exchange_create(&options, &world->exchange), MS_OK);
 }
 
+/* Initializes the world without a rate limit. */
 static inline void world_init(struct world *world)
 {
     world_init_limited(world, 0);
 }
 
+/* Lets the exchange send its pending messages to storaged. */
 static inline void world_pump(struct world *world)
 {
     cr_assert_eq(snapshot_exchange_pump(world->exchange, world->now), MS_OK);
 }
 
-/* The far side of a transfer says something; what must not be ends the connection, as in peers. */
+/*
+ * Delivers a frame from the peer. An invalid frame closes the connection, as in the real transport.
+ */
 static inline int world_from_peer(struct world *world, peers_transfer transfer,
                                   const struct peers_snapshot_frame *frame)
 {
@@ -235,7 +248,7 @@ static inline int world_from_peer(struct world *world, peers_transfer transfer,
     return rc;
 }
 
-/* The oldest message that storaged has not looked at. */
+/* Removes and returns the oldest message to storaged, asserting its type. */
 static inline struct sent world_next_sent(struct world *world, enum ms_ipc_type type)
 {
     struct sent sent;
@@ -248,6 +261,7 @@ static inline struct sent world_next_sent(struct world *world, enum ms_ipc_type 
     return sent;
 }
 
+/* Delivers a message from storaged. If the exchange accepts it, also pumps the exchange. */
 static inline int world_from_storaged(struct world *world, enum ms_ipc_type type, const void *body,
                                       size_t body_bytes, const void *payload, size_t payload_bytes)
 {
@@ -263,11 +277,13 @@ static inline int world_from_storaged(struct world *world, enum ms_ipc_type type
     return rc;
 }
 
+/* Destroys the exchange. */
 static inline void world_fini(struct world *world)
 {
     snapshot_exchange_destroy(world->exchange);
 }
 
+/* Simulates a storaged restart, which discards all unread messages. */
 static inline void world_replace_storaged(struct world *world)
 {
     snapshot_exchange_link_down(world->exchange);

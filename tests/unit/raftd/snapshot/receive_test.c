@@ -1,12 +1,12 @@
 /*
- * snapshot_receive: snapshots from peers and into storaged.
+ * Tests receiving snapshots from peers and forwarding them to storaged.
  */
 #include "raftd/conf/membership.h"
 #include "tests/unit/raftd/snapshot/fixture.h"
 
 static struct world world;
 
-/* ---- what peers and storaged do ---- */
+/* ---- simulated peers and storaged ---- */
 
 static struct raft_snapshot *incoming_snapshot(raft_index index)
 {
@@ -25,7 +25,7 @@ static struct raft_snapshot *incoming_snapshot(raft_index index)
     return snapshot;
 }
 
-/* A leader of term offers the snapshot of index. */
+/* Offers the snapshot at index, as the leader of the given term. */
 static peers_transfer offer(node_id from, raft_term term, raft_index index)
 {
     struct raft_snapshot *snapshot = incoming_snapshot(index);
@@ -162,7 +162,7 @@ Test(snapshot_receive, chunks_are_buffered_while_ring_is_full)
     world_fini(&world);
 }
 
-/* A snapshot whose transfer has just begun. */
+/* Starts an incoming transfer at offset 0. */
 static peers_transfer begin(void)
 {
     peers_transfer transfer = offer(2, 3, 50);

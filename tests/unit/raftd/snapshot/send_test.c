@@ -1,10 +1,10 @@
 /*
- * snapshot_send: snapshots out of storaged and to the peers.
+ * Tests reading snapshots from storaged and sending them to peers.
  */
 #include "tests/seed.h"
 #include "tests/unit/raftd/snapshot/fixture.h"
 
-/* ---- what storaged and the peers do ---- */
+/* ---- simulated storaged and peers ---- */
 
 static int opened(struct world *world, uint64_t session, raft_index index, int status)
 {
@@ -16,7 +16,7 @@ static int opened(struct world *world, uint64_t session, raft_index index, int s
     return world_from_storaged(world, MS_IPC_SNAP_OPENED, &body, sizeof(body), conf, len);
 }
 
-/* Opens the snapshot of index for the core. */
+/* Opens a session for the snapshot at index and returns the snapshot. */
 static struct raft_snapshot *open_snapshot(struct world *world, raft_index index)
 {
     struct raft_snapshot *snapshot = NULL;
@@ -39,7 +39,7 @@ static peers_transfer send_to(struct world *world, node_id peer, struct raft_sna
     return world->transfer_count;
 }
 
-/* The peer has stored all before offset; first: that is where it begins. */
+/* Delivers an ACCEPT or CONSUMED frame with the given offset from the peer. */
 static int peer_sends(struct world *world, peers_transfer transfer, enum peer_frame_type type,
                uint64_t offset)
 {
@@ -80,7 +80,7 @@ static void serve_reads(struct world *world)
     }
 }
 
-/* Sends all that is left to the peer, which stores it as it comes. */
+/* Completes the transfer's data, with the peer acknowledging it as it arrives. */
 static void send_rest(struct world *world, peers_transfer transfer)
 {
     const struct transfer *record = &world->transfers[transfer];
@@ -103,7 +103,7 @@ static void tick_ms(struct world *world, uint64_t ms)
     world_pump(world);
 }
 
-/* Until a transfer ends, both peers store what comes; tells how long that took. */
+/* Runs two transfers until one has sent all its data. Returns the elapsed milliseconds. */
 static uint64_t send_both_ms(struct world *world, peers_transfer a, peers_transfer b)
 {
     const struct ms_instant begin = world->now;
@@ -147,7 +147,10 @@ Test(snapshot_send, snapshot_is_opened_sent_and_closed)
     cr_assert_eq(world.reports[2][1], 0);
     cr_assert_eq(snapshot_exchange_sending(world.exchange), 0);
 
-    /* The peer installs it; meanwhile the log behind it must stay. */
+    /*
+     * The session must stay open while the peer installs the snapshot, so that the log after it is
+     * retained.
+     */
     tick_ms(&world, 10000);
     cr_assert_eq(world.sent_count, 0);
     world.caught_up = true;
@@ -222,7 +225,7 @@ Test(snapshot_send, transfers_share_the_rate_limit)
     accept_from(&world, to_2, 0);
     accept_from(&world, to_3, 0);
     took_ms = send_both_ms(&world, to_2, to_3);
-    /* Less a burst and the last pieces, which are not waited for. */
+    /* The initial burst and the last chunks are sent without waiting. */
     cr_assert_geq(took_ms, full_ms - 150);
     cr_assert_leq(took_ms, full_ms);
     cr_assert_geq(world.transfers[to_2].written + MS_SNAP_CHUNK_BYTES, FILE_BYTES);
@@ -405,7 +408,7 @@ Test(snapshot_send, failed_transfer_is_reported_and_can_be_retried)
     world_fini(&world);
 }
 
-/* It is sent again as soon as the core hears of it, so the core hears of it later and later. */
+/* The core resends as soon as a failure is reported, so each report is delayed longer. */
 Test(snapshot_send, repeated_rejections_back_off)
 {
     struct raft_snapshot *snapshot;
@@ -432,7 +435,7 @@ Test(snapshot_send, repeated_rejections_back_off)
     world_fini(&world);
 }
 
-/* What was put off is of the transfer before. */
+/* A delayed failure belongs to the previous transfer and must not be reported for the new one. */
 Test(snapshot_send, delayed_failure_is_canceled_by_next_transfer)
 {
     struct raft_snapshot *snapshot;
@@ -493,7 +496,10 @@ Test(snapshot_send, read_error_fails_the_transfer)
     world_fini(&world);
 }
 
-/* A member may be wrong, so storaged looks; what it finds damaged is not sent any more. */
+/*
+ * The peer may be wrong, so storaged verifies the snapshot again. A snapshot that fails
+ * verification is no longer sent.
+ */
 Test(snapshot_send, corrupt_snapshot_is_reverified_and_replaced)
 {
     struct ms_snap_data body = {.status = MS_ECORRUPT};

@@ -1,5 +1,5 @@
 /*
- * apply_client: configuration changes in the stream; the rest is tested through the node.
+ * Tests configuration changes and snapshots in the apply stream. The node tests cover the rest.
  */
 #include "raftd/storage/apply_client.h"
 
@@ -10,11 +10,11 @@
 
 struct fixture {
     struct apply_client client;
-    struct ms_link store; /* storaged's end */
+    struct ms_link store; /* storaged's end of the link. */
     uint64_t generation;
-    unsigned changes; /* calls of on_conf_change */
-    bool effect;      /* whether changes have one */
-    unsigned applied; /* calls of on_applied */
+    unsigned changes; /* Number of on_conf_change calls. */
+    bool effect;      /* If true, on_conf_change produces a configuration record. */
+    unsigned applied; /* Number of on_applied calls. */
 };
 
 static int on_conf_change(void *ctx, const struct raft_entry *entry, struct conf_record *out)
@@ -70,7 +70,7 @@ static void connect(struct fixture *f, raft_index applied)
     handle(f, MS_IPC_APPLY_STATE, &state);
 }
 
-/* Entries 1 .. 5, of which the third changes the configuration. */
+/* Queues entries 1 to 5, of which entry 3 is a configuration change. */
 static void init(struct fixture *f, bool effect)
 {
     const struct apply_client_events events = {
@@ -204,7 +204,7 @@ Test(apply_client, message_is_done_when_its_last_entry_is)
 
 /* ---- snapshots ---- */
 
-/* A snapshot of index 9 takes the place of everything. */
+/* Queues a snapshot at index 9 that supersedes all queued entries. */
 static void replace(struct fixture *f)
 {
     const struct raft_conf_state conf = {.voters = {.count = 1, .ids = {1}}};
@@ -234,7 +234,7 @@ Test(apply_client, queued_entries_are_superseded_by_snapshot)
     struct fixture f;
 
     init(&f, true);
-    expect_entries(&f, 1, 2); /* the third waits for its configuration */
+    expect_entries(&f, 1, 2); /* Entry 3 waits for its configuration to become durable. */
     replace(&f);
     expect_snapshot(&f);
     expect_nothing(&f);
@@ -247,14 +247,14 @@ Test(apply_client, queued_entries_are_superseded_by_snapshot)
     fini(&f);
 }
 
-/* The core has the snapshot's configuration already: an older change would undo it. */
+/* The core already has the snapshot's configuration, which an older change would undo. */
 Test(apply_client, change_that_is_part_of_a_snapshot_does_not_reach_the_core)
 {
     struct fixture f;
 
     init(&f, true);
     connect(&f, 0);
-    f.client.conf_seen = 0; /* as if the stream had not come to it */
+    f.client.conf_seen = 0; /* Pretend that the stream has not reached the change yet. */
     f.changes = 0;
     replace(&f);
     expect_snapshot(&f);
@@ -269,7 +269,7 @@ Test(apply_client, superseded_entry_is_sent_after_its_apply_conf)
     init(&f, true);
     expect_entries(&f, 1, 2);
     apply_client_conf_durable(&f.client, 3);
-    f.client.conf_sent = 3; /* as if there had been no room for the entry behind it */
+    f.client.conf_sent = 3; /* Pretend that the ring was full right after APPLY_CONF. */
     replace(&f);
     expect_entries(&f, 3, 3);
     expect_snapshot(&f);

@@ -1,5 +1,5 @@
 /*
- * entries: from the core into tails and back.
+ * Tests the encoding and decoding of entries in IPC payloads.
  */
 #include "raftd/storage/entries.h"
 

@@ -1,5 +1,5 @@
 /*
- * entry_store: what stays, what goes, and what the core can read.
+ * Tests caching, eviction and lookup in the entry store.
  */
 #include "raftd/storage/entry_store.h"
 
@@ -29,7 +29,7 @@ static void counting_free(void *ctx, void *memory)
 
 static const struct raft_alloc alloc = {.alloc = counting_alloc, .free = counting_free};
 
-/* Appends count entries of the term, each with its own data. */
+/* Appends count entries with the given term, each with its own buffer. */
 static void append(struct entry_store *store, raft_index first, size_t count, raft_term term)
 {
     for (size_t i = 0; i < count; i++) {
@@ -172,7 +172,7 @@ Test(entry_store, size_limit_returns_at_least_one_entry)
     raft_slice_release(&slice);
     cr_assert_eq(entry_store_entries(&store, 3, 9, 0, &slice), MS_OK);
     cr_assert_eq(slice.count, 1);
-    /* The slice has references of its own. */
+    /* The slice holds its own references, so it outlives the store. */
     entry_store_fini(&store);
     cr_assert_eq(((const uint8_t *)slice.entries[0].data)[0], 1);
     raft_slice_release(&slice);

@@ -1,5 +1,6 @@
 /*
- * log_client: what only a log with replaced entries shows; the rest is tested through the node.
+ * Tests the log client with overwritten entries, votes and snapshots. The node tests cover the
+ * rest.
  */
 #include "raftd/storage/log_client.h"
 
@@ -16,7 +17,7 @@
 
 struct fixture {
     struct log_client client;
-    struct ms_link store; /* storaged's end */
+    struct ms_link store; /* storaged's end of the link. */
     uint64_t generation;
     unsigned written;
     raft_index conf_durable;
@@ -83,7 +84,7 @@ static void fini(struct fixture *f)
     ms_link_fini(&f->store);
 }
 
-/* A write of entries first .. last of one term, with the hard state of that term. */
+/* Queues and sends the entries from first to last, with a hard state of the same term. */
 static void append(struct fixture *f, raft_index first, raft_index last, raft_term term,
                    raft_index commit)
 {
@@ -99,7 +100,7 @@ static void append(struct fixture *f, raft_index first, raft_index last, raft_te
     cr_assert_eq(log_client_pump(&f->client), MS_OK);
 }
 
-/* The next record on the link; false if there is none. */
+/* Receives the next LOG_APPEND. Returns false if there is none. */
 static bool next(struct fixture *f, struct ms_log_append *out)
 {
     struct ms_ipc_message message;
@@ -124,7 +125,7 @@ static void send_durable(struct fixture *f, uint64_t seq)
     ms_link_release(&f->client.link);
 }
 
-/* Raft 5.3: entries 4 and 5 of term 2 are replaced by one of term 3. */
+/* Entries 4 and 5 of term 2 are overwritten by an entry of term 3 (Raft 5.3). */
 Test(log_client, overwritten_entries_are_recognized_by_term)
 {
     struct fixture f;
@@ -135,7 +136,7 @@ Test(log_client, overwritten_entries_are_recognized_by_term)
     append(&f, 4, 4, 3, 0);
     append(&f, 5, 6, 3, 4);
 
-    /* Only the first had arrived: the log is longer than it will be, and not what it will be. */
+    /* Only the first write is durable, so the log still ends in the entries of term 2. */
     connect(&f, log_at(5, 2, 2));
     cr_assert_eq(log_client_pump(&f.client), MS_OK);
     cr_assert(next(&f, &body));
@@ -172,7 +173,7 @@ Test(log_client, all_items_are_resent_if_none_was_written)
     fini(&f);
 }
 
-/* The ring takes a part of it only. */
+/* The entry is larger than the ring, so it is sent in parts. */
 Test(log_client, partly_sent_long_entry_is_resent_in_full)
 {
     static uint8_t data[300000];
@@ -209,7 +210,10 @@ Test(log_client, partly_sent_long_entry_is_resent_in_full)
     fini(&f);
 }
 
-/* On disk the commit index never points behind the entries, at whatever record power fails. */
+/*
+ * The commit index on disk must not exceed the last entry, whichever record is the last before a
+ * power failure.
+ */
 Test(log_client, commit_index_never_exceeds_last_entry_of_record)
 {
     struct fixture f;
@@ -247,7 +251,7 @@ Test(log_client, vote_is_written_without_entries)
     fini(&f);
 }
 
-/* Storaged wrote the vote and died before it said so. */
+/* storaged wrote the vote and crashed before acknowledging it. */
 Test(log_client, durable_vote_is_not_overwritten)
 {
     struct fixture f;
@@ -303,7 +307,9 @@ Test(log_client, appends_and_confs_share_sequence_numbers)
     fini(&f);
 }
 
-/* What is about to be replaced is on disk, but not to be counted as what the log is. */
+/*
+ * Entries that are about to be overwritten are on disk, but do not count toward the stable index.
+ */
 Test(log_client, stable_index_excludes_entries_being_overwritten)
 {
     struct fixture f;
@@ -331,9 +337,9 @@ Test(log_client, pending_time_is_age_of_oldest_item)
 
     init(&f, log_at(3, 1, 1));
     cr_assert_eq(log_client_pending_ms(&f.client, later), 0);
-    append(&f, 4, 4, 1, 0); /* at 0 */
+    append(&f, 4, 4, 1, 0); /* The item is queued at time 0. */
     cr_assert_eq(log_client_pending_ms(&f.client, later), 5000);
-    log_client_close(&f.client); /* that storaged died is no answer */
+    log_client_close(&f.client); /* Closing the link does not acknowledge the item. */
     cr_assert_eq(log_client_pending_ms(&f.client, later), 5000);
     connect(&f, log_at(4, 1, 1));
     cr_assert_eq(log_client_pump(&f.client), MS_OK);
@@ -343,7 +349,7 @@ Test(log_client, pending_time_is_age_of_oldest_item)
 
 /* ---- snapshots ---- */
 
-/* The log starts anew behind a snapshot of index 20 and term 4, with entries 21 and 22. */
+/* Queues a snapshot at index 20 and term 4, followed by entries 21 and 22. */
 static void append_snapshot(struct fixture *f)
 {
     const struct ms_conf_state conf = {.member_count = 1,

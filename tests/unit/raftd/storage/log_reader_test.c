@@ -1,5 +1,5 @@
 /*
- * log_reader: asking for stretches of the log, and finding them again.
+ * Tests fetching and caching ranges of the log.
  */
 #include "raftd/storage/log_reader.h"
 
@@ -11,8 +11,8 @@
 
 struct fixture {
     struct log_reader reader;
-    struct ms_link link;  /* raftd's end */
-    struct ms_link store; /* storaged's end */
+    struct ms_link link;  /* raftd's end of the link. */
+    struct ms_link store; /* storaged's end of the link. */
 };
 
 static void init(struct fixture *f)
@@ -37,7 +37,7 @@ static void fini(struct fixture *f)
     ms_link_fini(&f->store);
 }
 
-/* The next request that storaged gets; false if there is none. */
+/* Receives the next LOG_READ as storaged. Returns false if there is none. */
 static bool requested(struct fixture *f, struct ms_log_read *out)
 {
     struct ms_ipc_message message;
@@ -52,7 +52,7 @@ static bool requested(struct fixture *f, struct ms_log_read *out)
     return true;
 }
 
-/* storaged answers with count entries of term 1 from first on. */
+/* Sends LOG_ENTRIES with entries of term 1, and returns the reader's result. */
 static int respond(struct fixture *f, const struct ms_log_entries *body,
                   struct log_reader_result *out)
 {
@@ -71,7 +71,7 @@ static int respond(struct fixture *f, const struct ms_log_entries *body,
     return rc;
 }
 
-/* Asks, answers with count entries, and expects that they are taken. */
+/* Responds to the next request with count entries and asserts that the reader accepts them. */
 static void serve(struct fixture *f, uint32_t count)
 {
     struct log_reader_result out;
@@ -132,7 +132,8 @@ Test(log_reader, least_recently_used_window_is_evicted)
         cr_assert_eq(get(&f, 100 * (i + 1), 100 * (i + 1) + 5, &count), MS_EAGAIN);
         serve(&f, 5);
     }
-    cr_assert_eq(get(&f, 100, 105, &count), MS_OK); /* now the second is the least used */
+    /* The second window is now the least recently used. */
+    cr_assert_eq(get(&f, 100, 105, &count), MS_OK);
     cr_assert_eq(get(&f, 900, 905, &count), MS_EAGAIN);
     serve(&f, 5);
     cr_assert_eq(get(&f, 100, 105, &count), MS_OK);

@@ -1,5 +1,5 @@
 /*
- * term_runs: what is known of terms without the entries.
+ * Tests the run-length encoding of entry terms.
  */
 #include "raftd/storage/term_runs.h"
 
@@ -7,7 +7,7 @@
 
 #include "common/err.h"
 
-/* Entries 1 .. 10 of term 1, 11 .. 20 of term 5, 21 of term 6. */
+/* Adds entries 1 to 10 with term 1, entries 11 to 20 with term 5, and entry 21 with term 6. */
 static void fill(struct term_runs *terms)
 {
     term_runs_reset(terms, 0, 0);
@@ -44,7 +44,7 @@ Test(term_runs, compaction_can_split_a_run)
     cr_assert_eq(term_runs_first_index(&terms), 15);
     cr_assert_eq(term_runs_at(&terms, 15), 5);
     cr_assert_eq(term_runs_at(&terms, 21), 6);
-    term_runs_compact(&terms, 3); /* gone already */
+    term_runs_compact(&terms, 3); /* This index is already compacted. */
     cr_assert_eq(term_runs_first_index(&terms), 15);
     term_runs_compact(&terms, 21);
     cr_assert_eq(terms.count, 1);

@@ -1,5 +1,5 @@
 /*
- * api_reads: reads over a link, from a real engine: single keys, pages, and those that wait.
+ * Tests reads over a link from a real engine: single keys, pages and deferred requests.
  */
 #include "storaged/api/reads.h"
 
@@ -113,7 +113,7 @@ static void put(struct world *world, const char *key, const char *value)
     change(world, MS_COMMAND_PUT, key, (const uint8_t *)value, strlen(value));
 }
 
-/* Sends a request from apid's end and hands it over at ours; what that returned. */
+/* Sends a request from apid's end of the link and returns the status of api_reads_handle(). */
 static int send_request(struct world *world, enum ms_ipc_type type, const void *body, size_t body_bytes,
                const char *payload, size_t payload_bytes)
 {
@@ -181,7 +181,7 @@ Test(api_reads, a_key_is_read_at_any_revision)
     world_fini(&world);
 }
 
-/* The ring of this link is short: a value that was written under another limit. */
+/* A value can be larger than the ring if it was written under a higher request size limit. */
 Test(api_reads, a_value_larger_than_the_ring_is_sent_in_parts)
 {
     static uint8_t value[3 * LINK_FIXTURE_RING];
@@ -237,7 +237,7 @@ Test(api_reads, deferred_requests_do_not_block_other_requests)
     expect_value(&world, 1, MS_OK, "three");
     cr_assert_eq(world.deferred.count, 0);
     cr_assert_eq(world.deferred.bytes, 0);
-    /* And it takes more. */
+    /* The emptied queue accepts new requests. */
     cr_assert_eq(request_get(&world, 4, 4, "/k"), MS_OK);
     cr_assert_eq(world.deferred.count, 1);
     world_fini(&world);
@@ -299,15 +299,14 @@ Test(api_reads, a_full_ring_delays_responses)
 /* ---- pages ---- */
 
 struct listing {
-    char text[65536]; /* of keys, each with a blank behind it */
+    char text[65536]; /* the keys, each followed by a space */
     size_t pages;
     size_t count;
     uint64_t revision;
 };
 
 /*
- * Asks for pages of what begins with the prefix until the end, as apid does; checks each against
- * the catalogue's words.
+ * Lists all keys with the prefix page by page, as apid does, and validates the format of each page.
  */
 static void list_all(struct world *world, const char *prefix, uint64_t revision, uint32_t limit,
                      struct listing *out)
@@ -399,7 +398,7 @@ Test(api_reads, pages_make_up_the_whole_listing)
     world_fini(&world);
 }
 
-/* Keys that are no more are looked at as well: a page may have none of those that are. */
+/* Deleted keys count toward the page limit, so a page may contain no live keys. */
 Test(api_reads, a_page_examines_a_limited_number_of_keys)
 {
     static struct listing listing;
@@ -479,7 +478,7 @@ Test(api_reads, a_compacted_revision_is_reported)
     world_fini(&world);
 }
 
-/* Sends a STORE_READ of the operation; what its handling returned. */
+/* Sends the operation as STORE_READ and returns the status of api_reads_handle(). */
 static int request_op(struct world *world, uint64_t request, raft_index index, const struct ms_op *op)
 {
     const struct ms_store_read read = {.request = request, .index = index};
@@ -491,7 +490,7 @@ static int request_op(struct world *world, uint64_t request, raft_index index, c
                ms_op_encoded_bytes(op));
 }
 
-/* Takes the parts that are there; true when the body is complete. */
+/* Receives the pending result parts. Returns true once the body is complete. */
 static bool take_parts(struct world *world, uint64_t request, struct ms_result_writer *body)
 {
     struct ms_store_result header = {.body_bytes = 1};
@@ -551,7 +550,7 @@ Test(api_reads, an_operation_runs_once_its_index_is_applied)
     world_fini(&world);
 }
 
-/* Longer than the ring: it fills it again and again, and nothing else comes in between. */
+/* A result larger than the ring is sent in parts, with no other response in between. */
 Test(api_reads, a_long_result_comes_in_parts)
 {
     static uint8_t value[LINK_FIXTURE_RING / 4];

@@ -1,5 +1,5 @@
 /*
- * waiters: lowest index first, bounded.
+ * Tests the ordering and the size limit of the waiter queue.
  */
 #include <stdlib.h>
 

@@ -1,5 +1,5 @@
 /*
- * alarm_test: alarms are part of the state, and what they forbid is refused, on every engine.
+ * Tests, with every engine, that alarms are persistent and reject the right commands.
  */
 #include "common/kv/alarm.h"
 
@@ -19,7 +19,7 @@ static struct apply_result apply_alarm(struct machine *m, enum ms_alarm_action a
     return result;
 }
 
-/* The answer as "member:kind ". */
+/* Applies an alarm command and compares its result, formatted as "member:kind " per alarm. */
 static void expect_alarms(struct machine *m, enum ms_alarm_action action, struct ms_alarm alarm,
                           const char *wanted)
 {
@@ -90,13 +90,13 @@ static void run_no_space(struct machine *m)
     for (size_t i = 0; i < 2; i++) {
         EXPECT(m, "code 22", PUT("a", "2"));
         EXPECT_TXN(m, "code 22", RANGE("a", ""), PUT("a", "2"));
-        EXPECT_TXN(m, "code 22", DELETE("a", "b"), PUT("x", "2")); /* needs a batch of its own */
+        EXPECT_TXN(m, "code 22", DELETE("a", "b"), PUT("x", "2")); /* a range command */
         EXPECT_TXN(m, "txn 3 yes {range 3 n=1 a=1@2/2/1}", RANGE("a", ""));
         cr_assert_eq(
             CODE_OF(m, .kind = MS_COMMAND_PUT, .key = (const uint8_t *)"a", .key_bytes = 1),
             MS_RESULT_NO_SPACE);
         cr_assert_eq(CODE_OF(m, .kind = MS_COMMAND_LEASE_GRANT), MS_RESULT_NO_SPACE);
-        machine_reopen(m); /* and once more */
+        machine_reopen(m); /* the alarm must survive a restart */
     }
     EXPECT(m, "delete 4 n=1", DELETE("a", ""));
     cr_assert_eq(CODE_OF(m, .kind = MS_COMMAND_COMPACT, .revision = 3), MS_RESULT_OK);

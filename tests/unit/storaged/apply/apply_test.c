@@ -1,5 +1,5 @@
 /*
- * apply_test: what operations do, and that each is done once.
+ * Tests single-key commands, deduplication and batching in the state machine.
  */
 #include "tests/unit/storaged/engine_fixture.h"
 
@@ -104,7 +104,7 @@ static void expect_result(struct apply_result result, enum ms_result_code code, 
     cr_assert_eq(result.revision, revision, "revision %llu", (unsigned long long)result.revision);
 }
 
-/* Revisions start at 1; each change adds one; versions start over after a delete. */
+/* Revisions start at 1 and increase with each change. A key's version restarts after a delete. */
 Test(apply, revisions_and_versions_count_as_in_etcd)
 {
     struct machine m;
@@ -130,7 +130,7 @@ Test(apply, revisions_and_versions_count_as_in_etcd)
     machine_fini(&m);
 }
 
-/* A condition that does not hold changes nothing and answers with the store's revision. */
+/* A failed condition changes nothing, and its result carries the store's revision. */
 Test(apply, conditions_guard_operations)
 {
     struct machine m;
@@ -183,7 +183,7 @@ Test(apply, compaction_moves_forward_only)
     machine_fini(&m);
 }
 
-/* The same id again: the same answer, no second effect; also after the process was replaced. */
+/* A repeated operation id returns the original result and has no effect, even after a restart. */
 Test(apply, duplicate_operations_are_applied_once)
 {
     struct machine m;
@@ -204,7 +204,7 @@ Test(apply, duplicate_operations_are_applied_once)
         expect_result(again, MS_RESULT_OK, 2);
         cr_assert(again.duplicate);
         cr_assert_eq(again.id.seq, put.id.seq);
-        /* It would succeed now, but it was answered. */
+        /* The put would succeed now, but the stored result is returned. */
         expect_result(fixture_apply(m.engine, m.apply, &failed), MS_RESULT_CONDITION_FAILED, 2);
         expect_absent(&m, "k");
         apply_counters(m.apply, &counters);
@@ -214,7 +214,6 @@ Test(apply, duplicate_operations_are_applied_once)
     machine_fini(&m);
 }
 
-/* Twice within one batch is twice as well. */
 Test(apply, duplicates_within_a_batch_are_detected)
 {
     struct machine m;
@@ -239,7 +238,7 @@ Test(apply, duplicates_within_a_batch_are_detected)
     machine_fini(&m);
 }
 
-/* Below the acknowledged watermark an id is not done again, even when its answer is gone. */
+/* An id below the watermark is not executed again, even though its result has been dropped. */
 Test(apply, acknowledged_operations_are_not_applied_again)
 {
     struct machine m;
@@ -257,7 +256,9 @@ Test(apply, acknowledged_operations_are_not_applied_again)
     machine_fini(&m);
 }
 
-/* What comes again after a restart is skipped, a gap is refused, and neither changes anything. */
+/*
+ * Entries that are already applied are skipped, and a gap is rejected. Neither changes the state.
+ */
 Test(apply, old_entries_are_skipped_and_gaps_are_rejected)
 {
     struct machine m;
@@ -292,7 +293,7 @@ Test(apply, old_entries_are_skipped_and_gaps_are_rejected)
     machine_fini(&m);
 }
 
-/* Empty entries, configuration changes and nonsense move the applied index and nothing else. */
+/* Empty entries, configuration changes and undecodable commands only advance the applied index. */
 Test(apply, entries_without_a_command_only_advance_the_index)
 {
     static const uint8_t nonsense[60] = {9, 9, 9};
@@ -347,7 +348,7 @@ static void expect_conf(struct machine *machine, node_id member)
     cr_assert_eq(conf.members[0].id, member);
 }
 
-/* A configuration takes effect with the entry it belongs to, not before. */
+/* A configuration takes effect when its entry is applied, and not earlier. */
 Test(apply, configurations_take_effect_with_their_entries)
 {
     struct apply_entry entries[4];
@@ -373,7 +374,8 @@ Test(apply, configurations_take_effect_with_their_entries)
     expect_conf(&m, 1);
     MUST(apply_entries(m.apply, &entries[2], 2, results, &count, err));
     expect_conf(&m, 2);
-    MUST(apply_conf(m.apply, 2, conf, bytes, err)); /* applied long ago: no complaint */
+    /* an index that is already applied is ignored */
+    MUST(apply_conf(m.apply, 2, conf, bytes, err));
     machine_reopen(&m);
     expect_conf(&m, 2);
     for (raft_index i = 0; i < APPLY_CONFS_MAX; i++) {
@@ -383,7 +385,7 @@ Test(apply, configurations_take_effect_with_their_entries)
     machine_fini(&m);
 }
 
-/* However the entries are cut into batches: the same state and the same answers. */
+/* The state and the results do not depend on how entries are split into batches. */
 Test(apply, batches_do_not_matter)
 {
     struct fixture_random random = fixture_random_init("batches_do_not_matter");

@@ -1,5 +1,5 @@
 /*
- * ages: never more than the truth, and not much less.
+ * Tests that reported ages never exceed the true age and are close to it.
  */
 #include "storaged/apply/apply_times.h"
 

@@ -1,5 +1,5 @@
 /*
- * past_test: what is known of the history's size, and that it outlives a restart.
+ * Tests history size accounting and its persistence.
  */
 #include "storaged/apply/history_size.h"
 
@@ -24,7 +24,7 @@ Test(history_size, buckets_add_up_and_are_dropped_by_revision)
     cr_assert_eq(history_size_compaction_target(&history_size, 3 * HISTORY_SIZE_BUCKET_BYTES), 7);
 }
 
-/* However much there is, the marks stay few, ascend, and none of them is most of it. */
+/* With any amount of history, the buckets stay few, sorted and reasonably even in size. */
 Test(history_size, buckets_are_merged_when_the_array_is_full)
 {
     const uint64_t changes = 100000;
@@ -62,7 +62,7 @@ static void command(struct engine *engine, struct apply *apply, enum ms_command_
     cr_assert_eq(fixture_apply(engine, apply, &command).code, MS_RESULT_OK);
 }
 
-/* Only what is replaced or deleted counts, and compaction takes it away; all of it is kept. */
+/* Only overwritten and deleted versions count as history, and compaction subtracts them. */
 Test(history_size, tracks_changes_and_survives_a_restart)
 {
     struct engine *engine = NULL;

@@ -1,5 +1,5 @@
 /*
- * id_table_test: what is in is found, and nothing else.
+ * Tests the id hash table with random inserts and removals.
  */
 #include "storaged/apply/id_table.h"
 
@@ -34,7 +34,7 @@ Test(id_table, finds_exactly_the_inserted_nodes)
 
     cr_assert_null(id_table_find(&table, 0));
     for (size_t i = 0; i < IDS; i++) {
-        /* Neighbours, multiples of a large power of two, and anything. */
+        /* Mix small ids, multiples of a large power of two, and random ids. */
         things[i].node.id = i % 3 == 0 ? i : i % 3 == 1 ? (uint64_t)i << 40 : test_random(&random);
     }
     for (size_t step = 0; step < 50000; step++) {

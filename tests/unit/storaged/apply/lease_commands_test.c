@@ -1,6 +1,5 @@
 /*
- * lease_test: leases are granted, renewed, noted and ended as commands say, on every engine;
- * what is attached to them goes with them.
+ * Tests lease grants, renewals, checkpoints and revocation with every engine.
  */
 #include "tests/unit/storaged/op_fixture.h"
 
@@ -23,7 +22,7 @@ static void expect_code(struct machine *m, enum ms_command_kind kind, struct ms_
     cr_assert_eq(result.revision, revision_of(m));
 }
 
-/* Granted or renewed: the answer names it. */
+/* Applies a grant or renewal, checks the TTL in its result, and returns the lease id. */
 static uint64_t expect_lease(struct machine *m, enum ms_command_kind kind,
                              struct ms_lease_command lease, uint64_t ttl_s)
 {
@@ -54,7 +53,7 @@ static bool on_key(void *ctx, const struct ms_kv *kv)
     return true;
 }
 
-/* What is attached, in the order in which it was. */
+/* Asserts the lease's keys, in attachment order. */
 static void expect_keys(struct machine *m, uint64_t id, const char *keys)
 {
     const struct ms_history_pos from = {0};
@@ -64,7 +63,7 @@ static void expect_keys(struct machine *m, uint64_t id, const char *keys)
     cr_assert_str_eq(text.data, keys);
 }
 
-/* The recorded group "lease", as far as it is the state machine's. */
+/* Replays the state machine's part of the "lease" scenario that was recorded from etcd. */
 static void run_like_etcd(struct machine *m)
 {
     uint64_t chosen;
@@ -108,7 +107,7 @@ Test(apply_lease, results_match_etcd)
     for_each_engine(run_like_etcd);
 }
 
-/* One revision, in the order of the keys, however they were attached. */
+/* A revoke deletes all keys in one revision and in key order, whatever the attachment order. */
 static void run_order(struct machine *m)
 {
     const struct ms_history_pos from = {.revision = 4};
@@ -130,7 +129,7 @@ Test(apply_lease, a_revoke_deletes_in_key_order)
     for_each_engine(run_order);
 }
 
-/* Whoever changes a key takes it from its lease: the plain commands, transactions, deletes. */
+/* Puts, deletes and transactions all detach a changed key from its lease. */
 static void run_detach(struct machine *m)
 {
     const struct ms_command put = {.id = {CLIENT_ID, 500},
@@ -171,7 +170,7 @@ Test(apply_lease, changing_a_key_detaches_it)
     for_each_engine(run_detach);
 }
 
-/* A lease of a key's own: nobody else gets it, and nothing of it is left behind the key. */
+/* A key-owned lease cannot be attached to another key, and is removed together with its key. */
 static void run_key_owned(struct machine *m)
 {
     uint64_t ids[2];
@@ -189,7 +188,10 @@ static void run_key_owned(struct machine *m)
     expect_keys(m, ids[0], "k ");
     (void)expect_lease(m, MS_COMMAND_LEASE_RENEW, (struct ms_lease_command){.lease = ids[0]}, 60);
 
-    /* Another one in its place, then none; a delete; the end of its time. */
+    /*
+     * The lease ends when it is replaced, when the key is overwritten or deleted, and when it
+     * expires.
+     */
     EXPECT(m, "put 5", PUT_WITH("k", "4", MS_OP_OWN_LEASE, 30));
     cr_assert_null(lease_of(m, ids[0]));
     cr_assert_eq(lease_table_count(apply_leases(m->apply)), 1);
@@ -214,7 +216,7 @@ Test(apply_lease, a_key_owned_lease_ends_with_its_key)
     for_each_engine(run_key_owned);
 }
 
-/* What expires is what had that stamp; a renewal that came in between wins. */
+/* An expiry takes effect only if its renewal index is current, so an intervening renewal wins. */
 static void run_expire(struct machine *m)
 {
     raft_index renewal_index;
@@ -246,9 +248,9 @@ static void run_checkpoint(struct machine *m)
 {
     const struct ms_lease_checkpoint checkpoints[] = {
         {.lease = 7, .renewal_index = 1, .remaining_s = 40},
-        {.lease = 8, .renewal_index = 1, .remaining_s = 10}, /* another stamp */
-        {.lease = 9, .renewal_index = 1, .remaining_s = 10}, /* no such lease */
-        {.lease = 7, .renewal_index = 1, .remaining_s = 61}, /* more than there ever was */
+        {.lease = 8, .renewal_index = 1, .remaining_s = 10}, /* wrong renewal index */
+        {.lease = 9, .renewal_index = 1, .remaining_s = 10}, /* unknown lease */
+        {.lease = 7, .renewal_index = 1, .remaining_s = 61}, /* longer than the TTL */
     };
     uint8_t body[4 * MS_COMMAND_CHECKPOINT_BYTES];
     const struct ms_command command = {
@@ -277,7 +279,7 @@ Test(apply_lease, checkpoints_survive_a_restart)
     for_each_engine(run_checkpoint);
 }
 
-/* An id that was chosen is told again; the lease is not granted a second time. */
+/* A duplicate grant returns the same generated id and creates no second lease. */
 static void run_repeated(struct machine *m)
 {
     const struct ms_command command = {
@@ -300,7 +302,7 @@ Test(apply_lease, a_duplicate_grant_returns_the_same_lease)
     for_each_engine(run_repeated);
 }
 
-/* More keys than one walk gathers, with long ones among them: all go, in order. */
+/* A revoke deletes all keys even if they do not fit in the key buffer at once. */
 static void run_many_keys(struct machine *m)
 {
     static struct apply_entry entries[1000];

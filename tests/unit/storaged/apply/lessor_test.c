@@ -1,5 +1,5 @@
 /*
- * lessor_test: what runs out when, with a clock of its own.
+ * Tests the lessor's timers with a simulated clock.
  */
 #include "storaged/apply/lessor.h"
 
@@ -87,7 +87,7 @@ Test(lessor, a_renewal_restarts_the_timer)
     update(lessor, lease_of(1, 10, 8), 9000);
     expect_nothing(lessor, 18999);
     expect_expired(lessor, 19000, 1, 8);
-    /* Renewed after it was told to be over: that is no longer true. */
+    /* A renewal restarts the timer even after the lease was reported as expired. */
     update(lessor, lease_of(1, 10, 9), 19500);
     expect_nothing(lessor, 29499);
     expect_expired(lessor, 29500, 1, 9);
@@ -102,7 +102,7 @@ Test(lessor, only_the_primary_reports_due_leases)
     update(lessor, lease_of(1, 10, 5), 0);
     expect_nothing(lessor, 20000);
     expect_remaining(lessor, 3000, 1, 7000);
-    /* All of the TTL again, and what an election may have taken. */
+    /* A promotion restores the full TTL plus the extension. */
     lessor_promote(lessor, 1500, at_ms(20000));
     cr_assert(lessor_is_primary(lessor));
     expect_nothing(lessor, 31499);
@@ -127,15 +127,15 @@ Test(lessor, long_leases_are_checkpointed)
     cr_assert(!due[0].expired);
     cr_assert_eq(due[0].remaining_s, 700);
     cr_assert_eq(due[0].renewal_index, 5);
-    /* The note comes back through the log; the leader's clock knows better already. */
+    /* Applying the checkpoint does not change the leader's timer. */
     lease.remaining_s = 700;
     update(lessor, lease, interval_ms + 5000);
     expect_remaining(lessor, interval_ms + 5000, 1, 695000);
-    /* Another leader goes on from the note. */
+    /* A new leader resumes from the checkpoint. */
     lessor_demote(lessor);
     lessor_promote(lessor, 0, at_ms(400000));
     expect_remaining(lessor, 400000, 1, 700000);
-    /* A renewal forgets it. */
+    /* A renewal clears the checkpoint. */
     update(lessor, lease_of(1, 1000, 9), 500000);
     expect_remaining(lessor, 500000, 1, 1000000);
     lessor_destroy(lessor);
@@ -154,7 +154,10 @@ Test(lessor, a_follower_adopts_checkpoints)
     lessor_destroy(lessor);
 }
 
-/* What comes on top at a promotion does not get into the notes, which the state machine bounds. */
+/*
+ * The state machine ignores checkpoints above the TTL, so the promotion's extension must be left
+ * out.
+ */
 Test(lessor, a_checkpoint_never_exceeds_the_ttl)
 {
     struct lessor *lessor = create_primary(0);
@@ -183,13 +186,13 @@ Test(lessor, due_leases_are_returned_in_bounded_batches)
     lessor_destroy(lessor);
 }
 
-/* Against a table that is searched from end to end. */
+/* Compares the lessor with a simple array of deadlines. */
 Test(lessor, random_leases_expire_as_in_the_model)
 {
     uint64_t random = test_seed("random_leases_expire_as_in_the_model");
     struct lessor *lessor = create_primary(0);
     struct {
-        uint64_t end_ms; /* 0: there is none */
+        uint64_t end_ms; /* 0 if the lease does not exist */
         raft_index renewal_index;
     } model[50] = {{0}};
     uint64_t now_ms = 0;

@@ -1,10 +1,9 @@
 /*
- * op_test: puts, deletes, ranges and transactions do and answer what etcd does and answers,
- * on every engine.
+ * Tests, with every engine, that puts, deletes, ranges and transactions behave as in etcd.
  */
 #include "tests/unit/storaged/op_fixture.h"
 
-/* One compare and which way it goes; the branches read nothing. */
+/* Asserts the outcome of one compare, using a transaction with empty branches. */
 static void expect_compare(struct machine *machine, struct ms_compare compare, bool holds)
 {
     const struct ms_op op =
@@ -18,7 +17,7 @@ static void expect_compare(struct machine *machine, struct ms_compare compare, b
 
 #define COMPARES(machine, holds, ...) expect_compare(machine, (struct ms_compare)__VA_ARGS__, holds)
 
-/* The recorded group "kv", as far as it changes something. */
+/* Replays the writes of the "kv" scenario that was recorded from etcd. */
 static void run_single_operations(struct machine *m)
 {
     EXPECT(m, "range 1 n=0", RANGE("foo", ""));
@@ -70,7 +69,7 @@ Test(apply_op, single_operations_match_etcd)
     for_each_engine(run_single_operations);
 }
 
-/* The recorded group "txn". */
+/* Replays the "txn" scenario that was recorded from etcd. */
 static void run_transactions(struct machine *m)
 {
     const struct ms_compare absent = COMPARE("k", "", MS_COMPARE_CREATE, MS_RELATION_EQUAL, 0);
@@ -98,7 +97,7 @@ static void run_transactions(struct machine *m)
     EXPECT_TXN(m, "txn 6 yes {delete 6 n=1; delete 6 n=2}", DELETE("m11", ""), DELETE("m", "n"));
     EXPECT_TXN(m, "code 6", PUT("", "1"));
     EXPECT_TXN(m, "code 16", PUT("f1", "1"), RANGE_WITH("k", "", 0, .revision = 9999));
-    /* The revision that the transaction itself would make is yet to come. */
+    /* The revision that this transaction would create counts as a future revision. */
     EXPECT_TXN(m, "code 16", PUT("f1", "1"), RANGE_WITH("k", "", 0, .revision = 7));
     EXPECT_TXN(m, "code 17", PUT("f2", "1"), PUT_WITH("f3", "1", 0, 99));
     EXPECT_TXN(m, "code 8", PUT("f2", "1"), PUT_WITH("nokey", "", MS_OP_IGNORE_VALUE, 0));
@@ -129,7 +128,7 @@ static void run_nested(struct machine *m)
     EXPECT(m, "put 2", PUT("m2", "2"));
     EXPECT_TXN(m, "txn 3 yes {put 3; txn 3 no {put 3; range 3 n=1 n1=a@3/3/1}}", PUT("n1", "a"),
                inner);
-    /* Its compares see the state before all of it. */
+    /* Nested compares see the state before the outermost transaction. */
     EXPECT_TXN(m, "txn 4 yes {put 4; txn 4 yes {put 4}}", PUT("s1", "new"), sees);
     EXPECT(m, "range 4 n=1 s2=before@4/4/1", RANGE("s2", ""));
     EXPECT_TXN(m, "txn 5 yes {put 5; txn 5 no {put 5}; range 5 n=2 s1=newer@4/5/2 s2=after@4/5/2}",
@@ -152,16 +151,16 @@ static void run_compares(struct machine *m)
     COMPARES(m, true, COMPARE("k", "", MS_COMPARE_MOD, MS_RELATION_GREATER, 2));
     COMPARES(m, false, COMPARE("k", "", MS_COMPARE_MOD, MS_RELATION_LESS, 2));
     COMPARES(m, true, COMPARE("k", "", MS_COMPARE_LEASE, MS_RELATION_EQUAL, 0));
-    /* Numbers are signed. */
+    /* Numbers are compared as signed values. */
     COMPARES(m, true, COMPARE("k", "", MS_COMPARE_MOD, MS_RELATION_GREATER, UINT64_MAX));
     COMPARES(m, true, COMPARE_VALUE("k", "", MS_RELATION_EQUAL, "v4"));
     COMPARES(m, true, COMPARE_VALUE("k", "", MS_RELATION_GREATER, "v3"));
     COMPARES(m, true, COMPARE_VALUE("k", "", MS_RELATION_LESS, "v40"));
     COMPARES(m, false, COMPARE_VALUE("k", "", MS_RELATION_NOT_EQUAL, "v4"));
-    /* An absent key: numbers are 0, but no value is like its value. */
+    /* For a missing key, numeric fields compare as 0 and every value compare fails. */
     COMPARES(m, false, COMPARE_VALUE("nokey", "", MS_RELATION_NOT_EQUAL, "x"));
     COMPARES(m, true, COMPARE("nokey", "", MS_COMPARE_VERSION, MS_RELATION_EQUAL, 0));
-    /* Of a range, all keys; of one without any, the absent key. */
+    /* A range compare must hold for every key. An empty range behaves like a missing key. */
     COMPARES(m, true, COMPARE("k", "m", MS_COMPARE_VERSION, MS_RELATION_GREATER, 0));
     COMPARES(m, false, COMPARE("k", "m", MS_COMPARE_VERSION, MS_RELATION_EQUAL, 2));
     COMPARES(m, true, COMPARE_VALUE("k", "\0", MS_RELATION_EQUAL, "v4"));
@@ -181,9 +180,7 @@ static bool count_change(void *ctx, const struct ms_change *change)
     return true;
 }
 
-/*
- * All changes of a transaction have one revision, and are numbered in the order they are made in.
- */
+/* All changes of a transaction share one revision, with sub-revisions in execution order. */
 static void run_order(struct machine *m)
 {
     const struct ms_history_pos from = {.revision = 3};
@@ -201,7 +198,7 @@ Test(apply_op, changes_of_a_transaction_are_in_order)
     for_each_engine(run_order);
 }
 
-/* Whatever is wrong with it: nothing changes, and the answer says what it is. */
+/* An invalid operation changes nothing, and its result code gives the reason. */
 static void run_rejected(struct machine *m)
 {
     static struct ms_op many[MS_TXN_OPS_MAX + 1];
@@ -222,7 +219,7 @@ static void run_rejected(struct machine *m)
     result = fixture_apply(m->engine, m->apply, &command);
     cr_assert_eq(result.code, MS_RESULT_INVALID);
     cr_assert_eq(result.id.seq, 1000);
-    /* Deeper than what is decoded: the same as garbage. */
+    /* An operation nested deeper than the decoder allows is invalid. */
     for (size_t i = 0; i <= MS_TXN_DEPTH_MAX; i++) {
         deep[i] = (struct ms_op){.kind = MS_OP_TXN};
         if (i > 0) {
@@ -248,7 +245,7 @@ Test(apply_op, a_rejected_operation_changes_nothing)
 
 /* ---- exactly once --------------------------------------------------------------------------- */
 
-/* Applies an operation again under the number it had; the answer must be the same bytes. */
+/* Applies an operation again with its original sequence number and asserts an identical result. */
 static void expect_again(struct machine *m, const struct ms_op *op, uint64_t seq,
                          const struct apply_result *first, const uint8_t *body)
 {
@@ -287,7 +284,7 @@ Test(apply_op, a_duplicate_operation_returns_the_original_result)
     for_each_engine(run_repeated);
 }
 
-/* The original and its copy in one batch, with others around them. */
+/* An operation and its duplicate are in the same batch, together with other operations. */
 static void run_repeated_in_a_batch(struct machine *m)
 {
     const struct ms_op ops[] = {PUT_WITH("a", "2", MS_OP_PREV_KV, 0), RANGE("a", "")};
@@ -325,7 +322,9 @@ Test(apply_op, duplicates_within_a_batch_are_detected)
     for_each_engine(run_repeated_in_a_batch);
 }
 
-/* An answer that is too long to be kept is found again in history, until that is compacted. */
+/*
+ * A result that is too large to store is recomputed from history until that history is compacted.
+ */
 static void run_long_results(struct machine *m)
 {
     static char value[SESSIONS_BODY_MAX / 4];
@@ -366,7 +365,7 @@ static void run_long_results(struct machine *m)
     machine_reopen(m);
     expect_again(m, &op, 50, &first, body);
     expect_again(m, &read_only, 51, &second, second_body);
-    /* What is not kept is not offered either. */
+    /* apply_next_result() skips results whose body is not stored. */
     cr_assert_eq(apply_next_result(m->apply, CLIENT_ID, 50, &first, NULL), MS_OK);
     cr_assert_eq(first.id.seq, 52);
     fixture_apply(m->engine, m->apply,
@@ -383,7 +382,7 @@ Test(apply_op, large_results_are_recomputed_from_history)
     for_each_engine(run_long_results);
 }
 
-/* One that would be longer than a result may be is refused before anything is done. */
+/* An operation whose result would exceed the size limit is rejected before it changes anything. */
 static void run_too_large(struct machine *m)
 {
     static uint8_t value[MS_RESULT_BODY_MAX / 8];
@@ -409,7 +408,7 @@ Test(apply_op, too_large_results_are_rejected)
     for_each_engine(run_too_large);
 }
 
-/* Results wait for their receiver in bounded memory: the entries behind them are left for later. */
+/* apply_entries() bounds the memory for results by leaving later entries to the next call. */
 static void run_large_results(struct machine *m)
 {
     static uint8_t value[APPLY_BODIES_BYTES / 3];
@@ -452,7 +451,7 @@ Test(apply_op, results_are_bounded_in_memory)
     for_each_engine(run_large_results);
 }
 
-/* So many keys that they do not fit into the memory of one walk. */
+/* Deletes a range whose keys do not fit in the key buffer at once. */
 static void run_many_deleted(struct machine *m)
 {
     static struct apply_entry entries[1000];
@@ -495,10 +494,12 @@ Test(apply_op, a_range_delete_handles_more_keys_than_fit_in_its_buffer)
 }
 
 /*
- * Deletes go on in a full store, also one that takes away all of it at once: what it needs is
- * reserved before it begins, and that is not more than what is there. With long keys and short
- * values, what says that they are deleted takes as much as they did, so these events go too: what
- * is returned says so.
+ * Fills a store, deletes all keys in one operation, compacts, and checks that the store is no
+ * longer full. The delete must fit in the reserved space.
+ *
+ * With long keys and short values, the tombstones are about as large as the keys were, so
+ * compaction removes the tombstones too. Returns the status of reading the delete's events, which
+ * is MS_ECOMPACTED in that case.
  */
 static int empty_full_store(size_t key_bytes)
 {
@@ -549,7 +550,7 @@ static int empty_full_store(size_t key_bytes)
     engine_stats(m.engine, &stats);
     cr_assert(!stats.memory_full);
     cr_assert_eq(stats.compacted_to, meta.revision);
-    /* All of these events are there, or none. */
+    /* Either all of the delete's events are readable, or none are. */
     rc = engine_history(m.engine, &(struct ms_history_pos){.revision = meta.revision}, count_change,
                         &events, NULL);
     cr_assert(rc == MS_OK || rc == MS_ECOMPACTED);

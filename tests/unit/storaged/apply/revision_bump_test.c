@@ -1,5 +1,5 @@
 /*
- * restored_test: where revisions go on after a restore.
+ * Tests the revision bump after a restore.
  */
 #include "storaged/apply/revision_bump.h"
 
@@ -14,7 +14,7 @@ struct machine {
     struct apply *apply;
 };
 
-/* The state that a restore leaves: entry 1 of term 5, and the record that says so. */
+/* Creates a restored state: entry 1 of term 5, with the restore marker record. */
 static void machine_init(struct machine *machine, const struct engine_kind *kind)
 {
     static const struct engine_snapshot_info info = {
@@ -39,7 +39,7 @@ static void machine_fini(struct machine *machine)
     fixture_remove_dir(machine->dir);
 }
 
-/* Applies an entry without data, as a leader begins its term with. */
+/* Applies the empty entry with which a leader starts its term. */
 static struct ms_store_meta begin_term(struct machine *machine, raft_term term)
 {
     struct ms_store_meta meta;
@@ -70,7 +70,7 @@ Test(revision_bump, the_first_entry_after_a_restore_bumps_the_revision)
         cr_assert_eq(engine_get(m.engine, (const uint8_t *)"k", 1, meta.revision - 1, &kv, NULL),
                      MS_ECOMPACTED, "revisions that the old cluster may have used must be compacted");
         cr_assert_eq(engine_get(m.engine, (const uint8_t *)"k", 1, 101, &kv, NULL), MS_ECOMPACTED);
-        /* That was all, also for the next process. */
+        /* The bump happens only once, even across a restart. */
         cr_assert_eq(begin_term(&m, term + 1).revision, meta.revision);
         apply_destroy(m.apply);
         MUST(apply_create(m.engine, &m.apply, err));
@@ -79,19 +79,22 @@ Test(revision_bump, the_first_entry_after_a_restore_bumps_the_revision)
     }
 }
 
-/* A later restore begins behind whatever an earlier one could have written by then. */
+/* A later restore starts above any revision that an earlier restored cluster could have reached. */
 Test(revision_bump, later_restores_begin_with_later_revisions)
 {
     raft_term first = revision_bump_first_term(NOW_MS, 5);
 
     cr_assert_gt(first, 5);
     cr_assert_eq(revision_bump_first_term(NOW_MS + 10, 5), first + 10);
-    /* The clock was set back since an earlier restore: a step ahead of what that one wrote. */
+    /*
+     * If the clock was set back since an earlier restore, the term still advances well past that
+     * restore.
+     */
     cr_assert_gt(revision_bump_first_term(NOW_MS, first + 50), first + 50 + 1000000);
     cr_assert_lt(revision_bump_first_term(NOW_MS, 5) * REVISION_BUMP_PER_TERM, UINT64_C(1) << 53);
 }
 
-/* A machine that does not know the time. */
+/* Simulates a machine whose clock is not set. */
 Test(revision_bump, a_wrong_clock_causes_a_fixed_bump)
 {
     raft_term term = revision_bump_first_term(1000, 5) + 1;

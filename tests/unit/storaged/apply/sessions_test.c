@@ -1,10 +1,10 @@
 /*
- * sessions: the table against a model, over an engine that only keeps records.
+ * Tests the session table, mostly on a fake engine that stores only metadata records.
  */
 #include "storaged/apply/sessions.h"
 #include "tests/unit/storaged/engine_fixture.h"
 
-/* ---- an engine of nothing but side records ---- */
+/* ---- fake engine ---- */
 
 struct record {
     size_t name_bytes;
@@ -103,7 +103,7 @@ static void fake_engine_fini(struct fake *fake)
     free(fake->records);
 }
 
-/* Through the records into a new table, which then stands for the old one. */
+/* Flushes the table and replaces it with a new table loaded from the records. */
 static void reload(struct sessions **sessions, struct fake *fake)
 {
     MUST(sessions_flush(*sessions, &fake->base, err));
@@ -112,7 +112,10 @@ static void reload(struct sessions **sessions, struct fake *fake)
     MUST(sessions_load(*sessions, &fake->base, err));
 }
 
-/* What an operation with that number sessions; every fifth has a body. */
+/*
+ * Generates the result body for a sequence number and returns its length. Every fifth operation has
+ * a body.
+ */
 static size_t body_of(uint64_t seq, uint8_t dst[512])
 {
     size_t bytes = seq % 5 == 0 ? 1 + seq % 400 : 0;
@@ -121,7 +124,7 @@ static size_t body_of(uint64_t seq, uint8_t dst[512])
     return bytes;
 }
 
-/* Records the answer of a new operation, or again that of a known one. */
+/* Records a new operation with a generated outcome, or a duplicate with its stored outcome. */
 static void record_entry(struct sessions *sessions, struct fake *fake, struct sessions_entry entry,
                       bool with_body)
 {
@@ -136,7 +139,10 @@ static void record_entry(struct sessions *sessions, struct fake *fake, struct se
     MUST(sessions_record(sessions, fake == NULL ? NULL : &fake->base, &entry, err));
 }
 
-/* One without a body: nothing goes to the engine before the flush. */
+/*
+ * Records an operation without a body. No engine is needed, because nothing is written before the
+ * flush.
+ */
 static void record(struct sessions *sessions, uint64_t client_id, uint64_t seq, uint64_t ack_seq,
                    raft_index index)
 {
@@ -178,7 +184,7 @@ Test(sessions, outcomes_are_kept_until_acknowledged)
         expect(sessions, 6, 1, SESSIONS_NEW);
         reload(&sessions, &fake);
     }
-    cr_assert_eq(fake.count, 4); /* 200 sessions, SESSIONS_CHUNK each */
+    cr_assert_eq(fake.count, 4); /* 200 outcomes at SESSIONS_CHUNK per record */
     record(sessions, 5, 201, 150, 201);
     for (int round = 0; round < 2; round++) {
         expect(sessions, 5, 149, SESSIONS_FORGOTTEN);
@@ -190,7 +196,7 @@ Test(sessions, outcomes_are_kept_until_acknowledged)
     fake_engine_fini(&fake);
 }
 
-/* An origin cannot acknowledge what was not answered: its own operation stays findable. */
+/* The acknowledgment is capped at the operation's own sequence number, so its outcome is kept. */
 Test(sessions, an_operation_cannot_acknowledge_itself)
 {
     struct sessions *sessions = NULL;
@@ -202,7 +208,10 @@ Test(sessions, an_operation_cannot_acknowledge_itself)
     sessions_destroy(sessions);
 }
 
-/* An origin that never acknowledges is bounded, and so is one that jumps as far as it can. */
+/*
+ * A session stays bounded if its client never acknowledges, or jumps to the highest sequence
+ * number.
+ */
 Test(sessions, outcomes_per_client_are_limited)
 {
     const uint64_t span = (uint64_t)SESSIONS_CHUNK * SESSIONS_CHUNKS_MAX;
@@ -225,13 +234,14 @@ Test(sessions, outcomes_per_client_are_limited)
     reload(&sessions, &fake);
     cr_assert_eq(fake.count, 1);
     expect(sessions, 5, UINT64_MAX, SESSIONS_DUPLICATE);
-    record(sessions, 6, UINT64_MAX - 1, 0, 4 * span + 1); /* a first one, from far out */
+    /* a new session that starts with a huge sequence number */
+    record(sessions, 6, UINT64_MAX - 1, 0, 4 * span + 1);
     expect(sessions, 6, UINT64_MAX - 1, SESSIONS_DUPLICATE);
     sessions_destroy(sessions);
     fake_engine_fini(&fake);
 }
 
-/* One origin too many: the one that was silent longest goes, also after a reload. */
+/* When the table is full, the least recently used session is evicted, even after a reload. */
 Test(sessions, the_number_of_clients_is_limited)
 {
     struct sessions *sessions = NULL;
@@ -243,7 +253,7 @@ Test(sessions, the_number_of_clients_is_limited)
     for (uint64_t client_id = 1; client_id <= SESSIONS_MAX; client_id++) {
         record(sessions, client_id, 1, 1, ++index);
     }
-    record(sessions, 1, 2, 1, ++index); /* 2 is the silent one now */
+    record(sessions, 1, 2, 1, ++index); /* client 2 is now the least recently used */
     reload(&sessions, &fake);
     record(sessions, 100000, 1, 1, ++index);
     cr_assert_eq(sessions_count(sessions), SESSIONS_MAX);
@@ -259,7 +269,7 @@ Test(sessions, the_number_of_clients_is_limited)
     fake_engine_fini(&fake);
 }
 
-/* One table lives on, the other goes through its records all the time: they never differ. */
+/* A table that is reloaded often must behave exactly like a table that stays in memory. */
 Test(sessions, reloading_preserves_the_table)
 {
     struct fixture_random random = fixture_random_init("reloading_preserves_the_table");
@@ -320,7 +330,7 @@ static void expect_load(struct fake *fake, int status)
     sessions_destroy(sessions);
 }
 
-/* Records that flush would not have written are refused; others' records are let alone. */
+/* Invalid session records are rejected, and records with other tags are ignored. */
 Test(sessions, corrupt_records_are_rejected)
 {
     struct sessions *sessions = NULL;
@@ -332,13 +342,13 @@ Test(sessions, corrupt_records_are_rejected)
     MUST(sessions_flush(sessions, &fake.base, err));
     MUST(fake_engine_put(&fake.base, (const uint8_t *)"x", 1, (const uint8_t *)"y", 1, err));
     expect_load(&fake, MS_OK);
-    fake.records[0].value[16 + 8 * 6] = 0xff; /* its code */
+    fake.records[0].value[16 + 8 * 6] = 0xff; /* invalid result code */
     expect_load(&fake, MS_ECORRUPT);
     fake.records[0].value[16 + 8 * 6] = 1;
     fake.records[0].value_bytes--;
     expect_load(&fake, MS_ECORRUPT);
     fake.records[0].value_bytes++;
-    fake.records[0].value[10] = 1; /* a watermark far behind the chunk */
+    fake.records[0].value[10] = 1; /* watermark far beyond the chunk */
     expect_load(&fake, MS_ECORRUPT);
     fake.records[0].value[10] = 0;
     fake.records[0].name_bytes--;
@@ -389,13 +399,13 @@ Test(sessions, bodies_are_kept_as_long_as_their_outcomes)
     reload(&sessions, &fake);
     expect_body(sessions, &fake, 1, 5);
     expect_body(sessions, &fake, 1, 190);
-    /* The same operation again keeps what there is. */
+    /* Recording a duplicate keeps the stored body. */
     entry.id.seq = 190;
     entry.log_index++;
     record_entry(sessions, &fake, entry, true);
     expect_body(sessions, &fake, 1, 190);
     cr_assert_eq(count_bodies(&fake), 38);
-    /* Two chunks are acknowledged. */
+    /* The client acknowledges two chunks. */
     entry.id.seq = 3 * SESSIONS_CHUNK + 1;
     entry.ack_seq = 2 * SESSIONS_CHUNK;
     entry.log_index++;
@@ -408,7 +418,7 @@ Test(sessions, bodies_are_kept_as_long_as_their_outcomes)
     fake_engine_fini(&fake);
 }
 
-/* Neither one body nor those of one origin together may be as long as they like. */
+/* Both the size of one body and the total size of a client's bodies are limited. */
 Test(sessions, long_bodies_are_not_kept)
 {
     static uint8_t body[SESSIONS_BODY_MAX + 1];
@@ -447,7 +457,7 @@ Test(sessions, long_bodies_are_not_kept)
     cr_assert_eq(outcome.flags, OUTCOME_BODY_STORED);
     MUST(sessions_flush(sessions, engine, err));
     MUST(engine_commit(engine, &meta, err));
-    /* The sum is known again after a reload. */
+    /* A reload restores the session's total body size. */
     sessions_destroy(sessions);
     cr_assert_eq(sessions_create(&sessions), MS_OK);
     MUST(sessions_load(sessions, engine, err));

@@ -1,6 +1,5 @@
 /*
- * disk_dir: directories that are made, found, and cannot be. What a power cut makes of them is for
- * tests/faults.
+ * Tests creating, opening and checking directories. Power failures are covered in tests/faults.
  */
 #include <errno.h>
 #include <sys/stat.h>

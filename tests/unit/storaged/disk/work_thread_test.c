@@ -1,5 +1,5 @@
 /*
- * work_thread: work begins when it is asked for, is told when it ends, and can be called off.
+ * Tests starting, collecting and canceling background jobs.
  */
 #include "storaged/disk/work_thread.h"
 #include "tests/timeouts.h"
@@ -10,7 +10,7 @@
 
 #include "tests/unit/storaged/engine_fixture.h"
 
-/* Work that ends when the test says so, or when it is called off. */
+/* A job that runs until the test posts may_end or cancels it. */
 struct work {
     struct work_thread thread;
     sem_t begun;
@@ -84,7 +84,9 @@ Test(work_thread, starts_during_a_job_cause_one_more_run)
     cr_assert_eq(work.runs, 2);
 }
 
-/* Work owns things: it has to see that it is called off even when it had not begun. */
+/*
+ * A job may own resources, so it must run and see the cancellation even if it had not started yet.
+ */
 Test(work_thread, fini_cancels_the_job_and_waits)
 {
     struct work work;
@@ -96,7 +98,7 @@ Test(work_thread, fini_cancels_the_job_and_waits)
         cr_assert_eq(work.runs, 1);
     }
     work = (struct work){.runs = 0};
-    work_thread_fini(&work.thread); /* was never made */
+    work_thread_fini(&work.thread); /* accepts a struct that was never initialized */
 }
 
 Test(work_thread, blocks_signals_and_runs_at_low_priority)

@@ -1,5 +1,5 @@
 /*
- * content_check: content that can be, and content that cannot.
+ * Tests the validation of snapshot contents.
  */
 #include <criterion/criterion.h>
 

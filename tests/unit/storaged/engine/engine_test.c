@@ -1,10 +1,10 @@
 /*
- * engine: what every engine has to do, against a model that is too simple to be wrong.
+ * Tests every engine against a simple reference model.
  */
 #include "storaged/snapshot/files.h"
 #include "tests/unit/storaged/store_of_engine.h"
 
-/* Runs a case once on each kind of engine. */
+/* Runs a test case once with each engine. */
 static void for_each_engine(void (*run)(const struct engine_kind *kind))
 {
     for (size_t i = 0; i < ENGINE_KINDS; i++) {
@@ -21,7 +21,7 @@ struct sorted {
     struct fixture_key keys[KEYS];
 };
 
-static struct sorted *sorting; /* for the comparison, which has no context */
+static struct sorted *sorting; /* global because qsort() passes no context */
 
 static int compare_bytes(const uint8_t *a, size_t a_bytes, const uint8_t *b, size_t b_bytes)
 {
@@ -38,7 +38,7 @@ static int compare_numbers(const void *a, const void *b)
     return compare_bytes(left->data, left->bytes, right->data, right->bytes);
 }
 
-/* All keys of the set in byte order. */
+/* Returns all test keys, sorted in byte order. */
 static struct sorted *sort_keys(void)
 {
     struct sorted *sorted = malloc(sizeof(*sorted));
@@ -58,7 +58,7 @@ struct walk {
     const struct sorted *sorted;
     const struct model *model;
     const struct ms_scan *range;
-    size_t position; /* in sorted->numbers */
+    size_t position; /* index into sorted->numbers */
 };
 
 static bool in_range(const struct ms_scan *range, const struct fixture_key *key)
@@ -78,7 +78,7 @@ static bool in_range(const struct ms_scan *range, const struct fixture_key *key)
            compare_bytes(key->data, key->bytes, range->to, range->to_bytes) < 0;
 }
 
-/* Moves to the next key that the walk should show. */
+/* Returns the next key that the scan should visit, or NULL at the end. */
 static const struct fixture_key *next_expected(struct walk *walk)
 {
     uint64_t revision = walk->range->revision == 0 ? walk->model->revision : walk->range->revision;
@@ -122,7 +122,7 @@ static void check_random_range(struct store *store, const struct sorted *sorted)
 
     fixture_key_of(fixture_below(&store->random, KEYS), &from);
     fixture_key_of(fixture_below(&store->random, KEYS), &to);
-    /* Not only keys that exist: also cut and continued ones. */
+    /* Truncate and extend the start key, so that it is not always an existing key. */
     from.bytes -= fixture_below(&store->random, from.bytes);
     if (from.bytes < sizeof(from.data) && fixture_below(&store->random, 3) == 0) {
         from.data[from.bytes++] = (uint8_t)fixture_next(&store->random);
@@ -146,7 +146,10 @@ static void check_random_range(struct store *store, const struct sorted *sorted)
     check_range(store, sorted, &range);
 }
 
-/* Puts, deletes, history, ranges, compaction and reopening, in any order, agree with the model. */
+/*
+ * Runs random puts, deletes, reads, compactions and restarts, and compares the engine with the
+ * model.
+ */
 static void run_random_operations_agree_with_the_model(const struct engine_kind *kind)
 {
     struct store store = {0};
@@ -199,8 +202,8 @@ static void run_random_operations_agree_with_the_model(const struct engine_kind 
 }
 
 /*
- * After compaction exactly what can still be read is there. When all is deleted, that is the last
- * delete, an event that can still be asked for, until the next compaction.
+ * After compaction, only readable versions remain. If all keys are deleted, the last tombstone
+ * remains until the next compaction, because a watch can still request it.
  */
 static void run_compaction_removes_what_cannot_be_read(const struct engine_kind *kind)
 {
@@ -251,7 +254,7 @@ static void run_compaction_removes_what_cannot_be_read(const struct engine_kind 
     store_fini(&store);
 }
 
-/* Nothing is removed while a snapshot could still need it. */
+/* Physical compaction removes nothing while a snapshot is open. */
 static void run_an_open_snapshot_pauses_compaction(const struct engine_kind *kind)
 {
     struct store store = {0};
@@ -274,7 +277,10 @@ static void run_an_open_snapshot_pauses_compaction(const struct engine_kind *kin
     store_fini(&store);
 }
 
-/* A key that changes all the time: its stamps outgrow a page, and any of them is found. */
+/*
+ * Every version of a frequently changed key is readable, even when its revisions span several
+ * pages.
+ */
 static void run_hot_keys_keep_a_long_history(const struct engine_kind *kind)
 {
     struct store store = {0};
@@ -310,7 +316,7 @@ static void run_hot_keys_keep_a_long_history(const struct engine_kind *kind)
     store_fini(&store);
 }
 
-/* ---- the past, records, and a batch beside readers ---- */
+/* ---- history, metadata records and read isolation ---- */
 
 struct seen {
     char text[512];
@@ -344,7 +350,10 @@ static void command_on(struct store *store, enum ms_command_kind kind, const cha
         &(struct ms_command){.kind = kind, .key = (const uint8_t *)key, .key_bytes = strlen(key)});
 }
 
-/* A tombstone of the compacted revision is an event until the next compaction; older ones go. */
+/*
+ * A tombstone at the compact revision stays readable until the next compaction. Older tombstones
+ * are removed.
+ */
 static void run_history_begins_at_the_compacted_revision(const struct engine_kind *kind)
 {
     const struct ms_history_pos before = {.revision = 5};
@@ -398,7 +407,7 @@ static void expect_records(struct engine *engine, const char *prefix, const char
     cr_assert_str_eq(seen.text, text);
 }
 
-/* Reading sees the newest commit, and nothing of the batch that is open beside it. */
+/* Reads see the last commit, but not the open batch. */
 static void run_reads_see_the_newest_commit(const struct engine_kind *kind)
 {
     static const char *const names[] = {"x1", "x2", "y", "x"};
@@ -440,7 +449,7 @@ static void run_reads_see_the_newest_commit(const struct engine_kind *kind)
     store_fini(&store);
 }
 
-/* Continues with what a snapshot made of the store, in an engine of the same kind. */
+/* Replaces the engine with a new engine of the same kind, restored from a snapshot. */
 static void replace_by_snapshot(struct store *store)
 {
     struct engine_snapshot_info info;

@@ -1,5 +1,5 @@
 /*
- * state_epochs: numbers grow, and what is half removed is no state.
+ * Tests the creation and removal of epoch directories.
  */
 #include "storaged/engine/state_epochs.h"
 
@@ -86,12 +86,12 @@ Test(state_epochs, a_scan_can_remove_all_but_one)
     cr_assert_not(exists(&test_dir, "epoch", epochs[2]));
     cr_assert_eq(faccessat(test_dir.fd, "epoch-07", F_OK, 0), 0, "a directory with a non-canonical name must be left alone");
     MUST(state_epochs_remove(test_dir.fd, epochs[1], err));
-    MUST(state_epochs_remove(test_dir.fd, epochs[1], err)); /* it is not there: that is all right */
+    MUST(state_epochs_remove(test_dir.fd, epochs[1], err)); /* removing a missing epoch succeeds */
     cr_assert_not(exists(&test_dir, "epoch", epochs[1]));
     test_dir_fini(&test_dir);
 }
 
-/* As a crash in the middle of a removal leaves it: renamed, and some of its files gone. */
+/* Simulates a crash during removal, which leaves a renamed directory with some of its files. */
 Test(state_epochs, an_interrupted_removal_is_ignored_and_finished_later)
 {
     struct test_dir test_dir;

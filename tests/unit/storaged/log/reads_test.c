@@ -1,5 +1,6 @@
 /*
- * log_reads: entries and terms out of a log that is written, compacted and cut meanwhile.
+ * Tests reading entries and terms from a log, including while it is written, compacted and
+ * truncated.
  */
 #include <pthread.h>
 #include <sched.h>
@@ -37,7 +38,7 @@ static void on_each(void (*run)(struct fixture *f))
     }
 }
 
-/* Entries [first, last] of the term. */
+/* Appends and syncs the entries [first, last] with the given term. */
 static void put_term(struct fixture *f, raft_index first, raft_index last, raft_term term)
 {
     for (raft_index index = first; index <= last; index++) {
@@ -217,9 +218,12 @@ Test(log_reads, entry_larger_than_the_ring_is_sent_in_parts)
     on_each(run_large_entry);
 }
 
-/* ---- while it is written -------------------------------------------------------------------- */
+/* ---- concurrent writes --------------------------------------------------------------------- */
 
-/* The writer ends by itself: a slow reader begins anew with each cut. */
+/*
+ * The writer stops after this many rounds. Otherwise a slow reader, which restarts at each
+ * truncation, might never finish.
+ */
 #define ROUNDS 300
 
 struct writer {
@@ -227,7 +231,7 @@ struct writer {
     atomic_uint rounds;
 };
 
-/* Cuts the log again and again, each time in a higher term. */
+/* Repeatedly overwrites the end of the log, each time with a higher term. */
 static void *write_and_truncate(void *ctx)
 {
     struct writer *writer = ctx;
@@ -262,7 +266,7 @@ static void run_concurrently(struct fixture *f)
             cr_assert_gt(runs[i].index, runs[i - 1].index);
             cr_assert_gt(runs[i].term, runs[i - 1].term);
         }
-        (void)sched_yield(); /* else the writer hardly ever gets the lock on a busy machine */
+        (void)sched_yield(); /* Yield, or the writer would rarely get the lock on a busy machine. */
     }
     cr_assert_eq(pthread_join(thread, NULL), 0);
 }

@@ -1,10 +1,11 @@
 /*
- * script: what is done to a log store in numbered steps, so that what is found later tells how
- * far it came; for tests that end the writer at any moment. Asserts nothing: it says what is wrong.
+ * A deterministic script of numbered steps to run on a log store, for tests that kill the writer at
+ * an arbitrary moment. The store's contents show which step was reached. The functions return
+ * errors instead of asserting.
  *
- * Each step appends a few entries, at times over others of an older term and with a configuration,
- * or begins the log anew behind a snapshot; and a hard state with the number of the step. Some are
- * followed by marks: a snapshot and a compaction.
+ * Each step either appends a few entries or installs a snapshot, and writes a hard state whose
+ * commit index is the step number. Some appends overwrite entries of an older term or add a
+ * configuration. Some steps are followed by recording a snapshot and compacting the log.
  */
 #ifndef METASTORE_TESTS_UNIT_STORAGED_LOG_SCRIPT_H
 #define METASTORE_TESTS_UNIT_STORAGED_LOG_SCRIPT_H
@@ -25,25 +26,29 @@ struct log_script {
     uint64_t step;
     raft_term term;
     raft_index last_index;
-    raft_index snapshot_index; /* before the marks of this step */
-    raft_index next_snapshot_index;   /* after them; the same in most steps */
-    raft_index first_index;    /* before the marks; they may bring it up to compacted_first */
+    raft_index snapshot_index; /* Snapshot index before log_script_snapshot() runs for this step. */
+    /* Snapshot index after log_script_snapshot(). Most steps leave it unchanged. */
+    raft_index next_snapshot_index;
+    /* First index before log_script_snapshot(), which may raise it to compacted_first. */
+    raft_index first_index;
     raft_index compacted_first;
     raft_term terms[LOG_SCRIPT_ENTRIES_MAX];
     bool has_conf[LOG_SCRIPT_ENTRIES_MAX];
 
-    /* What the next calls do; set by log_script_next. */
+    /* The operations of the current step, set by log_script_next(). */
     raft_index first;
-    unsigned count; /* 0: a new beginning behind last_index */
-    bool conf;      /* with the last entry */
+    /* Number of entries to append. 0 means that a snapshot is installed at last_index. */
+    unsigned count;
+    bool conf;      /* True if the last appended entry has a configuration. */
 };
 
+/* Returns the byte at offset `at` of the test data. */
 static inline uint8_t log_script_byte(size_t at)
 {
     return (uint8_t)(at * 31 + (at >> 8));
 }
 
-/* The data of entries and configurations are pieces of this. */
+/* Returns the test data for the entry or configuration at `index`. */
 static inline const uint8_t *log_script_data(raft_index index)
 {
     static uint8_t data[4096];
@@ -56,11 +61,13 @@ static inline const uint8_t *log_script_data(raft_index index)
     return data + index % 256;
 }
 
+/* Returns the data length of the entry (index, term). */
 static inline uint32_t log_script_bytes(raft_index index, raft_term term)
 {
     return (uint32_t)((index * 37 + term * 101) % (index % 16 == 0 ? 3000 : 90));
 }
 
+/* Resets the script to the state before its first step. */
 static inline void log_script_init(struct log_script *script)
 {
     memset(script, 0, sizeof(*script));
@@ -69,7 +76,7 @@ static inline void log_script_init(struct log_script *script)
     script->compacted_first = 1;
 }
 
-/* Goes to the next step of the script, whose number is in script->step. */
+/* Advances to the next step, whose number is then in script->step. */
 static inline void log_script_next(struct log_script *script)
 {
     script->step++;
@@ -113,13 +120,13 @@ static inline void log_script_next(struct log_script *script)
     }
 }
 
-/* True if a step of that number fits into the tables. */
+/* Returns true if the script's tables have space for another step. */
 static inline bool log_script_has_next(const struct log_script *script)
 {
     return script->last_index + 16 < LOG_SCRIPT_ENTRIES_MAX;
 }
 
-/* Waits until the store may have room; false if that is taking too long. */
+/* Waits until the store may have disk space again. Returns false if that takes too long. */
 static inline bool log_script_wait(struct log_store *store, unsigned *waits)
 {
     struct pollfd wait = {.fd = log_store_event_fd(store), .events = POLLIN};
@@ -131,6 +138,7 @@ static inline bool log_script_wait(struct log_store *store, unsigned *waits)
     return *waits < 4 || log_store_space(store, NULL) == MS_LOG_SPACE_OK;
 }
 
+/* Performs a step that installs a snapshot, retrying while the disk is full. */
 static inline int log_script_install(struct log_store *store, const struct log_script *script,
                                      const struct ms_hard_state *hard_state, struct ms_err *err)
 {
@@ -148,7 +156,7 @@ static inline int log_script_install(struct log_store *store, const struct log_s
     return rc;
 }
 
-/* Does what the step says and makes it durable. Statuses are the store's. */
+/* Performs the current step and makes it durable. Returns the log store's status. */
 static inline int log_script_do(struct log_store *store, const struct log_script *script,
                                 struct ms_err *err)
 {
@@ -182,7 +190,7 @@ static inline int log_script_do(struct log_store *store, const struct log_script
     return rc;
 }
 
-/* The marks of the step, if it has any. */
+/* Records the snapshot and compacts the log, if the current step calls for that. */
 static inline int log_script_snapshot(struct log_store *store, const struct log_script *script,
                                   struct ms_err *err)
 {
@@ -202,7 +210,7 @@ static inline int log_script_snapshot(struct log_store *store, const struct log_
     return rc;
 }
 
-/* Goes to the step that a store of that state stands at. */
+/* Advances the script to the step that a store with `state` has reached. */
 static inline void log_script_seek(struct log_script *script, const struct log_state *state)
 {
     log_script_init(script);
@@ -213,9 +221,10 @@ static inline void log_script_seek(struct log_script *script, const struct log_s
 
 struct log_script_reader {
     const struct log_script *script;
-    raft_index mismatch_index; /* 0: nothing is */
+    raft_index mismatch_index; /* Index of an entry that differs from the script, or 0. */
 };
 
+/* Entry callback that compares each entry with the script. */
 static inline bool log_script_read(void *ctx, const struct log_entry *entry)
 {
     struct log_script_reader *reader = ctx;
@@ -229,6 +238,10 @@ static inline bool log_script_read(void *ctx, const struct log_entry *entry)
     return reader->mismatch_index == 0;
 }
 
+/*
+ * Compares the store's newest configuration with the script. Returns NULL, or a description of the
+ * mismatch.
+ */
 static inline const char *log_script_check_conf(struct log_store *store,
                                                 const struct log_script *script,
                                                 raft_index first_index)
@@ -246,7 +259,7 @@ static inline const char *log_script_check_conf(struct log_store *store,
         return rc == MS_ENOENT ? NULL : "found a configuration that was never recorded";
     }
     if (rc == MS_ENOENT && expected + 1 == first_index) {
-        return NULL; /* the snapshot's holds, which is the same */
+        return NULL; /* The snapshot's configuration applies, and it is the expected one. */
     }
     if (rc != MS_OK || found != expected || bytes != LOG_SCRIPT_CONF_BYTES) {
         return "wrong configuration";
@@ -255,8 +268,9 @@ static inline const char *log_script_check_conf(struct log_store *store,
 }
 
 /*
- * Holds a store against the script: *script is where it stands, *marked whether the marks of that
- * step are there (also if it has none). NULL, or what contradicts (valid until the next call).
+ * Compares a store with the script. Sets *script to the step that the store has reached. Sets
+ * *snapshot_recorded if that step's snapshot and compaction are recorded, or if the step has none.
+ * Returns NULL on success, or a description of the mismatch that is valid until the next call.
  */
 static inline const char *log_script_check(struct log_store *store, struct log_script *script,
                                            bool *snapshot_recorded)

@@ -1,6 +1,6 @@
 /*
- * log_store: SIGKILL between, before and in the middle of writes; what was acknowledged is there,
- * and nothing is there that was not written.
+ * Kills a log store's writer with SIGKILL at random moments. Checks that all acknowledged writes
+ * survive and that the log contains nothing that was never written.
  */
 #include <signal.h>
 #include <sys/wait.h>
@@ -11,7 +11,7 @@
 #define ROUNDS    40
 #define STEPS_MAX 1500
 
-/* Goes on with the script until it is killed; a byte to acks_fd for each step that is durable. */
+/* Runs the script until the process is killed. Writes one byte to acks_fd for each durable step. */
 static void write_until_killed(const struct implementation *implementation, const char *path, int acks_fd)
 {
     static struct log_script script;
@@ -29,7 +29,7 @@ static void write_until_killed(const struct implementation *implementation, cons
     }
 }
 
-/* Opens what is left and tells the step it stands at over steps_fd. */
+/* Opens and verifies the store, and writes the step that it has reached to steps_fd. */
 static void check_store(const struct implementation *implementation, const char *path, int steps_fd)
 {
     static struct log_script script;
@@ -46,8 +46,8 @@ static void check_store(const struct implementation *implementation, const char 
 }
 
 /*
- * Runs a part in a process of its own: a database that was opened leaves threads behind that a fork
- * does not copy, so this process never opens one.
+ * Verifies the store in a child process and returns the step reached. The parent must never open a
+ * store, because an open database starts threads that fork() does not copy.
  */
 static uint64_t checked_step(const struct implementation *implementation, const char *path)
 {
@@ -71,7 +71,10 @@ static uint64_t checked_step(const struct implementation *implementation, const 
     return step;
 }
 
-/* Kills the writer some time after a number of acknowledgements; returns how many there were. */
+/*
+ * Starts a writer and kills it shortly after a random number of acknowledgments. Returns the total
+ * number of acknowledgments.
+ */
 static uint64_t kill_writer(const struct implementation *implementation, const char *path)
 {
     unsigned wanted = fixture_random(25);
@@ -93,7 +96,7 @@ static uint64_t kill_writer(const struct implementation *implementation, const c
     while (acknowledged < wanted && read(fds[0], &byte, 1) == 1) {
         acknowledged++;
     }
-    (void)usleep(fixture_random(1500)); /* somewhere in its work */
+    (void)usleep(fixture_random(1500)); /* Kill the writer at a random point in its work. */
     cr_assert_eq(kill(child, SIGKILL), 0);
     cr_assert_eq(waitpid(child, &status, 0), child);
     cr_assert(WIFSIGNALED(status), "the writer exited before it was killed");

@@ -1,5 +1,5 @@
 /*
- * log_store: what every implementation has to do, checked on each of them.
+ * Conformance tests that run on every log store implementation.
  */
 #include <criterion/criterion.h>
 
@@ -26,7 +26,7 @@ static void fixture_reopen(struct fixture *f)
     fixture_open(f);
 }
 
-/* Runs a case once on a new store of each implementation. */
+/* Runs a test case on a new store of each implementation. */
 static void on_each(void (*run)(struct fixture *f))
 {
     for (size_t i = 0; i < IMPLEMENTATIONS; i++) {
@@ -58,7 +58,7 @@ static bool collect_text(void *ctx, const struct log_entry *entry)
     return true;
 }
 
-/* Asserts what the entries [low, high) are, as "text@term " each. */
+/* Asserts the contents of the entries [low, high). `expected` has "text@term " for each entry. */
 static void expect_entries(struct log_store *store, raft_index low, raft_index high,
                            const char *expected)
 {
@@ -152,7 +152,7 @@ static void run_truncate(struct fixture *f)
         expect_entries(f->store, 1, 3, "a@1 B@2 ");
         fixture_reopen(f);
     }
-    /* Twice within one sync: the later one counts. */
+    /* Overwrite entries within one batch. The later write wins. */
     cr_assert_eq(fixture_put(f->store, 3, 2, "C"), MS_OK);
     cr_assert_eq(fixture_put(f->store, 4, 2, "D"), MS_OK);
     cr_assert_eq(fixture_put(f->store, 2, 3, "x"), MS_OK);
@@ -238,7 +238,7 @@ static void run_compact(struct fixture *f)
     cr_assert_eq(log_store_compact(f->store, 2, NULL), MS_OK, "compacting already compacted entries must succeed");
     cr_assert_eq(fixture_put(f->store, 6, 9, "late"), MS_OK, "an entry covered by the snapshot must be skipped");
     cr_assert_eq(log_store_set_snapshot(f->store, 5, 5, NULL), MS_EINVAL, "an older snapshot must be rejected");
-    /* To the very end. */
+    /* Compact the whole log. */
     cr_assert_eq(fixture_snapshot_and_compact(f->store, 10, 10, 10), MS_OK);
     fixture_reopen(f);
     cr_assert_eq(state_of(f->store).first_index, 11);
@@ -299,7 +299,7 @@ static void run_install(struct fixture *f)
     cr_assert_eq(fixture_put(f->store, 102, 7, "d"), MS_OK);
     cr_assert_eq(fixture_sync(f->store, NULL), MS_OK);
     expect_entries(f->store, 101, 103, "c@7 d@7 ");
-    /* A snapshot of an entry that the log holds with another term. */
+    /* Install a snapshot whose index is in the log with a different term. */
     install = snapshot_of(101, 8);
     cr_assert_eq(fixture_install(f->store, &install), MS_OK);
     fixture_reopen(f);
@@ -320,10 +320,10 @@ static void run_install_again(struct fixture *f)
     cr_assert_eq(fixture_put(f->store, 11, 2, "k"), MS_OK);
     cr_assert_eq(fixture_put(f->store, 12, 2, "l"), MS_OK);
     cr_assert_eq(fixture_sync(f->store, NULL), MS_OK);
-    /* The same once more: who sends it has not heard that it was done. */
+    /* Install the same snapshot again, as raftd does if it missed the acknowledgment. */
     cr_assert_eq(fixture_install(f->store, &install), MS_OK);
     expect_entries(f->store, 11, 13, "k@2 l@2 ");
-    /* One of an entry that is here: what follows is of the same log. */
+    /* Install a snapshot that matches an entry in the log. The following entries must be kept. */
     install = snapshot_of(11, 2);
     cr_assert_eq(fixture_install(f->store, &install), MS_OK);
     for (int i = 0; i < 2; i++) {
@@ -391,7 +391,7 @@ static void run_confs_truncated(struct fixture *f)
     cr_assert_eq(log_store_put_conf(f->store, 5, (const uint8_t *)"five", 4, NULL), MS_OK);
     cr_assert_eq(fixture_sync(f->store, NULL), MS_OK);
     cr_assert_eq(log_store_put_conf(f->store, 6, (const uint8_t *)"six", 3, NULL), MS_OK);
-    /* In the same batch, and in a later one. */
+    /* Truncate configurations, first in the same batch and then in a later batch. */
     cr_assert_eq(fixture_put(f->store, 6, 2, "f"), MS_OK);
     cr_assert_eq(fixture_sync(f->store, NULL), MS_OK);
     cr_assert_eq(log_store_conf(f->store, 9, conf, 64, &conf_bytes, &index, NULL), MS_OK);
@@ -452,7 +452,7 @@ struct model_entry {
 };
 
 struct model {
-    struct model_entry entries[MODEL_ENTRIES]; /* by index */
+    struct model_entry entries[MODEL_ENTRIES]; /* Indexed by log index. */
     struct log_state state;
 };
 
@@ -581,7 +581,9 @@ Test(log_store, random_operations_match_a_model)
     on_each(run_model);
 }
 
-/* Waits until the store says so; it looks at the disk by itself. */
+/*
+ * Waits until the store reports sufficient disk space, or insufficient space if `enough` is false.
+ */
 static void await_space(struct log_store *store, bool enough)
 {
     while ((log_store_space(store, NULL) == MS_LOG_SPACE_OK) != enough) {
@@ -599,7 +601,7 @@ static void run_reserve(struct fixture *f)
     await_space(f->store, true);
     log_store_reserve(f->store, UINT64_MAX / 2);
     await_space(f->store, false);
-    /* What makes room goes on. */
+    /* Operations that free disk space must still work. */
     cr_assert_eq(log_store_set_snapshot(f->store, 1, 1, NULL), MS_OK);
     cr_assert_eq(log_store_compact(f->store, 1, NULL), MS_OK);
     log_store_reserve(f->store, 0);

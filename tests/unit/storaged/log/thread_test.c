@@ -1,5 +1,5 @@
 /*
- * log_thread: a raftd of our own at the other end of a real link.
+ * Tests the log thread through a real link. The test plays the role of raftd.
  */
 #include <errno.h>
 
@@ -18,8 +18,8 @@ struct thread_fixture {
     struct log_thread *thread;
     struct ms_link raftd;
     struct disk_io io;
-    raft_index claimable; /* the snapshot that is there; 0: none is */
-    bool disk_full;       /* set and read atomically: the stock has a thread of its own */
+    raft_index claimable; /* Index of the snapshot that claim() accepts, or 0 for none. */
+    bool disk_full;       /* Accessed atomically, because the preallocation thread reads it. */
     bool disk_fails;
 };
 
@@ -78,7 +78,7 @@ static void fixture_fini(struct thread_fixture *f)
     fixture_remove_dir(f->root);
 }
 
-/* A new raftd: a new link. */
+/* Simulates a new raftd by passing a new link to the log thread. */
 static void connect_raftd(struct thread_fixture *f, struct ms_log_state *state)
 {
     static struct log_thread_link link;
@@ -127,7 +127,10 @@ Test(log_thread, appends_are_acknowledged_once_durable)
     fixture_fini(&f);
 }
 
-/* Sends LOG_APPEND of entry 1 with the data, up to so many rings full of it; whether all went. */
+/*
+ * Sends a LOG_APPEND for entry 1 with `data`, filling the ring at most `rings` times. Returns true
+ * if the whole message was sent.
+ */
 static bool send_long(struct thread_fixture *f, const uint8_t *data, size_t len_bytes,
                       unsigned rings)
 {
@@ -150,7 +153,7 @@ static bool send_long(struct thread_fixture *f, const uint8_t *data, size_t len_
     return rc == MS_OK;
 }
 
-/* It is longer than the ring, and than a segment of the log. */
+/* The entry is larger than both the ring and a log segment. */
 Test(log_thread, partial_large_entry_from_a_dead_raftd_is_discarded)
 {
     static uint8_t data[3 << 20];
@@ -209,7 +212,7 @@ Test(log_thread, entries_from_a_dead_raftd_are_kept_and_reported_to_the_next)
     connect_raftd(&f, &state);
     cr_assert_eq(state.last_index, 6);
     cr_assert_eq(state.hard_state.term, 1);
-    /* Counting starts anew; a conflicting suffix is replaced. */
+    /* Sequence numbers restart on the new link. The append replaces a conflicting suffix. */
     cr_assert_eq(link_fixture_append(&f.raftd, 1, 5, 1), MS_OK);
     link_fixture_expect(&f.raftd, MS_IPC_LOG_DURABLE, &durable, sizeof(durable));
     cr_assert_eq(durable.seq, 1);
@@ -227,7 +230,7 @@ static void expect_protocol_error(struct thread_fixture *f)
     } while (!events.protocol_error);
     cr_assert_eq(events.peer.kind, MS_LINK_RAFT_LOG);
     cr_assert_not_null(events.protocol_error_text);
-    connect_raftd(f, &state); /* and life goes on */
+    connect_raftd(f, &state); /* The log thread must accept a new link. */
 }
 
 Test(log_thread, protocol_violations_only_close_the_link)
@@ -240,11 +243,11 @@ Test(log_thread, protocol_violations_only_close_the_link)
 
     fixture_init(&f);
     connect_raftd(&f, &state);
-    cr_assert_eq(link_fixture_append(&f.raftd, 2, 1, 1), MS_OK); /* seq 1 is missing */
+    cr_assert_eq(link_fixture_append(&f.raftd, 2, 1, 1), MS_OK); /* Sequence number 1 is skipped. */
     expect_protocol_error(&f);
-    cr_assert_eq(link_fixture_append(&f.raftd, 1, 5, 1), MS_OK); /* a gap */
+    cr_assert_eq(link_fixture_append(&f.raftd, 1, 5, 1), MS_OK); /* This leaves a gap in the log. */
     expect_protocol_error(&f);
-    /* Says two, brings three. */
+    /* The message declares two entries but contains three. */
     cr_assert_eq(
         link_fixture_entries(&f.raftd, MS_IPC_LOG_APPEND, &append, sizeof(append), 1, 3, &model),
         MS_OK);
@@ -255,8 +258,10 @@ Test(log_thread, protocol_violations_only_close_the_link)
     fixture_fini(&f);
 }
 
-/* Until one segment is in use and the stock behind it full: it works on its own, and tells only the
- * log thread. */
+/*
+ * Waits until one segment is in use and the following segments are preallocated. Polls the
+ * directory, because the preallocation thread notifies only the log thread.
+ */
 static void wait_for_prealloc(const struct thread_fixture *f)
 {
     char path[FIXTURE_PATH_BYTES + 64];
@@ -304,7 +309,7 @@ Test(log_thread, a_full_disk_is_reported_and_no_accepted_entry_is_lost)
     cr_assert(events.space_changed && events.full);
     cr_assert_eq(events.full_reason.status, MS_ENOSPC, "%s", events.full_reason.text);
 
-    /* A snapshot makes room without a byte more of disk. */
+    /* A snapshot and compaction free space without allocating any. */
     request = (struct log_thread_snapshot_done){
         .snapshot_index = durable * 50, .snapshot_term = 1, .compact_index = durable * 50};
     log_thread_snapshot_done(f.thread, &request);
@@ -339,7 +344,7 @@ Test(log_thread, a_disk_error_stops_the_thread)
     fixture_fini(&f);
 }
 
-/* LOG_SNAPSHOT of index and term 7. */
+/* Sends a LOG_SNAPSHOT for `index` with term 7. */
 static void send_snapshot(struct thread_fixture *f, uint64_t seq, raft_index index)
 {
     const struct ms_log_snapshot snapshot = {.seq = seq,
@@ -393,7 +398,7 @@ Test(log_thread, a_snapshot_is_installed_in_order_with_appends)
     fixture_fini(&f);
 }
 
-/* A mark that was ordered before the log got another beginning is of no interest any more. */
+/* A request to record a snapshot is obsolete once a newer snapshot has been installed. */
 Test(log_thread, an_outdated_snapshot_request_is_ignored)
 {
     const struct log_thread_snapshot_done request = {
@@ -450,7 +455,7 @@ Test(log_thread, dropping_a_link_is_reported_once_it_is_drained)
     cr_assert_eq(events.dropped, number);
     log_store_state(f.store, &now);
     cr_assert_eq(now.last_index, 5, "raftd's published entries must be durable when the drop is reported");
-    /* Also when there is none any more. */
+    /* The drop is also reported if there is no link. */
     number = log_thread_drop_link(f.thread);
     do {
         collect(&f, &events);

@@ -1,5 +1,5 @@
 /*
- * engine_test: the memory engine against SIGKILL, against a bound, and with readers beside it.
+ * Tests the memory engine with SIGKILL, memory limits and concurrent readers.
  */
 #include <fcntl.h>
 #include <signal.h>
@@ -9,7 +9,7 @@
 #include "common/kv/memdb.h"
 #include "tests/unit/storaged/store_of_engine.h"
 
-/* Tells begun_fd when it is about to start. */
+/* Applies entries until the process is killed. Writes a byte to begun_fd before it starts. */
 static void write_until_killed(const char *dir, int begun_fd)
 {
     struct engine *engine;
@@ -26,8 +26,8 @@ static void write_until_killed(const char *dir, int begun_fd)
 }
 
 /*
- * SIGKILL at any moment leaves exactly the commits that were made: the state is that of a store in
- * which the same entries were applied without disturbance.
+ * After SIGKILL at any moment, the store must contain only whole commits. Its state must equal that
+ * of a reference store that applied the same entries without interruption.
  */
 Test(memory, killed_writer_leaves_whole_commits)
 {
@@ -54,7 +54,8 @@ Test(memory, killed_writer_leaves_whole_commits)
             _exit(1);
         }
         cr_assert_eq(read(begun[0], &byte, 1), 1);
-        (void)usleep((useconds_t)fixture_below(&killed.random, 20000)); /* somewhere in its work */
+        /* Kill the writer at a random point in its work. */
+        (void)usleep((useconds_t)fixture_below(&killed.random, 20000));
         cr_assert_eq(kill(child, SIGKILL), 0);
         cr_assert_eq(waitpid(child, &status, 0), child);
         cr_assert(WIFSIGNALED(status));
@@ -81,7 +82,7 @@ Test(memory, killed_writer_leaves_whole_commits)
     store_fini(&killed);
 }
 
-/* Another process, as apid is, sees only whole commits while they are made. */
+/* A reader in another process, like apid, sees only whole commits. */
 Test(memory, readers_in_other_processes_see_whole_commits)
 {
     struct store store = {0};
@@ -98,7 +99,7 @@ Test(memory, readers_in_other_processes_see_whole_commits)
 
         MUST(ms_memdb_open(store.dir, &db, err));
         MUST(ms_memdb_read_create(db, &read, err));
-        /* Each batch writes both keys: their revisions follow each other in every commit. */
+        /* Each batch writes both keys, so their revisions are consecutive in every commit. */
         while (meta.revision < 2001) {
             struct ms_kv a;
             struct ms_kv b;
@@ -143,7 +144,7 @@ Test(memory, readers_in_other_processes_see_whole_commits)
     store_fini(&store);
 }
 
-/* What a dead reader pinned is freed by the next tick. */
+/* Pages pinned by a dead reader are released at the next tick. */
 Test(memory, dead_readers_are_cleared)
 {
     struct store store = {0};
@@ -221,7 +222,10 @@ static void delete_numbered(struct engine *engine, struct apply *apply, uint64_t
     (void)fixture_apply(engine, apply, &command);
 }
 
-/* Past the limit the store says so and goes on working; deletes and compaction make room again. */
+/*
+ * Above the limit, the store reports that it is full but keeps working. Deletes and compaction free
+ * space again.
+ */
 Test(memory, limit_is_reported_and_recovered_from)
 {
     struct engine_stats stats = {0};
@@ -241,7 +245,7 @@ Test(memory, limit_is_reported_and_recovered_from)
     }
     cr_assert_gt(stats.used_bytes, UINT64_C(4) << 20);
     cr_assert_lt(stats.used_bytes, UINT64_C(5) << 20);
-    /* What was accepted before still gets in. */
+    /* Writes that were already accepted must still succeed. */
     for (uint64_t i = 0; i < 1000; i++) {
         put_numbered(engine, apply, n + i, 1000);
     }
@@ -263,8 +267,8 @@ Test(memory, limit_is_reported_and_recovered_from)
 }
 
 /*
- * LMDB's file never becomes shorter. Where it cannot become longer either, what was deleted from it
- * has to do, and does not only for one write.
+ * LMDB's file never shrinks. If the file cannot grow either, the pages freed by deletes must be
+ * enough for many further writes.
  */
 Test(memory, free_pages_are_reused_when_the_file_cannot_grow)
 {
@@ -315,7 +319,9 @@ Test(memory, free_pages_are_reused_when_the_file_cannot_grow)
     cr_assert(WIFEXITED(status) && WEXITSTATUS(status) == 0, "status %x", status);
 }
 
-/* A file system that gives no more room shows as memory_full, then as a status; never as SIGBUS. */
+/*
+ * A full file system first sets memory_full and then causes MS_ENOSPC. It must never cause SIGBUS.
+ */
 Test(memory, a_full_file_system_returns_enospc)
 {
     pid_t child = fork();
@@ -370,7 +376,7 @@ Test(memory, a_full_file_system_returns_enospc)
     cr_assert(WIFEXITED(status) && WEXITSTATUS(status) == 0, "status %x", status);
 }
 
-/* What is not a finished store is refused, each with its own status. */
+/* A missing or incomplete store yields MS_ENOENT, and a corrupt store yields MS_ECORRUPT. */
 Test(memory, incomplete_and_corrupt_stores_are_rejected)
 {
     struct engine *engine = NULL;

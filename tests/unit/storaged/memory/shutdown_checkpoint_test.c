@@ -1,5 +1,5 @@
 /*
- * memory_image: comes back byte for byte, or not at all.
+ * Tests that a shutdown checkpoint is either restored exactly or rejected.
  */
 #include "storaged/memory/shutdown_checkpoint.h"
 
@@ -14,7 +14,7 @@ struct fixture {
     char dir[256];
     char checkpoint[300];
     char target[300];
-    int fd; /* what the image is made of */
+    int fd; /* The source file of the checkpoint. */
     uint8_t *content;
 };
 
@@ -50,7 +50,7 @@ static int write_checkpoint(const struct fixture *fixture, uint64_t len_bytes, u
     return shutdown_checkpoint_write(fixture->checkpoint, &source, NULL);
 }
 
-/* Reads the image; the engine's file may be there only if all of it is. */
+/* Reads the checkpoint, and asserts that the engine's file exists only if the read succeeded. */
 static int read_checkpoint(const struct fixture *fixture, uint64_t data_id)
 {
     char path[320];
@@ -73,7 +73,7 @@ Test(memory_checkpoint, round_trips_exactly)
 
     fixture_init(&fixture);
     cr_assert_eq(read_checkpoint(&fixture, DATA_ID), MS_ENOENT);
-    for (int i = 0; i < 2; i++) { /* the second takes the place of the first */
+    for (int i = 0; i < 2; i++) { /* The second write replaces the first. */
         cr_assert_eq(write_checkpoint(&fixture, CONTENT_BYTES, 60000), MS_OK);
     }
     cr_assert_eq(read_checkpoint(&fixture, DATA_ID), MS_OK);
@@ -87,7 +87,7 @@ Test(memory_checkpoint, round_trips_exactly)
     fixture_fini(&fixture);
 }
 
-/* Nothing syncs it, so a power cut after the stop leaves some blocks of it and not others. */
+/* The checkpoint is not synced, so a power failure after shutdown can lose any of its blocks. */
 Test(memory_checkpoint, a_corrupt_or_truncated_checkpoint_is_rejected)
 {
     static const off_t offsets[] = {0, 8, 16, 24, 39, 4096, 1 << 20, CONTENT_BYTES + 4095};
@@ -115,7 +115,7 @@ Test(memory_checkpoint, a_corrupt_or_truncated_checkpoint_is_rejected)
     fixture_fini(&fixture);
 }
 
-/* A stop does not wait for it, and the disk's room is for the log. */
+/* The checkpoint must not delay shutdown or use disk space that the log needs. */
 Test(memory_checkpoint, writing_respects_time_and_disk_space_limits)
 {
     struct fixture fixture;

@@ -1,5 +1,5 @@
 /*
- * memory_home: whose the directory is, what of it is trusted, and what is tidied away.
+ * Tests ownership, validation and cleanup of the memory engine's state directory.
  */
 #include <fcntl.h>
 #include <sched.h>
@@ -58,7 +58,7 @@ static struct state_dir *open_fixture(struct fixture *fixture)
     return dir;
 }
 
-/* As a first storaged does: a directory with a finished store in it. */
+/* Creates a state directory with a complete store, like the first storaged of a node. */
 static void leave_store(struct fixture *fixture)
 {
     struct state_dir *dir = open_fixture(fixture);
@@ -129,7 +129,7 @@ Test(memory_state_dir, state_of_a_crashed_writer_is_discarded)
     fixture.options.previous_end = MS_END_CRASHED;
     expect_not_reusable(&fixture, "own fault");
     fixture.options.previous_end = MS_END_KILLED;
-    expect_not_reusable(&fixture, "nothing"); /* it was removed, not only passed over */
+    expect_not_reusable(&fixture, "nothing"); /* The invalid state was deleted, not just ignored. */
     leave_store(&fixture);
     dir = open_fixture(&fixture);
     cr_assert_null(memory_state_dir_invalid_reason(dir));
@@ -137,7 +137,7 @@ Test(memory_state_dir, state_of_a_crashed_writer_is_discarded)
     state_dir_close(dir, false);
     expect_not_reusable(&fixture, "marked");
     leave_store(&fixture);
-    dir = open_fixture(&fixture); /* the mark went with what it marked */
+    dir = open_fixture(&fixture); /* The crash marker was cleared along with the old state. */
     cr_assert_null(memory_state_dir_invalid_reason(dir));
     state_dir_close(dir, false);
     fixture_fini(&fixture);
@@ -169,7 +169,7 @@ Test(memory_state_dir, has_one_owner_at_a_time)
     fixture_fini(&fixture);
 }
 
-/* Only directories of nodes that neither run nor have a data directory go. */
+/* A directory is removed only if its node is not running and its data directory is gone. */
 Test(memory_state_dir, directories_of_deleted_nodes_are_removed)
 {
     struct state_dir *running;
@@ -198,7 +198,7 @@ Test(memory_state_dir, directories_of_deleted_nodes_are_removed)
     fixture_fini(&fixture);
 }
 
-/* A mistake in the option is told, not worked around. */
+/* An invalid --memory-dir is reported as an error and does not cause a fallback. */
 Test(memory_state_dir, a_memory_dir_that_is_not_a_directory_is_rejected)
 {
     struct state_dir *dir = NULL;
@@ -219,7 +219,9 @@ Test(memory_state_dir, a_memory_dir_that_is_not_a_directory_is_rejected)
     fixture_fini(&fixture);
 }
 
-/* Where others have taken our name, the data directory serves, and the reason is told. */
+/*
+ * If the directory's name is already taken, the data directory is used and the reason is reported.
+ */
 Test(memory_state_dir, falls_back_to_the_data_directory)
 {
     struct state_dir *dir;
@@ -257,7 +259,7 @@ static void expect_fallback(struct fixture *fixture, const char *expected_text)
     cr_assert_eq(entries_of(fixture->node), 0);
 }
 
-/* A container may have no /dev/shm, or one that it may not write to. */
+/* A container may have no /dev/shm, or a read-only one. */
 Test(memory_state_dir, falls_back_if_the_default_directory_is_missing_or_read_only)
 {
     struct fixture fixture;
@@ -270,7 +272,7 @@ Test(memory_state_dir, falls_back_if_the_default_directory_is_missing_or_read_on
     expect_fallback(&fixture, "not there");
     fixture.options.memory_dir = fixture.memory;
     leave_store(&fixture);
-    /* Once with what an earlier start left there, and once without. */
+    /* Run once with state from an earlier startup, and once without. */
     for (int i = 0; i < 2; i++) {
         if (geteuid() != 0) {
             cr_assert_eq(chmod(fixture.memory, 0500), 0);
@@ -288,7 +290,7 @@ Test(memory_state_dir, falls_back_if_the_default_directory_is_missing_or_read_on
     fixture_fini(&fixture);
 }
 
-/* Whether there is a state to go on with, and whether it is the copy of an orderly end. */
+/* Asserts whether a state can be reused, and whether it was loaded from a shutdown checkpoint. */
 static void expect_kept(struct fixture *fixture, bool kept, bool from_copy)
 {
     struct state_dir *dir = open_fixture(fixture);
@@ -319,7 +321,10 @@ Test(memory_state_dir, a_graceful_shutdown_writes_a_checkpoint)
     state_dir_close(dir, true);
     expect_kept(&fixture, true, true);
 
-    /* A start that ends while it reads the copy leaves a part, which is no state. */
+    /*
+     * A startup that is interrupted while loading the checkpoint leaves a partial state, which must
+     * be ignored.
+     */
     dir = open_fixture(&fixture);
     MUST(state_dir_new_epoch(dir, &part, err));
     (void)snprintf(path, sizeof(path), "%s/lock.mdb", part.path);
@@ -335,7 +340,7 @@ Test(memory_state_dir, a_graceful_shutdown_writes_a_checkpoint)
     fixture_fini(&fixture);
 }
 
-/* The mark may have been what was removed. */
+/* The removed file may have recorded a crash. */
 Test(memory_state_dir, state_without_a_crash_marker_file_is_discarded)
 {
     struct state_dir *dir;
@@ -369,7 +374,7 @@ Test(memory_state_dir, insufficient_space_returns_enospc)
     fixture_fini(&fixture);
 }
 
-/* What was there before the room went can be read, and emptied. */
+/* An existing state must stay available for reads and deletes. */
 Test(memory_state_dir, existing_state_is_kept_when_space_is_insufficient)
 {
     struct state_dir *dir;
@@ -384,7 +389,10 @@ Test(memory_state_dir, existing_state_is_kept_when_space_is_insufficient)
     fixture_fini(&fixture);
 }
 
-/* A directory that others can write to, or a link, is not used, whoever made it. */
+/*
+ * A symbolic link, or a directory that others can write to, is never used, regardless of who
+ * created it.
+ */
 Test(memory_state_dir, insecure_directories_are_not_used)
 {
     struct state_dir *dir;
@@ -411,7 +419,7 @@ Test(memory_state_dir, insecure_directories_are_not_used)
     fixture_fini(&fixture);
 }
 
-/* Of several epochs, as an interrupted rebuild leaves them, only the newest stays. */
+/* An interrupted rebuild can leave several epochs. Only the newest is kept. */
 Test(memory_state_dir, older_epochs_are_removed)
 {
     struct state_dir *dir;
@@ -435,7 +443,10 @@ Test(memory_state_dir, older_epochs_are_removed)
     fixture_fini(&fixture);
 }
 
-/* A state that is built aside does not touch the one in use; dying in between leaves both. */
+/*
+ * Building a new state does not affect the current one. The old state remains until it is removed
+ * explicitly.
+ */
 Test(memory_state_dir, a_new_epoch_is_built_separately_and_then_activated)
 {
     struct state_location staged;
@@ -472,7 +483,7 @@ static void die_by(int number, int marker_fd)
 
     cr_assert_geq(child, 0);
     if (child == 0) {
-        /* As a program starts: a test runner's handlers are none of its business. */
+        /* Restore the default action, replacing the test runner's signal handler. */
         (void)signal(number, SIG_DFL);
         if (crash_marker_install(marker_fd, NULL) == MS_OK) {
             (void)raise(number);

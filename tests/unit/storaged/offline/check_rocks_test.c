@@ -1,5 +1,5 @@
 /*
- * check_rocks_test: restoring into RocksDB's log, and checking what lies in RocksDB.
+ * Tests for restoring into a RocksDB log and for the offline check of RocksDB data.
  */
 #include <errno.h>
 
@@ -49,7 +49,7 @@ static void append(struct log_store *store, raft_index index)
     MUST(log_store_sync(store, err));
 }
 
-/* The state that a node would have made of the snapshot. */
+/* Installs the restored snapshot into a RocksDB state directory, as a starting node would. */
 static void make_state(const char *name)
 {
     static struct engine_snapshot_info info;
@@ -106,7 +106,7 @@ Test(rocks_check, restored_directory_is_valid_and_not_modified)
     cr_assert_not_null(site_find(&site, MS_OFFLINE_OK, "snapshot", "from rocksdb"));
 }
 
-/* A state of its own does for a start what a snapshot would. */
+/* A node can start from a RocksDB state without any snapshot. */
 Test(rocks_check, a_state_on_disk_needs_no_snapshot)
 {
     char path[500];
@@ -159,7 +159,7 @@ Test(rocks_check, corruption_finding_names_the_database)
                        site_findings_text(&site));
 }
 
-/* States that were not finished, or are on their way out, are of no use and no harm. */
+/* Incomplete and obsolete state directories are reported but do not count as corruption. */
 Test(rocks_check, incomplete_states_are_reported_as_harmless)
 {
     struct rocks_engine_options options;

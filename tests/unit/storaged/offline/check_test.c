@@ -1,5 +1,6 @@
 /*
- * check_test: sound, damaged and half-finished node directories, and that looking changes none.
+ * Tests for the offline check of valid, corrupt and incomplete node directories. The check must not
+ * modify them.
  */
 #include "tests/unit/storaged/offline/fixture.h"
 
@@ -20,7 +21,7 @@ static struct log_store *open_log(void)
     return store;
 }
 
-/* Batches of one entry behind the snapshot, as a node would have written them. */
+/* Appends entries after the snapshot, one per batch, as a running node would. */
 static void extend_log(void)
 {
     static const uint8_t data[300];
@@ -51,13 +52,13 @@ static void clean_up(void)
     site_fini(&site);
 }
 
-/* The segment that entries were written to. */
+/* Builds the path of the WAL segment that holds the entries. */
 static void segment_path(char path[500])
 {
     (void)snprintf(path, 500, "%s/" NODE_DIR_WAL "/0000000000000001.wal", site.node_dir);
 }
 
-/* Offset of the n-th block of the segment; batches of one entry take one each. */
+/* Returns the offset of block n in the segment. A batch with one entry occupies one block. */
 static off_t block(off_t n)
 {
     return n * (off_t)WAL_BLOCK_BYTES;
@@ -96,7 +97,7 @@ Test(check, log_corruption_is_reported_with_file_and_offset)
                        "the check must continue after finding corruption");
 }
 
-/* What a crash in the middle of a write leaves is no damage. */
+/* A torn write left by a crash is not corruption. */
 Test(check, torn_write_is_reported_and_not_repaired)
 {
     char path[500];
@@ -170,7 +171,7 @@ Test(check, missing_snapshot_is_reported)
                        site_findings_text(&site));
 }
 
-/* One of another log, and one under a wrong name, are none to begin with. */
+/* A snapshot whose name does not match its header cannot be used for recovery. */
 Test(check, misnamed_snapshot_is_reported)
 {
     const struct snapshot_file wrong = {.index = 501, .term = 9};
@@ -249,7 +250,7 @@ Test(check, leftover_files_are_reported_as_harmless)
     }
 }
 
-/* A received snapshot that the log does not know yet is checked like any other. */
+/* A received snapshot that is not yet recorded in the log is verified like any other snapshot. */
 Test(check, received_snapshot_is_verified)
 {
     char from[500];

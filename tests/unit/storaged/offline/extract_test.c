@@ -1,5 +1,6 @@
 /*
- * extract_test: a backup out of the data dir of a node that was cut off from the others.
+ * Tests for extracting a backup from the data directory of a node that had lost contact with its
+ * cluster.
  */
 #include "storaged/offline/extract.h"
 
@@ -19,7 +20,10 @@ static struct log_store *open_log(const struct site *site)
     return store;
 }
 
-/* What a leader sent, and nobody said that it is committed. The second one is no operation. */
+/*
+ * Appends entries that are not known to be committed. The second entry is a configuration change,
+ * and the others are puts.
+ */
 static void append_entries(const struct site *site)
 {
     struct log_store *store = open_log(site);
@@ -87,7 +91,10 @@ Test(extract, restore_applies_the_extracted_log_suffix)
     cr_assert_geq(state.hard_state.term, state.last_term);
     log_store_destroy(store);
 
-    /* What the old cluster may have done in place of these entries had those revisions. */
+    /*
+     * The restored revision must jump, because the old cluster may have used the same revisions for
+     * different entries.
+     */
     (void)snprintf(path, sizeof(path), "%s/" NODE_DIR_SNAPSHOTS, site.node_dir);
     MUST(snapshot_files_open(path, &files, err));
     MUST(snapshot_files_get(files, 0, &file));

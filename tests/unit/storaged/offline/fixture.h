@@ -1,6 +1,6 @@
 /*
- * fixture: a backup of some state, and node directories restored from it, for tests of
- * restoring and checking.
+ * Test fixture for restore and offline check: a populated engine, its backup, and a node directory
+ * restored from that backup.
  */
 #ifndef METASTORE_TESTS_UNIT_STORAGED_OFFLINE_FIXTURE_H
 #define METASTORE_TESTS_UNIT_STORAGED_OFFLINE_FIXTURE_H
@@ -29,25 +29,29 @@ struct site_finding {
 
 struct site {
     char dir[256];
-    char backup[320]; /* the file */
+    char backup[320]; /* Path of the backup file. */
     char node_dir[320];
-    struct engine *engine; /* what the backup is of */
+    struct engine *engine; /* The engine that the backup was taken from. */
     struct apply *apply;
     struct ms_store_meta meta;
     uint64_t hash;
     uint64_t digest;
     struct ms_config config;
-    struct ms_conf_state conf; /* of the new cluster */
+    struct ms_conf_state conf; /* Membership of the restored cluster. */
     size_t finding_count;
     struct site_finding findings[SITE_FINDINGS];
 };
 
+/* Builds the path of name in the fixture's temporary directory. */
 static inline void site_path(const struct site *site, const char *name, char path[400])
 {
     (void)snprintf(path, 400, "%s/%s", site->dir, name);
 }
 
-/* Some keys, overwritten and deleted, with answers that are remembered, and a configuration. */
+/*
+ * Applies a cluster configuration and a mix of puts and deletes, which also leaves stored operation
+ * results.
+ */
 static inline void site_fill(struct site *site)
 {
     static uint8_t encoded[MS_CONF_STATE_BYTES_MAX];
@@ -81,6 +85,7 @@ static inline void site_fill(struct site *site)
     MUST(engine_hash(site->engine, 0, &site->hash, err));
 }
 
+/* Writes a snapshot of the engine to site->backup. */
 static inline void site_back_up(struct site *site)
 {
     struct engine_snapshot *snapshot;
@@ -101,6 +106,7 @@ static inline void site_back_up(struct site *site)
     snapshot_files_close(files);
 }
 
+/* Callback that appends a finding to site->findings. */
 static inline void site_on_finding(void *ctx, enum ms_offline_state state, const char *part,
                                    const char *name, const char *text)
 {
@@ -114,6 +120,7 @@ static inline void site_on_finding(void *ctx, enum ms_offline_state state, const
     (void)snprintf(finding->text, sizeof(finding->text), "%s", text);
 }
 
+/* Callback that checks a progress report for consistency. */
 static inline void site_on_progress(void *ctx, const char *part, uint64_t done_bytes,
                                     uint64_t total_bytes)
 {
@@ -122,7 +129,7 @@ static inline void site_on_progress(void *ctx, const char *part, uint64_t done_b
     cr_assert(total_bytes == 0 || done_bytes <= total_bytes);
 }
 
-/* Whether the backup is sound, and its digest. */
+/* Verifies the backup file and stores its digest in site->digest. */
 static inline int site_check_backup(struct site *site, struct ms_err *cause)
 {
     static struct snapshot_summary summary;
@@ -137,6 +144,7 @@ static inline int site_check_backup(struct site *site, struct ms_err *cause)
     return rc;
 }
 
+/* Creates a populated engine of the given kind, its backup, and a membership to restore to. */
 static inline void site_init(struct site *site, const struct engine_kind *kind)
 {
     char path[400];
@@ -162,6 +170,7 @@ static inline void site_init(struct site *site, const struct engine_kind *kind)
     }
 }
 
+/* Closes the engine and removes the fixture's directory. */
 static inline void site_fini(struct site *site)
 {
     apply_destroy(site->apply);
@@ -189,7 +198,7 @@ static inline int site_restore(struct site *site, uint64_t *cluster_id, struct m
     return rc;
 }
 
-/* Checks the node directory. True if nothing is damaged. */
+/* Runs the offline check on the node directory. Returns true if it finds no corruption. */
 static inline bool site_check(struct site *site, bool was_used)
 {
     const struct check_options options = {
@@ -207,7 +216,7 @@ static inline bool site_check(struct site *site, bool was_used)
     return valid;
 }
 
-/* The finding on a part whose text has this in it; NULL: there is none. */
+/* Returns the finding with the given state and part whose text contains text, or NULL. */
 static inline const struct site_finding *
 site_find(const struct site *site, enum ms_offline_state state, const char *part, const char *text)
 {
@@ -222,7 +231,7 @@ site_find(const struct site *site, enum ms_offline_state state, const char *part
     return NULL;
 }
 
-/* All findings as lines, for the text of a failed test. */
+/* Formats all findings, one per line, for a failure message. */
 static inline const char *site_findings_text(const struct site *site)
 {
     static char report[32768];
@@ -237,7 +246,7 @@ static inline const char *site_findings_text(const struct site *site)
     return report;
 }
 
-/* Names, sizes and times of everything below a directory, added to a story. */
+/* Appends the name, size and timestamps of every file under path to report. */
 static inline void site_describe_tree(const char *path, char *report, size_t report_bytes)
 {
     DIR *dir = opendir(path);
@@ -266,7 +275,7 @@ static inline void site_describe_tree(const char *path, char *report, size_t rep
     (void)closedir(dir);
 }
 
-/* Turns a bit of a file. */
+/* Flips one bit of a file at the given offset. */
 static inline void site_flip_bit(const char *path, off_t at)
 {
     uint8_t byte;
@@ -279,7 +288,7 @@ static inline void site_flip_bit(const char *path, off_t at)
     (void)close(fd);
 }
 
-/* The restored snapshot's path. */
+/* Builds the path of the restored snapshot. */
 static inline void site_snapshot_path(const struct site *site, char path[500])
 {
     const struct snapshot_file file = {.index = site->meta.applied,

@@ -1,5 +1,5 @@
 /*
- * restore_test: a backup of any engine becomes a node directory that any engine starts from.
+ * Tests that a backup of any engine restores to a node directory that any engine can start from.
  */
 #include <signal.h>
 #include <sys/resource.h>
@@ -10,7 +10,10 @@
 #include "storaged/snapshot/sha256_trailer.h"
 #include "tests/unit/storaged/offline/fixture.h"
 
-/* An engine of that kind with what was restored; its directory goes with close_copy. */
+/*
+ * Loads the restored snapshot into a new engine of the given kind. close_copy() removes its
+ * directory.
+ */
 static struct engine *open_copy(const struct site *site, const struct engine_kind *kind,
                                 struct engine_snapshot_info *info)
 {
@@ -39,7 +42,7 @@ static void close_copy(const struct site *site, struct engine *engine)
     fixture_remove_dir(path);
 }
 
-/* What was restored, read back by an engine. */
+/* Asserts that the restored state, loaded into an engine, equals the original. */
 static void expect_state(struct site *site, const struct engine_kind *kind, uint64_t cluster_id)
 {
     static struct engine_snapshot_info info;
@@ -65,7 +68,7 @@ static void expect_state(struct site *site, const struct engine_kind *kind, uint
     close_copy(site, engine);
 }
 
-/* The term that the first leader of what was restored will have. */
+/* Returns the term of the restored cluster's first leader. */
 static raft_term first_term(const struct site *site)
 {
     struct log_store *store;
@@ -82,7 +85,7 @@ static raft_term first_term(const struct site *site)
     return state.hard_state.term + 1;
 }
 
-/* Applies a leader's first entry. Returns the revision after it. */
+/* Applies a leader's initial empty entry and returns the resulting revision. */
 static uint64_t begin_term(struct engine *engine, struct apply *apply, raft_term term)
 {
     struct ms_store_meta meta;
@@ -96,7 +99,10 @@ static uint64_t begin_term(struct engine *engine, struct apply *apply, raft_term
     return meta.revision;
 }
 
-/* An operation that was answered before the backup gets the same answer after the restore. */
+/*
+ * Asserts that retrying an operation from before the backup returns its original result after the
+ * restore.
+ */
 static void expect_results(struct site *site, const struct engine_kind *kind)
 {
     const struct ms_command again = {.id = {.client_id = 5, .seq = SITE_OPERATIONS},
@@ -134,7 +140,9 @@ Test(restore, backup_of_any_engine_restores_into_any_engine)
     }
 }
 
-/* The first entry of what was restored, at one time and another, and from what was restored. */
+/*
+ * The first entry after a restore jumps to an unused revision, and a later restore jumps further.
+ */
 Test(restore, revisions_continue_in_an_unused_range)
 {
     static struct site site;
@@ -195,7 +203,10 @@ Test(restore, log_begins_after_the_snapshot)
     site_fini(&site);
 }
 
-/* The same file for the same members is one cluster; anything else is another. */
+/*
+ * The same backup, members and token give the same cluster ID. Changing any of them gives a
+ * different ID.
+ */
 Test(restore, cluster_id_depends_on_backup_members_and_token)
 {
     static struct site site;
@@ -234,7 +245,10 @@ Test(restore, backup_modified_after_verification_is_rejected)
     site_fini(&site);
 }
 
-/* Makes of the backup what a client of etcd's API saves; returns its length without the sum. */
+/*
+ * Appends the padding and SHA-256 that an etcd client would save. Returns the file's length without
+ * the SHA-256.
+ */
 static off_t add_sha256_trailer(const struct site *site)
 {
     uint8_t sum[SNAPSHOT_SHA256_BYTES];
@@ -242,7 +256,7 @@ static off_t add_sha256_trailer(const struct site *site)
     const off_t padded_bytes = (off_t)snapshot_padded_bytes((uint64_t)lseek(fd, 0, SEEK_END));
     uint8_t *bytes = malloc((size_t)padded_bytes);
 
-    cr_assert_eq(ftruncate(fd, padded_bytes), 0); /* zeros */
+    cr_assert_eq(ftruncate(fd, padded_bytes), 0); /* Pads with zeros. */
     cr_assert_eq(pread(fd, bytes, (size_t)padded_bytes, 0), padded_bytes);
     cr_assert_eq(EVP_Digest(bytes, (size_t)padded_bytes, sum, NULL, EVP_sha256(), NULL), 1);
     cr_assert_eq(pwrite(fd, sum, sizeof(sum), padded_bytes), sizeof(sum));

@@ -1,5 +1,6 @@
 /*
- * fixture: a log in memory, a place for states, and a start on them.
+ * Recovery test fixture: an in-memory log, a state directory, and helpers that start and stop on
+ * them.
  */
 #ifndef METASTORE_TESTS_UNIT_STORAGED_RECOVERY_FIXTURE_H
 #define METASTORE_TESTS_UNIT_STORAGED_RECOVERY_FIXTURE_H
@@ -10,12 +11,14 @@
 
 #define ENTRIES_MAX 500
 
-/* A log in memory: entry i is a PUT, or a configuration change at every CONF_EVERYth. */
+/*
+ * In the fake log, every CONF_EVERY-th entry is a configuration change. All other entries are puts.
+ */
 #define CONF_EVERY 50
 
 struct fake_log {
     struct rebuild_log log;
-    struct apply_entry entries[ENTRIES_MAX + 1]; /* by index */
+    struct apply_entry entries[ENTRIES_MAX + 1]; /* indexed by log index */
 };
 
 struct site {
@@ -27,10 +30,11 @@ struct site {
     struct snapshot_files *files;
     struct fake_log *log;
     struct rebuild_result result;
-    /* Opens the home of the states; NULL: that of the memory engine. */
+    /* Opens the state directory. If NULL, the memory engine is used. */
     int (*open_state_dir)(const struct site *site, struct state_dir **out, struct ms_err *err);
 };
 
+/* Implements rebuild_log.term for the fake log. */
 static inline int log_term(void *ctx, raft_index index, raft_term *out)
 {
     const struct fake_log *fake = ctx;
@@ -41,11 +45,12 @@ static inline int log_term(void *ctx, raft_index index, raft_term *out)
     return MS_OK;
 }
 
+/* Implements rebuild_log.read for the fake log. */
 static inline int log_read(void *ctx, raft_index low, raft_index high, size_t max_bytes,
                            struct apply_entry *entries, size_t *count, struct ms_err *err)
 {
     const struct fake_log *fake = ctx;
-    size_t limit = *count < 7 ? *count : 7; /* short answers are allowed */
+    size_t limit = *count < 7 ? *count : 7; /* short reads are allowed */
 
     (void)max_bytes;
     (void)err;
@@ -57,13 +62,14 @@ static inline int log_read(void *ctx, raft_index low, raft_index high, size_t ma
     return MS_OK;
 }
 
+/* Implements rebuild_log.conf. Only every second configuration change has an effect. */
 static inline int log_conf(void *ctx, raft_index index, uint8_t *dst, size_t *len_bytes)
 {
     struct ms_conf_state conf = {.member_count = 1};
 
     (void)ctx;
     if (index % (2 * CONF_EVERY) != 0) {
-        return MS_ENOENT; /* one that changed nothing */
+        return MS_ENOENT; /* this change left the configuration unchanged */
     }
     conf.members[0].id = index;
     conf.members[0].flags = MS_CONF_VOTER;
@@ -72,6 +78,7 @@ static inline int log_conf(void *ctx, raft_index index, uint8_t *dst, size_t *le
     return MS_OK;
 }
 
+/* Allocates a fake log with ENTRIES_MAX entries, which stay hidden until log_extend() is called. */
 static inline struct fake_log *log_make(void)
 {
     struct fake_log *fake = calloc(1, sizeof(*fake));
@@ -101,13 +108,15 @@ static inline struct fake_log *log_make(void)
     return fake;
 }
 
+/* Sets the fake log's last index and commit index. */
 static inline void log_extend(struct site *site, raft_index last, raft_index commit)
 {
     site->log->log.last_index = last;
     site->log->log.commit_index = commit;
-    site->log->log.conf_index = last; /* whatever changed anything is recorded */
+    site->log->log.conf_index = last; /* all configurations are recorded */
 }
 
+/* Creates the temporary directories and the fake log. */
 static inline void site_init(struct site *site)
 {
     *site = (struct site){.state_dir = NULL};
@@ -120,6 +129,7 @@ static inline void site_init(struct site *site)
     site->log = log_make();
 }
 
+/* Closes the state and leaves its files in place, as a killed process would. */
 static inline void stop(struct site *site)
 {
     apply_destroy(site->result.apply);
@@ -131,6 +141,7 @@ static inline void stop(struct site *site)
     site->state_dir = NULL;
 }
 
+/* Closes everything, frees the fake log and removes the directories. */
 static inline void site_fini(struct site *site)
 {
     stop(site);
@@ -141,6 +152,7 @@ static inline void site_fini(struct site *site)
     fixture_remove_dir(site->root);
 }
 
+/* Opens the memory engine's state directory. */
 static inline int open_memory_state_dir(const struct site *site, enum ms_worker_end previous_end,
                                    struct state_dir **out, struct ms_err *err)
 {
@@ -154,6 +166,7 @@ static inline int open_memory_state_dir(const struct site *site, enum ms_worker_
     return memory_state_dir_open(&options, out, err);
 }
 
+/* Runs recovery into site->result and returns its status. */
 static inline int try_start(struct site *site, enum ms_worker_end previous_end,
                             struct ms_err *cause)
 {
@@ -170,11 +183,13 @@ static inline int try_start(struct site *site, enum ms_worker_end previous_end,
     return rebuild_open(&rebuild, &site->result, cause);
 }
 
+/* Runs recovery and asserts that it succeeds. */
 static inline void start(struct site *site, enum ms_worker_end previous_end)
 {
     MUST(try_start(site, previous_end, err));
 }
 
+/* Returns the applied index of the recovered state. */
 static inline raft_index applied_of(struct site *site)
 {
     struct ms_store_meta meta;
@@ -183,6 +198,7 @@ static inline raft_index applied_of(struct site *site)
     return meta.applied;
 }
 
+/* Writes a snapshot of the recovered state and adds it to the snapshot directory. */
 static inline struct snapshot_file take_snapshot(struct site *site)
 {
     struct engine_snapshot *snapshot;
@@ -195,7 +211,7 @@ static inline struct snapshot_file take_snapshot(struct site *site)
     return file;
 }
 
-/* The state after so many entries, from nothing but the log. */
+/* Asserts that the state equals the result of applying the log up to `applied`. */
 static inline void expect_state(struct site *site, raft_index applied)
 {
     static uint8_t conf[MS_CONF_STATE_BYTES_MAX];

@@ -1,5 +1,5 @@
 /*
- * installer: states built aside, with and without room for them.
+ * Tests building a state from a received snapshot, including failures.
  */
 #include <fcntl.h>
 #include <poll.h>
@@ -24,7 +24,7 @@ struct world {
     struct snapshot_file file;
 };
 
-/* A snapshot made elsewhere lies in our directory as if it had just been received. */
+/* Creates a snapshot with a separate engine and moves it into place as a received snapshot. */
 static void receive_snapshot(struct world *world)
 {
     struct engine_snapshot *snapshot;
@@ -189,7 +189,7 @@ Test(installer, a_missing_or_corrupt_snapshot_is_reported)
     world_fini(&world);
 }
 
-/* Given up in the middle, it leaves nothing open: the leak detector would say so. */
+/* Canceling at any point must not leak resources. The leak sanitizer checks this. */
 Test(installer, can_be_canceled_at_any_time)
 {
     for (useconds_t delay_us = 0; delay_us < 10000; delay_us += 700) {

@@ -1,6 +1,6 @@
 /*
- * rocks_rebuild: a start with a state on disk, which is never thrown away for a log that lacks
- * what it had.
+ * Tests recovery with an on-disk state, which must never be discarded because the log has lost
+ * entries.
  */
 #include <signal.h>
 #include <sys/wait.h>
@@ -24,7 +24,7 @@ static void rocks_site_init(struct site *site)
     site->open_state_dir = open_rocks_state_dir;
 }
 
-/* What compaction leaves of a log whose state is safe up to index. */
+/* Makes the fake log look as if it had been compacted up to index. */
 static void log_compact(struct site *site, raft_index index)
 {
     site->log->log.first_index = index + 1;
@@ -51,7 +51,7 @@ Test(rocks_rebuild, the_state_is_reused_even_after_a_crash)
     site_fini(&site);
 }
 
-/* A process that is killed leaves the state of its last flush; the log leads on from there. */
+/* A killed process leaves the state as of its last flush, and replay continues from there. */
 Test(rocks_rebuild, a_killed_process_resumes_from_its_last_flush)
 {
     struct site site;
@@ -61,7 +61,7 @@ Test(rocks_rebuild, a_killed_process_resumes_from_its_last_flush)
     rocks_site_init(&site);
     log_extend(&site, 100, 100);
     start(&site, MS_END_NONE);
-    stop(&site); /* flushes */
+    stop(&site); /* closing the engine flushes it */
     log_extend(&site, 150, 150);
     pid = fork();
     cr_assert_geq(pid, 0);
@@ -97,14 +97,14 @@ Test(rocks_rebuild, a_log_that_does_not_match_the_state_is_rejected)
     cr_assert_eq(try_start(&site, MS_END_KILLED, &cause), MS_ECORRUPT);
     cr_assert_not_null(strstr(cause.text, "not of this log"), "%s", cause.text);
     stop(&site);
-    site.log->entries[200].term = 3; /* the log that was here is back, and all is well */
+    site.log->entries[200].term = 3; /* with the original log restored, startup succeeds */
     start(&site, MS_END_KILLED);
     cr_assert(site.result.reused);
     expect_state(&site, 220);
     site_fini(&site);
 }
 
-/* As after a crash between LOG_SNAPSHOT and the end of the installation. */
+/* Simulates a crash between LOG_SNAPSHOT and the end of the installation. */
 Test(rocks_rebuild, a_stale_state_is_rebuilt_from_the_snapshot)
 {
     struct ms_err cause = {0};
@@ -116,7 +116,7 @@ Test(rocks_rebuild, a_stale_state_is_rebuilt_from_the_snapshot)
     start(&site, MS_END_NONE);
     expect_state(&site, 100);
     stop(&site);
-    /* Another node's snapshot: this one stands at 100 and is told to go on behind 300. */
+    /* This node is at index 100 and receives another node's snapshot at index 300. */
     (void)snprintf(node, sizeof(node), "%s", site.node);
     (void)snprintf(site.node, sizeof(site.node), "%s/other", site.root);
     cr_assert_eq(mkdir(site.node, 0700), 0);
@@ -137,7 +137,10 @@ Test(rocks_rebuild, a_stale_state_is_rebuilt_from_the_snapshot)
     cr_assert(site.result.reused);
     expect_state(&site, 310);
     stop(&site);
-    /* And with a log that begins where nothing leads: the state stays for whoever mends that. */
+    /*
+     * If no snapshot reaches the start of the log, startup fails and keeps the state for the
+     * operator.
+     */
     site.log->log.first_index = 400;
     site.log->log.snapshot_index = 399;
     log_extend(&site, 420, 420);

@@ -1,5 +1,5 @@
 /*
- * rebuild_test: what a start makes of memory, snapshots and log, in every combination.
+ * Tests recovery of the memory engine from combinations of existing state, snapshots and log.
  */
 #include <fcntl.h>
 
@@ -33,12 +33,12 @@ Test(rebuild, starts_from_nothing_and_applies_what_is_committed)
     cr_assert(!site.result.reused);
     expect_state(&site, 0);
     stop(&site);
-    log_extend(&site, 320, 300); /* 20 of them may never be committed */
+    log_extend(&site, 320, 300); /* the last 20 entries are not committed */
     start(&site, MS_END_CRASHED);
     expect_state(&site, 300);
     cr_assert_eq(site.result.entries, 300);
     stop(&site);
-    log_extend(&site, 320, 400); /* 80 of them never reached this disk */
+    log_extend(&site, 320, 400); /* 80 committed entries are not in the local log */
     start(&site, MS_END_CRASHED);
     expect_state(&site, 320);
     site_fini(&site);
@@ -66,7 +66,7 @@ Test(rebuild, reuses_the_state_of_a_killed_process)
     site_fini(&site);
 }
 
-/* A commit index may reach the disk before the configuration that it commits. */
+/* A commit index can reach the disk before the record of the configuration that it commits. */
 Test(rebuild, replay_stops_at_an_unrecorded_configuration)
 {
     struct site site;
@@ -93,7 +93,10 @@ Test(rebuild, replay_stops_at_an_unrecorded_configuration)
     site_fini(&site);
 }
 
-/* Memory that is not of this log, as after the data directory was replaced, is not used. */
+/*
+ * An in-memory state from a different log is not reused, for example after the data directory was
+ * replaced.
+ */
 Test(rebuild, a_state_that_does_not_match_the_log_is_rebuilt)
 {
     struct site site;
@@ -126,7 +129,7 @@ Test(rebuild, continues_from_the_newest_snapshot)
     start(&site, MS_END_NONE);
     (void)take_snapshot(&site);
     stop(&site);
-    site.log->log.first_index = 201; /* as compaction leaves it */
+    site.log->log.first_index = 201; /* simulates log compaction */
     site.log->log.snapshot_index = 220;
     site.log->log.snapshot_term = 3;
     log_extend(&site, 300, 290);
@@ -138,7 +141,7 @@ Test(rebuild, continues_from_the_newest_snapshot)
     site_fini(&site);
 }
 
-/* What it had acknowledged between the two is gone, and must not go without a word. */
+/* A log that ends before a snapshot has lost acknowledged entries, so startup must fail. */
 Test(rebuild, a_log_that_ends_before_a_snapshot_is_rejected)
 {
     struct ms_err cause = {0};
@@ -160,7 +163,7 @@ Test(rebuild, a_log_that_ends_before_a_snapshot_is_rejected)
     site_fini(&site);
 }
 
-/* A damaged snapshot is passed over only when the log leads on from something older. */
+/* A corrupt snapshot is skipped only if the log reaches back to an older state. */
 Test(rebuild, a_corrupt_snapshot_is_skipped_or_fails_startup)
 {
     struct snapshot_file first;
@@ -187,7 +190,7 @@ Test(rebuild, a_corrupt_snapshot_is_skipped_or_fails_startup)
     expect_state(&site, 300);
     stop(&site);
 
-    site.log->log.first_index = 122; /* one entry too late for the first one */
+    site.log->log.first_index = 122; /* leaves a gap of one entry after the first snapshot */
     cr_assert_eq(try_start(&site, MS_END_CRASHED, &cause), MS_ECORRUPT);
     cr_assert_not_null(strstr(cause.text, "00000000000000000220"), "%s", cause.text);
     cr_assert_not_null(strstr(cause.text, "at byte"), "%s", cause.text);
@@ -198,7 +201,7 @@ Test(rebuild, a_corrupt_snapshot_is_skipped_or_fails_startup)
     cr_assert_eq(try_start(&site, MS_END_CRASHED, &cause), MS_ECORRUPT);
     stop(&site);
 
-    site.log->log.first_index = 1; /* then no snapshot is needed at all */
+    site.log->log.first_index = 1; /* a complete log needs no snapshot */
     start(&site, MS_END_CRASHED);
     cr_assert_eq(site.result.snapshot_index, 0);
     expect_state(&site, 300);

@@ -1,5 +1,5 @@
 /*
- * rocks_batch_index: finds the newest change of a key, however many there are.
+ * Tests that the batch index finds the newest change of each key as the index grows.
  */
 #include <criterion/criterion.h>
 #include <stdio.h>
@@ -28,7 +28,7 @@ Test(rocks_batch_index, newest_change_of_each_key_is_found)
         cr_assert_null(rocks_batch_index_find(&index, (const uint8_t *)"key-1", 5));
         for (unsigned i = 0; i < 2 * KEYS; i++) {
             char key[16];
-            /* The second time a tombstone for every third. */
+            /* In the second pass, every third change is a tombstone. */
             struct engine_change change = i >= KEYS && i % 3 == 0
                                               ? change_of(key, i % KEYS, NULL, 0)
                                               : change_of(key, i % KEYS, value, i % 1000);

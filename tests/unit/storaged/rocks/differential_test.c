@@ -1,10 +1,10 @@
 /*
- * rocks_differential: the same random commands of all kinds on both engines, and on a reference
- * that is too plain to be wrong, give the same answers at every step, the same data at every
- * revision and the same hashes, with restarts, and with the state of each moved into an engine of
- * the other kind in between.
+ * Differential test: applies the same random commands to both engines and to a simple reference
+ * model. All three must produce the same results and the same data at every revision, and the
+ * engines must have the same hashes. The test also restarts the engines and moves each state to the
+ * other kind of engine.
  *
- * MS_OPERATIONS sets how many operations there are.
+ * The environment variable MS_OPERATIONS sets the number of operations.
  */
 #include "tests/unit/storaged/rocks/engine_pair.h"
 
@@ -15,7 +15,7 @@
 #endif
 #define BATCH_MAX 100
 
-/* What an entry should be answered. */
+/* The expected result of an entry. */
 struct expected {
     bool duplicate;
     struct ms_op_id id;
@@ -25,7 +25,10 @@ struct expected {
     uint64_t body_hash;
 };
 
-/* Larger buffers than other tests have: files are reached often enough with so many operations. */
+/*
+ * Uses larger write buffers than other tests. With this many operations, data still reaches SST
+ * files often enough.
+ */
 static struct rocks_engine_options large_buffer_options(const char *dir)
 {
     struct rocks_engine_options options = rocks_test_options(dir);
@@ -70,7 +73,7 @@ static void side_close(struct side *side)
     engine_close(side->engine);
 }
 
-/* The command as a log entry; kept for those who repeat it. */
+/* Encodes the command as a log entry in `sent`, where it is kept for resending. */
 static void encode(struct reference_command *wanted, struct sent *sent)
 {
     static const uint8_t garbage[] = {MS_OP_TXN, 0, 0, 0, 255, 255, 255, 255, 1};
@@ -93,7 +96,10 @@ static void encode(struct reference_command *wanted, struct sent *sent)
     }
 }
 
-/* The next entry, and what the reference makes of it. False: nobody is to be answered. */
+/*
+ * Generates the next entry and computes its expected result with the reference model. Returns false
+ * if the entry produces no result.
+ */
 static bool next_entry(struct pair *pair, raft_index index, struct apply_entry *entry,
                        struct expected *expected)
 {
@@ -105,11 +111,14 @@ static bool next_entry(struct pair *pair, raft_index index, struct apply_entry *
     struct sent *sent;
 
     if (seq > 1 && (pair->repeat_next || one_in(&pair->random, 20))) {
-        /* A long answer is asked for again at once more often than chance would have it. */
+        /*
+         * Resend an earlier command. Commands with large results are deliberately resent more
+         * often.
+         */
         seq -= 1 + (pair->repeat_next ? 0 : below(&pair->random, seq - 1 < 40 ? seq - 1 : 40));
         sent = &pair->sent[client][seq % REFERENCE_KEPT];
         cr_assert_eq(ms_command_decode(sent->data, sent->len_bytes, &wanted.command), MS_OK);
-        wanted.op = NULL; /* it is known, or forgotten */
+        wanted.op = NULL; /* A duplicate is never executed, so its operation is not needed. */
     } else {
         sent = &pair->sent[client][seq % REFERENCE_KEPT];
         pair->next_seq[client]++;
@@ -198,9 +207,12 @@ static void apply_on_both(struct pair *pair)
     pair->batches++;
 }
 
-/* ---- moving ---- */
+/* ---- moving state between engines ---- */
 
-/* Replaces a side by an engine of another kind that took its state in. */
+/*
+ * Replaces a side's engine with a new engine of `kind` that has installed a snapshot of the old
+ * one.
+ */
 static void move(struct pair *pair, struct side *side, const struct engine_kind *kind)
 {
     static struct engine_snapshot_info info;
@@ -245,7 +257,7 @@ static void run_housekeeping(struct pair *pair)
         bool more;
 
         if (one_in(&pair->random, 3)) {
-            /* On the whole more than what is written needs. */
+            /* On average, this budget exceeds what the writes require. */
             MUST(engine_compact_step(engine, 1 + below(&pair->random, 600), &more, err));
         }
         if (one_in(&pair->random, 50)) {
@@ -255,7 +267,7 @@ static void run_housekeeping(struct pair *pair)
     }
 }
 
-/* Every answer that there is must have been given, else the test looks away from something. */
+/* Checks that every listed result code occurred, so that the test is known to cover each case. */
 static void expect_variety(const struct pair *pair)
 {
     static const enum ms_result_code wanted[] = {MS_RESULT_OK,

@@ -1,6 +1,6 @@
 /*
- * twins: two engines and a reference that were given the same commands, and the ways in which their
- * states are compared.
+ * Two engines and a reference model that receive the same commands, and functions that compare
+ * their states.
  */
 #ifndef METASTORE_TESTS_UNIT_STORAGED_ROCKS_ENGINE_PAIR_H
 #define METASTORE_TESTS_UNIT_STORAGED_ROCKS_ENGINE_PAIR_H
@@ -22,7 +22,7 @@ struct side {
     struct apply *apply;
 };
 
-/* A command that was sent, to be sent again. */
+/* An encoded command, kept so that it can be resent. */
 struct sent {
     uint8_t *data;
     size_t len_bytes;
@@ -30,23 +30,23 @@ struct sent {
 
 struct pair {
     char dir[256];
-    unsigned generation; /* of directories */
+    unsigned generation; /* Counter used to name new directories. */
     struct side sides[SIDES];
     struct random_commands random;
     struct reference reference;
     uint64_t next_seq[REFERENCE_CLIENTS];
-    bool repeat_next; /* the last one of */
+    bool repeat_next; /* If true, the next entry repeats the last command of last_client. */
     size_t last_client;
-    struct sent sent[REFERENCE_CLIENTS][REFERENCE_KEPT]; /* by seq */
+    struct sent sent[REFERENCE_CLIENTS][REFERENCE_KEPT]; /* Indexed by client and seq. */
     uint64_t operations;
     uint64_t batches;
-    uint64_t codes[MS_RESULT_CODE_MAX + 1]; /* how often each was answered */
-    uint64_t large_duplicates;                    /* answers found again that had not been kept */
+    uint64_t codes[MS_RESULT_CODE_MAX + 1]; /* How often each result code occurred. */
+    uint64_t large_duplicates;                    /* Number of duplicates whose result was too large to be cached. */
 };
 
 /* ---- comparing ---- */
 
-/* One key as the reference has it. */
+/* Compares a random key in both engines with the reference model. */
 static inline void compare_key(struct pair *pair)
 {
     struct reference *reference = &pair->reference;
@@ -82,14 +82,16 @@ static inline void compare_key(struct pair *pair)
 
 struct sum {
     uint64_t hash;
-    size_t left; /* of the limit */
+    size_t left; /* Keys remaining until the limit. */
 };
 
+/* Adds `data` to a checksum. */
 static inline void sum_bytes(struct sum *sum, const uint8_t *data, size_t bytes)
 {
     sum->hash = sum->hash * 1099511628211U + XXH3_64bits(data, bytes) + bytes;
 }
 
+/* Range callback that adds a key-value pair to a checksum. */
 static inline bool sum_kv(void *ctx, const struct ms_kv *kv)
 {
     struct sum *sum = ctx;
@@ -100,6 +102,7 @@ static inline bool sum_kv(void *ctx, const struct ms_kv *kv)
     return --sum->left > 0;
 }
 
+/* Record callback that adds a metadata record to a checksum. */
 static inline int sum_record(void *ctx, const uint8_t *name, size_t name_bytes,
                              const uint8_t *value, size_t value_bytes, struct ms_err *err)
 {
@@ -109,7 +112,7 @@ static inline int sum_record(void *ctx, const uint8_t *name, size_t name_bytes,
     return MS_OK;
 }
 
-/* A range that may begin, end and continue anywhere, and may be empty or impossible. */
+/* Compares a range with random bounds in both engines. The range may be empty or invalid. */
 static inline void compare_range(struct pair *pair)
 {
     static struct fixture_key from;
@@ -147,6 +150,7 @@ static inline void compare_range(struct pair *pair)
     cr_assert_eq(sums[0].hash, sums[1].hash);
 }
 
+/* Asserts that both engines have the same hash at `revision`. */
 static inline void compare_hashes(struct pair *pair, uint64_t revision)
 {
     uint64_t hashes[SIDES] = {0};
@@ -166,6 +170,7 @@ struct event_sum {
     size_t count;
 };
 
+/* Event callback that adds a watch event to a checksum. */
 static inline int sum_event(void *ctx, const struct ms_event *event)
 {
     struct event_sum *sum = ctx;
@@ -184,6 +189,7 @@ static inline int sum_event(void *ctx, const struct ms_event *event)
     return MS_OK;
 }
 
+/* Compares two changes by revision and sub-revision, for qsort(). */
 static inline int compare_changes(const void *a, const void *b)
 {
     const struct reference_found *left = a;
@@ -193,7 +199,10 @@ static inline int compare_changes(const void *a, const void *b)
     return order != 0 ? order : reference_compare_numbers(left->version->sub, right->version->sub);
 }
 
-/* The same from the reference, which has no order over all keys. */
+/*
+ * Computes the event checksum from the reference model. The changes must be sorted first, because
+ * the model stores them per key.
+ */
 static inline void sum_reference_events(struct pair *pair,
                                         const struct ms_events_request *request,
                                         struct event_sum *sum)
@@ -245,6 +254,7 @@ static inline void sum_reference_events(struct pair *pair,
     free(found);
 }
 
+/* Compares the watch events of a random range in both engines with the reference model. */
 static inline void compare_events(struct pair *pair)
 {
     struct reference *reference = &pair->reference;
@@ -290,6 +300,7 @@ struct key_count {
     size_t count;
 };
 
+/* Callback that verifies and counts a key attached to a lease. */
 static inline bool count_attached(void *ctx, const struct ms_kv *kv)
 {
     struct key_count *count = ctx;
@@ -305,6 +316,7 @@ static inline bool count_attached(void *ctx, const struct ms_kv *kv)
     return true;
 }
 
+/* Compares a random lease and its keys in both engines with the reference model. */
 static inline void compare_lease(struct pair *pair)
 {
     static const struct ms_history_pos first;
@@ -334,8 +346,11 @@ static inline void compare_lease(struct pair *pair)
     }
 }
 
-/* ---- all of it ---- */
+/* ---- whole state ---- */
 
+/*
+ * Compares the revision, compact revision and key count of both engines with the reference model.
+ */
 static inline void compare_metas(struct pair *pair)
 {
     struct ms_store_meta metas[SIDES];
@@ -349,6 +364,7 @@ static inline void compare_metas(struct pair *pair)
     cr_assert_eq(memcmp(&metas[0], &metas[1], sizeof(metas[0])), 0);
 }
 
+/* Compares metadata records, keys, a range, events, a lease and hashes. */
 static inline void compare_thoroughly(struct pair *pair)
 {
     struct sum records[SIDES] = {{0}};
@@ -369,7 +385,7 @@ static inline void compare_thoroughly(struct pair *pair)
     }
 }
 
-/* Something after every batch, all of it now and then. */
+/* Runs cheap comparisons after every batch, and a thorough comparison occasionally. */
 static inline void compare(struct pair *pair)
 {
     compare_metas(pair);

@@ -1,5 +1,5 @@
 /*
- * rocks_engine: what is particular to the engine in RocksDB: what a crash leaves, what is refused.
+ * Tests specific to the RocksDB engine: crash recovery, flushing and error handling.
  */
 #include <dirent.h>
 #include <fcntl.h>
@@ -10,7 +10,7 @@
 #include "tests/timeouts.h"
 #include "tests/unit/storaged/store_of_engine.h"
 
-/* What a process that opened the engine tells of it. */
+/* Summary of an engine's state, for comparison. */
 struct summary {
     struct ms_store_meta meta;
     uint64_t hashes[4];
@@ -30,7 +30,10 @@ static void summarize(struct engine *engine, struct summary *out)
     }
 }
 
-/* Runs until it is killed; tells what is durable whenever it has moved. */
+/*
+ * Applies entries until the process is killed. Writes the durable index to durable_fd whenever it
+ * advances.
+ */
 static void write_until_killed(const char *dir, int durable_fd)
 {
     raft_index reported = 0;
@@ -60,7 +63,10 @@ static void write_until_killed(const char *dir, int durable_fd)
     }
 }
 
-/* In a process of its own, for the threads of an open database do not survive a fork. */
+/*
+ * Opens and summarizes the engine in a child process, because the threads of an open database do
+ * not survive fork().
+ */
 static struct summary summarize_in_child(const char *dir)
 {
     struct summary summary;
@@ -76,7 +82,8 @@ static struct summary summarize_in_child(const char *dir)
 
         MUST(rocks_kind.open(dir, &engine, err));
         summarize(engine, &summary);
-        (void)history_length(engine); /* index and history fit together */
+        /* This asserts that the key index and the history are consistent. */
+        (void)history_length(engine);
         engine_close(engine);
         cr_assert_eq(write(fds[1], &summary, sizeof(summary)), sizeof(summary));
         _exit(0);
@@ -90,7 +97,7 @@ static struct summary summarize_in_child(const char *dir)
     return summary;
 }
 
-/* The highest index that the writer said to be durable before it was killed. */
+/* Starts and kills a writer. Returns the highest index that the writer reported as durable. */
 static raft_index kill_writer(const char *dir, struct fixture_random *random)
 {
     raft_index durable = 0;
@@ -111,7 +118,8 @@ static raft_index kill_writer(const char *dir, struct fixture_random *random)
     for (size_t i = 0; i < wanted; i++) {
         cr_assert_eq(read(fds[0], &durable, sizeof(durable)), sizeof(durable));
     }
-    (void)usleep((useconds_t)fixture_below(random, 20000)); /* somewhere in its work */
+    /* Kill the writer at a random point in its work. */
+    (void)usleep((useconds_t)fixture_below(random, 20000));
     cr_assert_eq(kill(child, SIGKILL), 0);
     cr_assert_eq(waitpid(child, &status, 0), child);
     cr_assert(WIFSIGNALED(status), "the writer exited before it was killed");
@@ -122,8 +130,9 @@ static raft_index kill_writer(const char *dir, struct fixture_random *random)
 }
 
 /*
- * SIGKILL at any moment leaves the state of one commit, not older than what was said to be durable,
- * the same in all families: that of a store in which the same entries were applied undisturbed.
+ * After SIGKILL at any moment, all column families must be at the same commit, which must be no
+ * older than the reported durable index. The state must equal that of a reference store that
+ * applied the same entries without interruption.
  */
 Test(rocks_engine, sigkill_leaves_a_whole_commit_with_all_durable_data)
 {
@@ -151,7 +160,10 @@ Test(rocks_engine, sigkill_leaves_a_whole_commit_with_all_durable_data)
     store_fini(&reference);
 }
 
-/* An orderly end leaves everything, flushed or not; a flush shows in a later tick. */
+/*
+ * A completed flush is reported by a later tick. A graceful close makes all applied entries
+ * durable.
+ */
 Test(rocks_engine, flushes_make_applied_entries_durable)
 {
     struct store store = {0};
@@ -179,7 +191,7 @@ Test(rocks_engine, flushes_make_applied_entries_durable)
     store_fini(&store);
 }
 
-/* The engine asks for flushes itself, by number of entries. */
+/* The engine starts a flush by itself after flush_entries entries. */
 Test(rocks_engine, flushes_automatically_after_flush_entries)
 {
     struct rocks_engine_options options;
@@ -207,7 +219,7 @@ Test(rocks_engine, flushes_automatically_after_flush_entries)
     fixture_remove_dir(dir);
 }
 
-/* Changes one byte early in every table. */
+/* Overwrites one byte near the start of every SST file. */
 static void corrupt_tables(const char *dir)
 {
     DIR *tables = opendir(dir);
@@ -278,7 +290,7 @@ Test(rocks_engine, missing_incomplete_and_corrupt_stores_are_rejected)
     fixture_remove_dir(dir);
 }
 
-/* A file system with little room shows as memory_full, and later as a status. */
+/* Low disk space sets memory_full, and even lower space makes engine_begin() return MS_ENOSPC. */
 Test(rocks_engine, low_disk_space_returns_enospc)
 {
     const struct engine_batch_size batch_size = {.operations = 1, .bytes = 100};
@@ -316,7 +328,10 @@ Test(rocks_engine, tuning_can_change_while_open)
     store_fini(&store);
 }
 
-/* Writers would wait for that flush for ever, and a close that hangs would not be ended. */
+/*
+ * Without this counter, writers would wait forever for the failed flush, and a hanging close would
+ * not time out.
+ */
 Test(rocks_engine, a_flush_that_fails_is_counted)
 {
     const struct ms_instant start = ms_clock_now();

@@ -1,5 +1,5 @@
 /*
- * rocks_key_cache: what it knows is the newest, what it does not know it does not make up.
+ * Tests that the key cache returns only the newest version of a key and respects its size limit.
  */
 #include "storaged/rocks/key_cache.h"
 
@@ -31,7 +31,8 @@ Test(rocks_key_cache, last_version_that_was_put_is_found)
     fixture_key_of(2, &other);
     MUST(rocks_key_cache_init(&cache, BYTES));
     cr_assert_not(rocks_key_cache_find(&cache, key.data, key.bytes, &found));
-    for (size_t bytes = 0; bytes <= sizeof(value); bytes += 60) { /* growing and shrinking */
+    for (size_t bytes = 0; bytes <= sizeof(value); bytes += 60) {
+        /* Use both growing and shrinking values. */
         change = change_of(&key, value, sizeof(value) - bytes, 10 + bytes);
         rocks_key_cache_put(&cache, &change);
         change = change_of(&key, value, bytes, 1000 + bytes);
@@ -52,7 +53,7 @@ Test(rocks_key_cache, last_version_that_was_put_is_found)
     rocks_key_cache_fini(&cache);
 }
 
-/* A version that is too long to be kept must not leave an older one behind. */
+/* A version that is too large to cache must evict the older version of its key. */
 Test(rocks_key_cache, large_values_are_not_cached)
 {
     static uint8_t value[ROCKS_KEY_CACHE_VALUE_BYTES_MAX + 1];

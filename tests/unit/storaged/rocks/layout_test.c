@@ -1,5 +1,5 @@
 /*
- * rocks_layout: written keys are in the order of what they stand for, and come back whole.
+ * Tests that encoded RocksDB keys sort correctly, and that keys and values round-trip.
  */
 #include <criterion/criterion.h>
 #include <string.h>
@@ -15,7 +15,10 @@ struct versioned_key {
     uint32_t sub;
 };
 
-/* Short keys of few different bytes: many begin alike, or begin each other. */
+/*
+ * Generates short keys from a small alphabet, so that many keys share prefixes or are prefixes of
+ * each other.
+ */
 static void random_versioned_key(uint64_t *state, struct versioned_key *out)
 {
     static const uint8_t bytes[] = {0, 1, 2, 0xfe, 0xff, 'a'};
@@ -28,7 +31,7 @@ static void random_versioned_key(uint64_t *state, struct versioned_key *out)
     out->sub = (uint32_t)test_random_below(state, 3) * 255;
 }
 
-/* Keys in byte order; of one key, the newest first. */
+/* The expected order: by key, and within one key newest first. */
 static int order(const struct versioned_key *a, const struct versioned_key *b)
 {
     size_t common = a->key_bytes < b->key_bytes ? a->key_bytes : b->key_bytes;
@@ -74,7 +77,10 @@ Test(rocks_layout, encoded_keys_sort_by_key_then_newest_first)
                                                                  : rocks_layout_bytes(&y);
         written = memcmp(x.data, y.data, common);
         cr_assert_eq(sign(written), sign(order(&a, &b)));
-        /* What is behind all versions of a key is before every key that comes after it. */
+        /*
+         * rocks_layout_skip_key() must sort after all versions of the key and before all greater
+         * keys.
+         */
         rocks_layout_skip_key(&x);
         written = rocks_layout_compare(x.data, x.prefix_bytes, y.data, rocks_layout_bytes(&y));
         a.revision = 0;
@@ -111,7 +117,7 @@ Test(rocks_layout, keys_round_trip_and_malformed_keys_are_rejected)
             MS_OK);
         cr_assert_eq(revision, UINT64_C(1) << 40);
         cr_assert_eq(sub, 77);
-        /* One byte less shifts the end of the key to where none is. */
+        /* Dropping one byte moves the terminator away from its expected position. */
         cr_assert_eq(
             rocks_layout_split(written.data, rocks_layout_bytes(&written) - 1, back, &back_bytes),
             MS_ECORRUPT);

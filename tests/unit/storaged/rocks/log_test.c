@@ -1,5 +1,5 @@
 /*
- * rocks_log: what is particular to the log store in RocksDB: torn, flipped, missing, foreign, full.
+ * Tests specific to the RocksDB log store: torn writes, corruption, missing files and a full disk.
  */
 #include <poll.h>
 #include <sys/wait.h>
@@ -22,9 +22,9 @@ static int open_log(const char *path, uint64_t reserve_bytes, struct log_store *
 }
 
 /*
- * Leaves a log of some entries, each in a batch of its own, as a crash would: the process that
- * wrote it does not close it, which would flush it. This process must not open it, for threads
- * do not survive a fork.
+ * Writes a log with one entry per batch and exits without closing it, as in a crash. Closing would
+ * flush the log. The writer is a child process, because the threads of an open database do not
+ * survive fork().
  */
 static void leave_log(const char *path)
 {
@@ -48,7 +48,7 @@ static void leave_log(const char *path)
     cr_assert(WIFEXITED(status) && WEXITSTATUS(status) == 0);
 }
 
-/* The first file of the directory whose name ends so. */
+/* Finds the first non-empty file in `directory` whose name ends with `end`. */
 static void find_file(const char *directory, const char *end, char path[FIXTURE_PATH_BYTES + 64])
 {
     DIR *dir = opendir(directory);
@@ -89,7 +89,7 @@ static void flip(const char *path, off_t offset)
     (void)close(fd);
 }
 
-/* A write that a crash cut short is as if it had never begun; all before it is there. */
+/* A write truncated by a crash is discarded, and all earlier writes survive. */
 Test(rocks_log, a_torn_write_is_truncated)
 {
     char path[FIXTURE_PATH_BYTES];
@@ -109,7 +109,7 @@ Test(rocks_log, a_torn_write_is_truncated)
     fixture_remove_dir(path);
 }
 
-/* Nor need a power cut leave the beginning of a write: the sectors of it come in any order. */
+/* A power failure can persist a write's sectors in any order, leaving a hole in the last write. */
 Test(rocks_log, a_last_write_with_a_hole_is_truncated)
 {
     char path[FIXTURE_PATH_BYTES];
@@ -145,7 +145,7 @@ Test(rocks_log, corruption_before_the_end_is_reported_with_the_directory)
     fixture_remove_dir(path);
 }
 
-/* The same for what was flushed into a table. */
+/* Corruption in data that was flushed to an SST file must be reported too. */
 Test(rocks_log, a_corrupt_table_is_reported_with_the_directory)
 {
     char path[FIXTURE_PATH_BYTES];
@@ -156,7 +156,7 @@ Test(rocks_log, a_corrupt_table_is_reported_with_the_directory)
     fixture_make_dir(path);
     leave_log(path);
     cr_assert_eq(open_log(path, 0, &store, &err), MS_OK, "%s", err.text);
-    log_store_destroy(store); /* recovery flushed it */
+    log_store_destroy(store); /* Recovery has flushed the entries to an SST file. */
     find_file(path, ".sst", table);
     flip(table, 40);
     cr_assert_eq(open_log(path, 0, &store, &err), MS_ECORRUPT, "%s", err.text);
@@ -166,7 +166,9 @@ Test(rocks_log, a_corrupt_table_is_reported_with_the_directory)
     fixture_remove_dir(path);
 }
 
-/* The store says so before the disk is really full, and only that nothing goes on being staged. */
+/*
+ * The store reports low disk space before the disk is actually full. Syncs then return MS_EAGAIN.
+ */
 Test(rocks_log, a_full_disk_is_reported_and_polled)
 {
     char path[FIXTURE_PATH_BYTES];
@@ -194,7 +196,7 @@ Test(rocks_log, a_full_disk_is_reported_and_polled)
     log_store_service(store);
     cr_assert_eq(poll(&wait, 1, TEST_TIMEOUT_MS), 1, "the retry timer was not rearmed");
     cr_assert_eq(log_store_sync(store, NULL), MS_EAGAIN);
-    /* What makes room is not held back. */
+    /* Operations that free disk space must still work. */
     cr_assert_eq(log_store_set_snapshot(store, 10, 1, NULL), MS_OK);
     cr_assert_eq(log_store_compact(store, 9, NULL), MS_OK);
     log_store_state(store, &state);
@@ -241,7 +243,10 @@ Test(rocks_log, batches_are_bounded)
     fixture_remove_dir(path);
 }
 
-/* A configuration goes with its entry; an installed one stays. */
+/*
+ * A configuration is removed when its entry is truncated. The configuration of an installed
+ * snapshot is kept.
+ */
 Test(rocks_log, configurations_are_removed_with_their_entries)
 {
     const struct log_store_install install = {.index = 50,

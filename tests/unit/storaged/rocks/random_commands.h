@@ -1,6 +1,6 @@
 /*
- * random_commands: commands of all kinds for the state that a reference is in: sensible ones, and
- * some that are to be refused.
+ * Generates random commands of all kinds for the current state of a reference model. Most commands
+ * are valid, and some must be rejected.
  */
 #ifndef METASTORE_TESTS_UNIT_STORAGED_ROCKS_RANDOM_COMMANDS_H
 #define METASTORE_TESTS_UNIT_STORAGED_ROCKS_RANDOM_COMMANDS_H
@@ -11,33 +11,39 @@ struct random_commands {
     struct fixture_random numbers;
     const struct reference *reference;
 
-    /* What the command at hand is made of. */
+    /* Storage for the parts of the current command. */
     size_t op_count;
     struct ms_op ops[512];
     size_t compare_count;
     struct ms_compare compares[512];
     size_t value_bytes;
-    uint8_t values[2 << 20]; /* each behind its seed */
+    uint8_t values[2 << 20]; /* Each value is preceded by its seed. */
     uint8_t ends[512][MS_RANGE_END_BYTES_MAX];
     uint8_t checkpoints[8 * MS_COMMAND_CHECKPOINT_BYTES];
 };
 
+/* Returns a random number in [0, bound). */
 static inline size_t below(struct random_commands *random, size_t bound)
 {
     return fixture_below(&random->numbers, bound);
 }
 
+/* Returns true with probability 1/chances. */
 static inline bool one_in(struct random_commands *random, size_t chances)
 {
     return below(random, chances) == 0;
 }
 
+/* Returns one of the reference model's keys at random. */
 static const struct fixture_key *random_key(struct random_commands *random)
 {
     return &random->reference->keys[below(random, REFERENCE_KEYS)].name;
 }
 
-/* A value of that seed, and where reference_do finds the seed again. */
+/*
+ * Generates a value from `seed`. The seed is stored just before the value, where seed_of() finds
+ * it.
+ */
 static const uint8_t *make_value(struct random_commands *random, uint64_t seed, size_t *bytes)
 {
     uint8_t *at = random->values + random->value_bytes;
@@ -49,6 +55,7 @@ static const uint8_t *make_value(struct random_commands *random, uint64_t seed, 
     return at + sizeof(seed);
 }
 
+/* Returns the seed that make_value() stored before the value of a put. */
 static inline uint64_t seed_of(const struct ms_op *op)
 {
     uint64_t seed = 1;
@@ -59,6 +66,7 @@ static inline uint64_t seed_of(const struct ms_op *op)
     return seed;
 }
 
+/* Returns a random non-zero value seed. */
 static inline uint64_t random_seed(struct random_commands *random)
 {
     uint64_t seed = fixture_next(&random->numbers);
@@ -66,7 +74,7 @@ static inline uint64_t random_seed(struct random_commands *random)
     return seed == 0 ? 1 : seed;
 }
 
-/* Any revision that can be read, and some that cannot. */
+/* Returns a random revision, which is usually readable but sometimes compacted or in the future. */
 static inline uint64_t random_revision(struct random_commands *random)
 {
     const struct reference *reference = random->reference;
@@ -78,6 +86,7 @@ static inline uint64_t random_revision(struct random_commands *random)
     return one_in(random, 3) ? 0 : low + below(random, reference->revision - low + 1);
 }
 
+/* Generates a key range, or a single key if `single` is true. */
 static inline void random_range(struct random_commands *random, bool single,
                                 struct ms_key_range *out)
 {
@@ -94,19 +103,20 @@ static inline void random_range(struct random_commands *random, bool single,
         dst[0] = 0;
         out->end_bytes = 1;
         break;
-    case 1: /* some keys with the same beginning */
+    case 1: /* A prefix range. */
         out->key_bytes = 1 + below(random, key->bytes < 6 ? key->bytes : 6);
         memcpy(dst, key->data, out->key_bytes);
         dst[out->key_bytes - 1]++;
         out->end_bytes = out->key_bytes;
         break;
-    default: /* anything, also nothing */
+    default: /* An arbitrary range, which may be empty. */
         out->end_bytes = 1 + below(random, end->bytes);
         memcpy(dst, end->data, out->end_bytes);
         break;
     }
 }
 
+/* Generates a put with random flags and an optional lease. */
 static inline void random_put(struct random_commands *random, struct ms_op *op)
 {
     static const unsigned flags[] = {0, 0, 0, 0, MS_OP_PREV_KV, MS_OP_PREV_KV, MS_OP_IGNORE_LEASE};
@@ -124,6 +134,7 @@ static inline void random_put(struct random_commands *random, struct ms_op *op)
     }
 }
 
+/* Generates a range read, or a read of one key if `single` is true. */
 static inline void random_get(struct random_commands *random, bool single, struct ms_op *op)
 {
     op->kind = MS_OP_RANGE;
@@ -145,6 +156,7 @@ static inline void random_get(struct random_commands *random, bool single, struc
     }
 }
 
+/* Generates a transaction compare, on one key if `single` is true. */
 static inline void random_compare(struct random_commands *random, bool single,
                                   struct ms_compare *out)
 {
@@ -161,9 +173,14 @@ static inline void random_compare(struct random_commands *random, bool single,
     }
 }
 
+/*
+ * Generates an operation at nesting level `depth`. If point_only is true, the operation uses no key
+ * ranges.
+ */
 static inline void random_op(struct random_commands *random, bool point_only, unsigned depth,
                              struct ms_op *op);
 
+/* Generates the operations of one transaction branch. */
 static inline struct ms_op_list random_list(struct random_commands *random, bool point_only,
                                             unsigned depth)
 {
@@ -177,6 +194,7 @@ static inline struct ms_op_list random_list(struct random_commands *random, bool
     return list;
 }
 
+/* Generates a transaction with compares and both branches. */
 static inline void random_txn(struct random_commands *random, bool point_only, unsigned depth,
                               struct ms_op *op)
 {
@@ -209,7 +227,7 @@ static inline void random_op(struct random_commands *random, bool point_only, un
         op->flags = one_in(random, 2) ? MS_OP_PREV_KV : 0;
         random_range(random, point_only || one_in(random, 2), &op->range);
         if (op->range.end_bytes == 1 && op->range.end[0] == 0 && !one_in(random, 20)) {
-            op->range.end_bytes = 0; /* all keys from one on are not often deleted */
+            op->range.end_bytes = 0; /* Make open-ended deletes rare. */
         }
         break;
     case 8:
@@ -221,6 +239,7 @@ static inline void random_op(struct random_commands *random, bool point_only, un
     }
 }
 
+/* Generates a lease command: grant, renew, checkpoint, revoke or expire. */
 static inline void random_lease(struct random_commands *random, struct ms_command *command)
 {
     static const enum ms_command_kind kinds[] = {
@@ -258,6 +277,7 @@ static inline void random_lease(struct random_commands *random, struct ms_comman
     }
 }
 
+/* Generates a PUT or DELETE of one key, with an optional condition. */
 static inline void random_key_command(struct random_commands *random, struct reference_command *out)
 {
     struct ms_command *command = &out->command;
@@ -278,19 +298,26 @@ static inline void random_key_command(struct random_commands *random, struct ref
     }
 }
 
+/* Generates a history compaction command. */
 static inline void random_compaction(struct random_commands *random, struct ms_command *command)
 {
     uint64_t revision = random->reference->revision;
 
     command->kind = MS_COMMAND_COMPACT;
-    /* Mostly one of late, for all that can be read is compared again and again. */
+    /*
+     * Usually compact to a recent revision, because the test repeatedly compares all readable
+     * history.
+     */
     command->revision = 1 + below(random, revision + 5);
     if (!one_in(random, 3) && revision > 3000) {
         command->revision = revision - below(random, 3000);
     }
 }
 
-/* Those that are active soon end, for little can be done as long as they are. */
+/*
+ * Generates an alarm command. Active alarms are deactivated quickly, because they block most
+ * commands.
+ */
 static inline void random_alarm(struct random_commands *random, struct ms_command *command)
 {
     const struct reference *reference = random->reference;
@@ -305,7 +332,10 @@ static inline void random_alarm(struct random_commands *random, struct ms_comman
     }
 }
 
-/* Cheap ones dominate, as they do anywhere. Id and ack are the caller's. */
+/*
+ * Generates a random command. Most are cheap, as in real workloads. The caller sets `id` and
+ * ack_seq.
+ */
 static inline void random_command(struct random_commands *random, struct reference_command *out)
 {
     size_t kind = below(random, 1000);
@@ -336,7 +366,7 @@ static inline void random_command(struct random_commands *random, struct referen
         } else if (kind < 999) {
             random_txn(random, false, 0, op);
         } else {
-            out->op = NULL; /* garbage */
+            out->op = NULL; /* The caller encodes a malformed body. */
         }
     }
 }

@@ -1,9 +1,9 @@
 /*
- * reference: the state machine once more, in plain arrays and as plainly as can be: what every
- * engine's answers are compared with.
+ * Reference model: a deliberately simple implementation of the state machine, using plain arrays.
+ * The results of every engine are compared with this model.
  *
- * It knows nothing of engines, batches, plans or records. Here are leases, compaction, alarms, and
- * the rule that each command is done once; reference_op.h has keys and the operations on them.
+ * The model has no engines, batches, plans or records. This file implements leases, compaction,
+ * alarms and deduplication. reference_op.h implements keys and operations.
  */
 #ifndef METASTORE_TESTS_UNIT_STORAGED_ROCKS_REFERENCE_H
 #define METASTORE_TESTS_UNIT_STORAGED_ROCKS_REFERENCE_H
@@ -12,6 +12,7 @@
 
 /* ---- commands other than operations -------------------------------------------------------- */
 
+/* Executes a PUT or DELETE of one key. */
 static inline enum ms_result_code
 reference_key_command(struct reference *reference, const struct ms_command *command, uint64_t seed)
 {
@@ -45,7 +46,7 @@ reference_key_command(struct reference *reference, const struct ms_command *comm
     return MS_RESULT_OK;
 }
 
-/* Forgets what can no longer be read. */
+/* Compacts the history, removing versions that can no longer be read. */
 static inline enum ms_result_code reference_compact(struct reference *reference, uint64_t revision)
 {
     if (revision > reference->revision) {
@@ -70,6 +71,7 @@ static inline enum ms_result_code reference_compact(struct reference *reference,
     return MS_RESULT_OK;
 }
 
+/* Appends a lease's id and TTL to the result body. */
 static inline void reference_lease_body(struct reference *reference,
                                         const struct reference_lease *lease)
 {
@@ -80,6 +82,7 @@ static inline void reference_lease_body(struct reference *reference,
     REFERENCE_MUST(ms_result_bytes(&reference->body, encoded, sizeof(encoded)));
 }
 
+/* Removes a lease and deletes the keys attached to it. */
 static inline enum ms_result_code reference_revoke(struct reference *reference,
                                                    struct reference_lease *lease)
 {
@@ -96,6 +99,7 @@ static inline enum ms_result_code reference_revoke(struct reference *reference,
     return MS_RESULT_OK;
 }
 
+/* Creates a lease. `index` is the log index of the command. */
 static inline enum ms_result_code reference_grant(struct reference *reference,
                                                   const struct ms_lease_command *command,
                                                   raft_index index)
@@ -119,6 +123,7 @@ static inline enum ms_result_code reference_grant(struct reference *reference,
     }
 }
 
+/* Executes any lease command. */
 static inline enum ms_result_code reference_lease_command(struct reference *reference,
                                                           const struct ms_command *command,
                                                           raft_index index)
@@ -157,6 +162,7 @@ static inline enum ms_result_code reference_lease_command(struct reference *refe
 
 /* ---- alarms -------------------------------------------------------------------------------- */
 
+/* Appends an alarm to the result body. */
 static inline void reference_alarm_body(struct reference *reference, const struct ms_alarm *alarm)
 {
     uint8_t encoded[MS_ALARM_BYTES];
@@ -165,6 +171,7 @@ static inline void reference_alarm_body(struct reference *reference, const struc
     REFERENCE_MUST(ms_result_bytes(&reference->body, encoded, sizeof(encoded)));
 }
 
+/* Executes a command that lists, activates or deactivates alarms. */
 static inline void reference_alarm(struct reference *reference, const struct ms_command *command)
 {
     const struct ms_alarm *wanted = &command->alarm;
@@ -192,6 +199,7 @@ static inline void reference_alarm(struct reference *reference, const struct ms_
     reference->alarm_count = kept_count;
 }
 
+/* Returns true if `op` contains a put in any branch. */
 static inline bool reference_has_put(const struct ms_op *op)
 {
     bool found = op->kind == MS_OP_PUT;
@@ -205,7 +213,7 @@ static inline bool reference_has_put(const struct ms_op *op)
     return found;
 }
 
-/* What the alarms say of a command: MS_RESULT_OK, nothing. */
+/* Returns the error with which the active alarms reject a command, or MS_RESULT_OK. */
 static inline enum ms_result_code reference_check_alarms(const struct reference *reference,
                                                     const struct ms_command *command,
                                                     const struct ms_op *op)
@@ -228,15 +236,19 @@ static inline enum ms_result_code reference_check_alarms(const struct reference 
     return code;
 }
 
-/* ---- once ---------------------------------------------------------------------------------- */
+/* ---- deduplication ------------------------------------------------------------------------- */
 
-/* A command as the test made it: op is what the body of a MS_COMMAND_OP says, NULL: nothing. */
+/*
+ * A generated command. For MS_COMMAND_OP, `op` is the decoded body, or NULL if the body is
+ * malformed.
+ */
 struct reference_command {
     struct ms_command command;
     const struct ms_op *op;
-    uint64_t seed; /* of a plain PUT's value */
+    uint64_t seed; /* Seed of the value of a plain PUT. */
 };
 
+/* Executes a command without deduplication. */
 static inline enum ms_result_code reference_execute(struct reference *reference,
                                                       const struct reference_command *wanted,
                                                       raft_index index,
@@ -270,16 +282,20 @@ static inline enum ms_result_code reference_execute(struct reference *reference,
     return reference_lease_command(reference, command, index);
 }
 
-/* What a command comes to. */
+/* The expected result of a command. */
 struct reference_result {
     bool has_result;
     bool duplicate;
     enum ms_result_code code;
     uint64_t revision;
-    const uint8_t *body; /* until the next one */
+    const uint8_t *body; /* Valid until the next command is applied. */
     size_t body_bytes;
 };
 
+/*
+ * Applies the command at log index `index`, with deduplication, and stores the expected result in
+ * *out.
+ */
 static inline void reference_apply(struct reference *reference,
                                    const struct reference_command *wanted, raft_index index,
                                    uint64_t (*seed_of)(const struct ms_op *op),

@@ -1,8 +1,8 @@
 /*
- * reference_op: the state of the reference, and what an operation (common/kv/op.h) makes of it.
+ * The reference model's state, and its implementation of operations (common/kv/op.h).
  *
- * All versions of a key stand in one array; an operation changes them at once and takes its changes
- * back when it turns out to be refused.
+ * All versions of a key are stored in one array. An operation modifies the arrays immediately, and
+ * rolls its changes back if it is rejected.
  */
 #ifndef METASTORE_TESTS_UNIT_STORAGED_ROCKS_REFERENCE_OP_H
 #define METASTORE_TESTS_UNIT_STORAGED_ROCKS_REFERENCE_OP_H
@@ -12,8 +12,8 @@
 #define REFERENCE_KEYS    200
 #define REFERENCE_LEASES  12
 #define REFERENCE_CLIENTS 3
-#define REFERENCE_KEPT    128 /* answers of an origin that are remembered */
-#define REFERENCE_TOUCHED 512 /* changes of one operation */
+#define REFERENCE_KEPT    128 /* Results remembered per client. */
+#define REFERENCE_TOUCHED 512 /* Maximum changes per operation. */
 
 struct reference_version {
     uint64_t revision;
@@ -21,48 +21,49 @@ struct reference_version {
     uint64_t create_revision;
     uint64_t version;
     uint64_t lease;
-    uint64_t value; /* the seed of one (model_value); 0: the key was deleted */
+    uint64_t value; /* Seed of the value (see model_value()), or 0 for a tombstone. */
 };
 
 struct reference_key {
     struct fixture_key name;
     size_t count;
     size_t capacity;
-    struct reference_version *versions; /* ascending */
+    struct reference_version *versions; /* In ascending order of revision. */
 };
 
 struct reference_lease {
-    uint64_t id; /* 0: there is none */
+    uint64_t id; /* 0 marks an unused slot. */
     uint64_t ttl_s;
     uint64_t remaining_s;
     raft_index renewal_index;
 };
 
 struct reference_saved_result {
-    uint64_t seq; /* 0: none */
+    uint64_t seq; /* 0 marks an unused slot. */
     enum ms_result_code code;
     uint64_t revision;
-    uint64_t oldest_revision; /* the oldest revision that went into it */
+    uint64_t oldest_revision; /* Oldest revision that the result depends on. */
     uint8_t *body;
     size_t body_bytes;
 };
 
 struct reference_client {
     uint64_t watermark;
-    struct reference_saved_result results[REFERENCE_KEPT]; /* by seq */
+    /* Indexed by seq modulo the array size. */
+    struct reference_saved_result results[REFERENCE_KEPT];
 };
 
 struct reference {
-    struct reference_key keys[REFERENCE_KEYS]; /* in byte order */
+    struct reference_key keys[REFERENCE_KEYS]; /* Sorted by key. */
     struct reference_lease leases[REFERENCE_LEASES];
-    struct reference_client clients[REFERENCE_CLIENTS]; /* origin n is n + 1 */
-    struct ms_alarm alarms[MS_ALARMS_MAX];              /* as they came */
+    struct reference_client clients[REFERENCE_CLIENTS]; /* Element n belongs to client id n + 1. */
+    struct ms_alarm alarms[MS_ALARMS_MAX];              /* In order of activation. */
     size_t alarm_count;
     uint64_t revision;
     uint64_t compact_revision;
     uint64_t live;
 
-    /* Of the operation at hand. */
+    /* State of the current operation. */
     size_t touched_count;
     struct reference_key *touched[REFERENCE_TOUCHED];
     struct ms_result_writer body;
@@ -72,6 +73,7 @@ struct reference {
     uint8_t value[16384];
 };
 
+/* Compares two struct reference_key by name, for qsort(). */
 static inline int reference_compare(const void *a, const void *b)
 {
     const struct reference_key *left = a;
@@ -80,6 +82,7 @@ static inline int reference_compare(const void *a, const void *b)
     return ms_key_compare(left->name.data, left->name.bytes, right->name.data, right->name.bytes);
 }
 
+/* Initializes an empty model at revision 1. */
 static inline void reference_init(struct reference *reference)
 {
     memset(reference, 0, sizeof(*reference));
@@ -90,6 +93,7 @@ static inline void reference_init(struct reference *reference)
     qsort(reference->keys, REFERENCE_KEYS, sizeof(reference->keys[0]), reference_compare);
 }
 
+/* Frees the model's memory. */
 static inline void reference_fini(struct reference *reference)
 {
     for (size_t n = 0; n < REFERENCE_KEYS; n++) {
@@ -105,6 +109,7 @@ static inline void reference_fini(struct reference *reference)
 
 /* ---- versions ------------------------------------------------------------------------------ */
 
+/* Returns the model's record for `key`, or NULL if the key is not in the fixed key set. */
 static inline struct reference_key *reference_find(struct reference *reference, const uint8_t *key,
                                                    size_t key_bytes)
 {
@@ -128,7 +133,10 @@ static inline struct reference_key *reference_find(struct reference *reference, 
                : NULL;
 }
 
-/* What the key was at a revision (0: now); NULL: it was not there. */
+/*
+ * Returns the key's version at `revision` (0 for the current one), or NULL if the key did not
+ * exist.
+ */
 static inline const struct reference_version *reference_at(const struct reference_key *key,
                                                            uint64_t revision)
 {
@@ -142,6 +150,7 @@ static inline const struct reference_version *reference_at(const struct referenc
     return NULL;
 }
 
+/* Adds a version to a key as part of the current operation. */
 static inline void reference_add(struct reference *reference, struct reference_key *key,
                                  struct reference_version version)
 {
@@ -164,7 +173,7 @@ static inline void reference_add(struct reference *reference, struct reference_k
     key->versions[key->count++] = version;
 }
 
-/* The operation is over: its changes stay, as one revision, or go. */
+/* Ends the current operation. Commits its changes as one revision, or rolls them back. */
 static inline void reference_finish(struct reference *reference, bool commit)
 {
     if (commit) {
@@ -182,12 +191,13 @@ static inline void reference_finish(struct reference *reference, bool commit)
     reference->touched_count = 0;
 }
 
+/* Returns the current revision, including the changes of the current operation. */
 static inline uint64_t reference_now(const struct reference *reference)
 {
     return reference->revision + (reference->touched_count > 0);
 }
 
-/* The version as it is told; the value is in the reference's scratch until the next call. */
+/* Converts a version to a struct ms_kv. The value is valid until the next call. */
 static inline struct ms_kv reference_kv(struct reference *reference,
                                         const struct reference_key *key,
                                         const struct reference_version *version)
@@ -203,6 +213,7 @@ static inline struct ms_kv reference_kv(struct reference *reference,
                           .sub = version->sub};
 }
 
+/* Returns the lease with this id, or NULL. */
 static inline struct reference_lease *reference_lease(struct reference *reference, uint64_t id)
 {
     for (size_t i = 0; i < REFERENCE_LEASES; i++) {
@@ -215,6 +226,7 @@ static inline struct reference_lease *reference_lease(struct reference *referenc
 
 /* ---- compares ------------------------------------------------------------------------------ */
 
+/* Returns true if the three-way comparison result `order` satisfies the compare's relation. */
 static inline bool reference_relation_holds(const struct ms_compare *compare, int order)
 {
     switch (compare->relation) {
@@ -230,6 +242,7 @@ static inline bool reference_relation_holds(const struct ms_compare *compare, in
     return false;
 }
 
+/* Evaluates a compare for one version of a key. `version` is NULL for a missing key. */
 static inline bool reference_holds_for(struct reference *reference,
                                        const struct ms_compare *compare,
                                        const struct reference_key *key,
@@ -265,6 +278,7 @@ static inline bool reference_holds_for(struct reference *reference,
                                          ((int64_t)number < (int64_t)compare->number));
 }
 
+/* Evaluates a compare for all keys in its range. */
 static inline bool reference_holds(struct reference *reference, const struct ms_compare *compare)
 {
     bool any = false;
@@ -283,6 +297,10 @@ static inline bool reference_holds(struct reference *reference, const struct ms_
     return any || reference_holds_for(reference, compare, NULL, NULL);
 }
 
+/*
+ * Evaluates the compares of a transaction and its nested transactions, and records the outcomes in
+ * reference->decided.
+ */
 static inline void reference_decide(struct reference *reference, const struct ms_op *op)
 {
     const struct ms_op_list *list;
@@ -305,6 +323,7 @@ static inline void reference_decide(struct reference *reference, const struct ms
 
 #define REFERENCE_MUST(call) cr_assert_eq((call), MS_OK)
 
+/* Executes a put whose value is generated from `seed`. */
 static inline enum ms_result_code reference_put(struct reference *reference, const struct ms_op *op,
                                                 uint64_t seed)
 {
@@ -340,6 +359,7 @@ static inline enum ms_result_code reference_put(struct reference *reference, con
     return MS_RESULT_OK;
 }
 
+/* Executes a range delete. */
 static inline enum ms_result_code reference_delete(struct reference *reference,
                                                    const struct ms_op *op)
 {
@@ -368,7 +388,7 @@ static inline enum ms_result_code reference_delete(struct reference *reference,
     return MS_RESULT_OK;
 }
 
-/* For qsort, which has no context. */
+/* Global, because qsort() has no context argument. */
 static struct {
     const struct ms_op *op;
     struct reference *reference;
@@ -379,11 +399,13 @@ struct reference_found {
     const struct reference_version *version;
 };
 
+/* Returns -1, 0 or 1 if `a` is less than, equal to or greater than `b`. */
 static inline int reference_compare_numbers(uint64_t a, uint64_t b)
 {
     return (a > b) - (a < b);
 }
 
+/* Compares two range results in the sort order of reference_sorting.op, for qsort(). */
 static inline int reference_compare_found(const void *a, const void *b)
 {
     static uint8_t values[2][16384];
@@ -417,6 +439,7 @@ static inline int reference_compare_found(const void *a, const void *b)
     return order != 0 ? order : by_key;
 }
 
+/* Returns true if a version passes the revision filters of a range read. */
 static inline bool reference_passes(const struct ms_range_filter *filter,
                                     const struct reference_version *version)
 {
@@ -427,6 +450,7 @@ static inline bool reference_passes(const struct ms_range_filter *filter,
             version->create_revision <= filter->max_create_revision);
 }
 
+/* Executes a range read. */
 static inline enum ms_result_code reference_range(struct reference *reference,
                                                   const struct ms_op *op)
 {
@@ -480,7 +504,7 @@ static inline enum ms_result_code reference_range(struct reference *reference,
     return MS_RESULT_OK;
 }
 
-/* seed_of tells from which seed the value of a put was made (model_value). */
+/* Executes an operation. `seed_of` returns the seed of a put's value (see model_value()). */
 static inline enum ms_result_code reference_do(struct reference *reference, const struct ms_op *op,
                                                size_t *decided,
                                                uint64_t (*seed_of)(const struct ms_op *op))
@@ -513,6 +537,7 @@ static inline enum ms_result_code reference_do(struct reference *reference, cons
     return code;
 }
 
+/* Validates and executes an operation, and then commits it or rolls it back. */
 static inline enum ms_result_code reference_op(struct reference *reference, const struct ms_op *op,
                                                uint64_t (*seed_of)(const struct ms_op *op))
 {

@@ -1,5 +1,5 @@
 /*
- * rocks_home: which of several states counts, and what of the others goes.
+ * Tests which state the RocksDB state directory selects, and that the other states are removed.
  */
 #include "storaged/rocks/state_dir.h"
 
@@ -89,7 +89,7 @@ Test(rocks_state_dir, a_gracefully_closed_state_is_reopened)
     fixture_remove_dir(dir);
 }
 
-/* Runs part in a process that is killed behind it: nothing is flushed at its end. */
+/* Runs `part` in a child process that is then killed, so nothing is flushed at exit. */
 static void in_killed_process(void (*part)(const char *dir), const char *dir)
 {
     pid_t pid = fork();
@@ -114,7 +114,7 @@ static void make_state_and_begin_another(const char *dir)
 
     MUST(state_dir_reset(state_dir, &engine, err));
     put(engine, "old");
-    engine_close(engine); /* durable */
+    engine_close(engine); /* Closing makes the state durable. */
     MUST(state_dir_new_epoch(state_dir, &staged, err));
     MUST(state_dir_create_engine(state_dir, &staged, &other, err));
     MUST(engine_install_begin(other, &sink, err));
@@ -167,7 +167,9 @@ Test(rocks_state_dir, a_state_that_was_never_flushed_is_discarded)
     fixture_remove_dir(dir);
 }
 
-/* A crash between the last step of an installation and the removal of the state it replaces. */
+/*
+ * Simulates a crash after a snapshot installation has finished but before the old state is removed.
+ */
 Test(rocks_state_dir, the_newest_complete_state_is_used_and_others_are_removed)
 {
     const char *invalid_reason = NULL;

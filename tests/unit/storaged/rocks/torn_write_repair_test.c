@@ -1,18 +1,18 @@
 /*
- * rocks_tail: ends and damages of a log that the library itself has written.
+ * Tests the detection of torn writes and corruption in a log file written by RocksDB.
  */
 #include "storaged/rocks/torn_write_repair.h"
 #include "tests/unit/storaged/log_stores.h"
 
 #define LOG_BYTES_MAX (1u << 20)
 #define ENTRIES       6
-#define ENTRY_BYTES   20000 /* several in a block, and some over two */
+#define ENTRY_BYTES   20000 /* Some entries share a block, and some span two blocks. */
 
 struct log_file {
     char root[FIXTURE_PATH_BYTES];
-    char path[2 * FIXTURE_PATH_BYTES]; /* of the newest log */
+    char path[2 * FIXTURE_PATH_BYTES]; /* Path of the newest log file. */
     size_t bytes;
-    size_t ends[ENTRIES]; /* its length after each entry */
+    size_t ends[ENTRIES]; /* File length after each entry. */
     uint8_t data[LOG_BYTES_MAX];
 };
 
@@ -52,7 +52,7 @@ static void load(struct log_file *log)
     (void)close(fd);
 }
 
-/* What the library has on disk while a store is open. */
+/* Writes entries and loads RocksDB's log file as it is while the store is open. */
 static void write_log(struct log_file *log)
 {
     static uint8_t data[ENTRY_BYTES];
@@ -70,7 +70,7 @@ static void write_log(struct log_file *log)
         cr_assert_eq(log_store_sync(opened, NULL), MS_OK);
         log->ends[i - 1] = file_bytes(log->path);
     }
-    load(log); /* before the end of the store flushes it */
+    load(log); /* Load the file before closing the store flushes it. */
     log_store_destroy(opened);
 }
 
@@ -90,7 +90,7 @@ Test(rocks_tail, a_short_log_is_torn_and_a_complete_log_is_not)
     fixture_remove_dir(log.root);
 }
 
-/* Any hole in the last write is an end, one in a write before it is damage. */
+/* A hole in the last write is a torn write. A hole in an earlier write is corruption. */
 Test(rocks_tail, a_hole_is_a_torn_write_only_in_the_last_write)
 {
     static struct log_file log;
@@ -111,7 +111,9 @@ Test(rocks_tail, a_hole_is_a_torn_write_only_in_the_last_write)
     fixture_remove_dir(log.root);
 }
 
-/* Several writes may be torn, but not more than can have waited for one sync. */
+/*
+ * ROCKS_TORN_WRITE_MULTIPLE truncates several writes, but at most ROCKS_TORN_WRITE_BYTES_MAX bytes.
+ */
 Test(rocks_tail, multiple_rule_truncates_everything_after_a_hole)
 {
     static struct log_file log;
@@ -133,7 +135,7 @@ Test(rocks_tail, multiple_rule_truncates_everything_after_a_hole)
     fixture_remove_dir(log.root);
 }
 
-/* Looking changes nothing; the next start cuts what is torn, and only that. */
+/* A read-only open modifies nothing. The next normal open truncates only the torn write. */
 Test(rocks_tail, read_only_open_reports_a_torn_write_without_repairing_it)
 {
     static struct log_file log;

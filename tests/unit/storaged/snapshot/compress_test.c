@@ -1,5 +1,5 @@
 /*
- * snapshot_pack: in and out again, in vain, and bytes that nobody packed.
+ * Tests for chunk compression: round trips, incompressible data and invalid input.
  */
 #include "storaged/snapshot/compress.h"
 
@@ -27,7 +27,7 @@ static void clean_up(void)
 
 TestSuite(snapshot_compress, .init = set_up, .fini = clean_up);
 
-/* Fills the payload with one of a few letters (or all bytes) in an order of no meaning. */
+/* Fills the payload with pseudo-random bytes from an alphabet of the given size. */
 static void fill(unsigned letters)
 {
     uint32_t random = 1;

@@ -1,6 +1,6 @@
 /*
- * fixture: a memory engine with some content, the snapshots taken of it, and copies made
- * of those.
+ * Test fixture: a memory engine with random content, its snapshot directory, and helpers that
+ * install snapshots into a second engine.
  */
 #ifndef METASTORE_TESTS_UNIT_STORAGED_SNAPSHOT_FIXTURE_H
 #define METASTORE_TESTS_UNIT_STORAGED_SNAPSHOT_FIXTURE_H
@@ -21,6 +21,7 @@ struct world {
     struct fixture_random random;
 };
 
+/* Creates an empty memory engine and a snapshot directory. test labels the random seed. */
 static inline void world_init(struct world *world, const char *test)
 {
     *world = (struct world){.random = fixture_random_init(test)};
@@ -34,6 +35,7 @@ static inline void world_init(struct world *world, const char *test)
     MUST(snapshot_files_open(world->snap, &world->files, err));
 }
 
+/* Closes the engine and removes the fixture's directory. */
 static inline void world_fini(struct world *world)
 {
     snapshot_files_close(world->files);
@@ -42,6 +44,7 @@ static inline void world_fini(struct world *world)
     fixture_remove_dir(world->dir);
 }
 
+/* Applies count random puts and deletes. */
 static inline void write_some(struct world *world, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
@@ -66,6 +69,7 @@ static inline void write_some(struct world *world, size_t count)
     }
 }
 
+/* Compacts the history to revision and runs the given number of physical compaction steps. */
 static inline void compact_to(struct world *world, uint64_t revision, size_t steps)
 {
     bool more;
@@ -77,6 +81,7 @@ static inline void compact_to(struct world *world, uint64_t revision, size_t ste
     }
 }
 
+/* Applies a configuration with a single voter. */
 static inline void set_conf(struct world *world)
 {
     struct ms_conf_state conf = {.member_count = 1};
@@ -96,6 +101,7 @@ static inline void set_conf(struct world *world)
     MUST(apply_entries(world->apply, &entry, 1, &result, &count, err));
 }
 
+/* Writes a snapshot of the engine and adds it to the snapshot list. */
 static inline struct snapshot_file take_snapshot(struct world *world)
 {
     struct engine_snapshot *snapshot;
@@ -108,6 +114,7 @@ static inline struct snapshot_file take_snapshot(struct world *world)
     return file;
 }
 
+/* Loads a snapshot into a new engine and returns the status. Sets *copy to NULL on failure. */
 static inline int install(struct world *world, const struct snapshot_file *file,
                           struct engine **copy, struct ms_err *cause)
 {
@@ -125,6 +132,7 @@ static inline int install(struct world *world, const struct snapshot_file *file,
     return rc;
 }
 
+/* Callback that adds a record's name and value to the hash in ctx. */
 static inline int hash_record(void *ctx, const uint8_t *name, size_t name_bytes,
                               const uint8_t *value, size_t value_bytes, struct ms_err *err)
 {
@@ -140,7 +148,10 @@ static inline int hash_record(void *ctx, const uint8_t *name, size_t name_bytes,
     return MS_OK;
 }
 
-/* Equal at every readable revision up to one, in records, and in the configuration. */
+/*
+ * Asserts that two engines have the same records, the same configuration, and the same hashes at
+ * sampled revisions up to revision.
+ */
 static inline void expect_equal(struct engine *a, struct engine *b, uint64_t revision)
 {
     static uint8_t conf_a[MS_CONF_STATE_BYTES_MAX];

@@ -1,5 +1,6 @@
 /*
- * snapshot_in: a raftd of our own that receives snapshots from a leader, sound, damaged or cut.
+ * Tests for snapshot_incoming. The test acts as raftd and delivers valid, corrupt and truncated
+ * snapshots.
  */
 #include <fcntl.h>
 #include <signal.h>
@@ -13,7 +14,7 @@
 #include "tests/unit/storaged/engine_fixture.h"
 #include "tests/unit/storaged/link_fixture.h"
 
-/* The leader's store and its snapshot; and the directory that receives. */
+/* The leader's store and snapshot, and the directory of the receiving node. */
 struct world {
     char dir[256];
     char memory[280];
@@ -28,7 +29,7 @@ struct world {
     struct fixture_random random;
 };
 
-/* Values that no compression would shrink, so that the snapshot has many chunks. */
+/* Writes incompressible values so that the snapshot has many chunks. */
 static void write_values(struct engine *engine, struct apply *apply, size_t count)
 {
     struct fixture_random random = {.state = 1};
@@ -115,7 +116,7 @@ static void world_fini(struct world *world)
     fixture_remove_dir(world->dir);
 }
 
-/* The next SNAP_PROGRESS. */
+/* Waits for the next SNAP_PROGRESS message and returns it. */
 static struct ms_snap_progress next_progress(struct world *world)
 {
     struct ms_snap_progress progress = {0};
@@ -149,7 +150,10 @@ static struct ms_snap_progress begin(struct world *world, uint64_t transfer)
     return progress;
 }
 
-/* Sends up to end in random pieces. Returns the last progress: of that much, or with a status. */
+/*
+ * Sends the snapshot up to offset end in chunks of random size. Returns the last progress message,
+ * which either reaches end or reports an error.
+ */
 static struct ms_snap_progress feed(struct world *world, struct ms_snap_progress progress,
                                     uint64_t end)
 {
@@ -249,7 +253,7 @@ Test(snapshot_in, interrupted_transfer_resumes_after_last_valid_chunk)
     world_fini(&world);
 }
 
-/* Power fails: what was in the page cache only is zeros, or something else. */
+/* After a power failure, data that was only in the page cache can be zeros or garbage. */
 Test(snapshot_in, corrupt_partial_file_is_truncated)
 {
     struct ms_snap_progress progress;
@@ -307,12 +311,12 @@ Test(snapshot_in, snapshot_that_differs_from_announcement_is_rejected)
     world.file.index++;
     cr_assert_eq(feed_all(&world, 1).status, MS_ECORRUPT);
     world.file = original;
-    world.file.size_bytes -= 10; /* it ends in the middle */
+    world.file.size_bytes -= 10; /* The announced size cuts the snapshot short. */
     cr_assert_eq(feed_all(&world, 2).status, MS_ECORRUPT);
     world.file = original;
     world.data = realloc(world.data, original.size_bytes + 10);
     memset(world.data + original.size_bytes, 0, 10);
-    world.file.size_bytes += 10; /* and something behind the end */
+    world.file.size_bytes += 10; /* The announced size includes trailing bytes. */
     cr_assert_eq(feed_all(&world, 3).status, MS_ECORRUPT);
     world.file = original;
     cr_assert_eq(feed_all(&world, 4).complete, 1);
@@ -339,7 +343,7 @@ Test(snapshot_in, gap_or_overflow_fails_the_transfer)
     write = (struct ms_snap_write){.transfer = 3};
     snapshot_incoming_write(world.in, &write, zeros, 101);
     cr_assert_eq(next_progress(&world).status, MS_EINVAL, "beyond the size");
-    /* Late words of a transfer that is over are nobody's business. */
+    /* Late messages for a finished transfer are ignored. */
     snapshot_incoming_write(world.in, &write, zeros, 10);
     snapshot_incoming_abandon(world.in, &(struct ms_snap_abandon){.transfer = 2});
     cr_assert_eq(feed_all(&world, 4).complete, 1);
@@ -384,14 +388,19 @@ Test(snapshot_in, full_disk_is_reported_and_retry_succeeds)
     world_fini(&world);
 }
 
-/* A child receives and is killed at any moment, again and again, until it has come to the end. */
+/*
+ * Repeatedly runs the transfer in a child process and kills it at a random time, until the transfer
+ * completes. Returns the number of kills.
+ */
 static unsigned kill_until_complete(struct world *world)
 {
     bool complete = false;
     unsigned kills = 0;
 
     while (!complete) {
-        /* However slow the disk is, the time it takes is reached before long. */
+        /*
+         * The delay grows with each kill, so the transfer eventually completes even on a slow disk.
+         */
         uint64_t max_delay_us = 2000 + 50 * (uint64_t)kills + 2 * (uint64_t)kills * kills;
         useconds_t delay_us = (useconds_t)fixture_below(&world->random, max_delay_us);
         int status;

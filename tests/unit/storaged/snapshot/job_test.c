@@ -1,5 +1,5 @@
 /*
- * job_test: out of one engine and into another, through files; which of those are kept.
+ * Tests for writing snapshot files, installing them into another engine, and snapshot retention.
  */
 #include <fcntl.h>
 #include <poll.h>
@@ -9,7 +9,10 @@
 #include "storaged/snapshot/job.h"
 #include "tests/unit/storaged/snapshot/fixture.h"
 
-/* A copy is the original: data, history, answers, configuration; and it goes on like it. */
+/*
+ * An installed snapshot has the same keys, history, operation results and configuration as the
+ * original, and applies later entries identically.
+ */
 Test(snapshot, copy_equals_the_original)
 {
     struct world world;
@@ -22,7 +25,7 @@ Test(snapshot, copy_equals_the_original)
     world_init(&world, "copy_equals_the_original");
     set_conf(&world);
     write_some(&world, 3000);
-    compact_to(&world, 1000, 3); /* physically half-way */
+    compact_to(&world, 1000, 3); /* Leave physical compaction unfinished. */
     write_some(&world, 100);
     file = take_snapshot(&world);
     MUST(install(&world, &file, &copy, err));
@@ -30,7 +33,7 @@ Test(snapshot, copy_equals_the_original)
     engine_meta(copy, &right);
     cr_assert_eq(memcmp(&left, &right, sizeof(left)), 0);
     expect_equal(world.engine, copy, left.revision);
-    /* The same entries lead both of them to the same place again, compaction included. */
+    /* Applying the same entries, including a compaction, must give both engines the same state. */
     MUST(apply_create(copy, &apply, err));
     {
         struct fixture_random before = world.random;
@@ -71,7 +74,7 @@ Test(snapshot, empty_store_round_trips)
     world_fini(&world);
 }
 
-/* The job writes the state of its start, while the owner goes on writing and compacting. */
+/* The job writes the state as of its start, while the owner thread keeps writing and compacting. */
 Test(snapshot, captures_the_state_at_job_start)
 {
     static struct snapshot_outcome outcome;
@@ -111,7 +114,7 @@ Test(snapshot, captures_the_state_at_job_start)
         write_some(&world, 10);
     }
     MUST(snapshot_job_start(job, NULL, err));
-    snapshot_job_destroy(job); /* gives it up */
+    snapshot_job_destroy(job); /* Cancels the running job. */
     world_fini(&world);
 }
 
@@ -129,7 +132,10 @@ static size_t count_files(const char *dir, const char *suffix)
     return strtoul(line, NULL, 10);
 }
 
-/* Two stay; a partial one goes at the next start; one of the same state is not written again. */
+/*
+ * Only the newest snapshots are retained. Temporary files are removed on open, and an existing
+ * snapshot is not written again.
+ */
 Test(snapshot, files_are_kept_and_removed)
 {
     struct engine_snapshot *snapshot;
@@ -199,7 +205,7 @@ Test(snapshot, files_not_contiguous_with_the_log_are_trimmed)
     world_fini(&world);
 }
 
-/* A file under another one's name is not taken for it. */
+/* A snapshot file whose name does not match its header is rejected. */
 Test(snapshot, file_name_must_match_header)
 {
     struct snapshot_file file;
@@ -227,7 +233,7 @@ Test(snapshot, file_name_must_match_header)
     world_fini(&world);
 }
 
-/* Without room on disk: a status, nothing left behind, and the next one works. */
+/* On a full disk the write fails with MS_ENOSPC and leaves no file, and the next write succeeds. */
 Test(snapshot, full_disk_leaves_no_partial_file)
 {
     struct engine_snapshot *snapshot;
@@ -255,7 +261,7 @@ Test(snapshot, full_disk_leaves_no_partial_file)
     world_fini(&world);
 }
 
-/* ---- content that contradicts itself ---- */
+/* ---- inconsistent content ---- */
 
 static const struct ms_kv some_kv = {
     .key = (const uint8_t *)"k",
@@ -290,33 +296,33 @@ Test(snapshot, inconsistent_content_is_rejected)
     world_init(&world, "inconsistent_content_is_rejected");
     info.meta = (struct ms_store_meta){.applied = 1, .revision = 2, .keys = 1};
 
-    copy = begin_install(&world, &sink); /* a stamp without its change */
+    copy = begin_install(&world, &sink); /* A key revision without a matching change. */
     MUST(sink.key(sink.ctx, (const uint8_t *)"k", 1, &rev, 1, err));
     cr_assert_eq(engine_install_finish(copy, &info, NULL), MS_ECORRUPT);
     engine_close(copy);
 
-    copy = begin_install(&world, &sink); /* keys that go backwards */
+    copy = begin_install(&world, &sink); /* Keys out of order. */
     MUST(sink.key(sink.ctx, (const uint8_t *)"k", 1, &rev, 1, err));
     cr_assert_eq(sink.key(sink.ctx, (const uint8_t *)"a", 1, &rev, 1, NULL), MS_ECORRUPT);
     engine_close(copy);
 
-    copy = begin_install(&world, &sink); /* the same stamp twice */
+    copy = begin_install(&world, &sink); /* A duplicate key revision. */
     MUST(sink.key(sink.ctx, (const uint8_t *)"k", 1, &rev, 1, err));
     cr_assert_eq(sink.key(sink.ctx, (const uint8_t *)"k", 1, &rev, 1, NULL), MS_ECORRUPT);
     engine_close(copy);
 
-    copy = begin_install(&world, &sink); /* a change twice */
+    copy = begin_install(&world, &sink); /* A duplicate change. */
     MUST(sink.change(sink.ctx, &change, err));
     cr_assert_eq(sink.change(sink.ctx, &change, NULL), MS_ECORRUPT);
     engine_close(copy);
 
-    copy = begin_install(&world, &sink); /* newer than the whole */
+    copy = begin_install(&world, &sink); /* A change newer than the store revision. */
     MUST(sink.key(sink.ctx, (const uint8_t *)"k", 1, &rev, 1, err));
     MUST(sink.change(sink.ctx, &change, err));
     info.meta.revision = 1;
     cr_assert_eq(engine_install_finish(copy, &info, NULL), MS_ECORRUPT);
     info.meta.revision = 2;
-    info.meta.keys = 2; /* another number of keys */
+    info.meta.keys = 2; /* A wrong key count. */
     cr_assert_eq(engine_install_finish(copy, &info, NULL), MS_ECORRUPT);
     info.meta.keys = 1;
     MUST(engine_install_finish(copy, &info, err));

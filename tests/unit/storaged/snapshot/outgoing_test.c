@@ -1,5 +1,5 @@
 /*
- * snapshot_out: a raftd of our own that reads snapshots.
+ * Tests for snapshot_outgoing. The test acts as raftd and reads snapshots.
  */
 #include <fcntl.h>
 #include <poll.h>
@@ -22,7 +22,7 @@ struct world {
     struct ms_link remote_end;
 };
 
-/* A log of which only the size is asked. */
+/* Size reported by the fake log, which implements only disk_bytes. */
 static uint64_t log_bytes;
 
 static uint64_t disk_bytes(struct log_store *store, raft_index index)
@@ -61,7 +61,7 @@ static void world_fini(struct world *world)
     fixture_remove_dir(world->dir);
 }
 
-/* A few writes, and a snapshot of them. */
+/* Applies a few writes and takes a snapshot. */
 static struct snapshot_file make_snapshot(struct world *world)
 {
     struct engine_snapshot *snapshot;
@@ -205,7 +205,7 @@ Test(snapshot_out, sessions_are_bounded)
     world_fini(&world);
 }
 
-/* A ring without room costs nothing: the answer is given when there is some. */
+/* A full ring loses no response. The response is sent once the ring has space. */
 Test(snapshot_out, full_ring_only_delays_responses)
 {
     struct ms_snap_read read = {.session = 1, .len_bytes = 1000};
@@ -237,7 +237,7 @@ Test(snapshot_out, full_ring_only_delays_responses)
     world_fini(&world);
 }
 
-/* What is on the disk, not what a session or the list says. */
+/* Corrupts one byte of the snapshot file on disk. */
 static void corrupt_file(const struct world *world, const struct snapshot_file *file)
 {
     char path[sizeof(world->snap) + SNAPSHOT_NAME_BYTES];
@@ -254,7 +254,10 @@ static void corrupt_file(const struct world *world, const struct snapshot_file *
     (void)close(fd);
 }
 
-/* A member says that it cannot read the snapshot of the session; waits until it was looked at. */
+/*
+ * Simulates a follower's report that the session's snapshot is corrupt, and waits for the
+ * verification.
+ */
 static void report_corruption(struct world *world, uint64_t session)
 {
     struct pollfd verified = {.fd = snapshot_outgoing_fd(world->out), .events = POLLIN};
@@ -299,7 +302,10 @@ Test(snapshot_out, corrupt_snapshot_is_no_longer_served)
     world_fini(&world);
 }
 
-/* Whoever gets a backup does not read it before it is needed. */
+/*
+ * A backup may not be read until it is needed for a restore, so it is verified before it is handed
+ * out.
+ */
 Test(snapshot_out, backup_is_verified_each_time)
 {
     struct pollfd verified = {.events = POLLIN};
@@ -323,7 +329,7 @@ Test(snapshot_out, backup_is_verified_each_time)
     world_fini(&world);
 }
 
-/* A member that takes nothing, or too slowly, does not keep the log for ever. */
+/* A stalled or slow follower must not block log compaction forever. */
 Test(snapshot_out, log_is_kept_for_a_session_up_to_a_bound)
 {
     struct snapshot_file file;

@@ -1,6 +1,6 @@
 /*
- * reader_test: snapshots as bytes: chunks packed and plain, formats old and yet unknown,
- * and damage anywhere.
+ * Tests for the snapshot reader: compressed and uncompressed chunks, old and unknown formats, and
+ * corruption.
  */
 #include "storaged/snapshot/reader.h"
 
@@ -13,7 +13,7 @@
 #include "storaged/snapshot/compress.h"
 #include "tests/unit/storaged/snapshot/fixture.h"
 
-/* ---- damage ---- */
+/* ---- corruption ---- */
 
 static int ignore_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
                          size_t value_bytes, struct ms_err *err)
@@ -65,7 +65,7 @@ static int read_bytes(void *ctx, uint8_t *dst, size_t len_bytes, size_t *got, st
     return MS_OK;
 }
 
-/* Reads a whole snapshot from memory, looking at nothing but its form. */
+/* Parses a whole snapshot from memory, checking only its format. */
 static int read_through(const uint8_t *data, size_t len_bytes, struct ms_err *cause)
 {
     static struct engine_snapshot_info info;
@@ -101,7 +101,10 @@ static uint8_t *load_file(const struct world *world, const struct snapshot_file 
     return data;
 }
 
-/* Cut anywhere, continued, or with any bit turned: found out, and the place is named. */
+/*
+ * Truncation, trailing data and bit flips are detected at any offset, and the error includes an
+ * offset.
+ */
 Test(snapshot_reader, corruption_is_detected_at_any_offset)
 {
     struct snapshot_file file;
@@ -134,9 +137,9 @@ Test(snapshot_reader, corruption_is_detected_at_any_offset)
     world_fini(&world);
 }
 
-/* ---- forms of chunks ---- */
+/* ---- chunk encodings ---- */
 
-/* The stream inside all chunks, heap. */
+/* Returns the concatenated, decompressed payloads of all chunks. The caller frees the result. */
 static uint8_t *stream_of(const uint8_t *data, size_t len_bytes, size_t *stream_bytes,
                           size_t *compressed_chunks)
 {
@@ -170,7 +173,7 @@ static uint8_t *stream_of(const uint8_t *data, size_t len_bytes, size_t *stream_
     return stream;
 }
 
-/* Chunks as they are around a stream, heap. */
+/* Splits a stream into uncompressed chunks. The caller frees the result. */
 static uint8_t *frame_stream(const uint8_t *stream, size_t stream_bytes, size_t *len_bytes)
 {
     uint8_t *framed = malloc(stream_bytes +
@@ -191,7 +194,7 @@ static uint8_t *frame_stream(const uint8_t *stream, size_t stream_bytes, size_t 
     return framed;
 }
 
-/* What the format before had: no name of an engine, chunks as they are. */
+/* Converts a snapshot to format 1, which has no engine name and no compression. */
 static uint8_t *make_uncompressed(const uint8_t *data, size_t len_bytes, size_t *out_bytes)
 {
     const size_t engine_name_end = SNAPSHOT_HEADER_BYTES + SNAPSHOT_ENGINE_NAME_BYTES;
@@ -227,7 +230,7 @@ static void write_file(const struct world *world, struct snapshot_file *file, co
     file->size_bytes = len_bytes;
 }
 
-/* What compresses is packed, and comes out as it went in. */
+/* Compressible content is stored compressed and can be read back. */
 Test(snapshot_reader, chunks_are_compressed_where_that_makes_them_smaller)
 {
     struct snapshot_file file;
@@ -284,7 +287,7 @@ Test(snapshot_reader, previous_format_is_still_readable)
     world_fini(&world);
 }
 
-/* A packed chunk in a stream that says it has none, and formats that are yet to come. */
+/* The reader rejects a compressed chunk in format 1, and rejects future format versions. */
 Test(snapshot_reader, format_version_is_enforced)
 {
     struct snapshot_file file;
@@ -324,7 +327,7 @@ Test(snapshot_reader, format_version_is_enforced)
     world_fini(&world);
 }
 
-/* A few bytes that would become more than a chunk are refused before they do. */
+/* A small chunk that would decompress to more than SNAPSHOT_CHUNK_BYTES is rejected. */
 Test(snapshot_reader, decompression_bomb_is_rejected)
 {
     static const size_t sizes[] = {SNAPSHOT_CHUNK_BYTES + 1, 64 << 20};
@@ -349,7 +352,7 @@ Test(snapshot_reader, decompression_bomb_is_rejected)
     }
 }
 
-/* Values larger than a chunk go through whole. */
+/* Values larger than a chunk survive a round trip. */
 Test(snapshot_reader, items_may_span_chunks)
 {
     static uint8_t value[900000];

@@ -1,5 +1,5 @@
 /*
- * received_files: what stays, what goes, and what the log may depend on.
+ * Tests for the retention, removal, claiming and adoption of received snapshot files.
  */
 #include <fcntl.h>
 
@@ -40,7 +40,7 @@ static struct snapshot_file file_of(raft_index index)
     return (struct snapshot_file){.index = index, .term = 3, .size_bytes = 4};
 }
 
-/* A beginning, and if complete all of it. */
+/* Writes a partial file, and completes it if complete is true. */
 static void receive(struct world *world, raft_index index, bool complete)
 {
     const struct snapshot_file file = file_of(index);

@@ -1,5 +1,5 @@
 /*
- * orders_test: snapshots that an administrator asks a whole storaged for.
+ * Tests for administrators' snapshot requests, run against a complete storaged node.
  */
 #include <signal.h>
 #include <sys/resource.h>
@@ -20,7 +20,7 @@ static void request_snapshot(struct node_fixture *f, uint64_t request, raft_inde
     store_node_take_snapshot(f->node, &message);
 }
 
-/* Lets the node work until so many orders have been answered. */
+/* Runs the node until the total number of responses reaches the given count. */
 static void await_responses(struct node_fixture *f, unsigned responses)
 {
     struct ms_instant deadline = ms_clock_add_ms(ms_clock_now(), WAIT_TIMEOUT_MS);
@@ -36,7 +36,7 @@ static void await_responses(struct node_fixture *f, unsigned responses)
     cr_assert_eq(f->taken + f->failed, responses);
 }
 
-/* Whatever the node has to say to raftd and apid: it is not what is tested here. */
+/* Discards the node's messages to raftd or apid, which these tests do not check. */
 static void drain(struct ms_link *link)
 {
     struct ms_ipc_message message;
@@ -47,7 +47,7 @@ static void drain(struct ms_link *link)
     ms_link_flush(link);
 }
 
-/* Makes the next entry durable and has it applied. */
+/* Appends the next log entry durably and applies it. */
 static void put(struct node_fixture *f, uint64_t number)
 {
     fixture_append(f, number);
@@ -78,7 +78,7 @@ static int read_fd(void *ctx, uint8_t *dst, size_t len_bytes, size_t *got, struc
     return MS_OK;
 }
 
-/* What the descriptor of the last answer reads is of that index. */
+/* Asserts that the descriptor in the last response is a snapshot at the given index. */
 static void expect_snapshot(struct node_fixture *f, raft_index index)
 {
     struct engine_snapshot_info *info = malloc(sizeof(*info));
@@ -125,7 +125,9 @@ Test(snapshot_orders, request_gets_a_current_snapshot)
     fixture_fini(&f);
 }
 
-/* One that is being written when the order comes may be older than the order. */
+/*
+ * A snapshot that is already being written when a request arrives may be too old for that request.
+ */
 Test(snapshot_orders, concurrent_requests_each_get_a_recent_enough_snapshot)
 {
     struct node_fixture f;
@@ -134,7 +136,7 @@ Test(snapshot_orders, concurrent_requests_each_get_a_recent_enough_snapshot)
     connect(&f);
     put(&f, 1);
     request_snapshot(&f, 1, 0);
-    fixture_run_until_idle(&f); /* begins it */
+    fixture_run_until_idle(&f); /* Starts writing the first snapshot. */
     put(&f, 2);
     for (uint64_t request = 2; request <= 5; request++) {
         request_snapshot(&f, request, 0);
@@ -169,7 +171,7 @@ Test(snapshot_orders, request_waits_for_its_index_until_the_deadline)
     fixture_fini(&f);
 }
 
-/* Entry 3 is in the log, and nobody says that it is committed. */
+/* Entry 3 is in the log but is not known to be committed. */
 Test(snapshot_orders, backup_with_log_suffix_is_a_separate_file)
 {
     const struct ms_control_take_snapshot message = {.request = 2, .with_log = 1};
@@ -226,7 +228,10 @@ Test(snapshot_orders, requests_over_the_limit_are_rejected)
     fixture_fini(&f);
 }
 
-/* A log that cannot make its spare segments has snapshots begun that nobody has ordered. */
+/*
+ * Waits until the WAL has preallocated its spare segments. If preallocation failed, the node would
+ * start snapshots that the test did not request.
+ */
 static void await_spare_segments(const struct node_fixture *f)
 {
     const struct ms_instant deadline = ms_clock_add_ms(ms_clock_now(), WAIT_TIMEOUT_MS);
@@ -241,7 +246,10 @@ static void await_spare_segments(const struct node_fixture *f)
     }
 }
 
-/* A full disk is told to whoever waits; with room again the next order is carried out at once. */
+/*
+ * A full disk fails the pending request. Once space is available, the next request succeeds
+ * immediately.
+ */
 Test(snapshot_orders, full_disk_is_reported)
 {
     struct node_fixture f;

@@ -1,6 +1,6 @@
 /*
- * fixture: logs of small segments whose entries say what they are, to see whether they still
- * do.
+ * Test fixture for WALs with small segments. Each entry's contents are derived from its index, so
+ * they can be verified.
  */
 #ifndef METASTORE_TESTS_UNIT_STORAGED_WAL_FIXTURE_H
 #define METASTORE_TESTS_UNIT_STORAGED_WAL_FIXTURE_H
@@ -16,17 +16,20 @@ struct wal_fixture {
     char dir[FIXTURE_PATH_BYTES + 8];
 };
 
+/* Creates a temporary directory for a WAL. */
 static inline void wal_fixture_init(struct wal_fixture *f)
 {
     fixture_make_dir(f->root);
     (void)snprintf(f->dir, sizeof(f->dir), "%s/wal", f->root);
 }
 
+/* Removes the temporary directory. */
 static inline void wal_fixture_fini(struct wal_fixture *f)
 {
     fixture_remove_dir(f->root);
 }
 
+/* Opens a WAL with small segments and returns the status of wal_open(). */
 static inline int wal_fixture_open_with(const char *dir, bool verify_all, const struct disk_io *io,
                                         struct log_store **out, struct wal_report *report,
                                         struct ms_err *err)
@@ -37,6 +40,7 @@ static inline int wal_fixture_open_with(const char *dir, bool verify_all, const 
     return wal_open(&options, out, report, err);
 }
 
+/* Opens a WAL with full verification and asserts success. */
 static inline struct log_store *wal_fixture_open(const char *dir, struct wal_report *report)
 {
     struct log_store *store = NULL;
@@ -47,6 +51,7 @@ static inline struct log_store *wal_fixture_open(const char *dir, struct wal_rep
     return store;
 }
 
+/* Returns the store's durable state. */
 static inline struct log_state wal_fixture_state(struct log_store *store)
 {
     struct log_state state;
@@ -55,7 +60,7 @@ static inline struct log_state wal_fixture_state(struct log_store *store)
     return state;
 }
 
-/* Entry i says so itself, so that a reader can check it. */
+/* Stages an entry of `len` bytes whose contents are derived from `index`. */
 static inline void wal_fixture_put(struct log_store *store, raft_index index, size_t len)
 {
     static char text[1 << 15];
@@ -66,6 +71,7 @@ static inline void wal_fixture_put(struct log_store *store, raft_index index, si
     cr_assert_eq(fixture_put(store, index, 1, text), MS_OK);
 }
 
+/* Entry callback that asserts an entry's index and contents. */
 static inline bool wal_fixture_check_entry(void *ctx, const struct log_entry *entry)
 {
     raft_index *next = ctx;
@@ -78,6 +84,7 @@ static inline bool wal_fixture_check_entry(void *ctx, const struct log_entry *en
     return true;
 }
 
+/* Asserts that all entries in the log have the expected contents. */
 static inline void wal_fixture_check(struct log_store *store)
 {
     struct log_state state = wal_fixture_state(store);
@@ -91,7 +98,7 @@ static inline void wal_fixture_check(struct log_store *store)
     cr_assert_eq(next, state.last_index + 1);
 }
 
-/* A log of some segments: one entry per batch. Returns the last index. */
+/* Writes a log of `count` entries, one per batch. Returns the last index. */
 static inline raft_index wal_fixture_make_log(const char *dir, raft_index count, size_t len)
 {
     struct log_store *store = wal_fixture_open(dir, NULL);
@@ -104,6 +111,7 @@ static inline raft_index wal_fixture_make_log(const char *dir, raft_index count,
     return count;
 }
 
+/* Opens a segment file and returns its descriptor, or -1. */
 static inline int wal_fixture_open_file(const char *dir, uint64_t sequence, int flags)
 {
     char path[FIXTURE_PATH_BYTES + 64];

@@ -1,5 +1,5 @@
 /*
- * wal_recover: what opening makes of torn tails, flipped bits, and missing and foreign files.
+ * Tests WAL recovery with torn writes, flipped bits, missing files and unexpected files.
  */
 #include <sys/stat.h>
 #include <xxhash.h>
@@ -18,7 +18,7 @@ static void flip_bit(const char *dir, uint64_t sequence, uint64_t offset)
     (void)close(fd);
 }
 
-/* The newest segment with batches, and the offset of its last one. */
+/* Finds the newest segment that has batches, and the offset of its last batch. */
 static void find_last_batch(const char *dir, uint64_t *sequence, uint64_t *offset)
 {
     static uint8_t data[SEGMENT];
@@ -49,7 +49,7 @@ static void find_last_batch(const char *dir, uint64_t *sequence, uint64_t *offse
     cr_assert_neq(*sequence, 0);
 }
 
-/* All bytes of all files, to see whether anything was changed. */
+/* Hashes the names and contents of all files, to detect modifications. */
 static uint64_t fingerprint(const char *path)
 {
     DIR *dir = opendir(path);
@@ -75,7 +75,10 @@ static uint64_t fingerprint(const char *path)
     return sum;
 }
 
-/* Opening must fail, name what, and change nothing. */
+/*
+ * Asserts that opening fails with `status`, that the message contains expected_text, and that no
+ * file is modified.
+ */
 static void expect_rejected(const char *dir, int status, const char *expected_text)
 {
     for (int verify_all = 1; verify_all >= 0; verify_all--) {
@@ -85,7 +88,7 @@ static void expect_rejected(const char *dir, int status, const char *expected_te
         int rc = wal_fixture_open_with(dir, verify_all != 0, NULL, &store, NULL, &err);
 
         if (rc == MS_OK && verify_all == 0) {
-            log_store_destroy(store); /* a quick start looks at less */
+            log_store_destroy(store); /* A quick start checks less and may succeed. */
             return;
         }
         cr_assert_eq(rc, status, "got %d (%s)", rc, err.text);
@@ -94,7 +97,7 @@ static void expect_rejected(const char *dir, int status, const char *expected_te
     }
 }
 
-/* ---- the tail ------------------------------------------------------------------------------- */
+/* ---- torn writes --------------------------------------------------------------------------- */
 
 enum tear {
     TEAR_TRUNCATED,
@@ -143,7 +146,7 @@ static void tear_at(struct wal_fixture *f, uint64_t tear_offset, enum tear how)
     fixture_remove_dir(copy);
 }
 
-/* What is cut must be cut wherever the power went, down to the byte. */
+/* Tears the last batch at each offset in [from, to) and checks that recovery truncates it. */
 static void tear_range(uint64_t from, uint64_t to, uint64_t step)
 {
     struct wal_fixture f;
@@ -185,7 +188,8 @@ Test(wal_recover, a_file_truncated_after_the_last_batch_is_extended)
     (void)wal_fixture_make_log(f.dir, 20, 100);
     find_last_batch(f.dir, &sequence, &offset);
     fd = wal_fixture_open_file(f.dir, sequence, O_RDWR);
-    cr_assert(ftruncate(fd, (off_t)(offset + 300)) == 0); /* in the padding: the batch is whole */
+    /* Truncate within the padding, so the batch stays intact. */
+    cr_assert(ftruncate(fd, (off_t)(offset + 300)) == 0);
     (void)close(fd);
     store = wal_fixture_open(f.dir, &report);
     cr_assert_eq(wal_fixture_state(store).last_index, 20);
@@ -201,9 +205,9 @@ Test(wal_recover, a_file_truncated_after_the_last_batch_is_extended)
     wal_fixture_fini(&f);
 }
 
-/* ---- damage --------------------------------------------------------------------------------- */
+/* ---- corruption ---------------------------------------------------------------------------- */
 
-/* Flips one bit per case and says what must come of it. */
+/* Each case flips one bit and lists the expected status and message. */
 Test(wal_recover, flipped_bits_are_reported_with_file_and_offset)
 {
     static const struct {
@@ -215,16 +219,17 @@ Test(wal_recover, flipped_bits_are_reported_with_file_and_offset)
         {1, 0, MS_EINVAL, "0000000000000001.wal, offset 0"},              /* magic */
         {1, 8, MS_EINVAL, "0000000000000001.wal, offset 0"},              /* version */
         {1, 24, MS_ECORRUPT, "0000000000000001.wal, offset 0"},           /* salt */
-        {2, 40, MS_ECORRUPT, "0000000000000002.wal, offset 0"},           /* its checksum */
-        {1, 4096 + 50, MS_ECORRUPT, "0000000000000001.wal, offset 4096"}, /* opening */
+        {2, 40, MS_ECORRUPT, "0000000000000002.wal, offset 0"},           /* header checksum */
+        {1, 4096 + 50, MS_ECORRUPT, "0000000000000001.wal, offset 4096"}, /* checkpoint record */
         {2, 4096 + 50, MS_ECORRUPT, "0000000000000002.wal, offset 4096"},
         {1, 8192, MS_ECORRUPT, "0000000000000001.wal, offset 8192"},      /* first batch */
-        {1, 8192 + 12, MS_ECORRUPT, "0000000000000001.wal, offset 8192"}, /* its length */
-        {1, 8192 + 24, MS_ECORRUPT, "0000000000000001.wal, offset 8192"}, /* its number */
+        {1, 8192 + 12, MS_ECORRUPT, "0000000000000001.wal, offset 8192"}, /* batch length */
+        {1, 8192 + 24, MS_ECORRUPT, "0000000000000001.wal, offset 8192"}, /* batch number */
         {1, 12288 + 600, MS_ECORRUPT, "0000000000000001.wal, offset 12288"},
         {2, 16384 + 70, MS_ECORRUPT, "0000000000000002.wal, offset 16384"},
-        {3, 8192 + 40, MS_ECORRUPT, "0000000000000003.wal, offset 8192"}, /* newest, not its end */
-        {4, 0, MS_EINVAL, "0000000000000004.wal, offset 0"},              /* one not used yet */
+        /* middle of the newest segment */
+        {3, 8192 + 40, MS_ECORRUPT, "0000000000000003.wal, offset 8192"},
+        {4, 0, MS_EINVAL, "0000000000000004.wal, offset 0"},              /* preallocated segment */
     };
     struct wal_fixture f;
 
@@ -258,7 +263,10 @@ Test(wal_recover, a_random_bit_never_changes_what_is_read)
         flip_bit(copy, sequence, fixture_random(SEGMENT));
         rc = wal_fixture_open_with(copy, true, NULL, &store, NULL, &err);
         if (rc == MS_OK) {
-            /* In padding or unused room, or the end of the log is torn now. */
+            /*
+             * The bit was in padding, in unused space, or in the last batch, which now appears
+             * torn.
+             */
             cr_assert_geq(wal_fixture_state(store).last_index, 21);
             wal_fixture_check(store);
             log_store_destroy(store);
@@ -288,7 +296,7 @@ Test(wal_recover, a_missing_segment_is_reported_by_name)
     }
 }
 
-/* Nobody writes to it: opening it as a file is opened would wait for ever. */
+/* The FIFO has no writer, so a plain open() would block forever. */
 Test(wal_recover, a_fifo_in_place_of_a_segment_is_reported_by_name, .timeout = 30)
 {
     struct log_store *store = NULL;
@@ -339,7 +347,7 @@ Test(wal_recover, an_unexpected_file_is_reported_by_name)
     expect_rejected(f.dir, MS_EINVAL, "notes.txt");
     cr_assert(unlink(path) == 0);
 
-    /* A segment's name alone does not make one. */
+    /* A file with a segment's name but invalid contents is also rejected. */
     (void)snprintf(path, sizeof(path), "%s/0000000000000004.wal", f.dir);
     fd = open(path, O_WRONLY | O_CREAT | O_TRUNC, 0600);
     cr_assert(write(fd, "short", 5) == 5);
@@ -364,7 +372,7 @@ Test(wal_recover, a_commit_index_beyond_the_log_is_corruption)
     wal_fixture_fini(&f);
 }
 
-/* An entry could not come after it, and what begins behind it would begin at 0. */
+/* No entry could follow index UINT64_MAX, and first_index would wrap around to 0. */
 Test(wal_recover, a_reset_to_the_maximum_index_is_rejected)
 {
     struct wal_record reset = {.type = WAL_RECORD_RESET, .position = {.index = UINT64_MAX, .term = 1}};

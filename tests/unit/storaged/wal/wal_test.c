@@ -1,6 +1,6 @@
 /*
- * wal: segments that are used again, full and failing disks, and death at any time. What every log
- * store does is in log_store_test, what opening makes of damage in wal_recover_test.
+ * Tests segment recycling, full and failing disks, and crashes of the WAL's writer. See
+ * log/store_test.c for the log store conformance tests and recover_test.c for corruption.
  */
 #include <errno.h>
 #include <signal.h>
@@ -51,7 +51,7 @@ Test(wal, the_segment_size_can_change_between_opens)
     options.directory = f.dir;
     (void)wal_fixture_make_log(f.dir, 10, 1000);
     cr_assert_eq(wal_open(&options, &store, NULL, &err), MS_OK, "%s", err.text);
-    wal_fixture_put(store, 11, 30000); /* more than fits into an old one */
+    wal_fixture_put(store, 11, 30000); /* Together, these entries exceed the old segment size. */
     wal_fixture_put(store, 12, 30000);
     cr_assert_eq(fixture_sync(store, NULL), MS_OK);
     wal_fixture_put(store, 13, 30000);
@@ -64,7 +64,7 @@ Test(wal, the_segment_size_can_change_between_opens)
     wal_fixture_fini(&f);
 }
 
-/* Another member accepts larger requests: its entries have to be stored all the same. */
+/* Another member may accept larger requests, and this node must still store those entries. */
 Test(wal, segments_grow_to_fit_an_oversized_entry)
 {
     static uint8_t data[5 * SEGMENT];
@@ -100,9 +100,9 @@ Test(wal, segments_grow_to_fit_an_oversized_entry)
 /* ---- full and failing disks ------------------------------------------------------------------ */
 
 struct fake_disk {
-    bool full;         /* no new files */
-    bool short_writes; /* half of each write at a time, even of a block */
-    long fail_at;      /* this write tears and all after it fail; -1: none */
+    bool full;         /* Allocating a new file fails with ENOSPC. */
+    bool short_writes; /* Each write transfers only half of its data, even for a single block. */
+    long fail_at;      /* Number of the write that is torn. All later writes fail. -1 disables this. */
     long writes;
     int sync_errno;
 };
@@ -114,7 +114,7 @@ static ssize_t fake_write_at(void *ctx, int fd, const void *data, size_t len, of
 
     if (disk->fail_at >= 0 && now >= disk->fail_at) {
         if (now == disk->fail_at && len > WAL_BLOCK_BYTES) {
-            /* Torn: the second block reached the disk, the first did not. */
+            /* Simulate a torn write: the second block reaches the disk, but the first does not. */
             (void)!pwrite(fd, (const uint8_t *)data + WAL_BLOCK_BYTES, WAL_BLOCK_BYTES,
                           offset + WAL_BLOCK_BYTES);
         }
@@ -125,7 +125,8 @@ static ssize_t fake_write_at(void *ctx, int fd, const void *data, size_t len, of
         len = len / 2 / WAL_BLOCK_BYTES * WAL_BLOCK_BYTES;
         len = len == 0 ? WAL_BLOCK_BYTES : len;
     } else if (disk->short_writes && now % 2 == 0) {
-        return (ssize_t)len / 2; /* less than a block: it has to be written once more */
+        /* Less than a block was written, so the block must be written again. */
+        return (ssize_t)len / 2;
     }
     return pwrite(fd, data, len, offset);
 }
@@ -175,7 +176,10 @@ Test(wal, short_writes_are_completed)
     wal_fixture_fini(&f);
 }
 
-/* Whichever write fails: what was synced before is there, and the store says no for good. */
+/*
+ * Fails each write in turn. Synced entries must survive, and the store must reject all later
+ * writes.
+ */
 Test(wal, after_a_failed_write_nothing_is_written_and_nothing_synced_is_lost)
 {
     for (long fail_at = 1; fail_at < 60; fail_at++) {
@@ -200,7 +204,7 @@ Test(wal, after_a_failed_write_nothing_is_written_and_nothing_synced_is_lost)
             } else if (rc == MS_EAGAIN && log_store_space(store, NULL) == MS_LOG_SPACE_OK) {
                 struct pollfd wait = {.fd = log_store_event_fd(store), .events = POLLIN};
 
-                /* Staged again: the loop must not put it twice. */
+                /* The entry is still staged, so retry the sync without appending it again. */
                 cr_assert(poll(&wait, 1, TEST_TIMEOUT_MS) == 1);
                 log_store_service(store);
                 rc = log_store_sync(store, NULL);
@@ -232,7 +236,7 @@ Test(wal, a_failed_sync_is_not_retried)
     cr_assert_eq(wal_fixture_open_with(f.dir, true, &io, &store, NULL, NULL), MS_OK);
     wal_fixture_put(store, 1, 10);
     cr_assert_eq(fixture_sync(store, NULL), MS_OK);
-    disk.fail_at = 0; /* direct writes are syncs */
+    disk.fail_at = 0; /* With direct I/O, the write is also the sync. */
     disk.sync_errno = EIO;
     wal_fixture_put(store, 2, 10);
     cr_assert_eq(log_store_sync(store, &err), MS_EIO);
@@ -244,7 +248,7 @@ Test(wal, a_failed_sync_is_not_retried)
     wal_fixture_fini(&f);
 }
 
-/* Until the stock has made the segment. */
+/* Waits until the preallocation thread has created the segment. */
 static void wait_for_segment(struct log_store *store, const char *dir, uint64_t sequence)
 {
     int fd;
@@ -272,18 +276,24 @@ Test(wal, low_space_is_reported_early_and_compaction_frees_space)
     cr_assert_eq(wal_fixture_open_with(f.dir, true, &io, &store, NULL, NULL), MS_OK);
     wal_fixture_put(store, ++last, 1000);
     cr_assert_eq(fixture_sync(store, NULL), MS_OK);
-    wait_for_segment(store, f.dir, 3); /* the stock is full then */
+    wait_for_segment(store, f.dir, 3); /* All preallocated segments are then ready. */
     __atomic_store_n(&disk.full, true, __ATOMIC_SEQ_CST);
     while (log_store_space(store, NULL) == MS_LOG_SPACE_OK) {
         struct pollfd wait = {.fd = log_store_event_fd(store), .events = POLLIN};
 
         wal_fixture_put(store, ++last, 1000);
         cr_assert_eq(fixture_sync(store, NULL), MS_OK);
-        /* The segments are so small here that the stock needs a moment to find out. */
+        /*
+         * These segments fill up quickly, so give the preallocation thread time to notice the full
+         * disk.
+         */
         (void)poll(&wait, 1, 5);
         log_store_service(store);
     }
-    /* What is on its way still fits; then it waits, and is not lost. */
+    /*
+     * In-flight entries still fit. After that, the sync returns MS_EAGAIN and the entry stays
+     * staged.
+     */
     while (rc == MS_OK) {
         wal_fixture_put(store, ++last, 1000);
         rc = log_store_sync(store, NULL);
@@ -293,7 +303,7 @@ Test(wal, low_space_is_reported_early_and_compaction_frees_space)
     cr_assert_geq(syncs_after_warning, 8, "low disk space was reported too late: only %d more syncs were possible", syncs_after_warning);
     cr_assert_eq(log_store_sync(store, NULL), MS_EAGAIN);
 
-    /* Compaction needs room itself, and gets it from the reserve. */
+    /* The snapshot and compaction records use the segment's reserve. */
     cr_assert_eq(log_store_set_snapshot(store, last - 1, 1, NULL), MS_OK);
     cr_assert_eq(log_store_compact(store, last - 1, NULL), MS_OK);
     cr_assert_eq(fixture_sync(store, NULL), MS_OK, "the released segments must be reusable");
@@ -328,7 +338,7 @@ Test(wal, a_limit_on_file_sizes_is_a_full_disk)
     wal_fixture_fini(&f);
 }
 
-/* A process that is killed in the middle: what it was told to be durable is. */
+/* Every entry reported as durable must survive SIGKILL. */
 Test(wal, synced_entries_survive_sigkill)
 {
     fixture_seed("wal");

@@ -1,5 +1,5 @@
 /*
- * admin_command, admin_execute, admin_status: what clients can say, and what they are told.
+ * Tests for parsing and executing admin commands, and for formatting their responses.
  */
 #include <criterion/criterion.h>
 #include <jansson.h>
@@ -499,7 +499,10 @@ Test(admin_status, raft_states_are_named)
     }
 }
 
-/* The page is raftd's; a corrupt raftd must cost us at most a wrong answer. */
+/*
+ * raftd writes the status page. Garbage from a faulty raftd may produce wrong output but must not
+ * crash the supervisor.
+ */
 Test(admin_status, tolerates_garbage_in_status_page)
 {
     static const int fillings[] = {0xff, 'x', '\n', '"', 0x80};

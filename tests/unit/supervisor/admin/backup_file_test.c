@@ -1,5 +1,5 @@
 /*
- * backup_file: a new file with everything in it, or nothing at all.
+ * Tests that a backup file is either written completely or not at all.
  */
 #include "supervisor/admin/backup_file.h"
 
@@ -23,7 +23,7 @@ static struct {
     char dir[64];
     char path[96];
     int source;
-    uint64_t cancel_at; /* 0: never */
+    uint64_t cancel_at; /* Offset at which the copy is canceled, or 0 for never. */
     unsigned calls;
 } world;
 
@@ -127,7 +127,7 @@ Test(backup_file, may_be_in_the_working_directory)
     cr_assert_eq(chdir("/"), 0);
 }
 
-/* Whatever has the name keeps it, also when it came while the bytes were written. */
+/* Creates a symlink at the target path during the copy. The symlink must not be replaced. */
 static bool put_something_there(void *ctx, uint64_t done_bytes)
 {
     (void)ctx;
@@ -204,7 +204,7 @@ Test(backup_file, invalid_paths_are_rejected)
                  MS_ENOENT, "%s", err.text);
 }
 
-/* Killed in the middle: the bytes had no name, so there is nothing to be found. */
+/* Kills the process halfway through the copy. The file has no name yet, so nothing remains. */
 static bool die_half_way(void *ctx, uint64_t done_bytes)
 {
     (void)ctx;

@@ -1,6 +1,5 @@
 /*
- * admin_backup: snapshots and backups through the admin socket of a whole supervisor over fake
- * workers.
+ * Tests `snapshot` and `backup` through the admin socket of a real supervisor with fake workers.
  */
 #include <criterion/criterion.h>
 #include <fcntl.h>
@@ -52,7 +51,7 @@ static void expect_response(const char *line, const char *expected)
     cr_assert_str_eq(response, expected, "%s: %s", line, response);
 }
 
-/* "backup PATH OPTION" */
+/* Returns the command "backup PATH" followed by option. */
 static const char *backup_line(const char *option)
 {
     static char line[256];
@@ -71,7 +70,7 @@ Test(admin_backup, snapshot_uses_local_state)
     stop();
 }
 
-/* The node writes the file: of what is committed, complete, and never in place of another. */
+/* The file must include all committed entries, be complete, and never replace an existing file. */
 Test(admin_backup, node_writes_file_for_plain_client)
 {
     char expected[256];
@@ -148,7 +147,7 @@ Test(admin_backup, storaged_error_is_reported)
     stop();
 }
 
-/* A descriptor comes with the first byte, and the connection is good for more. */
+/* The descriptor arrives with the first byte of the response, and the connection remains usable. */
 Test(admin_backup, metastorectl_gets_a_descriptor)
 {
     union {

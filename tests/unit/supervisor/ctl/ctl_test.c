@@ -1,5 +1,6 @@
 /*
- * ctl: what metastorectl makes of its arguments and of answers. The far end is a thread.
+ * Tests how metastorectl handles its arguments and the node's responses. A thread simulates the
+ * admin socket.
  */
 #include <criterion/criterion.h>
 #include <criterion/redirect.h>
@@ -65,7 +66,7 @@ static int run(char *const argv[])
     while (argv[argc] != NULL) {
         argc++;
     }
-    optind = 0; /* getopt anew */
+    optind = 0; /* Reset getopt. */
     return ctl_main(argc, argv);
 }
 
@@ -141,7 +142,9 @@ Test(ctl, a_socket_path_that_is_too_long_is_an_error)
     cr_assert_eq(RUN((char[]){"-S"}, path, (char[]){"status"}), 1);
 }
 
-/* What is sent, and what becomes of an answer without a descriptor. */
+/*
+ * Checks the commands that are sent, and that a backup response without a descriptor is an error.
+ */
 Test(ctl, snapshot_prints_result_and_backup_requires_descriptor)
 {
     char file[128];

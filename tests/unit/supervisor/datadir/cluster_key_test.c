@@ -1,5 +1,5 @@
 /*
- * cluster_key: which files hold a key, and which must not be trusted with one.
+ * Tests for the accepted formats and permissions of the cluster key file.
  */
 #include "supervisor/datadir/cluster_key.h"
 
@@ -102,7 +102,7 @@ Test(cluster_key, file_accessible_to_others_is_rejected)
     }
 }
 
-/* 0640 root:service is how secrets are handed to a service. */
+/* Secrets are commonly provided to a service with mode 0640 and owner root:service. */
 Test(cluster_key, group_may_read_root_owned_file)
 {
     uint8_t key[MS_CLUSTER_KEY_BYTES];

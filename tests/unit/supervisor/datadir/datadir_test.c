@@ -1,5 +1,5 @@
 /*
- * datadir: made, locked, and known to be this node's.
+ * Tests for creating, locking and identifying the data directory.
  */
 #include <criterion/criterion.h>
 #include <fcntl.h>
@@ -80,10 +80,10 @@ Test(datadir, is_created_with_parents_and_mode_0700)
     make();
     cr_assert_eq(stat(config.node_dir, &found), 0);
     cr_assert_eq(found.st_mode & 0777, 0700);
-    make(); /* and once more */
+    make(); /* Opening an existing directory also succeeds. */
 }
 
-/* A directory that is made anew is another one, whatever its name. */
+/* A recreated directory gets a new data id, even at the same path. */
 Test(datadir, data_id_is_stable_until_recreated)
 {
     char path[MS_CONFIG_PATH_BYTES + 16];
@@ -195,7 +195,7 @@ Test(datadir, wrong_file_type_error_names_path)
     expect_error(MS_EIO, config.node_dir);
 }
 
-/* Nobody writes to it: opening it as a file is opened would wait for ever. */
+/* The FIFO has no writer, so a blocking open() would hang. */
 Test(datadir, fifo_as_identity_is_rejected, .timeout = 30)
 {
     char path[MS_CONFIG_PATH_BYTES + 16];
@@ -218,7 +218,7 @@ Test(datadir, regular_file_as_node_dir_is_rejected)
     expect_error(MS_EIO, config.node_dir);
 }
 
-/* A crash between writing and renaming leaves the temporary file behind: it means nothing. */
+/* A crash between the write and the rename leaves the temporary file, which must be ignored. */
 Test(datadir, a_left_over_temporary_identity_is_ignored)
 {
     char path[MS_CONFIG_PATH_BYTES + 16];
@@ -236,8 +236,7 @@ Test(datadir, a_left_over_temporary_identity_is_ignored)
     make();
 }
 
-/* A supervisor that was killed leaves workers that are dying; they hold its lock until they are
- * dead. */
+/* After a supervisor is killed, its workers hold the lock until they have exited. */
 Test(datadir, workers_of_a_dead_supervisor_are_waited_for, .init = set_up, .fini = clean_up)
 {
     struct datadir d;
@@ -249,12 +248,12 @@ Test(datadir, workers_of_a_dead_supervisor_are_waited_for, .init = set_up, .fini
         if (datadir_open(&config, &d, &err) != MS_OK) {
             _exit(1);
         }
-        if (fork() == 0) { /* the worker: its dying takes a while */
+        if (fork() == 0) { /* Simulates a worker that exits slowly. */
             (void)poll(NULL, 0, 100);
         }
         _exit(0);
     }
-    /* Ended, and not yet waited for: its number is still taken. */
+    /* Leave the supervisor as a zombie, so that its pid is still in use. */
     cr_assert_eq(waitid(P_PID, (id_t)supervisor, &info, WEXITED | WNOWAIT), 0);
     cr_assert_eq(info.si_status, 0);
     cr_assert_eq(datadir_open(&config, &d, &err), MS_OK, "%s", err.text);
@@ -262,7 +261,7 @@ Test(datadir, workers_of_a_dead_supervisor_are_waited_for, .init = set_up, .fini
     cr_assert_eq(waitpid(supervisor, NULL, 0), supervisor);
 }
 
-/* A mark that survives, so that a log that is lost as a whole is missed. */
+/* The in-use marker must persist, so that the loss of the entire log is detected. */
 Test(datadir, in_use_marker_persists)
 {
     struct datadir d;
@@ -283,7 +282,7 @@ Test(datadir, in_use_marker_persists)
     datadir_close(&d);
 }
 
-/* ---- looking --------------------------------------------------------------------------------- */
+/* ---- datadir_inspect ------------------------------------------------------------------------- */
 
 Test(datadir, inspect_reads_identity_without_changes)
 {

@@ -1,5 +1,5 @@
 /*
- * used_mark: a disk that stands still must not stand in the way of the event loop.
+ * Tests for the in-use marker. In particular, a stalled disk must not block the event loop.
  */
 #include "supervisor/datadir/in_use_marker.h"
 
@@ -15,15 +15,15 @@
 
 #include "common/log.h"
 
-/* ---- a disk that stands still, or fails ------------------------------------------------------ */
+/* ---- simulated stalled or failing disk ------------------------------------------------------ */
 
 static pthread_mutex_t disk_lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t disk_changed = PTHREAD_COND_INITIALIZER;
 static bool disk_stalled;
-static bool has_waiter; /* somebody does, for it to go on */
+static bool has_waiter; /* True once a thread is blocked in fsync(). */
 static int disk_failures;
 
-/* In the place of libc's. */
+/* Overrides fsync() from libc. */
 int fsync(int fd)
 {
     bool fails;
@@ -61,7 +61,7 @@ static void await_waiter(void)
     (void)pthread_mutex_unlock(&disk_lock);
 }
 
-/* ---- a supervisor's part of it --------------------------------------------------------------- */
+/* ---- fixture --------------------------------------------------------------------------------- */
 
 struct marker_fixture {
     char root[64];
@@ -101,7 +101,7 @@ static void fixture_fini(struct marker_fixture *f)
     (void)nftw(f->root, remove_entry, 8, FTW_DEPTH | FTW_PHYS);
 }
 
-/* What the next start would see. */
+/* Returns true if the identity file on disk contains the marker. */
 static bool is_marked(const struct marker_fixture *f)
 {
     char path[sizeof(f->config.node_dir) + 16];
@@ -122,7 +122,7 @@ static void on_tick(uv_timer_t *timer)
 {
     struct marker_fixture *f = timer->data;
 
-    in_use_marker_write(&f->marker); /* as often as the supervisor says so */
+    in_use_marker_write(&f->marker); /* The supervisor also calls this on every tick. */
     if (++f->ticks == 5) {
         (void)uv_close((uv_handle_t *)timer, NULL);
         set_stalled(false);

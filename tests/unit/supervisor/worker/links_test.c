@@ -1,5 +1,5 @@
 /*
- * links: how large the rings are. That both ends get theirs is seen in supervisor_test.
+ * Tests for ring sizing. supervisor_test.c covers the delivery of links to workers.
  */
 #include <criterion/criterion.h>
 

@@ -1,5 +1,5 @@
 /*
- * liveness: the age of the ping under way.
+ * Tests for tracking the age of the outstanding ping.
  */
 #include <criterion/criterion.h>
 
@@ -41,7 +41,7 @@ Test(liveness, pong_for_another_ping_is_ignored)
     cr_assert_eq(liveness_unresponsive_ms(&l, at_ms(110)), 0);
 }
 
-/* The supervisor was stopped itself: that nobody answered it proves nothing. */
+/* If the supervisor itself was suspended, a missing PONG does not indicate a hung worker. */
 Test(liveness, restart_resets_ping_age)
 {
     struct liveness l;

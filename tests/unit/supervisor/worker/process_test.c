@@ -1,5 +1,5 @@
 /*
- * process: what can be seen without a worker; spawning is seen in supervisor_test.
+ * Tests for the process primitives that need no worker. supervisor_test.c covers spawning workers.
  */
 #include <criterion/criterion.h>
 #include <fcntl.h>
@@ -16,13 +16,13 @@
 #include "supervisor/worker/process.h"
 #include "tests/timeouts.h"
 
-/* A child that waits to be killed. */
+/* Forks a child that sleeps until it is killed. */
 static pid_t start_child(void)
 {
     pid_t pid = fork();
 
     if (pid == 0) {
-        /* Parentheses and a state in the name: a careless reader of /proc would see "T". */
+        /* This name makes a naive parser of /proc/PID/stat read the state as "T". */
         (void)prctl(PR_SET_NAME, ") T (x");
         for (;;) {
             (void)pause();
@@ -100,7 +100,7 @@ Test(process, missing_standard_descriptors_are_filled)
     (void)close(saved_in);
 }
 
-/* A program that cannot be executed shows as a child that exits, not as one that hangs. */
+/* If exec fails, the child must exit instead of hanging. */
 Test(process, a_failing_exec_is_an_exit)
 {
     struct ms_err err = {0};

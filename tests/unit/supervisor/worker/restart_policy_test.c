@@ -1,5 +1,5 @@
 /*
- * restart_policy: what a death means, how long the next start waits, when the node gives up.
+ * Tests for exit classification, restart backoff and the restart limit.
  */
 #include <criterion/criterion.h>
 #include <signal.h>
@@ -56,7 +56,7 @@ Test(restart_policy, crash_signals_are_crashes)
         cr_assert_eq(death.class, DEATH_CRASH, "signal %d", crash[i]);
         cr_assert_eq(death.end, MS_END_CRASHED);
     }
-    /* With a core dump the status has one more bit. */
+    /* A core dump sets an additional bit in the wait status. */
     cr_assert_eq(classify(SIGSEGV | WCOREFLAG, true, false, KILL_NONE).class, DEATH_CRASH);
 }
 
@@ -82,7 +82,7 @@ Test(restart_policy, cannot_run_status_has_its_own_class)
                  DEATH_CANNOT_RUN);
 }
 
-/* The disk failed, not the memory: the engine need not be rebuilt. */
+/* A disk failure does not corrupt memory, so the engine need not be rebuilt. */
 Test(restart_policy, a_disk_failure_counts_but_leaves_memory_trusted)
 {
     struct death death = classify(exited(MS_EXIT_DISK), true, false, KILL_NONE);
@@ -91,7 +91,7 @@ Test(restart_policy, a_disk_failure_counts_but_leaves_memory_trusted)
     cr_assert_eq(death.end, MS_END_KILLED);
 }
 
-/* Somebody else removed its files: no fault of its own, however often. */
+/* These exits have external causes, so they never count as crashes. */
 Test(restart_policy, lack_of_memory_or_space_is_not_a_crash)
 {
     static const int statuses[] = {MS_EXIT_MEMORY, MS_EXIT_NO_SPACE};
@@ -165,7 +165,7 @@ Test(restart_policy, kill_before_ready_backs_off_without_counting)
         cr_assert_eq(decision.delay_ms, expected[i], "death %zu: %ju", i,
                      (uintmax_t)decision.delay_ms);
     }
-    /* One READY ends that run of bad luck. */
+    /* Reaching READY once resets the backoff. */
     cr_assert_eq(after(&f, DEATH_EXTERNAL, true, 1).action, RESTART_NOW);
     cr_assert_eq(after(&f, DEATH_EXTERNAL, false, 0).delay_ms, 10);
 }
@@ -198,7 +198,7 @@ Test(restart_policy, does_not_give_up_when_faults_are_far_apart)
     struct policy_fixture f;
 
     policy_init(&f, 10);
-    for (int i = 0; i < 100; i++) { /* ten in 60 s and no more */
+    for (int i = 0; i < 100; i++) { /* Never more than ten crashes within 60 s. */
         cr_assert_eq(after(&f, DEATH_CRASH, true, 1).action, RESTART_DELAYED, "death %d", i);
         f.now.ns += 6000 * MS;
     }
@@ -232,7 +232,10 @@ Test(restart_policy, cannot_run_ends_the_node)
     cr_assert_eq(after(&f, DEATH_CANNOT_RUN, false, 0).action, RESTART_CANNOT_RUN);
 }
 
-/* Somebody mends the file that it lacks, sooner or later: that is no fault to be counted. */
+/*
+ * An operator will eventually fix the missing file, so these exits do not count toward the restart
+ * limit.
+ */
 Test(restart_policy, recoverable_cannot_run_is_retried)
 {
     const struct death death = {.class = DEATH_CANNOT_RUN};

@@ -1,5 +1,5 @@
 /*
- * worker_table: what the table says of a configuration.
+ * Tests for building the worker table from a configuration.
  */
 #include <criterion/criterion.h>
 #include <string.h>

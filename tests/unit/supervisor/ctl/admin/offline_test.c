@@ -1,5 +1,6 @@
 /*
- * offline: a process that works, talks nonsense, hangs or dies, and what its master makes of that.
+ * Tests how metastorectl handles an offline helper that succeeds, fails, sends garbage, hangs or
+ * dies.
  */
 #include "supervisor/ctl/admin/offline.h"
 
@@ -16,7 +17,7 @@
 #include "common/ipc/fds.h"
 #include "supervisor/worker/process.h"
 
-/* ---- the far side: this binary again --------------------------------------------------------- */
+/* ---- fake helper: this binary, executed again ------------------------------------------------ */
 
 static struct ms_offline_request request;
 static struct ms_offline_response event;
@@ -30,7 +31,7 @@ static void send_event(enum ms_offline_kind kind, int status, const char *text)
     (void)ms_offline_send_response(MS_FD_CONTROL, &event, NULL);
 }
 
-/* Does what the order's file name says. */
+/* Main loop of the fake helper. The file name in each request selects the behavior. */
 static int work(void)
 {
     struct ms_err err;
@@ -55,7 +56,7 @@ static int work(void)
     return 0;
 }
 
-/* ---- the near side --------------------------------------------------------------------------- */
+/* ---- tests ----------------------------------------------------------------------------------- */
 
 struct seen {
     unsigned progress;
@@ -84,7 +85,8 @@ static int signal_fd;
 
 static void set_up(void)
 {
-    (void)unsetenv("BXFI_MAP"); /* by which Criterion knows a process that is to run a test */
+    /* With this variable set, Criterion would treat the helper as a test process. */
+    (void)unsetenv("BXFI_MAP");
     signal_fd = eventfd(0, EFD_CLOEXEC);
     cr_assert_geq(signal_fd, 0);
     cr_assert_eq(offline_start(&offline, &err), MS_OK, "%s", err.text);
@@ -132,7 +134,7 @@ Test(offline, malformed_message_is_rejected)
     cr_assert_eq(run("babble"), MS_EPROTO);
 }
 
-/* Its master is told to stop: it does not wait for the work, and ends it. */
+/* When a signal arrives, offline_run() returns without waiting for the helper. */
 Test(offline, hung_helper_can_be_interrupted)
 {
     const uint64_t one = 1;

@@ -1,5 +1,6 @@
 /*
- * progress: one line on a terminal, wiped at the end; silence elsewhere.
+ * Tests that progress is shown as one line on a terminal and erased at the end, and is not shown
+ * elsewhere.
  */
 #include "supervisor/ctl/cli/progress.h"
 
@@ -9,7 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Lets standard error be fd while work is shown; returns what was written to the other end. */
+/* Shows progress with standard error redirected to fd. Returns the output read from other. */
 static const char *show_to(int fd, int other)
 {
     static char text[4096];
@@ -19,7 +20,7 @@ static const char *show_to(int fd, int other)
 
     cr_assert_eq(dup2(fd, STDERR_FILENO), STDERR_FILENO);
     progress_begin(&progress);
-    progress_show(&progress, "writing", 1, 4000000); /* too early to be seen */
+    progress_show(&progress, "writing", 1, 4000000); /* Suppressed by the rate limit. */
     progress.shown.ns -= UINT64_C(1000000000);
     progress.began.ns -= UINT64_C(2000000000);
     progress_show(&progress, "writing", 1000000, 4000000);

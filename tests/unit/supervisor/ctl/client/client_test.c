@@ -1,5 +1,5 @@
 /*
- * client: what an endpoint means. tests/ctl has all that needs a node.
+ * Tests for endpoint parsing. Tests that need a running node are in tests/ctl.
  */
 #include "supervisor/ctl/client/client.h"
 
