@@ -4,7 +4,7 @@
 #include <string.h>
 
 int ms_dynlib_load(const char *file, const char *const *names, size_t count, void *functions,
-                    struct ms_err *err)
+                   struct ms_err *err)
 {
     void *handle = dlopen(file, RTLD_LAZY | RTLD_LOCAL | RTLD_NODELETE);
     int rc = MS_OK;
@@ -16,7 +16,8 @@ int ms_dynlib_load(const char *file, const char *const *names, size_t count, voi
         void *function = dlsym(handle, names[i]);
 
         if (function == NULL) {
-            rc = ms_err_set(err, MS_EUNAVAILABLE, 0, "shared library %s does not define symbol %s", file, names[i]);
+            rc = ms_err_set(err, MS_EUNAVAILABLE, 0, "shared library %s does not define symbol %s",
+                            file, names[i]);
             break;
         }
         memcpy((char *)functions + i * sizeof(function), &function, sizeof(function));

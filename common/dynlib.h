@@ -20,6 +20,6 @@
  * pointers must not be used in that case.
  */
 int ms_dynlib_load(const char *file, const char *const *names, size_t count, void *functions,
-                    struct ms_err *err);
+                   struct ms_err *err);
 
 #endif

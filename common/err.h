@@ -25,9 +25,9 @@
     X(MS_ECOMPACTED, -11, "compacted")      \
     X(MS_EUNAVAILABLE, -12, "unavailable")  \
     X(MS_EPROTO, -13, "protocol violation") \
-    X(MS_EPEER, -14, "peer disconnected")        \
+    X(MS_EPEER, -14, "peer disconnected")   \
     X(MS_ETIMEDOUT, -15, "timed out")       \
-    X(MS_EUSAGE, -16, "invalid usage")        \
+    X(MS_EUSAGE, -16, "invalid usage")      \
     X(MS_EDROPPED, -17, "proposal dropped") \
     X(MS_EPERM, -18, "not permitted")       \
     X(MS_EFULL, -19, "limit reached")       \

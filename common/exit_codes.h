@@ -8,7 +8,7 @@ enum ms_exit {
     MS_EXIT_OK = 0,         /* stopped on request */
     MS_EXIT_CANNOT_RUN = 1, /* port in use, data directory locked or data corrupt; do not retry */
     MS_EXIT_USAGE = 2,      /* invalid option, which the error message names */
-    MS_EXIT_RESTART_LIMIT = 3,    /* supervisor only: a worker exceeded the restart limit */
+    MS_EXIT_RESTART_LIMIT = 3, /* supervisor only: a worker exceeded the restart limit */
 
     /* Only workers use the remaining codes. */
     MS_EXIT_INTERNAL = 70, /* internal error; the restart counts against --restart-intensity */
@@ -17,7 +17,7 @@ enum ms_exit {
     MS_EXIT_DISK = 72,
     /* storaged: the memory engine's files were removed; the restart rebuilds them */
     MS_EXIT_MEMORY = 73,
-    MS_EXIT_NO_SPACE = 74,  /* storaged: out of space; restarted until space is available */
+    MS_EXIT_NO_SPACE = 74, /* storaged: out of space; restarted until space is available */
 };
 
 #endif

@@ -34,8 +34,8 @@ int ms_shm_create(const char *name, size_t size_bytes, const void *header, size_
         return ms_err_set(err, status_of(errno), errno, "cannot create shared memory %s", name);
     }
     if (ftruncate(fd, (off_t)size_bytes) != 0) {
-        rc = ms_err_set(err, status_of(errno), errno, "cannot allocate %zu bytes for shared memory %s", size_bytes,
-                        name);
+        rc = ms_err_set(err, status_of(errno), errno,
+                        "cannot allocate %zu bytes for shared memory %s", size_bytes, name);
         goto out;
     }
     if (pwrite(fd, header, header_bytes, 0) != (ssize_t)header_bytes) {
@@ -117,7 +117,8 @@ int ms_shm_map_aligned(int fd, size_t size_bytes, bool writable, void **out, str
     aligned = reserved + before_bytes;
     if (mmap(aligned, size_bytes, protection(writable), MAP_SHARED | MAP_FIXED, fd, 0) ==
         MAP_FAILED) {
-        rc = ms_err_set(err, status_of(errno), errno, "cannot map %zu bytes of shared memory", size_bytes);
+        rc = ms_err_set(err, status_of(errno), errno, "cannot map %zu bytes of shared memory",
+                        size_bytes);
         (void)munmap(reserved, 2 * size_bytes);
         return rc;
     }

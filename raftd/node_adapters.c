@@ -107,15 +107,16 @@ static int transfer_leader(void *ctx, node_id target)
 }
 
 static int send_control(void *ctx, node_id to, enum peers_control kind, const uint8_t *data,
-                     size_t len_bytes)
+                        size_t len_bytes)
 {
     const struct raftd_node *node = ctx;
 
-    return node->options.network.send_control(node->options.network.peers, to, kind, data, len_bytes);
+    return node->options.network.send_control(node->options.network.peers, to, kind, data,
+                                              len_bytes);
 }
 
 static void respond_to_member_request(void *ctx, const struct member_requester *requester,
-                          const struct ms_member_response *response, const char *text)
+                                      const struct ms_member_response *response, const char *text)
 {
     struct raftd_node *node = ctx;
 

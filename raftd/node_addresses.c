@@ -100,7 +100,8 @@ void raftd_node_set_contacts(struct raftd_node *node)
         if (address->id != 0 &&
             (is_newer || membership_find(&node->admission.conf, address->id) != NULL)) {
             count = merge_address(address, is_newer, contacts, count);
-            status_writer_set_fallback_client_urls(&node->status_writer, address->id, address->client_urls);
+            status_writer_set_fallback_client_urls(&node->status_writer, address->id,
+                                                   address->client_urls);
         } else {
             address->id = 0;
         }
@@ -138,7 +139,7 @@ void raftd_node_send_address(struct raftd_node *node, node_id peer)
      * messages either, and will be closed.
      */
     (void)network->send_control(network->peers, peer, PEERS_CONTROL_ADDRESS, control,
-                             ADDRESS_URL_AT + url_bytes + urls_bytes);
+                                ADDRESS_URL_AT + url_bytes + urls_bytes);
 }
 
 /* Decodes a PEERS_CONTROL_ADDRESS message. Returns MS_EPROTO if the message is malformed. */
@@ -160,7 +161,7 @@ static int parse_address(const uint8_t *data, size_t len_bytes, struct node_addr
 }
 
 void raftd_node_handle_address(struct raftd_node *node, node_id from, const uint8_t *data,
-                             size_t len_bytes)
+                               size_t len_bytes)
 {
     struct node_address *address;
     struct node_address advertised = {.id = from};
@@ -195,8 +196,8 @@ static void broadcast_address(struct raftd_node *node, const struct node_address
 
         if (to != node->config.id && to != address->id) {
             (void)network->send_control(network->peers, to, PEERS_CONTROL_ADDRESS_GOSSIP, control,
-                                     /* The next gossip interval retries. */
-                                     ADDRESS_URL_AT + url_bytes);
+                                        /* The next gossip interval retries. */
+                                        ADDRESS_URL_AT + url_bytes);
         }
     }
 }
@@ -225,7 +226,7 @@ void raftd_node_send_gossip(struct raftd_node *node)
 }
 
 void raftd_node_handle_gossip(struct raftd_node *node, node_id from, const uint8_t *data,
-                             size_t len_bytes)
+                              size_t len_bytes)
 {
     const struct peers_network *network = &node->options.network;
     const size_t url_bytes = len_bytes > ADDRESS_URL_AT ? len_bytes - ADDRESS_URL_AT : 0;

@@ -38,8 +38,8 @@ static void check_leader(struct raftd_node *node)
     if (node->basic.state != RAFT_STATE_FOLLOWER || node->basic.lead == 0) {
         health->silent_ticks = 0;
     } else if (++health->silent_ticks > SILENT_TIMEOUTS * node->election_ticks) {
-        ms_log(MS_LOG_WARN, "no messages received from the leader", MS_F_U64("leader", node->basic.lead),
-               MS_F_U64("term", node->basic.term));
+        ms_log(MS_LOG_WARN, "no messages received from the leader",
+               MS_F_U64("leader", node->basic.lead), MS_F_U64("term", node->basic.term));
         (void)raft_forget_leader(node->raft); /* If this fails, the next tick retries. */
     }
 }
@@ -72,8 +72,9 @@ static void check_commit(struct raftd_node *node)
     health->waiting_ticks = !moved && awaits_majority(node) ? health->waiting_ticks + 1 : 0;
     stalled = health->waiting_ticks > COMMIT_TIMEOUTS * node->election_ticks;
     if (stalled && !health->quorum_stalled) {
-        ms_log(MS_LOG_WARN, "cannot commit writes: no quorum is persisting entries; check the "
-                            "disks of the other voters",
+        ms_log(MS_LOG_WARN,
+               "cannot commit writes: no quorum is persisting entries; check the "
+               "disks of the other voters",
                MS_F_U64("commit", health->commit), MS_F_U64("last_index", node->basic.last_index));
     } else if (moved && health->quorum_stalled) {
         ms_log_plain(MS_LOG_INFO, "a quorum is persisting entries again");
@@ -134,7 +135,8 @@ static bool conflicts_with_applied(const struct raftd_node *node, const struct r
         count = node->apply.applied - append->index;
     }
     leader_term = count > 0 ? append->entries.entries[count - 1].term : append->log_term;
-    return entry_store_term(&node->store, append->index + count, &local_term) == MS_OK && local_term != leader_term;
+    return entry_store_term(&node->store, append->index + count, &local_term) == MS_OK &&
+           local_term != leader_term;
 }
 
 /*

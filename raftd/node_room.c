@@ -88,14 +88,16 @@ bool raftd_node_has_space(const struct raftd_node *node, const uint8_t *command,
             (level == MS_LOG_SPACE_LOW && !ms_command_grows_store(command, len_bytes)));
 }
 
-bool raftd_node_write_stalled(const struct raftd_node *node, const uint8_t *command, size_t len_bytes)
+bool raftd_node_write_stalled(const struct raftd_node *node, const uint8_t *command,
+                              size_t len_bytes)
 {
     return node->log.write_stalled && ms_command_grows_store(command, len_bytes);
 }
 
 enum ms_log_space_level raftd_node_local_space(const struct raftd_node *node)
 {
-    return node->space.drops_appends ? MS_LOG_SPACE_FULL : (enum ms_log_space_level)node->log.space_level;
+    return node->space.drops_appends ? MS_LOG_SPACE_FULL
+                                     : (enum ms_log_space_level)node->log.space_level;
 }
 
 /*
@@ -145,10 +147,10 @@ bool raftd_node_drops_append(struct raftd_node *node, const struct raft_message 
     if (node->log.write_stalled) {
         return bytes > 0;
     }
-    space->drops_appends =
-        bytes > 0 &&
-        (space->low_space_bytes >= LOW_SPACE_BYTES_MAX || node->log.space_level == MS_LOG_SPACE_FULL) &&
-        (append->commit > basic.last_index || others_form_quorum(node));
+    space->drops_appends = bytes > 0 &&
+                           (space->low_space_bytes >= LOW_SPACE_BYTES_MAX ||
+                            node->log.space_level == MS_LOG_SPACE_FULL) &&
+                           (append->commit > basic.last_index || others_form_quorum(node));
     space->low_space_bytes += bytes;
     return space->drops_appends;
 }
@@ -158,7 +160,8 @@ void raftd_node_send_space(struct raftd_node *node, node_id peer)
     const struct peers_network *network = &node->options.network;
     const uint8_t control = (uint8_t)node->space.sent_level;
 
-    if (network->send_control(network->peers, peer, PEERS_CONTROL_DISK_SPACE, &control, sizeof(control)) != MS_OK &&
+    if (network->send_control(network->peers, peer, PEERS_CONTROL_DISK_SPACE, &control,
+                              sizeof(control)) != MS_OK &&
         network->is_connected(network->peers, peer)) {
         node->space.resend_level = true;
     }
@@ -206,7 +209,7 @@ void raftd_node_clear_peer_space(struct raftd_node *node, node_id peer)
 }
 
 void raftd_node_handle_space(struct raftd_node *node, node_id from, const uint8_t *data,
-                          size_t len_bytes)
+                             size_t len_bytes)
 {
     struct node_space *space = &node->space;
 

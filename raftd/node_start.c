@@ -77,9 +77,10 @@ static void start_with_empty_log(struct raftd_node *node)
     } else if (hard->term == 0 && hard->commit == 0) {
         bootstrap_cluster(node);
     } else {
-        (void)raftd_node_fail(node, MS_EINVAL,
-                              "this node was first started with --join and has not joined yet; start it "
-                              "with --join again");
+        (void)raftd_node_fail(
+            node, MS_EINVAL,
+            "this node was first started with --join and has not joined yet; start it "
+            "with --join again");
     }
 }
 
@@ -109,11 +110,13 @@ static int check_consistency(struct raftd_node *node)
     }
     if (applied == state->last_index && node->apply.applied_term != state->last_term) {
         return raftd_node_fail(
-            node, MS_ECORRUPT, "entry %ju has term %ju in the log but term %ju in the state machine",
+            node, MS_ECORRUPT,
+            "entry %ju has term %ju in the log but term %ju in the state machine",
             (uintmax_t)applied, (uintmax_t)state->last_term, (uintmax_t)node->apply.applied_term);
     }
     if (state->hard_state.commit > state->last_index) {
-        return raftd_node_fail(node, MS_ECORRUPT, "the commit index is %ju, but the log ends at index %ju",
+        return raftd_node_fail(node, MS_ECORRUPT,
+                               "the commit index is %ju, but the log ends at index %ju",
                                (uintmax_t)state->hard_state.commit, (uintmax_t)state->last_index);
     }
     return MS_OK;

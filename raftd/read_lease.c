@@ -10,7 +10,8 @@
 
 #define NS_PER_MS 1000000u
 
-void read_lease_init(struct read_lease *lease, uint64_t requester_id, uint64_t tick_ms, uint64_t election_ticks)
+void read_lease_init(struct read_lease *lease, uint64_t requester_id, uint64_t tick_ms,
+                     uint64_t election_ticks)
 {
     memset(lease, 0, sizeof(*lease));
     lease->requester_id = requester_id;
@@ -21,8 +22,8 @@ void read_lease_init(struct read_lease *lease, uint64_t requester_id, uint64_t t
     lease->guarantee_ms = (election_ticks - 1) * tick_ms - 1;
 }
 
-int read_lease_renew(struct read_lease *lease, struct raft *raft, const struct raft_basic_status *basic,
-              struct ms_instant now)
+int read_lease_renew(struct read_lease *lease, struct raft *raft,
+                     const struct raft_basic_status *basic, struct ms_instant now)
 {
     const struct raft_read_id id = {.client_id = lease->requester_id, .seq = lease->last_seq + 1};
     int rc;
@@ -54,7 +55,8 @@ void read_lease_limit_guarantee(struct read_lease *lease, uint64_t guarantee_ms)
 
 bool read_lease_handle_read_state(struct read_lease *lease, const struct raft_read_state *state)
 {
-    const struct read_lease_request *request = &lease->requests[state->id.seq % READ_LEASE_REQUESTS_MAX];
+    const struct read_lease_request *request =
+        &lease->requests[state->id.seq % READ_LEASE_REQUESTS_MAX];
     uint64_t end_ns;
 
     if (state->id.client_id != lease->requester_id) {
@@ -64,8 +66,8 @@ bool read_lease_handle_read_state(struct read_lease *lease, const struct raft_re
         lease->last_seq - state->id.seq >= READ_LEASE_REQUESTS_MAX) {
         return true;
     }
-    end_ns =
-        request->sent_at.ns + request->guarantee_ms * NS_PER_MS / DRIFT_DENOMINATOR * DRIFT_NUMERATOR;
+    end_ns = request->sent_at.ns +
+             request->guarantee_ms * NS_PER_MS / DRIFT_DENOMINATOR * DRIFT_NUMERATOR;
     if (end_ns > lease->end.ns) {
         lease->end.ns = end_ns;
     }

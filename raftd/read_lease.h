@@ -39,7 +39,7 @@ struct read_lease_request {
 };
 
 struct read_lease {
-    uint64_t requester_id;     /* Identifies the lease's ReadIndex requests. */
+    uint64_t requester_id; /* Identifies the lease's ReadIndex requests. */
     uint64_t guarantee_ms; /* Guarantee that this node gives to a leader. */
     uint64_t last_seq;
     uint64_t revoked_seq; /* Responses to requests up to this sequence number are ignored. */
@@ -56,14 +56,15 @@ struct read_lease {
  * Initializes the lease as expired. requester_id must be unique among all senders of ReadIndex
  * requests.
  */
-void read_lease_init(struct read_lease *lease, uint64_t requester_id, uint64_t tick_ms, uint64_t election_ticks);
+void read_lease_init(struct read_lease *lease, uint64_t requester_id, uint64_t tick_ms,
+                     uint64_t election_ticks);
 
 /*
  * Sends one ReadIndex request to renew the lease. Does nothing if this node cannot hold a lease
  * now. Returns MS_OK or MS_ENOMEM.
  */
-int read_lease_renew(struct read_lease *lease, struct raft *raft, const struct raft_basic_status *basic,
-              struct ms_instant now);
+int read_lease_renew(struct read_lease *lease, struct raft *raft,
+                     const struct raft_basic_status *basic, struct ms_instant now);
 
 /*
  * Records the lease guarantee from a voter's heartbeat response. The core does not report which

@@ -5,21 +5,22 @@
 #include "common/clock.h"
 
 void status_writer_init(struct status_writer *status_writer, struct ms_status_page *page,
-                    struct ms_metrics *metrics)
+                        struct ms_metrics *metrics)
 {
     memset(status_writer, 0, sizeof(*status_writer));
     status_writer->page = page;
     status_writer->metrics = metrics;
 }
 
-void status_writer_set_members(struct status_writer *status_writer, const struct membership *membership)
+void status_writer_set_members(struct status_writer *status_writer,
+                               const struct membership *membership)
 {
     membership_to_status(membership, &status_writer->status);
     status_writer->members_changed = true;
 }
 
 void status_writer_set_fallback_client_urls(struct status_writer *status_writer, node_id id,
-                                   const char urls[static MS_CLIENT_URLS_BYTES])
+                                            const char urls[static MS_CLIENT_URLS_BYTES])
 {
     for (uint32_t i = 0; i < status_writer->status.member_count; i++) {
         struct ms_status_member *member = &status_writer->status.members[i];
@@ -76,7 +77,8 @@ static void update_leader_since(struct ms_metrics *metrics, const struct raft_ba
     }
 }
 
-static void update_metrics(struct status_writer *status_writer, const struct raft_basic_status *basic)
+static void update_metrics(struct status_writer *status_writer,
+                           const struct raft_basic_status *basic)
 {
     if (status_writer->metrics == NULL) {
         return;
@@ -98,8 +100,9 @@ static void update_metrics(struct status_writer *status_writer, const struct raf
         }                              \
     } while (0)
 
-void status_writer_update(struct status_writer *status_writer, const struct raft_basic_status *basic,
-                      const struct status_writer_inputs *inputs)
+void status_writer_update(struct status_writer *status_writer,
+                          const struct raft_basic_status *basic,
+                          const struct status_writer_inputs *inputs)
 {
     struct ms_raft_status *status = &status_writer->status;
     bool changed = status_writer->members_changed || !status_writer->written;
@@ -143,8 +146,8 @@ void status_writer_update(struct status_writer *status_writer, const struct raft
     status_writer_gauge(status_writer, MS_METRIC_RAFT_QUORUM_STALLED, status->quorum_stalled);
 }
 
-void status_writer_set_progress(struct status_writer *status_writer, const struct ms_member_metrics *members,
-                             size_t count)
+void status_writer_set_progress(struct status_writer *status_writer,
+                                const struct ms_member_metrics *members, size_t count)
 {
     if (status_writer->metrics != NULL) {
         ms_metrics_set_members(status_writer->metrics, members, count);

@@ -35,35 +35,39 @@ struct status_writer_inputs {
     bool removed;
     raft_index catch_up_index;          /* See ms_raft_status. */
     struct ms_instant leaderless_since; /* Meaningful only while no leader is known. */
-    struct ms_instant lease_end;        /* Expiry time of the leader lease, or 0 if there is none. */
+    struct ms_instant lease_end; /* Expiry time of the leader lease, or 0 if there is none. */
 };
 
 /* Initializes the writer. page and metrics are borrowed, and metrics may be NULL. */
 void status_writer_init(struct status_writer *status_writer, struct ms_status_page *page,
-                    struct ms_metrics *metrics);
+                        struct ms_metrics *metrics);
 
 /* Sets the member list, which the next status_writer_update writes to the page. */
-void status_writer_set_members(struct status_writer *status_writer, const struct membership *membership);
+void status_writer_set_members(struct status_writer *status_writer,
+                               const struct membership *membership);
 
 /*
  * Shows the client URLs that a member advertised, unless the membership already has client URLs for
  * that member.
  */
 void status_writer_set_fallback_client_urls(struct status_writer *status_writer, node_id id,
-                                   const char urls[static MS_CLIENT_URLS_BYTES]);
+                                            const char urls[static MS_CLIENT_URLS_BYTES]);
 
 /* Writes the status page and the metrics if any value changed since the last call. */
-void status_writer_update(struct status_writer *status_writer, const struct raft_basic_status *basic,
-                      const struct status_writer_inputs *inputs);
+void status_writer_update(struct status_writer *status_writer,
+                          const struct raft_basic_status *basic,
+                          const struct status_writer_inputs *inputs);
 
 /* Publishes the replication progress of each member. count is 0 unless this node is the leader. */
-void status_writer_set_progress(struct status_writer *status_writer, const struct ms_member_metrics *members,
-                             size_t count);
+void status_writer_set_progress(struct status_writer *status_writer,
+                                const struct ms_member_metrics *members, size_t count);
 
 /* Adds delta to one of raftd's counters. */
-void status_writer_count(struct status_writer *status_writer, enum ms_metric metric, uint64_t delta);
+void status_writer_count(struct status_writer *status_writer, enum ms_metric metric,
+                         uint64_t delta);
 
 /* Sets one of raftd's gauges. */
-void status_writer_gauge(struct status_writer *status_writer, enum ms_metric metric, uint64_t value);
+void status_writer_gauge(struct status_writer *status_writer, enum ms_metric metric,
+                         uint64_t value);
 
 #endif

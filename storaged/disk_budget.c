@@ -80,7 +80,8 @@ static void update_needed_bytes(struct disk_budget *budget)
         budget->needed_bytes = 0;
     }
     budget->needed_bytes =
-        max(budget->needed_bytes, sub_saturating(stats.used_bytes, dropped - budget->dropped_at_finished_compaction));
+        max(budget->needed_bytes,
+            sub_saturating(stats.used_bytes, dropped - budget->dropped_at_finished_compaction));
 }
 
 /* Returns true if reclaimable space is at least `times` times the manual compaction threshold. */
@@ -122,9 +123,10 @@ static uint64_t next_snapshot_bytes(const struct disk_budget *budget)
 {
     uint64_t bytes = min(budget->newest.size_bytes + budget->growth.bytes, used_bytes(budget));
 
-    return budget->newest_content_known ? min(bytes, budget->newest.content_bytes +
-                                                    net_growth_bytes(budget) - budget->net_growth_at_newest)
-                                 : bytes;
+    return budget->newest_content_known
+               ? min(bytes, budget->newest.content_bytes + net_growth_bytes(budget) -
+                                budget->net_growth_at_newest)
+               : bytes;
 }
 
 /*
@@ -146,7 +148,8 @@ static uint64_t reserve_bytes(const struct disk_budget *budget)
     if (pending->file.index == 0) {
         return next_snapshot_bytes(budget) + DISK_BUDGET_IN_FLIGHT_BYTES;
     }
-    return sub_saturating(pending->bytes, snapshot_files_allocated_bytes(budget->options.files, &pending->file)) +
+    return sub_saturating(pending->bytes,
+                          snapshot_files_allocated_bytes(budget->options.files, &pending->file)) +
            sub_saturating(budget->growth.bytes + DISK_BUDGET_IN_FLIGHT_BYTES, pending->freed_bytes);
 }
 
@@ -156,8 +159,8 @@ static void measure_log(struct disk_budget *budget)
 {
     struct disk_budget_log_growth *growth = &budget->growth;
 
-    growth->bytes =
-        sub_saturating(log_store_disk_bytes(budget->options.store, growth->since), growth->baseline_bytes);
+    growth->bytes = sub_saturating(log_store_disk_bytes(budget->options.store, growth->since),
+                                   growth->baseline_bytes);
     growth->measured_at_index = applier_meta(budget->options.applier)->applied;
     growth->measured_at_bytes = applier_bytes(budget->options.applier);
     if (!is_on_disk(budget)) {
@@ -165,7 +168,7 @@ static void measure_log(struct disk_budget *budget)
          * The RocksDB log can only estimate its size, and underestimates it while reclaiming space.
          */
         uint64_t before = budget->pending.file.index != 0 ? budget->pending.applied_bytes
-                                                         : budget->applied_at_newest;
+                                                          : budget->applied_at_newest;
 
         growth->bytes = max(growth->bytes, growth->measured_at_bytes - before);
     }
@@ -191,19 +194,21 @@ static void measure_from(struct disk_budget *budget, raft_index since, uint64_t 
 static void update_growth_limit(struct disk_budget *budget)
 {
     const struct snapshot_file *newest = &budget->newest;
-    uint64_t wanted =
-        max(sub_saturating(newest->content_bytes, budget->excess_in_newest) * DISK_BUDGET_LOG_FACTOR,
-                 DISK_BUDGET_LOG_BYTES);
-    uint64_t available = sub_saturating(snapshot_files_free_bytes(budget->options.files), newest->size_bytes) / 2;
+    uint64_t wanted = max(sub_saturating(newest->content_bytes, budget->excess_in_newest) *
+                              DISK_BUDGET_LOG_FACTOR,
+                          DISK_BUDGET_LOG_BYTES);
+    uint64_t available =
+        sub_saturating(snapshot_files_free_bytes(budget->options.files), newest->size_bytes) / 2;
 
     budget->growth_max = min(wanted, max(available, DISK_BUDGET_LOG_BYTES_MIN));
 }
 
 void disk_budget_init(struct disk_budget *budget, const struct disk_budget_options *options,
-                  const struct snapshot_file *newest, raft_index durable_index)
+                      const struct snapshot_file *newest, raft_index durable_index)
 {
     *budget = (struct disk_budget){.options = *options,
-                              .dropped_at_compaction = applier_history_size(options->applier)->dropped_bytes};
+                                   .dropped_at_compaction =
+                                       applier_history_size(options->applier)->dropped_bytes};
     if (!is_on_disk(budget)) {
         budget->newest = *newest;
     }
@@ -224,7 +229,8 @@ void disk_budget_update(struct disk_budget *budget)
     if (is_on_disk(budget)) {
         update_needed_bytes(budget);
     }
-    if (applier_meta(applier)->applied - budget->growth.measured_at_index >= MEASURE_INTERVAL_ENTRIES ||
+    if (applier_meta(applier)->applied - budget->growth.measured_at_index >=
+            MEASURE_INTERVAL_ENTRIES ||
         applier_bytes(applier) - budget->growth.measured_at_bytes >= MEASURE_INTERVAL_BYTES ||
         (is_on_disk(budget) && reserve_bytes(budget) != budget->reserve_bytes)) {
         measure_log(budget);
@@ -274,12 +280,14 @@ void disk_budget_snapshot_started(struct disk_budget *budget)
         .file = {.index = meta->applied, .term = meta->applied_term},
         .bytes = bytes,
         .freed_bytes =
-            sub_saturating(budget->newest.size_bytes + sub_saturating(log_store_disk_bytes(store, 0), unapplied_bytes), bytes),
+            sub_saturating(budget->newest.size_bytes +
+                               sub_saturating(log_store_disk_bytes(store, 0), unapplied_bytes),
+                           bytes),
         .net_growth = net_growth_bytes(budget),
         .log_bytes = budget->growth.bytes,
         .live_bytes = live_bytes(budget),
-        .excess_bytes =
-            sub_saturating(applier_history_size(budget->options.applier)->bytes, history_bytes_max(budget)),
+        .excess_bytes = sub_saturating(applier_history_size(budget->options.applier)->bytes,
+                                       history_bytes_max(budget)),
         .applied_bytes = applier_bytes(budget->options.applier),
     };
     measure_from(budget, meta->applied, unapplied_bytes);
@@ -288,7 +296,8 @@ void disk_budget_snapshot_started(struct disk_budget *budget)
 void disk_budget_snapshot_written(struct disk_budget *budget, const struct snapshot_file *file)
 {
     if (!is_on_disk(budget)) {
-        budget->newest_is_much_smaller = is_much_larger(budget->newest.size_bytes, file->size_bytes);
+        budget->newest_is_much_smaller =
+            is_much_larger(budget->newest.size_bytes, file->size_bytes);
         budget->newest = *file;
         budget->net_growth_at_newest = budget->pending.net_growth;
         budget->applied_at_newest = budget->pending.applied_bytes;
@@ -327,9 +336,10 @@ void disk_budget_log_compacted(struct disk_budget *budget, bool busy)
 raft_index disk_budget_log_compact_index(const struct disk_budget *budget, raft_index index)
 {
     struct log_store *store = budget->options.store;
-    uint64_t bytes_max = log_store_disk_bytes(store, index) +
-                         min(share_of_state(budget, DISK_BUDGET_CATCH_UP_SHARE, DISK_BUDGET_CATCH_UP_BYTES),
-                               budget->growth_max / 2);
+    uint64_t bytes_max =
+        log_store_disk_bytes(store, index) +
+        min(share_of_state(budget, DISK_BUDGET_CATCH_UP_SHARE, DISK_BUDGET_CATCH_UP_BYTES),
+            budget->growth_max / 2);
     raft_index low = sub_saturating(index, budget->options.config->snapshot_catch_up_entries);
     raft_index high = index;
 
@@ -351,7 +361,8 @@ bool disk_budget_has_shrunk(const struct disk_budget *budget)
            next_snapshot_bytes(budget) * DISK_BUDGET_SHRUNK_FACTOR + DISK_BUDGET_SHRUNK_BYTES;
 }
 
-bool disk_budget_has_stale_snapshot(const struct disk_budget *budget, const struct snapshot_file *newest)
+bool disk_budget_has_stale_snapshot(const struct disk_budget *budget,
+                                    const struct snapshot_file *newest)
 {
     return is_on_disk(budget) ? is_much_larger(newest->size_bytes, used_bytes(budget))
                               : budget->newest_is_much_smaller;
@@ -359,7 +370,8 @@ bool disk_budget_has_stale_snapshot(const struct disk_budget *budget, const stru
 
 uint64_t disk_budget_dead_bytes(const struct disk_budget *budget)
 {
-    return applier_history_size(budget->options.applier)->dropped_bytes - budget->dropped_at_compaction;
+    return applier_history_size(budget->options.applier)->dropped_bytes -
+           budget->dropped_at_compaction;
 }
 
 bool disk_budget_compaction_is_due(const struct disk_budget *budget, bool is_full)
@@ -376,10 +388,11 @@ bool disk_budget_compaction_is_due(const struct disk_budget *budget, bool is_ful
      * waste is large or free space is low.
      */
     return has_waste(budget, 1) ||
-           stats.used_bytes > sub_saturating(stats.used_bytes, shrunk_bytes(budget)) * DISK_BUDGET_SHRUNK_FACTOR +
-                                  DISK_BUDGET_SHRUNK_BYTES ||
+           stats.used_bytes >
+               sub_saturating(stats.used_bytes, shrunk_bytes(budget)) * DISK_BUDGET_SHRUNK_FACTOR +
+                   DISK_BUDGET_SHRUNK_BYTES ||
            dead > max(sub_saturating(stats.limit_bytes, stats.used_bytes) / 2,
-                           stats.used_bytes / DISK_BUDGET_COMPACTION_SHARE);
+                      stats.used_bytes / DISK_BUDGET_COMPACTION_SHARE);
 }
 
 uint64_t disk_budget_take_compaction_retry(struct disk_budget *budget)
@@ -396,7 +409,8 @@ uint64_t disk_budget_take_compaction_retry(struct disk_budget *budget)
 void disk_budget_compaction_started(struct disk_budget *budget)
 {
     budget->used_at_compaction = used_bytes(budget);
-    budget->expected_reclaim_bytes = min(disk_budget_dead_bytes(budget), budget->used_at_compaction);
+    budget->expected_reclaim_bytes =
+        min(disk_budget_dead_bytes(budget), budget->used_at_compaction);
     budget->compaction_retries = DISK_BUDGET_COMPACTION_RETRIES;
     budget->has_compacted = true;
     budget->compacting = true;
@@ -409,5 +423,7 @@ uint64_t disk_budget_history_compact_revision(const struct disk_budget *budget)
     const struct history_size *history_size = applier_history_size(budget->options.applier);
     uint64_t bytes_max = history_bytes_max(budget);
 
-    return history_size->bytes > bytes_max ? history_size_compaction_target(history_size, bytes_max / 2) : 0;
+    return history_size->bytes > bytes_max
+               ? history_size_compaction_target(history_size, bytes_max / 2)
+               : 0;
 }

@@ -86,7 +86,7 @@ struct disk_budget_options {
 struct disk_budget_log_growth {
     raft_index since;
     uint64_t baseline_bytes; /* log_store_disk_bytes() when the measurement began */
-    uint64_t bytes;  /* growth at the last measurement */
+    uint64_t bytes;          /* growth at the last measurement */
     /* Applied index at the last measurement. */
     raft_index measured_at_index;
     uint64_t measured_at_bytes; /* applier_bytes() at the last measurement */
@@ -101,26 +101,26 @@ struct disk_budget_pending_snapshot {
     uint64_t net_growth;
     uint64_t applied_bytes; /* applier_bytes() when the snapshot started */
     uint64_t log_bytes;     /* log growth when the snapshot started */
-    uint64_t live_bytes;          /* growth of live keys and values when the snapshot started */
+    uint64_t live_bytes;    /* growth of live keys and values when the snapshot started */
     uint64_t excess_bytes;  /* history in the snapshot that exceeds the history limit */
 };
 
 struct disk_budget {
     struct disk_budget_options options;
-    struct snapshot_file newest; /* newest snapshot; index is 0 if none exists */
-    bool newest_is_much_smaller;         /* the newest snapshot is much smaller than its predecessor */
-    bool newest_content_known;          /* the newest snapshot was written by this process */
-    uint64_t net_growth_at_newest;   /* net growth of the state when the newest snapshot started */
+    struct snapshot_file newest;   /* newest snapshot; index is 0 if none exists */
+    bool newest_is_much_smaller;   /* the newest snapshot is much smaller than its predecessor */
+    bool newest_content_known;     /* the newest snapshot was written by this process */
+    uint64_t net_growth_at_newest; /* net growth of the state when the newest snapshot started */
     /* applier_bytes() when the newest snapshot started, or at initialization */
     uint64_t applied_at_newest;
-    uint64_t live_at_newest;     /* growth of live keys and values when the newest snapshot started */
+    uint64_t live_at_newest; /* growth of live keys and values when the newest snapshot started */
     /* Bytes of history in the newest snapshot that exceed the history limit. */
     uint64_t excess_in_newest;
     struct disk_budget_log_growth growth;
     /* Log growth, in bytes, at which a snapshot or flush is due. */
     uint64_t growth_max;
     struct disk_budget_pending_snapshot pending;
-    uint64_t reserve_bytes;    /* value last passed to log_store_reserve() */
+    uint64_t reserve_bytes; /* value last passed to log_store_reserve() */
     /*
      * a manual compaction has started since initialization; until then, the amount of dead history
      * is unknown
@@ -128,11 +128,11 @@ struct disk_budget {
     bool has_compacted;
     /* total history dropped when the last manual compaction started */
     uint64_t dropped_at_compaction;
-    uint64_t used_at_compaction;    /* engine size when the last manual compaction started */
-    uint64_t expected_reclaim_bytes;      /* bytes that the last manual compaction should free */
-    unsigned compaction_retries;      /* remaining retries of the last manual compaction */
-    uint64_t net_growth_peak;      /* highest net growth of the state since the last manual compaction */
-    bool compacting;             /* a manual compaction is running */
+    uint64_t used_at_compaction;     /* engine size when the last manual compaction started */
+    uint64_t expected_reclaim_bytes; /* bytes that the last manual compaction should free */
+    unsigned compaction_retries;     /* remaining retries of the last manual compaction */
+    uint64_t net_growth_peak; /* highest net growth of the state since the last manual compaction */
+    bool compacting;          /* a manual compaction is running */
     /* dropped_at_compaction of the last completed manual compaction */
     uint64_t dropped_at_finished_compaction;
     /*
@@ -148,7 +148,7 @@ struct disk_budget {
  * covered by a snapshot or flush.
  */
 void disk_budget_init(struct disk_budget *budget, const struct disk_budget_options *options,
-                  const struct snapshot_file *newest, raft_index durable_index);
+                      const struct snapshot_file *newest, raft_index durable_index);
 
 /*
  * Updates the measurements and the disk space that the log must leave free. Call it after each
@@ -175,7 +175,8 @@ bool disk_budget_has_shrunk(const struct disk_budget *budget);
  * Returns true if a snapshot much larger than the current state may exist. Such a snapshot is kept,
  * and sent to followers, as long as the log is contiguous with it.
  */
-bool disk_budget_has_stale_snapshot(const struct disk_budget *budget, const struct snapshot_file *newest);
+bool disk_budget_has_stale_snapshot(const struct disk_budget *budget,
+                                    const struct snapshot_file *newest);
 
 /*
  * Returns the bytes of history dropped since the last manual compaction. In an on-disk engine, this

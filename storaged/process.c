@@ -172,7 +172,8 @@ static void on_protocol_violation(void *ctx, const struct ms_link_info *peer, co
     struct process *process = ctx;
 
     ms_log(MS_LOG_ERROR, "IPC protocol violation by worker",
-           MS_F_STR("worker", ms_role_name((enum ms_role)peer->peer_role)), MS_F_STR("detail", text));
+           MS_F_STR("worker", ms_role_name((enum ms_role)peer->peer_role)),
+           MS_F_STR("detail", text));
     ms_worker_report_peer(process->worker, peer, text);
 }
 
@@ -233,7 +234,9 @@ static int create_node(struct process *process, struct ms_err *err)
         .apply_times = process->apply_times,
         .report_peer = on_protocol_violation,
         .is_stopped = is_stopped,
-        .snapshot_events = {.taken = on_snapshot_taken, .failed = on_snapshot_failed, .ctx = process},
+        .snapshot_events = {.taken = on_snapshot_taken,
+                            .failed = on_snapshot_failed,
+                            .ctx = process},
         .ctx = process,
     };
 

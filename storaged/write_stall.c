@@ -17,7 +17,8 @@
 #define REPLACED_BYTES_MIN (UINT64_C(4) << 20)
 
 /* Returns the log message that explains why the engine is full. */
-static const char *engine_full_message(const struct store_node *node, const struct engine_stats *stats)
+static const char *engine_full_message(const struct store_node *node,
+                                       const struct engine_stats *stats)
 {
     if (node->parts.state_dir->ops->durable) {
         return "rejecting puts: not enough disk space for the state";
@@ -29,18 +30,20 @@ static const char *engine_full_message(const struct store_node *node, const stru
 
 /* Makes the apids reject or accept puts, and logs each change. */
 static void set_engine_rejects(struct store_node *node, const struct engine_stats *stats,
-                              bool rejects)
+                               bool rejects)
 {
     if (rejects == node->api.memory_full) {
         return;
     }
     node->api.memory_full = rejects;
     if (rejects) {
-        ms_log(MS_LOG_ERROR, engine_full_message(node, stats), MS_F_U64("used_bytes", stats->used_bytes),
+        ms_log(MS_LOG_ERROR, engine_full_message(node, stats),
+               MS_F_U64("used_bytes", stats->used_bytes),
                MS_F_U64("limit_bytes", stats->limit_bytes));
     } else {
-        ms_log_plain(MS_LOG_INFO, node->parts.state_dir->ops->durable ? "accepting puts again: disk space is available"
-                                                                 : "accepting puts again: memory is available");
+        ms_log_plain(MS_LOG_INFO, node->parts.state_dir->ops->durable
+                                      ? "accepting puts again: disk space is available"
+                                      : "accepting puts again: memory is available");
     }
 }
 
@@ -54,7 +57,8 @@ static void set_log_rejects(struct store_node *node, bool rejects)
         ms_metrics_set(node->options.metrics, MS_METRIC_WAL_FULL, rejects ? 1 : 0);
     }
     if (rejects && !node->write_stall.log_rejects) {
-        ms_log_err(MS_LOG_ERROR, "rejecting writes: not enough disk space for the log", &node->write_stall.log_full_reason);
+        ms_log_err(MS_LOG_ERROR, "rejecting writes: not enough disk space for the log",
+                   &node->write_stall.log_full_reason);
     } else if (!rejects && node->write_stall.log_rejects) {
         ms_log_plain(MS_LOG_INFO, "accepting writes again: disk space is available for the log");
     }
@@ -75,7 +79,7 @@ static bool should_wait_for_space(struct store_node *node, bool is_full, struct 
         return replaced - state->replaced_at_rejection >= REPLACED_BYTES_MIN;
     }
     if (state->stall.waits_for_space && ms_clock_elapsed_ms(state->last_had_space_at, now) <
-                                      node->options.config->request_timeout_ms / 2) {
+                                            node->options.config->request_timeout_ms / 2) {
         return true;
     }
     state->replaced_at_rejection = replaced;
@@ -94,8 +98,10 @@ void write_stall_update(struct store_node *node, struct ms_instant now)
     state->engine_full = stats.memory_full;
     is_full = state->log_full || (on_disk && state->engine_full);
     stall.waits_for_space = should_wait_for_space(node, is_full, now);
-    stall.stalls = is_full ? stall.waits_for_space : checkpointer_needs_write_stall(node->checkpointer, now);
-    if (stall.stalls != state->stall.stalls || stall.waits_for_space != state->stall.waits_for_space) {
+    stall.stalls =
+        is_full ? stall.waits_for_space : checkpointer_needs_write_stall(node->checkpointer, now);
+    if (stall.stalls != state->stall.stalls ||
+        stall.waits_for_space != state->stall.waits_for_space) {
         if (stall.stalls && !state->stall.stalls && node->options.metrics != NULL) {
             ms_metrics_add(node->options.metrics, MS_METRIC_WRITE_STALLS, 1);
         }

@@ -32,8 +32,9 @@ static void check_frozen(struct supervisor *s, struct worker *worker, struct ms_
     frozen_ms = ms_clock_elapsed_ms(worker->frozen_since, now);
     if (frozen_ms >= s->config.liveness_deadline_ms) {
         ms_log(MS_LOG_ERROR,
-               worker->state == WORKER_STARTING ? "worker was suspended during startup; killing it"
-                                                : "worker was suspended during shutdown; killing it",
+               worker->state == WORKER_STARTING
+                   ? "worker was suspended during startup; killing it"
+                   : "worker was suspended during shutdown; killing it",
                MS_F_STR("worker", worker->name), MS_F_I64("pid", worker->pid),
                MS_F_U64("stopped_ms", frozen_ms));
         worker_replace(worker, KILL_HUNG);
@@ -113,8 +114,9 @@ void health_check(struct supervisor *s)
         extend_if_busy(worker, now);
         unresponsive_ms = liveness_unresponsive_ms(&worker->liveness, now);
         if (unresponsive_ms >= deadline_ms) {
-            ms_log(MS_LOG_ERROR, "worker is not responding; killing it", MS_F_STR("worker", worker->name),
-                   MS_F_I64("pid", worker->pid), MS_F_U64("unresponsive_ms", unresponsive_ms));
+            ms_log(MS_LOG_ERROR, "worker is not responding; killing it",
+                   MS_F_STR("worker", worker->name), MS_F_I64("pid", worker->pid),
+                   MS_F_U64("unresponsive_ms", unresponsive_ms));
             worker_replace(worker, KILL_HUNG);
         } else if (is_pinged(worker) && liveness_ping_due(&worker->liveness)) {
             ping.seq = liveness_sent(&worker->liveness, now);

@@ -16,13 +16,13 @@
 #include "common/clock.h"
 #include "common/file.h"
 
-#define STATUS_BYTES     256
+#define STATUS_BYTES       256
 #define REQUIRED_TIMEOUT_S 1
 
 /* Whether send_state() waits when the service manager's socket is full. */
 enum urgency {
     BEST_EFFORT, /* Never waits. */
-    REQUIRED,      /* Waits for up to REQUIRED_TIMEOUT_S. */
+    REQUIRED,    /* Waits for up to REQUIRED_TIMEOUT_S. */
 };
 
 /*
@@ -56,8 +56,8 @@ static int send_state(const char *state, enum urgency urgency, struct ms_err *er
         sendto(fd, state, strlen(state), MSG_NOSIGNAL | (urgency == REQUIRED ? 0 : MSG_DONTWAIT),
                (const struct sockaddr *)&address,
                (socklen_t)(offsetof(struct sockaddr_un, sun_path) + path_bytes)) < 0) {
-        rc = ms_err_set(err, errno == EAGAIN ? MS_EAGAIN : MS_EIO, errno, "cannot write to notify socket %s: \"%s\"", path,
-                        state);
+        rc = ms_err_set(err, errno == EAGAIN ? MS_EAGAIN : MS_EIO, errno,
+                        "cannot write to notify socket %s: \"%s\"", path, state);
     }
     ms_file_close(fd);
     return rc;

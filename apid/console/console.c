@@ -12,7 +12,8 @@
 
 /* Text in index.html that is replaced with the version hash. */
 #define VERSION_PLACEHOLDER "VERSION-OF-FILES"
-_Static_assert(sizeof(VERSION_PLACEHOLDER) - 1 == CONSOLE_VERSION_DIGITS, "the placeholder must be as long as the version hash");
+_Static_assert(sizeof(VERSION_PLACEHOLDER) - 1 == CONSOLE_VERSION_DIGITS,
+               "the placeholder must be as long as the version hash");
 
 /*
  * Content-Security-Policy of the console, which displays untrusted keys and values. The policy
@@ -69,12 +70,12 @@ bool console_matches_request(const struct request_input *input)
 static struct response response_of(const struct console_file *file)
 {
     return (struct response){.status = 200,
-                           .type = file->type,
-                           .body = file->begin,
-                           .body_bytes = bytes_of(file),
-                           .body_is_stable = true,
-                           .is_immutable = file != &console_page,
-                           .security_policy = policy};
+                             .type = file->type,
+                             .body = file->begin,
+                             .body_bytes = bytes_of(file),
+                             .body_is_stable = true,
+                             .is_immutable = file != &console_page,
+                             .security_policy = policy};
 }
 
 static struct response page_response(const struct console *console, struct http_exchange exchange)
@@ -84,7 +85,8 @@ static struct response page_response(const struct console *console, struct http_
     char *placeholder;
 
     memcpy(page, response.body, response.body_bytes);
-    while ((placeholder = memmem(page, response.body_bytes, VERSION_PLACEHOLDER, CONSOLE_VERSION_DIGITS)) != NULL) {
+    while ((placeholder = memmem(page, response.body_bytes, VERSION_PLACEHOLDER,
+                                 CONSOLE_VERSION_DIGITS)) != NULL) {
         memcpy(placeholder, console->version, CONSOLE_VERSION_DIGITS);
     }
     response.body = page;
@@ -114,6 +116,7 @@ void console_on_request(const struct console *console, struct http_exchange exch
     if (query != NULL) {
         path.len_bytes = (size_t)(query - path.data);
     }
-    response = is_text(path, ROOT) ? page_response(console, exchange) : file_response(console, path);
+    response =
+        is_text(path, ROOT) ? page_response(console, exchange) : file_response(console, path);
     http_respond(exchange, &response);
 }

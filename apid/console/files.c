@@ -5,27 +5,27 @@
 #include "apid/console/files.h"
 
 /* X(name, extension, type) */
-#define FILES(X)           \
-    X(icon, svg, SVG)      \
-    X(base, css, CSS)      \
-    X(screens, css, CSS)   \
-    X(api, js, SCRIPT)     \
-    X(app, js, SCRIPT)     \
-    X(bytes, js, SCRIPT)   \
-    X(cluster, js, SCRIPT) \
-    X(detail, js, SCRIPT)  \
-    X(diff, js, SCRIPT)    \
-    X(dom, js, SCRIPT)     \
-    X(editor, js, SCRIPT)  \
-    X(format, js, SCRIPT)  \
-    X(history, js, SCRIPT) \
-    X(keys, js, SCRIPT)    \
-    X(metrics, js, SCRIPT) \
-    X(monitor, js, SCRIPT) \
-    X(overview, js, SCRIPT)     \
-    X(plot, js, SCRIPT)    \
-    X(store, js, SCRIPT)   \
-    X(tree, js, SCRIPT)    \
+#define FILES(X)            \
+    X(icon, svg, SVG)       \
+    X(base, css, CSS)       \
+    X(screens, css, CSS)    \
+    X(api, js, SCRIPT)      \
+    X(app, js, SCRIPT)      \
+    X(bytes, js, SCRIPT)    \
+    X(cluster, js, SCRIPT)  \
+    X(detail, js, SCRIPT)   \
+    X(diff, js, SCRIPT)     \
+    X(dom, js, SCRIPT)      \
+    X(editor, js, SCRIPT)   \
+    X(format, js, SCRIPT)   \
+    X(history, js, SCRIPT)  \
+    X(keys, js, SCRIPT)     \
+    X(metrics, js, SCRIPT)  \
+    X(monitor, js, SCRIPT)  \
+    X(overview, js, SCRIPT) \
+    X(plot, js, SCRIPT)     \
+    X(store, js, SCRIPT)    \
+    X(tree, js, SCRIPT)     \
     X(widgets, js, SCRIPT)
 
 /* clang-format off */

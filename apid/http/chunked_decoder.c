@@ -3,7 +3,7 @@
 #include <string.h>
 
 /* Maximum hex digits in a chunk size; far more than any accepted body needs. */
-#define SIZE_DIGITS_MAX   8
+#define SIZE_DIGITS_MAX 8
 /* Maximum length of a chunk-size line, including extensions. Must fit in a char. */
 #define SIZE_LINE_MAX     120
 #define TRAILER_BYTES_MAX 8192 /* Maximum total size of the trailer section. */

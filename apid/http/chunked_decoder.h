@@ -27,7 +27,7 @@ struct phr_chunked_decoder {
     size_t bytes_left_in_chunk;
     /* Set by libh2o and ignored here, because trailers are always consumed. */
     char consume_trailer;
-    char _hex_count;            /* Number of bytes read so far from the chunk-size line. */
+    char _hex_count; /* Number of bytes read so far from the chunk-size line. */
     char _state;
 };
 

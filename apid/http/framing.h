@@ -20,7 +20,7 @@ enum framing_defect {
     FRAMING_LENGTH,
     /* A header continues on the next line, which libh2o would ignore (RFC 9112 5.2). */
     FRAMING_FOLDED,
-    FRAMING_HOST,   /* More than one Host header, or none in HTTP/1.1 (RFC 9112 3.2). */
+    FRAMING_HOST, /* More than one Host header, or none in HTTP/1.1 (RFC 9112 3.2). */
 };
 
 /*

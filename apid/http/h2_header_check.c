@@ -76,7 +76,8 @@ static bool read_length(struct h2_header_check *check, const uint8_t *value, siz
     return check->has_length;
 }
 
-static bool read_value(struct h2_header_check *check, unsigned flag, const uint8_t *value, size_t value_bytes)
+static bool read_value(struct h2_header_check *check, unsigned flag, const uint8_t *value,
+                       size_t value_bytes)
 {
     switch (flag) {
     case METHOD:
@@ -104,8 +105,8 @@ static bool may_add(const struct h2_header_check *check, unsigned flag, bool is_
            (!is_pseudo || (flag != 0 && (check->flags & REGULAR) == 0));
 }
 
-void h2_header_check_add(struct h2_header_check *check, const uint8_t *name, size_t name_bytes, const uint8_t *value,
-              size_t value_bytes)
+void h2_header_check_add(struct h2_header_check *check, const uint8_t *name, size_t name_bytes,
+                         const uint8_t *value, size_t value_bytes)
 {
     const unsigned flag = flag_for_name(name, name_bytes);
     const bool is_pseudo = name_bytes > 0 && name[0] == ':';

@@ -22,8 +22,8 @@ struct h2_header_check {
 };
 
 /* Validates one header field and records it. Sets is_malformed if the field is not allowed. */
-void h2_header_check_add(struct h2_header_check *check, const uint8_t *name, size_t name_bytes, const uint8_t *value,
-              size_t value_bytes);
+void h2_header_check_add(struct h2_header_check *check, const uint8_t *name, size_t name_bytes,
+                         const uint8_t *value, size_t value_bytes);
 
 /*
  * Ends the header section. Returns true if the headers form a valid request. Fields that are added

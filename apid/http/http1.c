@@ -164,7 +164,8 @@ static int on_request(h2o_handler_t *self, h2o_req_t *request)
         http_linger_on_close(connection);
     }
     http_dispatch(connection, request, &input);
-    if (request->res.status == 0 && connection->request_buffer == NULL && !connection->has_tls_alert) {
+    if (request->res.status == 0 && connection->request_buffer == NULL &&
+        !connection->has_tls_alert) {
         /*
          * Keep the socket registered with epoll. Removing and adding it again would cost two of the
          * four system calls of a PUT.
@@ -249,7 +250,8 @@ static void send_next(struct http1_stream *stream)
     const struct http_chunk *chunk = stream->send_queue.first;
     h2o_iovec_t bytes;
 
-    if (stream->is_sending || stream->client_disconnected || (chunk == NULL && !stream->has_ended)) {
+    if (stream->is_sending || stream->client_disconnected ||
+        (chunk == NULL && !stream->has_ended)) {
         return;
     }
     if (chunk == NULL) {
@@ -373,8 +375,8 @@ void http1_stream_check_stall(struct http1_stream *stream, struct ms_instant now
     }
 }
 
-void http1_send(struct http1_stream *stream, const struct response *headers, struct http_chunk *chunk,
-                size_t len_bytes)
+void http1_send(struct http1_stream *stream, const struct response *headers,
+                struct http_chunk *chunk, size_t len_bytes)
 {
     if (!stream->has_begun) {
         begin(stream, headers);

@@ -8,13 +8,13 @@
 #include "common/clock.h"
 
 /* Maximum concurrent streams per connection. Each watch stream counts as one. */
-#define STREAMS_MAX             1000
+#define STREAMS_MAX 1000
 /* Initial flow control window for the body of each request. */
-#define STREAM_WINDOW_BYTES     (16 << 10)
+#define STREAM_WINDOW_BYTES (16 << 10)
 /* Flow control window for all request bodies on a connection. */
 #define CONNECTION_WINDOW_BYTES (4 << 20)
 /* Header size limit that is advertised to clients; http2_stream.c enforces it. */
-#define HEADER_LIST_BYTES_MAX         (64 << 10)
+#define HEADER_LIST_BYTES_MAX (64 << 10)
 
 /*
  * Input is passed to libnghttp2 in slices of this size, and output is collected after each slice.
@@ -26,8 +26,8 @@
 #define WRITE_BYTES       (64 << 10)
 #define WRITE_BYTES_START 2048
 
-#define CREDIT_MAX    10000
-#define CREDIT_PER_S  1000
+#define CREDIT_MAX     10000
+#define CREDIT_PER_S   1000
 #define CHECK_EVERY_MS 2000
 
 /* ---- teardown ---- */

@@ -28,21 +28,21 @@ struct http2_connection {
     size_t pending_count;
     /* Estimated size of each pending response, based on recent responses. */
     size_t response_estimate_bytes;
-    bool has_deferred_windows;         /* At least one stream has a deferred window update. */
+    bool has_deferred_windows; /* At least one stream has a deferred window update. */
     /* Linked while a flush is scheduled for this event loop iteration. */
     h2o_timeout_entry_t flush;
     struct ms_instant checked_at; /* Time of the last timeout check. */
-    struct ms_instant busy_at;   /* Last time at which the connection had an open stream. */
+    struct ms_instant busy_at;    /* Last time at which the connection had an open stream. */
 
     uint8_t *out; /* Buffer that collects frames for the next write. */
     size_t out_bytes;
     size_t out_capacity_bytes;
     uint8_t *writing;           /* Buffer that is being written to the socket, or NULL. */
     struct ms_instant write_at; /* Start time of the current write. */
-    bool is_paused;             /* Reading is suspended until the client reads the pending output. */
+    bool is_paused; /* Reading is suspended until the client reads the pending output. */
     /* Total buffered body bytes of this connection's requests, complete or not. */
     size_t body_bytes;
-    size_t header_bytes;          /* Memory that the streams use for headers and bookkeeping. */
+    size_t header_bytes; /* Memory that the streams use for headers and bookkeeping. */
     /* Abuse budget. The connection is closed if it drops below 0; see http2_charge(). */
     int32_t credit;
 };
@@ -81,7 +81,7 @@ struct http2_stream {
     size_t retained_bytes;
     bool is_partial;
     bool is_dispatched;
-    bool is_pending; /* The request is counted in the connection's pending_count. */
+    bool is_pending;  /* The request is counted in the connection's pending_count. */
     bool is_complete; /* The client has sent the entire request. */
 
     struct http_send_queue send_queue;
@@ -182,8 +182,8 @@ void http2_clear_pending(struct http2_stream *stream);
 void http2_respond(struct http2_stream *stream, const struct response *response);
 
 /* Implements http_send_chunk() for HTTP/2. Takes ownership of `chunk`. */
-void http2_send(struct http2_stream *stream, const struct response *headers, struct http_chunk *chunk,
-                size_t len_bytes);
+void http2_send(struct http2_stream *stream, const struct response *headers,
+                struct http_chunk *chunk, size_t len_bytes);
 
 /* Implements http_end() for HTTP/2. */
 void http2_end(struct http2_stream *stream, const struct response *end);

@@ -64,8 +64,8 @@ static void save_trailers(struct http2_stream *stream, const struct response *re
 
 /* Data callback through which libnghttp2 reads the next bytes of the response body. */
 static ssize_t read_response_body(nghttp2_session *session, int32_t id, uint8_t *buf,
-                              size_t capacity_bytes, uint32_t *flags, nghttp2_data_source *source,
-                              void *ctx)
+                                  size_t capacity_bytes, uint32_t *flags,
+                                  nghttp2_data_source *source, void *ctx)
 {
     struct http2_stream *stream = source->ptr;
     size_t moved_bytes = http_send_queue_read(&stream->send_queue, buf, capacity_bytes);
@@ -105,7 +105,8 @@ static void start_send_timer(const struct http2_stream *stream)
     }
 }
 
-static size_t add_headers(struct http2_stream *stream, const struct response *response, nghttp2_nv *fields)
+static size_t add_headers(struct http2_stream *stream, const struct response *response,
+                          nghttp2_nv *fields)
 {
     h2o_context_t *context = &stream->connection->server->context;
     h2o_headers_t headers = {NULL};
@@ -129,8 +130,8 @@ static size_t add_headers(struct http2_stream *stream, const struct response *re
 }
 
 /* Submits the response headers. If length_bytes is negative, Content-Length is omitted. */
-static void submit(struct http2_stream *stream, const struct response *response, ssize_t length_bytes,
-                   bool has_body)
+static void submit(struct http2_stream *stream, const struct response *response,
+                   ssize_t length_bytes, bool has_body)
 {
     nghttp2_data_provider provider = {.source.ptr = stream, .read_callback = read_response_body};
     nghttp2_nv fields[FIELDS_MAX];
@@ -175,7 +176,8 @@ void http2_respond(struct http2_stream *stream, const struct response *response)
 
     if (has_body) {
         start_send_timer(stream);
-        http_send_queue_add(&stream->send_queue, response->body, response->body_bytes, response->body_is_stable);
+        http_send_queue_add(&stream->send_queue, response->body, response->body_bytes,
+                            response->body_is_stable);
         save_trailers(stream, response);
     }
     http2_clear_pending(stream);
@@ -192,8 +194,8 @@ static void resume(struct http2_stream *stream)
     http2_schedule_flush(stream->connection);
 }
 
-void http2_send(struct http2_stream *stream, const struct response *headers, struct http_chunk *chunk,
-                size_t len_bytes)
+void http2_send(struct http2_stream *stream, const struct response *headers,
+                struct http_chunk *chunk, size_t len_bytes)
 {
     bool was_empty = stream->send_queue.first == NULL;
 

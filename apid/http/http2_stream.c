@@ -8,20 +8,20 @@
 #include "common/clock.h"
 
 /* Requests with larger headers are rejected with 431. */
-#define HEADER_LIST_BYTES_MAX   (64 << 10)
+#define HEADER_LIST_BYTES_MAX (64 << 10)
 /*
  * The connection is closed if the decoded headers of a request exceed this size. With header
  * compression, one byte can expand to thousands.
  */
 #define HEADER_LIST_BYTES_FATAL (1 << 20)
 /* Per-header overhead in the header list size (RFC 9113 6.5.2). */
-#define HEADER_OVERHEAD_BYTES     32
+#define HEADER_OVERHEAD_BYTES 32
 
 /* Memory that one header uses in the request's pool, in addition to its name and value. */
 #define HEADER_MEMORY_BYTES 160
 
 /* Memory accounted for each open stream, excluding its headers. */
-#define STREAM_BYTES         (4 << 10)
+#define STREAM_BYTES (4 << 10)
 /* Limit on the memory of one connection's streams and their headers. */
 #define CONNECTION_BYTES_MAX (8 << 20)
 
@@ -29,8 +29,8 @@
  * A body may exceed options.body_max by this many bytes, so that the API front end can report a
  * more specific error.
  */
-#define BODY_SLACK_BYTES (512 << 10)
-#define BODY_CAPACITY_START  1024
+#define BODY_SLACK_BYTES    (512 << 10)
+#define BODY_CAPACITY_START 1024
 
 /*
  * A streaming call receives no window updates while more than this many bytes of its response are
@@ -189,8 +189,8 @@ static void add_header(struct http2_stream *stream, nghttp2_vec name, nghttp2_ve
     } else {
         h2o_iovec_t name_copy = h2o_strdup(&stream->pool, (const char *)name.base, name.len);
 
-        h2o_add_header_by_str(&stream->pool, &stream->headers, name_copy.base, name_copy.len, 0, NULL,
-                              text.base, text.len);
+        h2o_add_header_by_str(&stream->pool, &stream->headers, name_copy.base, name_copy.len, 0,
+                              NULL, text.base, text.len);
     }
 }
 
@@ -210,7 +210,8 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, nghtt
     if (stream->header_bytes > HEADER_LIST_BYTES_FATAL) {
         return NGHTTP2_ERR_CALLBACK_FAILURE;
     }
-    h2_header_check_add(&stream->header_check, name_text.base, name_text.len, value_text.base, value_text.len);
+    h2_header_check_add(&stream->header_check, name_text.base, name_text.len, value_text.base,
+                        value_text.len);
     if (stream->header_bytes <= HEADER_LIST_BYTES_MAX && !stream->has_headers) {
         add_header(stream, name_text, value_text);
     }
@@ -341,7 +342,8 @@ void http2_set_retained_bytes(struct http2_stream *stream, size_t retained_bytes
  */
 static bool may_dispatch(const struct http2_connection *connection)
 {
-    return connection->base->response_bytes + connection->pending_count * connection->response_estimate_bytes <=
+    return connection->base->response_bytes +
+               connection->pending_count * connection->response_estimate_bytes <=
            UNREAD_RESPONSES_MAX;
 }
 
@@ -392,7 +394,8 @@ static void add_to_body(struct http2_stream *stream, const uint8_t *data, size_t
     if (needed_bytes > stream->body_capacity_bytes) {
         size_t capacity_bytes = 2 * stream->body_capacity_bytes;
 
-        capacity_bytes = capacity_bytes > BODY_CAPACITY_START ? capacity_bytes : BODY_CAPACITY_START;
+        capacity_bytes =
+            capacity_bytes > BODY_CAPACITY_START ? capacity_bytes : BODY_CAPACITY_START;
         stream->body_capacity_bytes = capacity_bytes > needed_bytes ? capacity_bytes : needed_bytes;
         stream->body = h2o_mem_realloc(stream->body, stream->body_capacity_bytes);
     }
@@ -441,7 +444,8 @@ static int open_window(struct http2_stream *stream, size_t len_bytes)
         /* The server caused the delay, so restart the arrival timeout. */
         stream->received_at = ms_clock_now();
     }
-    return nghttp2_session_consume_stream(stream->connection->session, stream->id, window_bytes) != 0
+    return nghttp2_session_consume_stream(stream->connection->session, stream->id, window_bytes) !=
+                   0
                ? NGHTTP2_ERR_CALLBACK_FAILURE
                : 0;
 }
@@ -558,7 +562,8 @@ void http2_resume_streams(struct http2_connection *connection)
          node = ms_queue_next(&connection->streams, node)) {
         struct http2_stream *stream = MS_QUEUE_OWNER(node, struct http2_stream, node);
 
-        if (stream->deferred_window_bytes > 0 && open_window(stream, 0) == 0 && stream->deferred_window_bytes == 0) {
+        if (stream->deferred_window_bytes > 0 && open_window(stream, 0) == 0 &&
+            stream->deferred_window_bytes == 0) {
             http2_schedule_flush(connection);
         }
     }
@@ -569,12 +574,13 @@ void http2_stream_check_timeouts(struct http2_stream *stream, struct ms_instant 
     uint64_t since_received_ms = ms_clock_elapsed_ms(stream->received_at, now);
     uint64_t since_sent_ms = ms_clock_elapsed_ms(stream->sent_at, now);
     bool is_arriving = !stream->is_complete && stream->deferred_window_bytes == 0 &&
-                     (!stream->is_dispatched || stream->body_bytes > 0);
+                       (!stream->is_dispatched || stream->body_bytes > 0);
 
     if (http_end_stalled(stream->attachment, &stream->send_queue, since_sent_ms)) {
         return;
     }
-    if ((is_arriving && since_received_ms > stream->connection->server->options.arrival_timeout_ms) ||
+    if ((is_arriving &&
+         since_received_ms > stream->connection->server->options.arrival_timeout_ms) ||
         (stream->send_queue.first != NULL && since_sent_ms > HTTP_SEND_TIMEOUT_MS)) {
         http2_reset(stream, NGHTTP2_CANCEL);
     } else if (stream->response_ended && !stream->is_complete && stream->send_queue.first == NULL &&

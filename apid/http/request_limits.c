@@ -16,7 +16,7 @@
 #include "common/clock.h"
 
 #define CHECK_AFTER_MS 10
-#define SLOW_AFTER_MS 1000 /* A request that has been arriving for this long counts as slow. */
+#define SLOW_AFTER_MS  1000 /* A request that has been arriving for this long counts as slow. */
 /* Check interval without activity, which is needed to enforce timeouts. */
 #define CHECK_EVERY_MS 500
 
@@ -94,8 +94,9 @@ static int check_http1(h2o_req_t *request, void *ctx)
     struct usage *usage = ctx;
     struct http_connection *connection = http1_connection_of(request);
 
-    add_usage(usage, connection->socket->input->size +
-                      (connection->request_buffer != NULL ? connection->request_buffer->size : 0));
+    add_usage(usage,
+              connection->socket->input->size +
+                  (connection->request_buffer != NULL ? connection->request_buffer->size : 0));
     if (connection->http1 != NULL) {
         http1_stream_check_stall(connection->http1, usage->at);
     }
@@ -179,7 +180,7 @@ static void evict_http2(struct http2_connection *connection, struct usage *usage
  * most max_bytes.
  */
 static void enforce_memory_limit(struct http_server *server, struct usage *usage, size_t max_bytes,
-                    unsigned min_age_ms)
+                                 unsigned min_age_ms)
 {
     if (usage->held_bytes <= max_bytes) {
         return;

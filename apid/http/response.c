@@ -43,7 +43,7 @@ struct response response_error(enum api_error error)
 }
 
 struct response response_error_with_text(int status, const void *text, size_t text_bytes, char *buf,
-                              size_t buf_bytes)
+                                         size_t buf_bytes)
 {
     const char *message = text_bytes > 0 ? text : response_reason_phrase(status);
     size_t message_bytes = text_bytes > 0 ? text_bytes : strlen(message);
@@ -59,11 +59,11 @@ struct response response_error_with_text(int status, const void *text, size_t te
     }
     at += (size_t)snprintf(buf + at, buf_bytes - at, "\",\"code\":%d}\n", status);
     return (struct response){.status = status,
-                           .type = RESPONSE_JSON,
-                           .body = buf,
-                           .body_bytes = at,
-                           .body_is_stable = true,
-                           .retry_after = status == 503};
+                             .type = RESPONSE_JSON,
+                             .body = buf,
+                             .body_bytes = at,
+                             .body_is_stable = true,
+                             .retry_after = status == 503};
 }
 
 enum api_error response_error_of_status(int status)

@@ -12,7 +12,8 @@ struct http_chunk *http_chunk_create(size_t capacity_bytes)
     return chunk;
 }
 
-void http_send_queue_append(struct http_send_queue *queue, struct http_chunk *chunk, size_t len_bytes)
+void http_send_queue_append(struct http_send_queue *queue, struct http_chunk *chunk,
+                            size_t len_bytes)
 {
     chunk->len_bytes = len_bytes;
     if (queue->first == NULL) {
@@ -26,7 +27,8 @@ void http_send_queue_append(struct http_send_queue *queue, struct http_chunk *ch
     *queue->connection_bytes += len_bytes;
 }
 
-void http_send_queue_add(struct http_send_queue *queue, const void *bytes, size_t len_bytes, bool is_stable)
+void http_send_queue_add(struct http_send_queue *queue, const void *bytes, size_t len_bytes,
+                         bool is_stable)
 {
     struct http_chunk *chunk = http_chunk_create(is_stable ? 0 : len_bytes);
 

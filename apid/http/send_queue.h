@@ -31,13 +31,15 @@ struct http_send_queue {
 struct http_chunk *http_chunk_create(size_t capacity_bytes);
 
 /* Appends a chunk whose buffer holds len_bytes of data. The queue takes ownership of the chunk. */
-void http_send_queue_append(struct http_send_queue *queue, struct http_chunk *chunk, size_t len_bytes);
+void http_send_queue_append(struct http_send_queue *queue, struct http_chunk *chunk,
+                            size_t len_bytes);
 
 /*
  * Appends len_bytes of data. The data is copied unless is_stable is true, in which case it must
  * stay valid until it is sent.
  */
-void http_send_queue_add(struct http_send_queue *queue, const void *bytes, size_t len_bytes, bool is_stable);
+void http_send_queue_add(struct http_send_queue *queue, const void *bytes, size_t len_bytes,
+                         bool is_stable);
 
 /*
  * Moves up to capacity_bytes from the front of the queue into `buf`. Returns the number of bytes

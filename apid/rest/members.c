@@ -45,8 +45,9 @@ static void on_changed(void *ctx, const struct store_result *result)
         return;
     }
     if (result->code != MS_MEMBER_OK) {
-        response = response_error_with_text(status_of(result->code), result->body, result->body_bytes,
-                                 http_alloc(call->exchange, buf_bytes), buf_bytes);
+        response =
+            response_error_with_text(status_of(result->code), result->body, result->body_bytes,
+                                     http_alloc(call->exchange, buf_bytes), buf_bytes);
     }
     call_respond(call, &response);
 }
@@ -91,7 +92,7 @@ void members_start(const struct call *call)
     }
     change->op = (struct ms_op){.kind = MS_OP_RANGE,
                                 .range = {.key = request->key, .key_bytes = request->key_bytes}};
-    change->read_request =
-        (struct store_read_request){.call = call_to_store_call(call, on_key_read, change), .op = &change->op};
+    change->read_request = (struct store_read_request){
+        .call = call_to_store_call(call, on_key_read, change), .op = &change->op};
     store_read(call->rest->store, &change->read_request);
 }

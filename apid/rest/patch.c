@@ -14,8 +14,10 @@
 
 #define GROUPS_OF(count) (((count) + GROUP_OPS - 1) / GROUP_OPS)
 
-_Static_assert(GROUPS_OF(PATCH_NAMES_MAX) + GROUP_OPS <= MS_TXN_OPS_MAX, "a grouped patch must fit into a transaction branch");
-_Static_assert(GROUPS_OF(PATCH_NAMES_MAX) + PATCH_NAMES_MAX <= MS_TXN_TREE_MAX, "a grouped patch must fit into a transaction tree");
+_Static_assert(GROUPS_OF(PATCH_NAMES_MAX) + GROUP_OPS <= MS_TXN_OPS_MAX,
+               "a grouped patch must fit into a transaction branch");
+_Static_assert(GROUPS_OF(PATCH_NAMES_MAX) + PATCH_NAMES_MAX <= MS_TXN_TREE_MAX,
+               "a grouped patch must fit into a transaction tree");
 
 struct reader {
     const char *at;
@@ -224,8 +226,8 @@ static bool parse_member(const struct api_request *request, struct reader *reade
     return true;
 }
 
-static bool parse_object(const struct api_request *request, struct reader *reader, struct ms_op *ops,
-                        size_t count)
+static bool parse_object(const struct api_request *request, struct reader *reader,
+                         struct ms_op *ops, size_t count)
 {
     if (!accept_char(reader, '{')) {
         return false;
@@ -265,7 +267,7 @@ static struct ms_op_list group(struct ms_op *ops, size_t count)
 }
 
 int patch_parse(const struct api_request *request, void *buf, struct ms_op_list *out,
-               enum api_error *error)
+                enum api_error *error)
 {
     const size_t count = count_names(request);
     struct ms_op *ops = buf;

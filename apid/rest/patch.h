@@ -33,6 +33,6 @@ size_t patch_buffer_bytes(const struct api_request *request);
  * while *out is in use. On failure, returns MS_EINVAL and sets *error to the error for the client.
  */
 int patch_parse(const struct api_request *request, void *buf, struct ms_op_list *out,
-               enum api_error *error);
+                enum api_error *error);
 
 #endif

@@ -62,7 +62,7 @@ static bool parse_alarm(const struct request_text *value, uint32_t *out)
 {
     const uint32_t alarm = equals_text(value, "NOSPACE")   ? MS_ALARM_BIT(MS_ALARM_NO_SPACE)
                            : equals_text(value, "CORRUPT") ? MS_ALARM_BIT(MS_ALARM_CORRUPT)
-                                                  : 0;
+                                                           : 0;
 
     *out |= alarm;
     return alarm != 0;
@@ -100,7 +100,7 @@ static bool parse_value(enum query_parameter parameter, const struct request_tex
 }
 
 static int set_parameter(const struct request_text *name, const struct request_text *value,
-                          struct query *out, enum api_error *error)
+                         struct query *out, enum api_error *error)
 {
     static const struct {
         const char *name;

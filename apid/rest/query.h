@@ -12,8 +12,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "apid/http/response.h"
 #include "apid/http/request.h"
+#include "apid/http/response.h"
 
 enum query_parameter {
     QUERY_CONSISTENCY = 1,

@@ -6,26 +6,27 @@ struct response read_response_for_key(const struct api_request *request, const s
         return response_error(API_ERROR_CONDITION_FAILED);
     }
     if (request->if_none_match_any || request->if_none_match_revision == kv->mod_revision) {
-        return (struct response){.status = 304, .type = RESPONSE_EMPTY, .revision = kv->mod_revision};
+        return (struct response){
+            .status = 304, .type = RESPONSE_EMPTY, .revision = kv->mod_revision};
     }
     return (struct response){.status = 200,
-                           .type = RESPONSE_OCTETS,
-                           .body = kv->value,
-                           .body_bytes = kv->value_bytes,
-                           .revision = kv->mod_revision};
+                             .type = RESPONSE_OCTETS,
+                             .body = kv->value,
+                             .body_bytes = kv->value_bytes,
+                             .revision = kv->mod_revision};
 }
 
 struct response read_response_not_found(const struct api_request *request)
 {
     return response_error(request->condition == MS_CONDITION_NONE ? API_ERROR_NO_KEY
-                                                                : API_ERROR_CONDITION_FAILED);
+                                                                  : API_ERROR_CONDITION_FAILED);
 }
 
 struct response read_response_for_list(const struct list *list)
 {
     return (struct response){.status = 200,
-                           .type = RESPONSE_JSON,
-                           .body = list->text,
-                           .body_bytes = list->len_bytes,
-                           .is_truncated = list->is_truncated};
+                             .type = RESPONSE_JSON,
+                             .body = list->text,
+                             .body_bytes = list->len_bytes,
+                             .is_truncated = list->is_truncated};
 }

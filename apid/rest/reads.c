@@ -1,9 +1,9 @@
 /*
  * Handles GET of a single key or of all keys with a prefix.
  */
-#include "apid/rest/read_response.h"
 #include "apid/rest/list.h"
 #include "apid/rest/private.h"
+#include "apid/rest/read_response.h"
 
 struct read_call {
     struct call call;
@@ -39,7 +39,7 @@ static void on_key_read(void *ctx, const struct store_result *result)
     }
     kvs = result->op->kvs;
     response = ms_kv_list_next(&kvs, &kv) ? read_response_for_key(&read->call.request, &kv)
-                                        : read_response_not_found(&read->call.request);
+                                          : read_response_not_found(&read->call.request);
     call_respond(&read->call, &response);
 }
 

@@ -42,6 +42,6 @@ void rest_on_request(void *ctx, struct http_exchange exchange, const struct requ
 
 /* Returns the response for /health, /livez, /readyz, /metrics or /version. */
 struct response status_endpoints_response(const struct rest *rest, struct http_exchange exchange,
-                           const struct api_request *request, struct ms_instant now);
+                                          const struct api_request *request, struct ms_instant now);
 
 #endif

@@ -64,10 +64,10 @@ static struct response metrics_response(const struct rest *rest, struct http_exc
         len_bytes = len_bytes < capacity_bytes ? len_bytes : capacity_bytes - 1;
     }
     return (struct response){.status = 200,
-                           .type = RESPONSE_PROMETHEUS,
-                           .body = text,
-                           .body_bytes = len_bytes,
-                           .body_is_stable = true};
+                             .type = RESPONSE_PROMETHEUS,
+                             .body = text,
+                             .body_bytes = len_bytes,
+                             .body_is_stable = true};
 }
 
 static struct response version_response(enum ms_storage_kind storage)
@@ -80,14 +80,14 @@ static struct response version_response(enum ms_storage_kind storage)
 #undef VERSION_BODY
 
     return (struct response){.status = 200,
-                           .type = RESPONSE_JSON,
-                           .body = body,
-                           .body_bytes = strlen(body),
-                           .body_is_stable = true};
+                             .type = RESPONSE_JSON,
+                             .body = body,
+                             .body_bytes = strlen(body),
+                             .body_is_stable = true};
 }
 
 struct response status_endpoints_response(const struct rest *rest, struct http_exchange exchange,
-                           const struct api_request *request, struct ms_instant now)
+                                          const struct api_request *request, struct ms_instant now)
 {
     struct health_state state;
 

@@ -136,11 +136,10 @@ static size_t unsent(const void *ctx)
 static void reject_compacted(struct event_stream *event_stream, uint64_t compact_revision)
 {
     char text[128];
-    const int len_bytes = snprintf(
-        text, sizeof(text),
-        "{\"error\":\"the requested revision has been "
-        "compacted\",\"code\":410,\"compact_revision\":%" PRIu64 "}\n",
-        compact_revision);
+    const int len_bytes = snprintf(text, sizeof(text),
+                                   "{\"error\":\"the requested revision has been "
+                                   "compacted\",\"code\":410,\"compact_revision\":%" PRIu64 "}\n",
+                                   compact_revision);
     const struct response response = {
         .status = 410, .type = RESPONSE_JSON, .body = text, .body_bytes = (size_t)len_bytes};
 
@@ -198,7 +197,8 @@ static void on_sent(void *memory)
 
 static void on_stalled(void *memory)
 {
-    send_text(memory, "event: error\ndata: {\"error\":\"the client stopped reading the stream\"}\n\n");
+    send_text(memory,
+              "event: error\ndata: {\"error\":\"the client stopped reading the stream\"}\n\n");
     finish(memory);
 }
 
@@ -246,8 +246,8 @@ void watch_start(const struct call *call)
     event_stream = http_stream(&exchange, sizeof(*event_stream), &events);
     event_stream->call = resumed;
     event_stream->call.exchange = exchange;
-    event_stream->stream =
-        (struct watch_stream){.calls = &watch_calls, .ctx = event_stream, .interval = WATCH_INTERVAL_KEEPALIVE};
+    event_stream->stream = (struct watch_stream){
+        .calls = &watch_calls, .ctx = event_stream, .interval = WATCH_INTERVAL_KEEPALIVE};
     watch_stream_init(hub, &event_stream->stream);
     if (watch_is_ready(hub)) {
         start_watch(event_stream);

@@ -32,9 +32,9 @@ static void respond_with_number(const struct call *call, const char *name, uint6
         snprintf(text, sizeof(text), "{\"%s\":%llu}\n", name, (unsigned long long)number);
 
     call_respond(call, &(struct response){.status = 200,
-                                       .type = RESPONSE_JSON,
-                                       .body = text,
-                                       .body_bytes = (size_t)len_bytes});
+                                          .type = RESPONSE_JSON,
+                                          .body = text,
+                                          .body_bytes = (size_t)len_bytes});
 }
 
 static void respond_success(const struct call *call, const struct store_result *result)
@@ -45,16 +45,17 @@ static void respond_success(const struct call *call, const struct store_result *
     switch (call->request.kind) {
     case API_DELETE_PREFIX:
         results = result->op->list;
-        respond_with_number(call, "deleted", ms_result_list_next(&results, &deleted) ? deleted.keys : 0);
+        respond_with_number(call, "deleted",
+                            ms_result_list_next(&results, &deleted) ? deleted.keys : 0);
         break;
     case API_PATCH:
         respond_with_number(call, "revision", result->revision);
         break;
     default: /* PUT or DELETE of a single key. */
         call_respond(call, &(struct response){
-                              .status = 204,
-                              .type = RESPONSE_EMPTY,
-                              .revision = call->request.kind == API_PUT ? result->revision : 0});
+                               .status = 204,
+                               .type = RESPONSE_EMPTY,
+                               .revision = call->request.kind == API_PUT ? result->revision : 0});
         break;
     }
 }
@@ -127,10 +128,11 @@ static size_t add_compares(const struct api_request *request, const struct ms_ke
     case MS_CONDITION_PRESENT:
         return 1;
     case MS_CONDITION_MOD_REVISION:
-        out[1] = (struct ms_compare){.target = MS_COMPARE_MOD,
-                                     .relation = is_single_key ? MS_RELATION_EQUAL : MS_RELATION_LESS,
-                                     .range = *range,
-                                     .number = request->revision + (is_single_key ? 0 : 1)};
+        out[1] =
+            (struct ms_compare){.target = MS_COMPARE_MOD,
+                                .relation = is_single_key ? MS_RELATION_EQUAL : MS_RELATION_LESS,
+                                .range = *range,
+                                .number = request->revision + (is_single_key ? 0 : 1)};
         return 2;
     }
     return 0;
@@ -171,7 +173,7 @@ static bool prepare_patch(struct txn_call *txn)
 
     write->proposal.held_bytes = buf_bytes;
     if (patch_parse(&write->call.request, http_alloc(write->call.exchange, buf_bytes),
-                   &txn->txn.txn.success, &error) == MS_OK &&
+                    &txn->txn.txn.success, &error) == MS_OK &&
         ms_op_check(&txn->txn) == MS_RESULT_OK) {
         return true;
     }

@@ -70,12 +70,12 @@ struct barrier {
     bool floor_passed;
     raft_index floor; /* read_floor of the open store; linearizable reads wait for this index */
 
-    struct ms_queue for_store;    /* reads waiting for the store to open */
-    struct ms_queue for_index_request; /* reads waiting for the next READ_INDEX to be sent */
-    struct ms_queue for_index_response;   /* reads waiting for the response to index_request */
-    struct ms_queue for_applied;  /* reads waiting until their index is applied */
-    uint64_t index_request;            /* id of the outstanding READ_INDEX, or 0 */
-    uint64_t applied_request;    /* id of the outstanding WAIT_APPLIED, or 0 */
+    struct ms_queue for_store;          /* reads waiting for the store to open */
+    struct ms_queue for_index_request;  /* reads waiting for the next READ_INDEX to be sent */
+    struct ms_queue for_index_response; /* reads waiting for the response to index_request */
+    struct ms_queue for_applied;        /* reads waiting until their index is applied */
+    uint64_t index_request;             /* id of the outstanding READ_INDEX, or 0 */
+    uint64_t applied_request;           /* id of the outstanding WAIT_APPLIED, or 0 */
     uint64_t last_request;
 };
 

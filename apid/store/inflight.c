@@ -114,7 +114,8 @@ static size_t move_sent(struct inflight *table, struct ms_instant limit, struct 
     size_t count = 0;
     struct inflight_op *op;
 
-    while ((op = op_of_send_node(ms_queue_first(&table->sent))) != NULL && op->sent_at.ns <= limit.ns) {
+    while ((op = op_of_send_node(ms_queue_first(&table->sent))) != NULL &&
+           op->sent_at.ns <= limit.ns) {
         ms_queue_remove(&op->send_node);
         ms_queue_append(queue, &op->send_node);
         op->sent = false;

@@ -98,10 +98,10 @@ static bool handle(struct store *store, const struct ms_ipc_message *message)
         return true;
     case MS_IPC_RESULT_PART:
         return ms_result_reassembly_add(&store->result_reassembly, &body.part, message->payload,
-                                   message->payload_bytes) == MS_OK;
+                                        message->payload_bytes) == MS_OK;
     case MS_IPC_APPLY_RESULT:
         if (ms_result_reassembly_end(&store->result_reassembly, &body.result, message->payload,
-                                message->payload_bytes, &result_body) != MS_OK) {
+                                     message->payload_bytes, &result_body) != MS_OK) {
             return false;
         }
         store_record_revision(store, body.result.revision);

@@ -16,7 +16,8 @@ static void detach(struct store_call *call)
     call->store->changes_count--;
 }
 
-static const struct store_call_kind changes_kind = {.timeout_status = STORE_TIMEOUT, .detach = detach};
+static const struct store_call_kind changes_kind = {.timeout_status = STORE_TIMEOUT,
+                                                    .detach = detach};
 
 void store_change_member(struct store *store, struct store_member_change *change)
 {
@@ -40,8 +41,8 @@ static int send_one(struct store *store, struct store_member_change *change)
                                            .deadline_ns = change->call.deadline.ns,
                                            .id = change->id,
                                            .operation = change->operation};
-    int rc = ms_link_send_payload(&store->raftd.link, MS_IPC_MEMBER_REQUEST, &body, change->peer_url,
-                               change->peer_url_bytes);
+    int rc = ms_link_send_payload(&store->raftd.link, MS_IPC_MEMBER_REQUEST, &body,
+                                  change->peer_url, change->peer_url_bytes);
 
     if (rc == MS_OK) {
         change->request_id = ++store->last_change;
@@ -79,7 +80,7 @@ static struct store_member_change *find_sent(const struct store *store, uint64_t
 }
 
 void members_on_response(struct store *store, const struct ms_member_response *response,
-                       const uint8_t *text, size_t text_bytes)
+                         const uint8_t *text, size_t text_bytes)
 {
     struct store_member_change *change = find_sent(store, response->request);
 

@@ -34,8 +34,8 @@ struct worker_link {
     struct store *store;
     struct ms_link link; /* closed while the worker is down */
     void *doorbell;
-    struct ms_instant down_since;   /* valid while the link is closed */
-    bool has_received;                /* a message arrived on this link, proving that the worker has started */
+    struct ms_instant down_since; /* valid while the link is closed */
+    bool has_received; /* a message arrived on this link, proving that the worker has started */
     struct ms_instant silent_since; /* valid while has_received is false */
 };
 
@@ -49,10 +49,10 @@ struct store {
 
     struct inflight proposals;
     struct ms_result_reassembly result_reassembly; /* the proposal result being received */
-    struct ms_instant repeated_at;       /* last time that pending proposals were checked for resending */
-    bool is_full;                        /* the engine is full, as reported by storaged */
-    uint32_t alarms;                     /* MS_ALARM_BIT of each active alarm, as reported by storaged */
-    uint64_t known_revision;             /* highest revision seen in any result */
+    struct ms_instant repeated_at; /* last time that pending proposals were checked for resending */
+    bool is_full;                  /* the engine is full, as reported by storaged */
+    uint32_t alarms;               /* MS_ALARM_BIT of each active alarm, as reported by storaged */
+    uint64_t known_revision;       /* highest revision seen in any result */
 
     struct barrier barrier;
     struct view view;
@@ -90,7 +90,7 @@ static inline void store_record_revision(struct store *store, uint64_t revision)
 /* ---- call.c ---------------------------------------------------------------------------------- */
 
 struct store_call_kind {
-    enum store_status timeout_status;                 /* status returned when the deadline passes */
+    enum store_status timeout_status;        /* status returned when the deadline passes */
     void (*detach)(struct store_call *call); /* removes the call from its queues and tables */
 };
 
@@ -143,22 +143,22 @@ bool read_is_single_key(const struct store_read_request *req);
  * or MS_EINVAL for a future revision.
  */
 void read_result_finish_key(const struct store_read_request *req, int found, const struct ms_kv *kv,
-                        uint64_t revision);
+                            uint64_t revision);
 
 /* Completes a read that is not in any queue. op must be NULL unless code is MS_RESULT_OK. */
 void read_result_finish(const struct store_read_request *req, enum ms_result_code code,
-                    const struct ms_op_result *op);
+                        const struct ms_op_result *op);
 
 /*
  * Decodes a result body and completes the read with it. Returns MS_ECORRUPT, without calling done,
  * if the body is malformed.
  */
 int read_result_finish_body(const struct store_read_request *req, enum ms_result_code code,
-                        const struct ms_result_writer *body);
+                            const struct ms_result_writer *body);
 
 /* Completes a history read with a page of events. rc must be MS_OK or MS_ECOMPACTED. */
 void read_result_finish_history(const struct store_read_request *req, int rc,
-                            const struct ms_events_page *page);
+                                const struct ms_events_page *page);
 
 /* ---- proposals.c ----------------------------------------------------------------------------- */
 
@@ -234,8 +234,8 @@ void remote_detach(struct store *store, struct store_read_request *req);
  * Handles STORE_VALUE. A response for a canceled read is ignored. Returns false on a protocol
  * violation.
  */
-bool remote_on_value(struct store *store, const struct ms_store_value *value, const uint8_t *payload,
-                     size_t payload_bytes);
+bool remote_on_value(struct store *store, const struct ms_store_value *value,
+                     const uint8_t *payload, size_t payload_bytes);
 
 /*
  * Handles STORE_KEYS. A response for a canceled read is ignored. Returns false on a protocol
@@ -271,7 +271,7 @@ void members_send(struct store *store);
 
 /* Handles MEMBER_RESPONSE. text is the reason for a rejection and points into the ring. */
 void members_on_response(struct store *store, const struct ms_member_response *response,
-                       const uint8_t *text, size_t text_bytes);
+                         const uint8_t *text, size_t text_bytes);
 
 /*
  * Fails the membership changes that were sent to a raftd that has exited. Call it after draining

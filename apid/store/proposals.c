@@ -17,7 +17,8 @@ static void detach(struct store_call *call)
     inflight_remove(&call->store->proposals, &((struct store_proposal *)call)->inflight);
 }
 
-static const struct store_call_kind proposals_kind = {.timeout_status = STORE_TIMEOUT, .detach = detach};
+static const struct store_call_kind proposals_kind = {.timeout_status = STORE_TIMEOUT,
+                                                      .detach = detach};
 
 /* ---- admission ------------------------------------------------------------------------------- */
 
@@ -86,7 +87,8 @@ static int send_one(struct store *store, struct store_proposal *proposal)
     void *payload;
     int rc;
 
-    command->id = (struct ms_op_id){.client_id = store->options.client_id, .seq = proposal->inflight.seq};
+    command->id =
+        (struct ms_op_id){.client_id = store->options.client_id, .seq = proposal->inflight.seq};
     command->ack_seq = inflight_ack(&store->proposals);
     rc = ms_link_begin(&store->raftd.link, MS_IPC_PROPOSE, ms_command_encoded_bytes(command),
                        &fixed, &payload);

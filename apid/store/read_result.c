@@ -12,16 +12,16 @@ bool read_is_single_key(const struct store_read_request *req)
 }
 
 void read_result_finish(const struct store_read_request *req, enum ms_result_code code,
-                    const struct ms_op_result *op)
+                        const struct ms_op_result *op)
 {
-    req->call.done(
-        req->call.ctx,
-        &(struct store_result){
-            .status = STORE_OK, .code = code, .revision = op != NULL ? op->revision : 0, .op = op});
+    req->call.done(req->call.ctx, &(struct store_result){.status = STORE_OK,
+                                                         .code = code,
+                                                         .revision = op != NULL ? op->revision : 0,
+                                                         .op = op});
 }
 
 void read_result_finish_key(const struct store_read_request *req, int found, const struct ms_kv *kv,
-                        uint64_t revision)
+                            uint64_t revision)
 {
     const size_t count = found == MS_OK;
     const struct ms_op_result op = {.kind = MS_OP_RANGE,
@@ -32,14 +32,13 @@ void read_result_finish_key(const struct store_read_request *req, int found, con
     if (found == MS_OK || found == MS_ENOENT) {
         read_result_finish(req, MS_RESULT_OK, &op);
     } else {
-        read_result_finish(req,
-                       found == MS_ECOMPACTED ? MS_RESULT_COMPACTED : MS_RESULT_FUTURE_REVISION,
-                       NULL);
+        read_result_finish(
+            req, found == MS_ECOMPACTED ? MS_RESULT_COMPACTED : MS_RESULT_FUTURE_REVISION, NULL);
     }
 }
 
 int read_result_finish_body(const struct store_read_request *req, enum ms_result_code code,
-                        const struct ms_result_writer *body)
+                            const struct ms_result_writer *body)
 {
     struct ms_op_result op;
     int rc = code == MS_RESULT_OK ? ms_op_result_decode(body->data, body->used, &op) : MS_OK;
@@ -51,13 +50,12 @@ int read_result_finish_body(const struct store_read_request *req, enum ms_result
 }
 
 void read_result_finish_history(const struct store_read_request *req, int rc,
-                            const struct ms_events_page *page)
+                                const struct ms_events_page *page)
 {
-    req->call.done(req->call.ctx,
-                       &(struct store_result){
-                           .status = STORE_OK,
-                           .code = rc == MS_OK ? MS_RESULT_OK : MS_RESULT_COMPACTED,
-                           .revision = page->revision,
-                           .events = page,
-                       });
+    req->call.done(req->call.ctx, &(struct store_result){
+                                      .status = STORE_OK,
+                                      .code = rc == MS_OK ? MS_RESULT_OK : MS_RESULT_COMPACTED,
+                                      .revision = page->revision,
+                                      .events = page,
+                                  });
 }

@@ -76,7 +76,8 @@ static bool is_for_view(const struct store *store, const struct store_read_reque
 static bool has_budget(const struct store *store)
 {
     return store->options.storage != MS_STORAGE_MEMORY ||
-           (store->iteration_bytes < store->options.iteration_bytes_max && !store->view.in_transaction);
+           (store->iteration_bytes < store->options.iteration_bytes_max &&
+            !store->view.in_transaction);
 }
 
 /* ---- long reads ------------------------------------------------------------------------------ */
@@ -155,14 +156,14 @@ static void detach(struct store_call *call)
     remote_detach(call->store, req);
 }
 
-static const struct store_call_kind reads_kind = {.timeout_status = STORE_READ_TIMEOUT, .detach = detach};
+static const struct store_call_kind reads_kind = {.timeout_status = STORE_READ_TIMEOUT,
+                                                  .detach = detach};
 
 static enum barrier_wait check(struct store *store, const struct store_read_request *req,
                                raft_index *index)
 {
-    return req->history != NULL
-               ? barrier_check_from(&store->barrier, req->history->index, index)
-               : barrier_check(&store->barrier, req->serializable, index);
+    return req->history != NULL ? barrier_check_from(&store->barrier, req->history->index, index)
+                                : barrier_check(&store->barrier, req->serializable, index);
 }
 
 /*
@@ -207,8 +208,7 @@ void store_read(struct store *store, struct store_read_request *req)
     enum barrier_wait wait;
     raft_index index = 0;
 
-    if (try_read_now(store, req, &wait, &index) ||
-        !call_begin(store, &req->call, &reads_kind, 0)) {
+    if (try_read_now(store, req, &wait, &index) || !call_begin(store, &req->call, &reads_kind, 0)) {
         return;
     }
     req->gate.serializable = req->serializable;
@@ -292,8 +292,9 @@ static void port_serve(void *ctx, struct barrier_read *gate)
 static void port_reject(void *ctx, struct barrier_read *gate, uint32_t reason)
 {
     (void)ctx;
-    call_fail(&request_of(gate)->call,
-              reason == MS_REJECTED_NO_SPACE ? STORE_LAGGING_NO_SPACE : status_of_reject_reason(reason));
+    call_fail(&request_of(gate)->call, reason == MS_REJECTED_NO_SPACE
+                                           ? STORE_LAGGING_NO_SPACE
+                                           : status_of_reject_reason(reason));
 }
 
 void reads_init(struct store *store)

@@ -20,7 +20,7 @@
 struct store_pages {
     uint64_t revision;       /* revision of all pages; 0 before the first page */
     uint64_t store_revision; /* store revision at the time of the first page */
-    uint64_t visited;          /* number of keys that the visitor has accepted */
+    uint64_t visited;        /* number of keys that the visitor has accepted */
     /* the value of the key in `after` is too large for a page and is fetched separately */
     bool needs_value;
     size_t after_bytes;
@@ -39,7 +39,8 @@ struct store_read_request *remote_find(struct store *store, uint64_t request)
 
 int remote_init(struct store *store)
 {
-    _Static_assert(MS_EVENTS_BODY_MAX <= MS_READ_BODY_MAX, "event pages must fit in the read reassembly buffer");
+    _Static_assert(MS_EVENTS_BODY_MAX <= MS_READ_BODY_MAX,
+                   "event pages must fit in the read reassembly buffer");
 
     store->read_reassembly.body_max = MS_READ_BODY_MAX;
     ms_queue_init(&store->paged_waiting);
@@ -73,7 +74,7 @@ static bool is_paged(const struct store_read_request *req, struct ms_scan *bound
 /* ---- requests -------------------------------------------------------------------------------- */
 
 static int send_get(struct store *store, const struct store_read_request *req, const uint8_t *key,
-                   size_t key_bytes, uint64_t revision)
+                    size_t key_bytes, uint64_t revision)
 {
     const struct ms_store_get body = {
         .request = req->inflight.seq, .index = req->gate.index, .revision = revision};
@@ -125,7 +126,7 @@ static int send_op(struct store *store, const struct store_read_request *req)
                                        .deadline_ns = req->call.deadline.ns};
     void *payload;
     int rc = ms_link_begin_payload(&store->storaged.link, MS_IPC_STORE_READ, &body,
-                                ms_op_encoded_bytes(req->op), &payload);
+                                   ms_op_encoded_bytes(req->op), &payload);
 
     if (rc == MS_OK) {
         ms_op_encode(req->op, payload);
@@ -155,7 +156,7 @@ static int send_history_read(struct store *store, const struct store_read_reques
                                          .prev_kv = request->prev_kv};
     void *payload;
     int rc = ms_link_begin_payload(&store->storaged.link, MS_IPC_STORE_EVENTS, &body,
-                                range->key_bytes + range->end_bytes, &payload);
+                                   range->key_bytes + range->end_bytes, &payload);
 
     if (rc == MS_OK) {
         memcpy(payload, range->key, range->key_bytes);
@@ -320,15 +321,15 @@ static bool copy_page(struct store *store, const uint8_t *payload, size_t payloa
 
 enum page_end {
     PAGE_STOPPED, /* the visitor stopped the read */
-    PAGE_DONE, /* this was the last page */
-    PAGE_NEXT, /* another page may follow */
+    PAGE_DONE,    /* this was the last page */
+    PAGE_NEXT,    /* another page may follow */
     PAGE_INVALID,
 };
 
 /* Passes the entries of a page to the visitor and records where the next page starts. */
 static enum page_end visit_page(const uint8_t *page, size_t page_bytes,
-                               const struct ms_store_keys *keys,
-                               const struct store_read_request *req)
+                                const struct ms_store_keys *keys,
+                                const struct store_read_request *req)
 {
     struct store_pages *pages = req->pages;
     bool wants_more = true;
@@ -414,7 +415,8 @@ static bool on_page_error(struct store *store, struct store_read_request *req, i
 
 /* Requests the next value with STORE_GET, because it is too large for a page. */
 static bool request_large_value(struct store *store, struct store_read_request *req,
-                      const struct ms_store_keys *keys, const uint8_t *payload, size_t payload_bytes)
+                                const struct ms_store_keys *keys, const uint8_t *payload,
+                                size_t payload_bytes)
 {
     struct store_pages *pages = req->pages;
 
@@ -462,8 +464,8 @@ static bool on_page_value(struct store *store, struct store_read_request *req,
     return true;
 }
 
-bool remote_on_value(struct store *store, const struct ms_store_value *value, const uint8_t *payload,
-                     size_t payload_bytes)
+bool remote_on_value(struct store *store, const struct ms_store_value *value,
+                     const uint8_t *payload, size_t payload_bytes)
 {
     struct store_read_request *req = remote_find(store, value->request);
 

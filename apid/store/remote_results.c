@@ -84,8 +84,9 @@ bool remote_on_result(struct store *store, const struct ms_store_result *result,
 {
     const struct ms_result_part part = {.id.seq = result->request, .offset = result->offset};
     const struct ms_result_writer *body = &store->read_reassembly.buffer;
-    bool is_valid = ms_result_reassembly_add(&store->read_reassembly, &part, payload, payload_bytes) == MS_OK &&
-                    body->used <= result->body_bytes;
+    bool is_valid =
+        ms_result_reassembly_add(&store->read_reassembly, &part, payload, payload_bytes) == MS_OK &&
+        body->used <= result->body_bytes;
 
     if (is_valid && body->used == result->body_bytes) {
         is_valid = on_whole_result(store, result);

@@ -77,7 +77,8 @@ int store_create(const struct store_options *options, struct store **out, struct
     if (deadlines_init(&store->deadlines, STORE_CALLS_MAX) != MS_OK ||
         inflight_init(&store->proposals, STORE_CALLS_MAX) != MS_OK || remote_init(store) != MS_OK) {
         store_destroy(store);
-        return ms_err_set(err, MS_ENOMEM, 0, "out of memory while creating the store's call tables");
+        return ms_err_set(err, MS_ENOMEM, 0,
+                          "out of memory while creating the store's call tables");
     }
     *out = store;
     return MS_OK;

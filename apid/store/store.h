@@ -57,7 +57,7 @@ enum store_status {
     STORE_MEMORY_FULL,
     /* this member lags because it is out of disk space; read from another member */
     STORE_LAGGING_NO_SPACE,
-    STORE_CLOSED,    /* the store is not open */
+    STORE_CLOSED, /* the store is not open */
     STORE_FAILED,
     STORE_READ_TIMEOUT,
     /*
@@ -71,9 +71,9 @@ enum store_status {
 
 /* The result of a call. Fields that do not apply to the kind of call are 0. */
 struct store_result {
-    enum store_status status;      /* unless this is STORE_OK, all other fields are 0 */
-    uint32_t code;                 /* enum ms_result_code, or enum ms_member_code for a membership change */
-    uint64_t revision;             /* store revision; for MS_COMMAND_PUT, the key's mod revision */
+    enum store_status status; /* unless this is STORE_OK, all other fields are 0 */
+    uint32_t code;     /* enum ms_result_code, or enum ms_member_code for a membership change */
+    uint64_t revision; /* store revision; for MS_COMMAND_PUT, the key's mod revision */
     const struct ms_op_result *op; /* result of a successful operation */
     /* raw result body, backup chunk, or the error text of a membership change */
     const uint8_t *body;
@@ -82,7 +82,7 @@ struct store_result {
     const struct ms_lease_info *leases;
     /* for a history read; also set if the revision was compacted */
     const struct ms_events_page *events;
-    uint64_t left_bytes;                 /* for a backup, the bytes remaining after this chunk */
+    uint64_t left_bytes; /* for a backup, the bytes remaining after this chunk */
 };
 
 typedef void store_done(void *ctx, const struct store_result *result);
@@ -98,7 +98,7 @@ struct store_call {
     struct store *store; /* NULL unless the call is pending */
     const struct store_call_kind *kind;
     size_t heap_index; /* position in the deadline heap */
-    size_t bytes; /* memory charged to this call */
+    size_t bytes;      /* memory charged to this call */
 };
 
 /* ---- proposals --------------------------------------------------------------------------------*/
@@ -167,7 +167,7 @@ struct store_read_request {
      */
     const struct ms_lease_read *leases;
     const struct store_history *history; /* a request for a page of events */
-    bool serializable;   /* read local state without a barrier; otherwise the read is linearizable */
+    bool serializable; /* read local state without a barrier; otherwise the read is linearizable */
     bool wants_revision; /* also return the store revision for a single-key lookup */
     /*
      * Optional callback for the keys of a range. If it is NULL, result.op holds the keys. If the
@@ -234,7 +234,7 @@ struct store_backup {
     /* The remaining fields are private to the store. */
     struct ms_queue_node node;
     uint64_t request_id; /* backup id sent to storaged; 0 before the first call */
-    uint64_t offset; /* offset of the next chunk */
+    uint64_t offset;     /* offset of the next chunk */
 };
 
 /*
@@ -331,8 +331,8 @@ struct store_health {
     uint32_t alarms; /* MS_ALARM_BIT of each active alarm */
     bool is_open;    /* the store is readable and `applied` is valid */
     raft_index applied;
-    uint64_t raftd_down_ms;      /* time since the link to raftd closed; 0 while it is open */
-    uint64_t storaged_down_ms;   /* time since the link to storaged closed; 0 while it is open */
+    uint64_t raftd_down_ms;    /* time since the link to raftd closed; 0 while it is open */
+    uint64_t storaged_down_ms; /* time since the link to storaged closed; 0 while it is open */
     /* like storaged_down_ms, but counts until the new storaged sends a message */
     uint64_t storaged_silent_ms;
 };

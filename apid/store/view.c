@@ -1,9 +1,9 @@
 #include "apid/store/view.h"
 
 #include "apid/store/private.h"
+#include "common/kv/kv_reader.h"
 #include "common/kv/range.h"
 #include "common/kv/read_txn.h"
-#include "common/kv/kv_reader.h"
 
 int view_open(struct view *view, const char *directory, uint64_t epoch, struct ms_err *err)
 {
@@ -130,10 +130,10 @@ static int visit_range(struct view *view, const struct store_read_request *req, 
         return rc;
     }
     read_result_finish(req, MS_RESULT_OK,
-                   &(struct ms_op_result){.kind = MS_OP_RANGE,
-                                          .flags = found.more ? MS_OP_RESULT_MORE : 0,
-                                          .revision = found.revision,
-                                          .keys = found.count});
+                       &(struct ms_op_result){.kind = MS_OP_RANGE,
+                                              .flags = found.more ? MS_OP_RESULT_MORE : 0,
+                                              .revision = found.revision,
+                                              .keys = found.count});
     return MS_OK;
 }
 
@@ -160,8 +160,8 @@ static int read_op(struct view *view, const struct store_read_request *req, size
 {
     const struct ms_kv_reader reader = ms_kv_reader_from_memdb(view->read);
     enum ms_result_code code;
-    int rc = ms_read_scheduler_try(&view->scheduler, &reader, req->op, &view->result, &code,
-                               read_bytes);
+    int rc =
+        ms_read_scheduler_try(&view->scheduler, &reader, req->op, &view->result, &code, read_bytes);
 
     return rc == MS_OK ? read_result_finish_body(req, code, &view->result) : rc;
 }

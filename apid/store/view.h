@@ -13,8 +13,8 @@
 
 #include "apid/store/store.h"
 #include "common/err.h"
-#include "common/kv/read_scheduler.h"
 #include "common/kv/memdb.h"
+#include "common/kv/read_scheduler.h"
 #include "common/kv/result.h"
 #include "common/types.h"
 

@@ -19,7 +19,7 @@ void v3_auth_disable(struct rpc *rpc)
 void v3_auth_status(struct rpc *rpc)
 {
     const struct v3_auth_status_response response = {.header = rpc_header(rpc, 0),
-                                                   .auth_revision = 1};
+                                                     .auth_revision = 1};
 
     rpc_respond(rpc, &response);
 }

@@ -17,7 +17,7 @@
  * started.
  */
 static bool convert_client_info(struct rpc *rpc, const struct ms_status_member *member,
-                         struct v3_member *out)
+                                struct v3_member *out)
 {
     const bool is_self = member->id == rpc->v3->raft.self;
     const char *text = is_self ? rpc->v3->client_urls : member->client_urls;
@@ -47,7 +47,7 @@ static bool convert_client_info(struct rpc *rpc, const struct ms_status_member *
 }
 
 static bool convert_member(struct rpc *rpc, const struct ms_status_member *member,
-                        struct v3_member *out)
+                           struct v3_member *out)
 {
     struct v3_span *url = v3_arena_alloc(&rpc->arena, sizeof(*url));
 

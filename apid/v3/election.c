@@ -2,9 +2,9 @@
  * The Election service, except Campaign, which is in lock.c. The leader of an election is the first
  * key in its wait queue (wait_queue.h).
  */
-#include "apid/v3/wait_queue.h"
 #include "apid/v3/operation.h"
 #include "apid/v3/services.h"
+#include "apid/v3/wait_queue.h"
 
 /* ---- Proclaim and Resign ---- */
 
@@ -12,8 +12,8 @@
  * Applies `op` to the leader's key, provided that the key still has the create revision with which
  * it was elected.
  */
-static void execute_as_leader(struct rpc *rpc, const struct v3_leader_key *leader, const struct ms_op *op,
-                      rpc_next *next)
+static void execute_as_leader(struct rpc *rpc, const struct v3_leader_key *leader,
+                              const struct ms_op *op, rpc_next *next)
 {
     struct ms_compare *is_elected = http_alloc(rpc->reply.exchange, sizeof(*is_elected));
     struct ms_op *action = http_alloc(rpc->reply.exchange, sizeof(*action));
@@ -64,7 +64,8 @@ void v3_election_resign(struct rpc *rpc)
 {
     const struct v3_resign_request *request = rpc->request;
 
-    execute_as_leader(rpc, request->leader, &(struct ms_op){.kind = MS_OP_DELETE_RANGE}, on_resigned);
+    execute_as_leader(rpc, request->leader, &(struct ms_op){.kind = MS_OP_DELETE_RANGE},
+                      on_resigned);
 }
 
 /* ---- Leader ---- */
@@ -81,7 +82,7 @@ static void on_leader(struct rpc *rpc, const struct store_result *result)
     }
     v3_convert_kv(&first, &converted);
     rpc_respond(rpc, &(struct v3_leader_response){.header = rpc_header(rpc, result->op->revision),
-                                                 .kv = &converted});
+                                                  .kv = &converted});
 }
 
 void v3_election_leader(struct rpc *rpc)
@@ -101,7 +102,7 @@ struct observer {
     struct wait_queue queue;
     /* Create revision of the leader's key, or 0 if there is no candidate. */
     uint64_t leader_revision;
-    uint64_t sent_revision;    /* Mod revision of the leader key that was last sent to the client. */
+    uint64_t sent_revision; /* Mod revision of the leader key that was last sent to the client. */
 };
 
 static void send_leader(struct rpc *rpc, const struct ms_kv *leader, uint64_t revision)
@@ -112,8 +113,8 @@ static void send_leader(struct rpc *rpc, const struct ms_kv *leader, uint64_t re
     if (leader->mod_revision != observer->sent_revision) {
         observer->sent_revision = leader->mod_revision;
         v3_convert_kv(leader, &converted);
-        rpc_send(rpc,
-                 &(struct v3_leader_response){.header = rpc_header(rpc, revision), .kv = &converted});
+        rpc_send(rpc, &(struct v3_leader_response){.header = rpc_header(rpc, revision),
+                                                   .kv = &converted});
     }
 }
 

@@ -15,8 +15,8 @@
 #define WINDOW_BITS (15 + 16)
 
 /* Typical compression ratio, used to size the initial output buffer. */
-#define USUAL_RATIO 4
-#define CAPACITY_MIN    256
+#define USUAL_RATIO  4
+#define CAPACITY_MIN 256
 
 struct output {
     uint8_t *data; /* Owned output buffer. */

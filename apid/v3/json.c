@@ -222,4 +222,5 @@ static size_t encode(const struct v3_type *type, const void *message, uint8_t *d
     return length;
 }
 
-const struct v3_codec v3_json = {.decode = v3_json_decode, .max_encoded_bytes = message_max_bytes, .encode = encode};
+const struct v3_codec v3_json = {
+    .decode = v3_json_decode, .max_encoded_bytes = message_max_bytes, .encode = encode};

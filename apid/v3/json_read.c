@@ -282,7 +282,8 @@ static int read_number(struct reader *reader, const struct v3_field *field, void
     if (!is_valid) {
         const char *reason = "invalid value for the field's type";
 
-        return is_string ? reject(reader, reader->at - 1, reason) : reject_token(reader, text, reason);
+        return is_string ? reject(reader, reader->at - 1, reason)
+                         : reject_token(reader, text, reason);
     }
     v3_number_set(field, value, number);
     return MS_OK;
@@ -360,8 +361,7 @@ static int read_member(struct reader *reader, const struct v3_type *type, void *
     }
     bits = 1U << (field - type->fields) | (field->is_case ? 1U << 31 : 0);
     if ((*seen & bits) != 0) {
-        return reject(reader, reader->at,
-                      "duplicate field, or more than one field of a oneof");
+        return reject(reader, reader->at, "duplicate field, or more than one field of a oneof");
     }
     *seen |= bits;
     value = v3_field_set(field, message);

@@ -45,7 +45,8 @@ static struct renewal *oldest(const struct keepalive_stream *keepalive_stream)
 /* Cancels and frees a renewal. Returns the next renewal in the queue, or NULL. */
 static struct renewal *destroy(struct renewal *renewal)
 {
-    struct ms_queue_node *next = ms_queue_next(&renewal->keepalive_stream->renewals, &renewal->node);
+    struct ms_queue_node *next =
+        ms_queue_next(&renewal->keepalive_stream->renewals, &renewal->node);
 
     if (!renewal->is_done) {
         store_cancel(&renewal->proposal.call);
@@ -120,7 +121,8 @@ static void on_call_end(struct rpc *rpc)
 
 static struct keepalive_stream *create(struct rpc *rpc)
 {
-    struct keepalive_stream *keepalive_stream = http_alloc(rpc->reply.exchange, sizeof(*keepalive_stream));
+    struct keepalive_stream *keepalive_stream =
+        http_alloc(rpc->reply.exchange, sizeof(*keepalive_stream));
 
     *keepalive_stream = (struct keepalive_stream){.rpc = rpc};
     ms_queue_init(&keepalive_stream->renewals);

@@ -8,16 +8,16 @@
  * Builds and sends the response for a store result. The top-level response gets a full header,
  * whereas nested responses carry only the revision.
  */
-#define RESPOND_WITH_RESULT(rpc, result, kind)                                        \
-    do {                                                                 \
-        struct v3_##kind##_response response;                              \
-                                                                         \
+#define RESPOND_WITH_RESULT(rpc, result, kind)                                     \
+    do {                                                                           \
+        struct v3_##kind##_response response;                                      \
+                                                                                   \
         if (!v3_##kind##_build_response((result)->op, &(rpc)->arena, &response)) { \
-            rpc_reject((rpc), V3_ERROR_RESPONSE_TOO_LARGE);                \
-            return;                                                      \
-        }                                                                \
-        response.header = rpc_header((rpc), (result)->op->revision);       \
-        rpc_respond((rpc), &response);                                      \
+            rpc_reject((rpc), V3_ERROR_RESPONSE_TOO_LARGE);                        \
+            return;                                                                \
+        }                                                                          \
+        response.header = rpc_header((rpc), (result)->op->revision);               \
+        rpc_respond((rpc), &response);                                             \
     } while (0)
 
 static void operate(struct rpc *rpc, enum v3_error error, bool serializable, rpc_next *next)

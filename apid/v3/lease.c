@@ -21,8 +21,8 @@ static void on_granted(struct rpc *rpc, const struct store_result *result)
         return;
     }
     response = (struct v3_lease_grant_response){.header = rpc_header(rpc, result->revision),
-                                              .id = (int64_t)lease.lease,
-                                              .ttl = (int64_t)lease.ttl_s};
+                                                .id = (int64_t)lease.lease,
+                                                .ttl = (int64_t)lease.ttl_s};
     rpc_respond(rpc, &response);
 }
 
@@ -144,8 +144,8 @@ static void respond_with_leases(struct rpc *rpc, uint64_t revision, const struct
 {
     struct ms_lease_list_entry *sorted = listed->items;
     struct v3_lease_status *leases = v3_arena_alloc(&rpc->arena, listed->count * sizeof(*leases));
-    struct v3_lease_leases_response response = {.header = rpc_header(rpc, revision),
-                                              .leases = {.items = leases, .count = listed->count}};
+    struct v3_lease_leases_response response = {
+        .header = rpc_header(rpc, revision), .leases = {.items = leases, .count = listed->count}};
 
     if (leases == NULL) {
         rpc_reject(rpc, V3_ERROR_RESPONSE_TOO_LARGE);

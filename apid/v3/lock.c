@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "apid/v3/wait_queue.h"
 #include "apid/v3/services.h"
+#include "apid/v3/wait_queue.h"
 
 /* TTL of the lease that is granted if the request has no lease, as in etcd. */
 #define DEFAULT_TTL_S 60
@@ -173,7 +173,8 @@ static void on_queue_read(struct rpc *rpc, const struct store_result *result)
     } else if (!get_last_read_key(result->op, &predecessor)) {
         respond_acquired(rpc, result->op->revision);
     } else if (wait_queue_watch(&candidate->queue, &watch)) {
-        watch.range = (struct ms_key_range){.key = predecessor.key, .key_bytes = predecessor.key_bytes};
+        watch.range =
+            (struct ms_key_range){.key = predecessor.key, .key_bytes = predecessor.key_bytes};
         (void)wait_queue_watch(&candidate->queue, &watch);
     }
 }
@@ -193,9 +194,10 @@ static void read_predecessor(struct rpc *rpc)
     predecessor->flags = MS_OP_KEYS_ONLY;
     predecessor->get.order = MS_ORDER_DESCEND;
     predecessor->get.filter.max_create_revision = candidate->create_revision - 1;
-    rpc->op = (struct ms_op){
-        .kind = MS_OP_TXN,
-        .txn = {.compares = &candidate->is_queued, .compare_count = 1, .success = {predecessor, 1}}};
+    rpc->op = (struct ms_op){.kind = MS_OP_TXN,
+                             .txn = {.compares = &candidate->is_queued,
+                                     .compare_count = 1,
+                                     .success = {predecessor, 1}}};
     rpc_operate(rpc, false, on_queue_read);
 }
 
@@ -234,9 +236,9 @@ static void enqueue(struct rpc *rpc)
                                            .key_bytes = name_bytes + (size_t)lease_bytes};
     candidate->create_revision = 0;
     candidate->is_queued = (struct ms_compare){.target = MS_COMPARE_VALUE,
-                                                .range = candidate->key,
-                                                .value = value.data,
-                                                .value_bytes = value.len_bytes};
+                                               .range = candidate->key,
+                                               .value = value.data,
+                                               .value_bytes = value.len_bytes};
     candidate->ops[0] = (struct ms_op){
         .kind = MS_OP_PUT,
         .range = candidate->key,
@@ -277,8 +279,8 @@ static void begin(struct rpc *rpc, const struct v3_campaign_request *request)
     }
     candidate =
         http_alloc(rpc->reply.exchange, sizeof(*candidate) + keys.key_bytes + LEASE_TEXT_BYTES);
-    *candidate =
-        (struct candidate){.queue = {.rpc = rpc, .keys = keys, .read = read_predecessor}, .request = *request};
+    *candidate = (struct candidate){.queue = {.rpc = rpc, .keys = keys, .read = read_predecessor},
+                                    .request = *request};
     wait_queue_init(&candidate->queue);
     rpc->state = candidate;
     rpc->on_call_end = on_call_end;

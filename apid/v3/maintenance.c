@@ -28,7 +28,7 @@ static bool add_alarm(struct rpc *rpc, struct v3_list *alarms, const struct ms_a
 
     if (converted != NULL) {
         *converted = (struct v3_alarm_member){.member_id = alarm->member,
-                                          .alarm = (enum v3_alarm_type)alarm->kind};
+                                              .alarm = (enum v3_alarm_type)alarm->kind};
     }
     return converted != NULL;
 }
@@ -41,7 +41,7 @@ static void on_alarms(struct rpc *rpc, const struct store_result *result)
 {
     const struct v3_alarm_request *request = rpc->request;
     const struct ms_alarm local_alarm = {.member = rpc_raft_status(rpc->v3)->self,
-                                 .kind = MS_ALARM_NO_SPACE};
+                                         .kind = MS_ALARM_NO_SPACE};
     struct v3_alarm_response response = {0};
     struct v3_list alarms = {0};
     struct store_health health;
@@ -50,12 +50,12 @@ static void on_alarms(struct rpc *rpc, const struct store_result *result)
 
     store_get_health(rpc->v3->store, ms_clock_now(), &health);
     add_local_alarm = request->action == V3_ALARM_GET && request->alarm != V3_ALARM_CORRUPT &&
-                is_out_of_space(&health);
-    for (size_t at = 0; ok && result->body_bytes - at >= MS_ALARM_BYTES;
-         at += MS_ALARM_BYTES) {
+                      is_out_of_space(&health);
+    for (size_t at = 0; ok && result->body_bytes - at >= MS_ALARM_BYTES; at += MS_ALARM_BYTES) {
         const struct ms_alarm alarm = ms_alarm_decode(result->body + at);
 
-        add_local_alarm = add_local_alarm && (alarm.member != local_alarm.member || alarm.kind != local_alarm.kind);
+        add_local_alarm = add_local_alarm &&
+                          (alarm.member != local_alarm.member || alarm.kind != local_alarm.kind);
         ok = add_alarm(rpc, &alarms, &alarm);
     }
     if (!ok || (add_local_alarm && !add_alarm(rpc, &alarms, &local_alarm))) {
@@ -95,7 +95,8 @@ static uint64_t gauge(const struct rpc *rpc, enum ms_metric metric)
  * Adds a string for each active alarm to `errors`, in etcd's format. Returns false if the arena is
  * full.
  */
-static bool add_alarm_errors(struct rpc *rpc, const struct store_health *health, struct v3_list *errors)
+static bool add_alarm_errors(struct rpc *rpc, const struct store_health *health,
+                             struct v3_list *errors)
 {
     static const struct v3_span texts[] = {[MS_ALARM_NO_SPACE] = V3_TEXT("alarm:NOSPACE "),
                                            [MS_ALARM_CORRUPT] = V3_TEXT("alarm:CORRUPT ")};
@@ -163,7 +164,7 @@ void v3_maintenance_status(struct rpc *rpc)
 #define HASH_PAGE_BYTES ((size_t)2 << 20)
 
 struct hashing {
-    uint64_t sum;        /* Running hash. Each item is hashed with the previous value as the seed. */
+    uint64_t sum; /* Running hash. Each item is hashed with the previous value as the seed. */
     /* Value of `sum` at the start of the current page, used if the page restarts. */
     uint64_t sum_before;
     size_t page_bytes;
@@ -235,14 +236,15 @@ static void on_hash_page(struct rpc *rpc, const struct store_result *result)
         return;
     }
     if (rpc->reply.call->id == V3_CALL_HASH_KV) {
-        const struct v3_hash_kv_response response = {.header = rpc_header(rpc, result->op->revision),
-                                                   .hash = (uint32_t)hashing->sum,
-                                                   .hash_revision = (int64_t)rpc->op.get.revision};
+        const struct v3_hash_kv_response response = {
+            .header = rpc_header(rpc, result->op->revision),
+            .hash = (uint32_t)hashing->sum,
+            .hash_revision = (int64_t)rpc->op.get.revision};
 
         rpc_respond(rpc, &response);
     } else {
         const struct v3_hash_response response = {.header = rpc_header(rpc, result->op->revision),
-                                                .hash = (uint32_t)hashing->sum};
+                                                  .hash = (uint32_t)hashing->sum};
 
         rpc_respond(rpc, &response);
     }
@@ -261,7 +263,7 @@ void v3_maintenance_hash(struct rpc *rpc)
         rpc_reject(rpc, V3_ERROR_BUSY);
         return;
     }
-    hashing->sum = 1;        /* Start from a nonzero value, because clients interpret 0 as "no hash". */
+    hashing->sum = 1; /* Start from a nonzero value, because clients interpret 0 as "no hash". */
     hashing->next_bytes = 1; /* Start at the smallest possible key, a single zero byte. */
     rpc->state = hashing;
     rpc->op = (struct ms_op){.kind = MS_OP_RANGE};

@@ -128,7 +128,7 @@ static enum v3_error convert_compare(const struct v3_compare *compare, struct ms
 }
 
 static enum v3_error convert_operation(const struct v3_request_op *request, struct v3_arena *arena,
-                                    struct ms_op *out)
+                                       struct ms_op *out)
 {
     switch (request->which) {
     case V3_REQUEST_RANGE:
@@ -147,7 +147,7 @@ static enum v3_error convert_operation(const struct v3_request_op *request, stru
 }
 
 static enum v3_error convert_branch(const struct v3_request_op *requests, size_t count,
-                                 struct v3_arena *arena, struct ms_op_list *out)
+                                    struct v3_arena *arena, struct ms_op_list *out)
 {
     struct ms_op *ops = v3_arena_alloc(arena, count * sizeof(*ops));
     enum v3_error error = V3_ERROR_NONE;
@@ -183,12 +183,12 @@ enum v3_error v3_txn_operation(const struct v3_txn_request *request, struct v3_a
         error = convert_compare(&request->compare.items[i], &compares[i]);
     }
     if (error == V3_ERROR_NONE) {
-        error =
-            convert_branch(request->success.items, request->success.count, arena, &out->txn.success);
+        error = convert_branch(request->success.items, request->success.count, arena,
+                               &out->txn.success);
     }
     if (error == V3_ERROR_NONE) {
-        error =
-            convert_branch(request->failure.items, request->failure.count, arena, &out->txn.failure);
+        error = convert_branch(request->failure.items, request->failure.count, arena,
+                               &out->txn.failure);
     }
     return error;
 }
@@ -231,7 +231,7 @@ static struct v3_response_header *revision_header(uint64_t revision, struct v3_a
 }
 
 bool v3_range_build_response(const struct ms_op_result *result, struct v3_arena *arena,
-                     struct v3_range_response *out)
+                             struct v3_range_response *out)
 {
     *out = (struct v3_range_response){
         .header = revision_header(result->revision, arena),
@@ -243,7 +243,7 @@ bool v3_range_build_response(const struct ms_op_result *result, struct v3_arena 
 }
 
 bool v3_put_build_response(const struct ms_op_result *result, struct v3_arena *arena,
-                   struct v3_put_response *out)
+                           struct v3_put_response *out)
 {
     *out = (struct v3_put_response){.header = revision_header(result->revision, arena)};
     if (result->kvs.count > 0) {
@@ -254,7 +254,7 @@ bool v3_put_build_response(const struct ms_op_result *result, struct v3_arena *a
 }
 
 bool v3_delete_range_build_response(const struct ms_op_result *result, struct v3_arena *arena,
-                            struct v3_delete_range_response *out)
+                                    struct v3_delete_range_response *out)
 {
     *out = (struct v3_delete_range_response){
         .header = revision_header(result->revision, arena),
@@ -266,13 +266,14 @@ bool v3_delete_range_build_response(const struct ms_op_result *result, struct v3
 
 /* Builds the response to one operation of a transaction. */
 static bool convert_result(const struct ms_op_result *result, struct v3_arena *arena,
-                        struct v3_response_op *out)
+                           struct v3_response_op *out)
 {
     switch (result->kind) {
     case MS_OP_RANGE:
         out->which = V3_RESPONSE_RANGE;
         out->response_range = v3_arena_alloc(arena, sizeof(*out->response_range));
-        return out->response_range != NULL && v3_range_build_response(result, arena, out->response_range);
+        return out->response_range != NULL &&
+               v3_range_build_response(result, arena, out->response_range);
     case MS_OP_PUT:
         out->which = V3_RESPONSE_PUT;
         out->response_put = v3_arena_alloc(arena, sizeof(*out->response_put));
@@ -296,7 +297,7 @@ static bool convert_result(const struct ms_op_result *result, struct v3_arena *a
 }
 
 bool v3_txn_build_response(const struct ms_op_result *result, struct v3_arena *arena,
-                   struct v3_txn_response *out)
+                           struct v3_txn_response *out)
 {
     struct ms_result_list rest = result->list;
     struct v3_response_op *converted = v3_arena_alloc(arena, rest.count * sizeof(*converted));

@@ -40,21 +40,21 @@ void v3_convert_kv(const struct ms_kv *kv, struct v3_key_value *out);
 
 /* Builds a Range response from `result`. Returns false if the arena is full. */
 bool v3_range_build_response(const struct ms_op_result *result, struct v3_arena *arena,
-                     struct v3_range_response *out);
+                             struct v3_range_response *out);
 
 /* Builds a Put response from `result`. Returns false if the arena is full. */
 bool v3_put_build_response(const struct ms_op_result *result, struct v3_arena *arena,
-                   struct v3_put_response *out);
+                           struct v3_put_response *out);
 
 /* Builds a DeleteRange response from `result`. Returns false if the arena is full. */
 bool v3_delete_range_build_response(const struct ms_op_result *result, struct v3_arena *arena,
-                            struct v3_delete_range_response *out);
+                                    struct v3_delete_range_response *out);
 
 /*
  * Builds a Txn response, including nested responses, from `result`. Returns false if the arena is
  * full.
  */
 bool v3_txn_build_response(const struct ms_op_result *result, struct v3_arena *arena,
-                   struct v3_txn_response *out);
+                           struct v3_txn_response *out);
 
 #endif

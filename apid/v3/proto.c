@@ -46,7 +46,8 @@ static int reject(const struct reader *reader, const struct v3_type *type, const
 
 static int reject_size(const struct reader *reader, const struct v3_type *type)
 {
-    return ms_err_set(reader->err, MS_EFULL, 0, "%s: message is too large or too deeply nested", type->name);
+    return ms_err_set(reader->err, MS_EFULL, 0, "%s: message is too large or too deeply nested",
+                      type->name);
 }
 
 static bool read_long_varint(struct reader *reader, uint64_t *out)
@@ -421,4 +422,5 @@ static size_t encode(const struct v3_type *type, const void *message, uint8_t *d
     return capacity;
 }
 
-const struct v3_codec v3_proto = {.decode = decode, .max_encoded_bytes = message_bytes, .encode = encode};
+const struct v3_codec v3_proto = {
+    .decode = decode, .max_encoded_bytes = message_bytes, .encode = encode};

@@ -57,10 +57,10 @@ static struct v3_span write_message(const struct reply *reply, const struct enve
 static struct response response_of(int status, enum response_type type, struct v3_span body)
 {
     return (struct response){.status = status,
-                           .type = type,
-                           .body = body.data,
-                           .body_bytes = body.len_bytes,
-                           .body_is_stable = true};
+                             .type = type,
+                             .body = body.data,
+                             .body_bytes = body.len_bytes,
+                             .body_is_stable = true};
 }
 
 /* ---- gRPC trailers ---- */
@@ -153,7 +153,8 @@ void reply_send(const struct reply *reply, const void *message)
 
 struct response reply_headers(const struct reply *reply)
 {
-    return response_of(200, reply_is_grpc(reply) ? RESPONSE_GRPC : RESPONSE_JSON, (struct v3_span){0});
+    return response_of(200, reply_is_grpc(reply) ? RESPONSE_GRPC : RESPONSE_JSON,
+                       (struct v3_span){0});
 }
 
 struct response reply_end(const struct reply *reply, enum v3_code code, const char *text)
@@ -191,8 +192,10 @@ struct response reply_error(const struct reply *reply, enum v3_code code, const 
         return reply_end(reply, code, text);
     }
     if (reply->call->streams != V3_STREAMS_NOTHING) {
-        return response_of(v3_http_status(code), RESPONSE_JSON, reply_error_chunk(reply, code, text));
+        return response_of(v3_http_status(code), RESPONSE_JSON,
+                           reply_error_chunk(reply, code, text));
     }
-    return response_of(v3_http_status(code), RESPONSE_JSON,
-                     write_message(reply, &no_envelope, &v3_gateway_error_type, &error, http_alloc));
+    return response_of(
+        v3_http_status(code), RESPONSE_JSON,
+        write_message(reply, &no_envelope, &v3_gateway_error_type, &error, http_alloc));
 }

@@ -3,9 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "apid/v3/decompress.h"
 #include "apid/v3/proto.h"
 #include "apid/v3/streams.h"
-#include "apid/v3/decompress.h"
 #include "common/be.h"
 
 /*
@@ -30,7 +30,7 @@
 /* A stream yields to other calls after this many consecutive requests. */
 #define BATCH_REQUESTS_MAX 64
 /* Maximum number of yielded streams that are resumed per event loop iteration. */
-#define ITERATION_BATCHES_MAX    16
+#define ITERATION_BATCHES_MAX 16
 
 /* ---- one request ----------------------------------------------------------------------------- */
 
@@ -79,7 +79,8 @@ static void serve(struct rpc *rpc)
 static bool is_too_large(const struct rpc *rpc, size_t len_bytes)
 {
     return len_bytes > rpc->v3->request_max &&
-           v3_proto.max_encoded_bytes(rpc->reply.call->request, rpc->request) > rpc->v3->request_max;
+           v3_proto.max_encoded_bytes(rpc->reply.call->request, rpc->request) >
+               rpc->v3->request_max;
 }
 
 /* Decodes and serves the message at the front of *text, and advances *text past it. */
@@ -181,7 +182,8 @@ static void wait_or_finish(struct rpc *rpc)
         rpc->inbox = NULL;
         http_set_retained_bytes(rpc->reply.exchange, 0);
     }
-    if (!rpc->is_last || ms_queue_is_linked(&rpc->decompress_wait) || (rpc->stays_open && is_empty)) {
+    if (!rpc->is_last || ms_queue_is_linked(&rpc->decompress_wait) ||
+        (rpc->stays_open && is_empty)) {
         return;
     }
     if (is_empty && (rpc->has_processed || rpc->reply.call->streams == V3_STREAMS_BOTH)) {
@@ -248,7 +250,8 @@ void requests_resume(struct v3 *v3)
     while ((rpc = decompress_next_waiter(v3)) != NULL) {
         rpc_process_requests(rpc);
     }
-    for (unsigned i = 0; i < ITERATION_BATCHES_MAX && (node = ms_queue_first(&v3->yielded)) != NULL; i++) {
+    for (unsigned i = 0; i < ITERATION_BATCHES_MAX && (node = ms_queue_first(&v3->yielded)) != NULL;
+         i++) {
         ms_queue_remove(node);
         rpc_process_requests(MS_QUEUE_OWNER(node, struct rpc, yielded));
     }
@@ -338,7 +341,8 @@ static void on_sent(void *memory)
     /* rpc->on_sent can end the call only if a request is in progress. */
     const bool was_busy = rpc->is_busy;
 
-    if (rpc->on_sent != NULL && rpc->pending_call == NULL && http_unsent(rpc->reply.exchange) == 0) {
+    if (rpc->on_sent != NULL && rpc->pending_call == NULL &&
+        http_unsent(rpc->reply.exchange) == 0) {
         rpc->on_sent(rpc);
     }
     if (!was_busy) {
@@ -359,8 +363,9 @@ void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handl
     const struct v3_span body = {.data = (const uint8_t *)input->body.data,
                                  .len_bytes = input->body.len_bytes};
     struct http_exchange exchange = reply->exchange;
-    struct rpc *rpc = rpc_is_long_lived(reply->call) ? http_stream(&exchange, sizeof(*rpc), &events)
-                                                : http_attach(&exchange, sizeof(*rpc), on_gone);
+    struct rpc *rpc = rpc_is_long_lived(reply->call)
+                          ? http_stream(&exchange, sizeof(*rpc), &events)
+                          : http_attach(&exchange, sizeof(*rpc), on_gone);
 
     rpc->v3 = v3;
     rpc->handler = handler;

@@ -140,7 +140,8 @@ static void on_store(void *ctx, const struct store_result *result)
     enum v3_error error = v3_error_of_store(result->status);
 
     rpc->pending_call = NULL;
-    if (error == V3_ERROR_NONE && (result->code != rpc->tolerated_code || rpc->tolerated_code == 0)) {
+    if (error == V3_ERROR_NONE &&
+        (result->code != rpc->tolerated_code || rpc->tolerated_code == 0)) {
         error = v3_error_of_result(result->code);
     }
     if (error != V3_ERROR_NONE) {
@@ -166,8 +167,8 @@ static void on_member_changed(void *ctx, const struct store_result *result)
     }
 }
 
-static struct store_call begin_store_call(struct rpc *rpc, struct store_call *store_call, store_done *done,
-                             rpc_next *next)
+static struct store_call begin_store_call(struct rpc *rpc, struct store_call *store_call,
+                                          store_done *done, rpc_next *next)
 {
     rpc->pending_call = store_call;
     rpc->next = next;
@@ -179,8 +180,10 @@ static struct store_call begin_store_call(struct rpc *rpc, struct store_call *st
 static void propose(struct rpc *rpc, const struct ms_command *command, const struct ms_op *op,
                     rpc_next *next)
 {
-    rpc->proposal = (struct store_proposal){
-        .call = begin_store_call(rpc, &rpc->proposal.call, on_store, next), .command = *command, .op = op};
+    rpc->proposal =
+        (struct store_proposal){.call = begin_store_call(rpc, &rpc->proposal.call, on_store, next),
+                                .command = *command,
+                                .op = op};
     store_propose(rpc->v3->store, &rpc->proposal);
 }
 
@@ -224,16 +227,18 @@ void rpc_read_barrier(struct rpc *rpc, rpc_next *next)
 
 void rpc_visit(struct rpc *rpc, const struct store_visitor *visitor, rpc_next *next)
 {
-    read(rpc, &(struct store_read_request){.call = begin_store_call(rpc, &rpc->read_request.call, on_store, next),
-                                      .op = &rpc->op,
-                                      .serializable = true,
-                                      .visitor = visitor});
+    read(rpc, &(struct store_read_request){
+                  .call = begin_store_call(rpc, &rpc->read_request.call, on_store, next),
+                  .op = &rpc->op,
+                  .serializable = true,
+                  .visitor = visitor});
 }
 
 void rpc_read_leases(struct rpc *rpc, rpc_next *next)
 {
-    read(rpc, &(struct store_read_request){.call = begin_store_call(rpc, &rpc->read_request.call, on_store, next),
-                                      .leases = &rpc->lease_read});
+    read(rpc, &(struct store_read_request){
+                  .call = begin_store_call(rpc, &rpc->read_request.call, on_store, next),
+                  .leases = &rpc->lease_read});
 }
 
 void rpc_change_member(struct rpc *rpc, enum ms_member_operation operation, node_id id,
@@ -274,7 +279,7 @@ bool rpc_has_require_leader_header(struct http_exchange exchange)
 bool rpc_requires_leader(const struct rpc *rpc)
 {
     return rpc_is_long_lived(rpc->reply.call) ? rpc->requires_leader
-                                         : rpc_has_require_leader_header(rpc->reply.exchange);
+                                              : rpc_has_require_leader_header(rpc->reply.exchange);
 }
 
 /* ---- responses ---- */

@@ -33,19 +33,19 @@ struct rpc {
     struct reply reply;  /* The call's HTTP exchange, method and encoding. */
     const void *request; /* The decoded request message, which points into the request body. */
     struct v3_arena arena;
-    struct ms_op op;                 /* Input of rpc_operate() and rpc_visit(), set by the service. */
+    struct ms_op op; /* Input of rpc_operate() and rpc_visit(), set by the service. */
     struct ms_lease_read lease_read; /* Input of rpc_read_leases(), set by the service. */
     /* A result code that is passed to the continuation instead of failing the call, or 0. */
     uint32_t tolerated_code;
-    void *state;                     /* Private state of the service. */
+    void *state; /* Private state of the service. */
     /* The following callbacks are optional. All except on_request_end are for long-lived calls. */
     void (*on_leader)(struct rpc *rpc); /* Called when the cluster gains or loses its leader. */
     /* Called when all output is sent and no store call is pending. */
     void (*on_sent)(struct rpc *rpc);
     /* Called when the current request completes or the call ends. */
     void (*on_request_end)(struct rpc *rpc);
-    void (*on_call_end)(struct rpc *rpc);   /* Called when the call ends for any reason. */
-    bool stays_open;                         /* The stream stays open after the client's last request. */
+    void (*on_call_end)(struct rpc *rpc); /* Called when the call ends for any reason. */
+    bool stays_open; /* The stream stays open after the client's last request. */
     /* The service has a store call in progress that pending_call does not track. */
     bool awaits_store;
     struct v3_response_header header;
@@ -62,16 +62,16 @@ struct rpc {
     uint8_t *request_buffer;
     /* Size of request_buffer if it holds a decompressed message, or 0. */
     size_t decompressed_bytes;
-    struct ms_queue_node stream;  /* Link in v3->streams, for a long-lived call. */
-    struct ms_queue_node decompress_wait;  /* Link in v3->decompress_waiters. */
-    struct ms_queue_node yielded; /* Link in v3->yielded. */
-    bool is_last;                 /* The client has finished sending requests. */
-    bool has_processed;               /* At least one request has been processed. */
-    bool has_sent;                /* Part of the response has been sent. */
-    bool is_busy;                 /* A request is in progress. */
-    bool has_client_deadline;                 /* The client's timeout is shorter than the node's request timeout. */
-    bool requires_leader;            /* Cached "hasleader" metadata of a long-lived call. */
-    struct ms_instant deadline;   /* Client deadline of a long-lived call, or 0 for none. */
+    struct ms_queue_node stream;          /* Link in v3->streams, for a long-lived call. */
+    struct ms_queue_node decompress_wait; /* Link in v3->decompress_waiters. */
+    struct ms_queue_node yielded;         /* Link in v3->yielded. */
+    bool is_last;                         /* The client has finished sending requests. */
+    bool has_processed;                   /* At least one request has been processed. */
+    bool has_sent;                        /* Part of the response has been sent. */
+    bool is_busy;                         /* A request is in progress. */
+    bool has_client_deadline; /* The client's timeout is shorter than the node's request timeout. */
+    bool requires_leader;     /* Cached "hasleader" metadata of a long-lived call. */
+    struct ms_instant deadline; /* Client deadline of a long-lived call, or 0 for none. */
     rpc_next *next;
     struct store_call *pending_call; /* The store call in progress, or NULL. */
     union {

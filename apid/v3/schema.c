@@ -117,7 +117,8 @@ const struct v3_field *v3_field_by_name(const struct v3_type *type, struct v3_sp
         const struct v3_field *field = &type->fields[i];
         const char *field_name = field->json_name + 1;
 
-        if ((field->name_bytes == name.len_bytes && memcmp(field_name, name.data, name.len_bytes) == 0) ||
+        if ((field->name_bytes == name.len_bytes &&
+             memcmp(field_name, name.data, name.len_bytes) == 0) ||
             is_camel_case_of(field_name, field->name_bytes, name)) {
             return field;
         }

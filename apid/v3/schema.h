@@ -23,7 +23,7 @@ enum v3_kind {
 };
 
 struct v3_enumeration {
-    const char *name;         /* Fully qualified name, including the package and any enclosing message. */
+    const char *name; /* Fully qualified name, including the package and any enclosing message. */
     const char *const *names; /* Names of the values, indexed by value. */
     size_t count;
 };
@@ -40,7 +40,7 @@ struct v3_field {
     uint16_t name_bytes;
     /* The name with quotes and a colon, such as "\"lease\":". name_bytes counts only the name. */
     const char *json_name;
-    const struct v3_type *type; /* Message type of a V3_SUB field. */
+    const struct v3_type *type;               /* Message type of a V3_SUB field. */
     const struct v3_enumeration *enumeration; /* Enum type of a V3_ENUM field. */
 };
 
@@ -93,7 +93,7 @@ enum v3_streams {
 struct v3_call {
     enum v3_call_id id;
     enum v3_streams streams;
-    const char *grpc_path;     /* For example, "/etcdserverpb.KV/Put". */
+    const char *grpc_path; /* For example, "/etcdserverpb.KV/Put". */
     /* JSON gateway paths without the version prefix, such as "/kv/put", or NULL. */
     const char *json_paths[2];
     const struct v3_type *request;

@@ -14,8 +14,8 @@ static enum streams_leader get_leader_state(struct v3 *v3, struct ms_instant now
     if (raft->leader != 0) {
         return STREAMS_HAS_LEADER;
     }
-    return since.ns != 0 &&
-                   ms_clock_elapsed_ms(since, now) > LEADERLESS_TIMEOUTS_MAX * v3->election_timeout_ms
+    return since.ns != 0 && ms_clock_elapsed_ms(since, now) >
+                                LEADERLESS_TIMEOUTS_MAX * v3->election_timeout_ms
                ? STREAMS_LEADERLESS_TOO_LONG
                : STREAMS_LEADERLESS;
 }

@@ -75,7 +75,8 @@ static void on_compacted(void *ctx, int64_t id, uint64_t compact_revision)
 
 static void on_end(void *ctx, enum watch_end reason)
 {
-    rpc_reject(((struct wait_queue *)ctx)->rpc, reason == WATCH_END_SHUTDOWN ? V3_ERROR_STOPPED : V3_ERROR_BUSY);
+    rpc_reject(((struct wait_queue *)ctx)->rpc,
+               reason == WATCH_END_SHUTDOWN ? V3_ERROR_STOPPED : V3_ERROR_BUSY);
 }
 
 static size_t unsent(const void *ctx)

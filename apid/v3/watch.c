@@ -36,7 +36,7 @@ static struct v3_key_value *convert_kv(struct v3_arena *arena, const struct ms_k
 
 /* Converts the event at index `at` to an Event message. Returns false if the arena is full. */
 static bool convert_event(struct v3_arena *arena, const struct watch_message *message, size_t at,
-                       struct v3_event *out)
+                          struct v3_event *out)
 {
     const struct ms_event *event = &message->events[at]->event;
     const struct ms_kv tombstone = {.key = event->kv.key,
@@ -79,9 +79,9 @@ static void on_compacted(void *ctx, int64_t id, uint64_t compact_revision)
 {
     struct watcher *watcher = ctx;
     const struct v3_watch_response response = {.header = rpc_header(watcher->rpc, 0),
-                                             .watch_id = id,
-                                             .canceled = true,
-                                             .compact_revision = (int64_t)compact_revision};
+                                               .watch_id = id,
+                                               .canceled = true,
+                                               .compact_revision = (int64_t)compact_revision};
 
     rpc_send(watcher->rpc, &response);
 }
@@ -90,7 +90,7 @@ static void on_progress(void *ctx, int64_t id, uint64_t revision)
 {
     struct watcher *watcher = ctx;
     const struct v3_watch_response response = {.header = rpc_header(watcher->rpc, revision),
-                                             .watch_id = id};
+                                               .watch_id = id};
 
     rpc_send(watcher->rpc, &response);
 }
@@ -196,10 +196,10 @@ static void create_watch(struct watcher *watcher, const struct v3_watch_create_r
 static void cancel_watch(struct watcher *watcher, int64_t id)
 {
     struct rpc *rpc = watcher->rpc;
-    const struct v3_watch_response response = {.header =
-                                                 rpc_header(rpc, watch_revision(rpc->v3->watches)),
-                                             .watch_id = id,
-                                             .canceled = true};
+    const struct v3_watch_response response = {
+        .header = rpc_header(rpc, watch_revision(rpc->v3->watches)),
+        .watch_id = id,
+        .canceled = true};
 
     if (watch_cancel(&watcher->stream, id)) {
         rpc_send(rpc, &response);

@@ -6,7 +6,8 @@
 
 #define BUCKETS_MIN 64
 
-void hash_table_init(struct hash_table *table, uint64_t (*hash_of)(const struct hash_table_node *node))
+void hash_table_init(struct hash_table *table,
+                     uint64_t (*hash_of)(const struct hash_table_node *node))
 {
     *table = (struct hash_table){.hash_of = hash_of};
 }

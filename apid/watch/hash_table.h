@@ -20,14 +20,15 @@ struct hash_table_node {
 struct hash_table {
     uint64_t (*hash_of)(const struct hash_table_node *node);
     struct hash_table_node **buckets; /* Owned. */
-    size_t capacity;                 /* Allocated number of buckets. */
-    size_t base;                 /* Number of buckets at the start of this doubling round; a power of two. */
-    size_t split;                /* Number of buckets split in this round. base + split buckets are in use. */
-    size_t count;                /* Number of nodes. */
+    size_t capacity;                  /* Allocated number of buckets. */
+    size_t base;  /* Number of buckets at the start of this doubling round; a power of two. */
+    size_t split; /* Number of buckets split in this round. base + split buckets are in use. */
+    size_t count; /* Number of nodes. */
 };
 
 /* Initializes an empty table. hash_of returns the hash of a node. */
-void hash_table_init(struct hash_table *table, uint64_t (*hash_of)(const struct hash_table_node *node));
+void hash_table_init(struct hash_table *table,
+                     uint64_t (*hash_of)(const struct hash_table_node *node));
 
 /* Frees the buckets. The nodes are not freed. */
 void hash_table_fini(struct hash_table *table);

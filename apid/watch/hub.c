@@ -39,7 +39,8 @@ static struct watch *next_of_key(struct hash_table_node *node, const struct ms_k
 
 static struct watch *first_of_key(const struct watch_hub *hub, const struct ms_kv *kv)
 {
-    return next_of_key(hash_table_find(&hub->by_key, watches_hash_key(hub, kv->key, kv->key_bytes)), kv);
+    return next_of_key(hash_table_find(&hub->by_key, watches_hash_key(hub, kv->key, kv->key_bytes)),
+                       kv);
 }
 
 static bool stop_at_range(void *ctx, struct interval_tree_node *node)
@@ -105,7 +106,8 @@ static bool can_queue_event(const struct watch *watch, const struct ms_event *ev
                             : watch->open->bytes > MESSAGE_BYTES_MAX) {
         return false;
     }
-    return held_bytes + event_bytes(event) <= STREAM_BYTES_GUARANTEED || hub_has_capacity(watch->stream->hub);
+    return held_bytes + event_bytes(event) <= STREAM_BYTES_GUARANTEED ||
+           hub_has_capacity(watch->stream->hub);
 }
 
 static void dispatch_to_watch(struct dispatch *dispatch, struct watch *watch)
@@ -157,7 +159,8 @@ static int dispatch_event(void *ctx, const struct ms_event *event)
          watch = next_of_key(watch->by_key.next, &event->kv)) {
         dispatch_to_watch(&dispatch, watch);
     }
-    (void)interval_tree_find(&hub->ranges, event->kv.key, event->kv.key_bytes, dispatch_to_range, &dispatch);
+    (void)interval_tree_find(&hub->ranges, event->kv.key, event->kv.key_bytes, dispatch_to_range,
+                             &dispatch);
     event_release(dispatch.copy);
     return MS_OK;
 }
@@ -182,7 +185,7 @@ static void mark_all_unsynced(struct watch_hub *hub)
 
                 if (!watch->is_unsynced) {
                     mark_unsynced(watch, watch->from > hub->next.revision ? watch->from
-                                                                        : hub->next.revision);
+                                                                          : hub->next.revision);
                 }
             }
         }
@@ -345,7 +348,8 @@ void watch_pump(struct watch_hub *hub, struct ms_instant now)
         }
         return;
     }
-    for (int i = 0; i < PAGES_PER_ITERATION && !hub->is_reading && hub->retry_at.ns <= now.ns; i++) {
+    for (int i = 0; i < PAGES_PER_ITERATION && !hub->is_reading && hub->retry_at.ns <= now.ns;
+         i++) {
         read_next_page(hub);
     }
     unsynced_pump(hub, now);

@@ -69,7 +69,8 @@ static void split(struct interval_tree_node *tree, const struct interval_tree_no
 }
 
 /* Merges two trees. Every node in `before` must sort before every node in `after`. */
-static struct interval_tree_node *join(struct interval_tree_node *before, struct interval_tree_node *after)
+static struct interval_tree_node *join(struct interval_tree_node *before,
+                                       struct interval_tree_node *after)
 {
     if (before == NULL || after == NULL) {
         return before != NULL ? before : after;
@@ -84,7 +85,8 @@ static struct interval_tree_node *join(struct interval_tree_node *before, struct
     return after;
 }
 
-static struct interval_tree_node *add(struct interval_tree_node *tree, struct interval_tree_node *node)
+static struct interval_tree_node *add(struct interval_tree_node *tree,
+                                      struct interval_tree_node *node)
 {
     if (tree == NULL || node->priority > tree->priority) {
         split(tree, node, &node->left, &node->right);
@@ -100,7 +102,8 @@ static struct interval_tree_node *add(struct interval_tree_node *tree, struct in
     return tree;
 }
 
-static struct interval_tree_node *remove_node(struct interval_tree_node *tree, const struct interval_tree_node *node)
+static struct interval_tree_node *remove_node(struct interval_tree_node *tree,
+                                              const struct interval_tree_node *node)
 {
     if (tree == node) {
         return join(tree->left, tree->right);
@@ -159,7 +162,7 @@ static bool find(struct interval_tree_node *tree, const struct search *search)
 }
 
 bool interval_tree_find(const struct interval_tree *tree, const uint8_t *key, size_t key_bytes,
-                 bool (*visit)(void *ctx, struct interval_tree_node *node), void *ctx)
+                        bool (*visit)(void *ctx, struct interval_tree_node *node), void *ctx)
 {
     const struct search search = {.key = key, .key_bytes = key_bytes, .visit = visit, .ctx = ctx};
 

@@ -41,6 +41,6 @@ void interval_tree_remove(struct interval_tree *tree, struct interval_tree_node 
  * returns false to stop the search. Returns false if the search was stopped.
  */
 bool interval_tree_find(const struct interval_tree *tree, const uint8_t *key, size_t key_bytes,
-                 bool (*visit)(void *ctx, struct interval_tree_node *node), void *ctx);
+                        bool (*visit)(void *ctx, struct interval_tree_node *node), void *ctx);
 
 #endif

@@ -14,9 +14,9 @@
 #ifndef METASTORE_APID_WATCH_PRIVATE_H
 #define METASTORE_APID_WATCH_PRIVATE_H
 
-#include "apid/watch/slab.h"
-#include "apid/watch/interval_tree.h"
 #include "apid/watch/hash_table.h"
+#include "apid/watch/interval_tree.h"
+#include "apid/watch/slab.h"
 #include "apid/watch/watch.h"
 #include "common/ipc/metrics.h"
 
@@ -55,15 +55,15 @@ enum message_kind {
 
 /* A message queued for a stream. */
 struct message {
-    struct ms_queue_node node; /* Links the message into hub->open or hub->ready. */
-    struct ms_queue_node stream_node;  /* Links the message into stream->messages. */
-    struct watch *watch;       /* The watch, while the message is in hub->open. */
+    struct ms_queue_node node;        /* Links the message into hub->open or hub->ready. */
+    struct ms_queue_node stream_node; /* Links the message into stream->messages. */
+    struct watch *watch;              /* The watch, while the message is in hub->open. */
     struct watch_stream *stream;
     enum message_kind kind;
     int64_t id;
     unsigned flags;    /* The watch's flags. */
     uint64_t revision; /* The store's revision, or the compaction revision for MESSAGE_COMPACTED. */
-    bool is_fragment;       /* True if the last event's revision continues in the next message. */
+    bool is_fragment;  /* True if the last event's revision continues in the next message. */
     size_t bytes;      /* Total size of the events. */
     size_t count;
     size_t capacity;
@@ -81,13 +81,13 @@ struct watch_interval {
 struct watch {
     struct hash_table_node by_id;
     union {
-        struct hash_table_node by_key;     /* Used by a watch on a single key. */
-        struct watch_interval *range; /* Used by a watch on a range. Owned. */
+        struct hash_table_node by_key; /* Used by a watch on a single key. */
+        struct watch_interval *range;  /* Used by a watch on a range. Owned. */
     };
     struct ms_queue_node node; /* Links the watch into stream->watches. */
     struct watch_stream *stream;
     union {
-        struct message *open;  /* If synced: the message for the revision being read, or NULL. */
+        struct message *open; /* If synced: the message for the revision being read, or NULL. */
         struct unsynced *unsynced; /* If unsynced: the replay state. */
     };
     uint64_t from; /* First revision that the watch still needs. */
@@ -118,8 +118,8 @@ struct reader {
     struct message *message; /* The events read so far, or NULL. */
     /* Number of leading events in `message` that belong to complete revisions. */
     size_t complete_count;
-    uint64_t last_revision;           /* Revision of the last event read, which may be incomplete. */
-    bool sent_fragment;      /* True if a fragment of last_revision has already been queued. */
+    uint64_t last_revision; /* Revision of the last event read, which may be incomplete. */
+    bool sent_fragment;     /* True if a fragment of last_revision has already been queued. */
 };
 
 struct watch_hub {
@@ -135,25 +135,25 @@ struct watch_hub {
     struct store_history history;
     struct store_read_request read_request;
     bool is_reading;
-    bool is_ready;               /* True once `next` is known. */
-    struct ms_history_pos next;        /* History position of the next event to dispatch. */
-    uint64_t oldest;             /* Oldest revision that has not been compacted. */
+    bool is_ready;              /* True once `next` is known. */
+    struct ms_history_pos next; /* History position of the next event to dispatch. */
+    uint64_t oldest;            /* Oldest revision that has not been compacted. */
     /* Commit time of the newest ready events, or 0 if there are none. */
     struct ms_instant commit_at;
     /* Applied index as of the last read. 0 makes the next read run without waiting. */
     raft_index applied;
-    uint64_t open_revision;      /* Revision of the messages in `open`. */
-    struct ms_queue open;        /* Messages for a revision that may still be incomplete. */
-    struct ms_queue ready;       /* Messages that are ready to send, in order. */
+    uint64_t open_revision; /* Revision of the messages in `open`. */
+    struct ms_queue open;   /* Messages for a revision that may still be incomplete. */
+    struct ms_queue ready;  /* Messages that are ready to send, in order. */
 
     struct reader readers[READERS];
-    struct ms_queue unsynced;     /* Unsynced watches waiting for a reader. */
+    struct ms_queue unsynced;   /* Unsynced watches waiting for a reader. */
     struct ms_instant retry_at; /* Earliest time to read again after a failed read. */
 
     /* Streams for each progress interval, ordered by progress_due. */
     struct ms_queue streams[WATCH_INTERVAL_COUNT];
-    struct ms_queue progress_requests;               /* Streams with a pending progress request. */
-    struct ms_queue waiting;              /* Streams waiting for their on_ready callback. */
+    struct ms_queue progress_requests; /* Streams with a pending progress request. */
+    struct ms_queue waiting;           /* Streams waiting for their on_ready callback. */
     bool is_draining;
 
     /* The stream being sent to. Set to NULL if a callback closes that stream. */

@@ -173,7 +173,8 @@ static void notify_progress(struct watch_stream *stream)
         struct message *message = NULL;
 
         if ((watch->flags & WATCH_PROGRESS) != 0 && !watch->is_unsynced &&
-            (stream->interval == WATCH_INTERVAL_KEEPALIVE || (!watch->had_events && !is_ahead(watch)))) {
+            (stream->interval == WATCH_INTERVAL_KEEPALIVE ||
+             (!watch->had_events && !is_ahead(watch)))) {
             message = message_create(watch, MESSAGE_PROGRESS,
                                      is_ahead(watch) ? watch->from - 1 : dispatched_revision(hub));
             if (message == NULL) {
@@ -234,7 +235,8 @@ void streams_end(struct watch_hub *hub)
 
             node = ms_queue_next(&hub->streams[i], node);
             if (stream->has_failed || hub->is_draining) {
-                stream->calls->on_end(stream->ctx, stream->has_failed ? WATCH_END_FAILED : WATCH_END_SHUTDOWN);
+                stream->calls->on_end(stream->ctx,
+                                      stream->has_failed ? WATCH_END_FAILED : WATCH_END_SHUTDOWN);
             }
         }
     }

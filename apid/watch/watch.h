@@ -41,7 +41,7 @@ struct watch_event {
 
 /* A batch of events for one watch. */
 struct watch_message {
-    int64_t id;        /* The watch id. */
+    int64_t id; /* The watch id. */
     /* The store's revision when the events were read. No event has a higher revision. */
     uint64_t revision;
     const struct watch_event *const *events;
@@ -52,7 +52,7 @@ struct watch_message {
 
 enum watch_end {
     WATCH_END_SHUTDOWN, /* The process is shutting down. */
-    WATCH_END_FAILED, /* The stream failed, usually for lack of memory. */
+    WATCH_END_FAILED,   /* The stream failed, usually for lack of memory. */
 };
 
 struct watch_calls {
@@ -100,16 +100,16 @@ struct watch_stream {
     enum watch_interval_kind interval;
     /* ---- private to the hub ---- */
     struct watch_hub *hub;
-    struct ms_queue_node node;    /* Links the stream into hub->streams. */
-    struct ms_instant progress_due;    /* Time of the next progress check. */
-    struct ms_queue watches;      /* All watches of the stream. */
+    struct ms_queue_node node;      /* Links the stream into hub->streams. */
+    struct ms_instant progress_due; /* Time of the next progress check. */
+    struct ms_queue watches;        /* All watches of the stream. */
     /* Unsynced watches that are paused until the client reads its backlog. */
     struct ms_queue parked;
     struct ms_queue_node waiting; /* Links the stream into hub->waiting; see watch_wait(). */
-    struct ms_queue_node progress_request;  /* Links the stream into hub->progress_requests. */
-    size_t unsynced_count;                /* Number of unsynced watches. */
-    struct ms_queue messages;     /* The stream's open and ready messages. */
-    size_t queued_bytes;          /* Total size of the messages not yet passed to the front end. */
+    struct ms_queue_node progress_request; /* Links the stream into hub->progress_requests. */
+    size_t unsynced_count;                 /* Number of unsynced watches. */
+    struct ms_queue messages;              /* The stream's open and ready messages. */
+    size_t queued_bytes; /* Total size of the messages not yet passed to the front end. */
     int64_t next_id;
     bool has_failed;
 };

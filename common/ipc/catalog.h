@@ -37,7 +37,7 @@ enum ms_link_kind {
  * The payload may be split into parts by ms_link_send_long(). Each direction of a link may have
  * only one such message type.
  */
-#define MS_PAYLOAD_LONG  2
+#define MS_PAYLOAD_LONG 2
 
 /* clang-format off */
 #define MS_IPC_CATALOG(X)                                                                      \

@@ -134,7 +134,7 @@ static bool roles_match(const struct ms_link_info *info, enum ms_role self_role)
 }
 
 int ms_link_attach(struct ms_link *link, const struct ms_link_info *info, enum ms_role self_role,
-                 int fds[MS_LINK_FD_COUNT], struct ms_err *err)
+                   int fds[MS_LINK_FD_COUNT], struct ms_err *err)
 {
     struct ms_link attached;
     int rc;
@@ -152,7 +152,8 @@ int ms_link_attach(struct ms_link *link, const struct ms_link_info *info, enum m
     if (rc != MS_OK) {
         goto out;
     }
-    rc = ms_ring_attach(fds[MS_LINK_FD_OUT], MS_RING_PRODUCER, info->generation, &attached.out, err);
+    rc =
+        ms_ring_attach(fds[MS_LINK_FD_OUT], MS_RING_PRODUCER, info->generation, &attached.out, err);
     if (rc != MS_OK) {
         goto out;
     }

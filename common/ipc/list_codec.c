@@ -19,11 +19,11 @@ uint64_t ms_list_codec_entry_bytes(const struct ms_kv *kv)
 void ms_list_codec_entry_put(uint8_t *dst, const struct ms_kv *kv)
 {
     const struct ms_store_key header = {.create_revision = kv->create_revision,
-                                      .mod_revision = kv->mod_revision,
-                                      .version = kv->version,
-                                      .lease = kv->lease,
-                                      .key_bytes = (uint32_t)kv->key_bytes,
-                                      .value_bytes = (uint32_t)kv->value_bytes};
+                                        .mod_revision = kv->mod_revision,
+                                        .version = kv->version,
+                                        .lease = kv->lease,
+                                        .key_bytes = (uint32_t)kv->key_bytes,
+                                        .value_bytes = (uint32_t)kv->value_bytes};
     size_t used = sizeof(header);
 
     memcpy(dst, &header, sizeof(header));
@@ -65,8 +65,8 @@ int ms_list_codec_entry_next(const uint8_t *data, size_t data_bytes, size_t *at,
     return MS_OK;
 }
 
-int ms_list_codec_range(const struct ms_store_list *list, const uint8_t *payload, size_t payload_bytes,
-                        struct ms_scan *out)
+int ms_list_codec_range(const struct ms_store_list *list, const uint8_t *payload,
+                        size_t payload_bytes, struct ms_scan *out)
 {
     uint64_t from = list->from_bytes;
     uint64_t to = list->to_bytes;

@@ -30,7 +30,7 @@ int ms_list_codec_entry_next(const uint8_t *data, size_t data_bytes, size_t *at,
  * Decodes the scan range of a STORE_LIST request. *out points into payload. Returns MS_EPROTO if
  * the key lengths are invalid or the limit is 0.
  */
-int ms_list_codec_range(const struct ms_store_list *list, const uint8_t *payload, size_t payload_bytes,
-                        struct ms_scan *out);
+int ms_list_codec_range(const struct ms_store_list *list, const uint8_t *payload,
+                        size_t payload_bytes, struct ms_scan *out);
 
 #endif

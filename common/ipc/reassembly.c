@@ -16,7 +16,8 @@ void ms_reassembly_fini(struct ms_reassembly *reassembly)
 
 static int reserve(struct ms_reassembly *reassembly, size_t needed_bytes)
 {
-    size_t capacity_bytes = reassembly->capacity_bytes > 0 ? reassembly->capacity_bytes : INITIAL_CAPACITY_BYTES;
+    size_t capacity_bytes =
+        reassembly->capacity_bytes > 0 ? reassembly->capacity_bytes : INITIAL_CAPACITY_BYTES;
     uint8_t *grown;
 
     while (capacity_bytes < needed_bytes) {
@@ -34,7 +35,8 @@ static int reserve(struct ms_reassembly *reassembly, size_t needed_bytes)
     return MS_OK;
 }
 
-int ms_reassembly_add(struct ms_reassembly *reassembly, size_t offset, const uint8_t *bytes, size_t len_bytes)
+int ms_reassembly_add(struct ms_reassembly *reassembly, size_t offset, const uint8_t *bytes,
+                      size_t len_bytes)
 {
     int rc;
 

@@ -32,6 +32,7 @@ void ms_reassembly_fini(struct ms_reassembly *reassembly);
  * Returns MS_EPROTO if the part is empty, is not contiguous, or exceeds MS_REASSEMBLY_BYTES_MAX.
  * May also return MS_ENOMEM. The state is unchanged on error.
  */
-int ms_reassembly_add(struct ms_reassembly *reassembly, size_t offset, const uint8_t *bytes, size_t len_bytes);
+int ms_reassembly_add(struct ms_reassembly *reassembly, size_t offset, const uint8_t *bytes,
+                      size_t len_bytes);
 
 #endif

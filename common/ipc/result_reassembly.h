@@ -27,14 +27,16 @@ void ms_result_reassembly_fini(struct ms_result_reassembly *reassembly);
  * Adds a part, which must either start a new body or directly follow the previous part. Returns
  * MS_EPROTO if it does neither or if the body is too long. May also return MS_ENOMEM.
  */
-int ms_result_reassembly_add(struct ms_result_reassembly *reassembly, const struct ms_result_part *part,
-                        const uint8_t *payload, size_t payload_bytes);
+int ms_result_reassembly_add(struct ms_result_reassembly *reassembly,
+                             const struct ms_result_part *part, const uint8_t *payload,
+                             size_t payload_bytes);
 
 /*
  * Adds the payload of an APPLY_RESULT as the last part and sets *body to the complete body. *body
  * is valid until the next call. Returns MS_EPROTO if parts are missing, or MS_ENOMEM.
  */
-int ms_result_reassembly_end(struct ms_result_reassembly *reassembly, const struct ms_apply_result *result,
-                        const uint8_t *payload, size_t payload_bytes, const uint8_t **body);
+int ms_result_reassembly_end(struct ms_result_reassembly *reassembly,
+                             const struct ms_apply_result *result, const uint8_t *payload,
+                             size_t payload_bytes, const uint8_t **body);
 
 #endif

@@ -62,8 +62,9 @@ int ms_events_page_read(const uint8_t *body, size_t len_bytes, ms_event_emit *em
         return MS_ECORRUPT;
     }
     memcpy(&header, body, sizeof(header));
-    list = (struct ms_kv_list){
-        .at = body + sizeof(header), .left_bytes = len_bytes - sizeof(header), .count = header.count};
+    list = (struct ms_kv_list){.at = body + sizeof(header),
+                               .left_bytes = len_bytes - sizeof(header),
+                               .count = header.count};
     if (ms_kv_list_check(&list) != MS_OK) {
         return MS_ECORRUPT;
     }

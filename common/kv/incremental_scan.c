@@ -28,7 +28,7 @@ static int scan_meta(void *ctx, struct ms_store_meta *out)
 }
 
 static int scan_get(void *ctx, const uint8_t *key, size_t key_bytes, uint64_t revision,
-                      struct ms_kv *out)
+                    struct ms_kv *out)
 {
     struct ms_incremental_scan *scan = ctx;
     int rc;
@@ -93,8 +93,8 @@ void ms_incremental_scan_init(struct ms_incremental_scan *scan)
     scan->last_bytes = 0;
 }
 
-int ms_incremental_scan_begin(struct ms_incremental_scan *scan, const struct ms_kv_reader *inner, size_t allowed_bytes,
-                    struct ms_kv_reader *out)
+int ms_incremental_scan_begin(struct ms_incremental_scan *scan, const struct ms_kv_reader *inner,
+                              size_t allowed_bytes, struct ms_kv_reader *out)
 {
     int rc = inner->meta(inner->ctx, &scan->meta);
 
@@ -110,7 +110,7 @@ int ms_incremental_scan_begin(struct ms_incremental_scan *scan, const struct ms_
                scan->revision > scan->meta.revision) {
         return MS_ECOMPACTED;
     }
-    *out = (struct ms_kv_reader){
-        .meta = scan_meta, .get = scan_get, .walk = scan_walk, .ctx = scan};
+    *out =
+        (struct ms_kv_reader){.meta = scan_meta, .get = scan_get, .walk = scan_walk, .ctx = scan};
     return MS_OK;
 }

@@ -15,7 +15,7 @@
 #define MS_KEY_COST_BYTES 64
 
 struct ms_incremental_scan {
-    struct ms_kv_reader inner;    /* the wrapped reader for the current step */
+    struct ms_kv_reader inner; /* the wrapped reader for the current step */
     struct ms_store_meta meta; /* store metadata at the start of the current step */
     size_t allowed_bytes;
     size_t cost_bytes; /* cost of the current step; may exceed the budget by one key */
@@ -35,7 +35,7 @@ void ms_incremental_scan_init(struct ms_incremental_scan *scan);
  * Returns MS_ECOMPACTED if inner can no longer read at the revision of the first step, or an error
  * from inner.
  */
-int ms_incremental_scan_begin(struct ms_incremental_scan *scan, const struct ms_kv_reader *inner, size_t allowed_bytes,
-                    struct ms_kv_reader *out);
+int ms_incremental_scan_begin(struct ms_incremental_scan *scan, const struct ms_kv_reader *inner,
+                              size_t allowed_bytes, struct ms_kv_reader *out);
 
 #endif

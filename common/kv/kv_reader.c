@@ -30,8 +30,8 @@ static int memdb_history(void *ctx, const struct ms_history_pos *from, ms_change
 struct ms_kv_reader ms_kv_reader_from_memdb(struct ms_memdb_read *read)
 {
     return (struct ms_kv_reader){.meta = memdb_meta,
-                              .get = memdb_get,
-                              .walk = memdb_walk,
-                              .history = memdb_history,
-                              .ctx = read};
+                                 .get = memdb_get,
+                                 .walk = memdb_walk,
+                                 .history = memdb_history,
+                                 .ctx = read};
 }

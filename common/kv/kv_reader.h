@@ -25,7 +25,8 @@ struct ms_kv_reader {
     int (*get)(void *ctx, const uint8_t *key, size_t key_bytes, uint64_t revision,
                struct ms_kv *out);
     int (*walk)(void *ctx, const struct ms_scan *range, ms_kv_visit *visit, void *visit_ctx);
-    int (*history)(void *ctx, const struct ms_history_pos *from, ms_change_visit *visit, void *visit_ctx);
+    int (*history)(void *ctx, const struct ms_history_pos *from, ms_change_visit *visit,
+                   void *visit_ctx);
     void *ctx;
 };
 

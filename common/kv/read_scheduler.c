@@ -6,18 +6,19 @@
  * Budgets for the inline attempt. The attempt is wasted work for a long read, so the budget shrinks
  * once BUSY_QUEUE_LENGTH long reads are queued.
  */
-#define TRY_BYTES       ((size_t)128 << 10)
-#define BUSY_TRY_BYTES ((size_t)8 << 10)
-#define BUSY_QUEUE_LENGTH     16
+#define TRY_BYTES         ((size_t)128 << 10)
+#define BUSY_TRY_BYTES    ((size_t)8 << 10)
+#define BUSY_QUEUE_LENGTH 16
 
 /*
  * When the reads other than the oldest hold this much memory in total, only the oldest read runs.
  */
 #define HELD_BYTES_MAX ((size_t)64 << 20)
 
-int ms_read_scheduler_try(const struct ms_read_scheduler *scheduler, const struct ms_kv_reader *reader,
-                      const struct ms_op *op, struct ms_result_writer *writer,
-                      enum ms_result_code *code, size_t *cost_bytes)
+int ms_read_scheduler_try(const struct ms_read_scheduler *scheduler,
+                          const struct ms_kv_reader *reader, const struct ms_op *op,
+                          struct ms_result_writer *writer, enum ms_result_code *code,
+                          size_t *cost_bytes)
 {
     const size_t allowed_bytes = scheduler->count < BUSY_QUEUE_LENGTH ? TRY_BYTES : BUSY_TRY_BYTES;
     struct ms_incremental_scan scan;
@@ -43,7 +44,7 @@ static void restart_read(struct ms_long_read *read, const struct ms_op *op)
 }
 
 void ms_read_scheduler_add(struct ms_read_scheduler *scheduler, struct ms_long_read *read,
-                       const struct ms_op *op)
+                           const struct ms_op *op)
 {
     if (scheduler->count++ == 0) {
         ms_queue_init(&scheduler->by_age);
@@ -85,7 +86,7 @@ struct ms_long_read *ms_read_scheduler_next(struct ms_read_scheduler *scheduler)
 }
 
 int ms_read_scheduler_step(struct ms_read_scheduler *scheduler, struct ms_long_read *read,
-                       const struct ms_kv_reader *reader)
+                           const struct ms_kv_reader *reader)
 {
     struct ms_kv_reader step_reader;
     int rc = ms_incremental_scan_begin(&read->scan, reader, STEP_BYTES, &step_reader);

@@ -10,8 +10,8 @@
 #ifndef METASTORE_COMMON_KV_READ_SCHEDULER_H
 #define METASTORE_COMMON_KV_READ_SCHEDULER_H
 
-#include "common/kv/read_txn.h"
 #include "common/kv/incremental_scan.h"
+#include "common/kv/read_txn.h"
 #include "common/queue.h"
 
 /* Maximum number of queued long reads. */
@@ -21,7 +21,7 @@
 struct ms_long_read {
     /* valid once the read is done; the caller may take over the buffer */
     struct ms_result_writer result;
-    enum ms_result_code code;       /* valid once the read is done; see ms_op_read() */
+    enum ms_result_code code; /* valid once the read is done; see ms_op_read() */
     /* The remaining fields are private to the scheduler. */
     struct ms_queue_node age_node;
     struct ms_queue_node round_robin_node;
@@ -44,16 +44,17 @@ struct ms_read_scheduler {
  * *cost_bytes. Returns MS_EAGAIN if op exceeds the inline budget and should be queued, or MS_EBUSY
  * if it exceeds the budget and the queue is full.
  */
-int ms_read_scheduler_try(const struct ms_read_scheduler *scheduler, const struct ms_kv_reader *reader,
-                      const struct ms_op *op, struct ms_result_writer *writer,
-                      enum ms_result_code *code, size_t *cost_bytes);
+int ms_read_scheduler_try(const struct ms_read_scheduler *scheduler,
+                          const struct ms_kv_reader *reader, const struct ms_op *op,
+                          struct ms_result_writer *writer, enum ms_result_code *code,
+                          size_t *cost_bytes);
 
 /*
  * Queues an operation for which ms_read_scheduler_try() returned MS_EAGAIN. read and op must stay
  * valid until ms_read_scheduler_remove().
  */
 void ms_read_scheduler_add(struct ms_read_scheduler *scheduler, struct ms_long_read *read,
-                       const struct ms_op *op);
+                           const struct ms_op *op);
 
 /* Removes a read from the queue, whether or not it has finished, and frees its buffers. */
 void ms_read_scheduler_remove(struct ms_read_scheduler *scheduler, struct ms_long_read *read);
@@ -69,6 +70,6 @@ struct ms_long_read *ms_read_scheduler_next(struct ms_read_scheduler *scheduler)
  * the reader, and the caller must remove the read.
  */
 int ms_read_scheduler_step(struct ms_read_scheduler *scheduler, struct ms_long_read *read,
-                       const struct ms_kv_reader *reader);
+                           const struct ms_kv_reader *reader);
 
 #endif

@@ -70,7 +70,7 @@ size_t proposals_reject(struct proposals *proposals, struct ms_instant now, bool
                         enum ms_reject_reason reason, struct api_clients *clients);
 
 /* Rejects a single proposal that was never added to the batch. */
-void proposals_reject_one(struct api_client_ref from, struct ms_op_id id, enum ms_reject_reason reason,
-                          struct api_clients *clients);
+void proposals_reject_one(struct api_client_ref from, struct ms_op_id id,
+                          enum ms_reject_reason reason, struct api_clients *clients);
 
 #endif

@@ -22,7 +22,7 @@ enum id_offset {
 };
 
 bool proposals_rejected_fill(struct proposals_rejected *rejected, const struct raft_slice *entries,
-                            size_t *pos)
+                             size_t *pos)
 {
     rejected->count = 0;
     for (; *pos < entries->count && rejected->count < PROPOSALS_REJECTED_IDS_MAX; (*pos)++) {

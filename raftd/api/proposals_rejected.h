@@ -39,7 +39,7 @@ struct proposals_rejected {
  * Entries without a client operation are skipped. Returns false if no id was found.
  */
 bool proposals_rejected_fill(struct proposals_rejected *rejected, const struct raft_slice *entries,
-                            size_t *pos);
+                             size_t *pos);
 
 /*
  * Encodes the message into dst, which must hold PROPOSALS_REJECTED_BYTES_MAX bytes. Returns the
@@ -48,6 +48,7 @@ bool proposals_rejected_fill(struct proposals_rejected *rejected, const struct r
 size_t proposals_rejected_encode(const struct proposals_rejected *rejected, uint8_t *dst);
 
 /* Decodes a message into *out. Returns MS_EPROTO if the message is malformed. */
-int proposals_rejected_decode(const uint8_t *data, size_t len_bytes, struct proposals_rejected *out);
+int proposals_rejected_decode(const uint8_t *data, size_t len_bytes,
+                              struct proposals_rejected *out);
 
 #endif

@@ -93,7 +93,7 @@ void read_queue_retry_after(struct read_queue *queue, struct ms_instant now, uin
  * reach the index, and the reads are rejected with that reason.
  */
 void read_queue_complete(struct read_queue *queue, const struct raft_read_state *state,
-                       uint32_t reason, struct api_clients *clients);
+                         uint32_t reason, struct api_clients *clients);
 
 /*
  * Rejects the reads whose deadline has passed, or every read if all is true, with

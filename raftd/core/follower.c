@@ -7,7 +7,8 @@
 #include "raftd/core/core.h"
 
 /* Queues a MsgAppResp for a MsgApp or MsgSnap, and returns it for the caller to fill in. */
-static struct raft_message *push_append_response(struct raft *raft, const struct raft_message *message)
+static struct raft_message *push_append_response(struct raft *raft,
+                                                 const struct raft_message *message)
 {
     struct raft_message *response = core_outbox_push(raft, RAFT_MSG_APP_RESP, message->from);
 

@@ -37,7 +37,7 @@ static void describe_change(struct text *text, const struct raft_conf_change *ch
  * Returns true if the configuration change must be rejected now, and writes the cause to `reason`.
  */
 static bool must_reject_change(const struct raft *raft, const struct raft_conf_change *change,
-                           struct text *reason)
+                               struct text *reason)
 {
     bool joint = raft->tracker.conf.voters_outgoing.count > 0;
     bool leaves = change->count == 0;
@@ -59,7 +59,7 @@ static bool must_reject_change(const struct raft *raft, const struct raft_conf_c
 }
 
 static void log_rejected_change(struct raft *raft, const struct raft_conf_change *change,
-                          const char *reason)
+                                const char *reason)
 {
     char change_buffer[RAFT_LOG_LINE_MAX / 2];
     char conf_buffer[RAFT_LOG_LINE_MAX / 2];

@@ -5,9 +5,9 @@
 #ifndef METASTORE_RAFTD_CORE_PROGRESS_H
 #define METASTORE_RAFTD_CORE_PROGRESS_H
 
+#include "raftd/core/log_format.h"
 #include "raftd/core/quorum.h"
 #include "raftd/core/raft.h"
-#include "raftd/core/log_format.h"
 
 #define PROGRESS_TEXT_MAX 192 /* Buffer size, in bytes, needed by progress_text(). */
 
@@ -51,9 +51,9 @@ void inflights_free_to(struct inflights *inflights, raft_index index);
  */
 struct progress {
     node_id id;
-    raft_index match;            /* Highest index at which the member's log is known to match. */
-    raft_index next;             /* Next index to send. Earlier entries are matched or in flight. */
-    raft_index sent_commit;      /* Highest commit index sent to the member; it may not have arrived. */
+    raft_index match;       /* Highest index at which the member's log is known to match. */
+    raft_index next;        /* Next index to send. Earlier entries are matched or in flight. */
+    raft_index sent_commit; /* Highest commit index sent to the member; it may not have arrived. */
     raft_index pending_snapshot; /* In the snapshot state, the index of the snapshot being sent. */
     enum raft_progress_state state;
     bool recent_active; /* True if the member has responded since the last quorum check. */

@@ -44,13 +44,13 @@
 #define RAFT_APPLY_THREAD  ((node_id)(UINT64_MAX - 1)) /* Pseudo node id of the state machine. */
 #define RAFT_NO_LIMIT      UINT64_MAX
 
-#define RAFT_MEMBERS_MAX  64         /* Maximum number of members: voters of both halves plus learners. */
-#define RAFT_CHANGES_MAX  64         /* Maximum number of single changes in one configuration change. */
+#define RAFT_MEMBERS_MAX  64 /* Maximum number of members: voters of both halves plus learners. */
+#define RAFT_CHANGES_MAX  64 /* Maximum number of single changes in one configuration change. */
 #define RAFT_OUTBOX_MAX   (1u << 16) /* Maximum number of messages waiting for raft_ready(). */
 #define RAFT_READS_MAX    (1u << 14) /* Maximum number of reads waiting for a quorum. */
 #define RAFT_UNSTABLE_MAX (1u << 22) /* Maximum number of entries that are not yet durable. */
-#define RAFT_APPEND_BURST 16         /* Maximum number of MsgApps that one event sends to one peer. */
-#define RAFT_LOG_LINE_MAX 6144       /* Maximum size of a log line, including the terminating NUL. */
+#define RAFT_APPEND_BURST 16   /* Maximum number of MsgApps that one event sends to one peer. */
+#define RAFT_LOG_LINE_MAX 6144 /* Maximum size of a log line, including the terminating NUL. */
 
 /*
  * The allocator for all memory used by the core. alloc returns NULL on failure. The core copies
@@ -86,7 +86,7 @@ void raft_buffer_release(struct raft_buffer *buffer);
 
 enum raft_entry_type {
     RAFT_ENTRY_NORMAL = 0,
-    RAFT_ENTRY_CONF_CHANGE = 1,    /* Data is a single change; see raft_conf_change_decode(). */
+    RAFT_ENTRY_CONF_CHANGE = 1, /* Data is a single change; see raft_conf_change_decode(). */
     /* Data is a list of changes and a transition. Empty data leaves a joint configuration. */
     RAFT_ENTRY_CONF_CHANGE_V2 = 2,
 };
@@ -94,8 +94,8 @@ enum raft_entry_type {
 struct raft_entry {
     raft_term term;
     raft_index index;
-    const void *data;          /* NULL means no data, which is encoded differently from empty data. */
-    size_t len_bytes;          /* Length of data. */
+    const void *data; /* NULL means no data, which is encoded differently from empty data. */
+    size_t len_bytes; /* Length of data. */
     struct raft_buffer *owner; /* Keeps data alive. NULL if data outlives the struct raft. */
     enum raft_entry_type type;
     /*
@@ -377,7 +377,7 @@ enum raft_log_level {
 };
 
 enum raft_read_mode {
-    RAFT_READ_SAFE,  /* A quorum confirms each read with a heartbeat round (Raft thesis 6.4). */
+    RAFT_READ_SAFE, /* A quorum confirms each read with a heartbeat round (Raft thesis 6.4). */
     /*
      * The leader serves reads from its leader lease. Requires check_quorum and bounded clock drift.
      */
@@ -634,7 +634,7 @@ struct raft_basic_status {
     raft_index pending_conf_index;
     bool is_voter;
     bool is_learner;
-    bool sole_voter;     /* True if this node is the only voter. */
+    bool sole_voter; /* True if this node is the only voter. */
     /* Leader only: true once an entry of the current term is committed, so reads can be served. */
     bool term_committed;
 };

@@ -8,9 +8,9 @@
 #ifndef METASTORE_RAFTD_CORE_UNSTABLE_H
 #define METASTORE_RAFTD_CORE_UNSTABLE_H
 
+#include "raftd/core/log_format.h"
 #include "raftd/core/memory.h"
 #include "raftd/core/raft.h"
-#include "raftd/core/log_format.h"
 
 /*
  * Invariants: the entries with indexes offset .. offset + count - 1 are stored at

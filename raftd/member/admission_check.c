@@ -16,8 +16,8 @@
 #define REMOVAL_GRACE_MS 50u
 
 static enum peers_rejection reject_cluster(struct admission *admission,
-                                         const struct peers_hello *peer_hello, struct ms_instant now,
-                                         char *text, size_t text_bytes)
+                                           const struct peers_hello *peer_hello,
+                                           struct ms_instant now, char *text, size_t text_bytes)
 {
     char list[MS_PEER_URL_BYTES];
 
@@ -38,14 +38,16 @@ static enum peers_rejection reject_cluster(struct admission *admission,
  * peer that admits it, and from then on admits any node of that cluster.
  */
 static enum peers_rejection check_while_joining(struct admission *admission,
-                                              const struct peers_hello *peer_hello, char *text,
-                                              size_t text_bytes)
+                                                const struct peers_hello *peer_hello, char *text,
+                                                size_t text_bytes)
 {
     if (peer_hello->cluster_id == 0) {
-        (void)snprintf(text, text_bytes, "member %" PRIu64 " is also still joining", admission->self);
+        (void)snprintf(text, text_bytes, "member %" PRIu64 " is also still joining",
+                       admission->self);
         return PEERS_REJECTED_UNKNOWN_PEER;
     }
-    if (admission->adopted_cluster_id != 0 && peer_hello->cluster_id != admission->adopted_cluster_id) {
+    if (admission->adopted_cluster_id != 0 &&
+        peer_hello->cluster_id != admission->adopted_cluster_id) {
         (void)snprintf(text, text_bytes, "member %" PRIu64 " is joining cluster %016" PRIx64,
                        admission->self, admission->adopted_cluster_id);
         return PEERS_REJECTED_CLUSTER;
@@ -65,9 +67,9 @@ static enum peers_rejection check_while_joining(struct admission *admission,
 
 /* Checks that the peer's data id matches the one known for this member. */
 static enum peers_rejection check_data_id(struct admission *admission,
-                                     const struct ms_conf_member *member,
-                                     const struct peers_hello *peer_hello, char *text,
-                                     size_t text_bytes)
+                                          const struct ms_conf_member *member,
+                                          const struct peers_hello *peer_hello, char *text,
+                                          size_t text_bytes)
 {
     uint64_t known =
         member->data_id != 0 ? member->data_id : admission_data_id(admission, member->id);
@@ -77,7 +79,8 @@ static enum peers_rejection check_data_id(struct admission *admission,
             /* The peer was re-added in a change that this node has not applied yet. */
             return PEERS_ADMITTED;
         }
-        (void)snprintf(text, text_bytes, "member %" PRIu64 " is registered with a different data directory",
+        (void)snprintf(text, text_bytes,
+                       "member %" PRIu64 " is registered with a different data directory",
                        member->id);
         return PEERS_REJECTED_DATA;
     }
@@ -113,8 +116,8 @@ static bool in_removal_grace_period(struct admission *admission, node_id id, str
  * after it has applied its own addition, so the side with the newer membership is correct.
  */
 static enum peers_rejection check_unknown_peer(struct admission *admission,
-                                         const struct peers_hello *peer_hello, struct ms_instant now,
-                                         char *text, size_t text_bytes)
+                                               const struct peers_hello *peer_hello,
+                                               struct ms_instant now, char *text, size_t text_bytes)
 {
     if (peer_hello->cluster_id != 0 &&
         (peer_hello->conf_index > admission->conf_index ||
@@ -122,8 +125,8 @@ static enum peers_rejection check_unknown_peer(struct admission *admission,
         return PEERS_ADMITTED;
     }
     (void)snprintf(text, text_bytes,
-                   "member %" PRIu64 " is not in the membership as of entry %" PRIu64, peer_hello->from,
-                   admission->conf_index);
+                   "member %" PRIu64 " is not in the membership as of entry %" PRIu64,
+                   peer_hello->from, admission->conf_index);
     if (peer_hello->cluster_id != 0 && peer_hello->conf_index < admission->conf_index &&
         !peer_hello->bootstrapping) {
         return PEERS_REJECTED_REMOVED;
@@ -131,14 +134,17 @@ static enum peers_rejection check_unknown_peer(struct admission *admission,
     return PEERS_REJECTED_UNKNOWN_PEER;
 }
 
-enum peers_rejection admission_check_hello(struct admission *admission, const struct peers_hello *peer_hello,
-                                   struct ms_instant now, char *text, size_t text_bytes)
+enum peers_rejection admission_check_hello(struct admission *admission,
+                                           const struct peers_hello *peer_hello,
+                                           struct ms_instant now, char *text, size_t text_bytes)
 {
     const struct ms_conf_member *member = membership_find(&admission->conf, peer_hello->from);
     enum peers_rejection result;
 
     if (peer_hello->from == 0 || peer_hello->from == admission->self || peer_hello->data_id == 0) {
-        (void)snprintf(text, text_bytes, "invalid hello from a node that claims to be member %" PRIu64, peer_hello->from);
+        (void)snprintf(text, text_bytes,
+                       "invalid hello from a node that claims to be member %" PRIu64,
+                       peer_hello->from);
         return PEERS_REJECTED_IDENTITY;
     }
     if (peer_hello->to != admission->self) {

@@ -7,20 +7,20 @@
 #include "common/le.h"
 
 /* Byte offsets of the fields. The fields up to SEQ_AT are common to requests and responses. */
-#define FORMAT_AT    0
-#define NUMBER_AT    1
-#define LENGTH_AT    2
-#define ATTEMPT_AT   4
-#define CLIENT_ID_AT    8
-#define SEQ_AT       16
-#define REQUEST_TERM_AT  24
-#define REQUEST_ID_AT    32
-#define REQUEST_URL_AT   40
+#define FORMAT_AT         0
+#define NUMBER_AT         1
+#define LENGTH_AT         2
+#define ATTEMPT_AT        4
+#define CLIENT_ID_AT      8
+#define SEQ_AT            16
+#define REQUEST_TERM_AT   24
+#define REQUEST_ID_AT     32
+#define REQUEST_URL_AT    40
 #define RESPONSE_INDEX_AT 24
-#define RESPONSE_TEXT_AT 32
+#define RESPONSE_TEXT_AT  32
 
 static void put_header(uint8_t *dst, uint8_t number, size_t length, uint32_t attempt,
-                     struct member_request_id id)
+                       struct member_request_id id)
 {
     dst[FORMAT_AT] = MEMBER_CODEC_FORMAT;
     dst[NUMBER_AT] = number;
@@ -53,7 +53,8 @@ size_t member_codec_encode_response(const struct member_peer_response *response,
     return RESPONSE_TEXT_AT + text_bytes;
 }
 
-int member_codec_decode_request(const uint8_t *data, size_t len_bytes, struct member_peer_request *out)
+int member_codec_decode_request(const uint8_t *data, size_t len_bytes,
+                                struct member_peer_request *out)
 {
     size_t url_bytes;
 
@@ -67,7 +68,8 @@ int member_codec_decode_request(const uint8_t *data, size_t len_bytes, struct me
         return MS_EPROTO;
     }
     *out = (struct member_peer_request){
-        .id = {.client_id = ms_le_get_u64(data + CLIENT_ID_AT), .seq = ms_le_get_u64(data + SEQ_AT)},
+        .id = {.client_id = ms_le_get_u64(data + CLIENT_ID_AT),
+               .seq = ms_le_get_u64(data + SEQ_AT)},
         .attempt = ms_le_get_u32(data + ATTEMPT_AT),
         .term = ms_le_get_u64(data + REQUEST_TERM_AT),
         .goal = {.operation = (enum ms_member_operation)data[NUMBER_AT],
@@ -77,7 +79,8 @@ int member_codec_decode_request(const uint8_t *data, size_t len_bytes, struct me
     return MS_OK;
 }
 
-int member_codec_decode_response(const uint8_t *data, size_t len_bytes, struct member_peer_response *out)
+int member_codec_decode_response(const uint8_t *data, size_t len_bytes,
+                                 struct member_peer_response *out)
 {
     size_t text_bytes;
 
@@ -91,7 +94,8 @@ int member_codec_decode_response(const uint8_t *data, size_t len_bytes, struct m
         return MS_EPROTO;
     }
     *out = (struct member_peer_response){
-        .id = {.client_id = ms_le_get_u64(data + CLIENT_ID_AT), .seq = ms_le_get_u64(data + SEQ_AT)},
+        .id = {.client_id = ms_le_get_u64(data + CLIENT_ID_AT),
+               .seq = ms_le_get_u64(data + SEQ_AT)},
         .attempt = ms_le_get_u32(data + ATTEMPT_AT),
         .code = (enum ms_member_code)data[NUMBER_AT],
         .index = ms_le_get_u64(data + RESPONSE_INDEX_AT),

@@ -27,8 +27,10 @@
 
 #define MEMBER_CODEC_FORMAT    1
 #define MEMBER_CODEC_BYTES_MAX (40 + MS_PEER_URL_BYTES - 1)
-_Static_assert(MEMBER_CODEC_BYTES_MAX <= PEERS_CONTROL_BYTES_MAX, "a request must fit in a peer control message");
-_Static_assert(32 + MS_MEMBER_TEXT_BYTES - 1 <= MEMBER_CODEC_BYTES_MAX, "a response must fit in the codec buffer");
+_Static_assert(MEMBER_CODEC_BYTES_MAX <= PEERS_CONTROL_BYTES_MAX,
+               "a request must fit in a peer control message");
+_Static_assert(32 + MS_MEMBER_TEXT_BYTES - 1 <= MEMBER_CODEC_BYTES_MAX,
+               "a response must fit in the codec buffer");
 
 /* The membership change or leadership transfer that a request asks for. */
 struct member_goal {
@@ -69,12 +71,14 @@ size_t member_codec_encode_response(const struct member_peer_response *response,
  * Decodes a request. Returns MS_EPROTO if it is malformed, has an unknown operation or has trailing
  * bytes.
  */
-int member_codec_decode_request(const uint8_t *data, size_t len_bytes, struct member_peer_request *out);
+int member_codec_decode_request(const uint8_t *data, size_t len_bytes,
+                                struct member_peer_request *out);
 
 /*
  * Decodes a response. Returns MS_EPROTO if it is malformed, has an unknown code or has trailing
  * bytes.
  */
-int member_codec_decode_response(const uint8_t *data, size_t len_bytes, struct member_peer_response *out);
+int member_codec_decode_response(const uint8_t *data, size_t len_bytes,
+                                 struct member_peer_response *out);
 
 #endif

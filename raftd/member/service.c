@@ -109,8 +109,8 @@ static struct request *find_request(struct member_service *service,
 
 /* ---- responses to local requests ---- */
 
-static void send_response(struct member_service *service, const struct member_requester *requester, uint64_t number,
-                enum ms_member_code code, const char *text)
+static void send_response(struct member_service *service, const struct member_requester *requester,
+                          uint64_t number, enum ms_member_code code, const char *text)
 {
     const struct ms_member_response response = {.request = number, .code = (uint32_t)code};
 
@@ -118,7 +118,7 @@ static void send_response(struct member_service *service, const struct member_re
 }
 
 static void finish_request(struct member_service *service, struct request *request,
-                   enum ms_member_code code, const char *text)
+                           enum ms_member_code code, const char *text)
 {
     const struct request done = *request;
     char copy[MS_MEMBER_TEXT_BYTES];
@@ -142,7 +142,7 @@ static void postpone(struct member_service *service, struct request *request,
 
 /* Handles the result of the request's latest attempt, from either a local or a remote leader. */
 static void handle_outcome(struct member_service *service, struct request *request,
-                         const struct member_outcome *outcome, struct ms_instant now)
+                           const struct member_outcome *outcome, struct ms_instant now)
 {
     if (outcome->code == MS_MEMBER_BUSY || outcome->code == MS_MEMBER_NO_LEADER) {
         postpone(service, request, outcome->code, outcome->text, now);
@@ -160,8 +160,8 @@ static void handle_outcome(struct member_service *service, struct request *reque
 /* ---- leader side ---- */
 
 static void send_peer_response(struct member_service *service, node_id to,
-                       const struct member_request_id *id, uint32_t attempt,
-                       const struct member_outcome *outcome)
+                               const struct member_request_id *id, uint32_t attempt,
+                               const struct member_outcome *outcome)
 {
     struct member_peer_response peer_response = {
         .id = *id, .attempt = attempt, .code = outcome->code, .index = outcome->index};
@@ -169,8 +169,9 @@ static void send_peer_response(struct member_service *service, node_id to,
 
     (void)snprintf(peer_response.text, sizeof(peer_response.text), "%s", outcome->text);
     /* If the response is lost, the requester retries. */
-    (void)service->options.calls.send_control(service->options.calls.ctx, to, PEERS_CONTROL_MEMBER_RESPONSE,
-                                           bytes, member_codec_encode_response(&peer_response, bytes));
+    (void)service->options.calls.send_control(service->options.calls.ctx, to,
+                                              PEERS_CONTROL_MEMBER_RESPONSE, bytes,
+                                              member_codec_encode_response(&peer_response, bytes));
 }
 
 /* Rejects the request for a leadership transfer that this leader failed to complete. */
@@ -199,8 +200,8 @@ static void check_transfer(struct member_service *service, struct ms_instant now
 /* ---- requester side ---- */
 
 void member_service_submit(struct member_service *service, const struct member_requester *requester,
-                        uint64_t client_id, const struct ms_member_request *request, const char *url,
-                        size_t url_bytes, struct ms_instant now)
+                           uint64_t client_id, const struct ms_member_request *request,
+                           const char *url, size_t url_bytes, struct ms_instant now)
 {
     struct request pending = {
         .used = true,
@@ -216,7 +217,7 @@ void member_service_submit(struct member_service *service, const struct member_r
     if (url_bytes >= sizeof(pending.goal.peer_url) ||
         !member_context_is_text((const uint8_t *)url, url_bytes, false)) {
         send_response(service, requester, request->request, MS_MEMBER_INVALID,
-            "the peer URL is too long or contains invalid characters");
+                      "the peer URL is too long or contains invalid characters");
         return;
     }
     memcpy(pending.goal.peer_url, url, url_bytes);
@@ -240,11 +241,11 @@ void member_service_submit(struct member_service *service, const struct member_r
         }
     }
     send_response(service, requester, request->request, MS_MEMBER_BUSY,
-        "too many membership requests are pending");
+                  "too many membership requests are pending");
 }
 
 static void send_to_leader(struct member_service *service, struct request *request,
-                       struct ms_instant now)
+                           struct ms_instant now)
 {
     const struct raft_basic_status *basic = basic_of(service);
     struct member_peer_request peer_request;
@@ -261,15 +262,15 @@ static void send_to_leader(struct member_service *service, struct request *reque
     if (basic->lead == service->options.self) {
         struct member_outcome outcome;
 
-        member_leader_decide(&service->leader, service->options.self, &peer_request, service->applied,
-                             &outcome);
+        member_leader_decide(&service->leader, service->options.self, &peer_request,
+                             service->applied, &outcome);
         handle_outcome(service, request, &outcome, now);
         member_leader_refresh(&service->leader, now);
         return;
     }
-    if (service->options.calls.send_control(service->options.calls.ctx, basic->lead,
-                                         PEERS_CONTROL_MEMBER_REQUEST, bytes,
-                                         member_codec_encode_request(&peer_request, bytes)) != MS_OK &&
+    if (service->options.calls.send_control(
+            service->options.calls.ctx, basic->lead, PEERS_CONTROL_MEMBER_REQUEST, bytes,
+            member_codec_encode_request(&peer_request, bytes)) != MS_OK &&
         !repeated) {
         (void)snprintf(text, sizeof(text), "the leader, member %" PRIu64 ", cannot be reached",
                        basic->lead);
@@ -301,7 +302,7 @@ static void expire(struct member_service *service, struct request *request)
 {
     if (request->sent_term != 0) {
         finish_request(service, request, MS_MEMBER_UNKNOWN,
-               "the deadline passed: the change may or may not take effect");
+                       "the deadline passed: the change may or may not take effect");
     } else {
         finish_request(service, request, request->code, request->text);
     }
@@ -374,8 +375,9 @@ void member_service_run(struct member_service *service, struct ms_instant now)
 
 /* ---- peer control messages ---- */
 
-int member_service_handle_control(struct member_service *service, node_id from, enum peers_control kind,
-                        const uint8_t *data, size_t len_bytes, struct ms_instant now)
+int member_service_handle_control(struct member_service *service, node_id from,
+                                  enum peers_control kind, const uint8_t *data, size_t len_bytes,
+                                  struct ms_instant now)
 {
     struct member_peer_request peer_request;
     struct member_peer_response peer_response;
@@ -500,8 +502,8 @@ void member_service_restored(struct member_service *service, raft_index index, r
             request->done_index = index;
         } else {
             finish_request(service, request, MS_MEMBER_UNKNOWN,
-                   "the result is unknown because this node fell behind and installed a "
-                   "snapshot; check the member list");
+                           "the result is unknown because this node fell behind and installed a "
+                           "snapshot; check the member list");
         }
     }
     member_service_applied(service, index, term);
@@ -520,8 +522,8 @@ void member_service_removed(struct member_service *service)
             finish_request(service, request, MS_MEMBER_OK, "");
         } else {
             finish_request(service, request,
-                   request->sent_term != 0 ? MS_MEMBER_UNKNOWN : MS_MEMBER_NO_LEADER,
-                   "this node was removed from the cluster");
+                           request->sent_term != 0 ? MS_MEMBER_UNKNOWN : MS_MEMBER_NO_LEADER,
+                           "this node was removed from the cluster");
         }
     }
 }

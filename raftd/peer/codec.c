@@ -88,7 +88,8 @@ enum offer_offset {
 #define FLAG_HAS_DATA    1u
 #define ID_LISTS         4
 
-_Static_assert((int)OFFSET_OFFER_IDS == PEER_CODEC_MESSAGE_BYTES + 32, "PEER_CODEC_OFFER_BYTES_MAX must match the offer layout");
+_Static_assert((int)OFFSET_OFFER_IDS == PEER_CODEC_MESSAGE_BYTES + 32,
+               "PEER_CODEC_OFFER_BYTES_MAX must match the offer layout");
 _Static_assert(RAFT_MEMBERS_MAX <= UINT8_MAX, "a member count must fit in one byte");
 
 bool peer_codec_is_sendable(enum raft_message_type type)
@@ -202,7 +203,7 @@ int peer_codec_put_message(struct peer_queue *queue, const struct raft_message *
 
 /* Decodes the fixed header of a message, and stores its entry count in *count. */
 static int get_header(const uint8_t *bytes, node_id from, node_id to, struct raft_message *out,
-                    uint32_t *count)
+                      uint32_t *count)
 {
     uint8_t type = bytes[OFFSET_TYPE];
     uint8_t flags = bytes[OFFSET_FLAGS];

@@ -3,7 +3,7 @@
 #include <string.h>
 
 void commit_coalescer_init(struct commit_coalescer *coalescer, const struct raft_alloc *alloc,
-                       uint64_t delay_ms)
+                           uint64_t delay_ms)
 {
     memset(coalescer, 0, sizeof(*coalescer));
     coalescer->alloc = alloc;
@@ -79,16 +79,18 @@ static bool supersedes(const struct raft_message *message, const struct raft_mes
             (message->type == RAFT_MSG_APP && message->index >= update->index));
 }
 
-static void take(struct commit_coalescer *coalescer, struct commit_slot *slot, struct raft_message *out)
+static void take(struct commit_coalescer *coalescer, struct commit_slot *slot,
+                 struct raft_message *out)
 {
     raft_message_take(out, &slot->message);
     coalescer->held--;
 }
 
 bool commit_coalescer_hold(struct commit_coalescer *coalescer, struct raft_message *message,
-                       struct ms_instant now, struct raft_message *before)
+                           struct ms_instant now, struct raft_message *before)
 {
-    const bool carries_commit = message->type == RAFT_MSG_APP || message->type == RAFT_MSG_HEARTBEAT;
+    const bool carries_commit =
+        message->type == RAFT_MSG_APP || message->type == RAFT_MSG_HEARTBEAT;
     struct commit_slot *slot;
 
     memset(before, 0, sizeof(*before));
@@ -123,7 +125,7 @@ bool commit_coalescer_hold(struct commit_coalescer *coalescer, struct raft_messa
 }
 
 bool commit_coalescer_next(struct commit_coalescer *coalescer, struct ms_instant now, bool all,
-                       struct raft_message *out)
+                           struct raft_message *out)
 {
     for (size_t i = 0; i < coalescer->used && coalescer->held > 0; i++) {
         struct commit_slot *slot = &coalescer->slots[i];

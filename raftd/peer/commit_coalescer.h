@@ -25,19 +25,19 @@
 
 /* Coalescing state for one follower. */
 struct commit_slot {
-    node_id peer;                /* The follower's id, or 0 if the slot is unused. */
+    node_id peer; /* The follower's id, or 0 if the slot is unused. */
     /*
      * Updates are not delayed until this commit index has been sent. 0 if there is no such index.
      */
     raft_index urgent_index;
     /* The held update. message.to is RAFT_NONE if no update is held. */
     struct raft_message message;
-    struct ms_instant due;       /* Time at which the held update must be sent. */
+    struct ms_instant due; /* Time at which the held update must be sent. */
 };
 
 struct commit_coalescer {
     const struct raft_alloc *alloc; /* The allocator of the held messages. Borrowed. */
-    uint64_t delay_ms;           /* Maximum delay. 0 disables coalescing. */
+    uint64_t delay_ms;              /* Maximum delay. 0 disables coalescing. */
     size_t held;
     size_t used; /* Number of leading slots that have ever been used. */
     struct commit_slot slots[MS_STATUS_MEMBERS_MAX];
@@ -48,7 +48,7 @@ struct commit_coalescer {
  * coalescer.
  */
 void commit_coalescer_init(struct commit_coalescer *coalescer, const struct raft_alloc *alloc,
-                       uint64_t delay_ms);
+                           uint64_t delay_ms);
 /* Drops all held updates. */
 void commit_coalescer_fini(struct commit_coalescer *coalescer);
 
@@ -65,14 +65,14 @@ void commit_coalescer_expedite(struct commit_coalescer *coalescer, node_id peer,
  * a previously held update, which the caller owns and must send first.
  */
 bool commit_coalescer_hold(struct commit_coalescer *coalescer, struct raft_message *message,
-                       struct ms_instant now, struct raft_message *before);
+                           struct ms_instant now, struct raft_message *before);
 
 /*
  * Moves the next update that is due into *out, which the caller then owns. If `all` is true, every
  * held update counts as due. Returns false if no update is due.
  */
 bool commit_coalescer_next(struct commit_coalescer *coalescer, struct ms_instant now, bool all,
-                       struct raft_message *out);
+                           struct raft_message *out);
 
 /* Returns the milliseconds until the next update is due, or -1 if no update is held. */
 int commit_coalescer_wait_ms(const struct commit_coalescer *coalescer, struct ms_instant now);

@@ -5,7 +5,8 @@
 
 #include "common/le.h"
 
-void peer_encryption_init(struct peer_encryption *state, const struct peer_encryption_keys *keys, uint8_t *header)
+void peer_encryption_init(struct peer_encryption *state, const struct peer_encryption_keys *keys,
+                          uint8_t *header)
 {
     /* This call cannot fail, because all sizes are constants. */
     (void)crypto_secretstream_xchacha20poly1305_init_push(&state->tx, header, keys->tx);
@@ -25,7 +26,8 @@ int peer_encryption_read_header(struct peer_encryption *state, const uint8_t *he
     return rc == 0 ? MS_OK : MS_EPROTO;
 }
 
-size_t peer_encryption_encrypt(struct peer_encryption *state, const uint8_t *plain, size_t len_bytes, uint8_t *dst)
+size_t peer_encryption_encrypt(struct peer_encryption *state, const uint8_t *plain,
+                               size_t len_bytes, uint8_t *dst)
 {
     size_t encrypted_bytes = len_bytes + PEER_ENCRYPTION_OVERHEAD_BYTES;
 
@@ -50,8 +52,8 @@ int peer_encryption_record_bytes(const uint8_t *prefix, size_t *record_bytes)
     return MS_OK;
 }
 
-int peer_encryption_decrypt(struct peer_encryption *state, const uint8_t *record, size_t record_bytes, uint8_t *dst,
-                   size_t *len_bytes)
+int peer_encryption_decrypt(struct peer_encryption *state, const uint8_t *record,
+                            size_t record_bytes, uint8_t *dst, size_t *len_bytes)
 {
     unsigned long long plain_bytes = 0;
     uint8_t tag = 0;

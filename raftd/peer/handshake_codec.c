@@ -30,10 +30,11 @@ enum result_offset {
     OFFSET_TEXT = 4,
 };
 
-#define FLAG_ENCRYPTED   1u
+#define FLAG_ENCRYPTED     1u
 #define FLAG_BOOTSTRAPPING 1u
 
-_Static_assert(crypto_scalarmult_BYTES == PEER_HANDSHAKE_PREAMBLE_BYTES - 8u, "the public key must fill the rest of the preamble");
+_Static_assert(crypto_scalarmult_BYTES == PEER_HANDSHAKE_PREAMBLE_BYTES - 8u,
+               "the public key must fill the rest of the preamble");
 _Static_assert(MS_CLUSTER_KEY_BYTES >= crypto_generichash_KEYBYTES_MIN &&
                    MS_CLUSTER_KEY_BYTES <= crypto_generichash_KEYBYTES_MAX,
                "the cluster key must be a valid BLAKE2b key size");
@@ -70,8 +71,9 @@ int peer_handshake_codec_check_preamble(const uint8_t *preamble, bool encrypted)
     return ((flags & FLAG_ENCRYPTED) != 0) == encrypted ? MS_OK : MS_EPERM;
 }
 
-int peer_handshake_codec_derive_keys(const uint8_t cluster_key[MS_CLUSTER_KEY_BYTES], struct peer_preamble *mine,
-                        const uint8_t *theirs, bool dialed, struct peer_encryption_keys *out)
+int peer_handshake_codec_derive_keys(const uint8_t cluster_key[MS_CLUSTER_KEY_BYTES],
+                                     struct peer_preamble *mine, const uint8_t *theirs, bool dialed,
+                                     struct peer_encryption_keys *out)
 {
     static const uint8_t purpose[] = "metastore peers: two keys of one connection";
     const uint8_t *dialing = dialed ? mine->bytes : theirs;
@@ -106,7 +108,7 @@ out:
 /* ---- hello ---- */
 
 void peer_handshake_codec_put_hello(const struct peers_hello *hello, enum peer_channel channel,
-                              uint8_t *dst)
+                                    uint8_t *dst)
 {
     memset(dst, 0, PEER_HANDSHAKE_HELLO_BYTES);
     dst[OFFSET_CHANNEL] = (uint8_t)channel;
@@ -120,7 +122,7 @@ void peer_handshake_codec_put_hello(const struct peers_hello *hello, enum peer_c
 }
 
 int peer_handshake_codec_get_hello(const uint8_t *bytes, size_t len_bytes, struct peers_hello *out,
-                             enum peer_channel *channel)
+                                   enum peer_channel *channel)
 {
     struct peers_hello hello;
 
@@ -178,7 +180,8 @@ size_t peer_handshake_codec_put_result(const struct peer_handshake_result *resul
     return OFFSET_TEXT + len_text;
 }
 
-int peer_handshake_codec_get_result(const uint8_t *bytes, size_t len_bytes, struct peer_handshake_result *out)
+int peer_handshake_codec_get_result(const uint8_t *bytes, size_t len_bytes,
+                                    struct peer_handshake_result *out)
 {
     uint32_t reason;
     size_t len_text;

@@ -41,16 +41,16 @@
 #include <stdint.h>
 
 #include "common/ipc/control.h"
-#include "raftd/peer/identity.h"
 #include "raftd/peer/encryption.h"
+#include "raftd/peer/identity.h"
 
-#define PEER_HANDSHAKE_VERSION       2u
-#define PEER_HANDSHAKE_MAGIC         "MSPR"
+#define PEER_HANDSHAKE_VERSION        2u
+#define PEER_HANDSHAKE_MAGIC          "MSPR"
 #define PEER_HANDSHAKE_PREAMBLE_BYTES 40u
-#define PEER_HANDSHAKE_HELLO_BYTES   56u
-#define PEER_HANDSHAKE_TEXT_MAX      200u
-#define PEER_HANDSHAKE_RESULT_MAX   (4u + PEER_HANDSHAKE_TEXT_MAX)
-#define PEER_HANDSHAKE_WELCOME_MAX   (PEER_HANDSHAKE_HELLO_BYTES + PEER_HANDSHAKE_RESULT_MAX)
+#define PEER_HANDSHAKE_HELLO_BYTES    56u
+#define PEER_HANDSHAKE_TEXT_MAX       200u
+#define PEER_HANDSHAKE_RESULT_MAX     (4u + PEER_HANDSHAKE_TEXT_MAX)
+#define PEER_HANDSHAKE_WELCOME_MAX    (PEER_HANDSHAKE_HELLO_BYTES + PEER_HANDSHAKE_RESULT_MAX)
 
 enum peer_channel {
     PEER_CHANNEL_NONE = 0, /* Used in WELCOME, where the channel is the one requested in HELLO. */
@@ -77,15 +77,16 @@ int peer_handshake_codec_check_preamble(const uint8_t *preamble, bool encrypted)
  * Derives the keys of an encrypted connection and wipes the secret in `mine`. `theirs` must be a
  * validated preamble. Returns MS_EPROTO if the remote public key is invalid.
  */
-int peer_handshake_codec_derive_keys(const uint8_t cluster_key[MS_CLUSTER_KEY_BYTES], struct peer_preamble *mine,
-                        const uint8_t *theirs, bool dialed, struct peer_encryption_keys *out);
+int peer_handshake_codec_derive_keys(const uint8_t cluster_key[MS_CLUSTER_KEY_BYTES],
+                                     struct peer_preamble *mine, const uint8_t *theirs, bool dialed,
+                                     struct peer_encryption_keys *out);
 
 /* Encodes a hello into dst, which must hold PEER_HANDSHAKE_HELLO_BYTES bytes. */
 void peer_handshake_codec_put_hello(const struct peers_hello *hello, enum peer_channel channel,
-                              uint8_t *dst);
+                                    uint8_t *dst);
 /* Decodes a hello and its channel. Returns MS_EPROTO if it is malformed. */
 int peer_handshake_codec_get_hello(const uint8_t *bytes, size_t len_bytes, struct peers_hello *out,
-                             enum peer_channel *channel);
+                                   enum peer_channel *channel);
 
 struct peer_handshake_result {
     enum peers_rejection reason;
@@ -101,6 +102,7 @@ size_t peer_handshake_codec_put_result(const struct peer_handshake_result *resul
  * Decodes a handshake result, replacing unprintable characters with dots. Returns MS_EPROTO if it
  * is malformed.
  */
-int peer_handshake_codec_get_result(const uint8_t *bytes, size_t len_bytes, struct peer_handshake_result *out);
+int peer_handshake_codec_get_result(const uint8_t *bytes, size_t len_bytes,
+                                    struct peer_handshake_result *out);
 
 #endif

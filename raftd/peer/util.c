@@ -36,7 +36,7 @@ void peers_handle_closed(struct peers *peers)
 }
 
 void peers_warn_limited(struct peers *peers, enum peer_warning kind, const char *msg,
-                    const char *address, const char *detail)
+                        const char *address, const char *detail)
 {
     uint64_t now_ms = peers_now_ms(peers);
 

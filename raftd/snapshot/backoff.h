@@ -39,8 +39,8 @@ struct snapshot_backoff {
 /* How the caller should handle a failed transfer. */
 struct snapshot_backoff_decision {
     uint64_t pause_ms; /* If 0, report the failure now. Otherwise wait for snapshot_backoff_due. */
-    uint32_t consecutive;   /* Number of consecutive failures. */
-    bool log;          /* True if the failure should be logged. Logging is rate limited per member. */
+    uint32_t consecutive; /* Number of consecutive failures. */
+    bool log; /* True if the failure should be logged. Logging is rate limited per member. */
 };
 
 /*
@@ -48,8 +48,9 @@ struct snapshot_backoff_decision {
  * the transfer started, or 0 if it never started. An offset higher than in the previous attempt
  * shows progress and resets the backoff.
  */
-struct snapshot_backoff_decision snapshot_backoff_failed(struct snapshot_backoff *backoff, node_id peer,
-                                                uint64_t start_offset, struct ms_instant now);
+struct snapshot_backoff_decision snapshot_backoff_failed(struct snapshot_backoff *backoff,
+                                                         node_id peer, uint64_t start_offset,
+                                                         struct ms_instant now);
 
 /*
  * Records that a new transfer to the member has started, which cancels any delayed failure report.

@@ -29,7 +29,8 @@ static struct api_backup *find(struct api_backups *backups, uint32_t instance, u
     return NULL;
 }
 
-static struct api_backup *find_by_snapshot_request(struct api_backups *backups, uint64_t snapshot_request_id)
+static struct api_backup *find_by_snapshot_request(struct api_backups *backups,
+                                                   uint64_t snapshot_request_id)
 {
     for (size_t i = 0; i < API_BACKUPS_MAX; i++) {
         if (backups->list[i].snapshot_request_id == snapshot_request_id) {
@@ -62,12 +63,14 @@ void api_backups_drop(struct api_backups *backups, uint32_t instance)
 }
 
 /* Allocates a slot and requests a snapshot. Returns NULL if all slots are in use. */
-static struct api_backup *start_backup(struct api_backups *backups, uint32_t instance, uint64_t request)
+static struct api_backup *start_backup(struct api_backups *backups, uint32_t instance,
+                                       uint64_t request)
 {
     struct api_backup *backup = find_by_snapshot_request(backups, 0);
 
     if (backup != NULL) {
-        *backup = (struct api_backup){.snapshot_request_id = ++backups->last_request_id | API_BACKUPS_ID_FLAG,
+        *backup = (struct api_backup){.snapshot_request_id =
+                                          ++backups->last_request_id | API_BACKUPS_ID_FLAG,
                                       .instance = instance,
                                       .is_active = true,
                                       .request = request,
@@ -187,7 +190,8 @@ int api_backups_send_pending(struct api_backups *backups, struct ms_link *link)
     for (size_t i = 0; rc == MS_OK && i < API_BACKUPS_MAX; i++) {
         struct api_backup *backup = &backups->list[i];
 
-        if (backup->is_active && backup->chunk_requested && backup->instance == link->info.peer_instance) {
+        if (backup->is_active && backup->chunk_requested &&
+            backup->instance == link->info.peer_instance) {
             rc = respond(backup, link);
         }
     }

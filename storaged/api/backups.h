@@ -25,7 +25,7 @@ struct api_backup {
     uint32_t instance;
     /* false if the backup has ended or only awaits the outcome of its snapshot request */
     bool is_active;
-    bool chunk_requested;    /* the apid is waiting for the chunk at offset */
+    bool chunk_requested; /* the apid is waiting for the chunk at offset */
     uint64_t request;
     uint64_t offset;
     int status; /* an error here is sent to the apid and ends the backup */

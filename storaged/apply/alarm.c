@@ -13,7 +13,8 @@
 /* All alarms are concatenated in a single metadata record. */
 static const uint8_t record_name[] = {ENGINE_RECORD_ALARMS};
 
-_Static_assert(MS_ALARMS_MAX *MS_ALARM_BYTES <= SESSIONS_BODY_MAX, "a result that lists all alarms must fit in a session body");
+_Static_assert(MS_ALARMS_MAX *MS_ALARM_BYTES <= SESSIONS_BODY_MAX,
+               "a result that lists all alarms must fit in a session body");
 
 static size_t encode(const struct apply_alarms *alarms, uint64_t kind,
                      uint8_t dst[MS_ALARMS_MAX * MS_ALARM_BYTES])
@@ -64,7 +65,7 @@ static int load(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t
 int apply_alarms_load(struct apply *apply, struct ms_err *err)
 {
     return engine_records_with_prefix(apply->engine, record_name, sizeof(record_name), load,
-                                &apply->alarms, err);
+                                      &apply->alarms, err);
 }
 
 static int store(struct apply_step *step)
@@ -165,7 +166,7 @@ int apply_alarm_command(struct apply_step *step)
     switch (step->command->alarm_action) {
     case MS_ALARM_GET:
         return set_result_body(step, encoded,
-                      encode(&step->apply->alarms, step->command->alarm.kind, encoded));
+                               encode(&step->apply->alarms, step->command->alarm.kind, encoded));
     case MS_ALARM_ACTIVATE:
         return activate(step);
     case MS_ALARM_DEACTIVATE:
@@ -190,7 +191,7 @@ static enum ms_result_code rejection_code(const struct apply_step *step)
     case MS_COMMAND_OP:
         /* An operation that cannot be decoded is rejected later as invalid. */
         grows_store = apply_op_decode(step->apply, step->command) == MS_RESULT_OK &&
-                     ms_op_tree_has_put(&step->apply->tree);
+                      ms_op_tree_has_put(&step->apply->tree);
         break;
     case MS_COMMAND_DELETE:
     case MS_COMMAND_LEASE_REVOKE:

@@ -32,7 +32,8 @@ static struct apply_times_sample *next_sample(struct apply_times *apply_times)
         number /= 2;
         level++;
     }
-    return &apply_times->samples[level * APPLY_TIMES_LEVEL_SAMPLES + number / 2 % APPLY_TIMES_LEVEL_SAMPLES];
+    return &apply_times->samples[level * APPLY_TIMES_LEVEL_SAMPLES +
+                                 number / 2 % APPLY_TIMES_LEVEL_SAMPLES];
 }
 
 void apply_times_record(struct apply_times *apply_times, raft_index applied, struct ms_instant now)

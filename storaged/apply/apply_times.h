@@ -19,7 +19,7 @@
  * Samples are stored in levels. Each level spaces its samples twice as far apart as the previous
  * level.
  */
-#define APPLY_TIMES_LEVELS      24
+#define APPLY_TIMES_LEVELS        24
 #define APPLY_TIMES_LEVEL_SAMPLES 16
 
 /*
@@ -38,9 +38,9 @@ struct apply_times_sample {
  * the writer is killed at any instruction.
  */
 struct apply_times {
-    _Atomic raft_term term;    /* leadership term that the samples belong to */
+    _Atomic raft_term term;            /* leadership term that the samples belong to */
     _Atomic uint64_t last_recorded_ms; /* time of the last apply_times_record() call */
-    _Atomic uint64_t clock_ms; /* total time counted so far */
+    _Atomic uint64_t clock_ms;         /* total time counted so far */
     uint64_t record_count;
     struct apply_times_sample samples[APPLY_TIMES_LEVELS * APPLY_TIMES_LEVEL_SAMPLES];
 };

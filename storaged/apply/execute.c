@@ -18,7 +18,8 @@ struct execution {
 static int change(struct execution *execution, const struct ms_kv *kv, bool tombstone,
                   const struct ms_kv *old)
 {
-    const struct engine_change change = {.kv = *kv, .sub = execution->sub++, .tombstone = tombstone};
+    const struct engine_change change = {
+        .kv = *kv, .sub = execution->sub++, .tombstone = tombstone};
 
     return apply_change(execution->step, &change, old);
 }
@@ -56,7 +57,7 @@ struct key_header {
 struct key_batch {
     const struct apply_plan *plan;
     size_t earlier_effects; /* number of effects that precede this delete */
-    uint8_t *keys; /* buffer of APPLY_KEYS_BYTES */
+    uint8_t *keys;          /* buffer of APPLY_KEYS_BYTES */
     size_t used;
     bool full;
 };
@@ -77,10 +78,10 @@ static bool was_deleted(const struct key_batch *key_batch, const struct ms_kv *k
 static bool collect_key(void *ctx, const struct ms_kv *kv)
 {
     const struct key_header key_header = {.lease = kv->lease,
-                                .mod_revision = kv->mod_revision,
-                                .sub = kv->sub,
-                                .key_bytes = (uint32_t)kv->key_bytes,
-                                .value_bytes = kv->value_bytes};
+                                          .mod_revision = kv->mod_revision,
+                                          .sub = kv->sub,
+                                          .key_bytes = (uint32_t)kv->key_bytes,
+                                          .value_bytes = kv->value_bytes};
     struct key_batch *key_batch = ctx;
 
     if (was_deleted(key_batch, kv)) {
@@ -98,7 +99,7 @@ static bool collect_key(void *ctx, const struct ms_kv *kv)
 
 /* Deletes the collected keys and sets *last to the last key deleted. */
 static int delete_collected(struct execution *execution, const struct key_batch *key_batch,
-                           struct ms_kv *last, uint64_t *deleted)
+                            struct ms_kv *last, uint64_t *deleted)
 {
     int rc = MS_OK;
 
@@ -123,10 +124,12 @@ static int delete_collected(struct execution *execution, const struct key_batch 
  * Deletes the committed keys in a range, one buffer at a time, so that memory use is bounded. A
  * valid operation never puts a key in a range that it deletes.
  */
-static int delete_range(struct execution *execution, const struct apply_effect *effect, size_t earlier_effects)
+static int delete_range(struct execution *execution, const struct apply_effect *effect,
+                        size_t earlier_effects)
 {
     struct apply *apply = execution->step->apply;
-    struct key_batch key_batch = {.plan = &apply->plan, .earlier_effects = earlier_effects, .keys = apply->keys};
+    struct key_batch key_batch = {
+        .plan = &apply->plan, .earlier_effects = earlier_effects, .keys = apply->keys};
     struct ms_scan bounds;
     uint64_t deleted = 0;
     uint8_t from[MS_KEY_BYTES_MAX];
@@ -155,7 +158,8 @@ static int delete_range(struct execution *execution, const struct apply_effect *
     return rc;
 }
 
-static int do_delete(struct execution *execution, const struct apply_effect *effect, size_t earlier_effects)
+static int do_delete(struct execution *execution, const struct apply_effect *effect,
+                     size_t earlier_effects)
 {
     struct ms_kv old = effect->old;
 
@@ -177,7 +181,8 @@ int apply_execute_plan(struct apply_step *step)
     for (size_t i = 0; i < plan->effect_count && rc == MS_OK; i++) {
         const struct apply_effect *effect = &plan->effects[i];
 
-        rc = effect->op->kind == MS_OP_PUT ? do_put(&execution, effect) : do_delete(&execution, effect, i);
+        rc = effect->op->kind == MS_OP_PUT ? do_put(&execution, effect)
+                                           : do_delete(&execution, effect, i);
     }
     if (rc == MS_OK && plan->effect_count > 0) {
         step->meta->revision = execution.revision;

@@ -20,7 +20,8 @@ static const uint8_t open_name[] = {ENGINE_RECORD_HISTORY_SIZE, 'o'};
 
 static struct history_size_bucket get_bucket(const uint8_t *src)
 {
-    return (struct history_size_bucket){.revision = ms_le_get_u64(src), .bytes = ms_le_get_u64(src + 8)};
+    return (struct history_size_bucket){.revision = ms_le_get_u64(src),
+                                        .bytes = ms_le_get_u64(src + 8)};
 }
 
 static void put_bucket(uint8_t *dst, const struct history_size_bucket *bucket)
@@ -38,7 +39,8 @@ static int on_record(void *ctx, const uint8_t *name, size_t name_bytes, const ui
 
     if (name_bytes != sizeof(buckets_name) || value_bytes % BUCKET_BYTES != 0 ||
         count > (is_open ? 1 : HISTORY_SIZE_BUCKETS_MAX)) {
-        return ms_err_set(err, MS_ECORRUPT, 0, "invalid history size record of %zu bytes", value_bytes);
+        return ms_err_set(err, MS_ECORRUPT, 0, "invalid history size record of %zu bytes",
+                          value_bytes);
     }
     for (size_t i = 0; i < count; i++) {
         struct history_size_bucket bucket = get_bucket(value + i * BUCKET_BYTES);
@@ -91,13 +93,15 @@ static void merge(struct history_size *history_size)
     }
     history_size->buckets[at + 1].bytes += history_size->buckets[at].bytes;
     history_size->count--;
-    memmove(&history_size->buckets[at], &history_size->buckets[at + 1], (history_size->count - at) * sizeof(history_size->buckets[0]));
+    memmove(&history_size->buckets[at], &history_size->buckets[at + 1],
+            (history_size->count - at) * sizeof(history_size->buckets[0]));
 }
 
 void history_size_add(struct history_size *history_size, uint64_t revision, uint64_t bytes)
 {
     /* Compaction removes whole revisions, so a revision must not span two buckets. */
-    if (history_size->open.bytes >= HISTORY_SIZE_BUCKET_BYTES && history_size->open.revision != revision) {
+    if (history_size->open.bytes >= HISTORY_SIZE_BUCKET_BYTES &&
+        history_size->open.revision != revision) {
         if (history_size->count == HISTORY_SIZE_BUCKETS_MAX) {
             merge(history_size);
         }
@@ -121,7 +125,8 @@ void history_size_drop(struct history_size *history_size, uint64_t revision)
     }
     if (dropped > 0) {
         history_size->count -= dropped;
-        memmove(history_size->buckets, history_size->buckets + dropped, history_size->count * sizeof(history_size->buckets[0]));
+        memmove(history_size->buckets, history_size->buckets + dropped,
+                history_size->count * sizeof(history_size->buckets[0]));
         history_size->buckets_changed = true;
     }
     if (history_size->open.bytes > 0 && history_size->open.revision <= revision) {

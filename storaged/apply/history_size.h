@@ -33,11 +33,11 @@ struct history_size {
     size_t count;
     /* closed buckets, in ascending order */
     struct history_size_bucket buckets[HISTORY_SIZE_BUCKETS_MAX];
-    struct history_size_bucket open;                  /* newest bucket, which is still growing */
-    uint64_t bytes;                         /* sum of all buckets */
-    uint64_t dropped_bytes;                 /* history dropped by compaction since startup */
-    uint64_t stored_bytes;                  /* total size of the versions written since startup */
-    bool buckets_changed;                     /* the closed buckets changed since they were last stored */
+    struct history_size_bucket open; /* newest bucket, which is still growing */
+    uint64_t bytes;                  /* sum of all buckets */
+    uint64_t dropped_bytes;          /* history dropped by compaction since startup */
+    uint64_t stored_bytes;           /* total size of the versions written since startup */
+    bool buckets_changed;            /* the closed buckets changed since they were last stored */
     bool open_changed;
 };
 
@@ -48,7 +48,8 @@ struct history_size {
 int history_size_load(struct history_size *history_size, struct engine *engine, struct ms_err *err);
 
 /* Writes the changed buckets to the engine's open batch. */
-int history_size_store(struct history_size *history_size, struct engine *engine, struct ms_err *err);
+int history_size_store(struct history_size *history_size, struct engine *engine,
+                       struct ms_err *err);
 
 /* Records that a change at `revision`, the newest revision, turned `bytes` bytes into history. */
 void history_size_add(struct history_size *history_size, uint64_t revision, uint64_t bytes);
@@ -66,6 +67,7 @@ void history_size_drop(struct history_size *history_size, uint64_t revision);
  * Returns the lowest revision whose compaction leaves at most bytes_max bytes of history, or 0 if
  * history is already that small.
  */
-uint64_t history_size_compaction_target(const struct history_size *history_size, uint64_t bytes_max);
+uint64_t history_size_compaction_target(const struct history_size *history_size,
+                                        uint64_t bytes_max);
 
 #endif

@@ -76,8 +76,10 @@ static int grant(struct apply_step *step)
 
 int apply_grant_key_lease(struct apply_step *step, uint64_t ttl_s, uint64_t *id)
 {
-    const struct lease lease = {
-        .node = {.id = choose_id(step)}, .ttl_s = ttl_s, .renewal_index = step->index, .is_key_owned = true};
+    const struct lease lease = {.node = {.id = choose_id(step)},
+                                .ttl_s = ttl_s,
+                                .renewal_index = step->index,
+                                .is_key_owned = true};
 
     *id = lease.node.id;
     return lease_table_grant(step->apply->lease_table, step->apply->engine, &lease, step->err);
@@ -102,7 +104,8 @@ static int renew(struct apply_step *step)
         step->outcome.code = MS_RESULT_LEASE_NOT_FOUND;
         return MS_OK;
     }
-    rc = lease_table_renew(step->apply->lease_table, step->apply->engine, id, step->index, step->err);
+    rc = lease_table_renew(step->apply->lease_table, step->apply->engine, id, step->index,
+                           step->err);
     return rc == MS_OK ? add_result(step, id, lease->ttl_s) : rc;
 }
 
@@ -118,9 +121,10 @@ static int checkpoint(struct apply_step *step)
 
         ms_command_checkpoint(step->command, i, &at);
         lease = lease_table_find(apply->lease_table, at.lease);
-        if (lease != NULL && lease->renewal_index == at.renewal_index && at.remaining_s <= lease->ttl_s) {
+        if (lease != NULL && lease->renewal_index == at.renewal_index &&
+            at.remaining_s <= lease->ttl_s) {
             rc = lease_table_checkpoint(apply->lease_table, apply->engine, at.lease, at.remaining_s,
-                                   step->err);
+                                        step->err);
         }
     }
     return rc;
@@ -171,12 +175,13 @@ int apply_revoke_estimate(struct apply_step *step, struct engine_batch_size *bat
         step->outcome.code = MS_RESULT_LEASE_NOT_FOUND;
         return MS_OK;
     }
-    if (step->command->kind == MS_COMMAND_LEASE_EXPIRE && lease->renewal_index != command->renewal_index) {
+    if (step->command->kind == MS_COMMAND_LEASE_EXPIRE &&
+        lease->renewal_index != command->renewal_index) {
         step->outcome.code = MS_RESULT_LEASE_RENEWED;
         return MS_OK;
     }
-    return lease_table_keys(step->apply->engine, command->lease, &first_position, add_key_to_estimate, batch_size,
-                       step->err);
+    return lease_table_keys(step->apply->engine, command->lease, &first_position,
+                            add_key_to_estimate, batch_size, step->err);
 }
 
 /*
@@ -321,10 +326,11 @@ static int delete_keys(struct apply_step *step, uint32_t *deleted)
         key_batch.count = 0;
         key_batch.used = 0;
         key_batch.truncated = false;
-        rc = lease_table_keys(step->apply->engine, step->command->lease.lease, &first_position, on_attached,
-                         &key_batch, step->err);
+        rc = lease_table_keys(step->apply->engine, step->command->lease.lease, &first_position,
+                              on_attached, &key_batch, step->err);
         if (rc == MS_OK && key_batch.failed) {
-            rc = ms_err_set(step->err, MS_ENOMEM, 0, "out of memory collecting the keys of a lease");
+            rc =
+                ms_err_set(step->err, MS_ENOMEM, 0, "out of memory collecting the keys of a lease");
         }
         if (rc == MS_OK && key_batch.count > 0) {
             qsort(key_batch.items, key_batch.count, sizeof(key_batch.items[0]), compare_items);
@@ -350,9 +356,10 @@ int apply_revoke(struct apply_step *step)
     int rc = delete_keys(step, &deleted);
 
     /* A key-owned lease was already revoked when its key was deleted. */
-    if (rc == MS_OK && lease_table_find(step->apply->lease_table, step->command->lease.lease) != NULL) {
-        rc = lease_table_revoke(step->apply->lease_table, step->apply->engine, step->command->lease.lease,
-                           step->err);
+    if (rc == MS_OK &&
+        lease_table_find(step->apply->lease_table, step->command->lease.lease) != NULL) {
+        rc = lease_table_revoke(step->apply->lease_table, step->apply->engine,
+                                step->command->lease.lease, step->err);
     }
     if (rc == MS_OK && deleted > 0) {
         step->meta->revision++;

@@ -46,7 +46,8 @@ void lease_table_destroy(struct lease_table *lease_table)
     }
 }
 
-void lease_table_set_listener(struct lease_table *lease_table, const struct lease_table_listener *listener)
+void lease_table_set_listener(struct lease_table *lease_table,
+                              const struct lease_table_listener *listener)
 {
     lease_table->listener = listener;
 }
@@ -80,8 +81,8 @@ static void on_each(void *ctx, struct id_node *node)
     each->visit(each->ctx, ID_TABLE_OWNER(node, struct lease, node));
 }
 
-void lease_table_each(const struct lease_table *lease_table, void (*visit)(void *ctx, const struct lease *lease),
-                 void *ctx)
+void lease_table_each(const struct lease_table *lease_table,
+                      void (*visit)(void *ctx, const struct lease *lease), void *ctx)
 {
     struct each each = {visit, ctx};
 
@@ -111,8 +112,8 @@ static int compare_ids(const void *a, const void *b)
     return (left > right) - (left < right);
 }
 
-int lease_table_list(const struct lease_table *lease_table, uint64_t after, uint64_t *ids, size_t max,
-                size_t *count)
+int lease_table_list(const struct lease_table *lease_table, uint64_t after, uint64_t *ids,
+                     size_t max, size_t *count)
 {
     struct listing listing = {.after = after};
 
@@ -172,7 +173,8 @@ static int load_record(void *ctx, const uint8_t *name, size_t name_bytes, const 
     struct lease *lease;
 
     if (name_bytes != LEASE_NAME_BYTES || value_bytes != LEASE_VALUE_BYTES ||
-        value[0] != LEASE_RECORD_FORMAT || value[1] > 1 || memcmp(value + 2, zeros, sizeof(zeros)) != 0) {
+        value[0] != LEASE_RECORD_FORMAT || value[1] > 1 ||
+        memcmp(value + 2, zeros, sizeof(zeros)) != 0) {
         return ms_err_set(err, MS_ECORRUPT, 0, "cannot decode a lease record");
     }
     lease = malloc(sizeof(*lease));
@@ -187,7 +189,8 @@ static int load_record(void *ctx, const uint8_t *name, size_t name_bytes, const 
     if (lease->node.id == 0 || lease->ttl_s == 0 || lease->ttl_s > MS_LEASE_TTL_MAX_S ||
         lease->remaining_s > lease->ttl_s || lease_table->by_id.count == LEASES_MAX) {
         free(lease);
-        return ms_err_set(err, MS_ECORRUPT, 0, "a lease record has an invalid id or TTL, or exceeds the lease limit");
+        return ms_err_set(err, MS_ECORRUPT, 0,
+                          "a lease record has an invalid id or TTL, or exceeds the lease limit");
     }
     if (id_table_add(&lease_table->by_id, &lease->node) != MS_OK) {
         free(lease);
@@ -206,8 +209,8 @@ int lease_table_load(struct lease_table *lease_table, struct engine *engine, str
 
 /* ---- changes ------------------------------------------------------------------------------- */
 
-int lease_table_grant(struct lease_table *lease_table, struct engine *engine, const struct lease *lease,
-                 struct ms_err *err)
+int lease_table_grant(struct lease_table *lease_table, struct engine *engine,
+                      const struct lease *lease, struct ms_err *err)
 {
     struct lease *copy = malloc(sizeof(*copy));
 
@@ -223,8 +226,8 @@ int lease_table_grant(struct lease_table *lease_table, struct engine *engine, co
     return store(lease_table, engine, copy, err);
 }
 
-int lease_table_renew(struct lease_table *lease_table, struct engine *engine, uint64_t id, raft_index renewal_index,
-                 struct ms_err *err)
+int lease_table_renew(struct lease_table *lease_table, struct engine *engine, uint64_t id,
+                      raft_index renewal_index, struct ms_err *err)
 {
     struct lease *lease = find(lease_table, id);
 
@@ -235,7 +238,7 @@ int lease_table_renew(struct lease_table *lease_table, struct engine *engine, ui
 }
 
 int lease_table_checkpoint(struct lease_table *lease_table, struct engine *engine, uint64_t id,
-                      uint64_t remaining_s, struct ms_err *err)
+                           uint64_t remaining_s, struct ms_err *err)
 {
     struct lease *lease = find(lease_table, id);
 
@@ -244,7 +247,8 @@ int lease_table_checkpoint(struct lease_table *lease_table, struct engine *engin
     return store(lease_table, engine, lease, err);
 }
 
-int lease_table_revoke(struct lease_table *lease_table, struct engine *engine, uint64_t id, struct ms_err *err)
+int lease_table_revoke(struct lease_table *lease_table, struct engine *engine, uint64_t id,
+                       struct ms_err *err)
 {
     struct lease *lease = find(lease_table, id);
     uint8_t name[LEASE_NAME_BYTES];
@@ -305,7 +309,8 @@ static int on_attached(void *ctx, const uint8_t *name, size_t name_bytes, const 
 }
 
 int lease_table_keys(struct engine *engine, uint64_t id, const struct ms_history_pos *from,
-                bool (*visit)(void *ctx, const struct ms_kv *kv), void *ctx, struct ms_err *err)
+                     bool (*visit)(void *ctx, const struct ms_kv *kv), void *ctx,
+                     struct ms_err *err)
 {
     struct key_scan scan = {from, visit, ctx};
     uint8_t prefix[LEASE_NAME_BYTES];

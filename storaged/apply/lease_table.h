@@ -43,9 +43,9 @@
 struct lease {
     struct id_node node; /* node.id is the lease id */
     uint64_t ttl_s;
-    uint64_t remaining_s; /* remaining time at the last checkpoint; 0 means the full TTL */
-    raft_index renewal_index;     /* log index of the grant or the last renewal */
-    bool is_key_owned;          /* the lease belongs to a single key and ends with it (MS_OP_OWN_LEASE) */
+    uint64_t remaining_s;     /* remaining time at the last checkpoint; 0 means the full TTL */
+    raft_index renewal_index; /* log index of the grant or the last renewal */
+    bool is_key_owned; /* the lease belongs to a single key and ends with it (MS_OP_OWN_LEASE) */
 };
 
 struct lease_table;
@@ -71,7 +71,8 @@ void lease_table_destroy(struct lease_table *lease_table);
 int lease_table_load(struct lease_table *lease_table, struct engine *engine, struct ms_err *err);
 
 /* Sets the listener, which is borrowed. Pass NULL to remove it. */
-void lease_table_set_listener(struct lease_table *lease_table, const struct lease_table_listener *listener);
+void lease_table_set_listener(struct lease_table *lease_table,
+                              const struct lease_table_listener *listener);
 
 /* Returns the number of leases. */
 size_t lease_table_count(const struct lease_table *lease_table);
@@ -83,15 +84,15 @@ size_t lease_table_count(const struct lease_table *lease_table);
 const struct lease *lease_table_find(const struct lease_table *lease_table, uint64_t id);
 
 /* Calls visit for each lease in unspecified order. */
-void lease_table_each(const struct lease_table *lease_table, void (*visit)(void *ctx, const struct lease *lease),
-                 void *ctx);
+void lease_table_each(const struct lease_table *lease_table,
+                      void (*visit)(void *ctx, const struct lease *lease), void *ctx);
 
 /*
  * Writes the lowest lease ids greater than `after` to ids, in ascending order and at most max of
  * them. Sets *count to the number written. Returns MS_ENOMEM if allocation fails.
  */
-int lease_table_list(const struct lease_table *lease_table, uint64_t after, uint64_t *ids, size_t max,
-                size_t *count);
+int lease_table_list(const struct lease_table *lease_table, uint64_t after, uint64_t *ids,
+                     size_t max, size_t *count);
 
 /* ---- changes, which require an open engine batch ---- */
 
@@ -99,19 +100,20 @@ int lease_table_list(const struct lease_table *lease_table, uint64_t after, uint
  * Adds a copy of lease. The id must be unused and the table must hold fewer than LEASES_MAX leases
  * (asserted).
  */
-int lease_table_grant(struct lease_table *lease_table, struct engine *engine, const struct lease *lease,
-                 struct ms_err *err);
+int lease_table_grant(struct lease_table *lease_table, struct engine *engine,
+                      const struct lease *lease, struct ms_err *err);
 
 /* Resets an existing lease to its full TTL and records the log index of the renewal. */
-int lease_table_renew(struct lease_table *lease_table, struct engine *engine, uint64_t id, raft_index renewal_index,
-                 struct ms_err *err);
+int lease_table_renew(struct lease_table *lease_table, struct engine *engine, uint64_t id,
+                      raft_index renewal_index, struct ms_err *err);
 
 /* Records the remaining time of an existing lease. */
 int lease_table_checkpoint(struct lease_table *lease_table, struct engine *engine, uint64_t id,
-                      uint64_t remaining_s, struct ms_err *err);
+                           uint64_t remaining_s, struct ms_err *err);
 
 /* Removes an existing lease. The caller is responsible for deleting the attached keys. */
-int lease_table_revoke(struct lease_table *lease_table, struct engine *engine, uint64_t id, struct ms_err *err);
+int lease_table_revoke(struct lease_table *lease_table, struct engine *engine, uint64_t id,
+                       struct ms_err *err);
 
 /* Attaches the key version kv to the lease kv->lease, which must not be 0. */
 int lease_table_attach(struct engine *engine, const struct ms_kv *kv, struct ms_err *err);
@@ -128,6 +130,7 @@ int lease_table_detach(struct engine *engine, const struct ms_kv *kv, struct ms_
  * invalid.
  */
 int lease_table_keys(struct engine *engine, uint64_t id, const struct ms_history_pos *from,
-                bool (*visit)(void *ctx, const struct ms_kv *kv), void *ctx, struct ms_err *err);
+                     bool (*visit)(void *ctx, const struct ms_kv *kv), void *ctx,
+                     struct ms_err *err);
 
 #endif

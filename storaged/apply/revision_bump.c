@@ -58,7 +58,8 @@ static int load(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t
 
 int apply_revision_bump_load(struct apply *apply, struct ms_err *err)
 {
-    return engine_records_with_prefix(apply->engine, record_name, sizeof(record_name), load, apply, err);
+    return engine_records_with_prefix(apply->engine, record_name, sizeof(record_name), load, apply,
+                                      err);
 }
 
 int apply_first_of_term(struct apply_step *step, raft_term term)

@@ -50,7 +50,8 @@ raft_term revision_bump_first_term(uint64_t wall_ms, raft_term last_term);
 uint64_t revision_bump_next_revision(raft_term term, uint64_t revision);
 
 /* Encodes the value of the ENGINE_RECORD_RESTORED record. */
-static inline void revision_bump_encode_record(raft_term last_term, uint8_t dst[REVISION_BUMP_RECORD_BYTES])
+static inline void revision_bump_encode_record(raft_term last_term,
+                                               uint8_t dst[REVISION_BUMP_RECORD_BYTES])
 {
     ms_le_put_u64(dst, last_term);
 }

@@ -19,14 +19,15 @@ _Static_assert(MS_RESULT_CODE_MAX < CODE_MASK, "every result code must fit in CO
 uint64_t session_slot_encode(struct op_outcome outcome)
 {
     assert(outcome.revision <= SESSIONS_REVISION_MAX);
-    return outcome.revision << 8 | (uint64_t)outcome.flags << CODE_BITS | ((uint64_t)outcome.code + 1);
+    return outcome.revision << 8 | (uint64_t)outcome.flags << CODE_BITS |
+           ((uint64_t)outcome.code + 1);
 }
 
 struct op_outcome session_slot_decode(uint64_t slot)
 {
     return (struct op_outcome){.revision = slot >> 8,
-                           .code = (enum ms_result_code)((slot & CODE_MASK) - 1),
-                           .flags = (unsigned)(slot & 0xff) >> CODE_BITS};
+                               .code = (enum ms_result_code)((slot & CODE_MASK) - 1),
+                               .flags = (unsigned)(slot & 0xff) >> CODE_BITS};
 }
 
 static bool slot_is_valid(uint64_t slot)
@@ -108,7 +109,7 @@ int sessions_body(struct engine *engine, struct ms_op_id id, struct ms_result_wr
 }
 
 int session_body_store(struct session *session, struct session_chunk *chunk, struct engine *engine,
-                      const struct sessions_entry *entry, unsigned *flags, struct ms_err *err)
+                       const struct sessions_entry *entry, unsigned *flags, struct ms_err *err)
 {
     uint8_t name[SESSIONS_NAME_BYTES];
 

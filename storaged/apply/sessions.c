@@ -143,7 +143,7 @@ void sessions_destroy(struct sessions *sessions)
 }
 
 enum sessions_lookup sessions_find(const struct sessions *sessions, struct ms_op_id id,
-                                    struct op_outcome *out)
+                                   struct op_outcome *out)
 {
     const struct session *session = sessions_get(sessions, id.client_id);
     const struct session_chunk *chunk;
@@ -197,11 +197,13 @@ bool sessions_next(const struct sessions *sessions, uint64_t client_id, uint64_t
  * the table is modified.
  */
 static int find_or_allocate(struct sessions *sessions, const struct sessions_entry *entry,
-                      struct session **session, struct session_chunk **chunk, struct ms_err *err)
+                            struct session **session, struct session_chunk **chunk,
+                            struct ms_err *err)
 {
     uint64_t number = entry->id.seq / SESSIONS_CHUNK;
     struct session *client_session = sessions_get(sessions, entry->id.client_id);
-    struct session_chunk *found = client_session == NULL ? NULL : session_chunk(client_session, number);
+    struct session_chunk *found =
+        client_session == NULL ? NULL : session_chunk(client_session, number);
 
     /* An eviction and a raised watermark may each touch all chunks of one session. */
     if (reserve_changes(sessions, 2 * SESSIONS_CHUNKS_MAX + 1) != MS_OK) {

@@ -74,8 +74,8 @@ struct sessions;
 
 enum op_outcome_flag {
     OUTCOME_BODY_STORED = 1,  /* the result body is stored */
-    OUTCOME_BODY_OMITTED = 2,  /* the result had a body, but it was too large to store */
-    OUTCOME_WROTE = 4, /* the operation created this revision */
+    OUTCOME_BODY_OMITTED = 2, /* the result had a body, but it was too large to store */
+    OUTCOME_WROTE = 4,        /* the operation created this revision */
 };
 
 struct op_outcome {
@@ -91,13 +91,13 @@ struct sessions_entry {
     raft_index log_index; /* index of the operation's log entry */
     /* for a duplicate, the stored outcome; otherwise the OUTCOME_BODY_* flags must be clear */
     struct op_outcome outcome;
-    const uint8_t *body;  /* result body of a new operation; borrowed */
+    const uint8_t *body; /* result body of a new operation; borrowed */
     size_t body_bytes;
 };
 
 enum sessions_lookup {
     SESSIONS_NEW,       /* first occurrence: execute the operation */
-    SESSIONS_DUPLICATE,     /* already executed: return the stored outcome */
+    SESSIONS_DUPLICATE, /* already executed: return the stored outcome */
     SESSIONS_FORGOTTEN, /* below the watermark: the outcome was acknowledged or dropped */
 };
 
@@ -115,7 +115,7 @@ int sessions_load(struct sessions *sessions, struct engine *engine, struct ms_er
 
 /* Looks up an operation id without modifying the table. Sets *out only for SESSIONS_DUPLICATE. */
 enum sessions_lookup sessions_find(const struct sessions *sessions, struct ms_op_id id,
-                                    struct op_outcome *out);
+                                   struct op_outcome *out);
 
 /*
  * Finds the client's first stored outcome with a sequence number of at least from_seq. Returns

@@ -26,8 +26,8 @@ struct session {
     uint64_t client_id;
     uint64_t watermark;
     raft_index last_index;
-    uint64_t newest;                                   /* highest chunk number in use */
-    size_t body_bytes;                                 /* total size of the session's stored bodies */
+    uint64_t newest;   /* highest chunk number in use */
+    size_t body_bytes; /* total size of the session's stored bodies */
     /* indexed by chunk number modulo the array size */
     struct session_chunk *chunks[SESSIONS_CHUNKS_MAX];
 };
@@ -81,7 +81,7 @@ struct op_outcome session_slot_decode(uint64_t slot);
  * OUTCOME_BODY_OMITTED to *flags, unless the body is empty.
  */
 int session_body_store(struct session *session, struct session_chunk *chunk, struct engine *engine,
-                      const struct sessions_entry *entry, unsigned *flags, struct ms_err *err);
+                       const struct sessions_entry *entry, unsigned *flags, struct ms_err *err);
 
 /* Deletes the stored bodies of a chunk that is being dropped. */
 int session_bodies_remove(struct session *session, struct session_chunk *chunk,

@@ -7,10 +7,12 @@
 
 #include "storaged/engine/state_epochs.h"
 
-static void epoch_location(const struct state_dir *state_dir, uint64_t epoch, struct state_location *out)
+static void epoch_location(const struct state_dir *state_dir, uint64_t epoch,
+                           struct state_location *out)
 {
     out->epoch = epoch;
-    (void)snprintf(out->path, sizeof(out->path), "%s/" STATE_EPOCH_FORMAT, state_dir->directory, epoch);
+    (void)snprintf(out->path, sizeof(out->path), "%s/" STATE_EPOCH_FORMAT, state_dir->directory,
+                   epoch);
 }
 
 void state_dir_close(struct state_dir *state_dir, bool stopped)
@@ -20,14 +22,16 @@ void state_dir_close(struct state_dir *state_dir, bool stopped)
     }
 }
 
-int state_dir_checkpoint(const struct state_dir *state_dir, struct engine *engine, uint64_t budget_ms,
-                     struct ms_err *err)
+int state_dir_checkpoint(const struct state_dir *state_dir, struct engine *engine,
+                         uint64_t budget_ms, struct ms_err *err)
 {
-    return state_dir->ops->checkpoint == NULL ? MS_OK : state_dir->ops->checkpoint(state_dir, engine, budget_ms, err);
+    return state_dir->ops->checkpoint == NULL
+               ? MS_OK
+               : state_dir->ops->checkpoint(state_dir, engine, budget_ms, err);
 }
 
-int state_dir_open_existing(struct state_dir *state_dir, struct engine **out, const char **invalid_reason,
-                         struct ms_err *err)
+int state_dir_open_existing(struct state_dir *state_dir, struct engine **out,
+                            const char **invalid_reason, struct ms_err *err)
 {
     return state_dir->ops->open_existing(state_dir, out, invalid_reason, err);
 }
@@ -43,8 +47,9 @@ int state_dir_new_epoch(struct state_dir *state_dir, struct state_location *out,
     return rc;
 }
 
-int state_dir_create_engine(const struct state_dir *state_dir, const struct state_location *location,
-                      struct engine **out, struct ms_err *err)
+int state_dir_create_engine(const struct state_dir *state_dir,
+                            const struct state_location *location, struct engine **out,
+                            struct ms_err *err)
 {
     return state_dir->ops->create(state_dir, location->path, out, err);
 }

@@ -31,13 +31,13 @@ struct state_dir;
 /* Engine-specific operations and properties. */
 struct state_dir_ops {
     void (*close)(struct state_dir *state_dir, bool stopped);
-    int (*open_existing)(struct state_dir *state_dir, struct engine **out, const char **invalid_reason,
-                     struct ms_err *err);
+    int (*open_existing)(struct state_dir *state_dir, struct engine **out,
+                         const char **invalid_reason, struct ms_err *err);
     int (*create)(const struct state_dir *state_dir, const char *path, struct engine **out,
                   struct ms_err *err);
     /* Writes a shutdown checkpoint. NULL if the engine does not need one. */
     int (*checkpoint)(const struct state_dir *state_dir, struct engine *engine, uint64_t budget_ms,
-                 struct ms_err *err);
+                      struct ms_err *err);
     /*
      * True if the state survives a power failure, up to the last flush. A durable state that
      * contradicts the log indicates corruption. A non-durable state that contradicts the log is
@@ -50,9 +50,9 @@ struct state_dir_ops {
 /* Every implementation embeds this struct as its first member and initializes it. */
 struct state_dir {
     const struct state_dir_ops *ops;
-    int dir_fd;                /* descriptor of `directory`, owned by the implementation */
+    int dir_fd;                   /* descriptor of `directory`, owned by the implementation */
     struct state_location in_use; /* epoch is 0 if no state is in use */
-    bool from_checkpoint;            /* the state in use was loaded from a shutdown checkpoint */
+    bool from_checkpoint;         /* the state in use was loaded from a shutdown checkpoint */
     char directory[STATE_DIR_PATH_BYTES - 32];
 };
 
@@ -68,16 +68,16 @@ void state_dir_close(struct state_dir *state_dir, bool stopped);
  * have no open batch. Returns MS_EAGAIN if budget_ms is not enough time, or MS_ENOSPC, MS_EIO or
  * MS_ENOMEM. After any error, the next start rebuilds the state from snapshots and the log.
  */
-int state_dir_checkpoint(const struct state_dir *state_dir, struct engine *engine, uint64_t budget_ms,
-                     struct ms_err *err);
+int state_dir_checkpoint(const struct state_dir *state_dir, struct engine *engine,
+                         uint64_t budget_ms, struct ms_err *err);
 
 /*
  * Opens the state left by a previous process. If no usable state exists, sets *out to NULL and
  * *invalid_reason to a static string, and returns MS_OK. A corrupt durable state fails with
  * MS_ECORRUPT.
  */
-int state_dir_open_existing(struct state_dir *state_dir, struct engine **out, const char **invalid_reason,
-                         struct ms_err *err);
+int state_dir_open_existing(struct state_dir *state_dir, struct engine **out,
+                            const char **invalid_reason, struct ms_err *err);
 
 /*
  * Creates a new, empty state and makes it the state in use. Each call creates a new epoch. Returns
@@ -95,11 +95,13 @@ int state_dir_remove_unused(struct state_dir *state_dir, struct ms_err *err);
  * Creates the directory for a new state next to the state in use. Returns MS_ENOSPC or MS_EIO on
  * failure.
  */
-int state_dir_new_epoch(struct state_dir *state_dir, struct state_location *out, struct ms_err *err);
+int state_dir_new_epoch(struct state_dir *state_dir, struct state_location *out,
+                        struct ms_err *err);
 
 /* Creates an empty engine at the given location. May be called from any thread. */
-int state_dir_create_engine(const struct state_dir *state_dir, const struct state_location *location,
-                      struct engine **out, struct ms_err *err);
+int state_dir_create_engine(const struct state_dir *state_dir,
+                            const struct state_location *location, struct engine **out,
+                            struct ms_err *err);
 
 /* Makes the state at the given location the state in use. Returns the previous epoch. */
 uint64_t state_dir_switch(struct state_dir *state_dir, const struct state_location *location);

@@ -18,8 +18,8 @@ void append_staging_begin(struct append_staging *staging, uint64_t *seq)
         *seq = append->seq;
         staging->entries_left = append->count;
         staging->next_index = append->first_index;
-        staging->entries =
-            (struct ms_entries){.payload = message->payload, .payload_bytes = message->payload_bytes};
+        staging->entries = (struct ms_entries){.payload = message->payload,
+                                               .payload_bytes = message->payload_bytes};
     } else if (message->type == MS_IPC_LOG_SNAPSHOT) {
         *seq = ((const struct ms_log_snapshot *)(const void *)message->body)->seq;
     } else {
@@ -41,10 +41,10 @@ static int decode_chunk(struct append_staging *staging)
             return MS_EPROTO;
         }
         staging->chunk[staging->chunk_count] = (struct log_entry){.term = header.term,
-                                                                .index = header.index,
-                                                                .type = header.type,
-                                                                .data_bytes = header.len_bytes,
-                                                                .data = data};
+                                                                  .index = header.index,
+                                                                  .type = header.type,
+                                                                  .data_bytes = header.len_bytes,
+                                                                  .data = data};
         staging->next_index++;
         staging->entries_left--;
         staging->chunk_count++;
@@ -71,7 +71,8 @@ static int stage_append(struct append_staging *staging, struct log_store *store,
          * Stage the hard state with the last chunk, because its commit index may refer to the last
          * entry.
          */
-        hard_state = staging->entries_left == 0 && append->has_hard_state != 0 ? &append->hard_state : NULL;
+        hard_state =
+            staging->entries_left == 0 && append->has_hard_state != 0 ? &append->hard_state : NULL;
         rc = log_store_append(store, staging->chunk, staging->chunk_count, hard_state, err);
         if (rc != MS_OK) {
             return rc;
@@ -83,7 +84,8 @@ static int stage_append(struct append_staging *staging, struct log_store *store,
     }
 }
 
-static int stage_snapshot(struct append_staging *staging, struct log_store *store, struct ms_err *err)
+static int stage_snapshot(struct append_staging *staging, struct log_store *store,
+                          struct ms_err *err)
 {
     const struct ms_ipc_message *message = &staging->message;
     const struct ms_log_snapshot *snapshot = (const void *)message->body;
@@ -109,7 +111,8 @@ static int stage_snapshot(struct append_staging *staging, struct log_store *stor
     }
 }
 
-static int stage_conf(const struct append_staging *staging, struct log_store *store, struct ms_err *err)
+static int stage_conf(const struct append_staging *staging, struct log_store *store,
+                      struct ms_err *err)
 {
     const struct ms_ipc_message *message = &staging->message;
     const struct ms_log_conf *conf = (const void *)message->body;
@@ -120,7 +123,8 @@ static int stage_conf(const struct append_staging *staging, struct log_store *st
     return log_store_put_conf(store, conf->index, message->payload, message->payload_bytes, err);
 }
 
-int append_staging_stage(struct append_staging *staging, struct log_store *store, struct ms_err *err)
+int append_staging_stage(struct append_staging *staging, struct log_store *store,
+                         struct ms_err *err)
 {
     int rc;
 

@@ -60,6 +60,7 @@ void append_staging_begin(struct append_staging *staging, uint64_t *seq);
  *
  * Any other error comes from the log store.
  */
-int append_staging_stage(struct append_staging *staging, struct log_store *store, struct ms_err *err);
+int append_staging_stage(struct append_staging *staging, struct log_store *store,
+                         struct ms_err *err);
 
 #endif

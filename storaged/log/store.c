@@ -13,7 +13,9 @@ int log_store_select_entries(const struct log_state *state, const struct log_ent
 
     for (size_t i = 1; i < n; i++) {
         if (first[i].index != first[0].index + i) {
-            return ms_err_set(err, MS_EINVAL, 0, "log entries are not consecutive: entry %" PRIu64 " follows entry %" PRIu64,
+            return ms_err_set(err, MS_EINVAL, 0,
+                              "log entries are not consecutive: entry %" PRIu64
+                              " follows entry %" PRIu64,
                               first[i].index, first[i - 1].index);
         }
     }

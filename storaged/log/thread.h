@@ -31,8 +31,8 @@ struct log_thread;
 struct log_thread_options {
     /* Borrowed. Only the log thread may write to the store until the thread is stopped. */
     struct log_store *store;
-    struct ms_metrics *metrics; /* Borrowed. May be NULL. */
-    append_staging_claim *claim;    /* Called on the log thread, with `ctx` as its first argument. */
+    struct ms_metrics *metrics;  /* Borrowed. May be NULL. */
+    append_staging_claim *claim; /* Called on the log thread, with `ctx` as its first argument. */
     void *ctx;
 };
 
@@ -55,7 +55,7 @@ struct log_thread_snapshot_done {
 
 /* Conditions under which raftd must stall writes. */
 struct log_thread_write_stall {
-    bool stalls;      /* Stall writes now, unless they are being rejected. */
+    bool stalls; /* Stall writes now, unless they are being rejected. */
     /* When the log is low on disk space, stall writes instead of rejecting them. */
     bool waits_for_space;
 };
@@ -75,8 +75,8 @@ struct log_thread_events {
     struct ms_err full_reason;
     /* If not 0, compacting the log up to this index discards the corrupt entries. */
     raft_index discard_to;
-    bool snapshot_recorded;          /* A log_thread_snapshot_done() request has completed. */
-    uint64_t dropped;     /* Number of the last completed log_thread_drop_link() request. */
+    bool snapshot_recorded; /* A log_thread_snapshot_done() request has completed. */
+    uint64_t dropped;       /* Number of the last completed log_thread_drop_link() request. */
 };
 
 /*
@@ -104,7 +104,8 @@ uint64_t log_thread_drop_link(struct log_thread *thread);
  * Asks the log thread to record a durable snapshot and compact the log. Completion is reported in
  * log_thread_events.snapshot_recorded. Only the owner may call this.
  */
-void log_thread_snapshot_done(struct log_thread *thread, const struct log_thread_snapshot_done *snapshot);
+void log_thread_snapshot_done(struct log_thread *thread,
+                              const struct log_thread_snapshot_done *snapshot);
 
 /*
  * Reports that an already applied entry is unreadable. Logs `cause` and requests a
@@ -117,7 +118,8 @@ bool log_thread_discard_corrupt(struct log_thread *thread, const struct ms_err *
  * Sets the write stall conditions. They stay in effect until the next call, even if the link is
  * replaced. Only the owner may call this.
  */
-void log_thread_set_write_stall(struct log_thread *thread, struct log_thread_write_stall write_stall);
+void log_thread_set_write_stall(struct log_thread *thread,
+                                struct log_thread_write_stall write_stall);
 
 /* Returns a borrowed descriptor that is readable while events are pending. */
 int log_thread_fd(const struct log_thread *thread);

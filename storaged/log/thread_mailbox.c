@@ -71,7 +71,8 @@ uint64_t log_thread_drop_link(struct log_thread *thread)
     return thread->drops;
 }
 
-void log_thread_snapshot_done(struct log_thread *thread, const struct log_thread_snapshot_done *snapshot)
+void log_thread_snapshot_done(struct log_thread *thread,
+                              const struct log_thread_snapshot_done *snapshot)
 {
     (void)pthread_mutex_lock(&thread->lock);
     thread->requests.has_snapshot = true;
@@ -85,8 +86,10 @@ bool log_thread_discard_corrupt(struct log_thread *thread, const struct ms_err *
     if (!log_store_can_discard_corrupt(thread->store, cause->status)) {
         return false;
     }
-    ms_log_err(MS_LOG_ERROR, "found corruption in log entries that were already applied; check "
-                             "the disk", cause);
+    ms_log_err(MS_LOG_ERROR,
+               "found corruption in log entries that were already applied; check "
+               "the disk",
+               cause);
     (void)pthread_mutex_lock(&thread->lock);
     thread->requests.rotate = true;
     (void)pthread_mutex_unlock(&thread->lock);
@@ -94,7 +97,8 @@ bool log_thread_discard_corrupt(struct log_thread *thread, const struct ms_err *
     return true;
 }
 
-void log_thread_set_write_stall(struct log_thread *thread, struct log_thread_write_stall write_stall)
+void log_thread_set_write_stall(struct log_thread *thread,
+                                struct log_thread_write_stall write_stall)
 {
     (void)pthread_mutex_lock(&thread->lock);
     thread->requests.write_stall = write_stall;

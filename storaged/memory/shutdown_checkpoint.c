@@ -38,7 +38,7 @@
 #define CONTENT_AT   4096
 #define PART_FILE    "image.part"
 /* Small enough to stay in the CPU cache between hashing and writing. */
-#define CHUNK_BYTES  (UINT64_C(1) << 20)
+#define CHUNK_BYTES (UINT64_C(1) << 20)
 
 /*
  * After 1/ESTIMATE_AFTER_DIVISOR of the time limit, a copy is abandoned as soon as its rate shows
@@ -93,7 +93,8 @@ static int copy_all(const struct copy *copy, uint64_t *checksum, struct ms_err *
     int rc = MS_OK;
 
     if (hash == NULL || chunk == NULL) {
-        rc = ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory to copy the shutdown checkpoint");
+        rc =
+            ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory to copy the shutdown checkpoint");
         goto out;
     }
     (void)XXH3_64bits_reset(hash);
@@ -109,7 +110,8 @@ static int copy_all(const struct copy *copy, uint64_t *checksum, struct ms_err *
         }
         (void)XXH3_64bits_update(hash, chunk, wanted);
         if (!ms_file_write_at(copy->to, chunk, wanted, copy->to_at + (off_t)done)) {
-            rc = ms_err_set(err, disk_io_status(errno), errno, "shutdown checkpoint: cannot write at offset %" PRIu64, done);
+            rc = ms_err_set(err, disk_io_status(errno), errno,
+                            "shutdown checkpoint: cannot write at offset %" PRIu64, done);
             goto out;
         }
         done += wanted;
@@ -140,17 +142,19 @@ static int check_space(int fd, uint64_t len_bytes, struct ms_err *err)
     struct statvfs fs;
 
     if (fstatvfs(fd, &fs) != 0) {
-        return ms_err_set(err, MS_EIO, errno, "cannot determine free disk space for the shutdown checkpoint");
+        return ms_err_set(err, MS_EIO, errno,
+                          "cannot determine free disk space for the shutdown checkpoint");
     }
     if ((uint64_t)fs.f_bavail * fs.f_frsize / 2 < len_bytes) {
-        return ms_err_set(err, MS_ENOSPC, 0, "not enough disk space for a shutdown checkpoint of %" PRIu64 " bytes",
+        return ms_err_set(err, MS_ENOSPC, 0,
+                          "not enough disk space for a shutdown checkpoint of %" PRIu64 " bytes",
                           len_bytes);
     }
     return MS_OK;
 }
 
 int shutdown_checkpoint_write(const char *path, const struct shutdown_checkpoint_source *source,
-                       struct ms_err *err)
+                              struct ms_err *err)
 {
     struct header header = {.len_bytes = source->len_bytes, .data_id = source->data_id};
     struct copy copy = {.from = source->fd,
@@ -205,14 +209,17 @@ static int read_header(int fd, const char *path, struct header *header, struct m
             return MS_OK;
         }
     }
-    return ms_err_set(err, MS_ECORRUPT, 0, "shutdown checkpoint %s is incomplete or belongs to another data directory", path);
+    return ms_err_set(err, MS_ECORRUPT, 0,
+                      "shutdown checkpoint %s is incomplete or belongs to another data directory",
+                      path);
 }
 
 /* Creates an empty file. LMDB initializes an empty lock file when it opens the environment. */
 static int create_in(int dir_fd, const char *name, int *out, struct ms_err *err)
 {
     *out = openat(dir_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
-    return *out >= 0 ? MS_OK : ms_err_set(err, disk_io_status(errno), errno, "cannot create %s", name);
+    return *out >= 0 ? MS_OK
+                     : ms_err_set(err, disk_io_status(errno), errno, "cannot create %s", name);
 }
 
 /*
@@ -230,7 +237,8 @@ static int read_content(int from, const struct header *header, int dir_fd, struc
     }
     rc = copy_all(&copy, &checksum, err);
     if (rc == MS_OK && checksum != header->checksum) {
-        rc = ms_err_set(err, MS_ECORRUPT, 0, "the shutdown checkpoint is corrupt: checksum mismatch");
+        rc = ms_err_set(err, MS_ECORRUPT, 0,
+                        "the shutdown checkpoint is corrupt: checksum mismatch");
     }
     if (rc == MS_OK && renameat(dir_fd, PART_FILE, dir_fd, MS_MEMDB_DATA_FILE) != 0) {
         rc = ms_err_set(err, MS_EIO, errno, "cannot rename " PART_FILE PART_FILE);
@@ -239,7 +247,8 @@ static int read_content(int from, const struct header *header, int dir_fd, struc
     return rc;
 }
 
-int shutdown_checkpoint_read(const char *path, uint64_t data_id, const char *directory, struct ms_err *err)
+int shutdown_checkpoint_read(const char *path, uint64_t data_id, const char *directory,
+                             struct ms_err *err)
 {
     struct header header = {.data_id = data_id};
     int from = ms_file_open(AT_FDCWD, path, O_RDONLY | O_NOFOLLOW);

@@ -27,7 +27,7 @@ struct shutdown_checkpoint_source {
  * May also return MS_EIO or MS_ENOMEM. No file remains after a failure.
  */
 int shutdown_checkpoint_write(const char *path, const struct shutdown_checkpoint_source *source,
-                       struct ms_err *err);
+                              struct ms_err *err);
 
 /*
  * Restores the engine's files from the checkpoint at `path` into `directory`, which must exist and
@@ -36,6 +36,6 @@ int shutdown_checkpoint_write(const char *path, const struct shutdown_checkpoint
  * MS_ENOMEM. After a failure, the files in `directory` are unusable.
  */
 int shutdown_checkpoint_read(const char *path, uint64_t data_id, const char *directory,
-                      struct ms_err *err);
+                             struct ms_err *err);
 
 #endif

@@ -46,7 +46,8 @@ int memory_read_conf(const struct ms_memdb *db, MDB_txn *txn, uint8_t *dst, size
         return memory_fail(code, "cannot read the cluster configuration", err);
     }
     if (value.mv_size > MS_CONF_STATE_BYTES_MAX) {
-        return ms_err_set(err, MS_ECORRUPT, 0, "memory engine: stored cluster configuration is too large (%zu bytes)",
+        return ms_err_set(err, MS_ECORRUPT, 0,
+                          "memory engine: stored cluster configuration is too large (%zu bytes)",
                           value.mv_size);
     }
     memcpy(dst, value.mv_data, value.mv_size);
@@ -151,12 +152,14 @@ static int renew_read_view(struct engine_snapshot *snapshot, struct ms_err *err)
     if (rc == MS_OK && ms_memdb_read_cursors(snapshot->read) == NULL) {
         rc = MS_ECORRUPT;
     }
-    return rc == MS_OK ? MS_OK : ms_err_set(err, rc, 0, "memory engine: cannot renew the snapshot's read transaction");
+    return rc == MS_OK ? MS_OK
+                       : ms_err_set(err, rc, 0,
+                                    "memory engine: cannot renew the snapshot's read transaction");
 }
 
 /* Exports the revisions of the walker's current key, up to the snapshot's revision. */
 static int export_revs(const struct engine_snapshot *snapshot, struct ms_memdb_walker *walker,
-                         const struct engine_sink *sink, size_t *count, struct ms_err *err)
+                       const struct engine_sink *sink, size_t *count, struct ms_err *err)
 {
     struct engine_rev revs[ENGINE_REVS_MAX];
     MDB_val part;
@@ -170,7 +173,8 @@ static int export_revs(const struct engine_snapshot *snapshot, struct ms_memdb_w
         struct ms_memdb_rev rev;
 
         if (ms_memdb_decode_rev(&value, &rev) != MS_OK) {
-            return ms_err_set(err, MS_ECORRUPT, 0, "memory engine: invalid revision in the key index");
+            return ms_err_set(err, MS_ECORRUPT, 0,
+                              "memory engine: invalid revision in the key index");
         }
         if (rev.revision > snapshot->info.meta.revision) {
             code = MDB_NOTFOUND;
@@ -225,7 +229,8 @@ static int export_keys(struct engine_snapshot *snapshot, const struct engine_sin
         }
         rc = ms_memdb_walker_seek(&walker, last, walker.key_bytes, true);
     }
-    return rc == MS_ENOENT ? MS_OK : ms_err_set(err, rc, 0, "memory engine: cannot iterate over the keys");
+    return rc == MS_ENOENT ? MS_OK
+                           : ms_err_set(err, rc, 0, "memory engine: cannot iterate over the keys");
 }
 
 static int export_change(const struct engine_snapshot *snapshot, const MDB_val *key,
@@ -360,15 +365,13 @@ static int install_key(void *ctx, const uint8_t *key, size_t key_bytes,
 {
     struct memory_engine *engine = ctx;
     bool is_new = false;
-    int rc =
-        content_check_key(&engine->install->check, key, key_bytes, revs, count, &is_new, err);
+    int rc = content_check_key(&engine->install->check, key, key_bytes, revs, count, &is_new, err);
 
     if (rc == MS_OK) {
         rc = install_prepare(engine, key_bytes + count * MS_MEMDB_REV_BYTES, err);
     }
     for (size_t i = 0; i < count && rc == MS_OK; i++) {
-        const struct ms_memdb_rev rev = {revs[i].revision, revs[i].sub,
-                                             revs[i].tombstone};
+        const struct ms_memdb_rev rev = {revs[i].revision, revs[i].sub, revs[i].tombstone};
 
         rc = memory_put_rev(engine, key, key_bytes, &rev, is_new && i == 0, err);
     }

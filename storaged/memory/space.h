@@ -22,11 +22,11 @@ struct memory_space {
     uint64_t limit_bytes;    /* The store is full when used_bytes exceeds this limit. */
     uint64_t map_bytes;      /* Size of the memory map, which is the maximum file size. */
     uint64_t reserved_bytes; /* Bytes allocated from the start of the file. */
-    uint64_t used_bytes;     /* Upper bound on the bytes in use. Exact after memory_space_measure(). */
-    uint32_t unmeasured_commits;     /* Commits since the last measurement. */
-    uint64_t measured_file_bytes;    /* File size at the last measurement. */
-    bool cannot_grow;            /* The file system had no space to extend the reserve. */
-    bool exhausted;            /* cannot_grow is set, and the file also has too few free pages. */
+    uint64_t used_bytes; /* Upper bound on the bytes in use. Exact after memory_space_measure(). */
+    uint32_t unmeasured_commits;  /* Commits since the last measurement. */
+    uint64_t measured_file_bytes; /* File size at the last measurement. */
+    bool cannot_grow;             /* The file system had no space to extend the reserve. */
+    bool exhausted; /* cannot_grow is set, and the file also has too few free pages. */
     bool full;
 };
 

@@ -45,7 +45,7 @@
 struct memory_state_dir {
     struct state_dir base;
     int parent_fd; /* The parent directory. */
-    int owner_fd; /* The owner file, which this process has locked. */
+    int owner_fd;  /* The owner file, which this process has locked. */
     int marker_fd;
     bool marker_is_new;
     char name[NAME_BYTES]; /* Name of the state directory within its parent. */
@@ -141,7 +141,8 @@ static int open_private(int base_fd, const char *name, int *out, struct ms_err *
     struct stat st;
 
     if (fd < 0) {
-        return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EPERM, errno, "cannot open %s", name);
+        return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EPERM, errno, "cannot open %s",
+                          name);
     }
     if (fstat(fd, &st) != 0 || st.st_uid != geteuid() || (st.st_mode & 077) != 0) {
         (void)close(fd);
@@ -192,7 +193,8 @@ static int open_and_lock(struct memory_state_dir *dir, struct ms_err *err)
             dir->base.dir_fd = -1;
         }
         if (mkdirat(dir->parent_fd, dir->name, 0700) != 0 && errno != EEXIST) {
-            return ms_err_set(err, disk_io_status(errno), errno, "cannot create directory %s", dir->base.directory);
+            return ms_err_set(err, disk_io_status(errno), errno, "cannot create directory %s",
+                              dir->base.directory);
         }
         rc = open_private(dir->parent_fd, dir->name, &dir->base.dir_fd, err);
         if (rc == MS_OK) {
@@ -208,9 +210,10 @@ static int open_and_lock(struct memory_state_dir *dir, struct ms_err *err)
         dir->marker_fd =
             openat(dir->base.dir_fd, MARKER_FILE, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
     }
-    return dir->marker_fd >= 0 ? MS_OK
-                                : ms_err_set(err, disk_io_status(errno), errno,
-                                             "memory directory: cannot open " MARKER_FILE MARKER_FILE);
+    return dir->marker_fd >= 0
+               ? MS_OK
+               : ms_err_set(err, disk_io_status(errno), errno,
+                            "memory directory: cannot open " MARKER_FILE MARKER_FILE);
 }
 
 /* ---- validation ---------------------------------------------------------------------------- */
@@ -218,8 +221,9 @@ static int open_and_lock(struct memory_state_dir *dir, struct ms_err *err)
 /*
  * Sets *out to the reason why the previous state cannot be reused, or to NULL if it can be reused.
  */
-static int find_invalid_reason(const struct memory_state_dir *dir, const struct memory_state_dir_options *options,
-                         const char *expected, const char **out, struct ms_err *err)
+static int find_invalid_reason(const struct memory_state_dir *dir,
+                               const struct memory_state_dir_options *options, const char *expected,
+                               const char **out, struct ms_err *err)
 {
     char text[OWNER_BYTES_MAX];
     struct stat marker;
@@ -229,7 +233,8 @@ static int find_invalid_reason(const struct memory_state_dir *dir, const struct 
         return rc;
     }
     if (fstat(dir->marker_fd, &marker) != 0) {
-        return ms_err_set(err, MS_EIO, errno, "memory directory: cannot stat " MARKER_FILE MARKER_FILE);
+        return ms_err_set(err, MS_EIO, errno,
+                          "memory directory: cannot stat " MARKER_FILE MARKER_FILE);
     }
     *out = NULL;
     if (dir->base.in_use.epoch == 0) {
@@ -260,10 +265,10 @@ static int reset_directory(struct memory_state_dir *dir, const char *expected, s
     if (rc != MS_OK) {
         return rc;
     }
-    if (ftruncate(dir->owner_fd, 0) != 0 ||
-        !ms_file_write_at(dir->owner_fd, expected, length, 0) ||
+    if (ftruncate(dir->owner_fd, 0) != 0 || !ms_file_write_at(dir->owner_fd, expected, length, 0) ||
         ftruncate(dir->marker_fd, 0) != 0) {
-        return ms_err_set(err, disk_io_status(errno), errno, "memory directory: cannot write " OWNER_FILE OWNER_FILE);
+        return ms_err_set(err, disk_io_status(errno), errno,
+                          "memory directory: cannot write " OWNER_FILE OWNER_FILE);
     }
     return MS_OK;
 }
@@ -417,10 +422,13 @@ static int open_in(struct memory_state_dir *dir, const struct memory_state_dir_o
          * deletes.
          */
         dir->limit_bytes = dir->limit_bytes > occupied ? dir->limit_bytes : occupied;
-    } else if (available < (options->limit_bytes != 0 ? options->limit_bytes : MEMORY_STATE_DIR_BYTES_MIN)) {
+    } else if (available <
+               (options->limit_bytes != 0 ? options->limit_bytes : MEMORY_STATE_DIR_BYTES_MIN)) {
         *unusable_reason = not_enough_space;
         (void)remove_content(dir->parent_fd, dir->base.dir_fd, dir->name, NULL);
-        return ms_err_set(err, MS_ENOSPC, 0, "not enough space in %s: only %" PRIu64 " bytes are available", parent, available);
+        return ms_err_set(err, MS_ENOSPC, 0,
+                          "not enough space in %s: only %" PRIu64 " bytes are available", parent,
+                          available);
     }
     *unusable_reason = NULL;
     return MS_OK;
@@ -443,14 +451,14 @@ static void memory_state_dir_close(struct state_dir *base, bool stopped)
     close_state_dir(dir);
 }
 
-static int memory_state_dir_create(const struct state_dir *base, const char *path, struct engine **out,
-                              struct ms_err *err)
+static int memory_state_dir_create(const struct state_dir *base, const char *path,
+                                   struct engine **out, struct ms_err *err)
 {
     return memory_engine_create(path, memory_state_dir_limit_bytes(base), out, err);
 }
 
 static int memory_state_dir_checkpoint(const struct state_dir *base, struct engine *engine,
-                             uint64_t budget_ms, struct ms_err *err)
+                                       uint64_t budget_ms, struct ms_err *err)
 {
     const struct memory_state_dir *dir = (const struct memory_state_dir *)base;
     struct shutdown_checkpoint_source source = {.data_id = dir->data_id, .budget_ms = budget_ms};
@@ -463,8 +471,8 @@ static int memory_state_dir_checkpoint(const struct state_dir *base, struct engi
  * Loads the shutdown checkpoint and makes it the current state. If there is no usable checkpoint,
  * *out is NULL. *invalid_reason is updated only if a checkpoint exists but cannot be loaded.
  */
-static int open_checkpoint(struct memory_state_dir *dir, struct engine **out, const char **invalid_reason,
-                      struct ms_err *err)
+static int open_checkpoint(struct memory_state_dir *dir, struct engine **out,
+                           const char **invalid_reason, struct ms_err *err)
 {
     struct state_location location;
     int rc;
@@ -496,20 +504,22 @@ static int open_checkpoint(struct memory_state_dir *dir, struct engine **out, co
 }
 
 static int memory_state_dir_open_existing(struct state_dir *base, struct engine **out,
-                                 const char **invalid_reason, struct ms_err *err)
+                                          const char **invalid_reason, struct ms_err *err)
 {
     struct ms_err cause = {0};
 
     *out = NULL;
     *invalid_reason = memory_state_dir_invalid_reason(base);
     if (*invalid_reason == NULL) {
-        int rc = memory_engine_open(base->in_use.path, memory_state_dir_limit_bytes(base), out, &cause);
+        int rc =
+            memory_engine_open(base->in_use.path, memory_state_dir_limit_bytes(base), out, &cause);
 
         if (rc != MS_ENOENT && rc != MS_ECORRUPT) {
             return rc == MS_OK ? MS_OK : ms_err_set(err, rc, cause.sys_errno, "%s", cause.text);
         }
         *out = NULL;
-        *invalid_reason = rc == MS_ENOENT ? "the previous state is incomplete" : "the previous state has an invalid layout";
+        *invalid_reason = rc == MS_ENOENT ? "the previous state is incomplete"
+                                          : "the previous state has an invalid layout";
     }
     return open_checkpoint((struct memory_state_dir *)base, out, invalid_reason, err);
 }
@@ -523,7 +533,7 @@ static const struct state_dir_ops memory_state_dir_ops = {
 };
 
 int memory_state_dir_open(const struct memory_state_dir_options *options, struct state_dir **out,
-                     struct ms_err *err)
+                          struct ms_err *err)
 {
     struct memory_state_dir *dir = calloc(1, sizeof(*dir));
     uint64_t hash = XXH3_64bits(options->node_dir, strlen(options->node_dir));

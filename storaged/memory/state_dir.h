@@ -18,15 +18,15 @@
 #include "storaged/engine/state_dir.h"
 
 struct memory_state_dir_options {
-    const char *memory_dir;          /* The --memory-dir option. */
+    const char *memory_dir; /* The --memory-dir option. */
     /* True if --memory-dir was not set, so a missing directory is not an error. */
     bool dir_is_default;
     /* Absolute path of the node's data directory, which is the fallback location. */
     const char *node_dir;
-    uint64_t data_id;                /* Id of the data directory. */
-    uint64_t limit_bytes;            /* The --memory-limit option. 0 means half of the free space. */
+    uint64_t data_id;     /* Id of the data directory. */
+    uint64_t limit_bytes; /* The --memory-limit option. 0 means half of the free space. */
     enum ms_worker_end previous_end; /* How the previous storaged process exited. */
-    const char *boot_id_file;        /* File that contains the boot id. NULL selects the kernel's file. */
+    const char *boot_id_file; /* File that contains the boot id. NULL selects the kernel's file. */
 };
 
 /* Minimum free space for a file system to be used for the memory engine. */
@@ -45,7 +45,7 @@ struct memory_state_dir_options {
  * memory_dir is not a directory.
  */
 int memory_state_dir_open(const struct memory_state_dir_options *options, struct state_dir **out,
-                     struct ms_err *err);
+                          struct ms_err *err);
 
 /* ---- accessors for a directory opened by memory_state_dir_open() --------------------------- */
 

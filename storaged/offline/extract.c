@@ -31,7 +31,8 @@ static int write_out(void *ctx, const uint8_t *data, size_t len_bytes, struct ms
     const struct check_events *events = &extract->check.options->events;
 
     if (!ms_file_write_at(extract->fd, data, len_bytes, extract->written)) {
-        return ms_err_set(err, disk_io_status(errno), errno, "cannot write the copy of the node's data");
+        return ms_err_set(err, disk_io_status(errno), errno,
+                          "cannot write the copy of the node's data");
     }
     extract->written += (off_t)len_bytes;
     events->progress(events->ctx, "copying", (uint64_t)extract->written, 0);
@@ -49,9 +50,9 @@ static int begin(void *ctx, const struct snapshot_summary *summary, struct engin
     int rc = snapshot_writer_begin(extract->writer, &summary->info, summary->engine_name, err);
 
     snapshot_writer_sink(extract->writer, next);
-    return rc == MS_OK
-               ? snapshot_log_suffix_write(extract->check.log, summary->info.meta.applied, next, err)
-               : rc;
+    return rc == MS_OK ? snapshot_log_suffix_write(extract->check.log, summary->info.meta.applied,
+                                                   next, err)
+                       : rc;
 }
 
 /* Writes a backup with an empty state, for a log that has all entries from the beginning. */

@@ -32,9 +32,9 @@ struct replay {
     struct engine_snapshot *result;
     /* The engine's sink during loading, and the caller's sink during export. */
     struct engine_sink next;
-    uint64_t created_ms;        /* Creation time of the backup. */
-    uint64_t last_stable_revision;        /* Revisions up to and including this one are not shifted. */
-    uint64_t shift;          /* Amount added to later revisions. It is 0 until replay_finish(). */
+    uint64_t created_ms;           /* Creation time of the backup. */
+    uint64_t last_stable_revision; /* Revisions up to and including this one are not shifted. */
+    uint64_t shift; /* Amount added to later revisions. It is 0 until replay_finish(). */
     struct engine_rev revs[ENGINE_REVS_MAX];
 };
 
@@ -46,7 +46,7 @@ static uint64_t shifted_revision(const struct replay *replay, uint64_t revision)
 }
 
 static int forward_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
-                       size_t value_bytes, struct ms_err *err)
+                          size_t value_bytes, struct ms_err *err)
 {
     const struct engine_sink *next = &((const struct replay *)ctx)->next;
 
@@ -56,7 +56,7 @@ static int forward_record(void *ctx, const uint8_t *name, size_t name_bytes, con
 }
 
 static int forward_key(void *ctx, const uint8_t *key, size_t key_bytes,
-                    const struct engine_rev *revs, size_t count, struct ms_err *err)
+                       const struct engine_rev *revs, size_t count, struct ms_err *err)
 {
     struct replay *replay = ctx;
 
@@ -141,7 +141,8 @@ int replay_create(const char *directory, struct replay **out, struct engine_sink
     int rc;
 
     if (replay == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "out of memory while applying the log entries of the backup");
+        return ms_err_set(err, MS_ENOMEM, 0,
+                          "out of memory while applying the log entries of the backup");
     }
     replay->dir_fd = -1;
     (void)snprintf(replay->directory, sizeof(replay->directory), "%s", directory);
@@ -166,7 +167,7 @@ int replay_create(const char *directory, struct replay **out, struct engine_sink
 }
 
 int replay_begin_suffix(struct replay *replay, const struct engine_snapshot_info *info,
-                      struct engine_sink *suffix, struct ms_err *err)
+                        struct engine_sink *suffix, struct ms_err *err)
 {
     int rc = engine_install_finish(replay->engine, info, err);
 
@@ -188,7 +189,8 @@ int replay_finish(struct replay *replay, struct engine_snapshot_info *out, struc
         return rc;
     }
     engine_snapshot_info(replay->engine, replay->result, out);
-    replay->shift = revision_bump_next_revision(revision_bump_first_term(replay->created_ms, 0), out->meta.revision) -
+    replay->shift = revision_bump_next_revision(revision_bump_first_term(replay->created_ms, 0),
+                                                out->meta.revision) -
                     replay->last_stable_revision;
     out->meta.revision = shifted_revision(replay, out->meta.revision);
     out->meta.compact_revision = out->meta.revision;

@@ -32,7 +32,7 @@ int replay_create(const char *directory, struct replay **out, struct engine_sink
  * items.
  */
 int replay_begin_suffix(struct replay *replay, const struct engine_snapshot_info *info,
-                      struct engine_sink *suffix, struct ms_err *err);
+                        struct engine_sink *suffix, struct ms_err *err);
 
 /* Ends the replay and sets *out to the snapshot header of the resulting state. */
 int replay_finish(struct replay *replay, struct engine_snapshot_info *out, struct ms_err *err);

@@ -28,7 +28,7 @@ struct restore_options {
     const struct ms_config *config;
     /* Membership of the new cluster. Its cluster ID is ignored. */
     const struct ms_conf_state *conf;
-    const char *token;                /* Distinguishes clusters restored from the same backup. May be "". */
+    const char *token; /* Distinguishes clusters restored from the same backup. May be "". */
     /*
      * Optional callback that receives the number of backup bytes read so far. Returning false
      * cancels the restore with MS_EAGAIN.

@@ -52,7 +52,8 @@ int crash_marker_install(int marker_fd, struct ms_err *err)
     (void)sigemptyset(&action.sa_mask);
     for (size_t i = 0; i < SIGNAL_COUNT; i++) {
         if (sigaction(signals[i], &action, &previous_actions[i]) != 0) {
-            return ms_err_set(err, MS_EIO, errno, "cannot install the handler for signal %d", signals[i]);
+            return ms_err_set(err, MS_EIO, errno, "cannot install the handler for signal %d",
+                              signals[i]);
         }
     }
     return MS_OK;

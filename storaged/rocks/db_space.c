@@ -17,7 +17,8 @@ int rocks_free_bytes(const struct rocks *db, uint64_t *out, struct ms_err *err)
     struct statvfs fs;
 
     if (statvfs(db->directory, &fs) != 0) {
-        return ms_err_set(err, MS_EIO, errno, "cannot determine free disk space in %s", db->directory);
+        return ms_err_set(err, MS_EIO, errno, "cannot determine free disk space in %s",
+                          db->directory);
     }
     *out = db->writes_files ? (uint64_t)fs.f_bavail * fs.f_frsize : 0;
     return MS_OK;
@@ -73,7 +74,8 @@ bool rocks_manual_compaction_start(struct rocks *db)
 {
     struct work_thread *compactor = &db->compactor;
 
-    if (compactor->run == NULL && work_thread_init(compactor, run_manual_compaction, db, NULL) != MS_OK) {
+    if (compactor->run == NULL &&
+        work_thread_init(compactor, run_manual_compaction, db, NULL) != MS_OK) {
         return false;
     }
     if (rocks_manual_compaction_running(db)) {

@@ -145,7 +145,7 @@ static int send_key(const struct engine_snapshot *snapshot, const struct key_rev
         return MS_OK;
     }
     return at->count <= ENGINE_REVS_MAX ? send_reversed(at, sink, err)
-                                          : send_backwards(snapshot, at, sink, err);
+                                        : send_backwards(snapshot, at, sink, err);
 }
 
 /* Starts collecting revisions for a new key. */
@@ -260,8 +260,8 @@ static int export_history(const struct engine_snapshot *snapshot, const struct e
             break;
         }
         position = rocks_iter_value(iter, &bytes);
-        if (rocks_layout_decode_prev(position, bytes, &prev, &change.kv.key, &change.kv.key_bytes) !=
-            MS_OK) {
+        if (rocks_layout_decode_prev(position, bytes, &prev, &change.kv.key,
+                                     &change.kv.key_bytes) != MS_OK) {
             rc = rocks_engine_corrupt(snapshot->engine, "a change in the history", err);
             break;
         }

@@ -64,7 +64,7 @@ enum rocks_layout_cf {
 #define ROCKS_LAYOUT_CONF_KEY   "conf"
 #define ROCKS_LAYOUT_META_BYTES 56
 
-#define ROCKS_LAYOUT_REV_BYTES  12
+#define ROCKS_LAYOUT_REV_BYTES    12
 #define ROCKS_LAYOUT_END_BYTES    2
 #define ROCKS_LAYOUT_HEADER_BYTES 25
 #define ROCKS_LAYOUT_KEY_BYTES_MAX \
@@ -139,7 +139,7 @@ int rocks_layout_decode_version(const uint8_t *src, size_t bytes, struct ms_kv *
 /* Header of a history value: the tombstone flag and a reference to the key's previous version. */
 struct rocks_layout_prev {
     bool tombstone;
-    bool is_known;     /* False if the previous version is unknown. `revision` and `sub` are then 0. */
+    bool is_known; /* False if the previous version is unknown. `revision` and `sub` are then 0. */
     uint64_t revision; /* Revision of the key's previous version, or 0 if there was none. */
     uint32_t sub;
 };
@@ -155,8 +155,7 @@ int rocks_layout_decode_prev(const uint8_t *src, size_t bytes, struct rocks_layo
                              const uint8_t **key, size_t *key_bytes);
 
 /* Encodes a key of the history column family into `dst`. */
-void rocks_layout_history_key(uint64_t revision, uint32_t sub,
-                              uint8_t dst[ROCKS_LAYOUT_REV_BYTES]);
+void rocks_layout_history_key(uint64_t revision, uint32_t sub, uint8_t dst[ROCKS_LAYOUT_REV_BYTES]);
 
 /* Decodes a key of the history column family. Returns MS_ECORRUPT if the length is wrong. */
 int rocks_layout_decode_history_key(const uint8_t *src, size_t bytes, uint64_t *revision,

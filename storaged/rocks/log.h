@@ -14,8 +14,8 @@
 #include "storaged/log/store.h"
 
 struct rocks_log_options {
-    const char *directory;    /* Created if missing. The parent directory must exist. */
-    size_t batch_bytes;       /* Maximum size of one batch. It should hold several requests. */
+    const char *directory; /* Created if missing. The parent directory must exist. */
+    size_t batch_bytes;    /* Maximum size of one batch. It should hold several requests. */
     /* The store reports low disk space while free space is below this value. */
     uint64_t reserve_bytes;
     unsigned background_jobs; /* Maximum number of concurrent flushes and compactions. */

@@ -24,7 +24,8 @@ static bool join(char dst[PATH_MAX], const char *directory, const char *name)
     return snprintf(dst, PATH_MAX, "%s/%s", directory, name) < PATH_MAX;
 }
 
-static int link_files(const struct rocks_overlay *overlay, const char *directory, struct ms_err *err)
+static int link_files(const struct rocks_overlay *overlay, const char *directory,
+                      struct ms_err *err)
 {
     char absolute[PATH_MAX];
     DIR *list = realpath(directory, absolute) != NULL ? opendir(absolute) : NULL;
@@ -41,7 +42,8 @@ static int link_files(const struct rocks_overlay *overlay, const char *directory
         if (is_needed(file->d_name) &&
             (!join(target, absolute, file->d_name) || !join(name, overlay->path, file->d_name) ||
              symlink(target, name) != 0)) {
-            rc = ms_err_set(err, MS_EIO, errno, "cannot create a link to %s in %s", file->d_name, overlay->path);
+            rc = ms_err_set(err, MS_EIO, errno, "cannot create a link to %s in %s", file->d_name,
+                            overlay->path);
         }
     }
     (void)closedir(list);
@@ -49,13 +51,14 @@ static int link_files(const struct rocks_overlay *overlay, const char *directory
 }
 
 int rocks_overlay_init(struct rocks_overlay *overlay, const struct rocks_options *options,
-                      struct ms_err *err)
+                       struct ms_err *err)
 {
     int rc;
 
     if (!join(overlay->path, options->overlay_dir, "metastore-shadow-XXXXXX") ||
         mkdtemp(overlay->path) == NULL) {
-        return ms_err_set(err, MS_EIO, errno, "cannot create a directory in %s", options->overlay_dir);
+        return ms_err_set(err, MS_EIO, errno, "cannot create a directory in %s",
+                          options->overlay_dir);
     }
     rc = link_files(overlay, options->directory, err);
     if (rc != MS_OK) {

@@ -22,7 +22,7 @@ struct rocks_overlay {
  * and leaves no files.
  */
 int rocks_overlay_init(struct rocks_overlay *overlay, const struct rocks_options *options,
-                      struct ms_err *err);
+                       struct ms_err *err);
 
 /* Removes the overlay, including all files that RocksDB created in it. */
 void rocks_overlay_fini(const struct rocks_overlay *overlay);

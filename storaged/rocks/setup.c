@@ -11,8 +11,8 @@
 #include "common/log.h"
 #include "storaged/disk/dir.h"
 #include "storaged/rocks/engine.h"
-#include "storaged/rocks/state_dir.h"
 #include "storaged/rocks/log.h"
+#include "storaged/rocks/state_dir.h"
 
 /*
  * Number of write buffers that the reserve must hold: two for each of the two large column
@@ -53,7 +53,8 @@ int rocks_setup_open_log(const struct ms_config *config, const char *directory,
     if (!options.read_only) {
         return rc;
     }
-    ms_log(MS_LOG_ERROR, "the disk is read-only; this node will reject writes", MS_F_STR("dir", directory));
+    ms_log(MS_LOG_ERROR, "the disk is read-only; this node will reject writes",
+           MS_F_STR("dir", directory));
     /* A torn write can be repaired once the disk is writable again. */
     return rc == MS_EUNAVAILABLE ? MS_EIO : rc;
 }
@@ -84,7 +85,7 @@ static struct rocks_tuning tuning_of(const struct ms_config *config)
 }
 
 int rocks_setup_open_state_dir(const struct ms_config *config, const char *directory,
-                          struct state_dir **out, struct ms_err *err)
+                               struct state_dir **out, struct ms_err *err)
 {
     struct rocks_engine_options options;
     uint64_t buffers = config->rocks_write_buffer_bytes * RESERVE_BUFFERS;
@@ -116,7 +117,7 @@ static void add_growth(struct ms_metrics *metrics, enum ms_metric metric, uint64
 }
 
 void rocks_setup_update_metrics(const struct engine *engine, struct rocks_setup_counters *reported,
-                      struct ms_metrics *metrics)
+                                struct ms_metrics *metrics)
 {
     struct engine_stats durable;
     struct rocks_engine_key_cache keys;
@@ -126,11 +127,13 @@ void rocks_setup_update_metrics(const struct engine *engine, struct rocks_setup_
     rocks_engine_library_stats(engine, &stats);
     engine_stats(engine, &durable);
     add_growth(metrics, MS_METRIC_ROCKSDB_CACHE_HITS, stats.cache_hits, &reported->cache_hits);
-    add_growth(metrics, MS_METRIC_ROCKSDB_CACHE_MISSES, stats.cache_misses, &reported->cache_misses);
+    add_growth(metrics, MS_METRIC_ROCKSDB_CACHE_MISSES, stats.cache_misses,
+               &reported->cache_misses);
     add_growth(metrics, MS_METRIC_ROCKSDB_KEY_HITS, keys.hits, &reported->key_hits);
     add_growth(metrics, MS_METRIC_ROCKSDB_KEY_MISSES, keys.misses, &reported->key_misses);
     ms_metrics_set(metrics, MS_METRIC_ROCKSDB_KEY_BYTES, keys.bytes);
-    add_growth(metrics, MS_METRIC_ROCKSDB_FLUSHES, rocks_engine_flushes(engine), &reported->flushes);
+    add_growth(metrics, MS_METRIC_ROCKSDB_FLUSHES, rocks_engine_flushes(engine),
+               &reported->flushes);
     ms_metrics_set(metrics, MS_METRIC_ROCKSDB_CACHE_BYTES, stats.cache_bytes);
     ms_metrics_set(metrics, MS_METRIC_ROCKSDB_MEMTABLE_BYTES, stats.write_buffer_bytes);
     ms_metrics_set(metrics, MS_METRIC_ROCKSDB_TABLE_BYTES, stats.table_bytes);

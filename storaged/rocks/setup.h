@@ -32,7 +32,7 @@ int rocks_setup_open_log(const struct ms_config *config, const char *directory,
 
 /* Opens the RocksDB engine's state directory. Returns the errors of rocks_state_dir_open(). */
 int rocks_setup_open_state_dir(const struct ms_config *config, const char *directory,
-                          struct state_dir **out, struct ms_err *err);
+                               struct state_dir **out, struct ms_err *err);
 
 /* Applies the reloadable options in `config` to `engine`, which must be a RocksDB engine. */
 int rocks_setup_retune(struct engine *engine, const struct ms_config *config, struct ms_err *err);
@@ -42,7 +42,7 @@ int rocks_setup_retune(struct engine *engine, const struct ms_config *config, st
  * microseconds. *reported keeps the counter values between calls and must initially be all zero.
  */
 void rocks_setup_update_metrics(const struct engine *engine, struct rocks_setup_counters *reported,
-                      struct ms_metrics *metrics);
+                                struct ms_metrics *metrics);
 
 #else
 
@@ -51,15 +51,17 @@ static inline int rocks_setup_open_log(const struct ms_config *config, const cha
 {
     (void)config;
     (void)out;
-    return ms_err_set(err, MS_EUNAVAILABLE, 0, "%s: this build does not include RocksDB support", directory);
+    return ms_err_set(err, MS_EUNAVAILABLE, 0, "%s: this build does not include RocksDB support",
+                      directory);
 }
 
 static inline int rocks_setup_open_state_dir(const struct ms_config *config, const char *directory,
-                                        struct state_dir **out, struct ms_err *err)
+                                             struct state_dir **out, struct ms_err *err)
 {
     (void)config;
     (void)out;
-    return ms_err_set(err, MS_EUNAVAILABLE, 0, "%s: this build does not include RocksDB support", directory);
+    return ms_err_set(err, MS_EUNAVAILABLE, 0, "%s: this build does not include RocksDB support",
+                      directory);
 }
 
 static inline int rocks_setup_retune(struct engine *engine, const struct ms_config *config,
@@ -70,8 +72,9 @@ static inline int rocks_setup_retune(struct engine *engine, const struct ms_conf
     return ms_err_set(err, MS_EUNAVAILABLE, 0, "this build does not include RocksDB support");
 }
 
-static inline void rocks_setup_update_metrics(const struct engine *engine, struct rocks_setup_counters *reported,
-                                    struct ms_metrics *metrics)
+static inline void rocks_setup_update_metrics(const struct engine *engine,
+                                              struct rocks_setup_counters *reported,
+                                              struct ms_metrics *metrics)
 {
     (void)engine;
     (void)reported;

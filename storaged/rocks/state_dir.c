@@ -22,8 +22,8 @@ static void rocks_state_dir_close(struct state_dir *base, bool stopped)
     free(base);
 }
 
-static int rocks_state_dir_create(const struct state_dir *base, const char *path, struct engine **out,
-                             struct ms_err *err)
+static int rocks_state_dir_create(const struct state_dir *base, const char *path,
+                                  struct engine **out, struct ms_err *err)
 {
     struct rocks_engine_options options = ((const struct rocks_state_dir *)base)->engine;
 
@@ -31,8 +31,8 @@ static int rocks_state_dir_create(const struct state_dir *base, const char *path
     return rocks_engine_create(&options, out, err);
 }
 
-static int rocks_state_dir_open_existing(struct state_dir *base, struct engine **out, const char **invalid_reason,
-                                struct ms_err *err)
+static int rocks_state_dir_open_existing(struct state_dir *base, struct engine **out,
+                                         const char **invalid_reason, struct ms_err *err)
 {
     struct rocks_engine_options options = ((const struct rocks_state_dir *)base)->engine;
 
@@ -74,7 +74,7 @@ static const struct state_dir_ops rocks_state_dir_ops = {
 };
 
 int rocks_state_dir_open(const char *directory, const struct rocks_engine_options *engine,
-                    struct state_dir **out, struct ms_err *err)
+                         struct state_dir **out, struct ms_err *err)
 {
     struct rocks_state_dir *dir = calloc(1, sizeof(*dir));
     int len;

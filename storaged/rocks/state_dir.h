@@ -20,6 +20,6 @@
  * Returns MS_EINVAL if the path is too long, or MS_ENOSPC, MS_EIO or MS_ENOMEM.
  */
 int rocks_state_dir_open(const char *directory, const struct rocks_engine_options *engine,
-                    struct state_dir **out, struct ms_err *err);
+                         struct state_dir **out, struct ms_err *err);
 
 #endif

@@ -134,7 +134,8 @@ static bool begins_from(const struct log_bytes *log, size_t at)
     return false;
 }
 
-bool rocks_torn_write_find(const uint8_t *data, size_t len_bytes, enum rocks_torn_write_rule rule, size_t *at)
+bool rocks_torn_write_find(const uint8_t *data, size_t len_bytes, enum rocks_torn_write_rule rule,
+                           size_t *at)
 {
     struct log_bytes log = {.data = data, .len_bytes = len_bytes};
     size_t torn = 0;
@@ -208,7 +209,9 @@ static int current_manifest(int dir_fd, char name[NAME_BYTES], struct ms_err *er
 
     name[0] = '\0';
     if (fd < 0) {
-        return errno == ENOENT ? MS_OK : ms_err_set(err, MS_EIO, errno, "cannot open " CURRENT_NAME CURRENT_NAME);
+        return errno == ENOENT
+                   ? MS_OK
+                   : ms_err_set(err, MS_EIO, errno, "cannot open " CURRENT_NAME CURRENT_NAME);
     }
     got = ms_file_read_at(fd, name, NAME_BYTES - 1, 0);
     (void)close(fd);
@@ -230,7 +233,7 @@ struct repair_options {
 };
 
 static int repair_fd(int fd, const char *name, const struct repair_options *options, bool *torn,
-                    struct ms_err *err)
+                     struct ms_err *err)
 {
     uint8_t *data = NULL;
     size_t at = 0;
@@ -248,7 +251,8 @@ static int repair_fd(int fd, const char *name, const struct repair_options *opti
         rc = ms_err_set(err, MS_EIO, errno, "cannot read %s", name);
     } else if (rocks_torn_write_find(data, (size_t)st.st_size, options->rule, &at)) {
         if (!options->detect_only && (ftruncate(fd, (off_t)at) != 0 || fsync(fd) != 0)) {
-            rc = ms_err_set(err, disk_io_status(errno), errno, "cannot truncate %s at offset %zu", name, at);
+            rc = ms_err_set(err, disk_io_status(errno), errno, "cannot truncate %s at offset %zu",
+                            name, at);
         } else {
             *torn = true;
         }
@@ -257,8 +261,8 @@ static int repair_fd(int fd, const char *name, const struct repair_options *opti
     return rc;
 }
 
-static int repair_file(int dir_fd, const char *name, const struct repair_options *options, bool *torn,
-                    struct ms_err *err)
+static int repair_file(int dir_fd, const char *name, const struct repair_options *options,
+                       bool *torn, struct ms_err *err)
 {
     int fd;
     int rc;
@@ -275,10 +279,11 @@ static int repair_file(int dir_fd, const char *name, const struct repair_options
     return rc;
 }
 
-static int repair_log_and_manifest(const char *directory, enum rocks_torn_write_rule rule, bool detect_only, bool *torn,
-                    struct ms_err *err)
+static int repair_log_and_manifest(const char *directory, enum rocks_torn_write_rule rule,
+                                   bool detect_only, bool *torn, struct ms_err *err)
 {
-    const struct repair_options log_options = {.rule = ROCKS_TORN_WRITE_SINGLE, .detect_only = detect_only};
+    const struct repair_options log_options = {.rule = ROCKS_TORN_WRITE_SINGLE,
+                                               .detect_only = detect_only};
     const struct repair_options manifest_options = {.rule = rule, .detect_only = detect_only};
     int dir_fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     char name[NAME_BYTES];
@@ -302,13 +307,14 @@ static int repair_log_and_manifest(const char *directory, enum rocks_torn_write_
     return rc;
 }
 
-int rocks_torn_write_repair(const char *directory, enum rocks_torn_write_rule rule, bool *repaired, struct ms_err *err)
+int rocks_torn_write_repair(const char *directory, enum rocks_torn_write_rule rule, bool *repaired,
+                            struct ms_err *err)
 {
     return repair_log_and_manifest(directory, rule, false, repaired, err);
 }
 
 int rocks_torn_write_detect(const char *directory, enum rocks_torn_write_rule rule, bool *torn,
-                    struct ms_err *err)
+                            struct ms_err *err)
 {
     return repair_log_and_manifest(directory, rule, true, torn, err);
 }

@@ -33,20 +33,22 @@ enum rocks_torn_write_rule {
  * according to `rule`, and stores the offset of the torn write in *at. Returns false if the file is
  * intact, is corrupt, or has an unknown format.
  */
-bool rocks_torn_write_find(const uint8_t *data, size_t len_bytes, enum rocks_torn_write_rule rule, size_t *at);
+bool rocks_torn_write_find(const uint8_t *data, size_t len_bytes, enum rocks_torn_write_rule rule,
+                           size_t *at);
 
 /*
  * Durably truncates torn writes from the newest log file (using ROCKS_TORN_WRITE_SINGLE) and from
  * the current MANIFEST (using `rule`). The database must not be open. Sets *repaired if anything
  * was truncated. Returns MS_EIO, MS_ENOSPC or MS_ENOMEM on failure.
  */
-int rocks_torn_write_repair(const char *directory, enum rocks_torn_write_rule rule, bool *repaired, struct ms_err *err);
+int rocks_torn_write_repair(const char *directory, enum rocks_torn_write_rule rule, bool *repaired,
+                            struct ms_err *err);
 
 /*
  * Sets *torn if rocks_torn_write_repair() would truncate anything. No file is modified. Returns
  * MS_EIO or MS_ENOMEM on failure.
  */
 int rocks_torn_write_detect(const char *directory, enum rocks_torn_write_rule rule, bool *torn,
-                    struct ms_err *err);
+                            struct ms_err *err);
 
 #endif

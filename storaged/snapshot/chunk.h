@@ -41,8 +41,8 @@ static inline uint32_t snapshot_chunk_number(const uint8_t header[SNAPSHOT_CHUNK
  * Computes a chunk's checksum over the bytes as they are stored in the file, that is, after
  * compression.
  */
-static inline uint64_t snapshot_chunk_checksum(uint32_t number, bool compressed, const uint8_t *stored,
-                                               size_t length)
+static inline uint64_t snapshot_chunk_checksum(uint32_t number, bool compressed,
+                                               const uint8_t *stored, size_t length)
 {
     return XXH3_64bits_withSeed(stored, length, number + ((uint64_t)compressed << 32));
 }
@@ -51,14 +51,15 @@ static inline uint64_t snapshot_chunk_checksum(uint32_t number, bool compressed,
 static inline bool snapshot_chunk_is_valid(const uint8_t header[SNAPSHOT_CHUNK_HEADER_BYTES],
                                            const uint8_t *stored, size_t length)
 {
-    return ms_le_get_u64(header + 8) == snapshot_chunk_checksum(snapshot_chunk_number(header),
-                                                              snapshot_chunk_is_compressed(header),
-                                                              stored, length);
+    return ms_le_get_u64(header + 8) ==
+           snapshot_chunk_checksum(snapshot_chunk_number(header),
+                                   snapshot_chunk_is_compressed(header), stored, length);
 }
 
 /* Fills in the chunk header (length, number and checksum) for the given stored bytes. */
-static inline void snapshot_chunk_encode_header(uint8_t header[SNAPSHOT_CHUNK_HEADER_BYTES], uint32_t number,
-                                        bool compressed, const uint8_t *stored, size_t length)
+static inline void snapshot_chunk_encode_header(uint8_t header[SNAPSHOT_CHUNK_HEADER_BYTES],
+                                                uint32_t number, bool compressed,
+                                                const uint8_t *stored, size_t length)
 {
     ms_le_put_u32(header, (uint32_t)length | (compressed ? SNAPSHOT_COMPRESSED_BIT : 0));
     ms_le_put_u32(header + 4, number);

@@ -13,7 +13,8 @@
  */
 #define LEVEL 1
 
-_Static_assert(SNAPSHOT_COMPRESS_BOUND >= ZSTD_COMPRESSBOUND(SNAPSHOT_CHUNK_BYTES), "SNAPSHOT_COMPRESS_BOUND must cover zstd's worst case");
+_Static_assert(SNAPSHOT_COMPRESS_BOUND >= ZSTD_COMPRESSBOUND(SNAPSHOT_CHUNK_BYTES),
+               "SNAPSHOT_COMPRESS_BOUND must cover zstd's worst case");
 
 struct snapshot_compressor {
     ZSTD_CCtx *context;
@@ -51,14 +52,14 @@ void snapshot_compressor_destroy(struct snapshot_compressor *compressor)
     }
 }
 
-int snapshot_compress(struct snapshot_compressor *compressor, const uint8_t *payload, size_t payload_bytes,
-                  uint8_t *dst, size_t *compressed, struct ms_err *err)
+int snapshot_compress(struct snapshot_compressor *compressor, const uint8_t *payload,
+                      size_t payload_bytes, uint8_t *dst, size_t *compressed, struct ms_err *err)
 {
     size_t done;
 
     assert(payload_bytes > 0 && payload_bytes <= SNAPSHOT_CHUNK_BYTES);
-    done =
-        ZSTD_compressCCtx(compressor->context, dst, SNAPSHOT_COMPRESS_BOUND, payload, payload_bytes, LEVEL);
+    done = ZSTD_compressCCtx(compressor->context, dst, SNAPSHOT_COMPRESS_BOUND, payload,
+                             payload_bytes, LEVEL);
     if (ZSTD_isError(done)) {
         return no_memory(err); /* dst fits the worst case, so only an allocation can fail. */
     }
@@ -89,14 +90,14 @@ void snapshot_decompressor_destroy(struct snapshot_decompressor *decompressor)
     }
 }
 
-int snapshot_decompress(struct snapshot_decompressor *decompressor, const uint8_t *compressed, size_t compressed_bytes,
-                    uint8_t *dst, size_t *payload_bytes)
+int snapshot_decompress(struct snapshot_decompressor *decompressor, const uint8_t *compressed,
+                        size_t compressed_bytes, uint8_t *dst, size_t *payload_bytes)
 {
     /*
      * One-shot decompression writes only to dst, respects its size, and allocates no window buffer.
      */
-    size_t done =
-        ZSTD_decompressDCtx(decompressor->context, dst, SNAPSHOT_CHUNK_BYTES, compressed, compressed_bytes);
+    size_t done = ZSTD_decompressDCtx(decompressor->context, dst, SNAPSHOT_CHUNK_BYTES, compressed,
+                                      compressed_bytes);
 
     if (ZSTD_isError(done) || done == 0) {
         return MS_ECORRUPT;

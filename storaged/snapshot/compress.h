@@ -31,8 +31,8 @@ void snapshot_compressor_destroy(struct snapshot_compressor *compressor);
  * SNAPSHOT_COMPRESS_BOUND bytes. Sets *compressed to the output length, which may exceed the
  * payload's length. Fails with MS_ENOMEM.
  */
-int snapshot_compress(struct snapshot_compressor *compressor, const uint8_t *payload, size_t payload_bytes,
-                  uint8_t *dst, size_t *compressed, struct ms_err *err);
+int snapshot_compress(struct snapshot_compressor *compressor, const uint8_t *payload,
+                      size_t payload_bytes, uint8_t *dst, size_t *compressed, struct ms_err *err);
 
 /* Creates a decompression context. Fails with MS_ENOMEM. */
 int snapshot_decompressor_create(struct snapshot_decompressor **out, struct ms_err *err);
@@ -44,7 +44,7 @@ void snapshot_decompressor_destroy(struct snapshot_decompressor *decompressor);
  * Decompresses a chunk into dst, which must hold SNAPSHOT_CHUNK_BYTES. Returns MS_ECORRUPT if the
  * input is not valid zstd data, or if the output would be empty or too large for dst.
  */
-int snapshot_decompress(struct snapshot_decompressor *decompressor, const uint8_t *compressed, size_t compressed_bytes,
-                    uint8_t *dst, size_t *payload_bytes);
+int snapshot_decompress(struct snapshot_decompressor *decompressor, const uint8_t *compressed,
+                        size_t compressed_bytes, uint8_t *dst, size_t *payload_bytes);
 
 #endif

@@ -46,12 +46,12 @@
 /* The old format without compression. It can be read but is no longer written. */
 #define SNAPSHOT_FORMAT_UNCOMPRESSED 1
 
-#define SNAPSHOT_CHUNK_BYTES      (256 * 1024)
+#define SNAPSHOT_CHUNK_BYTES        (256 * 1024)
 #define SNAPSHOT_CHUNK_HEADER_BYTES 16
-#define SNAPSHOT_COMPRESSED_BIT       UINT32_C(0x80000000)
+#define SNAPSHOT_COMPRESSED_BIT     UINT32_C(0x80000000)
 /* Header size in format 1. Fields of later formats follow these bytes. */
-#define SNAPSHOT_HEADER_BYTES     64
-#define SNAPSHOT_ENGINE_NAME_BYTES     8
+#define SNAPSHOT_HEADER_BYTES      64
+#define SNAPSHOT_ENGINE_NAME_BYTES 8
 
 #define SNAPSHOT_TAG_RECORD 'R'
 #define SNAPSHOT_TAG_KEY    'K'
@@ -61,7 +61,7 @@
 /* Size of the fixed-length part of each item, excluding the tag. */
 #define SNAPSHOT_RECORD_BYTES 5
 #define SNAPSHOT_KEY_BYTES    6
-#define SNAPSHOT_REV_BYTES  12
+#define SNAPSHOT_REV_BYTES    12
 #define SNAPSHOT_CHANGE_BYTES 43
 #define SNAPSHOT_END_BYTES    32
 

@@ -22,7 +22,7 @@ struct snapshot_incoming {
     struct received_files *files; /* borrowed */
     int event_fd;
     struct snapshot_receiver *receiver; /* NULL if no receiver is running. */
-    bool canceling;                        /* The receiver was canceled and has not exited yet. */
+    bool canceling;                     /* The receiver was canceled and has not exited yet. */
     bool active;
     struct ms_snap_receive transfer;
     bool begun;
@@ -31,7 +31,8 @@ struct snapshot_incoming {
     struct ms_snap_progress progress; /* The pending or most recently sent SNAP_PROGRESS. */
 };
 
-int snapshot_incoming_create(struct received_files *files, struct snapshot_incoming **out, struct ms_err *err)
+int snapshot_incoming_create(struct received_files *files, struct snapshot_incoming **out,
+                             struct ms_err *err)
 {
     struct snapshot_incoming *in = calloc(1, sizeof(*in));
 
@@ -152,7 +153,7 @@ void snapshot_incoming_receive(struct snapshot_incoming *in, const struct ms_sna
 }
 
 void snapshot_incoming_write(struct snapshot_incoming *in, const struct ms_snap_write *message,
-                       const uint8_t *data, size_t len_bytes)
+                             const uint8_t *data, size_t len_bytes)
 {
     struct ms_err err = {.status = MS_OK};
     int rc = MS_OK;

@@ -18,7 +18,8 @@
 struct snapshot_incoming;
 
 /* Creates the handler. files is borrowed. Fails with MS_ENOMEM or MS_EIO. */
-int snapshot_incoming_create(struct received_files *files, struct snapshot_incoming **out, struct ms_err *err);
+int snapshot_incoming_create(struct received_files *files, struct snapshot_incoming **out,
+                             struct ms_err *err);
 
 /*
  * Cancels the active transfer and frees the handler. Data already written stays on disk. Accepts
@@ -46,7 +47,7 @@ void snapshot_incoming_receive(struct snapshot_incoming *in, const struct ms_sna
  * transfer, which is reported in SNAP_PROGRESS. Data for an inactive transfer is ignored.
  */
 void snapshot_incoming_write(struct snapshot_incoming *in, const struct ms_snap_write *message,
-                       const uint8_t *data, size_t len_bytes);
+                             const uint8_t *data, size_t len_bytes);
 
 /* Handles SNAP_ABANDON: cancels the transfer if it is still the active one. */
 void snapshot_incoming_abandon(struct snapshot_incoming *in, const struct ms_snap_abandon *message);

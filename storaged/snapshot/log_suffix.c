@@ -9,7 +9,7 @@
 #include "common/clock.h"
 #include "common/le.h"
 
-#define NAME_BYTES 9
+#define NAME_BYTES   9
 #define HEADER_BYTES 16
 
 /* Maximum entry data fetched by one log read. */
@@ -43,7 +43,8 @@ static int reserve_value(struct suffix_writer *suffix_writer, size_t bytes)
     }
     grown = realloc(suffix_writer->value, bytes);
     if (grown == NULL) {
-        return ms_err_set(suffix_writer->err, MS_ENOMEM, 0, "out of memory while copying a log entry into the backup");
+        return ms_err_set(suffix_writer->err, MS_ENOMEM, 0,
+                          "out of memory while copying a log entry into the backup");
     }
     suffix_writer->value = grown;
     suffix_writer->capacity = bytes;
@@ -69,12 +70,12 @@ static bool write_entry(void *ctx, const struct log_entry *entry)
     }
     suffix_writer->next = entry->index + 1;
     suffix_writer->status = sink->record(sink->ctx, name, sizeof(name), suffix_writer->value,
-                                   HEADER_BYTES + data_bytes, suffix_writer->err);
+                                         HEADER_BYTES + data_bytes, suffix_writer->err);
     return suffix_writer->status == MS_OK;
 }
 
-int snapshot_log_suffix_write(struct log_store *log, raft_index applied, const struct engine_sink *sink,
-                        struct ms_err *err)
+int snapshot_log_suffix_write(struct log_store *log, raft_index applied,
+                              const struct engine_sink *sink, struct ms_err *err)
 {
     struct suffix_writer suffix_writer = {
         .sink = sink, .created_ms = ms_clock_wall_ms(), .next = applied + 1, .err = err};
@@ -104,7 +105,8 @@ static bool copy_first_entry(void *ctx, const struct log_entry *entry)
     return false;
 }
 
-int snapshot_log_suffix_base(struct log_store *log, struct engine_snapshot_info *info, struct ms_err *err)
+int snapshot_log_suffix_base(struct log_store *log, struct engine_snapshot_info *info,
+                             struct ms_err *err)
 {
     const struct log_store_range range = {.low = 1, .high = 2, .max_bytes = 1};
     struct log_entry first = {.index = 0};
@@ -120,7 +122,8 @@ int snapshot_log_suffix_base(struct log_store *log, struct engine_snapshot_info 
     }
     rc = log_store_entries(log, &range, copy_first_entry, &first, err);
     if (rc == MS_OK && first.type == MS_ENTRY_NORMAL && first.data_bytes > 0) {
-        rc = ms_err_set(err, MS_ECORRUPT, 0, "the first log entry is unexpectedly a client command");
+        rc =
+            ms_err_set(err, MS_ECORRUPT, 0, "the first log entry is unexpectedly a client command");
     }
     if (rc == MS_OK) {
         info->meta =
@@ -130,7 +133,8 @@ int snapshot_log_suffix_base(struct log_store *log, struct engine_snapshot_info 
 }
 
 int snapshot_log_suffix_decode(const uint8_t *name, size_t name_bytes, const uint8_t *value,
-                         size_t value_bytes, struct snapshot_log_suffix_entry *out, struct ms_err *err)
+                               size_t value_bytes, struct snapshot_log_suffix_entry *out,
+                               struct ms_err *err)
 {
     raft_index index = 0;
 
@@ -141,12 +145,12 @@ int snapshot_log_suffix_decode(const uint8_t *name, size_t name_bytes, const uin
     for (size_t i = 1; i < NAME_BYTES; i++) {
         index = index << 8 | name[i];
     }
-    *out =
-        (struct snapshot_log_suffix_entry){.entry = {.term = ms_le_get_u64(value),
-                                               .index = index,
-                                               .type = MS_ENTRY_NORMAL,
-                                               .data_bytes = (uint32_t)(value_bytes - HEADER_BYTES),
-                                               .data = value + HEADER_BYTES},
-                                     .created_ms = ms_le_get_u64(value + 8)};
+    *out = (struct snapshot_log_suffix_entry){
+        .entry = {.term = ms_le_get_u64(value),
+                  .index = index,
+                  .type = MS_ENTRY_NORMAL,
+                  .data_bytes = (uint32_t)(value_bytes - HEADER_BYTES),
+                  .data = value + HEADER_BYTES},
+        .created_ms = ms_le_get_u64(value + 8)};
     return MS_OK;
 }

@@ -29,15 +29,15 @@
  * applied. Returns MS_EUNAVAILABLE if the log is empty too.
  */
 int snapshot_log_suffix_base(struct log_store *log, struct engine_snapshot_info *info,
-                       struct ms_err *err);
+                             struct ms_err *err);
 
 /*
  * Writes the durable log entries after the index applied to sink. May be called from any thread.
  * Returns MS_EAGAIN if a leader overwrote the end of the log during the call. Errors from the log
  * and the sink are passed on.
  */
-int snapshot_log_suffix_write(struct log_store *log, raft_index applied, const struct engine_sink *sink,
-                        struct ms_err *err);
+int snapshot_log_suffix_write(struct log_store *log, raft_index applied,
+                              const struct engine_sink *sink, struct ms_err *err);
 
 /* A decoded log suffix record. entry.data points into the record's value. */
 struct snapshot_log_suffix_entry {
@@ -53,6 +53,7 @@ static inline bool snapshot_log_suffix_is_record(const uint8_t *name)
 
 /* Decodes a log suffix record. Fails with MS_ECORRUPT. */
 int snapshot_log_suffix_decode(const uint8_t *name, size_t name_bytes, const uint8_t *value,
-                         size_t value_bytes, struct snapshot_log_suffix_entry *out, struct ms_err *err);
+                               size_t value_bytes, struct snapshot_log_suffix_entry *out,
+                               struct ms_err *err);
 
 #endif

@@ -17,7 +17,7 @@
 
 enum session_state {
     SESSION_FREE = 0,
-    SESSION_WAITING,   /* Waiting for a snapshot to be created. */
+    SESSION_WAITING,  /* Waiting for a snapshot to be created. */
     SESSION_REJECTED, /* Freed after SNAP_OPENED has reported the error. */
     SESSION_OPEN,
 };
@@ -26,10 +26,10 @@ struct session {
     enum session_state state;
     uint64_t id;
     raft_index min_index;
-    int status; /* Error status of a rejected session. */
-    bool due;   /* The session is open, but SNAP_OPENED has not been sent yet. */
-    bool corrupt;  /* The open session's snapshot was found to be corrupt. */
-    int fd;     /* This field and the following ones are valid only in SESSION_OPEN. */
+    int status;   /* Error status of a rejected session. */
+    bool due;     /* The session is open, but SNAP_OPENED has not been sent yet. */
+    bool corrupt; /* The open session's snapshot was found to be corrupt. */
+    int fd;       /* This field and the following ones are valid only in SESSION_OPEN. */
     struct snapshot_file file;
     size_t conf_bytes;
     uint8_t conf[MS_CONF_STATE_BYTES_MAX];
@@ -44,7 +44,8 @@ struct snapshot_outgoing {
     struct engine_snapshot_info info;
 };
 
-int snapshot_outgoing_create(struct snapshot_files *files, struct snapshot_outgoing **out, struct ms_err *err)
+int snapshot_outgoing_create(struct snapshot_files *files, struct snapshot_outgoing **out,
+                             struct ms_err *err)
 {
     struct snapshot_outgoing *outgoing = calloc(1, sizeof(*outgoing));
     int rc;
@@ -115,7 +116,7 @@ static struct session *find_free(struct snapshot_outgoing *out)
 
 /* Quarantines a corrupt snapshot and marks the sessions reading it as failed. */
 static void quarantine_snapshot(struct snapshot_outgoing *out, const struct snapshot_file *file,
-                 const struct ms_err *why)
+                                const struct ms_err *why)
 {
     struct ms_err err = {.status = MS_OK};
 
@@ -134,7 +135,8 @@ static void quarantine_snapshot(struct snapshot_outgoing *out, const struct snap
     out->needs_replacement = true;
 }
 
-void snapshot_outgoing_reverify(struct snapshot_outgoing *out, const struct ms_snap_reverify *message)
+void snapshot_outgoing_reverify(struct snapshot_outgoing *out,
+                                const struct ms_snap_reverify *message)
 {
     const struct session *session = find(out, message->session);
 
@@ -153,7 +155,8 @@ void snapshot_outgoing_collect(struct snapshot_outgoing *out)
     }
 }
 
-bool snapshot_outgoing_ensure_verified(struct snapshot_outgoing *out, const struct snapshot_file *file)
+bool snapshot_outgoing_ensure_verified(struct snapshot_outgoing *out,
+                                       const struct snapshot_file *file)
 {
     struct ms_err err = {.status = MS_OK};
     int fd = -1;
@@ -226,7 +229,7 @@ static void try_open(struct snapshot_outgoing *out, struct session *session)
 }
 
 int snapshot_outgoing_open(struct snapshot_outgoing *out, const struct ms_snap_open *message,
-                      struct ms_link *link)
+                           struct ms_link *link)
 {
     struct session *session;
 
@@ -301,7 +304,8 @@ static bool retains_log(const struct session *session, struct log_store *store)
            log_store_disk_bytes(store, session->file.index) <= bytes_max;
 }
 
-raft_index snapshot_outgoing_lowest_index(const struct snapshot_outgoing *out, struct log_store *store)
+raft_index snapshot_outgoing_lowest_index(const struct snapshot_outgoing *out,
+                                          struct log_store *store)
 {
     raft_index lowest = 0;
 
@@ -367,7 +371,7 @@ int snapshot_outgoing_send_opened(struct snapshot_outgoing *out, struct ms_link 
 }
 
 int snapshot_outgoing_read(struct snapshot_outgoing *out, const struct ms_snap_read *message,
-                      struct ms_link *link)
+                           struct ms_link *link)
 {
     struct session *session = find(out, message->session);
     struct ms_snap_data data = {.session = message->session, .offset = message->offset};

@@ -24,7 +24,7 @@ struct snapshot_outgoing;
 
 /* Creates the session table. files is borrowed. Fails with MS_ENOMEM or MS_EIO. */
 int snapshot_outgoing_create(struct snapshot_files *files, struct snapshot_outgoing **out,
-                        struct ms_err *err);
+                             struct ms_err *err);
 
 /* Closes all sessions and frees the session table. Accepts NULL. */
 void snapshot_outgoing_destroy(struct snapshot_outgoing *out);
@@ -43,14 +43,15 @@ void snapshot_outgoing_reset(struct snapshot_outgoing *out);
  * errors come from ms_link_send().
  */
 int snapshot_outgoing_open(struct snapshot_outgoing *out, const struct ms_snap_open *message,
-                      struct ms_link *link);
+                           struct ms_link *link);
 /* Handles SNAP_CLOSE: ends a session. An unknown session is ignored. */
 void snapshot_outgoing_close(struct snapshot_outgoing *out, const struct ms_snap_close *message);
 /*
  * Handles SNAP_REVERIFY, which reports that a follower found the session's snapshot corrupt. Starts
  * verifying the file. An unknown session is ignored.
  */
-void snapshot_outgoing_reverify(struct snapshot_outgoing *out, const struct ms_snap_reverify *message);
+void snapshot_outgoing_reverify(struct snapshot_outgoing *out,
+                                const struct ms_snap_reverify *message);
 /*
  * Collects the result of a background verification, and quarantines the snapshot if it is corrupt.
  */
@@ -59,7 +60,8 @@ void snapshot_outgoing_collect(struct snapshot_outgoing *out);
  * Returns true if the snapshot may be used as a backup. Otherwise starts verifying it and returns
  * false. Call this function again after the verification has finished.
  */
-bool snapshot_outgoing_ensure_verified(struct snapshot_outgoing *out, const struct snapshot_file *file);
+bool snapshot_outgoing_ensure_verified(struct snapshot_outgoing *out,
+                                       const struct snapshot_file *file);
 /*
  * Returns true once after a corrupt snapshot was quarantined. The caller should then create a new
  * snapshot.
@@ -68,7 +70,7 @@ bool snapshot_outgoing_needs_replacement(struct snapshot_outgoing *out);
 
 /* Handles SNAP_READ by sending SNAP_DATA immediately. Errors are those of ms_link_send(). */
 int snapshot_outgoing_read(struct snapshot_outgoing *out, const struct ms_snap_read *message,
-                      struct ms_link *link);
+                           struct ms_link *link);
 
 /*
  * Returns true if sessions are waiting for a snapshot. The caller should create one whose index is
@@ -87,7 +89,8 @@ void snapshot_outgoing_reject_waiting(struct snapshot_outgoing *out);
  * retained from that index on. A session is ignored once the log after its snapshot exceeds the
  * limit below, so that a stalled or slow follower cannot block log compaction forever.
  */
-raft_index snapshot_outgoing_lowest_index(const struct snapshot_outgoing *out, struct log_store *store);
+raft_index snapshot_outgoing_lowest_index(const struct snapshot_outgoing *out,
+                                          struct log_store *store);
 
 /*
  * The log retained for a session is limited to SNAPSHOT_OUTGOING_LOG_FACTOR times the snapshot size

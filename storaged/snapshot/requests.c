@@ -10,7 +10,7 @@
 #include "storaged/snapshot/job.h"
 
 void snapshot_requests_init(struct snapshot_requests *requests,
-                          const struct snapshot_requests_events *events)
+                            const struct snapshot_requests_events *events)
 {
     *requests = (struct snapshot_requests){.events = *events};
 }
@@ -25,19 +25,21 @@ bool snapshot_requests_has_new(const struct snapshot_requests *requests, raft_in
     return false;
 }
 
-static void fail(const struct snapshot_requests *requests, uint64_t request, const struct ms_err *err)
+static void fail(const struct snapshot_requests *requests, uint64_t request,
+                 const struct ms_err *err)
 {
     requests->events.failed(requests->events.ctx, request, err);
 }
 
 void snapshot_requests_add(struct snapshot_requests *requests,
-                         const struct ms_control_take_snapshot *req, raft_index applied)
+                           const struct ms_control_take_snapshot *req, raft_index applied)
 {
     struct ms_err err;
 
     requests->has_new = true;
     if (requests->count == SNAPSHOT_REQUESTS_MAX) {
-        (void)ms_err_set(&err, MS_EFULL, 0, "too many pending snapshot requests (limit %d); try again later",
+        (void)ms_err_set(&err, MS_EFULL, 0,
+                         "too many pending snapshot requests (limit %d); try again later",
                          SNAPSHOT_REQUESTS_MAX);
         fail(requests, req->request, &err);
         return;
@@ -54,7 +56,7 @@ void snapshot_requests_add(struct snapshot_requests *requests,
  * Opens the snapshot and passes it to the requester, or fails the request if it cannot be opened.
  */
 static void respond(const struct snapshot_requests *requests, const struct snapshot_request *req,
-                   const struct snapshot_files *files, const struct snapshot_file *file)
+                    const struct snapshot_files *files, const struct snapshot_file *file)
 {
     struct engine_snapshot_info *info = malloc(sizeof(*info));
     struct ms_err err = {.status = MS_OK};
@@ -88,9 +90,10 @@ static void respond(const struct snapshot_requests *requests, const struct snaps
  * Returns true if the request was completed or failed. Sets *needs_snapshot if the request needs a
  * new snapshot that can be created now.
  */
-static bool try_complete(const struct snapshot_requests *requests, const struct snapshot_request *req,
-                   const struct snapshot_files *files, const struct snapshot_file *newest,
-                   raft_index applied, struct ms_instant now, bool *needs_snapshot)
+static bool try_complete(const struct snapshot_requests *requests,
+                         const struct snapshot_request *req, const struct snapshot_files *files,
+                         const struct snapshot_file *newest, raft_index applied,
+                         struct ms_instant now, bool *needs_snapshot)
 {
     struct ms_err err;
 
@@ -102,7 +105,8 @@ static bool try_complete(const struct snapshot_requests *requests, const struct 
         return true;
     }
     if (applied == 0) {
-        (void)ms_err_set(&err, MS_EUNAVAILABLE, 0, "cannot take a snapshot: no log entry has been applied yet");
+        (void)ms_err_set(&err, MS_EUNAVAILABLE, 0,
+                         "cannot take a snapshot: no log entry has been applied yet");
         fail(requests, req->id, &err);
         return true;
     }
@@ -122,8 +126,8 @@ static bool try_complete(const struct snapshot_requests *requests, const struct 
 }
 
 bool snapshot_requests_run(struct snapshot_requests *requests, const struct snapshot_files *files,
-                         const struct snapshot_file *newest, raft_index applied,
-                         struct ms_instant now)
+                           const struct snapshot_file *newest, raft_index applied,
+                           struct ms_instant now)
 {
     bool needs_snapshot = false;
     size_t kept = 0;
@@ -153,7 +157,8 @@ bool snapshot_requests_begin_backup(struct snapshot_requests *requests)
     return any;
 }
 
-void snapshot_requests_complete_backup(struct snapshot_requests *requests, const struct snapshot_outcome *outcome)
+void snapshot_requests_complete_backup(struct snapshot_requests *requests,
+                                       const struct snapshot_outcome *outcome)
 {
     struct ms_control_snapshot_taken taken = {.index = outcome->file.index,
                                               .term = outcome->file.term,
@@ -176,7 +181,7 @@ void snapshot_requests_complete_backup(struct snapshot_requests *requests, const
 }
 
 void snapshot_requests_fail(struct snapshot_requests *requests, raft_index index,
-                          const struct ms_err *err)
+                            const struct ms_err *err)
 {
     size_t kept = 0;
 

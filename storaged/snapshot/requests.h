@@ -48,7 +48,7 @@ struct snapshot_requests {
 
 /* Initializes an empty queue. *events is copied. */
 void snapshot_requests_init(struct snapshot_requests *requests,
-                          const struct snapshot_requests_events *events);
+                            const struct snapshot_requests_events *events);
 
 /*
  * Returns true if a request has arrived since the last snapshot_requests_run() and a snapshot at
@@ -61,7 +61,7 @@ bool snapshot_requests_has_new(const struct snapshot_requests *requests, raft_in
  * raised to applied, the current applied index.
  */
 void snapshot_requests_add(struct snapshot_requests *requests,
-                         const struct ms_control_take_snapshot *req, raft_index applied);
+                           const struct ms_control_take_snapshot *req, raft_index applied);
 
 /*
  * Completes the requests that the newest snapshot satisfies (newest->index is 0 if there is no
@@ -69,8 +69,8 @@ void snapshot_requests_add(struct snapshot_requests *requests,
  * new snapshot should be created now for the remaining requests.
  */
 bool snapshot_requests_run(struct snapshot_requests *requests, const struct snapshot_files *files,
-                         const struct snapshot_file *newest, raft_index applied,
-                         struct ms_instant now);
+                           const struct snapshot_file *newest, raft_index applied,
+                           struct ms_instant now);
 
 /*
  * Marks all requests for a backup with the log suffix as begun, and returns true if there are any.
@@ -80,13 +80,14 @@ bool snapshot_requests_run(struct snapshot_requests *requests, const struct snap
 bool snapshot_requests_begin_backup(struct snapshot_requests *requests);
 
 /* Completes all begun requests with the finished backup, then closes outcome->backup_fd. */
-void snapshot_requests_complete_backup(struct snapshot_requests *requests, const struct snapshot_outcome *outcome);
+void snapshot_requests_complete_backup(struct snapshot_requests *requests,
+                                       const struct snapshot_outcome *outcome);
 
 /*
  * Fails all requests that a snapshot at index would have satisfied. Call it when creating that
  * snapshot failed.
  */
 void snapshot_requests_fail(struct snapshot_requests *requests, raft_index index,
-                          const struct ms_err *err);
+                            const struct ms_err *err);
 
 #endif

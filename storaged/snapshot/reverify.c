@@ -36,7 +36,8 @@ static bool should_continue(void *ctx, uint64_t read_bytes)
 static void run(void *ctx)
 {
     struct snapshot_reverify *reverify = ctx;
-    struct snapshot_source source = {.fd = reverify->fd, .on_progress = should_continue, .ctx = reverify};
+    struct snapshot_source source = {
+        .fd = reverify->fd, .on_progress = should_continue, .ctx = reverify};
     char name[SNAPSHOT_NAME_BYTES];
     const struct snapshot_input input = {
         .read = snapshot_source_read, .ctx = &source, .name = name};
@@ -93,10 +94,12 @@ bool snapshot_reverify_is_busy(const struct snapshot_reverify *reverify)
 
 static bool is_valid(const struct snapshot_reverify *reverify, const struct snapshot_file *file)
 {
-    return file->index != 0 && reverify->last_valid.index == file->index && reverify->last_valid.term == file->term;
+    return file->index != 0 && reverify->last_valid.index == file->index &&
+           reverify->last_valid.term == file->term;
 }
 
-bool snapshot_reverify_take_valid(struct snapshot_reverify *reverify, const struct snapshot_file *file)
+bool snapshot_reverify_take_valid(struct snapshot_reverify *reverify,
+                                  const struct snapshot_file *file)
 {
     const bool was_valid = is_valid(reverify, file);
 
@@ -106,7 +109,8 @@ bool snapshot_reverify_take_valid(struct snapshot_reverify *reverify, const stru
     return was_valid;
 }
 
-void snapshot_reverify_start(struct snapshot_reverify *reverify, const struct snapshot_file *file, int fd)
+void snapshot_reverify_start(struct snapshot_reverify *reverify, const struct snapshot_file *file,
+                             int fd)
 {
     if (reverify->thread.busy || is_valid(reverify, file)) {
         return;
@@ -127,7 +131,7 @@ void snapshot_reverify_start(struct snapshot_reverify *reverify, const struct sn
 }
 
 bool snapshot_reverify_found_corrupt(struct snapshot_reverify *reverify, struct snapshot_file *out,
-                              struct ms_err *why)
+                                     struct ms_err *why)
 {
     if (!work_thread_collect(&reverify->thread)) {
         return false;

@@ -31,19 +31,21 @@ bool snapshot_reverify_is_busy(const struct snapshot_reverify *reverify);
  * Starts verifying the snapshot that is open as fd (borrowed). Does nothing if a verification is
  * already running or if this snapshot was the last to pass.
  */
-void snapshot_reverify_start(struct snapshot_reverify *reverify, const struct snapshot_file *file, int fd);
+void snapshot_reverify_start(struct snapshot_reverify *reverify, const struct snapshot_file *file,
+                             int fd);
 
 /*
  * Returns true if this snapshot passed verification, and clears that result. The file may be
  * corrupted later, so it must be verified again the next time.
  */
-bool snapshot_reverify_take_valid(struct snapshot_reverify *reverify, const struct snapshot_file *file);
+bool snapshot_reverify_take_valid(struct snapshot_reverify *reverify,
+                                  const struct snapshot_file *file);
 
 /*
  * Collects the result of a finished verification. Returns true if the snapshot is corrupt or
  * unreadable. In that case *out identifies the snapshot and *why describes the failure.
  */
 bool snapshot_reverify_found_corrupt(struct snapshot_reverify *reverify, struct snapshot_file *out,
-                              struct ms_err *why);
+                                     struct ms_err *why);
 
 #endif

@@ -79,7 +79,8 @@ static int hash_source(struct snapshot_source *source, EVP_MD_CTX *sum, struct m
     do {
         rc = snapshot_source_read(source, chunk, sizeof(chunk), &got, err);
         if (rc == MS_OK && EVP_DigestUpdate(sum, chunk, got) != 1) {
-            rc = ms_err_set(err, MS_ENOMEM, 0, "out of memory while computing a snapshot's SHA-256");
+            rc =
+                ms_err_set(err, MS_ENOMEM, 0, "out of memory while computing a snapshot's SHA-256");
         }
     } while (rc == MS_OK && got > 0);
     return rc;
@@ -92,9 +93,10 @@ static int compare_sum(struct snapshot_source *source, uint64_t at, const char *
     uint8_t expected[SNAPSHOT_SHA256_BYTES];
     uint8_t found[EVP_MAX_MD_SIZE];
     EVP_MD_CTX *sum = EVP_MD_CTX_new();
-    int rc = sum != NULL && EVP_DigestInit_ex(sum, EVP_sha256(), NULL) == 1
-                 ? MS_OK
-                 : ms_err_set(err, MS_ENOMEM, 0, "out of memory while computing a snapshot's SHA-256");
+    int rc =
+        sum != NULL && EVP_DigestInit_ex(sum, EVP_sha256(), NULL) == 1
+            ? MS_OK
+            : ms_err_set(err, MS_ENOMEM, 0, "out of memory while computing a snapshot's SHA-256");
 
     source->end_bytes = at;
     if (rc == MS_OK) {
@@ -106,15 +108,14 @@ static int compare_sum(struct snapshot_source *source, uint64_t at, const char *
         rc = ms_err_set(err, MS_EIO, errno, "cannot read the checksum of %s", name);
     }
     if (rc == MS_OK && memcmp(found, expected, sizeof(expected)) != 0) {
-        rc = ms_err_set(err, MS_ECORRUPT, 0,
-                        "snapshot %s: SHA-256 checksum mismatch",
-                        name);
+        rc = ms_err_set(err, MS_ECORRUPT, 0, "snapshot %s: SHA-256 checksum mismatch", name);
     }
     EVP_MD_CTX_free(sum);
     return rc;
 }
 
-int snapshot_sha256_trailer_check(struct snapshot_source *source, const char *name, struct ms_err *err)
+int snapshot_sha256_trailer_check(struct snapshot_source *source, const char *name,
+                                  struct ms_err *err)
 {
     bool has_sum = false;
     const uint64_t end = find_end(source->fd, &has_sum);

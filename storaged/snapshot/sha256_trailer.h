@@ -29,6 +29,7 @@ void snapshot_sha256_trailer_skip(struct snapshot_source *source);
  * Like snapshot_sha256_trailer_skip(), but also verifies the SHA-256 if present and rewinds source.
  * Returns MS_ECORRUPT on a checksum mismatch. Other errors are those of snapshot_source_read().
  */
-int snapshot_sha256_trailer_check(struct snapshot_source *source, const char *name, struct ms_err *err);
+int snapshot_sha256_trailer_check(struct snapshot_source *source, const char *name,
+                                  struct ms_err *err);
 
 #endif

@@ -10,13 +10,13 @@
 
 #include "common/le.h"
 
-#define WAL_BATCH_MAGIC      0x4257534du /* "MSWB" */
-#define WAL_HEADER_CHECKSUM_AT    40u
-#define WAL_BATCH_MAGIC_AT   8u
-#define WAL_HARD_STATE_BYTES 24u
-#define WAL_CONF_BYTES       8u
-#define WAL_POSITION_BYTES       16u
-#define WAL_CHECKPOINT_NUMBERS  (WAL_CHECKPOINT_BYTES / 8)
+#define WAL_BATCH_MAGIC        0x4257534du /* "MSWB" */
+#define WAL_HEADER_CHECKSUM_AT 40u
+#define WAL_BATCH_MAGIC_AT     8u
+#define WAL_HARD_STATE_BYTES   24u
+#define WAL_CONF_BYTES         8u
+#define WAL_POSITION_BYTES     16u
+#define WAL_CHECKPOINT_NUMBERS (WAL_CHECKPOINT_BYTES / 8)
 
 static const uint8_t wal_magic[8] = {'M', 'S', 'W', 'A', 'L', 'S', 'E', 'G'};
 
@@ -43,10 +43,11 @@ int wal_header_decode(const uint8_t *block, struct wal_header *out, struct ms_er
     }
     format = ms_le_get_u32(block + 8);
     if (format != WAL_FORMAT) {
-        return ms_err_set(err, MS_EINVAL, 0, "unsupported log format version %u (expected %d)", format,
-                          WAL_FORMAT);
+        return ms_err_set(err, MS_EINVAL, 0, "unsupported log format version %u (expected %d)",
+                          format, WAL_FORMAT);
     }
-    if (ms_le_get_u64(block + WAL_HEADER_CHECKSUM_AT) != XXH3_64bits(block, WAL_HEADER_CHECKSUM_AT)) {
+    if (ms_le_get_u64(block + WAL_HEADER_CHECKSUM_AT) !=
+        XXH3_64bits(block, WAL_HEADER_CHECKSUM_AT)) {
         return ms_err_set(err, MS_ECORRUPT, 0, "corrupt segment header (offset 0)");
     }
     recycled = ms_le_get_u32(block + 12);
@@ -81,10 +82,18 @@ size_t wal_put_checkpoint(uint8_t *dst, const struct wal_segment_checkpoint *che
 {
     const struct log_state *state = &checkpoint->state;
     const uint64_t numbers[WAL_CHECKPOINT_NUMBERS] = {
-        checkpoint->previous_sequence, checkpoint->previous_end,  checkpoint->previous_lowest,
-        checkpoint->previous_confs,    state->hard_state.term, state->hard_state.vote,
-        state->hard_state.commit,   state->first_index,     state->last_index,
-        state->last_term,           state->compacted_term,  state->snapshot_index,
+        checkpoint->previous_sequence,
+        checkpoint->previous_end,
+        checkpoint->previous_lowest,
+        checkpoint->previous_confs,
+        state->hard_state.term,
+        state->hard_state.vote,
+        state->hard_state.commit,
+        state->first_index,
+        state->last_index,
+        state->last_term,
+        state->compacted_term,
+        state->snapshot_index,
         state->snapshot_term,
     };
     size_t total = wal_put_record(dst, WAL_RECORD_CHECKPOINT, WAL_CHECKPOINT_BYTES);
@@ -142,7 +151,7 @@ size_t wal_put_position(uint8_t *dst, enum wal_record_type type, raft_index inde
 }
 
 size_t wal_batch_finish(uint8_t *batch, size_t payload_bytes, const struct wal_header *segment,
-                      uint64_t number)
+                        uint64_t number)
 {
     size_t len_bytes = WAL_BATCH_HEADER_BYTES + payload_bytes;
     size_t total = wal_round_to_blocks(len_bytes);
@@ -181,7 +190,8 @@ bool wal_batch_valid(const uint8_t *batch, size_t len_bytes, const struct wal_he
                                                         segment->salt);
 }
 
-static int wal_decode_checkpoint(const uint8_t *body, size_t body_bytes, struct wal_segment_checkpoint *out)
+static int wal_decode_checkpoint(const uint8_t *body, size_t body_bytes,
+                                 struct wal_segment_checkpoint *out)
 {
     uint64_t numbers[WAL_CHECKPOINT_NUMBERS];
 
@@ -261,7 +271,7 @@ static int wal_decode_body(uint32_t type, const uint8_t *body, size_t body_bytes
 }
 
 int wal_record_next(const uint8_t *payload, size_t payload_bytes, size_t *offset,
-                  struct wal_record *out)
+                    struct wal_record *out)
 {
     const uint8_t *record = payload + *offset;
     size_t rest = payload_bytes - *offset;

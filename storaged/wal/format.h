@@ -47,11 +47,11 @@
 #include "storaged/disk/io.h"
 #include "storaged/log/store.h"
 
-#define WAL_FORMAT             1
-#define WAL_BLOCK_BYTES        DISK_BLOCK_BYTES
-#define WAL_BATCH_HEADER_BYTES 32u
-#define WAL_RECORD_HEADER_BYTES       8u
-#define WAL_ENTRY_BYTES        24u
+#define WAL_FORMAT              1
+#define WAL_BLOCK_BYTES         DISK_BLOCK_BYTES
+#define WAL_BATCH_HEADER_BYTES  32u
+#define WAL_RECORD_HEADER_BYTES 8u
+#define WAL_ENTRY_BYTES         24u
 
 struct wal_header {
     uint64_t sequence;
@@ -74,11 +74,11 @@ enum wal_record_type {
 struct wal_segment_checkpoint {
     /* Sequence number of the previous segment, or 0 if there is none. */
     uint64_t previous_sequence;
-    uint64_t previous_end;      /* Offset after the last batch of the previous segment. */
+    uint64_t previous_end; /* Offset after the last batch of the previous segment. */
     /* Lowest entry index in the previous segment, or 0 if it has no entries. */
     raft_index previous_lowest;
-    uint64_t previous_confs;    /* Number of CONF records in the previous segment. */
-    struct log_state state;     /* Log state at the end of the previous segment. */
+    uint64_t previous_confs; /* Number of CONF records in the previous segment. */
+    struct log_state state;  /* Log state at the end of the previous segment. */
 };
 #define WAL_CHECKPOINT_BYTES 104u
 
@@ -147,7 +147,7 @@ size_t wal_put_position(uint8_t *dst, enum wal_record_type type, raft_index inde
  * be at least that long.
  */
 size_t wal_batch_finish(uint8_t *batch, size_t payload_bytes, const struct wal_header *segment,
-                      uint64_t number);
+                        uint64_t number);
 
 /*
  * Returns true if the WAL_BATCH_HEADER_BYTES at `start` are a plausible batch header for this
@@ -167,6 +167,6 @@ bool wal_batch_valid(const uint8_t *batch, size_t len_bytes, const struct wal_he
  * MS_ENOENT at the end of the payload, and MS_ECORRUPT for an unknown or malformed record.
  */
 int wal_record_next(const uint8_t *payload, size_t payload_bytes, size_t *offset,
-                  struct wal_record *out);
+                    struct wal_record *out);
 
 #endif

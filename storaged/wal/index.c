@@ -13,8 +13,7 @@ void wal_state_init(struct log_state *state)
     *state = (struct log_state){.first_index = 1};
 }
 
-static int apply_entry(struct log_state *state, const struct log_entry *entry,
-                            struct ms_err *err)
+static int apply_entry(struct log_state *state, const struct log_entry *entry, struct ms_err *err)
 {
     if (entry->index < state->first_index || entry->index > state->last_index + 1) {
         return ms_err_set(err, MS_ECORRUPT, 0,
@@ -29,14 +28,15 @@ static int apply_entry(struct log_state *state, const struct log_entry *entry,
 }
 
 static int verify_checkpoint(const struct log_state *state, const struct log_state *recorded,
-                              struct ms_err *err)
+                             struct ms_err *err)
 {
     /* Compare field by field. memcmp() would break if the struct ever gained padding. */
     if (state->hard_state.term != recorded->hard_state.term ||
         state->hard_state.vote != recorded->hard_state.vote ||
         state->hard_state.commit != recorded->hard_state.commit ||
         state->first_index != recorded->first_index || state->last_index != recorded->last_index ||
-        state->last_term != recorded->last_term || state->compacted_term != recorded->compacted_term ||
+        state->last_term != recorded->last_term ||
+        state->compacted_term != recorded->compacted_term ||
         state->snapshot_index != recorded->snapshot_index ||
         state->snapshot_term != recorded->snapshot_term) {
         return ms_err_set(err, MS_ECORRUPT, 0,
@@ -60,14 +60,16 @@ int wal_state_apply(struct log_state *state, const struct wal_record *record, st
     case WAL_RECORD_CONF:
         return MS_OK;
     case WAL_RECORD_SNAPSHOT:
-        if (record->position.index < state->snapshot_index || record->position.index > state->last_index) {
+        if (record->position.index < state->snapshot_index ||
+            record->position.index > state->last_index) {
             break;
         }
         state->snapshot_index = record->position.index;
         state->snapshot_term = record->position.term;
         return MS_OK;
     case WAL_RECORD_COMPACT:
-        if (record->position.index < state->first_index || record->position.index > state->last_index) {
+        if (record->position.index < state->first_index ||
+            record->position.index > state->last_index) {
             break;
         }
         state->first_index = record->position.index + 1;
@@ -75,7 +77,8 @@ int wal_state_apply(struct log_state *state, const struct wal_record *record, st
         return MS_OK;
     case WAL_RECORD_RESET:
         /* Index UINT64_MAX is rejected because first_index would overflow. */
-        if (record->position.index < state->snapshot_index || record->position.index == UINT64_MAX) {
+        if (record->position.index < state->snapshot_index ||
+            record->position.index == UINT64_MAX) {
             break;
         }
         state->truncations++;
@@ -90,7 +93,8 @@ int wal_state_apply(struct log_state *state, const struct wal_record *record, st
     return ms_err_set(err, MS_ECORRUPT, 0,
                       "record of type %d at index %" PRIu64 " is inconsistent with the log, "
                       "which holds entries %" PRIu64 " to %" PRIu64,
-                      (int)record->type, record->position.index, state->first_index, state->last_index);
+                      (int)record->type, record->position.index, state->first_index,
+                      state->last_index);
 }
 
 void wal_summary_add_entries(struct wal_summary *summary, raft_index first, uint64_t count)
@@ -110,14 +114,15 @@ void wal_summary_add_entries(struct wal_summary *summary, raft_index first, uint
 }
 
 int wal_batch_apply(const struct wal_batch *batch, struct log_state *state,
-                   struct wal_summary *summary, struct ms_err *err)
+                    struct wal_summary *summary, struct ms_err *err)
 {
     struct wal_record record;
     size_t offset = 0;
     int rc;
 
     memset(summary, 0, sizeof(*summary));
-    while ((rc = wal_record_next(batch->payload, batch->payload_bytes, &offset, &record)) == MS_OK) {
+    while ((rc = wal_record_next(batch->payload, batch->payload_bytes, &offset, &record)) ==
+           MS_OK) {
         rc = state != NULL ? wal_state_apply(state, &record, err) : MS_OK;
         if (rc != MS_OK) {
             return rc;
@@ -137,7 +142,8 @@ int wal_batch_apply(const struct wal_batch *batch, struct log_state *state,
     return MS_OK;
 }
 
-static int grow(void **array, size_t *capacity, size_t wanted, size_t element_bytes, struct ms_err *err)
+static int grow(void **array, size_t *capacity, size_t wanted, size_t element_bytes,
+                struct ms_err *err)
 {
     size_t new_capacity = *capacity == 0 ? 64 : *capacity * 2;
     void *grown;
@@ -166,21 +172,23 @@ int wal_index_reserve(struct wal_index *segment_index, struct ms_err *err)
 
     segment_index->locations = places;
     if (rc == MS_OK) {
-        rc = grow(&confs, &segment_index->conf_capacity, segment_index->conf_count + WAL_BATCH_CONFS_MAX,
-                  sizeof(*segment_index->confs), err);
+        rc = grow(&confs, &segment_index->conf_capacity,
+                  segment_index->conf_count + WAL_BATCH_CONFS_MAX, sizeof(*segment_index->confs),
+                  err);
         segment_index->confs = confs;
     }
     return rc;
 }
 
 void wal_index_add(struct wal_index *segment_index, const struct wal_summary *summary,
-                       uint64_t offset)
+                   uint64_t offset)
 {
     uint32_t block = (uint32_t)(offset / WAL_BLOCK_BYTES);
 
     if (summary->lowest != 0) {
         while (segment_index->location_count > 0 &&
-               segment_index->locations[segment_index->location_count - 1].lowest >= summary->lowest) {
+               segment_index->locations[segment_index->location_count - 1].lowest >=
+                   summary->lowest) {
             segment_index->location_count--;
         }
         assert(segment_index->location_count < segment_index->location_capacity);
@@ -248,14 +256,15 @@ static raft_index lowest_after(const struct wal_index *directory, uint32_t block
 }
 
 bool wal_index_find_conf(const struct wal_index *segment_index, raft_index low, raft_index high,
-                             raft_index *index, uint64_t *offset)
+                         raft_index *index, uint64_t *offset)
 {
     bool any = false;
 
     for (size_t i = 0; i < segment_index->conf_count; i++) {
         const struct wal_conf_location *location = &segment_index->confs[i];
 
-        if (location->index >= low && location->index <= high && (!any || location->index >= *index) &&
+        if (location->index >= low && location->index <= high &&
+            (!any || location->index >= *index) &&
             lowest_after(segment_index, location->block) > location->index) {
             *index = location->index;
             *offset = (uint64_t)location->block * WAL_BLOCK_BYTES;

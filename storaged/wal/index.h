@@ -75,7 +75,7 @@ int wal_state_apply(struct log_state *state, const struct wal_record *record, st
  * the state.
  */
 int wal_batch_apply(const struct wal_batch *batch, struct log_state *state,
-                   struct wal_summary *summary, struct ms_err *err);
+                    struct wal_summary *summary, struct ms_err *err);
 
 /*
  * Allocates space for one more batch, so that the next wal_index_add() cannot fail. Returns MS_OK
@@ -85,7 +85,7 @@ int wal_index_reserve(struct wal_index *segment_index, struct ms_err *err);
 
 /* Adds the batch at byte `offset` to the index. Call wal_index_reserve() first. */
 void wal_index_add(struct wal_index *segment_index, const struct wal_summary *summary,
-                       uint64_t offset);
+                   uint64_t offset);
 
 /* Frees the index's memory and leaves the index empty. */
 void wal_index_fini(struct wal_index *segment_index);
@@ -102,6 +102,6 @@ bool wal_index_find(const struct wal_index *segment_index, raft_index index, uin
  * configuration is ignored if its entry was later overwritten. Returns false if there is no match.
  */
 bool wal_index_find_conf(const struct wal_index *segment_index, raft_index low, raft_index high,
-                             raft_index *index, uint64_t *offset);
+                         raft_index *index, uint64_t *offset);
 
 #endif

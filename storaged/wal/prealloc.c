@@ -110,8 +110,8 @@ static void prealloc_retire(struct wal_prealloc *prealloc, uint64_t end)
             /* The segment is already gone, or it will be retired at the next startup. */
             continue;
         }
-        if (prealloc->retired_count < WAL_PREALLOC_RETIRED_MAX && prealloc_may_reuse(prealloc, prealloc->oldest) &&
-            prealloc_size_fits(prealloc, name)) {
+        if (prealloc->retired_count < WAL_PREALLOC_RETIRED_MAX &&
+            prealloc_may_reuse(prealloc, prealloc->oldest) && prealloc_size_fits(prealloc, name)) {
             memcpy(prealloc->retired[prealloc->retired_count++], name, WAL_NAME_BYTES);
         } else {
             (void)unlinkat(prealloc->disk.dir_fd, name, 0);
@@ -136,8 +136,8 @@ struct prealloc_task {
     uint64_t reserve_bytes;
     uint64_t sequence;
     uint64_t segment_bytes;
-    bool needs_segment;    /* True if a segment must be created. */
-    bool was_low; /* True if the previous iteration failed, usually for lack of disk space. */
+    bool needs_segment; /* True if a segment must be created. */
+    bool was_low;       /* True if the previous iteration failed, usually for lack of disk space. */
 };
 
 /*
@@ -146,7 +146,7 @@ struct prealloc_task {
  * MS_ENOSPC if free space is insufficient.
  */
 static int prealloc_ensure_reserve(struct wal_prealloc *prealloc, const struct prealloc_task *task,
-                            struct ms_err *err)
+                                   struct ms_err *err)
 {
     size_t keep = task->needs_segment ? 1 : 0;
     uint64_t min_free = task->reserve_bytes;
@@ -164,7 +164,8 @@ static int prealloc_ensure_reserve(struct wal_prealloc *prealloc, const struct p
     while (disk_dir_free_bytes(prealloc->disk.dir_fd) < min_free) {
         if (prealloc->retired_count <= keep) {
             return ms_err_set(err, MS_ENOSPC, ENOSPC,
-                              "cannot extend the log: %" PRIu64 " bytes of disk space are reserved for "
+                              "cannot extend the log: %" PRIu64
+                              " bytes of disk space are reserved for "
                               "snapshots",
                               task->reserve_bytes);
         }
@@ -174,10 +175,12 @@ static int prealloc_ensure_reserve(struct wal_prealloc *prealloc, const struct p
 }
 
 /* Creates one segment and adds it to the ready list. The caller must not hold the lock. */
-static int prealloc_create_segment(struct wal_prealloc *prealloc, uint64_t sequence, struct ms_err *err)
+static int prealloc_create_segment(struct wal_prealloc *prealloc, uint64_t sequence,
+                                   struct ms_err *err)
 {
     struct wal_header header = {0};
-    const char *retired = prealloc->retired_count > 0 ? prealloc->retired[prealloc->retired_count - 1] : NULL;
+    const char *retired =
+        prealloc->retired_count > 0 ? prealloc->retired[prealloc->retired_count - 1] : NULL;
     int rc = wal_segment_create(&prealloc->disk, sequence, retired, &header, err);
 
     if (retired != NULL) {
@@ -277,7 +280,8 @@ static void *prealloc_run(void *arg)
         rc = prealloc_work(prealloc, &task);
         (void)pthread_mutex_lock(&prealloc->lock);
         if (!prealloc->stop && task.release_end == prealloc->release_end &&
-            task.reserve_bytes == prealloc->reserve_bytes && (rc != MS_OK || !prealloc_needs_segment(prealloc))) {
+            task.reserve_bytes == prealloc->reserve_bytes &&
+            (rc != MS_OK || !prealloc_needs_segment(prealloc))) {
             prealloc_wait(prealloc, rc != MS_OK);
         }
     }
@@ -286,7 +290,7 @@ static void *prealloc_run(void *arg)
 }
 
 int wal_prealloc_create(const struct wal_prealloc_options *options, struct wal_prealloc **out,
-                     struct ms_err *err)
+                        struct ms_err *err)
 {
     struct wal_prealloc *prealloc = calloc(1, sizeof(*prealloc));
     pthread_condattr_t attributes;
@@ -294,7 +298,8 @@ int wal_prealloc_create(const struct wal_prealloc_options *options, struct wal_p
 
     assert(options->ready_count <= WAL_PREALLOC_READY_MAX);
     if (prealloc == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for WAL segment preallocation");
+        return ms_err_set(err, MS_ENOMEM, 0,
+                          "cannot allocate memory for WAL segment preallocation");
     }
     prealloc->disk = options->disk;
     prealloc->segment_bytes = options->disk.segment_bytes;
@@ -307,7 +312,8 @@ int wal_prealloc_create(const struct wal_prealloc_options *options, struct wal_p
     }
     prealloc->event_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     if (prealloc->event_fd < 0) {
-        int rc = ms_err_set(err, MS_EIO, errno, "cannot create an eventfd for WAL segment preallocation");
+        int rc = ms_err_set(err, MS_EIO, errno,
+                            "cannot create an eventfd for WAL segment preallocation");
 
         free(prealloc);
         return rc;
@@ -319,7 +325,8 @@ int wal_prealloc_create(const struct wal_prealloc_options *options, struct wal_p
     (void)pthread_condattr_destroy(&attributes);
     failed = pthread_create(&prealloc->thread, NULL, prealloc_run, prealloc);
     if (failed != 0) {
-        int rc = ms_err_set(err, MS_ENOMEM, failed, "cannot start the WAL segment preallocation thread");
+        int rc =
+            ms_err_set(err, MS_ENOMEM, failed, "cannot start the WAL segment preallocation thread");
 
         (void)pthread_cond_destroy(&prealloc->changed);
         (void)pthread_mutex_destroy(&prealloc->lock);
@@ -355,7 +362,8 @@ int wal_prealloc_take(struct wal_prealloc *prealloc, struct wal_header *out)
     if (prealloc->ready_count > 0) {
         *out = prealloc->ready[0];
         prealloc->ready_count--;
-        memmove(prealloc->ready, prealloc->ready + 1, prealloc->ready_count * sizeof(prealloc->ready[0]));
+        memmove(prealloc->ready, prealloc->ready + 1,
+                prealloc->ready_count * sizeof(prealloc->ready[0]));
         (void)pthread_cond_broadcast(&prealloc->changed);
         rc = MS_OK;
     }

@@ -31,15 +31,15 @@ struct wal_prealloc;
 
 struct wal_prealloc_options {
     struct wal_disk disk;
-    uint64_t next_sequence;         /* Sequence number of the first segment to create. */
-    uint64_t oldest;                /* Lowest sequence number of any segment on disk. */
+    uint64_t next_sequence; /* Sequence number of the first segment to create. */
+    uint64_t oldest;        /* Lowest sequence number of any segment on disk. */
     /*
      * Unused segments found at startup, in ascending order and below next_sequence. The array is
      * copied.
      */
     const struct wal_header *ready;
-    size_t ready_count;             /* At most WAL_PREALLOC_READY_MAX. */
-    uint64_t reserve_bytes;         /* See wal_prealloc_reserve(). */
+    size_t ready_count;     /* At most WAL_PREALLOC_READY_MAX. */
+    uint64_t reserve_bytes; /* See wal_prealloc_reserve(). */
 };
 
 /*
@@ -47,7 +47,7 @@ struct wal_prealloc_options {
  * MS_ENOMEM or MS_EIO on failure.
  */
 int wal_prealloc_create(const struct wal_prealloc_options *options, struct wal_prealloc **out,
-                     struct ms_err *err);
+                        struct ms_err *err);
 
 /*
  * Waits for the thread to finish its current file, then stops the thread and frees `prealloc`,

@@ -40,7 +40,8 @@ static int window_grow(struct wal_window *window, size_t len_bytes, struct ms_er
     }
     data = malloc(capacity);
     if (data == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate %zu bytes to read a segment", capacity);
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate %zu bytes to read a segment",
+                          capacity);
     }
     free(window->data);
     window->data = data;

@@ -101,7 +101,7 @@ static int segment_write_header(const struct wal_disk *disk, int fd,
 }
 
 int wal_segment_create(const struct wal_disk *disk, uint64_t sequence, const char *recycle,
-                     struct wal_header *out, struct ms_err *err)
+                       struct wal_header *out, struct ms_err *err)
 {
     const char *name = recycle != NULL ? recycle : WAL_NEW_NAME;
     int create = recycle != NULL ? 0 : O_CREAT | O_TRUNC;
@@ -135,8 +135,8 @@ int wal_segment_create(const struct wal_disk *disk, uint64_t sequence, const cha
         int failed = disk->io->allocate(disk->io->ctx, fd, (off_t)disk->segment_bytes);
 
         if (failed != 0) {
-            rc = ms_err_set(err, disk_io_status(failed), failed, "cannot reserve %" PRIu64 " bytes for %s",
-                            disk->segment_bytes, final);
+            rc = ms_err_set(err, disk_io_status(failed), failed,
+                            "cannot reserve %" PRIu64 " bytes for %s", disk->segment_bytes, final);
             goto out;
         }
         rc = segment_fill(disk, fd, 0, disk->segment_bytes, final, err);
@@ -169,7 +169,7 @@ out:
 }
 
 int wal_segment_retire(const struct wal_disk *disk, uint64_t sequence, char name[WAL_NAME_BYTES],
-                        struct ms_err *err)
+                       struct ms_err *err)
 {
     char from[WAL_NAME_BYTES];
 
@@ -215,7 +215,7 @@ int wal_segment_open_read(const struct wal_disk *disk, uint64_t sequence, int *o
 }
 
 int wal_segment_zero_fill(const struct wal_disk *disk, int fd, const struct wal_header *header,
-                       uint64_t from_offset, struct ms_err *err)
+                          uint64_t from_offset, struct ms_err *err)
 {
     char name[WAL_NAME_BYTES];
 

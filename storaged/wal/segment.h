@@ -46,14 +46,14 @@ bool wal_segment_is_temporary(const char *name);
  * remains. Returns MS_ENOSPC if the disk is full.
  */
 int wal_segment_create(const struct wal_disk *disk, uint64_t sequence, const char *recycle,
-                     struct wal_header *out, struct ms_err *err);
+                       struct wal_header *out, struct ms_err *err);
 
 /*
  * Retires a segment that is no longer needed: renames the file for later recycling and stores the
  * new name in `name`. Returns MS_ENOENT if the segment does not exist.
  */
 int wal_segment_retire(const struct wal_disk *disk, uint64_t sequence, char name[WAL_NAME_BYTES],
-                        struct ms_err *err);
+                       struct ms_err *err);
 
 /* Opens a segment for durable writes. The caller owns *out_fd. */
 int wal_segment_open_write(const struct wal_disk *disk, uint64_t sequence, int *out_fd,
@@ -71,6 +71,6 @@ int wal_segment_open_read(const struct wal_disk *disk, uint64_t sequence, int *o
  * truncated file. `fd` must be open for durable writes. Returns MS_ENOSPC or MS_EIO on failure.
  */
 int wal_segment_zero_fill(const struct wal_disk *disk, int fd, const struct wal_header *header,
-                       uint64_t from_offset, struct ms_err *err);
+                          uint64_t from_offset, struct ms_err *err);
 
 #endif

@@ -15,7 +15,7 @@
 #include "storaged/wal/scan.h"
 
 int wal_segment_file_error(const struct wal_segment_file *file, int status, uint64_t offset,
-                    const struct ms_err *inner, struct ms_err *err)
+                           const struct ms_err *inner, struct ms_err *err)
 {
     return wal_segment_error(err, status, file->header.sequence, offset, inner->text);
 }
@@ -25,8 +25,8 @@ int wal_segment_list_open_dir(const char *path, int *out_fd, struct ms_err *err)
     int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
     if (fd < 0) {
-        return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EIO, errno, "cannot open directory %s",
-                          path);
+        return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EIO, errno,
+                          "cannot open directory %s", path);
     }
     *out_fd = fd;
     return MS_OK;
@@ -74,7 +74,8 @@ static int list_directory(struct wal_segment_list *list, const char *path, struc
             continue;
         }
         if (!wal_segment_name_parse(name, &sequence)) {
-            rc = ms_err_set(err, MS_EINVAL, 0, "unexpected file %s/%s in the WAL directory", path, name);
+            rc = ms_err_set(err, MS_EINVAL, 0, "unexpected file %s/%s in the WAL directory", path,
+                            name);
         } else {
             rc = list_add(list, sequence, err);
         }
@@ -90,7 +91,8 @@ static int list_directory(struct wal_segment_list *list, const char *path, struc
 }
 
 /* Reads the segment's checkpoint record and sets file->used if the record is present. */
-static int read_checkpoint(struct wal_segment_file *file, struct wal_window *window, struct ms_err *err)
+static int read_checkpoint(struct wal_segment_file *file, struct wal_window *window,
+                           struct ms_err *err)
 {
     struct ms_err inner = {.status = MS_OK};
     struct wal_batch batch;
@@ -117,7 +119,8 @@ static int read_checkpoint(struct wal_segment_file *file, struct wal_window *win
     return MS_OK;
 }
 
-static int read_first_blocks(const struct wal_disk *disk, struct wal_segment_file *file, struct ms_err *err)
+static int read_first_blocks(const struct wal_disk *disk, struct wal_segment_file *file,
+                             struct ms_err *err)
 {
     struct ms_err inner = {.status = MS_OK};
     uint64_t sequence = file->header.sequence;
@@ -141,7 +144,8 @@ static int read_first_blocks(const struct wal_disk *disk, struct wal_segment_fil
         rc = wal_window_get(&window, 0, WAL_BLOCK_BYTES, &block, &inner);
     }
     if (rc == MS_OK && window.file_bytes < WAL_BLOCK_BYTES) {
-        rc = ms_err_set(&inner, MS_ECORRUPT, 0, "the file is too short to hold a segment header (%ju bytes)",
+        rc = ms_err_set(&inner, MS_ECORRUPT, 0,
+                        "the file is too short to hold a segment header (%ju bytes)",
                         (uintmax_t)window.file_bytes);
     }
     if (rc == MS_OK) {
@@ -149,7 +153,8 @@ static int read_first_blocks(const struct wal_disk *disk, struct wal_segment_fil
     }
     if (rc == MS_OK && file->header.sequence != sequence) {
         file->header.sequence = sequence;
-        rc = ms_err_set(&inner, MS_ECORRUPT, 0, "the sequence number in the header does not match the file name");
+        rc = ms_err_set(&inner, MS_ECORRUPT, 0,
+                        "the sequence number in the header does not match the file name");
     }
     if (rc != MS_OK) {
         rc = wal_segment_file_error(file, rc, 0, &inner, err);
@@ -162,8 +167,8 @@ static int read_first_blocks(const struct wal_disk *disk, struct wal_segment_fil
     return rc;
 }
 
-int wal_segment_list_read(const struct wal_disk *disk, const char *path, struct wal_segment_list *list,
-                   struct ms_err *err)
+int wal_segment_list_read(const struct wal_disk *disk, const char *path,
+                          struct wal_segment_list *list, struct ms_err *err)
 {
     int rc = list_directory(list, path, err);
 

@@ -40,8 +40,8 @@ int wal_segment_list_open_dir(const char *path, int *out_fd, struct ms_err *err)
  * unsupported format, and MS_ECORRUPT for a corrupt header or checkpoint record. `err` includes the
  * file name. The caller must free the list even on failure.
  */
-int wal_segment_list_read(const struct wal_disk *disk, const char *path, struct wal_segment_list *list,
-                   struct ms_err *err);
+int wal_segment_list_read(const struct wal_disk *disk, const char *path,
+                          struct wal_segment_list *list, struct ms_err *err);
 
 /* Frees the list's array and leaves the list empty. */
 void wal_segment_list_free(struct wal_segment_list *list);
@@ -51,6 +51,6 @@ void wal_segment_list_free(struct wal_segment_list *list);
  * `status`.
  */
 int wal_segment_file_error(const struct wal_segment_file *file, int status, uint64_t offset,
-                    const struct ms_err *inner, struct ms_err *err);
+                           const struct ms_err *inner, struct ms_err *err);
 
 #endif

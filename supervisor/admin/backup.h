@@ -32,6 +32,6 @@ int admin_backup_parse(const char *const *arguments, size_t count, struct admin_
  * NULL if out of memory.
  */
 char *admin_backup_response(const struct admin_request *request,
-                          const struct ms_control_snapshot_taken *taken);
+                            const struct ms_control_snapshot_taken *taken);
 
 #endif

@@ -70,7 +70,8 @@ int admin_command_parse(char *line, size_t len_bytes, struct admin_command *out,
         unsigned char byte = (unsigned char)line[i];
 
         if ((byte < ' ' && byte != '\t') || byte > '~') {
-            return ms_err_set(err, MS_EINVAL, 0, "a command must contain only printable ASCII characters");
+            return ms_err_set(err, MS_EINVAL, 0,
+                              "a command must contain only printable ASCII characters");
         }
     }
     while ((word = strsep(&rest, " \t")) != NULL) {
@@ -82,7 +83,8 @@ int admin_command_parse(char *line, size_t len_bytes, struct admin_command *out,
             continue;
         }
         if (command.word_count == ADMIN_WORDS_MAX) {
-            return ms_err_set(err, MS_EINVAL, 0, "too many arguments (maximum %d words)", ADMIN_WORDS_MAX);
+            return ms_err_set(err, MS_EINVAL, 0, "too many arguments (maximum %d words)",
+                              ADMIN_WORDS_MAX);
         }
         command.words[command.word_count++] = word;
     }

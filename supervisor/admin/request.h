@@ -23,7 +23,7 @@ struct admin_request {
     bool json;                               /* True if the response should be JSON. */
     struct ms_control_member_request member; /* The sender sets the request id and the deadline. */
     /* The following fields apply to backups. */
-    bool local;                             /* If true, back up this node's data without contacting the leader. */
+    bool local; /* If true, back up this node's data without contacting the leader. */
     /* Absolute path, or "" to send the client a descriptor. */
     char backup_file[MS_CONFIG_PATH_BYTES];
 };

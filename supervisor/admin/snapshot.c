@@ -19,10 +19,10 @@
 #include "supervisor/admin/private.h"
 
 struct backup_copy {
-    uv_work_t work;              /* Must be first, because callbacks cast its address to the enclosing struct. */
+    uv_work_t work; /* Must be first, because callbacks cast its address to the enclosing struct. */
     /* ThreadSanitizer annotation for passing the struct between threads. */
     struct ms_tsan_sync handoff;
-    struct client *client;       /* NULL after the client has disconnected. */
+    struct client *client; /* NULL after the client has disconnected. */
     atomic_bool canceled;
     int fd; /* Snapshot descriptor, owned by this struct. */
     struct ms_control_snapshot_taken taken;
@@ -86,9 +86,8 @@ void admin_snapshot_begin(struct client *client)
 
 static void reject_without_leader(struct client *client)
 {
-    admin_reply_error(client,
-                      "cannot get the commit index: no leader is available; use --local to "
-                      "back up this node's data");
+    admin_reply_error(client, "cannot get the commit index: no leader is available; use --local to "
+                              "back up this node's data");
 }
 
 void admin_snapshot_expire(struct client *client)
@@ -148,12 +147,14 @@ static void reply_error_to_all(struct admin *admin, enum admin_snapshot_stage st
 
 void admin_snapshot_raftd_lost(struct admin *admin)
 {
-    reply_error_to_all(admin, SNAPSHOT_INDEX, "raftd died during the request; nothing was written, try again");
+    reply_error_to_all(admin, SNAPSHOT_INDEX,
+                       "raftd died during the request; nothing was written, try again");
 }
 
 void admin_on_storaged_lost(struct admin *admin)
 {
-    reply_error_to_all(admin, SNAPSHOT_TAKE, "storaged died during the request; nothing was written, try again");
+    reply_error_to_all(admin, SNAPSHOT_TAKE,
+                       "storaged died during the request; nothing was written, try again");
 }
 
 /* ---- passing a descriptor to the client ----------------------------------------------------- */

@@ -65,7 +65,8 @@ static void print_commands(void)
         }
         (void)printf("_metastore_words['metastorectl %s']+='", name);
         if (subcommand != NULL) {
-            (void)printf(" %s'\n_metastore_words['metastorectl %s %s']='", subcommand, name, subcommand);
+            (void)printf(" %s'\n_metastore_words['metastorectl %s %s']='", subcommand, name,
+                         subcommand);
         }
         print_flags(command->syntax.options);
     }
@@ -91,7 +92,8 @@ static void print_node_options(void)
     for (size_t i = 0; (option = ms_option_at(i)) != NULL; i++) {
         if ((option->traits & MS_OPTION_HIDDEN) == 0) {
             (void)printf("_metastore_words[metastore]+=' --%s'\n", option->name);
-            (void)printf("_metastore_shapes['metastore --%s']='%s'\n", option->name, option->metavar);
+            (void)printf("_metastore_shapes['metastore --%s']='%s'\n", option->name,
+                         option->metavar);
         }
     }
 }

@@ -79,13 +79,14 @@ static void print_command(const struct ctl_command *command)
 int ctl_manual(const struct arguments *arguments)
 {
     (void)arguments;
-    (void)puts(".TH METASTORECTL 1 \"\" \"metastore " MS_VERSION "\"\n.nh\n.ad l\n.SH NAME\nmetastorectl \\- command-line client for "
-                                                                 "metastore\n.SH SYNOPSIS\n.B metastorectl\n.RI [ OPTIONS \"] \" COMMAND\n.SH "
-                                                                 "DESCRIPTION\nmetastorectl reads and writes keys and administers metastore "
-                                                                 "nodes.\nBy default, it connects to a node that runs with default settings "
-                                                                 "in the\nworking directory, or else to the installed service. If an endpoint "
-                                                                 "fails, data\ncommands try the next endpoint, but they never apply a write "
-                                                                 "twice.\n.SH COMMANDS");
+    (void)puts(".TH METASTORECTL 1 \"\" \"metastore " MS_VERSION
+               "\"\n.nh\n.ad l\n.SH NAME\nmetastorectl \\- command-line client for "
+               "metastore\n.SH SYNOPSIS\n.B metastorectl\n.RI [ OPTIONS \"] \" COMMAND\n.SH "
+               "DESCRIPTION\nmetastorectl reads and writes keys and administers metastore "
+               "nodes.\nBy default, it connects to a node that runs with default settings "
+               "in the\nworking directory, or else to the installed service. If an endpoint "
+               "fails, data\ncommands try the next endpoint, but they never apply a write "
+               "twice.\n.SH COMMANDS");
     for (const struct ctl_command *command = ctl_commands; command->syntax.name != NULL;
          command++) {
         print_command(command);

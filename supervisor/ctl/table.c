@@ -2,19 +2,19 @@
 
 #include <string.h>
 
+#include "supervisor/ctl/admin/commands.h"
 #include "supervisor/ctl/copy/commands.h"
 #include "supervisor/ctl/keys/commands.h"
 #include "supervisor/ctl/manual.h"
-#include "supervisor/ctl/admin/commands.h"
 
-#define ANY        ARGUMENTS_MAX
-#define READ_OPTIONS    (OPTIONS_DATA | OPTION(REVISION) | OPTION(LOCAL))
+#define ANY          ARGUMENTS_MAX
+#define READ_OPTIONS (OPTIONS_DATA | OPTION(REVISION) | OPTION(LOCAL))
 #define LOCK_OPTIONS (OPTIONS_DATA | OPTION(TTL) | OPTION(WAIT))
 
 /* The node validates the arguments of admin commands, so any number is accepted here. */
 #define ADMIN_COMMAND(name, subcommand, min, max, usage, help, function)           \
     {{name, subcommand, 0, ANY, usage, .options = OPTIONS_NODE | OPTION(LEARNER)}, \
-     help,                                                                   \
+     help,                                                                         \
      .run = ctl_admin},
 
 const struct ctl_command ctl_commands[] = {

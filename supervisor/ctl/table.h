@@ -5,8 +5,8 @@
 #ifndef METASTORE_SUPERVISOR_CTL_TABLE_H
 #define METASTORE_SUPERVISOR_CTL_TABLE_H
 
-#include "supervisor/ctl/keys/command_context.h"
 #include "supervisor/ctl/cli/arguments.h"
+#include "supervisor/ctl/keys/command_context.h"
 
 /* One command or subcommand. Rows with the same name must be adjacent in the table. */
 struct ctl_command {
@@ -14,7 +14,7 @@ struct ctl_command {
     const char *summary;
     /* Long help, or NULL. Each line ends in a newline, and examples are indented. */
     const char *details;
-    data_command_fn *run_data;       /* Handler of a data command, or NULL. */
+    data_command_fn *run_data; /* Handler of a data command, or NULL. */
     /* Handler of any other command. Returns the exit status. */
     int (*run)(const struct arguments *arguments);
 };

@@ -75,8 +75,9 @@ int cluster_key_read(const char *path, uint8_t key[static MS_CLUSTER_KEY_BYTES],
     }
     rc = decode(text, (size_t)len, decoded);
     if (rc != MS_OK) {
-        rc = ms_err_set(err, rc, 0, "cluster key file %s must contain exactly %d bytes or %d hex digits",
-                        path, MS_CLUSTER_KEY_BYTES, HEX_BYTES);
+        rc = ms_err_set(err, rc, 0,
+                        "cluster key file %s must contain exactly %d bytes or %d hex digits", path,
+                        MS_CLUSTER_KEY_BYTES, HEX_BYTES);
         goto out;
     }
     memcpy(key, decoded, sizeof(decoded));

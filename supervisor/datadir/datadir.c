@@ -221,7 +221,8 @@ static int write_identity(const struct datadir *datadir, const struct ms_config 
     fd = openat(dir_fd, IDENTITY_TEMP, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW,
                 FILE_MODE);
     if (fd < 0) {
-        return ms_err_set(err, MS_EIO, errno, "cannot create %s/%s", config->node_dir, IDENTITY_TEMP);
+        return ms_err_set(err, MS_EIO, errno, "cannot create %s/%s", config->node_dir,
+                          IDENTITY_TEMP);
     }
     if (!ms_file_write_at(fd, text, (size_t)len, 0) || fsync(fd) != 0) {
         rc = ms_err_set(err, MS_EIO, errno, "cannot write %s/%s", config->node_dir, IDENTITY_TEMP);
@@ -245,8 +246,8 @@ static int read_identity(int dir_fd, const char *node_dir, char text[static IDEN
 
     fd = ms_file_open(dir_fd, IDENTITY_NAME, O_RDONLY | O_NOFOLLOW);
     if (fd < 0) {
-        return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EIO, errno, "cannot open %s/%s", node_dir,
-                          IDENTITY_NAME);
+        return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EIO, errno, "cannot open %s/%s",
+                          node_dir, IDENTITY_NAME);
     }
     len = ms_file_read_at(fd, text, IDENTITY_BYTES_MAX, 0);
     if (len < 0) {
@@ -335,8 +336,8 @@ static int parse_identity(char *text, const char *node_dir, struct identity *out
     if (out->format != IDENTITY_FORMAT) {
         return ms_err_set(err, MS_ECORRUPT, 0,
                           "%s/%s has format %" PRIu64 ", but this version supports only format "
-                          "%d", node_dir,
-                          IDENTITY_NAME, out->format, IDENTITY_FORMAT);
+                          "%d",
+                          node_dir, IDENTITY_NAME, out->format, IDENTITY_FORMAT);
     }
     if (out->id == 0 || out->data_id == 0 || out->storage[0] == '\0' || out->raft_log[0] == '\0') {
         return ms_err_set(err, MS_ECORRUPT, 0, "%s/%s is incomplete", node_dir, IDENTITY_NAME);
@@ -448,9 +449,9 @@ static int share_lock(int dir_fd, const char *node_dir, int *out, struct ms_err 
 
     *out = -1;
     if (fd < 0) {
-        return errno == ENOENT
-                   ? MS_OK
-                   : ms_err_set(err, MS_EIO, errno, "data dir %s: cannot open %s", node_dir, LOCK_NAME);
+        return errno == ENOENT ? MS_OK
+                               : ms_err_set(err, MS_EIO, errno, "data dir %s: cannot open %s",
+                                            node_dir, LOCK_NAME);
     }
     if (flock(fd, LOCK_SH | LOCK_NB) == 0) {
         *out = fd;
@@ -493,8 +494,8 @@ int datadir_inspect(const char *node_dir, struct datadir_info *out, struct ms_er
     int rc;
 
     if (dir_fd < 0) {
-        return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EIO, errno, "cannot open data dir %s",
-                          node_dir);
+        return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EIO, errno,
+                          "cannot open data dir %s", node_dir);
     }
     rc = share_lock(dir_fd, node_dir, &info.lock_fd, err);
     if (rc == MS_OK) {

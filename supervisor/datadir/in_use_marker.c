@@ -5,7 +5,7 @@
 #include "common/log.h"
 
 void in_use_marker_init(struct in_use_marker *marker, uv_loop_t *loop, struct datadir *datadir,
-                    const struct ms_config *config)
+                        const struct ms_config *config)
 {
     memset(marker, 0, sizeof(*marker));
     marker->loop = loop;

@@ -21,15 +21,15 @@
 
 /* The event loop thread owns all fields, except status and err while a write is running. */
 struct in_use_marker {
-    uv_work_t work;              /* Must be first, because callbacks cast its address to the enclosing struct. */
-    uv_loop_t *loop;             /* Borrowed. */
-    struct datadir *datadir;     /* Borrowed. */
+    uv_work_t work; /* Must be first, because callbacks cast its address to the enclosing struct. */
+    uv_loop_t *loop;         /* Borrowed. */
+    struct datadir *datadir; /* Borrowed. */
     /* A private copy, because a reload may change the original during a write. */
     struct ms_config config;
     /* ThreadSanitizer annotation for passing the struct between threads. */
     struct ms_tsan_sync handoff;
     bool running;
-    bool closing;     /* True once no new background write may start. */
+    bool closing;        /* True once no new background write may start. */
     bool failure_logged; /* True if the current failure has already been logged. */
     int status;
     struct ms_err err;
@@ -37,7 +37,7 @@ struct in_use_marker {
 
 /* Initializes the marker and copies config. loop and datadir must outlive the marker. */
 void in_use_marker_init(struct in_use_marker *marker, uv_loop_t *loop, struct datadir *datadir,
-                    const struct ms_config *config);
+                        const struct ms_config *config);
 
 /*
  * Starts writing the marker in the background, unless it is already written or being written. Call

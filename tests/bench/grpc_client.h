@@ -65,11 +65,12 @@ static inline void grpc_consume(struct grpc_bytes *bytes, size_t used_bytes)
 
 /* nghttp2 callback that supplies the next request bytes of a call. */
 static inline ssize_t grpc_on_read_source(nghttp2_session *session, int32_t id, uint8_t *buf,
-                                     size_t capacity_bytes, uint32_t *flags,
-                                     nghttp2_data_source *source, void *ctx)
+                                          size_t capacity_bytes, uint32_t *flags,
+                                          nghttp2_data_source *source, void *ctx)
 {
     struct grpc_call *call = source->ptr;
-    const size_t len_bytes = call->out.len_bytes < capacity_bytes ? call->out.len_bytes : capacity_bytes;
+    const size_t len_bytes =
+        call->out.len_bytes < capacity_bytes ? call->out.len_bytes : capacity_bytes;
 
     (void)session, (void)id, (void)ctx;
     if (len_bytes == 0) {
@@ -171,7 +172,8 @@ static inline struct grpc_call *grpc_begin(size_t connection, enum v3_call_id id
                                            void (*on_response)(struct grpc_call *, const void *))
 {
     struct grpc_call *call = malloc(sizeof(*call));
-    const nghttp2_data_provider provider = {.source.ptr = call, .read_callback = grpc_on_read_source};
+    const nghttp2_data_provider provider = {.source.ptr = call,
+                                            .read_callback = grpc_on_read_source};
     const nghttp2_nv fields[] = {grpc_field(":method", "POST"),
                                  grpc_field(":scheme", "http"),
                                  grpc_field(":path", v3_calls[id].grpc_path),

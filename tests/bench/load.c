@@ -80,7 +80,8 @@ static int open_connection(struct connection *connection, uint16_t port)
  */
 static int read_response(struct connection *connection)
 {
-    ssize_t got = recv(connection->fd, connection->reply + connection->have, REPLY_BYTES - 1 - connection->have, 0);
+    ssize_t got = recv(connection->fd, connection->reply + connection->have,
+                       REPLY_BYTES - 1 - connection->have, 0);
 
     if (got <= 0) {
         return -1;
@@ -135,7 +136,8 @@ int main(int argc, char **argv)
             struct connection *connection = events[i].data.ptr;
             int response = read_response(connection);
 
-            if (response < 0 || (response > 0 && sent < count && send_next(connection, sent++, count) != 0)) {
+            if (response < 0 ||
+                (response > 0 && sent < count && send_next(connection, sent++, count) != 0)) {
                 (void)fprintf(stderr, "load: failed after %" PRIu64 " keys\n", completed);
                 return 1;
             }

@@ -94,7 +94,8 @@ static int send_due(struct run *run)
  */
 static int read_response(struct connection *connection)
 {
-    ssize_t got = recv(connection->fd, connection->reply + connection->have, REPLY_BYTES - 1 - connection->have, 0);
+    ssize_t got = recv(connection->fd, connection->reply + connection->have,
+                       REPLY_BYTES - 1 - connection->have, 0);
     const char *length;
     const char *end;
 

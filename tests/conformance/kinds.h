@@ -13,7 +13,7 @@
 struct raft_change; /* Defined in raftd/core/raft.h. */
 
 struct kind {
-    const char *name;            /* Also the name of the directory that holds these scripts. */
+    const char *name; /* Also the name of the directory that holds these scripts. */
     /* NULL-terminated list of the commands that identify this kind. Empty for the default kind. */
     const char *const *commands;
     void *(*create)(uint64_t seed);

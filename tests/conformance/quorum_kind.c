@@ -32,8 +32,7 @@ static int fail(char *error, const char *what, const char *text)
 
 /* ---- arguments ---- */
 
-static int add_voter(struct query *query, struct raft_ids *half, const char *text,
-                     char *error)
+static int add_voter(struct query *query, struct raft_ids *half, const char *text, char *error)
 {
     uint64_t id;
 
@@ -184,8 +183,7 @@ static void print_table(const struct query *query, struct buffer *out)
 
 static void print_committed(const struct query *query, struct buffer *out)
 {
-    raft_index index =
-        quorum_joint_committed(&query->incoming, &query->outgoing, acked, query);
+    raft_index index = quorum_joint_committed(&query->incoming, &query->outgoing, acked, query);
 
     print_table(query, out);
     if (index == UINT64_MAX) {
@@ -203,9 +201,8 @@ static void print_vote(const struct query *query, struct buffer *out)
         [QUORUM_LOST] = "VoteLost",
     };
 
-    buffer_add(
-        out, "%s\n",
-        names[quorum_joint_tally(&query->incoming, &query->outgoing, voted, query)]);
+    buffer_add(out, "%s\n",
+               names[quorum_joint_tally(&query->incoming, &query->outgoing, voted, query)]);
 }
 
 static void *quorum_create(uint64_t seed)

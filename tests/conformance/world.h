@@ -40,7 +40,7 @@ struct world {
     struct world_queue in_flight;
     int level; /* An enum raft_log_level or enum world_level. */
     uint64_t seed;
-    struct buffer *out;             /* The current output buffer. */
+    struct buffer *out; /* The current output buffer. */
     /* The current command's error, which is part of its output. Empty if none. */
     char error[WORLD_ERROR_BYTES];
     /* The reason that the script was aborted. Empty if it can continue. */

@@ -91,12 +91,12 @@ static struct history_request draw_request(struct session *session)
 }
 
 static void handle_response(struct session *session, const struct history_request *request,
-                        const struct reply *reply)
+                            const struct reply *reply)
 {
     struct cluster_clients *shared = session->client->shared;
     uint64_t which = request->key % CLUSTER_CLIENT_KEYS;
     bool is_definite = reply->status == 200 || reply->status == 204 || reply->status == 404 ||
-                      reply->status == 412;
+                       reply->status == 412;
 
     if (is_definite) {
         if (request->kind != LIN_GET) {
@@ -152,7 +152,8 @@ void cluster_client_start(struct cluster_client *client, struct cluster_clients 
     client->number = number;
     client->random = seed;
     history_init(&client->history);
-    check_that(pthread_create(&client->thread, NULL, run, client) == 0, "cannot start a client thread");
+    check_that(pthread_create(&client->thread, NULL, run, client) == 0,
+               "cannot start a client thread");
 }
 
 void cluster_client_join(struct cluster_client *client)

@@ -26,7 +26,7 @@ enum {
 struct cluster_clients {
     const struct cluster *cluster;
     _Atomic bool stopping;
-    _Atomic uint64_t generation;            /* Selects the set of keys in use. */
+    _Atomic uint64_t generation;                /* Selects the set of keys in use. */
     _Atomic bool is_serving[CLUSTER_NODES_MAX]; /* Nodes that clients may send requests to. */
     /* Writes with a definite outcome, summed over all clients. */
     _Atomic uint64_t completed_writes;

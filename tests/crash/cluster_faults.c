@@ -157,7 +157,7 @@ static void cut_direction(struct cluster *cluster, size_t position, bool inward,
     for (size_t other = 0; other < cluster->node_count; other++) {
         if (other != position) {
             cluster_network_cut_one_way(&cluster->network, inward ? other : position,
-                                    inward ? position : other, cut);
+                                        inward ? position : other, cut);
         }
     }
 }
@@ -243,7 +243,8 @@ static void end_fault(struct faults *faults, size_t position)
         break;
     case FAULT_DROP_INBOUND:
     case FAULT_DROP_OUTBOUND:
-        cut_direction(cluster, position, faults->nodes[position].fault == FAULT_DROP_INBOUND, false);
+        cut_direction(cluster, position, faults->nodes[position].fault == FAULT_DROP_INBOUND,
+                      false);
         break;
     case FAULT_NONE:
     case FAULT_KILL_RAFTD:

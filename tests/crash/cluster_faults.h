@@ -52,8 +52,8 @@ struct faults {
     uint64_t removed;
     /* Membership changes that succeeded without healing faults first. */
     uint64_t changed_during_faults;
-    uint64_t transfers;     /* Leadership transfers requested. */
-    int transfer_fd;        /* Admin connection of the last transfer request, or -1. */
+    uint64_t transfers; /* Leadership transfers requested. */
+    int transfer_fd;    /* Admin connection of the last transfer request, or -1. */
 };
 
 /* Initializes fault injection. All initial members must be running. */

@@ -20,7 +20,7 @@ enum {
 
 /* Sends one request to node `at` and returns the HTTP status. */
 static int send_request(const struct cluster_clients *clients, size_t at, const char *method,
-               const char *path, const char *body, char *text, size_t text_bytes)
+                        const char *path, const char *body, char *text, size_t text_bytes)
 {
     struct connection connection;
     struct reply reply;
@@ -75,7 +75,7 @@ bool cluster_members_try(const struct cluster_clients *clients, size_t at, size_
 
     (void)snprintf(path, sizeof(path), "/%" PRIu64, node->id);
     return send_request(clients, at, add ? "POST" : "DELETE", path, add ? node->peer_url : "", text,
-               sizeof(text)) == 204;
+                        sizeof(text)) == 204;
 }
 
 void cluster_members_add(const struct cluster_clients *clients, size_t position)

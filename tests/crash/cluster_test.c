@@ -212,7 +212,8 @@ static void wait_until_states_agree(void)
     size_t members = 0;
 
     while (!states_agree(&members)) {
-        check_that(ms_clock_now().ns < end.ns, "timed out waiting for the members to have the same state");
+        check_that(ms_clock_now().ns < end.ns,
+                   "timed out waiting for the members to have the same state");
         pause_a_little();
     }
     (void)printf("all %zu members hold the same keys, values and revisions\n", members);
@@ -262,7 +263,8 @@ static bool run(size_t initial_members, bool mixed, unsigned seconds, uint64_t s
     faults_fini(&faults);
     (void)printf("%zu clients: %" PRIu64 " writes completed, %" PRIu64 " requests rejected or "
                  "without a response\n",
-                 count, atomic_load(&clients.completed_writes), atomic_load(&clients.failed_requests));
+                 count, atomic_load(&clients.completed_writes),
+                 atomic_load(&clients.failed_requests));
     read_all(&history);
     good = history_verify(&history);
     wait_until_states_agree();

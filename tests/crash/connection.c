@@ -128,7 +128,8 @@ static int read_response(struct connection *connection, struct reply *reply)
     }
 
     reply->responded_ns = ms_clock_now().ns;
-    check_that(sscanf(buffer, "HTTP/1.1 %d", &reply->status) == 1, "not an HTTP response: %.40s", buffer);
+    check_that(sscanf(buffer, "HTTP/1.1 %d", &reply->status) == 1, "not an HTTP response: %.40s",
+               buffer);
     reply->body = buffer + header_bytes;
     reply->body_bytes = body_bytes;
     buffer[header_bytes + body_bytes] = '\0';

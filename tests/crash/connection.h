@@ -24,12 +24,12 @@ struct connection {
 
 struct reply {
     int status;        /* HTTP status, or 0 if there was no response and the outcome is unknown. */
-    int error; /* errno of the failure if status is 0. */
+    int error;         /* errno of the failure if status is 0. */
     uint64_t revision; /* Revision in the ETag header, or 0 if there is none. */
     int more;          /* Nonzero if the X-Metastore-More header was present. */
     const char *body;  /* Zero-terminated. Valid until the connection's next request. */
     size_t body_bytes;
-    uint64_t sent_ns;     /* Time at which the request was sent, or 0 if it was not sent. */
+    uint64_t sent_ns;      /* Time at which the request was sent, or 0 if it was not sent. */
     uint64_t responded_ns; /* Time at which the response was complete. */
 };
 

@@ -39,8 +39,8 @@ enum {
     KILL_MIN_MS = 100,
     KILL_MAX_MS = 400,
     ROCKSDB_SLOWDOWN = 3, /* Scales intervals and limits, because opening RocksDB takes a while. */
-    STOP_PERCENT = 4, /* Share of faults that use SIGSTOP instead of SIGKILL. */
-    STEADY_KEYS = 16, /* Keys that are written once and read continuously. */
+    STOP_PERCENT = 4,     /* Share of faults that use SIGSTOP instead of SIGKILL. */
+    STEADY_KEYS = 16,     /* Keys that are written once and read continuously. */
     MEDIAN_MAX_MS = 100
 };
 
@@ -295,8 +295,8 @@ static void stop_until_replaced(enum victim victim, pid_t pid)
     }
     atomic_fetch_add(&stops[victim], 1);
     reads_before = atomic_load(&reads_done);
-    check_that(node_wait_gone(pid, NODE_DEADLINE_MS), "%s was stopped, but the supervisor did not replace it",
-               victim_name(victim));
+    check_that(node_wait_gone(pid, NODE_DEADLINE_MS),
+               "%s was stopped, but the supervisor did not replace it", victim_name(victim));
     if (victim == VICTIM_STORAGED && !reads_need_storaged &&
         atomic_load(&reads_done) == reads_before) {
         (void)printf("  FAILED: no read succeeded while storaged was stopped\n");
@@ -422,7 +422,8 @@ static bool check_store(struct writer *writers, const char *when)
         totals.errors++;
     }
     (void)printf("%s: %" PRIu64 " keys, %" PRIu64 " acknowledged writes, %" PRIu64 " with "
-                 "unknown outcome (%" PRIu64 " took effect), revision %" PRIu64 ", errors %" PRIu64 "\n",
+                 "unknown outcome (%" PRIu64 " took effect), revision %" PRIu64 ", errors %" PRIu64
+                 "\n",
                  when, totals.keys, totals.acknowledged, totals.unknown, totals.unknown_applied,
                  revision, totals.errors);
     return totals.errors == 0;

@@ -28,7 +28,7 @@ struct seen_event {
 
 struct event_history_watch {
     struct event_history_watch *next;
-    struct watcher watcher; /* Shallow copy. Its pointers must not be used. */
+    struct watcher watcher;   /* Shallow copy. Its pointers must not be used. */
     struct seen_event seen[]; /* Has watcher.count elements. */
 };
 
@@ -49,14 +49,16 @@ static uint64_t digest_of(const struct watcher_event *event)
     return XXH3_64bits(event, sizeof(*event));
 }
 
-static struct event_history_revision *revision_of(struct event_history *event_history, uint64_t number)
+static struct event_history_revision *revision_of(struct event_history *event_history,
+                                                  uint64_t number)
 {
     const size_t had = event_history->revision_capacity;
 
     if (number >= had) {
         event_history->revision_capacity = 2 * number + 1;
-        event_history->revisions = reallocarray(event_history->revisions, event_history->revision_capacity,
-                                            sizeof(*event_history->revisions));
+        event_history->revisions =
+            reallocarray(event_history->revisions, event_history->revision_capacity,
+                         sizeof(*event_history->revisions));
         check_that(event_history->revisions != NULL, "no memory for the event history");
         memset(event_history->revisions + had, 0,
                (event_history->revision_capacity - had) * sizeof(*event_history->revisions));
@@ -65,7 +67,8 @@ static struct event_history_revision *revision_of(struct event_history *event_hi
 }
 
 /* Adds the watcher's events to the reference history, for revisions that are not in it yet. */
-static void record_reference_events(struct event_history *event_history, const struct watcher *watcher)
+static void record_reference_events(struct event_history *event_history,
+                                    const struct watcher *watcher)
 {
     uint64_t begun = 0;
 
@@ -106,8 +109,8 @@ void event_history_add(struct event_history *event_history, const struct watcher
  * Prints that the watch's event at position should have been a change of key at revision. Returns
  * MISMATCH.
  */
-static enum result report_mismatch(const struct event_history_watch *watch, size_t position, const char *key,
-                           uint64_t revision)
+static enum result report_mismatch(const struct event_history_watch *watch, size_t position,
+                                   const char *key, uint64_t revision)
 {
     const struct watcher *watcher = &watch->watcher;
 
@@ -119,7 +122,8 @@ static enum result report_mismatch(const struct event_history_watch *watch, size
     return MISMATCH;
 }
 
-static enum result verify_one(struct event_history *event_history, const struct event_history_watch *watch)
+static enum result verify_one(struct event_history *event_history,
+                              const struct event_history_watch *watch)
 {
     const struct watcher *watcher = &watch->watcher;
     size_t position = 0;
@@ -142,7 +146,9 @@ static enum result verify_one(struct event_history *event_history, const struct 
             position++;
         }
     }
-    return position == watcher->count ? MATCH : report_mismatch(watch, position, "no further event", watcher->through);
+    return position == watcher->count
+               ? MATCH
+               : report_mismatch(watch, position, "no further event", watcher->through);
 }
 
 bool event_history_verify(struct event_history *event_history)

@@ -104,7 +104,7 @@ static enum lin_outcome outcome_of(const struct history_request *request, const 
 }
 
 int history_send(struct history *history, struct connection *connection, const char *path,
-                const struct history_request *request, struct reply *reply)
+                 const struct history_request *request, struct reply *reply)
 {
     char header[HEADER_BYTES];
     char body[VALUE_BYTES] = "";
@@ -166,8 +166,7 @@ bool history_verify(const struct history *history)
     static struct lin_report report;
     int rc = linearizability_check(history->operations, history->count, NULL, &report);
 
-    check_that(rc == MS_OK, "cannot check the history: %s %s", ms_status_text(rc),
-               report.text);
+    check_that(rc == MS_OK, "cannot check the history: %s %s", ms_status_text(rc), report.text);
     if (report.result == LIN_OK) {
         (void)printf("history of %zu operations on %zu keys: linearizable\n", history->count,
                      report.keys);

@@ -49,7 +49,7 @@ void ledger_path(const struct ledger *ledger, size_t position, char *dst, size_t
 }
 
 __attribute__((format(printf, 2, 3))) static void report_error(struct ledger_totals *totals,
-                                                          const char *format, ...)
+                                                               const char *format, ...)
 {
     va_list args;
 
@@ -103,12 +103,13 @@ static void compare(struct ledger_key *key, const char *name, const json_t *row,
     totals->unknown_applied += unknown_applied;
     if (!unknown_applied && (value != key->value || revision != key->revision)) {
         report_error(totals,
-                "%s has value %" PRIu64 " at revision %" PRIu64 ", but the acknowledged value "
-                "is %" PRIu64 " at revision %" PRIu64,
-                name, value, revision, key->value, key->revision);
+                     "%s has value %" PRIu64 " at revision %" PRIu64 ", but the acknowledged value "
+                     "is %" PRIu64 " at revision %" PRIu64,
+                     name, value, revision, key->value, key->revision);
     }
     if (version != expected) {
-        report_error(totals, "%s was written %" PRIu64 " times, not %" PRIu64, name, version, expected);
+        report_error(totals, "%s was written %" PRIu64 " times, not %" PRIu64, name, version,
+                     expected);
     }
 }
 

@@ -48,8 +48,8 @@ static void append_event(struct watcher *watcher, const struct watcher_event *ev
 }
 
 /* Records one change. key is plain text. value is base64, or NULL for a delete. */
-static void record_change(struct watcher *watcher, const char *key, const char *value, uint64_t revision,
-                 uint64_t version)
+static void record_change(struct watcher *watcher, const char *key, const char *value,
+                          uint64_t revision, uint64_t version)
 {
     struct watcher_event event = {.revision = revision};
 
@@ -118,9 +118,9 @@ static void parse_sse_event(struct watcher *watcher, const char *block)
         entry = json_loads(data + strlen("data: "), JSON_DISABLE_EOF_CHECK, NULL);
         check_that(entry != NULL, "event: %s", block);
         record_change(watcher, json_string_value(json_object_get(entry, "key")),
-             json_string_value(json_object_get(entry, "value")),
-             (uint64_t)json_integer_value(json_object_get(entry, "mod_revision")),
-             (uint64_t)json_integer_value(json_object_get(entry, "version")));
+                      json_string_value(json_object_get(entry, "value")),
+                      (uint64_t)json_integer_value(json_object_get(entry, "mod_revision")),
+                      (uint64_t)json_integer_value(json_object_get(entry, "version")));
         json_decref(entry);
     }
     if (id > watcher->through) {
@@ -149,10 +149,10 @@ static void parse_v3_event(struct watcher *watcher, const json_t *event)
                "an event without a key");
     key[key_bytes] = '\0';
     record_change(watcher, key,
-         type != NULL    ? NULL
-         : value != NULL ? value
-                         : "",
-         number_in(kv, "mod_revision"), number_in(kv, "version"));
+                  type != NULL    ? NULL
+                  : value != NULL ? value
+                                  : "",
+                  number_in(kv, "mod_revision"), number_in(kv, "version"));
 }
 
 /* Parses one JSON message of the etcd watch API. */
@@ -326,8 +326,8 @@ static void replace_watch(struct watchers *watchers, struct watcher *watcher)
                             watcher->key, sizeof(watcher->key));
     }
     restart_from(watcher, watchers->newest > 1 && test_random_below(random, 2) == 0
-                            ? 1 + test_random_below(random, watchers->newest)
-                            : 0);
+                              ? 1 + test_random_below(random, watchers->newest)
+                              : 0);
     watchers->begun++;
 }
 

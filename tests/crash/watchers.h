@@ -16,8 +16,8 @@
 #include <stdint.h>
 
 #include "common/types.h"
-#include "tests/crash/event_history.h"
 #include "tests/crash/cluster_client.h"
+#include "tests/crash/event_history.h"
 
 enum {
     WATCHERS = 200,
@@ -34,8 +34,8 @@ struct watcher_event {
 struct watcher {
     char key[WATCHER_KEY_BYTES];
     bool is_prefix;
-    bool is_v3;       /* Uses the etcd API instead of server-sent events. */
-    uint64_t from;    /* First revision to watch, or 0 to start at the next revision. */
+    bool is_v3;    /* Uses the etcd API instead of server-sent events. */
+    uint64_t from; /* First revision to watch, or 0 to start at the next revision. */
     /* Last revision that was fully delivered, or 0 if the watch has not started. */
     uint64_t through;
     struct watcher_event *events;

@@ -109,7 +109,7 @@ static void run(const struct workload *workload, const struct place *place, stru
 }
 
 enum child_exit child_run(const struct workload *workload, const struct place *place,
-                         struct journal *journal, struct image *image)
+                          struct journal *journal, struct image *image)
 {
     pid_t child;
 
@@ -133,12 +133,14 @@ static void check(const struct workload *workload, const struct place *place,
     if (workload->check(place, acked, &step, result->text)) {
         if (step < acked) {
             (void)check_failed(result->text,
-                                "step %" PRIu64 " was acknowledged, but only step %" PRIu64 " was recovered", acked,
-                                step);
+                               "step %" PRIu64 " was acknowledged, but only step %" PRIu64
+                               " was recovered",
+                               acked, step);
         } else if (step > tried) {
             (void)check_failed(result->text,
-                                "step %" PRIu64 " was recovered, but only step %" PRIu64 " was started", step,
-                                tried);
+                               "step %" PRIu64 " was recovered, but only step %" PRIu64
+                               " was started",
+                               step, tried);
         } else {
             result->status = MS_OK;
         }

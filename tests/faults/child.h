@@ -10,10 +10,10 @@
 #include "tests/faults/workload.h"
 
 enum child_exit {
-    CHILD_FINISHED,   /* The child finished, and journal->result is valid. */
-    CHILD_KILLED,  /* The injected fault killed the child. */
-    CHILD_HUNG,    /* The child exceeded its time limit and was killed. */
-    CHILD_CRASHED, /* The child died, and journal->result.text describes how. */
+    CHILD_FINISHED, /* The child finished, and journal->result is valid. */
+    CHILD_KILLED,   /* The injected fault killed the child. */
+    CHILD_HUNG,     /* The child exceeded its time limit and was killed. */
+    CHILD_CRASHED,  /* The child died, and journal->result.text describes how. */
 };
 
 /*
@@ -22,7 +22,7 @@ enum child_exit {
  * after a failed fsync.
  */
 enum child_exit child_run(const struct workload *workload, const struct place *place,
-                         struct journal *journal, struct image *image);
+                          struct journal *journal, struct image *image);
 
 /*
  * Runs the workload's check in a child. The recovered step must be between acked and tried. Returns

@@ -153,8 +153,8 @@ int fake_raftd_begin(struct fake_raftd *raftd, const struct ms_config *config,
         rc = connect_link(raftd, MS_LINK_RAFT_APPLY, &raftd->apply, err);
     }
     if (rc == MS_OK) {
-        rc = expect(raftd, &raftd->log, MS_IPC_LOG_STATE, &raftd->log_state, sizeof(raftd->log_state),
-                    err);
+        rc = expect(raftd, &raftd->log, MS_IPC_LOG_STATE, &raftd->log_state,
+                    sizeof(raftd->log_state), err);
     }
     return rc == MS_OK ? expect(raftd, &raftd->apply, MS_IPC_APPLY_STATE, &raftd->apply_state,
                                 sizeof(raftd->apply_state), err)
@@ -200,11 +200,12 @@ static int send_entry(struct ms_link *link, enum ms_ipc_type type, const void *f
 {
     static uint8_t payload[2 * STORE_SCRIPT_DATA_MAX];
     const struct ms_ipc_entry header = {.index = entry->index,
-                                      .term = entry->term,
-                                      .type = entry->type,
-                                      .len_bytes = (uint32_t)entry->len_bytes};
+                                        .term = entry->term,
+                                        .type = entry->type,
+                                        .len_bytes = (uint32_t)entry->len_bytes};
 
-    return send(link, type, fixed, fixed_bytes, payload, ms_entry_put(payload, &header, entry->data), err);
+    return send(link, type, fixed, fixed_bytes, payload,
+                ms_entry_put(payload, &header, entry->data), err);
 }
 
 static int expect_durable(struct fake_raftd *raftd, struct ms_err *err)
@@ -262,7 +263,7 @@ static int expect_progress(struct fake_raftd *raftd, struct ms_snap_progress *ou
 }
 
 int fake_raftd_send_snapshot(struct fake_raftd *raftd, const struct store_transfer *transfer,
-                    struct ms_err *err)
+                             struct ms_err *err)
 {
     const struct ms_snap_receive receive = {.transfer = transfer->index,
                                             .index = transfer->index,
@@ -282,8 +283,8 @@ int fake_raftd_send_snapshot(struct fake_raftd *raftd, const struct store_transf
         size_t len_bytes = left < CHUNK_BYTES ? left : CHUNK_BYTES;
 
         if (len_bytes > 0) {
-            rc = send(&raftd->apply, MS_IPC_SNAP_WRITE, &write, sizeof(write), transfer->data + sent,
-                      len_bytes, err);
+            rc = send(&raftd->apply, MS_IPC_SNAP_WRITE, &write, sizeof(write),
+                      transfer->data + sent, len_bytes, err);
             sent += len_bytes;
         }
         if (rc == MS_OK) {
@@ -294,7 +295,7 @@ int fake_raftd_send_snapshot(struct fake_raftd *raftd, const struct store_transf
 }
 
 int fake_raftd_record_snapshot(struct fake_raftd *raftd, const struct store_transfer *transfer,
-                      struct ms_err *err)
+                               struct ms_err *err)
 {
     const struct ms_log_snapshot message = {
         .seq = ++raftd->seq,
@@ -308,7 +309,7 @@ int fake_raftd_record_snapshot(struct fake_raftd *raftd, const struct store_tran
 }
 
 int fake_raftd_install_snapshot(struct fake_raftd *raftd, const struct store_transfer *transfer,
-                       struct ms_err *err)
+                                struct ms_err *err)
 {
     const struct ms_apply_snapshot message = {.index = transfer->index, .term = STORE_SCRIPT_TERM};
     int rc = send(&raftd->apply, MS_IPC_APPLY_SNAPSHOT, &message, sizeof(message), NULL, 0, err);

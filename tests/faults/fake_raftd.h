@@ -52,14 +52,14 @@ int fake_raftd_apply(struct fake_raftd *raftd, const struct apply_entry *entry, 
 
 /* Sends a snapshot and waits until the node has received all of it. */
 int fake_raftd_send_snapshot(struct fake_raftd *raftd, const struct store_transfer *transfer,
-                    struct ms_err *err);
+                             struct ms_err *err);
 
 /* Restarts the log after a received snapshot, and waits until that is durable. */
 int fake_raftd_record_snapshot(struct fake_raftd *raftd, const struct store_transfer *transfer,
-                      struct ms_err *err);
+                               struct ms_err *err);
 
 /* Installs a received snapshot in the state machine, and waits until it is applied. */
 int fake_raftd_install_snapshot(struct fake_raftd *raftd, const struct store_transfer *transfer,
-                       struct ms_err *err);
+                                struct ms_err *err);
 
 #endif

@@ -169,7 +169,8 @@ static void add_pending(struct file *file, const struct op *op)
 {
     if (file->pending_count == file->pending_capacity) {
         file->pending_capacity = file->pending_capacity == 0 ? 16 : 2 * file->pending_capacity;
-        file->pending = checked_realloc(file->pending, file->pending_capacity, sizeof(*file->pending));
+        file->pending =
+            checked_realloc(file->pending, file->pending_capacity, sizeof(*file->pending));
     }
     file->pending[file->pending_count++] = (struct pending){.op = op, .failed = op->failed};
 }
@@ -327,8 +328,9 @@ static size_t *draw_sectors(const struct file *file, size_t sectors, uint64_t *r
 }
 
 /* Applies a pending write to the sectors that it reached, occasionally tearing a sector. */
-static void apply_write_randomly(struct content *content, const struct pending *pending, size_t number,
-                            const size_t *seen, const uint8_t *data, uint64_t *random)
+static void apply_write_randomly(struct content *content, const struct pending *pending,
+                                 size_t number, const size_t *seen, const uint8_t *data,
+                                 uint64_t *random)
 {
     const struct op *op = pending->op;
     size_t end = op->offset + op->len_bytes;
@@ -352,7 +354,7 @@ static void apply_write_randomly(struct content *content, const struct pending *
 }
 
 static void random_content(const struct image *image, const struct file *file,
-                              struct content *content, uint64_t *random)
+                           struct content *content, uint64_t *random)
 {
     size_t lengths_seen = test_random_below(random, file->pending_count + 1);
     size_t longest = file->bytes;

@@ -29,7 +29,7 @@ struct image;
 enum cut {
     CUT_LOSES_ALL, /* All unsynced changes are lost. */
     CUT_KEEPS_ALL, /* All changes survive, as if only the process had died. */
-    CUT_RANDOM, /* A random outcome that the model allows. */
+    CUT_RANDOM,    /* A random outcome that the model allows. */
 };
 
 /*

@@ -52,7 +52,8 @@ bool journal_find(struct journal *journal, uint64_t device, uint64_t inode, uint
     return false;
 }
 
-uint32_t journal_register_file(struct journal *journal, uint64_t device, uint64_t inode, bool is_dir)
+uint32_t journal_register_file(struct journal *journal, uint64_t device, uint64_t inode,
+                               bool is_dir)
 {
     if (journal->file_count == JOURNAL_FILES_MAX) {
         give_up("too many files for the journal");

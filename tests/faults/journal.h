@@ -41,7 +41,7 @@ enum op_kind {
 struct op {
     enum op_kind kind;
     bool durable;
-    bool failed; /* The write failed. It is not visible in the file, but parts may be on disk. */
+    bool failed;   /* The write failed. It is not visible in the file, but parts may be on disk. */
     uint32_t file; /* Index into journal.files. */
     uint32_t dir;
     uint64_t offset;
@@ -79,10 +79,10 @@ enum call {
 struct fault {
     bool armed;
     enum call call;
-    uint64_t nth;       /* Counted from 1. */
-    bool persistent;         /* All later calls of that kind fail too. */
-    int error;          /* errno to fail with, or 0 for a short read or write. */
-    bool kill;          /* Instead of failing a call, exit before the journal's nth operation. */
+    uint64_t nth;      /* Counted from 1. */
+    bool persistent;   /* All later calls of that kind fail too. */
+    int error;         /* errno to fail with, or 0 for a short read or write. */
+    bool kill;         /* Instead of failing a call, exit before the journal's nth operation. */
     bool no_direct_io; /* Simulate a file system without O_DIRECT. */
 };
 
@@ -122,7 +122,8 @@ void journal_reset(struct journal *journal, const char *root);
 bool journal_find(struct journal *journal, uint64_t device, uint64_t inode, uint32_t *out);
 
 /* Registers a file or directory and returns its new number. */
-uint32_t journal_register_file(struct journal *journal, uint64_t device, uint64_t inode, bool is_dir);
+uint32_t journal_register_file(struct journal *journal, uint64_t device, uint64_t inode,
+                               bool is_dir);
 
 /*
  * Appends an operation and returns it, with all other fields zeroed. data is copied, and may be

@@ -29,8 +29,8 @@
 
 struct open_file {
     bool watched;
-    bool durable;   /* Opened with O_DSYNC or O_SYNC. */
-    bool is_text;   /* RocksDB's info log. Its writes never fail, because RocksDB asserts that. */
+    bool durable; /* Opened with O_DSYNC or O_SYNC. */
+    bool is_text; /* RocksDB's info log. Its writes never fail, because RocksDB asserts that. */
     /* An LMDB file in memory. It gets no short or interrupted calls, which LMDB does not handle. */
     bool is_mapped;
     uint32_t file;
@@ -69,7 +69,8 @@ static bool fault_fires(enum call call, const struct open_file *file)
     bool is_partial = fault->error == 0 || fault->error == EINTR;
     uint64_t number;
 
-    if (file != NULL && ((file->is_text && call == CALL_WRITE) || (file->is_mapped && is_partial))) {
+    if (file != NULL &&
+        ((file->is_text && call == CALL_WRITE) || (file->is_mapped && is_partial))) {
         return false;
     }
     number = ++layer_journal->calls[call];
@@ -221,7 +222,7 @@ static bool ends_with(const char *name, const char *end)
 
 /* Starts tracking a newly opened descriptor, and records the file's creation or truncation. */
 static void record_open(int fd, int flags, bool existed, off_t old_bytes,
-                      const struct layer_location *place)
+                        const struct layer_location *place)
 {
     struct stat st;
     struct open_file file = {.watched = true, .durable = (flags & O_DSYNC) != 0};

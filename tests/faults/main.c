@@ -362,8 +362,9 @@ static void run_seed(const struct arguments *arguments, const struct sweep_optio
 int main(int argc, char **argv)
 {
     struct arguments arguments = parse(argc, argv);
-    struct sweep_options options = {
-        .effort = arguments.effort, .call = arguments.call, .stop_at_first_failure = arguments.first};
+    struct sweep_options options = {.effort = arguments.effort,
+                                    .call = arguments.call,
+                                    .stop_at_first_failure = arguments.first};
     /* Prefer a directory in memory, because fsync is simulated anyway. */
     const char *given = getenv("TMPDIR");
     const char *base = given != NULL ? given : access("/dev/shm", W_OK) == 0 ? "/dev/shm" : "/tmp";

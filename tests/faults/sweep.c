@@ -28,9 +28,9 @@
  * About once per CUTS_PER_RESUME cuts, the script resumes and is cut about CUTS_AFTER_RESUME more
  * times. CUTS_AFTER_KILL is the same count for the run after a kill.
  */
-#define CUTS_PER_RESUME  25
-#define CUTS_AFTER_RESUME   6
-#define CUTS_AFTER_KILL 6
+#define CUTS_PER_RESUME   25
+#define CUTS_AFTER_RESUME 6
+#define CUTS_AFTER_KILL   6
 
 /*
  * Sets the odds of a cut that loses everything: one in CUTS_PER_EXTREME. A cut that keeps
@@ -210,10 +210,10 @@ static bool cut_here(struct run *run, struct journal *journal, struct image *ima
     if (child_check(run->workload, &run->cut, journal, image_acked(image), image_tried(image))) {
         return true;
     }
-    return report_violation(run, &run->cut, "power cut (%s) at operation %zu, %s: %s", cut_text(cut),
-                 image_position(image),
-                 op_text(&journal->ops[image_position(image) - 1], text, sizeof(text)),
-                 journal->result.text);
+    return report_violation(run, &run->cut, "power cut (%s) at operation %zu, %s: %s",
+                            cut_text(cut), image_position(image),
+                            op_text(&journal->ops[image_position(image) - 1], text, sizeof(text)),
+                            journal->result.text);
 }
 
 /* Runs the workload without faults. It must reach its last step and leak nothing. */
@@ -228,17 +228,19 @@ static bool run_to_end(struct run *run, const struct place *place, struct journa
     end = child_run(run->workload, place, journal, image);
     if (end != CHILD_FINISHED || result->status != MS_OK) {
         return report_violation(
-            run, place, "a fault-free run failed (acknowledged step %" PRIu64 ", started step %" PRIu64 "): "
-                        "%s: %s",
+            run, place,
+            "a fault-free run failed (acknowledged step %" PRIu64 ", started step %" PRIu64 "): "
+            "%s: %s",
             journal->acked, journal->tried, ms_status_text(result->status), result->text);
     }
     if (result->leaked_allocations > 0 || result->leaked_descriptors != 0) {
-        return report_violation(run, place, "a run leaked %" PRId64 " allocations and %d descriptors",
-                     result->leaked_allocations, result->leaked_descriptors);
+        return report_violation(run, place,
+                                "a run leaked %" PRId64 " allocations and %d descriptors",
+                                result->leaked_allocations, result->leaked_descriptors);
     }
     if (journal->acked != run->workload->last_step) {
-        return report_violation(run, place, "a run reached only step %" PRIu64 " of %u", journal->acked,
-                     run->workload->last_step);
+        return report_violation(run, place, "a run reached only step %" PRIu64 " of %u",
+                                journal->acked, run->workload->last_step);
     }
     return true;
 }
@@ -324,8 +326,10 @@ static bool kill_at(struct run *run, uint64_t nth)
          */
         good = journal->result.finished && journal->result.status == MS_OK;
         image_destroy(image);
-        return good || report_violation(run, &run->live, "the run failed before the kill at operation %" PRIu64 ": %s", nth,
-                             journal->result.text);
+        return good ||
+               report_violation(run, &run->live,
+                                "the run failed before the kill at operation %" PRIu64 ": %s", nth,
+                                journal->result.text);
     }
     run->tally->kills++;
     first = journal->op_count;
@@ -337,10 +341,12 @@ static bool kill_at(struct run *run, uint64_t nth)
         }
     }
     image_destroy(image);
-    return good && (child_check(run->workload, &run->live, journal, run->workload->last_step,
-                                run->workload->last_step) ||
-                    report_violation(run, &run->live, "check failed after resuming from a kill at operation %" PRIu64 ": %s", nth,
-                          journal->result.text));
+    return good &&
+           (child_check(run->workload, &run->live, journal, run->workload->last_step,
+                        run->workload->last_step) ||
+            report_violation(run, &run->live,
+                             "check failed after resuming from a kill at operation %" PRIu64 ": %s",
+                             nth, journal->result.text));
 }
 
 static bool sweep_kills(struct run *run)
@@ -440,7 +446,8 @@ static bool after_failure(struct run *run, struct image *image, const char *text
     }
     if (good && !child_check(run->workload, &run->live, journal, run->workload->last_step,
                              run->workload->last_step)) {
-        good = report_violation(run, &run->live, "check failed after resuming: %s", journal->result.text);
+        good = report_violation(run, &run->live, "check failed after resuming: %s",
+                                journal->result.text);
     }
     if (!good) {
         (void)printf("    injected fault: %s\n", text);
@@ -504,10 +511,11 @@ static bool fail_at(struct run *run, const struct failure *failure, uint64_t nth
         good = report_violation(run, &run->live, "%s: %s", text, result->text);
     } else if (failure->must_succeed ? result->status != MS_OK : !is_acceptable(failure, result)) {
         good = report_violation(run, &run->live, "%s: %s: %s", text, ms_status_text(result->status),
-                     result->text);
+                                result->text);
     } else if (result->leaked_allocations > 0 || result->leaked_descriptors != 0) {
-        good = report_violation(run, &run->live, "%s: leaked %" PRId64 " allocations and %d descriptors",
-                     text, result->leaked_allocations, result->leaked_descriptors);
+        good = report_violation(run, &run->live,
+                                "%s: leaked %" PRId64 " allocations and %d descriptors", text,
+                                result->leaked_allocations, result->leaked_descriptors);
     } else {
         good = !*fired || after_failure(run, image, text);
     }

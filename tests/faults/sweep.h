@@ -21,11 +21,11 @@ struct sweep_options {
     bool parts[SWEEP_PARTS]; /* Parts to run. */
     enum call call;          /* Fail only calls of this kind, or all kinds if CALL_COUNT. */
     uint64_t seed;
-    uint64_t effort;       /* Budget per part, in reopenings of cost 1. 0 means unlimited. */
-    uint64_t shards;       /* Number of processes that share the workload's kills and failures. */
-    uint64_t shard;        /* This process's shard. Shard 0 also runs the power cuts. */
+    uint64_t effort; /* Budget per part, in reopenings of cost 1. 0 means unlimited. */
+    uint64_t shards; /* Number of processes that share the workload's kills and failures. */
+    uint64_t shard;  /* This process's shard. Shard 0 also runs the power cuts. */
     bool stop_at_first_failure; /* Stop a workload at its first failure. */
-    const char *scratch;   /* An empty directory. The files of failed runs are kept in it. */
+    const char *scratch;        /* An empty directory. The files of failed runs are kept in it. */
 };
 
 /* Statistics of one workload. */
@@ -33,7 +33,7 @@ struct tally {
     uint64_t calls;       /* File operations in one run of the script. */
     uint64_t points;      /* Operations at which the power was cut. */
     uint64_t cuts;        /* Directories reopened after a power cut. */
-    uint64_t second_cuts;       /* Power cuts made in a run that resumed after an earlier cut. */
+    uint64_t second_cuts; /* Power cuts made in a run that resumed after an earlier cut. */
     uint64_t kills;       /* Processes killed. */
     uint64_t failures;    /* Runs with a failing system call. */
     uint64_t allocations; /* Runs with a failing allocation. */

@@ -17,15 +17,15 @@
 struct place {
     char data[512];   /* Watched directory on the simulated disk. */
     char memory[512]; /* Directory in memory, which a power cut empties. */
-    bool crashed;      /* The previous process in these directories crashed. */
+    bool crashed;     /* The previous process in these directories crashed. */
 };
 
 struct workload {
     const char *name;
-    bool no_direct_io; /* Simulate a file system without O_DIRECT. */
+    bool no_direct_io;  /* Simulate a file system without O_DIRECT. */
     bool in_memory;     /* place.data is in memory, so power cuts are not tested. */
     unsigned cost;      /* Relative cost of one reopening. */
-    unsigned last_step;      /* Number of the script's last step. */
+    unsigned last_step; /* Number of the script's last step. */
 
     /*
      * Opens the existing files and continues the script to its end, reporting each step with

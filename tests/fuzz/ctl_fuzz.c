@@ -7,8 +7,8 @@
 
 #include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/client/record.h"
-#include "supervisor/ctl/keys/txn_parser.h"
 #include "supervisor/ctl/keys/quote.h"
+#include "supervisor/ctl/keys/txn_parser.h"
 
 #define LINE_BYTES_MAX 2048
 #define CHUNK_BYTES    7
@@ -45,8 +45,9 @@ static void read_in_chunks(struct bytes input)
         const size_t left = input.len_bytes - at;
         struct bytes line;
 
-        rc = buffer_add(
-            &buffer, (struct bytes){input.data + at, left < CHUNK_BYTES ? left : CHUNK_BYTES}, NULL);
+        rc = buffer_add(&buffer,
+                        (struct bytes){input.data + at, left < CHUNK_BYTES ? left : CHUNK_BYTES},
+                        NULL);
         while (buffer_take_line(&buffer, &line)) {
             read_line(line);
         }

@@ -14,7 +14,7 @@
 
 #include "apid/http/private.h"
 
-#define BODY_MAX   256
+#define BODY_MAX           256
 #define FRAME_HEADER_BYTES 9
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -43,8 +43,9 @@ static int begin_call(const char *path)
     const int fd = fixture_connect(fixture.port);
     const int on = 1;
     char header[128];
-    const int header_bytes = snprintf(header, sizeof(header), "\x83\x86\x01\x01x\x04%c%s\x0f\x10\x10%s",
-                                    (int)strlen(path), path, "application/grpc");
+    const int header_bytes =
+        snprintf(header, sizeof(header), "\x83\x86\x01\x01x\x04%c%s\x0f\x10\x10%s",
+                 (int)strlen(path), path, "application/grpc");
 
     (void)setsockopt(fd, SOL_SOCKET, SO_LINGER, &no_time_wait, sizeof(no_time_wait));
     (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));

@@ -12,7 +12,7 @@
 enum client_state {
     CLIENT_IDLE,
     CLIENT_WRITING,
-    CLIENT_AWAITING_INDEX,  /* Waiting for a read index. */
+    CLIENT_AWAITING_INDEX, /* Waiting for a read index. */
     CLIENT_AWAITING_APPLY, /* Waiting for the state machine to reach the read index. */
 };
 
@@ -133,7 +133,8 @@ static void propose(struct sim *sim, struct sim_client *client)
     rc = MEMORY_TRY(node, raft_propose(node->raft, copy.entries, copy.count));
     raft_slice_release(&copy);
     REPORT(node->id, rc == MS_OK ? "proposes" : "rejects", "", "client seq key kind",
-           client->command.client_id, client->command.seq, client->command.key, client->command.kind);
+           client->command.client_id, client->command.seq, client->command.key,
+           client->command.kind);
     if (rc == MS_OK) {
         client->accepted = true;
     } else if (rc != MS_EDROPPED && rc != MS_EFULL && rc != MS_ENOMEM) {
@@ -175,7 +176,8 @@ static void start_read(struct sim *sim, struct sim_client *client)
         complete_read(sim, client);
         return;
     }
-    client->read = (struct raft_read_id){.client_id = node->read_client_id, .seq = ++node->read_seq};
+    client->read =
+        (struct raft_read_id){.client_id = node->read_client_id, .seq = ++node->read_seq};
     if (MEMORY_TRY(node, raft_read_index(node->raft, client->read)) == MS_OK) {
         REPORT(node->id, "asks for a read index", "", "client seq floor", client->command.client_id,
                client->read.seq, client->floor);
@@ -273,8 +275,9 @@ void clients_applied(struct sim *sim, struct sim_node *node, const struct machin
         }
         if (client->state == CLIENT_AWAITING_APPLY) {
             complete_read(sim, client);
-        } else if (client->state == CLIENT_WRITING && command->seq != 0 && command->client_id == i &&
-                   command->seq == client->command.seq && result->seq != 0) {
+        } else if (client->state == CLIENT_WRITING && command->seq != 0 &&
+                   command->client_id == i && command->seq == client->command.seq &&
+                   result->seq != 0) {
             REPORT(node->id, "responds", "", "client seq outcome revision", i, result->seq,
                    (uint64_t)result->outcome, result->revision);
             client->operation.revision = result->revision;

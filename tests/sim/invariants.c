@@ -128,8 +128,9 @@ static void check_change(const struct sim_node *node, const struct raft_entry *e
     if (entry->type != RAFT_ENTRY_NORMAL && node->basic.state == RAFT_STATE_LEADER &&
         entry->term == node->basic.term &&
         check_change_between(node, node->basic.applied, entry->index - 1)) {
-        report_fail("two-changes", "leader %lu proposed a second change at index %lu with applied index %lu", node->id,
-                    entry->index, node->basic.applied);
+        report_fail("two-changes",
+                    "leader %lu proposed a second change at index %lu with applied index %lu",
+                    node->id, entry->index, node->basic.applied);
     }
 }
 
@@ -312,12 +313,13 @@ void check_basic(struct sim *sim, struct sim_node *node, const struct raft_basic
         change_is_pending(sim, node)) {
         report_fail("campaign-by-old-members",
                     "node %lu campaigns at applied index %lu, with an unapplied change up to "
-                    "commit index %lu", node->id,
-                    now->applied, now->commit);
+                    "commit index %lu",
+                    node->id, now->applied, now->commit);
     }
     if (now->lead_transferee != 0 &&
         (now->state != RAFT_STATE_LEADER || before->state != RAFT_STATE_LEADER)) {
-        report_fail("transfer-outlives-term", "node %lu is transferring leadership to %lu but is not an established leader",
+        report_fail("transfer-outlives-term",
+                    "node %lu is transferring leadership to %lu but is not an established leader",
                     node->id, now->lead_transferee);
     }
     if (now->state != RAFT_STATE_LEADER) {
@@ -394,8 +396,8 @@ static void check_candidate(const struct sim_node *node)
     if (changes > 1) {
         report_fail("campaign-by-old-members",
                     "node %lu campaigns at applied index %lu, with %zu unapplied changes in "
-                    "its log", node->id,
-                    node->basic.applied, changes);
+                    "its log",
+                    node->id, node->basic.applied, changes);
     }
 }
 
@@ -430,7 +432,8 @@ void check_streaming(const struct sim_node *node, node_id member)
 
         if (progress->id == member && progress->state == RAFT_PROGRESS_SNAPSHOT &&
             progress->match >= node->store.base_index) {
-            report_fail("no-streaming", "leader %lu did not resume replication to node %lu at match index %lu",
+            report_fail("no-streaming",
+                        "leader %lu did not resume replication to node %lu at match index %lu",
                         node->id, member, progress->match);
         }
     }
@@ -447,8 +450,9 @@ static void check_vote(struct sim *sim, const struct sim_node *node,
         (node->disk.hard.term == message->term && node->disk.hard.vote != message->to)) {
         report_fail("vote-not-durable",
                     "node %lu votes for %lu in term %lu, but its disk has a vote for %lu in "
-                    "term %lu", node->id,
-                    message->to, message->term, node->disk.hard.vote, node->disk.hard.term);
+                    "term %lu",
+                    node->id, message->to, message->term, node->disk.hard.vote,
+                    node->disk.hard.term);
     }
     if (message->term <= node->forgotten_term) {
         /*
@@ -492,7 +496,8 @@ static void check_acknowledgment(const struct sim_node *node, const struct raft_
     }
 }
 
-void check_response_durable(struct sim *sim, const struct sim_node *node, const struct raft_message *message)
+void check_response_durable(struct sim *sim, const struct sim_node *node,
+                            const struct raft_message *message)
 {
     if (message->from != node->id || message->reject) {
         return;
@@ -535,8 +540,8 @@ void check_applied(struct sim *sim, const struct sim_node *node, const struct ra
 
     compare_state(sim, node->id, &node->machine, &node->machine.conf);
     if (sim->committed[entry->index].digest != digest_of(entry)) {
-        report_fail("state-machine-safety", "node %lu applies a different entry at index %lu", node->id,
-                    entry->index);
+        report_fail("state-machine-safety", "node %lu applies a different entry at index %lu",
+                    node->id, entry->index);
     }
     if (entry->index > node->disk.log.base_index &&
         (!entry_log_term(&node->disk.log, entry->index, &on_disk_term) ||
@@ -568,7 +573,7 @@ void check_read(const struct sim_node *node, raft_index index, raft_index floor,
     if (index < floor) {
         report_fail(lease ? "lease-read-stale" : "read-index-stale",
                     "node %lu reads at index %lu, but index %lu was committed before the read "
-                    "began", node->id, index,
-                    floor);
+                    "began",
+                    node->id, index, floor);
     }
 }

@@ -136,7 +136,8 @@ static struct record *next_record(struct journal *journal, struct write *write, 
     return record;
 }
 
-size_t journal_send(struct journal *journal, struct record_list *records, size_t max_records, size_t max_entries)
+size_t journal_send(struct journal *journal, struct record_list *records, size_t max_records,
+                    size_t max_entries)
 {
     size_t added = 0;
 
@@ -200,8 +201,9 @@ void journal_resume(struct journal *journal, const struct disk *disk)
         }
     }
     if (reached == NULL && (last != journal->acked_last || term != journal->acked_last_term)) {
-        report_fail("simulator", "the log ends at index %lu, term %lu, but index %lu, term %lu was "
-                                 "acknowledged",
+        report_fail("simulator",
+                    "the log ends at index %lu, term %lu, but index %lu, term %lu was "
+                    "acknowledged",
                     last, term, journal->acked_last, journal->acked_last_term);
     }
     STAILQ_FOREACH(write, &journal->writes, next)

@@ -19,7 +19,7 @@ struct write {
     raft_index conf_index;       /* Index of the configuration to write, or 0. */
     struct raft_conf_state conf;
     bool snapshot_sent;
-    size_t sent;       /* Number of entries already sent. */
+    size_t sent; /* Number of entries already sent. */
     /* Sequence number of the last record. The write is durable when that record is. */
     uint64_t last_seq;
 };

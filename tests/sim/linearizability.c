@@ -26,8 +26,8 @@ enum {
 
 /* ---- text ------------------------------------------------------------------------------------ */
 
-__attribute__((format(printf, 2, 3))) static void append_text(struct lin_report *report, const char *format,
-                                                      ...)
+__attribute__((format(printf, 2, 3))) static void append_text(struct lin_report *report,
+                                                              const char *format, ...)
 {
     size_t used = strlen(report->text);
     va_list arguments;
@@ -180,8 +180,8 @@ static bool same_write(const struct lin_operation *a, const struct lin_operation
     return a->value == b->value && (a->kind == LIN_GET || b->kind == LIN_GET);
 }
 
-static void report_violation(struct lin_report *report, const char *what, const struct lin_operation *a,
-                       const struct lin_operation *b)
+static void report_violation(struct lin_report *report, const char *what,
+                             const struct lin_operation *a, const struct lin_operation *b)
 {
     report->result = LIN_VIOLATED;
     report->key = b->key;
@@ -441,8 +441,9 @@ static void explain(struct lin_report *report, struct shrink *shrink)
         before = shrink->count;
         shrink_responses(shrink);
     } while (shrink->count < before);
-    append_text(report, "key %" PRIu64 ": no order of its %zu operations explains these responses:\n",
-        report->key, total);
+    append_text(report,
+                "key %" PRIu64 ": no order of its %zu operations explains these responses:\n",
+                report->key, total);
     for (size_t i = 0; i < shrink->count; i++) {
         const struct lin_operation *operation = &shrink->operations[i];
 
@@ -479,7 +480,8 @@ static int check_key(const struct lin_operation *operations, size_t count,
         if (report->result == LIN_OK) {
             report->result = LIN_UNDECIDED;
             report->key = operations[0].key;
-            append_text(report, "key %" PRIu64 ": gave up on its %zu operations\n", report->key, count);
+            append_text(report, "key %" PRIu64 ": gave up on its %zu operations\n", report->key,
+                        count);
         }
         return MS_OK;
     }

@@ -26,15 +26,15 @@ enum lin_condition {
     LIN_ALWAYS = 0,
     /* If-Match with a revision: the key exists and its last revision is `expected`. */
     LIN_IF_REVISION = 1,
-    LIN_IF_ABSENT = 2,   /* If-None-Match: * (the key does not exist). */
-    LIN_IF_PRESENT = 3,  /* If-Match: * (the key exists). */
+    LIN_IF_ABSENT = 2,  /* If-None-Match: * (the key does not exist). */
+    LIN_IF_PRESENT = 3, /* If-Match: * (the key exists). */
 };
 
 enum lin_outcome {
     LIN_UNKNOWN =
-        0,        /* No response arrived. The operation may take effect at any later time, or never. */
-    LIN_DONE = 1, /* HTTP 200 or 204. */
-    LIN_ABSENT = 2,  /* HTTP 404: GET or DELETE of a key that does not exist. */
+        0, /* No response arrived. The operation may take effect at any later time, or never. */
+    LIN_DONE = 1,     /* HTTP 200 or 204. */
+    LIN_ABSENT = 2,   /* HTTP 404: GET or DELETE of a key that does not exist. */
     LIN_REJECTED = 3, /* HTTP 412: the precondition did not hold. */
 };
 
@@ -50,7 +50,7 @@ struct lin_operation {
     enum lin_kind kind;
     enum lin_condition condition;
     enum lin_outcome outcome;
-    uint64_t key;      /* Any number that identifies the key. */
+    uint64_t key; /* Any number that identifies the key. */
     /*
      * The value written by a PUT, or read by a successful GET. Unique values per key make the check
      * stronger and faster.

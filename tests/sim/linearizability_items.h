@@ -33,10 +33,10 @@ struct lin_item {
     struct lin_operation operation;
     size_t place; /* Position in the input. */
     struct lin_hash hash;
-    uint32_t value;      /* Value number, or 0 if no GET returned this value. */
+    uint32_t value; /* Value number, or 0 if no GET returned this value. */
     /* Links in the list of completed or pending items that are not yet ordered. */
     uint32_t next, prev;
-    uint32_t alike;      /* The previous equivalent pending item, or LIN_NOTHING. */
+    uint32_t alike; /* The previous equivalent pending item, or LIN_NOTHING. */
     bool ordered;
 };
 

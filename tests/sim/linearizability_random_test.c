@@ -297,8 +297,8 @@ static void compare_with_brute_force(uint64_t seed, const struct shape *shape, s
         cr_assert_eq(linearizability_check(history, shape->operations, NULL, &report), MS_OK, "%s",
                      report.text);
         cr_assert_eq(report.result, expected,
-                     "MS_SEED=%" PRIu64 ": checker result %d, brute-force result %d\n%s", seed + round,
-                     (int)report.result, (int)expected, report.text);
+                     "MS_SEED=%" PRIu64 ": checker result %d, brute-force result %d\n%s",
+                     seed + round, (int)report.result, (int)expected, report.text);
         cr_assert_eq(linearizability_check(history, shape->operations, &tight, &report), MS_OK);
         cr_assert(report.result == expected || report.result == LIN_UNDECIDED,
                   "MS_SEED=%" PRIu64 ": wrong result under tight limits", seed + round);

@@ -37,11 +37,11 @@ struct node {
     struct lin_state state;   /* State of the key at this node. */
     uint64_t earliest_return; /* Earliest return time of the completed items already tried. */
     size_t trail;             /* Length of the trail before the operation that led to this node. */
-    size_t named;             /* Number of leading elements of items.named that are already ordered. */
-    uint32_t item;            /* The last item tried, or LIN_NOTHING. */
-    size_t choice;            /* Revision candidate for `item`; see lin_items_next_revision(). */
-    bool pending;          /* True while iterating over the pending list instead of the completed list. */
-    bool idle;                /* True if a pending write led here and no operation has depended on it yet. */
+    size_t named;  /* Number of leading elements of items.named that are already ordered. */
+    uint32_t item; /* The last item tried, or LIN_NOTHING. */
+    size_t choice; /* Revision candidate for `item`; see lin_items_next_revision(). */
+    bool pending;  /* True while iterating over the pending list instead of the completed list. */
+    bool idle;     /* True if a pending write led here and no operation has depended on it yet. */
 };
 
 struct search {
@@ -148,7 +148,7 @@ static int visited_add(struct search *search, const struct lin_state *state)
 /* ---- operation semantics ---- */
 
 enum fit {
-    FIT_NEVER,   /* The operation cannot run in this state, or is pending and would have no effect. */
+    FIT_NEVER, /* The operation cannot run in this state, or is pending and would have no effect. */
     FIT_NOTHING, /* The operation matches the state and does not change it. */
     FIT_CHANGE,  /* The operation matches the state and changes it. */
 };

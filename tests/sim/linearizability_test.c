@@ -50,7 +50,7 @@
 static struct lin_report report; /* Static, because it is too large for the stack. */
 
 static void check_result(const struct lin_operation *history, size_t count,
-                          enum lin_result expected)
+                         enum lin_result expected)
 {
     cr_assert_eq(linearizability_check(history, count, NULL, &report), MS_OK, "%s", report.text);
     cr_assert_eq(report.result, expected, "result %d, expected %d\n%s", (int)report.result,

@@ -10,14 +10,14 @@
 #include "raftd/core/raft.h"
 #include "tests/sim/linearizability.h"
 
-#define MACHINE_KEYS_MAX    6
+#define MACHINE_KEYS_MAX     6
 #define MACHINE_SESSIONS_MAX 10
 
 /* The payload of a normal entry. */
 struct machine_command {
     uint64_t client_id; /* Must be less than MACHINE_SESSIONS_MAX. */
-    uint64_t seq;    /* Sequence number, starting at 1. */
-    uint64_t ack;    /* The client no longer needs results for sequence numbers below this value. */
+    uint64_t seq;       /* Sequence number, starting at 1. */
+    uint64_t ack; /* The client no longer needs results for sequence numbers below this value. */
     uint64_t key;
     uint64_t value;
     uint64_t expected;

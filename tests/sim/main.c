@@ -25,12 +25,12 @@
  * check that the bugs are still detected.
  */
 static const uint64_t regressions[] = {
-    1,       /* A node led before its vote was durable, and led twice in one term. */
-    5,       /* A node installed an older snapshot. */
-    120,     /* A leader served reads without a heartbeat round. */
-    143,     /* A follower voted for another node during a leader lease. */
-    416,     /* Replacement entries were treated as durable after the original entries were written. */
-    1326,    /* An old heartbeat response confirmed a later read. */
+    1,    /* A node led before its vote was durable, and led twice in one term. */
+    5,    /* A node installed an older snapshot. */
+    120,  /* A leader served reads without a heartbeat round. */
+    143,  /* A follower voted for another node during a leader lease. */
+    416,  /* Replacement entries were treated as durable after the original entries were written. */
+    1326, /* An old heartbeat response confirmed a later read. */
     1000156, /* A non-voting leader served reads while another node was the leader. */
 };
 
@@ -128,13 +128,14 @@ static void show_progress(uint64_t done, bool end)
 
 static void show_totals(uint64_t seeds, const struct sim_totals *totals)
 {
-    (void)printf("%" PRIu64 " events: %" PRIu64 " entries committed, %" PRIu64 " leaders, %" PRIu64 " "
-                 "membership changes, %" PRIu64 " snapshots received, %" PRIu64 " processes "
-                 "killed, %" PRIu64 " allocation failures, %" PRIu64 " client operations, %" PRIu64 " "
-                 "ReadIndex reads, %" PRIu64 " lease reads, %" PRIu64 " histories undecided\n",
-                 totals->events, totals->entries, totals->leaders, totals->changes,
-                 totals->snapshots, totals->crashes, totals->alloc_failures, totals->operations,
-                 totals->index_reads, totals->lease_reads, totals->undecided);
+    (void)printf(
+        "%" PRIu64 " events: %" PRIu64 " entries committed, %" PRIu64 " leaders, %" PRIu64 " "
+        "membership changes, %" PRIu64 " snapshots received, %" PRIu64 " processes "
+        "killed, %" PRIu64 " allocation failures, %" PRIu64 " client operations, %" PRIu64 " "
+        "ReadIndex reads, %" PRIu64 " lease reads, %" PRIu64 " histories undecided\n",
+        totals->events, totals->entries, totals->leaders, totals->changes, totals->snapshots,
+        totals->crashes, totals->alloc_failures, totals->operations, totals->index_reads,
+        totals->lease_reads, totals->undecided);
     (void)printf("%" PRIu64 " seeds, no invariant broken\n", seeds);
 }
 

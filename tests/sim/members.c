@@ -102,9 +102,10 @@ static struct raft_change one_change(struct sim *sim, const struct sim_node *nod
  * often including the leader, are removed or become learners.
  */
 static void choose_sole_voter(struct sim *sim, const struct raft_conf_state *conf,
-                        struct raft_conf_change *change)
+                              struct raft_conf_change *change)
 {
-    node_id sole_voter = conf->voters.count > 1 ? pick(sim, &conf->voters) : pick_non_member(sim, conf);
+    node_id sole_voter =
+        conf->voters.count > 1 ? pick(sim, &conf->voters) : pick_non_member(sim, conf);
 
     change->count = 0;
     if (conf->voters.count == 1) {

@@ -68,13 +68,15 @@ int memory_after(struct sim_node *node, const char *what, int rc)
         return rc;
     }
     if (node->alloc_failures == 0) {
-        report_fail("memory", "node %lu: %s returned MS_ENOMEM although no allocation failed", node->id, what);
+        report_fail("memory", "node %lu: %s returned MS_ENOMEM although no allocation failed",
+                    node->id, what);
     }
     if (node->raft != NULL) {
         raft_status(node->raft, &after);
         if (memcmp(&after, &node->before, sizeof(after)) != 0) {
-            report_fail("memory", "node %lu: %s changed the core's state despite returning MS_ENOMEM", node->id,
-                        what);
+            report_fail("memory",
+                        "node %lu: %s changed the core's state despite returning MS_ENOMEM",
+                        node->id, what);
         }
     }
     return rc;
@@ -83,7 +85,8 @@ int memory_after(struct sim_node *node, const char *what, int rc)
 bool memory_should_retry(const struct sim_node *node, int rc, size_t *tries)
 {
     if (rc == MS_ENOMEM && ++*tries == RETRIES_MAX) {
-        report_fail("memory", "node %lu: allocation still fails after %d attempts", node->id, RETRIES_MAX);
+        report_fail("memory", "node %lu: allocation still fails after %d attempts", node->id,
+                    RETRIES_MAX);
     }
     return rc == MS_ENOMEM;
 }

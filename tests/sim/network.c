@@ -38,8 +38,8 @@ static void send_copy(struct sim *sim, const struct raft_message *message, uint6
 }
 
 /* Schedules the report to a snapshot's sender of whether the snapshot arrived. */
-static void schedule_snapshot_report(struct sim *sim, struct sim_node *from, node_id to, enum event_kind kind,
-                        uint64_t delay_us)
+static void schedule_snapshot_report(struct sim *sim, struct sim_node *from, node_id to,
+                                     enum event_kind kind, uint64_t delay_us)
 {
     sim_schedule(sim, delay_us, kind, from->id, from->raft_generation, sim_node(sim, to));
 }
@@ -55,16 +55,17 @@ void network_send(struct sim *sim, struct sim_node *from, const struct raft_mess
     if (to == NULL) {
         return;
     }
-    lost =
-        !to->exists || sim->partitioned[from->id][to->id] || sim_chance(sim, (uint32_t)sim->loss_permille);
+    lost = !to->exists || sim->partitioned[from->id][to->id] ||
+           sim_chance(sim, (uint32_t)sim->loss_permille);
     REPORT(from->id, lost ? "loses" : "sends", raft_message_name(message->type),
            "to term index commit", message->to, message->term,
            message->index + message->entries.count, message->commit);
     delay_us = delay(sim, from->id, to->id);
     if (message->type == RAFT_MSG_SNAP) {
         delay_us += sim_below(sim, 20 * SIM_MS);
-        schedule_snapshot_report(sim, from, to->id, lost ? EVENT_LOST_SNAPSHOT : EVENT_SENT_SNAPSHOT,
-                    delay_us + sim_below(sim, 5 * SIM_MS));
+        schedule_snapshot_report(sim, from, to->id,
+                                 lost ? EVENT_LOST_SNAPSHOT : EVENT_SENT_SNAPSHOT,
+                                 delay_us + sim_below(sim, 5 * SIM_MS));
     } else if (lost && sim_chance(sim, 100) && from->raft != NULL) {
         /* Report only some of the losses, as a real transport would. */
         (void)raft_report_unreachable(from->raft, to->id);
@@ -85,7 +86,7 @@ void network_send(struct sim *sim, struct sim_node *from, const struct raft_mess
  * case by the data id.
  */
 static bool is_vote_from_replacement(struct sim *sim, const struct sim_node *to,
-                                const struct raft_message *packet)
+                                     const struct raft_message *packet)
 {
     return (packet->type == RAFT_MSG_VOTE_RESP || packet->type == RAFT_MSG_PRE_VOTE_RESP) &&
            !packet->reject && to->conf_seen < sim_node(sim, packet->from)->member_since;
@@ -96,7 +97,8 @@ void network_deliver(struct sim *sim, const struct event *event)
     struct raft_message *packet = event->payload;
     struct sim_node *to = sim_node(sim, event->node);
 
-    if (to->exists && to->machines_before == event->generation && !is_vote_from_replacement(sim, to, packet)) {
+    if (to->exists && to->machines_before == event->generation &&
+        !is_vote_from_replacement(sim, to, packet)) {
         node_receive(sim, to, packet);
     }
     network_drop(packet);

@@ -248,7 +248,8 @@ void node_start(struct sim *sim, struct sim_node *node)
     node->no_lease_term = 0;
     node->led_term = 0;
     node->checked_commit = node->store.base_index;
-    node->ignore_votes_until = node_clock(sim, node) + sim->profile.election_ticks * sim->profile.tick_us;
+    node->ignore_votes_until =
+        node_clock(sim, node) + sim->profile.election_ticks * sim->profile.tick_us;
 
     options = options_of(sim, node);
     MEMORY_RETRY(node, rc, raft_create(&options, &node->raft));
@@ -325,7 +326,8 @@ void node_start_storage(struct sim *sim, struct sim_node *node)
 static void roll_back_commit(struct sim *sim, struct disk *disk)
 {
     const raft_index bootstrap_index = sim->profile.nodes;
-    const raft_index min_commit = disk->snapshot.applied > bootstrap_index ? disk->snapshot.applied : bootstrap_index;
+    const raft_index min_commit =
+        disk->snapshot.applied > bootstrap_index ? disk->snapshot.applied : bootstrap_index;
 
     if (disk->hard.commit > min_commit && sim_chance(sim, 300)) {
         disk->hard.commit = sim_between(sim, min_commit, disk->hard.commit);

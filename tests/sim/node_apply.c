@@ -35,7 +35,8 @@ static void drop_confs(struct sim_node *node)
 {
     size_t applied_count = 0;
 
-    while (applied_count < node->conf_count && node->confs[applied_count].index <= node->machine.applied) {
+    while (applied_count < node->conf_count &&
+           node->confs[applied_count].index <= node->machine.applied) {
         applied_count++;
     }
     node->conf_count -= applied_count;
@@ -46,7 +47,8 @@ static void drop_confs(struct sim_node *node)
  * Passes a committed configuration change to the core, and writes the resulting configuration to
  * the log.
  */
-static void handle_conf_change(struct sim *sim, struct sim_node *node, const struct raft_entry *entry)
+static void handle_conf_change(struct sim *sim, struct sim_node *node,
+                               const struct raft_entry *entry)
 {
     struct raft_conf_change change;
     struct raft_status before;
@@ -160,9 +162,8 @@ static bool apply_some(struct sim *sim, struct sim_node *node, struct apply_item
         if (budget == 0) {
             return false;
         }
-        if (entry->index >
-            node->machine.applied) {
-                /* Skip entries already applied through a snapshot or by the previous raftd. */
+        if (entry->index > node->machine.applied) {
+            /* Skip entries already applied through a snapshot or by the previous raftd. */
             apply_one(sim, node, entry);
             budget--;
         }
@@ -178,7 +179,8 @@ void node_apply_more(struct sim *sim, struct sim_node *node)
         return;
     }
     node->apply_scheduled = true;
-    sim_schedule(sim, sim_between(sim, 10, 300), EVENT_APPLY, node->id, node->storage_generation, NULL);
+    sim_schedule(sim, sim_between(sim, 10, 300), EVENT_APPLY, node->id, node->storage_generation,
+                 NULL);
 }
 
 void node_apply(struct sim *sim, struct sim_node *node)

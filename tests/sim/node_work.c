@@ -7,7 +7,8 @@
 #include "tests/sim/sim.h"
 #include "tests/sim/wire.h"
 
-#define READIES_MAX 10000 /* More consecutive raft_ready() batches than this indicate a livelock. */
+#define READIES_MAX 10000 /* More consecutive raft_ready() batches than this indicate a livelock. \
+                           */
 
 /* ---- storage callbacks ---- */
 

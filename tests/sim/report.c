@@ -67,7 +67,8 @@ static void print_event(const struct trace_event *trace_event)
     } else {
         (void)printf("        ");
     }
-    (void)printf("%s%s%s", trace_event->what, trace_event->detail[0] != '\0' ? " " : "", trace_event->detail);
+    (void)printf("%s%s%s", trace_event->what, trace_event->detail[0] != '\0' ? " " : "",
+                 trace_event->detail);
     for (size_t i = 0; i < 4 && *name != '\0'; i++) {
         size_t len = strcspn(name, " ");
 
@@ -84,11 +85,11 @@ void report_event(node_id node, const char *what, const char *detail, const char
     struct trace_event *trace_event = &run.events[run.event_count % EVENTS_KEPT];
 
     *trace_event = (struct trace_event){.at = *run.now,
-                          .step = *run.step,
-                          .node = node,
-                          .what = what,
-                          .detail = detail,
-                          .names = names};
+                                        .step = *run.step,
+                                        .node = node,
+                                        .what = what,
+                                        .detail = detail,
+                                        .names = names};
     memcpy(trace_event->values, values, sizeof(trace_event->values));
     run.event_count++;
     if (run.follow) {

@@ -11,17 +11,17 @@
 #include "common/types.h"
 
 enum event_kind {
-    EVENT_TICK,          /* A node's clock ticks. */
+    EVENT_TICK, /* A node's clock ticks. */
     /*
      * A message arrives. The event owns the payload, and `generation` identifies the target
      * machine.
      */
     EVENT_PACKET,
-    EVENT_WORK,          /* raftd processes its pending work. */
-    EVENT_DISK,          /* A write batch becomes durable. `generation` is the batch number. */
-    EVENT_APPLY,         /* storaged applies entries. `generation` is storaged's. */
-    EVENT_FETCH,         /* Old entries have been loaded. `generation` is raftd's. */
-    EVENT_SNAPSHOT,      /* storaged writes a snapshot. `generation` is storaged's. */
+    EVENT_WORK,     /* raftd processes its pending work. */
+    EVENT_DISK,     /* A write batch becomes durable. `generation` is the batch number. */
+    EVENT_APPLY,    /* storaged applies entries. `generation` is storaged's. */
+    EVENT_FETCH,    /* Old entries have been loaded. `generation` is raftd's. */
+    EVENT_SNAPSHOT, /* storaged writes a snapshot. `generation` is storaged's. */
     /*
      * A snapshot was delivered. `generation` is the sending raftd's, and the payload is the
      * recipient.

@@ -60,8 +60,11 @@ struct sim_node *sim_any_node(struct sim *sim)
 void sim_schedule(struct sim *sim, uint64_t delay_us, enum event_kind kind, node_id node,
                   uint64_t generation, void *payload)
 {
-    const struct event event = {
-        .at = sim->now + delay_us, .kind = kind, .node = node, .generation = generation, .payload = payload};
+    const struct event event = {.at = sim->now + delay_us,
+                                .kind = kind,
+                                .node = node,
+                                .generation = generation,
+                                .payload = payload};
 
     schedule_add(&sim->schedule, &event);
 }
@@ -122,7 +125,7 @@ static void report_snapshot(struct sim *sim, struct sim_node *node, const struct
         return;
     }
     MEMORY_RETRY(node, rc,
-                  raft_report_snapshot(node->raft, to->id, event->kind == EVENT_LOST_SNAPSHOT));
+                 raft_report_snapshot(node->raft, to->id, event->kind == EVENT_LOST_SNAPSHOT));
     (void)rc; /* The recipient may no longer be a member. */
     node_refresh_status(sim, node);
     node_touch(sim, node);
@@ -361,8 +364,9 @@ static void recover(struct sim *sim)
         if (sim->now > deadline) {
             const struct sim_node *node = leader(sim);
 
-            report_fail("no-progress", "cluster did not recover: leader %lu, commit index %lu, commit index %lu "
-                                       "when the faults stopped",
+            report_fail("no-progress",
+                        "cluster did not recover: leader %lu, commit index %lu, commit index %lu "
+                        "when the faults stopped",
                         node == NULL ? 0 : node->id, sim->commit, after);
         }
     }
@@ -393,8 +397,8 @@ static void replace_stalled_leader(struct sim *sim)
     REPORT(stalled->id, "has a stalled disk", "", "until", deadline);
     while (!has_new_leader(leader(sim), stalled, after)) {
         if (sim->now >= deadline) {
-            report_fail("stalled-leader", "node %lu leads in term %lu, and cannot write", stalled->id,
-                        stalled->basic.term);
+            report_fail("stalled-leader", "node %lu leads in term %lu, and cannot write",
+                        stalled->id, stalled->basic.term);
         }
         probe(sim, sim_any_node(sim));
         for (uint64_t until = sim->now + election_us(sim) / 2; sim->now < until;) {

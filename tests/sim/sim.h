@@ -23,7 +23,7 @@
 #include "tests/sim/report.h"
 #include "tests/sim/schedule.h"
 
-#define SIM_NODES_MAX   12   /* Maximum number of node ids in one run. Ids start at 1. */
+#define SIM_NODES_MAX 12 /* Maximum number of node ids in one run. Ids start at 1. */
 /* Highest term supported. A single node that keeps crashing reaches about 2,000. */
 #define SIM_TERMS_MAX   8192
 #define SIM_INDEXES_MAX 8192 /* Highest log index supported. */
@@ -49,18 +49,18 @@ struct sim_profile {
     bool lease;      /* Leaders serve reads from a leader lease that a quorum has confirmed. */
     bool core_lease; /* Use RAFT_READ_LEASE, with faults restricted so that the mode is safe. */
     bool changes_members;
-    bool in_order;           /* Links deliver messages in order, like TCP. */
-    uint32_t skew_permille;  /* Maximum clock drift. */
-    uint32_t loss_permille;  /* Message loss rate. */
+    bool in_order;               /* Links deliver messages in order, like TCP. */
+    uint32_t skew_permille;      /* Maximum clock drift. */
+    uint32_t loss_permille;      /* Message loss rate. */
     uint32_t duplicate_permille; /* Message duplication rate. */
-    uint64_t delay_us;       /* Typical message delay. */
-    uint64_t delay_tail_us;  /* Maximum extra delay, applied to a few messages. */
-    uint64_t disk_us;        /* Typical duration of a disk write. */
+    uint64_t delay_us;           /* Typical message delay. */
+    uint64_t delay_tail_us;      /* Maximum extra delay, applied to a few messages. */
+    uint64_t disk_us;            /* Typical duration of a disk write. */
     uint64_t fault_gap_us;
     uint64_t member_gap_us;
     uint64_t think_us; /* Maximum pause between a client's operations. */
     uint32_t fault_weights[16];
-    uint64_t snapshot_entries; /* Number of applied entries between snapshots. */
+    uint64_t snapshot_entries;       /* Number of applied entries between snapshots. */
     uint32_t alloc_failure_permille; /* Failure rate of the cores' allocations; see memory.c. */
 };
 
@@ -96,12 +96,12 @@ struct sim_node {
     uint64_t machines_before;
     /* Votes up to this term were lost with the previous machine's disk. */
     raft_term forgotten_term;
-    raft_index member_since;  /* Index of the change that added the current machine. */
+    raft_index member_since; /* Index of the change that added the current machine. */
 
     /* State of raftd, which is lost when raftd crashes. */
     struct raft *raft; /* NULL while raftd is down. */
     uint64_t raft_generation;
-    size_t alloc_failures;           /* Failed allocations during the last call into the core. */
+    size_t alloc_failures;     /* Failed allocations during the last call into the core. */
     struct raft_status before; /* Status before the last call into the core; see memory_before(). */
     struct raft_hard_state initial_hard;
     struct entry_log store; /* Entries received from the core, whether durable or not. */
@@ -114,20 +114,20 @@ struct sim_node {
     bool fetching;
     bool work_scheduled;
     bool apply_scheduled;
-    bool apply_blocked;             /* True while applying waits for a disk write. */
-    raft_index snapshot_seen;       /* Index of the last snapshot that the core accepted from a leader. */
+    bool apply_blocked;       /* True while applying waits for a disk write. */
+    raft_index snapshot_seen; /* Index of the last snapshot that the core accepted from a leader. */
     struct raft_basic_status basic; /* Status after the last call into the core. */
-    raft_index checked_commit;      /* Commit index up to which the log was compared with other nodes. */
-    raft_term led_term;             /* Last term in which this node was the leader. */
+    raft_index checked_commit; /* Commit index up to which the log was compared with other nodes. */
+    raft_term led_term;        /* Last term in which this node was the leader. */
     uint64_t read_client_id;
     uint64_t read_seq;
     /* In lease mode, the node ignores vote requests until this time after a restart. */
     uint64_t ignore_votes_until;
-    uint64_t renew_seq;    /* Sequence number of the read that renews the lease, or 0. */
+    uint64_t renew_seq; /* Sequence number of the read that renews the lease, or 0. */
     uint64_t renew_asked_at;
     raft_term renew_term;
     uint64_t lease_until;
-    raft_term no_lease_term;  /* Term in which a leadership transfer disabled the lease. */
+    raft_term no_lease_term; /* Term in which a leadership transfer disabled the lease. */
     uint64_t transfer_since; /* Local time at which a leadership transfer began, or 0. */
 
     /* Both processes are paused until this time. */
@@ -141,7 +141,7 @@ struct sim_node {
     uint64_t batches;           /* Number of batches started so far. */
     uint64_t disk_slow_until;
     uint64_t disk_stalled_until; /* No write completes before this time. */
-    uint64_t batch_since;      /* Start time of the current write. */
+    uint64_t batch_since;        /* Start time of the current write. */
     struct machine machine;
     bool snapshot_scheduled;
 
@@ -165,16 +165,16 @@ struct committed_entry {
 /* Counters summed over all runs. They show whether the runs exercised enough behavior. */
 struct sim_totals {
     uint64_t events;
-    uint64_t entries;     /* Entries committed. */
-    uint64_t leaders;     /* Leaders elected. */
-    uint64_t operations;  /* Client operations checked for linearizability. */
-    uint64_t undecided;   /* Histories on which the linearizability check reached its limit. */
-    uint64_t index_reads; /* Reads served with ReadIndex. */
-    uint64_t lease_reads; /* Reads served from the leader lease. */
-    uint64_t snapshots;   /* Snapshots received from a leader. */
-    uint64_t changes;     /* Membership changes applied, counted per node. */
-    uint64_t crashes;      /* Crashes of raftd or storaged. */
-    uint64_t alloc_failures;    /* Allocation failures injected into cores. */
+    uint64_t entries;        /* Entries committed. */
+    uint64_t leaders;        /* Leaders elected. */
+    uint64_t operations;     /* Client operations checked for linearizability. */
+    uint64_t undecided;      /* Histories on which the linearizability check reached its limit. */
+    uint64_t index_reads;    /* Reads served with ReadIndex. */
+    uint64_t lease_reads;    /* Reads served from the leader lease. */
+    uint64_t snapshots;      /* Snapshots received from a leader. */
+    uint64_t changes;        /* Membership changes applied, counted per node. */
+    uint64_t crashes;        /* Crashes of raftd or storaged. */
+    uint64_t alloc_failures; /* Allocation failures injected into cores. */
 };
 
 struct entry_oracle;    /* All entries ever created; see invariants.c. */
@@ -196,8 +196,8 @@ struct sim {
     bool partitioned[SIM_NODES_MAX + 1][SIM_NODES_MAX + 1];
     /* Latest arrival time per link, used for in-order delivery. */
     uint64_t last_at[SIM_NODES_MAX + 1][SIM_NODES_MAX + 1];
-    node_id leaders[SIM_TERMS_MAX];                         /* The leader of each term. */
-    node_id votes[SIM_NODES_MAX + 1][SIM_TERMS_MAX];        /* Each node's vote in each term. */
+    node_id leaders[SIM_TERMS_MAX];                  /* The leader of each term. */
+    node_id votes[SIM_NODES_MAX + 1][SIM_TERMS_MAX]; /* Each node's vote in each term. */
     struct committed_entry committed[SIM_INDEXES_MAX];
     raft_index commit; /* Highest index that any node has committed. */
     struct entry_oracle *oracle;
@@ -257,12 +257,12 @@ int memory_after(struct sim_node *node, const char *what, int rc);
  * many retries.
  */
 bool memory_should_retry(const struct sim_node *node, int rc, size_t *tries);
-#define MEMORY_RETRY(node, rc, call)                  \
-    do {                                               \
-        size_t tries_ = 0;                             \
-                                                       \
-        do {                                           \
-            (rc) = MEMORY_TRY((node), call);           \
+#define MEMORY_RETRY(node, rc, call)                          \
+    do {                                                      \
+        size_t tries_ = 0;                                    \
+                                                              \
+        do {                                                  \
+            (rc) = MEMORY_TRY((node), call);                  \
         } while (memory_should_retry((node), (rc), &tries_)); \
     } while (0)
 
@@ -424,7 +424,7 @@ void check_log(struct sim *sim, struct sim_node *node);
 void check_streaming(const struct sim_node *node, node_id member);
 /* Checks that an outgoing vote or acknowledgment is backed by durable state. */
 void check_response_durable(struct sim *sim, const struct sim_node *node,
-                   const struct raft_message *message);
+                            const struct raft_message *message);
 /* Checks a state machine that was rebuilt from disk against the other nodes. */
 void check_rebuilt(struct sim *sim, const struct sim_node *node);
 /* Checks a snapshot that the core has accepted from a leader. */

@@ -38,7 +38,8 @@ static void write_key(struct cluster *cluster)
     uint8_t key[KEY_BYTES];
 
     files_path(cluster->key_path, sizeof(cluster->key_path), "%s/key", cluster->nodes[0].node.dir);
-    check_that(getrandom(key, sizeof(key), 0) == (ssize_t)sizeof(key), "cannot generate a cluster key");
+    check_that(getrandom(key, sizeof(key), 0) == (ssize_t)sizeof(key),
+               "cannot generate a cluster key");
     files_write(cluster->key_path, key, sizeof(key));
 }
 
@@ -76,14 +77,16 @@ void cluster_init(struct cluster *cluster, size_t initial_members, size_t node_c
 {
     const char *reason = "";
 
-    check_that(initial_members <= node_count && node_count <= CLUSTER_NODES_MAX, "%zu nodes", node_count);
+    check_that(initial_members <= node_count && node_count <= CLUSTER_NODES_MAX, "%zu nodes",
+               node_count);
     memset(cluster, 0, sizeof(*cluster));
     cluster->initial_members = initial_members;
     cluster->node_count = node_count;
     cluster->arguments = arguments;
     if (!cluster_network_create(&cluster->network, node_count, &reason)) {
         (void)printf("network partitions are unavailable (%s); skipping the steps that need "
-                     "them\n", reason);
+                     "them\n",
+                     reason);
     }
     for (size_t i = 0; i < node_count; i++) {
         prepare(cluster, i);
@@ -124,7 +127,7 @@ static void format_initial_members(const struct cluster *cluster, char *dst, siz
  * including its own.
  */
 static void append_joiner_urls(const struct cluster *cluster, const struct cluster_node *member,
-                        char *urls, size_t urls_bytes)
+                               char *urls, size_t urls_bytes)
 {
     for (size_t i = cluster->initial_members; i < member->id; i++) {
         size_t used = strlen(urls);

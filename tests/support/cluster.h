@@ -28,10 +28,10 @@ struct cluster_node {
     struct sockaddr_in api;
     char api_host[CLUSTER_ADDRESS_BYTES];
     char peer_url[CLUSTER_URL_BYTES];
-    bool prepared; /* node_init() has been called. */
-    bool is_initial_member;  /* Bootstraps the cluster. Other nodes start with --join. */
-    bool cut;      /* Disconnected from all peers. */
-    bool isolated;   /* Disconnected from other isolated nodes only. */
+    bool prepared;          /* node_init() has been called. */
+    bool is_initial_member; /* Bootstraps the cluster. Other nodes start with --join. */
+    bool cut;               /* Disconnected from all peers. */
+    bool isolated;          /* Disconnected from other isolated nodes only. */
 };
 
 struct cluster {

@@ -76,13 +76,14 @@ void cluster_network_client_address(size_t position, char dst[CLUSTER_ADDRESS_BY
 
 void cluster_network_enter(const struct cluster_network *network, size_t position)
 {
-    check_that(setns(network->node_fd[position], CLONE_NEWNET) == 0, "cannot enter a node's network namespace: %s",
-               strerror(errno));
+    check_that(setns(network->node_fd[position], CLONE_NEWNET) == 0,
+               "cannot enter a node's network namespace: %s", strerror(errno));
 }
 
 void cluster_network_leave(const struct cluster_network *network)
 {
-    check_that(setns(network->test_ns_fd, CLONE_NEWNET) == 0, "cannot return to the test's network namespace: %s", strerror(errno));
+    check_that(setns(network->test_ns_fd, CLONE_NEWNET) == 0,
+               "cannot return to the test's network namespace: %s", strerror(errno));
 }
 
 /* Creates a node's namespace and links. Must be called from the test's namespace. */
@@ -100,7 +101,8 @@ static bool add_node(struct cluster_network *network, size_t position)
     }
     network->count = number;
     cluster_network_leave(network);
-    (void)snprintf(namespace_path, sizeof(namespace_path), "/proc/%d/fd/%d", getpid(), network->node_fd[position]);
+    (void)snprintf(namespace_path, sizeof(namespace_path), "/proc/%d/fd/%d", getpid(),
+                   network->node_fd[position]);
     done = ip("link add p%zu type veth peer name p%zu-node", number, number) &&
            ip("link set p%zu-node netns %s", number, namespace_path) &&
            ip("link set p%zu master " BRIDGE, number) && ip("link set p%zu up", number) &&
@@ -205,7 +207,7 @@ void cluster_network_cut(const struct cluster_network *network, size_t position,
 }
 
 void cluster_network_cut_one_way(const struct cluster_network *network, size_t from, size_t to,
-                             bool cut)
+                                 bool cut)
 {
     char peer[CLUSTER_ADDRESS_BYTES];
 

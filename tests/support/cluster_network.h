@@ -18,7 +18,7 @@ enum {
 
 struct cluster_network {
     size_t count;
-    int test_ns_fd;                      /* The test's network namespace, or -1 if namespaces are not in use. */
+    int test_ns_fd; /* The test's network namespace, or -1 if namespaces are not in use. */
     int node_fd[CLUSTER_NETWORK_MAX]; /* Network namespace of each node, indexed by position. */
 };
 
@@ -52,7 +52,7 @@ void cluster_network_cut(const struct cluster_network *network, size_t position,
  * is unaffected.
  */
 void cluster_network_cut_one_way(const struct cluster_network *network, size_t from, size_t to,
-                             bool cut);
+                                 bool cut);
 
 /*
  * Sets whether a node is isolated. Isolated nodes cannot reach each other but can reach all other

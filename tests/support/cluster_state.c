@@ -108,8 +108,8 @@ size_t cluster_state_wait_other_leader(const struct cluster *cluster, size_t at,
             return leader;
         }
         check_that(ms_clock_elapsed_ms(since, ms_clock_now()) < timeout_ms,
-                   "node %zu reported no leader other than node %zu within %u ms", at + 1, old_leader + 1,
-                   timeout_ms);
+                   "node %zu reported no leader other than node %zu within %u ms", at + 1,
+                   old_leader + 1, timeout_ms);
         pause_briefly(cluster);
     }
 }

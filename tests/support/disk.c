@@ -76,7 +76,7 @@ bool disk_create(struct disk *disk, const char *image_path, const char *director
                  const char **reason)
 {
     const char *const mount_args[] = {"mount",    "-o",      "loop,errors=remount-ro",
-                                       image_path, directory, NULL};
+                                      image_path, directory, NULL};
 
     if (geteuid() != 0 || unshare(CLONE_NEWNS) != 0 ||
         mount("none", "/", NULL, (unsigned long)MS_REC | MS_PRIVATE, NULL) != 0) {

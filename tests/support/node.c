@@ -162,8 +162,8 @@ static void add_storage(const char **dst, size_t *count)
 static void build_command_line(const struct node *node, const struct node_launch *launch,
                                struct command_line *line)
 {
-    const char *const default_args[] = {"--port",       line->port,       "--data-dir", node->data_dir,
-                                 "--memory-dir", node->memory_dir, NULL};
+    const char *const default_args[] = {
+        "--port", line->port, "--data-dir", node->data_dir, "--memory-dir", node->memory_dir, NULL};
     size_t count = 0;
 
     (void)snprintf(line->port, sizeof(line->port), "%u", node->port);
@@ -195,7 +195,7 @@ static void build_command_line(const struct node *node, const struct node_launch
 
 /* Sets up the forked child and executes metastore. Does not return. */
 static void exec_node(const struct node *node, const struct node_launch *launch,
-                        struct command_line *line)
+                      struct command_line *line)
 {
     int log_fd = open(node->log_path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
 

@@ -46,9 +46,9 @@ struct node_launch {
     const char *const *arguments;   /* NULL-terminated. Appended to the default arguments. */
     const char *const *environment; /* NULL-terminated NAME=value list, added to the environment. */
     bool bare;                      /* Omit the default --port, --data-dir and --memory-dir. */
-    bool socket_activation;          /* Pass listen_fd to the node as systemd would (LISTEN_FDS=1). */
-    int listen_fd;                  /* Used only with socket_activation. */
-    rlim_t file_bytes_max;          /* RLIMIT_FSIZE for the node, or 0 for no limit. */
+    bool socket_activation; /* Pass listen_fd to the node as systemd would (LISTEN_FDS=1). */
+    int listen_fd;          /* Used only with socket_activation. */
+    rlim_t file_bytes_max;  /* RLIMIT_FSIZE for the node, or 0 for no limit. */
 };
 
 /* Creates the node's directories and reserves a port. Does not start the node. */

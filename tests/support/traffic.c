@@ -14,7 +14,7 @@
 
 enum {
     PATH_BYTES = 64,
-    PAUSE_MS = 2,         /* Pause after a success, to leave CPU time for the nodes. */
+    PAUSE_MS = 2, /* Pause after a success, to leave CPU time for the nodes. */
     /* Longer pause after a failure, so that instant failures do not fill the records. */
     FAILURE_PAUSE_MS = 10
 };
@@ -99,7 +99,8 @@ static void start(struct traffic *traffic, const char *url)
     traffic->client = http_client_create(url);
     traffic->requests = calloc(TRAFFIC_REQUESTS_MAX, sizeof(*traffic->requests));
     check_that(traffic->requests != NULL, "no memory for traffic");
-    check_that(pthread_create(&traffic->thread, NULL, run, traffic) == 0, "cannot start a client thread");
+    check_that(pthread_create(&traffic->thread, NULL, run, traffic) == 0,
+               "cannot start a client thread");
 }
 
 void traffic_start_writer(struct traffic *traffic, const char *url, const char *name)
@@ -112,7 +113,8 @@ void traffic_start_writer(struct traffic *traffic, const char *url, const char *
 void traffic_start_reader(struct traffic *traffic, const char *url, struct traffic *writer)
 {
     memset(traffic, 0, sizeof(*traffic));
-    check_that(newest_acked(writer) > 0, "cannot start a reader before the first acknowledged write");
+    check_that(newest_acked(writer) > 0,
+               "cannot start a reader before the first acknowledged write");
     traffic->writer = writer;
     start(traffic, url);
 }
@@ -141,7 +143,7 @@ void traffic_fini(struct traffic *traffic)
  * NULL.
  */
 static const struct traffic_request *find_success(const struct traffic *traffic, size_t from,
-                                               struct ms_instant since)
+                                                  struct ms_instant since)
 {
     for (size_t i = from; i < traffic->count; i++) {
         const struct traffic_request *request = &traffic->requests[i];
@@ -195,7 +197,8 @@ static size_t count(struct traffic *traffic, struct ms_instant from, struct ms_i
     return found;
 }
 
-size_t traffic_count_succeeded(struct traffic *traffic, struct ms_instant from, struct ms_instant to)
+size_t traffic_count_succeeded(struct traffic *traffic, struct ms_instant from,
+                               struct ms_instant to)
 {
     return count(traffic, from, to, true);
 }

@@ -59,7 +59,8 @@ void traffic_fini(struct traffic *traffic);
 int traffic_wait_success(struct traffic *traffic, struct ms_instant since, unsigned timeout_ms);
 
 /* Counts the successful requests that were sent at or after `from` and completed before `to`. */
-size_t traffic_count_succeeded(struct traffic *traffic, struct ms_instant from, struct ms_instant to);
+size_t traffic_count_succeeded(struct traffic *traffic, struct ms_instant from,
+                               struct ms_instant to);
 /* Counts the failed requests that were sent at or after `from` and completed before `to`. */
 size_t traffic_count_failed(struct traffic *traffic, struct ms_instant from, struct ms_instant to);
 /*

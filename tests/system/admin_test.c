@@ -103,8 +103,8 @@ Test(admin, wrong_commands_are_errors)
 {
     static const char *const commands[] = {
         "restart",        "restart unknown", "restart raftd apid", "log-level",
-        "log-level loud", "STATUS",         "status now",         "--json",
-        "--json what",    "--yaml status",  "\x01\x02",           "stop now",
+        "log-level loud", "STATUS",          "status now",         "--json",
+        "--json what",    "--yaml status",   "\x01\x02",           "stop now",
     };
 
     node_start(&node, NULL);
@@ -327,7 +327,8 @@ Test(admin, learner_can_be_added_updated_and_removed)
     cr_assert_eq(ctl_line("member list"), 0, "%s", out);
     cr_assert_not_null(strstr(out, "2             learner  http://127.0.0.1:7\n"), "%s", out);
     ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
-    cr_assert_eq(ctl_line("member promote 2"), 1, "a learner that never ran must not be promoted: %s", out);
+    cr_assert_eq(ctl_line("member promote 2"), 1,
+                 "a learner that never ran must not be promoted: %s", out);
     cr_assert_eq(ctl_line("member update 2 http://127.0.0.1:8"), 0, "%s", out);
     cr_assert_eq(ctl_line("member list"), 0, "%s", out);
     cr_assert_not_null(strstr(out, "http://127.0.0.1:8\n"), "%s", out);

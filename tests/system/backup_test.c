@@ -121,8 +121,8 @@ static void expect_pairs(const char *url, long acked_before, long acked_after)
 
     cr_assert_geq(second, acked_before, "a write acknowledged before the backup was lost");
     cr_assert_leq(first, acked_after + 1);
-    cr_assert(first == second || first == second + 1, "%ld and %ld do not come from one consistent state", first,
-              second);
+    cr_assert(first == second || first == second + 1,
+              "%ld and %ld do not come from one consistent state", first, second);
 }
 
 /* ---- single nodes ---- */
@@ -175,7 +175,8 @@ Test(backup, restored_node_has_the_original_data)
     }
     node_stop(&other);
     node_start(&other, NULL); /* A restored node restarts like any other. */
-    cr_assert_gt(admin_status_number(&other, "revision"), revision, "a revision must never be reused");
+    cr_assert_gt(admin_status_number(&other, "revision"), revision,
+                 "a revision must never be reused");
     node_finish(&other);
     node_fini(&other);
     node_finish(&node);

@@ -64,8 +64,8 @@ static inline size_t cluster_start(void)
         traffic_start_writer(&writers[i], cluster.nodes[i].node.url, name);
     }
     for (size_t i = 0; i < NODES; i++) {
-        cr_assert_geq(traffic_wait_success(&writers[i], since, WAIT_TIMEOUT_MS), 0, "no write succeeded on node %zu",
-                      i + 1);
+        cr_assert_geq(traffic_wait_success(&writers[i], since, WAIT_TIMEOUT_MS), 0,
+                      "no write succeeded on node %zu", i + 1);
     }
     return cluster_state_wait_leader(&cluster);
 }

@@ -74,7 +74,8 @@ Test(console, assets_are_immutable_and_fit_the_size_budget)
     for (size_t kind = 0; kind < sizeof(kinds) / sizeof(kinds[0]); kind++) {
         glob_t found;
 
-        cr_assert_eq(glob(kinds[kind].pattern, 0, NULL, &found), 0, "run this test from the top of the source tree");
+        cr_assert_eq(glob(kinds[kind].pattern, 0, NULL, &found), 0,
+                     "run this test from the top of the source tree");
         for (size_t i = 0; i < found.gl_pathc; i++) {
             const char *path = found.gl_pathv[i];
             struct stat source;

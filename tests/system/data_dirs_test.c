@@ -84,8 +84,8 @@ Test(data_dirs, second_process_with_a_copied_data_dir_is_rejected)
     wait_caught_up(copied, leader);
     node_stop(&peers[copied].node);
     (void)snprintf(duplicate->id, sizeof(duplicate->id), "%u", copied);
-    files_path(duplicate->node.node_dir, sizeof(duplicate->node.node_dir), "%s/%u", duplicate->node.data_dir,
-               copied);
+    files_path(duplicate->node.node_dir, sizeof(duplicate->node.node_dir), "%s/%u",
+               duplicate->node.data_dir, copied);
     cr_assert_eq(mkdir(duplicate->node.data_dir, 0700), 0);
     files_copy_tree(peers[copied].node.node_dir, duplicate->node.node_dir);
     files_path(duplicate->node.admin_path, sizeof(duplicate->node.admin_path), "%s/admin.sock",

@@ -16,9 +16,9 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "tests/timeouts.h"
 #include "tests/support/disk.h"
 #include "tests/system/fixture.h"
+#include "tests/timeouts.h"
 
 SYSTEM_SUITE(disk_full);
 /* Tests specific to the memory engine and the WAL. The other suite also runs on RocksDB. */
@@ -68,7 +68,8 @@ static int fill(void)
         (void)snprintf(key, sizeof(key), "/fill/%05d", i);
         status = http_put(client, key, value, &response);
         if (status != 204) {
-            cr_assert_eq(status, 507, "write %d: %d %s%s", i, status, response.body, response.error);
+            cr_assert_eq(status, 507, "write %d: %d %s%s", i, status, response.body,
+                         response.error);
             assert_error_body(507);
             return i;
         }
@@ -151,8 +152,8 @@ static void fill_disk(uint64_t left_bytes, char *path, size_t path_bytes)
     files_path(path, path_bytes, "%s/ballast", node.data_dir);
     file = fopen(path, "w");
     cr_assert_not_null(file);
-    while (free_disk_bytes() >= left_bytes && fwrite(block, 1, sizeof(block), file) == sizeof(block) &&
-           fflush(file) == 0) {
+    while (free_disk_bytes() >= left_bytes &&
+           fwrite(block, 1, sizeof(block), file) == sizeof(block) && fflush(file) == 0) {
     }
     (void)fclose(file); /* Expected to fail on the full disk. */
 }
@@ -435,7 +436,7 @@ Test(disk_full_by_default, rocksdb_out_of_space_does_not_stop_the_node)
 static long state_megabytes(void)
 {
     const char *const argv[] = {"du",          "-sm", "--exclude=wal", "--exclude=raft-rocksdb",
-                                 node.data_dir, NULL};
+                                node.data_dir, NULL};
     char output[FILES_PATH_BYTES];
 
     return node_command(argv, output, sizeof(output)) == 0 ? strtol(output, NULL, 10) : LONG_MAX;

@@ -126,8 +126,8 @@ Test(etcd, leases_are_listed_in_order_of_expiry)
     ASSERT_STATUS(call("/v3/lease/grant", "{\"TTL\":30,\"ID\":3}"), 200);
     ASSERT_STATUS(call("/v3/lease/grant", "{\"TTL\":60,\"ID\":2}"), 200);
     ASSERT_STATUS(call("/v3/lease/leases", "{}"), 200);
-    cr_assert_not_null(strstr(response.body, "[{\"ID\":\"3\"},{\"ID\":\"2\"},{\"ID\":\"1\"}]"), "%s",
-                       response.body);
+    cr_assert_not_null(strstr(response.body, "[{\"ID\":\"3\"},{\"ID\":\"2\"},{\"ID\":\"1\"}]"),
+                       "%s", response.body);
     node_finish(&node);
 }
 

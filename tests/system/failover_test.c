@@ -27,7 +27,8 @@ static int kill_worker(size_t leader, const char *name)
 
     cr_assert(cluster_signal_worker(&cluster, leader, name, SIGKILL), "no %s to kill", name);
     after_ms = traffic_wait_success(&writers[leader], since, WAIT_TIMEOUT_MS);
-    cr_assert_geq(after_ms, 0, "node %zu acknowledged no write after its %s was killed", leader + 1, name);
+    cr_assert_geq(after_ms, 0, "node %zu acknowledged no write after its %s was killed", leader + 1,
+                  name);
     wait_all_serve();
     return after_ms;
 }

@@ -52,7 +52,7 @@ static inline void fixture_fini(void)
     do {                                                                                           \
         int status_ = (expression);                                                                \
         cr_assert_eq(status_, (wanted), "%s: status %d instead of %d: %s%s", #expression, status_, \
-                     (wanted), response.body != NULL ? response.body : "", response.error);              \
+                     (wanted), response.body != NULL ? response.body : "", response.error);        \
     } while (0)
 
 /* Asserts that the last response has the documented error body: JSON with "error" and "code". */
@@ -64,7 +64,8 @@ static inline void assert_error_body(int code)
 
     cr_assert_not_null(json, "not JSON: \"%s\"", response.body);
     cr_assert(json_is_string(json_object_get(json, "error")), "no error text: %s", response.body);
-    cr_assert_eq(json_integer_value(json_object_get(json, "code")), code, "code: %s", response.body);
+    cr_assert_eq(json_integer_value(json_object_get(json, "code")), code, "code: %s",
+                 response.body);
     cr_assert_not_null(type);
     cr_assert_eq(strncmp(type, "application/json", 16), 0, "type %s", type);
     json_decref(json);

@@ -83,7 +83,8 @@ static void check(struct caller *caller)
     if (caller->done % 3 == 1) {
         cr_assert_eq(grpc_field(grpc_field(message, 2), 4).number, version_of(caller));
     } else if (caller->done % 3 == 2) {
-        cr_assert_eq(grpc_field(message, 2).number, 1, "%s does not have the expected version", caller->key);
+        cr_assert_eq(grpc_field(message, 2).number, 1, "%s does not have the expected version",
+                     caller->key);
     }
     caller->done++;
 }

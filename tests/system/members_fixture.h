@@ -179,7 +179,8 @@ static inline void expect_value(unsigned at, const char *path, const char *value
             return;
         }
         cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), WAIT_TIMEOUT_MS,
-                     "GET %s at node %u: %d %s%s", target, at, status, response.body, response.error);
+                     "GET %s at node %u: %d %s%s", target, at, status, response.body,
+                     response.error);
         pause_briefly();
     }
 }
@@ -284,13 +285,14 @@ static inline int ctl(unsigned at, const char *format, ...)
     do {                                                                                           \
         int status_ = (expression);                                                                \
         cr_assert_eq(status_, (wanted), "%s: status %d instead of %d: %s%s", #expression, status_, \
-                     (wanted), response.body != NULL ? response.body : "", response.error);              \
+                     (wanted), response.body != NULL ? response.body : "", response.error);        \
     } while (0)
 
-#define ASSERT_CTL(expression, wanted)                                                            \
-    do {                                                                                          \
-        int status_ = (expression);                                                               \
-        cr_assert_eq(status_, (wanted), "%s: exit status %d: %s", #expression, status_, ctl_output); \
+#define ASSERT_CTL(expression, wanted)                                                  \
+    do {                                                                                \
+        int status_ = (expression);                                                     \
+        cr_assert_eq(status_, (wanted), "%s: exit status %d: %s", #expression, status_, \
+                     ctl_output);                                                       \
     } while (0)
 
 /*

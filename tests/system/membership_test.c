@@ -23,7 +23,8 @@ Test(membership, new_nodes_join_one_that_has_data_and_all_keep_everything)
     expect_value(2, "/before", "1", false);
     wait_role(2, 2, "voter");
     ASSERT_STATUS(post(2, 3, peers[3].url), 204);
-    cr_assert_str_eq(role_at(2, 3), "voter", "the node that accepted the change must list the member");
+    cr_assert_str_eq(role_at(2, 3), "voter",
+                     "the node that accepted the change must list the member");
     spawn(3, peer_urls(1, 2, 3, 0), true);
     node_wait_ready(&peers[3].node);
     expect_value(3, "/before", "1", true);
@@ -95,7 +96,8 @@ Test(membership, every_member_lists_all_client_urls)
     node_wait_ready(&peers[4].node);
     wait_listed(2, peers[4].node.url);
     node_stop(&peers[3].node);
-    cr_assert_eq(count_in_list(1, peers[3].node.url), 1, "a stopped member must keep its client URL");
+    cr_assert_eq(count_in_list(1, peers[3].node.url), 1,
+                 "a stopped member must keep its client URL");
     finish(1, 2, 4, 0);
 }
 

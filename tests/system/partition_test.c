@@ -63,7 +63,8 @@ static void assert_isolated(size_t leader, struct traffic *reader, struct ms_ins
 
     cr_assert_eq(traffic_count_succeeded(&writers[leader], since, until), 0,
                  "a write was acknowledged without a quorum");
-    cr_assert_eq(traffic_count_succeeded(reader, since, until), 0, "a linearizable read succeeded without a quorum");
+    cr_assert_eq(traffic_count_succeeded(reader, since, until), 0,
+                 "a linearizable read succeeded without a quorum");
     cr_assert_eq(get_status(leader, "/traffic/at-1/00000001?consistency=serializable"), 200);
     cr_assert_eq(get_status(leader, "/health"), 503);
     cr_assert_eq(get_status(leader, "/livez"), 200);
@@ -89,7 +90,8 @@ static void run(enum direction direction)
     (void)printf("the old leader stepped down after %llu ms\n",
                  (unsigned long long)ms_clock_elapsed_ms(since, ms_clock_now()));
     cr_assert_leq(ms_clock_elapsed_ms(since, ms_clock_now()), STEP_DOWN_MS);
-    new_leader = cluster_state_wait_other_leader(&cluster, next_of(leader), leader, WAIT_TIMEOUT_MS);
+    new_leader =
+        cluster_state_wait_other_leader(&cluster, next_of(leader), leader, WAIT_TIMEOUT_MS);
     (void)printf("node %zu leads after %llu ms\n", new_leader + 1,
                  (unsigned long long)ms_clock_elapsed_ms(since, ms_clock_now()));
     (void)printf("writes at the others after %d ms\n", wait_success_on_others(leader, since));

@@ -9,9 +9,9 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "tests/timeouts.h"
 #include "tests/seed.h"
 #include "tests/system/fixture.h"
+#include "tests/timeouts.h"
 
 SYSTEM_SUITE(recovery);
 /*
@@ -67,7 +67,8 @@ Test(recovery, an_graceful_stop_keeps_everything_and_leaves_no_memory)
     put_numbers(0, 50);
     revision = http_revision(&response);
     node_stop(&node);
-    cr_assert_eq(files_list(node.memory_dir, "", names, NAMES_MAX), 0, "leftover file %s", names[0]);
+    cr_assert_eq(files_list(node.memory_dir, "", names, NAMES_MAX), 0, "leftover file %s",
+                 names[0]);
     node_start(&node, NULL);
     reconnect();
     assert_numbers(0, 50);
@@ -442,7 +443,8 @@ Test(recovery_by_default, memory_files_of_a_deleted_node_are_removed)
     node_fini(&other);
 
     node_start(&node, NULL);
-    cr_assert_eq(files_list(node.memory_dir, "", names, NAMES_MAX), 1, "only the running node's directory may remain");
+    cr_assert_eq(files_list(node.memory_dir, "", names, NAMES_MAX), 1,
+                 "only the running node's directory may remain");
     node_stop(&node);
     cr_assert_eq(files_list(node.memory_dir, "", names, NAMES_MAX), 0);
     node_finish(&node);

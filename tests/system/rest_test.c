@@ -41,11 +41,13 @@ Test(rest, revisions_count_the_stores_changes)
     ASSERT_STATUS(http_put(client, "/b", "1", &response), 204);
     cr_assert_eq(http_revision(&response), first + 1);
     ASSERT_STATUS(http_put(client, "/a", "1", &response), 204);
-    cr_assert_eq(http_revision(&response), first + 2, "writing the same value must increase the revision");
+    cr_assert_eq(http_revision(&response), first + 2,
+                 "writing the same value must increase the revision");
     ASSERT_STATUS(http_delete(client, "/nothing", &response), 404);
     ASSERT_STATUS(http_delete(client, "/b", &response), 204);
     ASSERT_STATUS(http_put(client, "/c", "1", &response), 204);
-    cr_assert_eq(http_revision(&response), first + 4, "only the successful DELETE may increase the revision");
+    cr_assert_eq(http_revision(&response), first + 4,
+                 "only the successful DELETE may increase the revision");
     node_finish(&node);
 }
 
@@ -516,8 +518,8 @@ Test(rest, status_endpoints_respond)
     cr_assert_not_null(strstr(response.body, "\nmetastore_raft_is_leader 1\n"));
     cr_assert_not_null(
         strstr(response.body, "\nmetastore_http_requests_total{route=\"put\",code=\"204\"} 1\n"));
-    cr_assert_not_null(
-        strstr(response.body, "\nmetastore_http_request_duration_seconds_count{route=\"put\"} 1\n"));
+    cr_assert_not_null(strstr(
+        response.body, "\nmetastore_http_request_duration_seconds_count{route=\"put\"} 1\n"));
     cr_assert_not_null(
         strstr(response.body, "\nmetastore_worker_restarts_total{worker=\"raftd\"} 0\n"));
     node_finish(&node);

@@ -91,7 +91,8 @@ Test(restore, non_empty_directory_is_not_overwritten)
     cr_assert_eq(mkdir(path, 0700), 0);
     cr_assert_eq(mkdir(node_dir, 0700), 0);
     cr_assert_eq(RUN(node_ctl(), "restore", backup_path, "--data-dir", path), 0, "%s", out);
-    cr_assert_eq(RUN(node_ctl(), "check", path), 0, "restoring into an empty directory must work: %s", out);
+    cr_assert_eq(RUN(node_ctl(), "check", path), 0,
+                 "restoring into an empty directory must work: %s", out);
     node_finish(&node);
 }
 

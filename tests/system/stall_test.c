@@ -24,8 +24,8 @@ CLUSTER_SUITE(stall);
 /* Prevents the supervisor from replacing unresponsive workers. */
 static const char *const no_liveness_kill[] = {"--liveness-deadline", "600000", NULL};
 static const char *const with_lease[] = {"--read-mode", "lease", NULL};
-static const char *const no_liveness_kill_with_lease[] = {"--liveness-deadline", "600000", "--read-mode",
-                                                 "lease", NULL};
+static const char *const no_liveness_kill_with_lease[] = {"--liveness-deadline", "600000",
+                                                          "--read-mode", "lease", NULL};
 
 static uint64_t stall_ms(void)
 {
@@ -171,7 +171,8 @@ static void wait_lease(struct traffic *reader, size_t leader)
 
     do {
         since = ms_clock_now();
-        cr_assert_lt(ms_clock_elapsed_ms(began, since), WAIT_TIMEOUT_MS, "timed out waiting for the leader lease");
+        cr_assert_lt(ms_clock_elapsed_ms(began, since), WAIT_TIMEOUT_MS,
+                     "timed out waiting for the leader lease");
         rounds = read_index_count(leader);
         wait_until(ms_clock_add_ms(since, ELECTION_TIMEOUT_MS / 2));
         reads = traffic_count_succeeded(reader, since, ms_clock_now());

@@ -180,7 +180,7 @@ Test(start, invalid_memory_dir_exits_1)
     char path[FILES_PATH_BYTES];
 
     assert_rejected(1, "open memory directory /nowhere/at/all: No such file or directory",
-                   ARGUMENTS("--memory-dir", "/nowhere/at/all"));
+                    ARGUMENTS("--memory-dir", "/nowhere/at/all"));
     files_path(path, sizeof(path), "%s/file", node.dir);
     files_write(path, "x", 1);
     assert_rejected(1, path, ARGUMENTS("--memory-dir", path));
@@ -190,7 +190,7 @@ Test(start, invalid_memory_dir_exits_1)
 Test(start, missing_key_file_exits_1)
 {
     assert_rejected(1, "/nowhere.key: No such file or directory",
-                   ARGUMENTS("--cluster-key-file", "/nowhere.key"));
+                    ARGUMENTS("--cluster-key-file", "/nowhere.key"));
     node_finish(&node);
 }
 

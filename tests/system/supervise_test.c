@@ -353,7 +353,8 @@ Test(supervise, sigint_is_an_graceful_stop)
 {
     node_start(&node, NULL);
     ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
-    cr_assert_eq(kill(-node.pid, SIGINT), 0, "cannot signal the whole process group, as a terminal would");
+    cr_assert_eq(kill(-node.pid, SIGINT), 0,
+                 "cannot signal the whole process group, as a terminal would");
     cr_assert_eq(node_wait_exit(&node, NODE_DEADLINE_MS), 0);
     node_start(&node, NULL);
     reconnect();

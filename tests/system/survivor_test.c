@@ -162,7 +162,8 @@ Test(survivor, replayed_conditional_writes_keep_their_outcome)
         ASSERT_STATUS(http_get(client, "/k", &response), 200);
         assert_body("second");
         cr_assert_gt(http_revision(&response), second, "a replayed write must get a new revision");
-        cr_assert(round == 0 || http_revision(&response) - second < UINT32_MAX, "revision jumps must not accumulate");
+        cr_assert(round == 0 || http_revision(&response) - second < UINT32_MAX,
+                  "revision jumps must not accumulate");
         ASSERT_STATUS(put_if("third", http_revision(&response)), 204);
     }
     node_finish(&node);
@@ -234,7 +235,8 @@ Test(survivor, replay_out_of_space_fails_and_leaves_no_files)
         cr_assert_eq(mount("none", node.data_dir, "tmpfs", 0, too_small[i]), 0);
         cr_assert_eq(restore_survivor(), 1, "%s", out);
         cr_assert_not_null(strstr(out, "No space left on device"), "%s", out);
-        cr_assert_not_null(strstr(out, node.data_dir), "the error does not name the directory: %s", out);
+        cr_assert_not_null(strstr(out, node.data_dir), "the error does not name the directory: %s",
+                           out);
         expect_in_data_dir("");
         cr_assert_eq(umount(node.data_dir), 0);
     }
@@ -276,7 +278,8 @@ static void kill_restore_at(const struct stage *stage)
     halt_wait(&halt);
     cr_assert_eq(kill(pid, SIGKILL), 0);
     cr_assert_eq(wait_for(pid), 128 + SIGKILL);
-    cr_assert(node_wait_gone(halt.tracer, NODE_DEADLINE_MS), "the offline helper process is still running");
+    cr_assert(node_wait_gone(halt.tracer, NODE_DEADLINE_MS),
+              "the offline helper process is still running");
     halt_fini(&halt);
 }
 

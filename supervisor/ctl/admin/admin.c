@@ -13,9 +13,9 @@
 #include "common/err.h"
 #include "common/exit_codes.h"
 #include "supervisor/admin/command.h"
-#include "supervisor/ctl/cli/local.h"
 #include "supervisor/ctl/admin/commands.h"
 #include "supervisor/ctl/admin/private.h"
+#include "supervisor/ctl/cli/local.h"
 #include "supervisor/worker/process.h"
 
 #define TIMEOUT_S 30

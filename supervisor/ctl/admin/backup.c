@@ -18,11 +18,11 @@
 #include "common/file.h"
 #include "supervisor/admin/backup_file.h"
 #include "supervisor/admin/command.h"
+#include "supervisor/ctl/admin/commands.h"
+#include "supervisor/ctl/admin/private.h"
 #include "supervisor/ctl/cli/local.h"
 #include "supervisor/ctl/cli/progress.h"
 #include "supervisor/ctl/cli/signals.h"
-#include "supervisor/ctl/admin/commands.h"
-#include "supervisor/ctl/admin/private.h"
 
 #define RESPONSE_BYTES_MAX 4096
 
@@ -80,8 +80,8 @@ static int receive(int fd, struct response *response, struct ms_err *err)
 }
 
 /* Sends a command line and waits, without a time limit, for the complete response or a signal. */
-static int send_command(const char *socket_path, int signal_fd, const char *line, struct response *response,
-               struct ms_err *err)
+static int send_command(const char *socket_path, int signal_fd, const char *line,
+                        struct response *response, struct ms_err *err)
 {
     static const char error_prefix[] = "error: ";
     struct progress progress;
@@ -130,7 +130,8 @@ static int write_backup(const struct arguments *arguments, int signal_fd,
                         const struct response *response, const json_t *info, struct ms_err *err)
 {
     struct writing writing = {.signal_fd = signal_fd};
-    const struct backup_file_progress progress = {.should_continue = should_continue, .ctx = &writing};
+    const struct backup_file_progress progress = {.should_continue = should_continue,
+                                                  .ctx = &writing};
     const json_t *bytes = json_object_get(info, "bytes");
     int rc;
 
@@ -139,7 +140,8 @@ static int write_backup(const struct arguments *arguments, int signal_fd,
     }
     writing.total_bytes = (uint64_t)json_integer_value(bytes);
     progress_begin(&writing.progress);
-    rc = backup_file_write(response->fd, writing.total_bytes, arguments->operands[0], &progress, err);
+    rc = backup_file_write(response->fd, writing.total_bytes, arguments->operands[0], &progress,
+                           err);
     progress_end(&writing.progress);
     return rc;
 }
@@ -164,7 +166,8 @@ static int report(const struct arguments *arguments, json_t *info, struct ms_err
                       get_integer(info, "revision"), get_integer(info, "bytes"));
     }
     if (done < 0 || fflush(stdout) != 0) {
-        return ms_err_set(err, MS_EIO, errno, "the backup was written, but printing the result failed");
+        return ms_err_set(err, MS_EIO, errno,
+                          "the backup was written, but printing the result failed");
     }
     return MS_OK;
 }
@@ -213,8 +216,8 @@ int ctl_snapshot(const struct arguments *arguments)
 
     if (ctl_signals_open(&signal_fd, &err) != MS_OK ||
         send_command(local_socket(arguments), signal_fd,
-            arguments_has(arguments, OPTION_JSON) ? "--json snapshot\n" : "snapshot\n", &response,
-            &err) != MS_OK) {
+                     arguments_has(arguments, OPTION_JSON) ? "--json snapshot\n" : "snapshot\n",
+                     &response, &err) != MS_OK) {
         return ctl_failure(&err);
     }
     (void)close(signal_fd);

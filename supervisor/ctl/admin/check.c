@@ -18,11 +18,11 @@
 
 #include "common/exit_codes.h"
 #include "common/file.h"
-#include "supervisor/ctl/cli/progress.h"
-#include "supervisor/ctl/cli/signals.h"
 #include "supervisor/ctl/admin/commands.h"
 #include "supervisor/ctl/admin/offline.h"
 #include "supervisor/ctl/admin/private.h"
+#include "supervisor/ctl/cli/progress.h"
+#include "supervisor/ctl/cli/signals.h"
 #include "supervisor/datadir/datadir.h"
 
 #define ROW "%-10s %-52s %-9s %s\n"
@@ -102,7 +102,7 @@ static void on_finding(void *ctx, const struct ms_offline_response *event)
 }
 
 static int run_request(struct check *check, enum ms_offline_work work, int file_fd,
-                 struct ms_err *err)
+                       struct ms_err *err)
 {
     const struct offline_events events = {.progress = on_progress,
                                           .finding = on_finding,
@@ -235,7 +235,8 @@ static int check_data_dir(struct check *check, const char *path, struct ms_err *
     }
     free(entries);
     return rc == MS_OK && node_count == 0
-               ? ms_err_set(err, MS_ENOENT, 0, "%s is not a data dir and does not contain one", path)
+               ? ms_err_set(err, MS_ENOENT, 0, "%s is not a data dir and does not contain one",
+                            path)
                : rc;
 }
 
@@ -265,8 +266,7 @@ static int print_result(struct check *check, struct ms_err *err)
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
     if (check->json) {
-        json_t *whole =
-            json_pack("{s:b, s:O}", "valid", !check->corrupt, "nodes", check->nodes);
+        json_t *whole = json_pack("{s:b, s:O}", "valid", !check->corrupt, "nodes", check->nodes);
 
         done = ctl_json_print(whole);
         json_decref(whole);

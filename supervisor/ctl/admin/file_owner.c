@@ -12,12 +12,13 @@
 
 /* Changes the owner of one file or directory, and returns it open in *out_fd. */
 static int chown_one(int dir_fd, const char *name, const struct stat *owner, int *out_fd,
-                    struct ms_err *err)
+                     struct ms_err *err)
 {
     int fd = openat(dir_fd, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
 
     if (fd < 0 || fchown(fd, owner->st_uid, owner->st_gid) != 0 || fsync(fd) != 0) {
-        int rc = ms_err_set(err, MS_EIO, errno, "cannot change the owner of %s to user %u", name, owner->st_uid);
+        int rc = ms_err_set(err, MS_EIO, errno, "cannot change the owner of %s to user %u", name,
+                            owner->st_uid);
 
         ms_file_close(fd);
         return rc;
@@ -50,7 +51,8 @@ static int chown_tree(int dir_fd, const char *name, const struct stat *owner, st
     return rc;
 }
 
-int file_owner_set(const char *path, size_t present_bytes, const struct stat *owner, struct ms_err *err)
+int file_owner_set(const char *path, size_t present_bytes, const struct stat *owner,
+                   struct ms_err *err)
 {
     char text[MS_CONFIG_PATH_BYTES];
     char *rest = text + present_bytes;

@@ -19,6 +19,6 @@
  * directory. Does nothing unless the caller is root and owner is not. Returns MS_EIO on failure.
  */
 int file_owner_set(const char *path, size_t present_bytes, const struct stat *owner,
-               struct ms_err *err);
+                   struct ms_err *err);
 
 #endif

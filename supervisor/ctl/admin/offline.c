@@ -47,7 +47,7 @@ void offline_stop(struct offline *offline)
 
 /* Waits for the next event from the helper. Returns MS_EAGAIN if interrupted by a signal. */
 static int next_event(const struct offline *offline, const struct offline_events *events,
-                     struct ms_offline_response *out, struct ms_err *err)
+                      struct ms_offline_response *out, struct ms_err *err)
 {
     struct pollfd wait[2] = {{.fd = offline->fd, .events = POLLIN},
                              {.fd = events->signal_fd, .events = POLLIN}};
@@ -62,8 +62,7 @@ static int next_event(const struct offline *offline, const struct offline_events
         return ms_err_set(err, MS_EAGAIN, 0, "interrupted");
     }
     rc = ms_offline_receive_response(offline->fd, out, err);
-    return rc == MS_EPEER ? ms_err_set(err, MS_EPEER, 0, "the offline helper process died")
-                          : rc;
+    return rc == MS_EPEER ? ms_err_set(err, MS_EPEER, 0, "the offline helper process died") : rc;
 }
 
 int offline_run(struct offline *offline, const struct ms_offline_request *request, int file_fd,

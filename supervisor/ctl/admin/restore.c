@@ -20,13 +20,13 @@
 #include "common/clock.h"
 #include "common/exit_codes.h"
 #include "common/file.h"
-#include "supervisor/ctl/cli/progress.h"
-#include "supervisor/ctl/cli/signals.h"
 #include "supervisor/ctl/admin/commands.h"
-#include "supervisor/ctl/admin/offline.h"
 #include "supervisor/ctl/admin/file_owner.h"
+#include "supervisor/ctl/admin/offline.h"
 #include "supervisor/ctl/admin/private.h"
 #include "supervisor/ctl/admin/restore_source.h"
+#include "supervisor/ctl/cli/progress.h"
+#include "supervisor/ctl/cli/signals.h"
 #include "supervisor/datadir/datadir.h"
 
 /* Options that are passed unchanged to the node's configuration parser. */
@@ -50,8 +50,8 @@ struct restore {
     struct ms_offline_response event;
     char work_dir[MS_CONFIG_PATH_BYTES]; /* Temporary directory in which the node is built. */
     char parent[MS_CONFIG_PATH_BYTES];   /* Absolute path of --data-dir. */
-    size_t present_bytes;                /* Length of the prefix of parent that existed before the restore. */
-    struct stat owner;                   /* The new data directory gets this user and group. */
+    size_t present_bytes; /* Length of the prefix of parent that existed before the restore. */
+    struct stat owner;    /* The new data directory gets this user and group. */
 };
 
 /* ---- configuration and target directory ------------------------------------------------------ */
@@ -85,8 +85,9 @@ static int list_members(const struct ms_config *config, struct ms_conf_state *ou
     uint64_t count = ms_config_cluster_size(config);
 
     if (count > MS_STATUS_MEMBERS_MAX) {
-        return ms_err_set(err, MS_EUSAGE, 0, "--cluster lists %" PRIu64 " members, but the maximum is %d",
-                          count, MS_STATUS_MEMBERS_MAX);
+        return ms_err_set(err, MS_EUSAGE, 0,
+                          "--cluster lists %" PRIu64 " members, but the maximum is %d", count,
+                          MS_STATUS_MEMBERS_MAX);
     }
     memset(out, 0, sizeof(*out));
     out->member_count = (uint32_t)count;
@@ -113,9 +114,10 @@ static int check_build(const struct ms_config *config, struct ms_err *err)
 #else
     bool wanted = config->storage == MS_STORAGE_ROCKSDB || config->raft_log == MS_RAFT_LOG_ROCKSDB;
 
-    return wanted ? ms_err_set(err, MS_EUNAVAILABLE, 0,
-                               "--storage or --raft-log rocksdb: this build does not include RocksDB")
-                  : MS_OK;
+    return wanted
+               ? ms_err_set(err, MS_EUNAVAILABLE, 0,
+                            "--storage or --raft-log rocksdb: this build does not include RocksDB")
+               : MS_OK;
 #endif
 }
 
@@ -133,10 +135,10 @@ static int check_empty(const char *node_dir, struct ms_err *err)
         empty = empty && (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0);
     }
     (void)closedir(dir);
-    return empty
-               ? MS_OK
-               : ms_err_set(err, MS_EEXIST, 0,
-                            "%s exists and is not empty; restore only creates a new data dir", node_dir);
+    return empty ? MS_OK
+                 : ms_err_set(err, MS_EEXIST, 0,
+                              "%s exists and is not empty; restore only creates a new data dir",
+                              node_dir);
 }
 
 /*
@@ -206,7 +208,7 @@ static void on_finding(void *ctx, const struct ms_offline_response *event)
 }
 
 static int run_request(void *ctx, const struct ms_offline_request *request, int fd,
-                     struct ms_offline_response *done, struct ms_err *err)
+                       struct ms_offline_response *done, struct ms_err *err)
 {
     struct restore *restore = ctx;
     const struct offline_events events = {.progress = on_progress,
@@ -233,8 +235,9 @@ static void warn_if_clock_behind(const struct source *source)
 
     if ((fstat(source->fd, &file) == 0 && file.st_mtime > limit) ||
         (stat("/proc/self/exe", &file) == 0 && file.st_mtime > limit)) {
-        (void)fprintf(stderr, "warning: this machine's clock is behind, so revisions from an earlier "
-                              "restore may be reused; set the clock and restore again\n");
+        (void)fprintf(stderr,
+                      "warning: this machine's clock is behind, so revisions from an earlier "
+                      "restore may be reused; set the clock and restore again\n");
     }
 }
 
@@ -242,13 +245,14 @@ static void warn_if_clock_behind(const struct source *source)
 static int open_source(struct restore *restore, struct ms_err *err)
 {
     char scratch_dir[MS_CONFIG_PATH_BYTES];
-    const struct restore_source_env work = {.run = run_request, .ctx = restore, .scratch_dir = scratch_dir};
+    const struct restore_source_env work = {
+        .run = run_request, .ctx = restore, .scratch_dir = scratch_dir};
     int rc;
 
     (void)snprintf(scratch_dir, sizeof(scratch_dir), "%.*s", (int)restore->present_bytes,
                    restore->parent);
     rc = restore_source_open_best(&work, restore->arguments->operands,
-                          (int)restore->arguments->operand_count, &restore->source, err);
+                                  (int)restore->arguments->operand_count, &restore->source, err);
     if (rc == MS_OK && restore->source.is_dir && restore->request.conf.member_count > 1) {
         rc = ms_err_set(err, MS_EUSAGE, 0,
                         "--cluster: restoring from the data dir %s requires a single-member "
@@ -288,7 +292,8 @@ static int remove_leftover(const char *work_dir, struct ms_err *err)
         return ms_err_set(err, MS_EBUSY, 0, "another restore is running in %s", work_dir);
     }
     if (remove_tree(work_dir) != 0 && errno != ENOENT) {
-        return ms_err_set(err, MS_EIO, errno, "cannot remove %s, left by an earlier restore", work_dir);
+        return ms_err_set(err, MS_EIO, errno, "cannot remove %s, left by an earlier restore",
+                          work_dir);
     }
     return MS_OK;
 }
@@ -395,7 +400,8 @@ static int report(const struct restore *restore, struct ms_err *err)
         }
     }
     if (done < 0 || fflush(stdout) != 0) {
-        return ms_err_set(err, MS_EIO, errno, "the restore succeeded, but printing the result failed");
+        return ms_err_set(err, MS_EIO, errno,
+                          "the restore succeeded, but printing the result failed");
     }
     return MS_OK;
 }
@@ -429,7 +435,8 @@ static int run(struct restore *restore, struct ms_err *err)
     if (rc == MS_OK) {
         (void)snprintf(restore->request.file, sizeof(restore->request.file), "%s",
                        restore->source.name);
-        (void)snprintf(restore->request.token, sizeof(restore->request.token), "%s", restore->token);
+        (void)snprintf(restore->request.token, sizeof(restore->request.token), "%s",
+                       restore->token);
         restore->request.digest = restore->source.info.digest;
         rc = build_data_dir(restore, err);
     }

@@ -35,7 +35,8 @@ static int extract(const struct restore_source_env *env, struct ms_offline_reque
     int rc = datadir_inspect(source->name, &info, err);
 
     if (rc == MS_ENOENT) {
-        return ms_err_set(err, MS_EINVAL, 0, "%s is not a node directory (expected a path such as data/1)",
+        return ms_err_set(err, MS_EINVAL, 0,
+                          "%s is not a node directory (expected a path such as data/1)",
                           source->name);
     }
     if (rc == MS_OK) {
@@ -46,7 +47,8 @@ static int extract(const struct restore_source_env *env, struct ms_offline_reque
         request->data_was_used = info.was_used;
         request->config.storage = info.storage;
         request->config.raft_log = info.raft_log;
-        (void)snprintf(request->config.node_dir, sizeof(request->config.node_dir), "%s", source->name);
+        (void)snprintf(request->config.node_dir, sizeof(request->config.node_dir), "%s",
+                       source->name);
         rc = env->run(env->ctx, request, source->fd, &source->info, err);
     }
     ms_file_close(info.lock_fd);
@@ -124,7 +126,7 @@ static int compare(struct source *next, struct source *best, struct ms_err *err)
 }
 
 int restore_source_open_best(const struct restore_source_env *env, char *const names[], int count,
-                     struct source *out, struct ms_err *err)
+                             struct source *out, struct ms_err *err)
 {
     struct source best = {.fd = -1};
     int rc = MS_OK;

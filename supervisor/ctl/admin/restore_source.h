@@ -40,6 +40,6 @@ struct restore_source_env {
  * helper.
  */
 int restore_source_open_best(const struct restore_source_env *env, char *const names[], int count,
-                     struct source *out, struct ms_err *err);
+                             struct source *out, struct ms_err *err);
 
 #endif

@@ -115,12 +115,12 @@ static int bind_option(struct arguments *arguments, enum option_id id, struct ms
         (!ms_decimal_parse(text, strlen(text), number) || *number < row->min ||
          *number > row->max)) {
         return ms_err_set(err, MS_EUSAGE, 0,
-                          "%s must be a number from %" PRIu64 " to %" PRIu64 ", not \"%.64s\"", source,
-                          row->min, row->max, text);
+                          "%s must be a number from %" PRIu64 " to %" PRIu64 ", not \"%.64s\"",
+                          source, row->min, row->max, text);
     }
     if (text != NULL && strchr(row->metavar, '|') != NULL && !find_choice(row, text, number)) {
-        return ms_err_set(err, MS_EUSAGE, 0, "%s must be one of %s, not \"%.64s\"", source, row->metavar,
-                          text);
+        return ms_err_set(err, MS_EUSAGE, 0, "%s must be one of %s, not \"%.64s\"", source,
+                          row->metavar, text);
     }
     return arguments_has(arguments, id) ? arguments_forbid(arguments, row->excludes, row->flag, err)
                                         : MS_OK;

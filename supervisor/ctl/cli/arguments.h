@@ -35,8 +35,8 @@ struct syntax {
 struct arguments {
     char *positional[ARGUMENTS_MAX + 1]; /* Positional arguments, NULL-terminated. */
     size_t positional_count;
-    char *const *program;         /* NULL-terminated arguments after "--", or NULL if there are none. */
-    uint64_t given;               /* Bit set of the options given on the command line. */
+    char *const *program; /* NULL-terminated arguments after "--", or NULL if there are none. */
+    uint64_t given;       /* Bit set of the options given on the command line. */
     const char *text[OPTION_END]; /* Value of each option, or NULL if it has none. */
 
     /* The following fields are set by arguments_bind(). */

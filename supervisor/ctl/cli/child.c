@@ -50,7 +50,8 @@ static _Noreturn void become_program(const struct child_options *options, pid_t 
         (void)execvp(options->argv[0], options->argv);
     }
     saved_errno = errno;
-    (void)dprintf(STDERR_FILENO, "error: cannot run %s: %s\n", options->argv[0], strerror(saved_errno));
+    (void)dprintf(STDERR_FILENO, "error: cannot run %s: %s\n", options->argv[0],
+                  strerror(saved_errno));
     _exit(saved_errno == ENOENT ? EXIT_NO_PROGRAM : EXIT_CANNOT_EXECUTE);
 }
 
@@ -79,7 +80,8 @@ void child_signal(const struct child *child, int number)
 {
     assert(child->pid > 0);
     if (kill(child->kill_target, number) != 0 && errno != ESRCH) {
-        (void)fprintf(stderr, "warning: cannot signal process %d: %s\n", child->pid, strerror(errno));
+        (void)fprintf(stderr, "warning: cannot signal process %d: %s\n", child->pid,
+                      strerror(errno));
     }
 }
 

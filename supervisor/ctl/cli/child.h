@@ -26,9 +26,9 @@ struct child_options {
 
 /* A child process. A zeroed struct means that no child was started. */
 struct child {
-    pid_t pid;       /* 0 after the child has been reaped. */
+    pid_t pid;         /* 0 after the child has been reaped. */
     pid_t kill_target; /* Argument for kill(): the pid, or the negated process group id. */
-    int status;      /* Exit status in shell convention. Set by child_reap(). */
+    int status;        /* Exit status in shell convention. Set by child_reap(). */
 };
 
 /*

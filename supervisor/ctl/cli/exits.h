@@ -7,15 +7,15 @@
 #include "common/err.h"
 
 /* X(exit status, the data command's error code that maps to it, description) */
-#define EXIT_LIST(X)                                                                      \
-    X(0, MS_OK, "success")                                                                   \
-    X(1, MS_EIO, "the request was rejected or failed; see the error message")                               \
-    X(2, MS_EUSAGE, "usage error")                                                        \
-    X(3, MS_ENOENT, "no such key, lease or leader")                                       \
-    X(4, MS_EBUSY, "a condition was false, or the lock is held by another client")                     \
-    X(5, MS_EUNAVAILABLE, "no node could serve the request; it was not applied")      \
+#define EXIT_LIST(X)                                                                   \
+    X(0, MS_OK, "success")                                                             \
+    X(1, MS_EIO, "the request was rejected or failed; see the error message")          \
+    X(2, MS_EUSAGE, "usage error")                                                     \
+    X(3, MS_ENOENT, "no such key, lease or leader")                                    \
+    X(4, MS_EBUSY, "a condition was false, or the lock is held by another client")     \
+    X(5, MS_EUNAVAILABLE, "no node could serve the request; it was not applied")       \
     X(6, MS_ETIMEDOUT, "a write got no response; it may or may not have been applied") \
-    X(7, MS_ECOMPACTED, "the revision has been compacted")                           \
+    X(7, MS_ECOMPACTED, "the revision has been compacted")                             \
     X(8, MS_EPEER, "the lock or the leadership was lost")
 
 /* Exit statuses that follow the shell's conventions. */

@@ -74,13 +74,13 @@ _Static_assert(OPTION_END <= 64, "option sets must fit in a uint64_t");
 #define OPTION_SECONDS_MAX UINT64_C(9000000000)
 
 struct option_row {
-    const char *flag;     /* Long name, including the leading dashes. */
+    const char *flag; /* Long name, including the leading dashes. */
     /* Placeholder for the value. "" means no value, and "a|b" lists the choices. */
     const char *metavar;
     /* If NULL, the option is not listed and appears only in its command's usage. */
     const char *help;
-    char letter;          /* Short option letter, or 0. */
-    const char *variable; /* Environment variable that supplies the value, or NULL. */
+    char letter;               /* Short option letter, or 0. */
+    const char *variable;      /* Environment variable that supplies the value, or NULL. */
     const char *default_value; /* Default value, or NULL. */
     uint64_t min;
     uint64_t max;      /* Largest allowed number, or 0 if the value is not numeric. */

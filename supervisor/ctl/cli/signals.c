@@ -45,7 +45,8 @@ int ctl_signals_open(int *out_fd, struct ms_err *err)
 
 int ctl_signals_add_child(int fd, struct ms_err *err)
 {
-    return redirect(fd, true) >= 0 ? MS_OK : ms_err_set(err, MS_EIO, errno, "cannot update the signalfd");
+    return redirect(fd, true) >= 0 ? MS_OK
+                                   : ms_err_set(err, MS_EIO, errno, "cannot update the signalfd");
 }
 
 int ctl_signals_read(int fd)

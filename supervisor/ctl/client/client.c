@@ -87,8 +87,7 @@ static int add_endpoint(struct client *client, const char *text, struct ms_err *
     const size_t host_bytes = strcspn(host, ",/?#@ ");
     const char *end = host + host_bytes + (host[host_bytes] == '/');
     /* A URL with a scheme but no port uses the scheme's standard port. */
-    const char *port =
-        is_http || is_https || has_port(host, host_bytes) ? "" : ":" MS_DEFAULT_PORT;
+    const char *port = is_http || is_https || has_port(host, host_bytes) ? "" : ":" MS_DEFAULT_PORT;
 
     if (client->endpoint_count == MS_STATUS_MEMBERS_MAX) {
         return ms_err_set(err, MS_EUSAGE, 0, "more than %d endpoints", MS_STATUS_MEMBERS_MAX);
@@ -169,7 +168,7 @@ static int exchange(struct client *client, const struct call *call, struct ms_in
     client->has_reached_node |= rc != MS_EUNAVAILABLE;
     if (rc == MS_EAGAIN || rc == MS_EUNAVAILABLE) {
         return call->kind == CLIENT_ONCE && http_client_was_sent(client->http) ? MS_ETIMEDOUT
-                                                                        : MS_EUNAVAILABLE;
+                                                                               : MS_EUNAVAILABLE;
     }
     return rc == MS_EDROPPED ? MS_EUNAVAILABLE : rc;
 }
@@ -188,8 +187,9 @@ static int log_in(struct client *client, struct ms_instant until, struct ms_err 
 
     free(client->authorization);
     client->authorization = NULL;
-    rc = body != NULL ? exchange(client, &call, until, &response, err)
-                      : ms_err_set(err, MS_EUSAGE, 0, "the user name and password must be valid UTF-8");
+    rc = body != NULL
+             ? exchange(client, &call, until, &response, err)
+             : ms_err_set(err, MS_EUSAGE, 0, "the user name and password must be valid UTF-8");
     token = json_string_value(json_object_get(response, "token"));
     if (rc == MS_OK && (token == NULL || strpbrk(token, "\r\n") != NULL)) {
         rc = ms_err_set(err, MS_EPROTO, 0, "the login response contains no valid token");
@@ -209,7 +209,7 @@ static int log_in(struct client *client, struct ms_instant until, struct ms_err 
  * expired, logs in and sends the call again.
  */
 static int call_node(struct client *client, const struct call *call, struct ms_instant until,
-                    json_t **response, struct ms_err *err)
+                     json_t **response, struct ms_err *err)
 {
     int rc = exchange(client, call, until, response, err);
 
@@ -245,7 +245,7 @@ void client_next_endpoint(struct client *client)
 
 /* Tries each endpoint once. On MS_EUNAVAILABLE, err lists the error of each endpoint. */
 static int try_endpoints(struct client *client, const struct call *call, uint64_t attempt_ms,
-                    struct ms_instant deadline, json_t **response, struct ms_err *err)
+                         struct ms_instant deadline, json_t **response, struct ms_err *err)
 {
     struct ms_err all = {0};
 
@@ -274,7 +274,7 @@ static int try_endpoints(struct client *client, const struct call *call, uint64_
 }
 
 static int call_cluster(struct client *client, const struct call *call, json_t **response,
-                       struct ms_err *err)
+                        struct ms_err *err)
 {
     const struct ms_instant deadline = within(client->options.timeout_ms, client->not_after);
     const uint64_t all_ms = ms_clock_elapsed_ms(ms_clock_now(), deadline) + 1;

@@ -37,7 +37,7 @@ enum client_call {
 
 struct client {
     /* The caller may change interrupt_fd and not_after between calls. */
-    int interrupt_fd;            /* Calls fail with MS_EINTR while this descriptor is readable. May be -1. */
+    int interrupt_fd; /* Calls fail with MS_EINTR while this descriptor is readable. May be -1. */
     struct ms_instant not_after; /* Absolute deadline for all calls. */
 
     struct client_options options;

@@ -71,7 +71,8 @@ static bool configure(struct http_client *http, const struct http_client_tls *tl
            (tls->cacert == NULL || (SET(http, CAINFO, tls->cacert) && SET(http, CAPATH, NULL)));
 }
 
-int http_client_create(const struct http_client_tls *tls, struct http_client **out, struct ms_err *err)
+int http_client_create(const struct http_client_tls *tls, struct http_client **out,
+                       struct ms_err *err)
 {
     struct curl_loader curl;
     struct http_client *http;
@@ -91,8 +92,9 @@ int http_client_create(const struct http_client_tls *tls, struct http_client **o
     http->easy = curl.easy_init();
     if (http->multi == NULL || http->easy == NULL || !configure(http, tls)) {
         http_client_destroy(http);
-        return ms_err_set(err, MS_EIO, 0,
-                          "cannot configure libcurl; it may be older than " LIBCURL_VERSION LIBCURL_VERSION "?");
+        return ms_err_set(
+            err, MS_EIO, 0,
+            "cannot configure libcurl; it may be older than " LIBCURL_VERSION LIBCURL_VERSION "?");
     }
     *out = http;
     return MS_OK;
@@ -123,7 +125,8 @@ void http_client_destroy(struct http_client *http)
     free(http);
 }
 
-int http_client_begin(struct http_client *http, const struct http_client_request *request, struct ms_err *err)
+int http_client_begin(struct http_client *http, const struct http_client_request *request,
+                      struct ms_err *err)
 {
     abandon(http);
     http->is_stream = request->is_stream;
@@ -178,7 +181,8 @@ static int finish(struct http_client *http, struct bytes *out, struct ms_err *er
         return ms_err_set(err, http->aborted.status, 0, "%s", http->aborted.text);
     }
     if (http->result == CURLE_GOT_NOTHING && !http->got_response) {
-        return ms_err_set(err, MS_EUNAVAILABLE, 0, "the server closed the connection (is --cacert or --cert missing?)");
+        return ms_err_set(err, MS_EUNAVAILABLE, 0,
+                          "the server closed the connection (is --cacert or --cert missing?)");
     }
     if (http->result != CURLE_OK) {
         const bool has_details =
@@ -194,8 +198,8 @@ static int finish(struct http_client *http, struct bytes *out, struct ms_err *er
     return MS_OK;
 }
 
-int http_client_receive(struct http_client *http, struct ms_instant until, int interrupt_fd, struct bytes *out,
-                 struct ms_err *err)
+int http_client_receive(struct http_client *http, struct ms_instant until, int interrupt_fd,
+                        struct bytes *out, struct ms_err *err)
 {
     for (bool is_late = false;;) {
         const struct ms_instant now = ms_clock_now();

@@ -32,13 +32,15 @@ struct http_client_request {
 };
 
 /* Loads libcurl and creates a client. Free it with http_client_destroy(). */
-int http_client_create(const struct http_client_tls *tls, struct http_client **out, struct ms_err *err);
+int http_client_create(const struct http_client_tls *tls, struct http_client **out,
+                       struct ms_err *err);
 
 /* Closes the connections and frees the client. Accepts NULL. */
 void http_client_destroy(struct http_client *http);
 
 /* Abandons any previous request and starts a new one. Does not block. */
-int http_client_begin(struct http_client *http, const struct http_client_request *request, struct ms_err *err);
+int http_client_begin(struct http_client *http, const struct http_client_request *request,
+                      struct ms_err *err);
 
 /*
  * Waits for the complete response body, regardless of the HTTP status, or for the next line of a
@@ -49,8 +51,8 @@ int http_client_begin(struct http_client *http, const struct http_client_request
  *   MS_EUNAVAILABLE  The connection failed or broke, or the stream ended.
  *   MS_ERANGE        The response is too large.
  */
-int http_client_receive(struct http_client *http, struct ms_instant until, int interrupt_fd, struct bytes *out,
-                 struct ms_err *err);
+int http_client_receive(struct http_client *http, struct ms_instant until, int interrupt_fd,
+                        struct bytes *out, struct ms_err *err);
 
 /* Returns false only if the server certainly received no part of the request. */
 bool http_client_was_sent(const struct http_client *http);

@@ -17,8 +17,8 @@ json_t *client_lease_request(uint64_t id)
  * Sends a grant or keep-alive request and updates the lease's deadlines from the TTL in the
  * response.
  */
-static int extend(struct client_lease *lease, struct client *client, const char *path, json_t *request,
-                  struct ms_err *err)
+static int extend(struct client_lease *lease, struct client *client, const char *path,
+                  json_t *request, struct ms_err *err)
 {
     const struct ms_instant sent_at = ms_clock_now();
     json_t *response = NULL;
@@ -31,7 +31,8 @@ static int extend(struct client_lease *lease, struct client *client, const char 
         return rc;
     }
     if (ttl_s == 0 || ttl_s > MS_LEASE_TTL_MAX_S) {
-        return ms_err_set(err, MS_ENOENT, 0, "lease %016" PRIx64 " has expired or does not exist", lease->id);
+        return ms_err_set(err, MS_ENOENT, 0, "lease %016" PRIx64 " has expired or does not exist",
+                          lease->id);
     }
     lease->ttl_s = ttl_s;
     lease->renew_at = ms_clock_add_ms(sent_at, quarter_ms);
@@ -54,9 +55,9 @@ int client_lease_grant(struct client_lease *lease, struct client *client, struct
         }
         lease->id &= INT64_MAX;
     }
-    rc =
-        extend(lease, client, "lease/grant",
-               message_with(client_lease_request(lease->id), "TTL", message_number(lease->ttl_s)), err);
+    rc = extend(lease, client, "lease/grant",
+                message_with(client_lease_request(lease->id), "TTL", message_number(lease->ttl_s)),
+                err);
     return rc == MS_EEXIST ? client_lease_renew(lease, client, err) : rc;
 }
 
@@ -76,8 +77,8 @@ int client_lease_revoke(const struct client_lease *lease, struct client *client,
 int client_lease_get_ttl(struct client *client, uint64_t id, uint64_t *ttl_s, struct ms_err *err)
 {
     json_t *response = NULL;
-    int rc = client_call(client, CLIENT_IDEMPOTENT, "lease/timetolive", client_lease_request(id), &response,
-                         err);
+    int rc = client_call(client, CLIENT_IDEMPOTENT, "lease/timetolive", client_lease_request(id),
+                         &response, err);
 
     if (rc == MS_OK) {
         *ttl_s = message_get(response, "grantedTTL");

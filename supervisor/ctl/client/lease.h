@@ -12,7 +12,7 @@
 struct client_lease {
     uint64_t id;
     uint64_t ttl_s;
-    struct ms_instant renew_at;   /* When a quarter of the TTL has elapsed. */
+    struct ms_instant renew_at; /* When a quarter of the TTL has elapsed. */
     /* When three quarters have elapsed. The last quarter is left for stopping the work. */
     struct ms_instant give_up_at;
     struct ms_instant expires_at;
@@ -29,7 +29,8 @@ int client_lease_grant(struct client_lease *lease, struct client *client, struct
 int client_lease_renew(struct client_lease *lease, struct client *client, struct ms_err *err);
 
 /* Revokes the lease. Succeeds also if the lease no longer exists. */
-int client_lease_revoke(const struct client_lease *lease, struct client *client, struct ms_err *err);
+int client_lease_revoke(const struct client_lease *lease, struct client *client,
+                        struct ms_err *err);
 
 /* Sets *ttl_s to the lease's granted TTL, or to 0 if the lease no longer exists. */
 int client_lease_get_ttl(struct client *client, uint64_t id, uint64_t *ttl_s, struct ms_err *err);

@@ -15,7 +15,7 @@ static json_t *by_create_revision(struct bytes prefix, const char *order, uint64
 }
 
 int client_mutex_read_holder(struct client *client, const char *prefix, struct page *page,
-                      struct ms_err *err)
+                             struct ms_err *err)
 {
     return scan_page(client, by_create_revision(bytes_of(prefix), "ASCEND", 1), page, err);
 }
@@ -27,9 +27,10 @@ int client_mutex_read_holder(struct client *client, const char *prefix, struct p
 static int make_key(struct client_mutex *mutex, struct bytes value, struct ms_err *err)
 {
     const struct bytes key = bytes_of(mutex->key);
-    json_t *request = json_pack("{s[o] s[{so}] s[{so}]}", "compare", message_compare_revision(key, 0),
-                                "success", "request_put", message_put(key, value, mutex->lease.id),
-                                "failure", "request_range", message_key(key));
+    json_t *request =
+        json_pack("{s[o] s[{so}] s[{so}]}", "compare", message_compare_revision(key, 0), "success",
+                  "request_put", message_put(key, value, mutex->lease.id), "failure",
+                  "request_range", message_key(key));
     struct records found = {0};
     json_t *response = NULL;
     int rc = client_call(mutex->client, CLIENT_IDEMPOTENT, "kv/txn", request, &response, err);
@@ -73,8 +74,8 @@ static int find_position(struct client_mutex *mutex, struct ms_err *err)
         mutex->is_holder = queue->count == 1;
         mutex->position_known = true;
         client_watcher_fini(&mutex->watcher);
-        client_watcher_init(&mutex->watcher, mutex->client, message_key(queue->at[queue->count - 1].key),
-                  page.revision + 1);
+        client_watcher_init(&mutex->watcher, mutex->client,
+                            message_key(queue->at[queue->count - 1].key), page.revision + 1);
     } else if (rc == MS_OK) {
         rc = ms_err_set(err, MS_ENOENT, 0, "the key was deleted");
     }

@@ -9,14 +9,14 @@
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_MUTEX_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_MUTEX_H
 
-#include "supervisor/ctl/client/watcher.h"
-#include "supervisor/ctl/client/scan.h"
 #include "supervisor/ctl/client/lease.h"
+#include "supervisor/ctl/client/scan.h"
+#include "supervisor/ctl/client/watcher.h"
 
 /* The caller sets client, prefix and lease.ttl_s, and zeroes all other fields. */
 struct client_mutex {
     struct client *client;
-    const char *prefix;  /* "NAME/". Borrowed. */
+    const char *prefix;        /* "NAME/". Borrowed. */
     struct client_lease lease; /* The lease attached to key. */
 
     char *key;
@@ -50,6 +50,6 @@ int client_mutex_release(struct client_mutex *mutex, struct ms_err *err);
 
 /* Reads the key of the current holder into *page. The page is empty if there is no holder. */
 int client_mutex_read_holder(struct client *client, const char *prefix, struct page *page,
-                      struct ms_err *err);
+                             struct ms_err *err);
 
 #endif

@@ -72,7 +72,8 @@ int records_decode(struct records *records, const json_t *response, struct ms_er
     }
     if (rc != MS_OK) {
         records_fini(records);
-        return ms_err_set(err, rc, 0, "cannot decode the keys in the response: %s", ms_status_text(rc));
+        return ms_err_set(err, rc, 0, "cannot decode the keys in the response: %s",
+                          ms_status_text(rc));
     }
     return MS_OK;
 }
@@ -141,7 +142,8 @@ static int parse_field(const json_t *object, const struct field *field, struct b
         rc = copy_string(text != NULL ? text : base64, text == NULL, out);
     }
     if (rc == MS_EPROTO) {
-        return ms_err_set(err, MS_EINVAL, 0, "expected either a string \"%s\" or a base64 string \"%s\"",
+        return ms_err_set(err, MS_EINVAL, 0,
+                          "expected either a string \"%s\" or a base64 string \"%s\"",
                           field->as_text, field->as_base64);
     }
     return rc == MS_OK ? MS_OK : ms_err_set(err, rc, 0, "out of memory");
@@ -169,7 +171,8 @@ int record_parse(struct bytes line, struct record *out, uint64_t *ttl_s, struct 
     }
     if (rc == MS_OK && (lease != NULL || ttl != 0) &&
         (ttl <= 0 || !record_lease_parse(bytes_of(json_string_value(lease)), &record.lease))) {
-        rc = ms_err_set(err, MS_EINVAL, 0, "a hexadecimal \"lease\" and a positive \"ttl\" must be given together");
+        rc = ms_err_set(err, MS_EINVAL, 0,
+                        "a hexadecimal \"lease\" and a positive \"ttl\" must be given together");
     }
     json_decref(object);
     if (rc != MS_OK) {

@@ -82,7 +82,8 @@ static int fetch_next_page(struct scan *scan, struct ms_err *err)
     if (scan->page.records.count > 0) {
         plan_next_page(scan);
     } else if (scan->page.has_more) {
-        return ms_err_set(err, MS_EPROTO, 0, "the server returned an empty page but reported more keys");
+        return ms_err_set(err, MS_EPROTO, 0,
+                          "the server returned an empty page but reported more keys");
     }
     return MS_OK;
 }

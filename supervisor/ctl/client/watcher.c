@@ -14,7 +14,8 @@
 #define FAILURES_MAX     20
 #define FAILURE_PAUSE_MS UINT64_C(20)
 
-void client_watcher_init(struct client_watcher *watcher, struct client *client, json_t *keys, uint64_t revision)
+void client_watcher_init(struct client_watcher *watcher, struct client *client, json_t *keys,
+                         uint64_t revision)
 {
     *watcher = (struct client_watcher){.client = client, .keys = keys, .next_revision = revision};
 }
@@ -39,14 +40,17 @@ static int open_watch(struct client_watcher *watcher, struct ms_err *err)
     char *body;
     int rc;
 
-    watcher->keys = message_with(watcher->keys, "start_revision", message_number(watcher->next_revision));
+    watcher->keys =
+        message_with(watcher->keys, "start_revision", message_number(watcher->next_revision));
     watcher->keys = message_with(watcher->keys, "progress_notify", json_true());
     create = json_dumps(watcher->keys, JSON_COMPACT);
     if (create == NULL || asprintf(&body, "{\"create_request\":%s}%s", create, more) < 0) {
         free(create);
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
-    rc = watcher->http != NULL ? MS_OK : http_client_create(&watcher->client->options.tls, &watcher->http, err);
+    rc = watcher->http != NULL
+             ? MS_OK
+             : http_client_create(&watcher->client->options.tls, &watcher->http, err);
     if (rc == MS_OK) {
         rc = client_begin_stream(watcher->client, "watch", watcher->http, body, err);
     }
@@ -96,7 +100,8 @@ static int handle_message(struct client_watcher *watcher, const json_t *message,
     }
     if (message_is(message, "created")) {
         watcher->failures = 0;
-        watcher->next_revision = watcher->next_revision != 0 ? watcher->next_revision : delivered + 1;
+        watcher->next_revision =
+            watcher->next_revision != 0 ? watcher->next_revision : delivered + 1;
         return MS_EAGAIN;
     }
     rc = records_decode(&watcher->changes, message, err);

@@ -32,7 +32,8 @@ struct client_watcher {
  * Initializes a watcher and takes the reference to keys, which comes from message_key() or
  * message_prefix(). The watch starts at revision, or at the next change if revision is 0.
  */
-void client_watcher_init(struct client_watcher *watcher, struct client *client, json_t *keys, uint64_t revision);
+void client_watcher_init(struct client_watcher *watcher, struct client *client, json_t *keys,
+                         uint64_t revision);
 
 /* Frees the watcher. A zeroed struct is also accepted. */
 void client_watcher_fini(struct client_watcher *watcher);
@@ -44,6 +45,7 @@ void client_watcher_fini(struct client_watcher *watcher);
  * The watcher remains usable after MS_EAGAIN (the time `until` has passed), MS_EINTR and
  * MS_EUNAVAILABLE, but not after MS_ECOMPACTED.
  */
-int client_watcher_next(struct client_watcher *watcher, struct ms_instant until, struct ms_err *err);
+int client_watcher_next(struct client_watcher *watcher, struct ms_instant until,
+                        struct ms_err *err);
 
 #endif

@@ -4,17 +4,17 @@
  */
 #include <sys/param.h>
 
+#include "supervisor/ctl/client/lease.h"
 #include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/client/scan.h"
-#include "supervisor/ctl/client/lease.h"
 #include "supervisor/ctl/copy/commands.h"
 
 /*
  * Prints one record. *last caches the most recent lease lookup, because consecutive keys often
  * share a lease.
  */
-static int export_record(struct command_context *ctx, const struct record *record, struct client_lease *last,
-                         struct ms_err *err)
+static int export_record(struct command_context *ctx, const struct record *record,
+                         struct client_lease *last, struct ms_err *err)
 {
     json_t *line;
 

@@ -54,7 +54,7 @@ static int import_lines(struct import *import, int fd, struct ms_err *err)
         struct bytes line;
 
         rc = buffer_take_line(&input, &line) ? import_line(import, line, err)
-                                            : buffer_read(&input, fd, &is_at_end, err);
+                                             : buffer_read(&input, fd, &is_at_end, err);
     }
     if (rc == MS_OK) {
         rc = import_line(import, buffer_take_rest(&input), err);
@@ -74,8 +74,8 @@ static int import_from(struct command_context *ctx, int fd, struct ms_err *err)
     lease_mirror_fini(&import.leases);
     batch_fini(&import.batch);
     if (rc != MS_OK) {
-        return ms_err_set(err, rc, 0, "%s (%" PRIu64 " keys were imported before the error)", why.text,
-                          count);
+        return ms_err_set(err, rc, 0, "%s (%" PRIu64 " keys were imported before the error)",
+                          why.text, count);
     }
     progress_end(&ctx->progress);
     output_fields(&ctx->output, json_pack("{so}", "imported", message_number(count)));

@@ -2,8 +2,8 @@
 
 #include <string.h>
 
-#include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/client/lease.h"
+#include "supervisor/ctl/client/message.h"
 
 /*
  * TTL used if the lease has already expired in the source. The deletion of its keys will arrive
@@ -11,7 +11,8 @@
  */
 #define EXPIRED_TTL_S 30
 
-static int schedule(struct lease_mirror *leases, const struct client_lease *lease, struct ms_err *err)
+static int schedule(struct lease_mirror *leases, const struct client_lease *lease,
+                    struct ms_err *err)
 {
     if (leases->due == NULL) {
         leases->due = json_object();
@@ -24,7 +25,8 @@ static int schedule(struct lease_mirror *leases, const struct client_lease *leas
     return MS_OK;
 }
 
-int lease_mirror_ensure(struct lease_mirror *leases, uint64_t id, const uint64_t *ttl_s, struct ms_err *err)
+int lease_mirror_ensure(struct lease_mirror *leases, uint64_t id, const uint64_t *ttl_s,
+                        struct ms_err *err)
 {
     struct client_lease lease = {.id = id, .ttl_s = ttl_s != NULL ? *ttl_s : 0};
     int rc;

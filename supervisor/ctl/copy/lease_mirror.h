@@ -20,7 +20,8 @@ struct lease_mirror {
  * Ensures that the lease exists in the target. Does nothing if id is 0. *ttl_s is the lease's TTL.
  * If ttl_s is NULL, the TTL is read from the source. Errors are those of client_call().
  */
-int lease_mirror_ensure(struct lease_mirror *leases, uint64_t id, const uint64_t *ttl_s, struct ms_err *err);
+int lease_mirror_ensure(struct lease_mirror *leases, uint64_t id, const uint64_t *ttl_s,
+                        struct ms_err *err);
 
 /*
  * Renews the leases that are due, and returns quickly if none is. A lease that no longer exists in

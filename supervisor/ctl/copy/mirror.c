@@ -14,14 +14,14 @@
 
 #include "common/clock.h"
 #include "common/file.h"
-#include "supervisor/ctl/client/watcher.h"
+#include "supervisor/ctl/cli/signals.h"
 #include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/client/scan.h"
+#include "supervisor/ctl/client/watcher.h"
 #include "supervisor/ctl/copy/batch.h"
 #include "supervisor/ctl/copy/commands.h"
 #include "supervisor/ctl/copy/lease_mirror.h"
 #include "supervisor/ctl/keys/quote.h"
-#include "supervisor/ctl/cli/signals.h"
 
 /* After this much time without a change, check whether source and target are equal. */
 #define QUIET_MS 200
@@ -48,8 +48,8 @@ static int report(struct mirror *mirror, const char *state, struct ms_err *err)
 {
     progress_end(&mirror->ctx->progress);
     output_fields(&mirror->ctx->output,
-                 json_pack("{ss so so}", "state", state, "keys", message_number(mirror->keys),
-                           "revision", message_number(mirror->revision)));
+                  json_pack("{ss so so}", "state", state, "keys", message_number(mirror->keys),
+                            "revision", message_number(mirror->revision)));
     return output_flush(&mirror->ctx->output, err);
 }
 
@@ -188,7 +188,8 @@ static int verify(struct mirror *mirror, struct ms_err *err)
 
 /* ---- follow ---------------------------------------------------------------------------------- */
 
-static int apply_revisions(struct mirror *mirror, const struct client_watcher *watcher, struct ms_err *err)
+static int apply_revisions(struct mirror *mirror, const struct client_watcher *watcher,
+                           struct ms_err *err)
 {
     const struct records *changes = &watcher->changes;
     int rc = MS_OK;
@@ -250,7 +251,8 @@ static int check_equal(struct mirror *mirror, struct ms_err *err)
 static int follow_once(struct mirror *mirror, struct client_watcher *watcher, struct ms_err *err)
 {
     const bool has_pending = mirror->batch.operations != NULL;
-    int rc = client_watcher_next(watcher, ms_clock_add_ms(ms_clock_now(), has_pending ? 0 : QUIET_MS), err);
+    int rc = client_watcher_next(watcher,
+                                 ms_clock_add_ms(ms_clock_now(), has_pending ? 0 : QUIET_MS), err);
 
     if (rc == MS_OK) {
         rc = apply_revisions(mirror, watcher, err);
@@ -292,7 +294,8 @@ static int follow(struct mirror *mirror, struct ms_err *err)
     struct client_watcher watcher;
     int rc = mirror->signal_fd < 0 ? ctl_signals_open(&mirror->signal_fd, err) : MS_OK;
 
-    client_watcher_init(&watcher, &mirror->source, message_prefix(mirror->prefix), mirror->revision + 1);
+    client_watcher_init(&watcher, &mirror->source, message_prefix(mirror->prefix),
+                        mirror->revision + 1);
     if (rc == MS_OK) {
         rc = report(mirror, "copied", err);
     }

@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "supervisor/ctl/client/message.h"
-#include "supervisor/ctl/keys/quote.h"
 #include "supervisor/ctl/cli/exits.h"
 #include "supervisor/ctl/cli/local.h"
+#include "supervisor/ctl/client/message.h"
+#include "supervisor/ctl/keys/quote.h"
 
 static int exit_status_of(int status)
 {
@@ -56,8 +56,8 @@ int command_context_run(data_command_fn *command, const struct arguments *argume
     int rc = options.endpoints == local ? local_endpoints(local, &err) : MS_OK;
 
     output_init(&ctx.output, arguments_has(arguments, OPTION_JSON)
-                                  ? OUTPUT_JSON
-                                  : (enum output_format)arguments->number[OPTION_OUTPUT]);
+                                 ? OUTPUT_JSON
+                                 : (enum output_format)arguments->number[OPTION_OUTPUT]);
     progress_begin(&ctx.progress);
     if (rc == MS_OK) {
         rc = client_init(&ctx.client, &options, &err);
@@ -115,13 +115,14 @@ int command_context_read_input(struct buffer *input, struct ms_err *err)
 int command_context_parse_lease(const char *text, uint64_t *out, struct ms_err *err)
 {
     if (!record_lease_parse(bytes_of(text), out)) {
-        return ms_err_set(err, MS_EUSAGE, 0, "invalid lease id \"%.64s\": expected a hexadecimal number",
-                          text);
+        return ms_err_set(err, MS_EUSAGE, 0,
+                          "invalid lease id \"%.64s\": expected a hexadecimal number", text);
     }
     return MS_OK;
 }
 
-int command_context_write(struct command_context *ctx, json_t *operation, json_t **response, struct ms_err *err)
+int command_context_write(struct command_context *ctx, json_t *operation, json_t **response,
+                          struct ms_err *err)
 {
     const struct arguments *arguments = ctx->arguments;
     const char *key = arguments->operands[0];

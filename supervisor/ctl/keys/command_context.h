@@ -5,10 +5,10 @@
 #ifndef METASTORE_SUPERVISOR_CTL_KEYS_COMMAND_CONTEXT_H
 #define METASTORE_SUPERVISOR_CTL_KEYS_COMMAND_CONTEXT_H
 
-#include "supervisor/ctl/client/client.h"
-#include "supervisor/ctl/keys/output.h"
 #include "supervisor/ctl/cli/arguments.h"
 #include "supervisor/ctl/cli/progress.h"
+#include "supervisor/ctl/client/client.h"
+#include "supervisor/ctl/keys/output.h"
 
 /*
  * Size limit for a value, a transaction or one line of an import. It exceeds what any node accepts.
@@ -50,6 +50,7 @@ int command_context_parse_lease(const char *text, uint64_t *out, struct ms_err *
  * first operand. Takes the reference to operation. Returns MS_EBUSY if the condition is false, or
  * an error from client_call(). The caller must release *response in all cases.
  */
-int command_context_write(struct command_context *ctx, json_t *operation, json_t **response, struct ms_err *err);
+int command_context_write(struct command_context *ctx, json_t *operation, json_t **response,
+                          struct ms_err *err);
 
 #endif

@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "common/decimal.h"
-#include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/client/lease.h"
+#include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/keys/commands.h"
 #include "supervisor/ctl/keys/quote.h"
 
@@ -118,7 +118,8 @@ int ctl_lease_revoke(struct command_context *ctx, struct ms_err *err)
     int rc = command_context_parse_lease(ctx->arguments->operands[0], &id, err);
 
     if (rc == MS_OK) {
-        rc = client_call(&ctx->client, CLIENT_ONCE, "lease/revoke", client_lease_request(id), NULL, err);
+        rc = client_call(&ctx->client, CLIENT_ONCE, "lease/revoke", client_lease_request(id), NULL,
+                         err);
     }
     if (rc == MS_OK) {
         output_fields(&ctx->output, json_pack("{so}", "revoked", record_lease_to_json(id)));

@@ -12,12 +12,12 @@
 
 #include "common/clock.h"
 #include "common/file.h"
-#include "supervisor/ctl/client/mutex.h"
-#include "supervisor/ctl/client/message.h"
-#include "supervisor/ctl/keys/commands.h"
 #include "supervisor/ctl/cli/child.h"
 #include "supervisor/ctl/cli/exits.h"
 #include "supervisor/ctl/cli/signals.h"
+#include "supervisor/ctl/client/message.h"
+#include "supervisor/ctl/client/mutex.h"
+#include "supervisor/ctl/keys/commands.h"
 
 #define DEFAULT_TTL_S 10
 
@@ -37,7 +37,8 @@ static int acquire(struct command_context *ctx, struct client_mutex *mutex, stru
         progress_show(&ctx->progress, "waiting for the lock", 0, 0);
     }
     progress_end(&ctx->progress);
-    return rc == MS_EAGAIN ? ms_err_set(err, MS_EBUSY, 0, "%s is held by another client", arguments->operands[0])
+    return rc == MS_EAGAIN ? ms_err_set(err, MS_EBUSY, 0, "%s is held by another client",
+                                        arguments->operands[0])
                            : rc;
 }
 
@@ -53,7 +54,8 @@ static int hold_until_signal(struct client_mutex *mutex, int *number, struct ms_
     return rc == MS_EINTR ? MS_OK : rc;
 }
 
-static int hold_without_program(struct command_context *ctx, struct client_mutex *mutex, struct ms_err *err)
+static int hold_without_program(struct command_context *ctx, struct client_mutex *mutex,
+                                struct ms_err *err)
 {
     const struct record own = {
         .key = bytes_of(mutex->key), .mod_revision = mutex->revision, .lease = mutex->lease.id};
@@ -80,7 +82,8 @@ static void stop_program(const struct client_mutex *mutex, const struct child *c
     child_signal(child, SIGKILL);
 }
 
-static int hold_for_program(struct command_context *ctx, struct client_mutex *mutex, struct ms_err *err)
+static int hold_for_program(struct command_context *ctx, struct client_mutex *mutex,
+                            struct ms_err *err)
 {
     const struct child_options options = {
         .argv = ctx->arguments->program,
@@ -145,8 +148,10 @@ static int contend(struct command_context *ctx, const char *prefix, struct ms_er
     ms_file_close(client->interrupt_fd);
     client->interrupt_fd = -1;
     if (client_mutex_release(&mutex, &why) != MS_OK && rc != MS_EPEER) {
-        (void)fprintf(stderr, "warning: cannot release the lock; it remains held until its lease expires: "
-                              "%s\n", why.text);
+        (void)fprintf(stderr,
+                      "warning: cannot release the lock; it remains held until its lease expires: "
+                      "%s\n",
+                      why.text);
     }
     return rc;
 }

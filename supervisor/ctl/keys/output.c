@@ -192,8 +192,9 @@ void output_change(struct output *output, const struct record *change)
 
 int output_check(const struct output *output, struct ms_err *err)
 {
-    return output->has_failed || ferror(stdout) ? ms_err_set(err, MS_EIO, errno, "cannot write the output")
-                                                : MS_OK;
+    return output->has_failed || ferror(stdout)
+               ? ms_err_set(err, MS_EIO, errno, "cannot write the output")
+               : MS_OK;
 }
 
 int output_flush(struct output *output, struct ms_err *err)

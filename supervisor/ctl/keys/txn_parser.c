@@ -61,7 +61,8 @@ static bool token_is(const struct line *line, size_t position, const char *token
     return position < line->count && bytes_compare(line->tokens[position], bytes_of(token)) == 0;
 }
 
-static const struct keyword *find(const struct line *line, size_t position, const struct keyword *table)
+static const struct keyword *find(const struct line *line, size_t position,
+                                  const struct keyword *table)
 {
     while (table->token != NULL && !token_is(line, position, table->token)) {
         table++;
@@ -160,10 +161,11 @@ static int add_line(json_t *request, const struct line *line, struct ms_err *err
     }
     list = json_object_get(request, part->name);
     if (json_array_size(list) == MS_TXN_OPS_MAX) {
-        return ms_err_set(err, MS_EUSAGE, 0, "more than %d \"%s\" lines", MS_TXN_OPS_MAX, part->token);
+        return ms_err_set(err, MS_EUSAGE, 0, "more than %d \"%s\" lines", MS_TXN_OPS_MAX,
+                          part->token);
     }
-    rc =
-        token_is(line, 0, "if") ? parse_condition(line, &item, err) : parse_operation(line, &item, err);
+    rc = token_is(line, 0, "if") ? parse_condition(line, &item, err)
+                                 : parse_operation(line, &item, err);
     if (rc == MS_OK && json_array_append_new(list, item) != 0) {
         rc = ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
@@ -201,7 +203,7 @@ int txn_parser_parse(struct bytes text, json_t **request, struct ms_err *err)
     json_t *made = json_pack("{s[] s[] s[]}", "compare", "success", "failure");
     char *buf = malloc(text.len_bytes + 1);
     const int rc = made != NULL && buf != NULL ? add_lines(made, text, buf, err)
-                                                : ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+                                               : ms_err_set(err, MS_ENOMEM, 0, "out of memory");
 
     if (rc == MS_OK) {
         *request = json_incref(made);

@@ -5,11 +5,11 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "supervisor/ctl/client/watcher.h"
+#include "supervisor/ctl/cli/child.h"
 #include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/client/scan.h"
+#include "supervisor/ctl/client/watcher.h"
 #include "supervisor/ctl/keys/commands.h"
-#include "supervisor/ctl/cli/child.h"
 
 /* ---- watch ----------------------------------------------------------------------------------- */
 
@@ -43,7 +43,8 @@ static int run_program(struct command_context *ctx, const struct record *change,
     return rc;
 }
 
-static int report_change(struct command_context *ctx, const struct record *change, struct ms_err *err)
+static int report_change(struct command_context *ctx, const struct record *change,
+                         struct ms_err *err)
 {
     if (ctx->arguments->program != NULL) {
         return run_program(ctx, change, err);
@@ -61,8 +62,9 @@ int ctl_watch(struct command_context *ctx, struct ms_err *err)
     struct client_watcher watcher;
     int rc = MS_OK;
 
-    client_watcher_init(&watcher, &ctx->client, command_context_range(ctx, !arguments_has(arguments, OPTION_EXACT)),
-              arguments->number[OPTION_SINCE]);
+    client_watcher_init(&watcher, &ctx->client,
+                        command_context_range(ctx, !arguments_has(arguments, OPTION_EXACT)),
+                        arguments->number[OPTION_SINCE]);
     while (rc == MS_OK && left > 0 && ctx->exit_status == 0) {
         if (position < watcher.changes.count) {
             rc = report_change(ctx, &watcher.changes.at[position++], err);
@@ -73,7 +75,8 @@ int ctl_watch(struct command_context *ctx, struct ms_err *err)
         }
     }
     if (rc == MS_EUNAVAILABLE && watcher.next_revision != 0) {
-        (void)fprintf(stderr, "to resume without missing changes, use --since %" PRIu64 "\n", watcher.next_revision);
+        (void)fprintf(stderr, "to resume without missing changes, use --since %" PRIu64 "\n",
+                      watcher.next_revision);
     }
     client_watcher_fini(&watcher);
     return rc;
@@ -89,7 +92,7 @@ int ctl_watch(struct command_context *ctx, struct ms_err *err)
 struct history {
     struct command_context *ctx;
     uint64_t oldest; /* Oldest revision that is not known to be compacted. */
-    uint64_t shown; /* Revision of the last line printed. */
+    uint64_t shown;  /* Revision of the last line printed. */
 };
 
 static void show(struct history *history, const struct records *changes)
@@ -104,8 +107,8 @@ static void show(struct history *history, const struct records *changes)
 
 static int show_oldest(struct history *history, struct ms_err *err)
 {
-    json_t *request =
-        message_with(command_context_range(history->ctx, false), "revision", message_number(history->oldest));
+    json_t *request = message_with(command_context_range(history->ctx, false), "revision",
+                                   message_number(history->oldest));
     struct page page = {0};
     int rc = scan_page(&history->ctx->client, request, &page, err);
 
@@ -123,7 +126,8 @@ static int show_since_oldest(struct history *history, struct ms_err *err)
     struct client_watcher watcher;
     int rc;
 
-    client_watcher_init(&watcher, &history->ctx->client, command_context_range(history->ctx, false), history->oldest);
+    client_watcher_init(&watcher, &history->ctx->client, command_context_range(history->ctx, false),
+                        history->oldest);
     watcher.request_progress = true;
     do {
         rc = client_watcher_next(&watcher, CLIENT_NEVER, err);

@@ -3,8 +3,8 @@
  */
 #include <stdio.h>
 
-#include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/client/lease.h"
+#include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/keys/commands.h"
 #include "supervisor/ctl/keys/txn_parser.h"
 
@@ -42,8 +42,11 @@ static int put_with_new_lease(struct command_context *ctx, struct bytes value, s
         return rc;
     }
     rc = put(ctx, value, lease.id, err);
-    if ((rc == MS_EBUSY || rc == MS_EINVAL) && client_lease_revoke(&lease, &ctx->client, &why) != MS_OK) {
-        (void)fprintf(stderr, "warning: cannot revoke an unused lease; it will expire by itself: %s\n", why.text);
+    if ((rc == MS_EBUSY || rc == MS_EINVAL) &&
+        client_lease_revoke(&lease, &ctx->client, &why) != MS_OK) {
+        (void)fprintf(stderr,
+                      "warning: cannot revoke an unused lease; it will expire by itself: %s\n",
+                      why.text);
     }
     return rc;
 }
@@ -87,15 +90,17 @@ int ctl_del(struct command_context *ctx, struct ms_err *err)
     if (key[0] == '\0') {
         return ms_err_set(err, MS_EUSAGE, 0, "the key is empty");
     }
-    rc = command_context_write(ctx, json_pack("{so}", "request_delete_range", command_context_range(ctx, false)),
-                    &response, err);
+    rc = command_context_write(
+        ctx, json_pack("{so}", "request_delete_range", command_context_range(ctx, false)),
+        &response, err);
     deleted = message_get(message_txn_result(response, 0, "response_delete_range"), "deleted");
     if (rc == MS_OK && deleted == 0 && !arguments_has(ctx->arguments, OPTION_PREFIX)) {
         rc = ms_err_set(err, MS_ENOENT, 0, "key %s not found", key);
     }
     if (rc == MS_OK) {
-        output_fields(&ctx->output,
-                     with_revision(json_pack("{so}", "deleted", message_number(deleted)), response));
+        output_fields(
+            &ctx->output,
+            with_revision(json_pack("{so}", "deleted", message_number(deleted)), response));
     }
     json_decref(response);
     return rc;

@@ -129,7 +129,7 @@ static inline void fixture_open_store(uint64_t epoch, raft_index floor)
     const struct ms_store_opened opened = {.epoch = epoch, .read_floor = floor};
 
     fixture_send_ipc(&fixture.storaged, MS_IPC_STORE_OPENED, &opened, sizeof(opened),
-                   memory.directory, strlen(memory.directory));
+                     memory.directory, strlen(memory.directory));
     fixture_run_once();
 }
 

@@ -61,7 +61,8 @@ Test(file, is_special_detects_non_regular_files)
 {
     cr_assert(ms_file_is_special("/dev/zero"));
     cr_assert(ms_file_is_special("/tmp"));
-    cr_assert_not(ms_file_is_special("/proc/self/exe"), "a symlink to a regular file is not special");
+    cr_assert_not(ms_file_is_special("/proc/self/exe"),
+                  "a symlink to a regular file is not special");
     cr_assert_not(ms_file_is_special("/proc/none"), "a missing file is not special");
 }
 

@@ -57,7 +57,8 @@ Test(log, text_line_is_as_documented)
     for (size_t i = 0; i < 24; i++) {
         char pattern = "dddd-dd-ddTdd:dd:dd.dddZ"[i];
 
-        cr_assert(pattern == 'd' ? isdigit((unsigned char)line[i]) : line[i] == pattern, "%s", line);
+        cr_assert(pattern == 'd' ? isdigit((unsigned char)line[i]) : line[i] == pattern, "%s",
+                  line);
     }
     cr_assert_str_eq(line + 24, " info raftd msg=\"became leader\" term=2 delta=-6\n");
 }
@@ -318,6 +319,7 @@ Test(log, blocked_reader_does_not_block_logging, .timeout = 20)
     cr_assert_not_null(strstr(filler, "Z warn storaged msg=\"log lines lost\" lines=2\n"), "%s",
                        filler);
     cr_assert_not_null(strstr(filler, "Z info storaged msg=\"third\"\n"), "%s", filler);
-    cr_assert_eq(strstr(strstr(filler, "lost") + 1, "lost"), NULL, "lost lines must be reported only once: %s", filler);
+    cr_assert_eq(strstr(strstr(filler, "lost") + 1, "lost"), NULL,
+                 "lost lines must be reported only once: %s", filler);
     (void)close(ends[0]);
 }

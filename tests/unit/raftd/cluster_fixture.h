@@ -34,14 +34,14 @@ struct cluster {
      */
     unsigned fault_countdown[CLUSTER_NODES_MAX + 1];
     void (*on_fault)(struct cluster *cluster, node_id id);
-    bool stalled[CLUSTER_NODES_MAX + 1];    /* If true, the node's storaged does nothing. */
+    bool stalled[CLUSTER_NODES_MAX + 1]; /* If true, the node's storaged does nothing. */
     /* If true, the node's storaged writes the log but applies nothing. */
     bool slow_apply[CLUSTER_NODES_MAX + 1];
     bool blocked[CLUSTER_NODES_MAX + 1][CLUSTER_NODES_MAX + 1]; /* Indexed by [from][to]. */
     bool connected[CLUSTER_NODES_MAX + 1][CLUSTER_NODES_MAX + 1];
     struct cluster_transfer transfers[CLUSTER_TRANSFERS_MAX];
     uint64_t proposals_lost_count; /* Number of PROPOSALS_LOST messages delivered between nodes. */
-    uint64_t snapshots;  /* Number of finished snapshot transfers. */
+    uint64_t snapshots;            /* Number of finished snapshot transfers. */
 };
 
 /* ---- creation ---- */
@@ -160,7 +160,8 @@ static inline void cluster_offer(struct cluster *cluster, node_id id,
     const struct peers_events *events = &cluster->events[event->offer.to];
 
     cr_assert_not_null(conn);
-    *conn = (struct cluster_transfer){.transfer = event->transfer, .from = id, .to = event->offer.to};
+    *conn =
+        (struct cluster_transfer){.transfer = event->transfer, .from = id, .to = event->offer.to};
     if (cluster->blocked[id][conn->to] || !cluster_is_up(cluster, conn->to) ||
         events->snapshot_offered(events->ctx, event->transfer, &event->offer, event->size_bytes) !=
             MS_OK) {
@@ -208,8 +209,9 @@ static inline void cluster_do_transfer(struct cluster *cluster, node_id id,
 /* Returns true if both nodes are running and the path between them is not blocked. */
 static inline bool cluster_is_open(const struct cluster *cluster, node_id from, node_id to)
 {
-    return cluster_is_up(cluster, from) && cluster_is_up(cluster, to) && !cluster->blocked[from][to] &&
-           cluster->worlds[from]->running_calls > 0 && cluster->worlds[to]->running_calls > 0;
+    return cluster_is_up(cluster, from) && cluster_is_up(cluster, to) &&
+           !cluster->blocked[from][to] && cluster->worlds[from]->running_calls > 0 &&
+           cluster->worlds[to]->running_calls > 0;
 }
 
 /* Exchanges hellos between two nodes. Returns true if each admits the other. */
@@ -288,7 +290,8 @@ static inline bool cluster_deliver_from(struct cluster *cluster, node_id from)
 
         if (cluster_is_open(cluster, from, control->to)) {
             cluster->proposals_lost_count += control->kind == PEERS_CONTROL_PROPOSALS_LOST ? 1 : 0;
-            events->control_message(events->ctx, from, control->kind, control->data, control->len_bytes);
+            events->control_message(events->ctx, from, control->kind, control->data,
+                                    control->len_bytes);
         }
     }
     for (size_t i = 0; i < sent.message_count; i++) {
@@ -405,14 +408,14 @@ static inline void cluster_tick(struct cluster *cluster, unsigned count)
 
 /* Submits an administrator's membership request to a node without waiting for the response. */
 static inline void cluster_request_change(struct cluster *cluster, node_id at,
-                               enum ms_member_operation operation, node_id id)
+                                          enum ms_member_operation operation, node_id id)
 {
     struct world *world = cluster->worlds[at];
     struct ms_control_member_request request = {
         .header = {.request = ++world->next_op,
-                 .deadline_ns = world->now.ns + UINT64_C(10000000000),
-                 .id = id,
-                 .operation = (uint32_t)operation}};
+                   .deadline_ns = world->now.ns + UINT64_C(10000000000),
+                   .id = id,
+                   .operation = (uint32_t)operation}};
 
     (void)snprintf(request.peer_url, sizeof(request.peer_url), "http://127.0.0.1:%ju",
                    (uintmax_t)(9020 + id));
@@ -559,8 +562,9 @@ static inline void cluster_assert_equal(const struct cluster *cluster)
         }
         store = &cluster->worlds[id]->store;
         first = first == NULL ? store : first;
-        cr_assert_eq(store->applied, first->applied, "node %ju has applied up to %ju, but another node up to %ju",
-                     (uintmax_t)id, (uintmax_t)store->applied, (uintmax_t)first->applied);
+        cr_assert_eq(store->applied, first->applied,
+                     "node %ju has applied up to %ju, but another node up to %ju", (uintmax_t)id,
+                     (uintmax_t)store->applied, (uintmax_t)first->applied);
         for (raft_index i = 1; i <= store->applied; i++) {
             if (i > store->compacted && i > first->compacted) {
                 cr_assert_eq(store_term(store, i), store_term(first, i));

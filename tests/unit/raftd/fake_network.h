@@ -28,8 +28,8 @@ struct fake_transfer {
     peers_transfer transfer;
     /* Has type MsgSnap if the event is an offer. Holds one reference to the snapshot. */
     struct raft_message offer;
-    uint64_t size_bytes;               /* Snapshot size, for an offer. */
-    bool aborted;                      /* True if the event is an abort. */
+    uint64_t size_bytes; /* Snapshot size, for an offer. */
+    bool aborted;        /* True if the event is an abort. */
     /* frame.data is NULL. Every data byte had the value in fill. */
     struct peers_snapshot_frame frame;
     uint8_t fill;
@@ -66,7 +66,7 @@ static inline int network_send(struct peers *peers, struct raft_message *message
 
 /* Records a control message. Returns MS_EPEER if the peer is not connected. */
 static inline int network_send_control(struct peers *peers, node_id to, enum peers_control kind,
-                                    const uint8_t *data, size_t len_bytes)
+                                       const uint8_t *data, size_t len_bytes)
 {
     struct fake_network *network = (struct fake_network *)peers;
     struct fake_control *control = &network->controls[network->control_count];

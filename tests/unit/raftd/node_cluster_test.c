@@ -175,7 +175,8 @@ Test(node_cluster, stalled_leader_transfers_after_election_timeout)
     leader = cluster_leader(cluster);
     cr_assert_neq(leader, 1);
     cr_assert_neq(leader, 0);
-    cr_assert_eq(cluster_count_op(cluster, 1, op), 0, "applied although the entry is not on the local disk");
+    cr_assert_eq(cluster_count_op(cluster, 1, op), 0,
+                 "applied although the entry is not on the local disk");
     (void)cluster_propose(cluster, leader);
     cluster_tick(cluster, 50);
     cr_assert_eq(cluster_leader(cluster), leader, "a node that cannot write does not campaign");
@@ -243,7 +244,8 @@ Test(node_cluster, restarted_node_learns_catch_up_index)
     cluster_kill_raftd(cluster, 3);
     cluster_restart_raftd(cluster, 3);
     cluster_tick(cluster, 1);
-    cr_assert_eq(cluster_status(cluster, 3).catch_up_index, UINT64_MAX, "the index must be unknown while the node is isolated");
+    cr_assert_eq(cluster_status(cluster, 3).catch_up_index, UINT64_MAX,
+                 "the index must be unknown while the node is isolated");
     cluster_isolate(cluster, 3, false);
     cluster_tick(cluster, 5);
     cr_assert_eq(cluster_leader(cluster), 1);
@@ -444,8 +446,10 @@ Test(node_cluster, commit_is_not_published_for_entries_that_are_about_to_be_repl
     cluster->stalled[1] = true;
     cluster_isolate(cluster, 1, false);
     cluster_tick(cluster, 3);
-    cr_assert_leq(ms_status_page_commit(cluster->worlds[1]->page), stable_index, "published commit index %ju, stable index %ju",
-                  (uintmax_t)ms_status_page_commit(cluster->worlds[1]->page), (uintmax_t)stable_index);
+    cr_assert_leq(ms_status_page_commit(cluster->worlds[1]->page), stable_index,
+                  "published commit index %ju, stable index %ju",
+                  (uintmax_t)ms_status_page_commit(cluster->worlds[1]->page),
+                  (uintmax_t)stable_index);
     /* After a full restart, the stale entries on disk must not be treated as committed. */
     cluster_kill_raftd(cluster, 1);
     cluster_kill_store(cluster, 1);
@@ -481,7 +485,8 @@ Test(node_cluster, apid_is_notified_when_proposals_may_be_lost)
     for (unsigned i = 0; i < 40; i++) {
         cluster_tick(cluster, 1);
     }
-    cr_assert_not(got_proposals_lost(cluster->worlds[1]), "no notification is expected without a leader");
+    cr_assert_not(got_proposals_lost(cluster->worlds[1]),
+                  "no notification is expected without a leader");
     cluster_isolate(cluster, 1, false);
     cluster_tick(cluster, 3);
     cr_assert(got_proposals_lost(cluster->worlds[1]));

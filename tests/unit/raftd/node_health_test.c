@@ -27,7 +27,8 @@ Test(node_health, non_campaigning_nodes_forget_silent_leader)
     cr_assert_eq(cluster_status(cluster, 4).leader, 1);
     cluster_isolate(cluster, 1, true);
     cluster_tick(cluster, 22);
-    cr_assert_eq(cluster_status(cluster, 3).leader, 0, "the node with a stalled disk must forget the leader");
+    cr_assert_eq(cluster_status(cluster, 3).leader, 0,
+                 "the node with a stalled disk must forget the leader");
     cr_assert_eq(cluster_status(cluster, 4).leader, 0, "the learner must forget the leader");
     cluster->stalled[3] = false;
     cluster_tick(cluster, 60);
@@ -124,7 +125,8 @@ Test(node_health, leader_with_lower_commit_index_is_not_followed)
     world_run_ok(cluster->worlds[2]); /* The second run sends the local ReadIndex request. */
     response.type = RAFT_MSG_READ_INDEX_RESP;
     response.index = status.commit - 1;
-    response.read_id = (struct raft_read_id){.client_id = reads->requester_id, .seq = reads->last_seq};
+    response.read_id =
+        (struct raft_read_id){.client_id = reads->requester_id, .seq = reads->last_seq};
     events->message(events->ctx, &response);
     world_run_ok(cluster->worlds[2]);
     cluster_isolate(cluster, 2, true);

@@ -151,10 +151,10 @@ static void request_vote_from_node_2(struct cluster *cluster)
     const struct ms_raft_status status = cluster_status(cluster, 2);
     const struct peers_events *events = &cluster->events[2];
     const struct raft_message rejection = {.type = RAFT_MSG_PRE_VOTE_RESP,
-                                         .from = 3,
-                                         .to = 2,
-                                         .term = status.term + 1,
-                                         .reject = true};
+                                           .from = 3,
+                                           .to = 2,
+                                           .term = status.term + 1,
+                                           .reject = true};
     const struct raft_message request = {.type = RAFT_MSG_VOTE,
                                          .from = 3,
                                          .to = 2,
@@ -330,13 +330,15 @@ static struct world *restart_single_node(void (*change)(struct fake_conf *conf))
     world_create_node(world);
     world_start_store(world);
     world_settle(world);
-    cr_assert_eq(world_status(world).role, MS_RAFT_LEADER, "a new node must become leader immediately");
+    cr_assert_eq(world_status(world).role, MS_RAFT_LEADER,
+                 "a new node must become leader immediately");
 
     raftd_node_destroy(world->node);
     world_create_node(world);
     world_start_store(world);
     world_settle(world);
-    cr_assert_eq(world_status(world).role, MS_RAFT_LEADER, "the previous leader must be re-elected immediately");
+    cr_assert_eq(world_status(world).role, MS_RAFT_LEADER,
+                 "the previous leader must be re-elected immediately");
 
     raftd_node_destroy(world->node);
     ms_status_page_write(world->page, &blank_status, true);
@@ -411,7 +413,8 @@ Test(node_lease, initial_members_wait_a_limited_time_for_each_other)
     cluster_start_node(cluster, 2);
     cluster_start_node(cluster, 3);
     cluster_tick(cluster, 5);
-    cr_assert_eq(cluster_leader(cluster), 0, "no election is expected while node 1 has not been tried");
+    cr_assert_eq(cluster_leader(cluster), 0,
+                 "no election is expected while node 1 has not been tried");
     cluster_tick(cluster, 100);
     cr_assert_neq(cluster_leader(cluster), 0);
     cluster_destroy(cluster);

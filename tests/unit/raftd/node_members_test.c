@@ -147,7 +147,8 @@ Test(node_members, stalled_learner_in_idle_cluster_is_not_promoted)
     last = cluster_status(cluster, 1).last_index;
     cluster->stalled[2] = true;
     cr_assert_eq(cluster_change(cluster, 1, MS_MEMBER_PROMOTE, 2), MS_MEMBER_BUSY);
-    cr_assert_eq(cluster_status(cluster, 1).last_index, last + 1, "one empty entry must suffice for all catch-up rounds");
+    cr_assert_eq(cluster_status(cluster, 1).last_index, last + 1,
+                 "one empty entry must suffice for all catch-up rounds");
     cluster->stalled[2] = false;
     cluster_tick(cluster, 20);
     cluster_request_change(cluster, 1, MS_MEMBER_PROMOTE, 2);

@@ -37,7 +37,8 @@ Test(node_peers, lost_connection_is_reported_to_the_core)
     cr_assert_eq(progress_of(cluster, 2).state, RAFT_PROGRESS_PROBE);
     cr_assert_eq(progress_of(cluster, 3).state, RAFT_PROGRESS_REPLICATE);
     cluster_tick(cluster, 2);
-    cr_assert_eq(progress_of(cluster, 2).state, RAFT_PROGRESS_REPLICATE, "replication must resume after the peer responds");
+    cr_assert_eq(progress_of(cluster, 2).state, RAFT_PROGRESS_REPLICATE,
+                 "replication must resume after the peer responds");
     cluster_destroy(cluster);
 }
 
@@ -141,16 +142,18 @@ Test(node_peers, invalid_raft_messages_are_ignored)
 Test(node_peers, malformed_control_messages_are_ignored)
 {
     static const uint8_t garbage[PEERS_CONTROL_BYTES_MAX] = {0xff, 1, 2, 3, 4, 5, 6, 7, 8};
-    static const enum peers_control kinds[] = {PEERS_CONTROL_MEMBER_REQUEST, PEERS_CONTROL_MEMBER_RESPONSE,
-                                            PEERS_CONTROL_ADDRESS,        PEERS_CONTROL_PROPOSALS_REJECTED,
-                                            PEERS_CONTROL_DISK_SPACE,           PEERS_CONTROL_ADDRESS_GOSSIP};
+    static const enum peers_control kinds[] = {
+        PEERS_CONTROL_MEMBER_REQUEST, PEERS_CONTROL_MEMBER_RESPONSE,
+        PEERS_CONTROL_ADDRESS,        PEERS_CONTROL_PROPOSALS_REJECTED,
+        PEERS_CONTROL_DISK_SPACE,     PEERS_CONTROL_ADDRESS_GOSSIP};
     struct cluster *cluster = create_with_leader_1();
     const struct raft_basic_status before = core_of(cluster, 1);
     struct raft_basic_status after;
 
     for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
         for (size_t len_bytes = 0; len_bytes <= sizeof(garbage); len_bytes++) {
-            cluster->events[1].control_message(cluster->events[1].ctx, 2, kinds[i], garbage, len_bytes);
+            cluster->events[1].control_message(cluster->events[1].ctx, 2, kinds[i], garbage,
+                                               len_bytes);
         }
     }
     world_run_ok(cluster->worlds[1]);

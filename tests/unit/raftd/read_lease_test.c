@@ -5,10 +5,10 @@
 
 #include <criterion/criterion.h>
 
-#define REQUESTER_ID  9
-#define MS      UINT64_C(1000000)
-#define TICK_MS 100
-#define TICKS   10
+#define REQUESTER_ID 9
+#define MS           UINT64_C(1000000)
+#define TICK_MS      100
+#define TICKS        10
 /* Expected lease duration: the lease guarantee, reduced for clock drift. */
 #define LENGTH_NS (899 * MS / 10 * 9)
 
@@ -106,7 +106,8 @@ Test(read_lease, transfer_revokes_lease_for_rest_of_term)
     read_lease_update(&lease, &basic);
     cr_assert_eq(lease.end.ns, 0);
     read_lease_update(&lease, &leading);
-    cr_assert_eq(read_lease_renew(&lease, NULL, &leading, (struct ms_instant){0}), 0, "no renewal request may be sent");
+    cr_assert_eq(read_lease_renew(&lease, NULL, &leading, (struct ms_instant){0}), 0,
+                 "no renewal request may be sent");
     simulate_request(&lease, 1200);
     deliver_result(&lease, 2);
     read_lease_update(&lease, &leading);

@@ -24,7 +24,8 @@ static void start(void)
 
     fixture_init(&f);
     fixture_connect_raftd(&f, &log, &apply);
-    link_fixture_make_sized(MS_LINK_API_STORE, MS_ROLE_APID, CLIENT_ID, RING_BYTES, &local_end, &f.api);
+    link_fixture_make_sized(MS_LINK_API_STORE, MS_ROLE_APID, CLIENT_ID, RING_BYTES, &local_end,
+                            &f.api);
     cr_assert_eq(store_node_take_link(f.node, &local_end, &err), MS_OK, "%s", err.text);
     fixture_expect(&f, &f.api, MS_IPC_STORE_OPENED, &opened, sizeof(opened));
     fixture_expect(&f, &f.api, MS_IPC_STORE_SPACE, &space, sizeof(space));
@@ -87,7 +88,8 @@ Test(node_backup, chunks_form_a_snapshot_of_all_applied_entries)
     rewind(file);
     cr_assert_eq(check(fileno(file), &applied), MS_OK);
     cr_assert_eq(applied, PUTS);
-    cr_assert_eq(read_chunk(1, 100, &payload).status, MS_ENOENT, "a completed backup must no longer be readable");
+    cr_assert_eq(read_chunk(1, 100, &payload).status, MS_ENOENT,
+                 "a completed backup must no longer be readable");
     (void)fclose(file);
     fixture_fini(&f);
 }

@@ -43,8 +43,8 @@ static void read_session(struct node_fixture *f, uint64_t session, struct shippe
         cr_assert_eq(data.status, MS_OK);
         cr_assert_eq(data.offset, offset);
         cr_assert_eq(payload.len_bytes, out->size_bytes - offset < CHUNK_BYTES
-                                         ? out->size_bytes - offset
-                                         : CHUNK_BYTES);
+                                            ? out->size_bytes - offset
+                                            : CHUNK_BYTES);
         memcpy(out->data + offset, payload.data, payload.len_bytes);
         offset += payload.len_bytes;
     }
@@ -95,10 +95,10 @@ static void make_shipped_snapshot(uint64_t writes, struct shipped_snapshot *out)
     cr_assert_eq(opened.index, writes);
     cr_assert_leq(opened.size_bytes, SNAPSHOT_BYTES_MAX);
     *out = (struct shipped_snapshot){.index = opened.index,
-                             .term = opened.term,
-                             .conf_bytes = payload.len_bytes,
-                             .size_bytes = opened.size_bytes,
-                             .data = malloc(opened.size_bytes)};
+                                     .term = opened.term,
+                                     .conf_bytes = payload.len_bytes,
+                                     .size_bytes = opened.size_bytes,
+                                     .data = malloc(opened.size_bytes)};
     cr_assert_not_null(out->data);
     cr_assert_gt(payload.len_bytes, 0);
     memcpy(out->conf, payload.data, payload.len_bytes);
@@ -120,7 +120,8 @@ static void expect_progress(struct node_fixture *f, uint64_t transfer, struct ms
 }
 
 static void begin_transfer(struct node_fixture *f, uint64_t transfer,
-                           const struct shipped_snapshot *shipped_snapshot, struct ms_snap_progress *progress)
+                           const struct shipped_snapshot *shipped_snapshot,
+                           struct ms_snap_progress *progress)
 {
     const struct ms_snap_receive receive = {.transfer = transfer,
                                             .index = shipped_snapshot->index,
@@ -146,8 +147,9 @@ static void send_chunk(struct node_fixture *f, uint64_t transfer, const uint8_t 
 }
 
 /* Sends the snapshot's remaining bytes up to offset `end` and waits until they are acknowledged. */
-static void send_up_to(struct node_fixture *f, uint64_t transfer, const struct shipped_snapshot *shipped_snapshot,
-                       uint64_t end, struct ms_snap_progress *progress)
+static void send_up_to(struct node_fixture *f, uint64_t transfer,
+                       const struct shipped_snapshot *shipped_snapshot, uint64_t end,
+                       struct ms_snap_progress *progress)
 {
     uint64_t sent = progress->offset;
 
@@ -164,7 +166,8 @@ static void send_up_to(struct node_fixture *f, uint64_t transfer, const struct s
     }
 }
 
-static void transfer_all(struct node_fixture *f, uint64_t transfer, const struct shipped_snapshot *shipped_snapshot)
+static void transfer_all(struct node_fixture *f, uint64_t transfer,
+                         const struct shipped_snapshot *shipped_snapshot)
 {
     struct ms_snap_progress progress;
 
@@ -176,7 +179,8 @@ static void transfer_all(struct node_fixture *f, uint64_t transfer, const struct
     }
 }
 
-static void send_log_snapshot(struct node_fixture *f, const struct shipped_snapshot *shipped_snapshot)
+static void send_log_snapshot(struct node_fixture *f,
+                              const struct shipped_snapshot *shipped_snapshot)
 {
     const struct ms_log_snapshot message = {
         .seq = ++f->seq,
@@ -186,15 +190,17 @@ static void send_log_snapshot(struct node_fixture *f, const struct shipped_snaps
     void *body;
     void *payload;
 
-    cr_assert_eq(ms_link_begin(&f->log, MS_IPC_LOG_SNAPSHOT, shipped_snapshot->conf_bytes, &body, &payload),
-                 MS_OK);
+    cr_assert_eq(
+        ms_link_begin(&f->log, MS_IPC_LOG_SNAPSHOT, shipped_snapshot->conf_bytes, &body, &payload),
+        MS_OK);
     memcpy(body, &message, sizeof(message));
     memcpy(payload, shipped_snapshot->conf, shipped_snapshot->conf_bytes);
     ms_link_commit(&f->log);
     ms_link_flush(&f->log);
 }
 
-static void reset_log_to_snapshot(struct node_fixture *f, const struct shipped_snapshot *shipped_snapshot)
+static void reset_log_to_snapshot(struct node_fixture *f,
+                                  const struct shipped_snapshot *shipped_snapshot)
 {
     struct ms_log_durable durable;
 
@@ -206,9 +212,11 @@ static void reset_log_to_snapshot(struct node_fixture *f, const struct shipped_s
     f->index = shipped_snapshot->index;
 }
 
-static void send_apply_snapshot(struct node_fixture *f, const struct shipped_snapshot *shipped_snapshot)
+static void send_apply_snapshot(struct node_fixture *f,
+                                const struct shipped_snapshot *shipped_snapshot)
 {
-    const struct ms_apply_snapshot message = {.index = shipped_snapshot->index, .term = shipped_snapshot->term};
+    const struct ms_apply_snapshot message = {.index = shipped_snapshot->index,
+                                              .term = shipped_snapshot->term};
 
     fixture_send(&f->apply, MS_IPC_APPLY_SNAPSHOT, &message);
 }
@@ -351,7 +359,8 @@ enum crash_point {
     CRASH_POINTS,
 };
 
-static void advance_to(struct node_fixture *f, enum crash_point crash_point, const struct shipped_snapshot *shipped_snapshot)
+static void advance_to(struct node_fixture *f, enum crash_point crash_point,
+                       const struct shipped_snapshot *shipped_snapshot)
 {
     struct ms_snap_progress progress;
 
@@ -374,7 +383,8 @@ static void advance_to(struct node_fixture *f, enum crash_point crash_point, con
 }
 
 /* Completes the remaining steps, as raftd does after reconnecting. */
-static void resume_install(struct node_fixture *f, enum crash_point crash_point, const struct shipped_snapshot *shipped_snapshot)
+static void resume_install(struct node_fixture *f, enum crash_point crash_point,
+                           const struct shipped_snapshot *shipped_snapshot)
 {
     struct ms_snap_progress progress;
 
@@ -398,7 +408,8 @@ static void resume_install(struct node_fixture *f, enum crash_point crash_point,
     replicate_put(f, shipped_snapshot->index + 1);
 }
 
-static void crash_at(enum crash_point crash_point, enum ms_worker_end end, const struct shipped_snapshot *shipped_snapshot)
+static void crash_at(enum crash_point crash_point, enum ms_worker_end end,
+                     const struct shipped_snapshot *shipped_snapshot)
 {
     bool log_was_reset = crash_point >= CRASH_AFTER_LOG_RESET;
     struct node_fixture f;
@@ -410,7 +421,8 @@ static void crash_at(enum crash_point crash_point, enum ms_worker_end end, const
     fixture_append(&f, 1);
     advance_to(&f, crash_point, shipped_snapshot);
     fixture_restart(&f, end);
-    expect_states(&f, log_was_reset ? shipped_snapshot->index + 1 : 1, log_was_reset ? shipped_snapshot->index : 1,
+    expect_states(&f, log_was_reset ? shipped_snapshot->index + 1 : 1,
+                  log_was_reset ? shipped_snapshot->index : 1,
                   log_was_reset ? shipped_snapshot->index : 0);
     resume_install(&f, crash_point, shipped_snapshot);
     fixture_restart(&f, MS_END_CRASHED);
@@ -477,7 +489,8 @@ Test(node_install, log_and_state_match_after_raftd_dies_at_any_step)
             advance_to(&f, (enum crash_point)crash_point, &shipped_snapshot);
         }
         store_node_peer_down(f.node, &down);
-        expect_states(&f, log_was_reset ? shipped_snapshot.index + 1 : 1, log_was_reset ? shipped_snapshot.index : 1,
+        expect_states(&f, log_was_reset ? shipped_snapshot.index + 1 : 1,
+                      log_was_reset ? shipped_snapshot.index : 1,
                       log_was_reset ? shipped_snapshot.index : 0);
         resume_install(&f, (enum crash_point)crash_point, &shipped_snapshot);
         fixture_fini(&f);

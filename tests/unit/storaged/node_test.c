@@ -239,7 +239,8 @@ Test(node, state_is_reused_after_a_kill_and_rebuilt_after_a_crash)
     cr_assert_eq(log.last_index, 11);
     cr_assert_eq(apply.applied, 10, "replay must stop at the commit index from the status page");
     fixture_connect_apid(&f, &opened);
-    cr_assert_eq(opened.epoch == epoch, FIXTURE_ON_DISK, "a crash must replace the state only for the memory engine");
+    cr_assert_eq(opened.epoch == epoch, FIXTURE_ON_DISK,
+                 "a crash must replace the state only for the memory engine");
     cr_assert_eq(opened.read_floor, 11);
 
     fixture_restart(&f, MS_END_KILLED);

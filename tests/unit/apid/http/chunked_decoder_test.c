@@ -38,7 +38,8 @@ static void check_data(const char *text, const char *data, const char *following
         cr_assert_geq(rest, 0, "%s by %zu: %zd", text, step, rest);
         cr_assert_eq(data_bytes, strlen(data), "%s by %zu", text, step);
         cr_assert_eq(memcmp(buffer, data, data_bytes), 0);
-        cr_assert_eq(memcmp(buffer + data_bytes, following, (size_t)rest), 0, "%s by %zu", text, step);
+        cr_assert_eq(memcmp(buffer + data_bytes, following, (size_t)rest), 0, "%s by %zu", text,
+                     step);
         if (step == strlen(text)) {
             cr_assert_eq((size_t)rest, strlen(following));
         }

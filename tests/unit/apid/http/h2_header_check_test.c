@@ -20,7 +20,8 @@ static struct h2_header_check *add(const char *text)
         const char *value = text + name_bytes + 1;
         const size_t value_bytes = strcspn(value, "|");
 
-        h2_header_check_add(&check, (const uint8_t *)text, name_bytes, (const uint8_t *)value, value_bytes);
+        h2_header_check_add(&check, (const uint8_t *)text, name_bytes, (const uint8_t *)value,
+                            value_bytes);
         text = value + value_bytes + (value[value_bytes] == '|');
     }
     return &check;
@@ -47,9 +48,12 @@ Test(h2_header_check, ordinary_requests_are_valid)
  */
 Test(h2_header_check, an_authority_may_be_any_text)
 {
-    cr_assert(h2_header_check_finish(add(":method=POST|:scheme=http|:path=/k|:authority=http://127.0.0.1:1")));
-    cr_assert(h2_header_check_finish(add(":method=POST|:scheme=http|:path=/k|:authority=#initially=[h:1;h:2]")));
-    cr_assert_not(h2_header_check_finish(add(":method=POST|:scheme=http|:path=/k|:authority=h\r\nx: y")));
+    cr_assert(h2_header_check_finish(
+        add(":method=POST|:scheme=http|:path=/k|:authority=http://127.0.0.1:1")));
+    cr_assert(h2_header_check_finish(
+        add(":method=POST|:scheme=http|:path=/k|:authority=#initially=[h:1;h:2]")));
+    cr_assert_not(
+        h2_header_check_finish(add(":method=POST|:scheme=http|:path=/k|:authority=h\r\nx: y")));
 }
 
 Test(h2_header_check, invalid_headers_are_malformed)

@@ -22,7 +22,7 @@ struct http2_client {
     const char *timeout;
     const char *header; /* Name of an extra request header, whose value is header_value. */
     const char *header_value;
-    const char *length; /* Value of Content-Length, or NULL to omit the header. */
+    const char *length;       /* Value of Content-Length, or NULL to omit the header. */
     void (*run_server)(void); /* Runs one iteration of the server's event loop. */
     unsigned goaway_count;
     uint32_t goaway; /* Error code of the last GOAWAY frame. */
@@ -131,8 +131,8 @@ static inline int http2_on_data(nghttp2_session *session, uint8_t flags, int32_t
 
 /* libnghttp2 callback that supplies the request body from client->body. */
 static inline ssize_t http2_read_request_body(nghttp2_session *session, int32_t id, uint8_t *buf,
-                                           size_t buf_bytes, uint32_t *flags,
-                                           nghttp2_data_source *source, void *ctx)
+                                              size_t buf_bytes, uint32_t *flags,
+                                              nghttp2_data_source *source, void *ctx)
 {
     struct http2_client *client = ctx;
     size_t part_bytes = client->body_bytes < buf_bytes ? client->body_bytes : buf_bytes;
@@ -225,8 +225,8 @@ static inline void http2_expect(struct http2_client *client, const char *text)
     while (strstr(client->log, text) == NULL) {
         char *seam;
 
-        cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_TIMEOUT_MS,
-                     "no %s in: %s", text, client->log);
+        cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_TIMEOUT_MS, "no %s in: %s",
+                     text, client->log);
         http2_run_once(client);
         while ((seam = strstr(client->log, ")(")) != NULL) {
             memmove(seam, seam + 2, strlen(seam + 2) + 1);

@@ -156,8 +156,9 @@ Test(http, an_encoded_value_is_rejected)
 
     fixture_start(FIXTURE_TIMEOUT_MS);
     fd = fixture_connect(fixture.port);
-    expect_start(fixture_request(fd, "PUT /a HTTP/1.1\r\nHost: x\r\nContent-Encoding: gzip\r\n\r\n"),
-                 "HTTP/1.1 400");
+    expect_start(
+        fixture_request(fd, "PUT /a HTTP/1.1\r\nHost: x\r\nContent-Encoding: gzip\r\n\r\n"),
+        "HTTP/1.1 400");
     fixture_send(fd, "PUT /b HTTP/1.1\r\nHost: x\r\nContent-Encoding: Identity\r\n\r\n");
     (void)fixture_expect_proposal("/b", &command);
     (void)close(fd);
@@ -171,9 +172,9 @@ Test(http, upgrade_to_http2_is_ignored)
 
     fixture_start(1000);
     fd = fixture_connect(fixture.port);
-    response =
-        fixture_request(fd, "GET /livez HTTP/1.1\r\nHost: x\r\nConnection: Upgrade, HTTP2-Settings\r\n"
-                        "Upgrade: h2c\r\nHTTP2-Settings: AAMAAABkAAQAAP__\r\n\r\n");
+    response = fixture_request(
+        fd, "GET /livez HTTP/1.1\r\nHost: x\r\nConnection: Upgrade, HTTP2-Settings\r\n"
+            "Upgrade: h2c\r\nHTTP2-Settings: AAMAAABkAAQAAP__\r\n\r\n");
     expect_start(response, "HTTP/1.1 200 OK\r\n");
     (void)close(fd);
 }
@@ -269,8 +270,9 @@ Test(http, broken_chunks_get_400)
 
     fixture_start(1000);
     fd = fixture_connect(fixture.port);
-    response = fixture_request(fd, "PUT /a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"
-                               "zz\r\n");
+    response =
+        fixture_request(fd, "PUT /a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"
+                            "zz\r\n");
     expect_start(response, "HTTP/1.1 400 Bad Request\r\n");
     expect_part(response, "\"code\":400}");
     (void)close(fd);
@@ -303,7 +305,8 @@ Test(http, ambiguous_framing_gets_400_and_closes_the_connection)
         expect_start(response, "HTTP/1.1 400 Bad Request\r\n");
         expect_part(response, "connection: close\r\n");
         expect_part(response, "\"code\":400}");
-        cr_assert_null(strstr(response + 1, "HTTP/1.1"), "unexpected second response: %s", response);
+        cr_assert_null(strstr(response + 1, "HTTP/1.1"), "unexpected second response: %s",
+                       response);
         (void)shutdown(fd, SHUT_WR);
         cr_assert(fixture_is_closed(fd), "request %zu", i);
         (void)close(fd);
@@ -319,10 +322,10 @@ Test(http, framing_is_checked_for_every_request)
     fd = fixture_connect(fixture.port);
     expect_start(fixture_request(fd, "\r\nGET /livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
     expect_start(fixture_request(fd, "GET /livez HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n"
-                                 "Host: y\r\n"),
+                                     "Host: y\r\n"),
                  "HTTP/1.1 200");
     expect_start(fixture_request(fd, "POST /a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n"
-                                 "\r\n3\r\nabc\r\n0\r\n\r\n"),
+                                     "\r\n3\r\nabc\r\n0\r\n\r\n"),
                  "HTTP/1.1 405");
     expect_start(fixture_request(fd, "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
     expect_start(fixture_request(fd, "GET /livez HTTP/1.1\r\nHost: x\r\nHost: x\r\n\r\n"),
@@ -337,10 +340,10 @@ Test(http, unusual_requests_follow_rfc_9112)
         const char *request;
         const char *start;
     } rows[] = {
-        {"GET /livez HTTP/1.1\nHost: x\n\n", "HTTP/1.1 200"},                     /* RFC 9112 2.2 */
-        {"GET http://other/livez HTTP/1.1\r\nHost: x\r\n\r\n", "HTTP/1.1 200"},   /* RFC 9112 3.2.2 */
-        {"GET  /livez HTTP/1.1\r\nHost: x\r\n\r\n", "HTTP/1.1 400"},              /* RFC 9112 3 */
-        {"GET /livez HTTP/1.1\r\nHost : x\r\n\r\n", "HTTP/1.1 400"},              /* RFC 9112 5.1 */
+        {"GET /livez HTTP/1.1\nHost: x\n\n", "HTTP/1.1 200"},                   /* RFC 9112 2.2 */
+        {"GET http://other/livez HTTP/1.1\r\nHost: x\r\n\r\n", "HTTP/1.1 200"}, /* RFC 9112 3.2.2 */
+        {"GET  /livez HTTP/1.1\r\nHost: x\r\n\r\n", "HTTP/1.1 400"},            /* RFC 9112 3 */
+        {"GET /livez HTTP/1.1\r\nHost : x\r\n\r\n", "HTTP/1.1 400"},            /* RFC 9112 5.1 */
         {"GET /livez HTTP/1.1\r\nHost: x\r\nA: b\r\n c\r\n\r\n", "HTTP/1.1 400"}, /* RFC 9112 5.2 */
         {"GET /livez HTTP/1.1\r\nHost: x\r\nA: b\rc\r\n\r\n", "HTTP/1.1 400"},
         {"GET /v3/\xd0\xba%2F%00 HTTP/1.1\r\nHost: x\r\n\r\n", "HTTP/1.1 404"},
@@ -416,10 +419,12 @@ Test(http, idle_connections_are_closed_at_the_limit)
     fixture_start(1000);
     for (size_t i = 0; i < 65; i++) {
         fds[i] = fixture_connect(fixture.port);
-        expect_start(fixture_request(fds[i], "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
+        expect_start(fixture_request(fds[i], "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"),
+                     "HTTP/1.1 200");
     }
     cr_assert(fixture_is_closed(fds[0]), "the least recently used connection must be closed");
-    expect_start(fixture_request(fds[63], "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
+    expect_start(fixture_request(fds[63], "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"),
+                 "HTTP/1.1 200");
     for (size_t i = 0; i < 65; i++) {
         (void)close(fds[i]);
     }
@@ -439,7 +444,8 @@ Test(http, health_fails_if_storaged_never_starts_serving)
         cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_TIMEOUT_MS);
         fixture_link_storaged();
     } while (strstr(fixture_request(fd, request), "{\"health\":\"false\"}") == NULL);
-    cr_assert_geq(ms_clock_elapsed_ms(start, ms_clock_now()), 100, "a brief restart must not fail the health check");
+    cr_assert_geq(ms_clock_elapsed_ms(start, ms_clock_now()), 100,
+                  "a brief restart must not fail the health check");
     (void)close(fd);
 }
 
@@ -450,7 +456,8 @@ Test(http, connection_with_unread_input_is_not_closed_as_idle)
     fixture_start(1000);
     for (size_t i = 0; i < 63; i++) {
         fds[i] = fixture_connect(fixture.port);
-        expect_start(fixture_request(fds[i], "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
+        expect_start(fixture_request(fds[i], "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"),
+                     "HTTP/1.1 200");
     }
     /* Mark the connections as idle. */
     http_request_limits_enforce(fixture.apid.http, fixture.apid.http->check_at);

@@ -57,8 +57,8 @@ static void expect_stalled_are_rejected(const char *framing)
         fds[i] = start_stalled_put(framing);
     }
     while (rejected < STALLED_COUNT / 2) {
-        cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_TIMEOUT_MS, "only %zu requests were rejected",
-                     rejected);
+        cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_TIMEOUT_MS,
+                     "only %zu requests were rejected", rejected);
         fixture_run_once();
         rejected = 0;
         for (size_t i = 0; i < STALLED_COUNT; i++) {
@@ -120,7 +120,8 @@ Test(request_limits, slow_bodies_are_limited_to_half_of_the_memory)
             rejected += has_response(fds[i]);
         }
     }
-    cr_assert_geq(ms_clock_elapsed_ms(start, ms_clock_now()), 900, "requests must not count as slow before about one second");
+    cr_assert_geq(ms_clock_elapsed_ms(start, ms_clock_now()), 900,
+                  "requests must not count as slow before about one second");
     cr_assert_leq(rejected, 3);
     for (size_t i = 0; i < SLOW_COUNT; i++) {
         (void)close(fds[i]);
@@ -168,7 +169,8 @@ Test(request_limits, idle_timeout_closes_the_connection)
     fixture.idle_timeout_ms = 50;
     fixture_start(1000);
     fd = fixture_connect(fixture.port);
-    fixture_expect_start(fixture_request(fd, "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
+    fixture_expect_start(fixture_request(fd, "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"),
+                         "HTTP/1.1 200");
     cr_assert(fixture_is_closed(fd));
     (void)close(fd);
 }
@@ -219,6 +221,7 @@ Test(request_limits, stalled_streams_get_503)
     send_frame(fd, 0, 1, 1, stalled_body, frame_bytes);
     (void)close(fd);
     fd = fixture_connect(fixture.port);
-    fixture_expect_start(fixture_request(fd, "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 200");
+    fixture_expect_start(fixture_request(fd, "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"),
+                         "HTTP/1.1 200");
     (void)close(fd);
 }

@@ -25,7 +25,8 @@ Test(response, errors_have_constant_json)
 static void expect_error_body(int status, const char *text, const char *body)
 {
     char buf[256];
-    struct response response = response_error_with_text(status, text, strlen(text), buf, sizeof(buf));
+    struct response response =
+        response_error_with_text(status, text, strlen(text), buf, sizeof(buf));
 
     cr_assert_eq(response.status, status);
     cr_assert_eq(response.retry_after, status == 503);
@@ -40,7 +41,7 @@ Test(response, arbitrary_error_text_is_escaped_as_json)
     char buf[RESPONSE_ERROR_TEXT_BYTES(sizeof(worst))];
 
     expect_error_body(404, "there is no member 7",
-                 "{\"error\":\"there is no member 7\",\"code\":404}\n");
+                      "{\"error\":\"there is no member 7\",\"code\":404}\n");
     expect_error_body(503, "", "{\"error\":\"Service Unavailable\",\"code\":503}\n");
     expect_error_body(409, "a\"b\\c\n\x7f\xc3", "{\"error\":\"a\\\"b\\\\c???\",\"code\":409}\n");
     memset(worst, '"', sizeof(worst));

@@ -74,7 +74,8 @@ static const struct http_stream_events stall_events = {.on_stalled = on_stalled,
                                                        .on_gone = on_gone};
 static const struct http_stream_events echo_events = {.on_body = echo, .on_gone = on_gone};
 static const struct http_stream_events wait_events = {.on_gone = on_gone};
-static const struct http_stream_events count_events = {.on_sent = send_next_digit, .on_gone = on_gone};
+static const struct http_stream_events count_events = {.on_sent = send_next_digit,
+                                                       .on_gone = on_gone};
 
 static struct call *start_call(struct http_exchange exchange,
                                const struct http_stream_events *events)

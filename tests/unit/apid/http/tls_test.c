@@ -314,7 +314,8 @@ Test(tls, certificate_changes_for_new_connections_only)
     client_create(&new);
     cr_assert(handshake(&new));
     cr_assert_str_eq(server_name(&new), "b");
-    cr_assert_eq(strncmp(get_livez(&old), "HTTP/1.1 200", 12), 0, "an existing connection must survive the reload");
+    cr_assert_eq(strncmp(get_livez(&old), "HTTP/1.1 200", 12), 0,
+                 "an existing connection must survive the reload");
     cr_assert(handshake(&early));
     cr_assert_str_eq(server_name(&early), "a");
     client_destroy(&new);
@@ -363,8 +364,8 @@ Test(tls, client_certificates_are_required)
     client_create(&client);
     cr_assert_eq(
         SSL_use_certificate_file(client.ssl, path_of("untrusted", ".crt"), SSL_FILETYPE_PEM), 1);
-    cr_assert_eq(SSL_use_PrivateKey_file(client.ssl, path_of("untrusted", ".key"), SSL_FILETYPE_PEM),
-                 1);
+    cr_assert_eq(
+        SSL_use_PrivateKey_file(client.ssl, path_of("untrusted", ".key"), SSL_FILETYPE_PEM), 1);
     cr_assert(!handshake(&client) || get_livez(&client)[0] == '\0');
     client_destroy(&client);
     directory_remove();

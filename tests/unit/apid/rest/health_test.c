@@ -16,7 +16,8 @@ static struct health_state healthy_state(void)
 
 static void expect(struct response response, int status, const char *body)
 {
-    cr_assert_eq(response.status, status, "%.*s", (int)response.body_bytes, (const char *)response.body);
+    cr_assert_eq(response.status, status, "%.*s", (int)response.body_bytes,
+                 (const char *)response.body);
     cr_assert_eq(response.body_bytes, strlen(body));
     cr_assert_arr_eq(response.body, body, strlen(body));
 }

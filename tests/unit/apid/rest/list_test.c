@@ -118,8 +118,9 @@ Test(list, size_is_bounded)
         cr_assert_leq(list.len_bytes, LIST_BYTES_MAX);
     }
     cr_assert(list.is_truncated);
-    cr_assert_eq(list.count, 5, "six base64 values fill the limit exactly, so only five fit with their "
-                                "overhead");
+    cr_assert_eq(list.count, 5,
+                 "six base64 values fill the limit exactly, so only five fit with their "
+                 "overhead");
     cr_assert_eq(list_finish(&list), MS_OK);
     json_decref(parsed(&list));
     list_fini(&list);

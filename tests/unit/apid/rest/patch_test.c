@@ -22,7 +22,8 @@ static int patch(const char *prefix, const char *body, struct patched *out)
                                         .value = (const uint8_t *)body,
                                         .value_bytes = strlen(body)};
 
-    *out = (struct patched){.txn = {.kind = MS_OP_TXN}, .buf = malloc(patch_buffer_bytes(&request))};
+    *out =
+        (struct patched){.txn = {.kind = MS_OP_TXN}, .buf = malloc(patch_buffer_bytes(&request))};
     return patch_parse(&request, out->buf, &out->txn.txn.success, &out->error);
 }
 

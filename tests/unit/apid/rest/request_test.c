@@ -327,7 +327,8 @@ Test(request, read_conditions)
     cr_assert_eq(conditional("GET", NULL, "\"5\"")->request.if_none_match_revision, 5);
     cr_assert_eq(conditional("GET", NULL, "W/\"5\"")->request.if_none_match_revision, 5);
     cr_assert(conditional("GET", NULL, "*")->request.if_none_match_any);
-    cr_assert_eq(conditional("GET", NULL, "\"abc\"")->rc, MS_OK, "an invalid If-None-Match on a read must be ignored");
+    cr_assert_eq(conditional("GET", NULL, "\"abc\"")->rc, MS_OK,
+                 "an invalid If-None-Match on a read must be ignored");
     cr_assert_eq(conditional("GET", NULL, "\"abc\"")->request.if_none_match_revision, 0);
     cr_assert_eq(conditional("GET", "\"5\"", NULL)->request.condition, MS_CONDITION_MOD_REVISION);
 }

@@ -501,7 +501,7 @@ Test(rest, unread_responses_are_bounded)
     static const char list_by_http1[] =
         "GET /?prefix=true&consistency=serializable HTTP/1.1\r\nHost: x\r\n\r\n";
     static const char rejected[] = "\x03"
-                                  "503";
+                                   "503";
     static char value[900];
     const struct ms_instant begun = ms_clock_now();
     char responses[4096];
@@ -549,10 +549,9 @@ Test(rest, stream_reset_cancels_the_request)
 {
     static const uint8_t preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
     static const uint8_t settings[] = {0, 0, 0, 4, 0, 0, 0, 0, 0};
-    static const uint8_t headers[] = {0, 0, 13,  1,   5,   0,    0, 0, 1,   /* Frame header. */
+    static const uint8_t headers[] = {0, 0, 13, 1, 5, 0, 0, 0, 1, /* Frame header. */
                                       /* :method PUT, :scheme http, :authority x */
-                                      2, 3, 'P', 'U', 'T', 0x86, 1, 1, 'x',
-                                      4, 2, '/', 'a'};
+                                      2, 3, 'P', 'U', 'T', 0x86, 1, 1, 'x', 4, 2, '/', 'a'};
     static const uint8_t reset[] = {0, 0, 4, 3, 0, 0, 0, 0, 1, 0, 0, 0, 8};
     struct ms_command command;
     struct ms_op_id id;

@@ -19,8 +19,8 @@ struct world {
     bool is_busy;
     uint64_t now_ns;
     raft_index applied;
-    uint64_t index_request;  /* id of the last READ_INDEX */
-    uint64_t waited; /* id of the last WAIT_APPLIED; waited_index is its index */
+    uint64_t index_request; /* id of the last READ_INDEX */
+    uint64_t waited;        /* id of the last WAIT_APPLIED; waited_index is its index */
     raft_index waited_index;
     unsigned index_request_count;
     unsigned wait_count;

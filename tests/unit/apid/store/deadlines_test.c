@@ -22,7 +22,8 @@ Test(deadlines, stay_ordered_after_arbitrary_removals)
     cr_assert_null(deadlines_first(&deadlines));
     for (size_t i = 0; i < COUNT; i++) {
         at[i] = (uint64_t)rand() % 100; /* produces many duplicates */
-        cr_assert_eq(deadlines_add(&deadlines, (struct ms_instant){at[i]}, &heap_indexes[i]), MS_OK);
+        cr_assert_eq(deadlines_add(&deadlines, (struct ms_instant){at[i]}, &heap_indexes[i]),
+                     MS_OK);
     }
     cr_assert_eq(deadlines_add(&deadlines, (struct ms_instant){0}, &heap_indexes[0]), MS_EFULL);
     for (size_t i = 0; i < COUNT; i += 3) {

@@ -142,7 +142,8 @@ Test(inflight, old_operations_are_resent_after_unsent_ones)
     inflight_mark_sent(&table, &ops[3], at(40));
     cr_assert(inflight_next_unsent(&table) == &ops[0]);
     inflight_mark_sent(&table, &ops[0], at(40));
-    cr_assert_eq(inflight_resend_older(&table, at(30)), 1, "a recently resent operation must not be requeued");
+    cr_assert_eq(inflight_resend_older(&table, at(30)), 1,
+                 "a recently resent operation must not be requeued");
     cr_assert_eq(inflight_ack(&table), 1, "the watermark must not depend on the send order");
     inflight_fini(&table);
 }

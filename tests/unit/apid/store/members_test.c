@@ -38,8 +38,9 @@ static void respond(uint64_t request, uint32_t code, const char *text)
     void *fixed;
     void *payload;
 
-    cr_assert_eq(ms_link_begin(&fixture.raftd, MS_IPC_MEMBER_RESPONSE, strlen(text), &fixed, &payload),
-                 MS_OK);
+    cr_assert_eq(
+        ms_link_begin(&fixture.raftd, MS_IPC_MEMBER_RESPONSE, strlen(text), &fixed, &payload),
+        MS_OK);
     body = fixed;
     body->request = request;
     body->code = code;
@@ -81,7 +82,8 @@ Test(members, requests_reach_raftd_and_complete)
     cr_assert_eq(fixture.apid.store->changes_count, 0);
 
     /* "/5" is also an existing key, so the request is ambiguous. */
-    fixture_expect_start(fixture_request(fd, "DELETE /5 HTTP/1.1\r\nHost: x\r\n\r\n"), "HTTP/1.1 409");
+    fixture_expect_start(fixture_request(fd, "DELETE /5 HTTP/1.1\r\nHost: x\r\n\r\n"),
+                         "HTTP/1.1 409");
     view_close(&fixture.apid.store->view);
     memory_remove();
     (void)close(fd);
@@ -152,7 +154,8 @@ Test(members, a_raftd_that_dies_leaves_the_outcome_unknown)
     cr_assert_not_null(strstr(response, "the outcome is unknown"), "%s", response);
     fixture_link_raftd();
     fixture_run_once();
-    cr_assert_eq(ms_link_receive(&fixture.raftd, &message), MS_EAGAIN, "the request must not be resent");
+    cr_assert_eq(ms_link_receive(&fixture.raftd, &message), MS_EAGAIN,
+                 "the request must not be resent");
     (void)close(fd);
 }
 

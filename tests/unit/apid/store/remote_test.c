@@ -56,8 +56,9 @@ static void respond_get(uint64_t request, int status, const char *value, uint64_
     void *body;
     void *payload;
 
-    cr_assert_eq(ms_link_begin(&fixture.storaged, MS_IPC_STORE_VALUE, strlen(value), &body, &payload),
-                 MS_OK);
+    cr_assert_eq(
+        ms_link_begin(&fixture.storaged, MS_IPC_STORE_VALUE, strlen(value), &body, &payload),
+        MS_OK);
     header = body;
     *header = (struct ms_store_value){
         .request = request, .status = status, .mod_revision = revision, .version = 1};
@@ -99,9 +100,9 @@ static void respond_list(uint64_t request, uint64_t revision, const char *letter
                  MS_OK);
     header = body;
     *header = (struct ms_store_keys){.request = request,
-                                   .revision = revision,
-                                   .count = (uint32_t)count,
-                                   .next_bytes = (uint32_t)strlen(next)};
+                                     .revision = revision,
+                                     .count = (uint32_t)count,
+                                     .next_bytes = (uint32_t)strlen(next)};
     dst = payload;
     for (size_t i = 0; i < count; i++) {
         const struct ms_store_key key = {.key_bytes = 2, .mod_revision = revision, .version = 1};
@@ -265,7 +266,8 @@ Test(remote, reads_survive_a_storaged_restart)
         struct ms_ipc_message message;
 
         fixture_run_once();
-        cr_assert_eq(ms_link_receive(&fixture.storaged, &message), MS_EAGAIN, "nothing may be sent before STORE_OPENED");
+        cr_assert_eq(ms_link_receive(&fixture.storaged, &message), MS_EAGAIN,
+                     "nothing may be sent before STORE_OPENED");
     }
     open_store(FLOOR + 2);
     expect_get("/a", 0, &get);
@@ -513,7 +515,8 @@ Test(remote, an_entry_of_invalid_length_is_rejected)
 
 Test(remote, page_with_trailing_bytes_is_rejected)
 {
-    cr_assert_not(page_is_accepted((struct ms_store_keys){.revision = 4, .next_bytes = 1}, "ab", 2));
+    cr_assert_not(
+        page_is_accepted((struct ms_store_keys){.revision = 4, .next_bytes = 1}, "ab", 2));
 }
 
 Test(remote, an_invalid_status_is_rejected)

@@ -96,7 +96,7 @@ static void send_apply_result(struct ms_op_id id, const uint8_t *body, size_t bo
         .id = id, .revision = 7, .code = MS_RESULT_OK, .body_bytes = (uint32_t)body_bytes};
 
     fixture_send_ipc(&fixture.storaged, MS_IPC_APPLY_RESULT, &result, sizeof(result), body,
-                   body_bytes);
+                     body_bytes);
 }
 
 /* Writes the result of a put whose previous value was "old". */
@@ -244,15 +244,15 @@ static uint64_t expect_read(struct ms_op_tree *tree, uint8_t data[512])
 
 /* Sends len_bytes of body, starting at offset, as one STORE_RESULT. */
 static void send_read_result(uint64_t request, const struct ms_result_writer *body, size_t offset,
-                        size_t len_bytes)
+                             size_t len_bytes)
 {
     const struct ms_store_result header = {.request = request,
-                                         .code = MS_RESULT_OK,
-                                         .body_bytes = (uint32_t)body->used,
-                                         .offset = (uint32_t)offset};
+                                           .code = MS_RESULT_OK,
+                                           .body_bytes = (uint32_t)body->used,
+                                           .offset = (uint32_t)offset};
 
-    fixture_send_ipc(&fixture.storaged, MS_IPC_STORE_RESULT, &header, sizeof(header), body->data + offset,
-                   len_bytes);
+    fixture_send_ipc(&fixture.storaged, MS_IPC_STORE_RESULT, &header, sizeof(header),
+                     body->data + offset, len_bytes);
 }
 
 /* Writes a range result with the keys /b and /a. */
@@ -312,8 +312,8 @@ Test(store, storaged_serves_any_read_only_operation)
     cr_assert_eq(outcome.revision, 7);
     cr_assert_str_eq(outcome.first, "value");
 
-    req =
-        (struct store_read_request){.call = call_for(&outcome, 5000), .op = &op, .visitor = &visitor};
+    req = (struct store_read_request){
+        .call = call_for(&outcome, 5000), .op = &op, .visitor = &visitor};
     store_read(fixture.apid.store, &req);
     send_read_result(expect_read(&tree, data), &body, 0, body.used);
     wait_for(&outcome, 2);

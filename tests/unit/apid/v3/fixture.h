@@ -15,7 +15,7 @@ static struct v3_arena arena = {.limit_bytes = 1 << 20};
 
 /* Decodes a copy of `text`, so that a sanitizer can detect reads past its end. */
 static inline int decode_span(const struct v3_codec *codec, const struct v3_type *type,
-                            struct v3_span text, void *message)
+                              struct v3_span text, void *message)
 {
     uint8_t *copy = v3_arena_alloc(&arena, text.len_bytes);
 
@@ -24,7 +24,8 @@ static inline int decode_span(const struct v3_codec *codec, const struct v3_type
     return codec->decode(type, &text, &arena, message, NULL);
 }
 
-#define READ(codec, type, literal, message) decode_span((codec), (type), V3_TEXT(literal), (message))
+#define READ(codec, type, literal, message) \
+    decode_span((codec), (type), V3_TEXT(literal), (message))
 
 /* Returns true if `message` encodes to exactly `expected`. */
 static inline bool encodes_as(const struct v3_codec *codec, const struct v3_type *type,

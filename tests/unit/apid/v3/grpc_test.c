@@ -142,8 +142,9 @@ static size_t frames_bytes;
 static void add_compressed(const char *text, size_t text_bytes, size_t count)
 {
     char *frame = frames + frames_bytes;
-    const size_t compressed_bytes = gzip_repeated(text, text_bytes, count, frame + REPLY_FRAME_BYTES,
-                                     sizeof(frames) - frames_bytes - REPLY_FRAME_BYTES);
+    const size_t compressed_bytes =
+        gzip_repeated(text, text_bytes, count, frame + REPLY_FRAME_BYTES,
+                      sizeof(frames) - frames_bytes - REPLY_FRAME_BYTES);
 
     frame[0] = 1;
     ms_be_put_u32((uint8_t *)frame + 1, (uint32_t)compressed_bytes);
@@ -470,7 +471,7 @@ static void send_chunk(const struct ms_backup_read *read, const char *chunk)
         .request = read->request, .offset = read->offset, .size_bytes = 6};
 
     fixture_send_ipc(&fixture.storaged, MS_IPC_BACKUP_CHUNK, &header, sizeof(header), chunk,
-                   strlen(chunk));
+                     strlen(chunk));
 }
 
 static void start_snapshot(void)

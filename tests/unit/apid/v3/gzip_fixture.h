@@ -10,7 +10,7 @@
 
 /* Writes one gzip member that holds `count` copies of `text` to `dst`, and returns its length. */
 static inline size_t gzip_repeated(const char *text, size_t text_bytes, size_t count, char *dst,
-                          size_t capacity_bytes)
+                                   size_t capacity_bytes)
 {
     z_stream stream = {.next_out = (uint8_t *)dst, .avail_out = (uInt)capacity_bytes};
 

@@ -29,8 +29,10 @@ Test(gzip, multiple_members_are_concatenated)
     size_t out_bytes = 0;
     uint8_t *out;
 
-    compressed_bytes += gzip_repeated("", 0, 0, compressed + compressed_bytes, sizeof(compressed) - compressed_bytes);
-    compressed_bytes += gzip_repeated("two", 3, 1, compressed + compressed_bytes, sizeof(compressed) - compressed_bytes);
+    compressed_bytes += gzip_repeated("", 0, 0, compressed + compressed_bytes,
+                                      sizeof(compressed) - compressed_bytes);
+    compressed_bytes += gzip_repeated("two", 3, 1, compressed + compressed_bytes,
+                                      sizeof(compressed) - compressed_bytes);
     cr_assert_eq(decompress(compressed_bytes, 100, &out, &out_bytes), MS_OK);
     cr_assert_eq(out_bytes, 8);
     cr_assert_arr_eq(out, "one, two", 8);
@@ -39,7 +41,8 @@ Test(gzip, multiple_members_are_concatenated)
 
 Test(gzip, output_limit_is_exact)
 {
-    const size_t compressed_bytes = gzip_repeated("0123456789", 10, 100000, compressed, sizeof(compressed));
+    const size_t compressed_bytes =
+        gzip_repeated("0123456789", 10, 100000, compressed, sizeof(compressed));
     size_t out_bytes = 0;
     uint8_t *out = NULL;
 
@@ -54,12 +57,14 @@ Test(gzip, output_limit_is_exact)
 
 Test(gzip, truncated_or_corrupt_input_is_rejected)
 {
-    const size_t compressed_bytes = gzip_repeated("0123456789", 10, 100, compressed, sizeof(compressed));
+    const size_t compressed_bytes =
+        gzip_repeated("0123456789", 10, 100, compressed, sizeof(compressed));
     size_t out_bytes;
     uint8_t *out;
 
     for (size_t i = 0; i < compressed_bytes; i++) {
-        cr_assert_eq(decompress(i, 10000, &out, &out_bytes), MS_ECORRUPT, "input truncated to %zu bytes", i);
+        cr_assert_eq(decompress(i, 10000, &out, &out_bytes), MS_ECORRUPT,
+                     "input truncated to %zu bytes", i);
     }
     compressed[compressed_bytes - 5] ^= 1; /* Corrupt the checksum. */
     cr_assert_eq(decompress(compressed_bytes, 10000, &out, &out_bytes), MS_ECORRUPT);

@@ -21,7 +21,8 @@ Test(operation, negative_numbers_mean_what_they_do_in_etcd)
     cr_assert_eq(op.get.limit, 0);
     cr_assert_eq(op.get.revision, 0);
     cr_assert_eq(op.get.filter.min_mod_revision, 0);
-    cr_assert_eq(op.get.filter.min_create_revision, UINT64_MAX, "a negative maximum revision must match no key");
+    cr_assert_eq(op.get.filter.min_create_revision, UINT64_MAX,
+                 "a negative maximum revision must match no key");
 }
 
 Test(operation, a_lease_may_be_a_negative_number)

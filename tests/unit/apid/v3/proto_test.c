@@ -87,18 +87,18 @@ Test(v3_proto, unknown_fields_are_skipped)
 Test(v3_proto, malformed_input_is_rejected)
 {
     static const struct v3_span texts[] = {
-        V3_TEXT("\x0a"),                                                 /* Missing length. */
-        V3_TEXT("\x0a\x02\x61"),                                         /* Length exceeds the input. */
-        V3_TEXT("\x0a\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"),         /* Length of 2^64 - 1. */
-        V3_TEXT("\x08\x01"),                                             /* Key encoded as a varint. */
-        V3_TEXT("\x1a\x01\x61"),                                         /* Lease encoded as bytes. */
-        V3_TEXT("\x18\x80"),                                             /* Truncated varint. */
-        V3_TEXT("\x18\xff\xff\xff\xff\xff\xff\xff\xff\xff\x02"),         /* Varint over 64 bits. */
+        V3_TEXT("\x0a"),                                         /* Missing length. */
+        V3_TEXT("\x0a\x02\x61"),                                 /* Length exceeds the input. */
+        V3_TEXT("\x0a\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"), /* Length of 2^64 - 1. */
+        V3_TEXT("\x08\x01"),                                     /* Key encoded as a varint. */
+        V3_TEXT("\x1a\x01\x61"),                                 /* Lease encoded as bytes. */
+        V3_TEXT("\x18\x80"),                                     /* Truncated varint. */
+        V3_TEXT("\x18\xff\xff\xff\xff\xff\xff\xff\xff\xff\x02"), /* Varint over 64 bits. */
         V3_TEXT("\x18\x80\x80\x80\x80\x80\x80\x80\x80\x80\x80\x80\x01"), /* Varint over 10 bytes. */
         V3_TEXT("\x00\x01"),                                             /* Field number 0. */
         V3_TEXT("\x9e\x06"),                                             /* Invalid wire type. */
         V3_TEXT("\x9b\x06\x08\x01"),                                     /* Unterminated group. */
-        V3_TEXT("\x9c\x06"),                                             /* Group end without a start. */
+        V3_TEXT("\x9c\x06"), /* Group end without a start. */
     };
     struct v3_authenticate_request user;
     struct v3_put_request put;

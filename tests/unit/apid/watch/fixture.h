@@ -24,7 +24,7 @@ static size_t pending_count;
 
 /* Sends apid the page of history that a request asks for, split into chunks. */
 static inline void respond(const struct ms_store_events *request, const uint8_t *range,
-                          size_t range_bytes)
+                           size_t range_bytes)
 {
     const struct ms_kv_reader source = fake_kv_reader(&fake);
     const struct ms_events_request wanted = {
@@ -49,7 +49,7 @@ static inline void respond(const struct ms_store_events *request, const uint8_t 
         const size_t chunk = left < CHUNK_MAX ? left : CHUNK_MAX;
 
         while (ms_link_send_payload(&fixture.storaged, MS_IPC_STORE_RESULT, &result,
-                                 writer.data + result.offset, chunk) != MS_OK) {
+                                    writer.data + result.offset, chunk) != MS_OK) {
             ms_link_flush(&fixture.storaged);
             fixture_run_once();
         }
@@ -96,7 +96,7 @@ static inline void start_with_history(void)
     fixture.storage = MS_STORAGE_ROCKSDB;
     fixture_start(5000);
     fixture_send_ipc(&fixture.storaged, MS_IPC_STORE_OPENED, &(struct ms_store_opened){.epoch = 1},
-                   sizeof(struct ms_store_opened), NULL, 0);
+                     sizeof(struct ms_store_opened), NULL, 0);
 }
 
 #endif

@@ -77,8 +77,8 @@ Test(table, chains_stay_short)
     for (size_t i = 0; i < ITEMS; i++) {
         size_t length = 0;
 
-        for (const struct hash_table_node *node = hash_table_find(&table, items[i].hash); node != NULL;
-             node = node->next) {
+        for (const struct hash_table_node *node = hash_table_find(&table, items[i].hash);
+             node != NULL; node = node->next) {
             length++;
         }
         longest = length > longest ? length : longest;

@@ -31,7 +31,7 @@ struct tracked {
     uint64_t from;
     unsigned flags;
     bool allows_fragments;
-    unsigned fragments;     /* Number of non-final fragments received. */
+    unsigned fragments; /* Number of non-final fragments received. */
     size_t at;          /* Position in the history of the next change to check. */
     uint64_t compacted; /* The compaction revision that canceled the watch, or 0. */
 };
@@ -177,9 +177,9 @@ static void watch(struct tracked *tracked, struct client *client, const char *ke
     (void)snprintf(tracked->key, sizeof(tracked->key), "%s", key);
     (void)snprintf(tracked->end, sizeof(tracked->end), "%s", end);
     tracked->range = (struct ms_key_range){.key = (const uint8_t *)tracked->key,
-                                        .key_bytes = strlen(key),
-                                        .end = (const uint8_t *)tracked->end,
-                                        .end_bytes = strlen(end)};
+                                           .key_bytes = strlen(key),
+                                           .end = (const uint8_t *)tracked->end,
+                                           .end_bytes = strlen(end)};
     tracked->from = from != 0 ? from : watch_revision(fixture.apid.watches) + 1;
     request.range = tracked->range;
     request.from = tracked->from;
@@ -393,8 +393,8 @@ static void disturb(uint64_t *state)
         pending_count = 0;
         fixture_link_storaged();
         fixture_send_ipc(&fixture.storaged, MS_IPC_STORE_OPENED,
-                       &(struct ms_store_opened){.epoch = *state}, sizeof(struct ms_store_opened),
-                       NULL, 0);
+                         &(struct ms_store_opened){.epoch = *state}, sizeof(struct ms_store_opened),
+                         NULL, 0);
         break;
     default:
         break;

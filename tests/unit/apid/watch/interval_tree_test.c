@@ -68,7 +68,8 @@ static void check(const struct interval_tree *interval_tree)
             cr_assert_eq(items[i].found, wanted, "%s in %s..%s", key, items[i].key, items[i].end);
             items[i].found = 0;
         }
-        cr_assert_eq(interval_tree_find(interval_tree, (const uint8_t *)key, 3, stop, &first), count == 0);
+        cr_assert_eq(interval_tree_find(interval_tree, (const uint8_t *)key, 3, stop, &first),
+                     count == 0);
         cr_assert_eq(first, count > 0);
     }
 }

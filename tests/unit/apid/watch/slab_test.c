@@ -41,7 +41,8 @@ Test(slab, slots_do_not_overlap_and_empty_blocks_are_released)
     for (int round = 0; round < 5; round++) {
         for (size_t i = 0; i < SLOTS; i++) {
             if (allocated[i].memory == NULL) {
-                allocated[i].bytes = 16 + (size_t)test_random_below(&state, i % 100 == 0 ? 9000 : 200);
+                allocated[i].bytes =
+                    16 + (size_t)test_random_below(&state, i % 100 == 0 ? 9000 : 200);
                 allocated[i].memory = slab_alloc(&slab, allocated[i].bytes);
                 cr_assert_not_null(allocated[i].memory);
                 cr_assert_eq((uintptr_t)allocated[i].memory % 8, 0);

@@ -425,7 +425,7 @@ Test(config, cluster_urls_are_split_and_checked)
 Test(config, non_loopback_peers_require_a_cluster_key)
 {
     assert_rejected(load("--cluster", "http://127.0.0.1:1,http://10.0.0.1:1", NULL),
-                   "--cluster-key-file");
+                    "--cluster-key-file");
     assert_rejected(load("--cluster", "http://10.0.0.1:1", NULL), "http://10.0.0.1:1");
     cr_assert_eq(load("--cluster", "http://localhost:1,http://[::1]:1", NULL), MS_OK);
     cr_assert_eq(load("--cluster", "http://10.0.0.1:1", "--cluster-key-file", "key", NULL), MS_OK);
@@ -486,7 +486,8 @@ Test(config, reload_applies_reloadable_options_and_lists_the_others)
     }
     cr_assert_eq(ms_config_reload(3, argv, environment, &config, ignored, &err), MS_OK, "%s",
                  err.text);
-    cr_assert_str_eq(ignored, "port, listen, tls-cert, tls-key", "all ignored options must be listed");
+    cr_assert_str_eq(ignored, "port, listen, tls-cert, tls-key",
+                     "all ignored options must be listed");
     cr_assert_eq(config.log_level, MS_LOG_DEBUG);
     cr_assert_eq(config.history, 6);
     cr_assert_eq(config.port, 1);

@@ -46,7 +46,8 @@ Test(entries, lengths_beyond_the_payload_are_rejected)
 
     cr_assert_eq(read_one(&entry, 64), MS_OK);
     cr_assert_eq(read_one(&entry, 63), MS_EPROTO);
-    cr_assert_eq(read_one(&entry, sizeof(entry) - 1), MS_EPROTO, "a truncated header must be rejected");
+    cr_assert_eq(read_one(&entry, sizeof(entry) - 1), MS_EPROTO,
+                 "a truncated header must be rejected");
     entry.len_bytes++;
     cr_assert_eq(read_one(&entry, 64), MS_EPROTO);
     entry.len_bytes = UINT32_MAX;

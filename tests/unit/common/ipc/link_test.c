@@ -18,10 +18,14 @@ struct link_fixture {
     struct ms_link raftd;
 };
 
-static const struct ms_link_info to_raftd = {
-    .kind = MS_LINK_API_RAFT, .peer_role = MS_ROLE_RAFTD, .generation = 3, .peer_incarnation_id = 11};
-static const struct ms_link_info to_apid = {
-    .kind = MS_LINK_API_RAFT, .peer_role = MS_ROLE_APID, .generation = 3, .peer_incarnation_id = 12};
+static const struct ms_link_info to_raftd = {.kind = MS_LINK_API_RAFT,
+                                             .peer_role = MS_ROLE_RAFTD,
+                                             .generation = 3,
+                                             .peer_incarnation_id = 11};
+static const struct ms_link_info to_apid = {.kind = MS_LINK_API_RAFT,
+                                            .peer_role = MS_ROLE_APID,
+                                            .generation = 3,
+                                            .peer_incarnation_id = 12};
 
 static void link_fixture_init(struct link_fixture *f)
 {
@@ -79,7 +83,8 @@ static int propose(struct ms_link *link, uint64_t seq, size_t payload_bytes)
 }
 
 /* Writes a raw record to apid's outgoing ring, as a corrupt apid might. */
-static void forge(struct link_fixture *f, uint32_t type, uint32_t payload_bytes, size_t record_bytes)
+static void forge(struct link_fixture *f, uint32_t type, uint32_t payload_bytes,
+                  size_t record_bytes)
 {
     void *record;
 
@@ -278,7 +283,8 @@ Test(link, flush_signals_only_a_sleeping_receiver)
     cr_assert_eq(propose(&f.apid, 1, 8), MS_OK);
     ms_link_flush(&f.apid);
     cr_assert_not(is_signaled(&f.raftd), "an awake receiver must not be signaled");
-    cr_assert_not(ms_link_prepare_sleep(&f.raftd), "a receiver with a pending message must not sleep");
+    cr_assert_not(ms_link_prepare_sleep(&f.raftd),
+                  "a receiver with a pending message must not sleep");
     link_fixture_fini(&f);
 
     link_fixture_init(&f);
@@ -350,7 +356,8 @@ Test(link, idle_ends_do_not_keep_each_other_awake)
     ms_link_release(&f.raftd);
     ms_link_flush(&f.raftd);
     cr_assert(ms_link_prepare_sleep(&f.raftd));
-    cr_assert_not(is_signaled(&f.apid), "apid must not be signaled without a message or freed space");
+    cr_assert_not(is_signaled(&f.apid),
+                  "apid must not be signaled without a message or freed space");
     for (int round = 0; round < 3; round++) {
         ms_link_flush(&f.apid);
         ms_link_flush(&f.raftd);

@@ -49,7 +49,8 @@ Test(list_codec, entries_round_trip)
         cr_assert_eq(found.lease, 5);
     }
     cr_assert_eq(at, used);
-    cr_assert_eq(ms_list_codec_entry_next(data, used, &at, &found), MS_EPROTO, "decoding past the end must fail");
+    cr_assert_eq(ms_list_codec_entry_next(data, used, &at, &found), MS_EPROTO,
+                 "decoding past the end must fail");
 }
 
 Test(list_codec, invalid_entries_are_rejected)
@@ -73,7 +74,8 @@ Test(list_codec, invalid_entries_are_rejected)
     }
     for (size_t i = 0; i < sizeof(headers) / sizeof(headers[0]); i++) {
         memcpy(data, &headers[i], sizeof(headers[i]));
-        cr_assert_eq(ms_list_codec_entry_next(data, sizeof(data), &at, &found), MS_EPROTO, "%zu", i);
+        cr_assert_eq(ms_list_codec_entry_next(data, sizeof(data), &at, &found), MS_EPROTO, "%zu",
+                     i);
         cr_assert_eq(at, 0);
     }
     cr_assert_eq(found.version, 99, "*out must be unchanged on error");

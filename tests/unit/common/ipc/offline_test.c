@@ -67,10 +67,12 @@ Test(offline, invalid_request_is_rejected)
     }
     sent.work = MS_OFFLINE_RESTORE;
     cr_assert_eq(ms_offline_send_request(pair[0], &sent, -1, &err), MS_OK);
-    cr_assert_eq(ms_offline_receive_request(pair[1], &got, &fd, &err), MS_EPROTO, "RESTORE requires a descriptor");
+    cr_assert_eq(ms_offline_receive_request(pair[1], &got, &fd, &err), MS_EPROTO,
+                 "RESTORE requires a descriptor");
     sent.work = MS_OFFLINE_CHECK_NODE;
     cr_assert_eq(ms_offline_send_request(pair[0], &sent, file_fd, &err), MS_OK);
-    cr_assert_eq(ms_offline_receive_request(pair[1], &got, &fd, &err), MS_EPROTO, "CHECK_NODE must not have a descriptor");
+    cr_assert_eq(ms_offline_receive_request(pair[1], &got, &fd, &err), MS_EPROTO,
+                 "CHECK_NODE must not have a descriptor");
     sent.conf.member_count = MS_STATUS_MEMBERS_MAX + 1;
     cr_assert_eq(ms_offline_send_request(pair[0], &sent, -1, &err), MS_OK);
     cr_assert_eq(ms_offline_receive_request(pair[1], &got, &fd, &err), MS_EPROTO);
@@ -93,8 +95,10 @@ Test(offline, responses_arrive_in_order_until_the_socket_closes)
     cr_assert_eq(ms_offline_receive_response(pair[0], &response, &err), MS_OK);
     cr_assert_eq(response.kind, MS_OFFLINE_FINDING);
     cr_assert_eq(strlen(response.text), sizeof(response.text) - 1);
-    cr_assert_eq(ms_offline_receive_response(pair[0], &response, &err), MS_EPROTO, "an invalid state must be rejected");
-    cr_assert_eq(ms_offline_receive_response(pair[0], &response, &err), MS_EPROTO, "an invalid kind must be rejected");
+    cr_assert_eq(ms_offline_receive_response(pair[0], &response, &err), MS_EPROTO,
+                 "an invalid state must be rejected");
+    cr_assert_eq(ms_offline_receive_response(pair[0], &response, &err), MS_EPROTO,
+                 "an invalid kind must be rejected");
     (void)close(pair[1]);
     pair[1] = -1;
     cr_assert_eq(ms_offline_receive_response(pair[0], &response, &err), MS_EPEER);

@@ -304,7 +304,8 @@ Test(ring, consumer_does_not_sleep_with_pending_records)
 
     ring_fixture_init(&f);
     cr_assert_eq(push(&f.producer, 1, 0), MS_OK);
-    cr_assert_not(ms_ring_prepare_sleep(&f.consumer), "must not sleep with a newly committed record");
+    cr_assert_not(ms_ring_prepare_sleep(&f.consumer),
+                  "must not sleep with a newly committed record");
     cr_assert_eq(push(&f.producer, 1, 1), MS_OK);
     assert_pops(&f.consumer, 1, 0);
     cr_assert_not(ms_ring_prepare_sleep(&f.consumer), "must not sleep with an unconsumed record");
@@ -506,7 +507,7 @@ Test(ring, descriptor_may_be_closed_once_attached_and_detach_is_repeatable)
 
 /* ---- two processes ------------------------------------------------------------------------- */
 
-#define STRESS_RECORDS     200000u
+#define STRESS_RECORDS    200000u
 #define STRESS_TIMEOUT_MS 20000
 
 /* Waits for the doorbell. Returns false on timeout, which indicates a lost wakeup. */

@@ -17,7 +17,7 @@
 #include "common/ipc/fds.h"
 #include "common/log.h"
 
-#define CAPACITY    4096u
+#define CAPACITY   4096u
 #define TIMEOUT_MS 20000
 
 /* Exit code of the forked worker when one of its checks fails. */
@@ -428,8 +428,10 @@ Test(worker, create_rejects_early_go)
 
 Test(worker, create_rejects_a_wrong_or_second_welcome)
 {
-    struct ms_control_welcome welcome = {
-        .protocol = MS_CONTROL_PROTOCOL + 1, .role = MS_ROLE_RAFTD, .incarnation_id = 1, .data_id = 2};
+    struct ms_control_welcome welcome = {.protocol = MS_CONTROL_PROTOCOL + 1,
+                                         .role = MS_ROLE_RAFTD,
+                                         .incarnation_id = 1,
+                                         .data_id = 2};
     struct worker_fixture f;
 
     fork_worker(&f, expect_violation);

@@ -209,8 +209,9 @@ Test(command, lease_commands_survive_their_encoding)
 {
     static const enum ms_command_kind kinds[] = {MS_COMMAND_LEASE_GRANT, MS_COMMAND_LEASE_REVOKE,
                                                  MS_COMMAND_LEASE_RENEW, MS_COMMAND_LEASE_EXPIRE};
-    struct ms_command in = {
-        .id = {1, 2}, .ack_seq = 3, .lease = {.lease = UINT64_MAX, .ttl_s = 60, .renewal_index = 77}};
+    struct ms_command in = {.id = {1, 2},
+                            .ack_seq = 3,
+                            .lease = {.lease = UINT64_MAX, .ttl_s = 60, .renewal_index = 77}};
     struct ms_command out;
 
     for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
@@ -238,7 +239,8 @@ Test(command, one_command_holds_multiple_checkpoints)
     round_trip(&in, &out);
     cr_assert_eq(ms_command_checkpoint_count(&out), MS_COMMAND_CHECKPOINTS_MAX);
     ms_command_checkpoint(&out, 99, &checkpoint);
-    cr_assert(checkpoint.lease == 100 && checkpoint.renewal_index == 6 && checkpoint.remaining_s == 7);
+    cr_assert(checkpoint.lease == 100 && checkpoint.renewal_index == 6 &&
+              checkpoint.remaining_s == 7);
     /* Reject one checkpoint too many, and a partial checkpoint. */
     ms_command_encode(&in, data);
     for (unsigned i = 0; i < 2; i++) {

@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/kv/op.h"
 #include "common/kv/kv_reader.h"
+#include "common/kv/op.h"
 
 #define FAKE_CHANGES_MAX 20000
 
@@ -167,10 +167,10 @@ static inline int fake_history(void *ctx, const struct ms_history_pos *from, ms_
 static inline struct ms_kv_reader fake_kv_reader(struct fake_kv_reader *fake)
 {
     return (struct ms_kv_reader){.meta = fake_meta,
-                              .get = fake_get,
-                              .walk = fake_walk,
-                              .history = fake_history,
-                              .ctx = fake};
+                                 .get = fake_get,
+                                 .walk = fake_walk,
+                                 .history = fake_history,
+                                 .ctx = fake};
 }
 
 /* Returns the key range [key, end) for two strings. */

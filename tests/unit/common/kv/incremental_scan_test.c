@@ -30,7 +30,8 @@ static void expect_same_result(const struct ms_op *op, size_t allowed_bytes)
     ms_incremental_scan_init(&scan);
     ms_op_reader_init(&reader, op, &incremental);
     do {
-        cr_assert_eq(ms_incremental_scan_begin(&scan, &kv_reader, allowed_bytes, &step_reader), MS_OK);
+        cr_assert_eq(ms_incremental_scan_begin(&scan, &kv_reader, allowed_bytes, &step_reader),
+                     MS_OK);
         rc = ms_op_reader_run(&reader, &step_reader, &code);
         fake_delete(&fake, keys[steps++ % 7]);
         fake_put(&fake, keys[steps % 7], "new");

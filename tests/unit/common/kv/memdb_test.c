@@ -130,7 +130,7 @@ static void put_history(struct fixture *f, const uint8_t *key, size_t key_bytes,
 }
 
 static void put_rev(struct fixture *f, MDB_dbi dbi, const uint8_t *key, size_t key_bytes,
-                      uint64_t revision, bool tombstone)
+                    uint64_t revision, bool tombstone)
 {
     uint8_t rev[12];
 
@@ -315,7 +315,8 @@ static bool record_change(void *ctx, const struct ms_change *change)
     return --seen->limit > 0;
 }
 
-static void expect_history(struct fixture *f, struct ms_history_pos from, size_t limit, const char *text)
+static void expect_history(struct fixture *f, struct ms_history_pos from, size_t limit,
+                           const char *text)
 {
     struct seen seen = {.limit = limit};
 
@@ -338,8 +339,9 @@ Test(memdb, history_is_read_from_a_position)
     expect_history(&f, (struct ms_history_pos){.revision = 3, .sub = 1}, 100, "-a4 +b5 ");
     expect_history(&f, (struct ms_history_pos){.revision = 3}, 2, "+b3 -a4 ");
     expect_history(&f, (struct ms_history_pos){.revision = 6}, 100, "");
-    cr_assert_eq(ms_memdb_history(f.read, &(struct ms_history_pos){.revision = 2}, record_change, NULL),
-                 MS_ECOMPACTED);
+    cr_assert_eq(
+        ms_memdb_history(f.read, &(struct ms_history_pos){.revision = 2}, record_change, NULL),
+        MS_ECOMPACTED);
     fixture_fini(&f);
 }
 

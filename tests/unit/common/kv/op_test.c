@@ -181,7 +181,8 @@ Test(op, range_may_start_after_the_longest_key)
     cr_assert_eq(ms_op_check(&op), MS_RESULT_OK);
     round_trip(&op);
     op.range.end_bytes = 0;
-    cr_assert_eq(ms_op_check(&op), MS_RESULT_KEY_TOO_LONG, "a single key must not exceed MS_KEY_BYTES_MAX");
+    cr_assert_eq(ms_op_check(&op), MS_RESULT_KEY_TOO_LONG,
+                 "a single key must not exceed MS_KEY_BYTES_MAX");
 }
 
 Test(op, operations_on_the_same_key_are_rejected)

@@ -19,8 +19,8 @@ struct emitted {
 static int on_emit(void *ctx, const struct ms_kv *kv)
 {
     struct emitted *emitted = ctx;
-    int written = snprintf(emitted->keys + emitted->bytes, sizeof(emitted->keys) - emitted->bytes, "%.*s ",
-                           (int)kv->key_bytes, (const char *)kv->key);
+    int written = snprintf(emitted->keys + emitted->bytes, sizeof(emitted->keys) - emitted->bytes,
+                           "%.*s ", (int)kv->key_bytes, (const char *)kv->key);
 
     emitted->bytes += (size_t)written;
     emitted->values_bytes += kv->value_bytes;

@@ -138,17 +138,20 @@ Test(result, parts_are_reassembled)
     write_all(&whole);
     result.body_bytes = (uint32_t)whole.used;
     /* Even a single-part body is copied, because the sender could modify the ring. */
-    cr_assert_eq(ms_result_reassembly_end(&reassembly, &result, whole.data, whole.used, &body), MS_OK);
+    cr_assert_eq(ms_result_reassembly_end(&reassembly, &result, whole.data, whole.used, &body),
+                 MS_OK);
     cr_assert_neq(body, whole.data);
     cr_assert_arr_eq(body, whole.data, whole.used);
     /* A partial body of another result is discarded when a new body starts. */
-    cr_assert_eq(ms_result_reassembly_add(&reassembly, &(struct ms_result_part){.id = {1, 1}}, whole.data, 9),
+    cr_assert_eq(ms_result_reassembly_add(&reassembly, &(struct ms_result_part){.id = {1, 1}},
+                                          whole.data, 9),
                  MS_OK);
     for (; part.offset + 7 < whole.used; part.offset += 7) {
-        cr_assert_eq(ms_result_reassembly_add(&reassembly, &part, whole.data + part.offset, 7), MS_OK);
+        cr_assert_eq(ms_result_reassembly_add(&reassembly, &part, whole.data + part.offset, 7),
+                     MS_OK);
     }
     cr_assert_eq(ms_result_reassembly_end(&reassembly, &result, whole.data + part.offset,
-                                     whole.used - part.offset, &body),
+                                          whole.used - part.offset, &body),
                  MS_OK);
     read_all(body, whole.used);
     ms_result_writer_fini(&whole);
@@ -167,14 +170,15 @@ Test(result, inconsistent_parts_are_rejected)
     cr_assert_eq(ms_result_reassembly_end(&reassembly, &result, bytes, 16, &body), MS_EPROTO);
     result.body_bytes = MS_RESULT_BODY_MAX + 1;
     cr_assert_eq(ms_result_reassembly_end(&reassembly, &result, bytes, 16, &body), MS_EPROTO);
-    cr_assert_eq(ms_result_reassembly_add(&reassembly, &(struct ms_result_part){.id = {1, 2}}, bytes, 4),
-                 MS_OK);
     cr_assert_eq(
-        ms_result_reassembly_add(&reassembly, &(struct ms_result_part){.id = {1, 2}, .offset = 3}, bytes, 4),
-        MS_EPROTO);
-    cr_assert_eq(
-        ms_result_reassembly_add(&reassembly, &(struct ms_result_part){.id = {1, 3}, .offset = 4}, bytes, 4),
-        MS_EPROTO);
+        ms_result_reassembly_add(&reassembly, &(struct ms_result_part){.id = {1, 2}}, bytes, 4),
+        MS_OK);
+    cr_assert_eq(ms_result_reassembly_add(
+                     &reassembly, &(struct ms_result_part){.id = {1, 2}, .offset = 3}, bytes, 4),
+                 MS_EPROTO);
+    cr_assert_eq(ms_result_reassembly_add(
+                     &reassembly, &(struct ms_result_part){.id = {1, 3}, .offset = 4}, bytes, 4),
+                 MS_EPROTO);
     result.body_bytes = 20;
     cr_assert_eq(ms_result_reassembly_end(&reassembly, &result, bytes, 16, &body), MS_OK);
     ms_result_reassembly_fini(&reassembly);

@@ -30,7 +30,8 @@ Test(api_client, responses_are_queued_in_order_while_ring_is_full)
         respond(&f, f.ref, i);
     }
     cr_assert_eq(api_client_pump(&f.clients.slots[3]), MS_OK);
-    cr_assert_not(api_client_may_read(&f.clients.slots[3]), "reading must pause while responses are queued");
+    cr_assert_not(api_client_may_read(&f.clients.slots[3]),
+                  "reading must pause while responses are queued");
     while (responses_next(&f, &message)) {
         cr_assert_eq(request_of(&message), next);
         next++;
@@ -64,8 +65,10 @@ Test(api_client, remote_rejection_is_routed_by_client_id)
     struct ms_propose_rejected rejected;
 
     responses_init(&f, MS_RING_CAPACITY_MIN);
-    api_clients_reject(&f.clients, (struct ms_op_id){.client_id = 76, .seq = 1}, MS_REJECTED_NO_SPACE);
-    api_clients_reject(&f.clients, (struct ms_op_id){.client_id = 77, .seq = 2}, MS_REJECTED_NO_SPACE);
+    api_clients_reject(&f.clients, (struct ms_op_id){.client_id = 76, .seq = 1},
+                       MS_REJECTED_NO_SPACE);
+    api_clients_reject(&f.clients, (struct ms_op_id){.client_id = 77, .seq = 2},
+                       MS_REJECTED_NO_SPACE);
     cr_assert(responses_next(&f, &message));
     cr_assert_eq(message.type, MS_IPC_PROPOSE_REJECTED);
     memcpy(&rejected, message.body, sizeof(rejected));

@@ -72,9 +72,9 @@ Test(proposals_rejected, malformed_messages_are_rejected)
         size_t offset;
         uint8_t byte;
         const char *what;
-    } cases[] = {{0, 2, "format"},  {1, 0, "no reason"},     {1, 9, "unknown reason"},
-                 {2, 0, "zero count"},  {2, 2, "wrong count"}, {3, 1, "far too many"},
-                 {4, 1, "padding"}, {8, 0, "no client id"}};
+    } cases[] = {{0, 2, "format"},     {1, 0, "no reason"},   {1, 9, "unknown reason"},
+                 {2, 0, "zero count"}, {2, 2, "wrong count"}, {3, 1, "far too many"},
+                 {4, 1, "padding"},    {8, 0, "no client id"}};
     struct proposals_rejected rejected = {
         .reason = MS_REJECTED_NO_SPACE, .count = 1, .ids = {{.client_id = 9, .seq = 3}}};
     struct proposals_rejected untouched = {.count = 77};
@@ -88,7 +88,8 @@ Test(proposals_rejected, malformed_messages_are_rejected)
                      cases[i].what);
         cr_assert_eq(untouched.count, 77);
     }
-    for (size_t len_bytes = 0; len_bytes < proposals_rejected_encode(&rejected, bytes); len_bytes++) {
+    for (size_t len_bytes = 0; len_bytes < proposals_rejected_encode(&rejected, bytes);
+         len_bytes++) {
         cr_assert_eq(proposals_rejected_decode(bytes, len_bytes, &untouched), MS_EPROTO);
     }
 }

@@ -14,7 +14,8 @@ static const struct raft_alloc alloc = {
 static int add(struct proposals *proposals, struct api_client_ref from, uint64_t seq,
                uint64_t deadline_ns, size_t len_bytes)
 {
-    const struct ms_propose propose = {.id = {.client_id = 1, .seq = seq}, .deadline_ns = deadline_ns};
+    const struct ms_propose propose = {.id = {.client_id = 1, .seq = seq},
+                                       .deadline_ns = deadline_ns};
     uint8_t *command = malloc(len_bytes);
     int rc;
 

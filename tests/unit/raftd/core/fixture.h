@@ -295,8 +295,8 @@ static inline void fixture_fini(struct fixture *f)
 /* Moves a message into the queue, or drops it if its link is partitioned. */
 static inline void fixture_send(struct fixture *f, struct raft_message *message)
 {
-    bool lost =
-        message->to > f->count || (message->from <= f->count && f->partitioned[message->from][message->to]);
+    bool lost = message->to > f->count ||
+                (message->from <= f->count && f->partitioned[message->from][message->to]);
 
     if (lost) {
         raft_message_release(&f->nodes[0].options.alloc, message);

@@ -19,10 +19,12 @@ Test(raft_limits, uncommitted_payload_is_bounded_and_freed_by_applying)
     f.nodes[0].options.max_uncommitted_bytes = 10;
     start();
     fixture_isolate(&f, 1, true);
-    cr_assert_eq(fixture_propose(&f, 1, "123456789012345"), MS_OK, "the first proposal may exceed the limit");
+    cr_assert_eq(fixture_propose(&f, 1, "123456789012345"), MS_OK,
+                 "the first proposal may exceed the limit");
     cr_assert_eq(fixture_propose(&f, 1, "1"), MS_EDROPPED);
     cr_assert_eq(fixture_status(&f, 1).last_index, 2);
-    cr_assert_eq(fixture_propose(&f, 1, ""), MS_OK, "an empty proposal must not count against the limit");
+    cr_assert_eq(fixture_propose(&f, 1, ""), MS_OK,
+                 "an empty proposal must not count against the limit");
     fixture_run(&f);
     fixture_isolate(&f, 1, false);
     fixture_tick(&f, 1, 1);
@@ -51,7 +53,8 @@ Test(raft_limits, dropped_batch_leaves_no_pending_conf_change)
     fixture_run(&f);
     cr_assert_eq(raft_propose(f.nodes[0].raft, &batch[1], 1), MS_OK);
     fixture_run(&f);
-    cr_assert_eq(f.nodes[0].conf.voters.count, 4, "the dropped change must not block the next change");
+    cr_assert_eq(f.nodes[0].conf.voters.count, 4,
+                 "the dropped change must not block the next change");
     fixture_fini(&f);
 }
 
@@ -91,7 +94,8 @@ Test(raft_limits, messages_respect_max_message_bytes)
 
         fixture_flush(&f, 1);
         for (size_t i = 0; i < f.queued; i++) {
-            cr_assert_leq(f.queue[i].entries.count, 2, "at most two 16-byte entries fit into a message");
+            cr_assert_leq(f.queue[i].entries.count, 2,
+                          "at most two 16-byte entries fit into a message");
         }
         cr_assert_leq(fixture_count(&f, RAFT_MSG_APP, 3) - before, RAFT_APPEND_BURST + 1,
                       "one event causes a bounded burst");
@@ -142,7 +146,8 @@ Test(raft_limits, unstable_bytes_are_bounded)
     cr_assert_eq(raft_step(f.nodes[0].raft, &message), MS_EFULL);
     cr_assert_eq(fixture_status(&f, 1).last_index, 1);
     fixture_flush(&f, 1);
-    cr_assert_eq(raft_step(f.nodes[0].raft, &message), MS_OK, "the append must succeed once the earlier entry is stable");
+    cr_assert_eq(raft_step(f.nodes[0].raft, &message), MS_OK,
+                 "the append must succeed once the earlier entry is stable");
     cr_assert_eq(fixture_status(&f, 1).last_index, 2);
     fixture_fini(&f);
 }
@@ -240,11 +245,14 @@ Test(raft_limits, 7_failed_snapshot_is_sent_again)
     fixture_isolate(&f, 3, false);
     fixture_tick(&f, 1, 2);
     fixture_run(&f);
-    cr_assert_eq(fixture_progress(&f, 1, 3).state, RAFT_PROGRESS_SNAPSHOT, "the leader must wait for the snapshot status");
+    cr_assert_eq(fixture_progress(&f, 1, 3).state, RAFT_PROGRESS_SNAPSHOT,
+                 "the leader must wait for the snapshot status");
     cr_assert_eq(raft_report_snapshot(f.nodes[0].raft, 3, true), MS_OK);
     cr_assert_eq(fixture_progress(&f, 1, 3).state, RAFT_PROGRESS_PROBE);
-    cr_assert_eq(fixture_progress(&f, 1, 3).next, 2, "next must return to its value before the snapshot");
-    cr_assert(fixture_progress(&f, 1, 3).paused, "replication must pause until the member responds");
+    cr_assert_eq(fixture_progress(&f, 1, 3).next, 2,
+                 "next must return to its value before the snapshot");
+    cr_assert(fixture_progress(&f, 1, 3).paused,
+              "replication must pause until the member responds");
     fixture_tick(&f, 1, 1);
     fixture_run(&f);
     cr_assert_eq(fixture_status(&f, 3).commit, 2);
@@ -299,7 +307,8 @@ Test(raft_limits, committed_entries_are_applied_once_storage_has_loaded_them)
     fixture_run(&f);
     cr_assert_eq(f.nodes[0].applied, 0);
     cr_assert_eq(raft_campaign(f.nodes[0].raft), MS_OK);
-    cr_assert_eq(fixture_status(&f, 1).state, RAFT_STATE_FOLLOWER, "the node must not campaign before the voters are known");
+    cr_assert_eq(fixture_status(&f, 1).state, RAFT_STATE_FOLLOWER,
+                 "the node must not campaign before the voters are known");
     f.nodes[0].fetch = false;
     cr_assert_eq(raft_entries_available(f.nodes[0].raft), MS_OK);
     fixture_run(&f);

@@ -73,7 +73,8 @@ static unsigned retry_with_failures(int (*event)(void *arg), void *arg)
         cr_assert_eq(rc, MS_ENOMEM);
         cr_assert(node->memory.failed);
         after = capture_state(node->raft);
-        cr_assert_eq(memcmp(&before, &after, sizeof(before)), 0, "failure of allocation %ld changed the node's state", n);
+        cr_assert_eq(memcmp(&before, &after, sizeof(before)), 0,
+                     "failure of allocation %ld changed the node's state", n);
         failures++;
     }
 }
@@ -222,7 +223,8 @@ static void run_scenario(bool async_storage)
     failures += retry_with_failures(do_propose_change, &change);
     failures += run_with_failures();
     cr_assert_eq(f.nodes[0].conf.learners.count, 2);
-    cr_assert_eq(f.nodes[0].conf.voters_outgoing.count, 0, "the cluster must have left the joint configuration");
+    cr_assert_eq(f.nodes[0].conf.voters_outgoing.count, 0,
+                 "the cluster must have left the joint configuration");
     fixture_elect(&f, 2);
     cr_assert_eq(fixture_status(&f, 1).state, RAFT_STATE_FOLLOWER);
     cr_assert_eq(fixture_status(&f, 1).commit, fixture_status(&f, 2).commit);
@@ -281,7 +283,8 @@ Test(raft_memory, failed_conflict_resolution_keeps_the_old_entries)
     cr_assert_gt(retry_with_failures(do_step, &message), 0);
     cr_assert_eq(fixture_status(&f, 1).last_index, 2);
     cr_assert_eq(f.nodes[0].work[0].entries.count, 3);
-    cr_assert_eq(f.nodes[0].work[0].entries.entries[2].term, 1, "entries already passed to storage must not change");
+    cr_assert_eq(f.nodes[0].work[0].entries.entries[2].term, 1,
+                 "entries already passed to storage must not change");
     fixture_run(&f);
     cr_assert_eq(f.nodes[0].count, 2);
     cr_assert_eq(f.nodes[0].entries[1].term, 2);

@@ -39,8 +39,8 @@ static void check_applied(struct fixture *fixture, struct fixture_node *node,
         history[entry->index].term = entry->term;
         history[entry->index].data = entry->data;
     }
-    cr_assert_eq(history[entry->index].term, entry->term, "node %lu applied a different entry at index %lu",
-                 node->id, entry->index);
+    cr_assert_eq(history[entry->index].term, entry->term,
+                 "node %lu applied a different entry at index %lu", node->id, entry->index);
     cr_assert_eq(history[entry->index].data, entry->data);
 }
 
@@ -319,8 +319,7 @@ static void run_again(const struct regression *runs, size_t count)
  * commit was removed or demoted by that change. The remaining nodes needed votes from nodes with
  * longer logs.
  */
-Test(raft_random, thesis_4_2_2_election_succeeds_after_a_leader_removes_itself,
-     .timeout = 120)
+Test(raft_random, thesis_4_2_2_election_succeeds_after_a_leader_removes_itself, .timeout = 120)
 {
     static const struct regression runs[] = {
         {310, false}, {394, false},           {762, false}, {825, false}, {918, false},

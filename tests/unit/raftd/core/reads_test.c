@@ -78,7 +78,8 @@ Test(raft_reads, thesis_6_4_one_round_confirms_all_reads_before_it)
     fixture_run(&f);
     cr_assert_eq(fixture_node(&f, 1)->read_count, 10);
     for (uint64_t i = 0; i < 10; i++) {
-        cr_assert_eq(fixture_node(&f, 1)->reads[i].id.seq, i, "reads must complete in request order");
+        cr_assert_eq(fixture_node(&f, 1)->reads[i].id.seq, i,
+                     "reads must complete in request order");
     }
     fixture_fini(&f);
 }
@@ -100,7 +101,8 @@ Test(raft_reads, thesis_6_4_new_leader_waits_for_an_entry_of_its_term)
     fixture_run(&f);
     cr_assert(fixture_status(&f, 2).term_committed);
     cr_assert_eq(fixture_node(&f, 2)->read_count, 1);
-    cr_assert_eq(fixture_node(&f, 2)->reads[0].index, 2, "the read index must be the new leader's first entry");
+    cr_assert_eq(fixture_node(&f, 2)->reads[0].index, 2,
+                 "the read index must be the new leader's first entry");
     fixture_fini(&f);
 }
 
@@ -133,7 +135,8 @@ Test(raft_reads, sole_voter_responds_at_once_after_its_first_commit)
     fixture_ready(&f, fixture_node(&f, 1)); /* The node becomes leader once its vote is durable. */
     cr_assert_eq(fixture_status(&f, 1).state, RAFT_STATE_LEADER);
     cr_assert_eq(read_on(1, 1), MS_OK);
-    cr_assert_eq(fixture_node(&f, 1)->read_count, 0, "the read must wait for the first commit of the term");
+    cr_assert_eq(fixture_node(&f, 1)->read_count, 0,
+                 "the read must wait for the first commit of the term");
     fixture_run(&f);
     cr_assert_eq(fixture_node(&f, 1)->read_count, 1);
     cr_assert_eq(read_on(1, 2), MS_OK);
@@ -149,7 +152,8 @@ Test(raft_reads, sole_voter_responds_at_once_after_its_first_commit)
  */
 static void start_with_stale_leader(enum raft_change_type change_type)
 {
-    struct raft_conf_change change = {.count = 2, .changes = {{change_type, 1}, {RAFT_ADD_LEARNER, 3}}};
+    struct raft_conf_change change = {.count = 2,
+                                      .changes = {{change_type, 1}, {RAFT_ADD_LEARNER, 3}}};
 
     start(3);
     fixture_elect(&f, 1);
@@ -221,7 +225,8 @@ Test(raft_reads, thesis_6_4_1_leadership_transfer_revokes_the_lease)
     cr_assert_eq(raft_transfer_leader(fixture_node(&f, 1)->raft, 2), MS_OK);
     cr_assert_eq(read_on(1, 1), MS_OK);
     fixture_flush(&f, 1);
-    cr_assert_eq(fixture_node(&f, 1)->read_count, 0, "the lease must not be used during a leadership transfer");
+    cr_assert_eq(fixture_node(&f, 1)->read_count, 0,
+                 "the lease must not be used during a leadership transfer");
     fixture_fini(&f);
 }
 

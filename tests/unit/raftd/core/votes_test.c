@@ -126,7 +126,8 @@ Test(raft_votes, thesis_4_1_lost_commit_index_does_not_revive_an_old_configurati
                  "the second change proves only that the first is committed");
     campaign(1);
     cr_assert_eq(fixture_status(&f, 2).vote, 1);
-    cr_assert_eq(fixture_status(&f, 1).state, RAFT_STATE_CANDIDATE, "two of four votes are not a majority");
+    cr_assert_eq(fixture_status(&f, 1).state, RAFT_STATE_CANDIDATE,
+                 "two of four votes are not a majority");
     fixture_fini(&f);
 }
 
@@ -183,7 +184,8 @@ Test(raft_votes, 5_3_commits_of_entries_that_this_log_does_not_have_are_ignored)
                                        .commit_term = claims[i].term};
 
         cr_assert_eq(raft_step(fixture_node(&f, 1)->raft, &request), MS_OK);
-        cr_assert_eq(fixture_status(&f, 1).commit, CHANGE_AT, "commit index %zu of the table was wrongly adopted", i);
+        cr_assert_eq(fixture_status(&f, 1).commit, CHANGE_AT,
+                     "commit index %zu of the table was wrongly adopted", i);
     }
     fixture_fini(&f);
 }
@@ -261,7 +263,8 @@ Test(raft_votes, 5_2_a_candidate_leads_only_with_its_own_vote_on_disk)
     }
     cr_assert_eq(fixture_status(&f, 2).vote, 1);
     cr_assert_eq(fixture_status(&f, 3).vote, 1);
-    cr_assert_eq(fixture_status(&f, 1).state, RAFT_STATE_CANDIDATE, "the candidate's own vote is not durable yet");
+    cr_assert_eq(fixture_status(&f, 1).state, RAFT_STATE_CANDIDATE,
+                 "the candidate's own vote is not durable yet");
     f.hold_storage = false;
     fixture_run(&f);
     cr_assert_eq(fixture_status(&f, 1).state, RAFT_STATE_LEADER);

@@ -76,13 +76,15 @@ static struct peers_hello hello_to(const struct admission *admission, node_id to
     return hello;
 }
 
-static enum peers_rejection check_hello_at(struct admission *local, const struct peers_hello *peer_hello,
-                                   uint64_t ms)
+static enum peers_rejection check_hello_at(struct admission *local,
+                                           const struct peers_hello *peer_hello, uint64_t ms)
 {
     char text[200] = "";
-    enum peers_rejection result = admission_check_hello(local, peer_hello, after_ms(ms), text, sizeof(text));
+    enum peers_rejection result =
+        admission_check_hello(local, peer_hello, after_ms(ms), text, sizeof(text));
 
-    cr_assert_eq(result == PEERS_ADMITTED, text[0] == '\0', "a rejection must have a reason: %s", text);
+    cr_assert_eq(result == PEERS_ADMITTED, text[0] == '\0', "a rejection must have a reason: %s",
+                 text);
     return result;
 }
 
@@ -99,7 +101,8 @@ static enum peers_rejection dial(struct admission *acceptor, struct admission *d
     const struct peers_hello hello = hello_to(dialer, acceptor->self);
     const struct peers_hello response = hello_to(acceptor, dialer->self);
     char text[200] = "";
-    enum peers_rejection result = admission_check_hello(acceptor, &hello, after_ms(ms), text, sizeof(text));
+    enum peers_rejection result =
+        admission_check_hello(acceptor, &hello, after_ms(ms), text, sizeof(text));
 
     if (result != PEERS_ADMITTED) {
         admission_handle_rejection(dialer, &response, result, text, after_ms(ms));
@@ -180,7 +183,8 @@ Test(admission, partly_applied_bootstrap_admits_all_initial_members)
     cr_assert_eq(check_hello(&a, &b), PEERS_ADMITTED);
     conf = three(&a, false);
     admission_set_membership(&a, &conf, 3);
-    cr_assert_eq(check_hello(&a, &b), PEERS_ADMITTED, "an initial member is admitted before it has applied anything");
+    cr_assert_eq(check_hello(&a, &b), PEERS_ADMITTED,
+                 "an initial member is admitted before it has applied anything");
     cr_assert_eq(check_hello(&b, &a), PEERS_ADMITTED);
 }
 
@@ -210,7 +214,8 @@ Test(admission, bootstrap_does_not_wait_for_absent_peers)
     admission_absent(&a, 3);
     cr_assert(!admission_elections_disabled(&a, start));
     cr_assert_eq(dial(&a, &b, 0), PEERS_REJECTED_CLUSTER);
-    cr_assert(admission_elections_disabled(&a, start), "the peer connected with a conflicting list");
+    cr_assert(admission_elections_disabled(&a, start),
+              "the peer connected with a conflicting list");
 }
 
 Test(admission, bootstrap_waits_at_most_one_election_timeout)
@@ -311,10 +316,12 @@ Test(admission, invalid_identities_are_rejected)
     init_member(&a, 1, true, 7);
     init_member(&b, 2, true, 7);
     hello = hello_to(&b, 3);
-    cr_assert_eq(check_hello_at(&a, &hello, 0), PEERS_REJECTED_IDENTITY, "the hello is addressed to another member");
+    cr_assert_eq(check_hello_at(&a, &hello, 0), PEERS_REJECTED_IDENTITY,
+                 "the hello is addressed to another member");
     hello = hello_to(&b, 1);
     hello.from = 1;
-    cr_assert_eq(check_hello_at(&a, &hello, 0), PEERS_REJECTED_IDENTITY, "the peer claims this node's id");
+    cr_assert_eq(check_hello_at(&a, &hello, 0), PEERS_REJECTED_IDENTITY,
+                 "the peer claims this node's id");
     hello.from = 0;
     cr_assert_eq(check_hello_at(&a, &hello, 0), PEERS_REJECTED_IDENTITY);
     hello = hello_to(&b, 1);
@@ -405,7 +412,8 @@ Test(admission, removal_claim_from_lagging_peer_is_ignored)
     peer_hello.conf_index = 12;
     peer_hello.cluster_id++;
     admission_handle_rejection(&c, &peer_hello, PEERS_REJECTED_REMOVED, "", start);
-    cr_assert_eq(admission_member_status(&c, start), ADMISSION_ACTIVE, "a removal claim from another cluster must be ignored");
+    cr_assert_eq(admission_member_status(&c, start), ADMISSION_ACTIVE,
+                 "a removal claim from another cluster must be ignored");
     peer_hello.cluster_id--;
     admission_handle_rejection(&c, &peer_hello, PEERS_REJECTED_REMOVED, "", start);
     cr_assert_eq(admission_member_status(&c, start), ADMISSION_REMOVED);
@@ -545,7 +553,8 @@ Test(admission, joining_node_must_have_been_added)
     init_member(&a, 1, true, 7);
     init(&d, 4, THREE ",http://127.0.0.1:9024", true);
     cr_assert_eq(dial(&a, &d, 0), PEERS_REJECTED_UNKNOWN_PEER);
-    cr_assert_eq(admission_member_status(&d, after_ms(60000)), ADMISSION_ACTIVE, "the node must keep waiting");
+    cr_assert_eq(admission_member_status(&d, after_ms(60000)), ADMISSION_ACTIVE,
+                 "the node must keep waiting");
     conf = three(&a, true);
     conf.members[3] = conf.members[2];
     conf.members[3].id = 4;
@@ -566,17 +575,20 @@ Test(admission, joining_node_stays_with_the_cluster_that_admitted_it_first)
     init(&d, 4, THREE ",http://127.0.0.1:9024", true);
     hello = hello_to(&a, 4);
     hello.from = 9;
-    cr_assert_eq(check_hello_at(&d, &hello, 0), PEERS_REJECTED_UNKNOWN_PEER, "the peer is not in --cluster");
+    cr_assert_eq(check_hello_at(&d, &hello, 0), PEERS_REJECTED_UNKNOWN_PEER,
+                 "the peer is not in --cluster");
     hello.from = 1;
     cr_assert_eq(check_hello_at(&d, &hello, 0), PEERS_ADMITTED);
     admission_connected(&d, 1);
     hello.from = 9;
-    cr_assert_eq(check_hello_at(&d, &hello, 0), PEERS_ADMITTED, "the peer is in the same cluster as member 1");
+    cr_assert_eq(check_hello_at(&d, &hello, 0), PEERS_ADMITTED,
+                 "the peer is in the same cluster as member 1");
     hello.from = 2;
     hello.cluster_id++;
     cr_assert_eq(check_hello_at(&d, &hello, 0), PEERS_REJECTED_CLUSTER);
     hello.cluster_id = 0;
-    cr_assert_eq(check_hello_at(&d, &hello, 0), PEERS_REJECTED_UNKNOWN_PEER, "the peer is also joining");
+    cr_assert_eq(check_hello_at(&d, &hello, 0), PEERS_REJECTED_UNKNOWN_PEER,
+                 "the peer is also joining");
 }
 
 /* A joining node replays memberships from before its own addition. */

@@ -14,11 +14,11 @@
 #include "common/clock.h"
 #include "raftd/member/service.h"
 
-#define NODES       3
-#define LOG_MAX     64
-#define CONTROLS_MAX   64
-#define ELECTION_MS 1000u
-#define DEADLINE_MS 5000u
+#define NODES        3
+#define LOG_MAX      64
+#define CONTROLS_MAX 64
+#define ELECTION_MS  1000u
+#define DEADLINE_MS  5000u
 
 struct entry {
     raft_term term;
@@ -163,7 +163,7 @@ static inline int fixture_transfer(void *ctx, node_id target)
 
 /* Queues a control message. Returns MS_EPEER if the recipient is unreachable. */
 static inline int fixture_send_control(void *ctx, node_id to, enum peers_control kind,
-                                    const uint8_t *data, size_t len_bytes)
+                                       const uint8_t *data, size_t len_bytes)
 {
     struct node *node = ctx;
     struct world *world = node->world;
@@ -181,7 +181,7 @@ static inline int fixture_send_control(void *ctx, node_id to, enum peers_control
 
 /* Records the response to a request. */
 static inline void fixture_respond(void *ctx, const struct member_requester *requester,
-                                  const struct ms_member_response *given, const char *text)
+                                   const struct ms_member_response *given, const char *text)
 {
     struct node *node = ctx;
 
@@ -329,9 +329,10 @@ static inline void world_deliver(struct world *world)
     memcpy(controls, world->controls, sizeof(controls));
     world->control_count = 0;
     for (size_t i = 0; i < count; i++) {
-        cr_assert_eq(member_service_handle_control(world_node(world, controls[i].to)->service, controls[i].from,
-                                         controls[i].kind, controls[i].bytes, controls[i].len_bytes,
-                                         world_now(world)),
+        cr_assert_eq(member_service_handle_control(world_node(world, controls[i].to)->service,
+                                                   controls[i].from, controls[i].kind,
+                                                   controls[i].bytes, controls[i].len_bytes,
+                                                   world_now(world)),
                      MS_OK);
     }
 }
@@ -364,7 +365,7 @@ static inline void world_elect(struct world *world, node_id leader)
 
 /* Submits a request to a node as if it came from an apid. */
 static inline void world_submit(struct world *world, node_id at, enum ms_member_operation operation,
-                             node_id id, const char *url)
+                                node_id id, const char *url)
 {
     static uint64_t requests = 100;
     const struct member_requester requester = {.instance = 3, .generation = 4};
@@ -374,8 +375,8 @@ static inline void world_submit(struct world *world, node_id at, enum ms_member_
                                               .id = id,
                                               .operation = operation};
 
-    member_service_submit(world_node(world, at)->service, &requester, 0xbeef, &request, url, strlen(url),
-                       world_now(world));
+    member_service_submit(world_node(world, at)->service, &requester, 0xbeef, &request, url,
+                          strlen(url), world_now(world));
 }
 
 /* Asserts that a node has delivered exactly one response, with the given code, and is idle. */

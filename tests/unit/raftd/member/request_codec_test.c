@@ -20,10 +20,10 @@ static struct member_peer_request sample_request(void)
 static struct member_peer_response sample_response(void)
 {
     return (struct member_peer_response){.id = {.client_id = 3, .seq = 4},
-                                 .attempt = 2,
-                                 .code = MS_MEMBER_NOT_READY,
-                                 .index = 17,
-                                 .text = "learner 5 has not caught up"};
+                                         .attempt = 2,
+                                         .code = MS_MEMBER_NOT_READY,
+                                         .index = 17,
+                                         .text = "learner 5 has not caught up"};
 }
 
 Test(member_codec, request_round_trips)
@@ -32,7 +32,9 @@ Test(member_codec, request_round_trips)
     uint8_t bytes[MEMBER_CODEC_BYTES_MAX];
     struct member_peer_request decoded;
 
-    cr_assert_eq(member_codec_decode_request(bytes, member_codec_encode_request(&request, bytes), &decoded), MS_OK);
+    cr_assert_eq(
+        member_codec_decode_request(bytes, member_codec_encode_request(&request, bytes), &decoded),
+        MS_OK);
     cr_assert_eq(decoded.goal.operation, request.goal.operation);
     cr_assert_eq(decoded.goal.id, request.goal.id);
     cr_assert_str_eq(decoded.goal.peer_url, request.goal.peer_url);
@@ -48,7 +50,9 @@ Test(member_codec, response_round_trips)
     uint8_t bytes[MEMBER_CODEC_BYTES_MAX];
     struct member_peer_response decoded;
 
-    cr_assert_eq(member_codec_decode_response(bytes, member_codec_encode_response(&response, bytes), &decoded), MS_OK);
+    cr_assert_eq(member_codec_decode_response(bytes, member_codec_encode_response(&response, bytes),
+                                              &decoded),
+                 MS_OK);
     cr_assert_eq(decoded.code, response.code);
     cr_assert_eq(decoded.index, response.index);
     cr_assert_eq(decoded.attempt, response.attempt);

@@ -56,11 +56,11 @@ static enum ms_member_code goal(struct world *world, enum ms_member_operation op
                                 const char *url)
 {
     const struct member_rules_inputs inputs = {.status = &world->status,
-                                       .conf = &world->conf,
-                                       .is_established = !world->is_new,
-                                       .round_index = world->round_index,
-                                       .is_connected = is_connected,
-                                       .ctx = world};
+                                               .conf = &world->conf,
+                                               .is_established = !world->is_new,
+                                               .round_index = world->round_index,
+                                               .is_connected = is_connected,
+                                               .ctx = world};
     struct member_goal wanted = {.operation = operation, .id = id};
     enum ms_member_code code;
 
@@ -210,7 +210,8 @@ Test(member_rules, learner_that_caught_up_is_promoted)
     world.round_index = 100;
     cr_assert_eq(goal(&world, MS_MEMBER_PROMOTE, 4, ""), MS_MEMBER_OK);
     world.status.progress[3].match = 99;
-    cr_assert_eq(goal(&world, MS_MEMBER_PROMOTE, 4, ""), MS_MEMBER_BUSY, "the rejection must be temporary");
+    cr_assert_eq(goal(&world, MS_MEMBER_PROMOTE, 4, ""), MS_MEMBER_BUSY,
+                 "the rejection must be temporary");
     expect_text(&world, "up to entry 99 of 100");
 }
 
@@ -258,7 +259,8 @@ Test(member_rules, removal_leaves_a_quorum_that_can_be_reached)
 
     init(&world, 3);
     world.down[3] = true;
-    cr_assert_eq(goal(&world, MS_MEMBER_REMOVE, 3, ""), MS_MEMBER_OK, "an unreachable member can be removed");
+    cr_assert_eq(goal(&world, MS_MEMBER_REMOVE, 3, ""), MS_MEMBER_OK,
+                 "an unreachable member can be removed");
     cr_assert_eq(goal(&world, MS_MEMBER_REMOVE, 2, ""), MS_MEMBER_NOT_READY);
     expect_text(&world, "no quorum");
 }

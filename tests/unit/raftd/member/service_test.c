@@ -216,7 +216,8 @@ Test(member_service, request_is_retried_only_after_proposal_is_known_lost)
     memset(&world.log, 0, sizeof(world.log));
     world_elect(&world, 3);
     world_pass_ms(&world, 100);
-    cr_assert_eq(world.control_count, 0, "no retry is allowed while the proposal may be in the new leader's log");
+    cr_assert_eq(world.control_count, 0,
+                 "no retry is allowed while the proposal may be in the new leader's log");
     world_apply_all(&world);
     world_settle(&world);
     world_expect(&world, 2, MS_MEMBER_OK);
@@ -320,8 +321,10 @@ Test(member_service, repeated_request_of_an_apid_is_one_request)
         .request = 1, .deadline_ns = UINT64_MAX, .id = 3, .operation = MS_MEMBER_REMOVE};
 
     world_init(&world, true);
-    member_service_submit(world.nodes[0].service, &requester, 0xbeef, &request, "", 0, world_now(&world));
-    member_service_submit(world.nodes[0].service, &requester, 0xbeef, &request, "", 0, world_now(&world));
+    member_service_submit(world.nodes[0].service, &requester, 0xbeef, &request, "", 0,
+                          world_now(&world));
+    member_service_submit(world.nodes[0].service, &requester, 0xbeef, &request, "", 0,
+                          world_now(&world));
     world_settle(&world);
     world_expect(&world, 1, MS_MEMBER_OK);
     world_fini(&world);
@@ -375,11 +378,13 @@ Test(member_service, malformed_controls_are_rejected)
 
     world_init(&world, true);
     for (size_t len = 0; len < sizeof(bytes); len++) {
-        cr_assert_eq(member_service_handle_control(world.nodes[0].service, 2, PEERS_CONTROL_MEMBER_REQUEST,
-                                         bytes, len, world_now(&world)),
+        cr_assert_eq(member_service_handle_control(world.nodes[0].service, 2,
+                                                   PEERS_CONTROL_MEMBER_REQUEST, bytes, len,
+                                                   world_now(&world)),
                      MS_EPROTO);
-        cr_assert_eq(member_service_handle_control(world.nodes[0].service, 2, PEERS_CONTROL_MEMBER_RESPONSE, bytes,
-                                         len, world_now(&world)),
+        cr_assert_eq(member_service_handle_control(world.nodes[0].service, 2,
+                                                   PEERS_CONTROL_MEMBER_RESPONSE, bytes, len,
+                                                   world_now(&world)),
                      MS_EPROTO);
     }
     world_fini(&world);

@@ -70,7 +70,8 @@ static void check_same(const struct raft_message *a, const struct raft_message *
         cr_assert_eq(x->index, y->index);
         cr_assert_eq(x->type, y->type);
         cr_assert_eq(x->len_bytes, y->len_bytes);
-        cr_assert_eq(x->data == NULL, y->data == NULL, "NULL data and empty data must stay distinct");
+        cr_assert_eq(x->data == NULL, y->data == NULL,
+                     "NULL data and empty data must stay distinct");
         cr_assert_eq(x->len_bytes > 0 && memcmp(x->data, y->data, x->len_bytes) != 0, false);
     }
 }
@@ -294,7 +295,8 @@ Test(peer_codec, allocation_failure_returns_enomem)
     bytes = encode(&message, &len_bytes);
     do {
         int left = failures;
-        const struct raft_alloc alloc = {.alloc = fail_nth_alloc, .free = free_memory, .ctx = &left};
+        const struct raft_alloc alloc = {
+            .alloc = fail_nth_alloc, .free = free_memory, .ctx = &left};
 
         rc = peer_codec_get_message(&alloc, bytes, len_bytes, NULL, FROM, TO, &out);
         if (rc != MS_OK) {

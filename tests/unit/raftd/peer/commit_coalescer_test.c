@@ -126,7 +126,8 @@ Test(commit_coalescer, update_is_sent_before_a_message_that_does_not_supersede_i
     expect_held(app(2, 11, 11));
     cr_assert_eq(expect_sent(response), 11, "a read response needs the commit index first");
     expect_held(app(2, 12, 12));
-    cr_assert_eq(expect_sent(app_with_entry(2, 8, 12)), 12, "earlier entries must not supersede the update");
+    cr_assert_eq(expect_sent(app_with_entry(2, 8, 12)), 12,
+                 "earlier entries must not supersede the update");
     expect_held(app(2, 13, 13));
     later_term.term = 6;
     later_term.commit = 13;
@@ -150,7 +151,8 @@ Test(commit_coalescer, followers_are_independent)
 Test(commit_coalescer, proposing_follower_is_updated_immediately)
 {
     commit_coalescer_expedite(&coalescer, 2, 11);
-    cr_assert_eq(expect_sent(app(2, 10, 10)), 0, "this update may cover part of the follower's proposal");
+    cr_assert_eq(expect_sent(app(2, 10, 10)), 0,
+                 "this update may cover part of the follower's proposal");
     expect_held(app(3, 10, 10));
     cr_assert_eq(expect_sent(app(2, 11, 11)), 0);
     expect_held(app(2, 12, 12));
@@ -163,7 +165,8 @@ Test(commit_coalescer, expedited_update_replaces_the_held_update)
     expect_held(app(2, 10, 10));
     commit_coalescer_expedite(&coalescer, 2, 11);
     cr_assert_eq(expect_sent(app(2, 11, 11)), 0);
-    cr_assert_not(commit_coalescer_next(&coalescer, start, true, &out), "the newer update must supersede the held update");
+    cr_assert_not(commit_coalescer_next(&coalescer, start, true, &out),
+                  "the newer update must supersede the held update");
 }
 
 Test(commit_coalescer, zero_delay_disables_coalescing)

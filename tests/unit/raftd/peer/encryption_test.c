@@ -50,10 +50,12 @@ Test(peer_encryption, records_of_any_size_round_trip)
 
         memset(plain, (int)i, len);
         record_bytes = peer_encryption_encrypt(from, plain, len, record);
-        cr_assert_eq(record_bytes, len + PEER_ENCRYPTION_PREFIX_BYTES + PEER_ENCRYPTION_OVERHEAD_BYTES);
+        cr_assert_eq(record_bytes,
+                     len + PEER_ENCRYPTION_PREFIX_BYTES + PEER_ENCRYPTION_OVERHEAD_BYTES);
         cr_assert_eq(peer_encryption_record_bytes(record, &parsed_bytes), MS_OK);
         cr_assert_eq(parsed_bytes, record_bytes);
-        cr_assert_eq(peer_encryption_decrypt(to, record, record_bytes, decrypted, &decrypted_bytes), MS_OK);
+        cr_assert_eq(peer_encryption_decrypt(to, record, record_bytes, decrypted, &decrypted_bytes),
+                     MS_OK);
         cr_assert_eq(decrypted_bytes, len);
         cr_assert_eq(memcmp(decrypted, plain, len), 0);
     }
@@ -72,7 +74,8 @@ Test(peer_encryption, repeated_or_missing_record_fails_to_decrypt)
     begin(&pair);
     first_bytes = peer_encryption_encrypt(&pair.a, (const uint8_t *)"one", 3, first);
     second_bytes = peer_encryption_encrypt(&pair.a, (const uint8_t *)"two", 3, second);
-    cr_assert_eq(peer_encryption_decrypt(&pair.b, second, second_bytes, decrypted, &len), MS_EPROTO);
+    cr_assert_eq(peer_encryption_decrypt(&pair.b, second, second_bytes, decrypted, &len),
+                 MS_EPROTO);
 
     begin(&pair);
     first_bytes = peer_encryption_encrypt(&pair.a, (const uint8_t *)"one", 3, first);
@@ -98,7 +101,8 @@ Test(peer_encryption, modified_record_fails_to_decrypt)
         begin(&pair);
         record_bytes = peer_encryption_encrypt(&pair.a, (const uint8_t *)"0123456789", 10, record);
         record[at] ^= 0x40;
-        cr_assert_eq(peer_encryption_decrypt(&pair.b, record, record_bytes, decrypted, &len), MS_EPROTO);
+        cr_assert_eq(peer_encryption_decrypt(&pair.b, record, record_bytes, decrypted, &len),
+                     MS_EPROTO);
         cr_assert_eq(len, 7, "*len_bytes must be unchanged after an error");
     }
 }

@@ -24,7 +24,7 @@
 #define FIXTURE_IDS          (FIXTURE_NODES + 2)
 #define FIXTURE_MESSAGES_MAX 4096
 #define FIXTURE_HEARTBEAT_MS 20
-#define FIXTURE_TIMEOUT_MS  TEST_TIMEOUT_MS
+#define FIXTURE_TIMEOUT_MS   TEST_TIMEOUT_MS
 
 struct network;
 
@@ -82,7 +82,7 @@ static inline void fixture_fill_hello(void *ctx, struct peers_hello *out)
 
 /* Records a peer's hello and returns the admission decision configured for that peer. */
 static inline enum peers_rejection fixture_validate(void *ctx, const struct peers_hello *theirs,
-                                               char *text, size_t text_bytes)
+                                                    char *text, size_t text_bytes)
 {
     struct fixture_node *node = ctx;
 
@@ -102,7 +102,7 @@ static inline enum peers_rejection fixture_validate(void *ctx, const struct peer
 
 /* Records that a peer rejected this node. */
 static inline void fixture_rejected(void *ctx, const struct peers_hello *theirs,
-                                   enum peers_rejection reason, const char *text)
+                                    enum peers_rejection reason, const char *text)
 {
     struct fixture_node *node = ctx;
 
@@ -152,8 +152,8 @@ static inline void fixture_message(void *ctx, const struct raft_message *message
 }
 
 /* Records a received control message. */
-static inline void fixture_control(void *ctx, node_id from, enum peers_control kind, const uint8_t *data,
-                                size_t len_bytes)
+static inline void fixture_control(void *ctx, node_id from, enum peers_control kind,
+                                   const uint8_t *data, size_t len_bytes)
 {
     struct fixture_node *node = ctx;
 
@@ -185,15 +185,15 @@ static inline void network_run_ms(struct network *network, uint64_t ms)
 }
 
 /* Runs the event loop until the condition holds. Fails the test on timeout. */
-#define network_until(network, condition)                                                        \
-    do {                                                                                         \
-        (network)->timed_out = false;                                                      \
+#define network_until(network, condition)                                                   \
+    do {                                                                                    \
+        (network)->timed_out = false;                                                       \
         (void)uv_timer_start(&(network)->timer, fixture_on_timeout, FIXTURE_TIMEOUT_MS, 0); \
-        while (!(condition)) {                                                                   \
-            cr_assert_not((network)->timed_out, "timed out waiting for: %s", #condition);      \
-            (void)uv_run(&(network)->loop, UV_RUN_ONCE);                                         \
-        }                                                                                        \
-        (void)uv_timer_stop(&(network)->timer);                                               \
+        while (!(condition)) {                                                              \
+            cr_assert_not((network)->timed_out, "timed out waiting for: %s", #condition);   \
+            (void)uv_run(&(network)->loop, UV_RUN_ONCE);                                    \
+        }                                                                                   \
+        (void)uv_timer_stop(&(network)->timer);                                             \
     } while (0)
 
 /* ---- nodes ---- */
@@ -376,7 +376,7 @@ static inline void network_destroy(struct network *network)
 
 /* Sends a heartbeat that carries `number` in its commit field. */
 static inline int network_send_heartbeat(struct network *network, node_id from, node_id to,
-                                    uint64_t number)
+                                         uint64_t number)
 {
     struct raft_message message = {
         .type = RAFT_MSG_HEARTBEAT, .from = from, .to = to, .term = 1, .commit = number};

@@ -87,7 +87,8 @@ Test(peer_frame, frames_come_out_of_chunks_of_any_size)
             size_t max_bytes = test_random_below(&random, sizeof(chunk)) + 1;
 
             if (direct != NULL) { /* Write directly into the frame buffer. */
-                size_t got = peer_queue_take(&queue, direct, max_bytes < direct_bytes ? max_bytes : direct_bytes);
+                size_t got = peer_queue_take(&queue, direct,
+                                             max_bytes < direct_bytes ? max_bytes : direct_bytes);
 
                 cr_assert_eq(peer_frame_filled(&reader, got), MS_OK);
             } else {

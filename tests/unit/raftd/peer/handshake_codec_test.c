@@ -17,7 +17,8 @@ static bool keys_agree(struct peer_preamble a, struct peer_preamble b, const uin
     struct peer_encryption_keys keys_a;
     struct peer_encryption_keys keys_b;
 
-    cr_assert_eq(peer_handshake_codec_derive_keys(cluster_key, &a, seen_by_a, true, &keys_a), MS_OK);
+    cr_assert_eq(peer_handshake_codec_derive_keys(cluster_key, &a, seen_by_a, true, &keys_a),
+                 MS_OK);
     cr_assert_eq(peer_handshake_codec_derive_keys(key_b, &b, seen_by_b, false, &keys_b), MS_OK);
     cr_assert_neq(memcmp(keys_a.tx, keys_a.rx, sizeof(keys_a.tx)), 0);
     return memcmp(keys_a.tx, keys_b.rx, sizeof(keys_a.tx)) == 0 &&
@@ -37,8 +38,10 @@ Test(peer_handshake, both_sides_find_the_same_keys)
     peer_handshake_codec_make_preamble(true, &c);
     cr_assert_neq(memcmp(a.bytes, b.bytes, sizeof(a.bytes)), 0);
     cr_assert(keys_agree(a, b, b.bytes, a.bytes, cluster_key));
-    cr_assert_not(keys_agree(a, b, b.bytes, a.bytes, other_key), "different cluster keys must not agree");
-    cr_assert_not(keys_agree(a, b, c.bytes, a.bytes, cluster_key), "a man in the middle must break key agreement");
+    cr_assert_not(keys_agree(a, b, b.bytes, a.bytes, other_key),
+                  "different cluster keys must not agree");
+    cr_assert_not(keys_agree(a, b, c.bytes, a.bytes, cluster_key),
+                  "a man in the middle must break key agreement");
 }
 
 Test(peer_handshake, the_secret_is_wiped_after_use)
@@ -68,7 +71,9 @@ Test(peer_handshake, a_key_of_small_order_is_rejected)
         peer_handshake_codec_make_preamble(true, &theirs);
         memset(theirs.bytes + 8, 0, 32);
         theirs.bytes[8] = low;
-        cr_assert_eq(peer_handshake_codec_derive_keys(cluster_key, &mine, theirs.bytes, true, &keys), MS_EPROTO);
+        cr_assert_eq(
+            peer_handshake_codec_derive_keys(cluster_key, &mine, theirs.bytes, true, &keys),
+            MS_EPROTO);
     }
 }
 
@@ -130,24 +135,27 @@ Test(peer_handshake, invalid_hellos_are_rejected)
 
     peer_handshake_codec_put_hello(&hello, PEER_CHANNEL_MESSAGES, bytes);
     cr_assert_eq(peer_handshake_codec_get_hello(bytes, sizeof(bytes), &out, &channel), MS_EPROTO);
-    cr_assert_eq(peer_handshake_codec_get_hello(bytes, sizeof(bytes) - 2, &out, &channel), MS_EPROTO);
+    cr_assert_eq(peer_handshake_codec_get_hello(bytes, sizeof(bytes) - 2, &out, &channel),
+                 MS_EPROTO);
     for (size_t i = 0; i < sizeof(offsets) / sizeof(offsets[0]); i++) {
         peer_handshake_codec_put_hello(&hello, PEER_CHANNEL_MESSAGES, bytes);
         bytes[offsets[i]] = 9;
-        cr_assert_eq(peer_handshake_codec_get_hello(bytes, sizeof(bytes) - 1, &out, &channel), MS_EPROTO);
+        cr_assert_eq(peer_handshake_codec_get_hello(bytes, sizeof(bytes) - 1, &out, &channel),
+                     MS_EPROTO);
     }
     peer_handshake_codec_put_hello(&hello, PEER_CHANNEL_MESSAGES, bytes);
     memset(bytes + 16, 0, 8);
-    cr_assert_eq(peer_handshake_codec_get_hello(bytes, sizeof(bytes) - 1, &out, &channel), MS_EPROTO,
-                 "sender is RAFT_NONE");
+    cr_assert_eq(peer_handshake_codec_get_hello(bytes, sizeof(bytes) - 1, &out, &channel),
+                 MS_EPROTO, "sender is RAFT_NONE");
     memset(bytes + 16, 0xff, 8);
-    cr_assert_eq(peer_handshake_codec_get_hello(bytes, sizeof(bytes) - 1, &out, &channel), MS_EPROTO,
-                 "sender is RAFT_APPEND_THREAD");
+    cr_assert_eq(peer_handshake_codec_get_hello(bytes, sizeof(bytes) - 1, &out, &channel),
+                 MS_EPROTO, "sender is RAFT_APPEND_THREAD");
 }
 
 Test(peer_handshake, result_text_is_sanitized_and_bounded)
 {
-    struct peer_handshake_result result = {.reason = PEERS_REJECTED_DATA, .text = "lost\nits data\x7f"};
+    struct peer_handshake_result result = {.reason = PEERS_REJECTED_DATA,
+                                           .text = "lost\nits data\x7f"};
     struct peer_handshake_result out;
     uint8_t bytes[PEER_HANDSHAKE_RESULT_MAX + 1] = {0};
     size_t len_bytes = peer_handshake_codec_put_result(&result, bytes);

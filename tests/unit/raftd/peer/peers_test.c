@@ -124,8 +124,8 @@ Test(peers, control_messages_arrive)
     uint8_t control[PEERS_CONTROL_BYTES_MAX];
 
     memset(control, 'n', sizeof(control));
-    cr_assert_eq(peers_send_control(network_node(network, 2)->peers, 1, PEERS_CONTROL_MEMBER_REQUEST,
-                                 control, sizeof(control)),
+    cr_assert_eq(peers_send_control(network_node(network, 2)->peers, 1,
+                                    PEERS_CONTROL_MEMBER_REQUEST, control, sizeof(control)),
                  MS_OK);
     peers_flush(network_node(network, 2)->peers);
     network_until(network, one->control_count == 1);
@@ -134,9 +134,9 @@ Test(peers, control_messages_arrive)
     cr_assert_eq(one->control_bytes, sizeof(control));
     cr_assert_arr_eq(one->control, control, sizeof(control));
 
-    cr_assert_eq(
-        peers_send_control(network_node(network, 2)->peers, 1, PEERS_CONTROL_PROPOSALS_LOST, NULL, 0),
-        MS_OK);
+    cr_assert_eq(peers_send_control(network_node(network, 2)->peers, 1,
+                                    PEERS_CONTROL_PROPOSALS_LOST, NULL, 0),
+                 MS_OK);
     peers_flush(network_node(network, 2)->peers);
     network_until(network, one->control_count == 2);
     cr_assert_eq(one->control_bytes, 0);
@@ -218,7 +218,8 @@ Test(peers, full_queue_rejects_messages_without_blocking_other_peers)
     peers_flush(one->peers);
     network_until(network, network_node(network, 3)->message_count == 1);
     network_until(network, network_node(network, 2)->message_count == sent);
-    cr_assert_eq(network_send_heartbeat(network, 1, 2, 5), MS_OK, "the queue must accept messages again");
+    cr_assert_eq(network_send_heartbeat(network, 1, 2, 5), MS_OK,
+                 "the queue must accept messages again");
     network_destroy(network);
 }
 
@@ -473,8 +474,8 @@ Test(peers, copy_of_a_live_member_is_rejected)
     network_set_members(network, 3, 1);
     network_until(network, copy->rejections > 0);
     cr_assert_eq(copy->rejection, PEERS_REJECTED_DUPLICATE);
-    cr_assert_not_null(strstr(copy->rejection_text, "member 2 is here already, at 127.0.0.1:"), "%s",
-                       copy->rejection_text);
+    cr_assert_not_null(strstr(copy->rejection_text, "member 2 is here already, at 127.0.0.1:"),
+                       "%s", copy->rejection_text);
     cr_assert_eq(copy->connected[1], 0);
     cr_assert_eq(network_node(network, 1)->disconnected[2], 0);
     cr_assert_eq(network_node(network, 2)->disconnected[1], 0);
@@ -592,7 +593,8 @@ Test(peers, another_key_keeps_nodes_apart)
     network_set_members(network, 2, 2);
     network_until(network, has_rejected_connections(one) && has_rejected_connections(two));
     cr_assert_eq(one->connected[2] + two->connected[1], 0);
-    cr_assert_eq(one->validated[2] + two->validated[1], 0, "no hello may be processed before the key is verified");
+    cr_assert_eq(one->validated[2] + two->validated[1], 0,
+                 "no hello may be processed before the key is verified");
     network_destroy(network);
 }
 

@@ -142,7 +142,8 @@ Test(peers_untrusted, random_bytes_close_the_connection)
         network_until(network, raw_client_is_closed(fd));
         (void)close(fd);
     }
-    cr_assert_eq(stats_of(network, 1).protocol_errors + stats_of(network, 1).connections_rejected, 50);
+    cr_assert_eq(stats_of(network, 1).protocol_errors + stats_of(network, 1).connections_rejected,
+                 50);
     check_unharmed(network);
     network_destroy(network);
 }
@@ -319,7 +320,8 @@ Test(peers_untrusted, connection_flood_does_not_lock_out_members)
         fds[i] = raw_client_connect(network_node(network, 1)->port);
         (void)uv_run(&network->loop, UV_RUN_NOWAIT);
     }
-    cr_assert_geq(stats_of(network, 1).connections_rejected, CROWD / 2, "the number of unadmitted connections must be limited");
+    cr_assert_geq(stats_of(network, 1).connections_rejected, CROWD / 2,
+                  "the number of unadmitted connections must be limited");
     network_set_members(network, 1, 2);
     network_set_members(network, 2, 2);
     network_until(network, network_linked(network, 1, 2));
@@ -416,7 +418,8 @@ static void wiretap_on_bytes(uv_poll_t *handle, int status, int events)
     } else if (side == 0) {
         cr_assert_leq(tap->recorded_bytes + (size_t)got, (size_t)WIRE_BYTES_MAX);
         memcpy(tap->recorded + tap->recorded_bytes, bytes, (size_t)got);
-        if (tap->flip_at >= tap->recorded_bytes && tap->flip_at < tap->recorded_bytes + (size_t)got) {
+        if (tap->flip_at >= tap->recorded_bytes &&
+            tap->flip_at < tap->recorded_bytes + (size_t)got) {
             bytes[tap->flip_at - tap->recorded_bytes] ^= 1;
         }
         tap->recorded_bytes += (size_t)got;
@@ -538,7 +541,9 @@ Test(peers_untrusted, a_changed_byte_ends_the_connection)
             at = 0;
         } else {
             cr_assert_eq(two->message_count, 0, "byte %zu was changed", at);
-            cr_assert_eq(stats_of(network, 2).connections_rejected + stats_of(network, 2).protocol_errors, 1);
+            cr_assert_eq(stats_of(network, 2).connections_rejected +
+                             stats_of(network, 2).protocol_errors,
+                         1);
             flips++;
         }
         wiretap_destroy(&tap, network);

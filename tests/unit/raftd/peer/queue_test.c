@@ -124,7 +124,8 @@ static void free_memory(void *ctx, void *memory)
 Test(peer_queue, allocation_failure_leaves_the_queue_unchanged)
 {
     bool none_left = true;
-    const struct raft_alloc alloc = {.alloc = maybe_fail_alloc, .free = free_memory, .ctx = &none_left};
+    const struct raft_alloc alloc = {
+        .alloc = maybe_fail_alloc, .free = free_memory, .ctx = &none_left};
     struct raft_buffer owner = {.refs = 1};
     static const uint8_t bytes[100000];
     struct peer_queue queue;

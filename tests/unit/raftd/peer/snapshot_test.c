@@ -19,13 +19,13 @@ struct end {
     struct snapshot_exchange *exchange; /* NULL while raftd is down. */
     uint8_t *bytes;
     uint64_t size_bytes;
-    uint64_t have_bytes;   /* Receiver: bytes that storaged has written. */
+    uint64_t have_bytes; /* Receiver: bytes that storaged has written. */
     /* Receiver: offset of the first chunk, or UINT64_MAX if no chunk arrived. */
     uint64_t first_offset;
-    uint64_t transfer;     /* Receiver: the transfer id used with storaged. */
-    bool hold;             /* Receiver: if true, storaged does not report its progress. */
-    int store_status;      /* Receiver: the status that storaged returns. */
-    bool request_pending;            /* True if a request to storaged is pending. */
+    uint64_t transfer;    /* Receiver: the transfer id used with storaged. */
+    bool hold;            /* Receiver: if true, storaged does not report its progress. */
+    int store_status;     /* Receiver: the status that storaged returns. */
+    bool request_pending; /* True if a request to storaged is pending. */
     enum ms_ipc_type type;
     _Alignas(8) uint8_t body[MS_IPC_BODY_MAX];
     raft_index commit;
@@ -307,7 +307,8 @@ static void check_transfer(bool has_key, uint64_t size_bytes)
     network_until(network, work() && ends[1].delivered == 1);
     check_arrived();
     network_run_ms(network, 50);
-    cr_assert_eq(ends[1].lost + ends[2].lost, 0, "a completed transfer must not be reported as lost");
+    cr_assert_eq(ends[1].lost + ends[2].lost, 0,
+                 "a completed transfer must not be reported as lost");
     cr_assert(network_linked(network, 1, 2), "the message connections must be unaffected");
     finish(network);
 }

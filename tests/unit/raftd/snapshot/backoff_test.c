@@ -35,7 +35,8 @@ Test(snapshot_backoff, delayed_failure_is_returned_once_when_due)
     struct snapshot_backoff backoff = {0};
 
     (void)fail_at(&backoff, 2, 0);
-    cr_assert_eq(snapshot_backoff_due(&backoff, after(10000)), 0, "the first failure is not delayed");
+    cr_assert_eq(snapshot_backoff_due(&backoff, after(10000)), 0,
+                 "the first failure is not delayed");
     (void)fail_at(&backoff, 2, 0);
     (void)fail_at(&backoff, 3, 0);
     (void)fail_at(&backoff, 3, 100);
@@ -80,7 +81,8 @@ Test(snapshot_backoff, logging_is_rate_limited_per_member)
         logged += snapshot_backoff_failed(&backoff, 2, 0, after(ms)).log ? 1 : 0;
     }
     cr_assert_eq(logged, 6);
-    cr_assert(snapshot_backoff_failed(&backoff, 3, 0, after(60000)).log, "each member has its own rate limit");
+    cr_assert(snapshot_backoff_failed(&backoff, 3, 0, after(60000)).log,
+              "each member has its own rate limit");
 }
 
 /* Over time, a cluster can have more distinct members than there are slots. */

@@ -136,7 +136,8 @@ Test(snapshot_receive, transfer_resumes_at_end_of_partial_file)
     transfer = offer(2, 3, 60);
     sent = world_next_sent(&world, MS_IPC_SNAP_RECEIVE);
     cr_assert_eq(progress(sent.body.receive.transfer, FILE_BYTES, true), MS_OK);
-    cr_assert_eq(world.transfers[transfer].offset, FILE_BYTES, "storaged already has the whole file");
+    cr_assert_eq(world.transfers[transfer].offset, FILE_BYTES,
+                 "storaged already has the whole file");
     cr_assert_eq(end(transfer), MS_OK);
     cr_assert_eq(world.stepped, 2);
     world_fini(&world);
@@ -167,8 +168,9 @@ static peers_transfer begin(void)
 {
     peers_transfer transfer = offer(2, 3, 50);
 
-    cr_assert_eq(progress(world_next_sent(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer, 0, false),
-                 MS_OK);
+    cr_assert_eq(
+        progress(world_next_sent(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer, 0, false),
+        MS_OK);
     return transfer;
 }
 

@@ -23,8 +23,9 @@ static struct raft_snapshot *open_snapshot(struct world *world, raft_index index
 
     cr_assert_eq(snapshot_exchange_newest(world->exchange, 1, &snapshot), MS_EAGAIN);
     world_pump(world);
-    cr_assert_eq(opened(world, world_next_sent(world, MS_IPC_SNAP_OPEN).body.open.session, index, MS_OK),
-                 MS_OK);
+    cr_assert_eq(
+        opened(world, world_next_sent(world, MS_IPC_SNAP_OPEN).body.open.session, index, MS_OK),
+        MS_OK);
     cr_assert_eq(snapshot_exchange_newest(world->exchange, 1, &snapshot), MS_OK);
     cr_assert_eq(snapshot->index, index);
     return snapshot;
@@ -41,7 +42,7 @@ static peers_transfer send_to(struct world *world, node_id peer, struct raft_sna
 
 /* Delivers an ACCEPT or CONSUMED frame with the given offset from the peer. */
 static int peer_sends(struct world *world, peers_transfer transfer, enum peer_frame_type type,
-               uint64_t offset)
+                      uint64_t offset)
 {
     return world_from_peer(world, transfer,
                            &(struct peers_snapshot_frame){.type = type, .offset = offset});
@@ -269,7 +270,8 @@ Test(snapshot_send, invalid_frame_ends_transfer)
 
         cr_assert_eq(world_from_peer(&world, transfer, &bad[i]), MS_EPROTO, "%zu", i);
         cr_assert_eq(snapshot_exchange_sending(world.exchange), 0);
-        cr_assert_eq(peer_sends(&world, transfer, PEER_FRAME_CONSUMED, 0), MS_EPROTO, "the transfer has ended");
+        cr_assert_eq(peer_sends(&world, transfer, PEER_FRAME_CONSUMED, 0), MS_EPROTO,
+                     "the transfer has ended");
     }
     {
         peers_transfer transfer = send_to(&world, 2, snapshot);
@@ -540,8 +542,9 @@ Test(snapshot_send, transfer_continues_after_storaged_restart)
     accept_from(&world, transfer, 0);
     (void)world_next_sent(&world, MS_IPC_SNAP_READ);
     world_replace_storaged(&world);
-    cr_assert_eq(opened(&world, world_next_sent(&world, MS_IPC_SNAP_OPEN).body.open.session, 20, MS_OK),
-                 MS_OK);
+    cr_assert_eq(
+        opened(&world, world_next_sent(&world, MS_IPC_SNAP_OPEN).body.open.session, 20, MS_OK),
+        MS_OK);
     send_rest(&world, transfer);
     cr_assert(!world.transfers[transfer].aborted);
     raft_snapshot_release(snapshot);
@@ -558,8 +561,9 @@ Test(snapshot_send, transfer_of_a_snapshot_that_is_gone_fails)
     transfer = send_to(&world, 2, snapshot);
     accept_from(&world, transfer, 0);
     world_replace_storaged(&world);
-    cr_assert_eq(opened(&world, world_next_sent(&world, MS_IPC_SNAP_OPEN).body.open.session, 30, MS_OK),
-                 MS_OK);
+    cr_assert_eq(
+        opened(&world, world_next_sent(&world, MS_IPC_SNAP_OPEN).body.open.session, 30, MS_OK),
+        MS_OK);
     cr_assert(world.transfers[transfer].aborted);
     cr_assert_eq(world.reports[2][1], 1);
     raft_snapshot_release(snapshot);

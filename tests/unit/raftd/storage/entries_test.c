@@ -22,9 +22,9 @@ static size_t encode_sample(uint8_t *dst)
 
     for (size_t i = 0; i < SAMPLE_COUNT; i++) {
         const struct ms_ipc_entry header = {.term = sample[i].term,
-                                          .index = sample[i].index,
-                                          .type = (uint32_t)sample[i].type,
-                                          .len_bytes = (uint32_t)sample[i].len_bytes};
+                                            .index = sample[i].index,
+                                            .type = (uint32_t)sample[i].type,
+                                            .len_bytes = (uint32_t)sample[i].len_bytes};
 
         payload_bytes += ms_entry_put(dst + payload_bytes, &header, sample[i].data);
     }
@@ -74,7 +74,7 @@ Test(entries, truncated_payload_is_rejected)
 }
 
 static void assert_rejected(size_t offset, const void *bytes, size_t len_bytes, raft_index first,
-                           size_t count)
+                            size_t count)
 {
     uint8_t payload[512];
     size_t payload_bytes = encode_sample(payload);

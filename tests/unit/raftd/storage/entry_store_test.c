@@ -125,7 +125,8 @@ Test(entry_store, terms_of_evicted_entries_are_kept_until_log_compaction)
     cr_assert_eq(entry_store_first_index(&store), 1);
     cr_assert_eq(term_at(&store, 10), 1);
     cr_assert_eq(term_at(&store, 11), 4);
-    cr_assert_eq(entry_store_entries(&store, 5, 8, 100, &slice), MS_EAGAIN, "evicted entries must be fetched from the log");
+    cr_assert_eq(entry_store_entries(&store, 5, 8, 100, &slice), MS_EAGAIN,
+                 "evicted entries must be fetched from the log");
 
     entry_store_compacted(&store, 12);
     cr_assert_eq(entry_store_first_index(&store), 12);

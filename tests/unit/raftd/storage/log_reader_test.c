@@ -54,7 +54,7 @@ static bool requested(struct fixture *f, struct ms_log_read *out)
 
 /* Sends LOG_ENTRIES with entries of term 1, and returns the reader's result. */
 static int respond(struct fixture *f, const struct ms_log_entries *body,
-                  struct log_reader_result *out)
+                   struct log_reader_result *out)
 {
     struct raft_entry entries[32];
     struct ms_ipc_message message;
@@ -79,9 +79,9 @@ static void serve(struct fixture *f, uint32_t count)
 
     cr_assert(requested(f, &read));
     cr_assert_eq(respond(f,
-                        &(struct ms_log_entries){
-                            .request = read.request, .first_index = read.low, .count = count},
-                        &out),
+                         &(struct ms_log_entries){
+                             .request = read.request, .first_index = read.low, .count = count},
+                         &out),
                  MS_OK);
     cr_assert(out.available);
     cr_assert_eq(out.compacted_index, 0);
@@ -187,8 +187,8 @@ Test(log_reader, compacted_entries_are_reported_gone)
     cr_assert_eq(get(&f, 10, 12, &count), MS_EAGAIN);
     cr_assert(requested(&f, &read));
     cr_assert_eq(respond(&f,
-                        &(struct ms_log_entries){.request = read.request, .status = MS_ECOMPACTED},
-                        &out),
+                         &(struct ms_log_entries){.request = read.request, .status = MS_ECOMPACTED},
+                         &out),
                  MS_OK);
     cr_assert_not(out.available);
     cr_assert_eq(out.compacted_index, 10);
@@ -208,12 +208,14 @@ Test(log_reader, mismatched_response_is_protocol_error)
     cr_assert_eq(respond(&f, &(struct ms_log_entries){.request = read.request + 1}, &out),
                  MS_EPROTO);
     cr_assert_eq(
-        respond(&f, &(struct ms_log_entries){.request = read.request, .first_index = 11, .count = 1},
-               &out),
+        respond(&f,
+                &(struct ms_log_entries){.request = read.request, .first_index = 11, .count = 1},
+                &out),
         MS_EPROTO);
     cr_assert_eq(
-        respond(&f, &(struct ms_log_entries){.request = read.request, .first_index = 10, .count = 3},
-               &out),
+        respond(&f,
+                &(struct ms_log_entries){.request = read.request, .first_index = 10, .count = 3},
+                &out),
         MS_EPROTO);
     cr_assert_eq(
         respond(&f, &(struct ms_log_entries){.request = read.request, .status = MS_EIO}, &out),

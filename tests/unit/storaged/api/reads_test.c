@@ -114,8 +114,8 @@ static void put(struct world *world, const char *key, const char *value)
 }
 
 /* Sends a request from apid's end of the link and returns the status of api_reads_handle(). */
-static int send_request(struct world *world, enum ms_ipc_type type, const void *body, size_t body_bytes,
-               const char *payload, size_t payload_bytes)
+static int send_request(struct world *world, enum ms_ipc_type type, const void *body,
+                        size_t body_bytes, const char *payload, size_t payload_bytes)
 {
     struct ms_ipc_message message;
     void *fixed;
@@ -206,7 +206,8 @@ Test(api_reads, a_value_larger_than_the_ring_is_sent_in_parts)
     cr_assert_eq(keys.status, MS_ERANGE);
     cr_assert_eq(keys.count, 0);
     cr_assert_eq(keys.revision, 2);
-    cr_assert_eq(message.payload_bytes, strlen("/long"), "the page must name the key to fetch separately");
+    cr_assert_eq(message.payload_bytes, strlen("/long"),
+                 "the page must name the key to fetch separately");
     cr_assert_arr_eq(message.payload, "/long", strlen("/long"));
     ms_link_release(&world.remote);
     world_fini(&world);
@@ -223,17 +224,20 @@ Test(api_reads, deferred_requests_do_not_block_other_requests)
     cr_assert_eq(request_get(&world, 3, 1, "/k"), MS_OK);
     expect_value(&world, 3, MS_OK, "one");
     cr_assert_eq(world.deferred.count, 2);
-    cr_assert_eq(api_reads_run_deferred(&world.reads, &world.deferred, &world.local, 100, &world.work),
-                 MS_OK);
+    cr_assert_eq(
+        api_reads_run_deferred(&world.reads, &world.deferred, &world.local, 100, &world.work),
+        MS_OK);
     cr_assert_eq(world.deferred.count, 2);
     put(&world, "/k", "two");
-    cr_assert_eq(api_reads_run_deferred(&world.reads, &world.deferred, &world.local, 100, &world.work),
-                 MS_OK);
+    cr_assert_eq(
+        api_reads_run_deferred(&world.reads, &world.deferred, &world.local, 100, &world.work),
+        MS_OK);
     expect_value(&world, 2, MS_OK, "two");
     cr_assert_eq(world.deferred.count, 1);
     put(&world, "/k", "three");
-    cr_assert_eq(api_reads_run_deferred(&world.reads, &world.deferred, &world.local, 100, &world.work),
-                 MS_OK);
+    cr_assert_eq(
+        api_reads_run_deferred(&world.reads, &world.deferred, &world.local, 100, &world.work),
+        MS_OK);
     expect_value(&world, 1, MS_OK, "three");
     cr_assert_eq(world.deferred.count, 0);
     cr_assert_eq(world.deferred.bytes, 0);
@@ -292,7 +296,8 @@ Test(api_reads, a_full_ring_delays_responses)
         cr_assert_eq(message.payload_bytes, sizeof(value));
         ms_link_release(&world.remote);
     }
-    cr_assert_eq(ms_link_receive(&world.remote, &message), MS_EAGAIN, "no partial message may be sent");
+    cr_assert_eq(ms_link_receive(&world.remote, &message), MS_EAGAIN,
+                 "no partial message may be sent");
     world_fini(&world);
 }
 
@@ -335,9 +340,9 @@ static void list_all(struct world *world, const char *prefix, uint64_t revision,
         if (prefix_bytes > 0) {
             payload[from_bytes + prefix_bytes - 1]++;
         }
-        cr_assert_eq(
-            send_request(world, MS_IPC_STORE_LIST, &list, sizeof(list), payload, from_bytes + prefix_bytes),
-            MS_OK);
+        cr_assert_eq(send_request(world, MS_IPC_STORE_LIST, &list, sizeof(list), payload,
+                                  from_bytes + prefix_bytes),
+                     MS_OK);
         cr_assert_eq(ms_link_receive(&world->remote, &message), MS_OK);
         cr_assert_eq(message.type, MS_IPC_STORE_KEYS);
         memcpy(&keys, message.body, sizeof(keys));
@@ -479,7 +484,8 @@ Test(api_reads, a_compacted_revision_is_reported)
 }
 
 /* Sends the operation as STORE_READ and returns the status of api_reads_handle(). */
-static int request_op(struct world *world, uint64_t request, raft_index index, const struct ms_op *op)
+static int request_op(struct world *world, uint64_t request, raft_index index,
+                      const struct ms_op *op)
 {
     const struct ms_store_read read = {.request = request, .index = index};
     uint8_t encoded[256];
@@ -487,7 +493,7 @@ static int request_op(struct world *world, uint64_t request, raft_index index, c
     cr_assert_leq(ms_op_encoded_bytes(op), sizeof(encoded));
     ms_op_encode(op, encoded);
     return send_request(world, MS_IPC_STORE_READ, &read, sizeof(read), (const char *)encoded,
-               ms_op_encoded_bytes(op));
+                        ms_op_encoded_bytes(op));
 }
 
 /* Receives the pending result parts. Returns true once the body is complete. */
@@ -534,8 +540,9 @@ Test(api_reads, an_operation_runs_once_its_index_is_applied)
     cr_assert_eq(request_op(&world, 1, 2, &op), MS_OK);
     cr_assert_eq(world.deferred.count, 1);
     put(&world, "/b", "two");
-    cr_assert_eq(api_reads_run_deferred(&world.reads, &world.deferred, &world.local, 100, &world.work),
-                 MS_OK);
+    cr_assert_eq(
+        api_reads_run_deferred(&world.reads, &world.deferred, &world.local, 100, &world.work),
+        MS_OK);
     cr_assert(take_parts(&world, 1, &body));
     cr_assert_eq(ms_op_result_decode(body.data, body.used, &result), MS_OK);
     cr_assert_eq(result.keys, 2);
@@ -590,7 +597,8 @@ Test(api_reads, only_read_operations_are_accepted)
 
     world_init(&world);
     cr_assert_eq(request_op(&world, 1, 0, &put_op), MS_EPROTO);
-    cr_assert_eq(send_request(&world, MS_IPC_STORE_READ, &read, sizeof(read), "nonsense", 8), MS_EPROTO);
+    cr_assert_eq(send_request(&world, MS_IPC_STORE_READ, &read, sizeof(read), "nonsense", 8),
+                 MS_EPROTO);
     cr_assert_eq(send_request(&world, MS_IPC_STORE_READ, &read, sizeof(read), "", 0), MS_EPROTO);
     world_fini(&world);
 }
@@ -612,10 +620,12 @@ Test(api_reads, invalid_requests_are_rejected)
     memset(payload, 'k', sizeof(payload));
     world_init(&world);
     cr_assert_eq(send_request(&world, MS_IPC_STORE_GET, &get, sizeof(get), payload, 0), MS_EPROTO);
-    cr_assert_eq(send_request(&world, MS_IPC_STORE_GET, &get, sizeof(get), payload, MS_KEY_BYTES_MAX + 1),
-                 MS_EPROTO);
+    cr_assert_eq(
+        send_request(&world, MS_IPC_STORE_GET, &get, sizeof(get), payload, MS_KEY_BYTES_MAX + 1),
+        MS_EPROTO);
     for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
-        cr_assert_eq(send_request(&world, MS_IPC_STORE_LIST, &lists[i], sizeof(lists[i]), payload, payloads[i]),
+        cr_assert_eq(send_request(&world, MS_IPC_STORE_LIST, &lists[i], sizeof(lists[i]), payload,
+                                  payloads[i]),
                      MS_EPROTO, "%zu", i);
     }
     world_fini(&world);

@@ -406,7 +406,8 @@ Test(apply, batches_do_not_matter)
     for (size_t i = 0; i < TOTAL; i++) {
         static struct fixture_key key;
         struct ms_command command = {
-            .id = {.client_id = 1 + fixture_below(&random, 3), .seq = 1 + fixture_below(&random, 400)},
+            .id = {.client_id = 1 + fixture_below(&random, 3),
+                   .seq = 1 + fixture_below(&random, 400)},
             .ack_seq = fixture_below(&random, 100),
             .kind = fixture_below(&random, 3) == 0 ? MS_COMMAND_DELETE : MS_COMMAND_PUT,
             .condition = (enum ms_command_condition)fixture_below(&random, 4),

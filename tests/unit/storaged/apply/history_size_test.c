@@ -31,15 +31,18 @@ Test(history_size, buckets_are_merged_when_the_array_is_full)
     struct history_size history_size = {.count = 0};
 
     for (uint64_t revision = 1; revision <= changes; revision++) {
-        history_size_add(&history_size, revision, HISTORY_SIZE_BUCKET_BYTES / 2 + revision % 7 * 1000);
+        history_size_add(&history_size, revision,
+                         HISTORY_SIZE_BUCKET_BYTES / 2 + revision % 7 * 1000);
     }
     cr_assert_leq(history_size.count, HISTORY_SIZE_BUCKETS_MAX);
     for (size_t i = 0; i < history_size.count; i++) {
-        cr_assert(i == 0 || history_size.buckets[i].revision > history_size.buckets[i - 1].revision);
+        cr_assert(i == 0 ||
+                  history_size.buckets[i].revision > history_size.buckets[i - 1].revision);
         cr_assert_lt(history_size.buckets[i].bytes, history_size.bytes / 8);
     }
     cr_assert_eq(history_size.open.revision, changes);
-    history_size_drop(&history_size, history_size_compaction_target(&history_size, history_size.bytes / 2));
+    history_size_drop(&history_size,
+                      history_size_compaction_target(&history_size, history_size.bytes / 2));
     cr_assert_gt(history_size.count, 0);
     history_size_drop(&history_size, changes);
     cr_assert_eq(history_size.bytes, 0);

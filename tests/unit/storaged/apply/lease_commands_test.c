@@ -204,7 +204,8 @@ static void run_key_owned(struct machine *m)
     MUST(lease_table_list(apply_leases(m->apply), 0, ids, 2, &count));
     cr_assert_eq(count, 1);
     expect_code(m, MS_COMMAND_LEASE_EXPIRE,
-                (struct ms_lease_command){.lease = ids[0], .renewal_index = lease_of(m, ids[0])->renewal_index},
+                (struct ms_lease_command){.lease = ids[0],
+                                          .renewal_index = lease_of(m, ids[0])->renewal_index},
                 MS_RESULT_OK);
     EXPECT(m, "range 9 n=1 k=5@2/6/5", RANGE("\0", "\0"));
     cr_assert_eq(lease_table_count(apply_leases(m->apply)), 0);
@@ -227,15 +228,18 @@ static void run_expire(struct machine *m)
     EXPECT(m, "put 2", PUT_WITH("k", "", 0, 7));
     (void)expect_lease(m, MS_COMMAND_LEASE_RENEW, (struct ms_lease_command){.lease = 7}, 60);
     cr_assert_gt(lease_of(m, 7)->renewal_index, renewal_index);
-    expect_code(m, MS_COMMAND_LEASE_EXPIRE, (struct ms_lease_command){.lease = 7, .renewal_index = renewal_index},
+    expect_code(m, MS_COMMAND_LEASE_EXPIRE,
+                (struct ms_lease_command){.lease = 7, .renewal_index = renewal_index},
                 MS_RESULT_LEASE_RENEWED);
     EXPECT(m, "range 2 n=1 k=@2/2/1&7", RANGE("k", ""));
     renewal_index = lease_of(m, 7)->renewal_index;
-    expect_code(m, MS_COMMAND_LEASE_EXPIRE, (struct ms_lease_command){.lease = 7, .renewal_index = renewal_index},
+    expect_code(m, MS_COMMAND_LEASE_EXPIRE,
+                (struct ms_lease_command){.lease = 7, .renewal_index = renewal_index},
                 MS_RESULT_OK);
     EXPECT(m, "range 3 n=0", RANGE("k", ""));
     cr_assert_null(lease_of(m, 7));
-    expect_code(m, MS_COMMAND_LEASE_EXPIRE, (struct ms_lease_command){.lease = 7, .renewal_index = renewal_index},
+    expect_code(m, MS_COMMAND_LEASE_EXPIRE,
+                (struct ms_lease_command){.lease = 7, .renewal_index = renewal_index},
                 MS_RESULT_LEASE_NOT_FOUND);
 }
 
@@ -282,8 +286,10 @@ Test(apply_lease, checkpoints_survive_a_restart)
 /* A duplicate grant returns the same generated id and creates no second lease. */
 static void run_repeated(struct machine *m)
 {
-    const struct ms_command command = {
-        .id = {CLIENT_ID, 500}, .ack_seq = 1, .kind = MS_COMMAND_LEASE_GRANT, .lease = {.ttl_s = 5}};
+    const struct ms_command command = {.id = {CLIENT_ID, 500},
+                                       .ack_seq = 1,
+                                       .kind = MS_COMMAND_LEASE_GRANT,
+                                       .lease = {.ttl_s = 5}};
     struct ms_lease_result first;
     struct ms_lease_result again;
     struct apply_result result = fixture_apply(m->engine, m->apply, &command);
@@ -318,8 +324,8 @@ static void run_many_keys(struct machine *m)
         fixture_key_of(i * 37 % 1000, &key);
         op.range.key = key.data;
         op.range.key_bytes = key.bytes;
-        entries[i] =
-            fixture_op_entry(next_index(m) + i, (struct ms_op_id){CLIENT_ID, ++m->seq}, m->seq, &op);
+        entries[i] = fixture_op_entry(next_index(m) + i, (struct ms_op_id){CLIENT_ID, ++m->seq},
+                                      m->seq, &op);
     }
     MUST(apply_entries(m->apply, entries, 1000, results, &count, err));
     for (size_t i = 0; i < 1000; i++) {

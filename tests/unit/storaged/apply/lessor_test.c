@@ -41,7 +41,8 @@ static void expect_nothing(struct lessor *lessor, uint64_t now_ms)
                  (unsigned long long)now_ms);
 }
 
-static void expect_expired(struct lessor *lessor, uint64_t now_ms, uint64_t id, raft_index renewal_index)
+static void expect_expired(struct lessor *lessor, uint64_t now_ms, uint64_t id,
+                           raft_index renewal_index)
 {
     struct lessor_due due[MAX];
 

@@ -528,8 +528,8 @@ static int empty_full_store(size_t key_bytes)
             put.range.key = (const uint8_t *)key;
             put.range.key_bytes = (size_t)snprintf(key, sizeof(key), "%0*llu", (int)key_bytes,
                                                    (unsigned long long)++m.seq * 7919);
-            entries[i] =
-                fixture_op_entry(next_index(&m) + i, (struct ms_op_id){CLIENT_ID, m.seq}, m.seq, &put);
+            entries[i] = fixture_op_entry(next_index(&m) + i, (struct ms_op_id){CLIENT_ID, m.seq},
+                                          m.seq, &put);
         }
         MUST(apply_entries(m.apply, entries, 100, results, &count, err));
         for (size_t i = 0; i < 100; i++) {

@@ -64,11 +64,13 @@ Test(revision_bump, the_first_entry_after_a_restore_bumps_the_revision)
 
         machine_init(&m, engine_kinds[kind]);
         meta = begin_term(&m, 5);
-        cr_assert_eq(meta.revision, 100, "an entry from the backup's term must not bump the revision");
+        cr_assert_eq(meta.revision, 100,
+                     "an entry from the backup's term must not bump the revision");
         meta = begin_term(&m, term);
         cr_assert_eq(meta.revision, term * REVISION_BUMP_PER_TERM);
         cr_assert_eq(engine_get(m.engine, (const uint8_t *)"k", 1, meta.revision - 1, &kv, NULL),
-                     MS_ECOMPACTED, "revisions that the old cluster may have used must be compacted");
+                     MS_ECOMPACTED,
+                     "revisions that the old cluster may have used must be compacted");
         cr_assert_eq(engine_get(m.engine, (const uint8_t *)"k", 1, 101, &kv, NULL), MS_ECOMPACTED);
         /* The bump happens only once, even across a restart. */
         cr_assert_eq(begin_term(&m, term + 1).revision, meta.revision);

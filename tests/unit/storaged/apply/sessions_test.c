@@ -32,7 +32,7 @@ static struct record *fake_engine_find(struct fake *fake, const uint8_t *name, s
 }
 
 static int fake_engine_put(struct engine *base, const uint8_t *name, size_t name_bytes,
-                     const uint8_t *value, size_t value_bytes, struct ms_err *err)
+                           const uint8_t *value, size_t value_bytes, struct ms_err *err)
 {
     struct fake *fake = (struct fake *)base;
     struct record *record = fake_engine_find(fake, name, name_bytes);
@@ -55,7 +55,7 @@ static int fake_engine_put(struct engine *base, const uint8_t *name, size_t name
 }
 
 static int fake_engine_remove(struct engine *base, const uint8_t *name, size_t name_bytes,
-                        struct ms_err *err)
+                              struct ms_err *err)
 {
     struct fake *fake = (struct fake *)base;
     struct record *record = fake_engine_find(fake, name, name_bytes);
@@ -68,9 +68,10 @@ static int fake_engine_remove(struct engine *base, const uint8_t *name, size_t n
 }
 
 static int fake_engine_records(struct engine *base, const uint8_t *prefix, size_t prefix_bytes,
-                         int (*visit)(void *ctx, const uint8_t *name, size_t name_bytes,
-                                      const uint8_t *value, size_t value_bytes, struct ms_err *err),
-                         void *ctx, struct ms_err *err)
+                               int (*visit)(void *ctx, const uint8_t *name, size_t name_bytes,
+                                            const uint8_t *value, size_t value_bytes,
+                                            struct ms_err *err),
+                               void *ctx, struct ms_err *err)
 {
     struct fake *fake = (struct fake *)base;
     int rc = MS_OK;
@@ -126,7 +127,7 @@ static size_t body_of(uint64_t seq, uint8_t dst[512])
 
 /* Records a new operation with a generated outcome, or a duplicate with its stored outcome. */
 static void record_entry(struct sessions *sessions, struct fake *fake, struct sessions_entry entry,
-                      bool with_body)
+                         bool with_body)
 {
     uint8_t body[512];
     uint64_t seq = entry.id.seq;
@@ -146,9 +147,10 @@ static void record_entry(struct sessions *sessions, struct fake *fake, struct se
 static void record(struct sessions *sessions, uint64_t client_id, uint64_t seq, uint64_t ack_seq,
                    raft_index index)
 {
-    record_entry(sessions, NULL,
-              (struct sessions_entry){.id = {client_id, seq}, .ack_seq = ack_seq, .log_index = index},
-              false);
+    record_entry(
+        sessions, NULL,
+        (struct sessions_entry){.id = {client_id, seq}, .ack_seq = ack_seq, .log_index = index},
+        false);
 }
 
 static void expect(const struct sessions *sessions, uint64_t client_id, uint64_t seq,
@@ -428,7 +430,7 @@ Test(sessions, long_bodies_are_not_kept)
     char dir[256];
     struct sessions_entry entry = {.id = {1, 1}, .log_index = 1, .body = body};
     const struct engine_batch_size batch_size = {.operations = 1000,
-                                         .bytes = 2 * SESSIONS_BODIES_BYTES_MAX};
+                                                 .bytes = 2 * SESSIONS_BODIES_BYTES_MAX};
     const struct ms_store_meta meta = {.revision = 1, .applied = 1};
 
     fixture_make_dir(dir);

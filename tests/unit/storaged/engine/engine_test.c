@@ -101,7 +101,8 @@ static bool visit(void *ctx, const struct ms_kv *kv)
 
     cr_assert_not_null(expected, "the scan returned an extra key");
     cr_assert_eq(kv->key_bytes, expected->bytes);
-    cr_assert_eq(memcmp(kv->key, expected->data, expected->bytes), 0, "the scan returned the wrong key");
+    cr_assert_eq(memcmp(kv->key, expected->data, expected->bytes), 0,
+                 "the scan returned the wrong key");
     return true;
 }
 
@@ -387,7 +388,7 @@ static void run_history_begins_at_the_compacted_revision(const struct engine_kin
 }
 
 static int append_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
-                       size_t value_bytes, struct ms_err *err)
+                         size_t value_bytes, struct ms_err *err)
 {
     struct seen *seen = ctx;
 
@@ -402,8 +403,8 @@ static void expect_records(struct engine *engine, const char *prefix, const char
 {
     struct seen seen = {.bytes = 0};
 
-    MUST(engine_records_with_prefix(engine, (const uint8_t *)prefix, strlen(prefix), append_record, &seen,
-                              err));
+    MUST(engine_records_with_prefix(engine, (const uint8_t *)prefix, strlen(prefix), append_record,
+                                    &seen, err));
     cr_assert_str_eq(seen.text, text);
 }
 

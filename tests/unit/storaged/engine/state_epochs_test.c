@@ -25,7 +25,8 @@ static void test_dir_fini(struct test_dir *test_dir)
     fixture_remove_dir(test_dir->path);
 }
 
-static void make_file(const struct test_dir *test_dir, const char *dir, uint64_t epoch, const char *name)
+static void make_file(const struct test_dir *test_dir, const char *dir, uint64_t epoch,
+                      const char *name)
 {
     char path[400];
     int fd;
@@ -79,12 +80,14 @@ Test(state_epochs, a_scan_can_remove_all_but_one)
         make_file(&test_dir, "epoch", epochs[i], "data");
         make_file(&test_dir, "epoch", epochs[i], "other");
     }
-    cr_assert_eq(mkdirat(test_dir.fd, "epoch-07", 0700), 0, "cannot create a directory with a non-canonical name");
+    cr_assert_eq(mkdirat(test_dir.fd, "epoch-07", 0700), 0,
+                 "cannot create a directory with a non-canonical name");
     MUST(state_epochs_scan(test_dir.fd, true, epochs[1], &newest, err));
     cr_assert_not(exists(&test_dir, "epoch", epochs[0]));
     cr_assert(exists(&test_dir, "epoch", epochs[1]));
     cr_assert_not(exists(&test_dir, "epoch", epochs[2]));
-    cr_assert_eq(faccessat(test_dir.fd, "epoch-07", F_OK, 0), 0, "a directory with a non-canonical name must be left alone");
+    cr_assert_eq(faccessat(test_dir.fd, "epoch-07", F_OK, 0), 0,
+                 "a directory with a non-canonical name must be left alone");
     MUST(state_epochs_remove(test_dir.fd, epochs[1], err));
     MUST(state_epochs_remove(test_dir.fd, epochs[1], err)); /* removing a missing epoch succeeds */
     cr_assert_not(exists(&test_dir, "epoch", epochs[1]));

@@ -170,8 +170,10 @@ static void run_entries(struct fixture *f)
     put_term(f, 101, 200, 2);
     cr_assert_eq(read_entries(f, 95, 105, 1 << 20, &last).count, 10);
     cr_assert_eq(last.term, 2);
-    cr_assert_eq(read_entries(f, 95, 105, 0, &last).count, 1, "at least one entry must be returned");
-    cr_assert_eq(read_entries(f, 95, 105, 11, &last).count, 2, "all entries within the size limit must be returned");
+    cr_assert_eq(read_entries(f, 95, 105, 0, &last).count, 1,
+                 "at least one entry must be returned");
+    cr_assert_eq(read_entries(f, 95, 105, 11, &last).count, 2,
+                 "all entries within the size limit must be returned");
     cr_assert_eq(read_entries(f, 190, 202, 1 << 20, &last).status, MS_EUNAVAILABLE);
     cr_assert_eq(fixture_snapshot_and_compact(f->store, 150, 2, 99), MS_OK);
     cr_assert_eq(read_entries(f, 99, 110, 1 << 20, &last).status, MS_ECOMPACTED);
@@ -210,7 +212,8 @@ static void run_large_entry(struct fixture *f)
     cr_assert_eq(last.len_bytes, strlen(data));
     cr_assert_eq(memcmp(bytes, data, last.len_bytes), 0);
     ms_link_release(&f->raftd_end);
-    cr_assert_eq(read_entries(f, 1, 4, 1 << 20, &last).count, 2, "reads must still work after a large entry");
+    cr_assert_eq(read_entries(f, 1, 4, 1 << 20, &last).count, 2,
+                 "reads must still work after a large entry");
 }
 
 Test(log_reads, entry_larger_than_the_ring_is_sent_in_parts)

@@ -18,9 +18,9 @@
 
 #include "storaged/log/store.h"
 
-#define LOG_SCRIPT_ENTRIES_MAX 8192
-#define LOG_SCRIPT_CONF_BYTES  100
-#define LOG_SCRIPT_MESSAGE_BYTES   200
+#define LOG_SCRIPT_ENTRIES_MAX   8192
+#define LOG_SCRIPT_CONF_BYTES    100
+#define LOG_SCRIPT_MESSAGE_BYTES 200
 
 struct log_script {
     uint64_t step;
@@ -39,7 +39,7 @@ struct log_script {
     raft_index first;
     /* Number of entries to append. 0 means that a snapshot is installed at last_index. */
     unsigned count;
-    bool conf;      /* True if the last appended entry has a configuration. */
+    bool conf; /* True if the last appended entry has a configuration. */
 };
 
 /* Returns the byte at offset `at` of the test data. */
@@ -114,7 +114,8 @@ static inline void log_script_next(struct log_script *script)
     }
     if (script->step % 7 == 0) {
         script->next_snapshot_index = script->last_index - 1;
-        if (script->next_snapshot_index > 10 && script->next_snapshot_index - 10 >= script->first_index) {
+        if (script->next_snapshot_index > 10 &&
+            script->next_snapshot_index - 10 >= script->first_index) {
             script->compacted_first = script->next_snapshot_index - 10 + 1;
         }
     }
@@ -192,7 +193,7 @@ static inline int log_script_do(struct log_store *store, const struct log_script
 
 /* Records the snapshot and compacts the log, if the current step calls for that. */
 static inline int log_script_snapshot(struct log_store *store, const struct log_script *script,
-                                  struct ms_err *err)
+                                      struct ms_err *err)
 {
     raft_index at = script->next_snapshot_index;
     unsigned waits = 0;
@@ -285,7 +286,7 @@ static inline const char *log_script_check(struct log_store *store, struct log_s
     log_store_state(store, &state);
     log_script_seek(script, &state);
     *snapshot_recorded = state.snapshot_index == script->next_snapshot_index &&
-              state.first_index == script->compacted_first;
+                         state.first_index == script->compacted_first;
     if (script->step != state.hard_state.commit || state.last_index != script->last_index ||
         (!*snapshot_recorded && state.first_index != script->first_index) ||
         (state.snapshot_index != script->snapshot_index &&
@@ -293,7 +294,8 @@ static inline const char *log_script_check(struct log_store *store, struct log_s
         (state.last_index > 0 &&
          (state.hard_state.term != script->term || state.last_term != script->term))) {
         (void)snprintf(message, sizeof(message),
-                       "step %" PRIu64 ": unexpected log state: entries %" PRIu64 " to %" PRIu64 ", "
+                       "step %" PRIu64 ": unexpected log state: entries %" PRIu64 " to %" PRIu64
+                       ", "
                        "snapshot index %" PRIu64 ", term %" PRIu64,
                        state.hard_state.commit, state.first_index, state.last_index,
                        state.snapshot_index, state.hard_state.term);
@@ -310,7 +312,8 @@ static inline const char *log_script_check(struct log_store *store, struct log_s
         return message;
     }
     if (reader.mismatch_index != 0) {
-        (void)snprintf(message, sizeof(message), "entry %" PRIu64 " differs from the script", reader.mismatch_index);
+        (void)snprintf(message, sizeof(message), "entry %" PRIu64 " differs from the script",
+                       reader.mismatch_index);
         return message;
     }
     mismatch = log_script_check_conf(store, script, state.first_index);

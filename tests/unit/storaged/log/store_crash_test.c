@@ -12,7 +12,8 @@
 #define STEPS_MAX 1500
 
 /* Runs the script until the process is killed. Writes one byte to acks_fd for each durable step. */
-static void write_until_killed(const struct implementation *implementation, const char *path, int acks_fd)
+static void write_until_killed(const struct implementation *implementation, const char *path,
+                               int acks_fd)
 {
     static struct log_script script;
     struct log_state state;
@@ -119,8 +120,8 @@ static void run_killed(const struct implementation *implementation)
 
         cr_assert_geq(found, step + acknowledged, "%s: acknowledged steps were lost",
                       implementation->name);
-        cr_assert_leq(found, step + acknowledged + 1, "%s: the store contains steps that were never written",
-                      implementation->name);
+        cr_assert_leq(found, step + acknowledged + 1,
+                      "%s: the store contains steps that were never written", implementation->name);
         step = found;
     }
     cr_assert_gt(step, ROUNDS, "the writer completed too few steps");

@@ -85,7 +85,8 @@ static void run_empty(struct fixture *f)
         cr_assert_eq(log_store_term(f->store, 0, &term, NULL), MS_OK);
         cr_assert_eq(term, 0, "the term before the first entry is 0");
         cr_assert_eq(log_store_term(f->store, 1, &term, NULL), MS_EUNAVAILABLE);
-        cr_assert_eq(log_store_sync(f->store, NULL), MS_OK, "syncing with nothing staged must succeed");
+        cr_assert_eq(log_store_sync(f->store, NULL), MS_OK,
+                     "syncing with nothing staged must succeed");
         cr_assert_eq(log_store_conf(f->store, UINT64_MAX, conf, sizeof(conf), &conf_bytes,
                                     &conf_index, NULL),
                      MS_ENOENT);
@@ -106,7 +107,8 @@ static void run_append(struct fixture *f)
     cr_assert_eq(fixture_put(f->store, 1, 1, "a"), MS_OK);
     cr_assert_eq(fixture_put(f->store, 2, 2, ""), MS_OK);
     cr_assert_eq(log_store_append(f->store, NULL, 0, &hard_state, NULL), MS_OK);
-    cr_assert_eq(state_of(f->store).last_index, 0, "staged entries must not be visible before the sync");
+    cr_assert_eq(state_of(f->store).last_index, 0,
+                 "staged entries must not be visible before the sync");
     cr_assert_eq(fixture_sync(f->store, NULL), MS_OK);
     for (int i = 0; i < 2; i++) {
         state = state_of(f->store);
@@ -219,7 +221,8 @@ static void run_compact(struct fixture *f)
         cr_assert_eq(fixture_put(f->store, i, i, "e"), MS_OK);
     }
     cr_assert_eq(fixture_sync(f->store, NULL), MS_OK);
-    cr_assert_eq(log_store_compact(f->store, 3, NULL), MS_EINVAL, "compaction beyond the snapshot must fail");
+    cr_assert_eq(log_store_compact(f->store, 3, NULL), MS_EINVAL,
+                 "compaction beyond the snapshot must fail");
     cr_assert_eq(fixture_snapshot_and_compact(f->store, 6, 6, 4), MS_OK);
     for (int i = 0; i < 2; i++) {
         struct log_store_range range = {.low = 4, .high = 6, .max_bytes = 100};
@@ -235,9 +238,12 @@ static void run_compact(struct fixture *f)
         expect_entries(f->store, 5, 11, "e@5 e@6 e@7 e@8 e@9 e@10 ");
         fixture_reopen(f);
     }
-    cr_assert_eq(log_store_compact(f->store, 2, NULL), MS_OK, "compacting already compacted entries must succeed");
-    cr_assert_eq(fixture_put(f->store, 6, 9, "late"), MS_OK, "an entry covered by the snapshot must be skipped");
-    cr_assert_eq(log_store_set_snapshot(f->store, 5, 5, NULL), MS_EINVAL, "an older snapshot must be rejected");
+    cr_assert_eq(log_store_compact(f->store, 2, NULL), MS_OK,
+                 "compacting already compacted entries must succeed");
+    cr_assert_eq(fixture_put(f->store, 6, 9, "late"), MS_OK,
+                 "an entry covered by the snapshot must be skipped");
+    cr_assert_eq(log_store_set_snapshot(f->store, 5, 5, NULL), MS_EINVAL,
+                 "an older snapshot must be rejected");
     /* Compact the whole log. */
     cr_assert_eq(fixture_snapshot_and_compact(f->store, 10, 10, 10), MS_OK);
     fixture_reopen(f);
@@ -273,9 +279,11 @@ static void run_install(struct fixture *f)
 
     cr_assert_eq(fixture_put(f->store, 1, 1, "a"), MS_OK);
     cr_assert_eq(fixture_put(f->store, 2, 1, "b"), MS_OK);
-    cr_assert_eq(fixture_install(f->store, &install), MS_EBUSY, "install must fail while entries are staged");
+    cr_assert_eq(fixture_install(f->store, &install), MS_EBUSY,
+                 "install must fail while entries are staged");
     cr_assert_eq(fixture_sync(f->store, NULL), MS_OK);
-    cr_assert_eq(fixture_snapshot_and_compact(f->store, 100, 7, 0), MS_EINVAL, "the log has no such entry");
+    cr_assert_eq(fixture_snapshot_and_compact(f->store, 100, 7, 0), MS_EINVAL,
+                 "the log has no such entry");
     cr_assert_eq(fixture_install(f->store, &install), MS_OK);
     for (int i = 0; i < 2; i++) {
         struct log_state state = state_of(f->store);
@@ -333,10 +341,12 @@ static void run_install_again(struct fixture *f)
         fixture_reopen(f);
     }
     install = snapshot_of(5, 1);
-    cr_assert_eq(fixture_install(f->store, &install), MS_EINVAL, "an older snapshot must be rejected");
+    cr_assert_eq(fixture_install(f->store, &install), MS_EINVAL,
+                 "an older snapshot must be rejected");
     install = snapshot_of(20, 3);
     install.hard_state.commit = 21;
-    cr_assert_eq(fixture_install(f->store, &install), MS_EINVAL, "a commit index beyond the log must be rejected");
+    cr_assert_eq(fixture_install(f->store, &install), MS_EINVAL,
+                 "a commit index beyond the log must be rejected");
     expect_entries(f->store, 11, 13, "k@2 l@2 ");
 }
 
@@ -562,7 +572,8 @@ static void run_model(struct fixture *f)
             raft_index at = state->snapshot_index + 1 +
                             fixture_random((unsigned)(state->last_index - state->snapshot_index));
 
-            cr_assert_eq(fixture_snapshot_and_compact(f->store, at, model.entries[at].term, at > 20 ? at - 20 : 0),
+            cr_assert_eq(fixture_snapshot_and_compact(f->store, at, model.entries[at].term,
+                                                      at > 20 ? at - 20 : 0),
                          MS_OK);
             state->snapshot_index = at;
             if (at > 20 && at - 20 >= state->first_index) {

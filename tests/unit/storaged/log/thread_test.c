@@ -454,7 +454,8 @@ Test(log_thread, dropping_a_link_is_reported_once_it_is_drained)
     } while (events.dropped == 0);
     cr_assert_eq(events.dropped, number);
     log_store_state(f.store, &now);
-    cr_assert_eq(now.last_index, 5, "raftd's published entries must be durable when the drop is reported");
+    cr_assert_eq(now.last_index, 5,
+                 "raftd's published entries must be durable when the drop is reported");
     /* The drop is also reported if there is no link. */
     number = log_thread_drop_link(f.thread);
     do {

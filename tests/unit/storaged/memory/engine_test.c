@@ -188,8 +188,7 @@ Test(memory, dead_readers_are_cleared)
     }
     MUST(engine_tick(store.engine, err));
     engine_stats(store.engine, &after);
-    cr_assert_leq(after.used_bytes, before.used_bytes + 16 * 4096,
-                  "freed pages were not reused");
+    cr_assert_leq(after.used_bytes, before.used_bytes + 16 * 4096, "freed pages were not reused");
     (void)close(pipe_fds[0]);
     (void)close(pipe_fds[1]);
     store_fini(&store);

@@ -81,7 +81,8 @@ Test(memory_checkpoint, round_trips_exactly)
     fd = open(path, O_RDONLY | O_CLOEXEC);
     cr_assert_eq(read(fd, found, CONTENT_BYTES + 1), (ssize_t)CONTENT_BYTES);
     cr_assert_eq(memcmp(found, fixture.content, CONTENT_BYTES), 0);
-    cr_assert_eq(read_checkpoint(&fixture, DATA_ID + 1), MS_ECORRUPT, "a checkpoint of another data directory must be rejected");
+    cr_assert_eq(read_checkpoint(&fixture, DATA_ID + 1), MS_ECORRUPT,
+                 "a checkpoint of another data directory must be rejected");
     (void)close(fd);
     free(found);
     fixture_fini(&fixture);
@@ -102,7 +103,8 @@ Test(memory_checkpoint, a_corrupt_or_truncated_checkpoint_is_rejected)
         cr_assert_eq(pread(fd, &byte, 1, offsets[i]), 1);
         byte ^= 1;
         cr_assert_eq(pwrite(fd, &byte, 1, offsets[i]), 1);
-        cr_assert_eq(read_checkpoint(&fixture, DATA_ID), MS_ECORRUPT, "byte %jd", (intmax_t)offsets[i]);
+        cr_assert_eq(read_checkpoint(&fixture, DATA_ID), MS_ECORRUPT, "byte %jd",
+                     (intmax_t)offsets[i]);
         byte ^= 1;
         cr_assert_eq(pwrite(fd, &byte, 1, offsets[i]), 1);
     }

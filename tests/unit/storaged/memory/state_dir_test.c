@@ -74,7 +74,8 @@ static void expect_not_reusable(struct fixture *fixture, const char *expected_te
     struct state_dir *dir = open_fixture(fixture);
 
     cr_assert_not_null(memory_state_dir_invalid_reason(dir));
-    cr_assert_not_null(strstr(memory_state_dir_invalid_reason(dir), expected_text), "%s", memory_state_dir_invalid_reason(dir));
+    cr_assert_not_null(strstr(memory_state_dir_invalid_reason(dir), expected_text), "%s",
+                       memory_state_dir_invalid_reason(dir));
     state_dir_close(dir, false);
 }
 
@@ -192,7 +193,8 @@ Test(memory_state_dir, directories_of_deleted_nodes_are_removed)
     fixture.options.node_dir = fixture.node;
     cr_assert_eq(entries_of(fixture.memory), 2);
     dir = open_fixture(&fixture);
-    cr_assert_eq(entries_of(fixture.memory), 2, "only this node's and the running node's directories must remain");
+    cr_assert_eq(entries_of(fixture.memory), 2,
+                 "only this node's and the running node's directories must remain");
     state_dir_close(running, false);
     state_dir_close(dir, false);
     fixture_fini(&fixture);
@@ -243,7 +245,8 @@ Test(memory_state_dir, falls_back_to_the_data_directory)
     cr_assert_eq(strncmp(state_dir_path(dir), fixture.node, strlen(fixture.node)), 0);
     state_dir_close(dir, false);
     dir = open_fixture(&fixture);
-    cr_assert_null(memory_state_dir_invalid_reason(dir), "%s", memory_state_dir_invalid_reason(dir));
+    cr_assert_null(memory_state_dir_invalid_reason(dir), "%s",
+                   memory_state_dir_invalid_reason(dir));
     state_dir_close(dir, false);
     fixture_fini(&fixture);
 }

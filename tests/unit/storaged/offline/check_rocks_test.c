@@ -179,8 +179,9 @@ Test(rocks_check, incomplete_states_are_reported_as_harmless)
     cr_assert(site_check(&site, true), "%s", site_findings_text(&site));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "left-over", "never completed"), "%s",
                        site_findings_text(&site));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "left-over", "the next start removes it"),
-                       "%s", site_findings_text(&site));
+    cr_assert_not_null(
+        site_find(&site, MS_OFFLINE_NOTICE, "left-over", "the next start removes it"), "%s",
+        site_findings_text(&site));
 }
 
 Test(rocks_check, unreadable_log_is_reported_as_corrupt)

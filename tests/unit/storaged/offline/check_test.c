@@ -238,7 +238,8 @@ Test(check, leftover_files_are_reported_as_harmless)
         (void)fclose(file);
     }
     cr_assert(site_check(&site, true), "%s", site_findings_text(&site));
-    cr_assert_eq(site.finding_count, 3 + sizeof(names) / sizeof(names[0]), "%s", site_findings_text(&site));
+    cr_assert_eq(site.finding_count, 3 + sizeof(names) / sizeof(names[0]), "%s",
+                 site_findings_text(&site));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "left-over", "not finished"));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "left-over", "from another member"));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "left-over", "of a start"));

@@ -100,7 +100,8 @@ Test(extract, restore_applies_the_extracted_log_suffix)
     MUST(snapshot_files_get(files, 0, &file));
     MUST(snapshot_files_info(files, &file, &info, err));
     cr_assert_gt(info.meta.revision, site.meta.revision + 1000000);
-    cr_assert_eq(info.meta.keys, site.meta.keys + ENTRIES - 1, "every entry except the second must add a key");
+    cr_assert_eq(info.meta.keys, site.meta.keys + ENTRIES - 1,
+                 "every entry except the second must add a key");
     snapshot_files_close(files);
     site_fini(&site);
 }

@@ -53,7 +53,8 @@ static void expect_state(struct site *site, const struct engine_kind *kind, uint
     uint64_t hash = 0;
 
     engine_meta(engine, &meta);
-    cr_assert_eq(memcmp(&meta, &site->meta, sizeof(meta)), 0, "the store metadata must be unchanged");
+    cr_assert_eq(memcmp(&meta, &site->meta, sizeof(meta)), 0,
+                 "the store metadata must be unchanged");
     MUST(engine_hash(engine, 0, &hash, err));
     cr_assert_eq(hash, site->hash);
     MUST(engine_hash(engine, meta.revision / 2, &hash, err));
@@ -63,7 +64,8 @@ static void expect_state(struct site *site, const struct engine_kind *kind, uint
     cr_assert_eq(conf.cluster_id, cluster_id);
     cr_assert_eq(conf.member_count, 2);
     cr_assert_eq(conf.members[1].id, 2);
-    cr_assert_eq(conf.members[1].data_id, 0, "the data ID must stay unset until the member's first handshake");
+    cr_assert_eq(conf.members[1].data_id, 0,
+                 "the data ID must stay unset until the member's first handshake");
     cr_assert_str_eq(conf.members[1].peer_url, "http://h:2");
     close_copy(site, engine);
 }
@@ -191,7 +193,8 @@ Test(restore, log_begins_after_the_snapshot)
     cr_assert_eq(state.last_index, site.meta.applied);
     cr_assert_eq(state.snapshot_index, site.meta.applied);
     cr_assert_eq(state.snapshot_term, site.meta.applied_term);
-    cr_assert_gt(state.hard_state.term, site.meta.applied_term, "the term must be derived from the time of the restore");
+    cr_assert_gt(state.hard_state.term, site.meta.applied_term,
+                 "the term must be derived from the time of the restore");
     cr_assert_eq(state.hard_state.vote, 0);
     cr_assert_eq(state.hard_state.commit, site.meta.applied);
     MUST(

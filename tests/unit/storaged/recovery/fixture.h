@@ -154,7 +154,7 @@ static inline void site_fini(struct site *site)
 
 /* Opens the memory engine's state directory. */
 static inline int open_memory_state_dir(const struct site *site, enum ms_worker_end previous_end,
-                                   struct state_dir **out, struct ms_err *err)
+                                        struct state_dir **out, struct ms_err *err)
 {
     const struct memory_state_dir_options options = {
         .memory_dir = site->memory,

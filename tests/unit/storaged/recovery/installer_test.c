@@ -131,7 +131,8 @@ Test(installer, builds_a_new_state_and_removes_an_old_state)
     installer_destroy_old(world.installer, outcome.engine, outcome.apply, outcome.location.epoch);
     wait = (struct pollfd){.fd = installer_fd(world.installer), .events = POLLIN};
     cr_assert(poll(&wait, 1, TEST_TIMEOUT_MS) == 1);
-    cr_assert_eq(installer_collect(world.installer, &outcome), MS_EAGAIN, "destroying a state must not produce an outcome");
+    cr_assert_eq(installer_collect(world.installer, &outcome), MS_EAGAIN,
+                 "destroying a state must not produce an outcome");
     cr_assert(!installer_is_busy(world.installer));
     cr_assert_neq(access(outcome.location.path, F_OK), 0);
     world_fini(&world);

@@ -51,7 +51,8 @@ static int open_large_buffers(const char *dir, struct engine **out, struct ms_er
     return rocks_engine_open(&options, out, err);
 }
 
-static const struct engine_kind large_buffer_kind = {"rocksdb", create_large_buffers, open_large_buffers};
+static const struct engine_kind large_buffer_kind = {"rocksdb", create_large_buffers,
+                                                     open_large_buffers};
 
 static void side_open(struct pair *pair, struct side *side, const struct engine_kind *kind,
                       bool fresh)
@@ -103,8 +104,7 @@ static void encode(struct reference_command *wanted, struct sent *sent)
 static bool next_entry(struct pair *pair, raft_index index, struct apply_entry *entry,
                        struct expected *expected)
 {
-    size_t client =
-        pair->repeat_next ? pair->last_client : below(&pair->random, REFERENCE_CLIENTS);
+    size_t client = pair->repeat_next ? pair->last_client : below(&pair->random, REFERENCE_CLIENTS);
     uint64_t seq = pair->next_seq[client];
     struct reference_command wanted;
     struct reference_result result;
@@ -198,7 +198,8 @@ static void apply_on_both(struct pair *pair)
 
     engine_meta(pair->sides[0].engine, &meta);
     for (size_t i = 0; i < count; i++) {
-        expected_count += next_entry(pair, meta.applied + 1 + i, &entries[i], &expected[expected_count]);
+        expected_count +=
+            next_entry(pair, meta.applied + 1 + i, &entries[i], &expected[expected_count]);
     }
     for (size_t i = 0; i < SIDES; i++) {
         apply_on_side(&pair->sides[i], entries, count, expected, expected_count);

@@ -41,7 +41,7 @@ struct pair {
     uint64_t operations;
     uint64_t batches;
     uint64_t codes[MS_RESULT_CODE_MAX + 1]; /* How often each result code occurred. */
-    uint64_t large_duplicates;                    /* Number of duplicates whose result was too large to be cached. */
+    uint64_t large_duplicates; /* Number of duplicates whose result was too large to be cached. */
 };
 
 /* ---- comparing ---- */
@@ -203,8 +203,7 @@ static inline int compare_changes(const void *a, const void *b)
  * Computes the event checksum from the reference model. The changes must be sorted first, because
  * the model stores them per key.
  */
-static inline void sum_reference_events(struct pair *pair,
-                                        const struct ms_events_request *request,
+static inline void sum_reference_events(struct pair *pair, const struct ms_events_request *request,
                                         struct event_sum *sum)
 {
     static uint8_t prev_value[16384];

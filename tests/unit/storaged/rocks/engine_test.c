@@ -140,7 +140,8 @@ Test(rocks_engine, sigkill_leaves_a_whole_commit_with_all_durable_data)
     struct ms_store_meta now;
     char dir[300];
 
-    store_init(&reference, &memory_kind, "killed_writer_leaves_a_whole_commit_and_what_was_durable");
+    store_init(&reference, &memory_kind,
+               "killed_writer_leaves_a_whole_commit_and_what_was_durable");
     (void)snprintf(dir, sizeof(dir), "%s/rocks", reference.dir);
     for (size_t round = 0; round < 12; round++) {
         raft_index durable = kill_writer(dir, &reference.random);

@@ -101,7 +101,8 @@ Test(rocks_key_cache, stays_within_its_size_limit)
 
         fixture_key_of(number, &key);
         if (rocks_key_cache_find(&cache, key.data, key.bytes, &found)) {
-            cr_assert_eq(found.kv.mod_revision, revisions[number], "the cache returned a stale version");
+            cr_assert_eq(found.kv.mod_revision, revisions[number],
+                         "the cache returned a stale version");
             cached++;
         }
     }

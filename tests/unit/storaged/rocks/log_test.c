@@ -229,7 +229,8 @@ Test(rocks_log, batches_are_bounded)
 
     fixture_make_dir(path);
     cr_assert_eq(open_log(path, 0, &store, NULL), MS_OK);
-    cr_assert_eq(log_store_append(store, &entry, 1, NULL, NULL), MS_OK, "an oversized entry must fit into an empty batch");
+    cr_assert_eq(log_store_append(store, &entry, 1, NULL, NULL), MS_OK,
+                 "an oversized entry must fit into an empty batch");
     entry.index = 2;
     cr_assert_eq(log_store_append(store, &entry, 1, NULL, NULL), MS_EAGAIN);
     cr_assert_eq(log_store_sync(store, NULL), MS_OK);

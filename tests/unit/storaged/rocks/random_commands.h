@@ -255,11 +255,13 @@ static inline void random_lease(struct random_commands *random, struct ms_comman
         size_t count = 1 + below(random, 8);
 
         for (size_t i = 0; i < count; i++) {
-            const struct ms_lease_checkpoint checkpoint = {.lease = 1 + below(random, REFERENCE_LEASES),
-                                                     .renewal_index = renewal_index,
-                                                     .remaining_s = below(random, 120)};
+            const struct ms_lease_checkpoint checkpoint = {.lease =
+                                                               1 + below(random, REFERENCE_LEASES),
+                                                           .renewal_index = renewal_index,
+                                                           .remaining_s = below(random, 120)};
 
-            ms_command_encode_checkpoint(&checkpoint, random->checkpoints + i * MS_COMMAND_CHECKPOINT_BYTES);
+            ms_command_encode_checkpoint(&checkpoint,
+                                         random->checkpoints + i * MS_COMMAND_CHECKPOINT_BYTES);
         }
         command->body = random->checkpoints;
         command->body_bytes = count * MS_COMMAND_CHECKPOINT_BYTES;

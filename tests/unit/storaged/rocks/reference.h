@@ -139,7 +139,8 @@ static inline enum ms_result_code reference_lease_command(struct reference *refe
 
             ms_command_checkpoint(command, i, &checkpoint);
             lease = reference_lease(reference, checkpoint.lease);
-            if (lease != NULL && lease->renewal_index == checkpoint.renewal_index && checkpoint.remaining_s <= lease->ttl_s) {
+            if (lease != NULL && lease->renewal_index == checkpoint.renewal_index &&
+                checkpoint.remaining_s <= lease->ttl_s) {
                 lease->remaining_s = checkpoint.remaining_s;
             }
         }
@@ -154,7 +155,8 @@ static inline enum ms_result_code reference_lease_command(struct reference *refe
         reference_lease_body(reference, lease);
         return MS_RESULT_OK;
     }
-    if (command->kind == MS_COMMAND_LEASE_EXPIRE && lease->renewal_index != command->lease.renewal_index) {
+    if (command->kind == MS_COMMAND_LEASE_EXPIRE &&
+        lease->renewal_index != command->lease.renewal_index) {
         return MS_RESULT_LEASE_RENEWED;
     }
     return reference_revoke(reference, lease);
@@ -215,8 +217,8 @@ static inline bool reference_has_put(const struct ms_op *op)
 
 /* Returns the error with which the active alarms reject a command, or MS_RESULT_OK. */
 static inline enum ms_result_code reference_check_alarms(const struct reference *reference,
-                                                    const struct ms_command *command,
-                                                    const struct ms_op *op)
+                                                         const struct ms_command *command,
+                                                         const struct ms_op *op)
 {
     bool puts = command->kind == MS_COMMAND_PUT || command->kind == MS_COMMAND_LEASE_GRANT ||
                 (op != NULL && ms_op_check(op) == MS_RESULT_OK && reference_has_put(op));
@@ -250,9 +252,9 @@ struct reference_command {
 
 /* Executes a command without deduplication. */
 static inline enum ms_result_code reference_execute(struct reference *reference,
-                                                      const struct reference_command *wanted,
-                                                      raft_index index,
-                                                      uint64_t (*seed_of)(const struct ms_op *op))
+                                                    const struct reference_command *wanted,
+                                                    raft_index index,
+                                                    uint64_t (*seed_of)(const struct ms_op *op))
 {
     const struct ms_command *command = &wanted->command;
     enum ms_result_code alarmed = reference_check_alarms(reference, command, wanted->op);
@@ -306,7 +308,8 @@ static inline void reference_apply(struct reference *reference,
     struct reference_saved_result *saved = &client->results[command->id.seq % REFERENCE_KEPT];
     uint64_t watermark = command->ack_seq < command->id.seq ? command->ack_seq : command->id.seq;
 
-    *out = (struct reference_result){.has_result = command->id.client_id != 0, .code = MS_RESULT_OK};
+    *out =
+        (struct reference_result){.has_result = command->id.client_id != 0, .code = MS_RESULT_OK};
     reference->body.used = 0;
     reference->body.limit = MS_RESULT_BODY_MAX;
     reference->oldest_revision = reference->revision;

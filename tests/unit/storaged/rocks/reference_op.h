@@ -269,13 +269,14 @@ static inline bool reference_holds_for(struct reference *reference,
         if (version != NULL) {
             struct ms_kv kv = reference_kv(reference, key, version);
 
-            return reference_relation_holds(compare, ms_key_compare(kv.value, kv.value_bytes,
-                                                            compare->value, compare->value_bytes));
+            return reference_relation_holds(
+                compare,
+                ms_key_compare(kv.value, kv.value_bytes, compare->value, compare->value_bytes));
         }
         return false;
     }
     return reference_relation_holds(compare, ((int64_t)number > (int64_t)compare->number) -
-                                         ((int64_t)number < (int64_t)compare->number));
+                                                 ((int64_t)number < (int64_t)compare->number));
 }
 
 /* Evaluates a compare for all keys in its range. */

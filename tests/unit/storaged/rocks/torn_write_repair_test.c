@@ -103,8 +103,8 @@ Test(rocks_tail, a_hole_is_a_torn_write_only_in_the_last_write)
 
         kept = log.data[hole];
         log.data[hole] ^= 0x55;
-        cr_assert_eq(rocks_torn_write_find(log.data, log.bytes, ROCKS_TORN_WRITE_SINGLE, &at), is_last,
-                     "a hole at %zu", hole);
+        cr_assert_eq(rocks_torn_write_find(log.data, log.bytes, ROCKS_TORN_WRITE_SINGLE, &at),
+                     is_last, "a hole at %zu", hole);
         cr_assert(!is_last || (at <= hole && at >= log.ends[ENTRIES - 2]));
         log.data[hole] = kept;
     }
@@ -127,7 +127,7 @@ Test(rocks_tail, multiple_rule_truncates_everything_after_a_hole)
         log.data[hole] ^= 0x55;
         is_torn = rocks_torn_write_find(log.data, log.bytes, ROCKS_TORN_WRITE_MULTIPLE, &at);
         cr_assert(is_torn ? at <= hole && log.bytes - at <= ROCKS_TORN_WRITE_BYTES_MAX
-                         : log.bytes - hole > ROCKS_TORN_WRITE_BYTES_MAX - ENTRY_BYTES,
+                          : log.bytes - hole > ROCKS_TORN_WRITE_BYTES_MAX - ENTRY_BYTES,
                   "a hole at %zu", hole);
         log.data[hole] = kept;
     }

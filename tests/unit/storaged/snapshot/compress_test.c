@@ -42,7 +42,8 @@ static size_t compress_payload(size_t payload_bytes)
 {
     size_t length = 0;
 
-    cr_assert_eq(snapshot_compress(compressor, payload, payload_bytes, compressed, &length, NULL), MS_OK);
+    cr_assert_eq(snapshot_compress(compressor, payload, payload_bytes, compressed, &length, NULL),
+                 MS_OK);
     cr_assert_leq(length, sizeof(compressed));
     return length;
 }
@@ -60,7 +61,8 @@ Test(snapshot_compress, payloads_of_any_length_round_trip)
             fill(letters);
             length = compress_payload(lengths[i]);
             memset(decompressed, 0xee, sizeof(decompressed));
-            cr_assert_eq(snapshot_decompress(decompressor, compressed, length, decompressed, &got), MS_OK);
+            cr_assert_eq(snapshot_decompress(decompressor, compressed, length, decompressed, &got),
+                         MS_OK);
             cr_assert_eq(got, lengths[i]);
             cr_assert_eq(memcmp(decompressed, payload, got), 0);
         }
@@ -84,11 +86,13 @@ Test(snapshot_compress, invalid_input_fails_without_setting_the_length)
 
     cr_assert_eq(snapshot_decompress(decompressor, compressed, 0, decompressed, &got), MS_ECORRUPT);
     memset(compressed, 'x', 1000);
-    cr_assert_eq(snapshot_decompress(decompressor, compressed, 1000, decompressed, &got), MS_ECORRUPT);
+    cr_assert_eq(snapshot_decompress(decompressor, compressed, 1000, decompressed, &got),
+                 MS_ECORRUPT);
     fill(4);
     length = compress_payload(50000);
     for (size_t cut = 0; cut < length; cut += 1 + length / 50) {
-        cr_assert_eq(snapshot_decompress(decompressor, compressed, cut, decompressed, &got), MS_ECORRUPT);
+        cr_assert_eq(snapshot_decompress(decompressor, compressed, cut, decompressed, &got),
+                     MS_ECORRUPT);
     }
     cr_assert_eq(got, 77);
     cr_assert_eq(snapshot_decompress(decompressor, compressed, length, decompressed, &got), MS_OK,

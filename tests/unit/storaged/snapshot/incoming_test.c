@@ -82,7 +82,8 @@ static void make_snapshot(struct world *world)
 
 static void open_receiver(struct world *world, raft_index log_snapshot, raft_term log_snapshot_term)
 {
-    MUST(received_files_open(world->receiver_dir, log_snapshot, log_snapshot_term, &world->files, err));
+    MUST(received_files_open(world->receiver_dir, log_snapshot, log_snapshot_term, &world->files,
+                             err));
     MUST(snapshot_incoming_create(world->files, &world->in, err));
     link_fixture_make(MS_LINK_RAFT_APPLY, MS_ROLE_RAFTD, 1, &world->local_end, &world->remote_end);
 }
@@ -337,8 +338,9 @@ Test(snapshot_in, gap_or_overflow_fails_the_transfer)
     write = (struct ms_snap_write){.transfer = 2};
     snapshot_incoming_write(world.in, &write, zeros, sizeof(zeros));
     cr_assert_eq(next_progress(&world).status, MS_EINVAL, "more than the window");
-    snapshot_incoming_receive(world.in, &(struct ms_snap_receive){
-                                      .transfer = 3, .size_bytes = 100, .index = 9, .term = 1});
+    snapshot_incoming_receive(
+        world.in,
+        &(struct ms_snap_receive){.transfer = 3, .size_bytes = 100, .index = 9, .term = 1});
     cr_assert_eq(next_progress(&world).offset, 0);
     write = (struct ms_snap_write){.transfer = 3};
     snapshot_incoming_write(world.in, &write, zeros, 101);
@@ -383,7 +385,8 @@ Test(snapshot_in, full_disk_is_reported_and_retry_succeeds)
     progress = feed_all(&world, 1);
     cr_assert_eq(setrlimit(RLIMIT_FSIZE, &before), 0);
     cr_assert_eq(progress.status, MS_ENOSPC);
-    cr_assert_eq(files_in(world.receiver_dir, "part"), 0, "the partial file must be removed to free disk space");
+    cr_assert_eq(files_in(world.receiver_dir, "part"), 0,
+                 "the partial file must be removed to free disk space");
     cr_assert_eq(feed_all(&world, 2).complete, 1);
     world_fini(&world);
 }
@@ -438,7 +441,8 @@ Test(snapshot_in, transfer_completes_despite_repeated_kills, .timeout = 60)
         kills += kill_until_complete(&world);
         open_receiver(&world, world.file.index, world.file.term);
         MUST(received_files_adopt(world.files, world.file.index, world.file.term, &file, err));
-        cr_assert_eq(files_in(world.receiver_dir, "snap"), 1, "the snapshot that the log starts after must be adopted");
+        cr_assert_eq(files_in(world.receiver_dir, "snap"), 1,
+                     "the snapshot that the log starts after must be adopted");
         cr_assert_eq(files_in(world.receiver_dir, "part"), 0);
     }
     (void)fprintf(stderr, "killed %u times\n", kills);

@@ -197,7 +197,8 @@ Test(snapshot, files_not_contiguous_with_the_log_are_trimmed)
     MUST(snapshot_files_get(world.files, 0, &found));
     cr_assert_eq(found.index, second.index);
     MUST(snapshot_files_add(world.files, &second, err));
-    cr_assert_eq(snapshot_files_get(world.files, 1, &found), MS_ENOENT, "a snapshot must not be listed twice");
+    cr_assert_eq(snapshot_files_get(world.files, 1, &found), MS_ENOENT,
+                 "a snapshot must not be listed twice");
     MUST(snapshot_files_trim(world.files, second.index + 1, true, err));
     cr_assert_eq(count_files(world.snap, "snap"), 1, "the log is contiguous with the snapshot");
     MUST(snapshot_files_trim(world.files, second.index + 2, true, err));

@@ -170,7 +170,8 @@ Test(snapshot_out, session_waits_for_a_recent_enough_snapshot)
     file = make_snapshot(&world);
     snapshot_outgoing_on_created(world.out);
     cr_assert_eq(expect_opened(&world, 1).index, file.index);
-    cr_assert(snapshot_outgoing_needs_snapshot(world.out, &min_index), "the second session needs a newer snapshot");
+    cr_assert(snapshot_outgoing_needs_snapshot(world.out, &min_index),
+              "the second session needs a newer snapshot");
     file = make_snapshot(&world);
     snapshot_outgoing_on_created(world.out);
     cr_assert_eq(expect_opened(&world, 2).index, file.index);
@@ -278,7 +279,8 @@ Test(snapshot_out, corrupt_snapshot_is_no_longer_served)
     cr_assert_eq(open_session(&world, 1, 0), MS_OK);
     (void)expect_opened(&world, 1);
     report_corruption(&world, 1);
-    cr_assert(!snapshot_outgoing_needs_replacement(world.out), "a valid snapshot must survive a false corruption report");
+    cr_assert(!snapshot_outgoing_needs_replacement(world.out),
+              "a valid snapshot must survive a false corruption report");
     snapshot_outgoing_reverify(world.out, &(struct ms_snap_reverify){.session = 7});
 
     file = make_snapshot(&world);
@@ -287,7 +289,8 @@ Test(snapshot_out, corrupt_snapshot_is_no_longer_served)
     corrupt_file(&world, &file);
     report_corruption(&world, 2);
     cr_assert(snapshot_outgoing_needs_replacement(world.out));
-    cr_assert(!snapshot_outgoing_needs_replacement(world.out), "the flag must be cleared after it is read");
+    cr_assert(!snapshot_outgoing_needs_replacement(world.out),
+              "the flag must be cleared after it is read");
     cr_assert_eq(read_chunk(&world, 2, 0, 100, &got).status, MS_ECORRUPT);
     cr_assert_eq(read_chunk(&world, 1, 0, 100, &got).status, MS_OK);
     cr_assert_eq(open_session(&world, 3, file.index), MS_OK);
@@ -298,7 +301,8 @@ Test(snapshot_out, corrupt_snapshot_is_no_longer_served)
 
     corrupt_file(&world, &file);
     cr_assert_eq(open_session(&world, 4, file.index), MS_OK);
-    cr_assert(snapshot_outgoing_needs_replacement(world.out), "opening a session must detect a corrupt first chunk");
+    cr_assert(snapshot_outgoing_needs_replacement(world.out),
+              "opening a session must detect a corrupt first chunk");
     world_fini(&world);
 }
 

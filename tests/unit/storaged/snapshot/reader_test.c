@@ -130,7 +130,8 @@ Test(snapshot_reader, corruption_is_detected_at_any_offset)
         uint8_t mask = (uint8_t)(1U << fixture_below(&world.random, 8));
 
         data[at] ^= mask;
-        cr_assert_eq(read_through(data, file.size_bytes, &cause), MS_ECORRUPT, "bit flipped in byte %zu", at);
+        cr_assert_eq(read_through(data, file.size_bytes, &cause), MS_ECORRUPT,
+                     "bit flipped in byte %zu", at);
         data[at] ^= mask;
     }
     free(data);
@@ -159,9 +160,9 @@ static uint8_t *stream_of(const uint8_t *data, size_t len_bytes, size_t *stream_
         stream = realloc(stream, capacity);
         cr_assert_not_null(stream);
         if (snapshot_chunk_is_compressed(data + at)) {
-            cr_assert_eq(
-                snapshot_decompress(decompressor, stored, length, stream + *stream_bytes, &payload_bytes),
-                MS_OK);
+            cr_assert_eq(snapshot_decompress(decompressor, stored, length, stream + *stream_bytes,
+                                             &payload_bytes),
+                         MS_OK);
             (*compressed_chunks)++;
         } else {
             memcpy(stream + *stream_bytes, stored, length);
@@ -176,8 +177,8 @@ static uint8_t *stream_of(const uint8_t *data, size_t len_bytes, size_t *stream_
 /* Splits a stream into uncompressed chunks. The caller frees the result. */
 static uint8_t *frame_stream(const uint8_t *stream, size_t stream_bytes, size_t *len_bytes)
 {
-    uint8_t *framed = malloc(stream_bytes +
-                             (stream_bytes / SNAPSHOT_CHUNK_BYTES + 1) * SNAPSHOT_CHUNK_HEADER_BYTES);
+    uint8_t *framed = malloc(stream_bytes + (stream_bytes / SNAPSHOT_CHUNK_BYTES + 1) *
+                                                SNAPSHOT_CHUNK_HEADER_BYTES);
     size_t fill = 0;
 
     cr_assert_not_null(framed);
@@ -205,7 +206,8 @@ static uint8_t *make_uncompressed(const uint8_t *data, size_t len_bytes, size_t 
     uint8_t *digest;
 
     ms_le_put_u32(stream + 8, SNAPSHOT_FORMAT_UNCOMPRESSED);
-    memmove(stream + SNAPSHOT_HEADER_BYTES, stream + engine_name_end, stream_bytes - engine_name_end);
+    memmove(stream + SNAPSHOT_HEADER_BYTES, stream + engine_name_end,
+            stream_bytes - engine_name_end);
     stream_bytes -= SNAPSHOT_ENGINE_NAME_BYTES;
     digest = stream + stream_bytes - sizeof(uint64_t);
     ms_le_put_u64(digest, XXH3_64bits(stream, stream_bytes - SNAPSHOT_END_BYTES - 1));
@@ -309,16 +311,17 @@ Test(snapshot_reader, format_version_is_enforced)
 
     MUST(snapshot_compressor_create(&compressor, err));
     MUST(snapshot_compress(compressor, old + SNAPSHOT_CHUNK_HEADER_BYTES,
-                       old_bytes - SNAPSHOT_CHUNK_HEADER_BYTES, framed + SNAPSHOT_CHUNK_HEADER_BYTES,
-                       &compressed_bytes, err));
-    snapshot_chunk_encode_header(framed, 0, true, framed + SNAPSHOT_CHUNK_HEADER_BYTES, compressed_bytes);
+                           old_bytes - SNAPSHOT_CHUNK_HEADER_BYTES,
+                           framed + SNAPSHOT_CHUNK_HEADER_BYTES, &compressed_bytes, err));
+    snapshot_chunk_encode_header(framed, 0, true, framed + SNAPSHOT_CHUNK_HEADER_BYTES,
+                                 compressed_bytes);
     cr_assert_eq(read_through(framed, SNAPSHOT_CHUNK_HEADER_BYTES + compressed_bytes, &cause),
                  MS_ECORRUPT);
     cr_assert_not_null(strstr(cause.text, "a packed chunk"), "%s", cause.text);
 
     ms_le_put_u32(old + SNAPSHOT_CHUNK_HEADER_BYTES + 8, SNAPSHOT_FORMAT + 1);
     snapshot_chunk_encode_header(old, 0, false, old + SNAPSHOT_CHUNK_HEADER_BYTES,
-                         old_bytes - SNAPSHOT_CHUNK_HEADER_BYTES);
+                                 old_bytes - SNAPSHOT_CHUNK_HEADER_BYTES);
     cr_assert_eq(read_through(old, old_bytes, &cause), MS_ECORRUPT);
     cr_assert_not_null(strstr(cause.text, "does not know"), "%s", cause.text);
     snapshot_compressor_destroy(compressor);
@@ -339,11 +342,12 @@ Test(snapshot_reader, decompression_bomb_is_rejected)
         size_t compressed_bytes;
 
         cr_assert(zeros != NULL && bomb != NULL);
-        compressed_bytes = ZSTD_compress(bomb + SNAPSHOT_CHUNK_HEADER_BYTES, ZSTD_compressBound(sizes[i]),
-                                     zeros, sizes[i], 1);
+        compressed_bytes = ZSTD_compress(bomb + SNAPSHOT_CHUNK_HEADER_BYTES,
+                                         ZSTD_compressBound(sizes[i]), zeros, sizes[i], 1);
         cr_assert_not(ZSTD_isError(compressed_bytes));
         cr_assert_leq(compressed_bytes, SNAPSHOT_CHUNK_BYTES);
-        snapshot_chunk_encode_header(bomb, 0, true, bomb + SNAPSHOT_CHUNK_HEADER_BYTES, compressed_bytes);
+        snapshot_chunk_encode_header(bomb, 0, true, bomb + SNAPSHOT_CHUNK_HEADER_BYTES,
+                                     compressed_bytes);
         cr_assert_eq(read_through(bomb, SNAPSHOT_CHUNK_HEADER_BYTES + compressed_bytes, &cause),
                      MS_ECORRUPT);
         cr_assert_not_null(strstr(cause.text, "cannot be unpacked"), "%s", cause.text);

@@ -81,7 +81,8 @@ Test(received_files, partial_file_is_kept_until_another_transfer_begins)
     cr_assert(!file_exists(&world, PART_10));
     cr_assert(file_exists(&world, PART_20));
     reopen(&world, 20, 2);
-    cr_assert(!file_exists(&world, PART_20), "a partial file that the log has passed must be removed");
+    cr_assert(!file_exists(&world, PART_20),
+              "a partial file that the log has passed must be removed");
     world_fini(&world);
 }
 
@@ -96,14 +97,16 @@ Test(received_files, complete_file_is_adopted_when_the_log_starts_after_it)
     cr_assert(file_exists(&world, RECEIVED_10));
     cr_assert(!file_exists(&world, PART_10));
     reopen(&world, 0, 0);
-    cr_assert(file_exists(&world, RECEIVED_10), "the file must be kept because the log may still need it");
+    cr_assert(file_exists(&world, RECEIVED_10),
+              "the file must be kept because the log may still need it");
     reopen(&world, 10, 3);
     cr_assert(file_exists(&world, SNAP_10));
     cr_assert(!file_exists(&world, RECEIVED_10));
     cr_assert(received_files_have(world.files, 10, 3, &size_bytes));
     cr_assert_eq(size_bytes, 4);
     cr_assert(!received_files_have(world.files, 10, 4, NULL));
-    cr_assert_eq(received_files_adopt(world.files, 10, 3, &file, NULL), MS_OK, "adopting twice must succeed");
+    cr_assert_eq(received_files_adopt(world.files, 10, 3, &file, NULL), MS_OK,
+                 "adopting twice must succeed");
     cr_assert_eq(file.size_bytes, 4);
     cr_assert_eq(received_files_adopt(world.files, 11, 3, &file, NULL), MS_ENOENT);
     world_fini(&world);

@@ -117,7 +117,8 @@ Test(snapshot_orders, request_gets_a_current_snapshot)
     await_responses(&f, 2);
     cr_assert_eq(f.last_taken.request, 2);
     expect_snapshot(&f, 7);
-    cr_assert_eq(fixture_metric(&f, MS_METRIC_SNAPSHOTS), 1, "the existing snapshot must be reused");
+    cr_assert_eq(fixture_metric(&f, MS_METRIC_SNAPSHOTS), 1,
+                 "the existing snapshot must be reused");
     put(&f, 8);
     request_snapshot(&f, 3, 0);
     await_responses(&f, 3);
@@ -192,10 +193,12 @@ Test(snapshot_orders, backup_with_log_suffix_is_a_separate_file)
     cr_assert_eq(f.taken, 2, "%s", f.last_error.text);
     expect_snapshot(&f, 2);
     cr_assert_eq(lseek(f.taken_fd, 0, SEEK_SET), 0);
-    cr_assert_eq(snapshot_verify(&(struct snapshot_verify_options){.input = &input}, &summary, &err),
-                 MS_OK, "%s", err.text);
+    cr_assert_eq(
+        snapshot_verify(&(struct snapshot_verify_options){.input = &input}, &summary, &err), MS_OK,
+        "%s", err.text);
     cr_assert_eq(summary.last_index, 3);
-    cr_assert_eq(fixture_metric(&f, MS_METRIC_SNAPSHOTS), 1, "a backup must not count as a regular snapshot");
+    cr_assert_eq(fixture_metric(&f, MS_METRIC_SNAPSHOTS), 1,
+                 "a backup must not count as a regular snapshot");
     fixture_fini(&f);
 }
 

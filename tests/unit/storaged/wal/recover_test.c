@@ -92,7 +92,8 @@ static void expect_rejected(const char *dir, int status, const char *expected_te
             return;
         }
         cr_assert_eq(rc, status, "got %d (%s)", rc, err.text);
-        cr_assert_not_null(strstr(err.text, expected_text), "message \"%s\" does not contain \"%s\"", err.text, expected_text);
+        cr_assert_not_null(strstr(err.text, expected_text),
+                           "message \"%s\" does not contain \"%s\"", err.text, expected_text);
         cr_assert_eq(fingerprint(dir), before, "the failed open modified the directory");
     }
 }
@@ -229,7 +230,7 @@ Test(wal_recover, flipped_bits_are_reported_with_file_and_offset)
         {2, 16384 + 70, MS_ECORRUPT, "0000000000000002.wal, offset 16384"},
         /* middle of the newest segment */
         {3, 8192 + 40, MS_ECORRUPT, "0000000000000003.wal, offset 8192"},
-        {4, 0, MS_EINVAL, "0000000000000004.wal, offset 0"},              /* preallocated segment */
+        {4, 0, MS_EINVAL, "0000000000000004.wal, offset 0"}, /* preallocated segment */
     };
     struct wal_fixture f;
 
@@ -375,7 +376,8 @@ Test(wal_recover, a_commit_index_beyond_the_log_is_corruption)
 /* No entry could follow index UINT64_MAX, and first_index would wrap around to 0. */
 Test(wal_recover, a_reset_to_the_maximum_index_is_rejected)
 {
-    struct wal_record reset = {.type = WAL_RECORD_RESET, .position = {.index = UINT64_MAX, .term = 1}};
+    struct wal_record reset = {.type = WAL_RECORD_RESET,
+                               .position = {.index = UINT64_MAX, .term = 1}};
     struct log_state state;
     struct log_state before;
 

@@ -102,7 +102,7 @@ Test(wal, segments_grow_to_fit_an_oversized_entry)
 struct fake_disk {
     bool full;         /* Allocating a new file fails with ENOSPC. */
     bool short_writes; /* Each write transfers only half of its data, even for a single block. */
-    long fail_at;      /* Number of the write that is torn. All later writes fail. -1 disables this. */
+    long fail_at; /* Number of the write that is torn. All later writes fail. -1 disables this. */
     long writes;
     int sync_errno;
 };
@@ -300,7 +300,9 @@ Test(wal, low_space_is_reported_early_and_compaction_frees_space)
         syncs_after_warning++;
     }
     cr_assert_eq(rc, MS_EAGAIN);
-    cr_assert_geq(syncs_after_warning, 8, "low disk space was reported too late: only %d more syncs were possible", syncs_after_warning);
+    cr_assert_geq(syncs_after_warning, 8,
+                  "low disk space was reported too late: only %d more syncs were possible",
+                  syncs_after_warning);
     cr_assert_eq(log_store_sync(store, NULL), MS_EAGAIN);
 
     /* The snapshot and compaction records use the segment's reserve. */

@@ -306,7 +306,8 @@ Test(admin_member, results_are_formatted)
     cr_assert_str_eq(response_to(add, MS_MEMBER_OK, ""), "added\n\n");
     cr_assert_str_eq(response_to(add, MS_MEMBER_OK, "it is one already"), "it is one already\n\n");
     cr_assert_str_eq(response_to("--json member remove 4", MS_MEMBER_OK, "x"), "{\"ok\":true}\n\n");
-    cr_assert_str_eq(response_to("leader transfer", MS_MEMBER_OK, ""), "leadership transferred\n\n");
+    cr_assert_str_eq(response_to("leader transfer", MS_MEMBER_OK, ""),
+                     "leadership transferred\n\n");
     cr_assert_str_eq(response_to(add, MS_MEMBER_CONFLICT, "member 4 is http://h:2"),
                      "error: member 4 is http://h:2\n\n");
     cr_assert_str_eq(response_to(add, MS_MEMBER_NO_LEADER, ""),

@@ -34,7 +34,8 @@ static bool should_continue(void *ctx, uint64_t done_bytes)
     return world.cancel_at == 0 || done_bytes < world.cancel_at;
 }
 
-static const struct backup_file_progress progress = {.should_continue = should_continue, .ctx = &world};
+static const struct backup_file_progress progress = {.should_continue = should_continue,
+                                                     .ctx = &world};
 
 static uint8_t byte_at(size_t at)
 {
@@ -139,7 +140,8 @@ static bool put_something_there(void *ctx, uint64_t done_bytes)
 
 Test(backup_file, never_replaces_an_existing_file)
 {
-    const struct backup_file_progress meddler = {.should_continue = put_something_there, .ctx = &world};
+    const struct backup_file_progress meddler = {.should_continue = put_something_there,
+                                                 .ctx = &world};
     struct ms_err err;
     struct stat found;
 

@@ -93,9 +93,10 @@ Test(admin_backup, node_writes_file_for_plain_client)
                    "error: %s is there already: a backup replaces no file", path);
     expect_response(backup_line(""), expected);
     expect_response("backup /nonexistent/file",
-                  "error: open the directory of /nonexistent/file: No such file or directory");
-    expect_response("backup file", "error: the path of the backup must be absolute: the node writes "
-                                 "it, and not where you are");
+                    "error: open the directory of /nonexistent/file: No such file or directory");
+    expect_response("backup file",
+                    "error: the path of the backup must be absolute: the node writes "
+                    "it, and not where you are");
     stop();
 }
 
@@ -104,8 +105,9 @@ Test(admin_backup, local_backup_needs_no_leader)
     char expected[256];
 
     start_ready("FAKE_RAFTD=leaderless");
-    expect_response(backup_line(""), "error: no leader can be asked what is committed; with --local "
-                                   "the backup is of what this node has");
+    expect_response(backup_line(""),
+                    "error: no leader can be asked what is committed; with --local "
+                    "the backup is of what this node has");
     cr_assert_neq(access(path, F_OK), 0);
     (void)snprintf(expected, sizeof(expected), "%s: index 1, term 3, revision 7, 29 bytes", path);
     expect_response(backup_line(" --local"), expected);
@@ -115,8 +117,9 @@ Test(admin_backup, local_backup_needs_no_leader)
 Test(admin_backup, unresponsive_raftd_times_out)
 {
     start_ready("FAKE_RAFTD=silent");
-    expect_response(backup_line(""), "error: no leader can be asked what is committed; with --local "
-                                   "the backup is of what this node has");
+    expect_response(backup_line(""),
+                    "error: no leader can be asked what is committed; with --local "
+                    "the backup is of what this node has");
     stop();
 }
 

@@ -98,7 +98,8 @@ Test(ctl, prints_the_response_up_to_the_empty_line)
 Test(ctl, error_goes_to_stderr_and_exits_with_1)
 {
     respond_with("error: no such thing\n\n");
-    cr_assert_eq(RUN((char[]){"--socket"}, server.path, (char[]){"restart"}, (char[]){"nobody"}), 1);
+    cr_assert_eq(RUN((char[]){"--socket"}, server.path, (char[]){"restart"}, (char[]){"nobody"}),
+                 1);
     expect_line("restart nobody\n");
     (void)fflush(stderr);
     cr_assert_stderr_eq_str("error: no such thing\n");
@@ -156,7 +157,8 @@ Test(ctl, snapshot_prints_result_and_backup_requires_descriptor)
     cr_assert_stdout_eq_str("index 9, term 2, revision 7, 55 bytes\n");
     (void)snprintf(file, sizeof(file), "%s/file", server.dir);
     respond_with("{\"bytes\":55}\n\n");
-    cr_assert_eq(RUN((char[]){"-S"}, server.path, (char[]){"backup"}, file, (char[]){"--local"}), 1);
+    cr_assert_eq(RUN((char[]){"-S"}, server.path, (char[]){"backup"}, file, (char[]){"--local"}),
+                 1);
     expect_line("--json backup --descriptor --local\n");
     respond_with("error: nothing has been applied yet\n\n");
     cr_assert_eq(RUN((char[]){"-S"}, server.path, (char[]){"backup"}, file), 1);

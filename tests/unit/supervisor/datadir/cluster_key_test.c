@@ -47,7 +47,8 @@ static void expect_error(int status, const char *part)
     cr_assert_eq(cluster_key_read(path, key, &err), status, "%s", err.text);
     cr_assert_not_null(strstr(err.text, part), "\"%s\" lacks \"%s\"", err.text, part);
     cr_assert_not_null(strstr(err.text, path), "%s", err.text);
-    cr_assert(key[0] == 1 && key[1] == 2 && key[2] == 3 && key[3] == 0, "the key was modified on error");
+    cr_assert(key[0] == 1 && key[1] == 2 && key[2] == 3 && key[3] == 0,
+              "the key was modified on error");
 }
 
 TestSuite(cluster_key, .init = set_up, .fini = clean_up);

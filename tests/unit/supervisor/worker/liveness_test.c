@@ -66,5 +66,6 @@ Test(liveness, busy_extension_is_limited)
     liveness_on_pong(&l, 1);
     (void)liveness_sent(&l, at_ms(LIVENESS_BUSY_MAX_MS + 20));
     liveness_extend(&l, at_ms(LIVENESS_BUSY_MAX_MS + 30));
-    cr_assert_eq(liveness_unresponsive_ms(&l, at_ms(LIVENESS_BUSY_MAX_MS + 30)), 0, "the extension limit applies per ping");
+    cr_assert_eq(liveness_unresponsive_ms(&l, at_ms(LIVENESS_BUSY_MAX_MS + 30)), 0,
+                 "the extension limit applies per ping");
 }

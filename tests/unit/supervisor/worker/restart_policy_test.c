@@ -14,9 +14,9 @@
 static struct death classify(int wait_status, bool was_ready, bool asked, enum kill_reason reason)
 {
     const struct death_inputs inputs = {.wait_status = wait_status,
-                                      .was_ready = was_ready,
-                                      .asked_to_stop = asked,
-                                      .kill_reason = reason};
+                                        .was_ready = was_ready,
+                                        .asked_to_stop = asked,
+                                        .kill_reason = reason};
     struct death death;
 
     restart_policy_classify(&inputs, &death);
@@ -112,8 +112,7 @@ Test(restart_policy, kill_reason_determines_class)
     cr_assert_eq(classify(signaled(SIGKILL), true, false, KILL_HUNG).class, DEATH_CRASH);
     cr_assert_eq(classify(signaled(SIGKILL), true, false, KILL_HUNG).end, MS_END_CRASHED);
     cr_assert_eq(classify(signaled(SIGABRT), true, false, KILL_PROTOCOL).class, DEATH_CRASH);
-    cr_assert_eq(classify(signaled(SIGKILL), false, false, KILL_UNCONNECTED).class,
-                 DEATH_CRASH);
+    cr_assert_eq(classify(signaled(SIGKILL), false, false, KILL_UNCONNECTED).class, DEATH_CRASH);
     cr_assert_eq(classify(signaled(SIGKILL), false, false, KILL_UNCONNECTED).end, MS_END_KILLED);
     cr_assert_eq(classify(signaled(SIGKILL), true, true, KILL_STOP_DEADLINE).end, MS_END_KILLED);
 }
@@ -138,8 +137,8 @@ static struct restart_decision after(struct policy_fixture *f, enum death_class 
 
     return restart_policy_decide(&f->window, &f->backoff, &death,
                                  &(struct restart_inputs){.was_ready = was_ready,
-                                                         .ready_for_ms = ready_for_ms,
-                                                         .now = f->now});
+                                                          .ready_for_ms = ready_for_ms,
+                                                          .now = f->now});
 }
 
 Test(restart_policy, kill_after_ready_always_restarts_immediately)
