@@ -1,5 +1,6 @@
 /*
- * cluster: members, their changes, and nodes that follow, die, or have no leader.
+ * Tests the Cluster screen: membership changes, leadership transfer, and failed or leaderless
+ * nodes.
  */
 import assert from 'node:assert/strict';
 
@@ -18,42 +19,42 @@ scenario('the leader shows lag and restarts', async ({page, cluster, open, see, 
     for (let i = 0; i < 25; i++) await leader.put(`/${i}`, 'x');
     await see(/unreachable 2[5-9] entries behind/, row(page, `node ${lost.id}`));
     await see('up to date', row(page, `node ${follower.id}`));
-    await row(page, 'storaged log and keys 1 [\\d.]+ m?s').waitFor();
+    await row(page, 'storaged WAL and storage 1 [\\d.]+ m?s').waitFor();
     await inspect('cluster');
 }, {size: 3});
 
-scenario('leadership is handed over, beginning on a follower', async (tools) => {
+scenario('a leadership transfer can be started from a follower', async (tools) => {
     const {cluster, open, see, press, confirm} = tools;
     const [leader, follower] = await cluster.leaderFirst();
 
     await open('#cluster', follower);
     await press(`Make leader: node ${follower.id}`);
     await confirm(`Continue on node ${leader.id}`);
-    await confirm('Hand over');
-    await see(`node ${leader.id} · follows`);
-    await see(`Node ${follower.id} leads now`);
+    await confirm('Transfer leadership');
+    await see(`node ${leader.id} · follower`);
+    await see(`Node ${follower.id} is now the leader`);
     assert.equal((await follower.status()).node.state, 'leader');
 }, {size: 3});
 
-scenario('a follower adds, promotes and removes a member, each after a question', async (tools) => {
+scenario('a follower adds, promotes and removes a member after confirmation', async (tools) => {
     const {page, cluster, open, see, press, confirm, inspect} = tools;
     const [leader, follower] = await cluster.leaderFirst();
     const newcomer = await cluster.prepare();
 
     await open('#cluster', follower);
     await press('Add member');
-    await page.getByLabel('Peer URL').fill(leader.peerUrl);
+    await page.getByRole('dialog').getByLabel('Peer URL').fill(leader.peerUrl);
     await confirm('Add');
-    await see(/The node says: .*exist/, page.getByRole('dialog'));
+    await see(/Server error: .*exist/, page.getByRole('dialog'));
     await inspect('cluster-add');
-    await page.getByLabel('Peer URL').fill(newcomer.peerUrl);
+    await page.getByRole('dialog').getByLabel('Peer URL').fill(newcomer.peerUrl);
     await confirm('Add');
     await newcomer.start((await page.getByText('--id 4 --join').textContent()).split(' '));
 
     await press('Remove: node 4');
     await confirm('Cancel');
     await press('Promote: node 4');
-    await see('3 of 4 voters must run');
+    await see('The quorum will be 3 of 4 voters');
     await confirm('Promote');
     await see('voter', row(page, 'node 4'));
     await press('Remove: node 4');
@@ -62,18 +63,18 @@ scenario('a follower adds, promotes and removes a member, each after a question'
     assert.equal((await follower.status()).members.length, 3);
 }, {size: 3, requestsFail: true});
 
-scenario('a dead node leads to the same key on another; no leader is said', async (tools) => {
+scenario('a dead node links to another member, and a lost leader is reported', async (tools) => {
     const {page, cluster, value, open, see, press, inspect} = tools;
     const [leader, first, second] = await cluster.leaderFirst();
 
     await first.put('/a', 'one');
     await open('#keys:/a', first);
-    await see('follows');
+    await see('follower');
     await first.kill();
-    await see('This node has not answered since');
+    await see('This node has not responded since');
     await inspect('dead');
-    await page.getByRole('link', {name: `Go on with node ${second.id}`}).click();
-    await see(`node ${second.id} · follows`);
+    await page.getByRole('link', {name: `Switch to node ${second.id}`}).click();
+    await see(`node ${second.id} · follower`);
     await value.fill('two');
     await press('Save');
     await see('Saved /a');
@@ -84,7 +85,7 @@ scenario('a dead node leads to the same key on another; no leader is said', asyn
     await see('version 2');
     await value.fill('three');
     await press('Save');
-    await see('The node says: no leader');
+    await see('Server error: no leader');
     assert.equal(await value.inputValue(), 'three');
     await open('#cluster', second);
     assert.ok(await page.getByRole('button', {name: 'Add member'}).isDisabled());

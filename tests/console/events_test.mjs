@@ -1,14 +1,14 @@
 /*
- * events: a browser's own EventSource against the node, without any code of the console.
+ * Tests a browser's native EventSource against the node, without any console code.
  */
 import assert from 'node:assert/strict';
 
 import {scenario} from './fixture.mjs';
 import {eventually} from './nodes.mjs';
 
-/** From a plain page of the node's origin. Returns a function that tells what it has seen. */
+/** Opens an EventSource on the node's origin. Returns a function that reports what it received. */
 async function follow(page, node) {
-    await node.put('/favicon.ico', ''); /* or the browser logs that there is none */
+    await node.put('/favicon.ico', ''); /* avoids a 404 error in the browser's log */
     await page.goto(`${node.url}/livez`);
     await page.evaluate(() => new Promise((resolve) => {
         const source = new EventSource('/key?watch=true');
@@ -42,7 +42,7 @@ scenario('an EventSource misses nothing when storaged is killed', async ({page, 
     report(`${values.length} writes`);
 });
 
-scenario('nor when apid is: it resumes by itself', async ({page, node}) => {
+scenario('an EventSource resumes without gaps when apid is killed', async ({page, node}) => {
     const seen = await follow(page, node);
 
     await node.put('/key', 'before');

@@ -1,20 +1,21 @@
 /*
- * fixture: a cluster and a browser for each test. An error in the browser's console fails the test.
+ * Provides a cluster and a browser for each test. Any error in the browser's console fails the
+ * test.
  *
- * Tests find things by role and name, as a person with a screen reader does.
+ * Tests locate elements by ARIA role and name, as a screen reader does.
  */
 import assert from 'node:assert/strict';
 import {createRequire} from 'node:module';
 import {test} from 'node:test';
 
-import {Cluster, PATIENCE_MS} from './nodes.mjs';
+import {Cluster, TIMEOUT_MS} from './nodes.mjs';
 
 const DIR = process.env.MS_CONSOLE_DIR;
 const installed = createRequire(`${DIR}/`);
 const DESKTOP = {width: 1280, height: 800};
 const PHONE = {width: 400, height: 800};
 
-/** What is on the page now, in light and dark, wide and narrow: accessible, and photographed. */
+/** Checks accessibility and takes screenshots, in both themes and at both viewport sizes. */
 async function inspect(page, name) {
     await page.evaluate(installed('axe-core').source);
     for (const viewport of [PHONE, DESKTOP]) {
@@ -51,7 +52,10 @@ function toolsFor(page, cluster) {
     };
 }
 
-/** requestsFail: the test makes some fail, which a browser logs whatever the page does about it. */
+/**
+ * Defines a test. Set requestsFail if the test causes failed requests, because the browser logs
+ * those as errors even if the page handles them.
+ */
 export function scenario(name, body, {size = 1, requestsFail = false, ...forPage} = {}) {
     test(name, async (context) => {
         const browser = await installed('playwright-core').chromium
@@ -60,7 +64,7 @@ export function scenario(name, body, {size = 1, requestsFail = false, ...forPage
         const cluster = new Cluster();
         const errors = [];
 
-        page.setDefaultTimeout(PATIENCE_MS);
+        page.setDefaultTimeout(TIMEOUT_MS);
         page.on('pageerror', (error) => errors.push(error.stack));
         page.on('console', (message) => {
             const isExpected = requestsFail && message.text().startsWith('Failed to load resource');
@@ -68,7 +72,7 @@ export function scenario(name, body, {size = 1, requestsFail = false, ...forPage
             if (message.type() === 'error' && !isExpected) errors.push(message.text());
         });
         try {
-            await cluster.found(size);
+            await cluster.bootstrap(size);
             await body({...toolsFor(page, cluster), report: (text) => context.diagnostic(text)});
             assert.deepEqual(errors, []);
         } catch (error) {

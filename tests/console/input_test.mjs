@@ -1,5 +1,5 @@
 /*
- * input: keys and values that are hostile, binary, large or many.
+ * Tests malicious, binary and large keys and values, and large numbers of keys.
  */
 import assert from 'node:assert/strict';
 import {randomBytes} from 'node:crypto';
@@ -7,7 +7,7 @@ import {readFileSync} from 'node:fs';
 
 import {scenario} from './fixture.mjs';
 
-scenario('markup stays text, and a long name fits', async (tools) => {
+scenario('HTML is shown as text, and a long key name fits the page', async (tools) => {
     const {page, node, item, open, see, inspect} = tools;
     const markup = '<script>throw 1</script><img src=x onerror="throw 2">';
 
@@ -21,7 +21,7 @@ scenario('markup stays text, and a long name fits', async (tools) => {
     await inspect('markup');
 });
 
-scenario('what is not UTF-8, or not plain text, is kept byte for byte', async (tools) => {
+scenario('binary data and line endings are preserved exactly', async (tools) => {
     const {page, node, value, item, open, press} = tools;
 
     await node.put('/%ff/gr%C3%BC%C3%9F%00%fe', Buffer.from([0, 0xff]));
@@ -45,7 +45,7 @@ scenario('what is not UTF-8, or not plain text, is kept byte for byte', async (t
     await node.has('/lines', '\ufeffa\r\nb\r\nc');
 });
 
-scenario('names in other scripts are found, and their folders keep their order', async (tools) => {
+scenario('non-Latin names are searchable and keep their path order', async (tools) => {
     const {page, node, item, open} = tools;
     const cases = [['می\u200cخواهم'], ['山田\u3000太郎'], ['C:\\xy'], ['ΟΔΟΣΤΡΩΜΑ', 'ΟΔΟΣ'],
         ['İzmir', 'izmir'], ['cafe\u0301', 'caf\u00e9'], ['\x01', '\\x01']];
@@ -74,7 +74,7 @@ scenario('values of 1 MB are shown, compared, saved and downloaded', async (tool
         await open(`#keys:${key}`);
         await see(key, page.getByRole('heading'));
         await see('more lines');
-        report(`${key} with its differences: ${Date.now() - startMs} ms`);
+        report(`${key} with its diff: ${Date.now() - startMs} ms`);
     }
     const [download] = await Promise.all([page.waitForEvent('download'), press('Download')]);
 
@@ -89,7 +89,7 @@ scenario('values of 1 MB are shown, compared, saved and downloaded', async (tool
     await see('!', page.getByRole('insertion'));
 });
 
-scenario('100,000 keys in one folder are neither all read nor all drawn', async (tools) => {
+scenario('100,000 keys in one folder are loaded and rendered in pages', async (tools) => {
     const {page, node, item, open, see, press, report} = tools;
     const timed = async (what, act, text) => {
         const startMs = Date.now();
@@ -116,7 +116,7 @@ scenario('100,000 keys in one folder are neither all read nor all drawn', async 
     await timed('among the deleted', () => press('Deleted'), '1 deleted key found');
 });
 
-scenario('100,000 keys in 200 folders take no request for each', async (tools) => {
+scenario('100,000 keys in 200 folders do not need one request per folder', async (tools) => {
     const {page, node, item, open, see, report} = tools;
     const pairs = Array.from({length: 500}, (_, i) => [i, 'v']);
     let requests = 0;
@@ -136,7 +136,7 @@ scenario('100,000 keys in 200 folders take no request for each', async (tools) =
     assert.equal(await item(/ 500$/).count(), 100);
 });
 
-scenario('spelling and comparing lose nothing, for all short inputs', async ({page, open}) => {
+scenario('encodings and diffs round-trip for all short inputs', async ({page, open}) => {
     await open('');
     assert.deepEqual(await page.evaluate(async () => {
         const load = (name) => import(new URL(name, document.scripts[0].src));

@@ -1,5 +1,5 @@
 /*
- * keys: finding, changing and bringing back keys.
+ * Tests the Keys screen: finding, editing and restoring keys.
  */
 import assert from 'node:assert/strict';
 
@@ -25,7 +25,7 @@ scenario('a key is found, edited as JSON and saved by keyboard alone', async (to
     };
     const tabTo = async (target) => {
         for (let i = 0; !await target.evaluate((element) => element.matches(':focus')); i++) {
-            assert.ok(i < 20, 'not within reach of the Tab key');
+            assert.ok(i < 20, 'the element cannot be reached with the Tab key');
             await type('Tab');
         }
     };
@@ -62,28 +62,28 @@ scenario('the filter finds nested keys, and changes are marked', async (tools) =
     await item('10.0.0.13 new').waitFor();
     await item('10.0.0.12').waitFor({state: 'detached'});
     await node.killWorker('apid');
-    await see('trying again');
+    await see('retrying');
     await node.put('/services/api/10.0.0.14', 'on');
     await item('10.0.0.14').waitFor();
 }, {requestsFail: true});
 
-scenario("somebody else's change is shown, not overwritten", async (tools) => {
+scenario('a concurrent change is shown and not overwritten', async (tools) => {
     const {page, node, value, open, see, press, inspect} = tools;
 
     await node.put('/a', 'first');
     await open('#keys:/a');
     await value.fill('mine');
     await node.put('/a', 'theirs');
-    await see('Somebody else changed this key');
+    await see('Another client changed this key');
     await inspect('conflict');
 
-    /* Without the watch, only the node's comparison stands in the way. */
+    /* With the watch off, only the server's compare-and-set prevents the overwrite. */
     await page.getByLabel('Watch').uncheck();
     await node.put('/a', 'unseen');
     await press('Overwrite with mine');
     await see('unseen', page.getByRole('alert'));
     await node.has('/a', 'unseen');
-    await open('#now');
+    await open('#overview');
     await open('#keys:/a');
     await press('Overwrite with mine');
     await node.has('/a', 'mine');
@@ -91,14 +91,14 @@ scenario("somebody else's change is shown, not overwritten", async (tools) => {
     await node.has('/a', 'unseen');
 });
 
-scenario('a deleted key comes back, and so does a value from before that', async (tools) => {
+scenario('a deleted key and an older value can be restored', async (tools) => {
     const {node, item, open, see, press, confirm, inspect} = tools;
 
     for (let revision = 2; revision <= 12; revision++) await node.put('/a', `of ${revision}`);
     await open('#keys:/a');
     await press('Delete');
     await confirm('Delete');
-    await see('does not exist now');
+    await see('This key does not exist');
     await open('#keys');
     await press('Deleted');
     await see('1 deleted key found');
@@ -115,7 +115,7 @@ scenario('a deleted key comes back, and so does a value from before that', async
     await node.has('/a', 'of 2');
 });
 
-scenario('a key that never rests can be looked at', ({page, node, item, open, see, press}) =>
+scenario('a constantly changing key can be viewed', ({page, node, item, open, see, press}) =>
     underLoad(node, 1500, async () => {
         await open('#keys:/load/0');
         await item(/^11 changed/).click();
@@ -129,13 +129,13 @@ scenario('history ends where it was compacted', async ({node, item, open, see, p
     for (const key of ['/early', '/late']) await node.send('DELETE', key);
     await node.send('POST', '/v3/kv/compaction', '{"revision": 6}');
     await open('#keys:/a');
-    await see('What came before was compacted');
+    await see('Older versions have been compacted');
     await press('Deleted');
     await see('1 deleted key found');
     await item('/late').waitFor();
 }, {requestsFail: true});
 
-scenario('a time to live outlasts a save, counts down, and ends the key', async (tools) => {
+scenario('a TTL survives a save, counts down, and expires the key', async (tools) => {
     const {page, node, value, open, see, press, confirm} = tools;
 
     await node.put('/taken', 'x');
@@ -144,7 +144,7 @@ scenario('a time to live outlasts a save, counts down, and ends the key', async 
     await page.getByLabel('Name').fill('/taken');
     await page.getByLabel('Time to live').fill('8');
     await confirm('Create');
-    await see('exists already');
+    await see('already exists');
     await page.getByLabel('Name').fill('/lock');
     await confirm('Create');
     await value.fill('held');
@@ -152,5 +152,5 @@ scenario('a time to live outlasts a save, counts down, and ends the key', async 
     await node.has('/lock', 'held');
     await see(/expires in [3-8] s/);
     await see(/expires in [0-2] s/);
-    await see('does not exist now');
+    await see('This key does not exist');
 });

@@ -1,6 +1,6 @@
 /*
- * load: clients that write and read at a steady pace, whether or not earlier requests are answered:
- * a stall then shows in the latency, and is not hidden by clients that wait with it.
+ * Generates reads and writes at a fixed rate, without waiting for earlier responses. A stall then
+ * shows up in the latency instead of slowing down the clients.
  */
 import assert from 'node:assert/strict';
 import {Agent, request} from 'node:http';
@@ -9,7 +9,7 @@ import {setTimeout as pause} from 'node:timers/promises';
 const KEYS = 100;
 const VALUE = 'v'.repeat(128);
 
-/** Runs body meanwhile. Every third request is a write, and none may fail. */
+/** Runs body under load. Every third request is a write, and all requests must succeed. */
 export async function underLoad(node, perSecond, body) {
     const agent = new Agent({keepAlive: true, maxSockets: 64});
     const outcomes = [];

@@ -1,5 +1,5 @@
 /*
- * nodes: real nodes on free ports of the loopback, in a directory that goes with them.
+ * Runs real nodes on free loopback ports, with temporary data directories.
  */
 import assert from 'node:assert/strict';
 import {execFile, spawn} from 'node:child_process';
@@ -10,14 +10,14 @@ import {tmpdir} from 'node:os';
 import {setTimeout as pause} from 'node:timers/promises';
 import {promisify} from 'node:util';
 
-export const PATIENCE_MS = 20000;
+export const TIMEOUT_MS = 20000;
 const POLL_MS = 25;
 
 const run = promisify(execFile);
 
-/** Repeats a check until it throws no more; when patience ends, its last complaint counts. */
+/** Retries check until it stops throwing. After TIMEOUT_MS, rethrows its last error. */
 export async function eventually(check) {
-    for (const endMs = Date.now() + PATIENCE_MS; ; await pause(POLL_MS)) {
+    for (const endMs = Date.now() + TIMEOUT_MS; ; await pause(POLL_MS)) {
         try {
             return await check();
         } catch (error) {
@@ -49,7 +49,7 @@ class Node {
         this.peerUrl = `http://127.0.0.1:${peerPort}`;
     }
 
-    /** Without options: as the last time. */
+    /** Starts the node and waits until it is ready. Reuses the previous options by default. */
     async start(options = this.options) {
         const port = new URL(this.url).port;
 
@@ -63,7 +63,7 @@ class Node {
         await eventually(() => this.send('GET', '/readyz'));
     }
 
-    /** Starts it anew, with a certificate that nobody has signed. */
+    /** Restarts the node with a self-signed TLS certificate. */
     async switchToTls() {
         const [cert, key] = ['cert', 'key'].map((name) => `${this.#dir.data}/${name}.pem`);
 
@@ -74,7 +74,7 @@ class Node {
         await this.start([...this.options, '--tls-cert', cert, '--tls-key', key]);
     }
 
-    /** Returns when its workers have ended, too. */
+    /** Kills the node and waits until its workers have exited too. */
     async kill() {
         this.#child?.kill('SIGKILL');
         await this.#exit;
@@ -90,11 +90,11 @@ class Node {
     async killWorker(name) {
         const {pid} = (await this.status()).workers.find((worker) => worker.name === name);
 
-        assert.ok(pid > 0, `${name} does not run`);
+        assert.ok(pid > 0, `${name} is not running`);
         process.kill(pid, 'SIGKILL');
     }
 
-    /** The body of an answer that must be a success. */
+    /** Sends a request, asserts that it succeeds, and returns the response body. */
     async send(method, path, body) {
         const response = await fetch(this.url + path, {method, body});
         const bytes = Buffer.from(await response.arrayBuffer());
@@ -124,7 +124,7 @@ export class Cluster {
     };
     nodes = [];
 
-    /** One more node, not started. */
+    /** Adds a node to the list without starting it. */
     async prepare() {
         const ports = {port: await freePort(), peerPort: await freePort()};
 
@@ -132,7 +132,7 @@ export class Cluster {
         return this.nodes.at(-1);
     }
 
-    async found(size) {
+    async bootstrap(size) {
         while (this.nodes.length < size) await this.prepare();
         const urls = this.nodes.map(({peerUrl}) => peerUrl).join(',');
 

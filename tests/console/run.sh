@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
-# The console in a browser: run.sh BUILD [NAME], where NAME.mjs or NAME_test.mjs is a file here;
-# without one, all tests. Installs what is missing; what comes from npm stays below BUILD.
+# Runs the console tests in a browser. Usage: run.sh BUILD [NAME]
+# NAME selects NAME.mjs or NAME_test.mjs in this directory. Without NAME, all tests run.
+# Missing dependencies are installed, and npm packages are kept under BUILD.
 set -euo pipefail
 here=$(dirname "$0")
 MS_CONSOLE_DIR=$(realpath "$1")/console
 export MS_CONSOLE_DIR
 
-# Neither depends on anything. Newer ones of Playwright do not run on Debian 12's Node.
+# Neither package has dependencies. Newer Playwright versions do not run on Debian 12's Node.js.
 modules=(playwright-core@1.56.1 axe-core@4.14.1)
 
 packages=(fonts-inter openssl)

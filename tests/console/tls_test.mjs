@@ -1,11 +1,11 @@
 /*
- * tls: over HTTPS a browser speaks HTTP/2, which is another server within apid.
+ * Tests the console over HTTPS. Browsers then use HTTP/2, which has its own code path in apid.
  */
 import assert from 'node:assert/strict';
 
 import {scenario} from './fixture.mjs';
 
-/* Node's fetch cannot be told of a certificate that was made after it started. */
+/* Node.js cannot be made to trust a certificate that is created after it has started. */
 process.env.NODE_TLS_REJECT_UNAUTHORIZED = '0';
 
 scenario('files, watch, history and saving work over HTTP/2', async (tools) => {
@@ -16,7 +16,7 @@ scenario('files, watch, history and saving work over HTTP/2', async (tools) => {
 
     assert.match(headers['content-security-policy'], /default-src 'none'/);
     assert.equal(await page.evaluate(() => performance.getEntries()[0].nextHopProtocol), 'h2');
-    await see('History has nothing of this key');
+    await see('This key has no history');
     await node.put('/a', 'one');
     await value.fill('two');
     await press('Save');

@@ -1,43 +1,43 @@
 /*
- * api: the one door to the node: the public API of the origin that served the page.
+ * HTTP access to the node. All requests go to the public API of the origin that served the page.
  */
 
-/** Longer than a node takes by default to say that a deadline has passed. */
+/** Longer than the node's default request timeout, so that the node's own error arrives first. */
 const DEADLINE_MS = 15000;
 
-/** The node said no. */
-export class Refusal extends Error {
+/** The node responded with an error. */
+export class ServerError extends Error {
     constructor(text) {
-        super(`The node says: ${text.replace(/^etcdserver: (mvcc: )?/, '')}.`);
+        super(`Server error: ${text.replace(/^etcdserver: (mvcc: )?/, '')}.`);
         this.isCompacted = text.includes('compacted');
     }
 }
 
-/** The node said nothing, or stopped halfway. */
-export class Silence extends Error {
+/** The node did not respond, or the response was cut off. */
+export class NetworkError extends Error {
     constructor(cause) {
-        super('The node does not answer. A change that was under way may have been made.', {cause});
+        super('The node is not responding. A pending change may have been applied.', {cause});
     }
 }
 
-/** Whether the node or the network is at fault, and not this page. */
-export const isRemote = (error) => error instanceof Refusal || error instanceof Silence;
+/** Returns true if the error was caused by the node or the network, not by this page. */
+export const isRemote = (error) => error instanceof ServerError || error instanceof NetworkError;
 
 export const isAbort = (error) => error.name === 'AbortError';
 
 export const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
-function lost(error) {
-    throw isAbort(error) ? error : new Silence(error);
+function rethrow(error) {
+    throw isAbort(error) ? error : new NetworkError(error);
 }
 
 async function send(path, options) {
-    /* Relative, so that a proxy may put the node below a path. */
-    const response = await fetch(`..${path}`, {cache: 'no-store', ...options}).catch(lost);
+    /* Use a relative URL, so that a proxy can serve the node under a path prefix. */
+    const response = await fetch(`..${path}`, {cache: 'no-store', ...options}).catch(rethrow);
 
     if (response.ok) return response;
-    if (response.status === 413) throw new Refusal('this is larger than it accepts');
-    throw new Refusal((await response.json().catch(lost)).error);
+    if (response.status === 413) throw new ServerError('the request is too large');
+    throw new ServerError((await response.json().catch(rethrow)).error);
 }
 
 const post = (path, messages, signal) => send(`/v3/${path}`, {
@@ -47,47 +47,47 @@ const post = (path, messages, signal) => send(`/v3/${path}`, {
     signal,
 });
 
-function bounded({signal, deadlineMs = DEADLINE_MS} = {}) {
+function withDeadline({signal, deadlineMs = DEADLINE_MS} = {}) {
     const deadline = AbortSignal.timeout(deadlineMs);
 
     return signal ? AbortSignal.any([signal, deadline]) : deadline;
 }
 
-/** The text of one of the node's own pages. limits: {signal, deadlineMs}. */
-export async function page(path, limits) {
-    return (await send(path, {signal: bounded(limits)})).text().catch(lost);
+/** Fetches a text endpoint such as /metrics. limits is {signal, deadlineMs}. */
+export async function getText(path, limits) {
+    return (await send(path, {signal: withDeadline(limits)})).text().catch(rethrow);
 }
 
-/** A call of the v3 API. Its answers leave out what is zero, and have numbers as strings. */
+/** Calls the v3 API. Responses omit zero values and encode numbers as strings. */
 export async function call(path, message = {}, limits = {}) {
-    return (await post(path, [message], bounded(limits))).json().catch(lost);
+    return (await post(path, [message], withDeadline(limits))).json().catch(rethrow);
 }
 
-/** The answers of a call that has no end of its own. Leaving the loop ends it. */
+/** Yields the responses of a streaming call. Leaving the loop cancels the call. */
 export async function* stream(path, messages, signal) {
-    const left = new AbortController();
-    const response = await post(path, messages, AbortSignal.any([signal, left.signal]));
+    const cancel = new AbortController();
+    const response = await post(path, messages, AbortSignal.any([signal, cancel.signal]));
     const reader = response.body.getReader();
     const decoder = new TextDecoder();
-    let begun = '';
+    let partial = '';
 
     try {
         for (;;) {
-            const {value, done} = await reader.read().catch(lost);
+            const {value, done} = await reader.read().catch(rethrow);
 
-            if (done) throw new Silence();
+            if (done) throw new NetworkError();
             const lines = decoder.decode(value, {stream: true}).split('\n');
 
-            lines[0] = begun + lines[0];
-            begun = lines.pop();
+            lines[0] = partial + lines[0];
+            partial = lines.pop();
             for (const line of lines) {
                 const {result, error} = JSON.parse(line);
 
-                if (error) throw new Refusal(error.message);
+                if (error) throw new ServerError(error.message);
                 yield result;
             }
         }
     } finally {
-        left.abort();
+        cancel.abort();
     }
 }

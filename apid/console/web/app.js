@@ -1,5 +1,5 @@
 /*
- * app: the frame: which screen is shown, which node this is, and what is wrong with it.
+ * Application shell: routes between screens, and shows the node's status and any warning banner.
  */
 import {isAbort, isRemote} from './api.js';
 import {openCluster} from './cluster.js';
@@ -7,20 +7,21 @@ import {h, render} from './dom.js';
 import {clock} from './format.js';
 import {openKeys} from './keys.js';
 import {consoleOf, monitor} from './monitor.js';
-import {openNow} from './now.js';
+import {openOverview} from './overview.js';
 import {badge, icon, notice, toast} from './widgets.js';
 
 /*
- * The address is #NAME or #NAME:ARGUMENT. open(element, signal) fills the element and keeps it up
- * to date until the signal; it may return a function, which gets the argument and its changes.
+ * The URL fragment is #NAME or #NAME:ARGUMENT. open(element, signal) fills the element and keeps it
+ * up to date until the signal is aborted. open() may return a function, which is called with the
+ * argument initially and whenever the argument changes.
  */
 const SCREENS = [
-    {name: 'now', title: 'Now', icon: 'now', open: openNow},
+    {name: 'overview', title: 'Overview', icon: 'overview', open: openOverview},
     {name: 'keys', title: 'Keys', icon: 'key', open: openKeys},
     {name: 'cluster', title: 'Cluster', icon: 'cluster', open: openCluster},
 ];
 
-const part = (id) => document.getElementById(id);
+const byId = (id) => document.getElementById(id);
 let shown = null;
 
 function route() {
@@ -29,67 +30,69 @@ function route() {
 
     if (shown?.screen !== screen) {
         const element = h('div.stack');
-        const life = new AbortController();
+        const controller = new AbortController();
 
-        shown?.life.abort();
-        part('screen').replaceChildren(element);
-        shown = {screen, life, go: screen.open(element, life.signal)};
+        shown?.controller.abort();
+        byId('screen').replaceChildren(element);
+        shown = {screen, controller, go: screen.open(element, controller.signal)};
         document.title = `${screen.title} · metastore`;
-        render(part('screens'), SCREENS.map((each) =>
+        render(byId('screens'), SCREENS.map((each) =>
             h('a', {href: `#${each.name}`, 'aria-current': each === screen && 'page'},
                 icon(each.icon), each.title)));
     }
     shown.go?.(argument);
 }
 
-function standing({node, silentSinceMs}) {
-    if (silentSinceMs) return badge('no answer', 'bad');
+function statusBadge({node, downSinceMs}) {
+    if (downSinceMs) return badge('not responding', 'bad');
     if (!node.leader) return badge(`node ${node.self} · no leader`, 'warn');
-    return badge(`node ${node.self} · ${node.leader === node.self ? 'leads' : 'follows'}`, 'good');
+    const role = node.leader === node.self ? 'leader' : 'follower';
+
+    return badge(`node ${node.self} · ${role}`, 'good');
 }
 
-function trouble({node, silentSinceMs}) {
+function banner({node, downSinceMs}) {
     const others = node?.members.filter(({id, clientUrl}) => id !== node.self && clientUrl) ?? [];
-    const ways = others.length > 0 && h('div.bar', others.map((member) =>
-        h('a.button', {href: consoleOf(member)}, `Go on with node ${member.id}`)));
+    const links = others.length > 0 && h('div.bar', others.map((member) =>
+        h('a.button', {href: consoleOf(member)}, `Switch to node ${member.id}`)));
 
-    if (silentSinceMs) {
-        return notice('bad', `This node has not answered since ${clock(silentSinceMs)}.`,
-            'What you see is from before. The page goes on by itself when it is back.', ways);
+    if (downSinceMs) {
+        return notice('bad', `This node has not responded since ${clock(downSinceMs)}.`,
+            'The data shown may be out of date. The page reconnects automatically.', links);
     }
     if (!node.leader) {
-        return notice('warn', 'This node has no leader.', 'Nothing can be changed until it ',
-            'reaches a majority of the voters. Keys are shown as it last knew them.', ways);
+        return notice('warn', 'This node has no leader.', 'Writes will fail until it can ',
+            'reach a quorum of voters. The keys shown may be out of date.', links);
     }
-    if (node.reading.sum('log_stuck')) {
-        return notice('bad', 'The disk of this node does not answer.', ways);
+    if (node.metrics.sum('log_stalled')) {
+        return notice('bad', 'The disk of this node is stalled.', links);
     }
-    if (node.reading.sum('raft_quorum_stuck')) {
-        return notice('bad', 'No majority of the voters stores writes.', ways);
+    if (node.metrics.sum('raft_quorum_stalled')) {
+        return notice('bad', 'Writes are stalled: a quorum is not persisting them.', links);
     }
-    return node.alarms.length > 0 && notice('bad', 'Writes are refused:', node.alarms);
+    return node.alarms.length > 0 && notice('bad', 'Writes are being rejected:', node.alarms);
 }
 
 function switchTheme() {
     const {dataset} = document.documentElement;
-    const unusual = matchMedia('(prefers-color-scheme: dark)').matches ? 'light' : 'dark';
+    const nonDefault = matchMedia('(prefers-color-scheme: dark)').matches ? 'light' : 'dark';
 
-    dataset.theme = dataset.theme === unusual ? 'system' : unusual;
+    dataset.theme = dataset.theme === nonDefault ? 'system' : nonDefault;
     localStorage.setItem('theme', dataset.theme);
 }
 
-/* Every failure that has no better place ends here, so that none goes unsaid. */
+/* Show every otherwise unhandled error in a toast. */
 addEventListener('unhandledrejection', (event) => {
     if (isAbort(event.reason) || isRemote(event.reason)) event.preventDefault();
     if (!isAbort(event.reason)) toast(event.reason.message, {tone: 'bad'});
 });
 addEventListener('hashchange', route);
-monitor.addEventListener('look', () => {
-    render(part('node'), standing(monitor));
-    render(part('trouble'), trouble(monitor));
+monitor.addEventListener('poll', () => {
+    render(byId('node'), statusBadge(monitor));
+    render(byId('banner'), banner(monitor));
 });
-part('theme').append(icon('theme'));
-part('theme').onclick = switchTheme;
+byId('theme').append(icon('theme'));
+byId('theme').onclick = switchTheme;
 route();
 monitor.run();
 document.documentElement.dataset.theme = localStorage.getItem('theme') ?? 'system';

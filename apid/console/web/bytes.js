@@ -1,8 +1,8 @@
 /*
- * bytes: keys and values, and the ways to spell them. Pure.
+ * Converts keys and values between bytes, text, hex, URL and JSON forms. Uses no I/O or DOM.
  *
- * "Bytes" are strings with one character per byte, as atob gives them: they compare in the store's
- * order, can be the keys of a Map, and need not be UTF-8.
+ * "Bytes" are strings with one character per byte, as returned by atob(). They sort in the store's
+ * key order, can be used as Map keys, and need not be valid UTF-8.
  */
 
 const HEX = Array.from({length: 256}, (_, code) => code.toString(16).padStart(2, '0'));
@@ -16,7 +16,7 @@ export const toArray = (bytes) => new Uint8Array(bytes.length).map((_, i) => byt
 export const fromArray = (array) => Array.from(array, (code) => String.fromCharCode(code)).join('');
 export const fromText = (text) => fromArray(new TextEncoder().encode(text));
 
-/** null: not UTF-8. */
+/** Decodes UTF-8. Returns null if the bytes are invalid. */
 function decode(bytes) {
     try {
         return /[\x80-\xff]/.test(bytes) ? decoder.decode(toArray(bytes)) : bytes;
@@ -25,7 +25,7 @@ function decode(bytes) {
     }
 }
 
-/** null: not for reading. */
+/** Returns the bytes as text, or null for invalid UTF-8 or binary control characters. */
 export const toText = (bytes) => /[\0-\x08\x0b\x0c\x0e-\x1f]/.test(bytes) ? null : decode(bytes);
 
 export const toHex = (bytes) =>
@@ -35,12 +35,15 @@ export function fromHex(text) {
     const digits = text.replace(/\s/g, '');
 
     if (digits.length % 2 !== 0 || /[^0-9a-f]/i.test(digits)) {
-        throw new Error('Bytes are pairs of hexadecimal digits.');
+        throw new Error('Enter bytes as pairs of hexadecimal digits.');
     }
     return digits.replace(/../g, byteOf);
 }
 
-/** What is not UTF-8, or would not be seen, becomes \xNN: a key cannot hide a part of its name. */
+/**
+ * Formats a key for display. Invalid UTF-8 and invisible characters become \xNN, so that no part of
+ * a key is hidden.
+ */
 export const showKey = (key) =>
     key.replace(/[\xc2-\xf4][\x80-\xbf]{1,3}|[^ -~]|\\(?=x)/g, (bytes) => {
         const text = decode(bytes);
@@ -51,23 +54,25 @@ export const showKey = (key) =>
 export const parseKey = (text) =>
     fromText(text).replace(/\\x([0-9a-fA-F]{2})/g, (_, hex) => byteOf(hex));
 
-/** A test whether a key has the text in its name, as it is or as it is shown, in any case. */
+/**
+ * Returns a case-insensitive predicate for keys that contain text, literally or in escaped form.
+ */
 export function filterFor(text) {
-    /* Not to lower case, where a sigma depends on what follows it. */
+    /* Fold to upper case, because the lower case of a Greek sigma depends on the next letter. */
     const fold = (letters) => letters.toUpperCase().normalize().replaceAll('\u0130', 'I');
-    const spellings = [text, showKey(fromText(text))].map(fold);
+    const variants = [text, showKey(fromText(text))].map(fold);
 
     return (key) => {
         const name = fold(showKey(key));
 
-        return spellings.some((spelling) => name.includes(spelling));
+        return variants.some((variant) => name.includes(variant));
     };
 }
 
 export const toUrl = (bytes) => bytes.replace(/[^\w/.~-]/g, (byte) => `%${hexOf(byte)}`);
 export const fromUrl = (text) => text.replace(/%([0-9a-f]{2})/gi, (_, hex) => byteOf(hex));
 
-/* JSON is laid out token by token: parsing and printing it would round large numbers. */
+/* JSON is reformatted token by token, because JSON.parse() would round large numbers. */
 const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]|[^\s{}[\],:"]+/g;
 const INDENTS_MAX = 20;
 

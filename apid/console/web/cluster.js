@@ -1,48 +1,48 @@
 /*
- * cluster: the screen of members, workers and sizes, and the changes of the membership.
+ * The Cluster screen: shows members, workers and resource usage, and changes the membership.
  */
 import {call} from './api.js';
 import {h, render} from './dom.js';
 import {count, duration, latency, plural, size} from './format.js';
 import {WORKERS} from './metrics.js';
 import {consoleOf, monitor} from './monitor.js';
-import {ask, badge, button, card, field, heading, icon, notice, table, tile, toast}
+import {badge, button, card, confirmDialog, field, heading, icon, notice, table, tile, toast}
     from './widgets.js';
 
-const DUTIES = {apid: 'clients', raftd: 'consensus', storaged: 'log and keys'};
+const WORKER_ROLES = {apid: 'client API', raftd: 'Raft consensus', storaged: 'WAL and storage'};
 
 const memberById = (id) => monitor.node.members.find((member) => member.id === id);
 const voterCount = () => monitor.node.members.filter(({isLearner}) => !isLearner).length;
-const quorum = (voters) => `${Math.floor(voters / 2) + 1} of ${plural(voters, 'voter')} must run`;
-const outlook = (voters) => `From then on ${quorum(voters)}.`;
+const quorum = (voters) => `${Math.floor(voters / 2) + 1} of ${voters}`;
+const newQuorum = (voters) => `The quorum will be ${quorum(voters)} voters.`;
 
-/* ---- changes ---- */
+/* ---- membership changes ---- */
 
-/** Only the leader takes this call, so any other member sends the question on to its console. */
-function handOver({id}) {
+/** Only the leader accepts this call, so any other member redirects to the leader's console. */
+function transferLeadership({id}) {
     const {self, leader} = monitor.node;
-    const title = `Make node ${id} the leader?`;
-    const effect = h('p', `Node ${leader} brings node ${id} up to date and steps down. `,
-        'Writes wait for that moment; none is lost.');
+    const title = `Transfer leadership to node ${id}?`;
+    const effect = h('p', `Node ${leader} will bring node ${id} up to date and step down. `,
+        'Writes pause briefly, and none are lost.');
 
     if (leader !== self) {
-        const there = consoleOf(memberById(leader), `#cluster:lead=${id}`);
+        const leaderUrl = consoleOf(memberById(leader), `#cluster:lead=${id}`);
 
-        ask({
+        confirmDialog({
             title,
-            body: [effect, h('p', 'Only the leader can do that, so you confirm it there.')],
+            body: [effect, h('p', 'You must confirm this in the console of the current leader.')],
             verb: `Continue on node ${leader}`,
-            act: () => location.assign(there),
+            act: () => location.assign(leaderUrl),
         });
         return;
     }
-    ask({
+    confirmDialog({
         title,
         body: effect,
-        verb: 'Hand over',
+        verb: 'Transfer leadership',
         async act() {
             await call('maintenance/transfer-leadership', {targetID: id});
-            toast(`Node ${id} leads now.`);
+            toast(`Node ${id} is now the leader.`);
         },
     });
 }
@@ -51,13 +51,13 @@ function add() {
     const url = h('input.mono', {type: 'url', required: true, placeholder: 'http://HOST:PORT'});
     const isLearner = h('input', {type: 'checkbox', checked: true});
 
-    ask({
+    confirmDialog({
         title: 'Add a member?',
         body: [
-            h('p', 'The cluster will expect a new node, and send it all data once you start it.'),
-            field('Peer URL', url, 'Where the other members reach it; not the port for clients.'),
-            h('label.check', isLearner, 'As a learner, without a vote until it is promoted'),
-            h('p.muted', 'A voter counts toward the majority even before it runs.'),
+            h('p', 'After you start the new node, the cluster will replicate all data to it.'),
+            field('Peer URL', url, 'The address that other members use, not the client port.'),
+            h('label.check', isLearner, 'Add as a learner (does not vote until promoted)'),
+            h('p.muted', 'A new voter counts toward the quorum even before it is started.'),
         ],
         verb: 'Add',
         async act() {
@@ -68,23 +68,23 @@ function add() {
     });
 }
 
-const promote = ({id}) => ask({
-    title: `Give node ${id} a vote?`,
-    body: h('p', `It must have caught up with the leader. ${outlook(voterCount() + 1)}`),
+const promote = ({id}) => confirmDialog({
+    title: `Promote node ${id} to a voter?`,
+    body: h('p', `The learner must have caught up with the leader. ${newQuorum(voterCount() + 1)}`),
     verb: 'Promote',
     async act() {
         await call('cluster/member/promote', {ID: id});
-        toast(`Node ${id} votes now.`);
+        toast(`Node ${id} is now a voter.`);
     },
 });
 
-const remove = ({id, isLearner}) => ask({
+const remove = ({id, isLearner}) => confirmDialog({
     title: `Remove node ${id}?`,
     body: [
-        h('p', 'It stops, and can come back only as a new member with an empty data directory. ',
-            outlook(voterCount() - (isLearner ? 0 : 1))),
-        id === monitor.node.self && notice('warn', 'It serves this page.',
-            'You will have to go on with another member.'),
+        h('p', 'The node will stop. It can rejoin only as a new member with no data. ',
+            newQuorum(voterCount() - (isLearner ? 0 : 1))),
+        id === monitor.node.self && notice('warn', 'This node serves this page.',
+            'You will need to switch to the console of another member.'),
     ],
     verb: 'Remove',
     isDangerous: true,
@@ -94,35 +94,35 @@ const remove = ({id, isLearner}) => ask({
     },
 });
 
-/* ---- what is shown ---- */
+/* ---- rendering ---- */
 
 function actions(member, {leader}) {
-    const disabled = !leader || monitor.silentSinceMs !== null;
+    const disabled = !leader || monitor.downSinceMs !== null;
     const action = (label, act, tone) => button(label, () => act(member),
         {disabled, class: tone, 'aria-label': `${label}: node ${member.id}`});
 
     return h('div.bar.end',
         member.isLearner && action('Promote', promote),
-        !member.isLearner && member.id !== leader && action('Make leader', handOver),
+        !member.isLearner && member.id !== leader && action('Make leader', transferLeadership),
         (member.isLearner || voterCount() > 1) && action('Remove', remove, 'bad'));
 }
 
-/** Only the leader knows. */
-function lag({id}, {reading, leader, self}) {
+/** Renders a member's replication lag. Only the leader has this metric. */
+function lag({id}, {metrics, leader, self}) {
     const where = ({member}) => member === id;
-    const entries = reading.all('member_lag_entries', where)[0]?.value;
+    const entries = metrics.all('member_lag_entries', where)[0]?.value;
     const behind = entries > 0 && `${plural(entries, 'entry', 'entries')} behind`;
 
     if (entries === undefined) {
         return leader !== self && leader !== id && memberById(leader)?.clientUrl
-            ? h('a', {href: consoleOf(memberById(leader))}, 'see the leader') : '–';
+            ? h('a', {href: consoleOf(memberById(leader))}, 'view on leader') : '–';
     }
-    if (!reading.sum('member_connected', where)) return [badge('unreachable', 'bad'), ' ', behind];
+    if (!metrics.sum('member_connected', where)) return [badge('unreachable', 'bad'), ' ', behind];
     return behind || badge('up to date', 'good');
 }
 
 const memberRow = (member, node) => [
-    [h('strong', `node ${member.id}`), member.id === node.self && h('span.muted', ' · this one')],
+    [h('strong', `node ${member.id}`), member.id === node.self && h('span.muted', ' · this node')],
     member.id === node.leader
         ? badge('leader', 'accent') : badge(member.isLearner ? 'learner' : 'voter'),
     lag(member, node),
@@ -131,42 +131,45 @@ const memberRow = (member, node) => [
     actions(member, node),
 ];
 
-/** A node that joins finds its own URL at the position of its id, or else last. */
+/**
+ * Shows the options for starting a new member. A joining node expects its own URL in --cluster at
+ * the position of its id, or else last.
+ */
 function startHint({id, peerUrl}, members) {
     const urls = members.filter((member) => member.id !== id).map((member) => member.peerUrl);
 
     urls.splice(Number(id) - 1, 0, peerUrl);
-    return notice('accent', `Node ${id} has not run yet.`, 'If it was added, start it with your ',
-        'usual options and:', h('pre', `--id ${id} --join --cluster ${urls.join(',')}`));
+    return notice('accent', `Node ${id} has not started yet.`, 'Start it with your ',
+        'usual options plus:', h('pre', `--id ${id} --join --cluster ${urls.join(',')}`));
 }
 
-function figures({leader, term, members, version, reading}) {
-    const ledFor = reading.timeMs / 1000 - reading.sum('raft_leader_since_timestamp_seconds');
-    const isLed = leader && reading.sum('raft_has_leader');
+function tiles({leader, term, members, version, metrics}) {
+    const ledFor = metrics.timeMs / 1000 - metrics.sum('raft_leader_since_timestamp_seconds');
+    const hasLeader = leader && metrics.sum('raft_has_leader');
 
     return h('dl.tiles',
         tile('Leader', leader ? `node ${leader}` : 'none',
-            isLed ? `for ${duration(ledFor)}, in term ${term}` : 'waiting for an election'),
-        tile('Members', count(members.length), quorum(voterCount())),
-        tile('Keys', count(reading.sum('store_keys')),
-            `revision ${count(reading.sum('store_revision'))}`),
-        tile('Data', size(reading.sum('store_bytes')), `${version.storage} engine`));
+            hasLeader ? `for ${duration(ledFor)}, in term ${term}` : 'waiting for an election'),
+        tile('Members', count(members.length), `Quorum: ${quorum(voterCount())}`),
+        tile('Keys', count(metrics.sum('store_keys')),
+            `revision ${count(metrics.sum('store_revision'))}`),
+        tile('Data', size(metrics.sum('store_bytes')), `${version.storage} engine`));
 }
 
-const workers = (reading) => table(['Worker', 'Looks after', 'Restarts', 'Away in all'],
+const workers = (metrics) => table(['Worker', 'Role', 'Restarts', 'Total downtime'],
     WORKERS.map((name) => {
-        const {restarts, downtime} = reading.worker(name);
+        const {restarts, downtime} = metrics.worker(name);
 
-        return [h('strong', name), DUTIES[name], count(restarts), latency(downtime || NaN)];
+        return [h('strong', name), WORKER_ROLES[name], count(restarts), latency(downtime || NaN)];
     }));
 
-function sizes(reading) {
-    const gap = (high, low) => Math.max(0, reading.sum(high) - reading.sum(low));
+function sizes(metrics) {
+    const gap = (high, low) => Math.max(0, metrics.sum(high) - metrics.sum(low));
     const entries = (number) => plural(number, 'entry', 'entries');
     const rows = {
-        'Limit of data': size(reading.sum('store_limit_bytes') || NaN),
-        'Memory of all processes': size(reading.sum('process_resident_memory_bytes') || NaN),
-        'History': plural(gap('store_revision', 'store_compact_revision'), 'revision'),
+        'Data size limit': size(metrics.sum('store_limit_bytes') || NaN),
+        'Memory (all processes)': size(metrics.sum('process_resident_memory_bytes') || NaN),
+        'Retained history': plural(gap('store_revision', 'store_compact_revision'), 'revision'),
         'Log since the last snapshot': entries(gap('log_last_index', 'snapshot_index')),
         'Committed, not yet applied': entries(gap('raft_commit_index', 'store_applied_index')),
     };
@@ -176,33 +179,33 @@ function sizes(reading) {
 }
 
 export function openCluster(element, signal) {
-    let successor;
+    let transferee;
 
     function draw() {
         const {node} = monitor;
-        const {self, leader, members, version, reading} = node;
+        const {self, leader, members, version, metrics} = node;
 
         render(element,
-            heading('Cluster', `As node ${self} sees it · version ${version.metastore}`,
+            heading('Cluster', `As seen by node ${self} · version ${version.metastore}`,
                 button([icon('plus'), 'Add member'], add, {class: 'primary', disabled: !leader})),
-            figures(node),
+            tiles(node),
             card('Members', null,
-                table(['Member', 'Role', 'Lag', 'For clients', 'For peers', 'Actions'],
+                table(['Member', 'Role', 'Lag', 'Client URL', 'Peer URL', 'Actions'],
                     members.map((member) => memberRow(member, node))),
                 leader && members.filter(({clientUrl}) => !clientUrl)
                     .map((member) => startHint(member, members))),
             h('div.pairs',
-                card(`Workers of node ${self}`, null, workers(reading)),
-                card(`Sizes on node ${self}`, null, sizes(reading))));
-        if (leader && memberById(successor)) {
+                card(`Workers on node ${self}`, null, workers(metrics)),
+                card(`Resource usage on node ${self}`, null, sizes(metrics))));
+        if (leader && memberById(transferee)) {
             history.replaceState(null, '', '#cluster');
-            handOver(memberById(successor));
-            successor = null;
+            transferLeadership(memberById(transferee));
+            transferee = null;
         }
     }
 
     monitor.subscribe(draw, signal);
     return (argument) => {
-        successor = new URLSearchParams(argument).get('lead');
+        transferee = new URLSearchParams(argument).get('lead');
     };
 }

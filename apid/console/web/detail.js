@@ -1,7 +1,9 @@
 /*
- * detail: one key: its value, its lease, its history, and all ways to change it.
+ * The detail view of one key: shows its value, lease and history, and edits, deletes or restores
+ * it.
  *
- * Every write names the version that its author has seen, so none overwrites what is unseen.
+ * Every write is conditional on the version that the user saw, so it never overwrites an unseen
+ * change.
  */
 import {isRemote, pause} from './api.js';
 import {showKey} from './bytes.js';
@@ -11,18 +13,18 @@ import {Editor} from './editor.js';
 import {count, duration} from './format.js';
 import {KeyHistory} from './history.js';
 import {get, secondsLeft, swap} from './store.js';
-import {ask, badge, button, card, icon, notice, toast} from './widgets.js';
+import {badge, button, card, confirmDialog, icon, notice, toast} from './widgets.js';
 
 const LEASE_EVERY_MS = 1000;
 
-/** Unsaved edits by key, as {editor, base}. They outlast a look at other keys and screens. */
+/** Maps each key to its unsaved edit, {editor, base}. Drafts survive navigation within the page. */
 const drafts = new Map();
 
 addEventListener('beforeunload', (event) => {
     if (drafts.size > 0) event.preventDefault();
 });
 
-/** Folders keep their order, also if their names are written from right to left. */
+/** Isolates each path segment, so that right-to-left names do not reorder the path. */
 const pathOf = (key) => showKey(key).split(/(\/)/).map((part) => h('bdi', part));
 
 export class Detail {
@@ -30,15 +32,15 @@ export class Detail {
     #onwrite;
     #editor;
     #history;
-    /** The newest version known; null: the key is absent; undefined: not read yet. */
+    /** The latest known version. null if the key does not exist, undefined until loaded. */
     #current;
     #isSaving = false;
-    #facts = h('span.muted');
+    #info = h('span.muted');
     #lease = h('span', {role: 'timer'});
     #conflict = h('div', {role: 'alert'});
     #actions = h('div.bar');
 
-    /** onwrite() is called after each write from here. Nothing is read until load. */
+    /** onwrite() is called after each write made by this view. Call load() to fetch the key. */
     constructor(key, signal, onwrite) {
         this.key = key;
         this.#signal = signal;
@@ -50,7 +52,7 @@ export class Detail {
         this.title = h('h2.mono.name', {tabindex: -1}, pathOf(key));
         this.element = h('div.stack',
             h('section.card', {onkeydown: (event) => this.#onKey(event)},
-                h('div', this.title, h('div.bar', this.#facts, this.#lease)),
+                h('div', this.title, h('div.bar', this.#info, this.#lease)),
                 this.#conflict, this.#editor.element, this.#actions),
             card('History', null, this.#history.element));
         this.#countDown();
@@ -60,13 +62,13 @@ export class Detail {
         const known = this.#current;
         const version = await get(this.key, this.#signal);
 
-        /* The answer to a write may have overtaken this one. */
+        /* A write completed during the read, so the result may be stale. */
         if (this.#current !== known) return this.load();
-        this.#take(version);
+        this.#setCurrent(version);
         return this.#history.load(version);
     }
 
-    #take(version) {
+    #setCurrent(version) {
         if (version && version.revision !== this.#current?.revision && !drafts.has(this.key)) {
             this.#editor.show(version.value);
         }
@@ -74,7 +76,7 @@ export class Detail {
         this.#draw();
     }
 
-    /** The node is asked each time: the lease's holder may have renewed it. */
+    /** Polls the node for the remaining TTL, because the lease may have been renewed. */
     async #countDown() {
         while (!this.#signal.aborted) {
             const next = pause(LEASE_EVERY_MS);
@@ -85,35 +87,35 @@ export class Detail {
                     `expires in ${duration(await secondsLeft(lease, this.#signal))}`], 'warn'));
             } catch (error) {
                 if (!isRemote(error)) throw error;
-                render(this.#lease, badge('time to live is not known', 'warn'));
+                render(this.#lease, badge('TTL unknown', 'warn'));
             }
             await next;
         }
     }
 
     #draw() {
-        if (this.#isSaving) return; /* our own write would look like somebody else's */
+        if (this.#isSaving) return; /* our own write would look like a conflict */
         const current = this.#current;
         const draft = drafts.get(this.key);
-        const clashes = Boolean(draft) && draft.base?.revision !== current?.revision;
+        const conflicts = Boolean(draft) && draft.base?.revision !== current?.revision;
 
         this.#editor.element.hidden = !current && !draft;
-        render(this.#facts, current
+        render(this.#info, current
             ? `version ${count(current.number)} · revision ${count(current.revision)} · ` +
                 `created at revision ${count(current.created)}`
-            : 'This key does not exist now.');
-        render(this.#conflict, clashes && notice('warn',
-            `Somebody else ${current ? 'changed' : 'deleted'} this key while you were editing.`,
-            'Yours is not saved. This is what they did:',
+            : 'This key does not exist.');
+        render(this.#conflict, conflicts && notice('warn',
+            `Another client ${current ? 'changed' : 'deleted'} this key while you were editing.`,
+            'Your edit has not been saved. Their change:',
             difference(draft.base?.value, current?.value),
             h('div.bar',
-                button('Take theirs', () => this.#discard()),
+                button('Discard mine', () => this.#discard()),
                 button('Overwrite with mine', () => this.#save(current), {class: 'bad'}))));
         render(this.#actions, current && [
             button('Save', () => this.#save(draft.base),
-                {class: 'primary', disabled: !draft || clashes, title: 'Ctrl+Enter'}),
+                {class: 'primary', disabled: !draft || conflicts, title: 'Ctrl+Enter'}),
             button('Discard', () => this.#discard(), {disabled: !draft}),
-            h('span.muted.grow', draft && 'not saved'),
+            h('span.muted.grow', draft && 'unsaved changes'),
             button('Delete', () => this.#askToDelete(), {class: 'bad'}),
         ]);
     }
@@ -150,35 +152,35 @@ export class Detail {
         }
     }
 
-    /** Whether it was done. */
+    /** Writes value if the key is still at version base. Returns true on success. */
     async #write(base, value, verb) {
-        const {isDone, now} = await swap(this.key, base, value);
-        const undo = () => this.#replace(now, base?.value ?? null, 'Put back');
+        const {succeeded, current} = await swap(this.key, base, value);
+        const undo = () => this.#replace(current, base?.value ?? null, 'Reverted');
 
-        this.#take(now);
+        this.#setCurrent(current);
         this.#onwrite();
-        if (isDone) {
+        if (succeeded) {
             this.#discard();
             toast(`${verb} ${showKey(this.key)}`, {undo});
         }
-        return isDone;
+        return succeeded;
     }
 
     async #replace(base, value, verb) {
         if (!await this.#write(base, value, verb)) {
-            toast('Somebody else changed the key meanwhile, so nothing was done.', {tone: 'bad'});
+            toast('Not applied: another client changed the key in the meantime.', {tone: 'bad'});
         }
     }
 
     #askToDelete() {
         const base = this.#current;
 
-        ask({
+        confirmDialog({
             title: 'Delete this key?',
             body: [
                 h('p.mono', pathOf(this.key)),
-                h('p', 'It can be brought back for as long as it is in history',
-                    base.lease ? ', but without its time to live.' : '.'),
+                h('p', 'You can restore it until its history is compacted',
+                    base.lease ? ', but without its TTL.' : '.'),
             ],
             verb: 'Delete',
             isDangerous: true,
@@ -189,11 +191,11 @@ export class Detail {
     #askToRestore({revision, value, lease}) {
         const base = this.#current;
 
-        ask({
-            title: `Go back to the value of revision ${count(revision)}?`,
+        confirmDialog({
+            title: `Restore the value from revision ${count(revision)}?`,
             body: [
-                h('p', 'It is written as a new version; history stays as it is.',
-                    lease && !base?.lease && ' The key had a time to live, and will have none.'),
+                h('p', 'The value is written as a new version. Existing history is kept.',
+                    lease && !base?.lease && ' The restored key will not have its former TTL.'),
                 difference(base?.value, value),
             ],
             verb: 'Restore',

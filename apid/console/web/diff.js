@@ -1,5 +1,5 @@
 /*
- * diff: what differs between two values, line by line, at a cost that is bounded for any two.
+ * Line-based diff of two values. The cost is bounded for any input.
  */
 import {indentJson, isJson, toHex, toText} from './bytes.js';
 import {h} from './dom.js';
@@ -8,12 +8,15 @@ import {plural} from './format.js';
 const CELLS_MAX = 4e6;
 const CONTEXT_LINES = 2;
 const LINES_SHOWN = 300;
-const LINE_LETTERS = 200;
-const LINE_PIECE = new RegExp(`[^]{1,${LINE_LETTERS}}`, 'gu');
+const LINE_CHARS = 200;
+const LINE_CHUNK = new RegExp(`[^]{1,${LINE_CHARS}}`, 'gu');
 
 const tagged = (tag, lines) => lines.map((text) => ({tag, text}));
 
-/** By a longest common subsequence; where that is too dear, all of a goes and all of b comes. */
+/**
+ * Aligns two lists of lines by their longest common subsequence. If that is too expensive, reports
+ * all of a as deleted and all of b as inserted.
+ */
 function align(a, b) {
     const width = b.length + 1;
     const lines = [];
@@ -44,7 +47,7 @@ function align(a, b) {
     return lines.concat(tagged('del', a.slice(i)), tagged('ins', b.slice(j)));
 }
 
-/** All lines of both as {tag, text}: 'del' is only in a, 'ins' only in b, 'span' in both. */
+/** Returns all lines as {tag, text}. The tag is 'del' (only in a), 'ins' (only in b) or 'span'. */
 export function compare(a, b) {
     const shorter = Math.min(a.length, b.length);
     let [head, tail] = [0, 0];
@@ -56,7 +59,10 @@ export function compare(a, b) {
         tagged('span', a.slice(a.length - tail)));
 }
 
-/** The values in the most readable form that suits all. Long lines count as several. */
+/**
+ * Splits the values into lines, using the most readable format that suits all of them. Long lines
+ * are split further.
+ */
 function linesOf(values) {
     let texts = values.map(toText);
 
@@ -66,18 +72,18 @@ function linesOf(values) {
         texts = texts.map((text) => text && indentJson(text));
     }
     return texts.map((text) =>
-        text ? text.split('\n').flatMap((line) => line.match(LINE_PIECE) ?? '') : []);
+        text ? text.split('\n').flatMap((line) => line.match(LINE_CHUNK) ?? '') : []);
 }
 
 export function difference(before = '', after = '') {
-    if (before === after) return h('p.muted', `The value is ${after ? 'the same' : 'empty'}.`);
+    if (before === after) return h('p.muted', `The value is ${after ? 'unchanged' : 'empty'}.`);
     const lines = compare(...linesOf([before, after]));
     const kept = [...lines.keys()].filter((at) => lines
         .slice(Math.max(0, at - CONTEXT_LINES), at + CONTEXT_LINES + 1)
         .some(({tag}) => tag !== 'span'));
     const hidden = kept.length - LINES_SHOWN;
 
-    if (kept.length === 0) return h('p.muted', 'Only white space differs.');
+    if (kept.length === 0) return h('p.muted', 'Only whitespace differs.');
     return h('div.diff.mono', {role: 'group', 'aria-label': 'Differences', tabindex: 0},
         kept.slice(0, LINES_SHOWN).map((at, i) => [
             at > (kept[i - 1] ?? -1) + 1 && h('span.muted', '⋯'),

@@ -1,5 +1,6 @@
 /*
- * dom: makes elements, and brings those on the page up to date. Strings only ever become text.
+ * Creates DOM elements and updates them in place. Strings are always inserted as text, never as
+ * HTML.
  */
 
 const nodesOf = (children) => children.flat(Infinity).filter((child) => child || child === 0);
@@ -18,7 +19,10 @@ function fill(element, attributes, children) {
     return element;
 }
 
-/** h('p.note', {id: 'x'}, ...children). Children may be nested; false, null and '' are left out. */
+/**
+ * Creates an element, as in h('p.note', {id: 'x'}, ...children). Children may be nested arrays.
+ * false, null and '' are skipped.
+ */
 export function h(selector, ...rest) {
     const [tag, ...classes] = selector.split('.');
     const attributes = rest[0]?.constructor === Object ? rest.shift() : {};
@@ -50,9 +54,9 @@ function patch(old, fresh) {
 }
 
 /**
- * Makes parent look as if it had these children, and keeps the elements that it has: focus,
- * selection and a click under way outlast a redraw. Of handlers only onclick is carried over, so
- * inputs belong outside.
+ * Updates parent to match children, reusing the existing elements so that focus, selection and a
+ * click in progress survive the redraw. onclick is the only handler that is updated, so do not
+ * render input fields with this function.
  */
 export function render(parent, ...children) {
     const fresh = nodesOf(children).map((child) => child instanceof Node ? child : new Text(child));

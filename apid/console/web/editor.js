@@ -1,17 +1,17 @@
 /*
- * editor: one value, as text, JSON or bytes. Looking at it in another form never changes it.
+ * Editor for one value, as text, JSON or hex bytes. Switching the format never changes the value.
  */
 import * as bytes from './bytes.js';
 import {h, render} from './dom.js';
 import {size} from './format.js';
 import {button, choice} from './widgets.js';
 
-/** A text field takes seconds to lay out megabytes, so more is shown only on request. */
-const LETTERS_SHOWN = 50000;
+/** A textarea takes seconds to lay out megabytes, so longer values are shown only on request. */
+const CHARS_SHOWN = 50000;
 const ROWS = {min: 4, max: 18};
 
-/* In the order of preference. parse gets what was typed, and the value that it began as. */
-const FORMS = {
+/* The formats, in order of preference. parse() gets the edited text and the original value. */
+const FORMATS = {
     JSON: {
         suits: (value) => bytes.isJson(bytes.toText(value)),
         show: (value) => bytes.indentJson(bytes.toText(value)),
@@ -19,11 +19,11 @@ const FORMS = {
             JSON.parse(text);
             const wasOneLine = !original.trimEnd().includes('\n');
 
-            return FORMS.Text.parse(wasOneLine ? bytes.compactJson(text) : text, original);
+            return FORMATS.Text.parse(wasOneLine ? bytes.compactJson(text) : text, original);
         },
     },
     Text: {
-        /* A text field makes every end of a line \n, which can be undone only if all were alike. */
+        /* A textarea converts line endings to \n. That is reversible only if they were uniform. */
         suits: (value) => bytes.toText(value) !== null &&
             !(value.includes('\r') && /\r(?!\n)|(?<!\r)\n/.test(value)),
         show: bytes.toText,
@@ -34,33 +34,33 @@ const FORMS = {
 };
 
 export class Editor {
-    #forms = h('div');
+    #formats = h('div');
     #size = h('span.muted.grow');
-    #tools = h('div.bar', this.#forms, this.#size,
+    #tools = h('div.bar', this.#formats, this.#size,
         button('Download', () => this.#download(), {class: 'quiet'}));
     #note = h('div.bar.muted');
     #field = h('textarea.mono', {'aria-label': 'Value', spellcheck: 'false'});
     #value = '';
-    #form = null;
-    #isTouched = false;
+    #format = null;
+    #isDirty = false;
 
     element = h('div.stack.tight', this.#tools, this.#field, this.#note);
     onedit = null;
 
     constructor() {
         this.#field.oninput = () => {
-            this.#isTouched = true;
+            this.#isDirty = true;
             this.#field.setCustomValidity('');
             render(this.#size);
             this.onedit();
         };
     }
 
-    /** The value; or null, and the field says what is wrong with it. */
+    /** Returns the value. If the input is invalid, shows a validation error and returns null. */
     read() {
-        if (!this.#isTouched) return this.#value;
+        if (!this.#isDirty) return this.#value;
         try {
-            return FORMS[this.#form].parse(this.#field.value, this.#value);
+            return FORMATS[this.#format].parse(this.#field.value, this.#value);
         } catch (error) {
             this.#field.setCustomValidity(error.message);
             this.#field.reportValidity();
@@ -68,34 +68,36 @@ export class Editor {
         }
     }
 
-    show(value, {form = this.#form, letters = LETTERS_SHOWN} = {}) {
-        const forms = Object.keys(FORMS).filter((name) => FORMS[name].suits(value));
+    show(value, {format = this.#format, maxChars = CHARS_SHOWN} = {}) {
+        const formats = Object.keys(FORMATS).filter((name) => FORMATS[name].suits(value));
 
         this.#value = value;
-        this.#form = forms.includes(form) ? form : forms[0];
-        this.#isTouched = false;
-        const text = FORMS[this.#form].show(value);
-        const isCut = text.length > letters;
+        this.#format = formats.includes(format) ? format : formats[0];
+        this.#isDirty = false;
+        const text = FORMATS[this.#format].show(value);
+        const isTruncated = text.length > maxChars;
 
-        this.#field.value = text.slice(0, letters);
-        this.#field.readOnly = isCut;
-        this.#field.rows = Math.max(ROWS.min, isCut ? ROWS.max : text.split('\n', ROWS.max).length);
+        this.#field.value = text.slice(0, maxChars);
+        this.#field.readOnly = isTruncated;
+        this.#field.rows =
+            Math.max(ROWS.min, isTruncated ? ROWS.max : text.split('\n', ROWS.max).length);
         this.#field.setCustomValidity('');
-        render(this.#forms, choice('Show as', forms, this.#form, (name) => this.#switchTo(name)));
+        render(this.#formats,
+            choice('Show as', formats, this.#format, (name) => this.#switchTo(name)));
         render(this.#size, size(value.length));
-        render(this.#note, isCut && ['This is only the beginning.',
-            button('Show and edit all', () => this.show(value, {letters: Infinity}))]);
+        render(this.#note, isTruncated && ['Only the start of the value is shown.',
+            button('Show and edit all', () => this.show(value, {maxChars: Infinity}))]);
     }
 
-    #switchTo(form) {
-        if (this.#isTouched && this.#form === 'JSON' && form === 'Text') {
-            /* The way to store what is no JSON any more. */
-            this.show(FORMS.Text.parse(this.#field.value, this.#value), {form});
+    #switchTo(format) {
+        if (this.#isDirty && this.#format === 'JSON' && format === 'Text') {
+            /* Skip JSON validation, so that the user can save text that is no longer JSON. */
+            this.show(FORMATS.Text.parse(this.#field.value, this.#value), {format});
             return;
         }
         const value = this.read();
 
-        if (value !== null) this.show(value, {form});
+        if (value !== null) this.show(value, {format});
     }
 
     #download() {

@@ -1,5 +1,5 @@
 /*
- * format: numbers for people. Pure. What is not known (NaN, undefined) is a dash.
+ * Formats numbers for display. Unknown values (NaN, undefined) are shown as a dash.
  */
 
 const whole = new Intl.NumberFormat('en', {maximumFractionDigits: 0});
@@ -8,12 +8,12 @@ const short = new Intl.NumberFormat('en', {notation: 'compact'});
 
 const orDash = (format) => (number) => Number.isFinite(number) ? format(number) : '–';
 
-/** In the largest of the units, which ascend, that the number fills. */
+/** Returns a formatter that picks the largest unit not exceeding the number. Units must ascend. */
 const inUnits = (units) => orDash((number) => {
     const all = Object.entries(units);
-    const [name, worth] = all.findLast(([, each]) => number >= each) ?? all[0];
+    const [name, factor] = all.findLast(([, each]) => number >= each) ?? all[0];
 
-    return `${rough.format(number / worth)} ${name}`;
+    return `${rough.format(number / factor)} ${name}`;
 });
 
 export const count = orDash(whole.format);

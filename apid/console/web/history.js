@@ -1,7 +1,8 @@
 /*
- * history: the versions and deletions of one key, newest first, each with what it changed.
+ * The history of one key: its versions and deletions, newest first, each with a diff.
  *
- * It walks back from the present, so a key of a million versions costs no more than one of ten.
+ * History is read backward from the current version, so the cost does not depend on the total
+ * number of versions.
  */
 import {difference} from './diff.js';
 import {h, render} from './dom.js';
@@ -20,29 +21,29 @@ export class KeyHistory {
     #key;
     #signal;
     #restore;
-    #life = null;
-    /** Without gaps; one more than is shown, to compare the last one with. */
+    #controller = null;
+    /** Consecutive history entries. One extra entry is kept as the base of the last diff. */
     #entries = [];
     #limit = PAGE_ENTRIES;
-    /** By revision, whether the differences were opened or closed by hand. */
+    /** Maps a revision to whether the user expanded or collapsed its diff. */
     #opened = new Map();
-    /** By entry: comparing megabytes is too slow to be done at each draw. */
+    /** Cached diff of each entry. Comparing large values on every redraw would be too slow. */
     #differences = new WeakMap();
 
-    element = h('div.stack.tight', h('p.muted', 'Reading…'));
+    element = h('div.stack.tight', h('p.muted', 'Loading…'));
 
-    /** restore(version) is called when somebody wants an old value back. */
+    /** restore(version) is called when the user chooses to restore an old value. */
     constructor(key, signal, restore) {
         this.#key = key;
         this.#signal = signal;
         this.#restore = restore;
     }
 
-    /** current: the key's version, or null. Supersedes a load that is under way. */
+    /** Loads history back from current (null if the key is absent). Cancels any earlier load. */
     async load(current) {
-        this.#life?.abort();
-        this.#life = new AbortController();
-        const signal = AbortSignal.any([this.#signal, this.#life.signal]);
+        this.#controller?.abort();
+        this.#controller = new AbortController();
+        const signal = AbortSignal.any([this.#signal, this.#controller.signal]);
         const known = new Map(this.#entries.map(({revision}, i, all) => [revision, all[i + 1]]));
         const entries = [];
         let entry = current ?? await lastDeletion(this.#key, signal);
@@ -91,13 +92,13 @@ export class KeyHistory {
     #end() {
         const oldest = this.#entries.at(-1);
 
-        if (!oldest) return h('p.muted', 'History has nothing of this key.');
+        if (!oldest) return h('p.muted', 'This key has no history.');
         if (this.#entries.length > this.#limit) {
             return button('Show older', () => {
                 this.#limit += PAGE_ENTRIES;
                 return this.load(this.#entries[0]);
             });
         }
-        return oldest.number !== 1 && h('p.muted', 'What came before was compacted.');
+        return oldest.number !== 1 && h('p.muted', 'Older versions have been compacted.');
     }
 }

@@ -1,8 +1,8 @@
 /*
- * keys: the screen of keys: the tree beside the chosen key, and the watch that keeps both true.
+ * The Keys screen: the key tree, the selected key, and the watch that keeps both up to date.
  *
- * The watch only tells what is stale; that is then read again, at a pace of its own. So a storm of
- * writes causes no storm of reads, and a broken watch needs no place to resume from.
+ * Watch events only mark views as stale, and a rate-limited loop reloads them. A burst of writes
+ * therefore causes no burst of reads, and a broken watch needs no resume revision.
  */
 import {isAbort, isRemote, pause} from './api.js';
 import {fromText, fromUrl, parseKey, showKey, toUrl} from './bytes.js';
@@ -10,14 +10,14 @@ import {Detail} from './detail.js';
 import {h, render} from './dom.js';
 import {changes, create, foldersOf} from './store.js';
 import {Tree} from './tree.js';
-import {ask, badge, button, choice, field, heading, icon} from './widgets.js';
+import {badge, button, choice, confirmDialog, field, heading, icon} from './widgets.js';
 
 const TYPING_MS = 150;
 const RETRY_MS = 1000;
 const REFRESH_MS = 300;
-/** After reading what was stale, the node is left alone for so many times as long. */
-const REST_FACTOR = 5;
-const REST_MAX_MS = 10000;
+/** After a reload, wait this many times its duration, to limit the load on the node. */
+const BACKOFF_FACTOR = 5;
+const BACKOFF_MAX_MS = 10000;
 
 const goTo = (key) => location.assign(`#keys:${toUrl(key)}`);
 
@@ -25,11 +25,11 @@ class Keys {
     #signal;
     #tree;
     #detail = null;
-    #detailLife = null;
-    #watchLife = null;
-    /** Of the tree and the detail, those that have to be read again. */
+    #detailController = null;
+    #watchController = null;
+    /** The views (tree, detail) that must be reloaded. */
     #stale = new Set();
-    #scope = 'Present';
+    #scope = 'Current';
     #typing = null;
     #filter = h('input', {type: 'search', 'aria-label': 'Filter', placeholder: 'Filter all keys'});
     #isLive = h('input', {type: 'checkbox', checked: true});
@@ -47,7 +47,7 @@ class Keys {
         this.#isLive.onchange = () => this.#watch();
         document.addEventListener('visibilitychange', () => this.#watch(), {signal});
         element.append(
-            heading('Keys', 'What is stored, and what was.', this.#outage,
+            heading('Keys', 'Browse and edit keys and their history.', this.#outage,
                 button([icon('plus'), 'New key'], () => this.#askToCreate(), {class: 'primary'})),
             h('div.browser',
                 h('div.card.names', this.#filter,
@@ -59,22 +59,22 @@ class Keys {
         this.#refresh();
     }
 
-    /** '': none. */
+    /** Selects a key. The empty string clears the selection. */
     choose(key) {
-        this.#detailLife?.abort();
-        this.#detailLife = new AbortController();
-        const signal = AbortSignal.any([this.#signal, this.#detailLife.signal]);
+        this.#detailController?.abort();
+        this.#detailController = new AbortController();
+        const signal = AbortSignal.any([this.#signal, this.#detailController.signal]);
 
         this.#tree.reveal(key);
-        this.#detail = key ? new Detail(key, signal, () => this.#doubtAll()) : null;
+        this.#detail = key ? new Detail(key, signal, () => this.#invalidateAll()) : null;
         if (!key) {
             this.#pane.replaceChildren(h('div.card.empty.muted', icon('key'),
-                'Choose a key to see its value and its history.'));
+                'Select a key to see its value and its history.'));
             return;
         }
         this.#pane.replaceChildren(
             h('a.back', {href: '#keys'}, '← All keys'), this.#detail.element);
-        /* On a phone the key takes the tree's place. */
+        /* On a narrow screen, the detail view replaces the tree. */
         if (!this.#tree.element.offsetParent) this.#detail.title.focus();
         this.#detail.load();
     }
@@ -82,38 +82,41 @@ class Keys {
     #find(scope) {
         this.#scope = scope;
         render(this.#scopes,
-            choice('Which keys', ['Present', 'Deleted'], scope, (other) => this.#find(other)));
+            choice('Which keys', ['Current', 'Deleted'], scope, (other) => this.#find(other)));
         return this.#tree.find({text: this.#filter.value, isDeleted: scope === 'Deleted'});
     }
 
-    #doubtAll() {
+    #invalidateAll() {
         if (this.#detail) this.#stale.add(this.#detail);
         this.#stale.add(this.#tree);
     }
 
-    #note(change) {
+    #onChange(change) {
         this.#tree.mark(change);
         if (change.key === this.#detail?.key) this.#stale.add(this.#detail);
         if (change.isDeleted || change.number === 1) this.#stale.add(this.#tree);
     }
 
-    /** A hidden tab does not watch: a browser has six connections to a node for all its tabs. */
+    /**
+     * Restarts the watch. Hidden tabs do not watch, because a browser allows only six connections
+     * per host across all tabs.
+     */
     async #watch() {
-        this.#watchLife?.abort();
-        this.#watchLife = new AbortController();
-        const signal = AbortSignal.any([this.#signal, this.#watchLife.signal]);
+        this.#watchController?.abort();
+        this.#watchController = new AbortController();
+        const signal = AbortSignal.any([this.#signal, this.#watchController.signal]);
 
         render(this.#outage);
         while (this.#isLive.checked && !document.hidden && !signal.aborted) {
             try {
                 for await (const batch of changes(signal)) {
                     render(this.#outage);
-                    if (batch.length === 0) this.#doubtAll();
-                    batch.forEach((change) => this.#note(change));
+                    if (batch.length === 0) this.#invalidateAll();
+                    batch.forEach((change) => this.#onChange(change));
                 }
             } catch (error) {
                 if (!isRemote(error)) throw error;
-                render(this.#outage, badge('not watching: trying again', 'warn'));
+                render(this.#outage, badge('watch disconnected, retrying', 'warn'));
                 await pause(RETRY_MS);
             }
         }
@@ -123,48 +126,48 @@ class Keys {
         while (!this.#signal.aborted) {
             const startMs = performance.now();
 
-            await Promise.all([...this.#stale].map((part) => this.#reload(part)));
+            await Promise.all([...this.#stale].map((view) => this.#reload(view)));
             this.#tree.draw();
-            const restMs = REFRESH_MS + REST_FACTOR * (performance.now() - startMs);
+            const delayMs = REFRESH_MS + BACKOFF_FACTOR * (performance.now() - startMs);
 
-            await pause(Math.min(restMs, REST_MAX_MS));
+            await pause(Math.min(delayMs, BACKOFF_MAX_MS));
         }
     }
 
-    async #reload(part) {
-        this.#stale.delete(part);
+    async #reload(view) {
+        this.#stale.delete(view);
         try {
-            await part.load();
+            await view.load();
             render(this.#outage);
         } catch (error) {
             if (isAbort(error)) return;
             if (!isRemote(error)) throw error;
-            this.#stale.add(part);
-            render(this.#outage, badge('out of date: trying again', 'warn'));
+            this.#stale.add(view);
+            render(this.#outage, badge('refresh failed, retrying', 'warn'));
         }
     }
 
     #askToCreate() {
         const name = h('input.mono', {required: true, autocapitalize: 'off', spellcheck: 'false'});
         const value = h('textarea.mono', {rows: 5, spellcheck: 'false'});
-        const ttl = h('input', {type: 'number', min: 1, placeholder: 'for ever'});
+        const ttl = h('input', {type: 'number', min: 1, placeholder: 'no expiry'});
 
         name.value = showKey(foldersOf(this.#detail?.key ?? '').at(-1) ?? '/');
-        ask({
+        confirmDialog({
             title: 'New key',
             body: [
-                field('Name', name, 'Slashes make folders; \\xNN stands for any byte.'),
+                field('Name', name, 'Slashes create folders. Use \\xNN for arbitrary bytes.'),
                 field('Value', value),
-                field('Time to live, in seconds', ttl),
+                field('Time to live (seconds)', ttl),
             ],
             verb: 'Create',
             act: async () => {
                 const key = parseKey(name.value);
 
                 if (!await create(key, fromText(value.value), Number(ttl.value))) {
-                    throw new Error('A key of this name exists already.');
+                    throw new Error('A key with this name already exists.');
                 }
-                this.#doubtAll();
+                this.#invalidateAll();
                 goTo(key);
             },
         });

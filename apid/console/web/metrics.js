@@ -1,5 +1,5 @@
 /*
- * metrics: reads /metrics, and tells what happened between two readings. Pure.
+ * Parses /metrics and computes rates and quantiles between two scrapes. Uses no I/O or DOM.
  */
 
 export const WORKERS = ['apid', 'raftd', 'storaged'];
@@ -7,8 +7,8 @@ export const WORKERS = ['apid', 'raftd', 'storaged'];
 const WRITES = ['put', 'delete', 'txn'];
 const READS = ['get', 'list'];
 
-/** One scrape. Names are without the prefix "metastore_". */
-export class Reading {
+/** One scrape of /metrics. Metric names omit the prefix "metastore_". */
+export class Scrape {
     #series = new Map();
 
     constructor(text, timeMs) {
@@ -23,7 +23,7 @@ export class Reading {
         }
     }
 
-    /** The series of a name, each as its labels and value. */
+    /** Returns the matching series of a metric, each as an object with its labels and value. */
     all(name, where = () => true) {
         return (this.#series.get(name) ?? []).filter(where);
     }
@@ -42,12 +42,12 @@ export class Reading {
     }
 }
 
-/** What a histogram gained, as ascending [bound, observations up to it]. */
-function gained(before, after, name, where) {
+/** Returns a histogram's increase between two scrapes, as ascending [bound, cumulative count]. */
+function increase(before, after, name, where) {
     const buckets = new Map();
 
-    for (const [reading, sign] of [[after, 1], [before, -1]]) {
-        for (const {le, value} of reading.all(`${name}_bucket`, where)) {
+    for (const [scrape, sign] of [[after, 1], [before, -1]]) {
+        for (const {le, value} of scrape.all(`${name}_bucket`, where)) {
             const bound = le === '+Inf' ? Infinity : Number(le);
 
             buckets.set(bound, (buckets.get(bound) ?? 0) + sign * value);
@@ -56,7 +56,9 @@ function gained(before, after, name, where) {
     return [...buckets];
 }
 
-/** As Prometheus estimates it: linear within a bucket. NaN: nothing was observed. */
+/**
+ * Estimates a quantile by linear interpolation, like Prometheus. Returns NaN if there is no data.
+ */
 function quantile(buckets, share) {
     const rank = share * buckets.at(-1)[1];
     const at = buckets.findIndex(([, count]) => count >= rank);
@@ -66,29 +68,29 @@ function quantile(buckets, share) {
     return high === Infinity ? low : low + (high - low) * (rank - upToLow) / (upToHigh - upToLow);
 }
 
-/** Counters outlive workers, and begin anew only with the node. */
+/** Detects a node restart. Counters survive worker restarts and reset only with the node. */
 export const hasRestarted = (before, after) =>
     ['http_requests_total', 'wal_syncs_total', 'worker_restarts_total']
         .some((name) => after.sum(name) < before.sum(name));
 
-/** Rates per second, and times in seconds. */
+/** Returns the rates (per second) and latencies (in seconds) between two scrapes. */
 export function between(before, after) {
     const seconds = (after.timeMs - before.timeMs) / 1000;
     const on = (routes) => ({route}) => routes.includes(route);
-    const answers = (where) =>
+    const responses = (where) =>
         after.sum('http_requests_total', where) - before.sum('http_requests_total', where);
-    const times = (routes) => gained(before, after, 'http_request_duration_seconds', on(routes));
-    const syncs = gained(before, after, 'wal_sync_duration_seconds');
-    const failures = answers(({route, code}) => route !== 'health' && code >= 500);
+    const times = (routes) => increase(before, after, 'http_request_duration_seconds', on(routes));
+    const syncs = increase(before, after, 'wal_sync_duration_seconds');
+    const failures = responses(({route, code}) => route !== 'health' && code >= 500);
 
     return {
         timeMs: after.timeMs,
-        writes: answers(on(WRITES)) / seconds,
-        reads: answers(on(READS)) / seconds,
+        writes: responses(on(WRITES)) / seconds,
+        reads: responses(on(READS)) / seconds,
         failures,
         failed: failures / seconds,
-        /* An absent key, or a condition that does not hold, is an answer and no error. */
-        refused: answers(({code}) => /^4(?!04|12)/.test(code)) / seconds,
+        /* 404 (key not found) and 412 (condition false) are normal results, not errors. */
+        rejected: responses(({code}) => /^4(?!04|12)/.test(code)) / seconds,
         writeMedian: quantile(times(WRITES), 0.5),
         write99: quantile(times(WRITES), 0.99),
         read99: quantile(times(READS), 0.99),
@@ -98,8 +100,8 @@ export function between(before, after) {
     };
 }
 
-/** The workers that came back between two readings, and for how many seconds they were away. */
-export const comebacks = (before, after) => WORKERS
+/** Returns the workers that restarted between two scrapes, with their downtime in seconds. */
+export const workerRestarts = (before, after) => WORKERS
     .map((worker) =>
-        ({worker, away: after.worker(worker).downtime - before.worker(worker).downtime}))
-    .filter(({away}) => away > 0);
+        ({worker, downtime: after.worker(worker).downtime - before.worker(worker).downtime}))
+    .filter(({downtime}) => downtime > 0);

@@ -1,12 +1,12 @@
 /*
- * monitor: asks the node how it is, for as long as the page is open and whichever screen is shown.
+ * Polls the node's status and metrics while the page is open, regardless of the current screen.
  */
-import {call, isRemote, page, pause} from './api.js';
-import {between, comebacks, hasRestarted, Reading} from './metrics.js';
+import {call, getText, isRemote, pause} from './api.js';
+import {between, hasRestarted, Scrape, workerRestarts} from './metrics.js';
 
-const EVERY_MS = 1000;
+const POLL_MS = 1000;
 const LIMITS = {deadlineMs: 4000};
-const KEPT_MS = 15 * 60 * 1000;
+const RETENTION_MS = 15 * 60 * 1000;
 
 const memberOf = ({ID, peerURLs, clientURLs = [], isLearner = false}) => ({
     id: ID,
@@ -16,47 +16,47 @@ const memberOf = ({ID, peerURLs, clientURLs = [], isLearner = false}) => ({
 });
 
 class Monitor extends EventTarget {
-    /** As of the last answer: {self, leader, term, alarms, members, version, reading}. */
+    /** Result of the last poll: {self, leader, term, alarms, members, version, metrics}. */
     node = null;
-    /** Since when it does not answer; null while it does. */
-    silentSinceMs = null;
-    /** What metrics.between says of each interval; only timeMs where nothing is known. */
+    /** Time of the first failed poll, or null while the node is responding. */
+    downSinceMs = null;
+    /** The result of between() for each interval. A gap in the data has only timeMs. */
     samples = [];
-    /** {timeMs, worker, away, samples} for a death, {timeMs, text} for anything else. */
+    /** {timeMs, worker, downtime, samples} for a worker restart, {timeMs, text} otherwise. */
     events = [];
 
-    /** Calls draw now, if there is anything to draw, and after each look at the node. */
+    /** Calls draw after each poll, and also immediately if data is already available. */
     subscribe(draw, signal) {
-        this.addEventListener('look', () => this.node && draw(), {signal});
+        this.addEventListener('poll', () => this.node && draw(), {signal});
         if (this.node) draw();
     }
 
     async run() {
         for (;;) {
-            const isRecent = ({timeMs}) => timeMs > Date.now() - KEPT_MS;
+            const isRecent = ({timeMs}) => timeMs > Date.now() - RETENTION_MS;
 
             try {
-                await this.#look();
-                this.silentSinceMs = null;
+                await this.#poll();
+                this.downSinceMs = null;
             } catch (error) {
                 if (!isRemote(error)) reportError(error);
-                this.silentSinceMs ??= Date.now();
+                this.downSinceMs ??= Date.now();
                 this.samples.push({timeMs: Date.now()});
             }
             this.samples = this.samples.filter(isRecent);
             this.events = this.events.filter(isRecent);
-            this.dispatchEvent(new Event('look'));
-            await pause(EVERY_MS);
+            this.dispatchEvent(new Event('poll'));
+            await pause(POLL_MS);
         }
     }
 
-    async #look() {
+    async #poll() {
         const before = this.node;
-        const [reading, status, {members = []}, version] = await Promise.all([
-            page('/metrics', LIMITS).then((text) => new Reading(text, Date.now())),
+        const [metrics, status, {members = []}, version] = await Promise.all([
+            getText('/metrics', LIMITS).then((text) => new Scrape(text, Date.now())),
             call('maintenance/status', {}, LIMITS),
             call('cluster/member/list', {}, LIMITS),
-            page('/version', LIMITS).then(JSON.parse),
+            getText('/version', LIMITS).then(JSON.parse),
         ]);
 
         this.node = {
@@ -66,36 +66,36 @@ class Monitor extends EventTarget {
             alarms: status.errors ?? [],
             members: members.map(memberOf),
             version,
-            reading,
+            metrics,
         };
         if (before) this.#record(before, this.node);
     }
 
-    #record(before, {reading, leader}) {
-        const {timeMs} = reading;
+    #record(before, {metrics, leader}) {
+        const {timeMs} = metrics;
 
-        if (hasRestarted(before.reading, reading)) {
+        if (hasRestarted(before.metrics, metrics)) {
             this.samples.push({timeMs});
             this.events.push({timeMs, text: 'node restarted'});
             return;
         }
-        const sample = between(before.reading, reading);
+        const sample = between(before.metrics, metrics);
 
         this.samples.push(sample);
-        /* Requests that waited for a worker may be answered only in the next interval. */
+        /* Requests delayed by a worker restart may complete only in the next interval. */
         for (const event of this.events) {
-            if (event.timeMs === before.reading.timeMs) event.samples?.push(sample);
+            if (event.timeMs === before.metrics.timeMs) event.samples?.push(sample);
         }
-        for (const comeback of comebacks(before.reading, reading)) {
-            this.events.push({timeMs, ...comeback, samples: [sample]});
+        for (const restart of workerRestarts(before.metrics, metrics)) {
+            this.events.push({timeMs, ...restart, samples: [sample]});
         }
         if (leader !== before.leader) {
-            this.events.push({timeMs, text: leader ? `node ${leader} leads` : 'no leader'});
+            this.events.push({timeMs, text: leader ? `node ${leader} elected` : 'no leader'});
         }
     }
 }
 
 export const monitor = new Monitor();
 
-/** A place in another member's console. */
+/** Returns the URL of a screen in another member's console. */
 export const consoleOf = (member, hash = location.hash) => `${member.clientUrl}/ui/${hash}`;

@@ -1,13 +1,16 @@
 /*
- * plot: lines over time, with marks, as SVG.
+ * Draws a time series chart with event markers as SVG.
  */
 import {svg} from './dom.js';
 import {clock} from './format.js';
 
 const MARGIN = {left: 52, right: 6, top: 26, bottom: 22};
-const LETTER_WIDTH = 6.6;
+const CHAR_WIDTH = 6.6;
 
-/* A scale has ticks, and tells where a value lies between the first (0) and the last (1). */
+/*
+ * A scale returns its ticks and place(), which maps a value to the range 0 (first tick) to 1 (last
+ * tick).
+ */
 
 export function linear(values) {
     const third = Math.max(3, ...values) / 3;
@@ -17,7 +20,7 @@ export function linear(values) {
     return {ticks: [0, 1, 2, 3].map((i) => i * step), place: (value) => value / (3 * step)};
 }
 
-/** For times in seconds, of which a read's and a write's are orders of magnitude apart. */
+/** Scale for latencies in seconds. Read and write latencies differ by orders of magnitude. */
 export function logarithmic(values) {
     const low = Math.floor(Math.log10(Math.min(1e-4, ...values)));
     const high = Math.ceil(Math.log10(Math.max(1e-2, ...values)));
@@ -28,10 +31,10 @@ export function logarithmic(values) {
     };
 }
 
-/** How far along the time axis, from 0 to 1, a point of a plot is. */
-export const shareAt = (x, width) => (x - MARGIN.left) / (width - MARGIN.left - MARGIN.right);
+/** Converts an x coordinate to a position on the time axis, from 0 to 1. */
+export const fractionAt = (x, width) => (x - MARGIN.left) / (width - MARGIN.left - MARGIN.right);
 
-/** The stretches in which a field is known: no line is drawn through a gap. */
+/** Splits the samples into runs in which field has a value, so that no line crosses a gap. */
 function runsOf(samples, field) {
     const runs = [[]];
 
@@ -66,14 +69,14 @@ function curve({x, y, bottom}, {field, tone}, samples, isFilled) {
     }));
 }
 
-/** Where labels would overlap, the later one is shown. */
-function flags({x, right, bottom}, marks, areNamed) {
+/** Draws the event markers. If two labels would overlap, only the later one is shown. */
+function markers({x, right, bottom}, marks, showLabels) {
     let freeUpTo = Infinity;
 
     return marks.toReversed().map(({timeMs, label, tone}) => {
-        const width = label.length * LETTER_WIDTH + 12;
+        const width = label.length * CHAR_WIDTH + 12;
         const start = Math.max(0, Math.min(x(timeMs) - width / 2, right - width));
-        const fits = areNamed && start + width < freeUpTo;
+        const fits = showLabels && start + width < freeUpTo;
 
         if (fits) freeUpTo = start;
         return svg('g', {class: `mark ${tone}`},
@@ -83,8 +86,8 @@ function flags({x, right, bottom}, marks, areNamed) {
     });
 }
 
-/** view: {samples, marks, fromMs, toMs, cursorMs}. */
-export function plot({title, lines, scale, tick, namesMarks}, view, {width, height}) {
+/** Draws one chart. view is {samples, marks, fromMs, toMs, cursorMs}. */
+export function plot({title, lines, scale, tick, labelsMarks}, view, {width, height}) {
     const {samples, marks, fromMs, toMs, cursorMs} = view;
     const {ticks, place} = scale(
         lines.flatMap(({field}) => samples.map((sample) => sample[field])).filter(Number.isFinite));
@@ -98,6 +101,6 @@ export function plot({title, lines, scale, tick, namesMarks}, view, {width, heig
     return svg('svg', {viewBox: `0 0 ${width} ${height}`, role: 'img', 'aria-label': title},
         axes(frame, ticks, tick, view),
         lines.toReversed().map((line) => curve(frame, line, samples, scale === linear)),
-        flags(frame, marks, namesMarks),
+        markers(frame, marks, labelsMarks),
         cursorMs && svg('path', {class: 'cursor', d: `M${x(cursorMs)},${top}V${bottom}`}));
 }

@@ -1,13 +1,13 @@
 /*
- * store: what the console asks about keys, in terms of the v3 API. Knows nothing of the page.
+ * Key operations of the console, implemented on the v3 API. This module does not use the DOM.
  *
- * A version is {key, value, revision, created, number, lease}, a deletion {key, revision,
- * isDeleted}; keys and values are bytes (bytes.js).
+ * A version is {key, value, revision, created, number, lease}. A deletion is {key, revision,
+ * isDeleted}. Keys and values are byte strings (see bytes.js).
  *
- * Reads are local, so that a node without a leader can still be looked into. That harms no write:
- * each one is a compare-and-set.
+ * Reads are serializable, so a node without a leader can still be browsed. Stale reads cannot cause
+ * lost updates, because every write is a compare-and-set.
  */
-import {call, Refusal, stream} from './api.js';
+import {call, ServerError, stream} from './api.js';
 import {filterFor} from './bytes.js';
 
 const SHORT_PAGE_KEYS = 250;
@@ -15,14 +15,14 @@ const LONG_PAGE_KEYS = 5000;
 const TXN_OPERATIONS = 100;
 const DELETIONS_MAX = 1000;
 
-/** The first key there can be; as the end of a range: none. */
-const EDGE = '\0';
-const EVERYTHING = {key: btoa(EDGE), range_end: btoa(EDGE)};
+/** The smallest possible key. As a range end, it means "no upper bound". */
+const MIN_KEY = '\0';
+const ALL_KEYS = {key: btoa(MIN_KEY), range_end: btoa(MIN_KEY)};
 
 function prefixEnd(prefix) {
     const stem = prefix.replace(/\xff+$/, '');
 
-    return stem ? stem.slice(0, -1) + String.fromCharCode(stem.at(-1).charCodeAt(0) + 1) : EDGE;
+    return stem ? stem.slice(0, -1) + String.fromCharCode(stem.at(-1).charCodeAt(0) + 1) : MIN_KEY;
 }
 
 const versionOf = (kv) => kv ? {
@@ -40,14 +40,14 @@ const changeOf = ({type, kv}) => type === 'DELETE'
 
 const range = (request, signal) => call('kv/range', {serializable: true, ...request}, {signal});
 
-/** null: there is, or was, no such key. */
+/** Returns the key's version at revision (0 for the latest), or null if the key did not exist. */
 export async function get(key, signal, revision = 0) {
     return versionOf((await range({key: btoa(key), revision}, signal)).kvs?.[0]);
 }
 
-/* ---- names ---- */
+/* ---- listing keys ---- */
 
-/** The first keys of a range, without values, and how many it has. */
+/** Returns the first keys of a range, without values, and the total number of keys in the range. */
 async function names(from, end, limit, signal) {
     const {kvs = [], count = 0} =
         await range({key: btoa(from), range_end: btoa(end), limit, keys_only: true}, signal);
@@ -55,20 +55,23 @@ async function names(from, end, limit, signal) {
     return {keys: kvs.map(versionOf), total: Number(count)};
 }
 
-/** The folders that a key lies in, outermost first. A leading slash makes none of its own. */
+/** Returns the folders that contain a key, outermost first. A leading slash is not a folder. */
 export const foldersOf = (key) =>
     [...key.matchAll(/(?!^)\//g)].map(({index}) => key.slice(0, index + 1));
 
 /**
- * The first entries of a folder ('': the top): keys, and folders as {key, isFolder, count}; and how
- * many keys come behind them. A large folder is leapt over, not read. But each request has the node
- * count all that follows, so among folders of middle size few long pages cost less than many leaps.
+ * Lists the first entries of a folder ('' for the root). An entry is a key version or {key,
+ * isFolder, count}. rest is the number of keys after the last entry.
+ *
+ * A large subfolder is skipped with a count request instead of being read. However, each request
+ * makes the node count all remaining keys, so for medium-sized subfolders a few long pages are
+ * cheaper than many skips.
  */
-export async function level(prefix, limit, signal) {
+export async function listFolder(prefix, limit, signal) {
     const entries = [];
     let pageKeys = SHORT_PAGE_KEYS;
 
-    for (let from = prefix || EDGE; ;) {
+    for (let from = prefix || MIN_KEY; ;) {
         const {keys, total} = await names(from, prefixEnd(prefix), pageKeys, signal);
 
         for (const [i, version] of keys.entries()) {
@@ -85,68 +88,70 @@ export async function level(prefix, limit, signal) {
         if (keys.length === total) return {entries, rest: 0};
         const last = entries.at(-1);
 
-        from = last.isFolder ? prefixEnd(last.key) : last.key + EDGE;
+        from = last.isFolder ? prefixEnd(last.key) : last.key + MIN_KEY;
         if (last.isFolder) last.count = (await names(last.key, from, 1, signal)).total;
         pageKeys = last.count < LONG_PAGE_KEYS ? LONG_PAGE_KEYS : SHORT_PAGE_KEYS;
     }
 }
 
-/** The first keys that have the text anywhere in their name, and whether there are more. */
+/** Returns the first keys whose names contain text, and whether there are more. */
 export async function search(text, limit, signal) {
     const matches = filterFor(text);
     const found = [];
 
-    for (let from = EDGE; ;) {
-        const {keys, total} = await names(from, EDGE, LONG_PAGE_KEYS, signal);
+    for (let from = MIN_KEY; ;) {
+        const {keys, total} = await names(from, MIN_KEY, LONG_PAGE_KEYS, signal);
 
         found.push(...keys.filter(({key}) => matches(key)));
         if (found.length > limit || keys.length === total) {
-            return {entries: found.slice(0, limit), isCut: found.length > limit};
+            return {entries: found.slice(0, limit), hasMore: found.length > limit};
         }
-        from = keys.at(-1).key + EDGE;
+        from = keys.at(-1).key + MIN_KEY;
     }
 }
 
-/* ---- changes, past and future ---- */
+/* ---- watches and history ---- */
 
-/** Batches of changes to any key from now on. The first is empty: the watch has begun. */
+/** Yields batches of changes to any key. The first batch is empty and confirms the watch. */
 export async function* changes(signal) {
-    const request = {create_request: {...EVERYTHING, fragment: true}};
+    const request = {create_request: {...ALL_KEYS, fragment: true}};
 
-    for await (const answer of stream('watch', [request], signal)) {
-        if (answer.canceled) throw new Refusal(answer.cancel_reason ?? 'the watch fell behind');
-        yield (answer.events ?? []).map(changeOf);
+    for await (const response of stream('watch', [request], signal)) {
+        if (response.canceled) {
+            throw new ServerError(response.cancel_reason ?? 'the watch fell behind');
+        }
+        yield (response.events ?? []).map(changeOf);
     }
 }
 
 /**
- * The deletions in a range that history still has, oldest first. A request for progress is answered
- * when the watch has caught up, and so marks the end of the past.
+ * Yields the uncompacted deletions in a range, oldest first. The server responds to the progress
+ * request once the watch has caught up, which marks the end of history.
  */
 async function* deletions(keys, signal) {
     for (let from = 1; ;) {
         const watch = {...keys, start_revision: from, filters: ['NOPUT'], fragment: true};
         const requests = [{create_request: watch}, {progress_request: {}}];
 
-        for await (const answer of stream('watch', requests, signal)) {
-            if (answer.compact_revision) {
-                from = Number(answer.compact_revision) + 1;
+        for await (const response of stream('watch', requests, signal)) {
+            if (response.compact_revision) {
+                from = Number(response.compact_revision) + 1;
                 break;
             }
-            if (answer.canceled) throw new Refusal(answer.cancel_reason);
-            if (!answer.created && !answer.events) return;
-            yield* (answer.events ?? []).map(changeOf);
+            if (response.canceled) throw new ServerError(response.cancel_reason);
+            if (!response.created && !response.events) return;
+            yield* (response.events ?? []).map(changeOf);
         }
     }
 }
 
-/** As search, of keys that were deleted and have not come back; the latest first. */
+/** Like search(), but finds deleted keys that were not recreated, most recently deleted first. */
 export async function searchDeleted(text, limit, signal) {
     const matches = filterFor(text);
     const latest = new Map();
     const found = [];
 
-    for await (const deletion of deletions(EVERYTHING, signal)) {
+    for await (const deletion of deletions(ALL_KEYS, signal)) {
         if (!matches(deletion.key)) continue;
         latest.delete(deletion.key);
         latest.set(deletion.key, deletion);
@@ -162,11 +167,11 @@ export async function searchDeleted(text, limit, signal) {
     }
     return {
         entries: found.slice(0, limit),
-        isCut: found.length > limit || latest.size === DELETIONS_MAX,
+        hasMore: found.length > limit || latest.size === DELETIONS_MAX,
     };
 }
 
-/** The last deletion of a key before a revision, or null. */
+/** Returns the last deletion of a key before the given revision, or null. */
 export async function lastDeletion(key, signal, before = Infinity) {
     let last = null;
 
@@ -177,7 +182,7 @@ export async function lastDeletion(key, signal, before = Infinity) {
     return last;
 }
 
-/** The version or deletion before this one; null: history has none. */
+/** Returns the preceding version or deletion, or null if history contains none. */
 export async function previous({key, revision, number}, signal) {
     if (number === 1) return lastDeletion(key, signal, revision);
     try {
@@ -191,8 +196,9 @@ export async function previous({key, revision, number}, signal) {
 /* ---- writes ---- */
 
 /**
- * Gives a key a value (null: deletes it) if it is still at the version base (null: absent). It
- * keeps its lease. Returns whether that was done, and the version there is now.
+ * Compare-and-set: writes value (null deletes the key) if the key is still at version base (null if
+ * it must not exist). The key keeps its lease. Returns {succeeded, current}, where current is the
+ * key's version after the transaction.
  */
 export async function swap(name, base, value, lease = base?.lease) {
     const key = btoa(name);
@@ -206,16 +212,16 @@ export async function swap(name, base, value, lease = base?.lease) {
         failure: [read],
     });
 
-    return {isDone: succeeded, now: versionOf(responses.at(-1).response_range.kvs?.[0])};
+    return {succeeded, current: versionOf(responses.at(-1).response_range.kvs?.[0])};
 }
 
-/** False: the key exists. ttlSeconds 0: it stays. */
+/** Creates a key, without expiry if ttlSeconds is 0. Returns false if the key already exists. */
 export async function create(key, value, ttlSeconds) {
     const lease = ttlSeconds ? (await call('lease/grant', {TTL: ttlSeconds})).ID : undefined;
-    const {isDone} = await swap(key, null, value, lease);
+    const {succeeded} = await swap(key, null, value, lease);
 
-    if (!isDone && lease) await call('lease/revoke', {ID: lease});
-    return isDone;
+    if (!succeeded && lease) await call('lease/revoke', {ID: lease});
+    return succeeded;
 }
 
 export async function secondsLeft(lease, signal) {

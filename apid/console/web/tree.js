@@ -1,13 +1,13 @@
 /*
- * tree: the names of keys: by folders, or as what a search has found.
+ * The key tree. Shows keys by folder, or as a flat list of search results.
  *
- * Only open folders are read, and of those only the first entries, so the page does not grow with
- * the store. The keyboard works as in the tree pattern of the WAI-ARIA Authoring Practices.
+ * Only the first entries of open folders are loaded, so the page size does not depend on the size
+ * of the store. Keyboard navigation follows the tree pattern of the WAI-ARIA Authoring Practices.
  */
 import {showKey} from './bytes.js';
 import {h, render} from './dom.js';
 import {count, plural} from './format.js';
-import {foldersOf, level, search, searchDeleted} from './store.js';
+import {foldersOf, listFolder, search, searchDeleted} from './store.js';
 import {badge, icon} from './widgets.js';
 
 const PAGE_ENTRIES = 100;
@@ -16,7 +16,7 @@ const MARK_MS = 8000;
 const MARKS_MAX = 5000;
 const REVEALED_DEPTH = 32;
 
-/** A key may have the name of a folder. */
+/** The row id includes the kind of row, because a key can have the same name as a folder. */
 const idOf = ({key, isFolder, rest}) => `${rest ? 'more' : isFolder ? 'folder' : 'key'} ${key}`;
 
 function glyphOf({rest, isFolder, isDeleted, lease}, isOpen) {
@@ -29,18 +29,18 @@ function glyphOf({rest, isFolder, isDeleted, lease}, isOpen) {
 export class Tree {
     #signal;
     #onchoose;
-    #life = null;
+    #controller = null;
     #query = {text: '', isDeleted: false};
-    /** Open folders, and how many entries of each are shown. */
+    /** Maps each open folder to the number of entries shown. */
     #open = new Map([['', PAGE_ENTRIES]]);
-    /** Entries of store.js, or {key, rest} for those left out; each with its parent and depth. */
+    /** Entries from store.js, or {key, rest} for a "more keys" row. Each has parent and depth. */
     #rows = [];
-    /** By id, what has happened of late: {text, untilMs}. */
+    /** Maps a row id to its recent-change badge, {text, untilMs}. */
     #marks = new Map();
     #cursorId = null;
     #chosenId = null;
     #list = h('div.tree', {role: 'tree', 'aria-label': 'Keys', tabindex: 0, hidden: true});
-    #note = h('p.muted', {role: 'status'}, 'Reading…');
+    #note = h('p.muted', {role: 'status'}, 'Loading…');
 
     element = h('div.stack.tight', this.#list, this.#note);
 
@@ -56,7 +56,7 @@ export class Tree {
         return this.load();
     }
 
-    /** Shows a key ('': none) as the chosen one, and opens the way to it. */
+    /** Selects a key ('' for none) and opens its parent folders. */
     async reveal(key) {
         const closed = foldersOf(key).slice(0, REVEALED_DEPTH)
             .filter((folder) => !this.#open.has(folder));
@@ -68,7 +68,7 @@ export class Tree {
         if (closed.length > 0) await this.load();
     }
 
-    /** Takes note of a change, for the next draw. */
+    /** Records a change, so that the next draw shows a badge for it. */
     mark({key, number, isDeleted}) {
         const untilMs = Date.now() + MARK_MS;
         const note = (id, text) => {
@@ -88,20 +88,20 @@ export class Tree {
         return this.#query.text !== '' || this.#query.isDeleted;
     }
 
-    /** Reads all that is shown. Supersedes a load that is under way. */
+    /** Reloads all visible rows. Cancels any earlier load. */
     async load() {
-        this.#life?.abort();
-        this.#life = new AbortController();
-        const signal = AbortSignal.any([this.#signal, this.#life.signal]);
+        this.#controller?.abort();
+        this.#controller = new AbortController();
+        const signal = AbortSignal.any([this.#signal, this.#controller.signal]);
 
         if (this.#isSearch) {
             const {text, isDeleted} = this.#query;
             const [find, what] = isDeleted ? [searchDeleted, 'deleted key'] : [search, 'key'];
-            const {entries, isCut} = await find(text, FOUND_MAX, signal);
+            const {entries, hasMore} = await find(text, FOUND_MAX, signal);
 
             this.#rows = entries.map((entry) => ({...entry, parent: '', depth: 0}));
             render(this.#note, `${plural(entries.length, what)} found.`,
-                isCut && ' There are more: narrow the filter.');
+                hasMore && ' Narrow the filter to see the rest.');
         } else {
             this.#rows = await this.#rowsOf('', 0, signal);
             render(this.#note, this.#rows.length === 0 && 'There are no keys yet.');
@@ -110,7 +110,7 @@ export class Tree {
     }
 
     async #rowsOf(parent, depth, signal) {
-        const {entries, rest} = await level(parent, this.#open.get(parent), signal);
+        const {entries, rest} = await listFolder(parent, this.#open.get(parent), signal);
 
         if (rest > 0) entries.push({key: parent, rest});
         const rows = await Promise.all(entries.map(async (entry) => [

@@ -1,12 +1,12 @@
 /*
- * widgets: the parts that all screens are made of.
+ * UI components shared by all screens.
  */
 import {h, svg} from './dom.js';
 
 const TOAST_MS = 10000;
 
 const ICONS = {
-    now: 'M1 8h3l2-5 4 10 2-5h3',
+    overview: 'M1 8h3l2-5 4 10 2-5h3',
     key: 'M7.5 8.5 14 2m-2 2 2 2M8.5 11a3.5 3.5 0 1 1-7 0 3.5 3.5 0 0 1 7 0',
     cluster: 'M2 2h12v5H2zM2 9.5h12v5H2zM4.5 4.5H5M4.5 12H5',
     closed: 'm6 4 4 4-4 4',
@@ -20,7 +20,7 @@ const ICONS = {
 export const icon = (name) => svg('svg', {class: 'icon', viewBox: '0 0 16 16', 'aria-hidden': true},
     svg('path', {d: ICONS[name]}));
 
-/** tone, here and below: 'good', 'warn', 'bad', 'accent', or none. */
+/** In all components, tone is 'good', 'warn', 'bad', 'accent' or undefined. */
 export const badge = (text, tone) => h('span.badge', {class: tone}, text);
 
 export const notice = (tone, title, ...body) =>
@@ -41,18 +41,18 @@ export const tile = (name, value, note) =>
 export const field = (label, input, hint) =>
     h('label.field', h('span', label), input, hint && h('small.muted', hint));
 
-/** One of several. */
+/** A group of toggle buttons of which exactly one is selected. */
 export const choice = (label, names, chosen, choose) =>
     h('div.choice', {role: 'group', 'aria-label': label},
         names.map((name) => button(name, () => choose(name), {'aria-pressed': name === chosen})));
 
-/** On a phone each row becomes a block, whose cells are named by data-column. */
+/** On narrow screens, each row becomes a block whose cells are labeled by data-column. */
 export const table = (columns, rows) => h('table',
     h('thead', h('tr', columns.map((name) => h('th', {scope: 'col'}, name)))),
     h('tbody', rows.map((cells) =>
         h('tr', cells.map((cell, i) => h('td', {'data-column': columns[i]}, h('div', cell)))))));
 
-/** Says what came of an action. A failure, or an offer to undo, stays until it is dismissed. */
+/** Shows the result of an action. Errors and toasts with Undo stay until dismissed. */
 export function toast(text, {tone, undo} = {}) {
     const dismiss = () => element.remove();
     const element = h('div.toast', {class: tone}, h('span', text),
@@ -66,8 +66,8 @@ export function toast(text, {tone, undo} = {}) {
     if (!tone && !undo) setTimeout(dismiss, TOAST_MS);
 }
 
-/** A question before an action. If act fails, the question stays and says why. */
-export function ask({title, body, verb, isDangerous = false, act}) {
+/** Shows a confirmation dialog. If act() fails, the dialog stays open and shows the error. */
+export function confirmDialog({title, body, verb, isDangerous = false, act}) {
     const failure = h('div', {role: 'alert'});
     const confirm = h('button.primary', {class: isDangerous && 'bad'}, verb);
     const dialog = h('dialog.card', {'aria-label': title, onclose: () => dialog.remove()},
