@@ -19,8 +19,9 @@ want=""
 for word in "${@:-build}"; do
     case $word in
     build) more=$build ;;
-    test) more="$build libcriterion-dev curl openssl iproute2 socat util-linux python3 python3-etcd3gw" ;;
-    bench) more="$build python3 wrk nghttp2-client etcd-server" ;;
+    test) more="$build libcriterion-dev curl openssl iproute2 socat util-linux python3 python3-etcd3
+python3-etcd3gw" ;;
+    bench) more="$build python3 wrk nghttp2-client" ;;
     fuzz) more="$build clang libclang-rt-14-dev libcriterion-dev" ;;
     lint) more="$build clang-format clang-tidy cppcheck" ;;
     *) more=$word ;;

@@ -23,7 +23,7 @@ install
 
 # The cluster's ports are fixed, so it gets a network of its own; and /etc/hosts is as on most machines.
 unshare -nm true 2>/dev/null || {
-    echo "setup: the rest skipped: needs root"
+    echo "SKIP: needs root and network namespaces"
     exit 0
 }
 export build dir

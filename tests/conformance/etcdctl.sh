@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # What etcdctl prints for one command after the other, and how it exits: etcdctl.sh PORT
-# For beside_etcd.sh. Left out are make-mirror, which needs two servers, snapshot, whose files are each
+# For compare_with_etcd.sh. Left out are make-mirror, which needs two servers, snapshot, whose files are each
 # server's own, users and roles, and `check perf` and `check datascale`, which measure.
 set -u -o pipefail
-command -v etcdctl >/dev/null || { echo "skipped: etcdctl is not installed"; exit 77; }
+command -v etcdctl >/dev/null || { echo "FAIL: etcdctl is not on the PATH"; exit 1; }
 export ETCDCTL_API=3 ETCDCTL_ENDPOINTS=127.0.0.1:$1
 
 # The first lines that a command prints which would go on for ever: first COUNT COMMAND...

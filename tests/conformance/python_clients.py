@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """What Debian's clients in Python are answered, over gRPC and over JSON: python_clients.py PORT
 
-For beside_etcd.sh. Debian's own interpreter is the one that finds them."""
+For compare_with_etcd.sh. Debian's own interpreter is the one that finds them."""
 import itertools
 import sys
 
@@ -10,7 +10,7 @@ try:
     import etcd3gw
     import grpc
 except ImportError as error:
-    print(f"skipped: {error}")
+    print(f"SKIP: needs python3-etcd3 and python3-etcd3gw ({error})")
     sys.exit(77)
 
 

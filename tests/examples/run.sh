@@ -63,11 +63,15 @@ try_lock() {
 declare -A programs=([shell]=shell/%.sh)
 if /usr/bin/python3 -c 'import etcd3gw' 2>/dev/null; then
     programs[python]=python/%.py
+else
+    echo "SKIP: the Python examples need python3-etcd3gw"
 fi
 go=$(PATH=$(printf '%s:' /usr/lib/go-*/bin) command -v go)
 if [ -n "$go" ] && [ -d /usr/share/gocode/src/go.etcd.io/etcd ]; then
     GO111MODULE=off GOFLAGS= GOPATH=/usr/share/gocode GOCACHE=$build/go-cache "$go" build -o "$work/bin/" ./go/... || exit 1
     programs[go]=$work/bin/%
+else
+    echo "SKIP: the Go examples need golang-go and golang-etcd-server-dev"
 fi
 
 "$build/metastore" --data-dir "$work/data" --memory-dir "$work" --port "$port" --request-timeout 60s \

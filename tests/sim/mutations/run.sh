@@ -142,7 +142,7 @@ for name in "${names[@]}"; do
     fi
     failures=$((failures + 1))
     case $state in
-    missed) printf '%-32s %-28s %-20s %8s\n' "$name" "NOT NOTICED" "-" "$seconds" ;;
+    missed) printf '%-32s %-28s %-20s %8s\n' "$name" "NOT DETECTED" "-" "$seconds" ;;
     always) printf '%-32s %s\n' "$name" "PROVES NOTHING: seed $seed fails without it, too ($invariant)" ;;
     stale) printf '%-32s %s\n' "$name" "DOES NOT APPLY: its text is not in the file exactly once" ;;
     *) printf '%-32s %s\n' "$name" "FAILED ($state $invariant)"; tail -n 20 "$work/$name/output" ;;

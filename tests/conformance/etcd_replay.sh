@@ -1,12 +1,15 @@
 #!/usr/bin/env bash
-# Replays what clients of etcd's v3 API asked and were answered: etcd_pairs.sh BUILD DIR
-# DIR has replay.py and pairs.jsonl. Each group has a fresh node of each engine.
-# Known differences stand in etcd_pairs.expected, a name a line: what this node has more of (/version,
-# /v3alpha). Others, and those that no longer occur, are failures.
+# Usage: etcd_replay.sh BUILD
+#
+# Replays recorded etcd v3 requests and compares the responses with etcd's. Each group of requests
+# runs against a new node, once for each storage engine. The file known-differences lists the
+# requests whose responses differ on purpose. Any other difference is a failure, and so is a listed
+# difference that no longer occurs.
 set -u
 build=$1
-pairs=$2
 here=$(dirname "$0")
+replayer=$here/replay.py
+known=$here/../data/etcd/known-differences
 ports=$here/free_ports.py
 groups="kv txn lease watch compaction maintenance cluster malformed probe lock-election"
 work=$(mktemp -d) || exit 2
@@ -26,7 +29,7 @@ replay() (
         kill -0 "$node" 2>/dev/null || break
         sleep 0.1
     done
-    python3 "$pairs/replay.py" --url "http://127.0.0.1:$port" --group "$group" >"$here/out" 2>&1
+    python3 "$replayer" --url "http://127.0.0.1:$port" --group "$group" >"$here/out" 2>&1
     grep -q ' passed, ' "$here/out" || { echo "$group/did-not-run"; cat "$here/log" "$here/out" >&2; }
     sed -n 's/^FAIL \([^ ]*\) .*/\1/p' "$here/out"
 ) >"$work/$1-$2.differ"
@@ -43,7 +46,7 @@ wait
 bad=0
 for storage in $engines; do
     for group in $groups; do
-        grep "^$group/" "$here/etcd_pairs.expected" | sort >"$work/expected"
+        grep "^$group/" "$known" | sort >"$work/expected"
         if ! diff "$work/expected" <(sort "$work/$storage-$group.differ") >"$work/diff"; then
             bad=1
             echo "FAIL $storage $group: > differs, < does so no more"
@@ -53,5 +56,5 @@ for storage in $engines; do
         fi
     done
 done
-[ $bad -eq 0 ] && echo "etcd's answers, but for $(wc -l <"$here/etcd_pairs.expected") that are known to differ"
+[ $bad -eq 0 ] && echo "etcd's answers, but for $(wc -l <"$known") that are known to differ"
 exit $bad

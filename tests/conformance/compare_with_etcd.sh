@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Runs a client against etcd and against this server, and compares what it prints: beside_etcd.sh BUILD CLIENT
+# Runs a client against etcd and against this server, and compares what it prints: compare_with_etcd.sh BUILD CLIENT
 # CLIENT gets the port. It prints nothing that has to differ, and ends with status 77 if it cannot run here.
 set -u
 build=$1
 client=$2
 here=$(dirname "$0")
-command -v etcd >/dev/null || { echo "skipped: etcd is not installed"; exit 0; }
+command -v etcd >/dev/null || { echo "FAIL: etcd is not on the PATH; run this through make"; exit 1; }
 work=$(mktemp -d) || exit 2
 trap 'kill $(jobs -p) 2>/dev/null; wait; rm -rf "$work"' EXIT
 
@@ -32,6 +32,11 @@ status=$?
 wait $expected
 if [ $status -eq 77 ]; then
     cat "$work/got"
+    exit 77
+elif [ $status -ne 0 ]; then
+    tail -n 20 "$work/got" "$work/log"
+    echo "FAIL: $client exited with status $status"
+    exit 1
 elif ! diff -U3 "$work/expected" "$work/got"; then
     tail -n 20 "$work/log"
     echo "FAIL: - is what the client printed with etcd, + with this server"
