@@ -5,11 +5,11 @@
 
 #include <string.h>
 
-#include "apid/v3/json.h"
-#include "apid/v3/proto.h"
-#include "apid/v3/requests.h"
-#include "apid/v3/services.h"
-#include "apid/v3/streams.h"
+#include "apid/v3/codec/json.h"
+#include "apid/v3/codec/proto.h"
+#include "apid/v3/rpc/requests.h"
+#include "apid/v3/rpc/streams.h"
+#include "apid/v3/services/services.h"
 
 static rpc_handler *const handlers[V3_CALL_COUNT] = {
     [V3_CALL_RANGE] = v3_kv_range,

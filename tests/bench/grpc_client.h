@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "apid/v3/proto.h"
+#include "apid/v3/codec/proto.h"
 #include "common/be.h"
 #include "tests/bench/client.h"
 

@@ -11,7 +11,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "apid/v3/messages.h"
+#include "apid/v3/codec/messages.h"
 #include "common/clock.h"
 #include "tests/bench/grpc_client.h"
 

@@ -4,7 +4,7 @@
  */
 #include <stdlib.h>
 
-#include "apid/v3/gzip.h"
+#include "apid/v3/codec/gzip.h"
 #include "common/err.h"
 
 #define LIMIT_BYTES 100000

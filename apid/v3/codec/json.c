@@ -1,0 +1,226 @@
+/*
+ * Encodes messages as JSON. The decoder is in json_read.c.
+ */
+#include "apid/v3/codec/json.h"
+
+#include <assert.h>
+#include <string.h>
+
+#include "apid/v3/codec/field.h"
+#include "apid/v3/codec/json_read.h"
+#include "common/base64.h"
+#include "common/utf8.h"
+
+/* Maximum length of a 64-bit integer with sign and quotes. Every enum name is shorter. */
+#define NUMBER_BYTES_MAX 22
+
+static size_t message_max_bytes(const struct v3_type *type, const void *message);
+
+/* Returns the maximum encoded size of one value, including the comma after it. */
+static size_t value_max_bytes(const struct v3_field *field, const void *value)
+{
+    const struct v3_span *span = value;
+
+    switch ((enum v3_kind)field->kind) {
+    case V3_SUB:
+        return message_max_bytes(field->type, v3_sub_get(field, value)) + 1;
+    case V3_BYTES:
+        return MS_BASE64_ENCODED_BYTES(span->len_bytes) + 3;
+    case V3_STRING:
+        return span->len_bytes * 6 + 3; /* The longest escape has the form \u001f. */
+    case V3_INT64:
+    case V3_UINT64:
+    case V3_UINT32:
+    case V3_BOOL:
+    case V3_ENUM:
+        break;
+    }
+    return NUMBER_BYTES_MAX + 1;
+}
+
+static size_t list_max_bytes(const struct v3_field *field, const struct v3_list *list)
+{
+    const uint8_t *item = list->items;
+    size_t total = 3;
+
+    for (size_t i = 0; i < list->count; i++, item += field->item_bytes) {
+        total += value_max_bytes(field, item);
+    }
+    return total;
+}
+
+static size_t message_max_bytes(const struct v3_type *type, const void *message)
+{
+    size_t total = 2;
+
+    for (size_t i = 0; i < type->field_count; i++) {
+        const struct v3_field *field = &type->fields[i];
+        const void *value = v3_field_get(field, message);
+
+        if (value != NULL) {
+            total += field->name_bytes + 3U;
+            total += field->is_list ? list_max_bytes(field, value) : value_max_bytes(field, value);
+        }
+    }
+    return total;
+}
+
+static char *write_digits(char *at, uint64_t number)
+{
+    char digits[20];
+    size_t first = sizeof(digits);
+
+    do {
+        digits[--first] = (char)('0' + number % 10);
+        number /= 10;
+    } while (number > 0);
+    memcpy(at, digits + first, sizeof(digits) - first);
+    return at + sizeof(digits) - first;
+}
+
+static char *write_signed(char *at, int64_t number)
+{
+    if (number < 0) {
+        *at++ = '-';
+    }
+    return write_digits(at, number < 0 ? 0 - (uint64_t)number : (uint64_t)number);
+}
+
+static char *write_literal(char *at, const char *literal)
+{
+    return stpcpy(at, literal);
+}
+
+static char *write_enumeration(char *at, const struct v3_enumeration *enumeration, int32_t value)
+{
+    if (value < 0 || (size_t)value >= enumeration->count) {
+        return write_signed(at, value);
+    }
+    *at++ = '"';
+    at = write_literal(at, enumeration->names[value]);
+    *at++ = '"';
+    return at;
+}
+
+static char *write_escaped(char *at, uint8_t byte)
+{
+    static const char hex[] = "0123456789abcdef";
+
+    *at++ = '\\';
+    if (byte == '"' || byte == '\\') {
+        *at++ = (char)byte;
+        return at;
+    }
+    at = write_literal(at, "u00");
+    *at++ = hex[byte >> 4];
+    *at++ = hex[byte & 15];
+    return at;
+}
+
+/* Writes a JSON string. Each byte that is not valid UTF-8 is replaced with U+FFFD. */
+static char *write_string(char *at, struct v3_span text)
+{
+    size_t length;
+
+    *at++ = '"';
+    for (size_t i = 0; i < text.len_bytes; i += length) {
+        uint8_t byte = text.data[i];
+
+        length = ms_utf8_sequence(text.data + i, text.len_bytes - i);
+        if (length == 0) {
+            at = write_literal(at, "\xef\xbf\xbd");
+            length = 1;
+        } else if (byte < ' ' || byte == '"' || byte == '\\') {
+            at = write_escaped(at, byte);
+        } else {
+            memcpy(at, text.data + i, length);
+            at += length;
+        }
+    }
+    *at++ = '"';
+    return at;
+}
+
+static char *write_message(char *at, const struct v3_type *type, const void *message);
+
+static char *write_value(char *at, const struct v3_field *field, const void *value)
+{
+    const struct v3_span *span = value;
+
+    switch ((enum v3_kind)field->kind) {
+    case V3_INT64:
+        *at++ = '"';
+        at = write_signed(at, *(const int64_t *)value);
+        break;
+    case V3_UINT64:
+        *at++ = '"';
+        at = write_digits(at, *(const uint64_t *)value);
+        break;
+    case V3_UINT32:
+        return write_digits(at, *(const uint32_t *)value);
+    case V3_BOOL:
+        return write_literal(at, *(const bool *)value ? "true" : "false");
+    case V3_ENUM:
+        return write_enumeration(at, field->enumeration, *(const int32_t *)value);
+    case V3_BYTES:
+        *at++ = '"';
+        at += ms_base64_encode(span->data, span->len_bytes, at);
+        break;
+    case V3_STRING:
+        return write_string(at, *span);
+    case V3_SUB:
+        return write_message(at, field->type, v3_sub_get(field, value));
+    }
+    *at++ = '"';
+    return at;
+}
+
+static char *write_list(char *at, const struct v3_field *field, const struct v3_list *list)
+{
+    const uint8_t *item = list->items;
+
+    *at++ = '[';
+    for (size_t i = 0; i < list->count; i++, item += field->item_bytes) {
+        if (i > 0) {
+            *at++ = ',';
+        }
+        at = write_value(at, field, item);
+    }
+    *at++ = ']';
+    return at;
+}
+
+static char *write_message(char *at, const struct v3_type *type, const void *message)
+{
+    char *start = at;
+
+    *at++ = '{';
+    for (size_t i = 0; i < type->field_count; i++) {
+        const struct v3_field *field = &type->fields[i];
+        const void *value = v3_field_get(field, message);
+
+        if (value == NULL) {
+            continue;
+        }
+        if (at > start + 1) {
+            *at++ = ',';
+        }
+        memcpy(at, field->json_name, field->name_bytes + 3U);
+        at += field->name_bytes + 3U;
+        at = field->is_list ? write_list(at, field, value) : write_value(at, field, value);
+    }
+    *at++ = '}';
+    return at;
+}
+
+static size_t encode(const struct v3_type *type, const void *message, uint8_t *dst, size_t capacity)
+{
+    char *end = write_message((char *)dst, type, message);
+    size_t length = (size_t)(end - (char *)dst);
+
+    assert(length <= capacity);
+    return length;
+}
+
+const struct v3_codec v3_json = {
+    .decode = v3_json_decode, .max_encoded_bytes = message_max_bytes, .encode = encode};

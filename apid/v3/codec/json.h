@@ -1,0 +1,18 @@
+/*
+ * JSON codec that follows the proto3 JSON mapping, as etcd's gateway does.
+ *
+ * The encoder uses the field names from the API definition and omits zero values. It writes 64-bit
+ * integers as strings, bytes as base64 and enums by name.
+ *
+ * The decoder also accepts lowerCamelCase names, integers as numbers or strings, both base64
+ * alphabets with or without padding, enums by number, and null for an unset field. It ignores
+ * unknown fields.
+ */
+#ifndef METASTORE_APID_V3_CODEC_JSON_H
+#define METASTORE_APID_V3_CODEC_JSON_H
+
+#include "apid/v3/codec/codec.h"
+
+extern const struct v3_codec v3_json;
+
+#endif

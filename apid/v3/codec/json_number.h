@@ -1,0 +1,24 @@
+/*
+ * Parses integers in any JSON notation, such as 5, -7, 1e3 or 2.50e1.
+ *
+ * The result is exact over the entire 64-bit range, which would not be true of a conversion through
+ * double.
+ */
+#ifndef METASTORE_APID_V3_CODEC_JSON_NUMBER_H
+#define METASTORE_APID_V3_CODEC_JSON_NUMBER_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "apid/v3/codec/schema.h"
+
+/* Returns true if `text` is a valid JSON number (RFC 8259 section 6). */
+bool v3_json_is_number(struct v3_span text);
+
+/*
+ * Parses `text` into *out. Returns false unless it is an integer within the range of `kind`.
+ * Negative values are stored in two's complement.
+ */
+bool v3_json_integer(struct v3_span text, enum v3_kind kind, uint64_t *out);
+
+#endif

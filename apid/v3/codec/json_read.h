@@ -1,0 +1,13 @@
+/*
+ * Decodes JSON directly into message structs, without building a document tree.
+ */
+#ifndef METASTORE_APID_V3_CODEC_JSON_READ_H
+#define METASTORE_APID_V3_CODEC_JSON_READ_H
+
+#include "apid/v3/codec/codec.h"
+
+/* Implements the decode function of struct v3_codec for JSON. */
+int v3_json_decode(const struct v3_type *type, struct v3_span *text, struct v3_arena *arena,
+                   void *message, struct ms_err *err);
+
+#endif

@@ -1,0 +1,174 @@
+/*
+ * Generates the message descriptors and the call table by expanding messages.def and calls.def.
+ */
+#include "apid/v3/codec/schema.h"
+
+#include <string.h>
+
+/* clang-format off */
+#define ENUMERATION(c_name, text) static const char *const c_name##_names[] = {
+#define VALUE(prefix, name)       #name,
+#define END_ENUMERATION(c_name)   };
+#include "apid/v3/codec/messages.def"
+
+#define ENUMERATION(c_name, text)                                                       \
+    static const struct v3_enumeration c_name##_enumeration = {                         \
+        .name = (text), .names = c_name##_names,                                        \
+        .count = sizeof(c_name##_names) / sizeof(c_name##_names[0])};
+#include "apid/v3/codec/messages.def"
+
+#define INT64         .kind = V3_INT64
+#define UINT64        .kind = V3_UINT64
+#define UINT32        .kind = V3_UINT32
+#define BOOL          .kind = V3_BOOL
+#define BYTES         .kind = V3_BYTES
+#define STRING        .kind = V3_STRING
+#define ENUM(c_name)  .kind = V3_ENUM, .enumeration = &c_name##_enumeration
+#define SUB(c_name)   .kind = V3_SUB, .type = &v3_##c_name##_type
+#define LIST_OF(item) .is_list = true, .item_bytes = sizeof(item)
+#define BYTES_LIST    LIST_OF(struct v3_span), BYTES
+#define STRING_LIST   LIST_OF(struct v3_span), STRING
+#define ENUM_LIST(e)  LIST_OF(int32_t), ENUM(e)
+#define LIST(c_name)  LIST_OF(struct v3_##c_name), SUB(c_name)
+
+/*
+ * Selects a field's JSON name: the explicit API name if one is given, and otherwise the C member
+ * name.
+ */
+#define NAME(ignored, name, ...) .json_name = "\"" name "\":", .name_bytes = sizeof(name) - 1
+
+#define MESSAGE(c_name, name) static const struct v3_field c_name##_fields[] = {
+#define FIELD(c_name, count, of, member, ...)                                           \
+    {.number = (count), .offset = offsetof(struct v3_##c_name, member), of,             \
+     NAME(0, ##__VA_ARGS__, #member, 0)},
+#define CASE(c_name, count, tag, of, member)                                            \
+    {.number = (count), .offset = offsetof(struct v3_##c_name, member), of,             \
+     NAME(0, #member, 0), .is_case = true, .which_offset = offsetof(struct v3_##c_name, which)},
+#define END_MESSAGE(c_name) };
+#include "apid/v3/codec/messages.def"
+
+#define MESSAGE(c_name, text)                                                           \
+    const struct v3_type v3_##c_name##_type = {                                         \
+        .name = (text), .fields = c_name##_fields,                                      \
+        .field_count = sizeof(c_name##_fields) / sizeof(struct v3_field),               \
+        .struct_bytes = sizeof(struct v3_##c_name),
+#define ONE_OF(text)        .one_of = #text,
+#define END_MESSAGE(c_name) };
+#include "apid/v3/codec/messages.def"
+
+const struct v3_type *const v3_types[] = {
+#define MESSAGE(c_name, text) &v3_##c_name##_type,
+#include "apid/v3/codec/messages.def"
+    NULL,
+};
+
+const struct v3_enumeration *const v3_enumerations[] = {
+#define ENUMERATION(c_name, text) &c_name##_enumeration,
+#include "apid/v3/codec/messages.def"
+    NULL,
+};
+
+const struct v3_call v3_calls[V3_CALL_COUNT] = {
+#define CALL(id_, service, name, request_, response_, streams_, path, other_path)         \
+    {.id = V3_CALL_##id_, .streams = V3_STREAMS_##streams_,                             \
+     .grpc_path = "/" service "/" name, .json_paths = {path, other_path},               \
+     .request = &v3_##request_##_type, .response = &v3_##response_##_type},
+#include "apid/v3/codec/calls.def"
+};
+/* clang-format on */
+
+const struct v3_field *v3_field_by_number(const struct v3_type *type, uint64_t number)
+{
+    /* Fast path: most messages number their fields consecutively from 1. */
+    if (number - 1 < type->field_count && type->fields[number - 1].number == number) {
+        return &type->fields[number - 1];
+    }
+    for (size_t i = 0; i < type->field_count; i++) {
+        if (type->fields[i].number == number) {
+            return &type->fields[i];
+        }
+    }
+    return NULL;
+}
+
+/* Returns true if `key` is the lowerCamelCase form of `name`. */
+static bool is_camel_case_of(const char *name, size_t name_bytes, struct v3_span key)
+{
+    size_t at = 0;
+
+    for (size_t i = 0; i < name_bytes; i++) {
+        char c = name[i];
+
+        if (c == '_' && i + 1 < name_bytes) {
+            c = name[++i];
+            c = (char)(c >= 'a' && c <= 'z' ? c - 'a' + 'A' : c);
+        }
+        if (at == key.len_bytes || key.data[at] != (uint8_t)c) {
+            return false;
+        }
+        at++;
+    }
+    return at == key.len_bytes;
+}
+
+const struct v3_field *v3_field_by_name(const struct v3_type *type, struct v3_span name)
+{
+    for (size_t i = 0; i < type->field_count; i++) {
+        const struct v3_field *field = &type->fields[i];
+        const char *field_name = field->json_name + 1;
+
+        if ((field->name_bytes == name.len_bytes &&
+             memcmp(field_name, name.data, name.len_bytes) == 0) ||
+            is_camel_case_of(field_name, field->name_bytes, name)) {
+            return field;
+        }
+    }
+    return NULL;
+}
+
+/* ---- calls ---------------------------------------------------------------------------------- */
+
+static bool is_text(const char *text, const char *data, size_t len_bytes)
+{
+    return text != NULL && strlen(text) == len_bytes && memcmp(text, data, len_bytes) == 0;
+}
+
+const struct v3_call *v3_call_by_grpc(const char *path, size_t len_bytes)
+{
+    for (size_t i = 0; i < V3_CALL_COUNT; i++) {
+        if (is_text(v3_calls[i].grpc_path, path, len_bytes)) {
+            return &v3_calls[i];
+        }
+    }
+    return NULL;
+}
+
+/* Returns the path after its version prefix, or NULL if it has no such prefix. */
+static const char *skip_version(const char *path, size_t len_bytes)
+{
+    static const char *const versions[] = {"/v3", "/v3beta", "/v3alpha"};
+
+    for (size_t i = 0; i < sizeof(versions) / sizeof(versions[0]); i++) {
+        size_t version_bytes = strlen(versions[i]);
+
+        if (len_bytes > version_bytes && path[version_bytes] == '/' &&
+            memcmp(path, versions[i], version_bytes) == 0) {
+            return path + version_bytes;
+        }
+    }
+    return NULL;
+}
+
+const struct v3_call *v3_call_by_json(const char *path, size_t len_bytes)
+{
+    const char *rest = skip_version(path, len_bytes);
+    size_t rest_bytes = rest != NULL ? len_bytes - (size_t)(rest - path) : 0;
+
+    for (size_t i = 0; rest != NULL && i < V3_CALL_COUNT; i++) {
+        if (is_text(v3_calls[i].json_paths[0], rest, rest_bytes) ||
+            is_text(v3_calls[i].json_paths[1], rest, rest_bytes)) {
+            return &v3_calls[i];
+        }
+    }
+    return NULL;
+}

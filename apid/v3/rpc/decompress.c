@@ -1,0 +1,93 @@
+#include "apid/v3/rpc/decompress.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "apid/v3/codec/gzip.h"
+
+/*
+ * No further message is decompressed in an event loop iteration after this many bytes, which take
+ * about 20 ms.
+ */
+#define ITERATION_BYTES_MAX ((size_t)8 << 20)
+/* Limit on the total decompressed size of all requests in progress. */
+#define HELD_BYTES_MAX ((size_t)256 << 20)
+
+static bool is_text(struct request_text text, const char *wanted)
+{
+    return text.len_bytes == strlen(wanted) && memcmp(text.data, wanted, text.len_bytes) == 0;
+}
+
+bool decompress_may_begin(struct rpc *rpc)
+{
+    struct v3 *v3 = rpc->v3;
+
+    if (v3->decompressed_in_iteration < ITERATION_BYTES_MAX) {
+        return true;
+    }
+    if (!ms_queue_is_linked(&rpc->decompress_wait)) {
+        ms_queue_append(&v3->decompress_waiters, &rpc->decompress_wait);
+    }
+    return false;
+}
+
+enum v3_error decompress_message(struct rpc *rpc, size_t max_bytes, struct v3_span *message)
+{
+    const struct request_text encoding = http_header(rpc->reply.exchange, "grpc-encoding");
+    struct v3 *v3 = rpc->v3;
+    size_t len_bytes;
+    uint8_t *data;
+    int rc;
+
+    if (encoding.data == NULL || is_text(encoding, "identity")) {
+        return V3_ERROR_NOT_COMPRESSED;
+    }
+    if (!is_text(encoding, "gzip")) {
+        rpc->reply.send_accept_encoding = true;
+        return V3_ERROR_COMPRESSED;
+    }
+    rc = v3_gunzip(*message, max_bytes, &data, &len_bytes);
+    if (rc != MS_OK) {
+        v3->decompressed_in_iteration += rc == MS_EFULL ? max_bytes : 0;
+        return rc == MS_EFULL      ? V3_ERROR_MESSAGE_TOO_LARGE
+               : rc == MS_ECORRUPT ? V3_ERROR_DECOMPRESS_FAILED
+                                   : V3_ERROR_BUSY;
+    }
+    v3->decompressed_in_iteration += len_bytes;
+    if (len_bytes > HELD_BYTES_MAX - v3->decompressed_bytes) {
+        free(data);
+        return V3_ERROR_BUSY;
+    }
+    v3->decompressed_bytes += len_bytes;
+    rpc->decompressed_bytes = len_bytes;
+    rpc->request_buffer = data;
+    *message = (struct v3_span){.data = data, .len_bytes = len_bytes};
+    return V3_ERROR_NONE;
+}
+
+void decompress_release(struct rpc *rpc)
+{
+    if (ms_queue_is_linked(&rpc->decompress_wait)) {
+        ms_queue_remove(&rpc->decompress_wait);
+    }
+    rpc->v3->decompressed_bytes -= rpc->decompressed_bytes;
+    rpc->decompressed_bytes = 0;
+    free(rpc->request_buffer);
+    rpc->request_buffer = NULL;
+}
+
+void decompress_begin_iteration(struct v3 *v3)
+{
+    v3->decompressed_in_iteration = 0;
+}
+
+struct rpc *decompress_next_waiter(struct v3 *v3)
+{
+    struct ms_queue_node *node = ms_queue_first(&v3->decompress_waiters);
+
+    if (node == NULL || v3->decompressed_in_iteration >= ITERATION_BYTES_MAX) {
+        return NULL;
+    }
+    ms_queue_remove(node);
+    return MS_QUEUE_OWNER(node, struct rpc, decompress_wait);
+}

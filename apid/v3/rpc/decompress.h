@@ -1,0 +1,42 @@
+/*
+ * Decompresses gRPC requests (grpc-encoding), with limits that all calls share.
+ *
+ * A kilobyte can expand to a megabyte, which costs both time and memory. Each event loop iteration
+ * therefore decompresses a bounded amount, and decompressed data counts toward a memory limit until
+ * its request completes.
+ */
+#ifndef METASTORE_APID_V3_RPC_DECOMPRESS_H
+#define METASTORE_APID_V3_RPC_DECOMPRESS_H
+
+#include <stdbool.h>
+
+#include "apid/v3/rpc/rpc.h"
+
+/*
+ * Returns true if this event loop iteration may decompress another message. Otherwise queues the
+ * call for a later iteration and returns false.
+ */
+bool decompress_may_begin(struct rpc *rpc);
+
+/*
+ * Replaces *message with its decompressed contents, which may be at most max_bytes long and stay
+ * valid until decompress_release(). Returns V3_ERROR_NONE, or the error to send to the client.
+ */
+enum v3_error decompress_message(struct rpc *rpc, size_t max_bytes, struct v3_span *message);
+
+/*
+ * Frees the buffer of the call's current request and removes the call from the wait queue. Call it
+ * when the request completes or the call ends.
+ */
+void decompress_release(struct rpc *rpc);
+
+/* Resets the decompression budget at the start of an event loop iteration. */
+void decompress_begin_iteration(struct v3 *v3);
+
+/*
+ * Dequeues and returns the call that has waited longest. Returns NULL if none is waiting or this
+ * iteration's budget is exhausted.
+ */
+struct rpc *decompress_next_waiter(struct v3 *v3);
+
+#endif

@@ -1,0 +1,142 @@
+#include "apid/v3/rpc/error.h"
+
+#include <assert.h>
+
+#include "common/kv/result_code.h"
+
+static const struct {
+    enum v3_code code;
+    const char *text;
+} errors[] = {[V3_ERROR_NONE] = {V3_OK, ""},
+#define ROW(name, error_code, error_text) \
+    [V3_ERROR_##name] = {.code = V3_##error_code, .text = (error_text)},
+              V3_ERROR_LIST(ROW)
+#undef ROW
+};
+
+enum v3_code v3_error_code(enum v3_error error)
+{
+    assert(error < sizeof(errors) / sizeof(errors[0]));
+    return errors[error].code;
+}
+
+const char *v3_error_text(enum v3_error error)
+{
+    assert(error < sizeof(errors) / sizeof(errors[0]));
+    return errors[error].text;
+}
+
+int v3_http_status(enum v3_code code)
+{
+    switch (code) {
+    case V3_OK:
+        return 200;
+    case V3_CANCELLED:
+        return 499;
+    case V3_INVALID_ARGUMENT:
+    case V3_FAILED_PRECONDITION:
+    case V3_OUT_OF_RANGE:
+        return 400;
+    case V3_UNAUTHENTICATED:
+        return 401;
+    case V3_PERMISSION_DENIED:
+        return 403;
+    case V3_NOT_FOUND:
+        return 404;
+    case V3_ALREADY_EXISTS:
+    case V3_ABORTED:
+        return 409;
+    case V3_RESOURCE_EXHAUSTED:
+        return 429;
+    case V3_UNIMPLEMENTED:
+        return 501;
+    case V3_UNAVAILABLE:
+        return 503;
+    case V3_DEADLINE_EXCEEDED:
+        return 504;
+    case V3_UNKNOWN:
+    case V3_INTERNAL:
+    case V3_DATA_LOSS:
+        break;
+    }
+    return 500;
+}
+
+enum v3_error v3_error_of_store(enum store_status status)
+{
+    switch (status) {
+    case STORE_OK:
+        return V3_ERROR_NONE;
+    case STORE_BUSY:
+        return V3_ERROR_BUSY;
+    case STORE_TOO_LARGE:
+        return V3_ERROR_TOO_LARGE;
+    case STORE_NO_LEADER:
+        return V3_ERROR_NO_LEADER;
+    case STORE_LOG_FULL:
+    case STORE_MEMORY_FULL:
+        return V3_ERROR_NO_SPACE;
+    case STORE_REMOVED:
+    case STORE_REMOVED_IN_FLIGHT:
+    case STORE_LAGGING_NO_SPACE:
+    case STORE_CLOSED:
+        return V3_ERROR_STOPPED; /* This error makes clients retry on another member. */
+    case STORE_READ_TIMEOUT:
+    case STORE_TIMEOUT:
+    case STORE_RAFTD_REPLACED:
+        return V3_ERROR_TIMED_OUT;
+    case STORE_FAILED:
+        break;
+    }
+    return V3_ERROR_FAILED;
+}
+
+enum v3_error v3_error_of_result(uint32_t code)
+{
+    switch ((enum ms_result_code)code) {
+    case MS_RESULT_OK:
+        return V3_ERROR_NONE;
+    case MS_RESULT_EMPTY_KEY:
+        return V3_ERROR_EMPTY_KEY;
+    case MS_RESULT_KEY_TOO_LONG:
+        return V3_ERROR_KEY_TOO_LONG;
+    case MS_RESULT_KEY_NOT_FOUND:
+        return V3_ERROR_NO_KEY;
+    case MS_RESULT_VALUE_PROVIDED:
+        return V3_ERROR_VALUE_PROVIDED;
+    case MS_RESULT_LEASE_PROVIDED:
+        return V3_ERROR_LEASE_PROVIDED;
+    case MS_RESULT_DUPLICATE_KEY:
+        return V3_ERROR_DUPLICATE_KEY;
+    case MS_RESULT_TOO_MANY_OPS:
+    case MS_RESULT_TXN_TOO_DEEP:
+        return V3_ERROR_TOO_MANY_OPS;
+    case MS_RESULT_RESULT_TOO_LARGE:
+        return V3_ERROR_RESPONSE_TOO_LARGE;
+    case MS_RESULT_COMPACTED:
+        return V3_ERROR_COMPACTED;
+    case MS_RESULT_FUTURE_REVISION:
+        return V3_ERROR_FUTURE_REVISION;
+    case MS_RESULT_LEASE_NOT_FOUND:
+        return V3_ERROR_NO_LEASE;
+    case MS_RESULT_LEASE_EXISTS:
+        return V3_ERROR_LEASE_EXISTS;
+    case MS_RESULT_LEASE_TTL:
+        return V3_ERROR_LEASE_TTL;
+    case MS_RESULT_NO_SPACE:
+        return V3_ERROR_NO_SPACE;
+    case MS_RESULT_CORRUPT:
+        return V3_ERROR_CORRUPT;
+    case MS_RESULT_TOO_MANY_LEASES:
+    case MS_RESULT_TOO_MANY_ALARMS:
+        return V3_ERROR_BUSY;
+    case MS_RESULT_NOT_FOUND:
+    case MS_RESULT_CONDITION_FAILED:
+    case MS_RESULT_INVALID:
+    case MS_RESULT_ALREADY_ACKED:
+    case MS_RESULT_BODY_LOST:
+    case MS_RESULT_LEASE_RENEWED:
+        break;
+    }
+    return V3_ERROR_FAILED;
+}

@@ -1,0 +1,60 @@
+/*
+ * Formats messages and errors as HTTP responses, for gRPC or the JSON gateway.
+ *
+ *            unary call                         streaming call
+ *   gRPC     5-byte prefix and the message      a sequence of prefixed messages
+ *            grpc-status in the trailers        grpc-status in the trailers
+ *   JSON     the message, with status 200       {"result":...} lines, one per HTTP chunk
+ *            {"error":...}, with an error code  a final {"error":...} line
+ *
+ * The returned responses can be passed to http_respond(), http_send() and http_end(). Their memory
+ * belongs to the exchange. Stream messages are allocated separately, because their number is
+ * unbounded.
+ */
+#ifndef METASTORE_APID_V3_RPC_REPLY_H
+#define METASTORE_APID_V3_RPC_REPLY_H
+
+#include <stdbool.h>
+
+#include "apid/http/http.h"
+#include "apid/v3/codec/codec.h"
+#include "apid/v3/rpc/error.h"
+
+/* Size of the prefix of every gRPC message: a compression flag and the length. */
+#define REPLY_FRAME_BYTES 5
+
+struct reply {
+    struct http_exchange exchange;
+    const struct v3_call *call;
+    const struct v3_codec *codec; /* v3_proto for gRPC, or v3_json for the JSON gateway. */
+    bool send_accept_encoding;    /* Add grpc-accept-encoding to the trailers of an error. */
+};
+
+/* Returns true if the call uses gRPC rather than JSON. */
+bool reply_is_grpc(const struct reply *reply);
+
+/*
+ * Builds the complete response to a unary call. Returns false if the limit on unsent responses
+ * would be exceeded.
+ */
+bool reply_message(const struct reply *reply, const void *message, struct response *out);
+
+/* Encodes and sends one message of a streaming response. */
+void reply_send(const struct reply *reply, const void *message);
+
+/* Returns the status and headers that precede the first message of a stream. */
+struct response reply_headers(const struct reply *reply);
+
+/* Returns the end of a streaming response. For gRPC, its trailers hold `code` and `text`. */
+struct response reply_end(const struct reply *reply, enum v3_code code, const char *text);
+
+/*
+ * Returns the final error line of a JSON stream, which has no trailers. Returns an empty span for
+ * gRPC.
+ */
+struct v3_span reply_error_chunk(const struct reply *reply, enum v3_code code, const char *text);
+
+/* Returns the complete error response for a call that has not sent anything yet. */
+struct response reply_error(const struct reply *reply, enum v3_code code, const char *text);
+
+#endif

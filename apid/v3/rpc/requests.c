@@ -1,0 +1,390 @@
+#include "apid/v3/rpc/requests.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "apid/v3/codec/proto.h"
+#include "apid/v3/rpc/decompress.h"
+#include "apid/v3/rpc/streams.h"
+#include "common/be.h"
+
+/*
+ * Arena limit for decoding a request. The extra space is needed because a list of empty messages
+ * decodes to many times its encoded size.
+ */
+#define REQUEST_ARENA_BYTES(body_bytes) ((body_bytes) + ((size_t)1 << 20))
+/* Arena limit for building a response, which needs one struct per key. */
+#define RESPONSE_ARENA_BYTES ((size_t)MS_READ_BODY_MAX)
+/*
+ * A gRPC message may exceed the request size limit by this many bytes before it is rejected without
+ * being decoded.
+ */
+#define MESSAGE_SLACK_BYTES ((size_t)512 << 10)
+
+/*
+ * A stream's requests are not processed while more than this many bytes of its responses are
+ * unsent.
+ */
+#define UNREAD_BYTES_MAX ((size_t)4 << 20)
+
+/* A stream yields to other calls after this many consecutive requests. */
+#define BATCH_REQUESTS_MAX 64
+/* Maximum number of yielded streams that are resumed per event loop iteration. */
+#define ITERATION_BATCHES_MAX 16
+
+/* ---- one request ----------------------------------------------------------------------------- */
+
+/*
+ * Returns true if a learner may serve this request. As in etcd, a learner rejects most requests, so
+ * that clients use another member.
+ */
+static bool learner_serves(const struct rpc *rpc)
+{
+    switch (rpc->reply.call->id) {
+    case V3_CALL_STATUS:
+    case V3_CALL_SNAPSHOT:
+    case V3_CALL_HEALTH_CHECK:
+    case V3_CALL_HEALTH_WATCH:
+    case V3_CALL_REFLECT:
+    case V3_CALL_REFLECT_ALPHA:
+        return true;
+    case V3_CALL_RANGE:
+        return ((const struct v3_range_request *)rpc->request)->serializable;
+    default:
+        return false;
+    }
+}
+
+/* Passes a decoded request to its handler, or rejects it if this member cannot serve it. */
+static void serve(struct rpc *rpc)
+{
+    const struct ms_raft_status *raft = rpc_raft_status(rpc->v3);
+
+    if (rpc->handler == NULL) {
+        rpc_reject(rpc, V3_ERROR_UNIMPLEMENTED);
+    } else if (raft->is_learner != 0 && !learner_serves(rpc)) {
+        rpc_reject(rpc, V3_ERROR_LEARNER);
+    } else if (raft->leader == 0 && rpc_requires_leader(rpc)) {
+        rpc_reject(rpc, V3_ERROR_NO_LEADER);
+    } else {
+        rpc->arena.limit_bytes = RESPONSE_ARENA_BYTES;
+        rpc->handler(rpc);
+    }
+}
+
+/*
+ * Returns true if the request exceeds the size limit. The limit applies to the protobuf size,
+ * because JSON is larger than the resulting log entry.
+ */
+static bool is_too_large(const struct rpc *rpc, size_t len_bytes)
+{
+    return len_bytes > rpc->v3->request_max &&
+           v3_proto.max_encoded_bytes(rpc->reply.call->request, rpc->request) >
+               rpc->v3->request_max;
+}
+
+/* Decodes and serves the message at the front of *text, and advances *text past it. */
+static void handle_message(struct rpc *rpc, struct v3_span *text)
+{
+    const struct v3_type *type = rpc->reply.call->request;
+    const size_t len_bytes = text->len_bytes;
+    struct ms_err err = {.text = ""};
+    void *request;
+    int rc = MS_EFULL;
+
+    rpc->is_busy = true;
+    rpc->has_processed = true;
+    rpc->started = ms_clock_now();
+    v3_arena_init(&rpc->arena, REQUEST_ARENA_BYTES(len_bytes));
+    request = v3_arena_alloc(&rpc->arena, type->struct_bytes);
+    rpc->request = request;
+    if (request != NULL) {
+        rc = rpc->reply.codec->decode(type, text, &rpc->arena, request, &err);
+    }
+    if (rc == MS_EFULL || (rc == MS_OK && is_too_large(rpc, len_bytes))) {
+        rpc_reject(rpc, V3_ERROR_TOO_LARGE);
+    } else if (rc != MS_OK) {
+        rpc_end(rpc, V3_INVALID_ARGUMENT,
+                rc == MS_EAGAIN ? "unexpected end of the request" : err.text);
+    } else {
+        serve(rpc);
+    }
+}
+
+/* ---- processing requests in order ---- */
+
+static size_t message_bytes_max(const struct rpc *rpc)
+{
+    return rpc->v3->request_max + MESSAGE_SLACK_BYTES;
+}
+
+/*
+ * Processes the next gRPC message. Returns false if the message is incomplete or must wait to be
+ * decompressed.
+ */
+static bool process_grpc_message(struct rpc *rpc)
+{
+    const size_t len_max = message_bytes_max(rpc);
+    struct v3_span *requests = &rpc->requests;
+    enum v3_error error = V3_ERROR_NONE;
+    struct v3_span message;
+    bool is_compressed;
+
+    if (requests->len_bytes < REPLY_FRAME_BYTES) {
+        return false;
+    }
+    message = (struct v3_span){.data = requests->data + REPLY_FRAME_BYTES,
+                               .len_bytes = ms_be_get_u32(requests->data + 1)};
+    is_compressed = requests->data[0] != 0;
+    if (message.len_bytes > len_max) {
+        rpc_reject(rpc, V3_ERROR_MESSAGE_TOO_LARGE);
+        return true;
+    }
+    if (message.len_bytes > requests->len_bytes - REPLY_FRAME_BYTES ||
+        (is_compressed && !decompress_may_begin(rpc))) {
+        return false;
+    }
+    requests->data += REPLY_FRAME_BYTES + message.len_bytes;
+    requests->len_bytes -= REPLY_FRAME_BYTES + message.len_bytes;
+    if (is_compressed) {
+        error = decompress_message(rpc, len_max, &message);
+    }
+    if (error != V3_ERROR_NONE) {
+        rpc_reject(rpc, error);
+    } else {
+        handle_message(rpc, &message);
+    }
+    return true;
+}
+
+static bool process_next_request(struct rpc *rpc)
+{
+    if (reply_is_grpc(&rpc->reply)) {
+        return process_grpc_message(rpc);
+    }
+    if (rpc->requests.len_bytes == 0 && rpc->has_processed) {
+        return false; /* An empty JSON body counts as one empty request, but only once. */
+    }
+    handle_message(rpc, &rpc->requests);
+    return true;
+}
+
+/*
+ * Handles a call that has no request ready. Ends the call if no more requests can arrive, unless
+ * the stream stays open.
+ */
+static void wait_or_finish(struct rpc *rpc)
+{
+    const bool is_empty = rpc->requests.len_bytes == 0;
+
+    if (is_empty && rpc->inbox != NULL) {
+        free(rpc->inbox);
+        rpc->inbox = NULL;
+        http_set_retained_bytes(rpc->reply.exchange, 0);
+    }
+    if (!rpc->is_last || ms_queue_is_linked(&rpc->decompress_wait) ||
+        (rpc->stays_open && is_empty)) {
+        return;
+    }
+    if (is_empty && (rpc->has_processed || rpc->reply.call->streams == V3_STREAMS_BOTH)) {
+        rpc_end(rpc, V3_OK, "");
+    } else {
+        rpc_reject(rpc, V3_ERROR_TRUNCATED);
+    }
+}
+
+static bool may_process(const struct rpc *rpc)
+{
+    return !rpc->is_busy && !ms_queue_is_linked(&rpc->yielded) &&
+           (!rpc->has_sent || http_unsent(rpc->reply.exchange) <= UNREAD_BYTES_MAX);
+}
+
+void rpc_process_requests(struct rpc *rpc)
+{
+    struct v3 *v3 = rpc->v3;
+    struct rpc_frame frame = {.rpc = rpc, .outer = v3->frames};
+
+    if (rpc_frame_of(rpc) != NULL) {
+        /* An outer invocation of this function is already processing the call's requests. */
+        return;
+    }
+    v3->frames = &frame;
+    for (unsigned processed = 0; frame.rpc != NULL && may_process(rpc); processed++) {
+        if (processed == BATCH_REQUESTS_MAX) {
+            ms_queue_append(&v3->yielded, &rpc->yielded);
+        } else if (!process_next_request(rpc)) {
+            wait_or_finish(rpc);
+            break;
+        }
+    }
+    v3->frames = frame.outer;
+}
+
+void rpc_done(struct rpc *rpc)
+{
+    rpc_release_request(rpc);
+    rpc->is_busy = false;
+    rpc_process_requests(rpc);
+}
+
+void rpc_respond(struct rpc *rpc, const void *message)
+{
+    struct response response;
+
+    if (rpc->reply.call->streams != V3_STREAMS_NOTHING) {
+        rpc_send(rpc, message);
+        rpc_done(rpc);
+    } else if (reply_message(&rpc->reply, message, &response)) {
+        rpc_finish(rpc, V3_OK, &response);
+    } else {
+        rpc_reject(rpc, V3_ERROR_BUSY);
+    }
+}
+
+void requests_resume(struct v3 *v3)
+{
+    struct ms_queue_node *node;
+    struct rpc *rpc;
+
+    decompress_begin_iteration(v3);
+    while ((rpc = decompress_next_waiter(v3)) != NULL) {
+        rpc_process_requests(rpc);
+    }
+    for (unsigned i = 0; i < ITERATION_BATCHES_MAX && (node = ms_queue_first(&v3->yielded)) != NULL;
+         i++) {
+        ms_queue_remove(node);
+        rpc_process_requests(MS_QUEUE_OWNER(node, struct rpc, yielded));
+    }
+}
+
+/* ---- buffering request data ---- */
+
+/*
+ * Returns the total size of the complete gRPC messages at the front of `body`. If a message is too
+ * large, returns len_bytes, so that the message is rejected without delay.
+ */
+static size_t complete_message_bytes(const struct rpc *rpc, const uint8_t *body, size_t len_bytes)
+{
+    size_t at = 0;
+
+    while (len_bytes - at >= REPLY_FRAME_BYTES) {
+        const size_t message_bytes = ms_be_get_u32(body + at + 1);
+
+        if (message_bytes > message_bytes_max(rpc)) {
+            return len_bytes;
+        }
+        if (message_bytes > len_bytes - at - REPLY_FRAME_BYTES) {
+            break;
+        }
+        at += REPLY_FRAME_BYTES + message_bytes;
+    }
+    return at;
+}
+
+/* Appends data to the call's buffered requests. Returns false if memory is exhausted. */
+static bool add_to_inbox(struct rpc *rpc, const uint8_t *data, size_t len_bytes)
+{
+    const size_t waiting_bytes = rpc->requests.len_bytes;
+    uint8_t *inbox = malloc(waiting_bytes + len_bytes);
+
+    if (inbox == NULL) {
+        return false;
+    }
+    if (waiting_bytes > 0) {
+        memcpy(inbox, rpc->requests.data, waiting_bytes);
+    }
+    memcpy(inbox + waiting_bytes, data, len_bytes);
+    if (rpc->is_busy && rpc->request_buffer == NULL) {
+        /* The request in progress may point into the old buffer. */
+        rpc->request_buffer = rpc->inbox;
+    } else {
+        free(rpc->inbox);
+    }
+    rpc->inbox = inbox;
+    rpc->requests = (struct v3_span){.data = inbox, .len_bytes = waiting_bytes + len_bytes};
+    http_set_retained_bytes(rpc->reply.exchange, rpc->requests.len_bytes);
+    return true;
+}
+
+/*
+ * Consumes the complete messages in `body`. A partial message stays in the HTTP layer, which
+ * enforces the arrival timeout and the memory limit.
+ */
+static size_t on_body(void *memory, const uint8_t *body, size_t len_bytes, bool is_last)
+{
+    struct rpc *rpc = memory;
+    const size_t used_bytes = is_last ? len_bytes : complete_message_bytes(rpc, body, len_bytes);
+
+    rpc->is_last = is_last;
+    if (used_bytes > 0 && !add_to_inbox(rpc, body, used_bytes)) {
+        rpc_reject(rpc, V3_ERROR_BUSY);
+    } else {
+        rpc_process_requests(rpc);
+    }
+    return used_bytes;
+}
+
+/* ---- starting a call ---- */
+
+static void on_gone(void *memory)
+{
+    rpc_release(memory);
+}
+
+/*
+ * Handles the HTTP layer's on_sent callback. The callback may refer to earlier output, so this
+ * function checks that nothing is unsent.
+ */
+static void on_sent(void *memory)
+{
+    struct rpc *rpc = memory;
+    /* rpc->on_sent can end the call only if a request is in progress. */
+    const bool was_busy = rpc->is_busy;
+
+    if (rpc->on_sent != NULL && rpc->pending_call == NULL &&
+        http_unsent(rpc->reply.exchange) == 0) {
+        rpc->on_sent(rpc);
+    }
+    if (!was_busy) {
+        rpc_process_requests(rpc);
+    }
+}
+
+static void on_stalled(void *memory)
+{
+    rpc_reject(memory, V3_ERROR_STALLED);
+}
+
+void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handler,
+                    const struct request_input *input)
+{
+    static const struct http_stream_events events = {
+        .on_body = on_body, .on_sent = on_sent, .on_stalled = on_stalled, .on_gone = on_gone};
+    const struct v3_span body = {.data = (const uint8_t *)input->body.data,
+                                 .len_bytes = input->body.len_bytes};
+    struct http_exchange exchange = reply->exchange;
+    struct rpc *rpc = rpc_is_long_lived(reply->call)
+                          ? http_stream(&exchange, sizeof(*rpc), &events)
+                          : http_attach(&exchange, sizeof(*rpc), on_gone);
+
+    rpc->v3 = v3;
+    rpc->handler = handler;
+    rpc->reply = *reply;
+    rpc->reply.exchange = exchange;
+    rpc->has_client_deadline = input->timeout_ms > 0 && input->timeout_ms < v3->timeout_ms;
+    rpc->timeout_ms = rpc->has_client_deadline ? input->timeout_ms : v3->timeout_ms;
+    if (rpc_is_long_lived(reply->call)) {
+        rpc->requires_leader = rpc_has_require_leader_header(exchange);
+        streams_add(rpc, input->timeout_ms);
+        if (rpc->requires_leader && rpc_raft_status(v3)->leader == 0) {
+            /* Reject the stream now, because its first request may never arrive. */
+            rpc_reject(rpc, V3_ERROR_NO_LEADER);
+        } else {
+            (void)on_body(rpc, body.data, body.len_bytes, !input->is_partial);
+        }
+    } else {
+        rpc->requests = body;
+        rpc->is_last = true;
+        rpc_process_requests(rpc);
+    }
+}

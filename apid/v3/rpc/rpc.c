@@ -1,0 +1,319 @@
+#include "apid/v3/rpc/rpc.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "apid/v3/rpc/decompress.h"
+#include "common/clock.h"
+#include "common/kv/read_txn.h"
+
+/*
+ * Timeout for one chunk of a backup. It is long because the first chunk waits until the snapshot
+ * has been created.
+ */
+#define BACKUP_CHUNK_TIMEOUT_MS 3600000
+
+bool rpc_is_long_lived(const struct v3_call *call)
+{
+    return call->streams != V3_STREAMS_NOTHING || call->id == V3_CALL_LOCK ||
+           call->id == V3_CALL_CAMPAIGN;
+}
+
+struct rpc_frame *rpc_frame_of(const struct rpc *rpc)
+{
+    struct rpc_frame *frame = rpc->v3->frames;
+
+    while (frame != NULL && frame->rpc != rpc) {
+        frame = frame->outer;
+    }
+    return frame;
+}
+
+/* ---- ending a call ---- */
+
+static enum ms_route route_of(const struct rpc *rpc)
+{
+    switch (rpc->reply.call->id) {
+    case V3_CALL_RANGE:
+        return MS_ROUTE_GET;
+    case V3_CALL_PUT:
+        return MS_ROUTE_PUT;
+    case V3_CALL_DELETE_RANGE:
+        return MS_ROUTE_DELETE;
+    case V3_CALL_TXN:
+        return MS_ROUTE_TXN;
+    default:
+        return MS_ROUTE_OTHER;
+    }
+}
+
+void rpc_release_request(struct rpc *rpc)
+{
+    if (rpc->on_request_end != NULL) {
+        rpc->on_request_end(rpc);
+    }
+    rpc->on_request_end = NULL;
+    if (!rpc->stays_open) {
+        rpc->on_leader = NULL;
+        rpc->on_sent = NULL;
+    }
+    v3_arena_fini(&rpc->arena);
+    decompress_release(rpc);
+}
+
+void rpc_release(struct rpc *rpc)
+{
+    struct rpc_frame *frame = rpc_frame_of(rpc);
+
+    if (ms_queue_is_linked(&rpc->stream)) {
+        ms_queue_remove(&rpc->stream);
+    }
+    if (rpc->pending_call != NULL) {
+        store_cancel(rpc->pending_call);
+    }
+    if (rpc->on_call_end != NULL) {
+        rpc->on_call_end(rpc);
+    }
+    rpc_release_request(rpc);
+    if (frame != NULL) {
+        frame->rpc = NULL;
+    }
+    if (ms_queue_is_linked(&rpc->yielded)) {
+        ms_queue_remove(&rpc->yielded);
+    }
+    free(rpc->inbox);
+}
+
+void rpc_finish(struct rpc *rpc, enum v3_code code, const struct response *response)
+{
+    const enum ms_route route = route_of(rpc);
+    const struct http_exchange exchange = rpc->reply.exchange;
+    const bool has_sent = rpc->has_sent;
+
+    ms_metrics_count_request(rpc->v3->metrics, route, v3_http_status(code));
+    if (!rpc_is_long_lived(rpc->reply.call)) {
+        ms_metrics_observe_request(rpc->v3->metrics, route,
+                                   ms_clock_elapsed_ns(rpc->started, ms_clock_now()));
+    }
+    rpc_release(rpc);
+    if (has_sent) {
+        http_end(exchange, response);
+    } else {
+        http_respond(exchange, response);
+    }
+}
+
+void rpc_end(struct rpc *rpc, enum v3_code code, const char *text)
+{
+    const struct reply *reply = &rpc->reply;
+    struct response response;
+
+    if (code == V3_OK) {
+        response = reply_end(reply, code, text);
+    } else if (rpc->has_sent) {
+        const struct response head = reply_headers(reply);
+        const struct v3_span chunk = reply_error_chunk(reply, code, text);
+
+        if (chunk.len_bytes > 0) {
+            http_send(reply->exchange, &head, chunk.data, chunk.len_bytes);
+        }
+        response = reply_end(reply, code, text);
+    } else {
+        response = reply_error(reply, code, text);
+    }
+    rpc_finish(rpc, code, &response);
+}
+
+void rpc_reject(struct rpc *rpc, enum v3_error error)
+{
+    if (error == V3_ERROR_TIMED_OUT && rpc->has_client_deadline) {
+        error = V3_ERROR_DEADLINE;
+    }
+    rpc_end(rpc, v3_error_code(error), v3_error_text(error));
+}
+
+/* ---- the store --------------------------------------------------------------------------- */
+
+static void on_store(void *ctx, const struct store_result *result)
+{
+    struct rpc *rpc = ctx;
+    enum v3_error error = v3_error_of_store(result->status);
+
+    rpc->pending_call = NULL;
+    if (error == V3_ERROR_NONE &&
+        (result->code != rpc->tolerated_code || rpc->tolerated_code == 0)) {
+        error = v3_error_of_result(result->code);
+    }
+    if (error != V3_ERROR_NONE) {
+        rpc_reject(rpc, error);
+    } else {
+        rpc->next(rpc, result);
+    }
+}
+
+/*
+ * Completion callback of a membership change. result->code is an enum ms_member_code, which the
+ * service interprets.
+ */
+static void on_member_changed(void *ctx, const struct store_result *result)
+{
+    struct rpc *rpc = ctx;
+
+    rpc->pending_call = NULL;
+    if (result->status != STORE_OK) {
+        rpc_reject(rpc, v3_error_of_store(result->status));
+    } else {
+        rpc->next(rpc, result);
+    }
+}
+
+static struct store_call begin_store_call(struct rpc *rpc, struct store_call *store_call,
+                                          store_done *done, rpc_next *next)
+{
+    rpc->pending_call = store_call;
+    rpc->next = next;
+    return (struct store_call){
+        .done = done, .ctx = rpc, .deadline = ms_clock_add_ms(rpc->started, rpc->timeout_ms)};
+}
+
+/* Proposes `command`. `op` is the operation of an MS_COMMAND_OP command, and NULL otherwise. */
+static void propose(struct rpc *rpc, const struct ms_command *command, const struct ms_op *op,
+                    rpc_next *next)
+{
+    rpc->proposal =
+        (struct store_proposal){.call = begin_store_call(rpc, &rpc->proposal.call, on_store, next),
+                                .command = *command,
+                                .op = op};
+    store_propose(rpc->v3->store, &rpc->proposal);
+}
+
+void rpc_propose(struct rpc *rpc, const struct ms_command *command, rpc_next *next)
+{
+    propose(rpc, command, NULL, next);
+}
+
+static void read(struct rpc *rpc, const struct store_read_request *reading)
+{
+    rpc->read_request = *reading;
+    store_read(rpc->v3->store, &rpc->read_request);
+}
+
+void rpc_operate(struct rpc *rpc, bool serializable, rpc_next *next)
+{
+    const enum ms_result_code code = ms_op_check(&rpc->op);
+
+    if (code != MS_RESULT_OK) {
+        rpc_reject(rpc, v3_error_of_result(code));
+    } else if (ms_op_is_read(&rpc->op)) {
+        read(rpc, &(struct store_read_request){
+                      .call = begin_store_call(rpc, &rpc->read_request.call, on_store, next),
+                      .op = &rpc->op,
+                      .serializable = serializable,
+                      .wants_revision = true,
+                  });
+    } else {
+        propose(rpc, &(struct ms_command){.kind = MS_COMMAND_OP}, &rpc->op, next);
+    }
+}
+
+void rpc_read_barrier(struct rpc *rpc, rpc_next *next)
+{
+    static const uint8_t any_key;
+
+    rpc->op = (struct ms_op){
+        .kind = MS_OP_RANGE, .flags = MS_OP_COUNT_ONLY, .range = {.key = &any_key, .key_bytes = 1}};
+    rpc_operate(rpc, false, next);
+}
+
+void rpc_visit(struct rpc *rpc, const struct store_visitor *visitor, rpc_next *next)
+{
+    read(rpc, &(struct store_read_request){
+                  .call = begin_store_call(rpc, &rpc->read_request.call, on_store, next),
+                  .op = &rpc->op,
+                  .serializable = true,
+                  .visitor = visitor});
+}
+
+void rpc_read_leases(struct rpc *rpc, rpc_next *next)
+{
+    read(rpc, &(struct store_read_request){
+                  .call = begin_store_call(rpc, &rpc->read_request.call, on_store, next),
+                  .leases = &rpc->lease_read});
+}
+
+void rpc_change_member(struct rpc *rpc, enum ms_member_operation operation, node_id id,
+                       struct v3_span peer_url, rpc_next *next)
+{
+    rpc->change = (struct store_member_change){
+        .call = begin_store_call(rpc, &rpc->change.call, on_member_changed, next),
+        .operation = operation,
+        .id = id,
+        .peer_url = (const char *)peer_url.data,
+        .peer_url_bytes = peer_url.len_bytes,
+    };
+    store_change_member(rpc->v3->store, &rpc->change);
+}
+
+void rpc_read_backup(struct rpc *rpc, rpc_next *next)
+{
+    rpc->backup.call = begin_store_call(rpc, &rpc->backup.call, on_store, next);
+    if (!rpc->has_client_deadline) {
+        rpc->backup.call.deadline = ms_clock_add_ms(ms_clock_now(), BACKUP_CHUNK_TIMEOUT_MS);
+    }
+    store_read_backup(rpc->v3->store, &rpc->backup);
+}
+
+/* ---- client metadata ---- */
+
+bool rpc_has_require_leader_header(struct http_exchange exchange)
+{
+    struct request_text value = http_header(exchange, "hasleader");
+
+    if (value.data == NULL) {
+        /* etcd's JSON gateway uses this header name. */
+        value = http_header(exchange, "grpc-metadata-hasleader");
+    }
+    return value.len_bytes == strlen("true") && memcmp(value.data, "true", value.len_bytes) == 0;
+}
+
+bool rpc_requires_leader(const struct rpc *rpc)
+{
+    return rpc_is_long_lived(rpc->reply.call) ? rpc->requires_leader
+                                              : rpc_has_require_leader_header(rpc->reply.exchange);
+}
+
+/* ---- responses ---- */
+
+const struct ms_raft_status *rpc_raft_status(struct v3 *v3)
+{
+    struct ms_raft_status now;
+
+    /*
+     * A restarting raftd can report an older term. Ignore it, because clients abandon a member
+     * whose term decreases.
+     */
+    if (ms_status_page_read(v3->status_page, false, &now) == MS_OK && now.term >= v3->raft.term) {
+        /* Skip the large member list, because this copy is made for every request and response. */
+        memcpy(&v3->raft, &now, offsetof(struct ms_raft_status, members));
+    }
+    return &v3->raft;
+}
+
+struct v3_response_header *rpc_header(struct rpc *rpc, uint64_t revision)
+{
+    const struct ms_raft_status *raft = rpc_raft_status(rpc->v3);
+
+    rpc->header = (struct v3_response_header){
+        .cluster_id = raft->cluster_id,
+        .member_id = raft->self,
+        .revision = (int64_t)revision,
+        .raft_term = raft->term,
+    };
+    return &rpc->header;
+}
+
+void rpc_send(struct rpc *rpc, const void *message)
+{
+    reply_send(&rpc->reply, message);
+    rpc->has_sent = true;
+}

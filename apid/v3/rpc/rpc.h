@@ -1,0 +1,190 @@
+/*
+ * State of one etcd v3 call, from its request to its response. Services use only this interface,
+ * which hides the transport, the encoding and restarts of raftd and storaged.
+ *
+ * A handler (services.h) serves each request. It responds (requests.h) or rejects the call, either
+ * immediately or from the continuation of a store operation. When the call ends, its struct rpc is
+ * freed.
+ */
+#ifndef METASTORE_APID_V3_RPC_RPC_H
+#define METASTORE_APID_V3_RPC_RPC_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "apid/http/http.h"
+#include "apid/store/store.h"
+#include "apid/v3/codec/arena.h"
+#include "apid/v3/codec/codec.h"
+#include "apid/v3/rpc/context.h"
+#include "apid/v3/rpc/error.h"
+#include "apid/v3/rpc/reply.h"
+
+struct rpc;
+
+/* Handler that serves rpc->request. */
+typedef void rpc_handler(struct rpc *rpc);
+
+/* Continuation that is called with the result of a store operation. `result` is borrowed. */
+typedef void rpc_next(struct rpc *rpc, const struct store_result *result);
+
+struct rpc {
+    struct v3 *v3;
+    struct reply reply;  /* The call's HTTP exchange, method and encoding. */
+    const void *request; /* The decoded request message, which points into the request body. */
+    struct v3_arena arena;
+    struct ms_op op; /* Input of rpc_operate() and rpc_visit(), set by the service. */
+    struct ms_lease_read lease_read; /* Input of rpc_read_leases(), set by the service. */
+    /* A result code that is passed to the continuation instead of failing the call, or 0. */
+    uint32_t tolerated_code;
+    void *state; /* Private state of the service. */
+    /* The following callbacks are optional. All except on_request_end are for long-lived calls. */
+    void (*on_leader)(struct rpc *rpc); /* Called when the cluster gains or loses its leader. */
+    /* Called when all output is sent and no store call is pending. */
+    void (*on_sent)(struct rpc *rpc);
+    /* Called when the current request completes or the call ends. */
+    void (*on_request_end)(struct rpc *rpc);
+    void (*on_call_end)(struct rpc *rpc); /* Called when the call ends for any reason. */
+    bool stays_open; /* The stream stays open after the client's last request. */
+    /* The service has a store call in progress that pending_call does not track. */
+    bool awaits_store;
+    struct v3_response_header header;
+    struct ms_instant started; /* Store calls time out timeout_ms after this time. */
+    uint64_t timeout_ms;
+    /* ---- private to rpc.c, requests.c and streams.c ---- */
+    rpc_handler *handler;    /* NULL if the method is known but not implemented. */
+    struct v3_span requests; /* Encoded requests that have not been processed yet. */
+    uint8_t *inbox;          /* Owned buffer that holds `requests` for a long-lived call. */
+    /*
+     * Owned buffer into which the current request points, if that is not `inbox`. It is either an
+     * earlier inbox or a decompressed message.
+     */
+    uint8_t *request_buffer;
+    /* Size of request_buffer if it holds a decompressed message, or 0. */
+    size_t decompressed_bytes;
+    struct ms_queue_node stream;          /* Link in v3->streams, for a long-lived call. */
+    struct ms_queue_node decompress_wait; /* Link in v3->decompress_waiters. */
+    struct ms_queue_node yielded;         /* Link in v3->yielded. */
+    bool is_last;                         /* The client has finished sending requests. */
+    bool has_processed;                   /* At least one request has been processed. */
+    bool has_sent;                        /* Part of the response has been sent. */
+    bool is_busy;                         /* A request is in progress. */
+    bool has_client_deadline; /* The client's timeout is shorter than the node's request timeout. */
+    bool requires_leader;     /* Cached "hasleader" metadata of a long-lived call. */
+    struct ms_instant deadline; /* Client deadline of a long-lived call, or 0 for none. */
+    rpc_next *next;
+    struct store_call *pending_call; /* The store call in progress, or NULL. */
+    union {
+        struct store_proposal proposal;
+        struct store_read_request read_request;
+        struct store_member_change change;
+        struct store_backup backup;
+    };
+};
+
+/* ---- store operations (each calls `next` on success, or ends the call with an error) ---- */
+
+/* Proposes a simple command, which is any kind other than MS_COMMAND_OP. */
+void rpc_propose(struct rpc *rpc, const struct ms_command *command, rpc_next *next);
+
+/* Validates rpc->op. Executes it as a read if it is read-only, and proposes it otherwise. */
+void rpc_operate(struct rpc *rpc, bool serializable, rpc_next *next);
+
+/*
+ * Calls `next` once this member has applied everything that was committed before now. Performs a
+ * linearizable read, and overwrites rpc->op.
+ */
+void rpc_read_barrier(struct rpc *rpc, rpc_next *next);
+
+/*
+ * Passes each key in the range rpc->op to `visitor`, using a serializable read. The visitor's `ctx`
+ * is the call.
+ */
+void rpc_visit(struct rpc *rpc, const struct store_visitor *visitor, rpc_next *next);
+
+/* Executes the lease query in rpc->lease_read. */
+void rpc_read_leases(struct rpc *rpc, rpc_next *next);
+
+/*
+ * Requests a membership change. peer_url is borrowed until `next` is called. `next` receives an
+ * enum ms_member_code in result->code, even if the change was rejected.
+ */
+void rpc_change_member(struct rpc *rpc, enum ms_member_operation operation, node_id id,
+                       struct v3_span peer_url, rpc_next *next);
+
+/*
+ * Reads the next chunk of a backup. The service must call store_end_backup() from on_request_end.
+ */
+void rpc_read_backup(struct rpc *rpc, rpc_next *next);
+
+/* ---- errors and streaming responses ---- */
+
+/* Ends the call with the status code and message of `error`. */
+void rpc_reject(struct rpc *rpc, enum v3_error error);
+
+/* Ends the call with an arbitrary status code and message. V3_OK ends a stream successfully. */
+void rpc_end(struct rpc *rpc, enum v3_code code, const char *text);
+
+/* Sends one message on a response stream without completing the current request. */
+void rpc_send(struct rpc *rpc, const void *response);
+
+/*
+ * Returns true if the client sent the metadata `hasleader: true`. Such a client prefers an error to
+ * waiting for a leader or streaming from a partitioned member. requests.c and streams.c enforce
+ * this for all calls.
+ */
+bool rpc_requires_leader(const struct rpc *rpc);
+
+/* ---- response headers ---- */
+
+/*
+ * Returns the current Raft status without the member list, or the last known status if the status
+ * page cannot be read. The returned term never decreases.
+ */
+const struct ms_raft_status *rpc_raft_status(struct v3 *v3);
+
+/*
+ * Returns a response header for this member with the given revision, which is 0 if none applies.
+ * The header is stored in `rpc` and is overwritten by the next call of this function.
+ */
+struct v3_response_header *rpc_header(struct rpc *rpc, uint64_t revision);
+
+/* ---- for requests.c only ---- */
+
+/*
+ * Stack record of a running rpc_process_requests(). It prevents recursion and detects that the call
+ * has ended.
+ */
+struct rpc_frame {
+    struct rpc *rpc; /* Set to NULL when the call ends. */
+    struct rpc_frame *outer;
+};
+
+/*
+ * Returns the record of the rpc_process_requests() that is processing this call, or NULL if there
+ * is none.
+ */
+struct rpc_frame *rpc_frame_of(const struct rpc *rpc);
+
+/* Returns true if calls of this method may stay open indefinitely: streams, Lock and Campaign. */
+bool rpc_is_long_lived(const struct v3_call *call);
+
+/* Returns true if the request has the metadata `hasleader: true`. */
+bool rpc_has_require_leader_header(struct http_exchange exchange);
+
+/* Runs on_request_end and frees the memory of the current request. */
+void rpc_release_request(struct rpc *rpc);
+
+/*
+ * Cancels the call's pending work and frees all its memory, except memory that belongs to the
+ * exchange.
+ */
+void rpc_release(struct rpc *rpc);
+
+/*
+ * Records metrics, releases the call and ends it with `response`. If messages have already been
+ * sent, only the trailers of `response` are used.
+ */
+void rpc_finish(struct rpc *rpc, enum v3_code code, const struct response *response);
+
+#endif

@@ -1,0 +1,28 @@
+/*
+ * Tracks long-lived calls: streams, and calls that wait for a lock or an election.
+ *
+ * Such a call is in v3->streams for its entire lifetime. This module notifies it when the cluster
+ * gains or loses a leader, and ends it at its deadline or when apid shuts down.
+ */
+#ifndef METASTORE_APID_V3_RPC_STREAMS_H
+#define METASTORE_APID_V3_RPC_STREAMS_H
+
+#include "apid/v3/rpc/rpc.h"
+
+/* Registers a long-lived call. timeout_ms is the client's timeout, or 0 for none. */
+void streams_add(struct rpc *rpc, uint64_t timeout_ms);
+
+/*
+ * Enforces deadlines, and calls on_leader when the cluster gains or loses its leader. As in etcd,
+ * ends the calls that require a leader (see rpc_requires_leader()) after three election timeouts
+ * without one. During a drain, ends every call that is not waiting for the store.
+ */
+void streams_poll(struct v3 *v3, struct ms_instant now);
+
+/*
+ * Returns the milliseconds until streams_poll() is next due, or -1 if there are no long-lived
+ * calls.
+ */
+int streams_next_due_ms(const struct v3 *v3, struct ms_instant now);
+
+#endif

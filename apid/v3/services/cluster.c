@@ -1,0 +1,264 @@
+/*
+ * The Cluster service. The leader validates membership changes, and this file maps its result codes
+ * to etcd's errors.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "apid/v3/services/services.h"
+
+#define NAME_BYTES 32
+
+/* ---- listing members ---- */
+
+/*
+ * Fills in a member's name and client URLs. As in etcd, both are empty for a member that has never
+ * started.
+ */
+static bool convert_client_info(struct rpc *rpc, const struct ms_status_member *member,
+                                struct v3_member *out)
+{
+    const bool is_self = member->id == rpc->v3->raft.self;
+    const char *text = is_self ? rpc->v3->client_urls : member->client_urls;
+    char *name = v3_arena_alloc(&rpc->arena, NAME_BYTES);
+    struct v3_list urls = {0};
+
+    if (name == NULL) {
+        return false;
+    }
+    if (text[0] != '\0') {
+        (void)snprintf(name, NAME_BYTES, "node%" PRIu64, member->id);
+    }
+    while (text[0] != '\0') {
+        const size_t url_bytes = strcspn(text, ",");
+        struct v3_span *url = v3_list_add(&rpc->arena, &urls, sizeof(*url));
+
+        if (url == NULL) {
+            return false;
+        }
+        *url = (struct v3_span){.data = (const uint8_t *)text, .len_bytes = url_bytes};
+        text += url_bytes + (text[url_bytes] == ',');
+    }
+    out->name = v3_text(name);
+    out->client_urls.items = urls.items;
+    out->client_urls.count = urls.count;
+    return true;
+}
+
+static bool convert_member(struct rpc *rpc, const struct ms_status_member *member,
+                           struct v3_member *out)
+{
+    struct v3_span *url = v3_arena_alloc(&rpc->arena, sizeof(*url));
+
+    if (url == NULL) {
+        return false;
+    }
+    *url = v3_text(member->peer_url);
+    *out = (struct v3_member){.id = member->id,
+                              .peer_urls = {.items = url, .count = 1},
+                              .is_learner = member->role == MS_MEMBER_LEARNER};
+    return convert_client_info(rpc, member, out);
+}
+
+/*
+ * Returns the membership that this member has applied, allocated in the arena. Returns false if the
+ * arena is full or the status page cannot be read.
+ */
+static bool read_members(struct rpc *rpc, struct v3_member **out, size_t *count)
+{
+    struct ms_raft_status *raft = v3_arena_alloc(&rpc->arena, sizeof(*raft));
+    struct v3_member *members;
+
+    if (raft == NULL || ms_status_page_read(rpc->v3->status_page, true, raft) != MS_OK) {
+        return false;
+    }
+    members = v3_arena_alloc(&rpc->arena, raft->member_count * sizeof(*members));
+    for (uint32_t i = 0; members != NULL && i < raft->member_count; i++) {
+        if (!convert_member(rpc, &raft->members[i], &members[i])) {
+            return false;
+        }
+    }
+    *out = members;
+    *count = raft->member_count;
+    return members != NULL;
+}
+
+/*
+ * Responds with a header and the member list. All Cluster responses except MemberAdd have this
+ * layout.
+ */
+static void respond_with_members(struct rpc *rpc)
+{
+    struct v3_member_list_response response = {.header = rpc_header(rpc, 0)};
+
+    if (read_members(rpc, &response.members.items, &response.members.count)) {
+        rpc_respond(rpc, &response);
+    } else {
+        rpc_reject(rpc, V3_ERROR_BUSY);
+    }
+}
+
+static void on_read_barrier(struct rpc *rpc, const struct store_result *result)
+{
+    (void)result;
+    respond_with_members(rpc);
+}
+
+/*
+ * A node that is still starting has an empty member list, so it first waits for a linearizable
+ * read.
+ */
+void v3_cluster_list(struct rpc *rpc)
+{
+    const struct v3_member_list_request *request = rpc->request;
+    struct v3_member *members;
+    size_t count;
+
+    if (request->linearizable || !read_members(rpc, &members, &count) || count == 0) {
+        rpc_read_barrier(rpc, on_read_barrier);
+    } else {
+        respond_with_members(rpc);
+    }
+}
+
+/* ---- changes ----------------------------------------------------------------------------- */
+
+static enum v3_error error_of(const struct rpc *rpc, uint32_t code)
+{
+    const bool is_promote = rpc->reply.call->id == V3_CALL_MEMBER_PROMOTE;
+
+    switch ((enum ms_member_code)code) {
+    case MS_MEMBER_OK:
+        return V3_ERROR_NONE;
+    case MS_MEMBER_INVALID:
+        return V3_ERROR_BAD_MEMBER_URLS;
+    case MS_MEMBER_NOT_FOUND:
+        return V3_ERROR_NO_MEMBER;
+    case MS_MEMBER_CONFLICT:
+        return is_promote ? V3_ERROR_NO_LEARNER : V3_ERROR_PEER_URL_EXISTS;
+    case MS_MEMBER_NOT_READY:
+        if (is_promote) {
+            return V3_ERROR_LEARNER_NOT_READY;
+        }
+        return rpc->reply.call->id == V3_CALL_MEMBER_REMOVE ? V3_ERROR_FEW_MEMBERS
+                                                            : V3_ERROR_MEMBERS_UNHEALTHY;
+    case MS_MEMBER_NO_LEADER:
+        return V3_ERROR_NO_LEADER;
+    case MS_MEMBER_BUSY:
+        return V3_ERROR_MEMBERS_UNHEALTHY;
+    case MS_MEMBER_UNKNOWN:
+        return V3_ERROR_TIMED_OUT;
+    }
+    return V3_ERROR_FAILED;
+}
+
+static void on_changed(struct rpc *rpc, const struct store_result *result)
+{
+    const enum v3_error error = error_of(rpc, result->code);
+
+    if (error != V3_ERROR_NONE) {
+        rpc_reject(rpc, error);
+    } else {
+        respond_with_members(rpc);
+    }
+}
+
+static void on_added(struct rpc *rpc, const struct store_result *result)
+{
+    const enum v3_error error = error_of(rpc, result->code);
+    struct v3_member_add_response response = {.header = rpc_header(rpc, 0)};
+
+    if (error != V3_ERROR_NONE) {
+        rpc_reject(rpc, error);
+        return;
+    }
+    if (!read_members(rpc, &response.members.items, &response.members.count)) {
+        rpc_reject(rpc, V3_ERROR_BUSY);
+        return;
+    }
+    for (size_t i = 0; i < response.members.count; i++) {
+        if (response.members.items[i].id == rpc->change.id) {
+            response.member = &response.members.items[i];
+        }
+    }
+    rpc_respond(rpc, &response);
+}
+
+/*
+ * Stores the only peer URL in *out. Returns false unless there is exactly one URL of valid length.
+ */
+static bool get_single_url(const struct v3_span *urls, size_t count, struct v3_span *out)
+{
+    if (count != 1 || urls[0].len_bytes == 0 || urls[0].len_bytes >= MS_PEER_URL_BYTES) {
+        return false;
+    }
+    *out = urls[0];
+    return true;
+}
+
+/*
+ * Adds a member whose ID is one above the highest existing ID, which matches its position in
+ * --cluster. If two members are added concurrently, the leader rejects the second.
+ */
+static void add_member(struct rpc *rpc, const struct store_result *result)
+{
+    const struct v3_member_add_request *request = rpc->request;
+    struct v3_member *members;
+    struct v3_span url;
+    size_t count;
+    node_id id = 0;
+    bool has_learner = false;
+
+    (void)result;
+    if (!get_single_url(request->peer_urls.items, request->peer_urls.count, &url)) {
+        rpc_reject(rpc, V3_ERROR_BAD_MEMBER_URLS);
+        return;
+    }
+    if (!read_members(rpc, &members, &count)) {
+        rpc_reject(rpc, V3_ERROR_BUSY);
+        return;
+    }
+    for (size_t i = 0; i < count; i++) {
+        id = members[i].id > id ? members[i].id : id;
+        has_learner = has_learner || members[i].is_learner;
+    }
+    if (request->is_learner && has_learner) {
+        /* Matches etcd's default limit. Other APIs can add more learners. */
+        rpc_reject(rpc, V3_ERROR_TOO_MANY_LEARNERS);
+        return;
+    }
+    rpc_change_member(rpc, request->is_learner ? MS_MEMBER_ADD_LEARNER : MS_MEMBER_ADD_VOTER,
+                      id + 1, url, on_added);
+}
+
+void v3_cluster_add(struct rpc *rpc)
+{
+    rpc_read_barrier(rpc, add_member);
+}
+
+void v3_cluster_remove(struct rpc *rpc)
+{
+    const struct v3_member_remove_request *request = rpc->request;
+
+    rpc_change_member(rpc, MS_MEMBER_REMOVE, request->id, (struct v3_span){0}, on_changed);
+}
+
+void v3_cluster_update(struct rpc *rpc)
+{
+    const struct v3_member_update_request *request = rpc->request;
+    struct v3_span url;
+
+    if (!get_single_url(request->peer_urls.items, request->peer_urls.count, &url)) {
+        rpc_reject(rpc, V3_ERROR_BAD_MEMBER_URLS);
+        return;
+    }
+    rpc_change_member(rpc, MS_MEMBER_UPDATE_URL, request->id, url, on_changed);
+}
+
+void v3_cluster_promote(struct rpc *rpc)
+{
+    const struct v3_member_promote_request *request = rpc->request;
+
+    rpc_change_member(rpc, MS_MEMBER_PROMOTE, request->id, (struct v3_span){0}, on_changed);
+}

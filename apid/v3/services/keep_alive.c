@@ -1,0 +1,164 @@
+/*
+ * The LeaseKeepAlive stream, through which a client renews its leases.
+ *
+ * Each renewal is a log entry, and a client uses one stream for all its leases. Renewals are
+ * therefore pipelined, so that they share an fsync. Responses are sent in request order.
+ */
+#include <stdlib.h>
+
+#include "apid/v3/services/services.h"
+#include "common/kv/result_code.h"
+
+/*
+ * Limit on renewals in progress across all streams, which bounds the delay for other writes. Every
+ * stream may have one renewal in progress regardless of the limit.
+ */
+#define RENEWALS_MAX 256
+
+/* State of one keep-alive stream, which lives as long as the call. */
+struct keepalive_stream {
+    struct rpc *rpc;
+    struct ms_queue renewals; /* Renewals whose response has not been sent, oldest first. */
+    /* Set during store_propose(), which may invoke the callback before it returns. */
+    bool is_proposing;
+    /* The current request is not completed yet, so the next one is not processed. */
+    bool is_request_pending;
+};
+
+struct renewal {
+    struct ms_queue_node node;
+    struct keepalive_stream *keepalive_stream;
+    struct store_proposal proposal;
+    bool is_done;
+    enum v3_error error;
+    uint64_t revision;
+    uint64_t ttl_s; /* 0 if the lease no longer exists, which is not an error. */
+};
+
+static struct renewal *oldest(const struct keepalive_stream *keepalive_stream)
+{
+    struct ms_queue_node *node = ms_queue_first(&keepalive_stream->renewals);
+
+    return node != NULL ? MS_QUEUE_OWNER(node, struct renewal, node) : NULL;
+}
+
+/* Cancels and frees a renewal. Returns the next renewal in the queue, or NULL. */
+static struct renewal *destroy(struct renewal *renewal)
+{
+    struct ms_queue_node *next =
+        ms_queue_next(&renewal->keepalive_stream->renewals, &renewal->node);
+
+    if (!renewal->is_done) {
+        store_cancel(&renewal->proposal.call);
+    }
+    ms_queue_remove(&renewal->node);
+    renewal->keepalive_stream->rpc->v3->renewals--;
+    free(renewal);
+    return next != NULL ? MS_QUEUE_OWNER(next, struct renewal, node) : NULL;
+}
+
+/*
+ * Sends the responses of completed renewals in order. Then continues with the next request if
+ * RENEWALS_MAX allows.
+ */
+static void send_completed(struct keepalive_stream *keepalive_stream)
+{
+    struct rpc *rpc = keepalive_stream->rpc;
+    struct renewal *renewal = oldest(keepalive_stream);
+
+    for (; renewal != NULL && renewal->is_done; renewal = destroy(renewal)) {
+        const struct v3_lease_keep_alive_response response = {
+            .header = rpc_header(rpc, renewal->revision),
+            .id = (int64_t)renewal->proposal.command.lease.lease,
+            .ttl = (int64_t)renewal->ttl_s};
+
+        if (renewal->error != V3_ERROR_NONE) {
+            rpc_reject(rpc, renewal->error);
+            return;
+        }
+        rpc_send(rpc, &response);
+    }
+    rpc->stays_open = renewal != NULL;
+    rpc->awaits_store = renewal != NULL;
+    if (!keepalive_stream->is_request_pending) {
+        rpc_process_requests(rpc);
+    } else if (renewal == NULL || rpc->v3->renewals < RENEWALS_MAX) {
+        keepalive_stream->is_request_pending = false;
+        rpc_done(rpc);
+    }
+}
+
+static void on_renewed(void *ctx, const struct store_result *result)
+{
+    struct renewal *renewal = ctx;
+    struct ms_lease_result lease = {0};
+
+    renewal->is_done = true;
+    renewal->revision = result->revision;
+    if (result->status != STORE_OK) {
+        renewal->error = v3_error_of_store(result->status);
+    } else if (result->code == MS_RESULT_OK) {
+        if (ms_lease_result_decode(result->body, result->body_bytes, &lease) != MS_OK) {
+            renewal->error = V3_ERROR_FAILED;
+        }
+        renewal->ttl_s = lease.ttl_s;
+    } else if (result->code != MS_RESULT_LEASE_NOT_FOUND) {
+        renewal->error = v3_error_of_result(result->code);
+    }
+    if (!renewal->keepalive_stream->is_proposing) {
+        send_completed(renewal->keepalive_stream);
+    }
+}
+
+static void on_call_end(struct rpc *rpc)
+{
+    struct renewal *renewal = oldest(rpc->state);
+
+    while (renewal != NULL) {
+        renewal = destroy(renewal);
+    }
+}
+
+static struct keepalive_stream *create(struct rpc *rpc)
+{
+    struct keepalive_stream *keepalive_stream =
+        http_alloc(rpc->reply.exchange, sizeof(*keepalive_stream));
+
+    *keepalive_stream = (struct keepalive_stream){.rpc = rpc};
+    ms_queue_init(&keepalive_stream->renewals);
+    rpc->state = keepalive_stream;
+    rpc->on_call_end = on_call_end;
+    return keepalive_stream;
+}
+
+void v3_lease_keep_alive(struct rpc *rpc)
+{
+    const struct v3_lease_keep_alive_request *request = rpc->request;
+    struct keepalive_stream *keepalive_stream = rpc->state != NULL ? rpc->state : create(rpc);
+    struct renewal *renewal;
+
+    if (rpc->v3->is_draining && oldest(keepalive_stream) != NULL) {
+        /* A busy stream would otherwise never become idle, and would block the drain. */
+        rpc_reject(rpc, V3_ERROR_STOPPED);
+        return;
+    }
+    renewal = calloc(1, sizeof(*renewal));
+    if (renewal == NULL) {
+        rpc_reject(rpc, V3_ERROR_BUSY);
+        return;
+    }
+    renewal->keepalive_stream = keepalive_stream;
+    renewal->proposal.call =
+        (struct store_call){.done = on_renewed,
+                            .ctx = renewal,
+                            .deadline = ms_clock_add_ms(rpc->started, rpc->timeout_ms)};
+    renewal->proposal.command =
+        (struct ms_command){.kind = MS_COMMAND_LEASE_RENEW, .lease.lease = (uint64_t)request->id};
+    ms_queue_append(&keepalive_stream->renewals, &renewal->node);
+    rpc->v3->renewals++;
+    keepalive_stream->is_request_pending = true;
+    keepalive_stream->is_proposing = true;
+    store_propose(rpc->v3->store, &renewal->proposal);
+    keepalive_stream->is_proposing = false;
+    send_completed(keepalive_stream);
+}

@@ -1,0 +1,195 @@
+/*
+ * The Lease service, except keep-alive. Grants and revocations go through the Raft log. The
+ * remaining TTL is measured with this member's clock.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "apid/v3/services/services.h"
+#include "common/ipc/lease_info.h"
+#include "common/kv/result_code.h"
+
+/* ---- grant and revoke -------------------------------------------------------------------- */
+
+static void on_granted(struct rpc *rpc, const struct store_result *result)
+{
+    struct ms_lease_result lease;
+    struct v3_lease_grant_response response;
+
+    if (ms_lease_result_decode(result->body, result->body_bytes, &lease) != MS_OK) {
+        rpc_reject(rpc, V3_ERROR_FAILED);
+        return;
+    }
+    response = (struct v3_lease_grant_response){.header = rpc_header(rpc, result->revision),
+                                                .id = (int64_t)lease.lease,
+                                                .ttl = (int64_t)lease.ttl_s};
+    rpc_respond(rpc, &response);
+}
+
+void v3_lease_grant(struct rpc *rpc)
+{
+    const struct v3_lease_grant_request *request = rpc->request;
+    const uint64_t wanted_s = request->ttl > 0 ? (uint64_t)request->ttl : 0;
+    const struct ms_command command = {
+        .kind = MS_COMMAND_LEASE_GRANT,
+        .lease = {.lease = (uint64_t)request->id,
+                  .ttl_s = ms_lease_ttl(wanted_s, rpc->v3->election_timeout_ms)},
+    };
+
+    rpc_propose(rpc, &command, on_granted);
+}
+
+static void on_revoked(struct rpc *rpc, const struct store_result *result)
+{
+    const struct v3_lease_revoke_response response = {.header = rpc_header(rpc, result->revision)};
+
+    rpc_respond(rpc, &response);
+}
+
+void v3_lease_revoke(struct rpc *rpc)
+{
+    const struct v3_lease_revoke_request *request = rpc->request;
+    const struct ms_command command = {.kind = MS_COMMAND_LEASE_REVOKE,
+                                       .lease = {.lease = (uint64_t)request->id}};
+
+    rpc_propose(rpc, &command, on_revoked);
+}
+
+/* ---- TimeToLive and Leases ---- */
+
+static struct v3_span copy(struct rpc *rpc, const uint8_t *data, size_t len_bytes)
+{
+    uint8_t *saved = v3_arena_alloc(&rpc->arena, len_bytes);
+
+    if (saved != NULL && len_bytes > 0) {
+        memcpy(saved, data, len_bytes);
+    }
+    return (struct v3_span){.data = saved, .len_bytes = len_bytes};
+}
+
+/* Appends copies of the keys in one store result to `keys`. Returns false if the arena is full. */
+static bool collect_keys(struct rpc *rpc, const struct store_result *result, struct v3_list *keys)
+{
+    struct ms_lease_payload payload = {.at = result->body, .left_bytes = result->body_bytes};
+    const uint8_t *key;
+    size_t key_bytes;
+
+    while (ms_lease_payload_next_key(&payload, &key, &key_bytes)) {
+        struct v3_span *saved = v3_list_add(&rpc->arena, keys, sizeof(*saved));
+
+        if (saved == NULL) {
+            return false;
+        }
+        *saved = copy(rpc, key, key_bytes);
+        if (saved->data == NULL) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void on_time_to_live(struct rpc *rpc, const struct store_result *result)
+{
+    const struct v3_lease_time_to_live_request *request = rpc->request;
+    const struct ms_lease_info *info = result->leases;
+    struct v3_lease_time_to_live_response response = {
+        .header = rpc_header(rpc, info->revision), .id = request->id, .ttl = -1};
+    struct v3_list *keys = rpc->state;
+
+    if (info->status == MS_OK && info->remaining_ms > 0) {
+        if (request->keys && !collect_keys(rpc, result, keys)) {
+            rpc_reject(rpc, V3_ERROR_RESPONSE_TOO_LARGE);
+            return;
+        }
+        if (request->keys && info->more != 0) {
+            rpc->lease_read.from_revision = info->next_revision;
+            rpc->lease_read.from_sub = info->next_sub;
+            rpc_read_leases(rpc, on_time_to_live);
+            return;
+        }
+        response.ttl = (int64_t)(info->remaining_ms / 1000);
+        response.granted_ttl = (int64_t)info->ttl_s;
+        response.keys.items = keys->items;
+        response.keys.count = keys->count;
+    }
+    rpc_respond(rpc, &response);
+}
+
+void v3_lease_time_to_live(struct rpc *rpc)
+{
+    const struct v3_lease_time_to_live_request *request = rpc->request;
+
+    rpc->state = v3_arena_alloc(&rpc->arena, sizeof(struct v3_list));
+    if (rpc->state == NULL) {
+        rpc_reject(rpc, V3_ERROR_BUSY);
+        return;
+    }
+    rpc->lease_read =
+        (struct ms_lease_read){.lease = (uint64_t)request->id,
+                               .kind = request->keys ? MS_LEASE_READ_KEYS : MS_LEASE_READ_TIME};
+    rpc->tolerated_code = MS_RESULT_LEASE_NOT_FOUND;
+    rpc_read_leases(rpc, on_time_to_live);
+}
+
+static int by_deadline(const void *left, const void *right)
+{
+    const uint64_t left_ns = ((const struct ms_lease_list_entry *)left)->deadline_ns;
+    const uint64_t right_ns = ((const struct ms_lease_list_entry *)right)->deadline_ns;
+
+    return (left_ns > right_ns) - (left_ns < right_ns);
+}
+
+/* Responds with the leases sorted by expiration time, earliest first, as etcd does. */
+static void respond_with_leases(struct rpc *rpc, uint64_t revision, const struct v3_list *listed)
+{
+    struct ms_lease_list_entry *sorted = listed->items;
+    struct v3_lease_status *leases = v3_arena_alloc(&rpc->arena, listed->count * sizeof(*leases));
+    struct v3_lease_leases_response response = {
+        .header = rpc_header(rpc, revision), .leases = {.items = leases, .count = listed->count}};
+
+    if (leases == NULL) {
+        rpc_reject(rpc, V3_ERROR_RESPONSE_TOO_LARGE);
+        return;
+    }
+    if (listed->count > 0) {
+        qsort(sorted, listed->count, sizeof(*sorted), by_deadline);
+    }
+    for (size_t i = 0; i < listed->count; i++) {
+        leases[i].id = (int64_t)sorted[i].id;
+    }
+    rpc_respond(rpc, &response);
+}
+
+static void on_leases(struct rpc *rpc, const struct store_result *result)
+{
+    struct ms_lease_payload payload = {.at = result->body, .left_bytes = result->body_bytes};
+    struct v3_list *leases = rpc->state;
+    struct ms_lease_list_entry lease;
+
+    while (ms_lease_payload_next_lease(&payload, &lease)) {
+        struct ms_lease_list_entry *saved = v3_list_add(&rpc->arena, leases, sizeof(*saved));
+
+        if (saved == NULL) {
+            rpc_reject(rpc, V3_ERROR_RESPONSE_TOO_LARGE);
+            return;
+        }
+        *saved = lease;
+        rpc->lease_read.lease = lease.id;
+    }
+    if (result->leases->more != 0) {
+        rpc_read_leases(rpc, on_leases);
+    } else {
+        respond_with_leases(rpc, result->leases->revision, leases);
+    }
+}
+
+void v3_lease_leases(struct rpc *rpc)
+{
+    rpc->state = v3_arena_alloc(&rpc->arena, sizeof(struct v3_list));
+    if (rpc->state == NULL) {
+        rpc_reject(rpc, V3_ERROR_BUSY);
+        return;
+    }
+    rpc->lease_read = (struct ms_lease_read){.kind = MS_LEASE_READ_LIST};
+    rpc_read_leases(rpc, on_leases);
+}

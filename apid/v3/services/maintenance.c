@@ -1,0 +1,343 @@
+/*
+ * The Maintenance service: alarms, status, hashes, defragmentation, leadership transfer and
+ * downgrade.
+ */
+#include <string.h>
+
+#include <xxhash.h>
+
+#include "apid/rest/rest.h"
+#include "apid/v3/services/services.h"
+#include "common/clock.h"
+#include "common/kv/alarm.h"
+
+/* ---- alarms ------------------------------------------------------------------------------ */
+
+/*
+ * Returns true if this member is out of disk space or memory. The member then reports a NOSPACE
+ * alarm of its own.
+ */
+static bool is_out_of_space(const struct store_health *health)
+{
+    return health->is_full || (health->has_raft && health->raft.log_full != 0);
+}
+
+static bool add_alarm(struct rpc *rpc, struct v3_list *alarms, const struct ms_alarm *alarm)
+{
+    struct v3_alarm_member *converted = v3_list_add(&rpc->arena, alarms, sizeof(*converted));
+
+    if (converted != NULL) {
+        *converted = (struct v3_alarm_member){.member_id = alarm->member,
+                                              .alarm = (enum v3_alarm_type)alarm->kind};
+    }
+    return converted != NULL;
+}
+
+/*
+ * Responds with the alarms that clients have activated. A GET also includes this member's own
+ * NOSPACE alarm if it is out of space.
+ */
+static void on_alarms(struct rpc *rpc, const struct store_result *result)
+{
+    const struct v3_alarm_request *request = rpc->request;
+    const struct ms_alarm local_alarm = {.member = rpc_raft_status(rpc->v3)->self,
+                                         .kind = MS_ALARM_NO_SPACE};
+    struct v3_alarm_response response = {0};
+    struct v3_list alarms = {0};
+    struct store_health health;
+    bool ok = true;
+    bool add_local_alarm;
+
+    store_get_health(rpc->v3->store, ms_clock_now(), &health);
+    add_local_alarm = request->action == V3_ALARM_GET && request->alarm != V3_ALARM_CORRUPT &&
+                      is_out_of_space(&health);
+    for (size_t at = 0; ok && result->body_bytes - at >= MS_ALARM_BYTES; at += MS_ALARM_BYTES) {
+        const struct ms_alarm alarm = ms_alarm_decode(result->body + at);
+
+        add_local_alarm = add_local_alarm &&
+                          (alarm.member != local_alarm.member || alarm.kind != local_alarm.kind);
+        ok = add_alarm(rpc, &alarms, &alarm);
+    }
+    if (!ok || (add_local_alarm && !add_alarm(rpc, &alarms, &local_alarm))) {
+        rpc_reject(rpc, V3_ERROR_BUSY);
+        return;
+    }
+    response.alarms.items = alarms.items;
+    response.alarms.count = alarms.count;
+    rpc_respond(rpc, &response);
+}
+
+void v3_maintenance_alarm(struct rpc *rpc)
+{
+    const struct v3_alarm_request *request = rpc->request;
+    const struct ms_command command = {
+        .kind = MS_COMMAND_ALARM,
+        .alarm_action = (enum ms_alarm_action)request->action,
+        .alarm = {.member = request->member_id, .kind = (uint64_t)request->alarm}};
+
+    if ((unsigned)request->action > MS_ALARM_ACTION_MAX ||
+        (unsigned)request->alarm > MS_ALARM_KIND_MAX) {
+        /* An unknown action or alarm type matches no alarm. */
+        rpc_respond(rpc, &(const struct v3_alarm_response){0});
+    } else {
+        rpc_propose(rpc, &command, on_alarms);
+    }
+}
+
+/* ---- status ------------------------------------------------------------------------------ */
+
+static uint64_t gauge(const struct rpc *rpc, enum ms_metric metric)
+{
+    return ms_metrics_peek(ms_metrics_page_of(rpc->v3->metrics), MS_ROLE_STORAGED, 0, metric);
+}
+
+/*
+ * Adds a string for each active alarm to `errors`, in etcd's format. Returns false if the arena is
+ * full.
+ */
+static bool add_alarm_errors(struct rpc *rpc, const struct store_health *health,
+                             struct v3_list *errors)
+{
+    static const struct v3_span texts[] = {[MS_ALARM_NO_SPACE] = V3_TEXT("alarm:NOSPACE "),
+                                           [MS_ALARM_CORRUPT] = V3_TEXT("alarm:CORRUPT ")};
+    const uint32_t alarms =
+        health->alarms | (is_out_of_space(health) ? MS_ALARM_BIT(MS_ALARM_NO_SPACE) : 0);
+
+    for (unsigned kind = MS_ALARM_NO_SPACE; kind <= MS_ALARM_KIND_MAX; kind++) {
+        if ((alarms & MS_ALARM_BIT(kind)) != 0) {
+            struct v3_span *error = v3_list_add(&rpc->arena, errors, sizeof(*error));
+
+            if (error == NULL) {
+                return false;
+            }
+            *error = texts[kind];
+        }
+    }
+    return true;
+}
+
+static void respond_with_status(struct rpc *rpc, const struct store_result *result)
+{
+    const int64_t used_bytes = (int64_t)gauge(rpc, MS_METRIC_STORE_BYTES);
+    struct v3_status_response response;
+    struct store_health health;
+    struct v3_list errors = {0};
+
+    (void)result;
+    store_get_health(rpc->v3->store, ms_clock_now(), &health);
+    if (!add_alarm_errors(rpc, &health, &errors)) {
+        rpc_reject(rpc, V3_ERROR_BUSY);
+        return;
+    }
+    response = (struct v3_status_response){
+        .header = rpc_header(rpc, gauge(rpc, MS_METRIC_STORE_REVISION)),
+        .version = V3_TEXT(REST_ETCD_VERSION),
+        .db_size = used_bytes,
+        .leader = rpc->v3->raft.leader,
+        .raft_index = rpc->v3->raft.commit,
+        .raft_term = rpc->v3->raft.term,
+        .raft_applied_index = health.applied,
+        .db_size_in_use = used_bytes,
+        .is_learner = rpc->v3->raft.is_learner != 0,
+    };
+    response.errors.items = errors.items;
+    response.errors.count = errors.count;
+    rpc_respond(rpc, &response);
+}
+
+/*
+ * Status does not need a leader. However, a node that is still starting has no member ID yet, so it
+ * first waits for a linearizable read.
+ */
+void v3_maintenance_status(struct rpc *rpc)
+{
+    if (rpc_raft_status(rpc->v3)->self == 0) {
+        rpc_read_barrier(rpc, respond_with_status);
+    } else {
+        respond_with_status(rpc, NULL);
+    }
+}
+
+/* ---- hashes ------------------------------------------------------------------------------ */
+
+/* Keys are hashed in pages of about this size, so that other requests can run in between. */
+#define HASH_PAGE_BYTES ((size_t)2 << 20)
+
+struct hashing {
+    uint64_t sum; /* Running hash. Each item is hashed with the previous value as the seed. */
+    /* Value of `sum` at the start of the current page, used if the page restarts. */
+    uint64_t sum_before;
+    size_t page_bytes;
+    size_t next_bytes;
+    uint8_t next[MS_KEY_BYTES_MAX]; /* First key of the next page. */
+};
+
+static void add_to_hash(struct hashing *hashing, const struct ms_kv *kv)
+{
+    const uint64_t numbers[] = {kv->key_bytes,    kv->value_bytes, kv->create_revision,
+                                kv->mod_revision, kv->version,     kv->lease};
+
+    hashing->page_bytes += sizeof(numbers) + kv->key_bytes + kv->value_bytes;
+    hashing->sum = XXH3_64bits_withSeed(numbers, sizeof(numbers), hashing->sum);
+    hashing->sum = XXH3_64bits_withSeed(kv->key, kv->key_bytes, hashing->sum);
+    hashing->sum = XXH3_64bits_withSeed(kv->value, kv->value_bytes, hashing->sum);
+}
+
+static void begin_hash_page(void *ctx)
+{
+    struct hashing *hashing = ((struct rpc *)ctx)->state;
+
+    hashing->sum = hashing->sum_before;
+    hashing->page_bytes = 0;
+}
+
+static bool hash_key(void *ctx, const struct ms_kv *kv)
+{
+    struct hashing *hashing = ((struct rpc *)ctx)->state;
+
+    if (hashing->page_bytes >= HASH_PAGE_BYTES) {
+        memcpy(hashing->next, kv->key, kv->key_bytes);
+        hashing->next_bytes = kv->key_bytes;
+        return false;
+    }
+    add_to_hash(hashing, kv);
+    return true;
+}
+
+static void on_hash_page(struct rpc *rpc, const struct store_result *result);
+
+static void read_hash_page(struct rpc *rpc)
+{
+    static const uint8_t open_end;
+    static const struct store_visitor visitor = {.begin = begin_hash_page, .visit = hash_key};
+    struct hashing *hashing = rpc->state;
+
+    if (!rpc->has_client_deadline) {
+        /* The node's request timeout applies to each page, not to the entire hash. */
+        rpc->started = ms_clock_now();
+    }
+    hashing->sum_before = hashing->sum;
+    rpc->op.range = (struct ms_key_range){
+        .key = hashing->next, .key_bytes = hashing->next_bytes, .end = &open_end, .end_bytes = 1};
+    rpc_visit(rpc, &visitor, on_hash_page);
+}
+
+static void on_hash_page(struct rpc *rpc, const struct store_result *result)
+{
+    const bool has_more = (result->op->flags & MS_OP_RESULT_MORE) != 0;
+    const struct hashing *hashing = rpc->state;
+
+    if (rpc->op.get.revision == 0) {
+        /* Read all later pages at the same revision. */
+        rpc->op.get.revision = result->op->revision;
+    }
+    if (has_more) {
+        read_hash_page(rpc);
+        return;
+    }
+    if (rpc->reply.call->id == V3_CALL_HASH_KV) {
+        const struct v3_hash_kv_response response = {
+            .header = rpc_header(rpc, result->op->revision),
+            .hash = (uint32_t)hashing->sum,
+            .hash_revision = (int64_t)rpc->op.get.revision};
+
+        rpc_respond(rpc, &response);
+    } else {
+        const struct v3_hash_response response = {.header = rpc_header(rpc, result->op->revision),
+                                                  .hash = (uint32_t)hashing->sum};
+
+        rpc_respond(rpc, &response);
+    }
+}
+
+/*
+ * Handles Hash and HashKV. Both hash all keys at one revision, so members with the same data return
+ * the same hash.
+ */
+void v3_maintenance_hash(struct rpc *rpc)
+{
+    const struct v3_hash_kv_request *request = rpc->request;
+    struct hashing *hashing = v3_arena_alloc(&rpc->arena, sizeof(*hashing));
+
+    if (hashing == NULL) {
+        rpc_reject(rpc, V3_ERROR_BUSY);
+        return;
+    }
+    hashing->sum = 1; /* Start from a nonzero value, because clients interpret 0 as "no hash". */
+    hashing->next_bytes = 1; /* Start at the smallest possible key, a single zero byte. */
+    rpc->state = hashing;
+    rpc->op = (struct ms_op){.kind = MS_OP_RANGE};
+    if (rpc->reply.call->id == V3_CALL_HASH_KV && request->revision > 0) {
+        rpc->op.get.revision = (uint64_t)request->revision;
+    }
+    read_hash_page(rpc);
+}
+
+/* ---- defragmentation, leadership transfer and downgrade ---- */
+
+/* Succeeds without doing anything, because neither storage engine needs manual defragmentation. */
+void v3_maintenance_defragment(struct rpc *rpc)
+{
+    const struct v3_defragment_response response = {0};
+
+    rpc_respond(rpc, &response);
+}
+
+static void on_moved(struct rpc *rpc, const struct store_result *result)
+{
+    const struct v3_move_leader_response response = {0};
+
+    switch ((enum ms_member_code)result->code) {
+    case MS_MEMBER_OK:
+        rpc_respond(rpc, &response);
+        return;
+    case MS_MEMBER_INVALID:
+    case MS_MEMBER_NOT_FOUND:
+    case MS_MEMBER_CONFLICT:
+    case MS_MEMBER_NOT_READY:
+        rpc_reject(rpc, V3_ERROR_BAD_TRANSFEREE);
+        return;
+    case MS_MEMBER_NO_LEADER:
+        rpc_reject(rpc, V3_ERROR_NO_LEADER);
+        return;
+    case MS_MEMBER_BUSY:
+    case MS_MEMBER_UNKNOWN:
+        break;
+    }
+    rpc_reject(rpc, V3_ERROR_TIMED_OUT);
+}
+
+void v3_maintenance_move_leader(struct rpc *rpc)
+{
+    const struct v3_move_leader_request *request = rpc->request;
+    const struct ms_raft_status *raft = rpc_raft_status(rpc->v3);
+
+    if (raft->leader != raft->self) {
+        rpc_reject(rpc, V3_ERROR_NOT_LEADER);
+    } else if (request->target_id == 0) {
+        rpc_reject(rpc, V3_ERROR_BAD_TRANSFEREE);
+    } else {
+        rpc_change_member(rpc, MS_MEMBER_TRANSFER, request->target_id, (struct v3_span){0},
+                          on_moved);
+    }
+}
+
+/*
+ * metastore does not support downgrades, so every target version is invalid. As in etcd, canceling
+ * succeeds even though no downgrade is in progress.
+ */
+void v3_maintenance_downgrade(struct rpc *rpc)
+{
+    const struct v3_downgrade_request *request = rpc->request;
+
+    if (request->action == V3_DOWNGRADE_CANCEL) {
+        const struct v3_downgrade_response response = {
+            .header = rpc_header(rpc, gauge(rpc, MS_METRIC_STORE_REVISION)),
+            .version = V3_TEXT(REST_ETCD_VERSION),
+        };
+
+        rpc_respond(rpc, &response);
+    } else {
+        rpc_reject(rpc, V3_ERROR_NO_DOWNGRADE);
+    }
+}

@@ -1,0 +1,48 @@
+/*
+ * Request handlers of the etcd v3 services. The table in v3.c maps each method to its handler.
+ */
+#ifndef METASTORE_APID_V3_SERVICES_SERVICES_H
+#define METASTORE_APID_V3_SERVICES_SERVICES_H
+
+#include "apid/v3/rpc/requests.h"
+#include "apid/v3/rpc/rpc.h"
+
+/* Handlers of the KV service (kv.c). */
+rpc_handler v3_kv_range, v3_kv_put, v3_kv_delete_range, v3_kv_txn, v3_kv_compact;
+
+/* Handler of the Watch service (watch.c). */
+rpc_handler v3_watch;
+
+/* Handlers of the Lease service (lease.c). */
+rpc_handler v3_lease_grant, v3_lease_revoke, v3_lease_time_to_live, v3_lease_leases;
+
+/* Handler of the LeaseKeepAlive stream (keep_alive.c). */
+rpc_handler v3_lease_keep_alive;
+
+/* Handlers of the Lock service and of Campaign, which acquires a lock that has a value (lock.c). */
+rpc_handler v3_lock, v3_unlock, v3_election_campaign;
+
+/* Handlers of the Election service, except Campaign (election.c). */
+rpc_handler v3_election_proclaim, v3_election_leader, v3_election_observe, v3_election_resign;
+
+/* Handlers of the Cluster service (cluster.c). */
+rpc_handler v3_cluster_add, v3_cluster_remove, v3_cluster_update, v3_cluster_list,
+    v3_cluster_promote;
+
+/* Handlers of the Maintenance service, except Snapshot (maintenance.c). */
+rpc_handler v3_maintenance_alarm, v3_maintenance_hash, v3_maintenance_status,
+    v3_maintenance_defragment, v3_maintenance_move_leader, v3_maintenance_downgrade;
+
+/* Handler of the Snapshot stream (snapshot.c). */
+rpc_handler v3_maintenance_snapshot;
+
+/* Handlers of the Auth service (auth.c). */
+rpc_handler v3_auth_authenticate, v3_auth_disable, v3_auth_status;
+
+/* Handlers of the gRPC health checking protocol (health.c). */
+rpc_handler v3_health_check, v3_health_watch;
+
+/* Handler of gRPC server reflection (reflection.c). */
+rpc_handler v3_reflection_info;
+
+#endif

@@ -1,0 +1,86 @@
+/*
+ * The Snapshot method, which streams a backup in chunks, followed by its SHA-256 digest.
+ *
+ * `metastorectl restore` accepts the file that the client saves. The next chunk is read only after
+ * the previous one has been sent, so each client needs memory for one chunk. Any failure ends the
+ * stream with an error, so a client cannot mistake a partial snapshot for a complete one.
+ */
+#include <openssl/evp.h>
+
+#include "apid/rest/rest.h"
+#include "apid/v3/services/services.h"
+
+struct download {
+    EVP_MD_CTX *digest; /* Owned SHA-256 context. */
+    bool is_complete;   /* All data has been sent, and only the digest remains. */
+};
+
+static void end_download(struct rpc *rpc)
+{
+    const struct download *download = rpc->state;
+
+    EVP_MD_CTX_free(download->digest);
+    store_end_backup(rpc->v3->store, &rpc->backup);
+}
+
+static void on_chunk(struct rpc *rpc, const struct store_result *result)
+{
+    const struct v3_snapshot_response response = {
+        .remaining_bytes = result->left_bytes,
+        .blob = {.data = result->body, .len_bytes = result->body_bytes},
+        .version = V3_TEXT(REST_ETCD_VERSION),
+    };
+    struct download *download = rpc->state;
+
+    if (EVP_DigestUpdate(download->digest, result->body, result->body_bytes) != 1) {
+        rpc_reject(rpc, V3_ERROR_FAILED);
+        return;
+    }
+    download->is_complete = result->left_bytes == 0;
+    rpc_send(rpc, &response);
+}
+
+static void send_digest(struct rpc *rpc)
+{
+    const struct download *download = rpc->state;
+    struct v3_snapshot_response response = {.version = V3_TEXT(REST_ETCD_VERSION)};
+    uint8_t digest[EVP_MAX_MD_SIZE];
+    unsigned digest_bytes;
+
+    if (EVP_DigestFinal_ex(download->digest, digest, &digest_bytes) != 1) {
+        rpc_reject(rpc, V3_ERROR_FAILED);
+        return;
+    }
+    response.blob = (struct v3_span){.data = digest, .len_bytes = digest_bytes};
+    rpc_respond(rpc, &response);
+}
+
+static void send_next(struct rpc *rpc)
+{
+    const struct download *download = rpc->state;
+
+    if (download->is_complete) {
+        send_digest(rpc);
+    } else {
+        rpc_read_backup(rpc, on_chunk);
+    }
+}
+
+void v3_maintenance_snapshot(struct rpc *rpc)
+{
+    struct download *download = v3_arena_alloc(&rpc->arena, sizeof(*download));
+
+    if (download == NULL) {
+        rpc_reject(rpc, V3_ERROR_BUSY);
+        return;
+    }
+    rpc->state = download;
+    rpc->on_request_end = end_download;
+    download->digest = EVP_MD_CTX_new();
+    if (download->digest == NULL || EVP_DigestInit_ex(download->digest, EVP_sha256(), NULL) != 1) {
+        rpc_reject(rpc, V3_ERROR_BUSY);
+        return;
+    }
+    rpc->on_sent = send_next;
+    send_next(rpc);
+}

@@ -1,0 +1,62 @@
+/*
+ * The wait queue of a lock or an election, and the state of a call that monitors it.
+ *
+ * The algorithm is the one in etcd's client library, so those clients and the services here can
+ * share a lock. Each candidate creates the key NAME/LEASE, attached to its lease. The key with the
+ * lowest create revision holds the lock. These keys are the only shared state.
+ *
+ * A call reads the queue and then watches it from the revision of that read. It reads the queue
+ * again after a relevant event, or when the watch's revision has been compacted.
+ */
+#ifndef METASTORE_APID_V3_SERVICES_WAIT_QUEUE_H
+#define METASTORE_APID_V3_SERVICES_WAIT_QUEUE_H
+
+#include "apid/v3/rpc/rpc.h"
+#include "apid/watch/watch.h"
+
+struct wait_queue {
+    struct rpc *rpc;
+    struct ms_key_range keys;
+    /* Reads the queue from the store, and then starts a watch or responds. */
+    void (*read)(struct rpc *rpc);
+    /*
+     * Handles a watch event, and returns false if the queue must be read again. It must not end the
+     * call. If the callback is NULL, every event causes a new read.
+     */
+    bool (*on_event)(struct rpc *rpc, const struct ms_event *event);
+    /* ---- private to wait_queue.c ---- */
+    struct watch_stream stream;
+    int64_t watch_count; /* Number of active watches, whose IDs are 1 to watch_count. */
+};
+
+/*
+ * Builds the range of all keys with the prefix NAME/ in the call's arena. On failure, ends the call
+ * with an error and returns false.
+ */
+bool wait_queue_key_range(struct rpc *rpc, struct v3_span name, struct ms_key_range *out);
+
+/* Returns an operation that reads the key with the lowest create revision in `keys`. */
+struct ms_op wait_queue_first_op(const struct ms_key_range *keys);
+
+/*
+ * Initializes a queue whose public fields the caller has set. The call's on_call_end callback must
+ * call wait_queue_fini().
+ */
+void wait_queue_init(struct wait_queue *queue);
+
+/* Cancels the queue's watches and releases its watch stream. */
+void wait_queue_fini(struct wait_queue *queue);
+
+/*
+ * Cancels the queue's watches and schedules its `read` callback, which runs in this or the next
+ * event loop iteration.
+ */
+void wait_queue_refresh(struct wait_queue *queue);
+
+/*
+ * Adds a watch after the queue has been read. On failure, ends the call with an error and returns
+ * false.
+ */
+bool wait_queue_watch(struct wait_queue *queue, const struct watch_request *request);
+
+#endif

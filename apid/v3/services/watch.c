@@ -1,0 +1,276 @@
+/*
+ * The Watch service. On one bidirectional stream, the client creates and cancels watches and
+ * receives their events.
+ */
+#include <string.h>
+
+#include "apid/v3/services/operation.h"
+#include "apid/v3/services/services.h"
+#include "apid/watch/watch.h"
+
+/* Arena limit for building one response, excluding the keys and values themselves. */
+#define MESSAGE_ARENA_BYTES ((size_t)256 << 20)
+
+/* State of one Watch stream, which lives as long as the call. */
+struct watcher {
+    struct rpc *rpc;
+    struct watch_stream stream;
+};
+
+/* ---- events ---- */
+
+static struct v3_span span(const uint8_t *data, size_t len_bytes)
+{
+    return (struct v3_span){.data = data, .len_bytes = len_bytes};
+}
+
+static struct v3_key_value *convert_kv(struct v3_arena *arena, const struct ms_kv *kv)
+{
+    struct v3_key_value *out = v3_arena_alloc(arena, sizeof(*out));
+
+    if (out != NULL) {
+        v3_convert_kv(kv, out);
+    }
+    return out;
+}
+
+/* Converts the event at index `at` to an Event message. Returns false if the arena is full. */
+static bool convert_event(struct v3_arena *arena, const struct watch_message *message, size_t at,
+                          struct v3_event *out)
+{
+    const struct ms_event *event = &message->events[at]->event;
+    const struct ms_kv tombstone = {.key = event->kv.key,
+                                    .key_bytes = event->kv.key_bytes,
+                                    .mod_revision = event->kv.mod_revision};
+
+    out->type = event->deleted ? V3_EVENT_DELETE : V3_EVENT_PUT;
+    out->kv = convert_kv(arena, event->deleted ? &tombstone : &event->kv);
+    if (message->has_prev && event->has_prev) {
+        out->prev_kv = convert_kv(arena, &event->prev);
+        return out->kv != NULL && out->prev_kv != NULL;
+    }
+    return out->kv != NULL;
+}
+
+static void on_events(void *ctx, const struct watch_message *message)
+{
+    struct watcher *watcher = ctx;
+    struct v3_watch_response response = {.watch_id = message->id, .fragment = message->is_fragment};
+    struct v3_arena arena;
+    bool ok;
+
+    v3_arena_init(&arena, MESSAGE_ARENA_BYTES);
+    response.events.items = v3_arena_alloc(&arena, message->count * sizeof(struct v3_event));
+    response.events.count = message->count;
+    ok = response.events.items != NULL;
+    for (size_t i = 0; i < message->count && ok; i++) {
+        ok = convert_event(&arena, message, i, &response.events.items[i]);
+    }
+    if (ok) {
+        response.header = rpc_header(watcher->rpc, message->revision);
+        rpc_send(watcher->rpc, &response);
+    } else {
+        rpc_reject(watcher->rpc, V3_ERROR_BUSY);
+    }
+    v3_arena_fini(&arena);
+}
+
+static void on_compacted(void *ctx, int64_t id, uint64_t compact_revision)
+{
+    struct watcher *watcher = ctx;
+    const struct v3_watch_response response = {.header = rpc_header(watcher->rpc, 0),
+                                               .watch_id = id,
+                                               .canceled = true,
+                                               .compact_revision = (int64_t)compact_revision};
+
+    rpc_send(watcher->rpc, &response);
+}
+
+static void on_progress(void *ctx, int64_t id, uint64_t revision)
+{
+    struct watcher *watcher = ctx;
+    const struct v3_watch_response response = {.header = rpc_header(watcher->rpc, revision),
+                                               .watch_id = id};
+
+    rpc_send(watcher->rpc, &response);
+}
+
+static void on_end(void *ctx, enum watch_end reason)
+{
+    struct watcher *watcher = ctx;
+
+    rpc_reject(watcher->rpc, reason == WATCH_END_SHUTDOWN ? V3_ERROR_STOPPED : V3_ERROR_BUSY);
+}
+
+static size_t unsent(const void *ctx)
+{
+    const struct watcher *watcher = ctx;
+
+    return http_unsent(watcher->rpc->reply.exchange);
+}
+
+/* ---- requests ---------------------------------------------------------------------------- */
+
+static unsigned flags_of(const struct v3_watch_create_request *request)
+{
+    unsigned flags = (request->prev_kv ? WATCH_PREV_KV : 0u) |
+                     (request->progress_notify ? WATCH_PROGRESS : 0u) |
+                     (request->fragment ? WATCH_FRAGMENTS : 0u);
+
+    for (size_t i = 0; i < request->filters.count; i++) {
+        if (request->filters.items[i] == V3_FILTER_NOPUT) {
+            flags |= WATCH_NO_PUTS;
+        } else if (request->filters.items[i] == V3_FILTER_NODELETE) {
+            flags |= WATCH_NO_DELETES;
+        }
+    }
+    return flags;
+}
+
+/*
+ * Returns true for etcd's Go client, which is identified by its client-api-version header. etcd
+ * sends historical events in one large message, and Go programs may rely on that. Other clients
+ * reject messages of several megabytes, so they receive smaller batches.
+ */
+static bool accepts_large_messages(const struct rpc *rpc)
+{
+    return rpc->reply.exchange.is_http2 &&
+           http_header(rpc->reply.exchange, "client-api-version").data != NULL;
+}
+
+/*
+ * Returns the cancel reason for a watch that could not be created, using etcd's text where one
+ * exists.
+ */
+static const char *reason_of(int rc)
+{
+    switch (rc) {
+    case MS_EEXIST:
+        return "mvcc: duplicate watch ID provided on the WatchStream";
+    case MS_EINVAL:
+        return "mvcc: watcher range is empty";
+    default:
+        return v3_error_text(V3_ERROR_BUSY);
+    }
+}
+
+static uint64_t first_revision(const struct v3_watch_create_request *request, uint64_t current)
+{
+    if (request->start_revision == 0) {
+        return current + 1;
+    }
+    return request->start_revision < 0 ? 1 : (uint64_t)request->start_revision;
+}
+
+static void create_watch(struct watcher *watcher, const struct v3_watch_create_request *request)
+{
+    static const uint8_t zero[] = {0};
+    struct rpc *rpc = watcher->rpc;
+    /*
+     * Read the revision only once. The client expects every event after the revision in the
+     * response header.
+     */
+    const uint64_t current = watch_revision(rpc->v3->watches);
+    /* As in etcd, an empty key means the key that consists of one zero byte. */
+    const struct v3_span key = request->key.len_bytes > 0 ? request->key : span(zero, sizeof(zero));
+    const struct watch_request watch = {
+        .range = {.key = key.data,
+                  .key_bytes = key.len_bytes,
+                  .end = request->range_end.data,
+                  .end_bytes = request->range_end.len_bytes},
+        .from = first_revision(request, current),
+        .id = request->watch_id,
+        .flags = flags_of(request) | (accepts_large_messages(rpc) ? WATCH_BATCH : 0u),
+    };
+    struct v3_watch_response response = {.header = rpc_header(rpc, current), .created = true};
+    int rc = watch_add(&watcher->stream, &watch, &response.watch_id);
+
+    if (rc != MS_OK) {
+        response.watch_id = WATCH_ALL;
+        response.canceled = true;
+        response.cancel_reason = v3_text(reason_of(rc));
+    }
+    rpc_respond(rpc, &response);
+}
+
+static void cancel_watch(struct watcher *watcher, int64_t id)
+{
+    struct rpc *rpc = watcher->rpc;
+    const struct v3_watch_response response = {
+        .header = rpc_header(rpc, watch_revision(rpc->v3->watches)),
+        .watch_id = id,
+        .canceled = true};
+
+    if (watch_cancel(&watcher->stream, id)) {
+        rpc_send(rpc, &response);
+    }
+    rpc_done(rpc);
+}
+
+static void serve(void *ctx)
+{
+    struct watcher *watcher = ctx;
+    struct rpc *rpc = watcher->rpc;
+    const struct v3_watch_request *request = rpc->request;
+
+    if (request->which == V3_WATCH_CREATE && request->create_request != NULL) {
+        create_watch(watcher, request->create_request);
+    } else if (request->which == V3_WATCH_CANCEL && request->cancel_request != NULL) {
+        cancel_watch(watcher, request->cancel_request->watch_id);
+    } else {
+        if (request->which == V3_WATCH_PROGRESS) {
+            watch_stream_request_progress(&watcher->stream);
+        }
+        rpc_done(rpc);
+    }
+}
+
+static void on_sent(struct rpc *rpc)
+{
+    watch_stream_drained(&((struct watcher *)rpc->state)->stream);
+}
+
+static void on_call_end(struct rpc *rpc)
+{
+    struct watcher *watcher = rpc->state;
+
+    watch_stream_fini(&watcher->stream);
+}
+
+/* Creates the stream's state when its first request arrives. */
+static struct watcher *create(struct rpc *rpc)
+{
+    static const struct watch_calls calls = {
+        .on_ready = serve,
+        .on_events = on_events,
+        .on_compacted = on_compacted,
+        .on_progress = on_progress,
+        .on_end = on_end,
+        .unsent = unsent,
+    };
+    struct watcher *watcher = http_alloc(rpc->reply.exchange, sizeof(*watcher));
+
+    *watcher = (struct watcher){
+        .rpc = rpc,
+        .stream = {.calls = &calls, .ctx = watcher, .interval = WATCH_INTERVAL_CONFIGURED},
+    };
+    watch_stream_init(rpc->v3->watches, &watcher->stream);
+    rpc->state = watcher;
+    rpc->stays_open = true;
+    rpc->on_sent = on_sent;
+    rpc->on_call_end = on_call_end;
+    /* Detect a disconnect even if no response is ever sent. */
+    http_detect_disconnect(rpc->reply.exchange);
+    return watcher;
+}
+
+void v3_watch(struct rpc *rpc)
+{
+    struct watcher *watcher = rpc->state != NULL ? rpc->state : create(rpc);
+
+    if (watch_is_ready(rpc->v3->watches)) {
+        serve(watcher);
+    } else {
+        watch_wait(&watcher->stream);
+    }
+}

@@ -1,0 +1,52 @@
+/*
+ * Helpers that decode messages from literals and compare their encodings, for either codec.
+ */
+#ifndef METASTORE_TESTS_UNIT_APID_V3_CODEC_FIXTURE_H
+#define METASTORE_TESTS_UNIT_APID_V3_CODEC_FIXTURE_H
+
+#include <criterion/criterion.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "apid/v3/codec/codec.h"
+
+/* Each test runs in its own process, so the arena is never reset. */
+static struct v3_arena arena = {.limit_bytes = 1 << 20};
+
+/* Decodes a copy of `text`, so that a sanitizer can detect reads past its end. */
+static inline int decode_span(const struct v3_codec *codec, const struct v3_type *type,
+                              struct v3_span text, void *message)
+{
+    uint8_t *copy = v3_arena_alloc(&arena, text.len_bytes);
+
+    memcpy(copy, text.data, text.len_bytes);
+    text.data = copy;
+    return codec->decode(type, &text, &arena, message, NULL);
+}
+
+#define READ(codec, type, literal, message) \
+    decode_span((codec), (type), V3_TEXT(literal), (message))
+
+/* Returns true if `message` encodes to exactly `expected`. */
+static inline bool encodes_as(const struct v3_codec *codec, const struct v3_type *type,
+                              const void *message, struct v3_span expected)
+{
+    size_t capacity = codec->max_encoded_bytes(type, message);
+    uint8_t *text = v3_arena_alloc(&arena, capacity);
+    size_t length = codec->encode(type, message, text, capacity);
+    bool is_same =
+        length == expected.len_bytes && memcmp(text, expected.data, expected.len_bytes) == 0;
+
+    if (!is_same) {
+        cr_log_error("%.*s", (int)length, text);
+    }
+    return is_same;
+}
+
+/* Returns true if `span` equals the string `text`. */
+static inline bool span_is(struct v3_span span, const char *text)
+{
+    return span.len_bytes == strlen(text) && memcmp(span.data, text, span.len_bytes) == 0;
+}
+
+#endif

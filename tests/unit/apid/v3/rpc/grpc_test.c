@@ -1,0 +1,526 @@
+/*
+ * Tests gRPC framing, status codes and streams end to end, from an HTTP/2 client to the store and
+ * back.
+ */
+#include "apid/v3/rpc/reply.h"
+#include "common/be.h"
+#include "tests/unit/apid/http/http2_fixture.h"
+#include "tests/unit/apid/v3/codec/gzip_fixture.h"
+
+static struct http2_client client;
+
+static void start(const char *body, size_t body_bytes)
+{
+    fixture_start(FIXTURE_TIMEOUT_MS);
+    http2_client_start(&client, NULL, 0);
+    client.content_type = "application/grpc";
+    client.timeout = "5M";
+    client.run_server = fixture_run_once;
+    client.body = body;
+    client.body_bytes = body_bytes;
+}
+
+#define START(literal) start((literal), sizeof(literal) - 1)
+
+/* Starts a call. Each test runs in its own process and makes one call. */
+static void call(const char *path)
+{
+    cr_assert_gt(http2_request(&client, "POST", path, true), 0);
+}
+
+/* Like http2_expect(), but for bytes that may include NUL. The log is not cleared. */
+static void expect_bytes(const void *bytes, size_t len_bytes)
+{
+    const struct ms_instant begun = ms_clock_now();
+
+    while (memmem(client.log, client.log_bytes, bytes, len_bytes) == NULL) {
+        cr_assert_lt(ms_clock_elapsed_ms(begun, ms_clock_now()), FIXTURE_TIMEOUT_MS);
+        http2_run_once(&client);
+    }
+}
+
+#define EXPECT(literal) expect_bytes((literal), sizeof(literal) - 1)
+
+/* Receives the next proposed command. *out is valid until the following command arrives. */
+static struct ms_op_id expect_command(struct ms_command *out)
+{
+    const struct ms_instant begun = ms_clock_now();
+    struct ms_ipc_message message;
+    struct ms_propose propose;
+
+    while (ms_link_receive(&fixture.raftd, &message) == MS_EAGAIN) {
+        cr_assert_lt(ms_clock_elapsed_ms(begun, ms_clock_now()), FIXTURE_TIMEOUT_MS, "%s",
+                     client.log);
+        http2_run_once(&client);
+    }
+    cr_assert_eq(message.type, MS_IPC_PROPOSE);
+    memcpy(&propose, message.body, sizeof(propose));
+    cr_assert_eq(ms_command_decode(message.payload, message.payload_bytes, out), MS_OK);
+    ms_link_release(&fixture.raftd);
+    return propose.id;
+}
+
+Test(grpc, unary_response_is_one_message_and_trailers)
+{
+    START("\0\0\0\0\0");
+    fixture_status(1, 1);
+    call("/grpc.health.v1.Health/Check");
+    EXPECT("[:status=200 ]");
+    EXPECT("(\0\0\0\0\2\x08\1)"); /* Field 1 (status) is 1 (SERVING). */
+    EXPECT("[grpc-status=0 ]end");
+}
+
+Test(grpc, error_is_a_trailers_only_response)
+{
+    START("\0\0\0\0\0");
+    call("/etcdserverpb.KV/Put");
+    http2_expect(&client,
+                 "[:status=200 grpc-status=3 grpc-message=etcdserver: key is not provided ]end");
+}
+
+Test(grpc, unknown_method_is_unimplemented)
+{
+    START("\0\0\0\0\0");
+    call("/etcdserverpb.KV/Nothing");
+    http2_expect(&client,
+                 "[:status=200 grpc-status=12 grpc-message=unknown service or method ]end");
+}
+
+Test(grpc, hasleader_fails_without_a_leader)
+{
+    START("\0\0\0\0\3\n\1a");
+    fixture_status(0, 1);
+    client.header = "hasleader";
+    client.header_value = "true";
+    call("/etcdserverpb.KV/Put");
+    http2_expect(&client, "[:status=200 grpc-status=14 grpc-message=etcdserver: no leader ]end");
+}
+
+Test(grpc, call_without_hasleader_waits_for_a_leader)
+{
+    struct ms_command command;
+
+    START("\0\0\0\0\6\n\1a\x12\1b");
+    fixture_status(0, 1);
+    call("/etcdserverpb.KV/Put");
+    fixture_apply(expect_command(&command), MS_RESULT_OK, 7);
+    /* The response header has member ID 1 and revision 7. */
+    EXPECT("(\0\0\0\0\6\n\4\x10\1\x18\7)");
+}
+
+/* A put that only sets a value uses the smaller MS_COMMAND_PUT. */
+Test(grpc, plain_put_uses_the_put_command)
+{
+    struct ms_command command;
+
+    START("\0\0\0\0\6\n\1a\x12\1b");
+    fixture_status(1, 1);
+    call("/etcdserverpb.KV/Put");
+    (void)expect_command(&command);
+    cr_assert_eq(command.kind, MS_COMMAND_PUT);
+    cr_assert_eq(command.value_bytes, 1);
+    cr_assert_eq(command.value[0], 'b');
+}
+
+Test(grpc, a_put_with_a_lease_is_an_operation)
+{
+    struct ms_command command;
+
+    START("\0\0\0\0\5\n\1a\x18\5");
+    fixture_status(1, 1);
+    call("/etcdserverpb.KV/Put");
+    (void)expect_command(&command);
+    cr_assert_eq(command.kind, MS_COMMAND_OP);
+}
+
+/* ---- compressed messages --------------------------------------------------------------------- */
+
+static char frames[65536];
+static size_t frames_bytes;
+
+/* Appends a compressed gRPC message that holds `count` copies of `text`. */
+static void add_compressed(const char *text, size_t text_bytes, size_t count)
+{
+    char *frame = frames + frames_bytes;
+    const size_t compressed_bytes =
+        gzip_repeated(text, text_bytes, count, frame + REPLY_FRAME_BYTES,
+                      sizeof(frames) - frames_bytes - REPLY_FRAME_BYTES);
+
+    frame[0] = 1;
+    ms_be_put_u32((uint8_t *)frame + 1, (uint32_t)compressed_bytes);
+    frames_bytes += REPLY_FRAME_BYTES + compressed_bytes;
+}
+
+static void start_compressed(const char *encoding)
+{
+    start(frames, frames_bytes);
+    client.header = "grpc-encoding";
+    client.header_value = encoding;
+}
+
+Test(grpc, messages_may_be_compressed)
+{
+    struct ms_command command;
+
+    add_compressed("\n\1a\x12\1b", 6, 1);
+    start_compressed("gzip");
+    fixture_status(1, 1);
+    call("/etcdserverpb.KV/Put");
+    fixture_apply(expect_command(&command), MS_RESULT_OK, 7);
+    EXPECT("[grpc-status=0 ]end");
+}
+
+/* One stream renews leases 5, 6 and 7. Only the second request is uncompressed. */
+Test(grpc, compressed_and_plain_requests_follow_each_other)
+{
+    struct ms_command command;
+    struct ms_op_id id;
+
+    add_compressed("\x08\5", 2, 1);
+    memcpy(frames + frames_bytes, "\0\0\0\0\2\x08\6", 7);
+    frames_bytes += 7;
+    add_compressed("\x08\7", 2, 1);
+    start_compressed("gzip");
+    call("/etcdserverpb.Lease/LeaseKeepAlive");
+    for (uint64_t lease = 5; lease <= 7; lease++) {
+        id = expect_command(&command);
+        cr_assert_eq(command.lease.lease, lease);
+        fixture_apply(id, MS_RESULT_LEASE_NOT_FOUND, 7);
+    }
+    EXPECT("[grpc-status=0 ]end");
+}
+
+Test(grpc, decompressed_size_is_limited)
+{
+    add_compressed("0123456789", 10, 1000000);
+    start_compressed("gzip");
+    call("/etcdserverpb.KV/Put");
+    http2_expect(&client, "grpc-status=8 grpc-message=grpc: received message larger than max ]end");
+}
+
+Test(grpc, decompression_over_budget_waits_for_the_next_iteration)
+{
+    struct ms_command command;
+
+    add_compressed("\x08\5", 2, 1);
+    start_compressed("gzip");
+    /* Simulate that other calls have used up the decompression budget. */
+    fixture.apid.v3.decompressed_in_iteration = SIZE_MAX;
+    call("/etcdserverpb.Lease/LeaseKeepAlive");
+    fixture_apply(expect_command(&command), MS_RESULT_LEASE_NOT_FOUND, 7);
+    EXPECT("[grpc-status=0 ]end");
+    cr_assert_eq(fixture.apid.v3.decompressed_in_iteration, 0);
+    cr_assert_eq(fixture.apid.v3.decompressed_bytes, 0);
+}
+
+Test(grpc, unknown_encoding_error_lists_supported_encodings)
+{
+    add_compressed("\n\1a", 3, 1);
+    start_compressed("snappy");
+    call("/etcdserverpb.KV/Put");
+    http2_expect(&client, "grpc-status=12 grpc-message=grpc: Decompressor is not installed for "
+                          "this grpc-encoding grpc-accept-encoding=identity,gzip ]end");
+}
+
+Test(grpc, compressed_message_requires_grpc_encoding)
+{
+    add_compressed("\n\1a", 3, 1);
+    start_compressed("identity");
+    call("/etcdserverpb.KV/Put");
+    http2_expect(&client, "grpc-status=13 ");
+}
+
+/* ---- malformed requests and streams ---- */
+
+Test(grpc, a_request_that_ends_early_is_an_error)
+{
+    START("\0\0\0\0\7\n\1a");
+    call("/etcdserverpb.KV/Range");
+    http2_expect(&client, "grpc-status=13 ");
+}
+
+Test(grpc, huge_length_prefix_is_rejected_immediately)
+{
+    START("\0\xff\xff\xff\xff\n\1a");
+    call("/etcdserverpb.Lease/LeaseKeepAlive");
+    http2_expect(&client, "grpc-status=8 ");
+}
+
+/* The stream's second request arrives in two parts while the first is still in progress. */
+Test(grpc, stream_responses_are_in_request_order)
+{
+    struct ms_command command;
+    struct ms_op_id id;
+
+    START("\0\0\0\0\2\x08\5\0\0\0\0\2");
+    client.body_ends = false;
+    call("/etcdserverpb.Lease/LeaseKeepAlive");
+    id = expect_command(&command);
+    cr_assert_eq(command.kind, MS_COMMAND_LEASE_RENEW);
+    cr_assert_eq(command.lease.lease, 5);
+    client.body = "\x08\6";
+    client.body_bytes = 2;
+    client.body_ends = true;
+    (void)nghttp2_session_resume_data(client.session, 1);
+    fixture_apply(id, MS_RESULT_LEASE_NOT_FOUND, 7);
+    EXPECT("\x10\5)"); /* Field 2 is the lease ID. */
+    id = expect_command(&command);
+    cr_assert_eq(command.lease.lease, 6);
+    fixture_apply(id, MS_RESULT_LEASE_NOT_FOUND, 7);
+    EXPECT("\x10\6)");
+    EXPECT("[grpc-status=0 ]end");
+}
+
+Test(grpc, renewals_are_pipelined_and_responses_stay_in_order)
+{
+    struct ms_command command;
+    struct ms_op_id first;
+
+    START("\0\0\0\0\2\x08\5\0\0\0\0\2\x08\6");
+    call("/etcdserverpb.Lease/LeaseKeepAlive");
+    first = expect_command(&command);
+    fixture_apply(expect_command(&command), MS_RESULT_LEASE_NOT_FOUND, 7);
+    fixture_wait_for(1);
+    fixture_apply(first, MS_RESULT_LEASE_NOT_FOUND, 7);
+    EXPECT("\x10\6)[grpc-status=0 ]end");
+    EXPECT("\x10\5\0");
+    cr_assert_eq(fixture.apid.v3.renewals, 0);
+}
+
+/*
+ * The client sends far more than a stream may buffer. Flow control delays it, and no request is
+ * rejected.
+ */
+Test(grpc, fast_client_is_slowed_by_flow_control)
+{
+    enum {
+        COUNT = 20000,
+        BYTES = 64
+    };
+    static char body[COUNT * BYTES];
+    struct ms_command command;
+
+    for (size_t i = 0; i < COUNT; i++) {
+        /* Each message holds lease 5 and an unknown field as padding. */
+        memcpy(body + i * BYTES, "\0\0\0\0\x3b\x08\5\x7a\x37", 9);
+    }
+    start(body, sizeof(body));
+    call("/etcdserverpb.Lease/LeaseKeepAlive");
+    for (int i = 0; i < 200; i++) {
+        http2_run_once(&client);
+    }
+    cr_assert_gt(client.body_bytes, sizeof(body) - 100000);
+    for (size_t i = 0; i < COUNT; i++) {
+        client.log_bytes = 0;
+        fixture_apply(expect_command(&command), MS_RESULT_LEASE_NOT_FOUND, 7);
+    }
+    EXPECT("[grpc-status=0 ]end");
+}
+
+Test(grpc, partial_stream_message_times_out)
+{
+    fixture.arrival_timeout_ms = 50;
+    START("\0\0\0\0\2\x08");
+    client.body_ends = false;
+    call("/etcdserverpb.Lease/LeaseKeepAlive");
+    EXPECT("reset");
+}
+
+Test(grpc, a_stream_ends_at_its_deadline)
+{
+    START("\0\0\0\0\0");
+    client.timeout = "50m";
+    call("/grpc.health.v1.Health/Watch");
+    EXPECT("grpc-status=4 ");
+}
+
+Test(grpc, hasleader_stream_fails_before_its_first_request)
+{
+    START("");
+    client.body_ends = false;
+    client.header = "hasleader";
+    client.header_value = "true";
+    call("/etcdserverpb.Watch/Watch");
+    EXPECT("grpc-message=etcdserver: no leader");
+}
+
+Test(grpc, unread_stream_ends_with_an_error)
+{
+    nghttp2_settings_entry window = {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, 0};
+
+    fixture.stall_timeout_ms = 50;
+    START("\0\0\0\0\0");
+    cr_assert_eq(nghttp2_submit_settings(client.session, 0, &window, 1), 0);
+    call("/grpc.health.v1.Health/Watch");
+    EXPECT("[:status=200 ]");
+    while (http_open_exchanges(fixture.apid.http) > 0) {
+        http2_run_once(&client);
+    }
+    window.value = 1000;
+    cr_assert_eq(nghttp2_submit_settings(client.session, 0, &window, 1), 0);
+    EXPECT("grpc-status=14 grpc-message=etcdserver: the stream was not read for too long");
+}
+
+Test(grpc, stream_reset_ends_the_call)
+{
+    struct ms_command command;
+
+    START("\0\0\0\0\2\x08\5");
+    client.body_ends = false;
+    call("/etcdserverpb.Lease/LeaseKeepAlive");
+    (void)expect_command(&command);
+    cr_assert_eq(nghttp2_submit_rst_stream(client.session, 0, 1, NGHTTP2_CANCEL), 0);
+    while (http_open_exchanges(fixture.apid.http) > 0) {
+        http2_run_once(&client);
+    }
+}
+
+/* ---- long-lived streams ---- */
+
+/* Publishes a Raft status in which there has been no leader for since_ms. */
+static void lose_leader(uint64_t since_ms)
+{
+    static struct ms_raft_status status;
+
+    status.leaderless_since_ns = ms_clock_now().ns - since_ms * MS_CLOCK_NS_PER_MS;
+    ms_status_page_write(fixture.status_page, &status, true);
+}
+
+Test(grpc, health_watch_reports_changes)
+{
+    START("\0\0\0\0\0");
+    fixture_status(1, 1);
+    call("/grpc.health.v1.Health/Watch");
+    EXPECT("(\0\0\0\0\2\x08\1)"); /* SERVING */
+    lose_leader(0);
+    EXPECT("(\0\0\0\0\2\x08\2)"); /* NOT_SERVING */
+    fixture_status(1, 1);
+    EXPECT("(\0\0\0\0\2\x08\2)(\0\0\0\0\2\x08\1)"); /* Each change is reported once. */
+    fixture.apid.v3.is_draining = true;
+    EXPECT("[grpc-status=14 grpc-message=etcdserver: server stopped ]end");
+}
+
+Test(grpc, an_unknown_service_may_be_watched)
+{
+    START("\0\0\0\0\3\n\1a");
+    fixture_status(1, 1);
+    call("/grpc.health.v1.Health/Watch");
+    EXPECT("(\0\0\0\0\2\x08\3)");
+}
+
+Test(grpc, health_check_of_unknown_service_fails)
+{
+    START("\0\0\0\0\3\n\1a");
+    fixture_status(1, 1);
+    call("/grpc.health.v1.Health/Check");
+    http2_expect(&client, "[:status=200 grpc-status=5 grpc-message=unknown service ]end");
+}
+
+Test(grpc, hasleader_stream_ends_after_prolonged_leader_loss)
+{
+    struct ms_command command;
+
+    START("\0\0\0\0\2\x08\5");
+    fixture_status(1, 1);
+    client.header = "hasleader";
+    client.header_value = "true";
+    client.body_ends = false;
+    call("/etcdserverpb.Lease/LeaseKeepAlive");
+    (void)expect_command(&command);
+    lose_leader(60000);
+    http2_expect(&client, "[:status=200 grpc-status=14 grpc-message=etcdserver: no leader ]end");
+    cr_assert_eq(fixture.apid.store->deadlines.count, 0);
+}
+
+Test(grpc, canceling_a_nonexistent_downgrade_succeeds)
+{
+    START("\0\0\0\0\2\x08\2"); /* The action is CANCEL. */
+    fixture_status(1, 1);
+    call("/etcdserverpb.Maintenance/Downgrade");
+    EXPECT("3.6.0)[grpc-status=0 ]end");
+}
+
+/* ---- reflection ------------------------------------------------------------------------------ */
+
+Test(grpc, reflection_lists_services_and_reports_unknown_symbols)
+{
+    /* Request the list of services, then an unknown symbol. */
+    START("\0\0\0\0\2\x3a\0\0\0\0\0\3\x22\1x");
+    call("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo");
+    EXPECT("\n\x0f"
+           "etcdserverpb.KV");
+    EXPECT("\x08\5\x12\x1fthere is no such file or symbol)");
+    EXPECT("[grpc-status=0 ]end");
+}
+
+/* ---- snapshots ------------------------------------------------------------------------------- */
+
+static void expect_read(struct ms_backup_read *read, uint64_t offset)
+{
+    const struct ms_ipc_message message = fixture_message(&fixture.storaged, MS_IPC_BACKUP_READ);
+
+    memcpy(read, message.body, sizeof(*read));
+    ms_link_release(&fixture.storaged);
+    cr_assert_eq(read->offset, offset);
+}
+
+/* Responds to a BACKUP_READ with one chunk of a six-byte backup. */
+static void send_chunk(const struct ms_backup_read *read, const char *chunk)
+{
+    const struct ms_backup_chunk header = {
+        .request = read->request, .offset = read->offset, .size_bytes = 6};
+
+    fixture_send_ipc(&fixture.storaged, MS_IPC_BACKUP_CHUNK, &header, sizeof(header), chunk,
+                     strlen(chunk));
+}
+
+static void start_snapshot(void)
+{
+    START("\0\0\0\0\0");
+    fixture_status(1, 1);
+    call("/etcdserverpb.Maintenance/Snapshot");
+    http2_run_once(&client);
+}
+
+Test(grpc, snapshot_is_streamed_with_its_sha256)
+{
+    struct ms_backup_read read;
+
+    start_snapshot();
+    expect_read(&read, 0);
+    send_chunk(&read, "abcd");
+    EXPECT("\x10\2\x1a\4abcd\"\0053.6.0)"); /* Two bytes remain. */
+    expect_read(&read, 4);
+    send_chunk(&read, "ef");
+    EXPECT("\x1a\2ef\"\0053.6.0)");
+    EXPECT("\x1a\x20\xbe\xf5\x7e\xc7\xf5\x3a\x6d\x40\xbe\xb6\x40\xa7\x80\xa6\x39\xc8\x3b"
+           "\xc2\x9a\xc8\xa9\x81\x6f\x1f\xc6\xc5\xc6\xdc\xd9\x3c\x47\x21"); /* SHA-256 */
+    EXPECT("[grpc-status=0 ]end");
+    (void)fixture_message(&fixture.storaged, MS_IPC_BACKUP_END);
+}
+
+Test(grpc, a_snapshot_that_storaged_cannot_finish_ends_with_an_error)
+{
+    struct ms_backup_read read;
+
+    start_snapshot();
+    expect_read(&read, 0);
+    /* storaged dies before the first chunk, so the request is sent again to its replacement. */
+    fixture_link_storaged();
+    expect_read(&read, 0);
+    send_chunk(&read, "abcd");
+    expect_read(&read, 4);
+    fixture_link_storaged();
+    EXPECT("[grpc-status=14 grpc-message=etcdserver: server stopped ]end");
+}
+
+Test(grpc, client_disconnect_ends_the_backup)
+{
+    struct ms_backup_read read;
+
+    start_snapshot();
+    expect_read(&read, 0);
+    http2_client_end(&client);
+    (void)fixture_message(&fixture.storaged, MS_IPC_BACKUP_END);
+    cr_assert_eq(fixture.apid.store->backups_count, 0);
+}
