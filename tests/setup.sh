@@ -41,7 +41,7 @@ unshare -nm bash -euo pipefail <<'ALONE'
         sleep 0.05
     done
     [ ! -s /proc/net/if_inet6 ] || curl -fsS -o "$dir/ready" 'http://[::1]:9121/readyz'
-    grep -q "no other machine reaches this member" "$dir/other.log"
+    grep -q "other machines cannot reach this member" "$dir/other.log"
     if METASTORE=$build/metastore deploy/local-cluster.sh start 1 --data-dir "$dir/a cluster" \
         -- --memory-dir "$dir" >"$dir/said" 2>&1; then
         echo "setup: the port of node 1 is in use, and yet it is said to run" >&2

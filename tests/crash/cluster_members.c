@@ -81,7 +81,7 @@ bool cluster_members_try(const struct cluster_clients *clients, size_t at, size_
 void cluster_members_add(const struct cluster_clients *clients, size_t position)
 {
     change(clients, position, "POST", clients->cluster->nodes[position].peer_url, 409,
-           "exists already");
+           "already exists");
 }
 
 void cluster_members_remove(const struct cluster_clients *clients, size_t position)

@@ -156,12 +156,12 @@ Test(backup, restored_node_has_the_original_data)
     json_decref(summary);
 
     cr_assert_eq(back_up(&node), 1, "%s", out);
-    cr_assert_not_null(strstr(out, "is there already"), "%s", out);
+    cr_assert_not_null(strstr(out, "already exists"), "%s", out);
 
     node_init(&other);
     cr_assert_eq(RUN(node_ctl(), "restore", backup_path, "--data-dir", other.data_dir), 0, "%s",
                  out);
-    cr_assert_not_null(strstr(out, "of the new cluster"), "%s", out);
+    cr_assert_not_null(strstr(out, "new cluster id"), "%s", out);
     node_start(&other, NULL);
     expect_pairs(other.url, before, after);
     {
@@ -261,7 +261,7 @@ Test(backup, backup_works_without_metastorectl)
     cr_assert_not_null(strstr(out, "revision 4"), "%s", out);
     cr_assert_eq(RUN(node_ctl(), "check", backup_path), 0, "%s", out);
     admin_command(&node, line, out, sizeof(out));
-    cr_assert_not_null(strstr(out, "is there already"), "%s", out);
+    cr_assert_not_null(strstr(out, "already exists"), "%s", out);
     admin_command(&node, "snapshot\n", out, sizeof(out));
     cr_assert_not_null(strstr(out, "revision 4"), "%s", out);
     node_finish(&node);

@@ -111,10 +111,11 @@ Test(cluster_full, full_follower_rejects_linearizable_reads_until_space_is_freed
     full = leader % 3 + 1;
     fill_disk(full);
     put_values(leader);
-    wait_log(full, "no room for the log");
+    wait_log(full, "not enough disk space for the log");
 
     ASSERT_STATUS(http_get(peers[full].client, "/k", &response), 507);
-    cr_assert_not_null(strstr(response.body, "cannot keep up"), "%s", response.body);
+    cr_assert_not_null(strstr(response.body, "is lagging because its disk is full"), "%s",
+                       response.body);
     ASSERT_STATUS(http_get(peers[full].client, "/k?consistency=serializable", &response), 200);
     ASSERT_STATUS(http_put(peers[full].client, "/k", "w", &response), 507);
     ASSERT_STATUS(http_get(peers[full].client, "/livez", &response), 200);
@@ -156,7 +157,7 @@ Test(cluster_full, follower_with_too_small_a_disk_recovers_after_a_delete)
         ASSERT_STATUS(http_send(peers[leader].client, &request, &response), 204);
     }
     admin_command(&peers[leader].node, "snapshot", text, sizeof(text));
-    wait_log(small, "a snapshot could not be received");
+    wait_log(small, "failed to receive a snapshot");
     ASSERT_STATUS(http_delete(peers[leader].client, "/fill/?prefix=true", &response), 200);
     put(small, "/k", "w");
     finish(1, 2, 3, 0);

@@ -63,8 +63,8 @@ Test(data_dirs, rolled_back_data_dir_is_detected_and_the_fix_is_logged)
     files_copy_tree(copy, peers[old].node.node_dir);
     spawn(old, peer_urls(1, 2, 3, 0), false);
     expect_exit(old, 1);
-    cr_assert(node_log_has(&peers[old].node, "put back to an older copy"));
-    cr_assert(node_log_has(&peers[old].node, "remove the member, add it anew"));
+    cr_assert(node_log_has(&peers[old].node, "restored from an older copy"));
+    cr_assert(node_log_has(&peers[old].node, "remove the member, add it again"));
     put(leader, "/k", "x");
 
     readd_member(leader, old);
@@ -94,8 +94,8 @@ Test(data_dirs, second_process_with_a_copied_data_dir_is_rejected)
     node_wait_ready(&peers[copied].node);
 
     spawn(4, peer_urls(copied == 1 ? 4 : 1, copied == 2 ? 4 : 2, copied == 3 ? 4 : 3, 0), false);
-    wait_log(leader, "two processes run with one data dir");
-    wait_log(4, "another process runs with this data dir");
+    wait_log(leader, "two processes are using the same data directory");
+    wait_log(4, "another process is running with this data directory");
     put(copied, "/k", "w");
     expect_value(copied, "/k", "w", false);
     cr_assert_neq(http_put(duplicate->client, "/k", "twin", &response), 204);
@@ -115,11 +115,11 @@ Test(data_dirs, moved_member_started_with_its_old_url_logs_the_mismatch)
     moved = leader % 3 + 1;
     (void)snprintf(new_url, sizeof(new_url), "http://127.0.0.1:%u", free_port());
     ASSERT_CTL(ctl(leader, "member update %u %s", moved, new_url), 0);
-    wait_log(moved, "the others look for this node at another peer URL");
+    wait_log(moved, "peer URL in the membership differs from the one in --cluster");
     node_kill_all(&peers[moved].node);
     cr_assert_eq(truncate(peers[moved].node.log_path, 0), 0);
     spawn(moved, peer_urls(1, 2, 3, 0), false);
-    wait_log(moved, "the others look for this node at another peer URL");
+    wait_log(moved, "peer URL in the membership differs from the one in --cluster");
     cr_assert(node_log_has(&peers[moved].node, new_url));
     cr_assert(node_log_has(&peers[moved].node, peers[moved].url));
     node_stop(&peers[moved].node);
@@ -129,6 +129,6 @@ Test(data_dirs, moved_member_started_with_its_old_url_logs_the_mismatch)
     spawn(moved, peer_urls(1, 2, 3, 0), false);
     node_wait_ready(&peers[moved].node);
     expect_value(moved, "/k", "v", false);
-    cr_assert_not(node_log_has(&peers[moved].node, "the others look for this node"));
+    cr_assert_not(node_log_has(&peers[moved].node, "peer URL in the membership differs"));
     finish(1, 2, 3, 0);
 }

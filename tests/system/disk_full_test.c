@@ -507,7 +507,8 @@ Test(disk_full_by_default, memory_limit_rejects_puts_but_allows_deletes, .timeou
     assert_filled(accepted);
     ASSERT_STATUS(http_get(client, "/livez", &response), 200);
     assert_no_worker_down();
-    cr_assert(node_log_has(&node, "error storaged msg=\"the memory limit is reached"));
+    cr_assert(node_log_has(
+        &node, "error storaged msg=\"rejecting puts: the memory limit has been reached"));
 
     /* Deletes free memory once their history has been compacted. */
     for (int i = 0; i < accepted; i++) {
@@ -517,7 +518,8 @@ Test(disk_full_by_default, memory_limit_rejects_puts_but_allows_deletes, .timeou
         ASSERT_STATUS(http_delete(client, key, &response), 204);
     }
     assert_writable_again();
-    cr_assert(node_log_has(&node, "info storaged msg=\"there is room in memory again\""));
+    cr_assert(
+        node_log_has(&node, "info storaged msg=\"accepting puts again: memory is available\""));
     assert_no_worker_down();
     node_finish(&node);
 }

@@ -241,7 +241,7 @@ Test(membership, joining_node_waits_until_it_is_added)
     start_three();
     put(1, "/k", "v");
     spawn(4, peer_urls(1, 2, 3, 4, 0), true);
-    wait_log(4, "has to be added first");
+    wait_log(4, "add it as a member first");
     ASSERT_STATUS(post(1, 4, peers[4].url), 204);
     node_wait_ready(&peers[4].node);
     expect_value(4, "/k", "v", true);
@@ -336,7 +336,7 @@ Test(membership, removed_follower_exits_and_cannot_rejoin)
     follower = leader % 3 + 1;
     ASSERT_STATUS(delete (leader, follower), 204);
     expect_exit(follower, 0);
-    cr_assert_not(node_log_has(&peers[follower].node, "another cluster key"));
+    cr_assert_not(node_log_has(&peers[follower].node, "cluster key mismatch"));
     cr_assert_str_eq(role_at(leader, follower), "");
     put(leader, "/k", "w");
 
@@ -525,14 +525,14 @@ Test(membership, impossible_changes_are_rejected_and_change_nothing)
     ASSERT_STATUS(delete (1, 1), 409);
     cr_assert_not_null(strstr(response.body, "last voter"), "%s", response.body);
     ASSERT_STATUS(post(1, 1, peers[2].url), 409);
-    cr_assert_not_null(strstr(response.body, "member 1 exists already"), "%s", response.body);
+    cr_assert_not_null(strstr(response.body, "member 1 already exists"), "%s", response.body);
     ASSERT_STATUS(post(1, 2, peers[1].url), 409);
     ASSERT_STATUS(post(1, 2, "nonsense"), 400);
     ASSERT_STATUS(post(1, 2, "http://127.0.0.1:0"), 400);
     ASSERT_STATUS(post(1, 2, "http://192.0.2.7:9021"), 400);
     ASSERT_STATUS(delete (1, 7), 404);
     ASSERT_CTL(ctl(1, "member promote 1"), 1);
-    cr_assert_not_null(strstr(ctl_output, "voter already"), "%s", ctl_output);
+    cr_assert_not_null(strstr(ctl_output, "already a voter"), "%s", ctl_output);
     ASSERT_CTL(ctl(1, "member update 7 %s", peers[2].url), 1);
     ASSERT_CTL(ctl(1, "leader transfer"), 1);
     cr_assert_str_eq(role_at(1, 2), "");

@@ -231,7 +231,7 @@ Test(recovery_by_default, removed_memory_engine_files_are_rebuilt)
             expect_rebuild(removals[i], victims[k]);
         }
     }
-    cr_assert(node_log_has(&node, "removed the memory engine's files"));
+    cr_assert(node_log_has(&node, "the memory engine's files were removed"));
     node_finish(&node);
 }
 
@@ -466,7 +466,7 @@ Test(recovery_by_default, missing_log_directory_fails_startup)
     for (int i = 0; i < 2; i++) {
         /* The second attempt finds the empty log that the first one created. */
         cr_assert_eq(node_run(&node, &(struct node_launch){0}), 1);
-        cr_assert(node_log_has(&node, "was in use, but its log is empty"));
+        cr_assert(node_log_has(&node, "has been used, but its log is empty"));
         cr_assert(node_log_has(&node, node.node_dir));
     }
     cr_assert(files_remove_tree(wal_dir));

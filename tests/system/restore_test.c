@@ -47,14 +47,14 @@ Test(restore, invalid_backup_file_is_rejected)
         files_write(backup_path, data, len_bytes);
         expect_rejection(data_dir, "at byte");
         cr_assert_eq(RUN(node_ctl(), "check", backup_path), 1, "byte %zu: %s", at, out);
-        cr_assert_not_null(strstr(out, "DAMAGED"), "%s", out);
+        cr_assert_not_null(strstr(out, "CORRUPT"), "%s", out);
         data[at] ^= mask;
     }
     for (int i = 0; i < 12; i++) {
         size_t cut = i < 4 ? (size_t)i * 8 : check_random_between(&random, 17, len_bytes - 1);
 
         files_write(backup_path, data, cut);
-        expect_rejection(data_dir, cut == 0 ? "ends too early" : "at byte");
+        expect_rejection(data_dir, cut == 0 ? "unexpected end of file" : "at byte");
     }
     data = realloc(data, len_bytes + 1);
     data[len_bytes] = 'x';
@@ -66,10 +66,10 @@ Test(restore, invalid_backup_file_is_rejected)
     cr_assert_eq(unlink(backup_path), 0);
     expect_rejection(data_dir, "no such file");
     cr_assert_eq(mkdir(backup_path, 0700), 0);
-    expect_rejection(data_dir, "is no node's own directory");
+    expect_rejection(data_dir, "is not a node directory");
     cr_assert_eq(rmdir(backup_path), 0);
     cr_assert_eq(mkfifo(backup_path, 0600), 0);
-    expect_rejection(data_dir, "is no file");
+    expect_rejection(data_dir, "is not a regular file");
     cr_assert_eq(RUN(node_ctl(), "check", backup_path), 1, "%s", out);
     node_finish(&node);
 }
@@ -84,7 +84,7 @@ Test(restore, non_empty_directory_is_not_overwritten)
     put_numbers(3);
     cr_assert_eq(back_up(&node), 0, "%s", out);
     cr_assert_eq(RUN(node_ctl(), "restore", backup_path, "--data-dir", node.data_dir), 1);
-    cr_assert_not_null(strstr(out, "is there and not empty"), "%s", out);
+    cr_assert_not_null(strstr(out, "exists and is not empty"), "%s", out);
     put_numbers(3);
     files_path(path, sizeof(path), "%s/other", node.dir);
     files_path(node_dir, sizeof(node_dir), "%s/other/1", node.dir);
@@ -225,7 +225,7 @@ static bool check_reports_valid(const char *path)
     bool valid;
 
     cr_assert_not_null(json, "%s", out);
-    valid = json_is_true(json_object_get(json, "sound"));
+    valid = json_is_true(json_object_get(json, "valid"));
     cr_assert_eq(status, valid ? 0 : 1);
     cr_assert_eq(json_array_size(json_object_get(json, "nodes")), 1);
     json_decref(json);
@@ -298,7 +298,7 @@ Test(restore, check_distinguishes_running_valid_and_corrupt)
     node_start(&node, NULL); /* The checks must not have changed the directory. */
     node_finish(&node);
     cr_assert_eq(RUN(node_ctl(), "check", node.dir), 1);
-    cr_assert_not_null(strstr(out, "is no data dir"), "%s", out);
+    cr_assert_not_null(strstr(out, "is not a data dir"), "%s", out);
     cr_assert_eq(RUN(node_ctl(), "check", "/nonexistent"), 1);
 }
 

@@ -24,7 +24,7 @@ Test(rocksdb, build_without_rocksdb_rejects_its_options)
         cr_assert(node_log_has(&node, options[i][0]));
     }
     cr_assert_eq(node_run(&node, &(struct node_launch){.arguments = shorthand}), 1);
-    cr_assert(node_log_has(&node, "this build has no RocksDB"));
+    cr_assert(node_log_has(&node, "this build does not include RocksDB support"));
     cr_assert_not(files_exist(node.node_dir), "the node directory must not be created");
     node_finish(&node);
 }
@@ -135,15 +135,15 @@ Test(rocksdb, data_of_another_backend_is_rejected)
     ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     node_stop(&node);
     cr_assert_eq(node_run(&node, &(struct node_launch){.arguments = memory}), 1);
-    cr_assert(node_log_has(&node, "was made with --storage rocksdb, not memory"));
+    cr_assert(node_log_has(&node, "was created with --storage rocksdb, not memory"));
     cr_assert_eq(node_run(&node, &(struct node_launch){.arguments = wal}), 1);
-    cr_assert(node_log_has(&node, "was made with --raft-log rocksdb, not wal"));
+    cr_assert(node_log_has(&node, "was created with --raft-log rocksdb, not wal"));
     files_path(path, sizeof(path), "%s/identity", node.node_dir);
     identity = files_read(path, &identity_bytes);
     cr_assert_eq(unlink(path), 0);
     cr_assert_eq(node_run(&node, &(struct node_launch){.arguments = wal}), 1,
                  "without its identity it must not start empty");
-    cr_assert(node_log_has(&node, "the node was made with --raft-log rocksdb"));
+    cr_assert(node_log_has(&node, "this node was created with --raft-log rocksdb"));
     files_write(path, identity, identity_bytes);
     free(identity);
     node_start(&node, "--storage", "rocksdb", "--raft-log", "rocksdb", NULL);
@@ -247,7 +247,7 @@ Test(rocksdb, log_older_than_the_state_is_rejected)
     cr_assert(files_remove_tree(wal));
     files_copy_tree(kept, wal);
     cr_assert_eq(node_run(&node, &(struct node_launch){.arguments = arguments}), 1);
-    cr_assert(node_log_has(&node, "it is ahead of the log"));
+    cr_assert(node_log_has(&node, "the state is ahead of the log"));
     node_finish(&node);
 }
 

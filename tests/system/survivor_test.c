@@ -104,7 +104,7 @@ Test(survivor, restore_includes_the_whole_log_of_a_surviving_member)
     node_init(&restored);
     cr_assert_eq(RUN(node_ctl(), "restore", dirs[0], dirs[1], "--data-dir", restored.data_dir), 0,
                  "%s", out);
-    cr_assert_not_null(strstr(out, "come from the log"), "%s", out);
+    cr_assert_not_null(strstr(out, "were recovered from the log"), "%s", out);
     cr_assert_not_null(strstr(out, dirs[1]), "%s", out);
     node_start(&restored, NULL);
     expect_all_in(&restored);
@@ -156,7 +156,7 @@ Test(survivor, replayed_conditional_writes_keep_their_outcome)
         files_path(survivor, sizeof(survivor), "%s/old-%d/1", node.dir, round);
         cr_assert_eq(RUN(node_ctl(), "restore", survivor, "--data-dir", node.data_dir), 0, "%s",
                      out);
-        cr_assert_not_null(strstr(out, "come from the log"), "%s", out);
+        cr_assert_not_null(strstr(out, "were recovered from the log"), "%s", out);
         cr_assert_eq(RUN(node_ctl(), "check", node.data_dir), 0, "%s", out);
         node_start(&node, NULL);
         ASSERT_STATUS(http_get(client, "/k", &response), 200);
@@ -208,7 +208,7 @@ static void expect_in_data_dir(const char *names)
 static void expect_whole_restore(void)
 {
     cr_assert_eq(restore_survivor(), 0, "%s", out);
-    cr_assert_not_null(strstr(out, "come from the log"), "%s", out);
+    cr_assert_not_null(strstr(out, "were recovered from the log"), "%s", out);
     expect_in_data_dir("1\n");
     node_start(&node, NULL);
     for (int i = 0; i < LARGE_VALUES; i++) {

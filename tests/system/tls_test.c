@@ -148,8 +148,8 @@ Test(tls, a_reload_with_a_bad_certificate_keeps_the_old_one)
     cr_assert(node_wait_notify(&node, "RELOADING=1", NODE_DEADLINE_MS, NULL, 0));
     node_wait_ready(&node);
     cr_assert_eq(node_command(reload, out, sizeof(out)), 1, "%s", out);
-    cr_assert_not_null(strstr(out, "error: apid goes on with what it had: TLS certificate"), "%s",
-                       out);
+    cr_assert_not_null(strstr(out, "error: apid keeps its previous configuration: TLS certificate"),
+                       "%s", out);
     cr_assert_not_null(strstr(out, cert), "%s", out);
     tls = tls_client(copy);
     ASSERT_STATUS(http_put(tls, "/k", "v", &response), 204);

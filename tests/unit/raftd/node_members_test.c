@@ -524,7 +524,7 @@ Test(node_members, node_without_listener_rejects_member_add)
     world_settle(world);
     cr_assert_eq(world->admin_responses, 1, "no response");
     cr_assert_eq(world->admin_response.header.code, MS_MEMBER_NOT_READY);
-    cr_assert_not_null(strstr(world->admin_response.text, "no peer port"), "%s",
+    cr_assert_not_null(strstr(world->admin_response.text, "not listening for peers"), "%s",
                        world->admin_response.text);
     cr_assert_eq(members_at(cluster, 1), 1);
     cluster_destroy(cluster);

@@ -94,8 +94,9 @@ Test(node_peers, missing_acknowledged_entries_are_fatal)
 
     receive(cluster, 2, &message);
     cr_assert_eq(world_run(world), MS_ECORRUPT, "the error must prevent a restart");
-    cr_assert_not_null(strstr(world->err.text, "put back to an older copy"), "%s", world->err.text);
-    cr_assert_not_null(strstr(world->err.text, "remove the member, add it anew"), "%s",
+    cr_assert_not_null(strstr(world->err.text, "restored from an older copy"), "%s",
+                       world->err.text);
+    cr_assert_not_null(strstr(world->err.text, "remove the member, add it again"), "%s",
                        world->err.text);
     cluster_destroy(cluster);
 }

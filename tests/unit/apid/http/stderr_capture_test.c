@@ -47,10 +47,12 @@ Test(stderr_capture, each_line_becomes_a_log_record)
 {
     const char *text = capture(print_two_lines);
 
-    cr_assert_not_null(strstr(text, " msg=\"a library says\" text=\"fatal:no memory\"\n"), "%s",
-                       text);
-    cr_assert_not_null(strstr(text, " msg=\"a library says\" text=\"and \\\"this\\\"\"\n"), "%s",
-                       text);
+    cr_assert_not_null(
+        strstr(text, " msg=\"library wrote to standard error\" text=\"fatal:no memory\"\n"), "%s",
+        text);
+    cr_assert_not_null(
+        strstr(text, " msg=\"library wrote to standard error\" text=\"and \\\"this\\\"\"\n"), "%s",
+        text);
 }
 
 static void print_long_line(void)

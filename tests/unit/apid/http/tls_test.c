@@ -197,7 +197,7 @@ Test(tls, errors_name_the_unusable_file)
     (void)fclose(fopen(path_of("empty", ".ca"), "w"));
     /* An empty CA file must not disable client authentication. */
     files.client_ca = path_of("empty", ".ca");
-    expect_unusable(&files, "empty.ca is no PEM file");
+    expect_unusable(&files, "empty.ca is not a PEM file");
     directory_remove();
 }
 
@@ -211,13 +211,13 @@ Test(tls, non_regular_files_are_rejected, .timeout = 30)
     cr_assert_eq(mkfifo(path_of("fifo", ".pem"), 0600), 0);
     files = files_of("a");
     files.cert = path_of("fifo", ".pem");
-    expect_unusable(&files, "fifo.pem is not a file");
+    expect_unusable(&files, "fifo.pem is not a regular file");
     files = files_of("a");
     files.key = path_of("fifo", ".pem");
-    expect_unusable(&files, "fifo.pem is not a file");
+    expect_unusable(&files, "fifo.pem is not a regular file");
     files = files_of("a");
     files.client_ca = path_of("fifo", ".pem");
-    expect_unusable(&files, "fifo.pem is not a file");
+    expect_unusable(&files, "fifo.pem is not a regular file");
     directory_remove();
 }
 

@@ -89,14 +89,14 @@ Test(health, readyz_requires_commit_ability_and_catch_up)
     state.catch_up_index++; /* This node has not yet reached the leader's commit index. */
     expect(readyz_response(&state), 503, "catching up\n");
     state.quorum_stalled = true;
-    expect(readyz_response(&state), 503, "no majority stores writes\n");
+    expect(readyz_response(&state), 503, "quorum is stalled: writes are not being committed\n");
     cr_assert_eq(health_response(&state, 0).status, 503);
     state.memory_full = true;
-    expect(readyz_response(&state), 503, "the memory limit is reached\n");
+    expect(readyz_response(&state), 503, "the memory limit has been reached\n");
     state.log_full = true;
     expect(readyz_response(&state), 503, "the disk is full\n");
     state.log_stalled = true;
-    expect(readyz_response(&state), 503, "the disk does not answer\n");
+    expect(readyz_response(&state), 503, "disk writes are stalled\n");
     state.store_open = false;
     expect(readyz_response(&state), 503, "the store is not open\n");
     state.has_leader = false;

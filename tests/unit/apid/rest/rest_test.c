@@ -214,7 +214,7 @@ Test(rest, reads_without_a_store_wait_until_their_deadline)
     fd = fixture_connect(fixture.port);
     response = fixture_request(fd, "GET /a HTTP/1.1\r\nHost: x\r\n\r\n");
     fixture_expect_start(response, "HTTP/1.1 504");
-    fixture_expect_part(response, "nothing was read");
+    fixture_expect_part(response, "read request timed out");
     cr_assert_eq(fixture.apid.store->deadlines.count, 0);
     (void)close(fd);
 }

@@ -329,7 +329,7 @@ Test(config, file_error_names_file_and_line)
         {"config = other.ini\n", ":1:", "config"},
         {"[metastore\nport = 1\n", ":1:", ""},
         {"port =\n", ":1:", "port"},
-        {"data-dir = \"/srv\"\n", ":1:", "without quotes"},
+        {"data-dir = \"/srv\"\n", ":1:", "must not be quoted"},
         {"id = 1\n  2\n", ":2:", ""},
     };
 

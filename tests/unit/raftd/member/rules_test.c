@@ -98,7 +98,7 @@ Test(member_rules, existing_id_and_existing_url_are_rejected)
 
     init(&world, 3);
     cr_assert_eq(goal(&world, MS_MEMBER_ADD_VOTER, 3, "http://127.0.0.1:9023"), MS_MEMBER_CONFLICT);
-    expect_text(&world, "member 3 exists already");
+    expect_text(&world, "member 3 already exists");
     expect_text(&world, "http://127.0.0.1:9023");
     cr_assert_eq(goal(&world, MS_MEMBER_ADD_LEARNER, 4, "http://127.0.0.1:9022/"),
                  MS_MEMBER_CONFLICT);
@@ -262,7 +262,7 @@ Test(member_rules, removal_leaves_a_quorum_that_can_be_reached)
     cr_assert_eq(goal(&world, MS_MEMBER_REMOVE, 3, ""), MS_MEMBER_OK,
                  "an unreachable member can be removed");
     cr_assert_eq(goal(&world, MS_MEMBER_REMOVE, 2, ""), MS_MEMBER_NOT_READY);
-    expect_text(&world, "no quorum");
+    expect_text(&world, "would break the quorum");
 }
 
 /* ---- URLs ---- */

@@ -45,7 +45,7 @@ Test(member_service, rejection_is_returned_to_requester)
     world_submit(&world, 2, MS_MEMBER_ADD_VOTER, 3, "http://127.0.0.1:9033");
     world_settle(&world);
     world_expect(&world, 2, MS_MEMBER_CONFLICT);
-    cr_assert_not_null(strstr(world.nodes[1].text, "member 3 exists already"));
+    cr_assert_not_null(strstr(world.nodes[1].text, "member 3 already exists"));
     cr_assert_eq(world.log_count, 0, "nothing changes");
     world_fini(&world);
 }

@@ -474,8 +474,9 @@ Test(peers, copy_of_a_live_member_is_rejected)
     network_set_members(network, 3, 1);
     network_until(network, copy->rejections > 0);
     cr_assert_eq(copy->rejection, PEERS_REJECTED_DUPLICATE);
-    cr_assert_not_null(strstr(copy->rejection_text, "member 2 is here already, at 127.0.0.1:"),
-                       "%s", copy->rejection_text);
+    cr_assert_not_null(
+        strstr(copy->rejection_text, "member 2 is already connected from 127.0.0.1:"), "%s",
+        copy->rejection_text);
     cr_assert_eq(copy->connected[1], 0);
     cr_assert_eq(network_node(network, 1)->disconnected[2], 0);
     cr_assert_eq(network_node(network, 2)->disconnected[1], 0);

@@ -128,7 +128,7 @@ Test(memory_state_dir, state_of_a_crashed_writer_is_discarded)
     fixture_init(&fixture);
     leave_store(&fixture);
     fixture.options.previous_end = MS_END_CRASHED;
-    expect_not_reusable(&fixture, "own fault");
+    expect_not_reusable(&fixture, "the previous storaged crashed");
     fixture.options.previous_end = MS_END_KILLED;
     expect_not_reusable(&fixture, "nothing"); /* The invalid state was deleted, not just ignored. */
     leave_store(&fixture);
@@ -272,7 +272,7 @@ Test(memory_state_dir, falls_back_if_the_default_directory_is_missing_or_read_on
     (void)snprintf(path, sizeof(path), "%s/nowhere", fixture.root);
     fixture.options.memory_dir = path;
     fixture.options.dir_is_default = true;
-    expect_fallback(&fixture, "not there");
+    expect_fallback(&fixture, "does not exist");
     fixture.options.memory_dir = fixture.memory;
     leave_store(&fixture);
     /* Run once with state from an earlier startup, and once without. */

@@ -177,11 +177,12 @@ Test(rocks_check, incomplete_states_are_reported_as_harmless)
     (void)snprintf(path, sizeof(path), "%s/" NODE_DIR_ROCKS_STATE "/gone-7", site.node_dir);
     cr_assert_eq(mkdir(path, 0700), 0);
     cr_assert(site_check(&site, true), "%s", site_findings_text(&site));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "left-over", "never completed"), "%s",
-                       site_findings_text(&site));
     cr_assert_not_null(
-        site_find(&site, MS_OFFLINE_NOTICE, "left-over", "the next start removes it"), "%s",
+        site_find(&site, MS_OFFLINE_NOTICE, "left-over", "incomplete state directory"), "%s",
         site_findings_text(&site));
+    cr_assert_not_null(
+        site_find(&site, MS_OFFLINE_NOTICE, "left-over", "will be removed at the next startup"),
+        "%s", site_findings_text(&site));
 }
 
 Test(rocks_check, unreadable_log_is_reported_as_corrupt)

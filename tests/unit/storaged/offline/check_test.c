@@ -78,7 +78,7 @@ Test(check, valid_directory_passes_and_is_not_modified)
     cr_assert_not_null(site_find(&site, MS_OFFLINE_OK, "log", "entries 502 to 521, 6000 bytes"),
                        "%s", site_findings_text(&site));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_OK, "snapshot", "from memory"));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_OK, "whole", "a state of entry 501"));
+    cr_assert_not_null(site_find(&site, MS_OFFLINE_OK, "overall", "the state at index 501"));
     cr_assert_eq(site.finding_count, 3, "%s", site_findings_text(&site));
 }
 
@@ -118,7 +118,7 @@ Test(check, torn_write_is_reported_and_not_repaired)
     site_flip_bit(path, block(last + 1) + 100);
     cr_assert_eq(stat(path, &before), 0);
     cr_assert(site_check(&site, true), "%s", site_findings_text(&site));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "log", "a torn batch at the end"), "%s",
+    cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "log", "torn write at the end"), "%s",
                        site_findings_text(&site));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_OK, "log", "entries 502 to 520"), "%s",
                        site_findings_text(&site));
@@ -156,8 +156,9 @@ Test(check, snapshot_corruption_is_reported_with_file_and_offset)
                        site_findings_text(&site));
     cr_assert_not_null(strstr(site_find(&site, MS_OFFLINE_CORRUPT, "snapshot", "at byte ")->name,
                               "snap/00000000000000000501-"));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "whole", "the log begins at entry 502"),
-                       "%s", site_findings_text(&site));
+    cr_assert_not_null(
+        site_find(&site, MS_OFFLINE_CORRUPT, "overall", "the log begins at index 502"), "%s",
+        site_findings_text(&site));
 }
 
 Test(check, missing_snapshot_is_reported)
@@ -167,8 +168,9 @@ Test(check, missing_snapshot_is_reported)
     site_snapshot_path(&site, path);
     cr_assert_eq(unlink(path), 0);
     cr_assert_not(site_check(&site, true));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "whole", "no sound state"), "%s",
-                       site_findings_text(&site));
+    cr_assert_not_null(
+        site_find(&site, MS_OFFLINE_CORRUPT, "overall", "no valid snapshot or state"), "%s",
+        site_findings_text(&site));
 }
 
 /* A snapshot whose name does not match its header cannot be used for recovery. */
@@ -185,7 +187,7 @@ Test(check, misnamed_snapshot_is_reported)
     cr_assert_eq(rename(from, to), 0);
     cr_assert_not(site_check(&site, true));
     cr_assert_not_null(
-        site_find(&site, MS_OFFLINE_CORRUPT, "snapshot", "it is one of index 501 and term 1"), "%s",
+        site_find(&site, MS_OFFLINE_CORRUPT, "snapshot", "header has index 501 and term 1"), "%s",
         site_findings_text(&site));
 }
 
@@ -199,7 +201,7 @@ Test(check, log_that_ends_before_a_snapshot_is_corrupt)
     (void)snprintf(path, sizeof(path), "%s/" NODE_DIR_SNAPSHOTS "/%s", site.node_dir, name);
     (void)close(open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600));
     cr_assert_not(site_check(&site, true));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "whole", "entry 9000, but the log"),
+    cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "overall", "entry 9000, but the log"),
                        "%s", site_findings_text(&site));
 }
 
@@ -210,7 +212,7 @@ Test(check, missing_log_is_corruption_only_if_the_directory_was_used)
     (void)snprintf(path, sizeof(path), "%s/" NODE_DIR_WAL, site.node_dir);
     fixture_remove_dir(path);
     cr_assert_not(site_check(&site, true));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "log", "there is no log"), "%s",
+    cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "log", "no log found"), "%s",
                        site_findings_text(&site));
     fixture_remove_dir(site.node_dir);
     cr_assert_eq(mkdir(site.node_dir, 0700), 0);
@@ -240,11 +242,11 @@ Test(check, leftover_files_are_reported_as_harmless)
     cr_assert(site_check(&site, true), "%s", site_findings_text(&site));
     cr_assert_eq(site.finding_count, 3 + sizeof(names) / sizeof(names[0]), "%s",
                  site_findings_text(&site));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "left-over", "not finished"));
+    cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "left-over", "unfinished snapshot"));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "left-over", "from another member"));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "left-over", "of a start"));
+    cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "left-over", "interrupted startup"));
     cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "left-over", "memory engine"));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "left-over", "another --raft-log"));
+    cr_assert_not_null(site_find(&site, MS_OFFLINE_NOTICE, "left-over", "a different --raft-log"));
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         (void)snprintf(path, sizeof(path), "%s/%s", site.node_dir, names[i]);
         cr_assert_eq(access(path, F_OK), 0, "%s must not be removed", names[i]);

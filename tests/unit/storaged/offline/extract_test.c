@@ -118,11 +118,11 @@ Test(extract, fails_without_a_valid_log_or_state)
     site_snapshot_path(&site, path);
     site_flip_bit(path, 100);
     cr_assert_eq(extract(&site, &cause), MS_ECORRUPT);
-    cr_assert_not_null(strstr(cause.text, "no sound state"), "%s", cause.text);
+    cr_assert_not_null(strstr(cause.text, "no valid snapshot or state"), "%s", cause.text);
     cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "snapshot", ""));
     (void)snprintf(path, sizeof(path), "%s/" NODE_DIR_WAL, site.node_dir);
     fixture_remove_dir(path);
     cr_assert_eq(extract(&site, &cause), MS_ECORRUPT);
-    cr_assert_not_null(strstr(cause.text, "no log that can be read"), "%s", cause.text);
+    cr_assert_not_null(strstr(cause.text, "no readable log"), "%s", cause.text);
     site_fini(&site);
 }

@@ -240,7 +240,7 @@ Test(restore, backup_modified_after_verification_is_rejected)
     site_init(&site, &memory_kind);
     site.digest++;
     cr_assert_eq(site_restore(&site, &cluster_id, &cause), MS_ECORRUPT);
-    cr_assert_not_null(strstr(cause.text, "was changed"), "%s", cause.text);
+    cr_assert_not_null(strstr(cause.text, "changed while it was being read"), "%s", cause.text);
     site.digest--;
     site_flip_bit(site.backup, 3000);
     cr_assert_eq(site_restore(&site, &cluster_id, &cause), MS_ECORRUPT);

@@ -95,7 +95,7 @@ Test(rocks_rebuild, a_log_that_does_not_match_the_state_is_rejected)
     log_extend(&site, 220, 220);
     site.log->entries[200].term = 9;
     cr_assert_eq(try_start(&site, MS_END_KILLED, &cause), MS_ECORRUPT);
-    cr_assert_not_null(strstr(cause.text, "not of this log"), "%s", cause.text);
+    cr_assert_not_null(strstr(cause.text, "does not match the log"), "%s", cause.text);
     stop(&site);
     site.log->entries[200].term = 3; /* with the original log restored, startup succeeds */
     start(&site, MS_END_KILLED);
@@ -129,7 +129,7 @@ Test(rocks_rebuild, a_stale_state_is_rebuilt_from_the_snapshot)
     log_extend(&site, 320, 310);
     start(&site, MS_END_KILLED);
     cr_assert(!site.result.reused);
-    cr_assert_str_eq(site.result.invalid_reason, "the log begins behind a later state");
+    cr_assert_str_eq(site.result.invalid_reason, "the state is older than the log's last snapshot");
     cr_assert_eq(site.result.snapshot_index, 300);
     expect_state(&site, 310);
     stop(&site);

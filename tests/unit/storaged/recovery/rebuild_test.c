@@ -115,7 +115,7 @@ Test(rebuild, a_state_that_does_not_match_the_log_is_rebuilt)
     log_extend(&site, 160, 160);
     start(&site, MS_END_KILLED);
     cr_assert(!site.result.reused);
-    cr_assert_not_null(strstr(site.result.invalid_reason, "not of this log"));
+    cr_assert_not_null(strstr(site.result.invalid_reason, "does not match the log"));
     cr_assert_eq(applied_of(&site), 160);
     site_fini(&site);
 }

@@ -70,7 +70,7 @@ Test(rocks_state_dir, a_gracefully_closed_state_is_reopened)
     state_dir = open_state_dir(dir);
     MUST(state_dir_open_existing(state_dir, &engine, &invalid_reason, err));
     cr_assert_null(engine);
-    cr_assert_str_eq(invalid_reason, "there was none");
+    cr_assert_str_eq(invalid_reason, "no previous state exists");
     MUST(state_dir_reset(state_dir, &engine, err));
     epoch = state_dir_epoch(state_dir);
     cr_assert_str_eq(state_dir_path(state_dir), "");
@@ -161,7 +161,7 @@ Test(rocks_state_dir, a_state_that_was_never_flushed_is_discarded)
     state_dir = open_state_dir(dir);
     MUST(state_dir_open_existing(state_dir, &engine, &invalid_reason, err));
     cr_assert_null(engine);
-    cr_assert_str_eq(invalid_reason, "it was never completed");
+    cr_assert_str_eq(invalid_reason, "the previous state is incomplete");
     cr_assert_eq(count_states(dir), 0);
     state_dir_close(state_dir, false);
     fixture_remove_dir(dir);

@@ -317,13 +317,14 @@ Test(snapshot_reader, format_version_is_enforced)
                                  compressed_bytes);
     cr_assert_eq(read_through(framed, SNAPSHOT_CHUNK_HEADER_BYTES + compressed_bytes, &cause),
                  MS_ECORRUPT);
-    cr_assert_not_null(strstr(cause.text, "a packed chunk"), "%s", cause.text);
+    cr_assert_not_null(strstr(cause.text, "compressed chunk in a format version without"), "%s",
+                       cause.text);
 
     ms_le_put_u32(old + SNAPSHOT_CHUNK_HEADER_BYTES + 8, SNAPSHOT_FORMAT + 1);
     snapshot_chunk_encode_header(old, 0, false, old + SNAPSHOT_CHUNK_HEADER_BYTES,
                                  old_bytes - SNAPSHOT_CHUNK_HEADER_BYTES);
     cr_assert_eq(read_through(old, old_bytes, &cause), MS_ECORRUPT);
-    cr_assert_not_null(strstr(cause.text, "does not know"), "%s", cause.text);
+    cr_assert_not_null(strstr(cause.text, "unsupported snapshot format version"), "%s", cause.text);
     snapshot_compressor_destroy(compressor);
     free(old);
     free(data);
@@ -350,7 +351,7 @@ Test(snapshot_reader, decompression_bomb_is_rejected)
                                      compressed_bytes);
         cr_assert_eq(read_through(bomb, SNAPSHOT_CHUNK_HEADER_BYTES + compressed_bytes, &cause),
                      MS_ECORRUPT);
-        cr_assert_not_null(strstr(cause.text, "cannot be unpacked"), "%s", cause.text);
+        cr_assert_not_null(strstr(cause.text, "cannot decompress chunk"), "%s", cause.text);
         free(bomb);
         free(zeros);
     }

@@ -164,7 +164,7 @@ Test(snapshot_orders, request_waits_for_its_index_until_the_deadline)
     store_node_take_snapshot(f.node, &late);
     await_responses(&f, 1);
     cr_assert_eq(f.last_error.status, MS_ETIMEDOUT);
-    cr_assert_not_null(strstr(f.last_error.text, "it stands at entry 2, 9 is committed"), "%s",
+    cr_assert_not_null(strstr(f.last_error.text, "applied index is 2, commit index is 9"), "%s",
                        f.last_error.text);
     put(&f, 3);
     await_responses(&f, 2);

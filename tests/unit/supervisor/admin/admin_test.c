@@ -107,7 +107,7 @@ static int fake_restart(void *ctx, const char *worker, struct ms_err *err)
 {
     (void)ctx;
     if (strcmp(worker, "raftd") != 0) {
-        return ms_err_set(err, MS_ENOENT, 0, "no worker \"%.64s\"", worker);
+        return ms_err_set(err, MS_ENOENT, 0, "unknown worker \"%.64s\"", worker);
     }
     (void)strcat(calls, "restart ");
     return MS_OK;
@@ -180,8 +180,8 @@ Test(admin_execute, invalid_commands_get_one_error_line)
     expect_error("status now", "usage: status");
     expect_error("restart", "usage: restart WORKER");
     expect_error("restart raftd storaged", "usage: restart WORKER");
-    expect_error("restart nobody", "no worker \"nobody\"");
-    expect_error("log-level loud", "levels are");
+    expect_error("restart nobody", "unknown worker \"nobody\"");
+    expect_error("log-level loud", "use debug, info, warn or error");
     expect_error("reload now", "usage: reload");
     expect_error("status\x01", "printable");
     expect_error("st\xc3\xa4tus", "printable");
@@ -275,17 +275,17 @@ Test(admin_member, invalid_arguments_are_rejected)
     expect_error("member join", "usage: member list");
     expect_error("member list 1", "usage: member list");
     expect_error("member add 4", "usage: ");
-    expect_error("member add 4 --learner", "URL is missing");
-    expect_error("member add http://h:1 4", "\"http://h:1\" is no member id");
-    expect_error("member add 0 http://h:1", "\"0\" is no member id");
-    expect_error("member add 9223372036854775808 http://h:1", "is no member id");
-    expect_error("member add -1 http://h:1", "is no member id");
-    expect_error("member add 4 ftp://h:1", "\"ftp://h:1\" is no peer URL");
-    expect_error("member add 4 http://h:1 voter", "\"voter\" is one word too many");
-    expect_error("member promote --learner", "\"--learner\" is no member id");
+    expect_error("member add 4 --learner", "missing peer URL");
+    expect_error("member add http://h:1 4", "invalid member id \"http://h:1\"");
+    expect_error("member add 0 http://h:1", "invalid member id \"0\"");
+    expect_error("member add 9223372036854775808 http://h:1", "invalid member id");
+    expect_error("member add -1 http://h:1", "invalid member id");
+    expect_error("member add 4 ftp://h:1", "invalid peer URL \"ftp://h:1\"");
+    expect_error("member add 4 http://h:1 voter", "unexpected argument \"voter\"");
+    expect_error("member promote --learner", "invalid member id \"--learner\"");
     expect_error("member remove", "usage: ");
     expect_error("member remove 1 2", "usage: ");
-    expect_error("leader transfer one", "\"one\" is no member id");
+    expect_error("leader transfer one", "invalid member id \"one\"");
     expect_error("leader 1", "usage: leader | leader transfer [ID]");
 }
 
@@ -311,7 +311,7 @@ Test(admin_member, results_are_formatted)
     cr_assert_str_eq(response_to(add, MS_MEMBER_CONFLICT, "member 4 is http://h:2"),
                      "error: member 4 is http://h:2\n\n");
     cr_assert_str_eq(response_to(add, MS_MEMBER_NO_LEADER, ""),
-                     "error: no leader; nothing was done\n\n");
+                     "error: no leader; the request was not executed\n\n");
     cr_assert_str_eq(response_to(add, MS_MEMBER_UNKNOWN, ""), "error: the outcome is unknown\n\n");
     cr_assert_str_eq(response_to(add, (enum ms_member_code)99, ""),
                      "error: the outcome is unknown\n\n");

@@ -188,7 +188,7 @@ Test(backup_file, truncated_source_leaves_nothing)
 
     cr_assert_eq(backup_file_write(world.source, SIZE_BYTES + 1, world.path, &progress, &err),
                  MS_EIO);
-    cr_assert_not_null(strstr(err.text, "too early"));
+    cr_assert_not_null(strstr(err.text, "is truncated"));
     cr_assert_eq(count_files(), 0);
 }
 

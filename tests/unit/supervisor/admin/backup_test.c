@@ -90,13 +90,13 @@ Test(admin_backup, node_writes_file_for_plain_client)
     (void)fclose(file);
     cr_assert_str_eq(content, FAKE_SNAPSHOT);
     (void)snprintf(expected, sizeof(expected),
-                   "error: %s is there already: a backup replaces no file", path);
+                   "error: %s already exists; a backup never overwrites a file", path);
     expect_response(backup_line(""), expected);
     expect_response("backup /nonexistent/file",
                     "error: open the directory of /nonexistent/file: No such file or directory");
-    expect_response("backup file",
-                    "error: the path of the backup must be absolute: the node writes "
-                    "it, and not where you are");
+    expect_response(
+        "backup file",
+        "error: the backup path must be absolute, because the node writes the file and has its own working directory");
     stop();
 }
 
@@ -105,9 +105,9 @@ Test(admin_backup, local_backup_needs_no_leader)
     char expected[256];
 
     start_ready("FAKE_RAFTD=leaderless");
-    expect_response(backup_line(""),
-                    "error: no leader can be asked what is committed; with --local "
-                    "the backup is of what this node has");
+    expect_response(
+        backup_line(""),
+        "error: cannot get the commit index: no leader is available; use --local to back up this node's data");
     cr_assert_neq(access(path, F_OK), 0);
     (void)snprintf(expected, sizeof(expected), "%s: index 1, term 3, revision 7, 29 bytes", path);
     expect_response(backup_line(" --local"), expected);
@@ -117,16 +117,17 @@ Test(admin_backup, local_backup_needs_no_leader)
 Test(admin_backup, unresponsive_raftd_times_out)
 {
     start_ready("FAKE_RAFTD=silent");
-    expect_response(backup_line(""),
-                    "error: no leader can be asked what is committed; with --local "
-                    "the backup is of what this node has");
+    expect_response(
+        backup_line(""),
+        "error: cannot get the commit index: no leader is available; use --local to back up this node's data");
     stop();
 }
 
 Test(admin_backup, raftd_death_is_reported)
 {
     start_ready("FAKE_RAFTD=dies-of-reading");
-    expect_response(backup_line(""), "error: raftd was lost; nothing was written, try again");
+    expect_response(backup_line(""),
+                    "error: raftd died during the request; nothing was written, try again");
     fake_node_wait_restarts(&node, "raftd", 1);
     stop();
 }
@@ -134,9 +135,11 @@ Test(admin_backup, raftd_death_is_reported)
 Test(admin_backup, storaged_death_is_reported)
 {
     start_ready("FAKE_STORAGED=dies-of-snapshots");
-    expect_response(backup_line(""), "error: storaged was lost; nothing was written, try again");
+    expect_response(backup_line(""),
+                    "error: storaged died during the request; nothing was written, try again");
     fake_node_wait_restarts(&node, "storaged", 1);
-    expect_response("snapshot", "error: storaged was lost; nothing was written, try again");
+    expect_response("snapshot",
+                    "error: storaged died during the request; nothing was written, try again");
     cr_assert_neq(access(path, F_OK), 0);
     fake_node_wait_restarts(&node, "storaged", 2);
     stop();

@@ -160,7 +160,7 @@ Test(ctl, snapshot_prints_result_and_backup_requires_descriptor)
     cr_assert_eq(RUN((char[]){"-S"}, server.path, (char[]){"backup"}, file, (char[]){"--local"}),
                  1);
     expect_line("--json backup --descriptor --local\n");
-    respond_with("error: nothing has been applied yet\n\n");
+    respond_with("error: no log entry has been applied yet\n\n");
     cr_assert_eq(RUN((char[]){"-S"}, server.path, (char[]){"backup"}, file), 1);
     expect_line("--json backup --descriptor\n");
     respond_with("half an ans");

@@ -90,7 +90,7 @@ Test(cluster_key, other_contents_are_rejected)
     }
     text[7] = 'g';
     write_file(text, 64, 0600);
-    expect_error(MS_EINVAL, "neither");
+    expect_error(MS_EINVAL, "must contain exactly");
 }
 
 Test(cluster_key, file_accessible_to_others_is_rejected)

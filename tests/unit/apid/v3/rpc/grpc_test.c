@@ -358,7 +358,7 @@ Test(grpc, unread_stream_ends_with_an_error)
     }
     window.value = 1000;
     cr_assert_eq(nghttp2_submit_settings(client.session, 0, &window, 1), 0);
-    EXPECT("grpc-status=14 grpc-message=etcdserver: the stream was not read for too long");
+    EXPECT("grpc-status=14 grpc-message=etcdserver: the client stopped reading the stream");
 }
 
 Test(grpc, stream_reset_ends_the_call)
@@ -449,7 +449,8 @@ Test(grpc, reflection_lists_services_and_reports_unknown_symbols)
     call("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo");
     EXPECT("\n\x0f"
            "etcdserverpb.KV");
-    EXPECT("\x08\5\x12\x1fthere is no such file or symbol)");
+    EXPECT("\x08\5\x12\x18"
+           "file or symbol not found)");
     EXPECT("[grpc-status=0 ]end");
 }
 

@@ -46,7 +46,7 @@ static int work(void)
         } else if (strcmp(request.file, "babble") == 0) {
             (void)send(MS_FD_CONTROL, "babble", 6, 0);
         } else if (strcmp(request.file, "fail") == 0) {
-            send_event(MS_OFFLINE_DONE, MS_ENOSPC, "no room");
+            send_event(MS_OFFLINE_DONE, MS_ENOSPC, "no space left");
         } else {
             send_event(MS_OFFLINE_FINDING, MS_OK, "one");
             send_event(MS_OFFLINE_FINDING, MS_OK, "two");
@@ -119,14 +119,14 @@ Test(offline, requests_run_sequentially)
     cr_assert_eq(seen.findings, 2);
     cr_assert_str_eq(seen.last, "two");
     cr_assert_eq(run("fail"), MS_ENOSPC);
-    cr_assert_str_eq(err.text, "no room");
+    cr_assert_str_eq(err.text, "no space left");
     cr_assert_eq(run("work"), MS_OK, "%s", err.text);
 }
 
 Test(offline, helper_death_is_reported)
 {
     cr_assert_eq(run("die"), MS_EPEER);
-    cr_assert_not_null(strstr(err.text, "has died"), "%s", err.text);
+    cr_assert_not_null(strstr(err.text, "helper process died"), "%s", err.text);
 }
 
 Test(offline, malformed_message_is_rejected)
