@@ -85,7 +85,7 @@ Test(recovery_by_default, a_start_after_a_stop_replays_nothing)
     put_numbers(0, 20);
     node_stop(&node);
     node_start(&node, NULL);
-    cr_assert(node_log_has(&node, "engine=read"));
+    cr_assert(node_log_has(&node, "engine=checkpoint"));
     reconnect();
     put_numbers(20, 40);
     node_power_cut(&node);

@@ -193,7 +193,7 @@ Test(rocksdb, a_crash_of_storaged_costs_no_rebuild)
     pid = admin_kill_worker(&node, "storaged", SIGABRT);
     put_numbers(9000, 9001);
     (void)admin_wait_replaced(&node, "storaged", pid);
-    cr_assert(node_log_has(&node, "engine=kept"));
+    cr_assert(node_log_has(&node, "engine=reused"));
     assert_numbers(0, 10);
     node_finish(&node);
 }

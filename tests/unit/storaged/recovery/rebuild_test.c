@@ -154,7 +154,7 @@ Test(rebuild, a_log_that_ends_before_a_snapshot_is_rejected)
     stop(&site);
     log_extend(&site, 150, 150);
     cr_assert_eq(try_start(&site, MS_END_CRASHED, &cause), MS_ECORRUPT);
-    cr_assert_not_null(strstr(cause.text, "snapshot of entry 220, but the log ends with entry 150"),
+    cr_assert_not_null(strstr(cause.text, "snapshot at entry 220, but the log ends at entry 150"),
                        "%s", cause.text);
     stop(&site);
     log_extend(&site, 220, 220);

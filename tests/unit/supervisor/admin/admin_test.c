@@ -443,15 +443,15 @@ Test(admin_status, full_or_stalled_disk_is_reported, .init = show_a_leader)
     shown.status.log_full = 1;
     cr_assert_not_null(strstr(run("status --json"), "\"disk\":\"full\""));
     shown.status.log_stalled = 1;
-    cr_assert_not_null(strstr(run("status --json"), "\"disk\":\"stuck\""));
-    cr_assert_not_null(strstr(run("status"), "disk         stuck\n"));
+    cr_assert_not_null(strstr(run("status --json"), "\"disk\":\"stalled\""));
+    cr_assert_not_null(strstr(run("status"), "disk         stalled\n"));
 }
 
 Test(admin_status, stalled_quorum_is_reported, .init = show_a_leader)
 {
     shown.status.quorum_stalled = 1;
-    cr_assert_not_null(strstr(run("status --json"), "\"quorum\":\"stuck\""));
-    cr_assert_not_null(strstr(run("status"), "quorum       stuck"));
+    cr_assert_not_null(strstr(run("status --json"), "\"quorum\":\"stalled\""));
+    cr_assert_not_null(strstr(run("status"), "quorum       stalled"));
 }
 
 Test(admin_status, text_is_aligned, .init = show_a_leader)
