@@ -1,14 +1,21 @@
 #!/usr/bin/env bash
-# Does a test notice broken code? Breaks it in one place after the other and runs seeds.
+# Mutation testing: injects one bug at a time, and checks that a seeded test program detects it.
 #
 #   run.sh --cc "COMPILE" --link "LINK" [--libs "LIBS"] [--from DIR] [--args "ARGS"] [--seeds N]
 #          [--timeout S] [--only "NAME..."] OBJECT...
 #
-# OBJECTs make up the test, by default the simulation; that of the changed file is compiled anew with
-# COMPILE, the others are linked as they are; an archive among them comes behind the changed one.
-# Each *.mutation in DIR (here) is a sentence for the reader, perhaps "@@ ARGS", "--- FILE", the text
-# to find (exactly once), "+++", and what takes its place. Prints a table; exits 1 if a mutation is
-# not noticed, does not apply, or does not compile. A seed counts only if the unchanged code passes it.
+# The OBJECTs make up the test program. The mutated source file is compiled with COMPILE and replaces
+# its object. It is linked first, so that it also overrides a member of an archive.
+#
+# Each *.mutation file in DIR (by default this directory) contains, in this order:
+#
+#   - one line that describes the bug;
+#   - optionally "@@ ARGS", with further arguments for the test program;
+#   - "--- FILE", followed by text that occurs exactly once in FILE;
+#   - "+++", followed by the replacement text.
+#
+# The script prints a table. It exits with status 1 if a mutation is not detected, does not apply or
+# does not compile. A failing seed counts as a detection only if the unchanged code passes it.
 set -u
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../../.." && pwd)
@@ -34,9 +41,9 @@ fi
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$root" || exit 2
-first=${MS_SEED:-1} # the same seeds every time, unless told otherwise
+first=${MS_SEED:-1} # Use the same seeds in every run, unless MS_SEED is set.
 
-# Writes the changed source to $2 and prints the name of the file it is of.
+# Applies the mutation in file $1, writes the result to $2, and prints the source file's name.
 mutate() {
     local text rest file find replace content tail
     text=$(cat "$1")
@@ -53,7 +60,7 @@ mutate() {
     echo "$file"
 }
 
-# Whether the unchanged code passes a seed with these arguments; looked into once.
+# Succeeds if the unchanged code passes seed $2 with the arguments $1. A success is cached.
 passes_unchanged() {
     local key
     key=$work/passes$(echo "$1 $2" | tr -c 'a-z0-9\n' -)
@@ -64,7 +71,7 @@ passes_unchanged() {
     ) 9>"$key.lock"
 }
 
-# One mutation from text to verdict; the verdict is one line: state invariant seed seconds.
+# Builds and runs one mutation. Writes one line to its verdict file: state invariant seed seconds.
 examine() {
     local name=$1 dir=$work/$1 file object program_objects=() began status last state own
     mkdir -p "$dir"
@@ -103,7 +110,7 @@ examine() {
     elif [ $status -eq 0 ] || [ $status -eq 124 ]; then
         echo "missed - - $((began / 10)).$((began % 10))" >"$dir/verdict"
     else
-        echo "strange status-$status - $((began / 10)).$((began % 10))" >"$dir/verdict"
+        echo "unexpected status-$status - $((began / 10)).$((began % 10))" >"$dir/verdict"
     fi
 }
 
@@ -116,10 +123,10 @@ for name in $only; do
     [ -f "$from/$name.mutation" ] || { echo "run.sh: no mutation $name" >&2; exit 2; }
 done
 
-# Without a change, what a seed shows must not be there.
-# shellcheck disable=SC2086 # the words of a command
+# Link the unchanged program, for passes_unchanged().
+# shellcheck disable=SC2086 # $link and $libs each hold several words.
 if ! $link -o "$work/unchanged" "${objects[@]}" $libs; then
-    echo "run.sh: the simulation does not link" >&2
+    echo "run.sh: cannot link the unchanged test program" >&2
     exit 1
 fi
 
@@ -133,20 +140,20 @@ done
 wait
 
 failures=0
-printf '%-32s %-28s %-20s %8s\n' mutation "invariant broken" seed seconds
+printf '%-36s %-28s %-20s %8s\n' mutation "invariant broken" seed seconds
 for name in "${names[@]}"; do
     read -r state invariant seed seconds <"$work/$name/verdict"
     if [ "$state" = caught ]; then
-        printf '%-32s %-28s %-20s %8s\n' "$name" "$invariant" "$seed" "$seconds"
+        printf '%-36s %-28s %-20s %8s\n' "$name" "$invariant" "$seed" "$seconds"
         continue
     fi
     failures=$((failures + 1))
     case $state in
-    missed) printf '%-32s %-28s %-20s %8s\n' "$name" "NOT DETECTED" "-" "$seconds" ;;
-    always) printf '%-32s %s\n' "$name" "PROVES NOTHING: seed $seed fails without it, too ($invariant)" ;;
-    stale) printf '%-32s %s\n' "$name" "DOES NOT APPLY: its text is not in the file exactly once" ;;
-    *) printf '%-32s %s\n' "$name" "FAILED ($state $invariant)"; tail -n 20 "$work/$name/output" ;;
+    missed) printf '%-36s %-28s %-20s %8s\n' "$name" "NOT DETECTED" "-" "$seconds" ;;
+    always) printf '%-36s %s\n' "$name" "INCONCLUSIVE: seed $seed also fails without the mutation ($invariant)" ;;
+    stale) printf '%-36s %s\n' "$name" "DOES NOT APPLY: its text does not occur exactly once in the source file" ;;
+    *) printf '%-36s %s\n' "$name" "FAILED ($state $invariant)"; tail -n 20 "$work/$name/output" ;;
     esac
 done
-echo "${#names[@]} mutations, $((${#names[@]} - failures)) noticed"
+echo "${#names[@]} mutations, $((${#names[@]} - failures)) detected"
 [ $failures -eq 0 ]
